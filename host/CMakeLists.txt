@@ -14,4 +14,5 @@ kedge_library(host SOURCES
   spawn.c
   strays.c
   volumes.c
+  volumes_submit.c
   LINK kedge_lan kedge_node kedge_net ${CMAKE_DL_LIBS})

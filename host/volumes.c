@@ -1,50 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The volumes of this node, between the applied state and the engine. */
-#include "host/volumes.h"
-
 #include "host/disk_room.h"
-#include "host/engine_link.h"
+#include "host/volumes_internal.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define TELL_EVERY   USEC_PER_SEC
-#define AGAIN_AFTER  USEC_PER_SEC       /* a report that was not taken */
-#define REFUSALS_MAX 6                  /* twice as late after each, up to a minute */
-#define SPARED_FOR   (3 * USEC_PER_SEC) /* longer than a link needs to notice that its other end is dead */
-
-/* A volume with a replica here. */
-struct local {
-	char id[VOLUME_NAME_ID];
-	bool wanted;  /* by the state as it was read last */
-	bool is_told; /* the engine has this row: */
-	uint64_t version;
-	uint32_t serve;
-	uint64_t gen;
-	bool drop;     /* or that its files are to be erased */
-	bool is_apart; /* given up, or kept for a decision: nobody wants to know that it is open */
-	bool has_status;
-	struct engine_status status; /* @peers is in @peers */
-	struct buf peers;
-	struct engine_opened opened; /* reported last */
-	usec_t reported_at;
-	unsigned refusals;   /* of that report, since the row changed last: it is repeated ever later */
-	bool erasing;        /* that its files are gone is being told */
-	usec_t spared_since; /* given up, and another replica is there all the time; 0: not so */
-};
-
-struct volumes {
-	struct volumes_config config;
-	struct engine_link *link;
-	struct local **locals; /* in the order of their ids */
-	size_t n_locals;
-	uint64_t changes; /* of the store, when it was read last */
-	bool behind;      /* something could not be told: the socket is full */
-	usec_t next_tell, again_at;
-};
+#define TELL_EVERY USEC_PER_SEC
+#define SPARED_FOR (3 * USEC_PER_SEC) /* longer than a link needs to notice that its other end is dead */
 
 /* Where the volume @id stands, or would. */
 static size_t place_of(const struct volumes *v, const char *id)
@@ -62,7 +27,7 @@ static size_t place_of(const struct volumes *v, const char *id)
 	return from;
 }
 
-static struct local *find(const struct volumes *v, const char *id)
+struct local *volumes_local(const struct volumes *v, const char *id)
 {
 	size_t at = place_of(v, id);
 
@@ -71,7 +36,7 @@ static struct local *find(const struct volumes *v, const char *id)
 
 static struct local *find_or_add(struct volumes *v, const char *id)
 {
-	struct local *l = find(v, id);
+	struct local *l = volumes_local(v, id);
 	size_t at = place_of(v, id);
 
 	if (l)
@@ -84,137 +49,12 @@ static struct local *find_or_add(struct volumes *v, const char *id)
 	return l;
 }
 
-/* ---- up: what becomes a command ---- */
-
-struct asked {
-	struct volumes *v;
-	char id[VOLUME_NAME_ID];
-	uint64_t seq; /* of the engine's proposal; 0: none */
-	bool report, erased;
-};
-
-/* [1, msgid, error, result] */
-static int outcome_of(const uint8_t *response, size_t n)
-{
-	struct unpack u;
-	int64_t code = PROTO_E_INTERNAL;
-	int rc = -ETIMEDOUT;
-
-	if (unpack_open(&u, response, n) == 0) {
-		const struct msgpack_object *error = unpack_at(u.root, 2);
-
-		if (unpack_is_nil(error))
-			rc = 0;
-		else if (unpack_i64(unpack_key(error, "code"), &code) && code == PROTO_E_CONFLICT)
-			rc = -EAGAIN;
-		else if (code == PROTO_E_INVALID || code == PROTO_E_NOT_FOUND)
-			rc = -EINVAL;
-	}
-	unpack_free(&u);
-	return rc;
-}
-
-static void answered(void *ctx, const uint8_t *response, size_t n)
-{
-	struct asked *a = ctx;
-	struct local *l = find(a->v, a->id);
-
-	if (a->seq && a->v->link)
-		engine_link_proposed(a->v->link, a->seq, outcome_of(response, n));
-	if (l && a->report) {
-		int rc = outcome_of(response, n);
-
-		l->refusals = rc != -EAGAIN && rc != -EINVAL ? 0
-			      : l->refusals < REFUSALS_MAX   ? l->refusals + 1
-							     : REFUSALS_MAX;
-	}
-	if (l && a->erased) {
-		l->erasing = false;
-		l->is_told = false; /* where it was not taken, the engine says it once more */
-		a->v->again_at = clock_boottime() + AGAIN_AFTER;
-	}
-	free(a);
-}
-
-static void begin(struct pack *p, struct buf *params, const char *id)
-{
-	*p = (struct pack){.out = params};
-	pack_map(p);
-	pack_kv_u64(p, "session", random_u64() | 1); /* only a leader of the first release looks at these */
-	pack_kv_u64(p, "num", 1);
-	pack_kv_str(p, "id", id);
-}
-
-static struct asked *submit(struct volumes *v, const char *method, struct pack *p, const char *id, uint64_t seq)
-{
-	struct asked *a = xcalloc(1, sizeof *a);
-
-	pack_end(p);
-	*a = (struct asked){.v = v, .seq = seq};
-	memcpy(a->id, id, sizeof a->id);
-	v->config.submit(v->config.ctx, method, p->out, answered, a);
-	buf_free(p->out);
-	return a;
-}
-
-/* REPORT: again only when something changed, or it was not taken for a while. */
-static void opened_cb(void *ctx, const struct engine_opened *m)
-{
-	struct volumes *v = ctx;
-	struct local *l = find(v, m->id);
-	usec_t now = clock_boottime();
-	struct buf params = {0};
-	struct pack p;
-
-	if (!l || l->is_apart)
-		return;
-	if (l->opened.incarnation == m->incarnation && strcmp(l->opened.replica, m->replica) == 0 &&
-	    l->opened.size == m->size && now - l->reported_at < AGAIN_AFTER << l->refusals)
-		return;
-	l->opened = *m;
-	l->reported_at = now;
-	begin(&p, &params, m->id);
-	pack_kv_u64(&p, "node", v->config.self);
-	pack_kv_str(&p, "replica", m->replica);
-	pack_kv_u64(&p, "incarnation", m->incarnation);
-	pack_kv_u64(&p, "room", m->size);
-	submit(v, "volume.report", &p, m->id, 0)->report = true;
-}
-
-static void propose_cb(void *ctx, const struct engine_propose *m)
-{
-	struct volumes *v = ctx;
-	struct buf params = {0};
-	struct pack p;
-
-	begin(&p, &params, m->id);
-	pack_kv_u64(&p, "from", v->config.self);
-	pack_kv_u64(&p, "kind", m->kind);
-	pack_kv_u64(&p, "epoch", m->epoch);
-	pack_kv_u64(&p, "node", m->node);
-	pack_kv_u64(&p, "incarnation", m->incarnation);
-	submit(v, "volume.change", &p, m->id, m->seq);
-}
-
-static void dropped_cb(void *ctx, const struct engine_drop *m)
-{
-	struct volumes *v = ctx;
-	struct local *l = find(v, m->id);
-	struct buf params = {0};
-	struct pack p;
-
-	if (!l || l->erasing)
-		return;
-	l->erasing = true;
-	begin(&p, &params, m->id);
-	pack_kv_u64(&p, "node", v->config.self);
-	submit(v, "volume.erased", &p, m->id, 0)->erased = true;
-}
+/* ---- what the engine says of itself ---- */
 
 static void status_cb(void *ctx, const struct engine_status *m)
 {
 	struct volumes *v = ctx;
-	struct local *l = find(v, m->id);
+	struct local *l = volumes_local(v, m->id);
 
 	if (!l)
 		return;
@@ -456,14 +296,14 @@ void volumes_step(struct volumes *v)
 
 bool volumes_serve_one(const struct volumes *v, const struct store_volume *row)
 {
-	const struct local *l = find(v, row->id);
+	const struct local *l = volumes_local(v, row->id);
 
 	return l && l->has_status && l->status.serves && l->status.epoch >= row->vm_epoch;
 }
 
 uint64_t volumes_size(const struct volumes *v, const struct store_volume *row)
 {
-	const struct local *l = find(v, row->id);
+	const struct local *l = volumes_local(v, row->id);
 
 	return l && l->has_status ? l->status.size : 0;
 }
@@ -552,10 +392,10 @@ int volumes_open(const struct volumes_config *config, struct volumes **ret, stru
 	struct volumes *v = xcalloc(1, sizeof *v);
 	const struct engine_link_callbacks cb = {.ctx = v,
 						 .connected = connected_cb,
-						 .opened = opened_cb,
-						 .propose = propose_cb,
+						 .opened = volumes_opened_cb,
+						 .propose = volumes_propose_cb,
 						 .status = status_cb,
-						 .dropped = dropped_cb,
+						 .dropped = volumes_dropped_cb,
 						 .finding = finding_cb,
 						 .peer_known = peer_known_cb};
 	const struct engine_link_config link = {.loop = config->loop,
