@@ -131,7 +131,8 @@ static bool disks_serve_cb(void *ctx, const struct store_vm *vm)
 {
 	struct agent *agent = ctx;
 
-	return volumes_serve(agent->volumes, vm) && images_ready(agent->images, vm);
+	return volumes_serve(agent->volumes, vm) && volumes_seals_are_stored(agent->volumes, vm) &&
+	       images_ready(agent->images, vm);
 }
 
 static usec_t files_progress_cb(void *ctx, const struct store_vm *vm)

@@ -386,6 +386,24 @@ static int volume_report(struct api *api, const struct msgpack_object *params, s
 	return rc;
 }
 
+static int volume_seal(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_seal body = {.node = (uint32_t)get_number(params, "node", 0),
+					   .was = get_number(params, "was", 0),
+					   .seal = get_number(params, "seal", 0),
+					   .state = (uint32_t)get_number(params, "state", 0),
+					   .copy_epoch = (uint32_t)get_number(params, "copy_epoch", 0),
+					   .copy_wall = get_number(params, "copy_wall", 0)};
+	int rc = get_id(params, body.id, e);
+
+	if (store_level(api->store) < COMMAND_SEAL_LEVEL)
+		return err_set(e, PROTO_E_CONFLICT, "seals need the cluster's level %d", COMMAND_SEAL_LEVEL);
+	if (rc == 0)
+		add_body(c, &command_volume_seal_type, &body);
+	c->level = COMMAND_SEAL_LEVEL;
+	return rc;
+}
+
 static int volume_erased(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_volume_erased body = {.node = (uint32_t)get_number(params, "node", 0)};
@@ -521,6 +539,7 @@ static const struct method methods[] = {
 	{"node.remove", METHOD_DERIVED, NET_ROLE_ADMIN, NULL, method_node_remove, NULL, NULL},
 	{"volume.change", METHOD_CHANGE, NET_ROLE_NODE, NULL, volume_change, NULL, NULL},
 	{"volume.report", METHOD_CHANGE, NET_ROLE_NODE, NULL, volume_report, NULL, NULL},
+	{"volume.seal", METHOD_CHANGE, NET_ROLE_NODE, NULL, volume_seal, NULL, NULL},
 	{"volume.erased", METHOD_CHANGE, NET_ROLE_NODE, NULL, volume_erased, NULL, NULL},
 	{"network.list", METHOD_READ, NET_ROLE_VIEWER, network_list, NULL, NULL, NULL},
 	{"image.list", METHOD_READ, NET_ROLE_VIEWER, image_list, NULL, NULL, NULL},

@@ -65,6 +65,7 @@ static void status_cb(void *ctx, const struct engine_status *m)
 	buf_consume(&l->peers, l->peers.len);
 	buf_append(&l->peers, m->peers.p, m->peers.n);
 	l->status.peers = (struct message_bin){l->peers.data, l->peers.len};
+	volumes_submit_seal(v, l);
 }
 
 static void finding_cb(void *ctx, const struct engine_finding *m)
@@ -136,6 +137,7 @@ static void pack_members(const struct store_volume *row, node_id_t self, struct 
 
 static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t serve, uint64_t gen)
 {
+	const struct store_seal *seal = &store_volume_on(row, v->config.self)->seal;
 	struct engine_row m = {.size = row->size,
 			       .version = row->version,
 			       .epoch = row->epoch,
@@ -146,10 +148,15 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .vm_epoch = row->vm_epoch,
 			       .serve = serve,
 			       .gen = gen,
-			       .grow_to = row->grow_to};
+			       .grow_to = row->grow_to,
+			       .has_seals = store_level(v->config.store) >= COMMAND_SEAL_LEVEL,
+			       .seal = seal->name,
+			       .seal_state = seal->state};
 	struct buf members = {0};
 	bool sent;
 
+	if (seal->state == ENGINE_SEAL_ACCEPTED && !node_knows(v->config.node))
+		return false; /* an old log may accept a copy that is outdated by now */
 	memcpy(m.id, row->id, sizeof m.id);
 	memcpy(m.name, row->name, sizeof m.name);
 	if (serve == ENGINE_SERVE_VM)
@@ -186,6 +193,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	uint32_t serve = serve_of(v, row, &gen);
 
 	l->wanted = true;
+	l->seal = mine->seal;
 	l->is_apart = mine->leaving || node_replica_is_kept(mine);
 	if (mine->leaving && !drop)
 		v->again_at = clock_boottime() + AGAIN_AFTER;
@@ -318,6 +326,20 @@ bool volumes_serve(const struct volumes *v, const struct store_vm *vm)
 	for (size_t i = 0; i < n; i++)
 		if (!volumes_serve_one(v, &disks[i]))
 			return false;
+	return true;
+}
+
+bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(v->config.node, vm, &n);
+
+	for (size_t i = 0; i < n && store_level(v->config.store) >= COMMAND_SEAL_LEVEL; i++) {
+		const struct local *l = volumes_local(v, disks[i].id);
+
+		if (!l || l->seal.name != l->status.seal)
+			return false;
+	}
 	return true;
 }
 

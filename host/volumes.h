@@ -38,6 +38,9 @@ void volumes_step(struct volumes *v);
 /* Would all disks of @vm be served to a QEMU that connects now? */
 bool volumes_serve(const struct volumes *v, const struct store_vm *vm);
 
+/* V35: does the store know the present opening of each disk here? Until then an older copy would count. */
+bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm);
+
 /* Would @row be served to a client that connects now? */
 bool volumes_serve_one(const struct volumes *v, const struct store_volume *row);
 

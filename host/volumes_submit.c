@@ -12,7 +12,7 @@ struct asked {
 	struct volumes *v;
 	char id[VOLUME_NAME_ID];
 	uint64_t seq; /* of the engine's proposal; 0: none */
-	bool report, erased;
+	bool report, erased, seal;
 };
 
 /* [1, msgid, error, result] */
@@ -50,6 +50,8 @@ static void answered(void *ctx, const uint8_t *response, size_t n)
 			      : l->refusals < REFUSALS_MAX   ? l->refusals + 1
 							     : REFUSALS_MAX;
 	}
+	if (l && a->seal)
+		l->sealing = false;
 	if (l && a->erased) {
 		l->erasing = false;
 		l->is_told = false; /* where it was not taken, the engine says it once more */
@@ -101,6 +103,29 @@ void volumes_opened_cb(void *ctx, const struct engine_opened *m)
 	pack_kv_u64(&p, "incarnation", m->incarnation);
 	pack_kv_u64(&p, "room", m->size);
 	submit(v, "volume.report", &p, m->id, 0)->report = true;
+}
+
+/* SEAL (V35). A status comes each second, so a request that fails is repeated. */
+void volumes_submit_seal(struct volumes *v, struct local *l)
+{
+	const struct engine_status *s = &l->status;
+	struct buf params = {0};
+	struct pack p;
+
+	if (s->incarnation == 0 && s->seal == 0) /* the files may come yet */
+		return;
+	if (l->sealing || store_level(v->config.store) < COMMAND_SEAL_LEVEL ||
+	    !store_seal_changes(&l->seal, s->seal, s->seal_state))
+		return;
+	l->sealing = true;
+	begin(&p, &params, l->id);
+	pack_kv_u64(&p, "node", v->config.self);
+	pack_kv_u64(&p, "was", l->seal.name);
+	pack_kv_u64(&p, "seal", s->seal);
+	pack_kv_u64(&p, "state", s->seal_state);
+	pack_kv_u64(&p, "copy_epoch", s->copy_epoch);
+	pack_kv_u64(&p, "copy_wall", s->copy_wall);
+	submit(v, "volume.seal", &p, l->id, 0)->seal = true;
 }
 
 void volumes_propose_cb(void *ctx, const struct engine_propose *m)

@@ -13,9 +13,10 @@ TYPE(engine_hello, ENGINE_HELLO);
 
 #define T struct engine_row
 static const struct message_field engine_row_fields[] = {
-	F(STR, id),      F(STR, name),          F(U64, size),    F(U64, version), F(U32, epoch),
-	F(U32, primary), F(U32, primary_since), F(U32, fork),    F(U32, cold),    F(U32, vm_epoch),
-	F(U32, serve),   F(U64, gen),           F(BIN, members), F(U64, grow_to), F(STR, vm)};
+	F(STR, id),         F(STR, name),          F(U64, size),      F(U64, version), F(U32, epoch),
+	F(U32, primary),    F(U32, primary_since), F(U32, fork),      F(U32, cold),    F(U32, vm_epoch),
+	F(U32, serve),      F(U64, gen),           F(BIN, members),   F(U64, grow_to), F(STR, vm),
+	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -74,7 +75,8 @@ static const struct message_field engine_status_fields[] = {
 	F(STR, id),           F(BOOL, leads),   F(BOOL, serves),    F(U32, epoch),    F(U64, need),
 	F(U64, waiting),      F(U32, clients),  F(BOOL, scrubbing), F(U64, scrub_at), F(U64, scrub_bad),
 	F(U64, scrub_passes), F(STR, problem),  F(BIN, peers),      F(U64, size),     F(BOOL, broken),
-	F(U64, incarnation),  F(BOOL, partial), F(U64, has)};
+	F(U64, incarnation),  F(BOOL, partial), F(U64, has),        F(U64, seal),     F(U32, seal_state),
+	F(U32, copy_epoch),   F(U64, copy_wall)};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 

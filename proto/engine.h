@@ -51,6 +51,14 @@ enum engine_serve {
 			      */
 };
 
+/* What is known of a replica's seal (V35). The numbers are in the log. */
+enum engine_seal {
+	ENGINE_SEAL_BROKEN = 0,   /* or there is none: no copy of these files proves anything */
+	ENGINE_SEAL_WHOLE = 1,    /* nobody else has opened the files since the engine did */
+	ENGINE_SEAL_COPIED = 2,   /* the node has a copy with the whole seal, in place of the files */
+	ENGINE_SEAL_ACCEPTED = 3, /* the store lets that copy go on */
+};
+
 /* A committed row (docs/REPLICATION.md, section 1) of a volume that has a replica on this node. */
 struct engine_row {
 	char id[VOLUME_NAME_ID];
@@ -68,6 +76,9 @@ struct engine_row {
 	struct message_bin members; /* struct engine_member, one after the other, at most ENGINE_REPLICAS_MAX */
 	uint64_t grow_to;           /* bytes to make room for, then to say in `opened`; 0: none */
 	char vm[NAME_BYTES_MAX];    /* whose disk it is, no other guest may open it; "": nobody's, or an export */
+	bool has_seals;             /* the cluster's level knows them */
+	uint64_t seal;              /* the name of this node's, as the store has it */
+	uint32_t seal_state;        /* enum engine_seal */
 };
 
 struct engine_member {
@@ -141,7 +152,7 @@ struct engine_link_state {
 	bool worn;
 };
 
-/* A volume that is open here; once a second, and at once when @serves or @problem changes. */
+/* A volume that is open here; once a second, and at once when @serves, @problem or the seal changes. */
 struct engine_status {
 	char id[VOLUME_NAME_ID];
 	bool leads;
@@ -161,6 +172,10 @@ struct engine_status {
 	uint64_t incarnation;           /* of what is open here; 0: nothing is */
 	bool partial;                   /* what is open here never was equal to a primary */
 	uint64_t has;                   /* bytes that its data takes up */
+	uint64_t seal;                  /* its name (V35); 0: none */
+	uint32_t seal_state;            /* enum engine_seal */
+	uint32_t copy_epoch;            /* ENGINE_SEAL_COPIED: the last epoch that the copy knows, */
+	uint64_t copy_wall;             /* and the modification time of its data */
 };
 
 struct engine_peer {

@@ -77,6 +77,7 @@ union body {
 	struct command_node_renew node_renew;
 	struct command_node_address node_address;
 	struct command_clock clock;
+	struct command_volume_seal volume_seal;
 };
 
 #define APPLY(name)                                                                            \
@@ -122,6 +123,7 @@ APPLY(vm_answers)
 APPLY(node_renew)
 APPLY(node_address)
 APPLY(clock)
+APPLY(volume_seal)
 #undef APPLY
 
 static const struct applier {
@@ -166,6 +168,7 @@ static const struct applier {
 	{&command_node_renew_type, apply_node_renew},
 	{&command_node_address_type, apply_node_address},
 	{&command_clock_type, apply_clock},
+	{&command_volume_seal_type, apply_volume_seal},
 };
 
 static const struct applier *applier_of(uint32_t id)

@@ -91,6 +91,7 @@ void store_volume_put(struct store *s, struct store_volume *v)
 	put_members(s, v);
 	put_growth(s, v);
 	put_wanted(s, v);
+	store_seals_put(s, v);
 }
 
 static const char *node_name(struct store *s, uint32_t node, struct store_node *room)
@@ -386,6 +387,7 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	CHECK(sql_run(&s->q, "DELETE FROM rooms WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM growing WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM wanted WHERE volume=?", "s", v->id) == 0);
+	CHECK(sql_run(&s->q, "DELETE FROM seals WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id) == 0);
 	store_spec_delete(s, "volume", v->name);

@@ -86,6 +86,12 @@ static const struct message_field command_volume_report_fields[] = {F(STR, id), 
 TYPE(command_volume_report, COMMAND_VOLUME_REPORT);
 #undef T
 
+#define T struct command_volume_seal
+static const struct message_field command_volume_seal_fields[] = {
+	F(STR, id), F(U32, node), F(U64, was), F(U64, seal), F(U32, state), F(U32, copy_epoch), F(U64, copy_wall)};
+TYPE(command_volume_seal, COMMAND_VOLUME_SEAL);
+#undef T
+
 #define T struct command_volume_takeover
 static const struct message_field command_volume_takeover_fields[] = {
 	F(STR, id), F(U32, kind), F(U32, epoch), F(U32, node), F(BOOL, confirmed), F(BOOL, silent), F(STR, reason)};

@@ -47,6 +47,7 @@ enum command_id {
 	COMMAND_NODE_RENEW,
 	COMMAND_NODE_ADDRESS,
 	COMMAND_CLOCK,
+	COMMAND_VOLUME_SEAL,
 };
 
 struct command_head {
@@ -164,6 +165,18 @@ struct command_volume_report {
 	char replica[VOLUME_NAME_ID];
 	uint64_t incarnation;
 	uint64_t room;
+};
+
+#define COMMAND_SEAL_LEVEL 5
+
+/* SEAL (V35): what @node says of its replica's seal. A compare-and-set on the name, which @was. */
+struct command_volume_seal {
+	char id[VOLUME_NAME_ID];
+	uint32_t node;
+	uint64_t was, seal;
+	uint32_t state;      /* enum engine_seal */
+	uint32_t copy_epoch; /* as in struct engine_status */
+	uint64_t copy_wall;
 };
 
 enum volume_takeover_kind {
@@ -364,7 +377,7 @@ extern const struct message_type command_head_type, command_genesis_type, comman
 	command_image_held_type, command_vm_files_type, command_volume_image_type, command_volume_filled_type,
 	command_volume_grow_type, command_vm_end_type, command_node_engine_type, command_node_remove_type,
 	command_level_type, command_alert_type, command_spec_type, command_vm_answers_type, command_node_renew_type,
-	command_node_address_type, command_clock_type;
+	command_node_address_type, command_clock_type, command_volume_seal_type;
 
 /* [any] Start an entry: encode @head (bodies must be right) into @ret; append the bodies by message_encode(). */
 void command_begin(const struct command_head *head, struct buf *ret);

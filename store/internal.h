@@ -43,6 +43,7 @@ void store_apply_want_movable(struct store *s, const struct command_want_movable
 void store_apply_volume_create(struct store *s, const struct command_volume_create *c, struct store_result *r);
 void store_apply_volume_change(struct store *s, const struct command_volume_change *c, struct store_result *r);
 void store_apply_volume_report(struct store *s, const struct command_volume_report *c, struct store_result *r);
+void store_apply_volume_seal(struct store *s, const struct command_volume_seal *c, struct store_result *r);
 void store_apply_volume_takeover(struct store *s, const struct command_volume_takeover *c, struct store_result *r);
 void store_apply_volume_member(struct store *s, const struct command_volume_member *c, struct store_result *r);
 void store_apply_volume_erased(struct store *s, const struct command_volume_erased *c, struct store_result *r);
@@ -97,6 +98,8 @@ struct members store_members(const struct store_volume *v);
 
 /* Write the row back, as a new version; it grows if that is what was waited for. */
 void store_volume_put(struct store *s, struct store_volume *v);
+/* Part of that: accept the copies that may go on (V35), and write the seals. */
+void store_seals_put(struct store *s, struct store_volume *v);
 /* Its last replica is erased: nothing is left of it. */
 void store_volume_delete(struct store *s, const struct store_volume *v);
 /* By name, and not one that is being deleted. False: @r says why not. */

@@ -56,8 +56,9 @@ static void read_members(struct store *s, struct store_volume *v)
 {
 	sqlite3_stmt *st =
 		sql_query(&s->q,
-			  "SELECT replicas.node, replica, in_sync, incarnation, reported, lost, leaving, size"
-			  " FROM replicas LEFT JOIN rooms USING(volume, node) WHERE volume = ? ORDER BY 1",
+			  "SELECT replicas.node, replica, in_sync, incarnation, reported, lost, leaving, size,"
+			  " name, state, copy_epoch, synced_epoch FROM replicas LEFT JOIN rooms USING(volume, node)"
+			  " LEFT JOIN seals USING(volume, node) WHERE volume = ? ORDER BY 1",
 			  "s", v->id);
 
 	while (sql_row(&s->q, st)) {
@@ -72,6 +73,10 @@ static void read_members(struct store *s, struct store_volume *v)
 		r->lost = sql_u64(st, 5);
 		r->leaving = sql_u64(st, 6);
 		r->room = sql_u64(st, 7); /* NULL: 0 */
+		r->seal.name = sql_u64(st, 8);
+		r->seal.state = (uint32_t)sql_u64(st, 9);
+		r->seal.copy_epoch = (uint32_t)sql_u64(st, 10);
+		r->seal.synced_epoch = (uint32_t)sql_u64(st, 11);
 	}
 }
 

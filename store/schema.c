@@ -44,6 +44,10 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS growing(volume TEXT PRIMARY KEY, size INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS rooms(volume TEXT NOT NULL, node INTEGER NOT NULL, size INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
+	/* struct store_seal (level 5). */
+	"CREATE TABLE IF NOT EXISTS seals(volume TEXT NOT NULL, node INTEGER NOT NULL, name INTEGER NOT NULL,"
+	" state INTEGER NOT NULL, copy_epoch INTEGER NOT NULL, synced_epoch INTEGER NOT NULL,"
+	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -95,4 +99,5 @@ const char *const store_hashed[] = {
 	"SELECT key, severity, object, since FROM alerts ORDER BY key",
 	"SELECT tenant, vm, gen, addresses FROM addresses ORDER BY tenant, vm",
 	"SELECT tenant, kind, name, spec FROM specs ORDER BY tenant, kind, name",
+	"SELECT volume, node, name, state, copy_epoch, synced_epoch FROM seals ORDER BY volume, node",
 	NULL};

@@ -53,6 +53,14 @@ struct store_vm {
 /* Names of exports among the VMs: no VM's name has a colon. */
 #define STORE_EXPORT "export:"
 
+/* V35. All zeroes below COMMAND_SEAL_LEVEL. */
+struct store_seal {
+	uint64_t name;         /* of the replica's last opening */
+	uint32_t state;        /* enum engine_seal */
+	uint32_t copy_epoch;   /* from ENGINE_SEAL_COPIED on: the last epoch that the copy knows */
+	uint32_t synced_epoch; /* the last one in which the replica was in sync */
+};
+
 struct store_replica {
 	uint32_t node;
 	char replica[VOLUME_NAME_ID]; /* "": not known yet */
@@ -62,6 +70,7 @@ struct store_replica {
 	bool lost;            /* in sync by name only: its files are others now (V25) */
 	bool leaving;         /* no member any more: its files are to be erased */
 	uint64_t room;        /* bytes of the volume for which its node told that its files have room; 0: not told */
+	struct store_seal seal;
 };
 
 /* A row of docs/REPLICATION.md, section 1, and what an administrator said of it. */
@@ -141,6 +150,8 @@ bool store_replica_is_good(const struct store_replica *r);
 
 /* [any] In sync by the row, but its node has reported a power loss since (V25). */
 bool store_replica_lost_power(const struct store_replica *r);
+/* Would a SEAL with this @name and @state change @seal? Under one name a seal is whole first, and never again. */
+bool store_seal_changes(const struct store_seal *seal, uint64_t name, uint32_t state);
 
 /* [loop] Open or create the state in the file @path, or in memory for ":memory:". -EPROTONOSUPPORT: it is of a newer
  * release, and was not touched. A file that is damaged, or that others have written to, is kept aside, and an empty
@@ -197,7 +208,7 @@ struct store_touched {
 void store_take_touched(struct store *s, enum store_list list, struct store_touched *ret);
 
 /* What store_hash() covers, and how. Only hashes of the same version are compared. */
-#define STORE_HASH_VERSION 3
+#define STORE_HASH_VERSION 4
 
 /* [loop] Hash over the state, equal on nodes with the same state at the same index. Sentences are left out: events and
  * answers, which a release may word anew. */

@@ -189,6 +189,7 @@ int engine_new(struct uv_loop_s *loop, const struct engine_config *config, struc
 	g->loop = loop;
 	g->config = *config;
 	g->lock = -1;
+	g->watches = -1;
 	g->store = config->static_file ? &engine_static_store : &engine_agent_store;
 	if (strlen(config->dir) >= sizeof g->dir) {
 		free(g);

@@ -148,6 +148,10 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 		return;
 	memcpy(v->agent.vm, r->vm, sizeof v->agent.vm);
 	order(v, r->serve, r->gen);
+	v->agent.has_seals = r->has_seals;
+	v->agent.seal = r->seal;
+	v->agent.is_accepted = r->seal_state == ENGINE_SEAL_ACCEPTED;
+	seal_row(v);
 	if (row->version == v->row.version)
 		return;
 	v->row = *row;
@@ -403,6 +407,7 @@ static void agent_turn(struct engine *g, usec_t now)
 		g->agent_store->has_left = true;
 		tell_about(g, true); /* so that nobody takes it for a death */
 	}
+	seal_turn(g);
 	for (struct vol *v = g->vols; v; v = v->next)
 		turn_of(v, now);
 }
@@ -429,6 +434,7 @@ static int agent_begin(struct engine *g, struct err *e)
 {
 	(void)e;
 	g->agent_store = xcalloc(1, sizeof *g->agent_store);
+	seal_begin(g);
 	return 0;
 }
 
@@ -442,6 +448,7 @@ static int agent_report(const struct vol *v, const struct volume_replica *r, str
 
 static void agent_opened(struct vol *v)
 {
+	seal_opened(v);
 	v->is_reported = is_reported(v);
 	v->agent.next_opened = v->agent.next_status = 0;
 	tell_due(v, clock_boottime());
@@ -462,6 +469,7 @@ static bool agent_is_idle(const struct engine *g)
 
 static void agent_end(struct engine *g)
 {
+	seal_end(g);
 	unmap_page(g->agent_store);
 	free(g->agent_store);
 	g->agent_store = NULL;

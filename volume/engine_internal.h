@@ -53,6 +53,18 @@ struct vol_agent {
 	uint64_t size;                   /* likewise; 0: not yet */
 	uint64_t size_known;             /* to clients that are connected */
 	char problem[REASON_BYTES_MAX];
+	bool has_seals;   /* as in the last row */
+	uint64_t seal;    /* likewise */
+	bool is_accepted; /* likewise: a copy with that seal goes on */
+};
+
+/* The seal of the files here (engine_seal.c). */
+struct vol_seal {
+	uint64_t name;           /* 0: none */
+	uint32_t state;          /* enum engine_seal */
+	int watch;               /* of `data`, while it is whole */
+	bool is_stored;          /* the store knows this opening, or knew no seals when it began */
+	struct volume_copy copy; /* ENGINE_SEAL_COPIED */
 };
 
 struct bulk_handover;
@@ -89,6 +101,7 @@ struct vol {
 	uint8_t replica_id[VOLUME_ID_BYTES];
 	char problem[REASON_BYTES_MAX]; /* why it cannot be opened; "" for none */
 	struct vol_agent agent;
+	struct vol_seal seal;
 	uint64_t room;     /* of the files, as the core knows; 0: nothing is open */
 	uint64_t growing;  /* they are made larger; 0: no */
 	usec_t grow_again; /* not before */
@@ -125,6 +138,7 @@ struct engine {
 	node_id_t node;                  /* 0: not known yet */
 	uint64_t history;                /* struct volume_replica_options */
 	int lock;
+	int watches; /* inotify, for the seals; -1: this engine makes none */
 	struct disk_io *disk;
 	struct nbd_server *nbd;
 	struct links *links;
@@ -240,6 +254,18 @@ bool closed_accept(struct vol *v, struct volume_replica *r); /* [worker] its fil
 void closed_set(struct engine *g, const uint8_t id[VOLUME_ID_BYTES], uint64_t name); /* [any] 0: it is open */
 void closed_leave(struct vol *v);  /* all its I/O has ended: what is copied from now on is whole */
 void closed_end(struct engine *g); /* all is closed */
+
+/* engine_seal.c: seals (V35), in cluster mode */
+void seal_begin(struct engine *g);
+void seal_end(struct engine *g);
+void seal_turn(struct engine *g); /* breaks those whose files somebody has opened */
+/* [worker] Is the lost replica @r a copy with the seal @accepted? Any sealed copy is described in @ret. */
+bool seal_find(struct volume_replica *r, uint64_t accepted, struct vol_seal *ret);
+/* [worker] The last step of an opening. -EIO: poisoned. */
+int seal_make(const struct vol *v, struct volume_replica *r, struct vol_seal *ret, struct err *e);
+void seal_opened(struct vol *v); /* before it is written */
+void seal_row(struct vol *v);    /* a row came */
+void seal_closing(struct vol *v);
 
 /* engine_erase.c: the files of a replica that was given up */
 void vol_erase(struct vol *v); /* store->erased() follows, and VOL_ERASED or an opening anew */

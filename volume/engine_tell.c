@@ -49,7 +49,7 @@ bool agent_allows(const struct vol *v)
 	case ENGINE_SERVE_VM:
 		return true;
 	case ENGINE_SERVE_EXPORT:
-		return is_exported(v->g->agent_store->page, v, clock_boottime());
+		return v->seal.is_stored /* V35 */ && is_exported(v->g->agent_store->page, v, clock_boottime());
 	default:
 		return false;
 	}
@@ -110,8 +110,14 @@ static bool has_moved(const struct vol *v)
 
 static void tell_status(struct vol *v, usec_t now)
 {
-	struct engine_status msg = {
-		.leads = leads(v), .serves = vol_serves(v), .size = vol_size(v), .broken = v->fails >= VOL_FAILS};
+	struct engine_status msg = {.leads = leads(v),
+				    .serves = vol_serves(v),
+				    .size = vol_size(v),
+				    .broken = v->fails >= VOL_FAILS,
+				    .seal = v->seal.name,
+				    .seal_state = v->seal.state,
+				    .copy_epoch = v->seal.copy.epoch,
+				    .copy_wall = v->seal.copy.wall};
 	struct buf peers = {0};
 
 	volume_id_text(v->id, msg.id);

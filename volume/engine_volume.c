@@ -237,6 +237,8 @@ struct open_job {
 	uint64_t size;  /* likewise */
 	uint64_t size_max;
 	uint64_t history;
+	uint64_t accepted; /* the seal of a copy that goes on (V35); 0: none */
+	struct vol_seal seal;
 	struct volume_replica *replica;
 	struct volume_stamps *stamps;
 	int rc;
@@ -335,6 +337,8 @@ static int blank_if_lost(struct open_job *o)
 		return 0;
 	if (closed_accept(o->v, o->replica))
 		return 0;
+	if (seal_find(o->replica, o->accepted, &o->seal))
+		return volume_replica_accept_sealed(o->replica, &o->e);
 	if (o->is_forced && s->active.epoch > 0) /* 0: it was being blanked */
 		return volume_replica_accept(o->replica, &o->e);
 	if (o->in_sync)
@@ -394,6 +398,8 @@ static void open_run(struct job *j)
 		o->rc = load_stamps(o);
 	if (o->rc == 0)
 		o->rc = v->g->store->report(v, o->replica, &o->e);
+	if (o->rc == 0)
+		o->rc = seal_make(v, o->replica, &o->seal, &o->e);
 	if (o->rc == 0)
 		closed_set(v->g, v->id, 0);
 }
@@ -459,6 +465,7 @@ static void open_done(struct job *j)
 	bool is_outdated = o->history != v->g->history;
 
 	v->jobs--;
+	v->seal = o->seal;
 	if (o->rc < 0) {
 		o->stamps = volume_stamps_free(o->stamps);
 		open_failed(v, o);
@@ -507,6 +514,7 @@ void vol_open(struct vol *v)
 	o->is_spared = is_spared(v);
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
 	o->history = v->g->history;
+	o->accepted = o->in_sync && v->agent.is_accepted ? v->agent.seal : 0;
 	o->size = v->row.size;
 	o->size_max = v->row.grow_to > v->row.size ? v->row.grow_to : v->row.size;
 	v->jobs++;
@@ -535,6 +543,7 @@ void vol_end(struct vol *v)
 static void close_ended(struct vol *v, usec_t now)
 {
 	closed_leave(v);
+	seal_closing(v);
 	v->core = volume_core_free(v->core);
 	disk_io_forget(v->g->disk, volume_replica_data(v->replica));
 	v->replica = volume_replica_close(v->replica);

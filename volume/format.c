@@ -62,6 +62,7 @@ enum {
 	AT_GROWING = 168,
 	AT_CLOSED = 176,
 	AT_HISTORY = 184,
+	AT_SEAL = 192,
 };
 
 #define STATE_FLAG_LOST 1u
@@ -247,6 +248,7 @@ void volume_state_encode(const struct volume_state *s, const uint8_t *replica, u
 	put64(ret, AT_GROWING, s->growing);
 	put64(ret, AT_CLOSED, s->closed);
 	put64(ret, AT_HISTORY, s->history);
+	put64(ret, AT_SEAL, s->seal);
 	page_end(ret);
 }
 
@@ -274,6 +276,7 @@ enum volume_fault volume_state_decode(const uint8_t *page, const uint8_t *replic
 	s.growing = get64(page, AT_GROWING);
 	s.closed = get64(page, AT_CLOSED);
 	s.history = get64(page, AT_HISTORY);
+	s.seal = get64(page, AT_SEAL);
 	if (!state_can_be(&s) || get64(page, AT_SEQ) == 0)
 		return VOLUME_FAULT_VALUE;
 	*ret = s;

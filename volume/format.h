@@ -167,6 +167,7 @@ struct volume_state {
 	uint64_t growing;            /* the files may have any size up to this one; 0: they do not grow. As `origin` */
 	uint64_t history;            /* of the node, to which these files belong: see struct volume_replica_options */
 	uint64_t closed;             /* the name of the orderly end since which nothing was written; 0: none */
+	uint64_t seal;               /* the name of the last opening that was sealed (V35); 0: none */
 };
 
 /* ---- encoding and decoding ---- */

@@ -304,7 +304,7 @@ static unsigned compare_origins(const struct volume_origin *was, const struct vo
 	return losses;
 }
 
-static int check_sizes(struct volume_replica *r, struct err *e)
+int replica_check_sizes(struct volume_replica *r, struct err *e)
 {
 	int rc = check_size(r, r->data, "data", r->super.size, r->state.growing, e);
 
@@ -335,7 +335,7 @@ static int find_losses(struct volume_replica *r, struct volume_origin *ret, stru
 		r->state.history = r->history; /* it was just made */
 	if (is_older(r))
 		r->losses |= VOLUME_LOSS_BACK;
-	return check_sizes(r, e);
+	return replica_check_sizes(r, e);
 }
 
 /* V25: what the node's disk had forgotten was acknowledged, and nothing in these files tells where it was. */
@@ -359,7 +359,15 @@ int volume_replica_accept_moved(struct volume_replica *r, uint64_t name, struct 
 
 	if (name == 0 || r->state.closed != name || !r->state.lost || is_older(r))
 		return -ESTALE;
-	rc = check_sizes(r, e);
+	rc = replica_check_sizes(r, e);
+	return rc < 0 ? rc : volume_replica_accept(r, e);
+}
+
+/* Copies from snapshots of different times differ where no intent says so. */
+int volume_replica_accept_sealed(struct volume_replica *r, struct err *e)
+{
+	int rc = compare_all(r, e);
+
 	return rc < 0 ? rc : volume_replica_accept(r, e);
 }
 
@@ -387,7 +395,7 @@ int volume_replica_open(const char *dir, const struct volume_replica_options *op
 	int rc;
 
 	r->sys = options->sys ? options->sys : &volume_sys_kernel;
-	r->folder = r->data = r->meta = r->epochs = r->direct = -1;
+	r->folder = r->data = r->meta = r->epochs = r->direct = r->seal = r->second = -1;
 	r->history = options->history;
 	replica_label(dir, r->label);
 	rc = open_files(r, dir, options->wait, e);
@@ -433,6 +441,10 @@ struct volume_replica *volume_replica_close(struct volume_replica *r)
 		(void)close(r->epochs);
 	if (r->direct >= 0)
 		(void)close(r->direct);
+	if (r->second >= 0)
+		(void)close(r->second);
+	if (r->seal >= 0)
+		(void)close(r->seal);
 	if (r->folder >= 0)
 		(void)close(r->folder);
 	if (r->data >= 0)

@@ -154,6 +154,32 @@ int volume_replica_accept(struct volume_replica *r, struct err *e) KEDGE_MUST_CH
  * has lost nothing but what a power cut takes. -ESTALE: it is another one. -EBADMSG: the copy is not whole. */
 int volume_replica_accept_moved(struct volume_replica *r, uint64_t name, struct err *e) KEDGE_MUST_CHECK;
 
+/* ---- the seal (V35) ---- */
+
+/* [worker] Seal the replica under @name, once after opening it. Whoever opens the file `seal` from now on waits until
+ * volume_replica_break_seal(), and this process gets SIGIO.
+ * -ENOLCK: it has no seal (no room, or a file system without leases), and works all the same. -EIO: poisoned. */
+int volume_replica_seal(struct volume_replica *r, uint64_t name, struct err *e) KEDGE_MUST_CHECK;
+
+/* [any] Has somebody tried to open the seal? Does not block. */
+bool volume_replica_seal_is_wanted(const struct volume_replica *r);
+
+/* [any worker, beside other calls] Empty the seal, then let others open it. */
+void volume_replica_break_seal(const struct volume_replica *r);
+
+struct volume_copy {
+	uint64_t seal;
+	uint32_t epoch; /* promised last */
+	usec_t wall;    /* the modification time of `data` */
+};
+
+/* [worker] Is this lost replica a copy of all files, with a whole seal? */
+bool volume_replica_is_sealed_copy(struct volume_replica *r, struct volume_copy *ret);
+
+/* [worker] The store has accepted that copy: it counts in a fresh incarnation, with all intents set. -EIO: poisoned.
+ * -ENOMEM. */
+int volume_replica_accept_sealed(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+
 /* ---- the map ---- */
 
 /* [any worker, beside other calls] Read and check the stamps of @extent into @ret (VOLUME_EXTENT_BLOCKS), untouched on

@@ -17,7 +17,7 @@ static int failed(const struct volume_replica *r, struct err *e, int rc, const c
 
 static int open_data(const struct volume_replica *r, struct err *e)
 {
-	int fd = openat(r->folder, "data", O_RDWR | O_CLOEXEC);
+	int fd = r->second >= 0 ? fcntl(r->second, F_DUPFD_CLOEXEC, 0) : openat(r->folder, "data", O_RDWR | O_CLOEXEC);
 
 	return fd < 0 ? failed(r, e, -errno, "data") : fd;
 }

@@ -24,6 +24,8 @@ struct volume_replica {
 	char label[LABEL_BYTES]; /* the folder, cut in front if it is long: for texts */
 	const struct volume_sys *sys;
 	int folder, data, meta, epochs;
+	int seal;     /* holds the lease, or -1 */
+	int second;   /* `data` once more, since opening it later would break the seal; or -1 */
 	int direct;   /* only after a failed write-back: `meta` beside the page cache, or -1 */
 	bool suspect; /* the page cache may show what the disk does not have */
 	struct volume_super super;
@@ -50,6 +52,9 @@ void replica_pair_encode(const struct volume_replica *r, uint32_t pair, uint64_t
 
 /* -EIO where an earlier write or fsync has poisoned it. */
 int replica_check_usable(struct volume_replica *r, struct err *e);
+
+/* -EBADMSG: `data` or `epochs` has a wrong size. */
+int replica_check_sizes(struct volume_replica *r, struct err *e);
 
 /* Poison it: what failed may be half on the disk (V13). @rc and @what are for the text. Returns -EIO. */
 int replica_poison(struct volume_replica *r, struct err *e, int rc, const char *what);

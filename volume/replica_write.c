@@ -104,6 +104,7 @@ int volume_replica_write_state(struct volume_replica *r, const struct volume_sta
 	next.growing = r->state.growing;
 	next.closed = 0;
 	next.history = r->state.history;
+	next.seal = r->state.seal;
 	return replica_put_state(r, &next, e);
 }
 
@@ -253,7 +254,7 @@ int volume_replica_blank(struct volume_replica *r, struct err *e)
 	if (!no_bits)
 		return failed(r, e, -ENOMEM, "blank it");
 	s.lost = true; /* until all is gone: a crash must not leave old blocks without stamps */
-	s.closed = 0;
+	s.closed = s.seal = 0;
 	s.history = r->history;
 	s.active = never;
 	s.incarnation = replica_fresh_incarnation(s.incarnation);
@@ -277,7 +278,7 @@ int volume_replica_accept(struct volume_replica *r, struct err *e)
 	int rc = replica_check_usable(r, e);
 
 	s.lost = false;
-	s.closed = 0;
+	s.closed = s.seal = 0;
 	s.history = r->history;
 	s.incarnation = replica_fresh_incarnation(s.incarnation);
 	return rc < 0 ? rc : replica_put_state(r, &s, e);

@@ -98,10 +98,25 @@ class Moved(harness.ClusterCase):
         to = self.goes_on("till", told)
         self.c.wait_for(lambda: disks.is_whole(self.c, to, "till.root"), 60, "all replicas are in sync again")
 
-    @harness.long_run("an administrator has to help")
     def test_all_after_a_power_cut(self):
-        """A copy that was made while the node ran looks the same. So the files wait for a word, and have everything."""
+        """The seals show that the copies were made afterwards (V35)."""
+        owner = self.create("dark")
+        for i in (1, 2, 3):
+            self.c.kill_node(i)
+        told = disks.last_written(self.c, "dark", owner)
+        for i in (1, 2, 3):
+            self.move(i)
+            self.c.start(i)
+        to = self.goes_on("dark", told)
+        self.assertIn("the copied files on", str(self.c.kedge(to, "events")))
+        self.c.wait_for(lambda: disks.is_whole(self.c, to, "dark.root"), 60, "all replicas are in sync again")
+
+    @harness.long_run("an administrator has to help")
+    def test_all_with_broken_seals(self):
+        """A backup under the running guest breaks the seals. So the files wait for a word, and have everything."""
         owner = self.create("cut")
+        for node in self.c.nodes:
+            subprocess.run(["cp", "-a", node.dir + "/volumes", node.dir + ".backup"], check=True)
         for i in (1, 2, 3):
             self.c.kill_node(i)
         told = disks.last_written(self.c, "cut", owner)

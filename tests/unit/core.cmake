@@ -4,6 +4,7 @@ kedge_test(unit_proto SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_proto.c LINK kedge_
 kedge_test(unit_store SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store.c LINK kedge_store)
 kedge_test(unit_store_level SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_level.c LINK kedge_store)
 kedge_test(unit_store_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_volume.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c LINK kedge_store)
+kedge_test(unit_store_seal SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_seal.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c LINK kedge_store)
 kedge_test(unit_scheduler SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_disks SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_disks.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_settle SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_settle.c LINK kedge_scheduler)

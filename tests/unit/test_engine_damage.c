@@ -174,6 +174,134 @@ static void what_is_forced_away_is_put_aside(void **state)
 	assert_int_equal(access(path, F_OK), -1);
 }
 
+/* ---- V35 ---- */
+
+/* Runs @command in the replica's folder. */
+static void shell(const struct host *h, const char *command)
+{
+	char line[800];
+
+	(void)snprintf(line, sizeof line, "cd '%s/" FOLDER "' && %s", h->dir, command);
+	assert_int_equal(system(line), 0);
+}
+
+/* It serves under a whole seal, and the store would accept any copy that has it. */
+static struct host *sealed(struct lab *lab)
+{
+	struct host *h = &lab->hosts[0];
+
+	start(h);
+	it_is_there(h);
+	assert_int_equal(h->status.seal_state, ENGINE_SEAL_WHOLE);
+	lab->row.has_seals = true;
+	lab->row.seal = h->status.seal;
+	lab->row.seal_state = ENGINE_SEAL_ACCEPTED;
+	store_commit(lab, false);
+	return h;
+}
+
+static void it_waits(struct host *h, enum engine_seal seal)
+{
+	start(h);
+	UNTIL(h->lab, h->status.problem[0] || h->status.incarnation);
+	assert_non_null(strstr(h->status.problem, "are a copy"));
+	assert_int_equal(h->status.seal_state, seal);
+}
+
+static void a_sealed_copy_goes_on_when_the_store_says_so(void **state)
+{
+	struct lab *lab = begin(state);
+	struct host *h = sealed(lab);
+
+	lab->row.grow_to = 2 * DISK_BYTES; /* the engine's own work breaks no seal */
+	lab->row.seal_state = ENGINE_SEAL_WHOLE;
+	store_commit(lab, false);
+	UNTIL(lab, h->status.size == 2 * DISK_BYTES);
+	stop(h);
+	copy_files(h);
+	it_waits(h, ENGINE_SEAL_COPIED);
+	assert_int_equal(h->status.seal, lab->row.seal);
+	lab->row.seal_state = ENGINE_SEAL_ACCEPTED;
+	store_commit(lab, false);
+	UNTIL(lab, h->status.incarnation && lab->members[0].reported != lab->members[0].incarnation);
+	assert_int_not_equal(h->status.seal, lab->row.seal);
+	lab->members[0].incarnation = lab->members[0].reported;
+	lab->row.primary_since = lab->row.vm_epoch = lab->row.cold = lab->row.epoch + 1;
+	store_commit(lab, true);
+	it_is_there(h);
+}
+
+/* The seal first, so that the watch on the data cannot help. */
+static void a_copy_made_in_use_has_no_seal(void **state)
+{
+	struct host *h = sealed(begin(state));
+
+	shell(h, "mkdir ../hot && timeout 10 cp -a seal meta epochs data ../hot");
+	UNTIL(h->lab, h->status.seal_state == ENGINE_SEAL_BROKEN);
+	it_is_there(h);
+	stop(h);
+	shell(h, "mv ../hot/* .");
+	it_waits(h, ENGINE_SEAL_BROKEN);
+}
+
+static void a_copy_begun_in_use_has_no_seal(void **state)
+{
+	struct host *h = sealed(begin(state));
+	struct stat st;
+	char path[256];
+
+	shell(h, "mkdir ../hot && cp -a data ../hot");
+	path_of(h, "/seal", path);
+	UNTIL(h->lab, stat(path, &st) == 0 && st.st_size == 0);
+	stop(h);
+	shell(h, "cp -a seal meta epochs ../hot && mv ../hot/* .");
+	it_waits(h, ENGINE_SEAL_BROKEN);
+}
+
+static void a_copy_of_an_earlier_opening_waits(void **state)
+{
+	struct host *h = &begin(state)->hosts[0];
+
+	shell(h, "cp -a . ../old");
+	stop(sealed(h->lab));
+	shell(h, "mv ../old/* .");
+	it_waits(h, ENGINE_SEAL_COPIED);
+}
+
+static void a_seal_does_not_vouch_for_old_data_beside_it(void **state)
+{
+	struct host *h = &begin(state)->hosts[0];
+
+	shell(h, "cp -a data ../old");
+	stop(sealed(h->lab));
+	shell(h, "mv ../old data");
+	it_waits(h, ENGINE_SEAL_BROKEN);
+	stop(h);
+	copy_files(h);
+	it_waits(h, ENGINE_SEAL_BROKEN);
+}
+
+static void half_a_sealed_copy_waits(void **state)
+{
+	struct host *h = sealed(begin(state));
+
+	stop(h);
+	copy_files(h);
+	cut_short(h);
+	it_waits(h, ENGINE_SEAL_BROKEN);
+}
+
+static void a_replica_that_cannot_be_sealed_is_served(void **state)
+{
+	struct host *h = &begin(state)->hosts[0];
+
+	shell(h, "rm seal && mkdir seal");
+	start(h);
+	it_is_there(h);
+	assert_int_equal(h->status.seal_state, ENGINE_SEAL_BROKEN);
+	assert_int_not_equal(h->status.seal, 0);
+}
+
 /* ---- two: the other one is whole ---- */
 
 static void take_out(struct lab *lab)
@@ -237,6 +365,13 @@ int main(void)
 		ONE(a_damaged_map_is_no_damage_of_the_data),
 		ONE(a_copy_is_used_when_an_administrator_says_so),
 		ONE(what_is_forced_away_is_put_aside),
+		ONE(a_sealed_copy_goes_on_when_the_store_says_so),
+		ONE(a_copy_made_in_use_has_no_seal),
+		ONE(a_copy_begun_in_use_has_no_seal),
+		ONE(a_copy_of_an_earlier_opening_waits),
+		ONE(a_seal_does_not_vouch_for_old_data_beside_it),
+		ONE(half_a_sealed_copy_waits),
+		ONE(a_replica_that_cannot_be_sealed_is_served),
 		TWO(it_is_made_anew),
 		TWO(a_copy_is_kept_until_the_other_is_there),
 	};

@@ -48,6 +48,26 @@ static struct host *begin(void **state)
 	return h;
 }
 
+/* V35: a copy from before the restart would count, and lack what is written now. */
+static void it_waits_until_the_store_knows_the_seal(void **state)
+{
+	struct host *h = begin(state);
+	struct lab *lab = h->lab;
+	unsigned seen = h->n_statuses;
+
+	grant(h, "disk", GEN, clock_boottime() + FAR);
+	lab->row.has_seals = true; /* the level rises: what is open goes on */
+	store_commit(lab, false);
+	UNTIL(lab, h->n_statuses > seen + 1 && h->status.serves);
+	lab->row.seal = h->status.seal;
+	engine_kill(h);
+	UNTIL(lab, h->status.leads && h->status.seal != lab->row.seal);
+	assert_int_equal(guest_open(h, "disk"), -1);
+	lab->row.seal = h->status.seal;
+	store_commit(lab, false);
+	UNTIL(lab, h->status.serves);
+}
+
 static void only_its_own_slot_counts(void **state)
 {
 	struct host *h = begin(state);
@@ -235,6 +255,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_one, tear_down_lab)
 	const struct CMUnitTest tests[] = {
 		TEST(only_its_own_slot_counts),
+		TEST(it_waits_until_the_store_knows_the_seal),
 		TEST(an_idle_connection_ends_with_the_slot),
 		TEST(what_is_asked_too_late_is_not_answered),
 		TEST(answers_that_wait_are_not_sent),

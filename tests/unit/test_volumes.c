@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What a node tells its engine and the cluster of a replica that was given up. Engine, leader and the node's decisions
- * are the test's; the state is a real one. */
+ * What a node tells its engine and the cluster of a replica that was given up or copied. Engine, leader and the node's
+ * decisions are the test's; the state is a real one. */
 #include "host/engine_link.h"
 #include "host/volumes.h"
 #include "tests/unit/store_help.h"
@@ -163,11 +163,9 @@ const struct store_vm *node_find_vm(const struct node *n KEDGE_UNUSED, const cha
 	return store_vm(f.s, name, &vm) ? &vm : NULL;
 }
 
-const struct store_volume *node_disks(const struct node *n KEDGE_UNUSED, const struct store_vm *row KEDGE_UNUSED,
-				      size_t *ret_n)
+const struct store_volume *node_disks(const struct node *n, const struct store_vm *row KEDGE_UNUSED, size_t *ret_n)
 {
-	*ret_n = 0;
-	return NULL;
+	return node_volumes(n, ret_n);
 }
 
 bool node_knows(const struct node *n KEDGE_UNUSED)
@@ -378,6 +376,56 @@ static void what_is_kept_is_left_alone(void **state KEDGE_UNUSED)
 	assert_int_equal(n_submits, 1);
 }
 
+/* ---- V35 ---- */
+
+static void raise_level(void)
+{
+	for (struct command_level c = {2}; c.level <= COMMAND_SEAL_LEVEL; c.level++)
+		assert_int_equal(apply(&f, &command_level_type, &c), 0);
+}
+
+static void seal(uint64_t was, enum engine_seal state)
+{
+	const struct command_volume_seal c = {
+		.id = ID, .node = 1, .was = was, .seal = 7, .state = state, .copy_epoch = 1};
+
+	assert_int_equal(apply(&f, &command_volume_seal_type, &c), 0);
+	volumes_step(volumes);
+}
+
+static void a_seal_waits_for_the_level_and_a_vm_for_the_seal(void **state KEDGE_UNUSED)
+{
+	const struct engine_status status = {.id = ID, .incarnation = 11, .seal = 7, .seal_state = ENGINE_SEAL_WHOLE};
+
+	engine.status(engine.ctx, &status);
+	assert_int_equal(n_submits, 0);
+	assert_true(volumes_seals_are_stored(volumes, NULL));
+	raise_level();
+	engine.status(engine.ctx, &status);
+	answer(false);
+	assert_false(volumes_seals_are_stored(volumes, NULL));
+	engine.status(engine.ctx, &status);
+	assert_string_equal(submitted, "volume.seal");
+	seal(0, ENGINE_SEAL_WHOLE);
+	answer(true);
+	assert_true(volumes_seals_are_stored(volumes, NULL));
+	engine.status(engine.ctx, &status);
+	assert_int_equal(n_submits, 2);
+}
+
+/* A node that has gone back reads the whole log again, and with it what was accepted long ago. */
+static void an_old_state_accepts_no_copy(void **state KEDGE_UNUSED)
+{
+	knows = false;
+	raise_level();
+	seal(0, ENGINE_SEAL_WHOLE);
+	seal(7, ENGINE_SEAL_COPIED);
+	assert_int_equal(row_told.seal_state, ENGINE_SEAL_WHOLE);
+	knows = true;
+	volumes_step(volumes);
+	assert_int_equal(row_told.seal_state, ENGINE_SEAL_ACCEPTED);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -388,6 +436,8 @@ int main(void)
 		T(and_then_no_more),
 		T(the_last_copy_is_not_erased),
 		T(what_is_kept_is_left_alone),
+		T(a_seal_waits_for_the_level_and_a_vm_for_the_seal),
+		T(an_old_state_accepts_no_copy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
