@@ -12,6 +12,9 @@
 #include <unistd.h>
 
 #define HEAD_BYTES      512
+#define SECTOR_BYTES    512
+#define TAR_SUM_AT      148
+#define TAR_SUM_BYTES   8
 #define CHECK_PATIENCE  (300 * USEC_PER_SEC)
 #define QCOW2_DATA_FILE 4 /* bit 2 of the incompatible features */
 #define CHECK_LEAKS     3 /* exit codes of `qemu-img check`: there are clusters that nobody uses */
@@ -135,6 +138,27 @@ static bool is_page(const uint8_t *head, size_t n)
 	return false;
 }
 
+/* Any other answer of a server. A disk may begin with text, too, but it has whole sectors. */
+static bool is_text(const uint8_t *head, size_t n, uint64_t bytes)
+{
+	for (size_t i = 0; i < n; i++)
+		if (head[i] < '\t' || (head[i] > '\r' && head[i] < ' '))
+			return false;
+	return bytes % SECTOR_BYTES != 0;
+}
+
+/* The oldest format has no magic. Its header has its own sum in octal digits, which count as spaces. */
+static bool is_tar(const uint8_t head[HEAD_BYTES])
+{
+	char digits[TAR_SUM_BYTES + 1] = {0};
+	unsigned long sum = 0;
+
+	for (size_t i = 0; i < HEAD_BYTES; i++)
+		sum += i >= TAR_SUM_AT && i < TAR_SUM_AT + TAR_SUM_BYTES ? ' ' : head[i];
+	memcpy(digits, head + TAR_SUM_AT, TAR_SUM_BYTES);
+	return strtoul(digits, NULL, 8) == sum;
+}
+
 static int inspect_raw(int fd, uint64_t bytes, struct image_info *ret, struct err *e)
 {
 	uint64_t end = image_table_end(fd);
@@ -161,6 +185,10 @@ static int inspect_head(const char *path, int fd, const uint8_t *head, size_t n,
 			return err_set(e, -EINVAL, "it is %s", magics[i].what);
 	if (is_page(head, n))
 		return err_set(e, -EINVAL, "it is a web page, no disk: look for the address of the image itself");
+	if (is_text(head, n, bytes))
+		return err_set(e, -EINVAL, "it is text, no disk: look for the address of the image itself");
+	if (is_tar(head))
+		return err_set(e, -EINVAL, "it is a tar archive: unpack it, and add the disk that is in it");
 	return inspect_raw(fd, bytes, ret, e);
 }
 

@@ -233,6 +233,27 @@ static void what_people_take_for_images(void **state)
 	}
 }
 
+static void what_servers_send_instead(void **state)
+{
+	static const char *const texts[] = {"<!-- -->\n<html>", "<h1>Nicht gefunden \xe2\x80\x93</h1>",
+					    "404: Not Found\n", "{\"error\":1}"};
+	char path[IMAGE_PATH_MAX], tar[1024] = "a";
+	struct image_info info;
+	struct err e = {0};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+		put("odd", 0, texts[i], strlen(texts[i]), path);
+		assert_int_equal(image_inspect(path, NULL, &info, &e), -EINVAL);
+		assert_non_null(strstr(e.text, "text"));
+	}
+	put("tar", 0, tar, sizeof tar, path);
+	assert_int_equal(image_inspect(path, NULL, &info, &e), 0);
+	(void)snprintf(tar + 148, 8, "%06o", 'a' + 8 * ' ');
+	put("tar", 0, tar, sizeof tar, path);
+	assert_int_equal(image_inspect(path, NULL, &info, &e), -EINVAL);
+}
+
 /* A partition from sector 2048 on, of so many sectors. */
 static void put_mbr(uint8_t *disk, uint8_t type, uint32_t sectors)
 {
@@ -371,6 +392,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(formats_are_told_apart, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(truncated_is_refused, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(what_people_take_for_images, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(what_servers_send_instead, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_disk_shorter_than_its_partitions, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(backing_files_are_refused, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(no_volume_is_so_large, set_up, tear_down),
