@@ -181,7 +181,7 @@ static void piece_done(struct image_job *j)
 		give_up(im, "the link is gone");
 	} else if (f->state == FETCH_OPENING || image_writer_bytes(f->writer) < f->total) {
 		if (f->state == FETCH_WRITING)
-			im->progress = clock_boottime();
+			im->progress = clock_steady();
 		ask(im);
 	} else {
 		move(f, FETCH_ENDING);

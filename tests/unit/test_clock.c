@@ -1,13 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
- * By how much a clock is wrong, as most voters have it. */
+ * By how much a clock is wrong, as most voters have it; and what the clock of leases counts. */
 #include "base/base.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <time.h>
 
 #include <cmocka.h>
 
 #define DAY (24 * 3600 * (int64_t)USEC_PER_SEC)
+
+static time_t raw = 1000, slewed, slept;
+
+/* In place of the kernel's: no test may slew or suspend its machine. */
+int clock_gettime(clockid_t id, struct timespec *ret)
+{
+	*ret = (struct timespec){.tv_sec = raw + (id == CLOCK_MONOTONIC_RAW ? 0 : slewed) +
+					   (id == CLOCK_BOOTTIME ? slept : 0)};
+	return 0;
+}
+
+static void leases_count_a_suspend_and_no_slew(void **state)
+{
+	usec_t before = clock_steady();
+
+	(void)state;
+	raw += 100;
+	slewed -= 8;
+	assert_int_equal(clock_steady() - before, 100 * USEC_PER_SEC);
+	slept += 50;
+	assert_int_equal(clock_steady() - before, 150 * USEC_PER_SEC);
+}
 
 static void most_are_right(void **state)
 {
@@ -34,6 +57,7 @@ static void two_halves_decide_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(leases_count_a_suspend_and_no_slew),
 		cmocka_unit_test(most_are_right),
 		cmocka_unit_test(two_halves_decide_nothing),
 	};
