@@ -22,6 +22,11 @@
 #define LOG_EVERY       (5 * USEC_PER_SEC)
 #define DIAL_BACK       (3 * USEC_PER_SEC) /* the lower id dials; if none came for so long, the higher one does, too */
 
+/* On a path that loses large packets a handshake times out, or a link ends soon for want of acknowledgements. After so
+ * many of these in a row the next link has the smallest packets. */
+#define STALLS_MAX    2
+#define STALLS_WITHIN (30 * USEC_PER_SEC)
+
 enum attempt_state {
 	ATTEMPT_CONNECTING,
 	ATTEMPT_FAILED,  /* to connect; its handle closes */
@@ -52,6 +57,7 @@ struct peer {
 	struct attempt *attempt;
 	usec_t backoff, next_dial, up_at;
 	usec_t wanted_since; /* a link, or another one */
+	unsigned stalls;
 };
 
 struct bulk_maker {
@@ -174,6 +180,8 @@ static void shake_done(uv_work_t *work, int status)
 		log_failure(m, &a->e, now);
 	if (a->node)
 		back_off(&m->peers[a->node], now);
+	if (a->node && a->rc == -ETIMEDOUT)
+		m->peers[a->node].stalls++;
 	if (a->node && a->rc == 0)
 		m->peers[a->node].next_dial = now + TAKEN_MAX;
 	if (a->rc == 0)
@@ -233,7 +241,7 @@ static void dial(struct bulk_maker *m, node_id_t node, usec_t now)
 	struct attempt *a;
 	int fd;
 
-	if (net_bulk_dial(p->address, m->listen, &fd, NULL) < 0) {
+	if (net_bulk_dial(p->address, m->listen, p->stalls >= STALLS_MAX, &fd, NULL) < 0) {
 		back_off(p, now);
 		return;
 	}
@@ -325,8 +333,10 @@ void bulk_maker_set_up(struct bulk_maker *m, node_id_t node, bool up, bool worn)
 	if (up) {
 		p->up_at = now;
 	} else if (p->up) {
-		if (now >= p->up_at + LASTED)
+		if (now >= p->up_at + LASTED) {
 			p->backoff = BACK_OFF_MIN;
+			p->stalls = now < p->up_at + STALLS_WITHIN ? p->stalls + 1 : 0;
+		}
 		back_off(p, now);
 	}
 	p->up = up;

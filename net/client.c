@@ -110,7 +110,7 @@ static int dial(const char *address, const char *bind_host, usec_t deadline, str
 	fd = socket(to.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return err_set(e, -errno, "make a socket: %s", strerror(errno));
-	net_small_packets(fd);
+	net_small_packets(fd, SEGMENT_BYTES_MIN);
 	rc = bind_host ? bind_to(fd, bind_host, e) : 0;
 	if (rc == 0) {
 		rc = connect(fd, (struct sockaddr *)&to, (socklen_t)address_size(&to)) == 0 ? 0 : -errno;

@@ -13,10 +13,10 @@
 #define SILENT_MAX     (2 * USEC_PER_SEC)
 #define TICK_LATE      (USEC_PER_SEC) /* our own loop stalled: silence proves nothing then */
 #define HANDSHAKE_MAX  (10 * USEC_PER_SEC)
-#define CONNECT_MAX    (USEC_PER_SEC) /* then anew: the kernel repeats a lost SYN after 1, 2, 4 s, ever later */
+#define CONNECT_MAX    SILENT_MAX /* then anew: the kernel repeats a lost SYN after 1 s, and then ever later */
 #define DRAIN_MAX      (5 * USEC_PER_SEC)
 #define REDIAL_MIN     (100 * USEC_PER_MS)
-#define REDIAL_MAX     (500 * USEC_PER_MS) /* with CONNECT_MAX: how long after a cut is healed; cf. LAN_HEAR_MS */
+#define REDIAL_MAX     (500 * USEC_PER_MS) /* and a second: how long after a cut is healed; cf. LAN_HEAR_MS */
 #define READ_BYTES     (64u << 10)
 #define ALIVE_MAX      (USEC_PER_SEC)     /* twice KEEPALIVE: who was heard within it lives */
 #define DIAL_BACK      (3 * USEC_PER_SEC) /* without a link for so long, the higher id dials too */
@@ -170,8 +170,10 @@ void conn_session_closed(struct session *s);
 int net_parse_address(const char *address, struct sockaddr_storage *ret, struct err *e) KEDGE_MUST_CHECK;
 void net_try_free(struct net *net);
 
-/* [any] Packets of this TCP socket are small enough for every network: a VPN or a switch that loses larger ones without
+/* [any] Packets of this TCP socket have at most @bytes of data: a VPN or a switch that loses larger ones without
  * a word would break the links between nodes again and again. Before it connects; the other end heeds it. */
-void net_small_packets(int fd);
+void net_small_packets(int fd, int bytes);
+#define SEGMENT_BYTES_MIN  536  /* a packet of 576 bytes, which every IPv4 host must take */
+#define SEGMENT_BYTES_BULK 1220 /* one of 1280, which IPv6 demands of every network */
 
 #endif

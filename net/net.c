@@ -134,12 +134,8 @@ static void local_cb(uv_stream_t *listener, int status)
 		session_accept(listener->data, listener, true);
 }
 
-#define SEGMENT_BYTES 1220 /* a packet of 1280 bytes, which IPv6 demands of every network */
-
-void net_small_packets(int fd)
+void net_small_packets(int fd, int bytes)
 {
-	static const int bytes = SEGMENT_BYTES;
-
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &bytes, sizeof bytes);
 }
 

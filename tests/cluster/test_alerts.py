@@ -99,7 +99,7 @@ class SlowLinks(harness.ClusterCase):
         """Nobody can lead, and each node says why: which link, what it takes, what is allowed, what to do."""
         self.c.wait_formed()
         for i in (2, 3):
-            cable = self.c.slow_down(i, 200)
+            cable = self.c.slow_down(i, 200 if i == 2 else 600)
             self.addCleanup(cable.wait)
             self.addCleanup(cable.stdout.close)
             self.addCleanup(cable.stdin.close)
@@ -109,6 +109,10 @@ class SlowLinks(harness.ClusterCase):
         self.assertGreater(int(found[1]), 150)
         with open(self.c.node(1).log, encoding="utf-8", errors="replace") as f:
             self.assertIn("the link with node n2 is too slow", f.read())
+        if os.environ.get("KEDGE_TEST_LONG"):  # a new connection, whose round trip takes more than a second
+            self.c.kill(1)
+            self.c.start(1)
+            self.c.wait_for(lambda: "between n1 and n3" in str(self.c.status(1, stale=True)["problems"]), 40, "it is said")
 
 
 class Room(unittest.TestCase):

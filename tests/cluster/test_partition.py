@@ -148,7 +148,7 @@ class Losses(harness.ClusterCase):
         for n in c.nodes: # or the kernel hands over many packets as one
             harness.ip("-n", n.namespace, "link", "set", "eth0", "gso_max_segs", "1")
         rules = ("table bridge vpn {\nchain path {\ntype filter hook forward priority 0\n"
-                 "meta length > 1300 counter drop\n}\n}\n")
+                 "meta length > 700 counter drop\n}\n}\n")
         nft = ["nsenter", "--net=/run/netns/" + c.hub, "nft"]
         subprocess.run([*nft, "-f", "-"], input=rules, text=True, check=True)
         leader = c.leader()
