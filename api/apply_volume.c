@@ -253,7 +253,7 @@ static int check_room(struct api *api, const struct store_volume *old, uint64_t 
 			continue;
 		(void)snprintf(why, sizeof why, "%s has no room: %llu MiB free, %llu MiB more are asked for" FULL,
 			       store_node(api->store, node, &row) ? row.name : "a node",
-			       (unsigned long long)(s.info.disk_free >> 20),
+			       (unsigned long long)(s.unpromised >> 20),
 			       (unsigned long long)(places->bytes[node] >> 20));
 		return refuse(e, where, old->name, why);
 	}
