@@ -69,9 +69,10 @@ struct agent {
 	uint64_t checkpointed; /* store_applied() then */
 	uint64_t wal_moved;    /* store_wal_bytes() then */
 	usec_t next_clock;
-	bool clock_logged; /* an entry that sets the time back is in flight */
-	bool leading;      /* as last logged */
-	bool is_locked;    /* this process is the folder's agent */
+	bool clock_logged;   /* an entry that sets the time back is in flight */
+	bool clock_is_wrong; /* as last logged */
+	bool leading;        /* as last logged */
+	bool is_locked;      /* this process is the folder's agent */
 	bool stopping;
 	unsigned closing;
 };

@@ -1,11 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The time that entries are stamped with: that of most voters, not of a leader without a battery. If an earlier
- * leader's clock was ahead, it goes back. */
+ * leader's clock was ahead, it goes back. A leader counts elapsed time, and logs each jump, so that no token ends by
+ * one. */
 #include "agent/agent.h"
+
+#include <stdlib.h>
 
 #define LOOK_EVERY (3 * USEC_PER_SEC) /* all nodes have told their clocks anew since the last correction */
 
-/* How far is this node's clock behind that of most voters? False: too few have told theirs. */
+static int64_t behind_own(void)
+{
+	return (int64_t)(clock_wall() - clock_cluster());
+}
+
+static bool differs(int64_t by)
+{
+	return llabs(by) > (int64_t)CLOCK_DIFFERS;
+}
+
+/* How far is the cluster's time behind that of most voters? False: too few have told theirs. */
 static bool behind_most(struct agent *agent, int64_t *ret)
 {
 	struct node_peer_status s;
@@ -22,7 +35,7 @@ static bool behind_most(struct agent *agent, int64_t *ret)
 		voters++;
 		node_peer_status(agent->node, node, &s);
 		if (node == agent->config.id)
-			behind[n++] = (int64_t)(clock_wall() - clock_cluster());
+			behind[n++] = behind_own();
 		else if (s.lease && s.info.wall)
 			behind[n++] = s.ahead;
 	}
@@ -37,38 +50,60 @@ static void told(void *ctx, int status, const struct store_result *result)
 	((struct agent *)ctx)->clock_logged = false;
 }
 
-static void set_back(struct agent *agent)
+static void propose(struct agent *agent, uint32_t level, const struct message_type *type, const void *body)
 {
-	const struct command_clock c = {.wall = clock_cluster()};
-	const struct command_head head = {.level = 3, .wall = c.wall, .actor = "leader", .bodies = 1};
+	const struct command_head head = {.level = level, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct buf entry = {0};
 
 	command_begin(&head, &entry);
-	message_encode(&command_clock_type, &c, &entry);
+	message_encode(type, body, &entry);
 	agent->clock_logged = consensus_propose(agent->consensus, entry.data, entry.len, told, agent) == 0;
 	buf_free(&entry);
 }
 
+/* This node's own clock where most voters agree with it: theirs were read a while ago. */
+static int64_t correction(struct agent *agent, int64_t behind)
+{
+	int64_t own = behind_own();
+	bool is_wrong = differs(own - behind);
+
+	if (is_wrong && !agent->clock_is_wrong)
+		log_warning("this node's clock is wrong by %lld s, as most voters have it: is there a time server?",
+			    (long long)(own - behind) / (long long)USEC_PER_SEC);
+	agent->clock_is_wrong = is_wrong;
+	if (is_wrong)
+		return differs(behind) ? behind : 0;
+	return llabs(own) > (int64_t)USEC_PER_SEC ? own : 0;
+}
+
+/* A new leader's first correction is no jump of the cluster's time: its own was wrong. */
+static void correct(struct agent *agent, int64_t more, bool is_first)
+{
+	bool steps = !is_first && store_level(agent->store) >= COMMAND_CLOCK_STEP_LEVEL;
+	struct command_clock_step step = {.from = clock_cluster()};
+	struct store_cluster cluster = {0};
+
+	step.to = step.from + (usec_t)more;
+	clock_correct(more);
+	store_cluster(agent->store, &cluster);
+	if (steps && (more || store_has_expired_tokens(agent->store, step.from)))
+		propose(agent, COMMAND_CLOCK_STEP_LEVEL, &command_clock_step_type, &step);
+	else if (cluster.wall > step.to + CLOCK_DIFFERS)
+		propose(agent, 3, &command_clock_type, &(struct command_clock){.wall = step.to});
+}
+
 void clock_step(struct agent *agent)
 {
-	struct store_cluster cluster = {0};
 	usec_t now = clock_boottime();
-	int64_t more;
+	int64_t behind;
 
-	if (!node_leads(agent->node)) {
+	if (!node_leads(agent->node) || store_level(agent->store) < 3) {
+		clock_correct(behind_own()); /* the leader is told this node's own clock */
 		agent->next_clock = 0;
 		return;
 	}
-	if (now < agent->next_clock || agent->clock_logged || store_level(agent->store) < 3 ||
-	    !behind_most(agent, &more))
+	if (now < agent->next_clock || agent->clock_logged || !behind_most(agent, &behind))
 		return;
+	correct(agent, correction(agent, behind), agent->next_clock == 0);
 	agent->next_clock = now + LOOK_EVERY;
-	if (more > (int64_t)CLOCK_DIFFERS || more < -(int64_t)CLOCK_DIFFERS) {
-		log_warning("this node's clock is wrong by %lld s, as most voters have it: is there a time server?",
-			    (long long)((int64_t)(clock_wall() - clock_cluster()) - more) / (long long)USEC_PER_SEC);
-		clock_correct(more);
-	}
-	store_cluster(agent->store, &cluster);
-	if (cluster.wall > clock_cluster() + CLOCK_DIFFERS)
-		set_back(agent);
 }

@@ -69,16 +69,19 @@ void clock_format(usec_t wall, char *ret, size_t size)
 	(void)snprintf(ret, size, "%s.%03uZ", day, (unsigned)(wall / USEC_PER_MS % 1000));
 }
 
-static int64_t correction;
+static usec_t offset; /* from clock_boottime(), modulo 2^64; 0: not known yet */
 
 usec_t clock_cluster(void)
 {
-	return (usec_t)((int64_t)clock_wall() + correction);
+	if (offset == 0)
+		offset = clock_wall() - clock_boottime();
+	return clock_boottime() + offset;
 }
 
 void clock_correct(int64_t more)
 {
-	correction += more;
+	CHECK(offset != 0);
+	offset += (usec_t)more;
 }
 
 static int compare(const void *a, const void *b)

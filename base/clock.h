@@ -21,8 +21,8 @@ usec_t clock_steady(void);
 /* [any] Wall clock since 1970, for display and for entries the leader stamps. May jump; never decides anything. */
 usec_t clock_wall(void);
 
-/* [loop] The same as most voters have it: what entries are stamped with. Until the leader's own clock is known to be
- * wrong it is clock_wall(). */
+/* [loop] The same as most voters have it: what entries are stamped with. It begins as clock_wall(), counts elapsed
+ * time, and jumps only by clock_correct(). */
 usec_t clock_cluster(void);
 /* [loop] Correct it by @more. */
 void clock_correct(int64_t more);

@@ -55,6 +55,7 @@ static void gained(struct node *n, const struct consensus_view *raft)
 	node_volumes_gained(n);
 	for (size_t i = 0; i <= NODES_MAX; i++) {
 		n->leader_nodes[i].silent_since = 0;
+		n->leader_nodes[i].info.wall = 0; /* clocks are compared afresh */
 		n->leader_nodes[i].was_sound = n->leader_nodes[i].was_unsound = false;
 	}
 	*t = (struct term_ctx){n, raft->term};

@@ -77,6 +77,7 @@ union body {
 	struct command_node_renew node_renew;
 	struct command_node_address node_address;
 	struct command_clock clock;
+	struct command_clock_step clock_step;
 	struct command_volume_seal volume_seal;
 };
 
@@ -123,6 +124,7 @@ APPLY(vm_answers)
 APPLY(node_renew)
 APPLY(node_address)
 APPLY(clock)
+APPLY(clock_step)
 APPLY(volume_seal)
 #undef APPLY
 
@@ -168,6 +170,7 @@ static const struct applier {
 	{&command_node_renew_type, apply_node_renew},
 	{&command_node_address_type, apply_node_address},
 	{&command_clock_type, apply_clock},
+	{&command_clock_step_type, apply_clock_step},
 	{&command_volume_seal_type, apply_volume_seal},
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The time of the cluster goes back, after a leader whose clock was ahead. */
+ * The time of the cluster goes back after a leader whose clock was ahead, or follows clocks that were set. */
 #include "store/internal.h"
 
 /* What was noted at a time that is not there yet happened now at the latest. */
@@ -29,4 +29,21 @@ void store_apply_clock(struct store *s, const struct command_clock *c, struct st
 	store_event_add(s, "cluster", "",
 			"its time was %llu s ahead, by a node whose clock was wrong, and is right again",
 			(unsigned long long)(ahead / USEC_PER_SEC));
+}
+
+void store_apply_clock_step(struct store *s, const struct command_clock_step *c, struct store_result *r)
+{
+	if (s->level < COMMAND_CLOCK_STEP_LEVEL) {
+		store_refuse(r, PROTO_E_CONFLICT, "the cluster's level is %u", s->level);
+		return;
+	}
+	CHECK(sql_run(&s->q, "DELETE FROM tokens WHERE expires <= ?", "u", c->from) == 0);
+	if (c->from == c->to)
+		return;
+	CHECK(sql_run(&s->q, "UPDATE tokens SET expires = expires - ? + ?", "uu", c->from, c->to) == 0);
+	CHECK(sql_run(&s->q, "UPDATE sessions SET last = last - ? + ?", "uu", c->from, c->to) == 0);
+	bring_back(s, c->to);
+	s->wall = c->to;
+	store_event_add(s, "cluster", "", "its time moves by %+lld s, with the clocks of most voters",
+			(long long)(c->to - c->from) / (long long)USEC_PER_SEC);
 }

@@ -59,7 +59,8 @@ void store_apply_node_add(struct store *s, const struct command_node_add *c, str
 
 void store_apply_token_add(struct store *s, const struct command_token_add *c, struct store_result *r)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM tokens WHERE expires < ?", "u", s->wall) == 0);
+	if (s->level < COMMAND_CLOCK_STEP_LEVEL) /* since then only a leader that has checked its clock does it */
+		CHECK(sql_run(&s->q, "DELETE FROM tokens WHERE expires < ?", "u", s->wall) == 0);
 	if (sql_run(&s->q, "INSERT INTO tokens VALUES(?,?,?,?,0)", "sssu", c->id, c->secret, c->role, c->expires) < 0)
 		store_refuse(r, PROTO_E_EXISTS, "a token with this id exists");
 	else if (s->level >= 2)

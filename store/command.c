@@ -209,6 +209,11 @@ static const struct message_field command_clock_fields[] = {F(U64, wall)};
 TYPE(command_clock, COMMAND_CLOCK);
 #undef T
 
+#define T struct command_clock_step
+static const struct message_field command_clock_step_fields[] = {F(U64, from), F(U64, to)};
+TYPE(command_clock_step, COMMAND_CLOCK_STEP);
+#undef T
+
 #define T struct command_alert
 static const struct message_field command_alert_fields[] = {F(STR, key), F(U32, severity), F(STR, object), F(STR, text),
 							    F(BOOL, over)};

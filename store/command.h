@@ -48,6 +48,7 @@ enum command_id {
 	COMMAND_NODE_ADDRESS,
 	COMMAND_CLOCK,
 	COMMAND_VOLUME_SEAL,
+	COMMAND_CLOCK_STEP,
 };
 
 struct command_head {
@@ -333,6 +334,14 @@ struct command_clock {
 	uint64_t wall;
 };
 
+#define COMMAND_CLOCK_STEP_LEVEL 5
+
+/* The time of the cluster jumps @from one reading @to another, or stays. Tokens that have expired go for good; the
+ * others, and sessions, keep their age. */
+struct command_clock_step {
+	uint64_t from, to;
+};
+
 /* Not while a volume is being filled from it. */
 struct command_image_rm {
 	char name[NAME_BYTES_MAX];
@@ -377,7 +386,7 @@ extern const struct message_type command_head_type, command_genesis_type, comman
 	command_image_held_type, command_vm_files_type, command_volume_image_type, command_volume_filled_type,
 	command_volume_grow_type, command_vm_end_type, command_node_engine_type, command_node_remove_type,
 	command_level_type, command_alert_type, command_spec_type, command_vm_answers_type, command_node_renew_type,
-	command_node_address_type, command_clock_type, command_volume_seal_type;
+	command_node_address_type, command_clock_type, command_volume_seal_type, command_clock_step_type;
 
 /* [any] Start an entry: encode @head (bodies must be right) into @ret; append the bodies by message_encode(). */
 void command_begin(const struct command_head *head, struct buf *ret);

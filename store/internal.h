@@ -60,6 +60,7 @@ void store_apply_vm_files(struct store *s, const struct command_vm_files *c, str
 void store_apply_volume_image(struct store *s, const struct command_volume_image *c, struct store_result *r);
 void store_apply_vm_end(struct store *s, const struct command_vm_end *c, struct store_result *r);
 void store_apply_clock(struct store *s, const struct command_clock *c, struct store_result *r);
+void store_apply_clock_step(struct store *s, const struct command_clock_step *c, struct store_result *r);
 void store_apply_node_renew(struct store *s, const struct command_node_renew *c, struct store_result *r);
 void store_apply_node_address(struct store *s, const struct command_node_address *c, struct store_result *r);
 void store_apply_node_engine(struct store *s, const struct command_node_engine *c, struct store_result *r);

@@ -153,6 +153,16 @@ bool store_token(struct store *s, const char *id, uint64_t wall, struct command_
 	return found;
 }
 
+bool store_has_expired_tokens(struct store *s, uint64_t wall)
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT 1 FROM tokens WHERE expires <= ? LIMIT 1", "u", wall);
+	bool found = false;
+
+	while (sql_row(&s->q, st))
+		found = true;
+	return found;
+}
+
 size_t store_events(struct store *s, uint64_t after, struct store_event *ret, size_t max)
 {
 	sqlite3_stmt *st =

@@ -275,6 +275,8 @@ size_t store_vms_saying(struct store *s, const char *field, char (*ret)[NAME_BYT
 size_t store_network_vms(struct store *s, const char *network, char (*ret)[NAME_BYTES_MAX], size_t max);
 /* A token that can be used at @wall: not used, not expired. */
 bool store_token(struct store *s, const char *id, uint64_t wall, struct command_token_add *ret);
+/* [loop] Is there one that has expired by @wall? */
+bool store_has_expired_tokens(struct store *s, uint64_t wall);
 /* In the order of their keys. */
 size_t store_alerts(struct store *s, struct store_alert *ret, size_t max);
 /* Events with an id above @after, oldest first. */

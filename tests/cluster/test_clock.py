@@ -4,27 +4,43 @@
 import datetime
 import os
 import subprocess
+from unittest import mock
 
 import harness
 
-# Preloaded, it makes a process believe that it is three days later, as on a machine without a battery.
+# Preloaded, it puts a process's clock ahead by as many hours as the file AHEAD has bytes.
 AHEAD = """#define _GNU_SOURCE
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 int clock_gettime(clockid_t clock, struct timespec *ret)
 {
 	long rc = syscall(SYS_clock_gettime, clock, ret);
-	if (clock == CLOCK_REALTIME)
-		ret->tv_sec += 3 * 24 * 3600;
+	struct stat st;
+	if (clock == CLOCK_REALTIME && stat(AHEAD, &st) == 0)
+		ret->tv_sec += st.st_size * 3600;
 	return (int)rc;
 }
 """
 
 
-class Ahead(harness.ClusterCase):
-    nodes = 1
+class Clocks(harness.ClusterCase):
     spare = 1
+
+    def set_clock(self, i, hours):
+        with open(self.c.node(i).dir + ".ahead", "ab") as f:
+            f.truncate(hours)
+
+    def restart(self, i, hours):
+        path = self.c.node(i).dir + ".ahead"
+        self.c.kill_node(i)
+        self.set_clock(i, hours)
+        subprocess.run(["cc", "-shared", "-fPIC", '-DAHEAD="%s"' % path, "-o", path + ".so", "-xc", "-"], input=AHEAD,
+                       text=True, check=True)
+        with mock.patch.dict(os.environ, LD_PRELOAD=path + ".so"):
+            self.c.start(i)
+        self.c.wait_for(lambda: self.c.status(i)["quorum"], 20, "it is back")
 
     def newest(self):
         """Hours from now to the last event."""
@@ -32,24 +48,49 @@ class Ahead(harness.ClusterCase):
         then = datetime.datetime.fromisoformat(last.replace("Z", "+00:00"))
         return (then - datetime.datetime.now(datetime.timezone.utc)).total_seconds() / 3600
 
+    def wait_ahead(self, hours):
+        self.c.wait_for(lambda: self.c.token(1) and abs(self.newest() - hours) < 1, 15, "the time is %d h ahead" % hours)
+
+
+class Alone(Clocks):
+    nodes = 1
+
     def test_the_time_comes_back(self):
+        """At a start, and by steps while it runs. Tokens end by the time that has passed."""
         c = self.c
-        preload = c.root + "/ahead.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", preload, "-xc", "-"], input=AHEAD, text=True, check=True)
-        c.kill_node(1)
-        os.environ["LD_PRELOAD"] = preload
-        try:
-            c.start(1)
-        finally:
-            del os.environ["LD_PRELOAD"]
-        c.wait_for(lambda: c.status(1)["quorum"], 20, "it is back")
-        c.apply(1, c.vm_yaml("later", run=False))
-        self.assertGreater(self.newest(), 71)
-        c.kill_node(1)
-        c.start(1)
-        c.wait_for(lambda: c.status(1)["quorum"], 20, "it is back, with the right time")
+        self.restart(1, 72)
+        self.wait_ahead(72)
+        self.restart(1, 0)
         c.wait_for(lambda: abs(self.newest()) < 1, 10, "events have the right time")
-        c.join(2, c.token(1))
+        lasting = c.token(1)
+        self.set_clock(1, 2)
+        self.wait_ahead(2)
+        short = c.token(1, "--expires", "1s")
+        c.holds_for(lambda: c.token(1), 1.2, "the token's second passes")
+        self.set_clock(1, 0)
+        self.wait_ahead(0)
+        self.assertNotEqual(c.join(2, short, check=False).returncode, 0, "an expired token stays expired")
+        c.join(2, lasting)
+
+
+class Three(Clocks):
+    @harness.long_run("a node alone has most of it")
+    def test_most_voters_decide(self):
+        c = self.c
+        for i in (1, 2, 3):
+            c.wait_formed()
+            self.restart(i, 0)
+        c.wait_formed()
+        c.holds_for(c.is_formed, 4, "the leader compares the clocks")
+        leader, token = c.leader(), c.token(1)
+        self.set_clock(leader, 72)
+        c.holds_for(lambda: c.token(1) and abs(self.newest()) < 1, 5, "the leader's clock alone moves nothing")
+        self.set_clock(leader % 3 + 1, 72)
+        self.wait_ahead(72)
+        for i in (1, 2, 3):
+            self.set_clock(i, 0)
+        self.wait_ahead(0)
+        c.join(4, token)
 
 
 if __name__ == "__main__":

@@ -467,12 +467,42 @@ static void the_time_goes_back(void **state)
 	assert_int_equal(code_of(f, &command_clock_type, &back), PROTO_E_CONFLICT);
 }
 
+static void tokens_and_sessions_keep_their_age_over_a_step(void **state)
+{
+	const struct command_token_add over = {.id = "a", .expires = 100}, open = {.id = "b", .expires = 150};
+	const struct command_clock_step forth = {.from = 100, .to = 9000}, back = {.from = 9010, .to = 20};
+	struct fixture *f = *state;
+	struct command_token_add token;
+	sqlite3_stmt *st;
+	uint64_t last = 0;
+
+	for (uint32_t level = 2; level <= COMMAND_CLOCK_STEP_LEVEL; level++) {
+		assert_int_equal(code_of(f, &command_clock_step_type, &forth), PROTO_E_CONFLICT);
+		assert_int_equal(rise(f, level), 0);
+	}
+	assert_int_equal(code_of(f, &command_token_add_type, &open), 0);
+	f->s->wall = 5000; /* by a leader that has not compared its clock yet */
+	assert_int_equal(code_of(f, &command_token_add_type, &over), 0);
+	assert_int_equal(sql_run(&f->s->q, "INSERT INTO sessions VALUES(77, 95, 1)", ""), 0);
+	assert_true(store_has_expired_tokens(f->s, 100));
+	assert_int_equal(code_of(f, &command_clock_step_type, &forth), 0);
+	assert_int_equal(code_of(f, &command_clock_step_type, &back), 0);
+	assert_false(store_token(f->s, "a", 0, &token));
+	assert_true(store_token(f->s, "b", 20, &token));
+	assert_int_equal(token.expires, 60);
+	st = sql_query(&f->s->q, "SELECT last FROM sessions WHERE id = 77", "");
+	while (sql_row(&f->s->q, st))
+		last = sql_u64(st, 0);
+	assert_int_equal(last, 5);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		TEST(a_newer_entry_stops),
 		TEST(the_time_goes_back),
+		TEST(tokens_and_sessions_keep_their_age_over_a_step),
 		TEST(the_level_rises_by_one),
 		TEST(networks),
 		TEST(a_newer_file_is_left_alone),
