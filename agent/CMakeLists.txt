@@ -4,6 +4,7 @@ kedge_program(kedged SOURCES
   config.c
   folder.c
   founding.c
+  hung.c
   kedged.c
   level.c
   out.c

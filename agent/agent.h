@@ -22,6 +22,13 @@ struct own;
 
 enum founding { FOUNDING_OVER, FOUNDING_DUE, FOUNDING_LOGGED };
 
+/* The last probe of the disk. */
+struct hung {
+	uv_work_t work;
+	usec_t since;
+	bool is_probing;
+};
+
 struct agent {
 	uv_loop_t loop;
 	char **argv;
@@ -43,6 +50,7 @@ struct agent {
 	struct logs *logs;
 	struct cards *cards;
 	struct refusals refusals;
+	struct hung hung;
 	struct buf ca_cert, ca_key; /* ca_key is empty on a node without it */
 	char ca_fingerprint[65];
 	uint64_t peers_known; /* store_changes() when the links were last set up */
@@ -69,7 +77,7 @@ struct agent {
 	uint64_t checkpointed; /* store_applied() then */
 	uint64_t wal_moved;    /* store_wal_bytes() then */
 	usec_t next_clock;
-	bool clock_logged;   /* an entry that sets the time back is in flight */
+	bool clock_logged;   /* an entry that sets the time is in flight */
 	bool clock_is_wrong; /* as last logged */
 	bool leading;        /* as last logged */
 	bool is_locked;      /* this process is the folder's agent */
@@ -187,10 +195,19 @@ void folder_care(struct agent *agent, const char *path);
 
 /* Before either is opened: both need some. */
 void reserve_open(const struct agent *agent);
+/* Is the disk too full for a log with files of the usual size? */
+bool reserve_is_needed(const struct agent *agent);
 /* Was there no room, and is there some now? */
 bool reserve_helps(const struct agent *agent);
+/* The same after a start that failed with @e. */
+bool reserve_helps_start(const struct agent *agent, const struct err *e);
 /* Once per turn. */
 void reserve_step(struct agent *agent, usec_t now);
+
+/* ---- hung.c: a disk that does not answer ---- */
+
+/* About once a second. True: it hangs. */
+bool hung_step(struct agent *agent, usec_t now);
 
 /* ---- slow.c: links that are too slow for the timing profile ---- */
 

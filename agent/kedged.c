@@ -99,6 +99,7 @@ static void info_step(struct agent *agent, usec_t now)
 		info.hash_version = STORE_HASH_VERSION;
 	hash_step(agent);
 	slow_info(agent, &info);
+	info.disk_hangs = hung_step(agent, now);
 	memcpy(info.other_name, agent->other_name, sizeof info.other_name);
 	node_set_info(agent->node, &info);
 	cards_problems(agent->cards, &networks);
@@ -324,6 +325,7 @@ static int open_consensus(struct agent *agent, struct err *e)
 					  .timing = agent->config.timing,
 					  .store = agent->store,
 					  .dir = dir,
+					  .is_cramped = reserve_is_needed(agent),
 					  .loop = &agent->loop};
 	const struct consensus_callbacks cb = {
 		.ctx = agent, .send = raft_send_cb, .fatal = agent_fatal, .speaks = speaks_cb, .server = server_cb};
@@ -486,6 +488,8 @@ static int run(char **argv, const char *path, bool only_check)
 	CHECK(uv_loop_init(&agent.loop) == 0);
 	if (start(&agent, &e) < 0) {
 		log_error("%s", e.text);
+		if (reserve_helps_start(&agent, &e))
+			agent_again(&agent);
 		return 1;
 	}
 	(void)uv_run(&agent.loop, UV_RUN_DEFAULT);

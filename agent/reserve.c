@@ -2,7 +2,9 @@
  * Room for log and state on a disk that others have filled: a file, `reserve`, that is made while there is room, and
  * made smaller when there is none. Volumes leave some room anyway; guests' consoles and other programs do not.
  *
- * It is given back in pieces, not faster than one a second, so that whoever fills the disk does not get all of it. */
+ * Whoever fills the disk takes each byte that comes free. So only a quarter is released unasked, for libvirt's files
+ * and the like. The rest goes to writes of log and state that have just failed, each as much as it needs
+ * (room_retry()). */
 #include "agent/agent.h"
 
 #include <errno.h>
@@ -13,9 +15,10 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define PIECE       (16LL << 20) /* two files of libraft's log */
+#define RESERVE_MIN (16LL << 20)
+#define PIECE       (1LL << 20)
 #define LOW         (12ULL << 20)
-#define START_NEEDS (24ULL << 20) /* libraft opens its log, and makes the next files */
+#define START_NEEDS (32ULL << 20) /* libraft opens its log, and makes the next files */
 #define LOOK_EVERY  USEC_PER_SEC
 #define MAKE_EVERY  (10 * USEC_PER_SEC)
 
@@ -36,31 +39,50 @@ static off_t size_of(const char *path)
 	return stat(path, &st) == 0 ? st.st_size : 0;
 }
 
-/* False: there is nothing left to give. */
-static bool give(const struct agent *agent)
+static off_t wanted_on(const struct room_size *room)
 {
-	char path[PATH_BYTES_MAX + 32];
-	off_t size;
+	off_t kept = (off_t)room_kept(room->total);
 
-	folder_path(agent, "reserve", path);
-	size = size_of(path);
-	if (size == 0 || truncate(path, size > PIECE ? size - PIECE : 0) < 0)
-		return false;
-	log_warning("%s is full: log and state get %lld MiB of their reserve, %lld MiB are left: make room",
-		    agent->config.dir, (long long)(size > PIECE ? PIECE : size) >> 20,
-		    (long long)(size > PIECE ? size - PIECE : 0) >> 20);
-	return true;
+	return kept < RESERVE_MIN ? RESERVE_MIN : kept;
 }
 
-void reserve_open(const struct agent *agent)
+static void release_quarter(const struct agent *agent)
 {
-	while (free_for_us(agent) < START_NEEDS && give(agent))
-		;
+	char path[PATH_BYTES_MAX + 32];
+	struct room_size room;
+	off_t more;
+
+	folder_path(agent, "reserve", path);
+	more = room_look(agent->config.dir, &room) ? size_of(path) - wanted_on(&room) / 4 * 3 : 0;
+	if (more > 0 && room_release((uint64_t)more))
+		log_warning("%s is full: log and state live on their reserve: make room", agent->config.dir);
 }
 
 bool reserve_helps(const struct agent *agent)
 {
-	return free_for_us(agent) < LOW && give(agent);
+	return free_for_us(agent) < LOW && room_release(PIECE);
+}
+
+/* On xfs and btrfs even an empty file needs room. libraft and SQLite tell of that in words alone. */
+bool reserve_helps_start(const struct agent *agent, const struct err *e)
+{
+	return (strcasestr(e->text, "no space") || strstr(e->text, "open state")) && reserve_helps(agent);
+}
+
+bool reserve_is_needed(const struct agent *agent)
+{
+	return free_for_us(agent) < START_NEEDS;
+}
+
+void reserve_open(const struct agent *agent)
+{
+	char path[PATH_BYTES_MAX + 32];
+
+	folder_path(agent, "reserve", path);
+	room_set_reserve(path);
+	store_use_reserve();
+	if (free_for_us(agent) < LOW)
+		release_quarter(agent);
 }
 
 /* [worker] Only while as much again stays free. */
@@ -75,15 +97,16 @@ static void make_work(uv_work_t *work)
 	folder_path(agent, "reserve", path);
 	if (!room_look(agent->config.dir, &room))
 		return;
-	wanted = (off_t)room_kept(room.total);
-	wanted = wanted < PIECE ? PIECE : wanted;
+	wanted = wanted_on(&room);
 	has = size_of(path);
 	if (has >= wanted || room.free < 2 * (uint64_t)wanted + room_kept(room.total))
 		return;
 	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return;
-	if (fallocate(fd, 0, has, wanted - has) < 0 && errno != EOPNOTSUPP && errno != ENOSPC)
+	while (has < wanted && fallocate(fd, 0, has, wanted - has < PIECE ? wanted - has : PIECE) == 0)
+		has += PIECE; /* btrfs frees only whole extents */
+	if (has < wanted && errno != EOPNOTSUPP && errno != ENOSPC)
 		log_warning("%s cannot be made, ignoring: %s", path, strerror(errno));
 	(void)close(fd);
 }
@@ -100,7 +123,7 @@ void reserve_step(struct agent *agent, usec_t now)
 		return;
 	agent->next_reserve = now + LOOK_EVERY;
 	if (free_for_us(agent) < LOW) {
-		(void)give(agent);
+		release_quarter(agent);
 		agent->next_making = now + MAKE_EVERY;
 		return;
 	}

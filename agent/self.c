@@ -75,7 +75,7 @@ static void mark_of(const char *path, char ret[MARK_BYTES])
 			       (long long)x.stx_btime.tv_sec, x.stx_btime.tv_nsec, (unsigned long long)machine(false));
 }
 
-/* file_replace() writes into the file that is made here. */
+/* file_replace_vital() writes into the file that is made here. */
 static int write_file(const struct agent *agent, const struct buf *content, struct err *e)
 {
 	char path[PATH_BYTES_MAX + 32], aside[PATH_BYTES_MAX + 40], mark[MARK_BYTES];
@@ -92,7 +92,7 @@ static int write_file(const struct agent *agent, const struct buf *content, stru
 	mark_of(aside, mark);
 	buf_append(&all, mark, sizeof mark);
 	buf_append(&all, content->data, content->len);
-	rc = file_replace(path, all.data, all.len, 0600, e);
+	rc = file_replace_vital(path, all.data, all.len, 0600, e);
 	buf_free(&all);
 	return rc;
 }

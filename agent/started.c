@@ -15,7 +15,8 @@ static void save_cb(uv_work_t *work)
 	char path[PATH_BYTES_MAX + 32];
 
 	folder_path(agent, "started", path);
-	agent->started_rc = file_replace(path, agent->started.data, agent->started.len, 0600, &agent->started_error);
+	agent->started_rc =
+		file_replace_vital(path, agent->started.data, agent->started.len, 0600, &agent->started_error);
 }
 
 static void saved_cb(uv_work_t *work, int status)

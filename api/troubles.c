@@ -125,6 +125,10 @@ static void find_of_node(struct list *l, const struct store_node *node, const st
 	if (v.status.info.has_engine)
 		find_of_room(l, node, &v.status);
 	node_peer_status(l->api->node, node->node, &told);
+	if (told.info.disk_hangs)
+		add(l, "hung", node->name, ALERT_CRITICAL,
+		    "node %s: its disk hangs, and its guests may stand still: repair the disk, or switch the node off",
+		    node->name);
 	if (told.info.other_name[0])
 		add(l, "name", node->name, ALERT_WARNING,
 		    "node %s: its kedge.conf calls it %s, which does not count: a node keeps its name. Write name = %s "

@@ -3,6 +3,7 @@
 #include "base/file.h"
 
 #include "base/limits.h"
+#include "base/room.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -60,14 +61,17 @@ static int write_aside(const char *path, const void *p, size_t n, unsigned mode)
 	return rc;
 }
 
-int file_replace(const char *path, const void *p, size_t n, unsigned mode, struct err *e)
+static int replace(const char *path, const void *p, size_t n, unsigned mode, bool is_vital, struct err *e)
 {
+	unsigned tries = 0;
 	char aside[PATH_BYTES_MAX];
 	int rc;
 
 	if ((size_t)snprintf(aside, sizeof aside, "%s.new", path) >= sizeof aside)
 		return err_set(e, -ENAMETOOLONG, "write '%s': path too long", path);
-	rc = write_aside(aside, p, n, mode);
+	do
+		rc = write_aside(aside, p, n, mode);
+	while (is_vital && room_retry(rc, n, &tries));
 	if (rc == 0 && rename(aside, path) < 0)
 		rc = -errno;
 	if (rc == 0)
@@ -76,6 +80,16 @@ int file_replace(const char *path, const void *p, size_t n, unsigned mode, struc
 		return 0;
 	(void)unlink(aside);
 	return err_set(e, rc, "write '%s': %s", path, strerror(-rc));
+}
+
+int file_replace(const char *path, const void *p, size_t n, unsigned mode, struct err *e)
+{
+	return replace(path, p, n, mode, false, e);
+}
+
+int file_replace_vital(const char *path, const void *p, size_t n, unsigned mode, struct err *e)
+{
+	return replace(path, p, n, mode, true, e);
 }
 
 int file_read(const char *path, size_t bytes_max, struct buf *ret, struct err *e)

@@ -10,6 +10,9 @@
  * After any crash the old or the new content is there. Blocks on the disk. Returns 0 or a negative errno. */
 int file_replace(const char *path, const void *p, size_t n, unsigned mode, struct err *e) KEDGE_MUST_CHECK;
 
+/* [worker] The same for a file without which the node cannot run: it may use the reserve (base/room.h). */
+int file_replace_vital(const char *path, const void *p, size_t n, unsigned mode, struct err *e) KEDGE_MUST_CHECK;
+
 /* [worker] Append the content of @path to @ret. -EFBIG above @bytes_max, -ENOENT when it is not there. */
 int file_read(const char *path, size_t bytes_max, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
 

@@ -15,4 +15,14 @@ bool room_look(const char *path, struct room_size *ret);
 /* [any] What volumes leave free on a file system of @total bytes. */
 uint64_t room_kept(uint64_t total);
 
+/* [any] This process takes from the file @path when its disk is full. Once, before there are threads. */
+void room_set_reserve(const char *path);
+
+/* [any] Make the reserve smaller by @bytes, or empty. False: there is nothing left. */
+bool room_release(uint64_t bytes);
+
+/* [any] A write of @bytes has ended with @rc. True: it lacked room, the reserve has given that much, try again at
+ * once. Others may be quicker, so @tries, 0 at first, counts the attempts. */
+bool room_retry(int rc, uint64_t bytes, unsigned *tries);
+
 #endif

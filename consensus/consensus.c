@@ -10,6 +10,7 @@
 
 #define SNAPSHOT_THRESHOLD 8192
 #define SNAPSHOT_TRAILING  4096
+#define CAPACITY_MIN_KIB   512 /* of empty log files at most voters. libraft wants more than a cramped node has */
 #define INFLIGHT_ENTRIES   512
 
 static struct consensus *of_io(struct raft_io *io)
@@ -126,6 +127,7 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	raft_set_heartbeat_timeout(&c->raft, config->timing->heartbeat_ms);
 	raft_set_max_inflight_entries(&c->raft, INFLIGHT_ENTRIES);
 	consensus_set_snapshot_threshold(c, SNAPSHOT_THRESHOLD, SNAPSHOT_TRAILING);
+	raft_set_capacity_threshold(&c->raft, CAPACITY_MIN_KIB);
 	*ret = c;
 	return 0;
 }

@@ -22,6 +22,7 @@ struct consensus_config {
 	const struct timing *timing;
 	struct store *store;
 	const char *dir; /* of the log; must exist */
+	bool is_cramped; /* its disk is nearly full: the log gets small files */
 	struct uv_loop_s *loop;
 };
 

@@ -2,9 +2,28 @@
  * The log on disk, by libraft's own uv backend; its transport is a dummy, for the messages travel on our links. */
 #include "consensus/internal.h"
 
+#include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <raft/uv.h>
 #include <stdlib.h>
+
+#define CRAMPED_SEGMENT_BYTES (1u << 20) /* libraft makes three at each start, of 8 MiB otherwise */
+
+/* libraft allocates each file by this call before it writes, and has no hook for a full disk. So this takes the place
+ * of the C library's, and adds the reserve. */
+int posix_fallocate(int fd, off_t at, off_t bytes)
+{
+	int (*allocate)(int, off64_t, off64_t) = dlsym(RTLD_NEXT, "posix_fallocate64");
+	unsigned tries = 0;
+	int error;
+
+	CHECK(allocate != NULL);
+	do
+		error = allocate(fd, at, bytes);
+	while (room_retry(-error, (uint64_t)bytes, &tries));
+	return error;
+}
 
 struct disk {
 	struct raft_io io;
@@ -71,6 +90,8 @@ int consensus_open(const struct consensus_config *config, const struct consensus
 	}
 	/* Else a corrupt tail is silently renamed away, and a voter forgets what it acknowledged. */
 	raft_uv_set_auto_recovery(&d->io, false);
+	if (config->is_cramped)
+		raft_uv_set_segment_size(&d->io, CRAMPED_SEGMENT_BYTES);
 	rv = consensus_open_on(config, cb, &d->io, disk_closed, ret, e);
 	if (rv < 0)
 		disk_closed(&d->io);

@@ -67,7 +67,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U64, home_free),
 							     F(U32, slow_node),
 							     F(U32, slow_us),
-							     F(STR, other_name)};
+							     F(STR, other_name),
+							     F(BOOL, disk_hangs)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

@@ -116,6 +116,7 @@ struct peer_node_info {
 	uint32_t slow_node;        /* the link with it is too slow, and the slowest there; 0: none is */
 	uint32_t slow_us;          /* a round trip */
 	char other_name[NAME_BYTES_MAX]; /* that its kedge.conf gives it; "": that of the cluster */
+	bool disk_hangs;
 };
 
 /* What the owner sees of an instance. */

@@ -56,7 +56,7 @@ void store_mark(const char *path)
 	char now[MARK_BYTES_MAX], file[PATH_BYTES_MAX + 16];
 
 	(void)snprintf(file, sizeof file, "%s" MARK, path);
-	if (path[0] != ':' && mark_of(path, now) && file_replace(file, now, strlen(now), 0600, NULL) < 0)
+	if (path[0] != ':' && mark_of(path, now) && file_replace_vital(file, now, strlen(now), 0600, NULL) < 0)
 		return; /* an older mark does not fit, and the state is made anew */
 }
 

@@ -184,6 +184,9 @@ void store_commit(struct store *s);
 void store_hold(struct store *s);
 void store_let_go(struct store *s);
 
+/* [any] All stores of this process may use its reserve (base/room.h). Before the first one is opened. */
+void store_use_reserve(void);
+
 /* [loop] How long the write-ahead log is: a checkpoint is due from STORE_WAL_LONG on. It never exceeds 64 MiB. */
 #define STORE_WAL_LONG (8u << 20)
 uint64_t store_wal_bytes(const struct store *s);

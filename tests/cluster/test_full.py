@@ -3,12 +3,22 @@
 """Disks that fill: what volumes were promised is counted, log and state keep their room, and room heals it all."""
 import os
 import re
+import signal
 import subprocess
+import sys
 
 import disks
 import harness
 
 MIB = 1 << 20
+GREEDY = """import sys, time
+with open(sys.argv[1], "ab", 0) as f:
+    while True:
+        try:
+            f.write(bytes(4096))
+        except OSError:
+            time.sleep(0.02)
+"""
 
 
 class SmallDisks(harness.Cluster):
@@ -50,22 +60,46 @@ class Full(harness.ClusterCase):
         self.addCleanup(writer.kill)
         return writer
 
+    @harness.long_run("a disk counts as hung after 20 s")
+    def test_a_disk_hangs(self):
+        """An idle node writes nothing, and would not notice."""
+        c = self.c
+        c.wait_formed()
+        i = c.leader() % 3 + 1
+        subprocess.run(["fsfreeze", "-f", c.node(i).dir], check=True)
+        try:
+            c.wait_for(lambda: "node n%d: its disk hangs" % i in str(c.status(i % 3 + 1)["problems"]), 40, "it is said")
+        finally:
+            subprocess.run(["fsfreeze", "-u", c.node(i).dir], check=True)
+        c.wait_for(lambda: "hangs" not in str(c.status(1)["problems"]), 20, "it is over")
+
     def test_others_fill_a_disk(self):
-        """To the last byte: log and state have their reserve, also at a start."""
+        """To the last byte, and each byte that comes free: log and state have their reserve, also at a start."""
         c = self.c
         c.wait_formed()
         reserve, filler = (c.node(3).dir + "/" + name for name in ("reserve", "filler"))
         c.wait_for(lambda: os.path.exists(reserve) and os.path.getsize(reserve) >= 16 * MIB, 20, "there is a reserve")
         subprocess.run(["dd", "if=/dev/zero", "of=" + filler, "bs=64k"], stderr=subprocess.DEVNULL, check=False)
         self.addCleanup(lambda: os.path.exists(filler) and os.unlink(filler))
-        c.kill(3)
-        c.start(3)
-        c.wait_for(lambda: c.command(3, "status", check=False).returncode == 0, 20, "it starts")
+        writer = subprocess.Popen([sys.executable, "-c", GREEDY, filler])
+        self.addCleanup(writer.wait)
+        self.addCleanup(writer.kill)
+        c.holds_for(lambda: os.path.getsize(reserve) >= 8 * MIB, 3, "the writer does not get the reserve")
+        for end in (signal.SIGTERM, signal.SIGKILL):
+            c.node(3).kedged.send_signal(end)
+            c.node(3).kedged.wait(20)
+            c.wait_for(lambda: os.statvfs(filler).f_bavail == 0, 10, "the disk is full")
+            c.start(3)
+            c.wait_for(lambda: c.command(3, "status", check=False).returncode == 0, 20, "it starts")
         for i in range(20):
             c.apply(3, "kind: network\nname: net%d\nuplink: kt0\nvlan: %d\n" % (i, 100 + i))
         for i in range(20):
             c.command(3, "delete", "network", "net%d" % i)
         self.assertEqual(c.agent(3), c.node(3).kedged.pid, "it still runs")
+        applied = c.status(1)["applied"]
+        c.wait_for(lambda: c.status(3, stale=True)["applied"] >= applied, 10, "it has all changes")
+        writer.kill()
+        writer.wait()
         os.unlink(filler)
         c.wait_for(lambda: os.path.getsize(reserve) >= 16 * MIB, 20, "the reserve is there again")
 
@@ -76,6 +110,8 @@ class Full(harness.ClusterCase):
         done = self.create("b", check=False)
         self.assertNotEqual(done.returncode, 0, "no room is promised twice")
         self.assertIn("overcommit", done.stderr)
+        done = c.apply(1, "kind: volume\nname: a\nsize: 400MiB\nreplicas: 3\n", False)
+        self.assertLess(int(re.search(r"(\d+) MiB free, 200 MiB more", done.stderr)[1]), 200, "nor to a disk that grows")
         c.restart_with("volumes", "overcommit", "200%")
         c.wait_formed()
         c.wait_for(lambda: self.create("b", check=False).returncode == 0, 20, "unless the nodes allow it")

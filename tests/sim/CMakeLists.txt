@@ -1,7 +1,7 @@
 # The simulator compiles the decision code once more, with the planted bugs in it.
 set(decision_sources)
 foreach(f
-    base/buf.c base/check.c base/clock.c base/crc32c.c base/err.c base/file.c base/log.c base/name.c base/random.c base/text.c base/timing.c
+    base/buf.c base/check.c base/clock.c base/crc32c.c base/err.c base/file.c base/log.c base/name.c base/random.c base/room.c base/text.c base/timing.c
     proto/engine.c proto/error.c proto/json.c proto/member.c proto/message.c proto/pack.c proto/peer.c proto/unpack.c
     store/apply.c store/apply_address.c store/apply_alert.c store/apply_clock.c store/apply_disk.c store/apply_export.c store/apply_image.c store/apply_node.c store/apply_remove.c store/apply_seal.c store/apply_spec.c store/apply_vm.c store/apply_volume.c store/command.c store/level.c store/look.c store/query.c
     store/query_image.c store/query_volume.c store/schema.c store/session.c
