@@ -138,13 +138,18 @@ static bool is_page(const uint8_t *head, size_t n)
 	return false;
 }
 
-/* Any other answer of a server. A disk may begin with text, too, but it has whole sectors. */
+/* Any other answer of a server: markup, JSON, or a status code. A disk may begin with text, too, but it has whole
+ * sectors. */
 static bool is_text(const uint8_t *head, size_t n, uint64_t bytes)
 {
+	size_t at = 0;
+
 	for (size_t i = 0; i < n; i++)
 		if (head[i] < '\t' || (head[i] > '\r' && head[i] < ' '))
 			return false;
-	return bytes % SECTOR_BYTES != 0;
+	while (at < n && (head[at] <= ' ' || head[at] > '~')) /* spaces, a byte order mark */
+		at++;
+	return at < n && strchr("<{[45", head[at]) && bytes % SECTOR_BYTES != 0;
 }
 
 /* The oldest format has no magic. Its header has its own sum in octal digits, which count as spaces. */
