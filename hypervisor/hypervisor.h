@@ -66,7 +66,8 @@ struct hypervisor_vm {
 	struct hypervisor_disk disks[VM_DISKS_MAX];
 	struct hypervisor_cards cards;
 	char seed[PATH_BYTES_MAX]; /* a file with a disk for cloud-init, the last one, read-only; or "". start() removes
-				    * it as soon as QEMU has it open: other guests' QEMUs may have the same user */
+				    * it as soon as QEMU has it open, unless QEMU is root: other guests' QEMUs may have
+				    * the same user */
 };
 
 enum hypervisor_event_kind {

@@ -147,6 +147,16 @@ static bool let_read_files(const struct hypervisor *h, const struct hypervisor_v
 	       (let_read(h, vm->kernel, ev) && let_read(h, vm->initrd, ev) && let_read(h, vm->seed, ev));
 }
 
+/* From such a QEMU no file can be hidden. */
+static bool runs_as_root(pid_t pid)
+{
+	char path[32];
+	struct stat st;
+
+	(void)snprintf(path, sizeof path, "/proc/%d", (int)pid);
+	return pid > 0 && stat(path, &st) == 0 && st.st_uid == 0;
+}
+
 /* Paused from its first instruction on (L13); the test driver cannot. False: @ev says why not. */
 static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
 {
@@ -175,7 +185,7 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, struct 
 	if (!dom)
 		hypervisor_error(ev->text, sizeof ev->text);
 	free(xml);
-	if (vm->seed[0])
+	if (vm->seed[0] && !(dom && runs_as_root(job_pid(h, vm->name))))
 		(void)unlink(vm->seed);
 	if (!dom)
 		return false;
