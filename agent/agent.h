@@ -77,10 +77,11 @@ struct agent {
 	uint64_t checkpointed; /* store_applied() then */
 	uint64_t wal_moved;    /* store_wal_bytes() then */
 	usec_t next_clock;
-	bool clock_logged;   /* an entry that sets the time is in flight */
-	bool clock_is_wrong; /* as last logged */
-	bool leading;        /* as last logged */
-	bool is_locked;      /* this process is the folder's agent */
+	bool clock_logged;     /* an entry that sets the time is in flight */
+	bool clock_is_checked; /* most voters have agreed on the time since this node leads */
+	bool clock_is_wrong;   /* as last logged */
+	bool leading;          /* as last logged */
+	bool is_locked;        /* this process is the folder's agent */
 	bool stopping;
 	unsigned closing;
 };

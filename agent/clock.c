@@ -19,7 +19,7 @@ static bool differs(int64_t by)
 }
 
 /* How far is the cluster's time behind that of most voters? False: too few have told theirs. */
-static bool behind_most(struct agent *agent, int64_t *ret)
+static bool behind_most(struct agent *agent, int64_t *ret, bool *ret_is_split)
 {
 	struct node_peer_status s;
 	struct consensus_view raft;
@@ -40,6 +40,7 @@ static bool behind_most(struct agent *agent, int64_t *ret)
 			behind[n++] = s.ahead;
 	}
 	*ret = clock_median(behind, n);
+	*ret_is_split = clock_is_split(behind, n);
 	return n > voters / 2;
 }
 
@@ -77,9 +78,9 @@ static int64_t correction(struct agent *agent, int64_t behind)
 }
 
 /* A new leader's first correction is no jump of the cluster's time: its own was wrong. */
-static void correct(struct agent *agent, int64_t more, bool is_first)
+static void correct(struct agent *agent, int64_t more)
 {
-	bool steps = !is_first && store_level(agent->store) >= COMMAND_CLOCK_STEP_LEVEL;
+	bool steps = agent->clock_is_checked && store_level(agent->store) >= COMMAND_CLOCK_STEP_LEVEL;
 	struct command_clock_step step = {.from = clock_cluster()};
 	struct store_cluster cluster = {0};
 
@@ -90,20 +91,26 @@ static void correct(struct agent *agent, int64_t more, bool is_first)
 		propose(agent, COMMAND_CLOCK_STEP_LEVEL, &command_clock_step_type, &step);
 	else if (cluster.wall > step.to + CLOCK_DIFFERS)
 		propose(agent, 3, &command_clock_type, &(struct command_clock){.wall = step.to});
+	if (steps && !agent->clock_logged)
+		clock_correct(-more); /* no jump without its entry: the next look tries again */
 }
 
 void clock_step(struct agent *agent)
 {
 	usec_t now = clock_boottime();
 	int64_t behind;
+	bool is_split;
 
 	if (!node_leads(agent->node) || store_level(agent->store) < 3) {
 		clock_correct(behind_own()); /* the leader is told this node's own clock */
 		agent->next_clock = 0;
+		agent->clock_is_checked = false;
 		return;
 	}
-	if (now < agent->next_clock || agent->clock_logged || !behind_most(agent, &behind))
+	if (now < agent->next_clock || agent->clock_logged || !behind_most(agent, &behind, &is_split))
 		return;
-	correct(agent, correction(agent, behind), agent->next_clock == 0);
+	if (!is_split || agent->next_clock) /* at first, the voter that decides may be about to tell */
+		correct(agent, correction(agent, behind));
+	agent->clock_is_checked |= !is_split;
 	agent->next_clock = now + LOOK_EVERY;
 }

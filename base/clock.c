@@ -91,12 +91,15 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+bool clock_is_split(const int64_t *behind, size_t n)
+{
+	return n > 0 && n % 2 == 0 && behind[n / 2] - behind[n / 2 - 1] > (int64_t)CLOCK_DIFFERS;
+}
+
 int64_t clock_median(int64_t *behind, size_t n)
 {
 	if (n == 0)
 		return 0;
 	qsort(behind, n, sizeof *behind, compare);
-	if (n % 2 == 0 && behind[n / 2] - behind[n / 2 - 1] > (int64_t)CLOCK_DIFFERS)
-		return 0;
-	return behind[n / 2];
+	return clock_is_split(behind, n) ? 0 : behind[n / 2];
 }

@@ -30,6 +30,8 @@ void clock_correct(int64_t more);
 /* [any] By how much shall a clock be corrected, if it is behind those of @n voters, itself included, by @behind each?
  * By the median; where two halves differ, nobody knows. Sorts @behind. */
 int64_t clock_median(int64_t *behind, size_t n);
+/* [any] Do the two halves of the sorted @behind differ? */
+bool clock_is_split(const int64_t *behind, size_t n);
 
 /* [any] Write @wall as RFC 3339 in UTC, "2026-01-02T03:04:05.678Z", into @ret (at least 32 bytes). */
 void clock_format(usec_t wall, char *ret, size_t size);

@@ -90,6 +90,16 @@ class Three(Clocks):
         for i in (1, 2, 3):
             self.set_clock(i, 0)
         self.wait_ahead(0)
+        for n, i in enumerate(i for i in (1, 2, 3) if i != leader):  # whoever leads next is wrong, and nobody agrees
+            self.set_clock(i, 24 + 24 * n)
+        c.kill_node(leader)
+        c.wait_for(lambda: c.token(leader % 3 + 1), 20, "another node leads")
+        c.holds_for(lambda: c.token(leader % 3 + 1), 7, "it looks at the clocks")
+        for i in (1, 2, 3):
+            self.set_clock(i, 0)
+        c.start(leader)
+        c.wait_formed()
+        self.wait_ahead(0)
         c.join(4, token)
 
 
