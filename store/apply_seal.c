@@ -18,6 +18,8 @@ static bool may_go_on(const struct store_volume *v, const struct store_replica *
 	for (size_t i = 0; i < v->n_members; i++) {
 		const struct store_replica *m = &v->members[i];
 
+		if (m->seal.copy_epoch > copy->seal.copy_epoch)
+			return false;
 		if ((m->in_sync || m->seal.synced_epoch >= copy->seal.copy_epoch) && m->seal.state < ENGINE_SEAL_COPIED)
 			return false;
 	}

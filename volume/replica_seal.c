@@ -101,6 +101,8 @@ bool volume_replica_is_sealed_copy(struct volume_replica *r, struct volume_copy 
 
 	if (!r->state.lost || !has_copied_seal(r) || replica_check_sizes(r, NULL) < 0 || fstat(r->data, &st) < 0)
 		return false;
+	if (r->state.active.epoch != r->state.promised.epoch) /* it was being brought up to date (V21) */
+		return false;
 	*ret = (struct volume_copy){.seal = r->state.seal,
 				    .epoch = r->state.promised.epoch,
 				    .wall = st.st_mtime > 0 ? (usec_t)st.st_mtime * USEC_PER_SEC : 0};

@@ -354,6 +354,23 @@ static void a_copy_is_kept_until_the_other_is_there(void **state)
 	UNTIL(lab, store_is_in_sync(lab, 2));
 }
 
+static void a_copy_of_one_that_joins_proves_nothing(void **state)
+{
+	struct lab *lab = begin(state);
+	struct host *b = &lab->hosts[1];
+
+	take_out(lab);
+	lab->is_mute = true;
+	lab->last = (struct engine_propose){0};
+	start(&lab->hosts[0]);
+	start(b);
+	UNTIL(lab, lab->last.node == 2); /* its ADD */
+	stop(&lab->hosts[0]);
+	stop(b);
+	copy_files(b);
+	it_waits(b, ENGINE_SEAL_BROKEN);
+}
+
 #define ONE(f) cmocka_unit_test_setup_teardown(f, set_up_one, tear_down_lab)
 #define TWO(f) cmocka_unit_test_setup_teardown(f, set_up_two, tear_down_lab)
 
@@ -372,6 +389,7 @@ int main(void)
 		ONE(a_seal_does_not_vouch_for_old_data_beside_it),
 		ONE(half_a_sealed_copy_waits),
 		ONE(a_replica_that_cannot_be_sealed_is_served),
+		TWO(a_copy_of_one_that_joins_proves_nothing),
 		TWO(it_is_made_anew),
 		TWO(a_copy_is_kept_until_the_other_is_there),
 	};

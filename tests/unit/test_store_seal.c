@@ -86,6 +86,14 @@ static void copies_go_on_when_all_in_sync_are_copies(void **state KEDGE_UNUSED)
 	assert_int_equal(state_of(2), ENGINE_SEAL_ACCEPTED);
 }
 
+static void an_older_copy_does_not_go_on_beside_a_newer_one(void **state KEDGE_UNUSED)
+{
+	assert_int_equal(copied(1, 1), 0);
+	assert_int_equal(copied(2, 2), 0);
+	assert_int_equal(state_of(1), ENGINE_SEAL_COPIED);
+	assert_int_equal(state_of(2), ENGINE_SEAL_ACCEPTED);
+}
+
 static void a_later_opening_voids_a_copy(void **state KEDGE_UNUSED)
 {
 	assert_int_equal(seal(1, 1, 9, ENGINE_SEAL_WHOLE), 0);
@@ -108,7 +116,7 @@ static void a_replica_that_was_stale_before_is_not_waited_for(void **state KEDGE
 	assert_int_equal(state_of(1), ENGINE_SEAL_ACCEPTED);
 }
 
-/* The leader chose node 2 before its engine had found the copy. */
+/* Node 2 was chosen, and lost power before it led. */
 static void a_takeover_does_not_hide_the_original(void **state KEDGE_UNUSED)
 {
 	const struct command_volume_takeover c = {.id = ID, .epoch = 2, .node = 2};
@@ -127,6 +135,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		T(copies_go_on_when_all_in_sync_are_copies),
+		T(an_older_copy_does_not_go_on_beside_a_newer_one),
 		T(a_later_opening_voids_a_copy),
 		T(a_broken_seal_stays_broken),
 		T(a_replica_that_was_stale_before_is_not_waited_for),
