@@ -220,6 +220,14 @@ static struct scheduler_disk view_of(const struct store_volume *v, const struct 
 	return d;
 }
 
+/* The row may call a replica good whose node has just come back with other files. To let it lead would put the absent
+ * primary out of sync, which may have the only data (P6). */
+static void doubt_unopened(struct scheduler_disk *d)
+{
+	for (size_t i = 0; i < d->n_replicas; i++)
+		d->replicas[i].broken |= d->replicas[i].closed && d->replicas[i].node != d->primary;
+}
+
 /* COLD_WAIT counts while nothing but the silence of others keeps a volume from serving. */
 void node_disks_view(struct node *n, const struct scheduler_view *view)
 {
@@ -227,6 +235,8 @@ void node_disks_view(struct node *n, const struct scheduler_view *view)
 		struct leader_volume *m = memory_of(n, &n->volumes[i]);
 		struct scheduler_disk d = view_of(&n->volumes[i], m);
 
+		if (!node_lease_is_fresh(n, d.primary))
+			doubt_unopened(&d);
 		if (!scheduler_waits_for_silent(view, &d))
 			m->silent_since = 0;
 		else if (m->silent_since == 0)

@@ -31,8 +31,8 @@ class Moved(harness.ClusterCase):
         self.end(i, "kedge-vol")
         self.c.kill_node(i)
 
-    def move(self, i):
-        path = self.c.node(i).dir
+    def move(self, i, part=""):
+        path = self.c.node(i).dir + part
         subprocess.run(["cp", "-a", path, path + ".larger"], check=True)
         shutil.rmtree(path)
         os.rename(path + ".larger", path)
@@ -86,6 +86,7 @@ class Moved(harness.ClusterCase):
         said = subprocess.run([harness.BUILD + "/kedge-vol", "--inspect", folder, "--json"], capture_output=True, check=True)
         return json.loads(said.stdout)["intents_set"] == 0
 
+    @harness.long_run("the power cut, and the moved replicas of the volume tests, have most of it")
     def test_all_after_an_orderly_stop(self):
         """Everything goes on by itself."""
         owner = self.create("till")
@@ -110,6 +111,24 @@ class Moved(harness.ClusterCase):
         to = self.goes_on("dark", told)
         self.assertIn("the copied files on", str(self.c.kedge(to, "events")))
         self.c.wait_for(lambda: disks.is_whole(self.c, to, "dark.root"), 60, "all replicas are in sync again")
+
+    @harness.long_run("the power cut of all has most of it")
+    def test_the_original_comes_late(self):
+        """The copy is up first. It must not take the volume from the node that has its own files."""
+        owner = self.create("slow")
+        other = next(self.c.node(n).number for n in disks.in_sync(self.c, 1, "slow.root") if n != "n%d" % owner)
+        third = 6 - owner - other
+        for i in (third, owner, other):
+            self.c.kill_node(i)
+        told = disks.last_written(self.c, "slow", owner)
+        self.move(other, "/volumes")
+        for i in (third, other):
+            self.c.start(i)
+        self.c.wait_for(lambda: "are a copy" in str(disks.volume(self.c, third, "slow.root")), 30, "the copy is found")
+        self.c.holds_for(lambda: disks.volume(self.c, third, "slow.root")["primary"] == "n%d" % owner, 4, "it waits")
+        self.c.start(owner)
+        self.goes_on("slow", told)
+        self.c.wait_for(lambda: disks.is_whole(self.c, owner, "slow.root"), 60, "all replicas are in sync again")
 
     @harness.long_run("an administrator has to help")
     def test_all_with_broken_seals(self):

@@ -29,6 +29,7 @@ static struct host *leader(struct world *w)
 
 /* ---- what engines tell the leader, and what becomes of a replica that is given up ---- */
 
+/* In other histories all replicas are said to be open, as by a status that is old: the leader must bear that, too. */
 void sim_acts_engines(struct world *w, unsigned node)
 {
 	struct buf all = {0};
@@ -36,7 +37,7 @@ void sim_acts_engines(struct world *w, unsigned node)
 	for (unsigned i = 0; i < SIM_VMS; i++) {
 		struct engine_status s = {.incarnation = 1};
 
-		if (!w->volumes[i].s.nodes[node].up)
+		if (w->acts && !w->volumes[i].s.nodes[node].up)
 			continue;
 		memcpy(s.id, w->volumes[i].id, sizeof s.id);
 		message_encode(&engine_status_type, &s, &all);

@@ -208,6 +208,8 @@ static void set_info(struct world *w, struct host *h)
 	info.engine_unsound = is_unsound(w, h->id);
 	info.has_engine = w->acts;
 	node_set_info(h->node, &info);
+	if (w->disks && !w->acts)
+		sim_acts_engines(w, h->id);
 }
 
 static void poll_event(struct world *w, struct event *e)
