@@ -201,6 +201,7 @@ class Flapping(DiskCase):
     def test_two_replicas(self):
         self.flaps_are_borne("flap", 2)
 
+    @harness.long_run("the simulator lets replicas part and meet, too")
     def test_three_replicas(self):
         self.flaps_are_borne("sway", 3)
 

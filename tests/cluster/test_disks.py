@@ -427,6 +427,7 @@ class Loss(DiskCase):
 class Replicas(DiskCase):
     """How many there are, and where."""
 
+    @harness.long_run("Resync and Removed have most of it")
     def test_more_and_fewer(self):
         owner = self.create("grow")
         self.c.apply(owner, self.c.vm_yaml("grow", extra=disk_yaml(replicas=3)))

@@ -40,6 +40,7 @@ class Failover(harness.ClusterCase):
         row = self.c.vm(i, vm)
         return row["state"], row["node"]
 
+    @harness.long_run("leader and owner die together, and test_disks.py kills an owner")
     def test_node_of_a_vm_dies(self):
         owner = self.create("till")
         before = self.c.console("till", owner)[-1].boot

@@ -87,6 +87,7 @@ class Guard(harness.ClusterCase):
         self.assertEqual(self.c.snapshot(self.vm, self.owner)[0], before)
         self.assertGreater(self.c.snapshot(self.vm, self.owner)[1], count)
 
+    @harness.long_run("test_agent_hangs has most of it")
     def test_agent_stays_dead(self):
         self.c.kill(self.owner)
         to = self.taken_over()

@@ -231,6 +231,7 @@ class Kernels(ImageCase):
         self.c.wait_formed()
         self.delete("mover")
 
+    @harness.long_run("images that rot have most of it")
     def test_damaged_where_it_starts(self):
         """All copies but one are damaged while the guest is stopped: wherever it starts, the good one is had."""
         owner = self.create("picky")
@@ -262,14 +263,10 @@ class Kernels(ImageCase):
         return "%s/run/%s.cidata" % (self.c.node(i).dir, vm)
 
     def check_seed(self, vm, i, user_data, uuid):
-        """Only the guest's QEMU has the disk: the file lost its name when that had opened it."""
-        path, open_files = self.seed(vm, i), "/proc/%d/fd/" % self.c.qemu(vm, i).pid
-        self.assertFalse(os.path.exists(path))
-        held = [open_files + fd for fd in os.listdir(open_files) if os.readlink(open_files + fd) == path + " (deleted)"]
-        self.assertTrue(held, "QEMU has the disk")
+        """QEMU is root here, so the file stays. tests/install.py checks that it goes otherwise."""
+        path = self.seed(vm, i)
+        self.assertEqual(os.stat(path).st_mode & 0o007, 0)
         folder = tempfile.mkdtemp(dir=self.c.root)
-        path = folder + ".iso"
-        shutil.copyfile(held[0], path)
         subprocess.run(["cmake", "-E", "tar", "xf", path], check=True, cwd=folder, timeout=10) # it reads ISO 9660
         found = {name.lower().split(".")[0]: open(os.path.join(folder, name), encoding="utf-8").read()
                  for name in os.listdir(folder)}

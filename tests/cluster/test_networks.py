@@ -101,6 +101,7 @@ class Networks(Shop):
         c.wait_for(lambda: self.pings(c.node(node).namespace, address), 20, "and its old node finds it where it is")
         self.assertNotIn("kedge till", self.run_in(c.node(node).namespace, "ip", "link").stdout, "nothing is left there")
 
+    @harness.long_run("test_a_machine_of_the_lan has most of it")
     def test_a_silent_guest_that_is_cut_off(self):
         """It has a static address and speaks only when asked. The frozen one answers nobody."""
         c = self.c
