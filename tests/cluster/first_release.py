@@ -2,6 +2,7 @@
 """The programs of the first release, built from the repository's own history: what is upgraded from, for ever."""
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -12,9 +13,11 @@ import harness
 
 COMMIT = "e93ec8afb14597df5abebd30b6957b7fb82ac7e9"
 PREVIOUS = "bd67d0c8e8a3993a466842415b85db53284f861f"
-RELEASES = (COMMIT, PREVIOUS)
+LEVEL_6 = "4469fb91e50b039bd745ace00751b5b5c62bb75a"
+RELEASES = (COMMIT, PREVIOUS, LEVEL_6)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
-LATER_PROGRAMS = ("kedge-firewall", "kedge-worker")
+LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
+LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate")
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
@@ -28,7 +31,8 @@ def _run(*argv, **kwargs):
 def folder(commit=COMMIT):
     """Where they are; they are built at the first call, which takes a minute on two cores."""
     built = os.path.join(ROOT, "build", "release-" + commit[:7])
-    if all(os.path.exists(os.path.join(built, name)) for name in PROGRAMS):
+    programs = PROGRAMS + (LEVEL_6_PROGRAMS if commit == LEVEL_6 else ())
+    if all(os.path.exists(os.path.join(built, name)) for name in programs):
         return built
     if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit], capture_output=True, check=False).returncode != 0:
         raise unittest.SkipTest("this copy of the repository has no history: clone it whole")
@@ -38,9 +42,9 @@ def folder(commit=COMMIT):
     archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, check=True).stdout
     _run("tar", "-x", "-C", source, input=archive)
     _run("cmake", "-S", source, "-B", source + "/build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
-    _run("cmake", "--build", source + "/build", "--target", *[name.replace(".so", "") for name in PROGRAMS])
+    _run("cmake", "--build", source + "/build", "--target", *[name.replace(".so", "") for name in programs])
     os.makedirs(built, exist_ok=True)
-    for name in PROGRAMS:
+    for name in programs:
         shutil.copy2(os.path.join(source, "build", name), os.path.join(built, name))
     shutil.rmtree(source)
     return built
@@ -58,6 +62,11 @@ class Cluster(harness.Cluster):
             install(node, folder(commit))
         with mock.patch.object(harness, "BUILD", folder(commit)):
             self.form()
+
+
+def current_level():
+    """The cluster feature level that the programs under test reach."""
+    return int(re.search(r"#define CLUSTER_LEVEL (\d+)", pathlib.Path(ROOT, "base/version.h").read_text("utf-8"))[1])
 
 
 def install(node, source):

@@ -29,8 +29,8 @@ def fake(node, program, *args):
     return p
 
 
-def fake_qemu(node, vm):
-    return fake(node, "qemu-system-x86_64", "-name", "guest=%s,debug-threads=on" % vm)
+def fake_qemu(node, vm, *args):
+    return fake(node, "qemu-system-x86_64", "-name", "guest=%s,debug-threads=on" % vm, *args)
 
 
 def write_line(node, vm, count, boot="0123abcd"):
@@ -163,6 +163,30 @@ class WitnessControls(Bare):
             return self.c.witness.violations
 
         self.c.wait_for(is_seen, 5, "the witness sees it")
+
+    def migrate(self):
+        """The guest's last line on n1 is followed immediately by its first on n2. Both processes remain."""
+        source = self.run_fake(1)
+        self.started.append(fake_qemu(self.c.node(2), "x", "-incoming", "defer"))
+        for node in self.c.nodes:
+            write_line(node, "x", 0)  # the witness only notes the size of a new file
+        self.sampled()
+        write_line(self.c.node(1), "x", 1)
+        write_line(self.c.node(2), "x", 2)
+        self.sampled()
+        self.c.witness.check()
+        return source
+
+    def test_sees_the_source_execute_after_a_migration(self):
+        self.migrate()
+        time.sleep(witness.SAME_TIME_S)
+        write_line(self.c.node(1), "x", 2)
+        self.c.wait_for(lambda: "after it has migrated" in self.c.witness.violations[0], 5, "the witness sees it")
+
+    def test_sees_a_start_beside_a_migrated_guest(self):
+        self.migrate().kill()
+        self.run_fake(1)
+        self.c.wait_for(lambda: "runs as" in self.c.witness.violations[0], 5, "the witness sees it")
 
     def test_bears_one_console_after_the_other(self):
         for i in (1, 2):

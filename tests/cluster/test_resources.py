@@ -282,7 +282,7 @@ class Upgrade(Requests):
         self.assertEqual(self.definitions(), before)
         for i in (1, 2, 3):
             self.restart(i, "1s")
-        self.c.wait_for(lambda: self.agree(6), 90, "level 6")
+        self.c.wait_for(lambda: self.agree(first_release.current_level()), 90, "the current level")
         self.assertEqual(self.definitions(), before)
         self.assertGreater(self.get("volume", "till.root")["revision"], 0)
         self.fails("conflict", "delete", kind="network", name="shop")

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The witness for P1 (a VM never executes on two nodes at once): /proc and the guests' own serial lines."""
+"""The witness for P1 (a VM never executes on two nodes at once): /proc and the guests' own serial lines.
+
+A live migration has two QEMU processes that /proc cannot tell from two running guests. One that was started with
+-incoming counts as paused until its console grows. From then on, the consoles of its predecessors must never grow."""
 import os
 import threading
 import time
@@ -25,6 +28,8 @@ class Witness:
         self._last = {}     # (vm, node, pid) -> state in the history
         self._sizes = {}    # console file -> size
         self._grew = {}     # (vm, node) -> time of the last growth
+        self._arrived = set()    # (node, pid) of incoming QEMUs whose guest has executed
+        self._superseded = set() # (node, pid) of the QEMUs that existed elsewhere at that moment
         self._ends = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -68,10 +73,11 @@ class Witness:
             self._ends.wait(max(0.0, INTERVAL_S - (time.monotonic() - began)))
 
     def sample(self, now):
+        grown = self._read_consoles()  # first, so that the process which wrote is among the guests
         guests = self._guests(now)
+        self._compare_consoles(now, self._hand_over(grown, guests), guests)
         self._compare(now, guests)
         self._note(now, guests)
-        self._read_consoles(now)
         self.samples += 1
 
     def _guests(self, now):
@@ -79,6 +85,8 @@ class Witness:
         there = set(processes.pids())
         for pid in set(self._seen) - there:
             del self._seen[pid]
+        for known in (self._arrived, self._superseded):
+            known -= {(node, pid) for node, pid in known if pid not in there}
         guests = {}
         for pid in there:
             first, p = self._seen.get(pid, (now, None))
@@ -96,7 +104,8 @@ class Witness:
         for vm, found in guests.items():
             if vm in self.excused:
                 continue
-            running = [(node, pid) for node, pid, state in found if state not in processes.STOPPED + processes.GONE]
+            running = [(node, pid) for node, pid, state in found if state not in processes.STOPPED + processes.GONE
+                       and not self._is_receiving(node, pid) and (node, pid) not in self._superseded]
             # The first was read before the last: it counts only if it still runs now.
             running = [(node, pid) for node, pid in running
                        if processes.state(pid) not in processes.STOPPED + processes.GONE]
@@ -120,30 +129,55 @@ class Witness:
                 self.history.append((now, *key, state))
         self._last = current
 
-    def _read_consoles(self, now):
+    def _is_receiving(self, node, pid):
+        return "-incoming" in self._seen[pid][1].argv and (node, pid) not in self._arrived
+
+    def _hand_over(self, grown, guests):
+        """Notes the guests that begin to execute in an incoming QEMU. Returns @grown without their sources' last lines."""
+        for vm, node in list(grown):
+            arrived = {(at, pid) for at, pid, _ in guests.get(vm, ()) if at == node and self._is_receiving(at, pid)}
+            if not arrived:
+                continue
+            self._arrived |= arrived
+            self._superseded |= {(at, pid) for at, pid, _ in guests[vm] if at != node and not self._is_receiving(at, pid)}
+            for other in self.dirs.keys() - {node}:
+                self._has_grown(os.path.join(self.dirs[other], "console", vm + ".log"))
+                self._grew.pop((vm, other), None)
+                grown = [key for key in grown if key != (vm, other)]
+        return grown
+
+    def _read_consoles(self):
+        """(vm, node) of each console that has grown since the last sample."""
+        grown = []
         for node, path in self.dirs.items():
             try:
                 entries = list(os.scandir(os.path.join(path, "console")))
             except OSError:
                 continue
-            for entry in entries:
-                if entry.name.endswith(".log"):
-                    self._read_size(now, node, entry)
+            grown += [(entry.name[:-len(".log")], node) for entry in entries
+                      if entry.name.endswith(".log") and self._has_grown(entry.path)]
+        return grown
 
-    def _read_size(self, now, node, entry):
+    def _has_grown(self, path):
         try:
-            size = entry.stat().st_size
+            size = os.stat(path).st_size
         except OSError:
-            return
-        before = self._sizes.get(entry.path)
-        self._sizes[entry.path] = size
-        if before is None or size <= before:
-            return
-        vm = entry.name[:-len(".log")]
-        self._grew[(vm, node)] = now
-        for (other_vm, other), at in self._grew.items():
-            if other_vm == vm and vm not in self.excused and other != node and now - at < SAME_TIME_S:
-                self._violation(now, "the consoles of %s on %s and %s grow together" % (vm, node, other))
+            return False
+        before = self._sizes.get(path)
+        self._sizes[path] = size
+        return before is not None and size > before
+
+    def _compare_consoles(self, now, grown, guests):
+        for vm, node in grown:
+            self._grew[(vm, node)] = now
+            if vm in self.excused:
+                continue
+            here = {(at, pid) for at, pid, _ in guests.get(vm, ()) if at == node}
+            if here and here <= self._superseded:
+                self._violation(now, "%s executes on %s after it has migrated" % (vm, node))
+            for (other_vm, other), at in self._grew.items():
+                if other_vm == vm and other != node and now - at < SAME_TIME_S:
+                    self._violation(now, "the consoles of %s on %s and %s grow together" % (vm, node, other))
 
     def _violation(self, now, what):
         self.violations.append("%.2f: %s" % (now, what))
