@@ -35,6 +35,7 @@ build lease_model
 build members_model -pthread
 build seal_model
 build kept_model
+build migration_model
 build volume_model -DMEV=6 # above the bound E: a state has room for so many epochs
 
 run 0 lease_model EL=1 MV=1 heal=100
@@ -58,6 +59,10 @@ for switch in nosilent noremoved nolost nonewer latereport anyseal anyincarnatio
 done
 run 1 kept_model 2 4 2 anyepoch
 run 1 kept_model 3 4 0 noforce
+run 0 migration_model
+for switch in nohanded nocas nosync samegen early stray noindex oldstate timeout; do
+	run 1 migration_model $switch
+done
 run 0 seal_model
 for switch in nolease nowatch nostore nowait snapshot through spans instant; do
 	run 1 seal_model $switch
