@@ -182,6 +182,7 @@ static void check_cb(uv_check_t *check)
 		volumes_step(agent->volumes);
 	images_step(agent->images);
 	guests_step(agent->guests, agent->volumes);
+	migrations_step(agent->api.migrations);
 	consensus_step(agent->consensus);
 	console_step(agent->console);
 	logs_step(agent->logs);
@@ -231,6 +232,7 @@ static void signal_cb(uv_signal_t *handle, int number)
 	agent->closing = 2;
 	web_close(agent->api.web);
 	console_close(agent->console);
+	migrations_close(agent->api.migrations);
 	guests_close(agent->guests);
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
@@ -252,6 +254,7 @@ static void release(struct agent *agent)
 	agent->api.notifier = notifier_free(agent->api.notifier);
 	agent->api.users = users_free(agent->api.users);
 	agent->api.jobs = jobs_free(agent->api.jobs);
+	agent->api.migrations = migrations_free(agent->api.migrations);
 	agent->api.metrics = metrics_free(agent->api.metrics);
 	agent->console = console_free(agent->console);
 	agent->logs = logs_free(agent->logs);

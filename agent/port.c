@@ -19,7 +19,8 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 		if (consensus_receive(agent->consensus, from, p, n) < 0)
 			net_peer_drop(agent->net, from, "invalid Raft message");
 	} else if (!ctl_frame(agent->ctl, from, p, n) && !volumes_frame(agent->volumes, p, n) &&
-		   !images_frame(agent->images, from, p, n) && !metrics_frame(agent->api.metrics, from, p, n)) {
+		   !images_frame(agent->images, from, p, n) && !metrics_frame(agent->api.metrics, from, p, n) &&
+		   !migrations_frame(agent->api.migrations, from, p, n)) {
 		(void)node_receive(agent->node, from, p, n); /* a newer release may know more kinds */
 	}
 }
@@ -209,6 +210,11 @@ static void bulk_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 		volumes_accept(agent->volumes, fd, first, n);
 }
 
+static void migration_cb(void *ctx, int fd, const uint8_t *first, size_t n)
+{
+	migrations_accept(((struct agent *)ctx)->api.migrations, fd, first, n);
+}
+
 static bool http_cb(void *ctx, int fd, const char *host, const uint8_t *first, size_t n)
 {
 	return web_accept(((struct agent *)ctx)->api.web, fd, host, first, n);
@@ -240,6 +246,7 @@ int port_open(struct agent *agent, struct err *e)
 					 .conn_closed = conn_closed_cb,
 					 .join_secret = join_secret_cb,
 					 .bulk = bulk_cb,
+					 .migration = migration_cb,
 					 .http = http_cb};
 
 	(void)snprintf(sock, sizeof sock, "%s/run/ctl.sock", c->dir);

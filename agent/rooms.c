@@ -80,10 +80,16 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	struct store_vm row = *vm;
 	char seed[PATH_BYTES_MAX];
 	struct hypervisor_cards cards;
+	struct guests_start how = {.seed = seed};
 	struct vm_spec spec;
 	struct err e = {0};
 
-	metrics_vm_starts(agent->api.metrics, vm);
+	if (vm->owner == agent->config.id) {
+		metrics_vm_starts(agent->api.metrics, vm);
+	} else {
+		how.incoming = migrations_description(agent->api.migrations, vm->gen);
+		CHECK(how.incoming != NULL); /* it asked for this instance, and follows the same state */
+	}
 	if (row.kernel_digest[0])
 		images_path(agent->images, row.kernel_digest, row.spec.kernel);
 	if (row.initrd_digest[0])
@@ -94,7 +100,14 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 		memcpy(spec.networks[i].mac, cards.v[i].mac, sizeof spec.networks[i].mac);
 	if (seed_file_make(agent->config.dir, agent->store, vm, &spec, seed, &e) < 0)
 		log_error("vm %s: %s; starting without cloud-init data", vm->spec.name, e.text);
-	guests_start(agent->guests, &row, seed, spec.hardware >= VM_HARDWARE_FIXED_LAYOUT, agent->volumes);
+	how.has_fixed_layout = spec.hardware >= VM_HARDWARE_FIXED_LAYOUT;
+	how.has_baseline_cpu = strcmp(spec.cpu, "baseline") == 0;
+	guests_start(agent->guests, &row, &how, agent->volumes);
+}
+
+static bool vm_may_migrate_cb(void *ctx, const struct store_vm *vm)
+{
+	return migrations_drain_waits(((struct agent *)ctx)->api.migrations, vm);
 }
 
 static void cards_cb(void *ctx, const char *vm, struct hypervisor_cards *ret)
@@ -135,9 +148,10 @@ static bool vm_lingers_cb(void *ctx, const char *vm)
 static bool disks_serve_cb(void *ctx, const struct store_vm *vm)
 {
 	struct agent *agent = ctx;
+	bool is_incoming = vm->owner != agent->config.id;
 
-	return volumes_serve(agent->volumes, vm) && volumes_seals_are_stored(agent->volumes, vm) &&
-	       images_ready(agent->images, vm);
+	return (is_incoming ? volumes_stand_by(agent->volumes, vm) : volumes_serve(agent->volumes, vm)) &&
+	       volumes_seals_are_stored(agent->volumes, vm) && images_ready(agent->images, vm);
 }
 
 static usec_t files_progress_cb(void *ctx, const struct store_vm *vm)
@@ -215,6 +229,7 @@ static int open_node(struct agent *agent, struct err *e)
 				     .vm_fails_over = agent_vm_fails_over_cb,
 				     .disks_serve = disks_serve_cb,
 				     .vm_lingers = vm_lingers_cb,
+				     .vm_may_migrate = vm_may_migrate_cb,
 				     .files_progress = files_progress_cb};
 	const struct node_config config = {.self = agent->config.id,
 					   .timing = agent->config.timing,
@@ -309,6 +324,26 @@ static struct jobs *open_jobs(struct agent *agent)
 					   .submit = submit_cb};
 
 	return jobs_open(&config);
+}
+
+static struct migrations *open_migrations(struct agent *agent)
+{
+	const struct migrations_config config = {.loop = &agent->loop,
+						 .self = agent->config.id,
+						 .name = agent->config.name,
+						 .listen = agent->config.listen,
+						 .ca_cert = agent->config.ca,
+						 .cert = agent->config.cert,
+						 .key = agent->config.key,
+						 .store = agent->store,
+						 .node = agent->node,
+						 .net = agent->net,
+						 .guests = agent->guests,
+						 .submit = submit_cb,
+						 .open_response = ctl_open_response,
+						 .ctx = agent};
+
+	return migrations_open(&config);
 }
 
 static void addresses_cb(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX])
@@ -426,6 +461,8 @@ int rooms_open(struct agent *agent, struct err *e)
 		agent->images = open_images(agent);
 	agent->api = api_of(agent);
 	agent->api.jobs = open_jobs(agent);
+	if (rc == 0)
+		agent->api.migrations = open_migrations(agent);
 	agent_metrics_open(agent);
 	return rc;
 }

@@ -30,6 +30,7 @@ kedge_library(api SOURCES ${kinds}
   methods_force.c
   methods_node.c
   metrics.c
+  migration.c
   networks.c
   nic_index.c
   notifier.c
@@ -50,4 +51,4 @@ kedge_library(api SOURCES ${kinds}
   views_volume.c
   web.c
   web_gateway.c
-  LINK kedge_auth kedge_image kedge_job kedge_metrics kedge_notification kedge_resource)
+  LINK kedge_migration kedge_auth kedge_image kedge_job kedge_metrics kedge_notification kedge_resource)

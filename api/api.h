@@ -11,6 +11,7 @@
 #include "image/image.h"
 #include "job/job.h"
 #include "metrics/metrics.h"
+#include "migration/migration.h"
 #include "net/net.h"
 #include "node/node.h"
 
@@ -41,6 +42,7 @@ struct api {
 	struct web *web;
 	struct list_cache *list_cache; /* NULL: empty */
 	struct metrics *metrics;
+	struct migrations *migrations;
 	struct users *users; /* created on first use */
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
@@ -91,6 +93,9 @@ void ctl_submit(struct ctl *ctl, const char *method, const struct buf *params, s
 /* What images_request() asks for in the name of who sent @r, and its answer, as struct images_config has them. */
 void ctl_submit_for(struct request *r, const char *method, const struct buf *params, submit_done done, void *ctx);
 void ctl_answer(struct request *r, int code, const char *text, const struct buf *result);
+
+/* ctl_submit.c: the result of a response, or NULL with the error in @e. unpack_free() @opened afterwards. */
+const struct msgpack_object *ctl_open_response(struct unpack *opened, const uint8_t *response, size_t n, struct err *e);
 
 /* Pack [1, msgid, error, nil]. */
 void ctl_pack_error(struct buf *out, uint64_t msgid, int code, const char *text);

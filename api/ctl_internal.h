@@ -93,9 +93,6 @@ void ctl_answer_locally(struct request *r);
 void ctl_change(struct request *r);
 void ctl_forget_change(struct request *r);
 
-/* ctl_submit.c: the result of a response, or NULL with the error in @e. unpack_free() @opened afterwards. */
-const struct msgpack_object *ctl_open_response(struct unpack *opened, const uint8_t *response, size_t n, struct err *e);
-
 /* ctl_files.c: are all files that the documents of @params name sent by whoever asks, or named before? Else
  * PROTO_E_DENIED with the first one that is not. For roles below admin. */
 int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;

@@ -5,6 +5,7 @@
 #include "api/apply.h"
 #include "api/jobs.h"
 #include "api/metrics.h"
+#include "api/migration.h"
 #include "api/networks.h"
 #include "api/kinds.h"
 #include "api/notifier.h"
@@ -526,7 +527,7 @@ static const struct method methods[] = {
 	{"volume.unexport", METHOD_DERIVED, VERB_OPERATE, "volume", params_name, .change = volume_unexport},
 	{"volume.force", METHOD_DERIVED, VERB_ADMINISTER, "volume", params_force, .change = method_volume_force},
 	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack},
-	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_drain},
+	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain},
 	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain},
 	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove},
 	{"volume.change", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_change},
@@ -572,6 +573,7 @@ static const struct method methods[] = {
 	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_stop},
 	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill},
 	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart},
+	MIGRATION_METHODS,
 	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address},
 	{"node.event", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_event},
 	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved},

@@ -209,7 +209,7 @@ static int drain(struct api *api, bool draining, struct pack *out)
 	struct node_guests left;
 
 	if (node_is_draining(api->node) != draining)
-		log_info("%s", draining ? "draining this node: shutting down its VMs and accepting no new ones"
+		log_info("%s", draining ? "draining this node: moving its VMs away and accepting no new ones"
 					: "this node accepts VMs again");
 	node_drain(api->node, draining);
 	node_left(api->node, &left);
@@ -218,14 +218,20 @@ static int drain(struct api *api, bool draining, struct pack *out)
 	pack_kv_u64(out, "vms", left.here);
 	pack_kv_u64(out, "ended", left.ended);
 	pack_kv_bool(out, "recording", routine_drain_is_unrecorded(api));
+	migrations_drain_pack(api->migrations, out);
 	pack_end(out);
 	return 0;
 }
 
 int method_node_drain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
-	(void)params;
-	(void)e;
+	uint64_t seconds = 0;
+
+	if (unpack_key(params, "deadline_sec") && (!unpack_u64(unpack_key(params, "deadline_sec"), &seconds) ||
+						   seconds < 1 || seconds > MIGRATION_TIME_LIMIT_MAX / USEC_PER_SEC))
+		return err_set(e, PROTO_E_INVALID, "the deadline must be from 1 s to 24 h");
+	if (seconds)
+		migrations_drain_limit(api->migrations, seconds * USEC_PER_SEC);
 	return drain(api, true, out);
 }
 

@@ -57,6 +57,12 @@ const struct param params_node[] = {
 	{0},
 };
 
+const struct param params_drain[] = {
+	{"node", PARAM_STRING, .help = "the node's name; by default, the node that receives the request"},
+	{"deadline_sec", PARAM_INTEGER, .help = "shut down the guests that have not migrated after so many seconds"},
+	{0},
+};
+
 const struct param params_address[] = {
 	{NAME},
 	{"address", PARAM_STRING, .help = "IP:PORT", .required = true},

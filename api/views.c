@@ -4,6 +4,7 @@
 #include "api/views.h"
 
 #include "api/methods.h"
+#include "api/migration.h"
 #include "api/routine.h"
 #include "api/spec.h"
 #include "api/troubles.h"
@@ -197,6 +198,8 @@ bool view_node(struct api *api, struct pack *p, const char *name)
 struct vm_live {
 	char state[16], waits[REASON_BYTES_MAX], restart[REASON_BYTES_MAX];
 	bool is_settled;
+	const char *migration; /* a constant */
+	uint32_t percent;
 };
 
 static void look_at_vm(struct api *api, const struct store_vm *vm, struct vm_live *ret)
@@ -206,6 +209,7 @@ static void look_at_vm(struct api *api, const struct store_vm *vm, struct vm_liv
 	if (strcmp(ret->state, "running") == 0)
 		node_wait(api->node, vm->owner, vm->spec.name, ret->restart);
 	ret->is_settled = routine_vm_is_settled(vm, ret->state, ret->waits);
+	ret->migration = node_migration_status(api->node, vm, &ret->percent);
 }
 
 void view_vm_live(struct api *api, const char *name, struct buf *ret)
@@ -252,6 +256,8 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm)
 	pack_kv_str(p, "since", since);
 	pack_kv_u64(p, "fails", vm->fails);
 	pack_kv_str(p, "next_start", live.restart[0] ? live.restart : NULL);
+	pack_key(p, "migration");
+	migration_pack(api, vm, p);
 	spec_show(api, &vm_kind, vm->spec.name, p);
 	pack_end(p);
 }

@@ -22,6 +22,8 @@ struct args {
 	const char *dir, *context, *name, *listen, *zone, *cluster, *file, *expires, *role, *timeout, *limit, *node,
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
 	const char *certificate, *key;
+	const char *to, *deadline;
+	bool no_wait, cancel;
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */
@@ -113,6 +115,9 @@ usec_t wait_end(const struct args *args, usec_t usual);
  */
 int wait_until_so(const struct args *args, const char *kind, const char *name, struct err *e);
 
+/* move.c: add --deadline, if it was given, to a request as deadline_sec. */
+int pack_deadline(const struct args *args, struct pack *p, struct err *e);
+
 /* exec.c: print what the agent inside the VM says of it, if there is one. */
 void print_inside(const struct args *args);
 
@@ -193,6 +198,7 @@ int command_vm_start(const struct args *args, struct err *e);
 int command_vm_stop(const struct args *args, struct err *e);
 int command_vm_kill(const struct args *args, struct err *e);
 int command_vm_restart(const struct args *args, struct err *e);
+int command_vm_move(const struct args *args, struct err *e);
 int command_volume_ls(const struct args *args, struct err *e);
 int command_volume_show(const struct args *args, struct err *e);
 int command_volume_export(const struct args *args, struct err *e);

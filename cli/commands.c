@@ -47,12 +47,13 @@ const struct command fixed_commands[] = {
 	 "replicas relative to its capacity.",
 	 "--stale", 0, command_node_ls},
 	{"node show", "NODE", "show the details of a node", "", "--stale", 1, command_node_show},
-	{"node drain", "[NODE] [--force]", "restart a node's VMs on other nodes, for maintenance",
+	{"node drain", "[NODE] [--deadline DURATION] [--force]", "move a node's VMs to other nodes, for maintenance",
 	 "  kedge node drain n2 && ssh n2 reboot\n"
-	 "Each VM gets an ACPI shutdown and is forced off after 30 s. The drain is refused if a VM would\n"
-	 "have nowhere to run; with --force that VM stays down until a node can run it. NODE defaults to\n"
-	 "this machine. The node accepts VMs again after kedged restarts, or after kedge node undrain.",
-	 "--force", 1 | MAY_LACK_LAST, command_node_drain},
+	 "VMs migrate live. One that cannot, or is still there after --deadline, is named, shut down and\n"
+	 "started elsewhere. The drain is refused if a VM would have nowhere to run; with --force that VM\n"
+	 "stays down until a node can run it. NODE defaults to this machine. The node accepts VMs again\n"
+	 "after kedged restarts, or after kedge node undrain.",
+	 "--force --deadline", 1 | MAY_LACK_LAST, command_node_drain},
 	{"node undrain", "[NODE]", "let a drained node accept VMs again", "", "", 1 | MAY_LACK_LAST,
 	 command_node_undrain},
 	{"node remove", "NODE [--yes]", "remove a dead node from the cluster",
@@ -102,6 +103,12 @@ const struct command fixed_commands[] = {
 	{"vm kill", "NAME", "force a VM off; it stays stopped", "", "", 1, command_vm_kill},
 	{"vm restart", "NAME [--hard]", "shut a VM down and start it again",
 	 "--hard forces the VM off instead of sending an ACPI shutdown.", "--hard", 1, command_vm_restart},
+	{"vm move", "NAME [--to NODE] [--deadline 10m] [--no-wait] [--cancel]", "migrate a running VM to another node",
+	 "  kedge vm move web --to n2\n"
+	 "The guest keeps running, except for a brief pause. A target without a replica of its disks gets\n"
+	 "one first. If the memory cannot be copied within --deadline, or anything fails, the guest stays\n"
+	 "where it is and kedge exits with 1. Ctrl-C only stops waiting; --cancel ends the move.",
+	 "--to --deadline --no-wait --cancel", 1, command_vm_move},
 	{"vm rm", "NAME", "delete a VM; its disks remain as volumes",
 	 "To erase a disk afterwards: kedge volume rm VM.DISK", "", 1, command_vm_rm},
 	{"vm screen", "VM", "serve a VM's graphical console on a local VNC port",

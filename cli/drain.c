@@ -20,6 +20,11 @@ static int ask(const struct args *args, const char *method, struct rpc_answer *a
 	ask_begin(&p, &params);
 	if (args->n_words > 0)
 		pack_kv_str(&p, "node", args->words[0]);
+	rc = pack_deadline(args, &p, e);
+	if (rc < 0) {
+		buf_free(&params);
+		return rc;
+	}
 	rc = ask_read(args, method, &p, answer, e);
 	if (rc == PROTO_E_TIMED_OUT && args->n_words > 0)
 		return err_set(e, rc, "timed out waiting for node %s: check that it is up (kedge node ls)",
@@ -37,13 +42,43 @@ static void show(const struct args *args, const struct rpc_answer *answer, const
 		(void)printf("%s: %s\n", text_of(answer->result, "node", node, sizeof node), done);
 }
 
-/* How many are left, whenever that changes. */
-static void tell(uint64_t left, uint64_t *told)
+/* What the user knows so far. */
+struct told {
+	uint64_t left;
+	struct buf restarted; /* names, each between newlines */
+};
+
+static void tell_restarts(const struct msgpack_object *restarted, struct told *told)
 {
-	if (left > 0 && left != *told && isatty(STDERR_FILENO))
-		(void)fprintf(stderr, "VMs shutting down: %llu (Ctrl-C stops waiting; the drain continues)\n",
+	for (size_t i = 0; i < unpack_count(restarted); i++) {
+		char vm[NAME_BYTES_MAX], line[NAME_BYTES_MAX + 2], reason[REASON_BYTES_MAX];
+
+		(void)snprintf(line, sizeof line, "\n%s\n", text_of(unpack_at(restarted, i), "vm", vm, sizeof vm));
+		if (told->restarted.len && memmem(told->restarted.data, told->restarted.len, line, strlen(line)))
+			continue;
+		buf_append(&told->restarted, line, strlen(line));
+		print_warning("vm %s is restarted instead of migrated: %s", vm,
+			      text_of(unpack_at(restarted, i), "reason", reason, sizeof reason));
+	}
+}
+
+static void tell(const struct msgpack_object *result, struct told *told)
+{
+	uint64_t left = number_of(result, "vms");
+
+	tell_restarts(unpack_key(result, "restarted"), told);
+	if (left > 0 && left != told->left && isatty(STDERR_FILENO))
+		(void)fprintf(stderr, "VMs left on the node: %llu (Ctrl-C stops waiting; the drain continues)\n",
 			      (unsigned long long)left);
-	*told = left;
+	told->left = left;
+}
+
+static void show_migrated(const struct args *args, const struct msgpack_object *migrated)
+{
+	char vm[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(migrated) && !args->json; i++)
+		(void)printf("vm %s: migrated live\n", text_copy(unpack_at(migrated, i), vm, sizeof vm));
 }
 
 /* Ask the leader which VMs would have nowhere to run. */
@@ -69,11 +104,11 @@ static int check_placement(const struct args *args, const char *name, struct err
 	else if (rc == 0 && !blockers)
 		print_warning("the leader runs an older release and cannot check whether all VMs can run elsewhere");
 	else if (unpack_count(blockers) > 0)
-		rc = err_set(
-			e, PROTO_E_CONFLICT,
-			"node %s not drained: no other node can run %.150s%s: %s. Stop these VMs first, or use --force",
-			name, (char *)names.data, names.len > 151 ? "..." : "",
-			text_of(unpack_at(blockers, 0), "reason", text, sizeof text));
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "node %s not drained: no other node can run %.150s%s: %s. Move or stop these VMs first, "
+			     "or use --force",
+			     name, (char *)names.data, names.len > 151 ? "..." : "",
+			     text_of(unpack_at(blockers, 0), "reason", text, sizeof text));
 	buf_free(&names);
 	rpc_free(&answer);
 	return rc;
@@ -126,9 +161,8 @@ static bool is_settled(const struct msgpack_object *result)
 	return number_of(result, "ended") == 0 && !recording;
 }
 
-static int drain(const struct args *args, struct rpc_answer *answer, struct err *e)
+static int drain(const struct args *args, struct rpc_answer *answer, struct told *told, struct err *e)
 {
-	uint64_t told = 0;
 	usec_t ended_at = 0;
 
 	for (;; (void)usleep(ASK_EVERY)) {
@@ -136,7 +170,7 @@ static int drain(const struct args *args, struct rpc_answer *answer, struct err 
 
 		if (rc < 0)
 			return rc;
-		tell(number_of(answer->result, "vms"), &told);
+		tell(answer->result, told);
 		if (number_of(answer->result, "vms") > 0)
 			ended_at = 0;
 		else if (ended_at == 0)
@@ -146,7 +180,7 @@ static int drain(const struct args *args, struct rpc_answer *answer, struct err 
 		if (deadline_passed())
 			return ended_at ? 0
 					: err_set(e, PROTO_E_NOT_YET,
-						  "timed out while VMs are shutting down; the drain continues (see "
+						  "timed out while VMs are leaving; the drain continues (see "
 						  "kedge vm ls)");
 		rpc_free(answer);
 	}
@@ -155,11 +189,14 @@ static int drain(const struct args *args, struct rpc_answer *answer, struct err 
 int command_node_drain(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
+	struct told told = {0};
 	int rc = args->force ? 0 : check(args, e);
 
 	if (rc == 0)
-		rc = drain(args, &answer, e);
+		rc = drain(args, &answer, &told, e);
+	buf_free(&told.restarted);
 	if (rc == 0) {
+		show_migrated(args, unpack_key(answer.result, "migrated"));
 		warn_of_unplaced(args, &answer);
 		show(args, &answer, "drained (to see where its VMs run: kedge vm ls)");
 	}

@@ -63,6 +63,10 @@ static const struct option_slot options[] = {
 	FLAG("--off", off),
 	VALUE("--certificate", certificate),
 	VALUE("--key", key),
+	VALUE("--to", to),
+	VALUE("--deadline", deadline),
+	FLAG("--no-wait", no_wait),
+	FLAG("--cancel", cancel),
 	SLOT("--label", labels, OPTION_LABEL),
 };
 

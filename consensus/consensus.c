@@ -168,6 +168,19 @@ int consensus_found_anew(struct consensus *c, struct err *e)
 	return rv == 0 ? 0 : err_set(e, -EIO, "recover the cluster: %s", raft_errmsg(&c->raft));
 }
 
+static void transferred_cb(struct raft_transfer *transfer)
+{
+	transfer->data = NULL;
+}
+
+bool consensus_transfer(struct consensus *c, uint64_t server)
+{
+	if (c->transfer.data || raft_transfer(&c->raft, &c->transfer, server, transferred_cb) != 0)
+		return false;
+	c->transfer.data = c;
+	return true;
+}
+
 int consensus_start(struct consensus *c, struct err *e)
 {
 	int rv = raft_start(&c->raft);

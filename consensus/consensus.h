@@ -115,6 +115,9 @@ const char *consensus_address(struct consensus *c, node_id_t node);
 bool consensus_members_step(struct consensus *c, const struct store_node *nodes, size_t n, node_id_t node_max,
 			    unsigned voters_max, bool (*is_up)(void *ctx, node_id_t node), void *ctx);
 
+/* As leader, begin to pass the leadership to the voter @server. Returns false if that is not possible now. */
+bool consensus_transfer(struct consensus *c, uint64_t server);
+
 /* Take a snapshot of the state now; for tests. */
 void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, unsigned trailing);
 

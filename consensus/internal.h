@@ -80,6 +80,7 @@ struct consensus {
 	} held; /* an InstallSnapshot that came meanwhile */
 
 	struct raft_change change;
+	struct raft_transfer transfer;
 	void (*close_cb)(void *ctx);
 	void *close_ctx;
 };

@@ -8,6 +8,7 @@ kedge_library(host SOURCES
   guard_link.c
   guest_agent.c
   guest_health.c
+  guest_migration.c
   guests.c
   guests_open.c
   logs.c

@@ -25,7 +25,7 @@
 
 /* ---- guests ---- */
 
-static struct guest *find(struct guests *g, const char *vm, uint64_t gen)
+struct guest *guest_find(struct guests *g, const char *vm, uint64_t gen)
 {
 	for (struct guest *i = g->list; i; i = i->next)
 		if (!i->gone && i->gen == gen && strcmp(i->vm, vm) == 0)
@@ -37,7 +37,7 @@ static struct guest *find_slot(struct guests *g, size_t slot)
 {
 	const struct guard_slot *s = guard_slot(g->page, slot);
 
-	return find(g, s->vm, atomic_load(&s->gen));
+	return guest_find(g, s->vm, atomic_load(&s->gen));
 }
 
 static void poll_closed_cb(uv_handle_t *handle)
@@ -88,7 +88,9 @@ struct guest *guest_add(struct guests *g, const char *vm, uint64_t gen, int32_t 
 	CHECK(uv_poll_init(g->loop, &guest->poll, pidfd) == 0);
 	guest->poll.data = guest;
 	CHECK(uv_poll_start(&guest->poll, UV_READABLE, gone_cb) == 0);
-	cards_watch(g->cards, vm, gen);
+	guest->has_cards = !guest_is_incoming(g, guest);
+	if (guest->has_cards)
+		cards_watch(g->cards, vm, gen);
 	return guest;
 }
 
@@ -111,7 +113,8 @@ static void started(struct guests *g, const struct hypervisor_event *ev)
 		node_vm_ended(g->node, ev->vm, ev->gen, "QEMU exited immediately");
 		return;
 	}
-	memcpy(guest->sizes, ev->sizes, sizeof guest->sizes);
+	if (!guest_is_incoming(g, guest)) /* the source may not have told the guest of a growth yet */
+		memcpy(guest->sizes, ev->sizes, sizeof guest->sizes);
 	cards_told(g->cards, ev);
 	if (ev->text[0])
 		log_warning("vm %s: %s", ev->vm, ev->text);
@@ -122,7 +125,7 @@ static void started(struct guests *g, const struct hypervisor_event *ev)
 /* A guest that libvirt cannot continue would stand for ever: it is ended, and starts again. */
 static void resumed(struct guests *g, const struct hypervisor_event *ev)
 {
-	struct guest *guest = find(g, ev->vm, ev->gen);
+	struct guest *guest = guest_find(g, ev->vm, ev->gen);
 
 	if (ev->code == 0) {
 		if (ev->text[0])
@@ -131,6 +134,11 @@ static void resumed(struct guests *g, const struct hypervisor_event *ev)
 			log_info("vm %s: running", ev->vm);
 		if (guest)
 			guest->resumed = true;
+		return;
+	}
+	if (ev->code == -EBUSY) {
+		if (guest && !guest->outgoing)
+			guest->outgoing = OUTGOING_UNKNOWN;
 		return;
 	}
 	log_error("vm %s: cannot resume: %s", ev->vm, ev->text);
@@ -164,7 +172,7 @@ static bool has_disks(const struct guests *g, const char *vm)
 
 static void resized(struct guests *g, const struct hypervisor_event *ev)
 {
-	struct guest *guest = find(g, ev->vm, ev->gen);
+	struct guest *guest = guest_find(g, ev->vm, ev->gen);
 
 	if (!guest)
 		return;
@@ -187,12 +195,17 @@ static void recarded(struct guests *g, const struct hypervisor_event *ev)
 /* The generation is not in the event: the one that runs is meant. */
 static void paused(struct guests *g, const struct hypervisor_event *ev)
 {
-	for (struct guest *i = g->list; i; i = i->next)
-		if (!i->gone && strcmp(i->vm, ev->vm) == 0 && has_disks(g, ev->vm)) {
+	for (struct guest *i = g->list; i; i = i->next) {
+		if (i->gone || strcmp(i->vm, ev->vm) != 0)
+			continue;
+		if (i->outgoing) {
+			guest_migration_event(g, ev);
+		} else if (has_disks(g, ev->vm)) {
 			if (i->resumed)
 				log_warning("vm %s: paused because a disk is unavailable or the guest crashed", i->vm);
 			i->resume_until = USEC_INFINITY;
 		}
+	}
 }
 
 static void start_failed(struct guests *g, const struct hypervisor_event *ev)
@@ -249,6 +262,10 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 	case HYPERVISOR_SCREEN:
 		guests_screen_opened(g, ev);
 		break;
+	case HYPERVISOR_MIGRATION:
+	case HYPERVISOR_MIGRATION_CHANGED:
+		guest_migration_event(g, ev);
+		break;
 	case HYPERVISOR_FORGOTTEN:
 		break;
 	}
@@ -291,7 +308,7 @@ static void add_disks(const struct guests *g, const struct store_vm *vm, const s
 	}
 }
 
-void guests_start(struct guests *g, const struct store_vm *vm, const char *seed, bool has_fixed_layout,
+void guests_start(struct guests *g, const struct store_vm *vm, const struct guests_start *how,
 		  const struct volumes *volumes)
 {
 	struct hypervisor_vm v = {.vcpus = vm->spec.vcpus, .memory_bytes = vm->spec.memory_bytes};
@@ -304,12 +321,17 @@ void guests_start(struct guests *g, const struct store_vm *vm, const char *seed,
 	memcpy(v.initrd, vm->spec.initrd, sizeof v.initrd);
 	memcpy(v.cmdline, vm->spec.cmdline, sizeof v.cmdline);
 	v.own_files = (!v.kernel[0] || vm->kernel_digest[0]) && (!v.initrd[0] || vm->initrd_digest[0]);
-	(void)snprintf(v.seed, sizeof v.seed, "%s", seed);
-	v.has_fixed_layout = has_fixed_layout;
+	(void)snprintf(v.seed, sizeof v.seed, "%s", how->seed);
+	v.has_fixed_layout = how->has_fixed_layout;
+	v.has_baseline_cpu = how->has_baseline_cpu;
 	add_disks(g, vm, volumes, &v);
 	cards_of(g->cards, v.name, &v.cards);
-	log_info("vm %s: starting generation %llu", v.name, (unsigned long long)vm->gen);
-	g->ops->start(g->hypervisor, &v, vm->gen);
+	log_info("vm %s: %s generation %llu", v.name, how->incoming ? "receiving" : "starting",
+		 (unsigned long long)vm->gen);
+	if (how->incoming)
+		g->ops->receive(g->hypervisor, &v, how->incoming, vm->gen);
+	else
+		g->ops->start(g->hypervisor, &v, vm->gen);
 }
 
 void guests_resume(struct guests *g, const char *vm, uint64_t gen)
@@ -324,7 +346,7 @@ bool guests_is_running(struct guests *g, const char *vm, uint64_t gen)
 		const struct guard_slot *s = guard_slot(g->page, i);
 
 		if (strcmp(s->vm, vm) == 0 && atomic_load(&s->gen) == gen)
-			return atomic_load(&s->state) == GUARD_RUNNING && find(g, vm, gen);
+			return atomic_load(&s->state) == GUARD_RUNNING && guest_find(g, vm, gen);
 	}
 	return false;
 }
@@ -334,7 +356,8 @@ bool guest_can_run(struct guests *g, const struct guest *guest, const struct vol
 	struct store_vm row = {0};
 
 	memcpy(row.spec.name, guest->vm, sizeof row.spec.name);
-	return guests_is_running(g, guest->vm, guest->gen) && volumes_serve(volumes, &row);
+	return !guest->outgoing && !guest_is_incoming(g, guest) && guests_is_running(g, guest->vm, guest->gen) &&
+	       volumes_serve(volumes, &row);
 }
 
 static void resume_step(struct guests *g, struct guest *i, const struct volumes *volumes, usec_t now)
@@ -419,6 +442,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 		if (i->gone)
 			continue;
 		linger_step(g, i, now);
+		guest_migration_step(g, i);
 		resume_step(g, i, volumes, now);
 		resize_step(g, i, volumes, now);
 		guest_health_step(g, i, volumes, now);
@@ -429,7 +453,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 
 void guests_shutdown(struct guests *g, const char *vm, uint64_t gen)
 {
-	struct guest *guest = find(g, vm, gen);
+	struct guest *guest = guest_find(g, vm, gen);
 
 	if (guest)
 		guest_health_stopping(guest);
@@ -440,7 +464,7 @@ void guests_shutdown(struct guests *g, const char *vm, uint64_t gen)
 
 void guests_kill(struct guests *g, const char *vm, uint64_t gen)
 {
-	struct guest *guest = find(g, vm, gen);
+	struct guest *guest = guest_find(g, vm, gen);
 
 	if (!guest)
 		return; /* gone already: its end is on the way */

@@ -6,6 +6,7 @@
 #include "health/health.h"
 #include "host/guard_link.h"
 #include "host/submit.h"
+#include "hypervisor/hypervisor.h"
 #include "node/node.h"
 
 struct uv_loop_s;
@@ -53,8 +54,15 @@ void guests_info(const struct guests *g, struct peer_node_info *ret);
 /* [loop] Once per turn: guests that were paused by a lost disk go on when it is served again, and learn what grew. */
 void guests_step(struct guests *g, const struct volumes *volumes);
 
-/* [loop] The effects of struct node_env. @seed: the path of its disk for cloud-init, or "". */
-void guests_start(struct guests *g, const struct store_vm *vm, const char *seed, bool has_fixed_layout,
+/* What a start needs besides the VM's row. */
+struct guests_start {
+	const char *seed; /* the path of its disk for cloud-init, or "" */
+	bool has_fixed_layout, has_baseline_cpu;
+	const char *incoming; /* the description of the running guest that it receives; NULL: it boots */
+};
+
+/* [loop] The effects of struct node_env. */
+void guests_start(struct guests *g, const struct store_vm *vm, const struct guests_start *how,
 		  const struct volumes *volumes);
 void guests_resume(struct guests *g, const char *vm, uint64_t gen);
 void guests_shutdown(struct guests *g, const char *vm, uint64_t gen);
@@ -64,6 +72,14 @@ bool guests_lingers(const struct guests *g, const char *vm);
 void guests_forget(struct guests *g, const char *vm, uint64_t gen);
 void guests_watch(struct guests *g, size_t slot);
 void guests_freeze(struct guests *g, size_t slot);
+
+/* [loop] @cb gets the events MIGRATION, MIGRATION_CHANGED and, of an outgoing guest, PAUSED. */
+typedef void (*guests_migration_cb)(void *ctx, const struct hypervisor_event *ev);
+void guests_on_migration(struct guests *g, guests_migration_cb cb, void *ctx);
+/* [loop] Returns false, and does not take the request's descriptor, if the guest is frozen or gone. From
+ * HYPERVISOR_DESCRIBE on, the guest is left alone until the log has ended that migration. */
+bool guests_migrate(struct guests *g, const char *vm, uint64_t gen, const struct hypervisor_migration *request);
+bool guests_has_resumed(struct guests *g, const char *vm, uint64_t gen);
 
 /* [loop] vm.agent of a guest that runs here: @params as docs/WIRE.md has them. The answer follows after some seconds at
  * the latest. */

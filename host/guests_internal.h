@@ -21,6 +21,8 @@ struct guest_health {
 	char verdict[REASON_BYTES_MAX];      /* why it was killed, or "" */
 };
 
+#define OUTGOING_UNKNOWN UINT64_MAX /* a previous kedged began it */
+
 /* One QEMU that this agent knows: made by it, or adopted. */
 struct guest {
 	struct guests *all;
@@ -42,6 +44,8 @@ struct guest {
 	usec_t next_resize;
 	usec_t next_look; /* it was killed: when it is looked at again; 0: it was not */
 	bool lingers;     /* it can execute nothing any more, but is there */
+	bool has_cards;   /* they are watched */
+	uint64_t outgoing; /* the migration that may have handed it over; 0: none */
 };
 
 struct guests {
@@ -62,10 +66,14 @@ struct guests {
 	struct question *questions; /* to agents inside guests */
 	struct screen *screens;
 	uint64_t tickets;
+	guests_migration_cb migration_cb;
+	void *migration_ctx;
 };
 
 /* Know the process; NULL: there is none any more. Takes @pidfd. */
 struct guest *guest_add(struct guests *g, const char *vm, uint64_t gen, int32_t pid, int pidfd);
+
+struct guest *guest_find(struct guests *g, const char *vm, uint64_t gen);
 
 /* What every guest's command line holds; NULL: not known. */
 const char *guests_root(const struct guests *g);
@@ -73,8 +81,14 @@ const char *guests_root(const struct guests *g);
 /* Is it there, and neither held nor frozen by the guard? */
 bool guests_is_running(struct guests *g, const char *vm, uint64_t gen);
 
-/* Whether it is running and all its disks are served. */
+/* Whether it is running, is not migrating, and all its disks are served. */
 bool guest_can_run(struct guests *g, const struct guest *guest, const struct volumes *volumes);
+
+/* guest_migration.c */
+bool guest_is_incoming(const struct guests *g, const struct guest *guest);
+/* Takes the event's answer. */
+void guest_migration_event(struct guests *g, const struct hypervisor_event *ev);
+void guest_migration_step(struct guests *g, struct guest *guest);
 
 /* guest_health.c */
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

@@ -6,6 +6,9 @@
 #include "host/strays.h"
 #include "host/volumes.h"
 
+#ifdef __x86_64__
+#include <cpuid.h>
+#endif
 #include <dlfcn.h>
 #include <errno.h>
 #include <signal.h>
@@ -57,6 +60,18 @@ static int connect_hypervisor(struct guests *g, const struct guests_config *conf
 	return g->ops->open(&hc, notify, g, &g->hypervisor, e);
 }
 
+/* The vendor, family and model, without the stepping. */
+static uint64_t cpu_model(void)
+{
+#ifdef __x86_64__
+	unsigned vendor = 0, signature = 0, unused;
+
+	if (__get_cpuid(0, &unused, &vendor, &unused, &unused) && __get_cpuid(1, &signature, &unused, &unused, &unused))
+		return (uint64_t)vendor << 32 | (signature & ~0xfU);
+#endif
+	return 0;
+}
+
 int guests_open(const struct guests_config *config, struct guests **ret, struct err *e)
 {
 	struct guests *g = xcalloc(1, sizeof *g);
@@ -75,6 +90,7 @@ int guests_open(const struct guests_config *config, struct guests **ret, struct 
 		return 0;
 	g->info.memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 	g->info.cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+	g->info.cpu_model = cpu_model();
 	rc = load_module(g, e);
 	return rc < 0 ? rc : connect_hypervisor(g, config, e);
 }

@@ -117,6 +117,13 @@ static uint32_t serve_of(struct volumes *v, const struct store_volume *row, uint
 	return ENGINE_SERVE_EXPORT;
 }
 
+static bool is_standby(struct volumes *v, const struct store_volume *row)
+{
+	const struct store_vm *vm = node_find_vm(v->config.node, row->vm);
+
+	return vm && vm->migration.state == MIGRATION_COPYING && vm->migration.target == v->config.self;
+}
+
 static void pack_members(const struct store_volume *row, node_id_t self, struct buf *ret)
 {
 	for (size_t i = 0; i < row->n_members; i++) {
@@ -151,7 +158,8 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .grow_to = row->grow_to,
 			       .has_seals = store_level(v->config.store) >= COMMAND_SEAL_LEVEL,
 			       .seal = seal->name,
-			       .seal_state = seal->state};
+			       .seal_state = seal->state,
+			       .standby = is_standby(v, row)};
 	struct buf members = {0};
 	bool sent;
 
@@ -159,7 +167,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 		return false; /* an old log may accept a copy that is outdated by now */
 	memcpy(m.id, row->id, sizeof m.id);
 	memcpy(m.name, row->name, sizeof m.name);
-	if (serve == ENGINE_SERVE_VM)
+	if (serve == ENGINE_SERVE_VM || m.standby)
 		memcpy(m.vm, row->vm, sizeof m.vm);
 	pack_members(row, v->config.self, &members);
 	m.members = (struct message_bin){members.data, members.len};
@@ -198,7 +206,8 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->is_apart = mine->leaving || node_replica_is_kept(mine);
 	if (mine->leaving && !drop)
 		v->again_at = clock_boottime() + AGAIN_AFTER;
-	if (l->is_told && l->version == row->version && l->serve == serve && l->gen == gen && l->drop == drop)
+	if (l->is_told && l->version == row->version && l->serve == serve && l->gen == gen && l->drop == drop &&
+	    l->standby == is_standby(v, row))
 		return;
 	/* Files are erased only by a state that is surely not an old one (as L6 has it for starts). */
 	l->is_told = !mine->leaving                ? tell_row(v, row, serve, gen)
@@ -210,6 +219,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->version = row->version;
 	l->serve = serve;
 	l->gen = gen;
+	l->standby = is_standby(v, row);
 	l->drop = drop;
 	v->behind |= !l->is_told;
 }
@@ -327,6 +337,20 @@ bool volumes_serve(const struct volumes *v, const struct store_vm *vm)
 	for (size_t i = 0; i < n; i++)
 		if (!volumes_serve_one(v, &disks[i]))
 			return false;
+	return true;
+}
+
+bool volumes_stand_by(const struct volumes *v, const struct store_vm *vm)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(v->config.node, vm, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct local *l = volumes_local(v, disks[i].id);
+
+		if (!l || !l->has_status || !l->status.standby)
+			return false;
+	}
 	return true;
 }
 

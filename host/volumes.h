@@ -38,6 +38,9 @@ void volumes_step(struct volumes *v);
 /* Would all disks of @vm be served to a QEMU that connects now? */
 bool volumes_serve(const struct volumes *v, const struct store_vm *vm);
 
+/* V38: would the incoming QEMU of @vm be able to connect to all its disks? */
+bool volumes_stand_by(const struct volumes *v, const struct store_vm *vm);
+
 /* V35: does the store know the present opening of each disk here? Until then an older copy would count. */
 bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm);
 

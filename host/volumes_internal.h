@@ -16,6 +16,7 @@ struct local {
 	uint64_t version;
 	uint32_t serve;
 	uint64_t gen;
+	bool standby;
 	bool drop;     /* or that its files are to be erased */
 	bool is_apart; /* given up, or kept for a decision: nobody wants to know that it is open */
 	bool has_status;

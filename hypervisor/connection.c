@@ -4,6 +4,7 @@
 
 #include "hypervisor/jobs.h"
 
+#include <libvirt/libvirt-qemu.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -42,6 +43,14 @@ static void watchdog_cb(virConnectPtr conn, virDomainPtr dom, int action, void *
 	(void)conn;
 	(void)action;
 	tell(ctx, dom, HYPERVISOR_WATCHDOG);
+}
+
+/* [loop thread of libvirt] */
+static void migration_cb(virConnectPtr conn KEDGE_UNUSED, virDomainPtr dom, const char *event KEDGE_UNUSED,
+			 long long seconds KEDGE_UNUSED, unsigned micros KEDGE_UNUSED, const char *details KEDGE_UNUSED,
+			 void *ctx)
+{
+	tell(ctx, dom, HYPERVISOR_MIGRATION_CHANGED);
 }
 
 /* Nobody told us while there was no connection. */
@@ -105,6 +114,9 @@ bool connection_open(struct hypervisor *h)
 	h->callbacks[2] =
 		virConnectDomainEventRegisterAny(conn, NULL, VIR_DOMAIN_EVENT_ID_WATCHDOG,
 						 VIR_DOMAIN_EVENT_CALLBACK((void (*)(void))watchdog_cb), h, NULL);
+	h->migration_callback = h->is_test ? -1
+					   : virConnectDomainQemuMonitorEventRegister(conn, NULL, "MIGRATION",
+										      migration_cb, h, NULL, 0);
 	h->conn = conn;
 	if (!h->is_embedded && !h->is_test)
 		(void)virConnectRegisterCloseCallback(conn, closed_cb, h, NULL);
@@ -128,5 +140,7 @@ void connection_close(struct hypervisor *h)
 	for (size_t i = 0; i < ARRAY_LEN(h->callbacks); i++)
 		if (h->callbacks[i] >= 0)
 			(void)virConnectDomainEventDeregisterAny(h->conn, h->callbacks[i]);
+	if (h->migration_callback >= 0)
+		(void)virConnectDomainQemuMonitorEventDeregister(h->conn, h->migration_callback);
 	(void)virConnectClose(h->conn);
 }

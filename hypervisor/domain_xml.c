@@ -79,6 +79,22 @@ static void add_emulated_cpu(xmlNodePtr domain)
 	attribute(feature, "name", "la57");
 }
 
+/* x86-64-v2. libvirt's own check would trip over svm, which its definition of qemu64 has and QEMU's has not. */
+static void add_baseline_cpu(xmlNodePtr domain)
+{
+	static const char *const required[] = {"cx16", "lahf_lm", "pni", "popcnt", "sse4.1", "sse4.2", "ssse3"};
+	xmlNodePtr cpu = child(domain, "cpu", NULL), feature;
+
+	attribute(cpu, "mode", "custom");
+	attribute(cpu, "check", "none");
+	attribute(child(cpu, "model", "qemu64"), "fallback", "forbid");
+	for (size_t i = 0; i <= ARRAY_LEN(required); i++) {
+		feature = child(cpu, "feature", NULL);
+		attribute(feature, "policy", i < ARRAY_LEN(required) ? "require" : "disable");
+		attribute(feature, "name", i < ARRAY_LEN(required) ? required[i] : "svm");
+	}
+}
+
 /* ACPI and APIC: without them virtio disks hang in the guest, and the power button reaches nobody. */
 static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool is_kvm)
 {
@@ -86,7 +102,9 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 
 	(void)child(features, "acpi", NULL);
 	(void)child(features, "apic", NULL);
-	if (is_kvm) {
+	if (vm->has_baseline_cpu) {
+		add_baseline_cpu(domain);
+	} else if (is_kvm) {
 		cpu = child(domain, "cpu", NULL);
 		attribute(cpu, "mode", "host-passthrough");
 		attribute(cpu, "migratable", "on");

@@ -14,7 +14,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        10
+#define HYPERVISOR_VERSION        11
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -61,6 +61,7 @@ struct hypervisor_vm {
 	char machine[32];
 	bool has_fixed_layout; /* every NIC slot is reserved; otherwise libvirt assigns free ones to disks */
 	uint32_t vcpus;
+	bool has_baseline_cpu;
 	uint64_t memory_bytes;
 	char kernel[PATH_BYTES_MAX]; /* absolute */
 	char initrd[PATH_BYTES_MAX]; /* absolute, or "" */
@@ -76,6 +77,27 @@ struct hypervisor_vm {
 				    * the same user */
 };
 
+enum hypervisor_step {
+	HYPERVISOR_DESCRIBE, /* source: the event's answer is what the target's receive() needs */
+	HYPERVISOR_RECEIVE,  /* target: read the guest from fd */
+	HYPERVISOR_SEND,     /* source: write it to fd */
+	HYPERVISOR_QUERY,    /* the event has the progress, or the failure */
+	HYPERVISOR_RECLAIM,  /* source: cancel, and let the guest run even if it was handed over -> RESUMED */
+};
+
+struct hypervisor_migration {
+	enum hypervisor_step step;
+	uint64_t id;       /* comes back in the event */
+	int fd;            /* is taken; -1: none */
+	uint32_t pause_ms; /* SEND, QUERY: the pause that QEMU aims for; 0: unchanged */
+};
+
+struct hypervisor_progress {
+	bool is_complete;
+	uint32_t percent, passes;
+	usec_t pause; /* source: from the guest's stop to the completion */
+};
+
 enum hypervisor_event_kind {
 	HYPERVISOR_READY,        /* capabilities are known: accel; code negative: no guest can run, text says why */
 	HYPERVISOR_STARTED,      /* created, paused: pid is the QEMU process */
@@ -87,11 +109,13 @@ enum hypervisor_event_kind {
 	HYPERVISOR_CARDS,    /* it has these network cards; code 0 or negative: not all of them, text says why */
 	HYPERVISOR_AGENT, /* what the guest's agent answered: gen is the ticket, answer is to be freed; or code and text
 			   */
-	HYPERVISOR_FORGOTTEN, /* libvirt knows nothing of it any more; the name is free */
-	HYPERVISOR_EXAMINED,  /* see health; text is the reason, or the address that passed */
-	HYPERVISOR_REBOOTED,  /* inside the same QEMU; without gen */
-	HYPERVISOR_WATCHDOG,  /* it expired, and QEMU resets the guest; without gen */
-	HYPERVISOR_SCREEN,    /* gen is the ticket; with code 0, the receiver owns fd */
+	HYPERVISOR_FORGOTTEN,         /* libvirt knows nothing of it any more; the name is free */
+	HYPERVISOR_EXAMINED,          /* see health; text is the reason, or the address that passed */
+	HYPERVISOR_REBOOTED,          /* inside the same QEMU; without gen */
+	HYPERVISOR_WATCHDOG,          /* it expired, and QEMU resets the guest; without gen */
+	HYPERVISOR_SCREEN,            /* gen is the ticket; with code 0, the receiver owns fd */
+	HYPERVISOR_MIGRATION,         /* the answer to migrate(); answer is to be freed */
+	HYPERVISOR_MIGRATION_CHANGED, /* QEMU's migration has another status; without gen */
 };
 
 struct hypervisor_event {
@@ -109,6 +133,9 @@ struct hypervisor_event {
 	char *answer;                  /* AGENT; NULL: none came */
 	uint32_t slots;                /* CARDS: a bit for each slot where something changed */
 	int fd;                        /* SCREEN */
+	enum hypervisor_step step;     /* MIGRATION */
+	uint64_t migration;
+	struct hypervisor_progress progress;
 };
 
 /* A QEMU that libvirt lists at opening; its pid may be gone already. */
@@ -130,7 +157,12 @@ struct hypervisor_ops {
 	size_t (*found)(struct hypervisor *h, struct hypervisor_found *ret, size_t max);
 	/* [loop] Create @vm paused -> STARTED or START_FAILED. @gen comes back in the event and is opaque. */
 	void (*start)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
-	/* [loop] Let it run -> RESUMED. Harmless when it runs already. */
+	/* [loop] The same for a QEMU that waits for the guest which HYPERVISOR_DESCRIBE gave @description of. */
+	void (*receive)(struct hypervisor *h, const struct hypervisor_vm *vm, const char *description, uint64_t gen);
+	/* [loop] One step of a live migration -> MIGRATION. */
+	void (*migrate)(struct hypervisor *h, const char *vm, const struct hypervisor_migration *request, uint64_t gen);
+	/* [loop] Let it run -> RESUMED. Harmless when it runs already. -EBUSY: it may be migrating, and was left alone.
+	 */
 	void (*resume)(struct hypervisor *h, const char *vm, uint64_t gen);
 	/* [loop] Press its power button -> SHUTDOWN. The guest may take its time or ignore it. */
 	void (*shutdown)(struct hypervisor *h, const char *vm, uint64_t gen);

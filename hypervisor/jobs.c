@@ -5,6 +5,7 @@
 #include "hypervisor/cards.h"
 #include "hypervisor/connection.h"
 #include "hypervisor/domain_xml.h"
+#include "hypervisor/migrate.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -196,8 +197,35 @@ static virDomainPtr create_with_latest_machine(struct hypervisor *h, const struc
 	return dom;
 }
 
+static virDomainPtr create_new(struct hypervisor *h, const struct hypervisor_vm *vm, const struct domain_place *place,
+			       const char *xml, struct hypervisor_event *ev)
+{
+	virDomainPtr dom = virDomainCreateXML(h->conn, xml, h->is_test ? 0 : VIR_DOMAIN_START_PAUSED);
+
+	if (dom)
+		return dom;
+	hypervisor_error(ev->text, sizeof ev->text);
+	return create_with_latest_machine(h, vm, place, ev);
+}
+
+static virDomainPtr create_incoming(struct hypervisor *h, const struct hypervisor_vm *vm, const char *description,
+				    const char *local, struct hypervisor_event *ev)
+{
+	char *xml = migrate_incoming_xml(description, local, vm, ev);
+	virDomainPtr dom = xml ? virDomainCreateXML(h->conn, xml, VIR_DOMAIN_START_PAUSED) : NULL;
+
+	if (xml && !dom)
+		hypervisor_error(ev->text, sizeof ev->text);
+	free(xml);
+	if (!dom || migrate_cpu_fits(dom, description, ev))
+		return dom;
+	(void)virDomainFree(dom);
+	return NULL;
+}
+
 /* Paused from its first instruction on (L13); the test driver cannot. False: @ev says why not. */
-static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
+static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming,
+		   struct hypervisor_event *ev)
 {
 	struct domain_place place = {.type = h->is_test  ? "test"
 					     : h->is_kvm ? "kvm"
@@ -220,11 +248,7 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, struct 
 			       "paths and the kernel command line must be UTF-8 without control characters");
 		return false;
 	}
-	dom = virDomainCreateXML(h->conn, xml, h->is_test ? 0 : VIR_DOMAIN_START_PAUSED);
-	if (!dom) {
-		hypervisor_error(ev->text, sizeof ev->text);
-		dom = create_with_latest_machine(h, vm, &place, ev);
-	}
+	dom = incoming ? create_incoming(h, vm, incoming, xml, ev) : create_new(h, vm, &place, xml, ev);
 	free(xml);
 	if (vm->seed[0] && !(dom && runs_as_root(job_pid(h, vm->name))))
 		(void)unlink(vm->seed);
@@ -242,7 +266,7 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, struct 
 }
 
 /* What libvirt may still list under the name is an old instance whose process is gone. */
-void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
+void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming, struct hypervisor_event *ev)
 {
 	struct hypervisor_event rest = {0};
 
@@ -255,7 +279,7 @@ void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, struct hype
 	remove_domain(h, vm->name, ev);
 	if (ev->code < 0)
 		return;
-	if (create(h, vm, ev)) {
+	if (create(h, vm, incoming, ev)) {
 		ev->kind = HYPERVISOR_STARTED;
 		return;
 	}
@@ -268,25 +292,35 @@ void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, struct hype
 
 /* ---- in between ---- */
 
+void job_continue(struct hypervisor *h, virDomainPtr dom, struct hypervisor_event *ev)
+{
+	int state = VIR_DOMAIN_NOSTATE;
+
+	(void)virDomainGetState(dom, &state, NULL, 0);
+	if (state == VIR_DOMAIN_RUNNING || job_crash_reason(dom)) /* a crashed guest stays paused for job_examine() */
+		return;
+	if (!h->is_test)
+		cards_connect(h, dom, ev);
+	if (virDomainResume(dom) == 0)
+		return;
+	hypervisor_error(ev->text, sizeof ev->text);
+	if (virDomainGetState(dom, &state, NULL, 0) == 0 && state == VIR_DOMAIN_RUNNING)
+		ev->text[0] = '\0'; /* QEMU continues by itself after a failed migration */
+	else
+		ev->code = -EIO;
+}
+
 void job_resume(struct hypervisor *h, const char *vm, struct hypervisor_event *ev)
 {
 	virDomainPtr dom = job_find(h, vm, ev);
-	int state = VIR_DOMAIN_NOSTATE;
 
 	ev->kind = HYPERVISOR_RESUMED;
 	if (!dom)
 		return;
-	(void)virDomainGetState(dom, &state, NULL, 0);
-	if (job_crash_reason(dom)) { /* it stays paused for job_examine() */
-		(void)virDomainFree(dom);
-		return;
-	}
-	if (state != VIR_DOMAIN_RUNNING && !h->is_test)
-		cards_connect(h, dom, ev);
-	if (state != VIR_DOMAIN_RUNNING && virDomainResume(dom) < 0) {
-		ev->code = -EIO;
-		hypervisor_error(ev->text, sizeof ev->text);
-	}
+	if (h->is_test || migrate_is_idle(dom))
+		job_continue(h, dom, ev);
+	else
+		ev->code = -EBUSY;
 	(void)virDomainFree(dom);
 }
 
@@ -300,7 +334,7 @@ void job_shutdown(struct hypervisor *h, const char *vm, struct hypervisor_event 
 		return;
 	/* One that a lost disk has paused hears nothing. Any other pause is not ours to end. */
 	(void)virDomainGetState(dom, &state, &reason, 0);
-	if (state == VIR_DOMAIN_PAUSED && reason == VIR_DOMAIN_PAUSED_IOERROR)
+	if (state == VIR_DOMAIN_PAUSED && reason == VIR_DOMAIN_PAUSED_IOERROR && migrate_is_idle(dom))
 		(void)virDomainResume(dom);
 	if (virDomainShutdownFlags(dom, h->is_test ? 0 : VIR_DOMAIN_SHUTDOWN_ACPI_POWER_BTN) <
 	    0) { /* no agent is asked */

@@ -6,7 +6,7 @@
 #include "hypervisor/internal.h"
 
 /* [worker] Each fills kind, code, pid and text of @ev. */
-void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
+void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming, struct hypervisor_event *ev);
 void job_resume(struct hypervisor *h, const char *vm, struct hypervisor_event *ev);
 void job_shutdown(struct hypervisor *h, const char *vm, struct hypervisor_event *ev);
 void job_resize(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
@@ -15,6 +15,9 @@ void job_screen(struct hypervisor *h, const char *vm, struct hypervisor_event *e
 void job_agent(struct hypervisor *h, const char *vm, const char *command, struct hypervisor_event *ev);
 void job_examine(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_forget(struct hypervisor *h, const char *vm, struct hypervisor_event *ev);
+
+/* [worker] Let @dom run unless it has crashed, even if it was handed over. */
+void job_continue(struct hypervisor *h, virDomainPtr dom, struct hypervisor_event *ev);
 
 /* [worker] The domain of @vm, to be freed. NULL and a code in @ev: -ENOENT when there is none, -EEXIST when it is
  * somebody else's, -EIO. */

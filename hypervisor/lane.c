@@ -4,6 +4,7 @@
 
 #include "hypervisor/connection.h"
 #include "hypervisor/jobs.h"
+#include "hypervisor/migrate.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +15,8 @@ struct job {
 	enum lane_job kind;
 	uint64_t gen;
 	struct hypervisor_vm spec; /* LANE_START, LANE_RESIZE, LANE_CARDS */
-	char *command;             /* LANE_AGENT */
+	char *command;             /* LANE_AGENT; LANE_START: the description of an incoming guest */
+	struct hypervisor_migration migration;
 };
 
 /* Jobs that wait for the guest have their own lanes. */
@@ -39,7 +41,7 @@ static void run(struct hypervisor *h, const char *vm, const struct job *job)
 	connection_wait(h);
 	switch (job->kind) {
 	case LANE_START:
-		job_start(h, &job->spec, &ev);
+		job_start(h, &job->spec, job->command, &ev);
 		break;
 	case LANE_RESUME:
 		job_resume(h, vm, &ev);
@@ -61,6 +63,9 @@ static void run(struct hypervisor *h, const char *vm, const struct job *job)
 		break;
 	case LANE_EXAMINE:
 		job_examine(h, &job->spec, &ev);
+		break;
+	case LANE_MIGRATE:
+		job_migrate(h, vm, &job->migration, &ev);
 		break;
 	case LANE_FORGET:
 		job_forget(h, vm, &ev);
@@ -168,5 +173,21 @@ void lane_ask(struct hypervisor *h, const char *vm, const char *command, uint64_
 	job->gen = ticket;
 	job->command = strdup(command);
 	CHECK(job->command != NULL);
+	add(h, vm, job);
+}
+
+void lane_receive(struct hypervisor *h, const struct hypervisor_vm *vm, const char *description, uint64_t gen)
+{
+	struct job *job = xcalloc(1, sizeof *job);
+
+	*job = (struct job){.kind = LANE_START, .gen = gen, .spec = *vm, .command = xstrdup(description)};
+	add(h, vm->name, job);
+}
+
+void lane_migrate(struct hypervisor *h, const char *vm, const struct hypervisor_migration *request, uint64_t gen)
+{
+	struct job *job = xcalloc(1, sizeof *job);
+
+	*job = (struct job){.kind = LANE_MIGRATE, .gen = gen, .migration = *request};
 	add(h, vm, job);
 }

@@ -14,7 +14,8 @@ enum lane_job {
 	LANE_FORGET,
 	LANE_AGENT,
 	LANE_SCREEN,
-	LANE_EXAMINE
+	LANE_EXAMINE,
+	LANE_MIGRATE
 };
 
 /* [loop] Queue @job on the lane of @vm; its result comes as an event. @spec: of LANE_START, LANE_RESIZE, LANE_CARDS
@@ -24,5 +25,9 @@ void lane_add(struct hypervisor *h, enum lane_job job, const char *vm, uint64_t 
 
 /* [loop] Ask the agent inside the guest, on a lane of its own: it may take its time. */
 void lane_ask(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket);
+
+/* [loop] LANE_START for an incoming guest, and LANE_MIGRATE. Their arguments are copied. */
+void lane_receive(struct hypervisor *h, const struct hypervisor_vm *vm, const char *description, uint64_t gen);
+void lane_migrate(struct hypervisor *h, const char *vm, const struct hypervisor_migration *request, uint64_t gen);
 
 #endif

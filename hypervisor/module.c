@@ -218,6 +218,8 @@ __attribute__((visibility("default"))) const struct hypervisor_ops kedge_hypervi
 	.poll = hypervisor_poll,
 	.found = op_found,
 	.start = op_start,
+	.receive = lane_receive,
+	.migrate = lane_migrate,
 	.resume = op_resume,
 	.shutdown = op_shutdown,
 	.resize = op_resize,

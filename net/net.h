@@ -123,6 +123,8 @@ struct net_callbacks {
 	/* A connection whose ClientHello asks for kedge-bulk/1, of which @n bytes were read: @first, valid during the
 	 * call. Nobody has proved anything yet. @fd is the callee's. NULL: such are refused. */
 	void (*bulk)(void *ctx, int fd, const uint8_t *first, size_t n);
+	/* The same for kedge-migrate/1. */
+	void (*migration)(void *ctx, int fd, const uint8_t *first, size_t n);
 	/* The same for a ClientHello that asks for none of Kedge's protocols, but @fd is only borrowed. False, or NULL:
 	 * the client is refused. */
 	bool (*http)(void *ctx, int fd, const char *host, const uint8_t *first, size_t n);

@@ -360,12 +360,18 @@ static void begin_tls(struct session *s)
 static void hand_on(struct session *s)
 {
 	const struct net_callbacks *cb = &s->net->cb;
+	void (*take)(void *, int, const uint8_t *, size_t) = s->protocol == TLS_BULK ? cb->bulk : cb->migration;
 	uv_os_fd_t fd;
-	int own = uv_fileno(&s->handle, &fd) < 0 ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	int own;
 
+	if (!take) {
+		refuse(s, ALERT_NO_PROTOCOL, "no supported ALPN protocol was offered");
+		return;
+	}
+	own = uv_fileno(&s->handle, &fd) < 0 ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
 	session_close(s, own < 0 ? -EMFILE : -ESHUTDOWN, own < 0 ? "out of file descriptors" : "handed over");
 	if (own >= 0)
-		cb->bulk(cb->ctx, own, s->tls.in.data, s->tls.in.len);
+		take(cb->ctx, own, s->tls.in.data, s->tls.in.len);
 }
 
 /* HTTP clients may offer no ALPN at all. The callee passes on a duplicate of the socket. */
@@ -391,14 +397,8 @@ static void hello_continue(struct session *s)
 		hand_to_web(s);
 		return;
 	}
-	if (rc == 0 && s->protocol == TLS_BULK && s->net->cb.bulk) {
+	if (rc == 0 && tls_is_bulk(s->protocol))
 		hand_on(s);
-		return;
-	}
-	if (rc == 0 && s->protocol == TLS_BULK)
-		rc = -ENOPROTOOPT; /* nobody here takes links */
-	if (rc == -ENOPROTOOPT)
-		refuse(s, ALERT_NO_PROTOCOL, "no supported ALPN protocol was offered");
 	else if (rc < 0)
 		refuse(s, ALERT_HANDSHAKE_FAILURE, "no TLS ClientHello");
 	else

@@ -16,13 +16,14 @@
 
 /* The best first. Between nodes the number is the highest cluster level that an end knows, and what is chosen is the
  * highest that both know. */
-static const char *alpn_lists[TLS_PROTOCOLS][CLUSTER_LEVEL + 1] = {
-	{"kedge-peer/7", "kedge-peer/6", "kedge-peer/5", "kedge-peer/4", "kedge-peer/3", "kedge-peer/2",
-	 "kedge-peer/1"},
-	{"kedge-ctl/1"},
-	{"kedge-join/1"},
-	{"kedge-bulk/1"},
-	{"http/1.1"}};
+static const char *alpn_lists[TLS_PROTOCOLS][CLUSTER_LEVEL + 1] = {{"kedge-peer/7", "kedge-peer/6", "kedge-peer/5",
+								    "kedge-peer/4", "kedge-peer/3", "kedge-peer/2",
+								    "kedge-peer/1"},
+								   {"kedge-ctl/1"},
+								   {"kedge-join/1"},
+								   {"kedge-bulk/1"},
+								   {"http/1.1"},
+								   {"kedge-migrate/1"}};
 
 _Static_assert(CLUSTER_LEVEL == 7, "each level has its name above");
 
@@ -238,7 +239,7 @@ static int configure_psk(struct tls *t, bool is_client)
 
 static int configure_certificates(struct tls *t, struct tls_identity *id)
 {
-	mbedtls_ssl_conf_ciphersuites(&t->conf, t->protocol == TLS_BULK ? suites_bulk : suites_ecdsa);
+	mbedtls_ssl_conf_ciphersuites(&t->conf, tls_is_bulk(t->protocol) ? suites_bulk : suites_ecdsa);
 	mbedtls_ssl_conf_authmode(&t->conf, MBEDTLS_SSL_VERIFY_REQUIRED);
 	mbedtls_ssl_conf_verify(&t->conf, verify_cb, NULL);
 	mbedtls_ssl_conf_ca_chain(&t->conf, &id->ca, NULL);
@@ -278,7 +279,7 @@ int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct t
 		tls_error(rc, text, sizeof text);
 		return err_set(e, -ENOMEM, "set up TLS: %s", text);
 	}
-	if (protocol == TLS_BULK)
+	if (tls_is_bulk(protocol))
 		export_secrets(t);
 	mbedtls_ssl_set_bio(&t->ssl, t, bio_send, bio_recv, NULL);
 	return 0;
@@ -290,7 +291,7 @@ void tls_pad_hello(struct tls *t)
 	static const char name[] = PAD PAD PAD PAD PAD;
 
 	_Static_assert(sizeof name - 1 == MBEDTLS_SSL_MAX_ALPN_NAME_LEN, "the longest name");
-	CHECK(t->protocol == TLS_CTL || t->protocol == TLS_BULK);
+	CHECK(t->protocol == TLS_CTL || tls_is_bulk(t->protocol));
 	t->padded_alpn[0] = alpn_lists[t->protocol][0];
 	for (size_t i = 1; i <= TLS_PADDING_NAMES; i++)
 		t->padded_alpn[i] = name;

@@ -6,6 +6,7 @@ kedge_library(node SOURCES
   node_instance.c
   node_leader.c node_status.c
   node_lease.c
+  node_migration.c
   node_movable.c
   node_networks.c
   node_own.c

@@ -67,6 +67,11 @@ const struct store_vm *node_find_vm(const struct node *n, const char *name)
 	return bsearch(name, n->vms, n->n_vms, sizeof *n->vms, compare_name); /* the store lists them by name */
 }
 
+uint64_t node_changes(const struct node *n)
+{
+	return n->changes;
+}
+
 const struct store_vm *node_vms(const struct node *n, size_t *ret_n)
 {
 	*ret_n = n->n_vms;

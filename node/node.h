@@ -42,7 +42,8 @@ struct node_env {
 	/* Save node_started() durably, then call node_started_saved(@seq). One at a time. */
 	void (*started_save)(void *ctx, uint64_t seq);
 
-	/* Create paused; then node_vm_started() or node_vm_ended(). */
+	/* Create paused; then node_vm_started() or node_vm_ended(). If another node owns @vm, it is the incoming QEMU
+	 * of a migration, and @vm->gen is the migration's ID. */
 	void (*vm_start)(void *ctx, const struct store_vm *vm);
 	void (*vm_resume)(void *ctx, const char *vm, uint64_t gen);
 	void (*vm_shutdown)(void *ctx, const char *vm, uint64_t gen);
@@ -59,6 +60,8 @@ struct node_env {
 	/* As leader: the failover of @vm to @to was proposed in an entry stamped @wall, @waited after the last renewal
 	 * of its node's lease. The entry may still fail. May be NULL. */
 	void (*vm_fails_over)(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited);
+	/* On a draining node: may @vm still leave by live migration? Otherwise it is shut down. May be NULL: never. */
+	bool (*vm_may_migrate)(void *ctx, const struct store_vm *vm);
 };
 
 struct node_config {
@@ -124,6 +127,26 @@ void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker foun
 /* How much of its @memory_bytes @node has left for more VMs. */
 uint64_t node_memory_free(const struct node *n, node_id_t node, uint64_t memory_bytes);
 
+/* ---- live migration ---- */
+
+enum node_incoming { NODE_INCOMING_WAIT, NODE_INCOMING_READY, NODE_INCOMING_GONE };
+/* L25: create the incoming instance for the migration of @row, once, and say whether it can receive. */
+enum node_incoming node_incoming(struct node *n, const struct store_vm *row, char ret_reason[REASON_BYTES_MAX]);
+/* Was a start of @gen or a later generation of @vm ever begun on this node? */
+bool node_has_started(const struct node *n, const char *vm, uint64_t gen);
+/* To the leader; may be lost. */
+void node_migration_report(struct node *n, const struct peer_migration_report *report);
+
+struct node_migration_wish {
+	node_id_t to; /* 0: the best */
+	bool is_baseline, needs_replicas;
+};
+/* Leader only: the target for @row, which is one of node_vms(); or 0 and the reason. */
+node_id_t node_migration_target(struct node *n, const struct store_vm *row, const struct node_migration_wish *wish,
+				char ret_refusal[ANSWER_BYTES_MAX]);
+/* The state of the last migration of @vm as it is shown; NULL: there was none. */
+const char *node_migration_status(struct node *n, const struct store_vm *vm, uint32_t *ret_percent);
+
 /* Was the process of @vm here killed, and is still there? It waits in the kernel for a disk that does not answer. */
 bool node_vm_hangs(struct node *n, const char *vm);
 
@@ -166,6 +189,8 @@ struct node_peer_status {
 };
 void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *ret);
 
+/* store_changes() of the state that the following functions show. */
+uint64_t node_changes(const struct node *n);
 /* The VMs and exports as applied, in the order of their names; valid until the next node_step(). */
 const struct store_vm *node_vms(const struct node *n, size_t *ret_n);
 /* The one called @name, or NULL; likewise. */
@@ -203,6 +228,7 @@ void node_vm_status(struct node *n, const struct store_vm *vm, char ret_state[16
 
 /* Of this node itself. */
 bool node_lease_valid(const struct node *n);
+usec_t node_lease_length(const struct node *n);
 /* L6: is the applied state no older than the last grant that this process got? */
 bool node_knows(const struct node *n);
 bool node_guard_lives(const struct node *n);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A node that shall have no guests: it ends those that it has by their power button, and tells the leader that it runs
- * none. So each is placed elsewhere as soon as it has ended (L10, L16). */
+ * A draining node passes the leadership on and accepts no VMs. Guests that do not leave by live migration are shut
+ * down, and each is placed elsewhere as soon as it has ended (L10, L16). */
 #include "node/node_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+#define TRANSFER_EVERY (5 * USEC_PER_SEC) /* a transfer that fails holds up proposals for an election timeout */
 
 void node_drain(struct node *n, bool draining)
 {
@@ -18,6 +20,39 @@ void node_drain(struct node *n, bool draining)
 bool node_is_draining(const struct node *n)
 {
 	return n->draining;
+}
+
+/* A witness has no volume engine. Nothing is transferred while a node is late, because a failover may be due. */
+static uint64_t successor_of(const struct node *n, const struct consensus_view *raft)
+{
+	uint64_t server = 0;
+
+	for (size_t i = 0; i < raft->n_members; i++) {
+		const struct consensus_member *m = &raft->members[i];
+		const struct peer_node_info *info = &n->leader_nodes[m->node].info;
+
+		if (m->role == CONSENSUS_NONE || m->node == n->config.self)
+			continue;
+		if (!node_lease_is_fresh(n, m->node)) {
+			if (!lease_leader_may_take(&n->leader, raft, m->node, n->env.now(n->env.ctx)))
+				return 0;
+		} else if (!server && m->role == CONSENSUS_VOTER && info->has_engine && !info->draining) {
+			server = m->server;
+		}
+	}
+	return server;
+}
+
+void node_drain_leader_step(struct node *n, const struct consensus_view *raft)
+{
+	usec_t now = n->env.now(n->env.ctx);
+	uint64_t successor;
+
+	if (!n->draining || now < n->next_transfer || raft->changing || !consensus_is_idle(n->config.consensus))
+		return;
+	successor = successor_of(n, raft);
+	if (successor && consensus_transfer(n->config.consensus, successor))
+		n->next_transfer = now + TRANSFER_EVERY;
 }
 
 void node_left(const struct node *n, struct node_guests *ret)

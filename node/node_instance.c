@@ -213,6 +213,7 @@ struct judged {
 	usec_t deadline;
 	bool knows; /* L6 */
 	bool mine;  /* owner = me, and the generation is the instance's */
+	bool incoming; /* the instance is the target's QEMU of a migration that is copying (L25) */
 };
 
 static void order_thaw(struct node *n, struct instance *i, usec_t valid_until)
@@ -238,7 +239,7 @@ static bool may_thaw(const struct judged *j, const struct instance *i)
 		return j->lease;
 	if (PLANTED(thawlocal) && i->resumed)
 		return j->lease && j->mine;
-	return j->lease && j->knows && j->mine;
+	return j->lease && j->knows && (j->mine || j->incoming);
 }
 
 static void kill_once(struct node *n, struct instance *i)
@@ -287,7 +288,18 @@ static void end_step(struct node *n, struct instance *i, const struct store_vm *
  * anew where it was damaged. Then its generation is not drawn yet (docs/LEASES.md, section 1). */
 static bool is_past(const struct node *n, const struct instance *i, const struct judged *j)
 {
-	return j->row ? j->row->gen > i->gen : n->gen_max >= i->gen;
+	const struct store_migration *m = j->row ? &j->row->migration : NULL;
+
+	if (!j->row)
+		return n->gen_max >= i->gen;
+	if (j->row->gen < i->gen) /* L29: a migration reserved it, and has failed */
+		return m->id > i->gen || (m->id == i->gen && m->state == MIGRATION_FAILED);
+	return j->row->gen > i->gen;
+}
+
+static bool is_drained_off(const struct node *n, const struct store_vm *row)
+{
+	return n->draining && !(n->env.vm_may_migrate && n->env.vm_may_migrate(n->env.ctx, row));
 }
 
 /* True: the instance is ending, or is to end now. */
@@ -297,7 +309,7 @@ static bool is_over(struct node *n, struct instance *i, const struct judged *j)
 		kill_once(n, i);
 		return true;
 	}
-	if (j->mine && (n->draining || is_to_end(i, j->row))) {
+	if (j->mine && (is_to_end(i, j->row) || is_drained_off(n, j->row))) {
 		end_step(n, i, j->row);
 		return true;
 	}
@@ -306,6 +318,12 @@ static bool is_over(struct node *n, struct instance *i, const struct judged *j)
 		return true;
 	}
 	return false;
+}
+
+/* L26: the slot of an incoming instance runs before this node owns the VM. */
+static bool may_resume(const struct judged *j)
+{
+	return j->mine || PLANTED(startrace) || PLANTED(startnogen);
 }
 
 static void watched_step(struct node *n, struct instance *i, const struct judged *j)
@@ -325,7 +343,7 @@ static void watched_step(struct node *n, struct instance *i, const struct judged
 		order_thaw(n, i, USEC_INFINITY);
 	else if (state == GUARD_HELD && n->raise_to == 0 && may_thaw(j, i))
 		order_thaw(n, i, PLANTED(startrace) || PLANTED(startnolease) ? USEC_INFINITY : j->deadline);
-	if (state == GUARD_RUNNING && !i->resumed) { /* L13: safe however late */
+	if (state == GUARD_RUNNING && !i->resumed && may_resume(j)) { /* L13: safe however late */
 		i->resumed = true;
 		n->env.vm_resume(n->env.ctx, i->vm, i->gen);
 	}
@@ -400,13 +418,27 @@ static void give_back_without_files(struct node *n, struct instance *i, const st
 	move(n, i, INSTANCE_ENDED);
 }
 
+static bool is_wanted(const struct node *n, const struct instance *i, const struct judged *j)
+{
+	return !i->no_start && (j->mine || j->incoming) && !is_to_end(i, j->row) && !node_disk_is_lost(n, j->row) &&
+	       !(n->draining && !j->row->is_export);
+}
+
+static void start(struct node *n, struct instance *i, const struct store_vm *row)
+{
+	struct store_vm vm = *row;
+
+	vm.gen = i->gen;
+	move(n, i, INSTANCE_STARTING);
+	n->env.vm_start(n->env.ctx, &vm);
+}
+
 /* The save may have taken long, or the agent stood still: all is judged anew before the start. */
 static void saving_step(struct node *n, struct instance *i, const struct judged *j)
 {
 	if (n->saved_seq < i->save_seq)
 		return;
-	if (i->no_start || !j->mine || is_to_end(i, j->row) || node_disk_is_lost(n, j->row) ||
-	    (n->draining && !j->row->is_export)) {
+	if (!is_wanted(n, i, j)) {
 		(void)snprintf(i->reason, sizeof i->reason, "not started");
 		i->asked_to_end = true;
 		move(n, i, INSTANCE_ENDED);
@@ -429,8 +461,7 @@ static void saving_step(struct node *n, struct instance *i, const struct judged 
 		give_back_without_files(n, i, j->row);
 		return;
 	}
-	move(n, i, INSTANCE_STARTING);
-	n->env.vm_start(n->env.ctx, j->row);
+	start(n, i, j->row);
 }
 
 static struct judged judge(struct node *n, const struct consensus_view *raft, const char *vm, uint64_t gen)
@@ -441,6 +472,8 @@ static struct judged judge(struct node *n, const struct consensus_view *raft, co
 	j.lease = node_page_now(n) < j.deadline;
 	j.knows = lease_node_knows(&n->lease, raft->applied);
 	j.mine = j.row && j.row->owner == n->config.self && j.row->gen == gen;
+	j.incoming = j.row && j.row->migration.state == MIGRATION_COPYING && j.row->migration.id == gen &&
+		     j.row->migration.target == n->config.self;
 	return j;
 }
 
@@ -490,6 +523,27 @@ static void begin(struct node *n, const struct store_vm *row, const struct conse
 	i->save_seq = ++n->save_seq;
 }
 
+enum node_incoming node_incoming(struct node *n, const struct store_vm *row, char ret_reason[REASON_BYTES_MAX])
+{
+	struct instance *i = node_instance(n, row->spec.name);
+	uint64_t gen = row->migration.id;
+
+	if (!i && node_started_gen(n, row->spec.name) < gen) {
+		node_started_load(n, row->spec.name, gen);
+		add(n, row->spec.name, gen, INSTANCE_SAVING)->save_seq = ++n->save_seq;
+		node_started_step(n);
+		return NODE_INCOMING_WAIT;
+	}
+	if (i && i->gen != gen) /* an earlier one is being killed */
+		return NODE_INCOMING_WAIT;
+	if (!i || i->state == INSTANCE_ENDED) {
+		text_fit(ret_reason, REASON_BYTES_MAX, i ? i->reason : "kedged was restarted");
+		return NODE_INCOMING_GONE;
+	}
+	return i->state == INSTANCE_WATCHED && atomic_load(&slot_of(n, i)->state) == GUARD_RUNNING ? NODE_INCOMING_READY
+												   : NODE_INCOMING_WAIT;
+}
+
 void node_instances_step(struct node *n, const struct consensus_view *raft)
 {
 	for (size_t i = 0; i < n->n_instances;)
@@ -512,10 +566,10 @@ void node_instance_state(const struct node *n, const struct instance *i, char re
 
 		if (i->killed || i->shutdown)
 			word = "stopping";
-		else if (state == GUARD_RUNNING)
-			word = "running";
+		else if (!i->resumed)
+			word = "starting";
 		else
-			word = i->resumed ? "frozen" : "starting";
+			word = state == GUARD_RUNNING ? "running" : "frozen";
 	}
 	if (i->state == INSTANCE_EXPORTED)
 		word = node_export_is_ordered(n, i) ? "running" : "frozen";

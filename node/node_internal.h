@@ -55,6 +55,17 @@ struct started {
 	uint64_t gen;
 };
 
+/* What the two nodes of a migration last reported to this leader. */
+struct leader_migration {
+	uint64_t id;
+	struct migration_side {
+		uint32_t phase, percent;
+		usec_t pause;
+	} source, target;
+	char failure[REASON_BYTES_MAX];
+	bool is_announced;
+};
+
 /* The leader's memory about a VM, for one term. */
 struct leader_vm {
 	char name[NAME_BYTES_MAX];
@@ -67,6 +78,7 @@ struct leader_vm {
 	node_id_t told_by; /* the state of its instance of @told_gen; 0: nobody */
 	uint64_t told_gen;
 	char told[16];
+	struct leader_migration migration;
 };
 
 /* And about a volume. */
@@ -168,6 +180,7 @@ struct node {
 	uint64_t busy_count;
 	struct leader_node leader_nodes[NODES_MAX + 1];
 	usec_t next_members;
+	usec_t next_transfer;               /* of the leadership, on a draining node */
 	usec_t carrier_since, carrier_seen; /* when a move to regain a carrier became possible, and last was */
 };
 
@@ -238,6 +251,18 @@ void node_movable_step(struct node *n, struct instance *i, const struct store_vm
 void node_movable_receive(struct node *n, node_id_t from, const struct peer_ask *ask);
 /* L21 and what the owners shall know; @vms as the scheduler saw them. */
 void node_movable_plan(struct node *n, const struct scheduler_view *view);
+
+/* node_migration.c */
+void node_migration_receive(struct node *n, node_id_t from, const struct peer_migration_report *report);
+void node_migrations_step(struct node *n, const struct scheduler_view *view);
+
+/* node_drain.c */
+/* As leader: a draining node passes the leadership on. */
+void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
+
+/* node_status.c */
+/* Valid until the next node_step(). */
+const struct scheduler_view *node_view_to_explain(struct node *n);
 
 /* node_networks.c */
 void node_networks_refresh(struct node *n);

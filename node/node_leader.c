@@ -139,7 +139,7 @@ static void hear_states(struct node *n, node_id_t from, const struct message_bin
 		const struct store_vm *row = node_find_vm(n, s.vm);
 
 		at += used;
-		if (!row)
+		if (!row || (row->migration.id && s.gen != row->gen)) /* both nodes of a migration have an instance */
 			continue;
 		node_leader_vm(n, row)->told_by = from;
 		node_leader_vm(n, row)->told_gen = s.gen;
@@ -201,6 +201,7 @@ bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint
 		struct peer_stopped stopped;
 		struct peer_ask ask;
 		struct peer_node_info info;
+		struct peer_migration_report migration;
 	} m;
 
 	consensus_view(n->config.consensus, &raft);
@@ -226,6 +227,10 @@ bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint
 		n->next_plan = 0;
 		if (message_decode(&peer_ask_type, p, len, &m.ask, NULL) == 0)
 			node_movable_receive(n, from, &m.ask);
+		return true;
+	case PEER_MIGRATION_REPORT:
+		if (message_decode(&peer_migration_report_type, p, len, &m.migration, NULL) == 0)
+			node_migration_receive(n, from, &m.migration);
 		return true;
 	case PEER_NODE_INFO:
 		n->next_plan = 0;
@@ -344,6 +349,7 @@ static size_t view_nodes(struct node *n, struct scheduler_node *ret)
 			.can_run = is_up && l->info.runs_vms,
 			.memory_bytes = l->info.memory_bytes,
 			.cpus = l->info.cpus,
+			.cpu_model = l->info.cpu_model,
 		};
 		lacking |= ret[i].lacks | ret[i].doubts;
 	}
@@ -385,6 +391,7 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		.not_before = v->not_before_gen == row->gen ? v->not_before : 0,
 		.is_export = row->is_export,
 		.node = row->node,
+		.target = migration_is_pending(&row->migration) ? row->migration.target : 0,
 	};
 
 	node_disks_of(n, row, &ret);
@@ -429,6 +436,7 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 	count = scheduler_plan(&view, moves, MOVES_PER_STEP);
 	for (size_t i = 0; i < count; i++) /* L8: in the very turn of the decision */
 		submit(n, &n->vms[moves[i].vm], &moves[i]);
+	node_migrations_step(n, &view);
 	node_unsound_step(n, &view, count > 0);
 	node_carrier_step(n, &view, count > 0);
 	node_volumes_step(n, raft, &view);
@@ -470,6 +478,7 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 		return;
 	if (now_of(n) >= n->next_plan)
 		moves_step(n, raft);
+	node_drain_leader_step(n, raft);
 	if (now_of(n) < n->next_members)
 		return;
 	n->next_members = now_of(n) + MEMBERS_EVERY;

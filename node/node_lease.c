@@ -19,6 +19,11 @@ bool node_lease_valid(const struct node *n)
 	return node_page_now(n) < atomic_load(&n->config.page->deadline);
 }
 
+usec_t node_lease_length(const struct node *n)
+{
+	return n->config.timing->lease;
+}
+
 static bool is_out_of_hold(const struct guard_slot *s)
 {
 	return s->vm[0] && atomic_load(&s->guarded) && atomic_load(&s->state) == GUARD_RUNNING;

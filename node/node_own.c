@@ -23,7 +23,7 @@ bool node_own_guest(const struct node *n, size_t i, struct node_guest *ret)
 	node_instance_state(n, &n->instances[i], state);
 	*ret = (struct node_guest){.gen = n->instances[i].gen};
 	memcpy(ret->vm, n->instances[i].vm, sizeof ret->vm);
-	if (n->instances[i].state == INSTANCE_WATCHED) {
+	if (n->instances[i].state == INSTANCE_WATCHED && n->instances[i].resumed) {
 		ret->pid = n->instances[i].pid;
 		ret->is_running = strcmp(state, "running") == 0 || strcmp(state, "stopping") == 0;
 	}

@@ -37,6 +37,11 @@ uint64_t node_started_gen(const struct node *n, const char *vm)
 	return s && !PLANTED(reusegen) ? s->gen : 0;
 }
 
+bool node_has_started(const struct node *n, const char *vm, uint64_t gen)
+{
+	return node_started_gen(n, vm) >= gen;
+}
+
 bool node_started(const struct node *n, size_t i, const char **ret_vm, uint64_t *ret_gen)
 {
 	if (i >= n->n_started)

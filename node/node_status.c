@@ -92,7 +92,7 @@ static bool told_state(struct node *n, const struct store_vm *row, char ret[16])
 }
 
 /* Whoever lists the VMs asks for each of them: what the scheduler sees is made once a turn. */
-static const struct scheduler_view *view_to_explain(struct node *n)
+const struct scheduler_view *node_view_to_explain(struct node *n)
 {
 	struct explaining *x = &n->explaining;
 	struct consensus_view raft;
@@ -116,7 +116,7 @@ static void explain(struct node *n, const struct store_vm *row, char ret[REASON_
 	const struct store_vm *own = node_find_vm(n, row->spec.name);
 
 	if (!node_explain_filling(n, row, ret) && own)
-		scheduler_explain(view_to_explain(n), (size_t)(own - n->vms), ret);
+		scheduler_explain(node_view_to_explain(n), (size_t)(own - n->vms), ret);
 }
 
 /* What a node that does not lead can tell: its own instances for certain, of the others only where they are placed. */
@@ -169,7 +169,9 @@ void node_vm_status(struct node *n, const struct store_vm *row, char ret_state[1
 		own_state(n, row, ret_state, ret_reason);
 		return;
 	}
-	if (!told_state(n, row, ret_state))
+	if (row->migration.state == MIGRATION_SWITCHED)
+		(void)snprintf(ret_state, 16, "running");
+	else if (!told_state(n, row, ret_state))
 		(void)snprintf(ret_state, 16, "%s", row->spec.run ? "starting" : "stopping");
 	if (!node_lease_is_fresh(n, row->owner)) {
 		(void)snprintf(ret_state, 16, "waiting");

@@ -293,6 +293,8 @@ void node_disks_view(struct node *n, const struct scheduler_view *view)
 		if (n->vms[i].is_export && n->disks[i].n && disks->nodes[0] == 0)
 			disks->nodes[0] = n->vms[i].node; /* it can be served nowhere else */
 		scheduler_gather(view, disks, n->disks[i].n, n->vms[i].owner);
+		if (migration_is_pending(&n->vms[i].migration))
+			scheduler_want_replicas(disks, n->disks[i].n, n->vms[i].migration.target);
 	}
 }
 

@@ -13,10 +13,10 @@ TYPE(engine_hello, ENGINE_HELLO);
 
 #define T struct engine_row
 static const struct message_field engine_row_fields[] = {
-	F(STR, id),         F(STR, name),          F(U64, size),      F(U64, version), F(U32, epoch),
-	F(U32, primary),    F(U32, primary_since), F(U32, fork),      F(U32, cold),    F(U32, vm_epoch),
-	F(U32, serve),      F(U64, gen),           F(BIN, members),   F(U64, grow_to), F(STR, vm),
-	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state)};
+	F(STR, id),         F(STR, name),          F(U64, size),       F(U64, version), F(U32, epoch),
+	F(U32, primary),    F(U32, primary_since), F(U32, fork),       F(U32, cold),    F(U32, vm_epoch),
+	F(U32, serve),      F(U64, gen),           F(BIN, members),    F(U64, grow_to), F(STR, vm),
+	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state), F(BOOL, standby)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -96,7 +96,8 @@ static const struct message_field engine_status_fields[] = {F(STR, id),
 							    F(U64, traffic.read_bytes),
 							    F(U64, traffic.written_bytes),
 							    F(U64, traffic.reads),
-							    F(U64, traffic.writes)};
+							    F(U64, traffic.writes),
+							    F(BOOL, standby)};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 

@@ -79,6 +79,7 @@ struct engine_row {
 	bool has_seals;             /* the cluster's level knows them */
 	uint64_t seal;              /* the name of this node's, as the store has it */
 	uint32_t seal_state;        /* enum engine_seal */
+	bool standby;               /* the VM is migrating to this node (V38) */
 };
 
 struct engine_member {
@@ -194,6 +195,7 @@ struct engine_status {
 	uint32_t copy_epoch;            /* ENGINE_SEAL_COPIED: the last epoch that the copy knows, */
 	uint64_t copy_wall;             /* and the modification time of its data */
 	struct engine_traffic traffic;
+	bool standby; /* as in the last row */
 };
 
 struct engine_peer {

@@ -69,7 +69,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U32, slow_us),
 							     F(STR, other_name),
 							     F(BOOL, disk_hangs),
-							     F(STR, no_kvm)};
+							     F(STR, no_kvm),
+							     F(U64, cpu_model)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 
@@ -106,6 +107,20 @@ TYPE(peer_forward, PEER_FORWARD);
 #define T struct peer_ask
 static const struct message_field peer_ask_fields[] = {F(STR, vm), F(U64, mver)};
 TYPE(peer_ask, PEER_ASK);
+#undef T
+
+#define T struct peer_migration_offer
+static const struct message_field peer_migration_offer_fields[] = {F(STR, vm), F(U64, id), F(U64, token),
+								   F(BIN, description)};
+#define peer_migration_accept_fields peer_migration_offer_fields
+TYPE(peer_migration_offer, PEER_MIGRATION_OFFER);
+TYPE(peer_migration_accept, PEER_MIGRATION_ACCEPT);
+#undef T
+
+#define T struct peer_migration_report
+static const struct message_field peer_migration_report_fields[] = {F(STR, vm),      F(U64, id),    F(U32, phase),
+								    F(U32, percent), F(U64, pause), F(STR, reason)};
+TYPE(peer_migration_report, PEER_MIGRATION_REPORT);
 #undef T
 
 #define T struct engine_verify

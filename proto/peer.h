@@ -22,6 +22,9 @@ enum peer_id {
 	PEER_ASK,
 	PEER_VOLUME_VERIFY, /* leader to primary: struct engine_verify */
 	PEER_HELLO,         /* only inside a link's greeting */
+	PEER_MIGRATION_OFFER = 20,
+	PEER_MIGRATION_ACCEPT,
+	PEER_MIGRATION_REPORT,
 	PEER_FILE_ASK = 40,
 	PEER_FILE_DATA,
 	PEER_FILE_BAD,       /* struct peer_file_ask: what you sent is not what its name says */
@@ -95,6 +98,34 @@ struct peer_ask {
 	uint64_t mver;
 };
 
+/* Source to target, until it is accepted; the acceptance is the same without @description. */
+struct peer_migration_offer {
+	char vm[NAME_BYTES_MAX];
+	uint64_t id;
+	uint64_t token;                 /* random; the stream begins with it */
+	struct message_bin description; /* of the running guest, for the hypervisor */
+};
+
+enum peer_migration_phase {
+	PEER_MIGRATION_COPYING = 1,
+	PEER_MIGRATION_HANDED,  /* source: its QEMU has sent everything, and stays paused (L27) */
+	PEER_MIGRATION_READY,   /* target: its QEMU has loaded everything */
+	PEER_MIGRATION_RESUMED, /* target: the guest runs */
+	PEER_MIGRATION_FAILED,
+};
+
+/* Source or target to leader, repeatedly. */
+struct peer_migration_report {
+	char vm[NAME_BYTES_MAX];
+	uint64_t id;
+	uint32_t phase;
+	uint32_t percent;
+	uint64_t pause; /* the sender's share of it, in microseconds */
+	char reason[REASON_BYTES_MAX];
+};
+
+extern const struct message_type peer_migration_offer_type, peer_migration_accept_type, peer_migration_report_type;
+
 /* Node to leader, about once a second: what it is and has. */
 struct peer_node_info {
 	uint64_t memory_bytes;
@@ -129,6 +160,7 @@ struct peer_node_info {
 	char other_name[NAME_BYTES_MAX]; /* that its kedge.conf gives it; "": that of the cluster */
 	bool disk_hangs;
 	char no_kvm[REASON_BYTES_MAX]; /* why accel = auto fell back to emulation; "": it did not */
+	uint64_t cpu_model;            /* identifies the vendor, family and model of its CPU */
 };
 
 /* What the owner sees of an instance. */

@@ -121,6 +121,7 @@ struct vm_spec {
 	uint32_t said;
 	char name[NAME_BYTES_MAX];
 	uint32_t vcpus;
+	char cpu[16];
 	uint64_t memory;
 	bool run;
 	uint32_t hardware; /* version */

@@ -35,6 +35,7 @@ struct scheduler_node {
 	uint32_t replicas;       /* that it has */
 	uint64_t memory_bytes;
 	uint32_t cpus;
+	uint64_t cpu_model;
 };
 
 /* Why the owner of a VM is known unable to run it any more (P2). */
@@ -95,6 +96,7 @@ struct scheduler_vm {
 	/* An export: it needs no hypervisor, and @node is the only one for it. */
 	bool is_export;
 	node_id_t node;
+	node_id_t target; /* of its pending live migration, or 0 */
 };
 
 struct scheduler_view {
@@ -178,6 +180,26 @@ void scheduler_gather(const struct scheduler_view *view, struct scheduler_disk *
  * contradict each other: after a few steps it keeps. */
 enum scheduler_replicas scheduler_replicas(const struct scheduler_view *view, const struct scheduler_disk *d,
 					   node_id_t *ret_node);
+
+/* A live migration of the VM with the index @vm. */
+struct scheduler_migration {
+	size_t vm;
+	bool is_baseline;    /* its CPU is the same on every node */
+	bool needs_replicas; /* only to a node that has its disks in sync already */
+};
+
+/* [any] Why @to cannot be the target, as words that follow the node's name; NULL: it can. */
+const char *scheduler_migration_refusal(const struct scheduler_view *view, const struct scheduler_migration *m,
+					node_id_t to);
+
+/* [any] The best target: a healthy node, then one with the disks, then the one with the most free memory. 0: none. */
+node_id_t scheduler_migration_target(const struct scheduler_view *view, const struct scheduler_migration *m);
+
+/* [any] Could @node take over all disks of @vm now, with every acknowledged write? */
+bool scheduler_has_disks(const struct scheduler_vm *vm, node_id_t node);
+
+/* [any] Name @node for a replica of each of the @n disks, in addition to those that are named. */
+void scheduler_want_replicas(struct scheduler_disk *disks, size_t n, node_id_t node);
 
 /* [any] Why @vm (index) waits, in one line; "" when it does not. */
 void scheduler_explain(const struct scheduler_view *view, size_t vm, char ret[REASON_BYTES_MAX]);

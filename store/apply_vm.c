@@ -110,6 +110,7 @@ static void delete_row(struct store *s, const char *name)
 	store_vm_files_release(s, name);
 	store_spec_delete(s, "vm", name);
 	store_answers_delete(s, name);
+	store_migration_delete(s, name);
 	store_event_add(s, "vm", name, "deleted");
 }
 
@@ -226,6 +227,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		      " confirmed=? WHERE tenant='default' AND vm=?",
 		      "uuuusus", (uint64_t)c->to, store_next_gen(s), fails, s->wall, c->reason, (uint64_t)c->confirmed,
 		      c->vm) == 0);
+	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
 	if (vm.deleting && c->to == 0)
 		delete_row(s, c->vm);

@@ -45,6 +45,7 @@ struct store {
 extern const char store_schema[];
 extern const char *const store_hashed[];   /* queries over all that store_hash() covers; NULL at the end */
 extern const char *const store_hashed_6[]; /* the same, added by level 6 */
+extern const char *const store_hashed_7[];
 
 /* Bodies of commands: change the tables and fill @r. Everything is undone when r->code is set. */
 void store_apply_genesis(struct store *s, const struct command_genesis *c, struct store_result *r);
@@ -186,5 +187,12 @@ void store_session_answer(struct store *s, const struct command_head *head, cons
 void store_event_add(struct store *s, const char *kind, const char *object, const char *fmt, ...) KEDGE_PRINTF(4, 5);
 
 void store_refuse(struct store_result *r, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+
+/* migration.c */
+void store_apply_migration_begin(struct store *s, const struct command_migration_begin *c, struct store_result *r);
+void store_apply_migration_update(struct store *s, const struct command_migration_update *c, struct store_result *r);
+/* Does nothing unless @vm has an active one. */
+void store_migration_fail(struct store *s, const struct store_vm *vm, const char *reason);
+void store_migration_delete(struct store *s, const char *vm);
 
 #endif

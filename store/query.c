@@ -55,15 +55,17 @@ bool store_node(struct store *s, uint32_t node, struct store_node *ret)
 	return found;
 }
 
-#define VM_COLUMNS                                                                                              \
-	"SELECT v.name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, machine, mac, owner, gen," \
-	" movable, mver, end_gen, end_hard, fails, since, reason, deleting, confirmed, is_export, node, "       \
-	"want_movable, "                                                                                        \
-	"coalesce(kernel_digest, ''), coalesce(initrd_digest, ''), length(user_data) + length(meta_data)"       \
-	" FROM vms v "                                                                                          \
-	"JOIN placements p ON p.tenant "                                                                        \
-	"= v.tenant"                                                                                            \
-	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name "
+#define VM_COLUMNS                                                                                               \
+	"SELECT v.name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, machine, mac, owner, gen,"  \
+	" movable, mver, end_gen, end_hard, fails, since, reason, deleting, confirmed, is_export, node, "        \
+	"want_movable, "                                                                                         \
+	"coalesce(kernel_digest, ''), coalesce(initrd_digest, ''), length(user_data) + length(meta_data),"       \
+	" m.id, m.state, m.source, m.target, m.time_limit, m.started, m.ended, m.pause, coalesce(m.failure, '')" \
+	" FROM vms v "                                                                                           \
+	"JOIN placements p ON p.tenant "                                                                         \
+	"= v.tenant"                                                                                             \
+	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name"                       \
+	" LEFT JOIN migrations m ON m.vm = v.name "
 
 static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
 {
@@ -84,6 +86,15 @@ static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
 	sql_str(st, 25, ret->kernel_digest, sizeof ret->kernel_digest);
 	sql_str(st, 26, ret->initrd_digest, sizeof ret->initrd_digest);
 	ret->has_seed = sql_u64(st, 27) > 0;
+	ret->migration = (struct store_migration){.id = sql_u64(st, 28),
+						  .state = (uint32_t)sql_u64(st, 29),
+						  .source = (node_id_t)sql_u64(st, 30),
+						  .target = (node_id_t)sql_u64(st, 31),
+						  .time_limit = sql_u64(st, 32),
+						  .started = sql_u64(st, 33),
+						  .ended = sql_u64(st, 34),
+						  .pause = sql_u64(st, 35)};
+	sql_str(st, 36, ret->migration.reason, sizeof ret->migration.reason);
 }
 
 static void read_vm(sqlite3_stmt *st, struct store_vm *ret)

@@ -53,6 +53,10 @@ const char store_schema[] =
 	" object TEXT NOT NULL, actor TEXT NOT NULL, summary TEXT NOT NULL, error TEXT NOT NULL,"
 	" state INTEGER NOT NULL, attempt INTEGER NOT NULL, node INTEGER NOT NULL, created INTEGER NOT NULL,"
 	" updated INTEGER NOT NULL, spec BLOB NOT NULL);"
+	/* struct store_migration (level 7). */
+	"CREATE TABLE IF NOT EXISTS migrations(vm TEXT PRIMARY KEY, id INTEGER NOT NULL, state INTEGER NOT NULL,"
+	" source INTEGER NOT NULL, target INTEGER NOT NULL, time_limit INTEGER NOT NULL, started INTEGER NOT NULL,"
+	" ended INTEGER NOT NULL, pause INTEGER NOT NULL, failure TEXT NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS growing(volume TEXT PRIMARY KEY, size INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS rooms(volume TEXT NOT NULL, node INTEGER NOT NULL, size INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
@@ -124,5 +128,10 @@ const char *const store_hashed_6[] = {
 	"SELECT kind, name, uid, revision, project, owner_kind, owner_name, status, spec FROM resources ORDER BY 1, 2",
 	"SELECT kind, name, to_kind, to_name FROM refs ORDER BY 1, 2, 3, 4",
 	"SELECT id, entry, kind, object, state, attempt, node, updated FROM jobs ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_7[] = {
+	"SELECT vm, id, state, source, target, time_limit, started, ended, pause FROM migrations ORDER BY 1",
 	NULL,
 };

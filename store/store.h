@@ -8,6 +8,7 @@
 
 #include "store/command.h"
 #include "store/job.h"
+#include "store/migration.h"
 #include "store/resource.h"
 
 struct store;
@@ -51,6 +52,7 @@ struct store_vm {
 	char kernel_digest[DIGEST_BYTES_MAX];
 	char initrd_digest[DIGEST_BYTES_MAX];
 	bool has_seed; /* user-data or meta-data for cloud-init: store_vm_seed() */
+	struct store_migration migration;
 };
 
 /* The actor of the entries that create a cluster. */

@@ -22,6 +22,8 @@ static const char triggers[] =
 	"CREATE TEMP TRIGGER vm_files_i AFTER INSERT ON main.vm_files BEGIN SELECT touch(0, NEW.vm); END;"
 	"CREATE TEMP TRIGGER vm_files_d AFTER DELETE ON main.vm_files BEGIN SELECT touch(0, OLD.vm); END;"
 	"CREATE TEMP TRIGGER vm_files_u AFTER UPDATE ON main.vm_files BEGIN SELECT touch(0, NEW.vm); END;"
+	"CREATE TEMP TRIGGER migrations_i AFTER INSERT ON main.migrations BEGIN SELECT touch(0, NEW.vm); END;"
+	"CREATE TEMP TRIGGER migrations_u AFTER UPDATE ON main.migrations BEGIN SELECT touch(0, NEW.vm); END;"
 	"CREATE TEMP TRIGGER volumes_i AFTER INSERT ON main.volumes BEGIN SELECT touch(1, NULL); END;"
 	"CREATE TEMP TRIGGER volumes_d AFTER DELETE ON main.volumes BEGIN SELECT touch(1, NULL); END;"
 	"CREATE TEMP TRIGGER volumes_u AFTER UPDATE ON main.volumes BEGIN SELECT touch(1,"

@@ -216,7 +216,7 @@ def purge(lab: Lab, *_: str) -> None:
     """The guest hears its power button, and runs elsewhere."""
     m, ends = lab.guest_at(), lab.said().count("powering off")
     said = m.sh("apt-get purge -y kedge")
-    assert "Shutting down the VMs" in said and "killed" not in said.lower() and "rm -r /var/lib/kedge" in said, said
+    assert "Moving the VMs" in said and "killed" not in said.lower() and "rm -r /var/lib/kedge" in said, said
     assert lab.said().count("powering off") == ends + 1 and not m.qemu()
     wait_for(lambda: lab.guest_at(but=m), 10, "the guest runs elsewhere")
     come_back(m)

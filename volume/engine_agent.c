@@ -148,6 +148,9 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 		return;
 	memcpy(v->agent.vm, r->vm, sizeof v->agent.vm);
 	order(v, r->serve, r->gen);
+	if (r->standby != v->agent.standby)
+		v->agent.next_status = 0;
+	v->agent.standby = r->standby;
 	v->agent.has_seals = r->has_seals;
 	v->agent.seal = r->seal;
 	v->agent.is_accepted = r->seal_state == ENGINE_SEAL_ACCEPTED;

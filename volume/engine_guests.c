@@ -20,7 +20,7 @@ static int guest_open(void *ctx, const char *name, bool is_asked, struct nbd_exp
 
 	if (!v)
 		return g->store->knows_all(g) ? -ENOENT : -EAGAIN;
-	if (is_asked && v->row.size) {
+	if ((is_asked || v->agent.standby) && v->row.size) { /* V38: such a connection is never served */
 		*ret = (struct nbd_export){.volume = v, .size = vol_size(v)};
 		return 0;
 	}
@@ -182,7 +182,7 @@ static bool guest_may_answer(void *ctx, void *volume)
 	const struct vol *v = volume;
 
 	(void)ctx;
-	return v->g->store->allows(v);
+	return v->g->store->allows(v) || v->agent.standby; /* V38: only the handshake is answered */
 }
 
 const struct nbd_callbacks engine_guest_callbacks = {.open = guest_open,

@@ -57,6 +57,7 @@ struct vol_agent {
 	bool has_seals;   /* as in the last row */
 	uint64_t seal;    /* likewise */
 	bool is_accepted; /* likewise: a copy with that seal goes on */
+	bool standby;     /* likewise */
 };
 
 /* The seal of the files here (engine_seal.c). */

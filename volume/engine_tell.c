@@ -117,7 +117,8 @@ static void tell_status(struct vol *v, usec_t now)
 				    .seal = v->seal.name,
 				    .seal_state = v->seal.state,
 				    .copy_epoch = v->seal.copy.epoch,
-				    .copy_wall = v->seal.copy.wall};
+				    .copy_wall = v->seal.copy.wall,
+				    .standby = v->agent.standby};
 	struct buf peers = {0};
 
 	volume_id_text(v->id, msg.id);

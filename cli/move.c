@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge vm move`. */
+#include "cli/command.h"
+#include "cli/size.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_EVERY (100 * USEC_PER_MS)
+#define OUTAGE_MAX (60 * USEC_PER_SEC) /* without an answer, while following */
+
+int pack_deadline(const struct args *args, struct pack *p, struct err *e)
+{
+	uint64_t seconds;
+
+	if (!args->deadline)
+		return 0;
+	if (!duration_parse(args->deadline, &seconds) || seconds == 0)
+		return err_set(e, PROTO_E_INVALID, "--deadline '%.40s': use a duration such as 30s, 10m or 1h",
+			       args->deadline);
+	pack_kv_u64(p, "deadline_sec", seconds);
+	return 0;
+}
+
+/* A terminal gets one line that changes; a file gets a line for each state. */
+static void show_progress(const char *vm, const struct msgpack_object *migration, char shown[16])
+{
+	char state[16], to[NAME_BYTES_MAX];
+	bool is_terminal = isatty(STDERR_FILENO);
+
+	(void)text_of(migration, "state", state, sizeof state);
+	if (is_terminal || strcmp(state, shown) != 0)
+		(void)fprintf(stderr, "%svm %s: moving to %s: %s, %llu%%%s", is_terminal ? "\r\033[K" : "", vm,
+			      text_of(migration, "to", to, sizeof to), state,
+			      (unsigned long long)number_of(migration, "percent"), is_terminal ? "" : "\n");
+	memcpy(shown, state, sizeof state);
+}
+
+/* PROTO_E_NOT_YET while it is active. */
+static int conclude(const struct args *args, const struct msgpack_object *migration, uint64_t id, struct err *e)
+{
+	char state[16], from[NAME_BYTES_MAX], to[NAME_BYTES_MAX], reason[REASON_BYTES_MAX];
+	const char *vm = args->words[0];
+	bool is_done = strcmp(text_of(migration, "state", state, sizeof state), "done") == 0;
+
+	if (number_of(migration, "id") > id)
+		return err_set(e, PROTO_E_CONFLICT, "vm %s: another move has begun; kedge events has this one's result",
+			       vm);
+	if (number_of(migration, "id") < id || (!is_done && strcmp(state, "failed") != 0))
+		return PROTO_E_NOT_YET;
+	if (isatty(STDERR_FILENO))
+		(void)fputs("\r\033[K", stderr);
+	if (args->json)
+		print_json(migration, 0);
+	if (!is_done) {
+		(void)fprintf(stderr, "kedge: vm %s was not moved: %s\n", vm,
+			      text_of(migration, "reason", reason, sizeof reason));
+		return 1;
+	}
+	if (!args->json)
+		(void)printf("vm %s: moved from %s to %s in %.1f s, with a pause of %llu ms\n", vm,
+			     text_of(migration, "from", from, sizeof from), text_of(migration, "to", to, sizeof to),
+			     (double)number_of(migration, "duration_ms") / 1000,
+			     (unsigned long long)number_of(migration, "pause_ms"));
+	return 0;
+}
+
+static int follow(const struct args *args, uint64_t id, struct err *e)
+{
+	usec_t answered_at = clock_boottime();
+	char shown[16] = "";
+
+	for (;; (void)usleep(POLL_EVERY)) {
+		const struct msgpack_object *migration;
+		struct rpc_answer answer = {0};
+		struct buf params = {0};
+		struct pack p;
+		int rc;
+
+		ask_begin(&p, &params);
+		pack_kv_str(&p, "name", args->words[0]);
+		rc = ask_read(args, "vm.show", &p, &answer, e);
+		migration = unpack_key(unpack_key(answer.result, "vm"), "migration");
+		if (rc == 0) {
+			answered_at = clock_boottime();
+			rc = conclude(args, migration, id, e);
+			if (rc == PROTO_E_NOT_YET)
+				show_progress(args->words[0], migration, shown);
+		} else if (rc != PROTO_E_NOT_FOUND && clock_boottime() < answered_at + OUTAGE_MAX) {
+			rc = PROTO_E_NOT_YET;
+		} else {
+			(void)err_wrap(e, rc, "cannot follow the move of %s", args->words[0]);
+		}
+		rpc_free(&answer);
+		if (rc != PROTO_E_NOT_YET)
+			return rc;
+		if (deadline_passed())
+			return err_set(e, rc, "timed out while waiting; the move continues (kedge vm show %s)",
+				       args->words[0]);
+	}
+}
+
+static int request(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	if (args->cancel && (args->to || args->deadline))
+		return err_set(e, PROTO_E_INVALID, "vm move: --cancel cannot be combined with --to or --deadline");
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	if (args->to)
+		pack_kv_str(&p, "to", args->to);
+	rc = pack_deadline(args, &p, e);
+	if (rc < 0) {
+		buf_free(&params);
+		return rc;
+	}
+	rc = ask_change(args, args->cancel ? "vm.cancel_move" : "vm.move", &p, answer, e);
+	if (rc == PROTO_E_UNKNOWN_METHOD)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "live migration requires cluster feature level %d; upgrade all nodes",
+			       FEATURE_MIGRATION);
+	return rc;
+}
+
+int command_vm_move(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	char to[NAME_BYTES_MAX];
+	int rc = request(args, &answer, e);
+
+	if (rc == 0 && !args->cancel && !args->no_wait)
+		rc = follow(args, number_of(answer.result, "id"), e);
+	else if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0 && args->cancel)
+		(void)printf("vm %s: move cancelled\n", args->words[0]);
+	else if (rc == 0)
+		(void)printf("vm %s: moving to %s (kedge vm show %s)\n", args->words[0],
+			     text_of(answer.result, "to", to, sizeof to), args->words[0]);
+	rpc_free(&answer);
+	return rc;
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Whether one virtual CPU can stand in for another. Additional features are accepted, so that guests can move to a
+ * node with a newer kernel or microcode. */
+#include "hypervisor/cpu.h"
+
+#include <errno.h>
+
+#define REMEDY "; set cpu: baseline and restart the VM"
+
+static bool has_same(const json_t *a, const json_t *b, const char *key)
+{
+	const json_t *x = json_object_get(a, key), *y = json_object_get(b, key);
+
+	return x == y || json_equal(x, y);
+}
+
+static json_int_t number_of(const json_t *word, const char *key)
+{
+	return json_integer_value(json_object_get(word, key));
+}
+
+static bool is_same_word(const json_t *a, const json_t *b)
+{
+	return has_same(a, b, "cpuid-input-eax") && has_same(a, b, "cpuid-input-ecx") &&
+	       has_same(a, b, "cpuid-register");
+}
+
+int cpu_compare(const json_t *source, const json_t *target, struct err *e)
+{
+	const json_t *needed = json_object_get(source, "words"), *offered = json_object_get(target, "words");
+
+	if (!has_same(source, target, "vendor"))
+		return err_set(e, -ENOTSUP, "the CPU is from another vendor; the VM can only be restarted there");
+	for (size_t i = 0; i < json_array_size(needed); i++) {
+		const json_t *word = json_array_get(needed, i);
+		json_int_t missing = number_of(word, "features");
+
+		for (size_t k = 0; k < json_array_size(offered); k++)
+			if (is_same_word(word, json_array_get(offered, k)))
+				missing &= ~number_of(json_array_get(offered, k), "features");
+		if (missing)
+			return err_set(e, -ENOTSUP, "the CPU lacks features 0x%llx of CPUID leaf 0x%llx" REMEDY,
+				       (unsigned long long)missing,
+				       (unsigned long long)number_of(word, "cpuid-input-eax"));
+	}
+	return 0;
+}
