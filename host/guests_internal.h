@@ -42,9 +42,9 @@ struct guest {
 	uint64_t sizes[VM_DISKS_MAX]; /* of its disks, as its QEMU knows them; 0: not known (adopted) */
 	bool resizing;
 	usec_t next_resize;
-	usec_t next_look; /* it was killed: when it is looked at again; 0: it was not */
-	bool lingers;     /* it can execute nothing any more, but is there */
-	bool has_cards;   /* they are watched */
+	usec_t next_look;  /* it was killed: when it is looked at again; 0: it was not */
+	bool lingers;      /* it can execute nothing any more, but is there */
+	bool has_cards;    /* they are watched */
 	uint64_t outgoing; /* the migration that may have handed it over; 0: none */
 };
 

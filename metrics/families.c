@@ -164,6 +164,12 @@ static void put_vm(struct out *o, const struct view *v, const struct view_vm *vm
 	put(o, M_vm_consecutive_failures, name, vm->failures);
 	put(o, M_vm_vcpus, name, vm->vcpus);
 	put(o, M_vm_memory_bytes, name, (double)vm->memory_bytes);
+	if (vm->migration != VIEW_NEVER_MOVED)
+		put(o, M_vm_migrating, name, vm->migration == VIEW_MOVING);
+	if (vm->migration > VIEW_MOVING)
+		put(o, M_vm_last_migration_success, name, vm->migration == VIEW_MOVED);
+	if (vm->migration == VIEW_MOVED)
+		put(o, M_vm_last_migration_pause_seconds, name, seconds(vm->migration_pause));
 	if (vm->failover_wall) {
 		put(o, M_vm_last_failover_timestamp_seconds, name, seconds(vm->failover_wall));
 		put(o, M_vm_last_failover_duration_seconds, name, seconds(vm->failover_us));

@@ -32,6 +32,9 @@
 	X(vm_up, gauge, "1 if the VM is running and not frozen; 0 also if its node is unreachable for longer than a lease. Absent if the exporting node cannot tell.", "vm") \
 	X(vm_failover_ready, gauge, "1 if another node can take over the VM.", "vm") \
 	X(vm_consecutive_failures, gauge, "Unexpected exits and failed starts in a row.", "vm") \
+	X(vm_migrating, gauge, "1 while the VM is being migrated live; absent if it never was.", "vm") \
+	X(vm_last_migration_success, gauge, "1 if the last live migration of the VM succeeded.", "vm") \
+	X(vm_last_migration_pause_seconds, gauge, "The guest's pause in the last live migration, if that succeeded.", "vm") \
 	X(vm_last_failover_timestamp_seconds, gauge, "When the VM last failed over, in Unix time.", "vm") \
 	X(vm_last_failover_duration_seconds, gauge, "Time from the last lease renewal of the failed node until the VM began to boot.", "vm") \
 	X(vm_vcpus, gauge, "The configured number of virtual CPUs.", "vm") \

@@ -31,6 +31,18 @@ static void take_nodes(struct metrics *m, const struct consensus_view *raft, str
 	free(rows);
 }
 
+static void take_migration(const struct store_vm *row, usec_t wall, struct view_vm *ret)
+{
+	const struct store_migration *m = &row->migration;
+
+	if (migration_is_active(m))
+		ret->migration = VIEW_MOVING;
+	else if (m->state != MIGRATION_NONE)
+		ret->migration = m->state == MIGRATION_DONE ? VIEW_MOVED : VIEW_NOT_MOVED;
+	ret->migration_pause = m->pause;
+	ret->has_just_moved = m->id == row->gen && wall < row->since + REPORT_VALID;
+}
+
 static void take_vms(struct metrics *m, struct view *v)
 {
 	size_t n;
@@ -48,6 +60,7 @@ static void take_vms(struct metrics *m, struct view *v)
 						    .vcpus = row->spec.vcpus,
 						    .failures = row->fails,
 						    .memory_bytes = row->spec.memory_bytes};
+		take_migration(row, v->wall, &v->vms[v->n_vms]);
 		memcpy(v->vms[v->n_vms++].name, row->spec.name, NAME_BYTES_MAX);
 	}
 }
@@ -172,6 +185,8 @@ float view_vm_up(const struct view *v, const struct view_vm *vm)
 {
 	const struct view_node *owner = view_node_by_id(v, vm->owner);
 
+	if (vm->has_just_moved && !vm->report.is_running)
+		return NAN;
 	if (owner->report.measured)
 		return vm->report.is_running ? 1 : 0;
 	return v->has_quorum && (!vm->owner || owner->is_out) ? 0 : NAN;

@@ -26,7 +26,10 @@ struct view_vm {
 	uint32_t vcpus, failures;
 	uint64_t memory_bytes;
 	usec_t failover_wall, failover_us; /* of its last complete failover; 0: none */
-	struct report_vm report;           /* zero if its node has not reported this generation */
+	enum { VIEW_NEVER_MOVED, VIEW_MOVING, VIEW_MOVED, VIEW_NOT_MOVED } migration;
+	bool has_just_moved; /* its new node may not have reported it yet */
+	usec_t migration_pause;
+	struct report_vm report; /* zero if its node has not reported this generation */
 };
 
 struct view_volume {

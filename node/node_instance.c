@@ -211,8 +211,8 @@ struct judged {
 	const struct store_vm *row; /* NULL: deleted */
 	bool lease;                 /* the lease is valid, until deadline */
 	usec_t deadline;
-	bool knows; /* L6 */
-	bool mine;  /* owner = me, and the generation is the instance's */
+	bool knows;    /* L6 */
+	bool mine;     /* owner = me, and the generation is the instance's */
 	bool incoming; /* the instance is the target's QEMU of a migration that is copying (L25) */
 };
 
@@ -323,7 +323,7 @@ static bool is_over(struct node *n, struct instance *i, const struct judged *j)
 /* L26: the slot of an incoming instance runs before this node owns the VM. */
 static bool may_resume(const struct judged *j)
 {
-	return j->mine || PLANTED(startrace) || PLANTED(startnogen);
+	return j->mine || PLANTED(migrate_early) || PLANTED(startrace) || PLANTED(startnogen);
 }
 
 static void watched_step(struct node *n, struct instance *i, const struct judged *j)

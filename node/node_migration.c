@@ -142,7 +142,8 @@ static bool pending_step(struct node *n, const struct scheduler_view *view, size
 	}
 	if (!is_target_ready(n, view, i))
 		return false;
-	if (heard->source.phase == PEER_MIGRATION_HANDED && heard->target.phase == PEER_MIGRATION_READY)
+	if ((heard->source.phase == PEER_MIGRATION_HANDED || PLANTED(migrate_unhanded)) &&
+	    heard->target.phase == PEER_MIGRATION_READY)
 		propose(n, row, MIGRATION_SWITCHED, heard->source.pause, "");
 	return row->migration.state == MIGRATION_QUEUED;
 }

@@ -53,6 +53,7 @@ def simulations(preset, seeds, volume_seeds, **options):
     return [simulation("planted", preset, "--planted", "tests/sim/planted.seeds"),
             simulation("volume-planted", preset, "--planted", "tests/volume_sim/planted.seeds"),
             simulation("simulation", preset, "--seeds", seeds, **options),
+            simulation("migration-simulation", preset, "--seed", 1000000, "--seeds", max(seeds // 4, 4), **options),
             simulation("volume-simulation", preset, "--seeds", volume_seeds, **options)]
 
 

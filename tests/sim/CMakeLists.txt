@@ -15,7 +15,7 @@ foreach(f
     scheduler/disks.c scheduler/memory.c scheduler/scheduler.c scheduler/tolerance.c node/node.c node/node_drain.c node/node_instance.c node/node_leader.c node/node_export.c node/node_lease.c node/node_movable.c node/node_networks.c node/node_started.c node/node_status.c node/node_told.c node/node_unsound.c node/node_volume.c node/node_volume_ask.c guard/core.c)
   list(APPEND decision_sources ${CMAKE_SOURCE_DIR}/${f})
 endforeach()
-kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c stories.c world.c ${decision_sources}
+kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c stories.c world.c ${decision_sources}
   LINK PkgConfig::RAFT PkgConfig::SQLITE PkgConfig::MSGPACK PkgConfig::UV)
 target_compile_definitions(kedge-sim PRIVATE KEDGE_TEST_BUILD)
 target_compile_options(kedge-sim PRIVATE -O2)

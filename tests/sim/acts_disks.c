@@ -35,10 +35,10 @@ void sim_acts_engines(struct world *w, unsigned node)
 	struct buf all = {0};
 
 	for (unsigned i = 0; i < SIM_VMS; i++) {
-		struct engine_status s = {.incarnation =
-						  w->late ? w->volumes[i].s.nodes[node].disk.state.incarnation : 1};
+		struct engine_status s = {
+			.incarnation = w->late || w->migrates ? w->volumes[i].s.nodes[node].disk.state.incarnation : 1};
 
-		if ((w->acts || w->late) && !w->volumes[i].s.nodes[node].up)
+		if ((w->acts || w->late || w->migrates) && !w->volumes[i].s.nodes[node].up)
 			continue;
 		memcpy(s.id, w->volumes[i].id, sizeof s.id);
 		message_encode(&engine_status_type, &s, &all);

@@ -13,6 +13,7 @@
 void sim_check_step(struct world *w)
 {
 	sim_disks_check(w);
+	sim_migrations_check(w);
 	for (unsigned a = 1; a <= SIM_NODES; a++)
 		for (size_t i = 0; i < SIM_PROCESSES; i++) {
 			const struct process *p = &w->hosts[a].processes[i];

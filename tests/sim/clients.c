@@ -132,7 +132,7 @@ static void found(struct world *w)
 	struct op *o = op_new(w, 99, 1);
 	struct command_genesis g = {.cluster = "sim", .name = "sim"};
 
-	for (uint32_t level = 2; (w->folders || w->late) && level <= CLUSTER_LEVEL; level++)
+	for (uint32_t level = 2; (w->folders || w->late || w->migrates) && level <= CLUSTER_LEVEL; level++)
 		message_encode(&command_level_type, &(struct command_level){level}, &o->bodies);
 	message_encode(&command_genesis_type, &g, &o->bodies);
 	for (unsigned n = 1; n <= SIM_NODES; n++) {

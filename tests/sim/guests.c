@@ -53,6 +53,7 @@ struct starting {
 	char vm[NAME_BYTES_MAX];
 	uint64_t gen;
 	int32_t pid;
+	bool is_incoming;
 };
 
 static void start_failed_event(struct world *w, struct event *e)
@@ -92,7 +93,8 @@ static void process_event(struct world *w, struct event *e)
 
 		if (p->exists)
 			continue;
-		*p = (struct process){.exists = true, .gen = s->gen, .pid = s->pid};
+		*p = (struct process){
+			.exists = true, .gen = s->gen, .pid = s->pid, .copy = s->is_incoming ? COPY_EMPTY : COPY_NONE};
 		memcpy(p->vm, s->vm, sizeof p->vm);
 		if (h->agent_life == e->b && h->agent_up)
 			sim_after(w, USEC_PER_MS + sim_random(w, 50 * USEC_PER_MS), started_event, OWNER_AGENT, e->node)
@@ -108,13 +110,14 @@ void sim_vm_start(void *ctx, const struct store_vm *vm)
 {
 	struct host *h = ctx;
 	struct world *w = world_of(ctx);
-	struct starting s = {.gen = vm->gen, .pid = ++w->next_pid};
+	struct starting s = {.gen = vm->gen, .pid = ++w->next_pid, .is_incoming = vm->owner != h->id};
 	usec_t delay = 100 * USEC_PER_MS + sim_random(w, 800 * USEC_PER_MS);
 	struct event *e;
 
 	memcpy(s.vm, vm->spec.name, sizeof s.vm);
 	sim_log(w, "node %u starts %s gen %llu", h->id, s.vm, (unsigned long long)s.gen);
-	check_start(w, h, s.vm, s.gen);
+	if (!s.is_incoming)
+		check_start(w, h, s.vm, s.gen);
 	if (!w->healing && sim_chance(w, w->faults.slow_start))
 		delay += sim_random(w, 6 * USEC_PER_SEC);
 	if (!w->healing && sim_chance(w, w->faults.start_fails)) {
@@ -137,7 +140,7 @@ static void resume_event(struct world *w, struct event *e)
 		sim_after(w, 20 * USEC_PER_MS, resume_event, OWNER_MACHINE, e->node)->a = e->a;
 		return;
 	}
-	p->cont = true;
+	p->cont = !p->sent; /* L27 */
 }
 
 void sim_vm_resume(void *ctx, const char *vm, uint64_t gen)

@@ -108,7 +108,7 @@ static bool env_disks_serve(void *ctx, const struct store_vm *vm)
 {
 	struct host *h = ctx;
 
-	return sim_disks_serve(CONTAINER_OF(h - h->id, struct world, hosts[0]), h, vm);
+	return vm->owner != h->id || sim_disks_serve(CONTAINER_OF(h - h->id, struct world, hosts[0]), h, vm);
 }
 
 static const struct node_env env = {
@@ -206,7 +206,7 @@ static void set_info(struct world *w, struct host *h)
 	struct peer_node_info info = {.memory_bytes = 8ULL << 30, .cpus = 4, .runs_vms = true};
 
 	info.engine_unsound = is_unsound(w, h->id);
-	info.has_engine = w->acts;
+	info.has_engine = w->acts || w->migrates;
 	node_set_info(h->node, &info);
 	if (w->disks && !w->acts)
 		sim_acts_engines(w, h->id);
@@ -214,9 +214,9 @@ static void set_info(struct world *w, struct host *h)
 
 static void poll_event(struct world *w, struct event *e)
 {
-	if (w->unsound)
+	if (w->unsound || w->migrates)
 		set_info(w, &w->hosts[e->node]);
-	if (w->acts || w->late)
+	if (w->acts || w->late || (w->migrates && w->disks))
 		sim_acts_engines(w, e->node);
 	sim_after(w, 25 * USEC_PER_MS, poll_event, OWNER_AGENT, e->node);
 	sim_guard_ensure(w, e->node);
@@ -362,6 +362,7 @@ void sim_turn(struct world *w, unsigned node)
 
 	consensus_step(h->consensus);
 	node_step(h->node);
+	sim_migrations_turn(w, h);
 	consensus_step(h->consensus);
 	sim_folders_turn(w, h);
 	sim_engines_turn(w, node);

@@ -11,6 +11,8 @@
 #define HEAL    75 /* longer than the longest back-off */
 #define LOOK    10 /* for the guests to read their disks once more */
 
+#define MIGRATING_SEEDS 1000000 /* and above */
+
 static const char *const bugs[] = {
 	"WAIT1",
 	"WAIT3",
@@ -63,6 +65,8 @@ static const char *const bugs[] = {
 	"unread",
 	"overwrite_late",
 	"job_unfenced",
+	"migrate_unhanded",
+	"migrate_early",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -120,6 +124,7 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	w->folders = seed % 64 == 26;
 	w->late = seed % 32 == 16;
 	w->slewed = seed % 16 == 11;
+	w->migrates = seed >= MIGRATING_SEEDS && !w->folders && !w->late;
 	w->dead = seed % 32 == 20 ? 1 + (unsigned)(seed / 32 % SIM_NODES) : 0;
 	set_timing(w);
 	for (int i = 0; i < 8; i++)
@@ -144,6 +149,7 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	sim_faults_start(w);
 	sim_acts_start(w);
 	sim_folders_start(w);
+	sim_migrations_start(w);
 	sim_run(w, SECONDS * USEC_PER_SEC);
 	if (!w->violation) {
 		sim_heal(w);
@@ -160,6 +166,8 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	if (!w->violation && w->late)
 		sim_jobs_run(w);
 	end(w);
+	if (w->migrates && verbose)
+		printf("%llu guests continued on a target\n", (unsigned long long)w->migrated);
 	return w->violation == NULL;
 }
 

@@ -74,6 +74,8 @@ struct process {
 	bool cont;           /* the machine inside runs */
 	bool orphan;         /* created for an agent that has died meanwhile */
 	uint64_t stop_epoch; /* SIGCONTs and SIGSTOPs so far: a slow one is void when overtaken */
+	enum { COPY_NONE, COPY_EMPTY, COPY_LISTENING, COPY_LOADED, COPY_OUTDATED } copy; /* of a migrating guest */
+	uint64_t sent, sent_by; /* the migration that handed it over, and the life of the agent that began that */
 };
 
 #define SIM_PROCESSES 32
@@ -123,6 +125,8 @@ struct host {
 	struct process processes[SIM_PROCESSES];
 	uint64_t hashed; /* applied index whose hash was compared last */
 	struct folder folder;
+	uint64_t migration; /* outgoing */
+	usec_t migration_since, next_migration_tick;
 };
 
 /* A client's change, retried with its number until it is answered. */
@@ -185,6 +189,7 @@ struct world {
 	struct sim_volume *volumes; /* one per VM, or NULL */
 	struct sim_engine engines[SIM_NODES + 1];
 	bool late;            /* runs at the current level, and ends with the power cuts of late.c */
+	bool migrates;        /* runs at the current level, with migrations.c */
 	bool folders;         /* are put back, moved and copied */
 	bool forgets;         /* so many of them that changes may be lost */
 	bool slewed;          /* time servers are at work on all machines */
@@ -205,7 +210,7 @@ struct world {
 	const char *violation;
 	char detail[256];
 	bool verbose;
-	uint64_t steps, failovers, thaws;
+	uint64_t steps, failovers, thaws, migrated;
 };
 
 /* ---- world.c ---- */
@@ -305,6 +310,11 @@ bool sim_acts_can_link(const struct world *w, unsigned a, unsigned b);
 
 /* ---- jobs.c ---- */
 void sim_jobs_run(struct world *w);
+
+/* ---- migrations.c ---- */
+void sim_migrations_start(struct world *w);
+void sim_migrations_turn(struct world *w, struct host *h);
+void sim_migrations_check(struct world *w);
 
 /* ---- late.c ---- */
 void sim_late_run(struct world *w);
