@@ -130,6 +130,29 @@ bool migration_can_evacuate(struct api *api, const struct store_vm *vm, char ret
 	return migration_is_active(&vm->migration) || plan(api, vm, for_drain, ret_reason) != 0;
 }
 
+/* Could a refusal pass within seconds? Not if each other node is draining, down or without the VM's disks. */
+static bool may_find_target(struct api *api, const struct store_vm *vm)
+{
+	struct store_node nodes[NODES_MAX];
+	size_t n = store_nodes(api->store, nodes, NODES_MAX), n_disks;
+	const struct store_volume *disks = node_disks(api->node, vm, &n_disks);
+
+	for (size_t i = 0; i < n; i++) {
+		struct node_peer_status s;
+		bool may;
+
+		node_peer_status(api->node, nodes[i].node, &s);
+		may = nodes[i].node != vm->owner && s.silent < api->timing->takeover &&
+		      (!s.heard || (!s.info.draining && s.info.memory_bytes));
+		for (size_t k = 0; k < n_disks && may; k++)
+			may = store_volume_on(&disks[k], nodes[i].node) != NULL;
+		if (may)
+			return true;
+	}
+	return false;
+}
+
+/* PROTO_E_CONFLICT is worth another request, and PROTO_E_INVALID is not. */
 int method_vm_evacuate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct store_vm *vm = find_vm(api, params, e);
@@ -144,7 +167,7 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 		return 0;
 	target = plan(api, vm, for_drain, reason);
 	if (target == 0)
-		return err_set(e, PROTO_E_CONFLICT, "%s", reason);
+		return err_set(e, may_find_target(api, vm) ? PROTO_E_CONFLICT : PROTO_E_INVALID, "%s", reason);
 	begin(vm,
 	      (struct command_migration_begin){.target = target, .time_limit = MIGRATION_TIME_LIMIT, .is_drain = true},
 	      c);

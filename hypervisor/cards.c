@@ -101,6 +101,16 @@ void cards_connect(struct hypervisor *h, virDomainPtr dom, struct hypervisor_eve
 		announce(dom);
 }
 
+void cards_announce_gateways(const struct hypervisor *h, const char *vm)
+{
+	char device[IFNAMSIZ];
+
+	for (size_t i = 0; i < VM_CARDS_MAX; i++) {
+		lan_device(h->config.root, vm, i, device);
+		lan_announce_gateway(device);
+	}
+}
+
 void cards_remove(const struct hypervisor *h, const char *vm)
 {
 	char device[IFNAMSIZ];

@@ -18,4 +18,7 @@ void cards_connect(struct hypervisor *h, virDomainPtr dom, struct hypervisor_eve
  * runs now. */
 void cards_remove(const struct hypervisor *h, const char *vm);
 
+/* [worker] lan_announce_gateway() for each of them. */
+void cards_announce_gateways(const struct hypervisor *h, const char *vm);
+
 #endif

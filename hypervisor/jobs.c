@@ -301,8 +301,10 @@ void job_continue(struct hypervisor *h, virDomainPtr dom, struct hypervisor_even
 		return;
 	if (!h->is_test)
 		cards_connect(h, dom, ev);
-	if (virDomainResume(dom) == 0)
+	if (virDomainResume(dom) == 0) {
+		cards_announce_gateways(h, virDomainGetName(dom));
 		return;
+	}
 	hypervisor_error(ev->text, sizeof ev->text);
 	if (virDomainGetState(dom, &state, NULL, 0) == 0 && state == VIR_DOMAIN_RUNNING)
 		ev->text[0] = '\0'; /* QEMU continues by itself after a failed migration */

@@ -95,6 +95,8 @@ int lan_device_guard(const char *device, const char *mac, const struct lan_limit
 		     struct err *e) KEDGE_MUST_CHECK;
 /* QEMU has it open: let frames through. Before that the machine itself would answer with the guest's address. */
 int lan_device_up(const char *device, struct err *e) KEDGE_MUST_CHECK;
+/* If @device is in a managed network, tell its guest which MAC address the gateway has on this node. */
+void lan_announce_gateway(const char *device);
 void lan_device_remove(const char *device);
 /* Is it the device of a card @mac at @place? NULL: in whatever bridge, made by libvirt. */
 bool lan_device_is(const char *device, const struct lan_place *place, const char *mac);

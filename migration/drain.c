@@ -6,17 +6,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ATTEMPTS_MAX    3
-#define SLOW_ATTEMPT    (60 * USEC_PER_SEC) /* one that failed after so long is not repeated */
+#define COPIES_MAX      3
+#define FAILURES_MAX    12                  /* including those of migrations that were still queued */
+#define SLOW_COPY       (60 * USEC_PER_SEC) /* one that failed after so long is not repeated */
 #define ASK_EVERY       (500 * USEC_PER_MS)
-#define LEADER_FIRST    (2 * USEC_PER_SEC) /* the time that the leadership gets to move */
-#define PATIENCE_LEASES 3                  /* with refusals, or without a lease */
+#define LEADER_FIRST    (500 * USEC_PER_MS) /* the time that the leadership gets to move */
+#define PATIENCE_LEASES 3                   /* with refusals, or without a lease */
 
 struct drained {
 	char vm[NAME_BYTES_MAX];
 	uint64_t gen;
 	uint64_t seen; /* the last migration whose end was counted */
-	unsigned attempts;
+	unsigned copies, failures;
+	usec_t copying_since; /* 0: it is not being copied */
 	usec_t patient_until, next_ask;
 	bool is_asking, has_left, has_migrated, gave_up;
 	char reason[REASON_BYTES_MAX]; /* of the last refusal or failure */
@@ -79,6 +81,8 @@ bool drain_gave_up(const struct migrations *m, const struct store_vm *vm)
 
 void migrations_drain_limit(struct migrations *m, usec_t limit)
 {
+	if (limit != m->drain.limit) /* whoever waits for the drain repeats its request */
+		m->drain.until = clock_boottime() + limit;
 	m->drain.limit = limit;
 }
 
@@ -96,6 +100,8 @@ static void asked_cb(void *ctx, const uint8_t *response, size_t n)
 		v->next_ask = clock_boottime() + ASK_EVERY;
 		if (is_taken)
 			v->patient_until = clock_boottime() + patience(m);
+		else if (!v->gave_up && e.code == PROTO_E_INVALID)
+			give_up(v, e.text);
 		else if (!v->gave_up && e.code == PROTO_E_CONFLICT)
 			text_fit(v->reason, sizeof v->reason, e.text);
 	}
@@ -121,19 +127,29 @@ static void ask(struct migrations *m, struct drained *v)
 	buf_free(&params);
 }
 
-static void count_failure(struct drained *v, const struct store_migration *last)
+static void count_failure(struct drained *v, const struct store_migration *last, usec_t now)
 {
+	if (last->state == MIGRATION_COPYING && !v->copying_since)
+		v->copying_since = now;
 	if (last->state != MIGRATION_FAILED || last->id == v->seen)
 		return;
 	v->seen = last->id;
-	v->attempts += last->ended > last->started + SLOW_ATTEMPT ? ATTEMPTS_MAX : 1;
+	v->failures++;
+	if (v->copying_since)
+		v->copies += now > v->copying_since + SLOW_COPY ? COPIES_MAX : 1;
+	v->copying_since = 0;
 	text_fit(v->reason, sizeof v->reason, last->reason);
+}
+
+static bool may_ask(const struct migrations *m, const struct drained *v, usec_t now)
+{
+	return !v->is_asking && now >= v->next_ask &&
+	       (!node_leads(m->config.node) || now >= m->drain.since + LEADER_FIRST);
 }
 
 static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 {
 	const struct store_vm *row = node_find_vm(m->config.node, v->vm);
-	const struct drain *d = &m->drain;
 
 	if (!row || row->gen != v->gen) {
 		v->has_left = true;
@@ -142,15 +158,14 @@ static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 	}
 	if (v->gave_up || !row->spec.run || row->end_gen >= row->gen)
 		return;
-	count_failure(v, &row->migration);
+	count_failure(v, &row->migration, now);
 	if (migration_is_active(&row->migration) && node_lease_valid(m->config.node))
 		v->patient_until = now + patience(m);
-	if (d->limit && now >= d->since + d->limit)
+	if (m->drain.limit && now >= m->drain.until)
 		give_up(v, "the deadline of the drain has passed");
-	else if (v->attempts >= ATTEMPTS_MAX || now >= v->patient_until)
+	else if (v->copies >= COPIES_MAX || v->failures >= FAILURES_MAX || now >= v->patient_until)
 		give_up(v, NULL);
-	else if (!migration_is_active(&row->migration) && !v->is_asking && now >= v->next_ask &&
-		 (!node_leads(m->config.node) || now >= d->since + LEADER_FIRST))
+	else if (!migration_is_active(&row->migration) && may_ask(m, v, now))
 		ask(m, v);
 }
 

@@ -44,7 +44,7 @@ struct incoming {
 };
 
 struct drain {
-	usec_t since, limit;
+	usec_t since, limit, until;
 	struct drained *vms;
 	size_t n_vms;
 };

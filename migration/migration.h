@@ -40,7 +40,7 @@ const char *migrations_description(const struct migrations *m, uint64_t id);
 
 /* As struct node_env describes vm_may_migrate. */
 bool migrations_drain_waits(struct migrations *m, const struct store_vm *vm);
-/* Guests that are still here @limit after the drain began are shut down. 0: there is no limit. */
+/* Guests that are still here @limit from now are shut down. Repeating the same limit does not extend it. */
 void migrations_drain_limit(struct migrations *m, usec_t limit);
 /* Into a map that has begun: `migrated`, `migrating` and `restarted`. */
 void migrations_drain_pack(struct migrations *m, struct pack *p);

@@ -23,7 +23,7 @@
 #define HANDSHAKE_MAX (10 * USEC_PER_SEC)
 #define SILENCE_MS    20000
 #define LINGER_MS     1000
-#define CHUNK_BYTES   (256 << 10) /* all buffers are small: what is in them when the guest stops adds to its pause */
+#define CHUNK_BYTES   (256 << 10) /* small: what is buffered when the guest stops adds to its pause */
 
 /* One direction. Nothing is read while something waits to be written. */
 struct flow {
@@ -218,7 +218,6 @@ static int run(struct relay *r, struct err *e)
 	if (rc < 0)
 		return rc;
 	(void)setsockopt(r->in.from, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
-	(void)setsockopt(r->in.from, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes);
 	return carry(r, e);
 }
 

@@ -208,7 +208,10 @@ node_id_t node_migration_target(struct node *n, const struct store_vm *row, cons
 				char ret_refusal[ANSWER_BYTES_MAX])
 {
 	const struct scheduler_migration m = {
-		.vm = (size_t)(row - n->vms), .is_baseline = wish->is_baseline, .needs_replicas = wish->needs_replicas};
+		.vm = (size_t)(row - n->vms),
+		.is_baseline = wish->is_baseline,
+		.needs_replicas = wish->needs_replicas,
+		.failed_on = row->migration.state == MIGRATION_FAILED ? row->migration.target : 0};
 	const struct scheduler_view *view = node_view_to_explain(n);
 	const char *refusal = wish->to ? scheduler_migration_refusal(view, &m, wish->to) : NULL;
 	node_id_t to = wish->to ? wish->to : scheduler_migration_target(view, &m);

@@ -160,7 +160,7 @@ struct peer_node_info {
 	char other_name[NAME_BYTES_MAX]; /* that its kedge.conf gives it; "": that of the cluster */
 	bool disk_hangs;
 	char no_kvm[REASON_BYTES_MAX]; /* why accel = auto fell back to emulation; "": it did not */
-	uint64_t cpu_model;            /* identifies the vendor, family and model of its CPU */
+	uint64_t cpu_model;            /* its CPU's vendor in the high half; family and model in the low half */
 };
 
 /* What the owner sees of an instance. */

@@ -66,6 +66,8 @@ static const char *cpu_refusal(const struct scheduler_node *source, const struct
 {
 	if (source->host != target->host)
 		return "uses another accelerator (KVM or emulation)";
+	if (source->host == SCHEDULER_KVM && source->cpu_model >> 32 != target->cpu_model >> 32)
+		return "has a CPU of another vendor";
 	if (!is_baseline && source->host == SCHEDULER_KVM && source->cpu_model != target->cpu_model)
 		return "has another CPU model; set cpu: baseline and restart the VM";
 	return NULL;
@@ -97,10 +99,13 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 }
 
 /* Higher is better. */
-static unsigned rank_of(const struct scheduler_vm *vm, const struct scheduler_node *node)
+static unsigned rank_of(const struct scheduler_view *v, const struct scheduler_migration *m,
+			const struct scheduler_node *node)
 {
-	return 4U * !(vm->networks & (node->doubts | node->unplugged)) + 2U * !(vm->n_disks && node->unsound) +
-	       scheduler_has_disks(vm, node->node);
+	const struct scheduler_vm *vm = &v->vms[m->vm];
+
+	return 8U * !(vm->networks & (node->doubts | node->unplugged)) + 4U * !(vm->n_disks && node->unsound) +
+	       2U * scheduler_has_disks(vm, node->node) + (node->node != m->failed_on);
 }
 
 node_id_t scheduler_migration_target(const struct scheduler_view *v, const struct scheduler_migration *m)
@@ -111,8 +116,8 @@ node_id_t scheduler_migration_target(const struct scheduler_view *v, const struc
 	for (const struct scheduler_node *node = v->nodes; node < v->nodes + v->n_nodes; node++) {
 		if (scheduler_migration_refusal(v, m, node->node))
 			continue;
-		if (!best || rank_of(vm, node) > rank_of(vm, best) ||
-		    (rank_of(vm, node) == rank_of(vm, best) && room_left(v, vm, node) > room_left(v, vm, best)))
+		if (!best || rank_of(v, m, node) > rank_of(v, m, best) ||
+		    (rank_of(v, m, node) == rank_of(v, m, best) && room_left(v, vm, node) > room_left(v, vm, best)))
 			best = node;
 	}
 	return best ? best->node : 0;

@@ -186,6 +186,7 @@ struct scheduler_migration {
 	size_t vm;
 	bool is_baseline;    /* its CPU is the same on every node */
 	bool needs_replicas; /* only to a node that has its disks in sync already */
+	node_id_t failed_on; /* the target of its last migration if that failed: others are preferred */
 };
 
 /* [any] Why @to cannot be the target, as words that follow the node's name; NULL: it can. */

@@ -143,6 +143,12 @@ static void other_cpus_need_the_baseline(void **state KEDGE_UNUSED)
 	assert_non_null(strstr(scheduler_migration_refusal(&view, &host, 2), "cpu: baseline"));
 	assert_null(scheduler_migration_refusal(&view, &baseline, 2));
 	assert_int_equal(scheduler_migration_target(&view, &host), 3);
+	assert_int_equal(scheduler_migration_target(&view, &baseline), 2);
+	assert_int_equal(
+		scheduler_migration_target(&view, &(struct scheduler_migration){.is_baseline = true, .failed_on = 2}),
+		3);
+	nodes[1].cpu_model |= 1ULL << 32;
+	assert_non_null(strstr(scheduler_migration_refusal(&view, &baseline, 2), "vendor"));
 	nodes[2].host = SCHEDULER_EMULATED;
 	assert_non_null(strstr(scheduler_migration_refusal(&view, &baseline, 3), "accelerator"));
 	assert_int_equal(scheduler_migration_target(&view, &host), 0);
