@@ -141,6 +141,11 @@ static void count_failure(struct drained *v, const struct store_migration *last,
 	text_fit(v->reason, sizeof v->reason, last->reason);
 }
 
+static bool is_hopeless(const struct drained *v, usec_t now)
+{
+	return v->copies >= COPIES_MAX || v->failures >= FAILURES_MAX || now >= v->patient_until;
+}
+
 static bool may_ask(const struct migrations *m, const struct drained *v, usec_t now)
 {
 	return !v->is_asking && now >= v->next_ask &&
@@ -163,7 +168,7 @@ static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 		v->patient_until = now + patience(m);
 	if (m->drain.limit && now >= m->drain.until)
 		give_up(v, "the deadline of the drain has passed");
-	else if (v->copies >= COPIES_MAX || v->failures >= FAILURES_MAX || now >= v->patient_until)
+	else if (is_hopeless(v, now))
 		give_up(v, NULL);
 	else if (!migration_is_active(&row->migration) && may_ask(m, v, now))
 		ask(m, v);

@@ -3,7 +3,7 @@
 #include "migration/relay.h"
 
 #include "proto/proto.h"
-#include "volume/record.h"
+#include "volume/volume.h"
 
 #include <endian.h>
 #include <errno.h>

@@ -226,6 +226,11 @@ static void order_thaw(struct node *n, struct instance *i, usec_t valid_until)
 	n->env.guard_kick(n->env.ctx);
 }
 
+static bool is_expected(const struct judged *j)
+{
+	return j->mine || j->incoming;
+}
+
 /* L12: lease valid, L6, owner = me, generation of the instance = applied generation. */
 static bool may_thaw(const struct judged *j, const struct instance *i)
 {
@@ -239,7 +244,7 @@ static bool may_thaw(const struct judged *j, const struct instance *i)
 		return j->lease;
 	if (PLANTED(thawlocal) && i->resumed)
 		return j->lease && j->mine;
-	return j->lease && j->knows && (j->mine || j->incoming);
+	return j->lease && j->knows && is_expected(j);
 }
 
 static void kill_once(struct node *n, struct instance *i)
@@ -420,7 +425,7 @@ static void give_back_without_files(struct node *n, struct instance *i, const st
 
 static bool is_wanted(const struct node *n, const struct instance *i, const struct judged *j)
 {
-	return !i->no_start && (j->mine || j->incoming) && !is_to_end(i, j->row) && !node_disk_is_lost(n, j->row) &&
+	return !i->no_start && is_expected(j) && !is_to_end(i, j->row) && !node_disk_is_lost(n, j->row) &&
 	       !(n->draining && !j->row->is_export);
 }
 

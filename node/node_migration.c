@@ -159,20 +159,32 @@ static bool goes_first(const struct store_vm *a, const struct store_vm *b)
 						    : a->migration.id < b->migration.id;
 }
 
-/* Each node sends one guest and receives one guest at a time. */
-void node_migrations_step(struct node *n, const struct scheduler_view *view)
+/* One bit for each node. Each sends one guest and receives one guest at a time. */
+struct occupied {
+	uint64_t sending, receiving;
+};
+
+/* A queued migration with an entry in flight may be copying already. */
+static struct occupied find_occupied(const struct node *n)
 {
-	uint64_t sending = 0, receiving = 0;
-	const struct store_vm *next = NULL;
+	struct occupied ret = {0};
 
 	for (size_t i = 0; i < n->n_vms; i++) {
 		const struct store_migration *m = &n->vms[i].migration;
 
 		if (!migration_is_active(m) || (m->state == MIGRATION_QUEUED && !n->leader_vms[i].busy))
 			continue;
-		sending |= m->state == MIGRATION_SWITCHED ? 0 : node_bit(m->source);
-		receiving |= node_bit(m->target);
+		ret.sending |= m->state == MIGRATION_SWITCHED ? 0 : node_bit(m->source);
+		ret.receiving |= node_bit(m->target);
 	}
+	return ret;
+}
+
+void node_migrations_step(struct node *n, const struct scheduler_view *view)
+{
+	const struct occupied occupied = find_occupied(n);
+	const struct store_vm *next = NULL;
+
 	for (size_t i = 0; i < n->n_vms; i++) {
 		const struct store_vm *row = &n->vms[i];
 
@@ -180,8 +192,8 @@ void node_migrations_step(struct node *n, const struct scheduler_view *view)
 			continue;
 		if (row->migration.state == MIGRATION_SWITCHED)
 			switched_step(n, row);
-		else if (pending_step(n, view, i) && !(sending & node_bit(row->migration.source)) &&
-			 !(receiving & node_bit(row->migration.target)) && (!next || goes_first(row, next)))
+		else if (pending_step(n, view, i) && !(occupied.sending & node_bit(row->migration.source)) &&
+			 !(occupied.receiving & node_bit(row->migration.target)) && (!next || goes_first(row, next)))
 			next = row;
 	}
 	if (next)

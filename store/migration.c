@@ -31,8 +31,8 @@ static bool is_staying_up(const struct store_vm *vm)
 
 void store_apply_migration_begin(struct store *s, const struct command_migration_begin *c, struct store_result *r)
 {
-	struct store_node source, target;
-	struct store_vm vm;
+	struct store_node source, target = {0};
+	struct store_vm vm = {0};
 
 	if (s->level < FEATURE_MIGRATION)
 		store_refuse(r, PROTO_E_INVALID, "malformed migration command");

@@ -59,7 +59,7 @@ OWNED_LIBRARIES = {
     "sqlite3": ["store"],
     "mbedtls": ["net", "agent", "cli", "lan"],
     "uv": ["net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
-           "metrics"],
+           "metrics", "migration"],
     "png": ["cli"],
     "libwebsockets": ["web"],
     "openssl": ["web"],
@@ -68,7 +68,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "worker", "web"]
+                   "metrics", "job", "worker", "web", "migration"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What other programs use of the volume engine. */
+#ifndef KEDGE_VOLUME_VOLUME_H
+#define KEDGE_VOLUME_VOLUME_H
+
+#include "volume/record.h"
+
+#endif
