@@ -13,6 +13,7 @@ kedge_program(kedged SOURCES
   out.c
   port.c
   raft_log.c
+  recovery.c
   refusals.c
   reserve.c
   rooms.c

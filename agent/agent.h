@@ -34,6 +34,7 @@ struct agent {
 	char **argv;
 	struct config config;
 	char other_name[NAME_BYTES_MAX]; /* in kedge.conf; "": it is the node's */
+	uint32_t number;                 /* in this node's certificate */
 	struct own *self;
 	struct store *store;
 	struct consensus *consensus;
@@ -59,6 +60,7 @@ struct agent {
 	usec_t level_ready; /* since when all nodes know a higher level than the cluster's; 0: they do not */
 	usec_t next_slow, slow[NODES_MAX + 1]; /* round trips that are too long, by node */
 	struct alerts *alerts;
+	bool recovery_logged;         /* the entry of a recovery is in flight */
 	bool level_logged;            /* an entry that lets it rise is in flight */
 	enum net_refusal out;         /* why the others want no links with this node; NET_WELCOME: they do */
 	usec_t twin_first, twin_last; /* since when, and when last, another machine was said to run as this node */
@@ -152,6 +154,8 @@ int self_open_log(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 void self_close(struct agent *agent);
 /* Once per turn. */
 void self_turn(struct agent *agent);
+/* Changes are saved by self_turn(). */
+struct self *self_of(const struct agent *agent);
 /* M4: it takes no part: neither raft nor a lease, no VM and no volume. */
 bool self_is_out(const struct agent *agent);
 /* Names the last time that its folder had gone back in time; 0: it never had. */
@@ -173,6 +177,13 @@ void self_refused_cb(void *ctx, node_id_t node, enum net_refusal why, const uint
 const char *self_problem(const struct agent *agent);
 const char *self_peer_problem(const struct agent *agent, node_id_t node);
 bool self_has_heard(const struct agent *agent, node_id_t node); /* ever, also before this start */
+
+/* ---- recovery.c: the roster, and the end of a recovery ---- */
+
+/* Whenever the @n members in @rows may have changed. */
+void recovery_step(struct agent *agent, const struct store_node *rows, size_t n, uint32_t number_max);
+/* One line for an administrator; NULL: no recovery is in progress. */
+const char *recovery_problem(const struct self *self);
 
 /* ---- address.c: where nodes are ---- */
 

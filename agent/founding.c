@@ -22,7 +22,7 @@ bool founding_is_due(const struct agent *agent)
 	char path[PATH_BYTES_MAX + 16];
 
 	mark_path(agent, path);
-	return agent->config.id == 1 && access(path, F_OK) == 0;
+	return agent->number == 1 && access(path, F_OK) == 0;
 }
 
 /* The line `name=...` of the mark; a cluster without a name is called kedge. */

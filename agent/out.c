@@ -11,7 +11,9 @@
 
 const char *out_problem(const struct agent *agent)
 {
-	switch (agent->out) {
+	if (recovery_problem(self_of(agent)))
+		return recovery_problem(self_of(agent));
+	switch (self_of(agent)->removed ? NET_REFUSED_REMOVED : agent->out) {
 	case NET_REFUSED_REMOVED:
 		return "this node was removed from its cluster and runs no VMs; to reuse the machine, run `kedge node "
 		       "reset` and join as a new node";
@@ -62,6 +64,8 @@ void out_told(struct agent *agent, node_id_t by, enum net_refusal why)
 		if (out_problem(agent))
 			log_error("node %u reports: %s", by, out_problem(agent));
 	}
-	if (why == NET_REFUSED_REMOVED) /* only after its VMs were given to others, or given up (P1) */
+	if (why == NET_REFUSED_REMOVED) { /* only after its VMs were given to others, or given up (P1) */
 		out_end_guests(agent);
+		self_removed(self_of(agent));
+	}
 }

@@ -45,22 +45,26 @@ static void peer_down_cb(void *ctx, node_id_t node, const char *reason)
 /* Numbers are given once, in turn: one that is not there and not above the highest was removed (P8). What is above it
  * this node has not read of yet: one that just joined reads the log from its beginning, and needs whoever leads. Then
  * the certificate alone must do. */
-static bool is_known(struct agent *agent, node_id_t node)
+static enum net_refusal admit(struct agent *agent, uint32_t number)
 {
+	enum net_refusal why = self_admits(self_of(agent), number);
 	struct store_cluster cluster = {0};
-	struct store_node found;
 
 	store_cluster(agent->store, &cluster);
-	return node > cluster.node_max || store_node(agent->store, node, &found);
+	if (why == NET_WELCOME && number <= cluster.node_max && !store_node_is_member(agent->store, number))
+		return NET_REFUSED_REMOVED;
+	return why;
 }
 
 /* Who does not know the cluster's level can follow no log, and must have no lease: its VMs run elsewhere. */
-static enum net_refusal peer_refusal_cb(void *ctx, node_id_t node, unsigned level)
+static enum net_refusal peer_refusal_cb(void *ctx, uint32_t number, unsigned level)
 {
 	struct agent *agent = ctx;
+	enum net_refusal why = admit(agent, number);
 
-	if (!is_known(agent, node))
-		return NET_REFUSED_REMOVED;
+	if (why != NET_WELCOME)
+		return why;
+	self_meet(self_of(agent), number);
 	return level < store_level(agent->store) ? NET_REFUSED_OUTDATED : NET_WELCOME;
 }
 
@@ -150,6 +154,35 @@ static void link_with(struct agent *agent, node_id_t node, const struct store_no
 		net_peer_drop(agent->net, node, "the node's release does not support the cluster feature level");
 }
 
+/* A node that the state does not have yet: the log's members name it, or it has connected. */
+static bool is_unread(struct agent *agent, node_id_t node, uint32_t number_max)
+{
+	struct consensus_view raft;
+
+	if (node > number_max || self_of(agent)->peers[node].number > number_max)
+		return true;
+	if (!consensus_address(agent->consensus, node))
+		return false;
+	consensus_view(agent->consensus, &raft);
+	for (size_t i = 0; i < raft.n_members; i++)
+		if (raft.members[i].node == node)
+			return server_life(raft.members[i].server) == 1 && raft.members[i].server > number_max;
+	return false;
+}
+
+static void follow_member(struct agent *agent, node_id_t node, const struct store_node *row, uint32_t number_max)
+{
+	uint64_t survivors = self_of(agent)->recovery.survivors;
+	uint32_t linked = net_peer_number(agent->net, node);
+	bool is_excluded =
+		(linked && admit(agent, linked) != NET_WELCOME) || (survivors && !(survivors & node_set_of(node)));
+
+	if (!is_excluded && (row || self_is_out(agent) || is_unread(agent, node, number_max)))
+		link_with(agent, node, row);
+	else
+		drop(agent, node);
+}
+
 static void tell_networks(struct agent *agent)
 {
 	struct lan_network networks[NETWORKS_MAX];
@@ -186,17 +219,14 @@ void port_step(struct agent *agent)
 		log_warning("%s", line);
 	store_cluster(agent->store, &cluster);
 	n = store_nodes(agent->store, rows, NODES_MAX);
+	recovery_step(agent, rows, n, cluster.node_max);
 	cards_protect(agent->cards, rows, n);
 	tell_networks(agent);
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		const struct store_node *row = at < n && rows[at].node == node ? &rows[at++] : NULL;
 
-		if (node == agent->config.id)
-			continue;
-		if (row || node > cluster.node_max || self_is_out(agent))
-			link_with(agent, node, row);
-		else
-			drop(agent, node);
+		if (node != agent->config.id)
+			follow_member(agent, node, row, cluster.node_max);
 	}
 }
 

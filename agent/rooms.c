@@ -174,6 +174,11 @@ static void submit_cb(void *ctx, const char *method, const struct buf *params, s
 	ctl_submit(((struct agent *)ctx)->ctl, method, params, done, done_ctx);
 }
 
+static bool excludes_cb(void *ctx, uint32_t number)
+{
+	return self_admits(self_of(ctx), number) != NET_WELCOME;
+}
+
 /* What a VM that runs here gets only with its next start: its process says what it has. */
 static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BYTES_MAX])
 {
@@ -279,6 +284,7 @@ static int open_volumes(struct agent *agent, struct err *e)
 					.memfd = guard_link_memfd(agent->guard),
 					.overcommit = agent->config.overcommit,
 					.history = self_history(agent),
+					.excludes = excludes_cb,
 					.store = agent->store,
 					.node = agent->node,
 					.net = agent->net,
@@ -426,6 +432,7 @@ static struct api api_of(struct agent *agent)
 			    .ca_fingerprint = agent->ca_fingerprint,
 			    .ca_cert = &agent->ca_cert,
 			    .ca_key = &agent->ca_key,
+			    .membership = self_of(agent),
 			    .store = agent->store,
 			    .consensus = agent->consensus,
 			    .node = agent->node,

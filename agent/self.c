@@ -124,7 +124,7 @@ static bool read_file(struct own *s, bool *ret_fits)
 	*ret_fits = rc == 0 && all.len > MARK_BYTES && memcmp(all.data, mark, MARK_BYTES) == 0;
 	if (rc < 0 || all.len < MARK_BYTES || self_decode(&s->self, all.data + MARK_BYTES, all.len - MARK_BYTES) < 0) {
 		log_warning("%s is damaged; treating this node as restored from a backup", path);
-		self_init(&s->self, s->agent->config.id);
+		self_init(&s->self, s->agent->number);
 		*ret_fits = false;
 	}
 	buf_free(&all);
@@ -133,14 +133,20 @@ static bool read_file(struct own *s, bool *ret_fits)
 
 int self_open(struct agent *agent, struct err *e)
 {
-	struct own *s = xcalloc(1, sizeof *s);
+	const struct config *c = &agent->config;
+	int rc = net_own_number(c->ca, c->cert, c->key, &agent->number, e);
 	bool fits = true;
+	struct own *s;
 
-	agent->self = s;
+	if (rc < 0)
+		return rc;
+	if (number_node(agent->number) != c->id)
+		return err_set(e, -EACCES, "certificate '%s' does not belong to node %u", c->cert, c->id);
+	s = agent->self = xcalloc(1, sizeof *s);
 	s->agent = agent;
 	s->since = clock_boottime();
 	s->machine = machine(true);
-	self_init(&s->self, agent->config.id);
+	self_init(&s->self, agent->number);
 	if (read_file(s, &fits) && s->self.is_new)
 		raft_log_remove(agent);
 	if (!fits && !s->self.closed)
@@ -149,7 +155,7 @@ int self_open(struct agent *agent, struct err *e)
 		notify_relax();
 	self_begin(&s->self, fits, random_u64());
 	if (self_is_held(&s->self))
-		log_warning("%s", self_problem(agent));
+		log_warning("%s", out_problem(agent));
 	return save_now(s, e);
 }
 
@@ -227,11 +233,12 @@ void self_close(struct agent *agent)
 
 static uint64_t server_known(const struct agent *agent, const struct consensus_view *raft, node_id_t node)
 {
+	uint32_t number = agent->self->self.peers[node].number;
 	struct store_node row;
 
-	if (store_node(agent->store, node, &row))
-		return row.server;
-	for (size_t i = 0; i < raft->n_members; i++)
+	if (store_node(agent->store, node, &row)) /* which may still be that of an earlier node with this ID */
+		return row.number >= number ? row.server : 0;
+	for (size_t i = 0; i < raft->n_members && number <= NODES_MAX; i++)
 		if (raft->members[i].node == node)
 			return raft->members[i].server;
 	return 0;
@@ -240,7 +247,10 @@ static uint64_t server_known(const struct agent *agent, const struct consensus_v
 /* Could this leader give another node a new server? */
 static bool can_renew(const struct agent *agent)
 {
-	return !self_is_held(&agent->self->self) && node_leads(agent->node) && store_level(agent->store) >= 2;
+	const struct self *self = &agent->self->self;
+
+	return !self_is_held(self) && !self->recovery.survivors && node_leads(agent->node) &&
+	       store_level(agent->store) >= 2;
 }
 
 void self_hello_cb(void *ctx, node_id_t node, struct buf *ret)
@@ -248,7 +258,10 @@ void self_hello_cb(void *ctx, node_id_t node, struct buf *ret)
 	struct agent *agent = ctx;
 	struct consensus_view raft;
 	struct peer_hello hello;
+	uint64_t survivors = agent->self->self.recovery.survivors;
 
+	if (agent->self->self.removed || (survivors && !(survivors & node_set_of(node)))) /* M20 */
+		return;
 	consensus_view(agent->consensus, &raft);
 	self_hello(&agent->self->self, &hello);
 	hello.runs = node_instances(agent->node) > 0;
@@ -346,7 +359,10 @@ static void propose_renewal(struct agent *agent, node_id_t node, uint64_t server
 	if (!keeps_replicas)
 		head.bodies += give_up_replicas(agent, node, &replicas);
 	command_begin(&head, &entry);
-	message_encode(&command_node_renew_type, &c, &entry);
+	if (agent->self->self.peers[node].survivors)
+		message_encode(&command_node_readmit_type, &(struct command_node_readmit){node, server, start}, &entry);
+	else
+		message_encode(&command_node_renew_type, &c, &entry);
 	buf_append(&entry, replicas.data, replicas.len);
 	buf_free(&replicas);
 	agent->self->renewing =
@@ -455,6 +471,11 @@ void self_turn(struct agent *agent)
 		agent_again(agent);
 }
 
+struct self *self_of(const struct agent *agent)
+{
+	return &agent->self->self;
+}
+
 bool self_is_out(const struct agent *agent)
 {
 	return self_is_held(&agent->self->self) || agent->self->again;
@@ -553,6 +574,8 @@ const char *self_peer_problem(const struct agent *agent, node_id_t node)
 		return NULL;
 	if (agent->self->is_blocked[node])
 		return blocked_problem(agent, node);
+	if (agent->self->self.peers[node].survivors && !agent->self->self.peers[node].blocks)
+		return "it takes part in a recovery from a lost majority";
 	if (raft_log_peer_problem(&agent->self->self, node))
 		return raft_log_peer_problem(&agent->self->self, node);
 	switch (agent->self->peers[node]) {

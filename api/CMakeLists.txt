@@ -28,7 +28,10 @@ kedge_library(api SOURCES ${kinds}
   method_check.c
   methods.c
   methods_force.c
+  methods_join.c
+  methods_leave.c
   methods_node.c
+  methods_recover.c
   metrics.c
   migration.c
   networks.c

@@ -13,7 +13,8 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.code = "no-quorum", .legacy_key = "quorum", .severity = ALERT_CRITICAL,
 		.cause = "This node cannot reach a majority of the voters. Changes are refused, and VMs that could "
 			 "fail over are frozen. They resume automatically when the quorum returns.",
-		.remedy = "start a majority of the voters and check the network between them",
+		.remedy = "start a majority of the voters and check the network between them; if they are lost "
+			  "permanently, run `kedge recover`",
 	},
 	[ALERT_NODE_REJECTED] = {
 		.code = "node-rejected", .legacy_key = "out", .severity = ALERT_CRITICAL,
@@ -56,6 +57,13 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "The node was drained for maintenance and accepts no VMs.",
 		.remedy = "when maintenance is complete, reboot the node or run `kedge node undrain NAME`",
 		.resolved = "drain ended",
+	},
+	[ALERT_NODE_LEAVING] = {
+		.code = "node-leaving", .severity = ALERT_WARNING,
+		.cause = "The removal of a running node has begun. Its replicas and images are being moved to other "
+			 "nodes, and it gets no new ones.",
+		.remedy = "finish with `kedge node remove NAME`, or add `--cancel` to keep the node",
+		.resolved = "removal ended",
 	},
 	[ALERT_NODE_NAME_MISMATCH] = {
 		.code = "node-name-mismatch", .legacy_key = "name", .severity = ALERT_WARNING,

@@ -30,6 +30,7 @@ struct api {
 	const char *ca_fingerprint;
 	const struct buf *ca_cert, *ca_key; /* the key is empty on a node without it */
 
+	struct self *membership; /* NULL on a witness */
 	struct store *store;
 	struct consensus *consensus;
 	struct node *node;

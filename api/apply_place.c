@@ -47,9 +47,10 @@ static int refuse_place(struct api *api, struct apply_places *places, const stru
 static bool can_take(struct api *api, const struct apply_places *places, node_id_t node, uint64_t size, bool *ret_full)
 {
 	struct node_peer_status s;
+	struct store_node row;
 
 	node_peer_status(api->node, node, &s);
-	if (!is_available(&s))
+	if (!is_available(&s) || (store_node(api->store, node, &row) && row.leaving))
 		return false;
 	*ret_full |= s.unpromised < places->bytes[node] + size;
 	return s.unpromised >= places->bytes[node] + size;

@@ -21,8 +21,9 @@ struct join {
 	struct unpack_progress seen;
 	uint64_t msgid;
 	char token[40];
-	struct buf request; /* for the certificate, PEM */
-	uint64_t node;
+	struct buf request;        /* for the certificate, PEM */
+	uint64_t node;             /* its number */
+	char name[NAME_BYTES_MAX]; /* "": the leader runs an older release */
 	char role[16];
 	char cluster_name[NAME_BYTES_MAX];
 	uv_work_t work;
@@ -86,7 +87,8 @@ static void welcome(struct join *j)
 	pack_u64(&p, j->msgid);
 	pack_nil(&p);
 	pack_map(&p);
-	pack_kv_u64(&p, "node", j->node);
+	pack_kv_u64(&p, "node", number_node((uint32_t)j->node));
+	pack_kv_str(&p, "name", j->name);
 	pack_kv_str(&p, "cluster", api->cluster);
 	pack_kv_str(&p, "cluster_name", j->cluster_name);
 	pack_kv_str(&p, "role", j->role);
@@ -134,6 +136,7 @@ static void added(void *ctx, const uint8_t *response, size_t n)
 	if (unpack_is_nil(error) && unpack_u64(unpack_key(result, "node"), &j->node) &&
 	    unpack_str(unpack_key(result, "role"), j->role, sizeof j->role) &&
 	    unpack_str(unpack_key(result, "cluster_name"), j->cluster_name, sizeof j->cluster_name)) {
+		(void)unpack_str(unpack_key(result, "name"), j->name, sizeof j->name);
 		j->state = JOIN_SIGNING;
 		j->work.data = j;
 		CHECK(uv_queue_work(j->ctl->api->loop, &j->work, sign_cb, signed_cb) == 0);

@@ -4,6 +4,7 @@
 
 #include "api/apply.h"
 #include "api/jobs.h"
+#include "api/members.h"
 #include "api/metrics.h"
 #include "api/migration.h"
 #include "api/networks.h"
@@ -157,7 +158,6 @@ static int token_create(struct api *api, const struct msgpack_object *params, st
 	uint64_t seconds = get_number(params, "expires_sec", TOKEN_SECONDS_USUAL);
 	uint8_t secret[32];
 
-	(void)api;
 	if (unpack_key(params, "role") &&
 	    (!unpack_str(unpack_key(params, "role"), body.role, sizeof body.role) || strcmp(body.role, "node") != 0))
 		return err_set(e, PROTO_E_INVALID, "token: this release only supports the role node");
@@ -169,8 +169,7 @@ static int token_create(struct api *api, const struct msgpack_object *params, st
 	for (size_t i = 0; i < sizeof secret; i++)
 		(void)snprintf(body.secret + 2 * i, 3, "%02x", secret[i]);
 	body.expires = clock_cluster() + seconds * USEC_PER_SEC;
-	change_add(c, &command_token_add_type, &body);
-	return 0;
+	return method_token_add(api, params, &body, c, e);
 }
 
 static int token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
@@ -190,56 +189,6 @@ static int token_created(struct api *api, const struct msgpack_object *params, s
 	pack_kv_str(out, "expires", expires);
 	pack_end(out);
 	return 0;
-}
-
-/* ---- joining ---- */
-
-static int node_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
-{
-	struct command_node_add body = {0};
-	struct command_token_add token;
-	struct store_cluster cluster;
-
-	if (get_name(params, body.name, e) < 0 || !name_is_valid(body.name))
-		return err_set(e, PROTO_E_INVALID,
-			       "join: invalid node name: use at most %d letters, digits, '.', '_' and '-'",
-			       NAME_BYTES_MAX - 1);
-	if (!unpack_str(unpack_key(params, "address"), body.address, sizeof body.address) ||
-	    net_address_check(body.address, NULL) < 0)
-		return err_set(e, PROTO_E_INVALID, "join: the address must be IP:PORT");
-	(void)unpack_str(unpack_key(params, "zone"), body.zone, sizeof body.zone);
-	if (!unpack_str(unpack_key(params, "token"), body.token, sizeof body.token) ||
-	    !store_token(api->store, body.token, clock_cluster(), &token))
-		return err_set(e, PROTO_E_DENIED, "join: the token is unknown, used or expired");
-	memcpy(body.role, token.role, sizeof body.role);
-	store_cluster(api->store, &cluster);
-	body.node = cluster.node_max + 1;
-	method_node_make_way(api, &body, c);
-	change_add(c, &command_node_add_type, &body);
-	return 0;
-}
-
-static int node_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	struct store_node nodes[NODES_MAX];
-	struct store_cluster cluster;
-	char name[NAME_BYTES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
-
-	(void)get_name(params, name, NULL);
-	store_cluster(api->store, &cluster);
-	for (size_t i = 0; i < n; i++) {
-		if (strcmp(nodes[i].name, name) != 0)
-			continue;
-		pack_map(out);
-		pack_kv_u64(out, "node", nodes[i].node);
-		pack_kv_str(out, "role", nodes[i].role);
-		pack_kv_str(out, "cluster", cluster.cluster);
-		pack_kv_str(out, "cluster_name", cluster.name);
-		pack_end(out);
-		return 0;
-	}
-	return err_set(e, PROTO_E_INTERNAL, "join: node '%s' was added but no longer exists", name);
 }
 
 /* ---- volumes ---- */
@@ -554,6 +503,7 @@ static const struct method methods[] = {
 	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events},
 	METRICS_METHODS,
+	MEMBERS_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
@@ -577,7 +527,8 @@ static const struct method methods[] = {
 	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address},
 	{"node.event", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_event},
 	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved},
-	{"node.add", METHOD_DERIVED, VERB_JOIN, "node", .is_internal = true, .change = node_add, .applied = node_added},
+	{"node.add", METHOD_DERIVED, VERB_JOIN, "node", .is_internal = true, .change = method_node_add,
+	 .applied = method_node_added},
 };
 
 const struct method *method_find(const char *name)

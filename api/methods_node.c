@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What an administrator says of a node: that it is off, or that it is no member any more. */
-#include "api/methods.h"
+#include "api/members.h"
 #include "api/routine.h"
 
 #include <stdlib.h>
@@ -117,36 +117,42 @@ static void find_moving(struct api *api, node_id_t node, char ret[NAME_BYTES_MAX
 	free(vms);
 }
 
-int method_node_remove(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+int method_check_dead_node(struct api *api, const struct store_node *node, struct err *e)
 {
-	struct command_node_remove body = {0};
 	char vm[NAME_BYTES_MAX];
 	struct node_peer_status s;
-	int rc = get_name(params, body.name, e);
-	node_id_t node;
 
-	if (rc < 0)
-		return rc;
-	node = method_find_node(api, body.name);
-	if (node == 0)
-		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", body.name);
-	node_peer_status(api->node, node, &s);
-	if (node == api->self || s.lease || s.silent < api->timing->takeover)
+	node_peer_status(api->node, node->node, &s);
+	if (node->node == api->self || s.lease || s.silent < api->timing->takeover)
 		return err_set(e, PROTO_E_CONFLICT,
-			       "node '%s' is up; stop kedged on it and wait until it is reported down", body.name);
-	if (!keeps_quorum(api, node))
+			       "node '%s' is up; stop kedged on it and wait until it is reported down", node->name);
+	if (!keeps_quorum(api, node->node))
 		return err_set(
 			e, PROTO_E_CONFLICT,
 			"node '%s': removing it would leave no majority of voters up; start the other nodes first",
-			body.name);
-	find_moving(api, node, vm);
+			node->name);
+	find_moving(api, node->node, vm);
 	if (vm[0] && s.silent < api->timing->takeover + MOVING_MAX)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "node '%s': VM '%s' has not failed over yet; try again in a few seconds (kedge vm ls)",
-			       body.name, vm);
-	message_encode(&command_node_remove_type, &body, &c->bodies);
-	c->n_bodies++;
+			       node->name, vm);
 	return 0;
+}
+
+int method_node_remove(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_node_remove body = {0};
+	int rc = get_name(params, body.name, e);
+	struct store_node node;
+
+	if (rc < 0)
+		return rc;
+	if (!store_node_named(api->store, body.name, &node))
+		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", body.name);
+	change_add(c, &command_node_remove_type, &body);
+	if (node.leaving && method_node_is_up(api, node.node))
+		return method_check_emptied_node(api, &node, e);
+	return method_check_dead_node(api, &node, e);
 }
 
 /* ---- where it is ---- */

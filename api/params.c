@@ -96,6 +96,8 @@ const struct param params_events[] = {
 const struct param params_token[] = {
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds"},
 	{"role", PARAM_STRING, .help = "the role of the joining node"},
+	{"replace", PARAM_STRING, .help = "the dead node whose place the joining machine takes",
+	 .level = FEATURE_MEMBERS},
 	{0},
 };
 

@@ -68,7 +68,8 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 			    api->peer_problem(api->ctx, node->node));
 		return;
 	}
-	if (api->out_problem(api->ctx) && net_peer_refuses(api->net, node->node))
+	if (api->out_problem(api->ctx) &&
+	    (net_peer_refuses(api->net, node->node) || (api->membership && api->membership->removed)))
 		return; /* it is up: this node is what is wrong */
 	if (routine_node_was_shut_down(api, node)) {
 		t = trouble_add(l, ALERT_NODE_SHUT_DOWN, node->name, "node %s was shut down", node->name);
@@ -151,6 +152,8 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 	struct node_view v;
 
 	view_look_at(l->api, node, raft, &v);
+	if (node->leaving)
+		trouble_add(l, ALERT_NODE_LEAVING, node->name, "node %s is being removed", node->name);
 	if (strcmp(v.state, "up") != 0 && strcmp(v.state, "draining") != 0) {
 		silent_node(l, node, &v);
 		return;

@@ -111,6 +111,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_str(p, "role", v.role);
 	pack_kv_str(p, "address", node->address);
 	pack_kv_str(p, "zone", node->zone);
+	pack_kv_bool(p, "leaving", node->leaving);
 	pack_kv_bool(p, "leader", raft->leader == node->node);
 	pack_kv_u64(p, "vms", store_vms_on(api->store, node->node));
 	pack_kv_u64(p, "memory_bytes", v.status.info.memory_bytes);
@@ -322,6 +323,7 @@ static void pack_cluster(struct api *api, struct pack *p, bool quorum)
 	pack_kv_u64(p, "term", raft.term);
 	pack_kv_str(p, "leader", quorum ? node_name(api, raft.leader, &room) : NULL);
 	pack_kv_bool(p, "quorum", quorum);
+	pack_kv_bool(p, "removed", api->membership && api->membership->removed);
 	pack_node_list(api, p);
 }
 

@@ -117,6 +117,8 @@ int command_token(const struct args *args, struct err *e)
 	ask_begin(&p, &params);
 	pack_kv_u64(&p, "expires_sec", seconds);
 	pack_kv_str(&p, "role", args->role ? args->role : "node");
+	if (args->replace)
+		pack_kv_str(&p, "replace", args->replace);
 	rc = ask_change(args, "token.create", &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);

@@ -22,7 +22,7 @@ struct args {
 	const char *dir, *context, *name, *listen, *zone, *cluster, *file, *expires, *role, *timeout, *limit, *node,
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
 	const char *certificate, *key;
-	const char *to, *deadline;
+	const char *to, *deadline, *replace;
 	bool no_wait, cancel;
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
@@ -207,6 +207,7 @@ int command_volume_force(const struct args *args, struct err *e);
 int command_node_fence_ack(const struct args *args, struct err *e);
 int command_node_address(const struct args *args, struct err *e);
 int command_node_remove(const struct args *args, struct err *e);
+int command_recover(const struct args *args, struct err *e);
 int command_node_drain(const struct args *args, struct err *e);
 int command_node_undrain(const struct args *args, struct err *e);
 int command_volume_resync(const struct args *args, struct err *e);

@@ -15,13 +15,21 @@ const struct command fixed_commands[] = {
 	 "yourself.\n"
 	 "  kedge init --dir /srv/n1 --name n1 --listen 10.0.0.1:7443",
 	 "--dir --name --listen --zone --cluster", 0, command_init},
-	{"token", "[--expires 1h] [--role node]", "print a token for adding one node",
-	 "The token can be used once. Treat it like a password.", "--expires --role", 0, command_token},
+	{"token", "[--expires 1h] [--role node] [--replace NODE]", "print a token for adding one node",
+	 "The token can be used once. Treat it like a password.\n"
+	 "With --replace, the machine that joins takes the name and the replicas of a dead node, which is\n"
+	 "removed at that moment. The checks of kedge node remove apply.",
+	 "--expires --role --replace", 0, command_token},
 	{"join", "[--dir DIR] [--name NODE] [--listen HOST:PORT] [--zone Z] TOKEN|-", "join this machine to a cluster",
 	 "The name, address and data directory have the same defaults as for kedge init.\n"
 	 "  ssh n1 kedge token | kedge join -\n"
 	 "With - the token is read from standard input, which keeps it out of the process list.",
 	 "--dir --name --listen --zone", 1, command_join},
+	{"recover", "[--dry-run] [--yes]", "continue after a majority of the voters is lost (may lose data)",
+	 "Run it on one survivor, with all other survivors up. Every node that is unreachable is removed\n"
+	 "permanently, and its VMs start elsewhere: if it is in fact running, they run TWICE. The command\n"
+	 "lists what may be lost and prompts; --dry-run only lists it. Refused while there is a quorum.",
+	 "--dry-run --yes", 0, command_recover},
 	{"status", "[--check] [--stale]", "show the cluster's health, capacity and alerts",
 	 "Responds within two seconds. Without a quorum it shows the node's local state.\n"
 	 "--check is for monitoring: it prints only the alerts and exits with 0 (OK), 1 (warning), 2\n"
@@ -56,16 +64,17 @@ const struct command fixed_commands[] = {
 	 "--force --deadline", 1 | MAY_LACK_LAST, command_node_drain},
 	{"node undrain", "[NODE]", "let a drained node accept VMs again", "", "", 1 | MAY_LACK_LAST,
 	 command_node_undrain},
-	{"node remove", "NODE [--yes]", "remove a dead node from the cluster",
-	 "Its replicas are discarded and rebuilt on other nodes. Refused while a VM is placed on the node,\n"
-	 "if it has the only copy of any data, or if the remaining nodes would have no quorum. To reuse\n"
-	 "the machine, run kedge node reset on it and join again.",
-	 "--yes", 1, command_node_remove},
+	{"node remove", "NODE [--yes] [--cancel]", "remove a node from the cluster",
+	 "A running node is emptied first: its replicas and images are rebuilt on other nodes, and it is\n"
+	 "drained. If you interrupt this, run the command again, or keep the node with --cancel.\n"
+	 "A dead node's replicas are discarded and rebuilt afterwards. That is refused while a VM is placed\n"
+	 "on the node, if it has the only copy of any data, or if the remaining nodes would have no quorum.\n"
+	 "To reuse the machine, run kedge node reset on it and join again.",
+	 "--yes --cancel", 1, command_node_remove},
 	{"node reset", "[--dir DIR] [--force] [--yes]", "erase this node so that it can join again (destroys data)",
 	 "Stops Kedge and its guests on this machine, then erases the node's replicas, images, keys and\n"
 	 "cluster state. The configuration is saved as kedge.conf.old. Refused without --force while the\n"
-	 "node is an active member of a cluster with other nodes: drain it, stop kedged and run kedge node\n"
-	 "remove first.\n"
+	 "node is an active member of a cluster with other nodes: run kedge node remove first.\n"
 	 "  kedge node reset && kedge join TOKEN",
 	 "--force --yes", 0, command_node_reset},
 	{"node fence-ack", "NODE [--yes]", "confirm that a node is powered off",

@@ -165,18 +165,3 @@ int command_node_fence_ack(const struct args *args, struct err *e)
 			       "node fence-ack: not confirmed, nothing was changed (use --yes to confirm)");
 	return change(args, "node.fence_ack", "its VMs may run elsewhere", e);
 }
-
-int command_node_remove(const struct args *args, struct err *e)
-{
-	if (!args->yes && !args->json)
-		(void)printf("%s and its replicas will be removed permanently. To reuse the machine, run kedge node "
-			     "reset on it and join again.\n",
-			     args->words[0]);
-	if (!confirmed(args, args->words[0]))
-		return err_set(e, PROTO_E_INVALID,
-			       "node remove: not confirmed, nothing was changed (use --yes to confirm)");
-	return change(args, "node.remove",
-		      "removed from the cluster\n  If it was stolen: it still has the CA's key and copies of disks "
-		      "(docs/ACCESS.md)",
-		      e);
-}

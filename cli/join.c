@@ -110,6 +110,7 @@ static bool take_pem(const struct msgpack_object *result, const char *key, struc
 struct joining {
 	struct buf key, request, ca_cert, ca_key, cert;
 	char cluster[40];
+	char name[NAME_BYTES_MAX]; /* given by the cluster; "": the requested one */
 	uint64_t node;
 };
 
@@ -118,6 +119,7 @@ static int take_result(struct joining *j, const struct msgpack_object *result, c
 	char fingerprint[65];
 
 	j->node = number_of(result, "node");
+	(void)unpack_str(unpack_key(result, "name"), j->name, sizeof j->name);
 	(void)take_pem(result, "ca_key", &j->ca_key);
 	if (!take_pem(result, "ca_cert", &j->ca_cert) || !take_pem(result, "cert", &j->cert) || j->node == 0 ||
 	    j->node > NODES_MAX || !unpack_str(unpack_key(result, "cluster"), j->cluster, sizeof j->cluster))
@@ -209,7 +211,7 @@ static int finish(const struct args *args, const struct joining *j, struct err *
 	return rc;
 }
 
-static int make_node(const struct args *args, const struct token *token, struct joining *j, struct err *e)
+static int make_node(struct args *args, const struct token *token, struct joining *j, struct err *e)
 {
 	struct node_files files = {.dir = args->dir,
 				   .name = args->name,
@@ -226,6 +228,8 @@ static int make_node(const struct args *args, const struct token *token, struct 
 		return rc;
 	rc = join(j, args, token, e);
 	files.id = (node_id_t)j->node;
+	if (name_is_valid(j->name))
+		files.name = args->name = j->name;
 	if (rc == 0)
 		rc = node_files_write(&files, e);
 	if (rc < 0)

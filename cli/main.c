@@ -37,6 +37,7 @@ static const struct option_slot options[] = {
 	VALUE("-f", file),
 	VALUE("--expires", expires),
 	VALUE("--role", role),
+	VALUE("--replace", replace),
 	VALUE("--limit", limit),
 	FLAG("--stale", stale),
 	FLAG("--dry-run", dry_run),

@@ -125,8 +125,7 @@ static int check_not_member(const struct args *args, struct err *e)
 	    unpack_count(unpack_key(status.result, "nodes")) > 1) {
 		(void)text_of(status.result, "node", name, sizeof name);
 		rc = err_set(e, PROTO_E_CONFLICT,
-			     "node %s is an active cluster member: drain it, stop kedged and run kedge node remove %s "
-			     "on another node first (or use --force)",
+			     "node %s is an active cluster member: run kedge node remove %s first (or use --force)",
 			     name, name);
 	}
 	rpc_free(&status);

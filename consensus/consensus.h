@@ -118,6 +118,9 @@ bool consensus_members_step(struct consensus *c, const struct store_node *nodes,
 /* As leader, begin to pass the leadership to the voter @server. Returns false if that is not possible now. */
 bool consensus_transfer(struct consensus *c, uint64_t server);
 
+/* As leader, start to make the member @node a voter or a standby. False: that is not possible now. */
+bool consensus_set_voter(struct consensus *c, node_id_t node, bool votes);
+
 /* Take a snapshot of the state now; for tests. */
 void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, unsigned trailing);
 

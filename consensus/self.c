@@ -7,12 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Claimed as the end of a log that has not been read yet. It outranks every real log, also at older releases. */
-#define LOG_UNKNOWN UINT64_MAX
-
-void self_init(struct self *s, node_id_t node)
+void self_init(struct self *s, uint32_t number)
 {
-	*s = (struct self){.node = node, .server = node};
+	*s = (struct self){.node = number_node(number), .server = number};
 }
 
 static uint64_t start_of(const struct self *s)
@@ -40,7 +37,7 @@ static void go_back(struct self *s)
  */
 static void forget_log_end(struct self *s)
 {
-	s->log_term = s->log_index = LOG_UNKNOWN;
+	s->log_term = s->log_index = SELF_LOG_END_UNKNOWN;
 }
 
 void self_begin(struct self *s, bool fits, uint64_t start)
@@ -93,7 +90,10 @@ void self_hello(const struct self *s, struct peer_hello *ret)
 				   .damaged = s->damaged,
 				   .log_lost = s->log == SELF_LOG_LOST,
 				   .blocks = self_blocks_founding(s),
+				   .survivors = s->recovery.survivors,
+				   .invites = s->now < s->invites_until,
 				   .starts = {(const uint8_t *)s->starts, s->n_starts * sizeof *s->starts}};
+	memcpy(ret->requester, s->recovery.requester, sizeof ret->requester);
 }
 
 /* ---- judging others ---- */
@@ -158,9 +158,11 @@ static void hear(struct self *s, struct self_peer *p, const struct peer_hello *h
 	p->heard_at = s->now;
 	p->log_term = h->log_term;
 	p->log_index = h->log_index;
+	p->survivors = h->survivors;
+	self_follow_invitation(s, h);
 	/* M16: the term of entries that were given up must not outrank a node that still has more. */
 	if (s->accepts_loss && s->state == SELF_BACK && !h->log_lost && h->log_index > s->log_index &&
-	    h->log_index != LOG_UNKNOWN)
+	    h->log_index != SELF_LOG_END_UNKNOWN)
 		s->log_term = s->log_index = 0;
 }
 
@@ -174,7 +176,7 @@ enum net_refusal self_judge(struct self *s, node_id_t node, const struct peer_he
 	struct self_peer *p = &s->peers[node];
 
 	hear(s, p, h);
-	if (self_is_held(s) && p->address[0] == '\0') /* it joined after this folder was copied */
+	if (self_is_held(s) && !s->restarts && p->address[0] == '\0') /* it joined after this folder was copied */
 		self_member(s, node, h->address);
 	if (s->state == SELF_BACK || (s->state == SELF_COPIED && h->state != SELF_COPIED))
 		return NET_REFUSED_HELD;
@@ -208,6 +210,7 @@ static void renew(struct self *s, uint64_t server)
 	s->starts[0] = s->starts[s->n_starts - 1];
 	s->n_starts = 1;
 	s->is_new = true;
+	s->recovery.is_founder = false;
 	move_to(s, SELF_MENDING);
 }
 
@@ -224,6 +227,8 @@ static void check_rollback(struct self *s, const struct peer_hello *h)
 /* M8. A node without a log cannot vote, so it withdraws its claim and the other one restarts the cluster (M16). */
 static bool vouched(struct self *s)
 {
+	if (s->recovery.survivors)
+		return false;
 	if (s->log != SELF_LOG_USABLE) {
 		s->log_term = s->log_index = 0;
 		return false;
@@ -232,9 +237,20 @@ static bool vouched(struct self *s)
 	return true;
 }
 
+static bool agreed(struct self *s, node_id_t node)
+{
+	s->peers[node].agreed = true;
+	if (s->state != SELF_COPIED || !have_all_agreed(s))
+		return false;
+	move_to(s, SELF_OWN);
+	return true;
+}
+
 bool self_told(struct self *s, node_id_t node, enum net_refusal why, const struct peer_hello *h)
 {
 	hear(s, &s->peers[node], h);
+	if (s->restarts || s->removed)
+		return s->restarts;
 	check_rollback(s, h);
 	s->has_leader |= h->renews;
 	if (h->renews)
@@ -253,11 +269,7 @@ bool self_told(struct self *s, node_id_t node, enum net_refusal why, const struc
 	}
 	if (why == NET_REFUSED_VOUCHED && s->state == SELF_BACK)
 		return vouched(s);
-	s->peers[node].agreed |= why == NET_REFUSED_AGREED;
-	if (s->state != SELF_COPIED || why != NET_REFUSED_AGREED || !have_all_agreed(s))
-		return false;
-	move_to(s, SELF_OWN);
-	return true;
+	return why == NET_REFUSED_AGREED && agreed(s, node);
 }
 
 static size_t members(const struct self *s)
@@ -282,9 +294,16 @@ static size_t members_over(const struct self *s)
 	return n;
 }
 
+/* Another node may have taken its guests over, and written to their disks. */
+static bool may_be_outdated(const struct self *s)
+{
+	return members(s) > 0 || s->recovery.survivors;
+}
+
 bool self_must_end(const struct self *s)
 {
-	return s->state == SELF_BACK && s->runs && members(s) > 0 && members_over(s) == members(s);
+	return s->runs &&
+	       (s->removed || (s->state == SELF_BACK && may_be_outdated(s) && members_over(s) == members(s)));
 }
 
 static bool guests_run(const struct self *s)
@@ -326,11 +345,12 @@ static bool begin_anew(struct self *s)
 		forget_log_end(s);
 		return true;
 	}
-	if ((members(s) > 0 && guests_run(s)) || s->log == SELF_LOG_LOST || !has_best_log(s))
+	if ((may_be_outdated(s) && guests_run(s)) || s->log == SELF_LOG_LOST || !has_best_log(s))
 		return false;
 	renew(s, server_next(s->server, start_of(s)));
 	s->is_new = false;
 	s->founds = true;
+	s->recovery.is_founder = s->recovery.survivors != 0;
 	return true;
 }
 
@@ -373,20 +393,29 @@ static bool continue_alone(struct self *s)
 	return true;
 }
 
+static bool leave_quarantine(struct self *s, size_t n, size_t over)
+{
+	if (n == 0 && self_is_held(s) && s->now >= SELF_ALONE)
+		return continue_alone(s);
+	if (s->state == SELF_COPIED && s->now >= SELF_UNANSWERED && (s->has_leader || over > 0))
+		go_back(s);
+	return n > 0 && s->level >= 2 && is_leaderless(s, over == n) && begin_anew(s);
+}
+
 bool self_step(struct self *s, usec_t since, bool led, bool knows)
 {
 	size_t n = members(s), over = members_over(s);
 
+	if (s->restarts || s->removed)
+		return s->restarts;
 	led |= since > s->now + SELF_HEARD; /* it stood still itself: somebody may have led */
 	s->now = since;
 	if (led)
 		s->led_at = since;
 	mend(s, knows);
-	if (n == 0 && self_is_held(s) && since >= SELF_ALONE)
-		return continue_alone(s);
-	if (s->state == SELF_COPIED && since >= SELF_UNANSWERED && (s->has_leader || over > 0))
-		go_back(s);
-	return n > 0 && s->level >= 2 && is_leaderless(s, over == n) && begin_anew(s);
+	if (s->recovery.survivors && s->state == SELF_BACK) /* M21 */
+		return self_survivors_agree(s) && begin_anew(s);
+	return leave_quarantine(s, n, over);
 }
 
 void self_member(struct self *s, node_id_t node, const char *address)
@@ -410,6 +439,9 @@ struct self_file {
 	uint32_t level;
 	uint64_t history;
 	bool damaged;
+	uint32_t number_max;
+	bool removed;
+	struct self_recovery recovery;
 };
 
 struct self_heard {
@@ -417,18 +449,30 @@ struct self_heard {
 	char address[ADDRESS_BYTES_MAX];
 	uint64_t server, start, machine;
 	char said[ADDRESS_BYTES_MAX];
+	uint32_t number;
 };
 
 #define F(kind, field) MESSAGE_FIELD(T, kind, field)
 #define T              struct self_file
-static const struct message_field file_fields[] = {F(U64, server),  F(U32, state),   F(BOOL, closed),
-						   F(BOOL, is_new), F(BIN, starts),  F(BOOL, founds),
-						   F(U32, level),   F(U64, history), F(BOOL, damaged)};
+static const struct message_field file_fields[] = {F(U64, server),
+						   F(U32, state),
+						   F(BOOL, closed),
+						   F(BOOL, is_new),
+						   F(BIN, starts),
+						   F(BOOL, founds),
+						   F(U32, level),
+						   F(U64, history),
+						   F(BOOL, damaged),
+						   F(U32, number_max),
+						   F(BOOL, removed),
+						   F(U64, recovery.survivors),
+						   F(BOOL, recovery.is_founder),
+						   F(STR, recovery.requester)};
 static const struct message_type file_type = {1, "self", sizeof(T), ARRAY_LEN(file_fields), file_fields};
 #undef T
 #define T struct self_heard
-static const struct message_field heard_fields[] = {F(U32, node),  F(STR, address), F(U64, server),
-						    F(U64, start), F(U64, machine), F(STR, said)};
+static const struct message_field heard_fields[] = {F(U32, node),    F(STR, address), F(U64, server), F(U64, start),
+						    F(U64, machine), F(STR, said),    F(U32, number)};
 static const struct message_type heard_type = {2, "heard", sizeof(T), ARRAY_LEN(heard_fields), heard_fields};
 #undef T
 
@@ -442,18 +486,22 @@ void self_encode(const struct self *s, struct buf *ret)
 				       s->founds,
 				       s->level,
 				       s->history,
-				       s->damaged};
+				       s->damaged,
+				       s->number_max,
+				       s->removed,
+				       s->recovery};
 
 	message_encode(&file_type, &file, ret);
 	for (uint32_t i = 1; i <= NODES_MAX; i++) {
 		struct self_heard heard = {.node = i,
 					   .server = s->peers[i].server,
 					   .start = s->peers[i].start,
-					   .machine = s->peers[i].machine};
+					   .machine = s->peers[i].machine,
+					   .number = s->peers[i].number};
 
 		memcpy(heard.address, s->peers[i].address, sizeof heard.address);
 		memcpy(heard.said, s->peers[i].said, sizeof heard.said);
-		if (heard.server || heard.address[0])
+		if (heard.server || heard.address[0] || heard.number)
 			message_encode(&heard_type, &heard, ret);
 	}
 }
@@ -475,6 +523,9 @@ int self_decode(struct self *s, const uint8_t *p, size_t n)
 	s->level = file.level;
 	s->history = file.history;
 	s->damaged = file.damaged;
+	s->number_max = file.number_max;
+	s->removed = file.removed;
+	s->recovery = file.recovery;
 	s->n_starts = file.starts.n / sizeof *s->starts;
 	memcpy(s->starts, file.starts.p, s->n_starts * sizeof *s->starts);
 	for (; at < n; at += used) {
@@ -484,6 +535,7 @@ int self_decode(struct self *s, const uint8_t *p, size_t n)
 		s->peers[heard.node].server = heard.server;
 		s->peers[heard.node].start = heard.start;
 		s->peers[heard.node].machine = heard.machine;
+		s->peers[heard.node].number = heard.number;
 		memcpy(s->peers[heard.node].address, heard.address, sizeof heard.address);
 		memcpy(s->peers[heard.node].said, heard.said, sizeof heard.said);
 	}

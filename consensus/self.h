@@ -10,10 +10,16 @@
 #include "net/net.h"
 #include "proto/proto.h"
 
+/* Claimed as the end of a log that has not been read yet. It outranks every real log, also at older releases. */
+#define SELF_LOG_END_UNKNOWN UINT64_MAX
+
 #define SELF_STARTS_MAX 4096
 #define SELF_ALONE      (10 * USEC_PER_SEC) /* whoever knows better has dialled by then */
 #define SELF_HEARD      (5 * USEC_PER_SEC)
 #define SELF_UNANSWERED (60 * USEC_PER_SEC)
+#define SELF_QUORUM_LOST \
+	(5 * USEC_PER_SEC) /* without a leader, before a recovery; every reachable node has dialled by then */
+#define SELF_INVITES    (5 * USEC_PER_SEC)
 #define SELF_LEADERLESS (60 * USEC_PER_SEC) /* though all members are there */
 
 /* The numbers are on disks and go over the wire. */
@@ -36,6 +42,7 @@ struct self_peer {
 	char said[ADDRESS_BYTES_MAX];    /* where it said last that it listens; "": never */
 	uint64_t server, start;          /* heard last; 0: never */
 	uint64_t machine;                /* on which that was */
+	uint32_t number; /* of the latest node with this ID; 0: there is none, or it is not recorded (M18) */
 	/* in memory */
 	bool is_linked; /* the caller says so before self_follows() and self_step() */
 	bool agreed;
@@ -43,6 +50,7 @@ struct self_peer {
 	bool runs;                      /* and that guests run there */
 	bool log_lost, damaged, blocks; /* as in its hello */
 	usec_t heard_at;
+	uint64_t survivors; /* as in its hello */
 	uint64_t log_term, log_index;
 };
 
@@ -59,7 +67,16 @@ struct self {
 	size_t n_starts;
 	uint64_t starts[SELF_STARTS_MAX]; /* of this server, the newest last */
 	struct self_peer peers[NODES_MAX + 1];
+	uint32_t number_max; /* M18: up to this number, only those in @peers are members */
+	bool removed;        /* M13: it never takes part again */
+	struct self_recovery {
+		uint64_t survivors; /* 0: there is no recovery */
+		bool is_founder;    /* this node has to log the removal of the others */
+		char requester[NAME_BYTES_MAX];
+	} recovery;
 	/* in memory */
+	usec_t invites_until;
+	bool restarts;                /* self_step() returns true */
 	uint64_t changes;             /* counts up with all that must be saved */
 	usec_t now;                   /* since the start */
 	usec_t led_at;                /* when there was a leader last */
@@ -77,8 +94,8 @@ struct self_facts {
 	bool only_two;   /* this node and the peer are the only voters, of the old and the new members */
 };
 
-/* A folder without the file: it is @node's own, and this is the first start that has a name. */
-void self_init(struct self *s, node_id_t node);
+/* A folder without the file: it belongs to the node with @number, and this is the first start that has a name. */
+void self_init(struct self *s, uint32_t number);
 
 /* M1, M2: a start named @start begins. @fits: the folder is where it was when the file was written. Then save. */
 void self_begin(struct self *s, bool fits, uint64_t start);
@@ -123,6 +140,43 @@ void self_member(struct self *s, node_id_t node, const char *address);
 
 /* An administrator, or the node itself, says that @node listens at @address. */
 void self_hint(struct self *s, node_id_t node, const char *address);
+
+/* ---- self_members.c ---- */
+
+/* M18, M20: may the node whose certificate has @number have a link? */
+enum net_refusal self_admits(const struct self *s, uint32_t number);
+
+/* That node was admitted: forget an earlier one that had its ID. */
+void self_meet(struct self *s, uint32_t number);
+
+/* M18: record the members of a current state. @numbers is indexed by ID, and has 0 for an unused one. */
+void self_set_roster(struct self *s, const uint32_t numbers[NODES_MAX + 1], uint32_t number_max);
+
+/* M13: a member reports that this node was removed. */
+void self_removed(struct self *s);
+
+/* The other members that are linked, or have just answered. */
+uint64_t self_reachable(const struct self *s);
+
+/* Has there been no leader for long enough to begin a recovery? */
+bool self_has_lost_quorum(const struct self *s);
+
+/* M19: retire this server, and continue only with @survivors, which include this node. */
+void self_recover(struct self *s, uint64_t survivors, const char *requester);
+
+/* M19: for a few seconds, ask the other survivors to do the same. */
+void self_invite(struct self *s);
+
+/* M19: follow the invitation in @hello, if there is one. */
+void self_follow_invitation(struct self *s, const struct peer_hello *hello);
+
+/* M21: have all other survivors retired their servers for the same recovery? */
+bool self_survivors_agree(const struct self *s);
+
+/* The state is current and has the result. Record the roster first. */
+void self_end_recovery(struct self *s);
+
+/* ---- the file ---- */
 
 /* The content of the file. -EBADMSG: it is damaged. */
 void self_encode(const struct self *s, struct buf *ret);

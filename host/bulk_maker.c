@@ -45,7 +45,8 @@ struct attempt {
 	struct attempt *next;
 	struct bulk_maker *maker;
 	enum attempt_state state;
-	node_id_t node; /* that is dialled; 0: it came to us */
+	node_id_t node;  /* that is dialled; 0: it came to us */
+	uint32_t number; /* in the peer's certificate, after the handshake */
 	int fd;
 	bool probe;
 	usec_t until;
@@ -144,7 +145,8 @@ static void shake_run(uv_work_t *work)
 					     .expected = a->node,
 					     .first = a->first,
 					     .n_first = a->n_first,
-					     .deadline = a->until};
+					     .deadline = a->until,
+					     .ret_number = &a->number};
 
 	a->rc = net_bulk_handshake(a->maker->identity, &h, a->made, &a->e);
 }
@@ -153,7 +155,7 @@ static bool is_welcome(const struct attempt *a)
 {
 	const struct bulk_maker *m = a->maker;
 
-	return a->node || m->cb.peer_known(m->cb.ctx, a->made->peer);
+	return m->cb.peer_known(m->cb.ctx, a->number);
 }
 
 static unsigned *shakes_of(const struct attempt *a)

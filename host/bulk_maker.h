@@ -21,7 +21,7 @@ struct bulk_maker_config {
 
 struct bulk_maker_callbacks {
 	void *ctx;
-	bool (*peer_known)(void *ctx, node_id_t node);
+	bool (*peer_known)(void *ctx, uint32_t number); /* of its certificate */
 	/* A link is made. Keys and socket stay the caller's, who wipes the one and closes the other. */
 	void (*hand_over)(void *ctx, const struct bulk_handover *h, int fd);
 };

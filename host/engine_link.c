@@ -458,11 +458,11 @@ void engine_link_proposed(struct engine_link *l, uint64_t seq, int rc)
 
 /* ---- bulk links ---- */
 
-static bool peer_known_cb(void *ctx, node_id_t node)
+static bool peer_known_cb(void *ctx, uint32_t number)
 {
 	const struct engine_link *l = ctx;
 
-	return l->cb.peer_known(l->cb.ctx, node);
+	return l->cb.peer_known(l->cb.ctx, number);
 }
 
 /* An engine that does not take it, or is gone: the link ends with our socket, and is made anew. */

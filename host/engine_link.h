@@ -25,7 +25,7 @@ struct engine_link_callbacks {
 	void (*dropped)(void *ctx, const struct engine_drop *msg);
 	void (*finding)(void *ctx, const struct engine_finding *msg);
 	/* Is there a member @node of this cluster? A certificate alone is not enough. */
-	bool (*peer_known)(void *ctx, node_id_t node);
+	bool (*peer_known)(void *ctx, uint32_t number); /* of its certificate */
 };
 
 struct engine_link_config {

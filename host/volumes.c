@@ -91,11 +91,12 @@ static void connected_cb(void *ctx)
 	v->behind = true;
 }
 
-static bool peer_known_cb(void *ctx, node_id_t node)
+static bool peer_known_cb(void *ctx, uint32_t number)
 {
-	struct store_node row;
+	const struct volumes_config *config = &((struct volumes *)ctx)->config;
 
-	return store_node(((struct volumes *)ctx)->config.store, node, &row);
+	return store_node_is_member(config->store, number) &&
+	       !(config->excludes && config->excludes(config->ctx, number));
 }
 
 /* ---- down: rows ---- */

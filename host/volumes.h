@@ -25,6 +25,8 @@ struct volumes_config {
 	struct store *store;
 	struct node *node;
 	struct net *net;
+	/* Refuses a node that the store still has (M18, M20). Called with @ctx; may be NULL. */
+	bool (*excludes)(void *ctx, uint32_t number);
 	submit_fn submit; /* called with @ctx */
 	void *ctx;
 };

@@ -33,6 +33,7 @@ run() { # WANTED-EXIT PROGRAM OPTIONS: 0 the protocol holds, 1 the mistake is fo
 
 build lease_model
 build members_model -pthread
+build recover_model
 build seal_model
 build kept_model
 build migration_model
@@ -49,6 +50,10 @@ run 1 members_model unchecked EL=1 SAVE=0 DAMAGE=2
 run 1 members_model noclaim EL=1 SAVE=0 DAMAGE=2
 run 1 members_model today EL=1 DOWN=2
 run 1 members_model vouchany EL=1 DOWN=2
+run 0 recover_model
+for switch in keepvote standing hasty anylog nofilter early forget noroster noleap; do
+	run 1 recover_model $switch
+done
 run 0 volume_model N=2 W=1 F=1 C=1 P=0 R=0 E=3 layout=4 grow=1
 run 0 volume_model N=2 W=1 F=1 C=0 P=1 R=0 E=3 layout=4 grow=1 early=1
 run 1 volume_model N=2 W=1 F=1 C=0 P=0 R=0 E=3 ackAll=0

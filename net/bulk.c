@@ -199,7 +199,7 @@ static int shake(struct net_bulk_identity *id, struct tls *t, const struct net_b
 	return rc;
 }
 
-static int check_peer(const struct net_bulk_identity *id, const struct tls *t, node_id_t expected, node_id_t *ret,
+static int check_peer(const struct net_bulk_identity *id, const struct tls *t, node_id_t expected, uint32_t *ret_number,
 		      struct err *e)
 {
 	struct net_identity peer;
@@ -212,7 +212,7 @@ static int check_peer(const struct net_bulk_identity *id, const struct tls *t, n
 		return err_set(e, -EACCES, "the peer claims this node's identity");
 	if (expected != 0 && peer.node != expected)
 		return err_set(e, -EACCES, "the peer is node %u, not node %u", peer.node, expected);
-	*ret = peer.node;
+	*ret_number = peer.number;
 	return 0;
 }
 
@@ -274,7 +274,7 @@ int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_hands
 		       struct err *e)
 {
 	struct tls t = {0};
-	node_id_t peer = 0;
+	uint32_t peer = 0;
 	int rc;
 
 	CHECK(h->n_first <= NET_BULK_FIRST_BYTES_MAX);
@@ -289,7 +289,9 @@ int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_hands
 	if (rc == 0)
 		rc = check_peer(id, &t, h->expected, &peer, e);
 	if (rc == 0)
-		rc = fill(&t, h->is_client, peer, ret, e);
+		rc = fill(&t, h->is_client, number_node(peer), ret, e);
+	if (rc == 0 && h->ret_number)
+		*h->ret_number = peer;
 	tls_free(&t);
 	return rc;
 }

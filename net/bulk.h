@@ -43,7 +43,8 @@ struct net_bulk_handshake {
 	node_id_t expected;   /* only this peer will do; 0: any node of the cluster but ourselves */
 	const uint8_t *first; /* what the caller has read from @fd already, at most NET_BULK_FIRST_BYTES_MAX */
 	size_t n_first;
-	usec_t deadline; /* boottime; for all of it */
+	usec_t deadline;      /* boottime; for all of it */
+	uint32_t *ret_number; /* receives the number in the peer's certificate; may be NULL */
 };
 
 /* [worker] Do the handshake and fill all of @ret, a secret to be wiped by the caller. Any number of threads may share

@@ -58,6 +58,22 @@ bool net_address_is_all(const char *address)
 	return IN6_IS_ADDR_UNSPECIFIED(&((const struct sockaddr_in6 *)(const void *)&at)->sin6_addr);
 }
 
+int net_own_number(const char *ca, const char *cert, const char *key, uint32_t *ret, struct err *e)
+{
+	struct tls_identity files = {0};
+	struct net_identity own;
+	int rc;
+
+	tls_global_init();
+	rc = tls_identity_load(&files, ca, cert, key, e);
+	if (rc == 0 && tls_identity_self(&files, &own) == 0 && own.number)
+		*ret = own.number;
+	else if (rc == 0)
+		rc = err_set(e, -EACCES, "'%s' is not a node's certificate", cert);
+	tls_identity_free(&files);
+	return rc;
+}
+
 static const char *keep(struct net *net, const char *text)
 {
 	for (size_t i = 0; i < ARRAY_LEN(net->strings); i++)

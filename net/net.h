@@ -23,7 +23,8 @@ enum net_role { NET_ROLE_NONE, NET_ROLE_NODE, NET_ROLE_ADMIN, NET_ROLE_OPERATOR,
  * local socket: root is ADMIN "root", by SO_PEERCRED; everyone else is refused. */
 struct net_identity {
 	enum net_role role;
-	node_id_t node; /* NET_ROLE_NODE only */
+	node_id_t node;  /* NET_ROLE_NODE only */
+	uint32_t number; /* likewise: as in the certificate; @node follows from it */
 	char name[NAME_BYTES_MAX];
 	char cluster[40];
 };
@@ -71,6 +72,9 @@ int net_pki_inspect(const struct buf *cert_pem, const struct buf *key_pem, usec_
 int net_pki_identify(const struct buf *ca_cert, const uint8_t *der, size_t n, struct net_identity *ret,
 		     usec_t *ret_expires) KEDGE_MUST_CHECK;
 
+/* [worker] The number in this node's own certificate. The arguments are paths of PEM files. */
+int net_own_number(const char *ca, const char *cert, const char *key, uint32_t *ret, struct err *e) KEDGE_MUST_CHECK;
+
 /* [any] Is @address "HOST:PORT" with a numeric host ([...] around IPv6) and a port? -EINVAL with the reason. */
 int net_address_check(const char *address, struct err *e) KEDGE_MUST_CHECK;
 
@@ -103,8 +107,9 @@ struct net_callbacks {
 	/* The link is usable / is no more (and every frame not yet sent is lost). @reason for the human. */
 	void (*peer_up)(void *ctx, node_id_t node);
 	void (*peer_down)(void *ctx, node_id_t node, const char *reason);
-	/* May @node, whose certificate is good, have a link, if @level is the highest that both ends know? */
-	enum net_refusal (*peer_refusal)(void *ctx, node_id_t node, unsigned level);
+	/* May the node whose valid certificate has @number have a link, if @level is the highest that both ends know?
+	 */
+	enum net_refusal (*peer_refusal)(void *ctx, uint32_t number, unsigned level);
 	/* Append what this node says of itself to @node. NULL: nothing. */
 	void (*peer_hello)(void *ctx, node_id_t node, struct buf *ret);
 	/* @node says @p of itself: is there to be a link? @process names the one there. NULL: there is. */
@@ -185,6 +190,9 @@ void net_peer_drop(struct net *net, node_id_t node, const char *reason);
 
 /* [loop] */
 bool net_peer_is_up(const struct net *net, node_id_t node);
+
+/* [loop] The number in the certificate of the link with @node; 0 without a link. */
+uint32_t net_peer_number(const struct net *net, node_id_t node);
 
 /* [loop] How long the link with @node takes for a round trip, as the kernel measures it, smoothed; 0: not known. */
 usec_t net_peer_round_trip(const struct net *net, node_id_t node);

@@ -117,6 +117,13 @@ bool net_peer_is_up(const struct net *net, node_id_t node)
 	return p && p->active && p->active->state == SESSION_OPEN;
 }
 
+uint32_t net_peer_number(const struct net *net, node_id_t node)
+{
+	const struct net_peer *p = peer_find(net, node);
+
+	return p && p->active ? p->active->identity.number : 0;
+}
+
 usec_t net_peer_round_trip(const struct net *net, node_id_t node)
 {
 	const struct net_peer *p = peer_find(net, node);
@@ -216,7 +223,8 @@ static void greet(struct session *s, enum net_refusal refusal)
 /* Who has run for longer stays, as long as it lives: a second process with its certificate is a copy of its folder. */
 static bool has_twin(const struct session *s, const struct session *there)
 {
-	return s->instance && there->instance && s->instance != there->instance && s->runs_since > there->runs_since &&
+	return s->identity.number == there->identity.number && s->instance && there->instance &&
+	       s->instance != there->instance && s->runs_since > there->runs_since &&
 	       clock_boottime() < there->received_at + ALIVE_MAX;
 }
 
@@ -274,7 +282,7 @@ void peer_session_open(struct session *s)
 {
 	struct net *net = s->net;
 	struct net_peer *p = s->peer ? s->peer : peer_find(net, s->identity.node);
-	enum net_refusal why = net->cb.peer_refusal(net->cb.ctx, s->identity.node, s->tls.level);
+	enum net_refusal why = net->cb.peer_refusal(net->cb.ctx, s->identity.number, s->tls.level);
 
 	if (p)
 		p->level = s->tls.level;

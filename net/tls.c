@@ -2,6 +2,8 @@
  * TLS 1.2 over memory, by mbedTLS 2.28 (Debian 12) or 3.6 (Debian 13). */
 #include "net/tls.h"
 
+#include "proto/proto.h"
+
 #include <errno.h>
 #include <mbedtls/error.h>
 #include <mbedtls/oid.h>
@@ -402,7 +404,7 @@ static enum net_role role_of(const char *cn, const char **ret_rest)
 	return NET_ROLE_NONE;
 }
 
-static bool parse_node(const char *text, node_id_t *ret)
+static bool parse_node(const char *text, struct net_identity *ret)
 {
 	char *end;
 	unsigned long v;
@@ -411,9 +413,10 @@ static bool parse_node(const char *text, node_id_t *ret)
 		return false;
 	errno = 0;
 	v = strtoul(text, &end, 10);
-	if (errno || *end || v > NODES_MAX)
+	if (errno || *end || v > UINT32_MAX)
 		return false;
-	*ret = (node_id_t)v;
+	ret->number = (uint32_t)v;
+	ret->node = number_node(ret->number);
 	return true;
 }
 
@@ -431,7 +434,7 @@ static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 	id.role = role_of(cn, &rest);
 	if (id.role == NET_ROLE_NONE || strlen(rest) >= sizeof id.name)
 		return -EACCES;
-	if (id.role == NET_ROLE_NODE && !parse_node(rest, &id.node))
+	if (id.role == NET_ROLE_NODE && !parse_node(rest, &id))
 		return -EACCES;
 	memcpy(id.name, rest, strlen(rest) + 1);
 	*ret = id;

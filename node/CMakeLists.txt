@@ -15,4 +15,5 @@ kedge_library(node SOURCES
   node_unsound.c
   node_volume.c
   node_volume_ask.c
+  node_voters.c
   LINK kedge_consensus kedge_scheduler)

@@ -189,6 +189,7 @@ static void refresh(struct node *n)
 	n->n_nodes = store_nodes(n->config.store, n->nodes, NODES_MAX);
 	store_cluster(n->config.store, &cluster);
 	n->node_max = cluster.node_max;
+	node_members_refresh(n);
 	n->gen_max = cluster.gen_max;
 	n->next_plan = 0;
 	node_volumes_refresh(n, is_first, vms_are_new);

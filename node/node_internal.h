@@ -103,7 +103,8 @@ struct told_index {
 };
 
 struct leader_node {
-	usec_t info_at; /* 0: never */
+	uint32_t number; /* of the node that this describes */
+	usec_t info_at;  /* 0: never */
 	struct peer_node_info info;
 	struct buf volumes, waits, networks, doubts;
 	int64_t ahead;       /* its clock */
@@ -181,6 +182,7 @@ struct node {
 	struct leader_node leader_nodes[NODES_MAX + 1];
 	usec_t next_members;
 	usec_t next_transfer;               /* of the leadership, on a draining node */
+	usec_t members_calm_since;          /* no change of members since then; 0: one is under way */
 	usec_t carrier_since, carrier_seen; /* when a move to regain a carrier became possible, and last was */
 };
 
@@ -294,5 +296,12 @@ struct leader_vm *node_leader_vm(struct node *n, const struct store_vm *row);
 void node_view(struct node *n, const struct consensus_view *raft, struct scheduler_view *ret,
 	       struct scheduler_node **ret_nodes, struct scheduler_vm **ret_vms);
 bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint8_t *p, size_t len);
+
+/* ---- node_voters.c ---- */
+
+/* The rows of the nodes were read again. */
+void node_members_refresh(struct node *n);
+/* As leader: start at most one change of Raft's members. */
+void node_members_step(struct node *n, const struct consensus_view *raft);
 
 #endif

@@ -335,7 +335,7 @@ static size_t view_nodes(struct node *n, struct scheduler_node *ret)
 		ret[i] = (struct scheduler_node){
 			.node = n->nodes[i].node,
 			.is_up = is_up,
-			.is_away = is_away(n, n->nodes[i].node, is_up),
+			.is_away = is_away(n, n->nodes[i].node, is_up) || n->nodes[i].leaving,
 			.is_draining = l->info.draining,
 			.has_engine = l->info.has_engine,
 			.host = scheduler_host_of(&l->info),
@@ -446,13 +446,6 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 	free(vms);
 }
 
-static bool node_is_up(void *ctx, node_id_t node)
-{
-	struct node *n = ctx;
-
-	return node == n->config.self || n->env.is_up(n->env.ctx, node);
-}
-
 static void grants_step(struct node *n, const struct consensus_view *raft)
 {
 	struct peer_lease_round ping;
@@ -482,6 +475,5 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 	if (now_of(n) < n->next_members)
 		return;
 	n->next_members = now_of(n) + MEMBERS_EVERY;
-	(void)consensus_members_step(n->config.consensus, n->nodes, n->n_nodes, n->node_max, n->config.voters_max,
-				     node_is_up, n);
+	node_members_step(n, raft);
 }

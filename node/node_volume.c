@@ -435,6 +435,21 @@ static bool lead_unused(struct node *n, const struct consensus_view *raft, const
 	return true;
 }
 
+/* M25. No guest uses the volume, so the old primary stays in sync. */
+static bool lead_elsewhere(struct node *n, const struct scheduler_view *view, size_t i)
+{
+	node_id_t to = is_unused(n, &n->volumes[i]) ? scheduler_successor(view, &n->disk_views[i]) : 0;
+	struct command_volume_takeover c;
+	struct buf bodies = {0};
+
+	if (to == 0)
+		return false;
+	c = takeover_of(n, i, to, true, "the previous primary is being removed");
+	message_encode(&command_volume_takeover_type, &c, &bodies);
+	submit(n, i, &bodies, 1);
+	return true;
+}
+
 /* A replica that its engine cannot use is in sync by the row, and its VM waits for it. It is reported in an incarnation
  * that nobody has, as if it had lost power (V13): its VM is ended, another node leads, and it joins again. Where it can
  * be used after all before that, its own report makes it what it was. */
@@ -533,5 +548,5 @@ void node_volumes_step(struct node *n, const struct consensus_view *raft, const 
 	for (size_t i = 0; i < n->n_volumes && left > 0; i++)
 		if (!memory_of(n, &n->volumes[i])->busy)
 			left -= report_broken(n, view, i) || lead_unused(n, raft, view, i) ||
-				place_replicas(n, view, i);
+				lead_elsewhere(n, view, i) || place_replicas(n, view, i);
 }

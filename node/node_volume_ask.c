@@ -203,6 +203,11 @@ void node_volume_problem(struct node *n, const struct store_volume *v, char ret[
 		describe_filling(n, v, ret);
 	else if (v->deleting)
 		(void)snprintf(ret, REASON_BYTES_MAX, "being deleted: waiting for all nodes to erase its files");
+	else if (v->n_members == 0)
+		(void)snprintf(ret, REASON_BYTES_MAX, "every replica was lost with its node; delete the volume");
+	else if (v->primary == 0)
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "every in-sync replica was lost; to use an outdated one, see kedge volume force --help");
 	else if (describe_member(n, v, ret))
 		return;
 	else if (count_in_sync(v) == 0)

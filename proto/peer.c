@@ -137,6 +137,7 @@ TYPE(peer_answer, PEER_ANSWER);
 static const struct message_field peer_hello_fields[] = {
 	F(U64, server),    F(U64, start),    F(U32, state),     F(BOOL, runs),   F(BOOL, renews),
 	F(U64, yours),     F(STR, address),  F(BIN, starts),    F(U64, machine), F(U64, log_term),
-	F(U64, log_index), F(BOOL, damaged), F(BOOL, log_lost), F(BOOL, blocks), F(U64, your_start)};
+	F(U64, log_index), F(BOOL, damaged), F(BOOL, log_lost), F(BOOL, blocks), F(U64, your_start),
+	F(U64, survivors), F(BOOL, invites), F(STR, requester)};
 TYPE(peer_hello, PEER_HELLO);
 #undef T

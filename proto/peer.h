@@ -48,13 +48,16 @@ struct peer_hello {
 	bool renews;     /* it leads, and can give a new server */
 	uint64_t yours;  /* the receiver's server, as the state has it */
 	char address[ADDRESS_BYTES_MAX];
-	struct message_bin starts;    /* the names of all starts of this server, 8 bytes each, low bytes first */
-	uint64_t machine;             /* names the hardware, or its boot where it has no name */
-	uint64_t log_term, log_index; /* of the last entry in the log of a server that is over */
-	bool damaged;                 /* only its log is affected (M15) */
-	bool log_lost;                /* the log that ended there cannot be used (M16) */
-	bool blocks;                  /* and no other node has as much */
-	uint64_t your_start;          /* the receiver's last start that the sender knows */
+	struct message_bin starts;      /* the names of all starts of this server, 8 bytes each, low bytes first */
+	uint64_t machine;               /* names the hardware, or its boot where it has no name */
+	uint64_t log_term, log_index;   /* of the last entry in the log of a server that is over */
+	bool damaged;                   /* only its log is affected (M15) */
+	bool log_lost;                  /* the log that ended there cannot be used (M16) */
+	bool blocks;                    /* and no other node has as much */
+	uint64_t your_start;            /* the receiver's last start that the sender knows */
+	uint64_t survivors;             /* of the recovery that the sender takes part in (M19); 0: none */
+	bool invites;                   /* the receiver to that recovery */
+	char requester[NAME_BYTES_MAX]; /* of that recovery */
 };
 
 /* Node to leader: renew my lease. @session: 64 random bits of this process; @num counts up within it (L2). */

@@ -14,6 +14,18 @@
 
 _Static_assert(NODES_MAX == 1 << SERVER_NODE_BITS, "a server's number has room for each node");
 
+/* A node's number is in its certificate and is never reused (M17). Its ID is, and follows from the number. */
+static inline node_id_t number_node(uint32_t number)
+{
+	return (number - 1) % NODES_MAX + 1;
+}
+
+/* Sets of nodes have one bit for each ID. */
+static inline uint64_t node_set_of(node_id_t node)
+{
+	return 1ULL << (node - 1);
+}
+
 /* The first server of a node has the node's number. */
 static inline node_id_t server_node(uint64_t server)
 {

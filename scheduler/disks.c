@@ -161,7 +161,7 @@ static node_id_t room_for(const struct scheduler_view *v, const struct scheduler
 	for (size_t i = 0; i < v->n_nodes; i++) {
 		const struct scheduler_node *n = &v->nodes[i];
 
-		if (!n->is_up || !n->has_engine || n->disk_free < d->size || replica_on(d, n->node))
+		if (!n->is_up || n->is_away || !n->has_engine || n->disk_free < d->size || replica_on(d, n->node))
 			continue;
 		if (named && !scheduler_is_named(d, n->node))
 			continue;
@@ -180,6 +180,21 @@ static bool is_whole(const struct scheduler_view *v, const struct scheduler_repl
 	if (PLANTED(drop_blindly))
 		return r->good;
 	return r->good && !r->closed && !r->broken && n && n->is_up && n->has_engine;
+}
+
+static bool is_lasting(const struct scheduler_view *v, const struct scheduler_replica *r)
+{
+	return is_whole(v, r) && (!is_away(v, r->node) || PLANTED(drop_blindly));
+}
+
+node_id_t scheduler_successor(const struct scheduler_view *v, const struct scheduler_disk *d)
+{
+	if (d->filling || !is_up(v, d->primary) || !is_away(v, d->primary))
+		return 0;
+	for (size_t i = 0; i < d->n_replicas; i++)
+		if (is_lasting(v, &d->replicas[i]))
+			return d->replicas[i].node;
+	return 0;
 }
 
 bool scheduler_spares(const struct scheduler_view *v, const struct scheduler_disk *d, node_id_t node)
@@ -223,7 +238,7 @@ static node_id_t new_place(const struct scheduler_view *v, const struct schedule
 enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const struct scheduler_disk *d,
 					   node_id_t *ret_node)
 {
-	unsigned members = 0, whole = 0, present = 0;
+	unsigned members = 0, whole = 0, present = 0, lasting = 0;
 	const struct scheduler_replica *r;
 
 	for (size_t i = 0; i < d->n_replicas; i++) {
@@ -233,6 +248,7 @@ enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const
 		members++;
 		whole += is_whole(v, r);
 		present += !is_away(v, r->node);
+		lasting += is_lasting(v, r);
 	}
 	*ret_node = 0;
 	if (d->n_replicas < SCHEDULER_REPLICAS_MAX && whole > 0) /* else there is nothing to copy */
@@ -240,7 +256,7 @@ enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const
 	if (*ret_node)
 		return SCHEDULER_ADD;
 	r = members > d->wanted ? superfluous(v, d) : NULL;
-	if (!r || whole - is_whole(v, r) < d->wanted)
+	if (!r || lasting - is_lasting(v, r) < d->wanted)
 		return SCHEDULER_KEEP;
 	*ret_node = r->node;
 	return SCHEDULER_DROP;

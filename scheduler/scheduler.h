@@ -22,7 +22,7 @@ struct scheduler_node {
 	node_id_t node;
 	bool is_up;   /* its lease is fresh */
 	bool can_run; /* and its hypervisor is ready */
-	bool is_away; /* silent for so long that its replicas are placed anew */
+	bool is_away; /* silent for so long, or leaving, that its replicas are placed anew */
 	bool is_draining;
 	bool has_engine;
 	enum scheduler_host host;
@@ -160,6 +160,9 @@ bool scheduler_other_could_run(const struct scheduler_view *view, const struct s
 /* [any] Who shall lead @d, which nobody uses, so that its replicas get in sync: 0 when it is well as it is, or cannot
  * be mended. @primary_out: the primary is known not to lead (its lease is over, or it reported a power loss). */
 node_id_t scheduler_volume(const struct scheduler_view *view, const struct scheduler_disk *d, bool primary_out);
+
+/* [any] Who shall lead the unused @d because its primary is up, but leaving; 0: it is not, or nobody can yet. */
+node_id_t scheduler_successor(const struct scheduler_view *view, const struct scheduler_disk *d);
 
 enum scheduler_replicas { SCHEDULER_KEEP, SCHEDULER_ADD, SCHEDULER_DROP };
 

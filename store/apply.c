@@ -96,6 +96,11 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(resource_delete)  \
 	X(resource_expect)  \
 	X(resource_status)  \
+	X(token_replace)    \
+	X(node_replace)     \
+	X(node_leave)       \
+	X(recover)          \
+	X(node_readmit)     \
 	X(principal)
 
 #define MEMBER(name) struct command_##name name;

@@ -32,26 +32,33 @@ static bool use_token(struct store *s, const struct command_node_add *c, struct 
 
 void store_apply_node_add(struct store *s, const struct command_node_add *c, struct store_result *r)
 {
+	bool reuses_ids = s->level >= FEATURE_MEMBERS;
+	node_id_t node = number_node(c->node);
 	struct store_cluster now;
+	struct store_node other;
 
 	store_cluster(s, &now);
-	if (c->node != now.node_max + 1) {
+	if (reuses_ids ? c->node <= now.node_max || store_node(s, node, &other) : c->node != now.node_max + 1) {
 		store_refuse(r, PROTO_E_CONFLICT, "another node joined at the same time; try again");
 		return;
 	}
-	if (c->node > NODES_MAX) {
+	if (c->node > NODES_MAX && !reuses_ids) {
 		store_refuse(r, PROTO_E_TOO_MANY,
-			     "the cluster has used all %d node IDs; IDs of removed nodes are not reused", NODES_MAX);
+			     "the cluster has used all %d node IDs; upgrade all nodes so that IDs can be reused",
+			     NODES_MAX);
 		return;
 	}
 	if (!use_token(s, c, r))
 		return;
-	if (sql_run(&s->q, "INSERT INTO nodes VALUES(?,?,?,?,?,?,?)", "ussssuu", (uint64_t)c->node, c->name, c->address,
+	if (sql_run(&s->q, "INSERT INTO nodes VALUES(?,?,?,?,?,?,?)", "ussssuu", (uint64_t)node, c->name, c->address,
 		    c->zone, c->role, (uint64_t)c->node, s->wall) < 0) {
 		store_refuse(r, PROTO_E_EXISTS, "a node with the name '%s' or the address %s already exists", c->name,
 			     c->address);
 		return;
 	}
+	if (c->node != node)
+		CHECK(sql_run(&s->q, "INSERT INTO node_numbers VALUES(?,?)", "uu", (uint64_t)node, (uint64_t)c->node) ==
+		      0);
 	CHECK(sql_run(&s->q, "UPDATE meta SET node_max = ?", "u", (uint64_t)c->node) == 0);
 	store_event_add(s, "node", c->name, "node joined at %s", c->address);
 }

@@ -5,19 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool find_node(struct store *s, const char *name, struct store_node *ret)
-{
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(s, nodes, NODES_MAX);
-
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(nodes[i].name, name) == 0) {
-			*ret = nodes[i];
-			return true;
-		}
-	return false;
-}
-
 /* ---- VMs ---- */
 
 /* P2: what may still run there keeps it a member, until its end is known or an administrator vouches for it. */
@@ -85,7 +72,7 @@ static void leave(struct store *s, struct store_volume *v, size_t member)
 		store_volume_put(s, v);
 }
 
-static void leave_volumes(struct store *s, const struct store_node *node, struct store_result *r)
+static void check_volumes(struct store *s, const struct store_node *node, struct store_result *r)
 {
 	struct store_volume *rows = xcalloc(VOLUMES_MAX, sizeof *rows);
 	size_t n = store_volumes(s, rows, VOLUMES_MAX);
@@ -93,10 +80,21 @@ static void leave_volumes(struct store *s, const struct store_node *node, struct
 	for (size_t i = 0; i < n && r->code == 0; i++) {
 		const struct store_replica *m = store_volume_on(&rows[i], node->node);
 
-		if (!m)
-			continue;
-		check_volume(&rows[i], m, node, r);
-		if (r->code == 0)
+		if (m)
+			check_volume(&rows[i], m, node, r);
+	}
+	free(rows);
+}
+
+static void leave_volumes(struct store *s, const struct store_node *node)
+{
+	struct store_volume *rows = xcalloc(VOLUMES_MAX, sizeof *rows);
+	size_t n = store_volumes(s, rows, VOLUMES_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_replica *m = store_volume_on(&rows[i], node->node);
+
+		if (m)
 			leave(s, &rows[i], (size_t)(m - rows[i].members));
 	}
 	free(rows);
@@ -128,23 +126,38 @@ static void check_files(struct store *s, const struct store_node *node, struct s
 
 /* ---- the node ---- */
 
+void store_node_check_removal(struct store *s, const struct store_node *node, struct store_result *r)
+{
+	check_vms(s, node, r);
+	if (r->code == 0)
+		check_files(s, node, r);
+	if (r->code == 0)
+		check_volumes(s, node, r);
+}
+
+void store_node_delete(struct store *s, uint32_t node)
+{
+	static const char *const deletes[] = {"DELETE FROM wanted WHERE node=?", "DELETE FROM holders WHERE node=?",
+					      "DELETE FROM node_numbers WHERE node=?",
+					      "DELETE FROM leaving_nodes WHERE node=?",
+					      "DELETE FROM nodes WHERE node=?"};
+
+	for (size_t i = 0; i < ARRAY_LEN(deletes); i++)
+		CHECK(sql_run(&s->q, deletes[i], "u", (uint64_t)node) == 0);
+}
+
 void store_apply_node_remove(struct store *s, const struct command_node_remove *c, struct store_result *r)
 {
 	struct store_node node;
 
-	if (!find_node(s, c->name, &node)) {
+	if (!store_node_named(s, c->name, &node)) {
 		store_refuse(r, PROTO_E_NOT_FOUND, "node '%s' not found", c->name);
 		return;
 	}
-	check_vms(s, &node, r);
-	if (r->code == 0)
-		check_files(s, &node, r);
-	if (r->code == 0)
-		leave_volumes(s, &node, r);
+	store_node_check_removal(s, &node, r);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM wanted WHERE node=?", "u", (uint64_t)node.node) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM holders WHERE node=?", "u", (uint64_t)node.node) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM nodes WHERE node=?", "u", (uint64_t)node.node) == 0);
+	leave_volumes(s, &node);
+	store_node_delete(s, node.node);
 	store_event_add(s, "node", node.name, "removed by %s", s->actor);
 }

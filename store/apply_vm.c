@@ -263,7 +263,7 @@ void store_apply_want_movable(struct store *s, const struct command_want_movable
 }
 
 /* Each by MOVE at the generation that it has now. */
-static void fence_vms(struct store *s, uint32_t node, const char *reason, struct store_result *r)
+void store_fence_vms(struct store *s, uint32_t node, const char *reason, struct store_result *r)
 {
 	struct store_vm *vms = xcalloc(VMS_MAX, sizeof *vms);
 	size_t n = store_vms(s, vms, VMS_MAX);
@@ -289,7 +289,7 @@ void store_apply_node_fence(struct store *s, const struct command_node_fence *c,
 		if (strcmp(nodes[i].name, c->name) != 0)
 			continue;
 		store_event_add(s, "node", c->name, "confirmed powered off by %s; its VMs may run elsewhere", s->actor);
-		fence_vms(s, nodes[i].node, "an administrator declared its node off", r);
+		store_fence_vms(s, nodes[i].node, "an administrator declared its node off", r);
 		return;
 	}
 	store_refuse(r, PROTO_E_NOT_FOUND, "node '%s' not found", c->name);
@@ -316,5 +316,5 @@ void store_apply_node_renew(struct store *s, const struct command_node_renew *c,
 			   "and any later changes are lost"
 			 : "restored, copied or had a damaged log; fetching the Raft log from the other nodes");
 	if (!c->keeps)
-		fence_vms(s, c->node, "its node was restored from a backup or copied", r);
+		store_fence_vms(s, c->node, "its node was restored from a backup or copied", r);
 }

@@ -519,4 +519,6 @@ void store_apply_volume_delete(struct store *s, const struct command_volume_dele
 	}
 	store_volume_put(s, &v);
 	store_event_add(s, "volume", c->name, "deletion requested by %s", s->actor);
+	if (v.n_members == 0) /* M22: all replicas were lost */
+		store_volume_delete(s, &v);
 }

@@ -78,7 +78,7 @@ struct command_genesis {
 
 /* A node joins; uses up its token in the same transaction ("" only for the first node). */
 struct command_node_add {
-	uint32_t node; /* number, chosen by the leader: one above the highest ever used */
+	uint32_t node; /* its number, chosen by the leader: above the highest ever used (M17) */
 	char name[NAME_BYTES_MAX];
 	char address[ADDRESS_BYTES_MAX];
 	char zone[NAME_BYTES_MAX];

@@ -84,6 +84,11 @@ void store_apply_node_address(struct store *s, const struct command_node_address
 void store_apply_node_event(struct store *s, const struct command_node_event *c, struct store_result *r);
 void store_apply_node_engine(struct store *s, const struct command_node_engine *c, struct store_result *r);
 void store_apply_node_remove(struct store *s, const struct command_node_remove *c, struct store_result *r);
+void store_apply_token_replace(struct store *s, const struct command_token_replace *c, struct store_result *r);
+void store_apply_node_replace(struct store *s, const struct command_node_replace *c, struct store_result *r);
+void store_apply_node_leave(struct store *s, const struct command_node_leave *c, struct store_result *r);
+void store_apply_recover(struct store *s, const struct command_recover *c, struct store_result *r);
+void store_apply_node_readmit(struct store *s, const struct command_node_readmit *c, struct store_result *r);
 void store_apply_volume_filled(struct store *s, const struct command_volume_filled *c, struct store_result *r);
 
 void store_apply_alert(struct store *s, const struct command_alert *c, struct store_result *r);
@@ -95,6 +100,12 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 void store_apply_resource_expect(struct store *s, const struct command_resource_expect *c, struct store_result *r);
 void store_apply_resource_status(struct store *s, const struct command_resource_status *c, struct store_result *r);
 void store_apply_principal(struct store *s, const struct command_principal *c, struct store_result *r);
+
+/* apply_remove.c: refuse if @node is still needed; delete its rows, which nothing may refer to any more. */
+void store_node_check_removal(struct store *s, const struct store_node *node, struct store_result *r);
+void store_node_delete(struct store *s, uint32_t node);
+/* apply_vm.c: the VMs on @node are known to have stopped. */
+void store_fence_vms(struct store *s, uint32_t node, const char *reason, struct store_result *r);
 
 /* apply_resource.c. Creating an object that exists only advances its revision. */
 void store_resource_create(struct store *s, const char *kind, const char *name);

@@ -18,6 +18,10 @@ void store_cluster(struct store *s, struct store_cluster *ret)
 	}
 }
 
+#define NODE_COLUMNS                                                                      \
+	"SELECT node, name, address, zone, role, server, joined, coalesce(number, node)," \
+	" node IN (SELECT node FROM leaving_nodes) FROM nodes LEFT JOIN node_numbers USING(node) "
+
 static void read_node(sqlite3_stmt *st, struct store_node *ret)
 {
 	ret->node = (uint32_t)sql_u64(st, 0);
@@ -27,12 +31,13 @@ static void read_node(sqlite3_stmt *st, struct store_node *ret)
 	sql_str(st, 4, ret->role, sizeof ret->role);
 	ret->server = sql_u64(st, 5);
 	ret->joined = sql_u64(st, 6);
+	ret->number = (uint32_t)sql_u64(st, 7);
+	ret->leaving = sql_u64(st, 8);
 }
 
 size_t store_nodes(struct store *s, struct store_node *ret, size_t max)
 {
-	sqlite3_stmt *st =
-		sql_query(&s->q, "SELECT node, name, address, zone, role, server, joined FROM nodes ORDER BY node", "");
+	sqlite3_stmt *st = sql_query(&s->q, NODE_COLUMNS "ORDER BY node", "");
 	size_t n = 0;
 
 	while (sql_row(&s->q, st))
@@ -43,9 +48,7 @@ size_t store_nodes(struct store *s, struct store_node *ret, size_t max)
 
 bool store_node(struct store *s, uint32_t node, struct store_node *ret)
 {
-	sqlite3_stmt *st =
-		sql_query(&s->q, "SELECT node, name, address, zone, role, server, joined FROM nodes WHERE node = ?",
-			  "u", (uint64_t)node);
+	sqlite3_stmt *st = sql_query(&s->q, NODE_COLUMNS "WHERE node = ?", "u", (uint64_t)node);
 	bool found = false;
 
 	while (sql_row(&s->q, st)) {

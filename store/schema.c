@@ -11,6 +11,10 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS nodes(node INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE,"
 	" address TEXT NOT NULL UNIQUE, zone TEXT NOT NULL, role TEXT NOT NULL, server INTEGER NOT NULL UNIQUE,"
 	" joined INTEGER NOT NULL);"
+	/* Level 7: numbers that differ from the node's ID, nodes that are being emptied, tokens that replace a node. */
+	"CREATE TABLE IF NOT EXISTS node_numbers(node INTEGER PRIMARY KEY, number INTEGER NOT NULL);"
+	"CREATE TABLE IF NOT EXISTS leaving_nodes(node INTEGER PRIMARY KEY);"
+	"CREATE TABLE IF NOT EXISTS replacements(token TEXT PRIMARY KEY, number INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS tokens(id TEXT PRIMARY KEY, secret TEXT NOT NULL, role TEXT NOT NULL,"
 	" expires INTEGER NOT NULL, used INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS vms(tenant TEXT NOT NULL, name TEXT NOT NULL UNIQUE, vcpus INTEGER NOT NULL,"
@@ -133,5 +137,8 @@ const char *const store_hashed_6[] = {
 
 const char *const store_hashed_7[] = {
 	"SELECT vm, id, state, source, target, time_limit, started, ended, pause FROM migrations ORDER BY 1",
+	"SELECT node, number FROM node_numbers ORDER BY 1",
+	"SELECT node FROM leaving_nodes ORDER BY 1",
+	"SELECT token, number FROM replacements ORDER BY 1",
 	NULL,
 };

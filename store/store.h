@@ -8,6 +8,7 @@
 
 #include "store/command.h"
 #include "store/job.h"
+#include "store/members.h"
 #include "store/migration.h"
 #include "store/resource.h"
 
@@ -27,6 +28,8 @@ struct store_node {
 	char role[16];
 	uint64_t server; /* of raft, the node's present one (proto/server.h) */
 	uint64_t joined; /* wall time */
+	uint32_t number; /* in its certificate (M17) */
+	bool leaving;    /* its data is being moved to other nodes (M25) */
 };
 
 /* A VM and its placement. */

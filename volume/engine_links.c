@@ -195,13 +195,24 @@ static void give(struct vol *v, struct link *l, node_id_t node, const struct wir
 	volume_core_frame(v->core, node, &f);
 }
 
+/* M22: a link can outlast the removal of its node. */
+static bool is_from_former_member(const struct vol *v, node_id_t node, const struct volume_frame *f)
+{
+	if (f->kind != VOLUME_F_HELLO || f->ballot.epoch >= v->row.epoch)
+		return false;
+	for (size_t i = 0; i < v->row.n_members; i++)
+		if (v->row.members[i].node == node)
+			return false;
+	return true;
+}
+
 static void frame_cb(void *ctx, struct link *l, node_id_t node, const struct wire_frame *w)
 {
 	struct links *s = ctx;
 	struct vol *v = find(s->g, w->volume);
 
 	spin_note(&s->g->spin);
-	if (v)
+	if (v && !is_from_former_member(v, node, &w->f))
 		give(v, l, node, w);
 	else if (w->is_given)
 		pages_put(w->f.data);

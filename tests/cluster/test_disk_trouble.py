@@ -295,7 +295,7 @@ class Removed(AwayCase):
         third = next(n.number for n in self.c.nodes if n.number not in (owner, other))
         self.c.apply(owner, "kind: volume\nname: only\nsize: 16MiB\nreplicas: 3\n")
         self.c.wait_for(lambda: disks.is_whole(self.c, owner, "only"), 60, "three replicas")
-        self.refused("is up", *self.remove(other))
+        self.refused("is up", "token", "--replace", "n%d" % other)
         self.refused("not found", *self.remove(9))
         self.c.kill_node(other)
         self.replaced("rest", owner, other, third)

@@ -16,3 +16,4 @@ set_tests_properties(old_libraft_is_refused PROPERTIES TIMEOUT 400)
 kedge_test(unit_member SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_member.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c
   LINK kedge_store kedge_scheduler kedge_volume_engine)
 kedge_test(unit_self SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_self.c LINK kedge_consensus)
+kedge_test(unit_self_members SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_self_members.c LINK kedge_consensus)

@@ -116,9 +116,9 @@ static void on_down(void *ctx, node_id_t node, const char *reason)
 	(void)snprintf(end->down_reason, sizeof end->down_reason, "%s", reason);
 }
 
-static enum net_refusal on_refusal(void *ctx, node_id_t node, unsigned level)
+static enum net_refusal on_refusal(void *ctx, uint32_t number, unsigned level)
 {
-	(void)node;
+	(void)number;
 	assert_int_equal(level, CLUSTER_LEVEL);
 	return ((struct end *)ctx)->stranger ? NET_REFUSED_REMOVED : NET_WELCOME;
 }

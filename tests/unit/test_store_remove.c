@@ -167,14 +167,64 @@ static void what_it_held_is_forgotten(void **state KEDGE_UNUSED)
 	assert_int_not_equal(apply(&f, &command_image_held_type, &held), 0);
 }
 
+static void recover(uint64_t survivors, node_id_t founder)
+{
+	struct command_recover c = {.survivors = survivors, .server = server_next(founder, 99)};
+
+	assert_int_equal(apply(&f, &command_recover_type, &c), 0);
+}
+
+/* The lost entries may have had later epochs, and further nodes. */
+static void recovery_moves_the_primary_and_leaps(void **state KEDGE_UNUSED)
+{
+	struct store_cluster cluster;
+	struct store_volume v;
+
+	recover(node_set_of(2), 2);
+	v = row();
+	assert_true(v.n_members == 1 && v.primary == 2 && store_replica_is_good(&v.members[0]));
+	assert_true(v.epoch > 1000 && v.primary_since == v.epoch);
+	store_cluster(f.s, &cluster);
+	assert_true(cluster.node_max > 1000);
+	assert_true(store_node_is_member(f.s, 2) && !store_node_is_member(f.s, 1) &&
+		    !store_node_is_member(f.s, 2 + NODES_MAX));
+}
+
+static void recovery_compares_surviving_replicas_in_full(void **state KEDGE_UNUSED)
+{
+	struct store_volume v;
+
+	recover(node_set_of(1) | node_set_of(2), 2);
+	v = row();
+	assert_true(v.primary == 1 && v.primary_since == 1 && v.fork == v.epoch);
+	assert_true(store_volume_on(&v, 1)->in_sync && !store_volume_on(&v, 2)->in_sync);
+}
+
+static void recovery_never_promotes_an_outdated_replica(void **state KEDGE_UNUSED)
+{
+	struct command_volume_change out = {.id = ID, .from = 1, .epoch = 2, .node = 2};
+	struct store_volume v;
+
+	assert_int_equal(apply(&f, &command_volume_change_type, &out), 0);
+	recover(node_set_of(2), 2);
+	v = row();
+	assert_true(v.primary == 0 && v.n_members == 1 && !v.members[0].in_sync);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(its_replica_leaves_at_once), T(out_of_sync_changes_no_epoch),
-		T(what_only_it_has_keeps_it),  T(a_deleted_volume_waits_for_it_no_more),
-		T(a_vm_on_it_keeps_it),        T(what_it_held_is_forgotten),
+		T(its_replica_leaves_at_once),
+		T(out_of_sync_changes_no_epoch),
+		T(what_only_it_has_keeps_it),
+		T(a_deleted_volume_waits_for_it_no_more),
+		T(a_vm_on_it_keeps_it),
+		T(what_it_held_is_forgotten),
+		T(recovery_moves_the_primary_and_leaps),
+		T(recovery_compares_surviving_replicas_in_full),
+		T(recovery_never_promotes_an_outdated_replica),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

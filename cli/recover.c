@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge recover`: states what a recovery from a lost majority may lose, prompts, and sees it through. */
+#include "cli/command.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ASK_EVERY  (250 * USEC_PER_MS)
+#define WAIT_USUAL (120 * USEC_PER_SEC)
+
+/* The node has to be without a leader for some seconds first. */
+static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	usec_t end = wait_end(args, WAIT_USUAL);
+
+	for (;; (void)usleep(ASK_EVERY)) {
+		struct buf params = {0};
+		struct pack p;
+		int rc;
+
+		ask_begin(&p, &params);
+		rc = ask_read(args, "recovery.plan", &p, ret, e);
+		if (rc != PROTO_E_NOT_YET)
+			return rc;
+		if (clock_boottime() >= end)
+			return err_set(e, PROTO_E_CONFLICT,
+				       "recover: this node has just started, or a leader is still reachable; nothing "
+				       "was changed");
+	}
+}
+
+/* ---- the plan ---- */
+
+/* Names, or VMs with their nodes. Prints nothing for an empty list. */
+static void print_list(const char *before, const struct msgpack_object *list, const char *after)
+{
+	char name[NAME_BYTES_MAX];
+	size_t n = unpack_count(list);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct msgpack_object *item = unpack_at(list, i);
+
+		(void)printf("%s%s", i ? ", " : before,
+			     text_copy(unpack_is_map(item) ? unpack_key(item, "name") : item, name, sizeof name));
+		if (unpack_is_map(item))
+			(void)printf(" (%s)", text_of(item, "node", name, sizeof name));
+	}
+	if (n > 0)
+		(void)printf("%s\n", after);
+}
+
+static void print_lost_volumes(const struct msgpack_object *volumes)
+{
+	char name[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(volumes); i++) {
+		const struct msgpack_object *outdated = unpack_key(unpack_at(volumes, i), "outdated_replicas");
+
+		(void)printf("  - Volume %s ", text_of(unpack_at(volumes, i), "name", name, sizeof name));
+		print_list("has only an outdated replica, on ", outdated, ". It waits for kedge volume force.");
+		if (unpack_count(outdated) == 0)
+			(void)puts("has no replica on a survivor. ALL ITS DATA IS LOST.");
+	}
+}
+
+static void print_plan(const struct msgpack_object *plan)
+{
+	char time[32];
+
+	print_list("Survivors:  ", unpack_key(plan, "survivors"), "");
+	print_list("Lost nodes: ", unpack_key(plan, "lost"), "");
+	(void)puts("\nThe lost nodes will be removed permanently. Make sure that they are powered off.");
+	if (text_of(plan, "last_change", time, sizeof time)[0])
+		(void)printf("  - This node has the changes up to %.19sZ. Later changes and disk writes that no "
+			     "survivor received ARE LOST.\n",
+			     time);
+	else
+		(void)puts("  - This node has no readable state, so it cannot list what is lost.");
+	print_list("  - If their nodes still run, these VMs will run TWICE: ", unpack_key(plan, "vms_on_lost_nodes"),
+		   ".");
+	print_lost_volumes(unpack_key(plan, "lost_volumes"));
+	print_list("  - No survivor has these images: ", unpack_key(plan, "lost_images"), ".");
+	print_list("  - These VMs will be killed and restarted: ", unpack_key(plan, "restarted_vms"), ".");
+	print_list("  - The witness ", unpack_key(plan, "witnesses"), " is removed too; reset it and join it again.");
+}
+
+/* ---- the recovery ---- */
+
+/* 1: this node has finished. kedged restarts twice on the way. */
+static int order(const struct args *args, const struct msgpack_object *ids, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	uint64_t id;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_key(&p, "survivor_ids");
+	pack_array(&p);
+	for (size_t i = 0; unpack_u64(unpack_at(ids, i), &id); i++)
+		pack_u64(&p, id);
+	pack_end(&p);
+	rc = ask_read(args, "recovery.run", &p, &answer, e);
+	if (rc == 0)
+		rc = flag_of(answer.result, "done");
+	rpc_free(&answer);
+	return rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NOT_YET ? 0 : rc;
+}
+
+static bool are_all_up(const struct args *args)
+{
+	const struct msgpack_object *nodes;
+	struct rpc_answer status = {0};
+	struct buf params = {0};
+	struct err ignored = {0};
+	char state[16];
+	struct pack p;
+	bool are;
+
+	ask_begin(&p, &params);
+	are = ask_read(args, "status", &p, &status, &ignored) == 0 && flag_of(status.result, "quorum");
+	nodes = unpack_key(status.result, "nodes");
+	for (size_t i = 0; i < unpack_count(nodes); i++)
+		are &= strcmp(text_of(unpack_at(nodes, i), "state", state, sizeof state), "up") == 0;
+	rpc_free(&status);
+	return are;
+}
+
+static int recover(const struct args *args, const struct msgpack_object *plan, struct err *e)
+{
+	usec_t end = wait_end(args, WAIT_USUAL);
+	int rc = 0;
+
+	if (isatty(STDERR_FILENO))
+		(void)fputs("Restarting the cluster with the survivors...\n", stderr);
+	for (; clock_boottime() < end; (void)usleep(ASK_EVERY)) {
+		if (rc == 0)
+			rc = order(args, unpack_key(plan, "survivor_ids"), e);
+		if (rc < 0 || (rc > 0 && are_all_up(args)))
+			return rc < 0 ? rc : 0;
+	}
+	return err_set(e, PROTO_E_NOT_YET,
+		       "recover: timed out waiting for the survivors; see `kedge status`, and run the command again if "
+		       "there is no quorum");
+}
+
+int command_recover(const struct args *args, struct err *e)
+{
+	struct rpc_answer plan = {0};
+	int rc = ask_plan(args, &plan, e);
+
+	if (rc == 0 && args->json)
+		print_json(plan.result, 0);
+	else if (rc == 0)
+		print_plan(plan.result);
+	if (rc == 0 && !args->dry_run) {
+		(void)fflush(stdout);
+		rc = confirmed(args, "recover")
+			     ? recover(args, plan.result, e)
+			     : err_set(e, PROTO_E_INVALID,
+				       "recover: not confirmed, nothing was changed (use --yes to confirm)");
+		if (rc == 0 && !args->json)
+			(void)puts("The cluster is recovered. Check kedge status, and add nodes with kedge token.");
+	}
+	rpc_free(&plan);
+	return rc;
+}
