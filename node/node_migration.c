@@ -84,7 +84,7 @@ static void find_failure(struct node *n, const struct scheduler_view *view, size
 	const struct store_vm *row = &n->vms[i];
 	const struct leader_migration *heard = memory_of(n, row);
 	const struct scheduler_migration request = {
-		.vm = i, .is_baseline = true, .needs_replicas = heard->source.phase == PEER_MIGRATION_HANDED};
+		.vm = i, .has_begun = true, .needs_replicas = heard->source.phase == PEER_MIGRATION_HANDED};
 	bool is_copying = row->migration.state == MIGRATION_COPYING;
 	node_id_t target = row->migration.target;
 	const char *refusal = NULL;

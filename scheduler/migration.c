@@ -94,7 +94,7 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 		return "has too little free memory or too few vCPUs";
 	if (m->needs_replicas && !scheduler_has_disks(vm, to))
 		return "has no in-sync replica of its disks";
-	refusal = source && source->is_up ? cpu_refusal(source, target, m->is_baseline) : NULL;
+	refusal = source && !m->has_begun ? cpu_refusal(source, target, m->is_baseline) : NULL;
 	return refusal ? refusal : disk_refusal(vm, target);
 }
 

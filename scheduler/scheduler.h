@@ -189,6 +189,7 @@ struct scheduler_migration {
 	size_t vm;
 	bool is_baseline;    /* its CPU is the same on every node */
 	bool needs_replicas; /* only to a node that has its disks in sync already */
+	bool has_begun;      /* the CPUs were compared then; a restarted kedged has not reported its own yet */
 	node_id_t failed_on; /* the target of its last migration if that failed: others are preferred */
 };
 
