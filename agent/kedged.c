@@ -2,6 +2,7 @@
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
 #include "agent/raft_log.h"
+#include "power/power.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -101,6 +102,7 @@ static void info_step(struct agent *agent, usec_t now)
 		info.hash_version = STORE_HASH_VERSION;
 	hash_step(agent);
 	slow_info(agent, &info);
+	power_info(agent->api.power, &info);
 	info.disk_hangs = hung_step(agent, now);
 	memcpy(info.other_name, agent->other_name, sizeof info.other_name);
 	node_set_info(agent->node, &info);
@@ -198,6 +200,7 @@ static void check_cb(uv_check_t *check)
 	alerts_step(agent->alerts);
 	notifier_step(agent->api.notifier);
 	jobs_step(agent->api.jobs);
+	power_step(agent->api.power);
 	port_step(agent);
 	info_step(agent, now);
 	metrics_step(agent->api.metrics);
@@ -255,6 +258,7 @@ static void release(struct agent *agent)
 	agent->api.users = users_free(agent->api.users);
 	agent->api.jobs = jobs_free(agent->api.jobs);
 	agent->api.migrations = migrations_free(agent->api.migrations);
+	agent->api.power = power_free(agent->api.power);
 	agent->api.metrics = metrics_free(agent->api.metrics);
 	agent->console = console_free(agent->console);
 	agent->logs = logs_free(agent->logs);

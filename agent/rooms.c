@@ -2,6 +2,7 @@
  * What the parts of this node are given, and what they ask of each other: none of them knows another but by this. */
 #include "agent/agent.h"
 
+#include "power/power.h"
 #include "resource/resource.h"
 
 #include <stdio.h>
@@ -107,7 +108,9 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 
 static bool vm_may_migrate_cb(void *ctx, const struct store_vm *vm)
 {
-	return migrations_drain_waits(((struct agent *)ctx)->api.migrations, vm);
+	const struct api *api = &((struct agent *)ctx)->api;
+
+	return migrations_drain_waits(api->migrations, vm) || power_spares_guests(api->power);
 }
 
 static void cards_cb(void *ctx, const char *vm, struct hypervisor_cards *ret)
@@ -470,6 +473,7 @@ int rooms_open(struct agent *agent, struct err *e)
 	agent->api.jobs = open_jobs(agent);
 	if (rc == 0)
 		agent->api.migrations = open_migrations(agent);
+	agent->api.power = site_open_power(&agent->api);
 	agent_metrics_open(agent);
 	return rc;
 }

@@ -39,6 +39,7 @@ kedge_library(api SOURCES ${kinds}
   notifier.c
   notifier_test.c
   params.c
+  power.c
   resource_change.c
   resource_read.c
   restart.c
@@ -54,4 +55,4 @@ kedge_library(api SOURCES ${kinds}
   views_volume.c
   web.c
   web_gateway.c
-  LINK kedge_migration kedge_auth kedge_image kedge_job kedge_metrics kedge_notification kedge_resource)
+  LINK kedge_migration kedge_auth kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)

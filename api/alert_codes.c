@@ -65,6 +65,19 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.remedy = "finish with `kedge node remove NAME`, or add `--cancel` to keep the node",
 		.resolved = "removal ended",
 	},
+	[ALERT_SITE_SHUTDOWN] = {
+		.code = "site-shutdown", .severity = ALERT_WARNING,
+		.cause = "An administrator or a UPS requested a [site shutdown](../guides/power.md#site-shutdown). No "
+			 "VM starts until it ends.",
+		.remedy = "it ends when the nodes are powered on again, or with `kedge site resume`",
+		.resolved = "the site is no longer shut down",
+	},
+	[ALERT_REBOOT_FAILED] = {
+		.code = "reboot-failed", .severity = ALERT_WARNING,
+		.cause = "A [rolling reboot](../guides/power.md#rolling-reboot) stopped at a problem or a deadline. The "
+			 "remaining nodes were not rebooted.",
+		.remedy = "correct the cause and reboot again, or dismiss it with `kedge node reboot --cancel`",
+	},
 	[ALERT_NODE_NAME_MISMATCH] = {
 		.code = "node-name-mismatch", .legacy_key = "name", .severity = ALERT_WARNING,
 		.cause = "The name in the node's `kedge.conf` differs from the name under which it joined. Nodes "

@@ -39,6 +39,7 @@ struct api {
 	struct volumes *volumes;
 	struct images *images;
 	struct jobs *jobs;
+	struct power *power;
 	struct console *console;
 	struct web *web;
 	struct list_cache *list_cache; /* NULL: empty */
@@ -134,6 +135,11 @@ bool web_accept(struct web *w, int fd, const char *host, const uint8_t *hello, s
 /* Call web_free() after ctl_free(); it accepts and returns NULL. */
 void web_close(struct web *w);
 struct web *web_free(struct web *w);
+
+/* ---- power.c ---- */
+
+/* For api->power. */
+struct power *site_open_power(struct api *api);
 
 /* ---- metrics.c ---- */
 

@@ -10,6 +10,7 @@
 #include "api/networks.h"
 #include "api/kinds.h"
 #include "api/notifier.h"
+#include "api/power.h"
 #include "api/screen.h"
 #include "api/users.h"
 #include "api/views.h"
@@ -287,7 +288,8 @@ static int volume_change(struct api *api, const struct msgpack_object *params, s
 					     .incarnation = get_number(params, "incarnation", 0)};
 	int rc = get_id(params, body.id, e);
 
-	(void)api;
+	if (rc == 0 && node_holds_volumes(api->node))
+		rc = err_set(e, PROTO_E_CONFLICT, "the site is shut down");
 	if (rc == 0)
 		change_add(c, &command_volume_change_type, &body);
 	return rc;
@@ -504,6 +506,7 @@ static const struct method methods[] = {
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events},
 	METRICS_METHODS,
 	MEMBERS_METHODS,
+	POWER_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,

@@ -51,6 +51,8 @@ static node_id_t plan(struct api *api, const struct store_vm *vm, struct node_mi
 			       "live migration requires cluster feature level %d; upgrade all nodes and wait for the "
 			       "rollback window to end (kedge status)",
 			       FEATURE_MIGRATION);
+	else if (node_holds_vms(api->node))
+		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "the site is shutting down (kedge site status)");
 	else if (migration_is_active(&vm->migration))
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "it is already being moved (kedge vm show %s)",
 			       vm->spec.name);

@@ -6,6 +6,7 @@
 #include "api/metrics.h"
 #include "api/notifier.h"
 #include "api/networks.h"
+#include "api/power.h"
 #include "api/routine.h"
 #include "api/spec.h"
 #include "api/views.h"
@@ -446,10 +447,11 @@ static void find_all(struct trouble_list *l)
 	metrics_find_alerts(l);
 	notifier_find_alerts(l);
 	jobs_find_alerts(l);
+	site_find_alerts(l);
 	web_server_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);
-	for (size_t i = 0; i < n_vms; i++)
+	for (size_t i = 0; i < n_vms && !node_holds_vms(api->node); i++)
 		find_of_vm(l, &vms[i]);
 	for (size_t i = 0; i < n_volumes; i++)
 		find_of_volume(l, &volumes[i]);

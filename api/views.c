@@ -5,6 +5,7 @@
 
 #include "api/methods.h"
 #include "api/migration.h"
+#include "api/power.h"
 #include "api/routine.h"
 #include "api/spec.h"
 #include "api/troubles.h"
@@ -339,6 +340,7 @@ static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 	if (rises)
 		clock_format(rises, time, sizeof time);
 	pack_kv_str(p, "level_rises", rises ? time : NULL);
+	site_pack_power(api, p);
 	pack_kv_bool(p, "stale", is_local);
 }
 

@@ -24,6 +24,7 @@ struct args {
 	const char *certificate, *key;
 	const char *to, *deadline, *replace;
 	bool no_wait, cancel;
+	bool all, keep_on;
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */

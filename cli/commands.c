@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
+#include "cli/power.h"
 #include "cli/screen.h"
 #include "cli/ui.h"
 
@@ -85,6 +86,23 @@ const struct command fixed_commands[] = {
 	 "Needed only if the addresses of all nodes changed together. Run it on one node, once for each\n"
 	 "other node. A node's own address is `listen` in its kedge.conf.",
 	 "", 2, command_node_address},
+	{"node reboot", "NODE|--all|--cancel [--force] [--deadline 1h] [--no-wait] [--yes]",
+	 "drain and reboot one node, or all nodes in turn",
+	 "  kedge node reboot --all\n"
+	 "Each node is drained and rebooted, and must be back with all replicas in sync within --deadline,\n"
+	 "before the next one begins. The first lasting problem stops the reboot. It is refused without\n"
+	 "--force if a VM, an export or the quorum would be interrupted, or if a node or replica is missing.\n"
+	 "The cluster continues without this command; to follow it again: kedge site status --wait",
+	 "--all --cancel --force --deadline --no-wait --yes", 1 | MAY_LACK_LAST, command_node_reboot},
+	{"site shutdown", "[--keep-on] [--deadline 5m] [--no-wait] [--yes]",
+	 "shut down all VMs and power off all nodes",
+	 "VMs get an ACPI shutdown, the lowest priority first, and are forced off after 30 s or at the\n"
+	 "deadline. They start again when the nodes are powered on. A witness stays on. With --keep-on all\n"
+	 "nodes do, and the VMs stay stopped until kedge site resume or a power cut.",
+	 "--keep-on --deadline --no-wait --yes", 0, command_site_shutdown},
+	{"site resume", "", "cancel a site shutdown and start the VMs again", "", "", 0, command_site_resume},
+	{"site status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
+	 "--wait follows it, and fails unless it succeeds.", "--wait --stale", 0, command_site_status},
 	{"vm ls", "[--label NAME[=VALUE]] [--stale]", "list the VMs",
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",

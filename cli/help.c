@@ -30,7 +30,7 @@ static const struct {
 	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
 	{"Networks", " network "},
-	{"Nodes", " node "},
+	{"Nodes", " node site "},
 	{"Resources", " apply diff list get edit delete explain schema secret "},
 	{"Remote access", " ui web-server cert context user user-token "},
 	{"Other commands", ""},

@@ -62,6 +62,8 @@ static const struct option_slot options[] = {
 	VALUE("--download", download),
 	FLAG("--detach", detach),
 	FLAG("--off", off),
+	FLAG("--all", all),
+	FLAG("--keep-on", keep_on),
 	VALUE("--certificate", certificate),
 	VALUE("--key", key),
 	VALUE("--to", to),

@@ -241,6 +241,8 @@ static void print_status(const struct msgpack_object *s)
 		print_volumes(unpack_key(s, "volumes"), "  ");
 	}
 	print_problems(s);
+	if (flag_of(unpack_key(s, "power"), "active"))
+		(void)printf("in progress: %s\n", text_of(unpack_key(s, "power"), "text", text, sizeof text));
 	if (text_of(s, "level_rises", text, sizeof text)[0])
 		(void)printf("upgrade: rollback to the previous release is possible until %s\n", text);
 }

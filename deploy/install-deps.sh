@@ -37,7 +37,7 @@ run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
 	python3-websocket python3-jsonschema openapi-specification
 	fio libnbd-bin python3-libnbd nbdkit wireguard-tools e2fsprogs xfsprogs btrfs-progs mount fdisk
-	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus
+	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	node-typescript chromium chromium-driver python3-selenium)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)

@@ -47,7 +47,7 @@ static void give_up(struct drained *v, const char *reason)
 	if (reason)
 		text_fit(v->reason, sizeof v->reason, reason);
 	v->gave_up = true;
-	log_warning("vm %s: shutting down, because it cannot be migrated live: %s", v->vm, v->reason);
+	log_warning("vm %s cannot be migrated live: %s", v->vm, v->reason);
 }
 
 bool migrations_drain_waits(struct migrations *m, const struct store_vm *vm)

@@ -78,6 +78,16 @@ const struct store_vm *node_vms(const struct node *n, size_t *ret_n)
 	return n->vms;
 }
 
+bool node_holds_vms(const struct node *n)
+{
+	return store_power_holds_vms(&n->power);
+}
+
+bool node_holds_volumes(const struct node *n)
+{
+	return store_power_holds_volumes(&n->power);
+}
+
 void node_send(struct node *n, node_id_t to, const struct message_type *type, const void *msg)
 {
 	struct buf b = {0};
@@ -188,6 +198,7 @@ static void refresh(struct node *n)
 	vms_are_new = refresh_vms(n, is_first);
 	n->n_nodes = store_nodes(n->config.store, n->nodes, NODES_MAX);
 	store_cluster(n->config.store, &cluster);
+	store_power(n->config.store, &n->power);
 	n->node_max = cluster.node_max;
 	node_members_refresh(n);
 	n->gen_max = cluster.gen_max;

@@ -147,6 +147,10 @@ node_id_t node_migration_target(struct node *n, const struct store_vm *row, cons
 /* The state of the last migration of @vm as it is shown; NULL: there was none. */
 const char *node_migration_status(struct node *n, const struct store_vm *vm, uint32_t *ret_percent);
 
+/* Does a site shutdown forbid placing VMs, or also changing the replicas of volumes (store/power.h)? */
+bool node_holds_vms(const struct node *n);
+bool node_holds_volumes(const struct node *n);
+
 /* Was the process of @vm here killed, and is still there? It waits in the kernel for a disk that does not answer. */
 bool node_vm_hangs(struct node *n, const char *vm);
 

@@ -143,6 +143,7 @@ struct node {
 	uint64_t gen_max;   /* the highest generation that was ever drawn */
 	struct store_vm *vms;
 	struct store_node *nodes;
+	struct store_power power;
 
 	size_t n_volumes;
 	struct store_volume *volumes;

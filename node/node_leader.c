@@ -287,6 +287,8 @@ static void submit(struct node *n, const struct store_vm *row, const struct sche
 
 	memcpy(c.vm, row->spec.name, sizeof c.vm);
 	memcpy(c.reason, move->failed && v->why[0] ? v->why : move->reason, sizeof c.reason);
+	if (row->spec.run && node_holds_vms(n))
+		text_fit(c.reason, sizeof c.reason, "site shutdown");
 	c.confirmed = row->owner ? v->stopped_gen == row->gen : row->confirmed;
 	if (move->to && PLANTED(splitmove))
 		node_takeovers_alone(n, row, move->to, c.confirmed);
@@ -346,7 +348,7 @@ static size_t view_nodes(struct node *n, struct scheduler_node *ret)
 			.disk_free = l->info.disk_free,
 			.unpromised = node_unpromised(l),
 			.replicas = l->replicas,
-			.can_run = is_up && l->info.runs_vms,
+			.can_run = is_up && l->info.runs_vms && !node_holds_vms(n),
 			.memory_bytes = l->info.memory_bytes,
 			.cpus = l->info.cpus,
 			.cpu_model = l->info.cpu_model,
@@ -374,7 +376,7 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 	const struct leader_vm *v = node_leader_vm(n, row);
 	struct scheduler_vm ret = {
 		.name = row->spec.name,
-		.run = row->spec.run,
+		.run = row->spec.run && !node_holds_vms(n),
 		.owner = row->owner,
 		.gen = row->gen,
 		.memory_bytes = row->spec.memory_bytes,
@@ -439,7 +441,8 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 	node_migrations_step(n, &view);
 	node_unsound_step(n, &view, count > 0);
 	node_carrier_step(n, &view, count > 0);
-	node_volumes_step(n, raft, &view);
+	if (!node_holds_volumes(n))
+		node_volumes_step(n, raft, &view);
 	node_movable_plan(n, &view);
 	n->next_plan = now_of(n) + (count > 0 || is_urgent(n, raft, &view) ? PLAN_EVERY : PLAN_CALM);
 	free(nodes);

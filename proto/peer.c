@@ -70,7 +70,9 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(STR, other_name),
 							     F(BOOL, disk_hangs),
 							     F(STR, no_kvm),
-							     F(U64, cpu_model)};
+							     F(U64, cpu_model),
+							     F(U64, boot),
+							     F(BOOL, can_power)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

@@ -164,6 +164,8 @@ struct peer_node_info {
 	bool disk_hangs;
 	char no_kvm[REASON_BYTES_MAX]; /* why accel = auto fell back to emulation; "": it did not */
 	uint64_t cpu_model;            /* its CPU's vendor in the high half; family and model in the low half */
+	uint64_t boot;                 /* identifies the host's boot; 0: not reported */
+	bool can_power;                /* it can power off and reboot its host */
 };
 
 /* What the owner sees of an instance. */

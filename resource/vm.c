@@ -33,7 +33,8 @@ static const struct kind check_kind = {"check", "a health check", "a health chec
 
 #define S struct vm_ha
 static const struct field ha_fields[] = {
-	{"priority", "VMs with a higher priority start first", U32(priority), .max = 1000, .preset = "100"},
+	{"priority", "VMs with a higher priority start first, and stop last in a site shutdown", U32(priority),
+	 .max = 1000, .preset = "100"},
 	{"check", "a health check that restarts the VM when it fails", GROUP(check, check_kind), .in_specs = true,
 	 .level = FEATURE_GUEST_CONFIG},
 	{"on-quorum-loss", .type = FIELD_LATER},

@@ -88,6 +88,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(clock)            \
 	X(clock_step)       \
 	X(volume_seal)      \
+	X(power)            \
 	X(job_create)       \
 	X(job_update)       \
 	X(migration_begin)  \

@@ -59,6 +59,7 @@ enum command_id {
 	COMMAND_NODE_EVENT = 110,
 	COMMAND_MIGRATION_BEGIN = 120,
 	COMMAND_MIGRATION_UPDATE,
+	COMMAND_POWER = 150,
 };
 
 struct command_head {

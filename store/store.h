@@ -10,6 +10,7 @@
 #include "store/job.h"
 #include "store/members.h"
 #include "store/migration.h"
+#include "store/power.h"
 #include "store/resource.h"
 
 struct store;

@@ -47,11 +47,11 @@ def copy_program(path, root):
             shutil.copy(os.path.realpath(found.group(1)), root + folder + "/" + os.path.basename(found.group(1)))
 
 
-def copy_modules(kernel, root):
+def copy_modules(kernel, root, modules=MODULES):
     version = os.listdir(kernel + "/lib/modules")[0]
     subprocess.run(["depmod", "-b", kernel, version], check=True)
     order = []
-    for module in MODULES:
+    for module in modules:
         needed = subprocess.run(["modprobe", "-d", kernel, "-S", version, "--show-depends", module], capture_output=True,
                                 text=True, check=False).stdout
         for path in re.findall(r"^insmod (\S+)", needed, re.MULTILINE):
@@ -66,34 +66,45 @@ def copy_modules(kernel, root):
         f.write("".join(name + "\n" for name in order))
 
 
+def download(folder):
+    """Unpacks Debian's kernel package in @folder/kernel."""
+    package = subprocess.run("apt-cache depends linux-image-cloud-amd64 |"
+                             " sed -n 's/^ *Depends: \\(linux-image-[0-9].*\\)$/\\1/p' | head -n 1", shell=True,
+                             capture_output=True, text=True, check=True).stdout.strip()
+    subprocess.run(["apt-get", "download", "-qq", package], cwd=folder, check=True)
+    subprocess.run("dpkg-deb -x linux-image-*.deb kernel", shell=True, cwd=folder, check=True)
+    if not os.path.exists(folder + "/kernel/lib"):
+        os.symlink("usr/lib", folder + "/kernel/lib")
+
+
+def run(folder, init, *options):
+    """Boots that kernel with @folder/root and the script @init, until it powers off or resets. Returns the console."""
+    root, kernel = folder + "/root", folder + "/kernel"
+    with open(root + "/init", "w", encoding="utf-8") as f:
+        f.write(init)
+    os.chmod(root + "/init", 0o755)
+    subprocess.run("find . -print0 | cpio --null -o -H newc --owner 0:0 --quiet >../initrd", shell=True, cwd=root,
+                   check=True)
+    image = next(name for name in os.listdir(kernel + "/boot") if name.startswith("vmlinuz"))
+    return subprocess.run(["qemu-system-x86_64", "-nographic", "-no-reboot", "-m", "512", "-nic", "none", "-kernel",
+                           kernel + "/boot/" + image, "-initrd", folder + "/initrd", "-append",
+                           "console=ttyS0 quiet panic=-1", *options], capture_output=True, text=True, errors="replace",
+                          timeout=PATIENCE_S, stdin=subprocess.DEVNULL, check=False).stdout
+
+
 def main():
     with tempfile.TemporaryDirectory(prefix="kt-kernel-") as folder:
         root, kernel = folder + "/root", folder + "/kernel"
         for name in ("bin", "dev", "proc", "sys", "lib64", "lib/modules"):
             os.makedirs(root + "/" + name)
-        package = subprocess.run("apt-cache depends linux-image-cloud-amd64 |"
-                                 " sed -n 's/^ *Depends: \\(linux-image-[0-9].*\\)$/\\1/p' | head -n 1", shell=True,
-                                 capture_output=True, text=True, check=True).stdout.strip()
-        subprocess.run(["apt-get", "download", "-qq", package], cwd=folder, check=True)
-        subprocess.run("dpkg-deb -x linux-image-*.deb kernel", shell=True, cwd=folder, check=True)
-        if not os.path.exists(kernel + "/lib"):
-            os.symlink("usr/lib", kernel + "/lib")
+        download(folder)
         copy_modules(kernel, root)
         for name in PROGRAMS:
             copy_program(shutil.which(name), root)
         for name in (*TESTS, "kedge-firewall"):
             copy_program(os.path.join(BUILD, name), root)
         shutil.copy(shutil.which("busybox"), root + "/bin/")
-        with open(root + "/init", "w", encoding="utf-8") as f:
-            f.write(INIT % " ".join(TESTS))
-        os.chmod(root + "/init", 0o755)
-        subprocess.run("find . -print0 | cpio --null -o -H newc --owner 0:0 --quiet >../initrd", shell=True, cwd=root,
-                       check=True)
-        image = next(name for name in os.listdir(kernel + "/boot") if name.startswith("vmlinuz"))
-        said = subprocess.run(["qemu-system-x86_64", "-nographic", "-no-reboot", "-m", "512", "-nic", "none", "-kernel",
-                               kernel + "/boot/" + image, "-initrd", folder + "/initrd", "-append",
-                               "console=ttyS0 quiet panic=-1"], capture_output=True, text=True, errors="replace",
-                              timeout=PATIENCE_S, stdin=subprocess.DEVNULL, check=False).stdout
+        said = run(folder, INIT % " ".join(TESTS))
     failed = [name for name in TESTS if name + " ended with 0" not in said]
     if failed or "SKIPPED" in said:
         print(said)

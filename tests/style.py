@@ -36,14 +36,15 @@ LAYERS = {
     "image": ["base", "proto", "resource", "net", "store", "consensus", "node", "host"],
     "worker": ["base", "proto", "net"],
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
+    "power": ["base", "node"],
     "metrics": ["base", "proto", "resource", "lan", "worker", "job"],
     "auth": ["base", "net"],
     "notification": ["resource", "job"],
-    "api": ["metrics", "migration",
+    "api": ["metrics", "migration", "power",
             "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job"],
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
-              "image", "api", "worker", "job"],
+              "image", "api", "worker", "job", "power"],
     "web": ["base", "proto", "resource", "net"],
     "cli": ["base", "proto", "resource", "net"],
     "tests": None,
@@ -67,7 +68,7 @@ OWNED_LIBRARIES = {
     "argon2": ["auth"],
 }
 
-LOGGING_FOLDERS = ["host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
+LOGGING_FOLDERS = ["power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
                    "metrics", "job", "worker", "web", "migration"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",

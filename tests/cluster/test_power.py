@@ -1,0 +1,257 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Site shutdown: guests stop in order, the nodes power off, and everything starts again with the power."""
+import json
+import os
+import re
+
+import disks
+import harness
+import hosts
+import ups
+
+ALL = (1, 2, 3)
+POWERED_OFF = [(i, "poweroff") for i in ALL]
+# It finds nothing to boot, so it ignores the ACPI shutdown and needs little CPU.
+DEAF = "kind: vm\nname: deaf\nmemory: 64MiB\ndisks: [{name: root, size: 16MiB, replicas: 2, nodes: [n1, n2]}]\n"
+SHARED = "kind: volume\nname: shared\nsize: 16MiB\nreplicas: 3\n"
+
+
+class Site(harness.ClusterCase):
+    """Has no cases of its own."""
+
+    kind = hosts.Hosts
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = cls.kind(3, name=cls.__name__)
+        c.wait_for(c.has_room, 60, "the nodes can take disks")
+
+    def setUp(self):
+        super().setUp()
+        self.c.power_on(*sorted(self.c.off))
+        self.c.wait_formed()
+        self.c.requests.clear()
+
+    def wait_state(self, state, i=None, *args):
+        return self.c.wait_for(lambda: self.c.power(i, *args)["state"] == state, 90, "the shutdown is " + state)
+
+    def wait_off(self):
+        self.c.wait_for(lambda: self.c.off == set(ALL), 90, "all nodes are off")
+        self.assertEqual(sorted(self.c.requests), POWERED_OFF)
+
+    def wait_whole(self, volume):
+        self.c.wait_for(lambda: disks.is_whole(self.c, None, volume), 60, volume + " is in sync")
+
+
+class Guests(Site):
+    step_weight = 6
+
+    def goodbyes(self, vm, i):
+        with open("%s/console/%s.log" % (self.c.node(i).dir, vm), encoding="utf-8", errors="replace") as f:
+            return len(re.findall(r"^kedge-guest boot=[0-9a-f]+ powering off", f.read(), re.MULTILINE))
+
+    def test_in_order_and_back(self):
+        c = self.c
+        c.apply(1, c.vm_yaml("spare", run=False))
+        c.create("db", extra="ha: {priority: 200}\ndisks: [{name: root, size: 16MiB, replicas: 3}]\n")
+        c.create("web")
+        self.wait_whole("db.root")
+        places = {vm: c.wait_for(lambda vm=vm: c.runs_on(vm), 60, vm + " runs") for vm in ("db", "web")}
+        c.wait_for(lambda: disks.last_written(c, "db", places["db"]), 60, "db writes")
+        refused = c.command(1, "site", "shutdown", check=False)
+        self.assertEqual((refused.returncode, c.power()), (2, None), refused.stderr)
+
+        first = c.events()[-1]["id"]
+        left = []
+        c.before = lambda *_: left.extend(c.qemus("db") + c.qemus("web"))
+        done = c.command(c.leader() % 3 + 1, "site", "shutdown", "--yes", "--json", timeout=300)
+        self.assertEqual(json.loads(done.stdout)["power"]["state"], "powering-off")
+        self.assertIn("the site is shutting down", done.stderr)
+        self.wait_off()
+        self.assertEqual(left, [])
+        self.assertEqual([self.goodbyes(vm, i) for vm, i in places.items()], [1, 1])
+        for i in ALL:
+            self.assertTrue(os.path.exists(c.node(i).dir + "/volumes.closed"), "n%d closed its replicas" % i)
+        written = disks.last_written(c, "db", places["db"])
+
+        c.power_on(*ALL)
+        there = c.wait_for(lambda: c.runs_on("db"), 90, "db runs again")
+        c.wait_for(lambda: c.runs_on("web"), 60, "web runs again")
+        c.wait_for(lambda: any(t.what == "found" and t.n >= written for t in disks.told(c, "db", there)), 60,
+                   "db finds its last write")
+        self.wait_whole("db.root")
+        self.assertEqual((c.power()["state"], sorted(c.requests)), ("done", POWERED_OFF))
+        self.assertEqual(c.vm(None, "spare")["state"], "stopped")
+        events = ["%s: %s" % (e["object"], e["text"]) for e in c.events() if e["id"] > first]
+        steps = [e for e in events if re.search("site shutdown(:| ended|$)|placed on", e)]
+        self.assertEqual(steps[:6], [": site shutdown: stopping the VMs of priority 100 (1)",
+                                     "web: stopped: site shutdown",
+                                     ": site shutdown: stopping the VMs of priority 200 (1)",
+                                     "db: stopped: site shutdown", ": site shutdown: all VMs have stopped",
+                                     ": site shutdown: powering off the nodes"])
+        self.assertIn("the nodes have restarted", steps[6])
+
+
+class Interruptions(Site):
+    step_weight = 6
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.cluster.apply(1, DEAF + "---\n" + SHARED)
+
+    def setUp(self):
+        super().setUp()
+        self.wait_running()
+        self.wait_whole("deaf.root")
+        self.wait_whole("shared")
+
+    def wait_running(self, after=0):
+        def running():
+            vm = self.c.vm(None, "deaf")
+            return vm["state"] == "running" and vm["generation"] > after and vm["generation"]
+
+        return self.c.wait_for(running, 90, "the VM runs")
+
+    def test_deadline_and_resume(self):
+        c = self.c
+        generation = self.wait_running()
+        done = c.command(1, "site", "shutdown", "--yes", "--keep-on", "--deadline", "2s", timeout=120)
+        self.assertIn("the nodes stay on", done.stdout)
+        self.assertEqual(c.qemus("deaf"), [])
+        self.assertTrue(any("forcing off what is left" in e["text"] for e in c.events()))
+        c.wait_for(lambda: "site-shutdown" in c.alerts(), 30, "the status shows the shutdown")
+        self.assertNotIn("vm-not-running", c.alerts())
+        self.assertEqual(c.command(1, "node", "reboot", "n2", "--yes", check=False).returncode, 5)
+
+        # The node that loses power first may be the only one that returns, so its replicas must stay in sync.
+        before = disks.volume(c, None, "shared")
+        primary = c.node(before["primary"]).number
+        for victim in (primary, primary % 3 + 1):
+            c.cut(victim)
+            c.wait_for(lambda: "node-down" in c.alerts(), 60, "the node is missed")
+            c.power_on(victim)
+            c.wait_formed()
+            self.assertEqual(disks.volume(c, None, "shared")["epoch"], before["epoch"])
+        self.assertEqual((c.power()["state"], c.vm(None, "deaf")["want"], c.qemus("deaf")), ("stopped", "running", []))
+
+        self.assertIn("the VMs start again", c.command(2, "site", "resume").stdout)
+        self.wait_running(after=generation)
+        self.assertEqual(c.requests, [])
+        self.assertIn("not shut down", c.command(2, "site", "resume").stdout)
+
+    def test_power_cut_half_way_and_a_dead_node(self):
+        c = self.c
+        generation = self.wait_running()
+        qemu = c.qemus("deaf")[0]
+        c.command(1, "site", "shutdown", "--yes", "--no-wait")
+        c.wait_for(lambda: any("stopping the VMs" in e["text"] for e in
+                               c.kedge(3, "events", "--stale", "--limit", "3")["events"]), 60, "n3 knows of it")
+        self.assertEqual([q.pid for q in c.qemus("deaf")], [qemu.pid])
+        c.cut(1, 2)
+        c.wait_for(lambda: 3 in c.off, 90, "n3 powers off without a quorum")
+        c.power_on(1, 2)
+        self.wait_running(after=generation)
+        self.assertEqual((c.power()["state"], c.requests), ("done", [(3, "poweroff")]))
+        c.power_on(3)
+        self.wait_whole("shared")
+        self.assertEqual(c.requests, [(3, "poweroff")])
+
+    def test_a_reboot_migrates_or_names_the_vm(self):
+        c = self.c
+        vm = c.vm(None, "deaf")
+        owner, other = vm["node"], "n2" if vm["node"] == "n1" else "n1"
+        c.command(3, "node", "drain", other)
+        try:
+            c.wait_for(lambda: c.kedge(3, "node", "show", owner)["drain_blockers"], 30, "the leader knows of the drain")
+            c.wait_for(lambda: "vm deaf would be down while %s reboots" % owner
+                       in c.command(3, "node", "reboot", owner, "--yes", check=False).stderr, 30, "it is named")
+        finally:
+            c.command(3, "node", "undrain", other)
+        self.assertEqual(c.requests, [])
+        c.wait_for(lambda: c.command(3, "node", "reboot", owner, "--yes", timeout=600), 60, "its node reboots")
+        moved = c.vm(None, "deaf")
+        self.assertEqual((moved["node"], moved["migration"]["state"]), (other, "done"))
+        self.assertEqual(moved["migration"]["id"], moved["generation"])
+        self.assertEqual(c.requests, [(c.node(owner).number, "reboot")])
+
+
+class Battery(Site):
+    """The commands are those of docs/guides/power.md. An export stands in for the VMs."""
+
+    kind = hosts.HostsWithoutGuests
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.cluster.apply(1, SHARED)
+        cls.cluster.command(1, "volume", "export", "shared", "--node", "n2")
+
+    def is_served(self):
+        return disks.volume(self.c, None, "shared")["export_placed"]
+
+    def run_down(self, command):
+        with open(harness.ROOT + "/docs/guides/power.md", encoding="utf-8") as f:
+            guide = f.read()
+        for line in re.findall(r"kedge site [a-z0-9 -]*[a-z0-9]", command):
+            self.assertIn(line, guide)
+        self.c.wait_for(self.is_served, 60, "the volume is exported")
+        self.wait_whole("shared")
+        supply = ups.Ups(self.c, command)
+        self.addCleanup(supply.close)
+        supply.start()
+        supply.set("OB")
+        self.assertFalse((self.c.power() or {}).get("active"))
+        supply.set("OB LB")
+        return supply
+
+    def test_low_battery_powers_off_although_the_mains_return(self):
+        c = self.c
+        supply = self.run_down("kedge site shutdown --yes --deadline 2m; echo $? >%s/exit-code" % c.root)
+        c.wait_for(lambda: "FSD" in supply.status(), 60, "upsmon has begun the shutdown")
+        supply.set("OL")
+        self.wait_off()
+        self.assertTrue(os.path.exists(supply.flag), "NUT will cycle the outlets")
+        with open(c.root + "/exit-code", encoding="ascii") as f:
+            self.assertEqual(f.read(), "0\n")
+        c.power_on(*ALL)
+        self.wait_state("done")
+        c.wait_for(self.is_served, 60, "the volume is exported again")
+
+    def test_nodes_stay_on_until_the_mains_return(self):
+        c = self.c
+        supply = self.run_down("kedge site shutdown --yes --keep-on --deadline 2m; "
+                               "until upsc $UPS ups.status | grep -qw OL; do sleep 1; done; kedge site resume")
+        self.wait_state("stopped")
+        self.assertFalse(self.is_served())
+        supply.set("OL")
+        self.wait_state("cancelled")
+        c.wait_for(self.is_served, 60, "the volume is exported again")
+        self.assertEqual(c.requests, [])
+
+
+class WithoutThePackage(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = harness.NoGuests(1, name=cls.__name__)
+
+    def test_the_host_is_left_alone(self):
+        c = self.c
+
+        def refusal():
+            return c.command(1, "node", "reboot", "n1", "--yes", "--force", check=False).stderr
+
+        c.wait_for(lambda: "n1 cannot reboot itself" in refusal(), 30, "the reboot is refused")
+        self.assertEqual(c.command(1, "site", "shutdown", "--yes", "--deadline", "8d", check=False).returncode, 2)
+        self.assertIn("power it off by hand", c.command(1, "site", "shutdown", "--yes").stderr)
+        c.kill(1)
+        c.start(1)
+        c.wait_formed()
+        c.holds_for(lambda: c.status(1)["power"]["state"] == "powering-off", 1, "a restart of kedged is no new boot")
+        self.assertIn("power on the nodes that are off", c.command(1, "site", "resume").stdout)
+        self.assertFalse(c.status(1)["power"]["active"])
+
+
+if __name__ == "__main__":
+    harness.main()
