@@ -16,7 +16,9 @@ static void logged_cb(void *ctx, int status, const struct store_result *result)
 static void propose(struct agent *agent, const struct self *self)
 {
 	struct command_head head = {.level = FEATURE_MEMBERS, .wall = clock_cluster(), .bodies = 1};
-	const struct command_recover body = {.survivors = self->recovery.survivors, .server = self->server};
+	const struct command_recover body = {.survivors = self->recovery.survivors,
+					     .server = self->server,
+					     .rolled_back = self->recovery.rolled_back};
 	struct buf entry = {0};
 
 	if (agent->recovery_logged || !node_leads(agent->node))

@@ -102,12 +102,17 @@ static void survey_files(struct removal *r)
 {
 	struct store_file *files = xcalloc(FILES_MAX, sizeof *files);
 	size_t n = store_files(r->api->store, files, FILES_MAX);
+	uint64_t up = 0;
 
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if ((r->others & node_set_of(node)) && method_node_is_up(r->api, node))
+			up |= node_set_of(node);
 	for (size_t i = 0; i < n; i++) {
 		uint64_t holders = store_holders(r->api->store, files[i].digest);
 		uint32_t wanted = at_most(at_most(files[i].copies, count(holders)), count(r->others));
 
-		r->files += (holders & node_set_of(r->node->node)) && count(holders & r->others) < wanted;
+		r->files += (holders & node_set_of(r->node->node)) &&
+			    (count(holders & r->others) < wanted || !(holders & up));
 	}
 	free(files);
 }

@@ -151,7 +151,7 @@ static void pack_volumes(struct api *api, struct pack *p, uint64_t survivors)
 		const struct store_volume *v = &volumes[i];
 		uint64_t outdated = 0;
 
-		if (v->deleting || store_volume_survivor(v, survivors))
+		if (v->deleting || store_volume_survivor(v, survivors, 0))
 			continue;
 		for (size_t k = 0; k < v->n_members; k++)
 			outdated |= v->members[k].leaving ? 0 : node_set_of(v->members[k].node);

@@ -347,6 +347,7 @@ static bool begin_anew(struct self *s)
 	}
 	if ((may_be_outdated(s) && guests_run(s)) || s->log == SELF_LOG_LOST || !has_best_log(s))
 		return false;
+	s->recovery.rolled_back = self_rolled_back_survivors(s);
 	renew(s, server_next(s->server, start_of(s)));
 	s->is_new = false;
 	s->founds = true;
@@ -467,7 +468,8 @@ static const struct message_field file_fields[] = {F(U64, server),
 						   F(BOOL, removed),
 						   F(U64, recovery.survivors),
 						   F(BOOL, recovery.is_founder),
-						   F(STR, recovery.requester)};
+						   F(STR, recovery.requester),
+						   F(U64, recovery.rolled_back)};
 static const struct message_type file_type = {1, "self", sizeof(T), ARRAY_LEN(file_fields), file_fields};
 #undef T
 #define T struct self_heard

@@ -73,6 +73,7 @@ struct self {
 		uint64_t survivors; /* 0: there is no recovery */
 		bool is_founder;    /* this node has to log the removal of the others */
 		char requester[NAME_BYTES_MAX];
+		uint64_t rolled_back; /* as the founder heard it: survivors whose replicas may be outdated */
 	} recovery;
 	/* in memory */
 	usec_t invites_until;
@@ -169,6 +170,9 @@ void self_invite(struct self *s);
 
 /* M19: follow the invitation in @hello, if there is one. */
 void self_follow_invitation(struct self *s, const struct peer_hello *hello);
+
+/* M22: the survivors that have lost more than their logs. */
+uint64_t self_rolled_back_survivors(const struct self *s);
 
 /* M21: have all other survivors retired their servers for the same recovery? */
 bool self_survivors_agree(const struct self *s);

@@ -138,6 +138,16 @@ bool self_survivors_agree(const struct self *s)
 	return true;
 }
 
+uint64_t self_rolled_back_survivors(const struct self *s)
+{
+	uint64_t nodes = 0;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (!(node == s->node ? s->damaged : s->peers[node].damaged))
+			nodes |= node_set_of(node);
+	return nodes & s->recovery.survivors;
+}
+
 void self_end_recovery(struct self *s)
 {
 	s->recovery = (struct self_recovery){0};

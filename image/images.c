@@ -247,14 +247,25 @@ static uint64_t members(struct images *im)
 	return all;
 }
 
+/* Is every reachable copy on a node that is leaving? */
+static bool is_only_on_leaving(struct images *im, uint64_t holders, uint64_t staying)
+{
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (holders & staying & bit(node) && (node == im->config.self || net_peer_is_up(im->config.net, node)))
+			return false;
+	return (holders & ~staying) != 0;
+}
+
 /* Too few have it, and among those that are up and have it not this node is one of the first. Each node judges alone:
  * where two disagree about who is up, there is a copy too many. */
 static bool is_my_turn(struct images *im, const struct store_file *f, uint64_t all)
 {
-	uint64_t holders = store_holders(im->config.store, f->digest) & all;
+	uint64_t any = store_holders(im->config.store, f->digest), holders = any & all;
 	int missing = (int)f->copies - __builtin_popcountll(holders);
 	node_id_t self = im->config.self;
 
+	if (missing < 1 && is_only_on_leaving(im, any, all))
+		missing = 1;
 	for (node_id_t node = 1; node < self; node++)
 		if (all & ~holders & bit(node) && net_peer_is_up(im->config.net, node))
 			missing--;

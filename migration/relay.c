@@ -69,10 +69,11 @@ static int dial(const struct relay_request *request, enum net_mss mss, int *ret,
 static int handshake(struct relay *r, struct net_bulk_identity *id, struct bulk_handover *ret, struct err *e)
 {
 	static const enum net_mss sizes[] = {NET_MSS_PATH, NET_MSS_TUNNEL, NET_MSS_MIN};
+	uint32_t number = 0;
 	struct net_bulk_handshake h = {.fd = RELAY_PEER_FD,
 				       .is_client = r->request.address[0] != '\0',
 				       .is_migration = true,
-				       .expected = r->request.peer,
+				       .ret_number = &number,
 				       .first = r->request.first,
 				       .n_first = r->request.n_first};
 	int rc = -EMSGSIZE;
@@ -88,6 +89,8 @@ static int handshake(struct relay *r, struct net_bulk_identity *id, struct bulk_
 	}
 	r->out = (struct flow){.from = RELAY_QEMU_FD, .to = h.fd};
 	r->in = (struct flow){.from = h.fd, .to = RELAY_QEMU_FD};
+	if (rc == 0 && number != r->request.peer)
+		return err_set(e, -EACCES, "the peer is node %u, not node %u", number, r->request.peer);
 	return rc;
 }
 

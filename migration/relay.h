@@ -13,7 +13,7 @@
 #define RELAY_PEER_FD 4 /* on the target: the connection that kedged accepted */
 
 struct relay_request {
-	node_id_t peer;
+	uint32_t peer; /* the number in its certificate */
 	uint64_t token;
 	char address[ADDRESS_BYTES_MAX]; /* of the target; "": this is the target */
 	char listen[ADDRESS_BYTES_MAX];

@@ -171,10 +171,11 @@ void stream_relay(struct migrations *m, struct attempt *a, int peer_fd, const ui
 	run->has_stream = peer_fd < 0;
 	a->stream.runs = run;
 	request = &run->request;
-	*request = (struct relay_request){.peer = a->peer, .token = a->token, .n_first = n};
+	(void)store_node(c->store, a->peer, &peer);
+	*request = (struct relay_request){.peer = peer.number, .token = a->token, .n_first = n};
 	if (n > 0)
 		memcpy(request->first, first, n);
-	if (peer_fd < 0 && store_node(c->store, a->peer, &peer))
+	if (peer_fd < 0)
 		memcpy(request->address, peer.address, sizeof request->address);
 	text_fit(request->listen, sizeof request->listen, c->listen);
 	text_fit(request->ca_cert, sizeof request->ca_cert, c->ca_cert);

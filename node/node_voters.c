@@ -60,7 +60,7 @@ static bool has_left(const struct node *n, const struct store_node *row)
 }
 
 struct voters {
-	unsigned count, staying;           /* all of them, and those that may go on voting */
+	unsigned count, linked;
 	const struct store_node *outgoing; /* is dead or has left */
 	const struct store_node *spare;    /* the best one to demote if none is outgoing */
 	const struct store_node *standby;  /* could vote */
@@ -71,7 +71,7 @@ static void count_voter(struct node *n, const struct store_node *row, struct vot
 	bool stays = may_vote(n, row->node);
 
 	v->count++;
-	v->staying += stays;
+	v->linked += is_linked(n, row->node);
 	if (has_left(n, row) || (!v->outgoing && is_dead(n, row->node)))
 		v->outgoing = row;
 	if (row->node != n->config.self && (!v->spare || !stays))
@@ -119,7 +119,7 @@ static void log_demotion(struct node *n, const struct store_node *row)
 /* The remaining voters must have a majority that is up. */
 static bool demote(struct node *n, const struct voters *v, const struct store_node *row)
 {
-	if (v->staying - may_vote(n, row->node) <= (v->count - 1) / 2 ||
+	if (v->linked - is_linked(n, row->node) <= (v->count - 1) / 2 ||
 	    !consensus_set_voter(n->config.consensus, row->node, false))
 		return false;
 	log_demotion(n, row);

@@ -15,21 +15,24 @@ static bool survives(uint64_t survivors, node_id_t node)
 
 /* ---- volumes ---- */
 
-static unsigned rank(const struct store_volume *v, const struct store_replica *m)
+static unsigned rank(const struct store_volume *v, const struct store_replica *m, uint64_t rolled_back)
 {
 	if (!store_replica_is_good(m) && !store_replica_lost_power(m))
 		return 0;
-	return m->node == v->primary ? 3 : store_replica_is_good(m) ? 2 : 1;
+	return (rolled_back & node_set_of(m->node) ? 0 : 3) + (m->node == v->primary      ? 3
+							       : store_replica_is_good(m) ? 2
+											  : 1);
 }
 
-const struct store_replica *store_volume_survivor(const struct store_volume *v, uint64_t survivors)
+const struct store_replica *store_volume_survivor(const struct store_volume *v, uint64_t survivors,
+						  uint64_t rolled_back)
 {
 	const struct store_replica *best = NULL;
 
 	for (size_t i = 0; i < v->n_members; i++) {
 		const struct store_replica *m = &v->members[i];
 
-		if (survives(survivors, m->node) && rank(v, m) > (best ? rank(v, best) : 0))
+		if (survives(survivors, m->node) && rank(v, m, rolled_back) > (best ? rank(v, best, rolled_back) : 0))
 			best = m;
 	}
 	return best;
@@ -50,8 +53,9 @@ static void continue_from(struct store_volume *v, const struct store_replica *so
 			v->members[i].in_sync = v->members[i].lost = false;
 }
 
-static void recover_volume(struct store *s, struct store_volume *v, uint64_t survivors)
+static void recover_volume(struct store *s, struct store_volume *v, const struct command_recover *c)
 {
+	uint64_t survivors = c->survivors;
 	const struct store_replica *source;
 	size_t n = 0;
 
@@ -64,9 +68,10 @@ static void recover_volume(struct store *s, struct store_volume *v, uint64_t sur
 		return;
 	}
 	v->epoch += LEAP;
-	if (!survives(survivors, v->primary))
+	source = store_volume_survivor(v, survivors, c->rolled_back);
+	if (!survives(survivors, v->primary) ||
+	    (source && source->node != v->primary && (c->rolled_back & node_set_of(v->primary))))
 		v->primary = 0;
-	source = store_volume_survivor(v, survivors);
 	if (source)
 		continue_from(v, source);
 	else if (!v->deleting)
@@ -76,13 +81,13 @@ static void recover_volume(struct store *s, struct store_volume *v, uint64_t sur
 	store_volume_put(s, v);
 }
 
-static void recover_volumes(struct store *s, uint64_t survivors)
+static void recover_volumes(struct store *s, const struct command_recover *c)
 {
 	struct store_volume *rows = xcalloc(VOLUMES_MAX, sizeof *rows);
 	size_t n = store_volumes(s, rows, VOLUMES_MAX);
 
 	for (size_t i = 0; i < n; i++)
-		recover_volume(s, &rows[i], survivors);
+		recover_volume(s, &rows[i], c);
 	free(rows);
 }
 
@@ -133,7 +138,7 @@ void store_apply_recover(struct store *s, const struct command_recover *c, struc
 	for (size_t i = 0; i < n && r->code == 0; i++)
 		if (!survives(c->survivors, nodes[i].node))
 			drop_node(s, &nodes[i], r);
-	recover_volumes(s, c->survivors);
+	recover_volumes(s, c);
 }
 
 void store_apply_node_readmit(struct store *s, const struct command_node_readmit *c, struct store_result *r)

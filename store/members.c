@@ -26,7 +26,7 @@ TYPE(command_node_leave, COMMAND_NODE_LEAVE);
 #undef T
 
 #define T struct command_recover
-static const struct message_field command_recover_fields[] = {F(U64, survivors), F(U64, server)};
+static const struct message_field command_recover_fields[] = {F(U64, survivors), F(U64, server), F(U64, rolled_back)};
 TYPE(command_recover, COMMAND_RECOVER);
 #undef T
 

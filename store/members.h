@@ -39,6 +39,7 @@ struct command_node_leave {
 struct command_recover {
 	uint64_t survivors;
 	uint64_t server;
+	uint64_t rolled_back; /* survivors whose replicas may be outdated, whatever the rows say */
 };
 
 /* M21: a survivor whose server is @server gets a new one for its start @start. Its VMs are known to have stopped. */
@@ -61,6 +62,7 @@ bool store_node_is_member(struct store *s, uint32_t number);
 uint32_t store_token_replaces(struct store *s, const char *token);
 
 /* [any] The replica that @v continues from if only @survivors remain. NULL: none of them is in sync. */
-const struct store_replica *store_volume_survivor(const struct store_volume *v, uint64_t survivors);
+const struct store_replica *store_volume_survivor(const struct store_volume *v, uint64_t survivors,
+						  uint64_t rolled_back);
 
 #endif

@@ -200,6 +200,19 @@ static void recovery_compares_surviving_replicas_in_full(void **state KEDGE_UNUS
 	assert_true(store_volume_on(&v, 1)->in_sync && !store_volume_on(&v, 2)->in_sync);
 }
 
+static void recovery_prefers_a_replica_that_was_not_rolled_back(void **state KEDGE_UNUSED)
+{
+	struct command_recover c = {.survivors = node_set_of(1) | node_set_of(2),
+				    .server = server_next(2, 99),
+				    .rolled_back = node_set_of(1)};
+	struct store_volume v;
+
+	assert_int_equal(apply(&f, &command_recover_type, &c), 0);
+	v = row();
+	assert_true(v.primary == 2 && v.primary_since == v.epoch);
+	assert_true(store_volume_on(&v, 2)->in_sync && !store_volume_on(&v, 1)->in_sync);
+}
+
 static void recovery_never_promotes_an_outdated_replica(void **state KEDGE_UNUSED)
 {
 	struct command_volume_change out = {.id = ID, .from = 1, .epoch = 2, .node = 2};
@@ -224,6 +237,7 @@ int main(void)
 		T(what_it_held_is_forgotten),
 		T(recovery_moves_the_primary_and_leaps),
 		T(recovery_compares_surviving_replicas_in_full),
+		T(recovery_prefers_a_replica_that_was_not_rolled_back),
 		T(recovery_never_promotes_an_outdated_replica),
 	};
 
