@@ -2,6 +2,7 @@ kedge_program(kedged SOURCES
   address.c
   clock.c
   config.c
+  consensus.c
   fallocate.c
   folder.c
   founding.c
@@ -20,5 +21,6 @@ kedge_program(kedged SOURCES
   self.c
   slow.c
   started.c
+  witness.c
   LINK kedge_api PkgConfig::INIH)
 kedge_install_beside(kedged)

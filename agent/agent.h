@@ -84,6 +84,7 @@ struct agent {
 	bool clock_is_checked; /* most voters have agreed on the time since this node leads */
 	bool clock_is_wrong;   /* as last logged */
 	bool leading;          /* as last logged */
+	bool is_witness;       /* by its certificate; then only the parts that witness.c opens exist */
 	bool is_locked;        /* this process is the folder's agent */
 	bool stopping;
 	unsigned closing;
@@ -96,6 +97,19 @@ _Noreturn void agent_fatal(void *ctx, const char *why);
 
 /* Begin this process anew, from what is on the disk; the guests go on, as if it had crashed. */
 _Noreturn void agent_again(struct agent *agent);
+
+/* Call @turn once per iteration of the loop, until a signal stops the process. */
+void agent_open_handles(struct agent *agent, uv_check_cb turn);
+
+/* ---- consensus.c: the Raft log ---- */
+
+/* Check and open the log, and start Raft unless the node is quarantined. */
+int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- witness.c: kedged as a witness ---- */
+
+/* Returns the exit code. */
+int witness_run(struct agent *agent);
 
 /* ---- rooms.c: the parts, and what they ask of each other ---- */
 
@@ -113,6 +127,8 @@ int started_load(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 
 /* Make agent->net; it listens later. */
 int port_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+/* The same with other callbacks. Those for greetings and refusals are filled in. */
+int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e) KEDGE_MUST_CHECK;
 /* Log that somebody at @from was refused @what, unless that was just said of others there. */
 void port_refused(struct agent *agent, const char *from, const char *what);
 /* Once per turn: links follow the members in the store. */

@@ -293,12 +293,11 @@ static int set_direct(struct reading *r, const struct key *k, const char *value)
 	return 1;
 }
 
-/* A configuration that breaks the inequality of the takeover would break P2: it is refused here. */
+/* The profile is cluster state. A node starts with lan, and files of earlier releases may say so. */
 static int set_profile(struct reading *r, const struct key *k, const char *value)
 {
-	r->config->timing = timing_by_name(value);
-	if (!r->config->timing || !timing_is_safe(r->config->timing))
-		return refuse(r, k, value, "expected lan");
+	if (timing_by_name(value) != &timing_lan)
+		return refuse(r, k, value, "expected lan; to change the cluster's profile, run `kedge timing set`");
 	return 1;
 }
 
@@ -317,7 +316,7 @@ static const struct key keys[] = {
 	{"tls", "cert", set_path, FIELD(cert), "pki/node.crt", "Certificate of this node."},
 	{"tls", "key", set_path, FIELD(key), "pki/node.key", "Private key of this node."},
 	{"timing", "profile", set_profile, FIELD(timing), "lan",
-	 "Lease and election timeouts; must be the same on all nodes. The only profile is `lan`."},
+	 "Obsolete, and only `lan` is accepted. `kedge timing set` changes the profile of the whole cluster."},
 	{"hypervisor", "uri", set_text, FIELD(uri), "qemu:///embed?root=DIR/libvirt",
 	 "libvirt URI: the embedded driver, `qemu:///system` for libvirtd, or `none` to run no VMs."},
 	{"hypervisor", "accel", set_accel, FIELD(accel), "auto",

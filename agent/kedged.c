@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
-#include "agent/raft_log.h"
 #include "power/power.h"
 
 #include <errno.h>
@@ -219,20 +218,8 @@ static void part_closed_cb(void *ctx)
 	((struct agent *)ctx)->closing--;
 }
 
-static void signal_cb(uv_signal_t *handle, int number)
+static void close_rooms(struct agent *agent)
 {
-	struct agent *agent = handle->data;
-
-	if (agent->stopping)
-		_exit(EXIT_FATAL);
-	agent->stopping = true;
-	notify_say("STOPPING=1");
-	log_info("signal %d: stopping; VMs keep running until the lease expires", number);
-	uv_close((uv_handle_t *)&agent->check, NULL);
-	uv_close((uv_handle_t *)&agent->timer, NULL);
-	for (size_t i = 0; i < ARRAY_LEN(agent->signals); i++)
-		uv_close((uv_handle_t *)&agent->signals[i], NULL);
-	agent->closing = 2;
 	web_close(agent->api.web);
 	console_close(agent->console);
 	migrations_close(agent->api.migrations);
@@ -243,6 +230,25 @@ static void signal_cb(uv_signal_t *handle, int number)
 	metrics_close(agent->api.metrics);
 	images_close(agent->images);
 	volumes_close(agent->volumes);
+}
+
+static void signal_cb(uv_signal_t *handle, int number)
+{
+	struct agent *agent = handle->data;
+
+	if (agent->stopping)
+		_exit(EXIT_FATAL);
+	agent->stopping = true;
+	notify_say("STOPPING=1");
+	log_info("signal %d: stopping%s", number,
+		 agent->is_witness ? "" : "; VMs keep running until the lease expires");
+	uv_close((uv_handle_t *)&agent->check, NULL);
+	uv_close((uv_handle_t *)&agent->timer, NULL);
+	for (size_t i = 0; i < ARRAY_LEN(agent->signals); i++)
+		uv_close((uv_handle_t *)&agent->signals[i], NULL);
+	agent->closing = 2;
+	if (!agent->is_witness)
+		close_rooms(agent);
 	consensus_close(agent->consensus, part_closed_cb, agent);
 	net_close(agent->net, part_closed_cb, agent);
 }
@@ -326,67 +332,13 @@ static int open_store(struct agent *agent, struct err *e)
 	return 0;
 }
 
-static uint32_t speaks_cb(void *ctx, node_id_t to)
-{
-	return net_peer_level(((struct agent *)ctx)->net, to);
-}
-
-static uint64_t server_cb(void *ctx, node_id_t node)
-{
-	return self_server_of(ctx, node);
-}
-
-static int raft_send_cb(void *ctx, node_id_t to, const void *p, size_t n)
-{
-	return net_peer_send(((struct agent *)ctx)->net, to, p, n);
-}
-
-static int open_consensus(struct agent *agent, struct err *e)
-{
-	char dir[PATH_BYTES_MAX + 32], watermark[PATH_BYTES_MAX + 32];
-	struct consensus_config config = {.self = agent->config.id,
-					  .server = self_server(agent),
-					  .address = agent->config.listen,
-					  .timing = agent->config.timing,
-					  .store = agent->store,
-					  .dir = dir,
-					  .watermark = watermark,
-					  .is_cramped = reserve_is_needed(agent),
-					  .loop = &agent->loop};
-	const struct consensus_callbacks cb = {.ctx = agent,
-					       .send = raft_send_cb,
-					       .fatal = agent_fatal,
-					       .speaks = speaks_cb,
-					       .server = server_cb,
-					       .committed = agent_committed_cb};
-	int rc;
-
-	folder_path(agent, "raft", dir);
-	folder_path(agent, RAFT_LOG_WATERMARK, watermark);
-	rc = self_check_log(agent, &config, e);
-	if (rc == 0)
-		rc = consensus_open(&config, &cb, &agent->consensus, e);
-	if (rc < 0)
-		return rc;
-	rc = self_open_log(agent, e);
-	if (rc < 0 || self_is_out(agent))
-		return rc;
-	agent->founding = founding_is_due(agent) ? FOUNDING_DUE : FOUNDING_OVER;
-	if (agent->founding == FOUNDING_DUE) {
-		rc = consensus_bootstrap(agent->consensus, e);
-		if (rc < 0 && rc != -EEXIST) /* an earlier start came this far */
-			return rc;
-	}
-	return consensus_start(agent->consensus, e);
-}
-
-static void open_handles(struct agent *agent)
+void agent_open_handles(struct agent *agent, uv_check_cb turn)
 {
 	static const int numbers[] = {SIGTERM, SIGINT};
 
 	CHECK(uv_check_init(&agent->loop, &agent->check) == 0 && uv_timer_init(&agent->loop, &agent->timer) == 0);
 	agent->check.data = agent;
-	CHECK(uv_check_start(&agent->check, check_cb) == 0);
+	CHECK(uv_check_start(&agent->check, turn) == 0);
 	CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
 	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
 		CHECK(uv_signal_init(&agent->loop, &agent->signals[i]) == 0);
@@ -412,7 +364,7 @@ static int start(struct agent *agent, struct err *e)
 	if (rc == 0)
 		rc = open_store(agent, e);
 	if (rc == 0)
-		rc = open_consensus(agent, e);
+		rc = agent_open_consensus(agent, e);
 	if (rc == 0)
 		rc = port_open(agent, e);
 	if (rc == 0)
@@ -425,7 +377,7 @@ static int start(struct agent *agent, struct err *e)
 	agent->api.web = web_new(&agent->api, agent->ctl, agent->config.dir);
 	agent->alerts = alerts_new(&agent->api);
 	agent->api.notifier = notifier_new(&agent->api);
-	open_handles(agent);
+	agent_open_handles(agent, check_cb);
 	notify_say("READY=1");
 	log_info("kedged %s: node %s (%u) of cluster %s, listening on %s", version_own(), agent->config.name,
 		 agent->config.id, agent->config.cluster, agent->config.listen);
@@ -517,6 +469,8 @@ static int run(char **argv, const char *path, bool only_check)
 		return 0;
 	}
 	log_setup(agent.config.level, getenv("JOURNAL_STREAM") != NULL);
+	if (net_pki_is_witness(agent.config.cert))
+		return witness_run(&agent);
 	(void)setenv("UV_THREADPOOL_SIZE", WORKERS,
 		     0); /* before the first: long work must not keep short work waiting */
 	CHECK(uv_loop_init(&agent.loop) == 0);

@@ -8,7 +8,7 @@ void agent_metrics_open(struct agent *agent)
 					      .dir = agent->config.dir,
 					      .self = agent->config.id,
 					      .records_history = !agent->config.has_no_history,
-					      .timing = agent->config.timing,
+					      .timing = node_timing(agent->node),
 					      .settings = &agent->config.jobs,
 					      .store = agent->store,
 					      .consensus = agent->consensus,

@@ -218,9 +218,10 @@ void port_step(struct agent *agent)
 	while (refusals_due(&agent->refusals, now, line))
 		log_warning("%s", line);
 	store_cluster(agent->store, &cluster);
+	net_set_silent_max(agent->net, node_timing(agent->node)->silent_max);
+	cards_protect(agent->cards, rows, store_hosts(agent->store, rows, NODES_MAX)); /* they are VXLAN peers */
 	n = store_nodes(agent->store, rows, NODES_MAX);
 	recovery_step(agent, rows, n, cluster.node_max);
-	cards_protect(agent->cards, rows, n);
 	tell_networks(agent);
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		const struct store_node *row = at < n && rows[at].node == node ? &rows[at++] : NULL;
@@ -250,7 +251,7 @@ static bool http_cb(void *ctx, int fd, const char *host, const uint8_t *first, s
 	return web_accept(((struct agent *)ctx)->api.web, fd, host, first, n);
 }
 
-int port_open(struct agent *agent, struct err *e)
+int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e)
 {
 	char sock[PATH_BYTES_MAX + 32];
 	const struct config *c = &agent->config;
@@ -262,23 +263,29 @@ int port_open(struct agent *agent, struct err *e)
 					  .key = c->key,
 					  .ctl_sock = sock,
 					  .eager = self_is_out(agent)};
-	const struct net_callbacks cb = {.ctx = agent,
-					 .peer_frame = peer_frame_cb,
-					 .peer_up = peer_up_cb,
+
+	cb.ctx = agent;
+	cb.peer_up = peer_up_cb;
+	cb.peer_refusal = peer_refusal_cb;
+	cb.peer_hello = self_hello_cb;
+	cb.peer_judge = self_judge_cb;
+	cb.peer_refused = peer_refused_cb;
+	cb.refused = refused_cb;
+	cb.join_secret = join_secret_cb;
+	(void)snprintf(sock, sizeof sock, "%s/run/ctl.sock", c->dir);
+	return net_new(&agent->loop, &config, &cb, &agent->net, e);
+}
+
+int port_open(struct agent *agent, struct err *e)
+{
+	const struct net_callbacks cb = {.peer_frame = peer_frame_cb,
 					 .peer_down = peer_down_cb,
-					 .peer_refusal = peer_refusal_cb,
-					 .peer_hello = self_hello_cb,
-					 .peer_judge = self_judge_cb,
-					 .peer_refused = peer_refused_cb,
-					 .refused = refused_cb,
 					 .conn_open = conn_open_cb,
 					 .conn_data = conn_data_cb,
 					 .conn_closed = conn_closed_cb,
-					 .join_secret = join_secret_cb,
 					 .bulk = bulk_cb,
 					 .migration = migration_cb,
 					 .http = http_cb};
 
-	(void)snprintf(sock, sizeof sock, "%s/run/ctl.sock", c->dir);
-	return net_new(&agent->loop, &config, &cb, &agent->net, e);
+	return port_open_with(agent, cb, e);
 }

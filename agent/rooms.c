@@ -430,7 +430,7 @@ static struct api api_of(struct agent *agent)
 			    .name = agent->config.name,
 			    .listen = agent->config.listen,
 			    .cluster = agent->config.cluster,
-			    .timing = agent->config.timing,
+			    .timing = node_timing(agent->node),
 			    .way_back = agent->config.way_back,
 			    .ca_fingerprint = agent->ca_fingerprint,
 			    .ca_cert = &agent->ca_cert,

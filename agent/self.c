@@ -450,11 +450,14 @@ uint64_t self_server_of(const struct agent *agent, node_id_t node)
 void self_turn(struct agent *agent)
 {
 	struct own *s = agent->self;
+	uint32_t level = store_level(agent->store);
 	struct consensus_view raft;
 
 	consensus_view(agent->consensus, &raft);
-	if (!self_is_held(&s->self) && s->self.level != store_level(agent->store) && raft.leader) {
-		s->self.level = store_level(agent->store);
+	if (agent->is_witness && raft.applied > 0)
+		level = FEATURE_WITNESS;
+	if (!self_is_held(&s->self) && s->self.level != level && raft.leader) {
+		s->self.level = level;
 		s->self.changes++;
 	}
 	s->self.runs = node_instances(agent->node) > 0;
@@ -486,6 +489,8 @@ int self_check_log(struct agent *agent, const struct consensus_config *config, s
 	struct integrity found;
 	int rc = raft_log_check(agent, config, &agent->self->self, &found, e);
 
+	if (agent->is_witness) /* L47: it cannot read its log, so it must never restart the cluster */
+		agent->self->self.log_term = agent->self->self.log_index = 0;
 	if (rc < 0 || found.verdict == INTEGRITY_OK)
 		return rc;
 	rc = save_now(agent->self, e); /* before the repair removes the evidence */

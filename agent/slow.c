@@ -13,7 +13,7 @@ static const char *name_of(const struct agent *agent, node_id_t node, struct sto
 /* It is well again when it is clearly so: a link at the bound is not to be told of again and again. */
 static void look_at(struct agent *agent, node_id_t node)
 {
-	const struct timing *t = agent->config.timing;
+	const struct timing *t = node_timing(agent->node);
 	usec_t takes = net_peer_round_trip(agent->net, node), was = agent->slow[node];
 	struct store_node room;
 
@@ -22,7 +22,7 @@ static void look_at(struct agent *agent, node_id_t node)
 	agent->slow[node] = takes > t->round_trip || (was && takes > t->round_trip * 3 / 4) ? takes : 0;
 	if (agent->slow[node] && !was)
 		log_warning("the link with node %s is too slow: round-trip time is %llu ms, but timing profile %s "
-			    "allows %llu ms; lease renewals and elections may fail: use a link with lower latency",
+			    "allows %llu ms; lease renewals and elections may fail: see `kedge timing set --help`",
 			    name_of(agent, node, &room), (unsigned long long)(takes / USEC_PER_MS), t->profile,
 			    (unsigned long long)(t->round_trip / USEC_PER_MS));
 	else if (was && !agent->slow[node])

@@ -55,4 +55,5 @@ kedge_library(api SOURCES ${kinds}
   views_volume.c
   web.c
   web_gateway.c
+  witness.c
   LINK kedge_migration kedge_auth kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)

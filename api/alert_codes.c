@@ -27,7 +27,7 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.code = "node-down", .legacy_key = "down", .severity = ALERT_WARNING,
 		.cause = "The node is unreachable. The text includes the result of the last connection attempt; a "
 			 "timeout often indicates a firewall. TCP port 7443 must be open in at least one direction "
-			 "between each pair of nodes.",
+			 "between each pair of nodes, and from each node to a witness.",
 		.remedy = "power it on, or check the network and firewalls between the nodes; if it is lost "
 			  "permanently, run `kedge node remove NAME`",
 		.resolved = "is back online",
@@ -111,9 +111,9 @@ const struct alert_type alert_types[ALERT_CODES] = {
 	[ALERT_LINK_SLOW] = {
 		.code = "link-slow", .legacy_key = "slow", .severity = ALERT_WARNING,
 		.cause = "The round-trip time between two nodes exceeds the limit of the timing profile. Leases "
-			 "are renewed late, so VMs may freeze and leader elections may fail. The only profile is "
-			 "for nodes at one site.",
-		.remedy = "use a link with lower latency",
+			 "are renewed late, so VMs may freeze and leader elections may fail. A distant "
+			 "[witness](../guides/witness.md#timing-profiles) needs the profile `wan`.",
+		.remedy = "use a link with lower latency, or run `kedge timing set wan`",
 	},
 	[ALERT_LAN_UNAVAILABLE] = {
 		.code = "lan-unavailable", .legacy_key = "lan", .severity = ALERT_WARNING,

@@ -117,7 +117,7 @@ static int read_document(const struct msgpack_object *doc, const char *where, co
 static bool some_node_could_hold(struct api *api, const struct command_vm_put *v)
 {
 	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	size_t n = store_hosts(api->store, nodes, NODES_MAX);
 	for (size_t i = 0; i < n; i++) {
 		struct node_peer_status s;
 

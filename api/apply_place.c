@@ -33,7 +33,7 @@ static int refuse_place(struct api *api, struct apply_places *places, const stru
 			const char *why, struct err *e)
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	size_t n = store_hosts(api->store, nodes, NODES_MAX);
 	struct node_peer_status s;
 
 	for (size_t i = 0; i < n; i++) {
@@ -62,7 +62,7 @@ static size_t rank(struct api *api, const struct apply_places *places, uint64_t 
 		   node_id_t *ret, bool *ret_full)
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t n = store_nodes(api->store, nodes, NODES_MAX), count = 0;
+	size_t n = store_hosts(api->store, nodes, NODES_MAX), count = 0;
 	uint64_t weight[NODES_MAX];
 
 	for (size_t i = 0; i < n; i++) {
@@ -118,7 +118,7 @@ static bool put_named_first(struct api *api, const struct apply_places *places, 
 static bool grows_still(struct api *api, const struct wanted *w, size_t n)
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t all = store_nodes(api->store, nodes, NODES_MAX);
+	size_t all = store_hosts(api->store, nodes, NODES_MAX);
 
 	free(nodes);
 	return !w->has_replicas && n > 0 && n == all;

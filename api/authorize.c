@@ -30,11 +30,9 @@ const char *verb_name(enum verb verb)
 
 const char *role_name(enum net_role role)
 {
-	static const char *const names[] = {[NET_ROLE_NONE] = "none",
-					    [NET_ROLE_NODE] = "node",
-					    [NET_ROLE_ADMIN] = "admin",
-					    [NET_ROLE_OPERATOR] = "operator",
-					    [NET_ROLE_VIEWER] = "viewer"};
+	static const char *const names[] = {
+		[NET_ROLE_NONE] = "none",         [NET_ROLE_NODE] = "node",     [NET_ROLE_ADMIN] = "admin",
+		[NET_ROLE_OPERATOR] = "operator", [NET_ROLE_VIEWER] = "viewer", [NET_ROLE_WITNESS] = "witness"};
 
 	return (size_t)role < ARRAY_LEN(names) ? names[role] : "unknown";
 }

@@ -7,6 +7,7 @@
 #include "api/apply_spec.h"
 #include "api/list_cache.h"
 #include "api/views.h"
+#include "api/witness.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -397,6 +398,8 @@ static void look_for_node(struct request *r)
 		ctl_answer_now(r);
 	} else if (node == 0 || r->from) {
 		ctl_fail(r, PROTO_E_NOT_FOUND, "node not found (kedge node ls)");
+	} else if (witness_is(api, node)) {
+		ctl_fail(r, PROTO_E_CONFLICT, "the request does not apply to a witness, which only votes");
 	} else if (forward(r, node)) {
 		r->asked = node;
 		ctl_move(r, REQUEST_FORWARDED);

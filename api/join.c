@@ -71,7 +71,7 @@ static void sign_cb(uv_work_t *work)
 	struct api *api = j->ctl->api;
 	char name[32];
 
-	(void)snprintf(name, sizeof name, "node:%llu", (unsigned long long)j->node);
+	(void)snprintf(name, sizeof name, "%s:%llu", j->role, (unsigned long long)j->node);
 	j->rc = net_pki_sign(api->ca_key, api->ca_cert, &j->request, name, api->cluster, CERT_DAYS, &j->cert,
 			     &j->error);
 }

@@ -15,6 +15,7 @@
 #include "api/users.h"
 #include "api/views.h"
 #include "api/web.h"
+#include "api/witness.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -159,9 +160,8 @@ static int token_create(struct api *api, const struct msgpack_object *params, st
 	uint64_t seconds = get_number(params, "expires_sec", TOKEN_SECONDS_USUAL);
 	uint8_t secret[32];
 
-	if (unpack_key(params, "role") &&
-	    (!unpack_str(unpack_key(params, "role"), body.role, sizeof body.role) || strcmp(body.role, "node") != 0))
-		return err_set(e, PROTO_E_INVALID, "token: this release only supports the role node");
+	if (witness_token_role(api, params, body.role, c, e) < 0)
+		return e->code;
 	if (seconds < 1 || seconds > TOKEN_SECONDS_MAX)
 		return err_set(e, PROTO_E_INVALID, "token: the lifetime must be from 1 s to %d days",
 			       TOKEN_SECONDS_MAX / (24 * 3600));
@@ -251,9 +251,10 @@ static int volume_export(struct api *api, const struct msgpack_object *params, s
 
 	if (rc < 0)
 		return rc;
-	if (body.node == 0)
-		return err_set(e, PROTO_E_INVALID,
-			       "volume export: --node NODE is missing or names an unknown node (kedge node ls)");
+	if (body.node == 0 || witness_is(api, body.node))
+		return err_set(
+			e, PROTO_E_INVALID,
+			"volume export: --node NODE is missing, or names a witness or an unknown node (kedge node ls)");
 	if (!is_exported_on(api, body.volume, body.node))
 		change_add(c, &command_export_type, &body);
 	return 0;
@@ -507,6 +508,7 @@ static const struct method methods[] = {
 	METRICS_METHODS,
 	MEMBERS_METHODS,
 	POWER_METHODS,
+	TIMING_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,

@@ -40,7 +40,7 @@ static const char *check_place(const char *bridge, const char *uplink)
 static bool has_node(struct store *store, const char *name)
 {
 	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(store, nodes, NODES_MAX);
+	size_t n = store_hosts(store, nodes, NODES_MAX);
 
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(nodes[i].name, name) == 0)

@@ -95,7 +95,7 @@ const struct param params_events[] = {
 
 const struct param params_token[] = {
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds"},
-	{"role", PARAM_STRING, .help = "the role of the joining node"},
+	{"role", PARAM_STRING, .help = "node (the default) or witness"},
 	{"replace", PARAM_STRING, .help = "the dead node whose place the joining machine takes",
 	 .level = FEATURE_MEMBERS},
 	{0},

@@ -79,6 +79,10 @@ static void pack_node_problems(struct api *api, struct pack *p, const char *name
 			       (double)v->status.silent / (double)USEC_PER_SEC);
 		pack_str(p, text);
 	}
+	if (strcmp(v->role, "witness") == 0) {
+		pack_end(p);
+		return;
+	}
 	if (v->status.heard && v->status.info.draining) {
 		(void)snprintf(text, sizeof text, TROUBLE_DRAINING, name);
 		pack_str(p, text);
@@ -120,7 +124,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_u64(p, "cpus", v.status.info.cpus);
 	pack_kv_str(p, "accel", v.status.info.accel);
 	pack_kv_str(p, "version", v.status.info.version);
-	pack_kv_str(p, "guard", guard_of(&v.status));
+	pack_kv_str(p, "guard", store_node_is_witness(node) ? "none" : guard_of(&v.status));
 	pack_kv_bool(p, "engine", v.status.info.has_engine);
 	pack_kv_bool(p, "engine_unsound", v.status.info.engine_unsound);
 	pack_version(p, "agent_version", v.status.info.agent_version);
@@ -337,6 +341,7 @@ static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 	pack_kv_u64(p, "applied", store_applied(api->store));
 	pack_kv_u64(p, "hash", store_hash(api->store));
 	pack_kv_u64(p, "level", store_level(api->store));
+	pack_kv_str(p, "timing", api->timing->profile);
 	if (rises)
 		clock_format(rises, time, sizeof time);
 	pack_kv_str(p, "level_rises", rises ? time : NULL);

@@ -132,7 +132,7 @@ static int authenticate_certificate(struct web_gateway *g, struct message_bin de
 {
 	const struct known *k = der.n <= WEB_SECRET_BYTES_MAX ? verify(g, der) : NULL;
 
-	if (!k || k->identity.role == NET_ROLE_NODE || strcmp(k->identity.cluster, g->api->cluster) != 0 ||
+	if (!k || k->identity.node != 0 || strcmp(k->identity.cluster, g->api->cluster) != 0 ||
 	    clock_wall() > k->expires)
 		return err_set(
 			e, PROTO_E_DENIED,

@@ -47,10 +47,21 @@
  * the last one, and an election has two rounds. */
 #define LAN_ROUND_TRIP_MS (LAN_RENEW_MS - LAN_POLL_MS)
 
+/* profile wan: round trips of 500 ms with 5 % loss. TCP turns repeated loss into stalls of several seconds. */
+#define WAN_ELECTION_MS  3000
+#define WAN_HEARTBEAT_MS 250
+#define WAN_RENEW_MS     1000
+#define WAN_G_MS         1500
+#define WAN_BARRIER_MS   1000
+#define WAN_LEASE_MS     20000
+#define WAN_ELECT_MS     14000
+#define WAN_SILENT_MS    10000
+
 /* Smallest whole number of ms with TAKEOVER >= (LEASE + FREEZE_MAX) * (1 + d) / (1 - d) + 1, up to the next 10. */
 #define TIMING_TAKEOVER_MS(lease, freeze, ppm) \
 	((((lease) + (freeze)) * (1000000ULL + (ppm)) / (1000000ULL - (ppm)) + 2 + 9) / 10 * 10)
 #define LAN_TAKEOVER_MS TIMING_TAKEOVER_MS(LAN_LEASE_MS, LAN_FREEZE_MAX_MS, DRIFT_PPM)
+#define WAN_TAKEOVER_MS TIMING_TAKEOVER_MS(WAN_LEASE_MS, LAN_FREEZE_MAX_MS, DRIFT_PPM)
 
 #define TIMING_IS_SAFE(lease, freeze, takeover, ppm) \
 	(((takeover)-1) * (1000000ULL - (ppm)) >= ((lease) + (freeze)) * (1000000ULL + (ppm)))
@@ -64,25 +75,34 @@ _Static_assert(TIMING_BEARS_ELECTION(LAN_LEASE_MS, LAN_RENEW_MS, LAN_G_MS, LAN_E
 	       "lan: a usual election would freeze healthy nodes");
 _Static_assert(2 * LAN_ROUND_TRIP_MS <= LAN_ELECTION_MS, "lan: on a link that is fast enough nobody would be elected");
 _Static_assert(LAN_LEADER_MS + LAN_HEAR_MS <= LAN_TAKEOVER_MS, "lan: HEAR would make a usual failover slower");
+_Static_assert(TIMING_IS_SAFE(WAN_LEASE_MS, LAN_FREEZE_MAX_MS, WAN_TAKEOVER_MS, DRIFT_PPM), "wan: P2 would not hold");
+_Static_assert(TIMING_BEARS_ELECTION(WAN_LEASE_MS, WAN_RENEW_MS, WAN_G_MS, WAN_ELECT_MS, LAN_POLL_MS, WAN_HEARTBEAT_MS,
+				     WAN_BARRIER_MS),
+	       "wan: a usual election would freeze healthy nodes");
+_Static_assert(WAN_HEARTBEAT_MS < LAN_ELECTION_MS, "a node that has not applied wan yet would start elections");
 
 /* All in microseconds but the two that go to libraft, which are in its milliseconds. */
 struct timing {
 	const char *profile;
 	unsigned election_ms;
 	unsigned heartbeat_ms;
-	usec_t poll;        /* how often a change of raft's state is looked for */
-	usec_t renew;       /* a node asks for its lease this often */
-	usec_t lease;       /* counted from the sending of the request (L1) */
-	usec_t freeze_max;  /* the guard freezes within this after the deadline */
-	usec_t takeover;    /* the leader waits this long after the last grant (L8) */
-	usec_t hear;        /* a new leader takes nothing from a node that had no time yet to ask it: not for safety */
-	usec_t hear_outage; /* the same after so long without a majority that all nodes froze: a switch that reboots
-			     * shall cost a pause and no restart */
-	usec_t round_trip;  /* longer ones are said to be too slow: not for safety */
+	usec_t poll;         /* how often a change of raft's state is looked for */
+	usec_t renew;        /* a node asks for its lease this often */
+	usec_t lease;        /* counted from the sending of the request (L1) */
+	usec_t freeze_max;   /* the guard freezes within this after the deadline */
+	usec_t takeover;     /* the leader waits this long after the last grant (L8) */
+	usec_t hear;         /* a new leader takes nothing from a node that had no time yet to ask it: not for safety */
+	usec_t hear_outage;  /* the same after so long without a majority that all nodes froze: a switch that reboots
+			      * shall cost a pause and no restart */
+	usec_t round_trip;   /* longer ones are said to be too slow: not for safety */
+	usec_t round_every;  /* a round without a majority is followed by another after this */
+	usec_t fresh;        /* a node that had a grant within this is up, and can be given VMs */
+	usec_t silent_max;   /* a link is closed after this long without a byte */
+	bool rounds_overlap; /* a round may take longer than @renew (L49) */
 	unsigned drift_ppm;
 };
 
-extern const struct timing timing_lan;
+extern const struct timing timing_lan, timing_wan;
 
 /* [any] True if @t keeps P2: takeover >= (lease + freeze_max) * (1+d)/(1-d) + 1 ms. */
 bool timing_is_safe(const struct timing *t);

@@ -114,13 +114,17 @@ int command_token(const struct args *args, struct err *e)
 	if (args->expires && (!duration_parse(args->expires, &seconds) || seconds == 0))
 		return err_set(e, PROTO_E_INVALID,
 			       "--expires: invalid duration '%.40s': use a value such as 30m, 1h or 2d", args->expires);
+	if (witness_check_address(args, e) < 0)
+		return e->code;
 	ask_begin(&p, &params);
 	pack_kv_u64(&p, "expires_sec", seconds);
 	pack_kv_str(&p, "role", args->role ? args->role : "node");
 	if (args->replace)
 		pack_kv_str(&p, "replace", args->replace);
 	rc = ask_change(args, "token.create", &p, &answer, e);
-	if (rc == 0 && args->json)
+	if (rc == 0 && args->address)
+		rc = witness_invite(args, answer.result, seconds, e);
+	else if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("%s\n", text_of(answer.result, "token", token, sizeof token));

@@ -25,6 +25,7 @@ struct args {
 	const char *to, *deadline, *replace;
 	bool no_wait, cancel;
 	bool all, keep_on;
+	const char *address; /* of a witness */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */
@@ -236,6 +237,19 @@ int command_context_rm(const struct args *args, struct err *e);
 int command_version(const struct args *args, struct err *e);
 int command_completion(const struct args *args, struct err *e);
 int command_manual(const struct args *args, struct err *e);
+
+/* witness.c */
+#define TOKEN_PREFIX         "kedge-join:"
+#define TOKEN_PREFIX_RELAYED "kedge-witness:" /* the address is the witness's own, and the nodes cannot be dialled */
+int command_timing_show(const struct args *args, struct err *e);
+int command_timing_set(const struct args *args, struct err *e);
+/* Check --address before a token is created. */
+int witness_check_address(const struct args *args, struct err *e);
+/* Print the token in @created for the witness at --address, and relay its join for at most @seconds. */
+int witness_invite(const struct args *args, const struct msgpack_object *created, uint64_t seconds, struct err *e);
+/* Is @status the response of a witness? */
+bool witness_answered(const struct msgpack_object *status);
+void witness_print_status(const struct msgpack_object *status);
 
 /* node_files.c: the files of a node, by init and join. */
 struct node_files {

@@ -16,11 +16,15 @@ const struct command fixed_commands[] = {
 	 "yourself.\n"
 	 "  kedge init --dir /srv/n1 --name n1 --listen 10.0.0.1:7443",
 	 "--dir --name --listen --zone --cluster", 0, command_init},
-	{"token", "[--expires 1h] [--role node] [--replace NODE]", "print a token for adding one node",
+	{"token", "[--expires 1h] [--role node|witness] [--address IP:PORT] [--replace NODE]",
+	 "print a token for adding one node",
 	 "The token can be used once. Treat it like a password.\n"
 	 "With --replace, the machine that joins takes the name and the replicas of a dead node, which is\n"
-	 "removed at that moment. The checks of kedge node remove apply.",
-	 "--expires --role --replace", 0, command_token},
+	 "removed at that moment. The checks of kedge node remove apply.\n"
+	 "A witness only votes. If it cannot connect to the nodes, specify the address at which they reach\n"
+	 "it. The command then keeps running, and connects to the witness when you run kedge join there.\n"
+	 "  kedge token --role witness --address 203.0.113.5:7443",
+	 "--expires --role --address --replace", 0, command_token},
 	{"join", "[--dir DIR] [--name NODE] [--listen HOST:PORT] [--zone Z] TOKEN|-", "join this machine to a cluster",
 	 "The name, address and data directory have the same defaults as for kedge init.\n"
 	 "  ssh n1 kedge token | kedge join -\n"
@@ -31,6 +35,11 @@ const struct command fixed_commands[] = {
 	 "permanently, and its VMs start elsewhere: if it is in fact running, they run TWICE. The command\n"
 	 "lists what may be lost and prompts; --dry-run only lists it. Refused while there is a quorum.",
 	 "--dry-run --yes", 0, command_recover},
+	{"timing show", "", "show the cluster's timing profile", "", "--stale", 0, command_timing_show},
+	{"timing set", "lan|wan", "change the cluster's timing profile",
+	 "lan allows round trips of 150 ms, and fails over after 2.4 s. wan allows round trips of 950 ms\n"
+	 "and packet loss, for a distant witness, and fails over after 20.4 s. VMs keep running.",
+	 "", 1, command_timing_set},
 	{"status", "[--check] [--stale]", "show the cluster's health, capacity and alerts",
 	 "Responds within two seconds. Without a quorum it shows the node's local state.\n"
 	 "--check is for monitoring: it prints only the alerts and exits with 0 (OK), 1 (warning), 2\n"

@@ -25,7 +25,7 @@ const char help_conventions[] =
 static const struct {
 	const char *title, *first_words;
 } sections[] = {
-	{"Cluster", " init token join recover status events job notify notification "},
+	{"Cluster", " init token join recover timing status events job notify notification "},
 	{"Monitoring", " top history failovers metrics metrics-target "},
 	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define JOIN_MAX_TIME   (30 * USEC_PER_SEC)
+#define RELAY_WAIT      (120 * USEC_PER_SEC)
 #define PEM_BYTES_MAX   16384
 #define TOKEN_BYTES_MAX 512
 
@@ -17,6 +18,7 @@ struct token {
 	char id[40];
 	uint8_t secret[32];
 	char fingerprint[65];
+	bool is_relayed; /* @address is this machine's, and `kedge token` connects to it */
 };
 
 static bool parse_hex(const char *hex, uint8_t *ret, size_t n)
@@ -45,7 +47,8 @@ static char *last_part(char *text)
 /* kedge-join:ADDRESS:ID:SECRET:FINGERPRINT */
 static bool parse_token(const char *text, struct token *ret)
 {
-	static const char prefix[] = "kedge-join:";
+	bool is_relayed = strncmp(text, TOKEN_PREFIX_RELAYED, strlen(TOKEN_PREFIX_RELAYED)) == 0;
+	const char *prefix = is_relayed ? TOKEN_PREFIX_RELAYED : TOKEN_PREFIX;
 	uint8_t ignored[32];
 	char copy[TOKEN_BYTES_MAX];
 	const char *part;
@@ -67,6 +70,7 @@ static bool parse_token(const char *text, struct token *ret)
 	if (strlen(copy) >= sizeof ret->address || net_address_check(copy, NULL) < 0)
 		return false;
 	memcpy(ret->address, copy, strlen(copy) + 1);
+	ret->is_relayed = is_relayed;
 	return true;
 }
 
@@ -141,7 +145,7 @@ static int ask(struct joining *j, const struct args *args, struct net_client *cl
 
 	pack_map(&p);
 	pack_kv_str(&p, "name", args->name);
-	pack_kv_str(&p, "address", args->listen);
+	pack_kv_str(&p, "address", token->is_relayed ? token->address : args->listen);
 	pack_kv_str(&p, "zone", args->zone ? args->zone : "");
 	pack_kv_str(&p, "ca", token->fingerprint);
 	pack_kv_u64(&p, "level", CLUSTER_LEVEL);
@@ -156,6 +160,17 @@ static int ask(struct joining *j, const struct args *args, struct net_client *cl
 	return rc;
 }
 
+static int wait_for_relay(const struct args *args, const struct token *token, struct net_client **ret, struct err *e)
+{
+	int rc;
+
+	(void)fprintf(stderr, "Waiting on %s for `kedge token` to connect ...\n", args->listen);
+	rc = net_client_join_relayed(args->listen, token->id, token->secret, deadline_or(RELAY_WAIT), ret, e);
+	if (rc == -ETIMEDOUT)
+		(void)err_wrap(e, rc, "keep `kedge token` running, and allow connections to %s", token->address);
+	return rc;
+}
+
 static int join(struct joining *j, const struct args *args, const struct token *token, struct err *e)
 {
 	struct net_client *client = NULL;
@@ -165,8 +180,9 @@ static int join(struct joining *j, const struct args *args, const struct token *
 	if (rc < 0)
 		return PROTO_E_INTERNAL;
 	host_of(args->listen, host);
-	rc = net_client_join(token->address, host, token->id, token->secret, deadline_request(JOIN_MAX_TIME), &client,
-			     e);
+	rc = token->is_relayed ? wait_for_relay(args, token, &client, e)
+			       : net_client_join(token->address, host, token->id, token->secret,
+						 deadline_request(JOIN_MAX_TIME), &client, e);
 	if (rc == -EPROTO || rc == -ECONNRESET)
 		return err_wrap(e, PROTO_E_DENIED,
 				"%s rejected the token: unknown, used or expired (create a new one: kedge token)",
@@ -184,6 +200,10 @@ static void print_running(const struct args *args, const struct rpc_answer *stat
 {
 	char host[ADDRESS_BYTES_MAX], may_fail[400];
 
+	if (witness_answered(status->result)) {
+		witness_print_status(status->result);
+		return;
+	}
 	host_of(args->listen, host);
 	(void)printf("%s (%s) has joined. %zu nodes. %s\n", args->name, host,
 		     unpack_count(unpack_key(status->result, "nodes")),

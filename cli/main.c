@@ -38,6 +38,7 @@ static const struct option_slot options[] = {
 	VALUE("--expires", expires),
 	VALUE("--role", role),
 	VALUE("--replace", replace),
+	VALUE("--address", address),
 	VALUE("--limit", limit),
 	FLAG("--stale", stale),
 	FLAG("--dry-run", dry_run),

@@ -40,6 +40,8 @@ static bool is_up(const struct msgpack_object *status, const char *name)
 	const struct msgpack_object *nodes = unpack_key(status, "nodes");
 	char text[NAME_BYTES_MAX];
 
+	if (witness_answered(status))
+		return flag_of(status, "quorum");
 	for (size_t i = 0; flag_of(status, "quorum") && i < unpack_count(nodes); i++) {
 		const struct msgpack_object *node = unpack_at(nodes, i);
 

@@ -258,7 +258,7 @@ int command_status(const struct args *args, struct err *e)
 	} else if (args->check) {
 		rc = check(answer.result, args->json);
 	} else if (rc > 0) {
-		print_status(answer.result);
+		(witness_answered(answer.result) ? witness_print_status : print_status)(answer.result);
 		rc = 0;
 	}
 	rpc_free(&answer);

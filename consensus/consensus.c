@@ -10,6 +10,8 @@
 
 #define SNAPSHOT_THRESHOLD 8192
 #define SNAPSHOT_TRAILING  4096
+#define WITNESS_THRESHOLD  2048
+#define WITNESS_TRAILING   16
 #define CAPACITY_MIN_KIB   512 /* of empty log files at most voters. libraft wants more than a cramped node has */
 #define INFLIGHT_ENTRIES   512
 
@@ -98,6 +100,8 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	c->cb = *cb;
 	c->store = config->store;
 	c->self = config->self;
+	c->is_witness = config->is_witness;
+	c->has_cipher = config->ca_key && net_cipher_init(config->ca_key, &c->cipher) == 0;
 	c->io = io;
 	c->io_closed = closed;
 	c->io_load = io->load;
@@ -123,19 +127,28 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	io->send = links_send;
 	watch_writes(c);
 	raft_set_pre_vote(&c->raft, true);
-	raft_set_election_timeout(&c->raft, config->timing->election_ms);
-	raft_set_heartbeat_timeout(&c->raft, config->timing->heartbeat_ms);
+	consensus_set_timing(c, config->timing);
 	raft_set_max_inflight_entries(&c->raft, INFLIGHT_ENTRIES);
-	consensus_set_snapshot_threshold(c, SNAPSHOT_THRESHOLD, SNAPSHOT_TRAILING);
+	consensus_set_snapshot_threshold(c, c->is_witness ? WITNESS_THRESHOLD : SNAPSHOT_THRESHOLD,
+					 c->is_witness ? WITNESS_TRAILING : SNAPSHOT_TRAILING);
 	raft_set_capacity_threshold(&c->raft, CAPACITY_MIN_KIB);
 	*ret = c;
 	return 0;
+}
+
+void consensus_set_timing(struct consensus *c, const struct timing *timing)
+{
+	raft_set_election_timeout(&c->raft, timing->election_ms);
+	raft_set_heartbeat_timeout(&c->raft, timing->heartbeat_ms);
 }
 
 void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, unsigned trailing)
 {
 	raft_set_snapshot_threshold(&c->raft, entries);
 	raft_set_snapshot_trailing(&c->raft, trailing);
+	c->compaction.entries_max = entries;
+	if (c->is_witness)
+		witness_reset(c);
 }
 
 static void only_self(struct consensus *c, struct raft_configuration *ret)
@@ -306,6 +319,8 @@ void consensus_step(struct consensus *c)
 	links_step(c);
 	store_commit(c->store);
 	proposals_step(c);
+	if (c->is_witness)
+		witness_step(c);
 	links_step(c);
 }
 
@@ -360,7 +375,7 @@ void consensus_view(struct consensus *c, struct consensus_view *ret)
 	raft_leader(&c->raft, &leader, &address);
 	ret->term = raft_current_term(&c->raft);
 	ret->is_leader = raft_state(&c->raft) == RAFT_LEADER;
-	ret->leader = leader ? server_node(leader) : 0;
+	ret->leader = leader && !witness_at(c, server_node(leader)) ? server_node(leader) : 0;
 	ret->last_index = raft_last_index(&c->raft);
 	ret->commit = raft_commit_index(&c->raft);
 	ret->applied = raft_last_applied(&c->raft);
@@ -378,6 +393,9 @@ static void closed(struct raft *raft)
 	CHECK(c->proposals == NULL);
 	c->io_closed(c->io);
 	c->close_cb(c->close_ctx);
+	buf_free(&c->compaction.image);
+	buf_free(&c->compaction.tail);
+	buf_free(&c->offer.image);
 	free(c);
 }
 

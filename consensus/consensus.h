@@ -26,6 +26,8 @@ struct consensus_config {
 	const char *watermark; /* path of the log's watermark; NULL: none is kept */
 	bool is_cramped;       /* its disk is nearly full: the log gets small files */
 	struct uv_loop_s *loop;
+	bool is_witness;          /* it stores encrypted commands and snapshots, and applies nothing (L44) */
+	const struct buf *ca_key; /* from which their key is derived; without it, nothing is sent to a witness */
 };
 
 struct consensus_callbacks {
@@ -39,6 +41,8 @@ struct consensus_callbacks {
 	uint32_t (*speaks)(void *ctx, node_id_t to);
 	/* The server at the other end of the link; NULL: everybody's first one. */
 	uint64_t (*server)(void *ctx, node_id_t node);
+	/* Is a witness at the other end of the link? NULL: never. */
+	bool (*is_witness)(void *ctx, node_id_t node);
 	/* An entry that this node proposed was applied after @latency. May be NULL. */
 	void (*committed)(void *ctx, usec_t latency);
 };
@@ -56,7 +60,7 @@ struct consensus_member {
 struct consensus_view {
 	uint64_t term;
 	bool is_leader;
-	node_id_t leader;    /* 0: unknown */
+	node_id_t leader;    /* 0: unknown, or a witness that is handing over */
 	uint64_t last_index; /* uncommitted entries included */
 	uint64_t commit;
 	uint64_t applied;
@@ -120,6 +124,9 @@ bool consensus_transfer(struct consensus *c, uint64_t server);
 
 /* As leader, start to make the member @node a voter or a standby. False: that is not possible now. */
 bool consensus_set_voter(struct consensus *c, node_id_t node, bool votes);
+
+/* Use the election and heartbeat timeouts of @timing from now on. */
+void consensus_set_timing(struct consensus *c, const struct timing *timing);
 
 /* Take a snapshot of the state now; for tests. */
 void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, unsigned trailing);

@@ -77,7 +77,7 @@ int consensus_open(const struct consensus_config *config, const struct consensus
 	}
 	if (config->watermark)
 		watermark_attach(d, config, cb);
-	if (config->is_cramped)
+	if (config->is_cramped || config->is_witness) /* a segment is read into memory as a whole */
 		raft_uv_set_segment_size(&d->io, CRAMPED_SEGMENT_BYTES);
 	rv = consensus_open_on(config, cb, &d->io, disk_closed, ret, e);
 	if (rv < 0)

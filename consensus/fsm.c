@@ -26,6 +26,11 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 	bool is_new = index > store_applied(c->store);
 	struct store_result r;
 
+	*result = NULL;
+	if (c->is_witness) {
+		witness_apply(c, buf);
+		return 0;
+	}
 	if (store_apply(c->store, index, buf->base, buf->len, &r) < 0) {
 		char what[40];
 
@@ -37,7 +42,6 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 			CHECK(is_new);
 			p->result = r;
 		}
-	*result = NULL;
 	return 0;
 }
 
@@ -53,13 +57,15 @@ static bool members_are_behind(const struct consensus *c)
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	struct consensus *c = fsm->data;
-	struct raft_buffer *b;
+	struct raft_buffer *b, image;
 
-	if (members_are_behind(c))
+	if (members_are_behind(c) || (c->is_witness && !witness_snapshot(c, &image)))
 		return RAFT_BUSY;
+	if (!c->is_witness)
+		store_snapshot(c->store, &image.base, &image.len);
 	b = raft_malloc(sizeof *b);
 	CHECK(b != NULL && !c->snapshotting);
-	store_snapshot(c->store, &b->base, &b->len);
+	*b = image;
 	c->snapshotting = true;
 	*bufs = b;
 	*n_bufs = 1;
@@ -104,6 +110,13 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 	return 0;
 }
 
+static int fsm_restore_witness(struct raft_fsm *fsm, struct raft_buffer *buf)
+{
+	witness_reset(fsm->data);
+	raft_free(buf->base);
+	return 0;
+}
+
 void fsm_init(struct consensus *c)
 {
 	c->fsm = (struct raft_fsm){
@@ -111,7 +124,7 @@ void fsm_init(struct consensus *c)
 		.data = c,
 		.apply = fsm_apply,
 		.snapshot = fsm_snapshot,
-		.restore = fsm_restore,
+		.restore = c->is_witness ? fsm_restore_witness : fsm_restore,
 		.snapshot_finalize = fsm_snapshot_finalize,
 	};
 }

@@ -212,7 +212,8 @@ int integrity_check(const struct consensus_config *config, bool had_entries, str
 	found.term = log.term;
 	if (rv == 0) {
 		found = watermark_of(config->server, &log);
-		reason = is_readable(log.snapshot) ? NULL : "the snapshot is unreadable";
+		/* A witness's snapshot is encrypted. The watermark has its checksum. */
+		reason = config->is_witness || is_readable(log.snapshot) ? NULL : "the snapshot is unreadable";
 		content_free(&log);
 	}
 	if (!mark.server)

@@ -42,6 +42,17 @@ struct bulk {
 	raft_io_send_cb cb;
 };
 
+/* A witness replaces its log with an image of the state that it fetches from the leader (L48). */
+struct compaction {
+	unsigned entries_max;
+	uint64_t entries, bytes; /* of the commands since the last snapshot */
+	uint64_t after;          /* the image must include this index; 0: none is wanted */
+	struct buf tail;         /* the commands applied since then */
+	struct buf image;        /* as far as it has arrived */
+	uint64_t tag, total;     /* name and size of that image */
+	uint64_t ask_at;         /* libraft's time in ms */
+};
+
 struct consensus {
 	struct raft raft;
 	struct raft_fsm fsm;
@@ -79,6 +90,15 @@ struct consensus {
 		struct buf frame;
 	} held; /* an InstallSnapshot that came meanwhile */
 
+	bool is_witness, has_cipher;
+	struct net_cipher cipher;
+	struct compaction compaction;
+	raft_time campaign_from; /* a witness requests no votes before */
+	struct {
+		struct buf image;
+		uint64_t tag, not_before;
+	} offer; /* what the witness is fetching from this node */
+
 	struct raft_change change;
 	struct raft_transfer transfer;
 	void (*close_cb)(void *ctx);
@@ -100,6 +120,35 @@ bool wire_is_snapshot(const uint8_t *p, size_t n);
 int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message, raft_io_send_cb cb);
 void links_step(struct consensus *c);
 void links_free(struct consensus *c);
+
+/* encrypted.c: a box is an encrypted command or image. A witness's snapshot is the box of an image, followed by the
+ * boxes of later commands. */
+#define BOX_HEAD_BYTES 20
+#define BOX_OVERHEAD   (BOX_HEAD_BYTES + NET_CIPHER_OVERHEAD)
+void encrypted_image(const struct consensus *c, const void *p, size_t n, uint64_t applied, struct buf *ret);
+/* The index of the box at @p, unverified. */
+uint64_t encrypted_index(const uint8_t *p);
+/* As wire_encode(), for a witness. */
+size_t encrypted_encode(const struct consensus *c, const struct raft_message *message, struct buf *ret,
+			size_t *ret_ends, size_t max);
+/* Decrypt a decoded message from a witness in place. False: it is not authentic, and was freed. */
+bool encrypted_open(struct consensus *c, struct raft_message *m);
+
+/* witness.c */
+bool witness_at(const struct consensus *c, node_id_t node);
+/* On a witness: note what it receives, and drop its requests for votes while a node can win. */
+void witness_received(struct consensus *c, const struct raft_message *m);
+bool witness_holds_back(const struct consensus *c, const struct raft_message *m);
+/* On a witness that has sent @m to @to: hand the leadership over if possible. */
+void witness_sent(struct consensus *c, node_id_t to, const struct raft_message *m);
+void witness_apply(struct consensus *c, const struct raft_buffer *box);
+/* False: no image is ready. */
+bool witness_snapshot(struct consensus *c, struct raft_buffer *ret);
+/* Forget the image and the commands since the last snapshot. */
+void witness_reset(struct consensus *c);
+void witness_step(struct consensus *c);
+/* False: the frame is not part of an image's transfer. */
+bool witness_receive(struct consensus *c, node_id_t from, const uint8_t *p, size_t n);
 
 /* watch.c: a failed write of the log or of a snapshot ends the process. */
 void watch_writes(struct consensus *c);

@@ -38,6 +38,8 @@ struct lease_holder {
 	uint64_t session; /* of the last request */
 	uint64_t num;
 	uint64_t round; /* the first round begun after the request */
+	/* The oldest waiting request of the session; 0: none. Rounds may take longer than the time between requests. */
+	uint64_t older_num, older_round;
 };
 
 struct lease_leader {
@@ -51,6 +53,8 @@ struct lease_leader {
 	bool ages_known;
 	uint64_t round;
 	usec_t round_at;
+	uint64_t probe; /* the oldest round that may still raise @touched, and when it began */
+	usec_t probe_at;
 	uint64_t read_round;            /* the first round begun after the last linearizable read was asked for */
 	uint64_t ponged[NODES_MAX + 1]; /* highest round that the voter answered */
 	bool aged[NODES_MAX + 1];

@@ -4,8 +4,6 @@
 
 #include <string.h>
 
-#define ROUND_EVERY (20 * USEC_PER_MS) /* a round that got no majority is followed by another after this */
-
 bool lease_majority(const struct consensus_view *raft, bool (*has)(const void *ctx, node_id_t node), const void *ctx)
 {
 	unsigned now = 0, now_has = 0, old = 0, old_has = 0;
@@ -100,6 +98,12 @@ void lease_leader_req(struct lease_leader *l, node_id_t from, const struct peer_
 	if (!l->leading)
 		return;
 	h = &l->holders[from];
+	if (h->session != req->session) {
+		h->older_num = 0;
+	} else if (h->waiting && h->older_num == 0 && l->timing->rounds_overlap) {
+		h->older_num = h->num;
+		h->older_round = h->round;
+	}
 	h->session = req->session;
 	h->num = req->num;
 	h->waiting = true;
@@ -191,19 +195,31 @@ static void touch(struct lease_leader *l, usec_t at)
 	l->touched = at;
 }
 
+/* On a slow link, the latest round may never be answered before the next one begins. */
+static void touch_step(struct lease_leader *l, const struct consensus_view *raft, node_id_t me)
+{
+	if (l->round_at > l->touched && majority_reached(l, raft, me, l->round))
+		touch(l, l->round_at);
+	else if (l->timing->rounds_overlap && l->probe_at > l->touched && majority_reached(l, raft, me, l->probe))
+		touch(l, l->probe_at);
+	if (l->probe_at <= l->touched) {
+		l->probe = l->round;
+		l->probe_at = l->round_at;
+	}
+}
+
 bool lease_leader_round(struct lease_leader *l, const struct consensus_view *raft, node_id_t me, usec_t now,
 			struct peer_lease_round *ret)
 {
-	bool wanted;
+	bool wanted, is_old = now - l->round_at >= l->timing->round_every;
 
 	if (!still_leads(l, raft))
 		return false;
-	if (l->round_at > l->touched && majority_reached(l, raft, me, l->round))
-		touch(l, l->round_at);
+	touch_step(l, raft, me);
 	wanted = l->read_round > l->round || now - l->round_at >= 2 * l->timing->renew;
 	for (size_t n = 1; n <= NODES_MAX; n++)
-		wanted |= l->holders[n].waiting && (l->holders[n].round > l->round || now - l->round_at >= ROUND_EVERY);
-	if (!wanted || (now - l->round_at < ROUND_EVERY && l->round && !majority_reached(l, raft, me, l->round)))
+		wanted |= l->holders[n].waiting && (l->holders[n].round > l->round || is_old);
+	if (!wanted || (!is_old && l->round && !majority_reached(l, raft, me, l->round)))
 		return false;
 	l->round++;
 	l->round_at = now;
@@ -228,16 +244,22 @@ bool lease_leader_grant(struct lease_leader *l, const struct consensus_view *raf
 		return false;
 	for (node_id_t n = 1; n <= NODES_MAX; n++) {
 		struct lease_holder *h = &l->holders[n];
+		uint64_t num = h->num;
 
-		if (!may_grant(l, raft, me, n))
+		if (may_grant(l, raft, me, n))
+			h->waiting = false;
+		else if (h->older_num && h->older_round <= l->round && majority_reached(l, raft, me, h->older_round))
+			num = h->older_num;
+		else
 			continue;
-		h->waiting = false;
+		h->older_num = 0;
 		*ret_to = n;
 		*ret = (struct peer_lease_grant){
 			.term = l->term,
 			.session = h->session,
-			.num = h->num,
+			.num = num,
 			.index = PLANTED(idxcommit) ? raft->commit : raft->last_index, /* L6 */
+			.lease = l->timing->lease,                                     /* L40 */
 		};
 		return true;
 	}

@@ -35,7 +35,8 @@ bool lease_node_grant(struct lease_node *n, const struct peer_lease_grant *grant
 		return false;
 	if (n->accepted && (grant->num <= n->accepted_num || grant->term < n->term)) /* L3 */
 		return false;
-	deadline = (PLANTED(fromreceipt) ? now : n->sent[slot].at) + n->timing->lease; /* L1 */
+	deadline = (PLANTED(fromreceipt) ? now : n->sent[slot].at); /* L1 */
+	deadline += grant->lease ? grant->lease : timing_lan.lease; /* L40 */
 	if (deadline <= now)
 		return false; /* L3: a late grant is a lost grant */
 	n->accepted = true;

@@ -11,6 +11,7 @@
 
 _Static_assert(ENTRY_BYTES_MAX + 1024 <= RAFT_FRAME_BYTES * 3 / 2 && RAFT_FRAME_BYTES * 3 / 2 <= FRAME_BYTES_MAX,
 	       "an append with the largest entry is one frame");
+_Static_assert(PEER_RAFT_FIRST + 16 == PEER_RAFT_LAST, "pieces pass a witness's links");
 _Static_assert(APPLY_BYTES_MAX + 4096 <= ENTRY_BYTES_MAX, "the largest apply is one entry");
 
 /* A piece of a big frame. */
@@ -113,6 +114,13 @@ static uint64_t server_at(const struct consensus *c, node_id_t node)
 	return c->cb.server ? c->cb.server(c->cb.ctx, node) : node;
 }
 
+static bool is_withheld(struct consensus *c, node_id_t to, const struct raft_message *m)
+{
+	if (c->is_witness ? witness_holds_back(c, m) : is_too_new(c, to, m))
+		return true;
+	return server_at(c, to) != m->server_id || (witness_at(c, to) && !c->has_cipher);
+}
+
 int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message, raft_io_send_cb cb)
 {
 	struct raft *raft = io->data;
@@ -124,14 +132,15 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 	int rc = 0;
 
 	CHECK(to >= 1 && to <= NODES_MAX);
-	if (is_too_new(c, to, message) || server_at(c, to) != message->server_id) {
+	if (is_withheld(c, to, message)) {
 		sent_add(c, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
 	tell_true_term(raft, &told);
 	tell_committed(raft, &told);
 	tell_snapshot_term(c, &told);
-	n = wire_encode(&told, &frames, ends, PARTS_MAX);
+	n = witness_at(c, to) ? encrypted_encode(c, &told, &frames, ends, PARTS_MAX)
+			      : wire_encode(&told, &frames, ends, PARTS_MAX);
 	if (n == 1 && frames.len > RAFT_FRAME_BYTES * 3 / 2) {
 		bulk_start(c, to, &frames, req, cb);
 		return 0;
@@ -139,6 +148,8 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 	for (size_t i = 0; i < n && rc == 0; from = ends[i++])
 		rc = c->cb.send(c->cb.ctx, to, frames.data + from, ends[i] - from);
 	buf_free(&frames);
+	if (c->is_witness)
+		witness_sent(c, to, message);
 	/* A failed send makes raft probe the peer anew: back-pressure, and the way after a lost link. */
 	sent_add(c, req, cb, rc == 0 ? 0 : RAFT_NOCONNECTION);
 	return 0;
@@ -186,7 +197,9 @@ static void deliver(void *ctx, struct raft_message *m)
 {
 	struct consensus *c = ctx;
 
-	if (!is_late_vote(c, m))
+	if (c->is_witness)
+		witness_received(c, m);
+	if (!is_late_vote(c, m) && (!witness_at(c, server_node(m->server_id)) || encrypted_open(c, m)))
 		c->recv(c->io, m);
 }
 
@@ -252,6 +265,8 @@ int consensus_receive(struct consensus *c, node_id_t from, const uint8_t *p, siz
 	CHECK(from >= 1 && from <= NODES_MAX);
 	if (!c->recv)
 		return 0; /* not started yet: as if lost */
+	if (witness_receive(c, from, p, n))
+		return 0;
 	if (message_id(p, n, &id) == 0 && id == WIRE_PIECE)
 		return receive_piece(c, from, p, n);
 	return receive_whole(c, from, p, n);
@@ -263,6 +278,8 @@ void consensus_link_down(struct consensus *c, node_id_t node)
 	if (c->out[node].bytes.len)
 		bulk_end(c, &c->out[node], RAFT_NOCONNECTION);
 	buf_free(&c->in[node].bytes);
+	if (witness_at(c, node))
+		buf_free(&c->offer.image);
 }
 
 static void deliver_held(struct consensus *c)

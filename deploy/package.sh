@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 # Builds the Debian package for the release that it runs on, and prints the path of the package.
-# The client-only package, kedge-client_VERSION_amd64.deb, is written to the same directory.
+# The packages kedge-client and kedge-witness are written to the same directory.
 #
 # usage: deploy/package.sh [--out DIR] [--next] [--built BUILD]      DIR defaults to build/packages
 #
@@ -75,7 +75,7 @@ package() { # VERSION: one that is built here already gives its objects to the n
 		tail -n 40 "$out/build.log" >&2
 		die "the build failed (full log: $out/build.log)"
 	fi
-	mv "$work"/kedge-client_*.deb "$out/"
+	mv "$work"/kedge-client_*.deb "$work"/kedge-witness_*.deb "$out/"
 	for package in "$work"/*.deb; do
 		mv "$package" "$out/"
 		echo "$out/$(basename "$package")"

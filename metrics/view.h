@@ -11,7 +11,7 @@ struct metrics;
 
 struct view_node {
 	char name[NAME_BYTES_MAX]; /* "": there is no such node */
-	bool is_up, is_voter;
+	bool is_up, is_voter, is_witness;
 	bool is_out;        /* unreachable for longer than a restart of kedged that its guests survive */
 	struct buf encoded; /* its report; empty: it has none that is current */
 	struct report report;

@@ -37,6 +37,7 @@ build recover_model
 build seal_model
 build kept_model
 build migration_model
+build timing_model
 build volume_model -DMEV=6 # above the bound E: a state has room for so many epochs
 
 run 0 lease_model EL=1 MV=1 heal=100
@@ -67,6 +68,10 @@ run 1 kept_model 3 4 0 noforce
 run 0 migration_model
 for switch in nohanded nocas nosync samegen early stray noindex oldstate timeout; do
 	run 1 migration_model $switch
+done
+run 0 timing_model
+for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do
+	run 1 timing_model $switch
 done
 run 0 seal_model
 for switch in nolease nowatch nostore nowait snapshot through spans instant; do

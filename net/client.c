@@ -240,18 +240,17 @@ int net_client_fd(const struct net_client *c)
 	return c->fd;
 }
 
-int net_client_join(const char *address, const char *bind_host, const char *id, const uint8_t secret[32],
-		    usec_t timeout, struct net_client **ret, struct err *e)
+/* Takes @fd. */
+static int join_on(int fd, const char *id, const uint8_t secret[32], usec_t deadline, struct net_client **ret,
+		   struct err *e)
 {
-	usec_t deadline = clock_boottime() + timeout;
 	struct net_client *c;
-	int fd, rc;
+	int rc;
 
-	if (strlen(id) >= sizeof c->tls.psk_id)
+	if (strlen(id) >= sizeof c->tls.psk_id) {
+		(void)close(fd);
 		return err_set(e, -EINVAL, "the token ID is too long");
-	fd = dial(address, bind_host, NET_MSS_MIN, deadline, e);
-	if (fd < 0)
-		return fd;
+	}
 	tls_global_init();
 	c = client_new(fd);
 	memcpy(c->tls.psk_id, id, strlen(id) + 1);
@@ -266,6 +265,85 @@ int net_client_join(const char *address, const char *bind_host, const char *id, 
 	}
 	*ret = c;
 	return 0;
+}
+
+int net_client_join(const char *address, const char *bind_host, const char *id, const uint8_t secret[32],
+		    usec_t timeout, struct net_client **ret, struct err *e)
+{
+	usec_t deadline = clock_boottime() + timeout;
+	int fd = dial(address, bind_host, NET_MSS_MIN, deadline, e);
+
+	return fd < 0 ? fd : join_on(fd, id, secret, deadline, ret, e);
+}
+
+/* A listening socket, or a negative errno. */
+static int listen_at(const char *address, struct err *e)
+{
+	struct sockaddr_storage at;
+	int fd, on = 1, rc = net_parse_address(address, &at, e);
+
+	if (rc < 0)
+		return rc;
+	fd = socket(at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return err_set(e, -errno, "create a socket: %s", strerror(errno));
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+	    bind(fd, (struct sockaddr *)&at, (socklen_t)address_size(&at)) == 0 && listen(fd, STRANGERS_MAX) == 0)
+		return fd;
+	rc = err_set(e, -errno, "listen on %s: %s", address, strerror(errno));
+	(void)close(fd);
+	return rc;
+}
+
+/* Anyone can connect, so a failed handshake does not end the wait. */
+int net_client_join_relayed(const char *address, const char *id, const uint8_t secret[32], usec_t deadline,
+			    struct net_client **ret, struct err *e)
+{
+	int listener = listen_at(address, e), rc = -ETIMEDOUT;
+
+	if (listener < 0)
+		return listener;
+	while (rc < 0 && clock_boottime() < deadline && blocking_wait(listener, POLLIN, deadline) == 0) {
+		int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+		struct err ignored = {0};
+
+		if (fd >= 0)
+			rc = join_on(fd, id, secret, clock_boottime() + HANDSHAKE_MAX, ret, &ignored);
+	}
+	(void)close(listener);
+	return rc < 0 ? err_set(e, -ETIMEDOUT, "no node that accepts the token connected to %s", address) : 0;
+}
+
+static void copy_between(struct pollfd ends[2], usec_t deadline)
+{
+	uint8_t bytes[4096];
+
+	while (clock_boottime() < deadline) {
+		if (poll(ends, 2, TICK_MS) <= 0)
+			continue;
+		size_t from = ends[0].revents ? 0 : 1;
+		long n = blocking_recv(ends[from].fd, bytes, sizeof bytes, deadline);
+
+		if (n <= 0 || blocking_send(ends[1 - from].fd, bytes, (size_t)n, deadline) < 0)
+			return;
+	}
+}
+
+int net_client_relay(const char *first, const char *second, usec_t timeout, struct err *e)
+{
+	usec_t now = clock_boottime();
+	struct pollfd ends[2] = {{.events = POLLIN}, {.events = POLLIN}};
+
+	ends[0].fd = dial(first, NULL, NET_MSS_MIN, now + CONNECT_MAX, e);
+	if (ends[0].fd < 0)
+		return ends[0].fd;
+	ends[1].fd = dial(second, NULL, NET_MSS_MIN, now + timeout, e);
+	if (ends[1].fd >= 0) {
+		copy_between(ends, now + timeout);
+		(void)close(ends[1].fd);
+	}
+	(void)close(ends[0].fd);
+	return ends[1].fd < 0 ? ends[1].fd : 0;
 }
 
 int net_client_send(struct net_client *c, const void *p, size_t n, struct err *e)

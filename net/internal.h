@@ -10,10 +10,9 @@
 
 #define TICK_MS        100
 #define KEEPALIVE      (500 * USEC_PER_MS)
-#define SILENT_MAX     (2 * USEC_PER_SEC)
 #define TICK_LATE      (USEC_PER_SEC) /* our own loop stalled: silence proves nothing then */
 #define HANDSHAKE_MAX  (10 * USEC_PER_SEC)
-#define CONNECT_MAX    SILENT_MAX /* then anew: the kernel repeats a lost SYN after 1 s, and then ever later */
+#define CONNECT_MAX    (2 * USEC_PER_SEC) /* then anew: the kernel repeats a lost SYN after 1 s, then ever later */
 #define DRAIN_MAX      (5 * USEC_PER_SEC)
 #define REDIAL_MIN     (100 * USEC_PER_MS)
 #define REDIAL_MAX     (500 * USEC_PER_MS) /* and a second: how long after a cut is healed; cf. LAN_HEAR_MS */
@@ -80,6 +79,7 @@ struct session {
 	bool greeted;       /* peer: its greeting came, or it is of the first release, which has none */
 	bool waits;         /* peer: its greeting is looked at; no frame is read meanwhile */
 	bool refused;       /* peer: it wants no link */
+	bool asks;          /* peer: accepted, but this end waits to be judged as if it had dialled */
 	struct net_conn *conn;
 };
 
@@ -98,6 +98,7 @@ struct net_peer {
 	usec_t backoff, next_dial;
 	usec_t alone_since; /* without a link */
 	unsigned level;     /* of the last link */
+	bool is_witness;    /* likewise */
 };
 
 /* A stream for the agent. */
@@ -123,7 +124,8 @@ struct net {
 	uv_tcp_t listener;
 	uv_pipe_t local;
 	uv_timer_t timer;
-	usec_t ticked_at;
+	usec_t ticked_at, silent_max;
+	bool is_witness;
 	struct session *sessions;
 	struct net_peer *peers;
 	uint8_t read_buffer[READ_BYTES];

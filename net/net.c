@@ -106,6 +106,8 @@ int net_new(struct uv_loop_s *loop, const struct net_config *config, const struc
 	net->config = *config;
 	net->instance = random_u64() | 1;
 	net->since = clock_boottime();
+	net->silent_max = timing_lan.silent_max;
+	net->is_witness = net_pki_is_witness(config->cert);
 	net->config.listen = keep(net, config->listen);
 	net->config.cluster = keep(net, config->cluster);
 	net->config.ctl_sock = config->ctl_sock ? keep(net, config->ctl_sock) : NULL;

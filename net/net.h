@@ -9,6 +9,7 @@
 
 #include "base/base.h"
 #include "net/bulk.h"
+#include "net/cipher.h"
 #include "net/digest.h"
 
 struct uv_loop_s;
@@ -17,13 +18,13 @@ struct net_conn;
 
 /* ---- identities and certificates (pki) ---- */
 
-enum net_role { NET_ROLE_NONE, NET_ROLE_NODE, NET_ROLE_ADMIN, NET_ROLE_OPERATOR, NET_ROLE_VIEWER };
+enum net_role { NET_ROLE_NONE, NET_ROLE_NODE, NET_ROLE_ADMIN, NET_ROLE_OPERATOR, NET_ROLE_VIEWER, NET_ROLE_WITNESS };
 
 /* Who is at the other end. From the verified certificate only (CN "node:3" or "admin:NAME", O = cluster id). For the
  * local socket: root is ADMIN "root", by SO_PEERCRED; everyone else is refused. */
 struct net_identity {
 	enum net_role role;
-	node_id_t node;  /* NET_ROLE_NODE only */
+	node_id_t node;  /* of a node or a witness */
 	uint32_t number; /* likewise: as in the certificate; @node follows from it */
 	char name[NAME_BYTES_MAX];
 	char cluster[40];
@@ -74,6 +75,9 @@ int net_pki_identify(const struct buf *ca_cert, const uint8_t *der, size_t n, st
 
 /* [worker] The number in this node's own certificate. The arguments are paths of PEM files. */
 int net_own_number(const char *ca, const char *cert, const char *key, uint32_t *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* [worker] Is the PEM file @cert a witness's certificate? It is not verified. */
+bool net_pki_is_witness(const char *cert);
 
 /* [any] Is @address "HOST:PORT" with a numeric host ([...] around IPv6) and a port? -EINVAL with the reason. */
 int net_address_check(const char *address, struct err *e) KEDGE_MUST_CHECK;
@@ -194,6 +198,13 @@ bool net_peer_is_up(const struct net *net, node_id_t node);
 /* [loop] The number in the certificate of the link with @node; 0 without a link. */
 uint32_t net_peer_number(const struct net *net, node_id_t node);
 
+/* [loop] Did @node show a witness's certificate on its last link? A witness never dials, and only the frames of
+ * peer_frame_suits_witness() pass its links: sending another one fails with -ENOTCONN. */
+bool net_peer_is_witness(const struct net *net, node_id_t node);
+
+/* [loop] Close links that were silent for @silent_max. */
+void net_set_silent_max(struct net *net, usec_t silent_max);
+
 /* [loop] How long the link with @node takes for a round trip, as the kernel measures it, smoothed; 0: not known. */
 usec_t net_peer_round_trip(const struct net *net, node_id_t node);
 
@@ -249,6 +260,13 @@ int net_client_fd(const struct net_client *c);
 /* [worker] Connect to @address by TLS-PSK with ALPN kedge-join/1 as token @id. @bind_host: local address, or NULL. */
 int net_client_join(const char *address, const char *bind_host, const char *id, const uint8_t secret[32],
 		    usec_t timeout, struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* [worker] Listen at @address until boottime @deadline, for a relay that leads to a node which accepts the token. */
+int net_client_join_relayed(const char *address, const char *id, const uint8_t secret[32], usec_t deadline,
+			    struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* [worker] Connect to @first, then to @second, and copy bytes between them until one closes or @timeout has passed. */
+int net_client_relay(const char *first, const char *second, usec_t timeout, struct err *e) KEDGE_MUST_CHECK;
 
 /* [worker] Send all of @p. 0 or a negative errno. */
 int net_client_send(struct net_client *c, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;

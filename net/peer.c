@@ -6,6 +6,7 @@
  * another machine does not take the node's. Whoever dialled may refuse after the other one's welcome. The first release
  * has no greeting. */
 #include "net/internal.h"
+#include "proto/proto.h"
 
 #include <errno.h>
 #include <netinet/tcp.h>
@@ -124,6 +125,18 @@ uint32_t net_peer_number(const struct net *net, node_id_t node)
 	return p && p->active ? p->active->identity.number : 0;
 }
 
+bool net_peer_is_witness(const struct net *net, node_id_t node)
+{
+	const struct net_peer *p = peer_find(net, node);
+
+	return p && p->is_witness;
+}
+
+void net_set_silent_max(struct net *net, usec_t silent_max)
+{
+	net->silent_max = silent_max;
+}
+
 usec_t net_peer_round_trip(const struct net *net, node_id_t node)
 {
 	const struct net_peer *p = peer_find(net, node);
@@ -166,7 +179,7 @@ int net_peer_send(struct net *net, node_id_t node, const void *p, size_t n)
 
 	if (n > FRAME_BYTES_MAX)
 		return -EMSGSIZE;
-	if (!peer || !peer->active)
+	if (!peer || !peer->active || (peer->is_witness && !peer_frame_suits_witness(p, n, false)))
 		return -ENOTCONN;
 	at = buf_reserve(&frame, FRAME_HEAD + n); /* one record for head and body */
 	put_head(at, n);
@@ -240,6 +253,17 @@ static bool is_needless(const struct session *s, const struct session *there)
 	       clock_boottime() < there->received_at + ALIVE_MAX;
 }
 
+/* Frames are few and small, so a lost one is often repeated only by the timer. Doubling that timer would turn the loss
+ * of a few packets into the loss of a lease. */
+static void retransmit_linearly(const struct session *s)
+{
+	const int on = 1;
+	int fd;
+
+	if (uv_fileno(&s->handle, &fd) == 0)
+		(void)setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &on, sizeof on);
+}
+
 /* The older link is closed before a byte of the newer is read: FIFO per peer. */
 static void adopt(struct session *s, struct net_peer *p)
 {
@@ -259,6 +283,8 @@ static void adopt(struct session *s, struct net_peer *p)
 	p->problem[0] = '\0';
 	p->active = s;
 	p->level = s->tls.level;
+	p->is_witness = s->identity.role == NET_ROLE_WITNESS;
+	retransmit_linearly(s);
 	net->cb.peer_up(net->cb.ctx, p->node);
 }
 
@@ -318,11 +344,23 @@ static void refused(struct session *s, const uint8_t *p, size_t n)
 {
 	struct net *net = s->net;
 
-	if (p[0] < NET_REFUSALS)
+	/* A witness has no state by which it could tell that this node was removed or is outdated. */
+	if (p[0] < NET_REFUSALS && (s->identity.role != NET_ROLE_WITNESS || p[0] >= NET_REFUSED_TWIN))
 		net->cb.peer_refused(net->cb.ctx, s->identity.node, (enum net_refusal)p[0], p + GREETING_BYTES,
 				     n - GREETING_BYTES);
 	s->refused = true;
 	session_close(s, -EACCES, "the peer rejected this node");
+}
+
+/* A quarantined member is readmitted through the verdicts on its own greetings, and the others need its verdict on
+ * theirs. A witness cannot dial, so it uses half of the connections that it accepts for each (L47). */
+static bool ask_instead(struct session *s)
+{
+	if (!s->net->is_witness || !s->net->config.eager || s->asks || (random_u64() & 1))
+		return false;
+	s->asks = true;
+	greet(s, NET_WELCOME);
+	return true;
 }
 
 static void greeted(struct session *s, const uint8_t *p, size_t n)
@@ -339,6 +377,8 @@ static void greeted(struct session *s, const uint8_t *p, size_t n)
 		refused(s, p, n);
 		return;
 	}
+	if (ask_instead(s))
+		return;
 	s->instance = get_u64(p + 1);
 	s->runs_since = (int64_t)(clock_boottime() - get_u64(p + 9));
 	if (peer && peer->active && has_twin(s, peer->active))
@@ -420,7 +460,8 @@ static size_t deliver_frames(struct session *s, const uint8_t *p, size_t n)
 			return n;
 		}
 		net->counters.frames_in++;
-		net->cb.peer_frame(net->cb.ctx, s->identity.node, at + FRAME_HEAD, length);
+		if (!s->peer->is_witness || peer_frame_suits_witness(at + FRAME_HEAD, length, true))
+			net->cb.peer_frame(net->cb.ctx, s->identity.node, at + FRAME_HEAD, length);
 	}
 	return used;
 }
@@ -455,9 +496,9 @@ void net_peer_answer(struct net *net, node_id_t node, uint64_t process, enum net
 static bool is_to_dial(const struct net_peer *p, usec_t now)
 {
 	const struct net_config *config = &p->net->config;
-	bool is_ours = config->self < p->node || config->eager || now >= p->alone_since + DIAL_BACK;
+	bool is_ours = config->self < p->node || config->eager || p->is_witness || now >= p->alone_since + DIAL_BACK;
 
-	return !p->active && !p->dialling && p->address[0] && is_ours && now >= p->next_dial;
+	return !p->net->is_witness && !p->active && !p->dialling && p->address[0] && is_ours && now >= p->next_dial;
 }
 
 static void dial(struct net_peer *p)
@@ -478,9 +519,10 @@ void peer_tick(struct net_peer *p, usec_t now, bool was_late)
 		return;
 	if (was_late)
 		s->received_at = now;
-	if (now >= s->received_at + SILENT_MAX) {
+	if (now >= s->received_at + p->net->silent_max) {
 		p->net->counters.closed_silent++;
-		session_close(s, -ETIMEDOUT, "timed out: nothing received for 2 s");
+		session_close(s, -ETIMEDOUT, "timed out: nothing received for %llu s",
+			      (unsigned long long)(p->net->silent_max / USEC_PER_SEC));
 	} else if (now >= s->sent_at + KEEPALIVE) {
 		static const uint8_t empty[FRAME_HEAD];
 

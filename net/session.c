@@ -207,7 +207,8 @@ static bool is_welcome(const struct session *s)
 		return false;
 	if (s->protocol == TLS_CTL)
 		return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER;
-	if (id->role != NET_ROLE_NODE || id->node == net->config.self)
+	if ((id->role != NET_ROLE_NODE && (id->role != NET_ROLE_WITNESS || net->is_witness)) ||
+	    id->node == net->config.self)
 		return false;
 	return !s->is_client || (s->peer && s->peer->node == id->node);
 }

@@ -392,6 +392,7 @@ static enum net_role role_of(const char *cn, const char **ret_rest)
 		const char *prefix;
 		enum net_role role;
 	} roles[] = {{"node:", NET_ROLE_NODE},
+		     {"witness:", NET_ROLE_WITNESS},
 		     {"admin:", NET_ROLE_ADMIN},
 		     {"operator:", NET_ROLE_OPERATOR},
 		     {"viewer:", NET_ROLE_VIEWER}};
@@ -434,7 +435,7 @@ static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 	id.role = role_of(cn, &rest);
 	if (id.role == NET_ROLE_NONE || strlen(rest) >= sizeof id.name)
 		return -EACCES;
-	if (id.role == NET_ROLE_NODE && !parse_node(rest, &id))
+	if ((id.role == NET_ROLE_NODE || id.role == NET_ROLE_WITNESS) && !parse_node(rest, &id))
 		return -EACCES;
 	memcpy(id.name, rest, strlen(rest) + 1);
 	*ret = id;
@@ -454,4 +455,16 @@ int tls_certificate_identity(const mbedtls_x509_crt *cert, struct net_identity *
 int tls_identity_self(const struct tls_identity *id, struct net_identity *ret)
 {
 	return identity_of(&id->cert, ret);
+}
+
+bool net_pki_is_witness(const char *cert)
+{
+	struct net_identity id = {0};
+	mbedtls_x509_crt parsed;
+
+	mbedtls_x509_crt_init(&parsed);
+	if (mbedtls_x509_crt_parse_file(&parsed, cert) == 0)
+		(void)identity_of(&parsed, &id);
+	mbedtls_x509_crt_free(&parsed);
+	return id.role == NET_ROLE_WITNESS;
 }

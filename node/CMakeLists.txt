@@ -11,6 +11,7 @@ kedge_library(node SOURCES
   node_networks.c
   node_own.c
   node_started.c
+  node_timing.c
   node_told.c
   node_unsound.c
   node_volume.c

@@ -22,8 +22,9 @@ struct node *node_new(const struct node_config *config, const struct node_env *e
 	n->disks = xcalloc(VMS_MAX, sizeof *n->disks);
 	n->vm_networks = xcalloc(VMS_MAX, sizeof *n->vm_networks);
 	lease_voter_init(&n->voter, env->now(env->ctx));
-	lease_leader_init(&n->leader, config->timing);
-	lease_node_init(&n->lease, config->timing, config->session);
+	node_timing_init(n);
+	lease_leader_init(&n->leader, n->config.timing);
+	lease_node_init(&n->lease, n->config.timing, config->session);
 	return n;
 }
 
@@ -195,6 +196,7 @@ static void refresh(struct node *n)
 	if (n->changes == store_changes(n->config.store))
 		return;
 	n->changes = store_changes(n->config.store);
+	node_timing_refresh(n);
 	vms_are_new = refresh_vms(n, is_first);
 	n->n_nodes = store_nodes(n->config.store, n->nodes, NODES_MAX);
 	store_cluster(n->config.store, &cluster);
@@ -256,6 +258,12 @@ void node_step(struct node *n)
 {
 	struct consensus_view raft;
 
+	if (n->config.is_witness) {
+		consensus_view(n->config.consensus, &raft);
+		node_witness_step(n, &raft);
+		tell_info(n, &raft);
+		return;
+	}
 	node_explained(n);
 	refresh(n);
 	consensus_view(n->config.consensus, &raft);

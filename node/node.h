@@ -66,7 +66,8 @@ struct node_env {
 
 struct node_config {
 	node_id_t self;
-	const struct timing *timing;
+	const struct timing *timing; /* of the profile lan */
+	bool is_witness;             /* it only confirms leaders and reports that it is up; its store stays empty */
 	struct store *store;
 	struct consensus *consensus;
 	struct guard_page *page;
@@ -161,6 +162,9 @@ void node_step(struct node *n);
 bool node_started(const struct node *n, size_t i, const char **ret_vm, uint64_t *ret_gen);
 
 /* ---- asking ---- */
+
+/* The timing in effect. The pointer stays valid, and follows the cluster's profile. */
+const struct timing *node_timing(const struct node *n);
 
 /* May this node take changes and answer reads? (leader, own term's barrier applied) */
 bool node_leads(const struct node *n);

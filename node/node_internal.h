@@ -15,8 +15,7 @@
 #define PLAN_CALM      (50 * USEC_PER_MS)
 #define GVER_LOST      UINT64_MAX /* in a slot that was made anew: the one before may have asked (L20) */
 /* A file of which nothing came for so long: another node may have it. */
-#define FILES_WAIT  (30 * USEC_PER_SEC)
-#define LEASE_FRESH (USEC_PER_SEC) /* a node granted within this can take VMs */
+#define FILES_WAIT (30 * USEC_PER_SEC)
 
 /* One instance of a VM on this node: a generation, and where it stands. */
 enum instance_state {
@@ -132,6 +131,14 @@ struct explaining {
 struct node {
 	struct node_config config;
 	struct node_env env;
+	struct {
+		struct timing now; /* config.timing points here */
+		const struct timing *lan;
+		struct command_timing applied;
+		uint64_t term;        /* in which this node, as leader, saw @applied; 0: it has not */
+		usec_t settle_at;     /* L43 */
+		usec_t granted_until; /* of a witness */
+	} timing;
 	struct lease_voter voter;
 	struct lease_leader leader;
 	struct lease_node lease;
@@ -189,6 +196,16 @@ struct node {
 
 /* node.c */
 void node_send(struct node *n, node_id_t to, const struct message_type *type, const void *msg);
+
+/* node_timing.c */
+void node_timing_init(struct node *n);
+void node_timing_refresh(struct node *n);
+/* As leader, after the barrier. */
+void node_timing_settle(struct node *n, const struct consensus_view *raft);
+void node_witness_granted(struct node *n, const struct peer_lease_grant *grant);
+void node_witness_step(struct node *n, const struct consensus_view *raft);
+/* Drop from @info whatever a witness cannot have. */
+void node_witness_limit(const struct node *n, node_id_t from, struct peer_node_info *info);
 
 /* node_lease.c */
 /* By the clock of what is in the page. */

@@ -147,10 +147,11 @@ static void hear_states(struct node *n, node_id_t from, const struct message_bin
 	}
 }
 
-static void receive_info(struct node *n, node_id_t from, const struct peer_node_info *info)
+static void receive_info(struct node *n, node_id_t from, struct peer_node_info *info)
 {
 	struct leader_node *l = &n->leader_nodes[from];
 
+	node_witness_limit(n, from, info);
 	l->info = *info;
 	l->info_at = now_of(n);
 	l->ahead = (int64_t)(info->wall - n->env.wall(n->env.ctx));
@@ -310,7 +311,7 @@ bool node_lease_is_fresh(const struct node *n, node_id_t node)
 	const struct lease_holder *h = &n->leader.holders[node];
 	usec_t now = now_of(n);
 
-	return h->granted && now - h->wait_from < LEASE_FRESH;
+	return h->granted && now - h->wait_from < n->config.timing->fresh;
 }
 
 /* Counts from when this leader saw it silent first: a new leader waits anew. */
@@ -472,6 +473,7 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 	grants_step(n, raft);
 	if (!n->leader.barrier_done) /* L5 */
 		return;
+	node_timing_settle(n, raft);
 	if (now_of(n) >= n->next_plan)
 		moves_step(n, raft);
 	node_drain_leader_step(n, raft);

@@ -50,6 +50,10 @@ void node_lease_granted(struct node *n, const struct peer_lease_grant *grant)
 	struct guard_page *page = n->config.page;
 	usec_t deadline;
 
+	if (n->config.is_witness) {
+		node_witness_granted(n, grant);
+		return;
+	}
 	if (!node_guard_lives(n)) /* L18: nobody would keep the promise that a raised deadline is */
 		return;
 	if (!lease_node_grant(&n->lease, grant, now_of(n), &deadline))

@@ -11,7 +11,7 @@
 #define MEMBER_WAIT_MAX (600 * USEC_PER_SEC)
 /* A node that died counts as up until its lease is not fresh any more. What is given up rests on others that live: they
  * must have renewed theirs since (P3). */
-#define DROP_AFTER (3 * LEASE_FRESH)
+#define DROP_AFTER (3 * USEC_PER_SEC)
 
 static usec_t now_of(const struct node *n)
 {

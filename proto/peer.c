@@ -20,7 +20,7 @@ TYPE(peer_lease_pong, PEER_LEASE_PONG);
 
 #define T struct peer_lease_grant
 static const struct message_field peer_lease_grant_fields[] = {F(U64, term), F(U64, session), F(U64, num),
-							       F(U64, index)};
+							       F(U64, index), F(U64, lease)};
 TYPE(peer_lease_grant, PEER_LEASE_GRANT);
 #undef T
 
@@ -143,3 +143,16 @@ static const struct message_field peer_hello_fields[] = {
 	F(U64, survivors), F(BOOL, invites), F(STR, requester)};
 TYPE(peer_hello, PEER_HELLO);
 #undef T
+
+bool peer_frame_suits_witness(const void *p, size_t n, bool is_from_witness)
+{
+	uint32_t id;
+
+	if (message_id(p, n, &id) < 0)
+		return false;
+	if (id >= PEER_RAFT_FIRST)
+		return id <= PEER_RAFT_LAST;
+	if (is_from_witness)
+		return id == PEER_LEASE_REQ || id == PEER_LEASE_PONG || id == PEER_LEASE_AGE || id == PEER_NODE_INFO;
+	return id == PEER_LEASE_PING || id == PEER_LEASE_AGES || id == PEER_LEASE_GRANT;
+}

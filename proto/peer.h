@@ -37,7 +37,11 @@ enum peer_id {
 	PEER_FAILOVERS,
 	PEER_FAILOVER, /* only inside PEER_FAILOVERS */
 	PEER_RAFT_FIRST = 64,
+	PEER_RAFT_LAST = 80,
 };
+
+/* [any] May this frame go to a witness, or come from one? Raft's frames and those that keep its lease may (L46). */
+bool peer_frame_suits_witness(const void *p, size_t n, bool is_from_witness);
 
 /* Both ways, before anything else on a link: who is there, and what it remembers (docs/MEMBERS.md). */
 struct peer_hello {
@@ -78,6 +82,7 @@ struct peer_lease_grant {
 	uint64_t session;
 	uint64_t num;
 	uint64_t index;
+	uint64_t lease; /* microseconds (L40); 0 from releases that only have the profile lan */
 };
 
 /* New leader to voters (age unused), and back: how long ago did you last confirm a leader? (L9) */

@@ -85,6 +85,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_answers)       \
 	X(node_renew)       \
 	X(node_address)     \
+	X(timing)           \
 	X(clock)            \
 	X(clock_step)       \
 	X(volume_seal)      \

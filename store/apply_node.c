@@ -2,6 +2,8 @@
  * Commands about the cluster itself: genesis, nodes, tokens. */
 #include "store/internal.h"
 
+#include <string.h>
+
 void store_apply_genesis(struct store *s, const struct command_genesis *c, struct store_result *r)
 {
 	struct store_cluster now;
@@ -13,6 +15,21 @@ void store_apply_genesis(struct store *s, const struct command_genesis *c, struc
 	}
 	CHECK(sql_run(&s->q, "UPDATE meta SET cluster = ?, name = ?", "ss", c->cluster, c->name) == 0);
 	store_event_add(s, "cluster", c->name, "cluster %s created", c->cluster);
+}
+
+/* Witnesses have no links with each other, so a majority must never need two of them. */
+static bool is_second_witness(struct store *s, const struct command_node_add *c, struct store_result *r)
+{
+	struct store_node nodes[NODES_MAX];
+	size_t n = strcmp(c->role, "witness") == 0 ? store_nodes(s, nodes, NODES_MAX) : 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (store_node_is_witness(&nodes[i]))
+			store_refuse(
+				r, PROTO_E_TOO_MANY,
+				"a cluster can have only one witness; stop '%s' and run `kedge node remove %s` first",
+				nodes[i].name, nodes[i].name);
+	return r->code != 0;
 }
 
 static bool use_token(struct store *s, const struct command_node_add *c, struct store_result *r)
@@ -48,7 +65,7 @@ void store_apply_node_add(struct store *s, const struct command_node_add *c, str
 			     NODES_MAX);
 		return;
 	}
-	if (!use_token(s, c, r))
+	if (is_second_witness(s, c, r) || !use_token(s, c, r))
 		return;
 	if (sql_run(&s->q, "INSERT INTO nodes VALUES(?,?,?,?,?,?,?)", "ussssuu", (uint64_t)node, c->name, c->address,
 		    c->zone, c->role, (uint64_t)c->node, s->wall) < 0) {

@@ -228,6 +228,11 @@ static const struct message_field command_clock_step_fields[] = {F(U64, from), F
 TYPE(command_clock_step, COMMAND_CLOCK_STEP);
 #undef T
 
+#define T struct command_timing
+static const struct message_field command_timing_fields[] = {F(U32, state), F(U64, version)};
+TYPE(command_timing, COMMAND_TIMING);
+#undef T
+
 #define T struct command_alert
 static const struct message_field command_alert_fields[] = {F(STR, key), F(U32, severity), F(STR, object), F(STR, text),
 							    F(BOOL, over)};

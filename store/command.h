@@ -59,6 +59,7 @@ enum command_id {
 	COMMAND_NODE_EVENT = 110,
 	COMMAND_MIGRATION_BEGIN = 120,
 	COMMAND_MIGRATION_UPDATE,
+	COMMAND_TIMING = 130,
 	COMMAND_POWER = 150,
 };
 
@@ -347,6 +348,21 @@ struct command_image_add {
 	uint32_t copies; /* wanted */
 	uint32_t node;
 };
+
+/* The numbers are in the log and the state. */
+enum timing_state {
+	TIMING_LAN,
+	TIMING_WAN,
+	TIMING_LEAVING_WAN, /* leases are short again, and takeovers still wait for the long ones (L42) */
+};
+
+/* Move to an enum timing_state. TIMING_LAN only follows TIMING_LEAVING_WAN at @version (L43). FEATURE_WITNESS. */
+struct command_timing {
+	uint32_t state;
+	uint64_t version;
+};
+
+extern const struct message_type command_timing_type;
 
 /* The time of the cluster was ahead: it is @wall. Level 3. */
 struct command_clock {

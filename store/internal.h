@@ -77,6 +77,8 @@ void store_apply_image_held(struct store *s, const struct command_image_held *c,
 void store_apply_vm_files(struct store *s, const struct command_vm_files *c, struct store_result *r);
 void store_apply_volume_image(struct store *s, const struct command_volume_image *c, struct store_result *r);
 void store_apply_vm_end(struct store *s, const struct command_vm_end *c, struct store_result *r);
+void store_apply_timing(struct store *s, const struct command_timing *c, struct store_result *r);
+void store_timing_create(struct store *s);
 void store_apply_clock(struct store *s, const struct command_clock *c, struct store_result *r);
 void store_apply_clock_step(struct store *s, const struct command_clock_step *c, struct store_result *r);
 void store_apply_node_renew(struct store *s, const struct command_node_renew *c, struct store_result *r);

@@ -34,6 +34,8 @@ void store_apply_level(struct store *s, const struct command_level *c, struct st
 		CHECK(sql_run(&s->q, "ALTER TABLE meta ADD COLUMN level INTEGER NOT NULL DEFAULT 1", "") == 0);
 	if (c->level == FEATURE_RESOURCES)
 		store_resource_migrate(s);
+	if (c->level == FEATURE_WITNESS)
+		store_timing_create(s);
 	CHECK(sql_run(&s->q, "UPDATE meta SET level = ?", "u", (uint64_t)c->level) == 0);
 	s->level = c->level;
 	store_touch_all(s); /* what is derived from the rows may depend on the level */

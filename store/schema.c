@@ -140,5 +140,6 @@ const char *const store_hashed_7[] = {
 	"SELECT node, number FROM node_numbers ORDER BY 1",
 	"SELECT node FROM leaving_nodes ORDER BY 1",
 	"SELECT token, number FROM replacements ORDER BY 1",
+	"SELECT state, version FROM timing",
 	NULL,
 };

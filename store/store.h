@@ -272,6 +272,11 @@ int store_checkpoint(const char *path) KEDGE_MUST_CHECK;
 /* [loop] Queries. The list functions return the number of rows written, at most @max, in a fixed order. */
 void store_cluster(struct store *s, struct store_cluster *ret);
 size_t store_nodes(struct store *s, struct store_node *ret, size_t max);
+/* The same without the witness. */
+size_t store_hosts(struct store *s, struct store_node *ret, size_t max);
+bool store_node_is_witness(const struct store_node *node);
+/* The timing profile's state, and the index of the entry that set it. */
+struct command_timing store_timing(struct store *s);
 bool store_node(struct store *s, uint32_t node, struct store_node *ret);
 size_t store_vms(struct store *s, struct store_vm *ret, size_t max);
 uint64_t store_count_vms(struct store *s); /* with exports */

@@ -60,6 +60,15 @@ class Package(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(tree + "usr")), ["bin", "share"])
         self.assertTrue(os.path.exists(tree + "usr/share/zsh/vendor-completions/_kedge"))
 
+    def test_witness_package(self):
+        package, tree = self.package.replace("/kedge_", "/kedge-witness_"), self.dir + "/witness/"
+        run("dpkg-deb", "-x", package, tree)
+        self.assertNotRegex(run("dpkg-deb", "-f", package, "Depends", "Recommends"), "qemu|libvirt")
+        self.assertEqual(os.listdir(tree + PROGRAMS), ["kedged"])
+        self.assertIn(self.version, run(tree + "usr/bin/kedge", "--version"))
+        units = re.findall(r"systemd/system/(\S+)", run("dpkg-deb", "-c", package))
+        self.assertEqual(sorted(units), ["kedged.path", "kedged.service"])
+
     def test_programs_lie_side_by_side(self):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
                          ["kedge-firewall", "kedge-guard", "kedge-hypervisor.so", "kedge-vol", "kedge-watchdog",

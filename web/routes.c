@@ -23,6 +23,8 @@ static const struct {
 	{HTTP_GET, ROUTE_SCHEMA, "/v1/schema", NULL, "Describe the resource kinds"},
 	{HTTP_GET, ROUTE_OPENAPI, "/v1/openapi.json", NULL, "Describe this API"},
 	{HTTP_GET, ROUTE_CALL, "/v1/status", "status", "Read the cluster's health, nodes, VMs and volumes"},
+	{HTTP_GET, ROUTE_CALL, "/v1/timing", "timing.show", "Read the timing profile"},
+	{HTTP_POST, ROUTE_CALL, "/v1/timing", "timing.set", "Change the timing profile"},
 	{HTTP_GET, ROUTE_EVENTS, "/v1/events", "events", "Read the event log, or follow it as server-sent events"},
 	{HTTP_GET, ROUTE_WATCH, "/v1/watch", "status", "Follow the status and new events on a WebSocket"},
 	{HTTP_POST, ROUTE_APPLY, "/v1/apply", "resource.apply", "Create or update several resources atomically"},

@@ -507,12 +507,12 @@ class Cluster:
     def heal(self, i):
         self._nft(i, "delete table inet kedge_test\n")
 
-    def slow_down(self, i, ms):
+    def slow_down(self, i, ms, loss_percent=0):
         """Node @i gets another cable: what goes in and out takes @ms longer each way. Returns its process."""
         node, port = self.node(i), "p%d" % i
         ip("-n", self.hub, "link", "del", port)
         cable = subprocess.Popen([sys.executable, os.path.join(ROOT, "tests/cluster/slow_link.py"), str(ms),
-                                  self.hub, port, node.namespace, "eth0"],
+                                  self.hub, port, node.namespace, "eth0", str(loss_percent)],
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         cable.stdout.readline()
         ip("-n", self.hub, "link", "set", port, "master", "br0", "up")

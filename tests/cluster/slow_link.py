@@ -2,13 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """A slow cable between two network namespaces: what comes in at either end goes out at the other one later.
 
-usage: tests/cluster/slow_link.py MILLISECONDS NAMESPACE DEVICE NAMESPACE DEVICE
+usage: tests/cluster/slow_link.py MILLISECONDS NAMESPACE DEVICE NAMESPACE DEVICE LOSS_PERCENT
 
 Makes both devices, prints a line when they are there, and ends with its standard input."""
 import collections
 import ctypes
 import fcntl
 import os
+import random
 import select
 import struct
 import sys
@@ -29,7 +30,7 @@ def tap(namespace, device):
     return fd
 
 
-def carry(ends, delay):
+def carry(ends, delay, loss):
     """Until nobody holds the other end of the standard input any more."""
     late = collections.deque()  # (when, to, frame)
     while True:
@@ -38,7 +39,9 @@ def carry(ends, delay):
         if 0 in ready and not os.read(0, 1):
             return
         for fd in set(ready) & set(ends):
-            late.append((time.monotonic() + delay, ends[1 - ends.index(fd)], os.read(fd, FRAME_BYTES_MAX)))
+            frame = os.read(fd, FRAME_BYTES_MAX)
+            if random.random() >= loss:
+                late.append((time.monotonic() + delay, ends[1 - ends.index(fd)], frame))
         while late and late[0][0] <= time.monotonic():
             _, to, frame = late.popleft()
             try:
@@ -50,7 +53,7 @@ def carry(ends, delay):
 def main():
     ends = [tap(*sys.argv[i:i + 2]) for i in (2, 4)]
     print("ready", flush=True)
-    carry(ends, int(sys.argv[1]) / 1000)
+    carry(ends, int(sys.argv[1]) / 1000, float(sys.argv[6]) / 100)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ foreach(f
     store/apply_resource.c store/resource.c store/resource_builtin.c store/power.c store/sql.c store/store.c store/touched.c store/job.c store/migration.c scheduler/migration.c node/node_migration.c job/leader.c
     consensus/consensus.c consensus/fsm.c consensus/lease_leader.c consensus/lease_node.c consensus/links.c
     consensus/members.c consensus/roles.c consensus/self.c consensus/self_members.c consensus/watch.c consensus/wire.c
+    consensus/encrypted.c consensus/witness.c net/cipher.c store/witness.c node/node_timing.c
     volume/core.c volume/core_clear.c volume/core_copy.c volume/core_disk.c volume/core_flush.c volume/core_grow.c volume/core_guest.c
     volume/core_need.c volume/core_peer.c volume/core_replica.c volume/core_scrub.c volume/stamps.c volume/format.c
     tests/volume_sim/check.c tests/volume_sim/disk.c tests/volume_sim/grow.c tests/volume_sim/guest.c tests/volume_sim/node.c tests/volume_sim/renew.c
@@ -15,7 +16,7 @@ foreach(f
     scheduler/disks.c scheduler/memory.c scheduler/scheduler.c scheduler/tolerance.c node/node.c node/node_drain.c node/node_instance.c node/node_leader.c node/node_export.c node/node_lease.c node/node_movable.c node/node_networks.c node/node_started.c node/node_status.c node/node_told.c node/node_unsound.c node/node_volume.c node/node_volume_ask.c node/node_voters.c guard/core.c)
   list(APPEND decision_sources ${CMAKE_SOURCE_DIR}/${f})
 endforeach()
-kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c stories.c world.c ${decision_sources}
-  LINK PkgConfig::RAFT PkgConfig::SQLITE PkgConfig::MSGPACK PkgConfig::UV)
+kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c stories.c witness.c world.c ${decision_sources}
+  LINK PkgConfig::RAFT PkgConfig::SQLITE PkgConfig::MSGPACK PkgConfig::UV mbedtls_all)
 target_compile_definitions(kedge-sim PRIVATE KEDGE_TEST_BUILD)
 target_compile_options(kedge-sim PRIVATE -O2)

@@ -124,8 +124,10 @@ void sim_check_end(struct world *w)
 			return;
 		}
 		check_votes(w, a);
-		if (store_applied(w->hosts[a].store) != store_applied(s) ||
-		    store_hash(w->hosts[a].store) != store_hash(s))
+		if (a == w->witness)
+			sim_witness_check_end(w);
+		else if (store_applied(w->hosts[a].store) != store_applied(s) ||
+			 store_hash(w->hosts[a].store) != store_hash(s))
 			sim_violate(w, "agreement",
 				    "two nodes, one of them %u, end at different states: applied %llu and %llu", a,
 				    (unsigned long long)store_applied(s),

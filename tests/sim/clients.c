@@ -111,7 +111,8 @@ static void choose(struct world *w, struct op *o)
 static void client_event(struct world *w, struct event *e)
 {
 	struct op *o = last_op(w, e->a);
-	struct event *next = sim_after(w, 20 * USEC_PER_MS + sim_random(w, USEC_PER_SEC), client_event, OWNER_WORLD, 0);
+	usec_t pause = 20 * USEC_PER_MS + sim_random(w, (w->is_wan ? 120 : 1) * USEC_PER_SEC);
+	struct event *next = sim_after(w, pause, client_event, OWNER_WORLD, 0);
 
 	next->a = e->a;
 	if (o && !o->done) {
@@ -132,12 +133,15 @@ static void found(struct world *w)
 	struct op *o = op_new(w, 99, 1);
 	struct command_genesis g = {.cluster = "sim", .name = "sim"};
 
-	for (uint32_t level = 2; (w->folders || w->late || w->migrates) && level <= CLUSTER_LEVEL; level++)
+	for (uint32_t level = 2; (w->folders || w->late || w->migrates || w->witness) && level <= CLUSTER_LEVEL;
+	     level++)
 		message_encode(&command_level_type, &(struct command_level){level}, &o->bodies);
 	message_encode(&command_genesis_type, &g, &o->bodies);
 	for (unsigned n = 1; n <= SIM_NODES; n++) {
 		struct command_node_add a = {.node = n, .role = "node"};
 
+		if (n == w->witness)
+			(void)snprintf(a.role, sizeof a.role, "witness");
 		(void)snprintf(a.name, sizeof a.name, "n%u", n);
 		(void)snprintf(a.address, sizeof a.address, "10.0.0.%u:1", n);
 		message_encode(&command_node_add_type, &a, &o->bodies);

@@ -155,6 +155,9 @@ static void open_consensus(struct world *w, struct host *h, bool found)
 		.ctx = h, .send = sim_raft_send, .fatal = env_fatal, .server = w->folders ? sim_folders_server : NULL};
 	struct err e = {0};
 
+	config.is_witness = h->id == w->witness;
+	config.ca_key = w->witness && !config.is_witness ? &sim_ca_key : NULL;
+	cb.is_witness = sim_is_witness;
 	config.server = w->folders ? h->folder.self->server : 0;
 	h->io = sim_io_new(w, h->id);
 	CHECK(consensus_open_on(&config, &cb, h->io, sim_io_free, &h->consensus, &e) == 0);
@@ -247,6 +250,7 @@ static void start(struct world *w, unsigned node, bool found)
 	h->hung = false;
 	open_store(h);
 	open_consensus(w, h, found);
+	config.is_witness = node == w->witness;
 	config.store = h->store;
 	config.consensus = h->consensus;
 	config.session = sim_random(w, UINT64_MAX) | 1;

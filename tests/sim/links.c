@@ -48,7 +48,7 @@ static struct event *post(struct world *w, usec_t delay, unsigned from, unsigned
 
 static usec_t delay_of(struct world *w)
 {
-	return 50 + sim_random(w, 1000);
+	return w->is_wan ? sim_wan_delay(w) : 50 + sim_random(w, 1000);
 }
 
 int sim_raft_send(void *ctx, node_id_t to, const void *p, size_t n)
@@ -93,6 +93,12 @@ void sim_lease_send(void *ctx, node_id_t to, const void *p, size_t n)
 
 	if (!w->link[from][to] || w->cut[from][to] || !w->hosts[to].agent_up || !sim_acts_can_link(w, from, to))
 		return;
+	if ((from == w->witness || to == w->witness) && !peer_frame_suits_witness(p, n, from == w->witness))
+		return;
+	if (w->is_wan) { /* a lost packet delays everything behind it */
+		(void)sim_raft_send(ctx, to, p, n);
+		return;
+	}
 	if (w->disks && !w->healing && is_ask(p, n) &&
 	    sim_chance(w, 300)) /* L20 bears it, however late it comes again */
 		post(w, USEC_PER_SEC + sim_random(w, 8 * USEC_PER_SEC), from, to, p, n)->outlives = true;

@@ -7,9 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SECONDS 60
-#define HEAL    75 /* longer than the longest back-off */
-#define LOOK    10 /* for the guests to read their disks once more */
+#define SECONDS     60
+#define HEAL        75 /* longer than the longest back-off */
+#define WAN_SECONDS 3600
+#define LOOK        10 /* for the guests to read their disks once more */
 
 #define MIGRATING_SEEDS 1000000 /* and above */
 
@@ -67,6 +68,8 @@ static const char *const bugs[] = {
 	"job_unfenced",
 	"migrate_unhanded",
 	"migrate_early",
+	"onestep",
+	"nosettle",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -75,7 +78,7 @@ static void set_timing(struct world *w)
 	struct timing *t = &w->timing;
 
 	*t = timing_lan;
-	t->drift_ppm = w->slewed ? DRIFT_PPM : w->faults.stories ? 100000 : 20000;
+	t->drift_ppm = w->slewed || w->witness ? DRIFT_PPM : w->faults.stories ? 100000 : 20000;
 	t->takeover = TIMING_TAKEOVER_MS(LAN_LEASE_MS, LAN_FREEZE_MAX_MS, t->drift_ppm) * USEC_PER_MS;
 	t->hear = 0; /* no promise rests on these */
 	t->hear_outage = 0;
@@ -107,15 +110,15 @@ static void end(struct world *w)
 		buf_free(&w->ops[i].bodies);
 }
 
-/* One run. Returns true when nothing was violated. */
-static bool run(uint64_t seed, bool verbose, struct world *w)
+static void choose_kind(struct world *w, uint64_t seed)
 {
-	memset(w, 0, sizeof *w);
-	w->seed = seed;
-	w->random = seed * 0x9e3779b97f4a7c15ULL + 1;
-	w->verbose = verbose;
-	w->faults.stories = seed % 11 == 10;
 	w->faults.behind = seed % 5 == 0;
+	if (seed >= SIM_WITNESS_SEEDS) {
+		w->witness = 3;
+		w->dead = seed % 4 < 3 ? (unsigned)(seed % 4) : 0;
+		return;
+	}
+	w->faults.stories = seed % 11 == 10;
 	w->disks = seed % 4 == 0;
 	w->unsound = seed % 64 == 36;
 	w->flaps = seed % 32 == 12;
@@ -126,6 +129,15 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	w->slewed = seed % 16 == 11;
 	w->migrates = seed >= MIGRATING_SEEDS && !w->folders && !w->late;
 	w->dead = seed % 32 == 20 ? 1 + (unsigned)(seed / 32 % SIM_NODES) : 0;
+}
+
+static void begin(struct world *w, uint64_t seed, bool verbose)
+{
+	memset(w, 0, sizeof *w);
+	w->seed = seed;
+	w->random = seed * 0x9e3779b97f4a7c15ULL + 1;
+	w->verbose = verbose;
+	choose_kind(w, seed);
 	set_timing(w);
 	for (int i = 0; i < 8; i++)
 		(void)sim_random(w, 2);
@@ -146,6 +158,33 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	}
 	connect_all(w);
 	sim_clients_start(w);
+}
+
+/* A simulated hour over slow links: with all members, and with each node lost, so that every lease needs the witness.
+ */
+static int run_wan(struct world *w, uint64_t first, uint64_t count, bool verbose)
+{
+	int failed = 0;
+
+	for (uint64_t seed = first; seed < first + count; seed++) {
+		begin(w, SIM_WITNESS_SEEDS + seed, verbose);
+		sim_wan_run(w, WAN_SECONDS);
+		end(w);
+		if (w->violation)
+			printf("seed %llu: %s violated at %.3f s: %s\n", (unsigned long long)seed, w->violation,
+			       (double)w->now / 1e6, w->detail);
+		failed += w->violation != NULL;
+	}
+	printf("%d passed, %d failed\n", (int)count - failed, failed);
+	free(w);
+	return failed ? 1 : 0;
+}
+
+/* One run. Returns true when nothing was violated. */
+static bool run(uint64_t seed, bool verbose, struct world *w)
+{
+	begin(w, seed, verbose);
+	sim_witness_start(w);
 	sim_faults_start(w);
 	sim_acts_start(w);
 	sim_folders_start(w);
@@ -153,7 +192,7 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	sim_run(w, SECONDS * USEC_PER_SEC);
 	if (!w->violation) {
 		sim_heal(w);
-		sim_run(w, (SECONDS + HEAL) * USEC_PER_SEC + (w->dead || w->folders ? 2 * COLD_WAIT : 0));
+		sim_run(w, (SECONDS + HEAL) * USEC_PER_SEC + ((w->dead && w->disks) || w->folders ? 2 * COLD_WAIT : 0));
 	}
 	if (!w->violation && w->late)
 		sim_late_run(w);
@@ -267,6 +306,8 @@ static int usage(FILE *to)
 		to,
 		"usage: kedge-sim [--seed N] [--step N] [--seeds COUNT] [--box SECONDS] [--bug NAME] [--verbose]\n"
 		"       kedge-sim --planted FILE      replay the recorded seeds of all planted bugs\n"
+		"       kedge-sim --wan [--seed N] [--seeds COUNT]   an hour at 500 ms and 5 %% loss per seed\n"
+		"From seed 2000000 on, one node is a witness, and the timing profile changes at random.\n"
 		"Each seed is a cluster of three nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SECONDS, HEAL);
@@ -278,13 +319,15 @@ static int usage(FILE *to)
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {{"seed", 1, 0, 's'},    {"seeds", 1, 0, 'n'}, {"box", 1, 0, 'b'},
-						{"bug", 1, 0, 'p'},     {"step", 1, 0, 't'},  {"planted", 1, 0, 'r'},
-						{"verbose", 0, 0, 'v'}, {"help", 0, 0, 'h'},  {0}};
+	static const struct option options[] = {{"seed", 1, 0, 's'},    {"seeds", 1, 0, 'n'},
+						{"box", 1, 0, 'b'},     {"bug", 1, 0, 'p'},
+						{"step", 1, 0, 't'},    {"planted", 1, 0, 'r'},
+						{"verbose", 0, 0, 'v'}, {"help", 0, 0, 'h'},
+						{"wan", 0, 0, 'w'},     {0}};
 	struct world *w = xcalloc(1, sizeof *w);
 	uint64_t first = 1, step = 1, count = 0, n;
 	unsigned box = 0;
-	bool verbose = false, ok;
+	bool verbose = false, is_wan = false, ok;
 	int c;
 
 	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -308,6 +351,9 @@ int main(int argc, char **argv)
 			c = replay(w, optarg);
 			free(w);
 			return c;
+		case 'w':
+			is_wan = true;
+			break;
 		case 'v':
 			verbose = true;
 			break;
@@ -317,6 +363,8 @@ int main(int argc, char **argv)
 	}
 	if (count == 0 && box == 0)
 		count = 1;
+	if (is_wan)
+		return run_wan(w, first, count, verbose);
 	n = campaign(w, first, step, count, box, verbose, &ok);
 	if (!ok)
 		report(w);

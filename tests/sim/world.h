@@ -13,6 +13,8 @@
 #define SIM_VMS   4
 #define SIM_OPS   4096
 
+#define SIM_WITNESS_SEEDS 2000000 /* from here on, node 3 is a witness and the timing profile changes */
+
 struct world;
 struct event;
 typedef void (*event_fn)(struct world *w, struct event *e);
@@ -196,8 +198,10 @@ struct world {
 	bool acts;            /* people do what they should not (acts.c) */
 	unsigned created[16]; /* how often somebody was told that they did so */
 	uint64_t proposals;
-	unsigned pinned; /* VMs that were unmovable when that node died: a bit each */
-	unsigned dead;   /* a node that stays without power after all others are healed; 0: none */
+	unsigned pinned;  /* VMs that were unmovable when that node died: a bit each */
+	unsigned dead;    /* a node that stays without power after all others are healed; 0: none */
+	unsigned witness; /* the node that is one; 0: none */
+	bool is_wan;      /* every link has round trips of 500 ms and loses 5 % of its packets */
 	bool healing;
 	int32_t next_pid;
 
@@ -334,6 +338,17 @@ uint64_t sim_folders_server(void *ctx, node_id_t node);
 void sim_acts_disks_start(struct world *w);
 /* What the engine of @node says of its replicas. */
 void sim_acts_engines(struct world *w, unsigned node);
+
+/* ---- witness.c ---- */
+extern const struct buf sim_ca_key;
+bool sim_is_witness(void *ctx, node_id_t node);
+/* Change the timing profile at random times. */
+void sim_witness_start(struct world *w);
+void sim_witness_check_end(struct world *w);
+/* The one-way delay of a frame when w->is_wan. */
+usec_t sim_wan_delay(struct world *w);
+/* Run @seconds with the profile wan, and node @w->dead without power. No lease may expire. */
+void sim_wan_run(struct world *w, unsigned seconds);
 
 /* ---- stories.c ---- */
 void sim_stories_start(struct world *w);
