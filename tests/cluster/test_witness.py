@@ -65,14 +65,14 @@ class Case(unittest.TestCase):
     def snapshots(self):
         return set(glob.glob(self.c.node(WITNESS).dir + "/raft/snapshot-*[0-9]"))
 
-    def compact(self, i):
-        """Write until the witness has dropped the entries that it had."""
+    def compact(self, i, writes):
+        """Store at least @writes values of 30 kB, until the witness has a new snapshot."""
         before, count = self.snapshots(), itertools.count()
 
         def is_compacted():
             n = next(count)
             self.c.put_secret(i, "filler", "MARK-filler-%d-" % n + "x" * 30000)
-            return n > 100 and self.snapshots() - before  # files of the log have 1 MiB
+            return n >= writes and self.snapshots() - before
 
         self.c.wait_for(is_compacted, 120, "the witness has a new snapshot")
 
@@ -101,7 +101,7 @@ class Losses(Case):
     def test_a_node_gets_the_state_from_the_snapshot_of_the_witness(self):
         self.c.kill_node(2)
         self.c.put_secret(1, "early", "MARK-early")
-        self.compact(1)
+        self.compact(1, 75)  # so that the first file of its log is deleted
         self.c.put_secret(1, "late", "MARK-late")
         self.c.kill_node(1)
         self.c.kill_node(WITNESS)
@@ -220,7 +220,7 @@ class Secrecy(Case):
     def test_files_and_memory_reveal_nothing(self):
         markers = self.write_secrets("first")
         self.check_hidden(markers)
-        self.compact(1)
+        self.compact(1, 1)
         self.check_hidden([*markers, b"MARK-filler"])
         self.assertEqual(sorted(os.listdir(self.c.node(WITNESS).dir + "/pki")), ["ca.crt", "node.crt", "node.key"])
         self.assertEqual(os.listdir(self.c.node(WITNESS).dir + "/images"), [])
@@ -304,7 +304,7 @@ class SlowLink(Case):
             time.sleep(60)  # the duration is the test
             text = c.kedge(1, "metrics", json=False)
             margins.append(float(re.search(r'margin_seconds{node="n1"} (\S+)', text).group(1)))
-        print("    term %d, at least %.1f s left on every lease" % (c.status(1, stale=True)["term"], min(margins)))
+        print("    term %d; seconds left on the lease, by minute: %s" % (c.status(1, stale=True)["term"], margins))
         self.assertEqual(self.expirations(), before)
 
 
