@@ -115,6 +115,7 @@ def long():
              on_host("watchdog", sys.executable, "tests/watchdog.py"),
              on_host("kvm", "tests/kvm.py"),
              on_host("systemd", "tests/install.py"),
+             on_host("systemd-witness", "tests/install_witness.py"),
              on_host("ansible", sys.executable, "tests/playbook.py"),
              on_host("quickstart", "sh", "-c", quickstart, kind="check")]
     if machines.own_release() != "trixie":
