@@ -32,8 +32,7 @@ static void tell(struct agent *agent, node_id_t node, const char *address)
 
 const char *address_own(const struct agent *agent)
 {
-	/* A witness may listen on a private address, and be dialled at a public one. */
-	return agent->is_witness || net_address_is_all(agent->config.listen) ? "" : agent->config.listen;
+	return net_address_is_all(agent->config.listen) ? "" : agent->config.listen;
 }
 
 /* "": nobody knows just now. */

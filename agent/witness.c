@@ -13,6 +13,24 @@
 
 /* ---- links ---- */
 
+bool witness_read_hello(const struct agent *agent, const uint8_t *p, size_t n, struct peer_hello *ret)
+{
+	struct peer_hello all;
+
+	if (message_decode(&peer_hello_type, p, n, &all, NULL) < 0)
+		return false;
+	*ret = all;
+	if (net_greeter_is_witness(agent->net))
+		*ret = (struct peer_hello){.server = all.server,
+					   .start = all.start,
+					   .state = all.state,
+					   .starts = all.starts,
+					   .machine = all.machine,
+					   .damaged = all.damaged,
+					   .your_start = all.your_start};
+	return true;
+}
+
 static usec_t now_cb(void *ctx)
 {
 	(void)ctx;

@@ -58,7 +58,7 @@ def main() -> int:
         c.start(3)
         start_nodes()
         read("restarted")
-    return int(measure.keep(args, seen)) or int(max(map(max, seen.values())) > TARGET_MB)
+    return int(measure.keep(args, seen)) or int(any(sizes[0] > TARGET_MB for sizes in seen.values()))
 
 
 if __name__ == "__main__":

@@ -125,7 +125,7 @@ struct net {
 	uv_pipe_t local;
 	uv_timer_t timer;
 	usec_t ticked_at, silent_max;
-	bool is_witness;
+	bool is_witness, greeter_is_witness;
 	struct session *sessions;
 	struct net_peer *peers;
 	uint8_t read_buffer[READ_BYTES];

@@ -202,6 +202,9 @@ uint32_t net_peer_number(const struct net *net, node_id_t node);
  * peer_frame_suits_witness() pass its links: sending another one fails with -ENOTCONN. */
 bool net_peer_is_witness(const struct net *net, node_id_t node);
 
+/* [loop] During peer_judge() and peer_refused(): does the greeting come from a witness? */
+bool net_greeter_is_witness(const struct net *net);
+
 /* [loop] Close links that were silent for @silent_max. */
 void net_set_silent_max(struct net *net, usec_t silent_max);
 

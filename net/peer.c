@@ -132,6 +132,11 @@ bool net_peer_is_witness(const struct net *net, node_id_t node)
 	return p && p->is_witness;
 }
 
+bool net_greeter_is_witness(const struct net *net)
+{
+	return net->greeter_is_witness;
+}
+
 void net_set_silent_max(struct net *net, usec_t silent_max)
 {
 	net->silent_max = silent_max;
@@ -344,8 +349,9 @@ static void refused(struct session *s, const uint8_t *p, size_t n)
 {
 	struct net *net = s->net;
 
+	net->greeter_is_witness = s->identity.role == NET_ROLE_WITNESS;
 	/* A witness has no state by which it could tell that this node was removed or is outdated. */
-	if (p[0] < NET_REFUSALS && (s->identity.role != NET_ROLE_WITNESS || p[0] >= NET_REFUSED_TWIN))
+	if (p[0] < NET_REFUSALS && (!net->greeter_is_witness || p[0] >= NET_REFUSED_TWIN))
 		net->cb.peer_refused(net->cb.ctx, s->identity.node, (enum net_refusal)p[0], p + GREETING_BYTES,
 				     n - GREETING_BYTES);
 	s->refused = true;
@@ -379,6 +385,7 @@ static void greeted(struct session *s, const uint8_t *p, size_t n)
 	}
 	if (ask_instead(s))
 		return;
+	net->greeter_is_witness = s->identity.role == NET_ROLE_WITNESS;
 	s->instance = get_u64(p + 1);
 	s->runs_since = (int64_t)(clock_boottime() - get_u64(p + 9));
 	if (peer && peer->active && has_twin(s, peer->active))

@@ -161,8 +161,17 @@ class Restores(Case):
         self.c.kill_node(WITNESS)
         self.copy(WITNESS)
         self.c.start(WITNESS)
-        self.c.wait_for(lambda: self.query(1, "SELECT server FROM nodes WHERE name = 'n3'")[0][0] > 64, 60,
+        self.c.wait_for(lambda: self.query(1, "SELECT server FROM nodes WHERE name = 'n3'")[0][0] > 1 << 32, 60,
                         "the witness has a new server")
+        self.votes(WITNESS)
+
+    def test_a_lost_witness_is_replaced(self):
+        self.c.kill_node(WITNESS)
+        shutil.rmtree(self.c.node(WITNESS).dir)
+        self.c.wait_for(lambda: self.c.status(1)["nodes"][2]["state"] == "down", 30, "the witness is down")
+        self.c.wait_for(lambda: self.c.token(1, "--role", "witness", "--replace", "n3"), 30, "it can be replaced")
+        self.c.invite("--replace", "n3")
+        self.c.start(WITNESS)
         self.votes(WITNESS)
 
     @unittest.skipUnless(harness.LONG, "long")

@@ -47,9 +47,9 @@ class Witnessed(harness.Cluster):
         self.start(WITNESS)
         self.wait_formed()
 
-    def invite(self):
+    def invite(self, *options):
         argv = [os.path.join(harness.BUILD, "kedge"), "token", "--role", "witness", "--address", self.public,
-                "--dir", self.node(1).dir]
+                "--dir", self.node(1).dir, *options]
         with subprocess.Popen(self.node(1).inside(argv), stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                               text=True) as inviter:
             try:
