@@ -10,6 +10,7 @@
 
 #define SNAPSHOT_THRESHOLD 8192
 #define SNAPSHOT_TRAILING  4096
+#define SLOW_LEADER_FACTOR 3
 #define WITNESS_THRESHOLD  2048
 #define WITNESS_TRAILING   16
 #define CAPACITY_MIN_KIB   512 /* of empty log files at most voters. libraft wants more than a cramped node has */
@@ -138,6 +139,8 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 
 void consensus_set_timing(struct consensus *c, const struct timing *timing)
 {
+	c->election_ms = timing->election_ms;
+	c->leader_ms = timing->election_ms * (timing->rounds_overlap ? SLOW_LEADER_FACTOR : 1);
 	raft_set_election_timeout(&c->raft, timing->election_ms);
 	raft_set_heartbeat_timeout(&c->raft, timing->heartbeat_ms);
 }
@@ -314,8 +317,19 @@ static void proposals_step(struct consensus *c)
 	}
 }
 
+/* libraft's leader steps down after the election timeout without a majority. On a link that stalls, that would add an
+ * election to the stall. Leases do not depend on it (L4). */
+static void timeout_step(struct consensus *c)
+{
+	unsigned ms = c->started && raft_state(&c->raft) == RAFT_LEADER ? c->leader_ms : c->election_ms;
+
+	if (c->started && c->raft.election_timeout != ms)
+		raft_set_election_timeout(&c->raft, ms);
+}
+
 void consensus_step(struct consensus *c)
 {
+	timeout_step(c);
 	links_step(c);
 	store_commit(c->store);
 	proposals_step(c);

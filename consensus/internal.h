@@ -90,6 +90,7 @@ struct consensus {
 		struct buf frame;
 	} held; /* an InstallSnapshot that came meanwhile */
 
+	unsigned election_ms, leader_ms;
 	bool is_witness, has_cipher;
 	struct net_cipher cipher;
 	struct compaction compaction;
