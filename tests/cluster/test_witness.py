@@ -277,12 +277,13 @@ class Rights(unittest.TestCase):
                   rpc.pack([1, self.NODE_INFO, 1 << 40, 64, "kvm", "claimed", 0, 0, True, True])]
 
         def is_processed():
-            with self.connect(i, "kedge-peer/7") as s:
+            row = {}
+            with contextlib.suppress(OSError), self.connect(i, "kedge-peer/7") as s:  # a silent link is closed
                 s.sendall(struct.pack(">I", len(frames[0])) + frames[0])
                 s.recv(1)
                 s.sendall(b"".join(struct.pack(">I", len(frame)) + frame for frame in frames[1:]))
                 row = self.c.kedge(1, "node", "show", "n%d" % i)["node"]
-            return row if row["version"] == "claimed" else None
+            return row if row.get("version") == "claimed" else None
 
         return self.c.wait_for(is_processed, 30, "the leader has the report of n%d" % i)
 
