@@ -179,16 +179,19 @@ def reboot(lab: Lab, *_: str) -> None:
     end_orderly(lab, "reboot")
 
 
+def has_migrated(lab: Lab, boots: int) -> None:
+    writes = lab.said().count("wrote=")
+    wait_for(lambda: lab.said().count("wrote=") > writes + 1, 60, "the guest writes on another node")
+    assert lab.boots() == boots, "the guest was restarted"
+
+
 def end_orderly(lab, how):
-    """The guest hears its power button, and is elsewhere before its node is off."""
-    ends = lab.said().count("powering off")
-    before = lab.guest_at()
+    """The guest migrates live before its node is off."""
+    wait_for(lambda: is_whole(lab.machines[1]), 60, "the guest can move")
+    before, boots = lab.guest_at(), lab.boots()
     others = [m for m in lab.machines.values() if m is not before]
-    boots = lab.boots()
     before.switch(how)
-    assert lab.said().count("powering off") == ends + 1, "the guest's plug was pulled"
-    wait_for(lambda: lab.guest_at(but=before), 10, "the guest runs elsewhere")
-    wait_for(lambda: lab.boots() > boots, 60, "the guest counts again")
+    has_migrated(lab, boots)
     said = others[0].sh("kedge events --limit 50")
     assert "lease has expired" not in said, said
     before.boot()
@@ -214,12 +217,12 @@ def come_back(m: Machine) -> None:
 
 
 def purge(lab: Lab, *_: str) -> None:
-    """The guest hears its power button, and runs elsewhere."""
-    m, ends = lab.guest_at(), lab.said().count("powering off")
+    """The guest migrates live."""
+    m, boots = lab.guest_at(), lab.boots()
     said = m.sh("apt-get purge -y kedge")
     assert "Moving the VMs" in said and "killed" not in said.lower() and "rm -r /var/lib/kedge" in said, said
-    assert lab.said().count("powering off") == ends + 1 and not m.qemu()
-    wait_for(lambda: lab.guest_at(but=m), 10, "the guest runs elsewhere")
+    assert not m.qemu()
+    has_migrated(lab, boots)
     come_back(m)
 
 
@@ -260,7 +263,7 @@ def libvirtd(lab: Lab, *_: str) -> None:
     wait_for(m.qemu, 40, "it runs anew")
 
 
-SHORT = (form, download, serve_web, start_guest, restart_all, upgrade_all, reboot_all, pull_plug)
+SHORT = (form, download, serve_web, start_guest, restart_all, upgrade_all, reboot_all, switch_off, pull_plug)
 ALL = (form, download, serve_web, units, start_guest, own_files, own_disks, restart, upgrade, reboot_all, switch_off, reboot,
        pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 

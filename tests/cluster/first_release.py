@@ -54,12 +54,15 @@ class Cluster(harness.Cluster):
     """Nodes that run the first release, formed by its own `kedge`. Each has its programs in a folder of its own, so that
     it can be upgraded alone."""
 
-    def __init__(self, n, name, commit=COMMIT, **options):
+    def __init__(self, n, name, commit=COMMIT, on_tmpfs=False, **options):
         super().__init__(n, name=name, form=False, **options)
         for node in self.nodes:
             node.bin = "%s/bin-%s" % (self.root, node.name)
             os.mkdir(node.bin)
             install(node, folder(commit))
+            if on_tmpfs:  # a busy disk's fsync can make a restart of kedged outlast the lease
+                os.mkdir(node.dir)
+                _run("mount", "-t", "tmpfs", "-o", "size=2g,mode=755", "none", node.dir)
         with mock.patch.object(harness, "BUILD", folder(commit)):
             self.form()
 

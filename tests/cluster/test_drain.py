@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A node that goes down in order: its guests end by their power button and run elsewhere at once, not after a failover."""
+"""A node that goes down in order: its guests migrate live, and one that cannot gets an ACPI shutdown."""
 import re
 
 import disks
@@ -30,6 +30,7 @@ class Drain(harness.ClusterCase):
         name, other = c.node(owner).name, owner % 3 + 1
         c.create("fixed", extra="disks: [{name: root, size: 16MiB, replicas: 1, nodes: [%s]}]\n" % name)
         written = disks.last_written(c, "mover", owner)
+        boot = c.console("mover", owner)[-1].boot
         refused = c.command(other, "node", "drain", name, check=False)
         self.assertEqual((refused.returncode, self.state(name), self.goodbyes("mover", owner)), (5, "up", 0))
         self.assertIn("no other node can run fixed:", refused.stderr)
@@ -38,11 +39,13 @@ class Drain(harness.ClusterCase):
         said = forced.stdout
         self.assertIn("%s: drained" % name, said)
         self.assertEqual([q for vm in ("mover", "fixed") for q in c.qemus(vm) if q.node == name], [])
-        self.assertEqual((self.goodbyes("mover", owner), self.goodbyes("fixed", owner)), (1, 1), "by the power button")
+        self.assertEqual((self.goodbyes("mover", owner), self.goodbyes("fixed", owner)), (0, 1), "by the power button")
+        self.assertIn("vm mover: migrated live", said)
         self.assertEqual(self.state(name), "draining")
         there = c.wait_for(lambda: c.runs_on("mover"), 30, "it runs elsewhere")
         self.assertNotEqual(there, owner)
         c.wait_for(lambda: disks.last_written(c, "mover", there) > written, 20, "it goes on where it ended")
+        self.assertEqual(c.console("mover", there)[-1].boot, boot)
         self.assertNotIn("lease has expired", " ".join(self.reasons("mover")), "nobody waited for its node's silence")
         self.assertIn("kedge node undrain %s" % name, c.command(1, "status").stdout)
         self.assertEqual(c.vm(1, "fixed")["state"], "waiting")

@@ -1,25 +1,21 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade from the previous release under a writing guest, with a rollback and a failover (P1, P3, P4)."""
+"""Rolling upgrades from levels 5 and 6 under a writing guest, with a rollback and failovers (P1, P3, P4)."""
 import signal
 import subprocess
 
 import disks
 import first_release
 import harness
+import moves
 
 PREVIOUS_LEVEL = 5
 NETWORK = "kind: network\nname: back\nmanaged: true\n"
 DEVICES = "labels: {shop: a}\ndisks: [{name: root, size: 64MiB, replicas: 2}]\nnetworks: [lan, back]\n"
 
 
-class PreviousRelease(harness.ClusterCase):
+class Upgrade(harness.ClusterCase):
     step_lane = "alone"  # kedged must stop and start within one lease
-    step_needs = ("release-bd67d0c",)
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "previous-release", first_release.PREVIOUS, namespaces=True)
 
     def install(self, i, programs):
         first_release.install(self.c.node(i), programs)
@@ -32,6 +28,14 @@ class PreviousRelease(harness.ClusterCase):
     def states_agree(self):
         views = [self.c.status(node.number, stale=True) for node in self.c.nodes]
         return len({(view["applied"], view["hash"]) for view in views}) == 1
+
+
+class PreviousRelease(Upgrade):
+    step_needs = ("release-bd67d0c",)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(3, "previous-release", first_release.PREVIOUS, namespaces=True)
 
     def check_cluster(self, owner, change):
         self.c.wait_for(lambda: self.c.apply(owner, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n" % change), 30,
@@ -83,6 +87,56 @@ class PreviousRelease(harness.ClusterCase):
         self.check_cluster(to, "failed-over")
         self.assertEqual(self.pci_devices(to), devices)
         self.assertGreater(disks.check_log(c, "till", disks.data(c, to, "till.root")), 0)
+
+
+class Level6(Upgrade):
+    step_needs = ("release-4469fb9",)
+    OBJECTS = ("kind: network\nname: shop\nbridge: br1\n---\nkind: secret\nname: key\nvalue: x\n---\n"
+               "kind: volume\nname: data\nsize: 1MiB\nlabels: {a: b}\n")
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(3, "level-6", first_release.LEVEL_6, on_tmpfs=True, namespaces=True)
+
+    def objects(self):
+        return [self.c.kedge(1, "get", kind, json=False) for kind in ("network", "secret", "volume")]
+
+    def upgrade(self, i):
+        harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
+        self.install(i, harness.BUILD)
+        self.c.wait_for(self.states_agree, 30, "all nodes have the same state")
+
+    def test_guest_of_the_old_release_moves_live(self):
+        c = self.c
+        guest = moves.Guest(c)
+        self.addCleanup(guest.close)
+        c.apply(1, self.OBJECTS)
+        objects, first = self.objects(), guest.node
+
+        self.upgrade(first)
+        guest.check_undisturbed(first)
+        for node in c.nodes:
+            refused = c.command(node.number, "vm", "move", guest.name, check=False)
+            self.assertNotEqual(refused.returncode, 0)
+            self.assertRegex(refused.stderr, "(?i)upgrade", "the remedy, through " + node.name)
+        c.kill_node(first)
+        second = c.wait_for(lambda: c.runs_on(guest.name, but=(first,)), 60, "the old release restarts the guest")
+        c.start(first)
+        c.wait_formed()
+        guest.settle()
+        guest.boot = guest.current_boot()
+        guest.connect()
+
+        self.upgrade(second)
+        self.assertEqual(c.status()["level"], 6)
+        self.upgrade(6 - first - second)
+        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
+        self.assertEqual(self.objects(), objects)
+        self.assertEqual(c.command(1, "diff", "-f", "-", text=guest.definition, check=False).returncode, 0)
+        c.wait_for(c.has_room, 30, "all nodes have reported their disks")
+        guest.check_undisturbed(second)
+        guest.move(first)
+        c.wait_for(self.states_agree, 30, "all nodes have the same state")
 
 
 if __name__ == "__main__":

@@ -65,7 +65,7 @@ class Routine(harness.ClusterCase):
         via = self.shut_down(host)
         c.wait_for(lambda: "was shut down" in self.events(via, "alert", "n%d" % host), 30, "the event")
         c.wait_for(lambda: c.vm(via, "web")["state"] == "running", 60, "the VM runs elsewhere")
-        self.assertIn("drained or shut down", c.vm(via, "web")["reason"])
+        self.assertIn("live migration from n%d" % host, c.vm(via, "web")["reason"])
         c.wait_for(lambda: self.codes(via, "web.root") == ["volume-degraded"], 30, "the missing replica is reported")
         c.start(host)
         self.wait_healthy()
