@@ -102,6 +102,20 @@ class Pages(UiCase):
         b.wait(b.foreign_requests, "requests to an origin that the test does not expect are reported")
         b.open(self.url())
 
+    def test_power(self):
+        b = self.b
+        self.log_in()
+        b.go("nodes/n1")
+        b.click("Reboot")
+        b.click("Reboot", "dialog button")
+        b.shows("n1 cannot reboot itself", "dialog [role=alert]")  # it does not run the package
+        b.click("Cancel")
+        self.c.command(1, "site", "shutdown", "--yes", "--keep-on")
+        self.addCleanup(self.c.command, 1, "site", "resume")
+        b.shows(self.c.status()["power"]["text"].replace("`", ""), "[data-power=shutdown]")
+        self.c.command(1, "site", "resume")
+        b.wait(lambda: not b.find("[data-power]"), "the banner disappears")
+
     def test_login(self):
         b = self.b
         b.open(self.url())
@@ -378,6 +392,23 @@ class Failover(UiCase):
             return canvas?.width > 0 && canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
                 .data.some((value, i) => i % 4 < 3 && value > 128);""")
 
+    def move(self, source, target):
+        """The open console follows the guest, and the move is not shown as a failover."""
+        b = self.b
+        boot = self.c.console("till", source)[-1].boot
+        b.click("Move")
+        self.assertEqual(b.wait(lambda: b.texts("[name=to] option"), "the choice of nodes"),
+                         ["Automatic"] + ["n%d" % i for i in (1, 2, 3) if i != source])
+        b.fill("to", "n%d" % target)
+        b.click("Move", "dialog button")
+        b.shows("running on n%d" % target, ".heading")
+        self.guest_reads(target, "ttyS0", "moved", self.type_keys)
+        self.assertEqual(self.c.wait_for(lambda: self.c.console("till", target), 30, "the guest counts")[-1].boot, boot)
+        b.click("Overview", ".tabs a")
+        b.shows("n%d to n%d" % (source, target), "[data-migration=done]")
+        b.click("Failovers", ".tabs a")
+        b.shows("No failovers have been recorded")
+
     def test_consoles_failover_and_outages(self):
         b, c = self.b, self.c
         self.log_in()
@@ -390,6 +421,8 @@ class Failover(UiCase):
         self.guest_reads(first, "ttyS0", "serial grüße", self.type_keys)
         b.wait(lambda: b.press(Keys.CONTROL, "]") or b.find(".toolbar button:focus"), "the keyboard is released")
         self.guest_reads(first, "ttyS0", "pasted", self.paste)
+        self.move(first, 6 - first - serving)
+        first = 6 - first - serving
         b.click("Screen")
         self.guest_reads(first, "tty1", "keys", self.type_keys)
         self.guest_reads(first, "tty1", "Pasted: a_b!", self.paste)

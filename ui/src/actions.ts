@@ -7,8 +7,9 @@ import { fromDraft } from './document';
 import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
+import { isMoving } from './migration';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
-import { hasRole, invalidate, kindNamed } from './state';
+import { hasRole, invalidate, kindNamed, state } from './state';
 import { Action, ClusterNode, Doc, Job, Kind, Parameter, Schema, Vm, Volume } from './types';
 import { changeButton } from './widgets';
 
@@ -21,14 +22,28 @@ interface Wording {
   /** The method ignores idempotency keys. */
   isUnrepeatable?: boolean;
   applies?(object: never): boolean;
+  /** Refines the form fields of parameters, for the objects called `names`. */
+  fields?(names: string[]): Record<string, Schema>;
 }
 
 const isOn = (vm: Vm): boolean => vm.want === 'running' && !vm.deleting;
+
+function moveFields(names: string[]): Record<string, Schema> {
+  const vms = state.status?.vms.filter(vm => names.includes(vm.name)) ?? [];
+  const targets = state.status?.nodes.filter(node =>
+    node.state === 'up' && node.role !== 'witness' && !vms.some(vm => vm.node === node.name)) ?? [];
+  return { to: { enum: targets.map(node => node.name), 'x-kedge-computed': true } };
+}
 
 const WORDINGS: Record<string, Wording> = {
   'vm.start': { isImmediate: true, applies: (vm: Vm) => vm.want !== 'running' && !vm.deleting },
   'vm.stop': { label: 'Shut down', applies: isOn, text: 'The guest gets an ACPI shutdown, and is forced off after 30 s. It stays stopped.' },
   'vm.restart': { applies: isOn, text: 'The guest shuts down and boots again, with any pending changes.' },
+  'vm.move': {
+    applies: (vm: Vm) => vm.state === 'running' && isOn(vm) && !isMoving(vm), fields: moveFields,
+    text: 'The guest keeps running while its memory is copied to another node, and then pauses briefly.',
+  },
+  'vm.cancel_move': { label: 'Cancel move', isImmediate: true, applies: isMoving },
   'vm.kill': {
     label: 'Force off', isDestructive: true, applies: (vm: Vm) => vm.state !== 'stopped',
     text: 'This is like cutting the power: data that the guest has not written to disk is lost.',
@@ -41,10 +56,15 @@ const WORDINGS: Record<string, Wording> = {
     text: 'The volume continues from the chosen replica, even if it is stale. Newer writes are lost.',
   },
   'node.drain': {
-    applies: (node: ClusterNode) => node.state === 'up',
-    text: 'The node shuts its VMs down, so that they restart on other nodes. It accepts none until it is undrained or rebooted.',
+    applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
+    text: 'The node’s VMs move live to other nodes; those that cannot are shut down and restarted there. ' +
+      'It accepts none until it is undrained or rebooted.',
   },
   'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' },
+  'node.reboot': {
+    applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
+    text: 'The node’s VMs move live to other nodes, and then the machine reboots.',
+  },
   'node.fence_ack': {
     label: 'Confirm powered off', isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
     text: 'Its VMs may then start elsewhere. If the machine is in fact running, they can run twice and corrupt their data.',
@@ -63,7 +83,7 @@ const WORDINGS: Record<string, Wording> = {
 };
 
 /** Nodes and jobs have methods, but are not resource kinds, so the schema does not list them. */
-const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'fence_ack', 'remove'], job: ['cancel'] };
+const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'reboot', 'fence_ack', 'remove'], job: ['cancel'] };
 
 /** Guest streams have their own views. */
 const HIDDEN = ['show', 'console', 'screen', 'agent'];
@@ -87,11 +107,11 @@ function parameterSchema({ name, type, description }: Parameter): Schema {
 }
 
 /** A form for `parameters`, and the values entered in it. */
-export function parameterForm(parameters: Parameter[]): { view(): Child; values(): Doc } {
+export function parameterForm(parameters: Parameter[], fields: Record<string, Schema> = {}): { view(): Child; values(): Doc } {
   const draft: Doc = {};
   const schema: Schema = {
     required: parameters.filter(parameter => parameter.required).map(parameter => parameter.name),
-    properties: Object.fromEntries(parameters.map(parameter => [parameter.name, parameterSchema(parameter)])),
+    properties: Object.fromEntries(parameters.map(parameter => [parameter.name, { ...parameterSchema(parameter), ...fields[parameter.name] }])),
   };
   return {
     view: () => parameters.length > 0 && formView(draft, schema, { isNew: true }),
@@ -119,7 +139,7 @@ function subject(kind: string, names: string[]): string {
 
 function perform(kind: string, action: Action, wording: Wording, names: string[]): unknown {
   const label = wording.label ?? title(action.name);
-  const form = parameterForm((action.parameters ?? []).filter(parameter => !IMPLICIT.includes(parameter.name)));
+  const form = parameterForm((action.parameters ?? []).filter(parameter => !IMPLICIT.includes(parameter.name)), wording.fields?.(names));
   const isRemoval = action.name === 'remove';
   const submit = async (): Promise<void> => {
     let result: Doc = {};

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The frame around every page: navigation, account, and banners for a lost connection or quorum.
+// The frame around every page: navigation, account, and banners for a lost connection or quorum, and for power operations.
 import { messageOf } from './api';
 import { toast } from './dialog';
 import { Child, h, VNode } from './dom';
@@ -11,7 +11,7 @@ import { href } from './route';
 import { openSearch } from './search';
 import { logOut, state } from './state';
 import { Session, Status } from './types';
-import { badge, button, icon, joined, segmented, soft } from './widgets';
+import { badge, button, icon, joined, segmented, soft, withCode } from './widgets';
 
 const THEME_KEY = 'kedge.theme';
 let isMenuOpen = false;
@@ -32,7 +32,7 @@ export function setTheme(theme = storage()?.getItem(THEME_KEY) ?? 'auto'): void 
 
 /** Each node serves the UI. Through `kedge ui`, the page is plain HTTP and the nodes may not be reachable. */
 function otherNodes(status: Status, session: Session): Child {
-  const others = status.nodes.filter(node => node.name !== session.node).slice(0, 5);
+  const others = status.nodes.filter(node => node.name !== session.node && node.role !== 'witness').slice(0, 5);
   return location.protocol === 'https:' && others.length > 0 && [' Try another node: ',
     joined(others.map(node => h('a', { href: `https://${node.address}/${location.hash}` }, node.name))), '.'];
 }
@@ -44,6 +44,11 @@ function banner(status: Status, session: Session): Child {
   }
   return !status.quorum && h('div.banner', { key: 'quorum', role: 'alert', 'data-problem': 'quorum' },
     h('b', {}, `${session.node} has no quorum. `), 'Changes are refused, and this page may be outdated.', otherNodes(status, session));
+}
+
+function powerBanner({ power }: Status): Child {
+  return !!power?.active && h('div.banner.planned', { key: 'power', role: 'status', 'data-power': power.operation },
+    h('b', {}, power.operation === 'shutdown' ? 'Site shutdown: ' : 'Reboot: '), withCode(power.text));
 }
 
 function navigationLink([segment, label]: Entry, section: string, status: Status): VNode {
@@ -79,7 +84,8 @@ export function shell(section: string, status: Status, session: Session, content
   return h('div.shell', {},
     button('Skip to content', () => document.querySelector('main')?.focus(), { class: 'skip' }),
     sidebar(section, status, session),
-    h('div.content', { class: !state.isLive && 'outdated' }, banner(status, session), h('main', { tabindex: -1 }, uploadList(), content)));
+    h('div.content', { class: !state.isLive && 'outdated' }, banner(status, session), powerBanner(status),
+      h('main', { tabindex: -1 }, uploadList(), content)));
 }
 
 export function documentTitle(pageTitle: string, status: Status): string {

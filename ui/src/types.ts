@@ -15,11 +15,16 @@ export interface ClusterNode {
   disk_free_bytes: number; disk_room_bytes: number; disk_promised_bytes: number; problems: string[];
 }
 
+export interface Migration {
+  from: string; to: string; state: 'queued' | 'syncing' | 'copying' | 'switching' | 'done' | 'failed'; percent: number;
+  reason: string | null; pause_ms: number | null; duration_ms: number | null;
+}
+
 export interface Vm {
   name: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
   deleting: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
-  networks?: { network: string; mac?: string; address?: string }[] | null;
+  networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
 }
 
 export interface Replica {
@@ -39,9 +44,11 @@ export interface Alert {
   remedy: string | null;
 }
 
+export interface Power { operation: 'shutdown' | 'reboot'; active: boolean; text: string }
+
 export interface Status {
   cluster: string; node: string; quorum: boolean; may_fail: string | null;
-  nodes: ClusterNode[]; vms: Vm[]; volumes: Volume[]; alerts: Alert[];
+  nodes: ClusterNode[]; vms: Vm[]; volumes: Volume[]; alerts: Alert[]; power?: Power | null;
 }
 
 export interface ClusterEvent { id: number; time: string; kind: string; object: string; text: string }

@@ -49,7 +49,7 @@ function nodeCard(node: ClusterNode, vms: Vm[], status: Status): VNode {
   return h('section.card.node', { key: node.name, class: current[0], 'data-node': node.name },
     h('header', {}, h('h3', {}, link('node', node.name), ' ', soft(roleOf(node))), stateBadge(current)),
     facts([['Memory', memoryUsage(node)], ['Disk', diskUsage(node)]]),
-    vms.length > 0 ? vmChips(vms, status) : h('div.vms', {}, soft('No VMs')));
+    vms.length > 0 ? vmChips(vms, status) : h('div.vms', {}, soft(node.role === 'witness' ? 'Only votes' : 'No VMs')));
 }
 
 function lead(status: Status): string {

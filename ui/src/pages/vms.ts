@@ -6,6 +6,7 @@ import { Console, Screen, SerialConsole } from '../console';
 import { Child, h } from '../dom';
 import { age, bytes, capitalize, count, percent } from '../format';
 import { alertsAbout, byUrgency, stateBadge, vmReason, vmState } from '../health';
+import { isMoving, migrationProgress, migrationResult } from '../migration';
 import { cpuUsage, failovers } from '../query';
 import { listOf, Page, pageOf } from '../route';
 import { table } from '../table';
@@ -30,7 +31,7 @@ export function vmTable(id: string, vms: Vm[], status: Status): Child {
     columns: [
       { title: 'Name', cell: vm => link('vm', vm.name), value: vm => vm.name },
       { title: 'State', cell: vm => stateBadge(vmState(vm, status)), value: vm => vmState(vm, status)[1] },
-      { title: 'Node', cell: vm => link('node', vm.node), value: vm => vm.node ?? '' },
+      { title: 'Node', cell: vm => [link('node', vm.node), isMoving(vm) && soft(` → ${vm.migration?.to}`)], value: vm => vm.node ?? '' },
       { title: 'CPU', cell: vm => vm.state === 'running' && percent(cpu.get(vm.name)), value: vm => cpu.get(vm.name) ?? 0, class: 'number wide' },
       { title: 'vCPUs', cell: vm => vm.vcpus, value: vm => vm.vcpus, class: 'number wide' },
       { title: 'Memory', cell: vm => bytes(vm.memory_bytes), value: vm => vm.memory_bytes, class: 'number wide' },
@@ -72,6 +73,7 @@ function overview(vm: Vm, status: Status): Child {
         ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
         ['NICs', nics.length > 0 ? nics : soft('none')], ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
       ])),
+      migrationResult(vm),
       card('Events', null, eventsAbout('vm', vm.name))));
 }
 
@@ -103,6 +105,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
           actions: [actionButtons('vm', [vm]), !vm.deleting && deleteButton('vm', name)],
         }),
         alertsAbout('vm', name, status) || (vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vm.reason}`))),
+        migrationProgress(vm),
         vm.next_start && note('busy', `Pending until the next start: ${vm.next_start}`),
         tabs(pageOf('vm', name), tab, [
           ['', 'Overview'], canWrite('vm') && ['screen', 'Screen'], canWrite('vm') && ['console', 'Serial console'],
