@@ -54,10 +54,10 @@ static bool is_dropped(struct lan *lan, const struct lan_network *n, const struc
 	struct tried *t = find_tried(lan, place);
 	usec_t now = clock_boottime();
 	struct lan_place outside;
-	struct passage p;
+	struct passage p = {.cancel = &lan->stopping};
 	char from[INET_ADDRSTRLEN];
 
-	if (now < t->next)
+	if (now < t->next || lan->stopping)
 		return t->is_dropped;
 	for (size_t i = 0; i < ARRAY_LEN(p.devices); i++)
 		lan_device(lan->run, "", i + 1, p.devices[i]);

@@ -21,6 +21,7 @@
 #define TRIES   3
 #define AT_ALL  10 /* tries until the bridge takes note of the port */
 #define WAIT_MS 200
+#define POLL_MS 20 /* the agent must restart within its lease, so it cannot wait for a probe */
 
 /* Both for examples only (RFC 5737), and one that no switch passes on. */
 #define EXAMPLE "192.0.2.1"
@@ -87,7 +88,7 @@ static int watch(const char *card)
 	return -1;
 }
 
-static bool comes(int fd, const struct packet *packet)
+static bool comes(const struct passage *p, int fd, const struct packet *packet)
 {
 	const size_t at = offsetof(struct packet, mark) - HEADER;
 	const usec_t until = clock_boottime() + WAIT_MS * USEC_PER_MS;
@@ -97,7 +98,9 @@ static bool comes(int fd, const struct packet *packet)
 	for (usec_t now = clock_boottime(); now < until; now = clock_boottime()) {
 		ssize_t n;
 
-		(void)poll(&poll_fd, 1, (int)((until - now) / USEC_PER_MS) + 1);
+		if (p->cancel && *p->cancel)
+			return true;
+		(void)poll(&poll_fd, 1, POLL_MS);
 		n = recv(fd, frame, sizeof frame, 0);
 		if (n >= (ssize_t)(at + sizeof packet->mark) &&
 		    memcmp(frame + at, packet->mark, sizeof packet->mark) == 0)
@@ -107,26 +110,26 @@ static bool comes(int fd, const struct packet *packet)
 }
 
 /* @card: where it shall arrive. */
-static bool arrives(int tap, const struct packet *packet, const char *card, int tries)
+static bool arrives(const struct passage *p, int tap, const struct packet *packet, const char *card, int tries)
 {
 	int fd = watch(card);
 	bool ret = fd < 0;
 
 	for (int i = 0; i < tries && !ret; i++)
-		ret = write(tap, packet, sizeof *packet) != sizeof *packet || comes(fd, packet);
+		ret = write(tap, packet, sizeof *packet) != sizeof *packet || comes(p, fd, packet);
 	if (fd >= 0)
 		(void)close(fd);
 	return ret;
 }
 
 /* What is no IP passes every firewall: it tells whether the bridge works at all, and shall arrive at @near. */
-static bool passes(int tap, const struct packet *packet, const char *near, const char *far)
+static bool passes(const struct passage *p, int tap, const struct packet *packet, const char *near, const char *far)
 {
 	struct packet other = *packet;
 
 	memcpy(other.type, "\x88\xb5", 2);
 	random_bytes(other.mark, sizeof other.mark);
-	return !arrives(tap, &other, near, AT_ALL) || arrives(tap, packet, far, TRIES);
+	return !arrives(p, tap, &other, near, AT_ALL) || arrives(p, tap, packet, far, TRIES);
 }
 
 /* Returns the guest's end of the port, which is up, or a negative errno. */
@@ -180,7 +183,7 @@ bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 	write_mac(macs[1], hello.from);
 	write_mac(NOWHERE, hello.to);
 	if (fds[0] >= 0 && fds[1] >= 0 && write(fds[1], &hello, sizeof hello) == sizeof hello)
-		ret = passes(fds[0], &packet, p->devices[1], p->devices[1]);
+		ret = passes(p, fds[0], &packet, p->devices[1], p->devices[1]);
 	for (size_t i = 0; i < 2; i++)
 		unplug(p, i, fds[i]);
 	return ret;
@@ -198,7 +201,7 @@ bool passage_out(const struct passage *p, const char *bridge, const char *from, 
 	write_mac(macs[0], packet.from);
 	write_mac(gateway, packet.to);
 	if (fd >= 0 && links_reach(card, OUTSIDE, NOWHERE, NULL) == 0)
-		ret = passes(fd, &packet, bridge, card);
+		ret = passes(p, fd, &packet, bridge, card);
 	links_leave(card, OUTSIDE);
 	unplug(p, 0, fd);
 	return ret;

@@ -10,6 +10,7 @@
 /* Two names that are free for devices. */
 struct passage {
 	char devices[2][IFNAMSIZ];
+	const _Atomic bool *cancel; /* optional; once it is true, a probe returns true at once */
 };
 
 /* From one port of the bridge to another. False: it is dropped. True also where nobody can tell. */

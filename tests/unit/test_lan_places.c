@@ -245,7 +245,7 @@ static void a_node_on_a_slow_bridge(void **state KEDGE_UNUSED)
 /* Docker's firewall drops what is forwarded, with br_netfilter also from port to port of a bridge. */
 static void a_firewall_that_drops_guests(void **state KEDGE_UNUSED)
 {
-	const struct passage p = {{"kpass0", "kpass1"}};
+	const struct passage p = {.devices = {"kpass0", "kpass1"}};
 
 	run("ip link add name bridge0 type bridge && ip link set bridge0 up && ip addr add 10.9.0.1/24 dev bridge0 &&"
 	    " echo 1 >/proc/sys/net/ipv4/ip_forward");

@@ -225,7 +225,9 @@ static bool connects(uint16_t port)
 /* A guest reaches its node's names and addresses, and neither its other ports nor another network of the cluster. */
 static void a_guest_and_its_node(void **state KEDGE_UNUSED)
 {
-	const struct passage p = {{"kpass0", "kpass1"}};
+	const struct passage p = {.devices = {"kpass0", "kpass1"}};
+	static const _Atomic bool is_stopping = true;
+	const struct passage canceled = {.devices = {"kpass0", "kpass1"}, .cancel = &is_stopping};
 	struct err e = {0};
 
 	assert_true(
@@ -242,6 +244,7 @@ static void a_guest_and_its_node(void **state KEDGE_UNUSED)
 	assert_true(connects(53));
 	assert_false(connects(7443));
 	assert_false(passage_out(&p, "kn5", "10.9.0.200", "kn6"));
+	assert_true(passage_out(&canceled, "kn5", "10.9.0.200", "kn6"));
 	filter_gateway_remove("kn5");
 	assert_true(runs("ip link del guest5 && ip link del kn5 && ip link del kn6"));
 }
