@@ -8,13 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SNAPSHOT_THRESHOLD 8192
-#define SNAPSHOT_TRAILING  4096
-#define SLOW_LEADER_FACTOR 3
-#define WITNESS_THRESHOLD  2048
-#define WITNESS_TRAILING   16
-#define CAPACITY_MIN_KIB   512 /* of empty log files at most voters. libraft wants more than a cramped node has */
-#define INFLIGHT_ENTRIES   512
+#define SNAPSHOT_THRESHOLD   8192
+#define SNAPSHOT_TRAILING    4096
+#define SLOW_LEADER_FACTOR   3
+#define SILENT_LEADER_FACTOR 10 /* election timeouts */
+#define WITNESS_THRESHOLD    2048
+#define WITNESS_TRAILING     16
+#define CAPACITY_MIN_KIB     512 /* of empty log files at most voters. libraft wants more than a cramped node has */
+#define INFLIGHT_ENTRIES     512
 
 static struct consensus *of_io(struct raft_io *io)
 {
@@ -378,6 +379,13 @@ static void view_members(struct consensus *c, struct consensus_view *v)
 			member(v, old->servers[i].id)->was_voter = true;
 }
 
+/* libraft forgets a leader only by starting an election, which a standby never does. */
+static bool is_silent_leader(struct consensus *c, node_id_t leader)
+{
+	return leader != c->self &&
+	       c->io->time(c->io) > c->heard_at[leader] + (raft_time)SILENT_LEADER_FACTOR * c->election_ms;
+}
+
 void consensus_view(struct consensus *c, struct consensus_view *ret)
 {
 	raft_id leader = 0;
@@ -390,6 +398,8 @@ void consensus_view(struct consensus *c, struct consensus_view *ret)
 	ret->term = raft_current_term(&c->raft);
 	ret->is_leader = raft_state(&c->raft) == RAFT_LEADER;
 	ret->leader = leader && !witness_at(c, server_node(leader)) ? server_node(leader) : 0;
+	if (ret->leader && is_silent_leader(c, ret->leader))
+		ret->leader = 0;
 	ret->last_index = raft_last_index(&c->raft);
 	ret->commit = raft_commit_index(&c->raft);
 	ret->applied = raft_last_applied(&c->raft);

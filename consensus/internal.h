@@ -91,6 +91,7 @@ struct consensus {
 	} held; /* an InstallSnapshot that came meanwhile */
 
 	unsigned election_ms, leader_ms;
+	raft_time heard_at[NODES_MAX + 1]; /* by node: its last frame */
 	bool is_witness, has_cipher;
 	struct net_cipher cipher;
 	struct compaction compaction;

@@ -265,6 +265,7 @@ int consensus_receive(struct consensus *c, node_id_t from, const uint8_t *p, siz
 	CHECK(from >= 1 && from <= NODES_MAX);
 	if (!c->recv)
 		return 0; /* not started yet: as if lost */
+	c->heard_at[from] = c->io->time(c->io);
 	if (witness_receive(c, from, p, n))
 		return 0;
 	if (message_id(p, n, &id) == 0 && id == WIRE_PIECE)
