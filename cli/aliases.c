@@ -9,7 +9,7 @@
 
 #define WORDS_BYTES 64
 #define CLONE_HINT  "cloning is not supported; create another VM from the same image: kedge vm create NAME --image IMAGE"
-#define MOVE_HINT   "live migration is not supported; to restart a node's VMs elsewhere: kedge node drain NODE"
+#define MOVE_HINT   "use kedge vm move VM --to NODE"
 #define COPY_HINT   "snapshots are not supported; to copy a detached volume: kedge volume export NAME --node NODE"
 #define RESIZE_HINT "use kedge vm set VM disks.DISK.size=SIZE, or kedge edit volume NAME"
 
@@ -20,7 +20,6 @@ static const struct {
 	{"vm clone", CLONE_HINT},
 	{"vm copy", CLONE_HINT},
 	{"vm migrate", MOVE_HINT},
-	{"vm move", MOVE_HINT},
 	{"vm snapshot", COPY_HINT},
 	{"volume snapshot", COPY_HINT},
 	{"volume resize", RESIZE_HINT},
