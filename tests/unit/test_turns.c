@@ -5,6 +5,7 @@
 #include "api/ctl_internal.h"
 #include "api/list_cache.h"
 #include "api/views.h"
+#include "api/witness.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -252,6 +253,11 @@ uint32_t store_level(const struct store *s KEDGE_UNUSED)
 node_id_t method_node(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED)
 {
 	return 0;
+}
+
+bool witness_is(struct api *a KEDGE_UNUSED, node_id_t node KEDGE_UNUSED)
+{
+	return false;
 }
 
 bool method_session(const struct msgpack_object *params KEDGE_UNUSED, uint64_t *ret_session, uint64_t *ret_num)
