@@ -110,8 +110,8 @@ int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 
 /* Returns the exit code. */
 int witness_run(struct agent *agent);
-/* On any member: decode a greeting. Of a witness's, only what it says about its own server remains (L46). */
-bool witness_read_hello(const struct agent *agent, const uint8_t *p, size_t n, struct peer_hello *ret);
+/* On any member: decode the greeting of @from. Of a witness's, only what it says about its own server remains (L46). */
+bool witness_read_hello(const struct agent *agent, node_id_t from, const uint8_t *p, size_t n, struct peer_hello *ret);
 
 /* ---- rooms.c: the parts, and what they ask of each other ---- */
 

@@ -405,7 +405,7 @@ enum net_refusal self_judge_cb(void *ctx, node_id_t node, uint64_t process, cons
 	enum net_refusal why;
 	struct waiting *w;
 
-	if (s->again || !witness_read_hello(agent, p, n, &hello))
+	if (s->again || !witness_read_hello(agent, node, p, n, &hello))
 		return NET_REFUSED_HELD;
 	consensus_view(agent->consensus, &raft);
 	facts = (struct self_facts){server_known(agent, &raft, node), are_only_two(agent, &raft, node)};
@@ -430,7 +430,7 @@ void self_refused_cb(void *ctx, node_id_t node, enum net_refusal why, const uint
 	struct own *s = agent->self;
 	struct peer_hello hello;
 
-	if (s->again || !witness_read_hello(agent, p, n, &hello))
+	if (s->again || !witness_read_hello(agent, node, p, n, &hello))
 		return;
 	s->peers[node] = (enum self_state)hello.state;
 	s->again = self_told(&s->self, node, why, &hello);

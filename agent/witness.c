@@ -13,11 +13,14 @@
 
 /* ---- links ---- */
 
-bool witness_read_hello(const struct agent *agent, const uint8_t *p, size_t n, struct peer_hello *ret)
+bool witness_read_hello(const struct agent *agent, node_id_t from, const uint8_t *p, size_t n, struct peer_hello *ret)
 {
 	struct peer_hello all;
 
 	if (message_decode(&peer_hello_type, p, n, &all, NULL) < 0)
+		return false;
+	/* Raft takes the sender of a message from the greeting, and only the certificate proves who that is (L44). */
+	if (all.server && server_node(all.server) != from)
 		return false;
 	*ret = all;
 	if (net_greeter_is_witness(agent->net))

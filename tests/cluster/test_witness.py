@@ -267,6 +267,19 @@ class Rights(unittest.TestCase):
             s.sendall(rpc.pack([0, 1, "status", [{}]]))
             self.assertEqual(s.recv(1), b"")
 
+    def verdict(self, server):
+        """The first byte of the answer to the witness's greeting: 0 is a welcome."""
+        start = struct.pack("<Q", 7)
+        frame = b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, server, 7, 0, False, False, 0, "", start])
+        with contextlib.suppress(OSError), self.connect(WITNESS, "kedge-peer/7") as s:
+            s.sendall(struct.pack(">I", len(frame)) + frame)
+            return s.makefile("rb").read(5)[4:]
+        return b""
+
+    def test_a_greeting_cannot_claim_the_server_of_another_member(self):
+        self.assertNotEqual(self.c.wait_for(lambda: self.verdict((1 << 48) + 2), 30, "n1 answers"), b"\0")
+        self.c.wait_for(lambda: self.verdict(WITNESS) == b"\0", 30, "n1 welcomes the witness's own server")
+
     def forward_as_admin(self, i, name):
         """Create a secret through the link, then claim to run VMs. Returns once the claim has been processed."""
         document = {"kind": "secret", "name": name, "value": "x"}
@@ -326,12 +339,18 @@ class Failover(Case):
         c.wait_for(lambda: all(n["engine"] and n["disk_free_bytes"] for n in c.status(1)["nodes"][:2]), 30, "disks")
         self.assertEqual(c.kedge(1, "timing", "show")["profile"], "lan")
         self.assertIn("lan or wan", c.command(1, "timing", "set", "moon", check=False).stderr)
-        self.assertEqual(c.kedge(2, "timing", "set", "wan")["lease_ms"], 20000)
         owner = c.create("till", extra="disks: [{name: root, size: 64MiB}]\n")
         other = 3 - owner
         c.wait_for(lambda: disks.is_whole(c, 1, "till.root"), 60, "both replicas are in sync")
         c.wait_for(lambda: c.status(1)["may_fail"] == "Any one node may fail.", 60, "the VM can fail over")
         c.wait_for(lambda: disks.last_written(c, "till", owner) > 0, 60, "the guest writes")
+        generation = c.kedge(1, "vm", "show", "till")["vm"]["generation"]
+        c.kedge(2, "timing", "set", "wan")
+        c.kedge(2, "timing", "set", "lan")
+        self.assertEqual(c.kedge(2, "timing", "set", "wan")["lease_ms"], 20000)
+        written = disks.last_written(c, "till", owner)
+        c.wait_for(lambda: disks.last_written(c, "till", owner) > written, 60, "the guest still writes")
+        self.assertEqual(c.kedge(1, "vm", "show", "till")["vm"]["generation"], generation)
 
         # The owner keeps a long lease, and runs its guest, while the others return to the profile lan.
         c.partition(owner)
