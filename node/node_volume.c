@@ -11,7 +11,7 @@
 #define MEMBER_WAIT_MAX (600 * USEC_PER_SEC)
 /* A node that died counts as up until its lease is not fresh any more. What is given up rests on others that live: they
  * must have renewed theirs since (P3). */
-#define DROP_AFTER (3 * USEC_PER_SEC)
+#define DROP_AFTER(timing) (3 * (timing)->fresh)
 
 static usec_t now_of(const struct node *n)
 {
@@ -505,14 +505,15 @@ static void back_off(struct leader_volume *m, usec_t now)
 	}
 }
 
-static bool is_lasting(struct leader_volume *m, enum scheduler_replicas what, node_id_t node, usec_t now)
+static bool is_lasting(const struct node *n, struct leader_volume *m, enum scheduler_replicas what, node_id_t node,
+		       usec_t now)
 {
 	node_id_t drop = what == SCHEDULER_DROP ? node : 0;
 
 	if (m->drop != drop)
 		m->drop_since = now;
 	m->drop = drop;
-	return what == SCHEDULER_ADD || (drop && now - m->drop_since >= DROP_AFTER);
+	return what == SCHEDULER_ADD || (drop && now - m->drop_since >= DROP_AFTER(n->config.timing));
 }
 
 static bool place_replicas(struct node *n, const struct scheduler_view *view, size_t i)
@@ -527,7 +528,7 @@ static bool place_replicas(struct node *n, const struct scheduler_view *view, si
 	if (n->volumes[i].deleting)
 		return false;
 	what = scheduler_replicas(view, &n->disk_views[i], &node);
-	if (!is_lasting(m, what, node, view->now) || view->now < m->next_change)
+	if (!is_lasting(n, m, what, node, view->now) || view->now < m->next_change)
 		return false;
 	back_off(m, view->now);
 	if (what == SCHEDULER_DROP) {
