@@ -72,7 +72,7 @@ static int check(struct api *api, struct err *e)
 	if (!self_has_lost_quorum(self))
 		return err_set(e, PROTO_E_NOT_YET,
 			       "recover: this node has just started or had a leader; try again in a few seconds");
-	if (!self->recovery.survivors && !(other_members(self) & ~find_survivors(api)))
+	if (!self->recovery.survivors && !(other_members(self) & ~self_reachable(self)))
 		return err_set(e, PROTO_E_CONFLICT,
 			       "recover: all nodes are reachable; see `kedge status` for what they wait for");
 	return 0;
