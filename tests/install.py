@@ -15,7 +15,7 @@ import signal
 import sys
 
 from install_jobs import download
-from install_power import reboot_all, shut_down_site
+from install_power import reboot_all, shut_down_site, watchdog_unit
 from install_web import serve_web
 from machines import ROOT, Lab, Machine, build, find_tree, is_well, own_release, run, wait_for
 
@@ -263,9 +263,10 @@ def libvirtd(lab: Lab, *_: str) -> None:
     wait_for(m.qemu, 40, "it runs anew")
 
 
-SHORT = (form, download, serve_web, start_guest, restart_all, upgrade_all, reboot_all, switch_off, pull_plug)
-ALL = (form, download, serve_web, units, start_guest, own_files, own_disks, restart, upgrade, reboot_all, switch_off, reboot,
-       pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
+SHORT = (form, download, serve_web, start_guest, restart_all, upgrade_all, reboot_all, switch_off, pull_plug,
+         shut_down_site)
+ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, restart, upgrade, reboot_all,
+       switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 
 
 def main() -> int:

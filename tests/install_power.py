@@ -53,4 +53,17 @@ def shut_down_site(lab: Lab, *_: str) -> None:
     lab.each(Machine.boot)
     wait_for(lambda: lab.boots() > boots and is_whole(n1), 120, "the guest runs again")
     assert "site shutdown ended" in n1.sh("kedge site status")
-    assert n1.sh("systemctl is-enabled kedge-watchdog", check=False).strip() == "disabled"
+
+
+def watchdog_unit(lab: Lab, *_: str) -> None:
+    """It is off by default. Within its sandbox it gets as far as the device, which is no watchdog here."""
+    n1 = lab.machines[1]
+    assert n1.sh("systemctl is-enabled kedge-watchdog; systemctl is-active kedge-watchdog",
+                 check=False).split() == ["disabled", "inactive"]
+    n1.sh("d=/run/systemd/system/kedge-watchdog.service.d && mkdir $d && "
+          "printf '[Service]\\nEnvironment=DEVICE=/dev/null\\n' >$d/device.conf && "
+          "systemctl daemon-reload && systemctl start kedge-watchdog")
+    wait_for(lambda: "/dev/null is not a watchdog device" in n1.sh("journalctl --no-pager -u kedge-watchdog"), 30,
+             "it refuses the device")
+    wait_for(lambda: "failed" in n1.sh("systemctl is-active kedge-watchdog", check=False), 30, "it is not restarted")
+    n1.sh("systemctl reset-failed kedge-watchdog")

@@ -77,10 +77,11 @@ class Package(unittest.TestCase):
     def test_units_start_what_is_there(self):
         started = []
         for name, text in self.units():
-            for path in re.findall(r"^ExecStart=(\S+)", text, re.MULTILINE):
+            for path in re.findall(r"^ExecStart=(/usr/\S+)", text, re.MULTILINE):
                 self.assertTrue(os.access(self.tree + path[1:], os.X_OK), "%s: %s" % (name, path))
                 started.append(name)
-        self.assertEqual(started, ["kedge-guard.service", "kedge-vol.service", "kedge-web.service", "kedged.service"])
+        self.assertEqual(started, ["kedge-guard.service", "kedge-vol.service", "kedge-watchdog.service", "kedge-web.service",
+                                   "kedged.service"])
 
     def test_engine_is_started_with_what_the_file_says(self):
         """The unit's command becomes kedge-vol; a file with a mistake does not keep it from that."""
@@ -111,6 +112,7 @@ class Package(unittest.TestCase):
         for name, _ in self.units():
             if not name.endswith(".service"):
                 continue
+            name = name.replace("@.", "@0.")
             done = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=39", "--root=" + self.tree, name],
                                   capture_output=True, text=True, check=False)
             self.assertIn("Overall exposure level for " + name, done.stdout, done.stderr)

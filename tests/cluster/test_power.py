@@ -3,9 +3,13 @@
 """Site shutdown: guests stop in order, the nodes power off, and everything starts again with the power."""
 import json
 import os
+import pathlib
 import re
+import threading
+import unittest
 
 import disks
+import first_release
 import harness
 import hosts
 import ups
@@ -32,6 +36,7 @@ class Site(harness.ClusterCase):
         self.c.power_on(*sorted(self.c.off))
         self.c.wait_formed()
         self.c.requests.clear()
+        self.c.before = lambda *_: None
 
     def wait_state(self, state, i=None, *args):
         return self.c.wait_for(lambda: self.c.power(i, *args)["state"] == state, 90, "the shutdown is " + state)
@@ -63,11 +68,17 @@ class Guests(Site):
         self.assertEqual((refused.returncode, c.power()), (2, None), refused.stderr)
 
         first = c.events()[-1]["id"]
-        left = []
-        c.before = lambda *_: left.extend(c.qemus("db") + c.qemus("web"))
+        left, has_returned = [], threading.Event()
+        self.addCleanup(has_returned.set)
+
+        def before_power_off(*_):
+            left.extend(c.qemus("db") + c.qemus("web"))
+            has_returned.wait()  # a starved command would miss the last state
+
+        c.before = before_power_off
         done = c.command(c.leader() % 3 + 1, "site", "shutdown", "--yes", "--json", timeout=300)
         self.assertEqual(json.loads(done.stdout)["power"]["state"], "powering-off")
-        self.assertIn("the site is shutting down", done.stderr)
+        has_returned.set()
         self.wait_off()
         self.assertEqual(left, [])
         self.assertEqual([self.goodbyes(vm, i) for vm, i in places.items()], [1, 1])
@@ -93,8 +104,17 @@ class Guests(Site):
         self.assertIn("the nodes have restarted", steps[6])
 
 
+class OwnPrograms(hosts.Hosts):
+    def configure(self, i):
+        super().configure(i)
+        self.node(i).bin = "%s/bin-%d" % (self.root, i)
+        os.mkdir(self.node(i).bin)
+        first_release.install(self.node(i), harness.BUILD)
+
+
 class Interruptions(Site):
     step_weight = 6
+    kind = OwnPrograms
 
     @classmethod
     def setUpClass(cls):
@@ -117,7 +137,8 @@ class Interruptions(Site):
     def test_deadline_and_resume(self):
         c = self.c
         generation = self.wait_running()
-        done = c.command(1, "site", "shutdown", "--yes", "--keep-on", "--deadline", "2s", timeout=120)
+        done = c.command(1, "site", "shutdown", "--yes", "--keep-on", "--deadline", "5s", timeout=120)
+        self.assertIn("the site is shutting down; VMs and exports left: 1", done.stderr)
         self.assertIn("the nodes stay on", done.stdout)
         self.assertEqual(c.qemus("deaf"), [])
         self.assertTrue(any("forcing off what is left" in e["text"] for e in c.events()))
@@ -157,6 +178,33 @@ class Interruptions(Site):
         c.power_on(3)
         self.wait_whole("shared")
         self.assertEqual(c.requests, [(3, "poweroff")])
+
+    @unittest.skipUnless(harness.LONG, "it waits 120 s for the missing replica")
+    def test_the_vms_own_node_stays_off(self):
+        c = self.c
+        generation = self.wait_running()
+        dead = c.node(c.vm(None, "deaf")["node"]).number
+        c.command(1, "site", "shutdown", "--yes", "--no-wait", "--deadline", "2s")
+        self.wait_off()
+        c.power_on(*(i for i in ALL if i != dead))
+        c.wait_for(lambda: c.qemus("deaf"), 180, "the VM starts on its other replica")
+        self.wait_running(after=generation)
+        c.power_on(dead)
+        self.wait_whole("deaf.root")
+
+    def test_a_reboot_spares_a_vm_whose_migration_fails(self):
+        c = self.c
+        qemu = c.wait_for(lambda: c.qemus("deaf")[0], 30, "the VM has its process")
+        owner = c.node(qemu.node)
+        os.rename(owner.bin + "/kedge-migrate", owner.bin + "/aside")
+        self.addCleanup(os.rename, owner.bin + "/aside", owner.bin + "/kedge-migrate")
+        c.wait_for(lambda: c.command(3, "node", "reboot", owner.name, "--yes", "--no-wait"), 60, "the reboot begins")
+        c.wait_for(lambda: "vm deaf cannot be migrated live" in "".join(harness.tail(owner.log, 50)), 60, "it fails")
+        c.wait_for(lambda: "vm deaf has not migrated: " in c.power()["text"], 30, "the status has the reason")
+        c.holds_for(lambda: c.vm(None, "deaf")["state"] != "stopping", 2, "the guest is not shut down")
+        c.command(3, "node", "reboot", "--cancel")
+        c.wait_formed()
+        self.assertEqual((c.qemu("deaf", owner.number).pid, c.requests), (qemu.pid, []))
 
     def test_a_reboot_migrates_or_names_the_vm(self):
         c = self.c
@@ -208,13 +256,14 @@ class Battery(Site):
 
     def test_low_battery_powers_off_although_the_mains_return(self):
         c = self.c
-        supply = self.run_down("kedge site shutdown --yes --deadline 2m; echo $? >%s/exit-code" % c.root)
+        result = pathlib.Path(c.root, "exit-code")
+        c.before = lambda *_: c.wait_for(result.read_text, 60, "the command has seen the last state")
+        supply = self.run_down("kedge site shutdown --yes --deadline 2m; echo $? >%s" % result)
         c.wait_for(lambda: "FSD" in supply.status(), 60, "upsmon has begun the shutdown")
         supply.set("OL")
         self.wait_off()
         self.assertTrue(os.path.exists(supply.flag), "NUT will cycle the outlets")
-        with open(c.root + "/exit-code", encoding="ascii") as f:
-            self.assertEqual(f.read(), "0\n")
+        self.assertEqual(result.read_text(), "0\n")
         c.power_on(*ALL)
         self.wait_state("done")
         c.wait_for(self.is_served, 60, "the volume is exported again")

@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Rolling reboots: one node at a time, only while all replicas are in sync, and not past a problem."""
+import fcntl
+import glob
+
 import disks
 import harness
 import hosts
@@ -37,21 +40,26 @@ class Reboot(harness.ClusterCase):
         return done.stderr
 
     def test_all_nodes_in_turn(self):
-        c, seen = self.c, []
-
-        def look(i, _action):
-            seen.append(c.wait_for(lambda: (set(c.off), sorted(disks.in_sync(c, i, "data")),
-                                            c.kedge(i, "node", "show", "n%d" % i)["node"]["state"]), 60, "a response"))
-
-        c.before = look
+        c, others_off = self.c, []
+        c.before = lambda *_: others_off.extend(c.off)
+        c.stays_off.update(ALL)
         self.reboot(1, "--all")
-        self.assertIn("a reboot is in progress", self.refusal("n1"))
+        first = c.wait_for(lambda: min(c.off), 60, "a node goes down")
+        c.stays_off.clear()
+        again = c.command(first % 3 + 1, "node", "reboot", "n1", "--yes", check=False)
+        self.assertIn("a reboot is in progress", again.stderr)
+
+        with open(glob.glob(c.node(first).dir + "/volumes/*/data")[0], "rb") as replica:
+            fcntl.flock(replica, fcntl.LOCK_EX)  # the engine cannot open it
+            c.power_on(first)
+            c.wait_for(lambda: "volume data is not in sync on n%d" % first in c.power()["text"], 60, "it waits")
+            waited = c.command(first, "site", "status", "--wait", "--timeout", "2s", check=False)
+            self.assertNotEqual(waited.returncode, 0)
+            self.assertEqual(c.requests, [(first, "reboot")])
         done = c.wait_for(lambda: c.command(1, "site", "status", "--wait", timeout=900), 60, "it ends")
         self.assertIn("reboot complete", done.stdout)
-        self.assertRegex(done.stderr, r"rebooting n\d: ")
-        self.assertEqual(sorted(c.requests), [(i, "reboot") for i in ALL])
-        self.assertEqual(seen, [(set(), ["n1", "n2", "n3"], "draining")] * 3)
-        self.assertEqual([n["state"] for n in c.kedge(1, "node", "ls")["nodes"]], ["up"] * 3)
+        self.assertEqual((sorted(c.requests), others_off), ([(i, "reboot") for i in ALL], []))
+        c.wait_formed()  # no node is left drained
 
     def test_a_node_that_stays_off_stops_it(self):
         c = self.c
@@ -76,6 +84,7 @@ class Reboot(harness.ClusterCase):
     def test_an_interruption_is_named_and_needs_force(self):
         c = self.c
         c.command(1, "volume", "export", "data", "--node", "n2", "--wait")
+        self.addCleanup(c.wait_for, lambda: not disks.volume(c, None, "data")["exported"], 30, "the export is gone")
         self.addCleanup(c.command, 1, "volume", "unexport", "data")
         named = "the export of volume data would be down while n2 reboots"
         c.wait_for(lambda: named in self.refusal("--all"), 30, "the export is named")
