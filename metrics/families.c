@@ -101,6 +101,8 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_quorum, NULL, v->has_quorum);
 	put(o, M_raft_term, NULL, (double)v->term);
 	put(o, M_failovers_total, NULL, (double)v->failovers);
+	put(o, M_site_shutdown, NULL, v->is_shut_down);
+	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	for (size_t i = 0; i < v->n_alerts; i++) {
 		const struct view_alert *a = &v->alerts[i];
 

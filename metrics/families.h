@@ -12,6 +12,8 @@
 	X(raft_term, gauge, "The current Raft term. It rises with each election.", NULL) \
 	X(raft_commit_duration_seconds, histogram, "Time to commit and apply a log entry while the node was the leader.", "node", "le") \
 	X(failovers_total, counter, "VMs that were moved because the lease of their node expired.", NULL) \
+	X(site_shutdown, gauge, "1 while a site shutdown keeps the VMs stopped.", NULL) \
+	X(rolling_reboot, gauge, "1 while the cluster is rebooting nodes.", NULL) \
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \
 	X(node_up, gauge, "1 if the exporting node is connected to the node.", "node") \

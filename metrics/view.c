@@ -89,10 +89,14 @@ void view_take(struct metrics *m, struct view *ret)
 {
 	struct store_cluster cluster = {0};
 	struct consensus_view raft;
+	struct store_power power;
 
 	consensus_view(m->config.consensus, &raft);
 	store_cluster(m->config.store, &cluster);
+	store_power(m->config.store, &power);
 	*ret = (struct view){.self = m->config.self,
+			     .is_shut_down = store_power_holds_vms(&power),
+			     .is_rebooting = store_power_is_active(&power) && power.is_reboot,
 			     .has_quorum = metrics_has_quorum(m),
 			     .term = raft.term,
 			     .level = store_level(m->config.store),

@@ -51,7 +51,7 @@ struct view_alert {
 struct view {
 	char cluster[NAME_BYTES_MAX];
 	node_id_t self, leader;
-	bool has_quorum;
+	bool has_quorum, is_shut_down, is_rebooting;
 	uint64_t term, failovers;
 	uint32_t level;
 	usec_t wall;

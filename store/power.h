@@ -68,7 +68,7 @@ static inline bool store_power_holds_vms(const struct store_power *p)
 	return store_power_is_active(p) && !p->is_reboot;
 }
 
-/* [any] No replica may leave the in-sync set. Nothing is written any more, and a node that powers off a moment before
+/* [any] No in-sync set may change. Nothing is written any more, and a node that powers off a moment before
  * the others may be the only one that returns. */
 static inline bool store_power_holds_volumes(const struct store_power *p)
 {

@@ -13,6 +13,8 @@ import first_release
 import harness
 import hosts
 import ups
+from monitoring import exported
+from witnessed import WITNESS, Witnessed
 
 ALL = (1, 2, 3)
 POWERED_OFF = [(i, "poweroff") for i in ALL]
@@ -144,6 +146,7 @@ class Interruptions(Site):
         self.assertTrue(any("forcing off what is left" in e["text"] for e in c.events()))
         c.wait_for(lambda: "site-shutdown" in c.alerts(), 30, "the status shows the shutdown")
         self.assertNotIn("vm-not-running", c.alerts())
+        c.wait_for(lambda: exported(c, 2)["kedge_site_shutdown"] == 1, 30, "so do the metrics")
         self.assertEqual(c.command(1, "node", "reboot", "n2", "--yes", check=False).returncode, 5)
 
         # The node that loses power first may be the only one that returns, so its replicas must stay in sync.
@@ -278,6 +281,32 @@ class Battery(Site):
         self.wait_state("cancelled")
         c.wait_for(self.is_served, 60, "the volume is exported again")
         self.assertEqual(c.requests, [])
+
+
+class WitnessedHosts(hosts.Hosts, Witnessed):
+    pass
+
+
+class WithAWitness(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = WitnessedHosts(cls.__name__)
+
+    def test_it_stays_on_and_one_node_is_enough(self):
+        c = self.c
+        witness = c.agent(WITNESS)
+        self.assertIn("n3 is a witness", c.command(1, "node", "reboot", "n3", "--yes", check=False).stderr)
+        c.wait_for(lambda: c.command(1, "node", "reboot", "--all", "--yes", "--no-wait"), 60, "the reboot begins")
+        c.wait_for(lambda: c.power()["state"] == "done", 120, "both nodes have rebooted")
+        self.assertEqual(sorted(c.requests), [(1, "reboot"), (2, "reboot")])
+        c.requests.clear()
+
+        c.wait_formed()
+        c.command(1, "site", "shutdown", "--yes", "--no-wait")
+        c.wait_for(lambda: c.off == {1, 2}, 90, "both nodes are off")
+        c.power_on(2)
+        c.wait_for(lambda: c.power(2)["state"] == "done", 90, "the shutdown is over")
+        self.assertEqual((sorted(c.requests), c.agent(WITNESS)), (POWERED_OFF[:2], witness))
 
 
 class WithoutThePackage(harness.ClusterCase):

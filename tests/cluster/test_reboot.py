@@ -7,6 +7,7 @@ import glob
 import disks
 import harness
 import hosts
+from monitoring import exported
 
 ALL = (1, 2, 3)
 
@@ -53,6 +54,7 @@ class Reboot(harness.ClusterCase):
             fcntl.flock(replica, fcntl.LOCK_EX)  # the engine cannot open it
             c.power_on(first)
             c.wait_for(lambda: "volume data is not in sync on n%d" % first in c.power()["text"], 60, "it waits")
+            c.wait_for(lambda: exported(c, first)["kedge_rolling_reboot"] == 1, 30, "the metrics show it")
             waited = c.command(first, "site", "status", "--wait", "--timeout", "2s", check=False)
             self.assertNotEqual(waited.returncode, 0)
             self.assertEqual(c.requests, [(first, "reboot")])
