@@ -2,6 +2,7 @@
  * What an administrator says of a node: that it is off, or that it is no member any more. */
 #include "api/members.h"
 #include "api/routine.h"
+#include "power/power.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -238,6 +239,7 @@ int method_node_drain(struct api *api, const struct msgpack_object *params, stru
 		return err_set(e, PROTO_E_INVALID, "the deadline must be from 1 s to 24 h");
 	if (seconds)
 		migrations_drain_limit(api->migrations, seconds * USEC_PER_SEC);
+	power_drain_requested(api->power);
 	return drain(api, true, out);
 }
 

@@ -17,7 +17,8 @@ struct power_node {
 };
 
 struct power_view {
-	usec_t now; /* cluster time */
+	usec_t wall;    /* cluster time, only for display */
+	usec_t elapsed; /* of the record's duration */
 	struct power_node nodes[NODES_MAX + 1];
 	size_t n_vms;
 	const struct store_vm *vms;
@@ -38,7 +39,8 @@ struct power {
 	const char *socket; /* NULL: this node cannot power off or reboot */
 	uint64_t boot;
 	struct store_power record;
-	uint64_t changes; /* store_changes() when @record was read */
+	uint64_t changes;  /* store_changes() when @record was read */
+	usec_t timed_from; /* when this process first saw the record's deadline */
 	struct power_local local;
 
 	usec_t next_decision;
@@ -54,6 +56,10 @@ void power_event(struct power_change *c, const char *node, const char *fmt, ...)
 /* shutdown.c, reboot.c: true if @c, which has the current record, was changed and is to be logged. */
 bool power_shutdown_decide(const struct power_view *view, struct power_change *c);
 bool power_reboot_decide(struct power *p, const struct power_view *view, struct power_change *c);
+
+/* shutdown.c: does a new request merge with @r? @self is the leader, in @boot. */
+bool power_shutdown_is_joinable(const struct power_view *view, const struct store_power *r, node_id_t self,
+				uint64_t boot);
 
 /* local.c */
 void power_local_open(struct power *p);

@@ -133,6 +133,11 @@ bool power_spares_guests(const struct power *p)
 	return p->local.has_drained && p->record.state == POWER_DRAINING && !p->record.force;
 }
 
+void power_drain_requested(struct power *p)
+{
+	p->local.has_drained = false;
+}
+
 void power_local_step(struct power *p, usec_t now)
 {
 	const struct store_power *r = &p->record;

@@ -24,9 +24,28 @@ struct power *power_free(struct power *p)
 	return NULL;
 }
 
+/* Every node times the deadline by itself: the time of day of a new leader that has just booted may be far off. */
+static void refresh(struct power *p)
+{
+	uint64_t revision = p->record.revision;
+
+	if (p->changes != store_changes(p->config.store)) {
+		const struct store_power old = p->record;
+
+		p->changes = store_changes(p->config.store);
+		store_power(p->config.store, &p->record);
+		if (old.id != p->record.id || old.due != p->record.due)
+			p->timed_from = clock_boottime();
+	}
+	if (revision != p->record.revision || (p->waiting[0] && !node_leads(p->config.node))) {
+		p->problem_since = 0;
+		p->waiting[0] = '\0';
+	}
+}
+
 static void view_node(struct power *p, const struct store_node *row, struct power_node *ret)
 {
-	bool is_witness = strcmp(row->role, "witness") == 0;
+	bool is_witness = store_node_is_witness(row);
 	struct node_peer_status s;
 
 	node_peer_status(p->config.node, row->node, &s);
@@ -50,7 +69,8 @@ void power_view(struct power *p, struct power_view *ret)
 	struct store_node rows[NODES_MAX];
 	size_t n = store_nodes(p->config.store, rows, NODES_MAX);
 
-	*ret = (struct power_view){.now = clock_cluster()};
+	refresh(p);
+	*ret = (struct power_view){.wall = clock_cluster(), .elapsed = clock_boottime() - p->timed_from};
 	for (size_t i = 0; i < n; i++)
 		view_node(p, &rows[i], &ret->nodes[rows[i].node]);
 	ret->vms = node_vms(p->config.node, &ret->n_vms);
@@ -112,20 +132,6 @@ static void lead(struct power *p)
 	power_encode(&c, &entry);
 	p->is_proposing = consensus_propose(p->config.consensus, entry.data, entry.len, proposed_cb, p) == 0;
 	buf_free(&entry);
-}
-
-static void refresh(struct power *p)
-{
-	uint64_t revision = p->record.revision;
-
-	if (p->changes != store_changes(p->config.store)) {
-		p->changes = store_changes(p->config.store);
-		store_power(p->config.store, &p->record);
-	}
-	if (revision != p->record.revision || (p->waiting[0] && !node_leads(p->config.node))) {
-		p->problem_since = 0;
-		p->waiting[0] = '\0';
-	}
 }
 
 void power_step(struct power *p)

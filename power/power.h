@@ -54,6 +54,9 @@ void power_info(const struct power *p, struct peer_node_info *ret);
  * reboot fails. */
 bool power_spares_guests(const struct power *p);
 
+/* An administrator or the host's shutdown has requested a drain. It spares no guest, and outlasts the reboot's end. */
+void power_drain_requested(struct power *p);
+
 /* One sentence on @record, which is the current one. */
 void power_describe(struct power *p, const struct store_power *record, char ret[EVENT_BYTES_MAX]);
 

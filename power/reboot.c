@@ -161,7 +161,7 @@ static bool take_next(const struct power *p, const struct power_view *view, stru
 	r->state = POWER_CHECKING;
 	r->node = next;
 	r->pending &= ~power_node_bit(next);
-	r->due = view->now + r->duration;
+	r->due = view->wall + r->duration;
 	memset(r->boots, 0, sizeof r->boots);
 	return true;
 }
@@ -175,7 +175,7 @@ void power_reboot_begin(struct power *p, uint64_t nodes, usec_t duration, bool f
 					 .is_reboot = true,
 					 .force = force,
 					 .pending = nodes,
-					 .began = view.now,
+					 .began = view.wall,
 					 .duration = duration};
 	CHECK(take_next(p, &view, &c->record));
 }
@@ -289,7 +289,7 @@ bool power_reboot_decide(struct power *p, const struct power_view *view, struct 
 		p->problem_since = now;
 	if (p->problem_since && now - p->problem_since >= PATIENCE)
 		power_end(c, POWER_FAILED, "reboot stopped at %s: %s", n->name, p->waiting);
-	else if (view->now >= c->record.due)
+	else if (view->elapsed >= c->record.duration)
 		power_end(c, POWER_FAILED, "reboot timed out at %s: %s", n->name, p->waiting);
 	return c->record.state == POWER_FAILED;
 }

@@ -30,29 +30,6 @@ static bool enlist(const struct power_view *view, struct store_power *r)
 	return changed;
 }
 
-void power_shutdown_begin(struct power *p, usec_t duration, bool keep_on, struct power_change *c)
-{
-	struct store_power *r = &c->record;
-	struct power_view view;
-
-	power_view(p, &view);
-	if (!store_power_holds_vms(r)) {
-		*r = (struct store_power){.revision = r->revision,
-					  .state = POWER_STOPPING,
-					  .keep_on = true,
-					  .began = view.now,
-					  .due = USEC_INFINITY};
-		(void)enlist(&view, r);
-	}
-	if (r->state != POWER_OFF)
-		r->boots[p->config.self] = p->boot; /* also before its first report, so that there is a participant */
-	if (view.now + duration < r->due || (r->state == POWER_STOPPED && r->keep_on)) {
-		r->due = view.now + duration;
-		r->duration = duration;
-	}
-	r->keep_on = r->keep_on && keep_on;
-}
-
 uint64_t power_manual_nodes(struct power *p)
 {
 	struct power_view view;
@@ -101,6 +78,37 @@ static bool has_power_returned(const struct participants *count, const struct st
 	return count->alive == 0 && count->unknown == 0 && count->rebooted + count->others > 0;
 }
 
+/* A request that comes right after the power has returned must not join the old shutdown, which is about to end. */
+bool power_shutdown_is_joinable(const struct power_view *view, const struct store_power *r, node_id_t self,
+				uint64_t boot)
+{
+	struct participants count = count_participants(view, r);
+
+	return store_power_holds_vms(r) && !has_power_returned(&count, r) &&
+	       (r->state != POWER_OFF || r->boots[self] == boot);
+}
+
+void power_shutdown_begin(struct power *p, usec_t duration, bool keep_on, struct power_change *c)
+{
+	struct store_power *r = &c->record;
+	struct power_view view;
+	bool joins;
+
+	power_view(p, &view);
+	joins = power_shutdown_is_joinable(&view, r, p->config.self, p->boot);
+	if (!joins) {
+		*r = (struct store_power){
+			.revision = r->revision, .state = POWER_STOPPING, .keep_on = true, .began = view.wall};
+		(void)enlist(&view, r);
+	}
+	r->boots[p->config.self] = p->boot; /* also before its first report, so that there is a participant */
+	if (!joins || view.elapsed + duration < r->duration || (r->state == POWER_STOPPED && r->keep_on)) {
+		r->due = view.wall + duration;
+		r->duration = duration;
+	}
+	r->keep_on = r->keep_on && keep_on;
+}
+
 static uint64_t rank_of(const struct store_vm *vm)
 {
 	return vm->is_export ? POWER_RANK_EXPORT : vm->spec.priority;
@@ -139,7 +147,7 @@ static bool end_wave(const struct power_view *view, uint64_t rank, struct power_
 {
 	const struct store_power *r = &c->record;
 	usec_t last_call = r->duration / 2 < LAST_CALL ? r->duration / 2 : LAST_CALL;
-	bool is_late = view->now + last_call >= r->due, hard = view->now >= r->due;
+	bool is_late = view->elapsed + last_call >= r->duration, hard = view->elapsed >= r->duration;
 	size_t count = count_unasked(view, is_late ? POWER_RANK_EXPORT : rank, hard);
 
 	if (count == 0)
@@ -175,7 +183,7 @@ static bool all_are_informed(const struct power_view *view, const struct store_p
 static bool advance(const struct power_view *view, struct power_change *c)
 {
 	struct store_power *r = &c->record;
-	bool is_overdue = view->now >= r->due + KILL_GRACE;
+	bool is_overdue = view->elapsed >= r->duration + KILL_GRACE;
 	uint64_t rank;
 	bool any_left = find_wave(view, &rank);
 

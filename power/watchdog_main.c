@@ -144,6 +144,19 @@ static void harden(void)
 			    strerror(errno));
 }
 
+/* Drivers are loaded in parallel with services. systemd grants access only to a device that exists when the unit
+ * starts, so this waits, and the caller then exits to be restarted. False: a signal came first. */
+static bool await_device(const struct watchdog *w, const sigset_t *signals)
+{
+	const struct timespec pause = {.tv_sec = 1};
+
+	log_warning("%s does not exist, so nothing is armed; waiting for its driver", w->device);
+	while (sigtimedwait(signals, NULL, &pause) < 0)
+		if (access(w->device, F_OK) == 0)
+			return true;
+	return false;
+}
+
 static void feed_until_signal(struct watchdog *w, const sigset_t *signals)
 {
 	const struct timespec tick = {.tv_nsec = (long)(WATCHDOG_TICK * 1000)};
@@ -206,6 +219,8 @@ int main(int argc, char **argv)
 	(void)sigaddset(&signals, SIGTERM);
 	(void)sigaddset(&signals, SIGINT);
 	CHECK(sigprocmask(SIG_BLOCK, &signals, NULL) == 0);
+	if (access(w.device, F_OK) < 0 && errno == ENOENT)
+		return await_device(&w, &signals) ? EXIT_FAILURE : 0;
 	start_follower(&w);
 	harden();
 	if (arm(&w, &e) < 0) {

@@ -20,7 +20,11 @@ mount -t proc proc /proc
 mount -t devtmpfs devtmpfs /dev
 mkdir -p /node/run
 mount -t tmpfs tmpfs /node/run
+echo "step driver"
+kedge-watchdog --dir /node --device /dev/watchdog & dog=$!
+sleep 2
 while read -r module; do insmod "/lib/modules/$module"; done </lib/modules/order
+wait $dog; echo "exit code $?"
 arm() { kedge-watchdog --dir /node --device /dev/watchdog & dog=$!; sleep 2; }
 
 echo "step refusal"
@@ -65,6 +69,7 @@ def main():
     steps = dict(zip(parts[1::2], parts[2::2]))
     overdue = {name: max(map(int, re.findall(r"overdue (\d+)", text)), default=0) for name, text in steps.items()}
     checks = {
+        "it waits for the driver": "waiting for its driver" in said and "exit code 1" in steps.get("driver", ""),
         "another device is refused": "is not a watchdog device" in said and "exit code 2" in said,
         "a freeze by the guard causes no reset": "spare" in steps and "the VMs are frozen" in steps["guard"],
         "nor does one by the spare": "disarm" in steps and "the VMs are frozen" in steps["spare"],

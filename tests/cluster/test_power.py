@@ -139,8 +139,8 @@ class Interruptions(Site):
     def test_deadline_and_resume(self):
         c = self.c
         generation = self.wait_running()
-        done = c.command(1, "site", "shutdown", "--yes", "--keep-on", "--deadline", "5s", timeout=120)
-        self.assertIn("the site is shutting down; VMs and exports left: 1", done.stderr)
+        c.command(2, "site", "shutdown", "--yes", "--keep-on", "--no-wait")
+        done = c.command(1, "site", "shutdown", "--yes", "--keep-on", "--deadline", "1s", timeout=120)
         self.assertIn("the nodes stay on", done.stdout)
         self.assertEqual(c.qemus("deaf"), [])
         self.assertTrue(any("forcing off what is left" in e["text"] for e in c.events()))
@@ -205,9 +205,15 @@ class Interruptions(Site):
         c.wait_for(lambda: "vm deaf cannot be migrated live" in "".join(harness.tail(owner.log, 50)), 60, "it fails")
         c.wait_for(lambda: "vm deaf has not migrated: " in c.power()["text"], 30, "the status has the reason")
         c.holds_for(lambda: c.vm(None, "deaf")["state"] != "stopping", 2, "the guest is not shut down")
-        c.command(3, "node", "reboot", "--cancel")
-        c.wait_formed()
         self.assertEqual((c.qemu("deaf", owner.number).pid, c.requests), (qemu.pid, []))
+
+        # The host's own shutdown must still be able to end it.
+        c.wait_for(lambda: c.command(owner.number, "node", "drain", "--force", "--timeout", "1s", check=False)
+                   and c.vm(None, "deaf")["state"] == "stopping", 20, "an explicit drain shuts it down")
+        c.command(3, "node", "reboot", "--cancel")
+        c.command(3, "vm", "restart", "deaf", "--hard")
+        c.wait_for(lambda: c.vm(None, "deaf")["node"] not in (None, owner.name), 60, "the drain outlasts the reboot")
+        c.command(owner.number, "node", "undrain")
 
     def test_a_reboot_migrates_or_names_the_vm(self):
         c = self.c
@@ -274,7 +280,8 @@ class Battery(Site):
     def test_nodes_stay_on_until_the_mains_return(self):
         c = self.c
         supply = self.run_down("kedge site shutdown --yes --keep-on --deadline 2m; "
-                               "until upsc $UPS ups.status | grep -qw OL; do sleep 1; done; kedge site resume")
+                               "until upsc $UPS ups.status | grep -qw OL; do sleep 1; done; "
+                               "until kedge site resume; do sleep 1; done")
         self.wait_state("stopped")
         self.assertFalse(self.is_served())
         supply.set("OL")

@@ -35,7 +35,7 @@ static void set_silent(node_id_t node, bool is_down)
 static void begin(enum power_state state, size_t n_vms)
 {
 	view = (struct power_view){.vms = vms, .n_vms = n_vms};
-	change.record = (struct store_power){.revision = 5, .state = state, .due = 100 * SEC, .duration = 100 * SEC};
+	change.record = (struct store_power){.revision = 5, .state = state, .duration = 100 * SEC};
 	for (node_id_t i = 1; i <= 3; i++) {
 		set_up(i, OLD_BOOT);
 		change.record.boots[i] = OLD_BOOT;
@@ -88,16 +88,16 @@ static void test_the_deadline_bounds_everything(void **state KEDGE_UNUSED)
 {
 	begin(POWER_STOPPING, 3);
 	view.nodes[2].applied = 0;
-	view.now = 70 * SEC;
+	view.elapsed = 70 * SEC;
 	expect_wave(POWER_RANK_EXPORT, false);
-	view.now = 100 * SEC;
+	view.elapsed = 100 * SEC;
 	expect_wave(POWER_RANK_EXPORT, true);
 	for (size_t i = 0; i < 3; i++) {
 		vms[i].end_gen = vms[i].gen;
 		vms[i].end_hard = true;
 	}
 	assert_false(decide());
-	view.now = 110 * SEC;
+	view.elapsed = 110 * SEC;
 	expect_state(POWER_STOPPED);
 	expect_state(POWER_OFF);
 }
@@ -149,6 +149,16 @@ static void test_a_witness_takes_no_part(void **state KEDGE_UNUSED)
 	assert_false(decide());
 	set_up(2, NEW_BOOT); /* it was off during the shutdown, and is the only one that returns */
 	expect_state(POWER_DONE);
+}
+
+static void test_a_request_after_the_return_is_a_new_shutdown(void **state KEDGE_UNUSED)
+{
+	begin(POWER_OFF, 0);
+	assert_true(power_shutdown_is_joinable(&view, &change.record, 1, OLD_BOOT));
+	set_silent(1, false); /* the leader has not had its own report yet */
+	assert_false(power_shutdown_is_joinable(&view, &change.record, 1, NEW_BOOT));
+	set_up(2, NEW_BOOT);
+	assert_false(power_shutdown_is_joinable(&view, &change.record, 3, OLD_BOOT));
 }
 
 static int apply_body(struct store *s, struct buf *body)
@@ -246,6 +256,7 @@ int main(void)
 		cmocka_unit_test(test_one_crash_does_not_end_it),
 		cmocka_unit_test(test_a_power_cut_ends_it_without_the_dead_node),
 		cmocka_unit_test(test_a_witness_takes_no_part),
+		cmocka_unit_test(test_a_request_after_the_return_is_a_new_shutdown),
 		cmocka_unit_test(test_the_record_needs_its_level_and_revision),
 		cmocka_unit_test(test_the_watchdog_is_fed_only_while_a_freeze_is_certain),
 	};
