@@ -178,9 +178,9 @@ class Guest:
         return {self.c.node(name).number for name in disks.in_sync(self.c, self.c.leader(), self.volume)}
 
     def command(self, *args):
-        """`kedge vm move` on the leader; returns the CompletedProcess, also of a failure."""
+        """`kedge vm move` on the guest's node; returns the CompletedProcess, also of a failure."""
         self.mark_consoles()
-        return self.c.command(None, "vm", "move", self.name, *args, check=False, timeout=600)
+        return self.c.command(self.node, "vm", "move", self.name, *args, check=False, timeout=600)
 
     def move(self, to, *args):
         """Moves the guest, checks that it noticed nothing, and returns the `migration` object."""
