@@ -64,6 +64,8 @@ static const char *disk_refusal(const struct scheduler_vm *vm, const struct sche
 static const char *cpu_refusal(const struct scheduler_node *source, const struct scheduler_node *target,
 			       bool is_baseline)
 {
+	if (source->host == SCHEDULER_VOTE_ONLY) /* no report yet; the target compares the real CPUs in any case */
+		return NULL;
 	if (source->host != target->host)
 		return "uses another accelerator (KVM or emulation)";
 	if (source->host == SCHEDULER_KVM && source->cpu_model >> 32 != target->cpu_model >> 32)

@@ -152,6 +152,8 @@ static void other_cpus_need_the_baseline(void **state KEDGE_UNUSED)
 	nodes[2].host = SCHEDULER_EMULATED;
 	assert_non_null(strstr(scheduler_migration_refusal(&view, &baseline, 3), "accelerator"));
 	assert_int_equal(scheduler_migration_target(&view, &host), 0);
+	nodes[0].host = SCHEDULER_VOTE_ONLY;
+	assert_null(scheduler_migration_refusal(&view, &host, 3));
 }
 
 static void room_is_reserved_against_migrations_but_not_failovers(void **state KEDGE_UNUSED)
