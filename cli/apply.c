@@ -7,12 +7,15 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define EXIT_DIFFERS 2
+#define LEVEL_TRIES    5
+#define LEVEL_PAUSE_MS 200
+#define EXIT_DIFFERS   2
 
 static int read_all(FILE *f, const char *name, struct buf *ret, struct err *e)
 {
@@ -242,30 +245,44 @@ static int send_documents(const struct args *args, const struct document *docs, 
 	return rc;
 }
 
+/* A new cluster reaches its feature level a moment after it has a leader. */
+static int wait_for_level(const struct args *args, uint32_t level, uint32_t *known, struct err *e)
+{
+	int rc = 0;
+
+	for (unsigned tries = 0; rc == 0 && *known < level && tries < LEVEL_TRIES; tries++) {
+		struct rpc_answer answer = {0};
+		struct buf params = {0};
+		struct pack p;
+
+		if (tries > 0)
+			(void)poll(NULL, 0, LEVEL_PAUSE_MS);
+		ask_begin(&p, &params);
+		rc = ask_read(args, "status", &p, &answer, e);
+		*known = (uint32_t)number_of(answer.result, "level");
+		rpc_free(&answer);
+	}
+	return rc;
+}
+
 /* An older release would silently ignore the fields that it does not support. */
 static int check_level(const struct args *args, const struct document *docs, size_t n, struct err *e)
 {
-	struct rpc_answer answer = {0};
+	uint32_t known = 0;
 	int rc = 0;
 
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		const char *field = "";
 		uint32_t level = kind_level(docs[i].kind, docs[i].spec, &field);
-		struct buf params = {0};
-		struct pack p;
 
-		if (level > 0 && !answer.result) {
-			ask_begin(&p, &params);
-			rc = ask_read(args, "status", &p, &answer, e);
-		}
-		if (rc == 0 && level > 0 && number_of(answer.result, "level") < level)
+		rc = wait_for_level(args, level, &known, e);
+		if (rc == 0 && known < level)
 			rc = err_set(
 				e, PROTO_E_CONFLICT,
 				"%s: %s cannot be set yet: it requires cluster feature level %u; upgrade all nodes "
 				"and wait for the rollback window to close (kedge status)",
 				docs[i].where, field, level);
 	}
-	rpc_free(&answer);
 	return rc;
 }
 
