@@ -46,6 +46,11 @@ class Migration(harness.ClusterCase):
     def wait_state(self, state):
         return self.c.wait_for(lambda: (found := self.migration())["state"] == state and found, 60, state)
 
+    def wait_drainable(self, i):
+        """The leader learns of an undrain, and of the replicas after a move, a moment later."""
+        self.c.wait_for(lambda: self.c.kedge(i, "node", "show", "n%d" % i)["drain_blockers"] == [], 60,
+                        "the guest can run on another node")
+
     def assert_refused(self, done, code, pattern):
         self.assertEqual(done.returncode, code, done.stderr)
         self.assertRegex(done.stderr, pattern)
@@ -144,6 +149,7 @@ class Migration(harness.ClusterCase):
         if leader != self.source:
             guest.move(leader)
         self.addCleanup(c.command, leader, "node", "undrain")
+        self.wait_drainable(leader)
         qemu = c.qemu(guest.name, leader).pid
         guest.mark_consoles()
         with moves.throttled(c, leader):
@@ -161,6 +167,7 @@ class Migration(harness.ClusterCase):
     def test_drain_restarts_and_names_a_vm_at_the_deadline(self):
         c, guest = self.c, self.guest
         self.addCleanup(c.command, self.source, "node", "undrain")
+        self.wait_drainable(self.source)
         with moves.throttled(c, self.source):
             done = c.command(self.source, "node", "drain", "--deadline", "3s", timeout=600)
         self.assertRegex(done.stderr, "vm till is restarted instead of migrated: .*deadline")

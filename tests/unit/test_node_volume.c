@@ -200,6 +200,7 @@ static int set_up(void **state KEDGE_UNUSED)
 	assert_int_equal(apply(&f, &command_volume_create_type, &c), 0);
 	n = xcalloc(1, sizeof *n);
 	n->config.store = f.s;
+	n->config.timing = &timing_lan;
 	n->env = (struct node_env){.now = now_cb, .page_now = now_cb, .wall = wall_cb};
 	n->volumes = xcalloc(VOLUMES_MAX, sizeof *n->volumes);
 	n->disk_views = xcalloc(VOLUMES_MAX, sizeof *n->disk_views);
@@ -238,6 +239,16 @@ static void fewer_are_wanted_as_the_primary_dies(void **state KEDGE_UNUSED)
 	up[1] = true;
 	run(MINUTE);
 	assert_true(is_good_on(2) && row().n_members == 1);
+}
+
+static void the_same_with_long_leases(void **state KEDGE_UNUSED)
+{
+	n->config.timing = &timing_wan;
+	want(1);
+	run(timing_wan.fresh);
+	up[1] = false;
+	run(MINUTE);
+	assert_true(is_good_on(2));
 }
 
 static void a_damaged_primary_hands_over(void **state KEDGE_UNUSED)
@@ -340,6 +351,7 @@ int main(void)
 		T(unused_volume_waits_for_the_report_of_a_late_node),
 		T(unused_volume_resumes_after_replace_after),
 		T(fewer_are_wanted_as_the_primary_dies),
+		T(the_same_with_long_leases),
 		T(a_damaged_primary_hands_over),
 		T(both_are_damaged),
 		T(what_comes_again_and_again_slows_down),
