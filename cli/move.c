@@ -17,7 +17,8 @@ int pack_deadline(const struct args *args, struct pack *p, struct err *e)
 	if (!args->deadline)
 		return 0;
 	if (!duration_parse(args->deadline, &seconds) || seconds == 0)
-		return err_set(e, PROTO_E_INVALID, "--deadline '%.40s': use a duration such as 30s, 10m or 1h",
+		return err_set(e, PROTO_E_INVALID,
+			       "--deadline '%.40s': use a duration of at least 1s, such as 30s, 10m or 1h",
 			       args->deadline);
 	pack_kv_u64(p, "deadline_sec", seconds);
 	return 0;
@@ -121,7 +122,8 @@ static int request(const struct args *args, struct rpc_answer *answer, struct er
 	rc = ask_change(args, args->cancel ? "vm.cancel_move" : "vm.move", &p, answer, e);
 	if (rc == PROTO_E_UNKNOWN_METHOD)
 		return err_set(e, PROTO_E_CONFLICT,
-			       "live migration requires cluster feature level %d; upgrade all nodes",
+			       "live migration requires cluster feature level %d; upgrade all nodes and wait for the "
+			       "end of the rollback window",
 			       FEATURE_MIGRATION);
 	return rc;
 }
