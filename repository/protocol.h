@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The protocol between kedge-backup, which runs one operation on one repository, and its supervisor.
+ *
+ * Standard input is a SOCK_SEQPACKET socket. Each datagram is one message (proto/message.h) with at most one
+ * descriptor (base/fdpass.h). The process may start as root: it opens its directories and then drops its privileges.
+ *
+ *   supervisor                          kedge-backup
+ *   request, location            ->                     COPY: a second location, the source
+ *                                <-     ready           BACKUP, RESTORE, EXPORT, SERVE: the target works
+ *   disk..., file..., start      ->                     may also be sent without waiting for `ready`
+ *                                <-     progress        at least every few seconds while anything moves
+ *                                <-     point, disk, file, entry
+ *                                <-     commit          operations of the owner, any number of times
+ *   answer                       ->
+ *                                <-     result          always last
+ *
+ * To cancel, close the socket or send SIGTERM: the process removes its lock and exits. SIGKILL is safe at any time.
+ * A process that is silent for REPOSITORY_SILENCE hangs in its target and should be killed.
+ *
+ * The store keeps a generation, a revision and an opaque state for each repository (docs/BACKUPS.md, B9 and B10).
+ * Operations of the owner get all three, and run one at a time. The others may run anywhere, at any time. */
+#ifndef KEDGE_REPOSITORY_PROTOCOL_H
+#define KEDGE_REPOSITORY_PROTOCOL_H
+
+#include "proto/proto.h"
+
+#define REPOSITORY_PROGRAM            "kedge-backup"
+#define REPOSITORY_MESSAGE_BYTES_MAX  (64u << 10)
+#define REPOSITORY_STATE_BYTES_MAX    (12u << 10) /* usually below 500 */
+#define REPOSITORY_ID_BYTES           DIGEST_BYTES_MAX
+#define REPOSITORY_NOTE_BYTES_MAX     256
+#define REPOSITORY_DISKS_MAX          16
+#define REPOSITORY_FILES_MAX          16
+#define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
+#define REPOSITORY_PASSWORD_BYTES_MIN 32 /* it must be random: the key derivation is cheap */
+#define REPOSITORY_SILENCE            (120 * USEC_PER_SEC)
+
+enum repository_operation {
+	/* Operations of the owner. */
+	REPOSITORY_BACKUP = 1, /* disks and files become a point; creates the repository if the state is empty */
+	REPOSITORY_COLLECT,    /* forget `point` and what `keep` does not cover, then free the space */
+	REPOSITORY_REPAIR,     /* VERIFY, then drop what is damaged, so that the next backup sends it again */
+	REPOSITORY_COPY,       /* add the source's `point`, or each point whose time the repository lacks */
+	REPOSITORY_DESTROY,    /* delete the repository; its path must never be used again */
+	/* Readers. Pass the state if there is one: it hides forgotten points and detects a replaced repository. */
+	REPOSITORY_LIST,    /* sends each point, oldest first */
+	REPOSITORY_SHOW,    /* sends `point`, its disks, and its files as memory files */
+	REPOSITORY_RESTORE, /* writes the named disks of `point`, and flushes them */
+	REPOSITORY_VERIFY,  /* checks all points and reads `read_percent` of the packs; sends each point */
+	REPOSITORY_EXPORT,  /* serves the disks of `point` by name over NBD, read-only, on the socket of `start` */
+	/* These need no repository and no password. */
+	REPOSITORY_PROBE,  /* writes, lists, reads and deletes a file below `path` */
+	REPOSITORY_BROWSE, /* sends an entry for each directory directly below `path` */
+	REPOSITORY_SERVE,  /* serves the location to one REPOSITORY_STREAM client on the socket of `start` */
+};
+
+/* The newest point of each of so many hours, days and so on, in UTC. All zero: keep everything. Named points and the
+ * newest point are always kept. */
+struct repository_keep {
+	uint32_t last, hourly, daily, weekly, monthly, yearly;
+	uint64_t within_sec; /* before the newest point */
+};
+
+struct repository_request {
+	uint32_t operation;
+	char cache[PATH_BYTES_MAX]; /* a directory for this repository alone; created if missing, disposable */
+	uint64_t generation, revision;
+	struct message_bin state;
+	/* BACKUP: the base; empty: none. COLLECT: a point to forget, even a named one or the newest.
+	 * SHOW, RESTORE, EXPORT: empty means the newest. */
+	char point[REPOSITORY_ID_BYTES];
+	char previous[REPOSITORY_ID_BYTES];  /* RESTORE: see REPOSITORY_HOLDS_PREVIOUS */
+	char spare[8 * REPOSITORY_ID_BYTES]; /* COLLECT: points to keep, separated by spaces */
+	struct repository_keep keep;
+	bool accept_loss;       /* COLLECT: an administrator confirmed that missing points are gone for good (B13) */
+	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
+	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
+	uint64_t quota_bytes;   /* BACKUP, COPY: of the repository; 0: unlimited */
+	uint64_t repack_bytes;  /* COLLECT: the most that one run rewrites; 0: 1 GiB */
+	uint32_t patience_sec;  /* for a target that stalls or asks for a retry; 0: 60 */
+};
+
+enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_STREAM };
+
+/* REPOSITORY_STREAM comes with a connected socket, whose other end reaches a REPOSITORY_SERVE. The supervisors
+ * authenticate that connection. The server chooses the path. */
+struct repository_location {
+	uint32_t target;
+	char url[PATH_BYTES_MAX];  /* an existing directory, or the URL of a bucket or container */
+	char path[PATH_BYTES_MAX]; /* below it, such as "prefix/CLUSTER/VM"; of A-Z a-z 0-9 . _ - and / */
+	char region[NAME_BYTES_MAX];
+	char account[256];           /* S3: the access key ID. Azure: the account; empty for a SAS token */
+	char secret[PATH_BYTES_MAX]; /* S3: the secret key. Azure: the account key or the SAS token */
+	char password[256];
+	struct message_bin ca; /* PEM, trusted in addition to the system's */
+	char proxy[PATH_BYTES_MAX], no_proxy[PATH_BYTES_MAX];
+};
+
+struct repository_ready {
+	bool has_base; /* BACKUP: the base is complete. Otherwise no disk may be incremental */
+};
+
+/* What the destination of a restore contains. Unless it is zeroes, all data that is needed is read and checked before
+ * the first write. */
+enum repository_holds {
+	REPOSITORY_HOLDS_ZEROES,
+	REPOSITORY_HOLDS_ANYTHING, /* it is read, and the chunks that differ are written */
+	REPOSITORY_HOLDS_PREVIOUS, /* exactly the request's `previous`; treated as ANYTHING if that point is gone */
+};
+
+/* From the supervisor it comes with a connected socket, before the NBD handshake. */
+struct repository_disk {
+	char name[NAME_BYTES_MAX]; /* in the point, such as "vda"; of A-Z a-z 0-9 . _ - */
+	char export[256];          /* the NBD export name */
+	/* BACKUP: the NBD metadata context in which bit 0 marks the wanted blocks, rounded out to
+	 * repository_chunk_bytes(). Empty: whatever base:allocation does not report as zeroes. */
+	char context[NAME_BYTES_MAX];
+	bool incremental;           /* BACKUP: other blocks are as in the base's disk of this name; else zeroes */
+	uint32_t holds;             /* RESTORE; the destination must not be smaller than the disk */
+	uint64_t bytes, data_bytes; /* SHOW: the size, and how much of it is in chunks that are not all zeroes */
+};
+
+/* Comes with a regular or memory file, which is read from offset 0: the definition, a kernel, UEFI variables. */
+struct repository_file {
+	char name[NAME_BYTES_MAX];
+	uint64_t bytes; /* SHOW */
+};
+
+/* As REPOSITORY_START it describes the new point of a backup, without id, number and bytes. For other operations its
+ * fields are unused. EXPORT takes a listening socket, or a connected one and then exits with its client. */
+struct repository_point {
+	char id[REPOSITORY_ID_BYTES];
+	uint64_t number; /* from 1, in the order of commits */
+	uint64_t time;   /* of the mark; microseconds since 1970 */
+	char vm[2 * NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX];            /* of a snapshot; retention spares named points */
+	char note[REPOSITORY_NOTE_BYTES_MAX]; /* the supervisor's own; UTF-8 */
+	bool frozen;
+	uint64_t bytes, added_bytes; /* the size of all disks; what the run uploaded */
+	bool damaged;                /* VERIFY, REPAIR */
+};
+
+struct repository_entry {
+	char name[256];
+};
+
+struct repository_progress {
+	uint64_t done, total; /* bytes; a total of 0 is unknown */
+	uint64_t sent, received;
+};
+
+/* If the generation is still the request's and the revision is `revision`: store the state, add 1 to the revision, and
+ * answer once that is committed. If the outcome is unknown, refuse. */
+struct repository_commit {
+	uint64_t revision;
+	struct message_bin state;
+	char base[REPOSITORY_ID_BYTES]; /* if set, the new base: store it and the mark's tokens in the same entry */
+	/* The points that count. A new one appears here one commit after it became the base. */
+	uint32_t points;
+	char newest[REPOSITORY_ID_BYTES];
+	uint64_t newest_time;
+	uint64_t stored_bytes;
+};
+
+struct repository_answer {
+	bool committed;
+};
+
+enum repository_outcome {
+	REPOSITORY_OK,
+	REPOSITORY_RETRY,      /* the target or a disk failed, or the operation was cancelled */
+	REPOSITORY_INVALID,    /* the request is wrong */
+	REPOSITORY_DENIED,     /* the target refuses the credentials */
+	REPOSITORY_FULL,       /* the target, the quota, the cache or the destination of a restore */
+	REPOSITORY_LOCKED,     /* by restic, or for COLLECT by a reader */
+	REPOSITORY_DEPOSED,    /* a commit was refused */
+	REPOSITORY_WRONG_KEY,  /* the password opens no key */
+	REPOSITORY_NOT_FOUND,  /* no such repository (not mounted? replaced?), point or disk */
+	REPOSITORY_DAMAGED,    /* also: COLLECT is in doubt and deleted nothing */
+	REPOSITORY_NEEDS_FULL, /* BACKUP: a disk is incremental but has no usable base; mark again without `since` */
+};
+
+struct repository_result {
+	uint32_t outcome;
+	char error[480];                 /* one line with the cause and the remedy */
+	char point[REPOSITORY_ID_BYTES]; /* that was written or read */
+	uint64_t done, sent, received;   /* bytes */
+	uint64_t freed_bytes;
+	uint32_t forgotten;
+	bool more; /* COLLECT: repack_bytes was reached */
+};
+
+enum repository_message {
+	REPOSITORY_REQUEST = 1,
+	REPOSITORY_LOCATION,
+	REPOSITORY_READY,
+	REPOSITORY_DISK,
+	REPOSITORY_FILE,
+	REPOSITORY_START,
+	REPOSITORY_POINT,
+	REPOSITORY_ENTRY,
+	REPOSITORY_PROGRESS,
+	REPOSITORY_COMMIT,
+	REPOSITORY_ANSWER,
+	REPOSITORY_RESULT,
+};
+
+/* repository_start_type encodes a struct repository_point. */
+extern const struct message_type repository_request_type, repository_location_type, repository_ready_type,
+	repository_disk_type, repository_file_type, repository_start_type, repository_point_type, repository_entry_type,
+	repository_progress_type, repository_commit_type, repository_answer_type, repository_result_type;
+
+/* [any] The chunk size of a disk. A disk that grows into another size needs a full backup. */
+uint32_t repository_chunk_bytes(uint64_t disk_bytes);
+
+#endif
