@@ -72,7 +72,7 @@ struct repository_request {
 	char previous[REPOSITORY_ID_BYTES];  /* RESTORE: see REPOSITORY_HOLDS_PREVIOUS */
 	char spare[8 * REPOSITORY_ID_BYTES]; /* COLLECT: points to keep, separated by spaces */
 	struct repository_keep keep;
-	bool accept_loss;       /* COLLECT: an administrator confirmed that missing points are gone for good (B13) */
+	bool accept_loss;       /* COLLECT: forget missing and damaged points; needs an administrator's consent (B13) */
 	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
 	uint64_t quota_bytes;   /* BACKUP, COPY: of the repository; 0: unlimited */
@@ -97,7 +97,7 @@ struct repository_location {
 };
 
 struct repository_ready {
-	bool has_base; /* BACKUP: the base is complete. Otherwise no disk may be incremental */
+	bool has_base; /* BACKUP: the base is complete. Otherwise all views must be full */
 };
 
 /* What the destination of a restore contains. Unless it is zeroes, all data that is needed is read and checked before
@@ -112,10 +112,9 @@ enum repository_holds {
 struct repository_disk {
 	char name[NAME_BYTES_MAX]; /* in the point, such as "vda"; of A-Z a-z 0-9 . _ - */
 	char export[256];          /* the NBD export name */
-	/* BACKUP: the NBD metadata context in which bit 0 marks the wanted blocks, rounded out to
-	 * repository_chunk_bytes(). Empty: whatever base:allocation does not report as zeroes. */
-	char context[NAME_BYTES_MAX];
-	bool incremental;           /* BACKUP: other blocks are as in the base's disk of this name; else zeroes */
+	/* BACKUP: it is a view (B4). What was read is released with TRIM, and a hole that is not reported as zeroes is
+	 * as in the base's disk of this name. Never set it for a volume. */
+	bool is_view;
 	uint32_t holds;             /* RESTORE; the destination must not be smaller than the disk */
 	uint64_t bytes, data_bytes; /* SHOW: the size, and how much of it is in chunks that are not all zeroes */
 };
@@ -127,7 +126,7 @@ struct repository_file {
 };
 
 /* As REPOSITORY_START it describes the new point of a backup, without id, number and bytes. For other operations its
- * fields are unused. EXPORT takes a listening socket, or a connected one and then exits with its client. */
+ * fields are unused. EXPORT takes a listening socket, and runs until it is cancelled. */
 struct repository_point {
 	char id[REPOSITORY_ID_BYTES];
 	uint64_t number; /* from 1, in the order of commits */
@@ -177,7 +176,7 @@ enum repository_outcome {
 	REPOSITORY_WRONG_KEY,  /* the password opens no key */
 	REPOSITORY_NOT_FOUND,  /* no such repository (not mounted? replaced?), point or disk */
 	REPOSITORY_DAMAGED,    /* also: COLLECT is in doubt and deleted nothing */
-	REPOSITORY_NEEDS_FULL, /* BACKUP: a disk is incremental but has no usable base; mark again without `since` */
+	REPOSITORY_NEEDS_FULL, /* BACKUP: a view is incremental but has no usable base; mark again without tokens */
 };
 
 struct repository_result {
