@@ -36,6 +36,7 @@ build members_model -pthread
 build recover_model
 build seal_model
 build kept_model
+build collector_model
 build migration_model
 build timing_model
 build volume_model -DMEV=6 # above the bound E: a state has room for so many epochs
@@ -76,6 +77,11 @@ done
 run 0 seal_model
 for switch in nolease nowatch nostore nowait snapshot through spans instant; do
 	run 1 seal_model $switch
+done
+run 0 collector_model 3
+for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofinish stalecache nocount nomissing \
+	anysnapshot samename; do
+	run 1 collector_model 3 $switch
 done
 
 if [ "${1:-}" = --long ]; then
