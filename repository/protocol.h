@@ -5,8 +5,8 @@
  * descriptor (base/fdpass.h). The process may start as root: it opens its directories and then drops its privileges.
  *
  *   supervisor                          kedge-backup
- *   request, location            ->                     COPY: a second location, the source
- *                                <-     ready           BACKUP, RESTORE, EXPORT, SERVE: the target works
+ *   request, location            ->
+ *                                <-     ready           BACKUP, RESTORE, EXPORT: the target works
  *   disk..., file..., start      ->                     may also be sent without waiting for `ready`
  *                                <-     progress        at least every few seconds while anything moves
  *                                <-     point, disk, file, entry
@@ -40,7 +40,6 @@ enum repository_operation {
 	REPOSITORY_BACKUP = 1, /* disks and files become a point; creates the repository if the state is empty */
 	REPOSITORY_COLLECT,    /* forget `point` and what `keep` does not cover, then free the space */
 	REPOSITORY_REPAIR,     /* VERIFY, then drop what is damaged, so that the next backup sends it again */
-	REPOSITORY_COPY,       /* add the source's `point`, or each point whose time the repository lacks */
 	REPOSITORY_DESTROY,    /* delete the repository; its path must never be used again */
 	/* Readers. Pass the state if there is one: it hides forgotten points and detects a replaced repository. */
 	REPOSITORY_LIST,    /* sends each point, oldest first */
@@ -51,7 +50,6 @@ enum repository_operation {
 	/* These need no repository and no password. */
 	REPOSITORY_PROBE,  /* writes, lists, reads and deletes a file below `path` */
 	REPOSITORY_BROWSE, /* sends an entry for each directory directly below `path` */
-	REPOSITORY_SERVE,  /* serves the location to one REPOSITORY_STREAM client on the socket of `start` */
 };
 
 /* The newest point of each of so many hours, days and so on, in UTC. All zero: keep everything. Named points and the
@@ -75,15 +73,13 @@ struct repository_request {
 	bool accept_loss;       /* COLLECT: forget missing and damaged points; needs an administrator's consent (B13) */
 	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
-	uint64_t quota_bytes;   /* BACKUP, COPY: of the repository; 0: unlimited */
+	uint64_t quota_bytes;   /* BACKUP: of the repository; 0: unlimited */
 	uint64_t repack_bytes;  /* COLLECT: the most that one run rewrites; 0: 1 GiB */
 	uint32_t patience_sec;  /* for a target that stalls or asks for a retry; 0: 60 */
 };
 
-enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_STREAM };
+enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE };
 
-/* REPOSITORY_STREAM comes with a connected socket, whose other end reaches a REPOSITORY_SERVE. The supervisors
- * authenticate that connection. The server chooses the path. */
 struct repository_location {
 	uint32_t target;
 	char url[PATH_BYTES_MAX];  /* an existing directory, or the URL of a bucket or container */

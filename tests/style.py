@@ -29,6 +29,7 @@ LAYERS = {
     "health": ["base"],
     "hypervisor": ["base", "lan", "health"],
     "volume": ["base", "proto"],
+    "repository": ["base", "proto", "volume"],
     "guard": ["base"],
     "node": ["base", "proto", "store", "scheduler", "consensus"],
     "host": ["base", "proto", "net", "store", "lan", "health", "hypervisor", "node"],
@@ -57,19 +58,21 @@ OWNED_LIBRARIES = {
     "libvirt": ["hypervisor"],
     "netlink": ["lan"],
     "nftables": ["lan"],
-    "sqlite3": ["store"],
+    "sqlite3": ["store", "repository"],
     "mbedtls": ["net", "agent", "cli", "lan"],
-    "uv": ["net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
+    "uv": ["repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
            "metrics", "migration"],
     "png": ["cli"],
     "libwebsockets": ["web"],
-    "openssl": ["web"],
-    "curl": ["worker"],
+    "openssl": ["web", "repository"],
+    "curl": ["worker", "repository"],
+    "libnbd": ["repository"],
+    "zstd": ["repository"],
     "argon2": ["auth"],
 }
 
 LOGGING_FOLDERS = ["power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "worker", "web", "migration"]
+                   "metrics", "job", "worker", "web", "migration", "repository"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

@@ -3,6 +3,7 @@
 #ifndef KEDGE_VOLUME_VOLUME_H
 #define KEDGE_VOLUME_VOLUME_H
 
+#include "volume/nbd.h"
 #include "volume/record.h"
 
 #endif

@@ -85,7 +85,9 @@ def functional(**options):
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", lane="disk"),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
-            *classes("tests/volume/test_*.py", "disk", **options)]
+            *classes("tests/volume/test_*.py", "disk", **options),
+            setup("servers", "tests/repository/install-servers.sh", lane="disk"),
+            *classes("tests/repository/test_*.py", "disk", **options)]
 
 
 def on_host(name, *argv, timeout_s=3600, lane="alone", needs=("build", "guest"), **options):

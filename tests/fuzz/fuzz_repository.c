@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What a backup target returns: listings, and the documents of a repository as they are after decryption. */
+#include "repository/target.h"
+#include "tests/fuzz/fuzz.h"
+
+#include <jansson.h>
+#include <string.h>
+
+#define ID "\"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\""
+
+bool fuzz_seed(unsigned i, struct buf *ret)
+{
+	static const char *const seeds[] = {
+		"<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>"
+		"<Contents><Key>p/a</Key><Size>1</Size></Contents><CommonPrefixes><Prefix>p/b/</Prefix></"
+		"CommonPrefixes>"
+		"</ListBucketResult>",
+		"<EnumerationResults><Blobs><Blob><Name>p/a</Name><Properties><Content-Length>1</Content-Length>"
+		"</Properties></Blob><BlobPrefix><Name>p/b/</Name></BlobPrefix></Blobs><NextMarker/></"
+		"EnumerationResults>",
+		"<Error><Code>NoSuchKey</Code></Error>",
+		"{\"id\":" ID ",\"blobs\":[{\"id\":" ID
+		",\"type\":\"tree\",\"offset\":0,\"length\":40,\"uncompressed_length\":9}]}",
+		"{\"nodes\":[{\"name\":\"a\",\"type\":\"dir\",\"subtree\":" ID
+		"},{\"name\":\"b\",\"type\":\"file\",\"size\":1,\"content\":[" ID "]}]}",
+		"{\"time\":\"2026-01-02T03:04:05.678+01:00\",\"tree\":" ID
+		",\"hostname\":\"vm\",\"tags\":[\"kedge\",\"point=1\",\"name=a\",\"frozen\"]}",
+		"{\"format\":1,\"disks\":[{\"name\":\"vda\",\"bytes\":4096,\"data_bytes\":0,\"chunk_bytes\":65536}]}",
+	};
+
+	if (i < ARRAY_LEN(seeds))
+		buf_printf(ret, "%s", seeds[i]);
+	return i < ARRAY_LEN(seeds);
+}
+
+void fuzz_begin(void)
+{
+}
+
+static void count_cb(void *ctx, const char *name, uint64_t bytes)
+{
+	(void)bytes;
+	CHECK(strlen(name) < PATH_BYTES_MAX);
+	++*(unsigned *)ctx;
+}
+
+static void parse_listings(const struct buf *input)
+{
+	struct buf next = {0};
+	char code[64];
+
+	for (int variant = 0; variant < 4; variant++) {
+		unsigned found = 0;
+
+		if (listing_parse(input, variant & 1, "p/", variant & 2, count_cb, &found, &next) < 0)
+			CHECK(found == 0);
+	}
+	listing_error_code(input, code, sizeof code);
+	CHECK(text_mistake(code) == NULL);
+	buf_free(&next);
+}
+
+static void parse_index_and_point(json_t *json)
+{
+	struct buf blobs = {0}, again = {0}, text = {0};
+	struct point point;
+	struct id pack;
+
+	if (index_pack_parse(json, &pack, &blobs) == 0) {
+		json_t *printed;
+
+		index_pack_print(&pack, &blobs, &text);
+		printed = json_loadb((char *)text.data, text.len, 0, NULL);
+		CHECK(index_pack_parse(printed, &pack, &again) == 0 && pack_bytes(&again) == pack_bytes(&blobs));
+		json_decref(printed);
+	}
+	if (point_parse(json, &point) == 0)
+		CHECK(point.info.number < UINT32_MAX);
+	buf_free(&blobs);
+	buf_free(&again);
+	buf_free(&text);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
+{
+	static const struct key key = {{1}, {2}, {3}};
+	struct buf input = {0}, sealed = {0}, tree = {0};
+	struct manifest manifest;
+	json_t *json;
+
+	buf_append(&input, n ? p : (const uint8_t *)" ", n ? n : 1);
+	parse_listings(&input);
+	key_seal(&key, input.data, input.len, &sealed);
+	json = document_open(&key, &sealed);
+	parse_index_and_point(json);
+	json_decref(json);
+	if (tree_parse(&input, &tree) < 0)
+		CHECK(tree.len == 0);
+	if (manifest_parse(&input, &manifest) == 0)
+		for (const struct disk *d = manifest.disks; d < manifest.disks + manifest.n_disks; d++)
+			CHECK(disk_chunks(d) <= 1ULL << 32 && disk_chunk_length(d, disk_chunks(d) - 1) > 0);
+	tree_free(&tree);
+	buf_free(&sealed);
+	buf_free(&input);
+	return 0;
+}

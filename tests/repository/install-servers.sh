@@ -1,0 +1,26 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# Installs the object stores that the backup tests use, and that Debian lacks, into build/servers: MinIO with
+# micromamba, and Azurite with npm. If one cannot be installed, its tests are reported as skipped.
+set -u
+cd "$(dirname "$0")/../.." || exit
+servers=$PWD/build/servers
+mkdir -p "$servers"
+
+provide() { # NAME COMMAND...
+	name=$1
+	shift
+	[ ! -e "$servers/$name/installed" ] || return 0
+	rm -rf "${servers:?}/$name"
+	if timeout 900 "$@"; then
+		touch "$servers/$name/installed"
+	else
+		echo "install-servers: cannot install $name with $1, so its tests will be skipped"
+	fi
+}
+
+provide minio micromamba create --quiet --yes --prefix "$servers/minio" --override-channels --channel conda-forge \
+	minio-server
+# 3.35.0 is the last release for Node.js 20.
+provide azurite npm install --prefix "$servers/azurite" --ignore-scripts --no-audit --no-fund --no-update-notifier \
+	--loglevel=error azurite@3.35.0

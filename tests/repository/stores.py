@@ -1,0 +1,239 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Object stores on the loopback interface: MinIO, Azurite, and a small S3 server whose requests a test controls."""
+import base64
+import email.utils
+import hmac
+import http.client
+import http.server
+import os
+import socket
+import ssl
+import subprocess
+import tempfile
+import threading
+import urllib.parse
+import xml.etree.ElementTree
+
+import supervisor
+from supervisor import harness
+
+SERVERS = os.path.join(harness.ROOT, "build", "servers")
+
+
+def is_installed(name):
+    return os.path.exists(os.path.join(SERVERS, name, "installed"))
+
+
+class Server:
+    """`location` is for supervisor.Repository."""
+
+    def __init__(self):
+        self.path = tempfile.mkdtemp(prefix="%s%s-store-" % (harness.PREFIX, harness.RUN), dir="/tmp")
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            self.port = probe.getsockname()[1]
+        self.process = None
+
+    def spawn(self, argv, is_ready, **environment):
+        with open(self.path + "/log", "ab") as log:
+            self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.path,
+                                            env={"PATH": os.environ["PATH"], "HOME": self.path, **environment})
+
+        def responds():
+            assert self.process.poll() is None, harness.tail(self.path + "/log", 20)
+            try:
+                return is_ready()
+            except (OSError, http.client.HTTPException):
+                return False
+        supervisor.wait_for(responds, "%s starts" % argv[0])
+
+    def request(self, method, path, headers=None):
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=supervisor.DEADLINE_S)
+        try:
+            connection.request(method, path, headers=headers or {})
+            response = connection.getresponse()
+            return response.status, response.read()
+        finally:
+            connection.close()
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def close(self):
+        self.kill()
+        subprocess.run(["rm", "-rf", self.path], check=False)
+
+
+class Minio(Server):
+    ACCOUNT, SECRET = "kedge", "a/test+secret=key"
+
+    def __init__(self):
+        super().__init__()
+        self.url = "http://127.0.0.1:%d/backups" % self.port
+        self.location = dict(target=supervisor.S3, url=self.url, account=self.ACCOUNT, secret=self.SECRET)
+        self.start()
+        self.curl("PUT", "")
+
+    def start(self):
+        self.spawn([SERVERS + "/minio/bin/minio", "server", "--quiet", "--address", "127.0.0.1:%d" % self.port,
+                    "--certs-dir", self.path + "/certs", self.path + "/data"],
+                   lambda: self.request("GET", "/minio/health/cluster")[0] == 200,
+                   MINIO_ROOT_USER=self.ACCOUNT, MINIO_ROOT_PASSWORD=self.SECRET, MINIO_UPDATE="off",
+                   MINIO_CALLHOME_ENABLE="off", MINIO_BROWSER="off")
+
+    def curl(self, method, path):
+        """@path may have one of curl's ranges, such as [1-10]."""
+        subprocess.run(["curl", "--silent", "--show-error", "--fail", "--retry", "20", "--noproxy", "*", "--aws-sigv4",
+                        "aws:amz:us-east-1:s3", "--user", self.ACCOUNT + ":" + self.SECRET, "--request", method,
+                        "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--header", "Content-Length: 0",
+                        self.url + path], check=True, stdout=subprocess.DEVNULL)
+
+    def restic_argv(self, path, password, *args):
+        return ["env", "AWS_ACCESS_KEY_ID=" + self.ACCOUNT, "AWS_SECRET_ACCESS_KEY=" + self.SECRET,
+                "RESTIC_PASSWORD=" + password, "restic", "--no-cache", "--repo", "s3:%s/%s" % (self.url, path), *args]
+
+
+class Azurite(Server):
+    ACCOUNT, KEY, VERSION = "kedge", base64.b64encode(bytes(range(64))).decode(), "2021-08-06"
+
+    def __init__(self):
+        super().__init__()
+        self.container = "/%s/backups" % self.ACCOUNT
+        self.location = dict(target=supervisor.AZURE, url="http://127.0.0.1:%d%s" % (self.port, self.container),
+                             account=self.ACCOUNT, secret=self.KEY)
+        self.spawn([SERVERS + "/azurite/node_modules/.bin/azurite-blob", "--blobHost", "127.0.0.1", "--blobPort",
+                    str(self.port), "--location", self.path, "--disableTelemetry", "--silent"],
+                   lambda: self.request("GET", "/"), AZURITE_ACCOUNTS="%s:%s" % (self.ACCOUNT, self.KEY))
+        self.signed("PUT", "?restype=container&", 201)
+
+    def sas(self, permissions="rwdlc"):
+        """An account SAS for the blob service."""
+        expiry = "2100-01-01T00:00:00Z"
+        text = "\n".join([self.ACCOUNT, permissions, "b", "sco", "", expiry, "", "", self.VERSION, "", ""])
+        signature = base64.b64encode(hmac.digest(base64.b64decode(self.KEY), text.encode(), "sha256"))
+        return urllib.parse.urlencode(dict(sv=self.VERSION, ss="b", srt="sco", sp=permissions, se=expiry,
+                                           sig=signature))
+
+    def signed(self, method, path, expected=200):
+        status, body = self.request(method, self.container + path + self.sas(),
+                                    {"x-ms-version": self.VERSION, "x-ms-date": email.utils.formatdate(usegmt=True)})
+        assert status == expected, (status, body)
+        return body
+
+    def download(self, path, directory):
+        """restic cannot address an emulator, so it checks a copy."""
+        listing = self.signed("GET", "?restype=container&comp=list&prefix=%s/&" % path)
+        for name in (node.text for node in xml.etree.ElementTree.fromstring(listing).iter("Name")):
+            local = directory + name.removeprefix(path)
+            os.makedirs(os.path.dirname(local), exist_ok=True)
+            with open(local, "wb") as f:
+                f.write(self.signed("GET", "/%s?" % name))
+
+
+class Response(Exception):
+    """Raised by a hook of Scripted, to replace the response. A status of 0 closes the connection."""
+
+    def __init__(self, status, body=b"", code="", headers=()):
+        super().__init__(status)
+        self.status, self.headers = status, dict(headers)
+        self.body = b"<Error><Code>%s</Code></Error>" % code.encode() if code else body
+
+
+EMPTY_LISTING = b"<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>"
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    PAGE = 3
+
+    def log_message(self, *_):
+        pass
+
+    def serve(self):
+        url = urllib.parse.urlsplit(self.path)
+        query = dict(urllib.parse.parse_qsl(url.query))
+        name = url.path.removeprefix("/bucket").lstrip("/")
+        length = int(self.headers.get("Content-Length", 0))
+        body = self.rfile.read(length)
+        try:
+            if len(body) < length:
+                raise Response(0)
+            self.server.hook(self.command if name else "LIST", name or query.get("prefix", ""))
+            response = getattr(self, self.command.lower())(name, body) if name else self.list(query)
+        except Response as replaced:
+            response = replaced
+        except FileNotFoundError:
+            response = Response(404, code="NoSuchKey")
+        if response.status == 0:
+            self.close_connection = True
+            return
+        self.send_response(response.status)
+        for header in {"Content-Length": len(response.body), **response.headers}.items():
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write(response.body)
+
+    do_GET = do_PUT = do_DELETE = serve
+
+    def put(self, name, body):
+        path = os.path.join(self.server.root, name)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        fd, temporary = tempfile.mkstemp(dir=os.path.dirname(self.server.root))
+        with open(fd, "wb") as f:
+            f.write(body)
+        os.rename(temporary, path)
+        self.server.after_put(name)
+        return Response(200)
+
+    def get(self, name, _body):
+        with open(os.path.join(self.server.root, name), "rb") as f:
+            content = f.read()
+        if "Range" not in self.headers:
+            return Response(200, content)
+        first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
+        return Response(206, content[first:last + 1])
+
+    def delete(self, name, _body):
+        os.unlink(os.path.join(self.server.root, name))
+        return Response(204)
+
+    def list(self, query):
+        root, marker = self.server.root, query.get("continuation-token", "").removeprefix("after= +")
+        names = [os.path.relpath(path, root) for path in supervisor.files_below(root + "/" + query["prefix"])]
+        names = [name for name in names if name > marker]
+        body = "".join("<Contents><Key>%s</Key><Size>%d</Size></Contents>" % (name, os.path.getsize(root + "/" + name))
+                       for name in names[:self.PAGE])
+        if len(names) > self.PAGE:
+            body += "<NextContinuationToken>after= +%s</NextContinuationToken>" % names[self.PAGE - 1]
+        body += "<IsTruncated>%s</IsTruncated>" % str(len(names) > self.PAGE).lower()
+        return Response(200, b"<ListBucketResult>%s</ListBucketResult>" % body.encode())
+
+
+class Scripted(http.server.ThreadingHTTPServer):
+    """Keeps a bucket in @root, lists it in pages of three, and checks no signature. `hook(method, name)` runs before
+    each request, and may block or raise a Response."""
+    request_queue_size = 64
+
+    def __init__(self, root, certificate=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.root = root
+        self.reset()
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(certificate)
+            self.socket = context.wrap_socket(self.socket, server_side=True)
+        url = "%s://127.0.0.1:%d/bucket" % ("https" if certificate else "http", self.server_port)
+        self.location = dict(target=supervisor.S3, url=url, account="account", secret="secret")
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def reset(self):
+        self.hook = lambda method, name: None
+        self.after_put = lambda name: None
+
+    def handle_error(self, request, client_address):
+        """Tests kill clients."""
+
+    def close(self):
+        self.shutdown()
+        self.server_close()

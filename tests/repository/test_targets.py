@@ -1,0 +1,376 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""kedge-backup with real object stores, with targets that fail, and beside a deposed owner."""
+import itertools
+import os
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+import unittest
+
+import stores
+from stores import Response
+from supervisor import CHUNK, DEADLINE_S, MIB, Case, Operation, Repository, harness, noise, wait_for
+
+
+class FaultyDirectory(Case):
+    def make_repository(self):
+        repository = super().make_repository()
+        self.point, self.storage = repository.location["url"], self.scratch + "/storage"
+        os.mkdir(self.storage)
+        self.mount("-t", "tmpfs", "-o", "size=10M", "none", self.storage)
+        self.mount("--bind", self.storage, self.point)
+        return repository
+
+    def mount(self, *args):
+        subprocess.run(["mount", *args], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--quiet", "--lazy", args[-1]], check=False)
+
+    def test_full(self):
+        r, disk = self.repository, self.disk(2 * MIB, data_bytes=2 * MIB)
+        for seed in (1, 2):
+            r.backup({"vda": disk})
+            disk.write(0, noise(seed, 2 * MIB))
+        self.assertIn("No space left", r.backup({"vda": disk}, "full").error)
+        self.assertEqual(len(r.check()), 2)
+        r.run("collect", last=1)
+        self.assertIn("quota", r.backup({"vda": disk}, "full", quota_bytes=3 * MIB).error)
+        r.backup({"vda": disk}, quota_bytes=5 * MIB)
+
+    def test_filled_by_another_program(self):
+        r, disk = self.repository, self.disk()
+        r.backup({"vda": disk})
+        subprocess.run(["dd", "if=/dev/zero", "of=" + self.point + "/filler", "bs=1M"], capture_output=True)
+        r.backup({"vda": disk}, "full")
+        r.check()
+        os.unlink(self.point + "/filler")
+        r.backup({"vda": disk})
+
+    def test_unmounted_replaced_or_read_only(self):
+        r, disk = self.repository, self.disk()
+        r.backup({"vda": disk})
+        subprocess.run(["umount", self.point], check=True)
+        self.assertIn("mounted", r.backup({"vda": disk}, "not-found").error)
+        r.run("collect", "not-found", last=1)
+        self.assertEqual(os.listdir(self.point), [])
+        r.stranger().backup({"vda": disk})
+        self.assertIn("another repository", r.backup({"vda": disk}, "not-found").error)
+        self.mount("--bind", "-o", "ro", self.storage, self.point)
+        r.backup({"vda": disk}, "denied")
+        self.assertEqual(len(r.check()), 1)
+        self.mount("--bind", self.storage, self.point)
+        self.assertEqual(r.backup({"vda": disk}).done, 0)
+
+
+class ScriptedCase(Case):
+    def make_repository(self, certificate=None):
+        root = tempfile.mkdtemp(dir=self.scratch)
+        self.server = stores.Scripted(root, certificate)
+        self.addCleanup(self.server.close)
+        return Repository(tempfile.mkdtemp(dir=self.scratch), root + "/cluster/vm", **self.server.location)
+
+    def tearDown(self):
+        self.server.reset()
+        super().tearDown()
+
+    def refuse(self, method, part, response):
+        def hook(seen, name):
+            if seen == method and part in name:
+                raise response
+        self.server.hook = hook
+
+
+class FaultyServer(ScriptedCase):
+    def test_transient_failures_are_repeated(self):
+        r, disk = self.repository, self.disk()
+        failures = itertools.cycle([Response(503, code="SlowDown"), None, None, None, Response(429), None, None, None,
+                                    Response(0), None, None, None, Response(500, b"<html>"), None, None, None])
+
+        def hook(_method, _name):
+            if response := next(failures):
+                raise response
+        self.server.hook = hook
+        for seed in (1, 2):
+            r.backup({"vda": disk})
+            disk.write(0, noise(seed, MIB // 2))
+        r.run("collect", last=1)
+        self.assertEqual(len(r.check()), 1)
+
+    def test_retry_after_is_honoured(self):
+        times = []
+
+        def hook(_method, _name):
+            times.append(time.monotonic())
+            if len(times) == 1:
+                raise Response(429, headers={"Retry-After": "1"})
+        self.server.hook = hook
+        self.repository.backup({"vda": self.disk()})
+        self.assertGreater(times[1] - times[0], 0.9)
+
+    def test_lasting_failures_lose_nothing(self):
+        r, disk = self.repository, self.disk()
+        r.backup({"vda": disk})
+        for i, (method, part, response, outcome, words) in enumerate((
+                ("PUT", "data/", Response(403, code="AccessDenied"), "denied", "403 AccessDenied; check"),
+                ("GET", "config", Response(403), "denied", "credentials"),
+                ("GET", "config", Response(404, b"<html>"), "retry", "404; check the target's URL"),
+                ("GET", "config", Response(301, headers={"Location": "/elsewhere"}), "retry", "region"),
+                ("PUT", "data/", Response(507, code="XMinioStorageFull"), "full", "507"),
+                ("PUT", "index/", Response(429), "retry", "429"),
+                ("LIST", "data/", Response(503), "retry", "503"),
+                ("LIST", "index/", Response(200, b"<html>Log in</html>"), "retry", "invalid listing"),
+                ("LIST", "snapshots/", Response(200, b"<ListBucketResult><IsTrunc"), "retry", "invalid listing"))):
+            disk.write(i * CHUNK, noise(i + 1, CHUNK))
+            self.refuse(method, part, response)
+            # Only a timeout, on a machine that is busy, can come before the refusal.
+            patience = 1 if response.status in (200, 429, 503) else 0
+            error = r.backup({"vda": disk}, outcome, patience_sec=patience).error
+            self.assertRegex(error, words + "|too slow|timed out|Timeout" * patience)
+            self.assertEqual(r.record.points, 1)
+        self.server.reset()
+        self.assertEqual(len(r.check()), 1)
+        self.assertTrue(r.backup({"vda": disk}).seen["ready"][0].has_base)
+
+    def test_hung_server(self):
+        r, disk, released = self.repository, self.disk(), threading.Event()
+        self.addCleanup(released.set)
+        r.backup({"vda": disk})
+        disk.write(0, b"changed")
+        self.server.hook = lambda method, name: "data/" in name and method == "PUT" and released.wait(DEADLINE_S)
+        r.backup({"vda": disk}, "retry", patience_sec=1)
+        self.server.reset()
+        r.backup({"vda": disk})
+
+    def test_pack_is_never_sent_twice_under_one_name(self):
+        names = []
+
+        def lose_response(name):
+            if "data/" in name:
+                names.append(name)
+                if len(names) <= 2:
+                    raise Response(0)
+        self.server.after_put = lose_response
+        self.repository.backup({"vda": self.disk()})
+        self.assertEqual((len(names), len(set(names))), (4, 4))
+        self.repository.run("collect")
+        self.assertEqual(len(self.repository.files("data")), 2)
+
+    def test_empty_listing_deletes_nothing(self):
+        r, disk = self.repository, self.disk()
+        r.backup({"vda": disk})
+        files = r.files()
+        for part in ("snapshots/", "index/", "data/"):
+            self.refuse("LIST", part, Response(200, stores.EMPTY_LISTING))
+            r.run("collect", "damaged", last=1)
+            self.assertEqual(r.files(), files)
+
+    def test_restore_needs_no_write_access(self):
+        self.repository.backup({"vda": self.disk()})
+        self.refuse("PUT", "", Response(403, code="AccessDenied"))
+        self.assertEqual(len(self.repository.stranger().check()), 1)
+
+    def test_https_needs_a_trusted_certificate(self):
+        pem = self.scratch + "/server.pem"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                        "-subj", "/CN=store", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", pem, "-out", pem],
+                       check=True, capture_output=True)
+        self.repository = r = self.make_repository(pem)
+        self.assertIn("private CA", r.run("probe", "denied").error)
+        r.location["ca"] = subprocess.check_output(["openssl", "x509", "-in", pem])
+        r.backup({"vda": self.disk()})
+
+
+class Owners(ScriptedCase):
+    """Stops an operation at each of its writes, deletions and commits in turn, and lets a successor work."""
+
+    def prepare(self, points):
+        self.repository = r = self.make_repository()
+        self.vda = self.disk(8 * CHUNK, data_bytes=8 * CHUNK)
+        for i in range(points):
+            r.backup({"vda": self.vda})
+            self.vda.write(0, noise(i + 1, 4 * CHUNK))
+        return r
+
+    def interrupt(self, begin, step, kills):
+        """Returns false if the operation has fewer steps."""
+        r, steps, stopped, released = self.repository, itertools.count(), threading.Event(), threading.Event()
+
+        def gate(is_request):
+            if not released.is_set() and next(steps) >= step:
+                stopped.set()
+                released.wait(DEADLINE_S)
+                if kills and is_request:
+                    raise Response(0)
+        first = stores.Scripted(self.server.root)
+        self.addCleanup(first.close)
+        first.hook = lambda method, name: method in ("PUT", "DELETE") and gate(True)
+        r.location.update(first.location)
+        old = begin(on_commit=lambda _: gate(False), cache="old-owner")
+        r.location.update(self.server.location)
+        wait_for(lambda: stopped.is_set() or old.is_done(), "step %d" % step)
+        if kills:
+            old.process.kill()
+        r.record.generation += 1
+        # The successor needs the chunks that a collection is deleting, and forgets the point that a backup is writing.
+        self.vda.write(0, noise(0, 4 * CHUNK))
+        r.backup({"vda": self.vda})
+        r.run("collect", last=1)
+        released.set()
+        old.wait("ok", "deposed", "retry", "killed", "locked", "damaged")
+        points = r.points()
+        self.assertEqual([p.id for p in points], [r.record.newest])
+        r.assert_restores(points[0], cache="third-node")
+        self.vda.write(0, noise(1, 4 * CHUNK))  # what a late index file may name
+        r.backup({"vda": self.vda})
+        r.run("collect")
+        self.assertEqual(len(r.check()), 2)
+        self.assertEqual(r.files("locks") + r.files("kedge"), [])
+        return stopped.is_set()
+
+    def each_step(self, points, begin, at_least, kills):
+        for step in itertools.count():
+            self.prepare(points)
+            if not self.interrupt(begin, step, kills):
+                break
+        self.assertGreaterEqual(step, at_least)
+
+    def backup(self, **options):
+        return self.repository.begin_backup({"vda": self.vda}, **options)
+
+    def collect(self, **options):
+        return Operation(self.repository, "collect", last=1, **options)
+
+    def test_deposed_first_backup(self):
+        self.each_step(0, self.backup, 12, kills=False)
+
+    def test_deposed_backup(self):
+        self.each_step(1, self.backup, 8, kills=False)
+
+    def test_killed_backup(self):
+        self.each_step(1, self.backup, 8, kills=True)
+
+    def test_deposed_collection(self):
+        self.each_step(2, self.collect, 16, kills=False)
+
+    def test_killed_collection(self):
+        self.each_step(2, self.collect, 16, kills=True)
+
+    def test_successor_completes_a_committed_point(self):
+        r = self.prepare(1)
+        self.refuse("PUT", "snapshots/", Response(403))
+        r.backup({"vda": self.vda}, "denied")
+        self.server.reset()
+        self.assertEqual((r.record.points, len(r.points())), (1, 1))
+        r.record.generation += 1
+        r.run("collect", cache="another-node")
+        self.assertEqual((r.record.points, r.record.newest), (2, r.record.base))
+
+    def test_successor_abandons_a_list_after_restic_has_pruned(self):
+        r = self.prepare(2)
+        self.refuse("DELETE", "index/", Response(403))
+        r.run("collect", "denied", last=1)
+        self.server.reset()
+        packs = r.files("data")
+        r.restic("rebuild-index")
+        r.backup({"vda": self.vda})
+        self.assertLessEqual(set(packs), set(r.files("data")))
+
+
+class StoreCase(Case):
+    step_needs = ("servers",)
+
+    def exercise(self, r):
+        disk = self.disk(20 * MIB, data_bytes=17 * MIB)
+        r.run("probe")
+        for seed in range(1, 4):
+            r.backup({"vda": disk})
+            disk.write(0, noise(seed, 6 * MIB))
+        self.assertGreater(r.run("collect", last=2).freed_bytes, 5 * MIB)
+        r.run("verify", read_percent=100)
+        entries = r.stranger(path=os.path.dirname(r.location["path"])).run("browse").seen["entry"]
+        self.assertEqual([e.name for e in entries], ["vm"])
+        self.assertEqual(len(r.points()), 2)
+
+    def location(self):
+        return {**self.store.location, "path": "a.prefix/%s/vm" % self.id().rpartition(".")[2]}
+
+
+class Minio(StoreCase):
+    @classmethod
+    def setUpClass(cls):
+        if not stores.is_installed("minio"):
+            raise unittest.SkipTest("MinIO is not installed: see tests/repository/install-servers.sh")
+        cls.store = stores.Minio()
+        cls.addClassCleanup(cls.store.close)
+
+    def make_repository(self):
+        r = Repository(self.scratch, **self.location())
+        r.restic_argv = lambda *args: self.store.restic_argv(r.location["path"], r.location["password"], *args)
+        return r
+
+    def test_whole_life(self):
+        r = self.repository
+        self.exercise(r)
+        self.assertIn("SignatureDoesNotMatch", r.stranger(secret="wrong").run("list", "denied").error)
+        self.assertIn("create the bucket", r.stranger(url=self.store.url + "-missing").run("list", "invalid").error)
+
+    def test_listing_of_several_pages(self):
+        r = self.repository
+        r.backup({"vda": self.disk()})
+        self.store.curl("PUT", "/%s/snapshots/-[1-1001]" % r.location["path"])
+        r.run("collect", last=1)
+        self.assertEqual(len(r.points()), 1)
+
+    def test_killed_and_stopped_server(self):
+        r, disk = self.repository, self.disk(8 * MIB)
+        r.backup({"vda": disk})
+        for seed, fail, recover in ((1, self.store.kill, self.store.start),
+                                    (2, lambda: self.store.process.send_signal(signal.SIGSTOP),
+                                     lambda: self.store.process.send_signal(signal.SIGCONT))):
+            disk.write(0, noise(seed, 8 * MIB))
+            run = r.begin_backup({"vda": disk}, bytes_per_sec=256 << 10, patience_sec=1)
+            wait_for(lambda: any(p.sent > CHUNK for p in run.seen["progress"]) or run.is_done(), "the upload begins")
+            fail()
+            try:
+                run.wait("retry")
+            finally:
+                recover()
+            self.assertTrue(r.backup({"vda": disk}).seen["ready"][0].has_base)
+        self.assertEqual(len(r.points()), 3)
+
+
+class Azurite(StoreCase):
+    @classmethod
+    def setUpClass(cls):
+        if not stores.is_installed("azurite"):
+            raise unittest.SkipTest("Azurite is not installed: see tests/repository/install-servers.sh")
+        cls.store = stores.Azurite()
+        cls.addClassCleanup(cls.store.close)
+
+    def make_repository(self):
+        return Repository(self.scratch, self.scratch + "/copy", **self.location())
+
+    def tearDown(self):
+        self.store.download(self.repository.location["path"], self.repository.directory)
+        super().tearDown()
+
+    def test_shared_key(self):
+        r = self.repository
+        self.exercise(r)
+        r.stranger(secret="d3Jvbmc=").run("list", "denied")
+        r.stranger(secret="not base64").run("list", "invalid")
+        self.assertIn("create the container", r.stranger(url=r.location["url"] + "-x").run("list", "invalid").error)
+
+    def test_sas_token_and_listings_of_several_pages(self):
+        r = self.repository
+        r.location.update(account="", secret="?" + self.store.sas() + "&maxresults=2")
+        self.exercise(r)
+        reader = r.stranger(secret=self.store.sas("rl"))
+        reader.assert_restores(r.points()[-1])
+        self.assertNotIn("sig=", reader.run("probe", "denied").error)
+
+
+if __name__ == "__main__":
+    harness.main()
