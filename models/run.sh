@@ -39,6 +39,7 @@ build kept_model
 build collector_model
 build migration_model
 build timing_model
+build view_model
 build volume_model -DMEV=6 # above the bound E: a state has room for so many epochs
 
 run 0 lease_model EL=1 MV=1 heal=100
@@ -83,6 +84,20 @@ for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofi
 	anysnapshot samename; do
 	run 1 collector_model 3 $switch
 done
+for scenario in failover scratch scrub force grow; do
+	run 0 view_model $scenario
+done
+for switch in onebyone inflight unsettled greater overtake trimnocopy readrace livestamps unrounded skiphole brokenlive; do
+	run 1 view_model failover $switch
+done
+for switch in brokenlive waitreader earlybase; do
+	run 1 view_model scratch $switch
+done
+run 1 view_model scrub nostamp
+run 1 view_model scrub stampsonce
+run 1 view_model force keepfork
+run 1 view_model grow shortchunk
+run 1 view_model grow recopy
 
 if [ "${1:-}" = --long ]; then
 	run 0 members_model EL=1 DOWN=4 SAVE=2 RESTORE=2 LIVE=200 GB=4
