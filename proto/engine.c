@@ -114,6 +114,30 @@ TYPE(engine_finding, ENGINE_FINDING);
 #undef T
 
 #define T struct engine_about
-static const struct message_field engine_about_fields[] = {F(STR, version), F(BOOL, leaving)};
+static const struct message_field engine_about_fields[] = {F(STR, version), F(BOOL, leaving), F(BOOL, has_views)};
 TYPE(engine_about, ENGINE_ABOUT);
+#undef T
+
+#define BASE_FIELDS F(U64, base.size), F(U64, base.since), F(U32, base.fork), F(U32, base.cold)
+
+#define T struct engine_view
+static const struct message_field engine_view_fields[] = {
+	F(U64, mark), F(U32, n_views), F(U32, reader), F(STR, id), F(U32, chunk_bytes), BASE_FIELDS, F(U64, idle_us)};
+TYPE(engine_view, ENGINE_VIEW);
+#undef T
+
+#define T struct engine_viewed
+static const struct message_field engine_viewed_fields[] = {BASE_FIELDS, F(BOOL, is_full)};
+TYPE(engine_viewed, ENGINE_VIEWED);
+#undef T
+
+#define T struct engine_marked
+static const struct message_field engine_marked_fields[] = {F(U64, mark), F(U32, error), F(STR, text), F(U64, held_us),
+							    F(BIN, views)};
+TYPE(engine_marked, ENGINE_MARKED);
+#undef T
+
+#define T struct engine_view_broken
+static const struct message_field engine_view_broken_fields[] = {F(U64, mark), F(STR, text)};
+TYPE(engine_view_broken, ENGINE_VIEW_BROKEN);
 #undef T

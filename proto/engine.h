@@ -35,6 +35,12 @@ enum engine_id {
 	ENGINE_ABOUT,
 	/* both ways */
 	ENGINE_DOOR,
+	/* kedged to engine */
+	ENGINE_VIEW,
+	/* engine to kedged */
+	ENGINE_MARKED,
+	ENGINE_VIEWED, /* only inside ENGINE_MARKED */
+	ENGINE_VIEW_BROKEN,
 };
 
 /* First of all, with the guard's page attached (base/guard_page.h), which the engine maps read-only. */
@@ -95,6 +101,7 @@ struct engine_member {
 struct engine_about {
 	char version[64];
 	bool leaving;
+	bool has_views; /* it supports ENGINE_VIEW */
 };
 
 /* The replica here was given up by commit: close it, erase its files, then say ENGINE_DROPPED. Also where there are
@@ -214,6 +221,47 @@ struct engine_finding {
 	bool unreadable;
 	uint64_t offset, length;
 };
+
+#define ENGINE_MARK_VIEWS_MAX 32
+#define ENGINE_MARK_WITHIN    (10 * USEC_PER_SEC) /* the engine answers within this time */
+
+/* What a volume was at a mark, as far as the next view depends on it (B7). */
+struct engine_base {
+	uint64_t size;  /* 0: there is no base */
+	uint64_t since; /* a packed ballot (B2) */
+	uint32_t fork, cold;
+};
+
+/* One view of a mark, with the socket on which it is to be served. The mark begins when all its views have come. */
+struct engine_view {
+	uint64_t mark; /* random, not 0 */
+	uint32_t n_views;
+	uint32_t reader; /* views of one mark with the same number are read by one process */
+	char id[VOLUME_NAME_ID];
+	uint32_t chunk_bytes;
+	struct engine_base base;
+	uint64_t idle_us; /* it breaks if its reader sends no request for so long; 0: never */
+};
+
+struct engine_viewed {
+	struct engine_base base; /* for the next view */
+	bool is_full;
+};
+
+struct engine_marked {
+	uint64_t mark;
+	uint32_t error; /* a positive errno; 0: marked */
+	char text[REASON_BYTES_MAX];
+	uint64_t held_us;
+	struct message_bin views; /* struct engine_viewed, in the order of the requests */
+};
+
+struct engine_view_broken {
+	uint64_t mark;
+	char text[REASON_BYTES_MAX];
+};
+
+extern const struct message_type engine_view_type, engine_viewed_type, engine_marked_type, engine_view_broken_type;
 
 extern const struct message_type engine_hello_type, engine_row_type, engine_member_type, engine_drop_type,
 	engine_proposed_type, engine_verify_type, engine_echo_type, engine_door_type, engine_opened_type,

@@ -252,33 +252,59 @@ static void start_step(struct volume_core *c)
 	}
 }
 
-/* V34: nothing in flight and nothing needed, so that a stamp tells on which side of the line a block was written. */
-static bool is_quiet(const struct volume_core *c)
+/* ---- marks (V34) ---- */
+
+static bool is_settled(const struct volume_core *c)
 {
 	uint8_t in_sync = core_in_sync(c);
 
-	if (!core_all_known(c) || c->join >= JOIN_JOINT)
-		return false;
-	for (const struct op *op = c->ops; op; op = op->next)
-		if (op->kind != OP_READ)
-			return false;
 	for (unsigned i = 0; i < PEERS_MAX; i++)
 		if ((in_sync >> i & 1) && c->peers[i].need.n)
 			return false;
-	return true;
+	return core_acting(c) && core_all_known(c) && !c->cold_set;
 }
 
-int volume_core_checkpoint(struct volume_core *c, const struct volume_row *row, struct volume_ballot *ret)
+int volume_core_may_mark(const struct volume_core *c)
 {
-	if (!core_acting(c) || row->epoch != c->lead.epoch || row->primary != c->config.self)
-		return -EPERM;
-	if (!is_quiet(c) || c->lead.minor == MINOR_MAX)
-		return -EBUSY;
-	*ret = c->lead;
-	if (!PLANTED(backup_without_bump))
-		goes_on_in(c, (struct volume_ballot){c->lead.epoch, c->lead.minor + 1});
-	core_step(c);
+	if (!is_settled(c))
+		return -EAGAIN;
+	for (const struct volume_request *r = c->waiting; r; r = r->next)
+		if (r->kind != VOLUME_READ)
+			return -EBUSY;
+	for (const struct op *op = c->ops; op; op = op->next)
+		if (op->kind == OP_WRITE || op->io.kind == VOLUME_IO_WRITE) /* the latter is a scrub's repair */
+			return -EBUSY;
 	return 0;
+}
+
+struct volume_ballot volume_core_mark(struct volume_core *c)
+{
+	struct volume_ballot since = c->lead;
+	bool bumps = c->join == JOIN_NONE && since.minor < MINOR_MAX; /* B2: a new ballot would restart the join */
+
+	CHECK(volume_core_may_mark(c) == 0);
+	since.minor += bumps;
+	if (bumps && !PLANTED(backup_without_bump))
+		goes_on_in(c, since);
+	core_step(c);
+	return since;
+}
+
+bool volume_core_changed(const struct volume_core *c, uint32_t extent, struct volume_ballot since,
+			 bool ret[VOLUME_EXTENT_BLOCKS])
+{
+	struct volume_ballot page[VOLUME_EXTENT_BLOCKS];
+	bool any = false;
+
+	CHECK(extent < c->n_extents);
+	if (volume_stamps_are_one(c->stamps, extent, page) && volume_ballot_compare(page[0], since) < 0)
+		return false;
+	volume_stamps_copy(c->stamps, extent, page);
+	for (unsigned i = 0; i < VOLUME_EXTENT_BLOCKS; i++) {
+		ret[i] = volume_ballot_compare(page[i], since) >= 0;
+		any |= ret[i];
+	}
+	return any;
 }
 
 /* ---- rows ---- */

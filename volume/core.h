@@ -234,10 +234,11 @@ void volume_core_io_done(struct volume_core *c, struct volume_io *io, int rc);
 void volume_core_submit(struct volume_core *c, struct volume_request *r);
 /* Its queued requests die; the running ones end without an answer (V32). */
 void volume_core_client_gone(struct volume_core *c, uint64_t client);
-/* V34: what was written until now has a stamp of at most the ballot that is returned, what is written later a higher
- * one. Returns 0; -EBUSY: something is under way, try again; -EPERM: not leading. @row is the store's, read
- * linearizably just now. */
-int volume_core_checkpoint(struct volume_core *c, const struct volume_row *row, struct volume_ballot *ret);
+/* V34: 0 if the volume can be marked now. -EAGAIN: this is not the primary, or it has not settled. -EBUSY: writes are
+ * in progress. */
+int volume_core_may_mark(const struct volume_core *c);
+/* Mark it. Whatever changes from now on gets a stamp of at least the ballot that is returned. */
+struct volume_ballot volume_core_mark(struct volume_core *c);
 /* Compare all copies from the first block to the last, beside the guest, at most @rate bytes per second (0: no bound).
  * Findings come by found(); a copy that is known to be wrong is repaired. @primary_wins: where nobody can tell, the
  * primary's copy is the right one, which is an administrator's decision. -EPERM: not leading; -EALREADY: a pass is
@@ -291,7 +292,11 @@ uint64_t volume_core_size(const struct volume_core *c);
 enum volume_role volume_core_role(const struct volume_core *c);
 bool volume_core_serves(const struct volume_core *c);
 
-/* The live stamp of a block, an intent, and whether @node needs a block; for tests and for backups. */
+/* Which blocks of @extent have a stamp of at least @since. False: none, and @ret may be untouched. */
+bool volume_core_changed(const struct volume_core *c, uint32_t extent, struct volume_ballot since,
+			 bool ret[VOLUME_EXTENT_BLOCKS]);
+
+/* The live stamp of a block, an intent, and whether @node needs a block; for tests. */
 struct volume_ballot volume_core_stamp(const struct volume_core *c, uint64_t block);
 bool volume_core_intent(const struct volume_core *c, uint32_t extent);
 bool volume_core_needs(const struct volume_core *c, node_id_t node, uint64_t block);

@@ -116,6 +116,16 @@ static void send_copies(struct volume_core *c, struct op *op)
 	}
 }
 
+/* Give the block of a scrub the current ballot on all members, without changing its data. Then the operation ends. */
+void copy_restamp(struct volume_core *c, struct op *op)
+{
+	flush_touch(c, op->offset, op->length);
+	disk_want_intents(c, op->offset, op->length);
+	disk_stamp(c, op->offset, op->length, c->lead);
+	op->same = op->targets;
+	send_copies(c, op);
+}
+
 /* Both hashes are here. */
 static void compare(struct volume_core *c, struct op *op)
 {

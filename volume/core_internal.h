@@ -342,6 +342,7 @@ void copy_cancel_peer(struct volume_core *c, unsigned slot);
 void copy_cancel_all(struct volume_core *c);
 void copy_end(struct volume_core *c, struct op *op);
 struct op *copy_begin(struct volume_core *c, uint64_t block, unsigned max, uint8_t targets, bool scrub);
+void copy_restamp(struct volume_core *c, struct op *op);
 void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind);
 
 /* ---- core_scrub.c ---- */

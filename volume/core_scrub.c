@@ -105,6 +105,15 @@ static void op_over(struct volume_core *c, struct op *op)
 	copy_end(c, op);
 }
 
+/* B7: a backup may have read the corrupt copy. The next one must read the block again, whoever is the primary then. */
+static bool is_restamped(const struct volume_core *c, const struct op *op)
+{
+	uint64_t extent = op->offset / VOLUME_EXTENT_BYTES;
+
+	return volume_ballot_compare(volume_stamps_get(c->stamps, op->offset / VOLUME_BLOCK_BYTES), c->lead) == 0 &&
+	       op->stamped == op->targets && (!bit_get(c->intents, extent) || bit_get(c->durable, extent));
+}
+
 /* All hashes are here. */
 void scrub_judge(struct volume_core *c, struct op *op)
 {
@@ -115,6 +124,10 @@ void scrub_judge(struct volume_core *c, struct op *op)
 		s.hash[i] = op->peer_hash[i];
 	s.hash[SELF] = op->hash;
 	right = right_ones(&s, c->scrub.primary_wins);
+	if (right && right != s.mask && !is_restamped(c, op)) {
+		copy_restamp(c, op); /* the block is compared again afterwards */
+		return;
+	}
 	if (right && !(right >> SELF & 1)) {
 		repair_self(c, op, &s, right);
 		return;

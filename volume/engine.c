@@ -2,6 +2,7 @@
  * The engine's loop: volumes come and go with the store, guests are let in. */
 #include "volume/engine_internal.h"
 #include "volume/pages.h"
+#include "volume/view.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -114,10 +115,11 @@ static void timer_cb(uv_timer_t *timer)
 {
 	struct engine *g = timer->data;
 	usec_t now = clock_boottime();
-	bool all_closed = g->store->is_idle(g);
+	bool all_closed = g->store->is_idle(g) && !g->views.marks && !g->views.all;
 
 	g->store->turn(g, now);
 	links_turn(g->links);
+	views_turn(g, now);
 	forget_erased(g);
 	if (now >= g->next_trim) {
 		pages_trim();
@@ -129,6 +131,7 @@ static void timer_cb(uv_timer_t *timer)
 		if (g->closing)
 			vol_end(v);
 		vol_step(v, now);
+		gate_turn(v);
 		all_closed &= v->step >= VOL_CLOSED && v->jobs == 0;
 	}
 	if (g->closing && !g->nbd && all_closed)

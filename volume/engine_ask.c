@@ -8,6 +8,7 @@
  *	progress NAME                of its scrub: "on|done BYTES SIZE WRONG UNDECIDED LOST SKIPPED PASSES"
  */
 #include "volume/engine_internal.h"
+#include "volume/view.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -114,6 +115,7 @@ static void vol_json(const struct vol *v, struct buf *ret)
 		   (unsigned long long)vol_size(v), v->row.epoch, v->row.primary, role_of(v, &st));
 	if (v->step == VOL_OPEN)
 		core_json(v, &st, ret);
+	views_json(v, ret);
 	buf_printf(ret, "}");
 }
 

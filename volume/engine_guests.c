@@ -4,6 +4,7 @@
 #include "proto/proto.h"
 #include "volume/engine_internal.h"
 #include "volume/scope.h"
+#include "volume/view.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -68,11 +69,10 @@ static void count(struct engine_traffic *t, const struct volume_request *req)
 	}
 }
 
-static void guest_submit(void *ctx, struct nbd_request *r)
+void guest_pass(struct nbd_request *r)
 {
 	struct vol *v = r->volume;
 
-	(void)ctx;
 	spin_note(&v->g->spin);
 	if (v->step != VOL_OPEN || !v->g->store->allows(v)) {
 		nbd_request_dropped(r);
@@ -83,11 +83,19 @@ static void guest_submit(void *ctx, struct nbd_request *r)
 	volume_core_submit(v->core, &r->req);
 }
 
+static void guest_submit(void *ctx, struct nbd_request *r)
+{
+	(void)ctx;
+	if (!gate_holds(r))
+		guest_pass(r);
+}
+
 static void guest_gone(void *ctx, void *volume, uint64_t client)
 {
 	struct vol *v = volume;
 
 	(void)ctx;
+	gate_drop_client(v, client);
 	if (v->core)
 		volume_core_client_gone(v->core, client);
 }

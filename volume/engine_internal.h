@@ -69,6 +69,19 @@ struct vol_seal {
 	struct volume_copy copy; /* ENGINE_SEAL_COPIED */
 };
 
+/* The views of a volume, and the writes that wait for them (view.h). */
+struct vol_views {
+	struct view *first;
+	uint64_t held_by; /* B1: the mark that holds back all writes; 0: none */
+	struct held_write *held;
+};
+
+struct engine_views {
+	struct mark *marks;
+	struct view *all;
+	uint64_t lent; /* bytes that guests were allowed in place of scratch space that is being freed */
+};
+
 struct bulk_handover;
 struct closed;
 struct link;
@@ -105,6 +118,7 @@ struct vol {
 	char problem[REASON_BYTES_MAX]; /* why it cannot be opened; "" for none */
 	struct vol_agent agent;
 	struct vol_seal seal;
+	struct vol_views views;
 	uint64_t room;     /* of the files, as the core knows; 0: nothing is open */
 	uint64_t growing;  /* they are made larger; 0: no */
 	usec_t grow_again; /* not before */
@@ -151,6 +165,7 @@ struct engine {
 	uv_timer_t timer;
 	struct spin spin;
 	struct vol *vols;
+	struct engine_views views;
 	usec_t next_trim;      /* of the memory that nobody needs now */
 	usec_t room_looked;    /* when there were */
 	uint64_t room_out;     /* of writes that are under way */
@@ -300,6 +315,7 @@ void links_introduce(struct links *s, struct vol *v); /* a core that is new, to 
 
 /* engine_guests.c */
 extern const struct nbd_callbacks engine_guest_callbacks; /* but for the context */
+void guest_pass(struct nbd_request *r);                   /* to the core */
 
 /* engine_scrub.c */
 int scrub_begin(struct vol *v, bool primary_wins);

@@ -2,6 +2,7 @@
  * Volumes leave the last room of the disk to the node's log and state. What would take some of it fails as on a full
  * disk, and V13 does the rest; what is written over goes on. A volume by itself has no such neighbours. */
 #include "volume/engine_internal.h"
+#include "volume/view.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -80,7 +81,7 @@ bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, s
 		g->room_left -= io->length;
 		return false;
 	}
-	if (is_there(volume_replica_data(v->replica), io))
+	if (is_there(volume_replica_data(v->replica), io) || views_give_way(g, io->length))
 		return false;
 	r = xcalloc(1, sizeof *r);
 	*r = (struct refusal){.job = {.run = refuse_run, .done = refuse_done}, .v = v, .io = io, .done = done};

@@ -3,6 +3,7 @@
 #include "volume/engine_internal.h"
 
 #include "proto/proto.h"
+#include "volume/view.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -77,6 +78,7 @@ static bool take(struct caller *c, const uint8_t *p, size_t n, int fd)
 {
 	const struct bulk_handover *h = (const struct bulk_handover *)p;
 	bool makes_sense = false;
+	uint32_t id;
 
 	if (n == sizeof *h && h->magic == BULK_MAGIC) {
 		makes_sense = fd >= 0;
@@ -84,6 +86,8 @@ static bool take(struct caller *c, const uint8_t *p, size_t n, int fd)
 			links_take(c->g->links, h, fd);
 		return makes_sense;
 	}
+	if (fd >= 0 && message_id(p, n, &id) == 0 && id == ENGINE_VIEW)
+		return mark_request(c->g, p, n, fd);
 	makes_sense = c->g->store->message(c->g, c, p, n, fd);
 	if (fd >= 0)
 		(void)close(fd);

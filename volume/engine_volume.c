@@ -2,6 +2,7 @@
  * One volume of the engine: its replica opened and closed, the effects of its core performed. */
 #include "volume/engine_internal.h"
 #include "volume/pages.h"
+#include "volume/view.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -119,6 +120,7 @@ void vol_drop_clients(struct vol *v)
 
 static void fx_drop_clients(void *ctx)
 {
+	views_step_down(ctx);
 	vol_drop_clients(ctx);
 }
 

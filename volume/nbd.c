@@ -161,7 +161,7 @@ static void listener_cb(uv_poll_t *poll, int status, int events)
 
 static void start_listening(struct nbd_server *s)
 {
-	if (!s->is_listening)
+	if (!s->is_listening && s->fd >= 0)
 		s->is_listening = uv_poll_start(&s->listener, UV_READABLE, listener_cb) == 0;
 }
 
@@ -248,13 +248,20 @@ static uint64_t tick_ms(const struct nbd_limits *l)
 	return ms > 0 ? ms : 1;
 }
 
-static void start(struct nbd_server *s)
+static void start(struct nbd_server *s, struct uv_loop_s *loop, const struct nbd_callbacks *callbacks,
+		  const struct nbd_limits *limits)
 {
-	uint64_t tick = tick_ms(&s->limits);
+	struct nbd_list *lists[] = {&s->conns, &s->volumes, &s->ready, &s->output, &s->stalled, &s->ended, &s->back};
+	uint64_t tick = tick_ms(limits);
 
+	s->loop = loop;
+	s->cb = *callbacks;
+	s->limits = *limits;
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
+		nbd_list_init(lists[i]);
 	CHECK(uv_prepare_init(s->loop, &s->prepare) == 0 && uv_check_init(s->loop, &s->check) == 0);
 	CHECK(uv_idle_init(s->loop, &s->idle) == 0 && uv_timer_init(s->loop, &s->timer) == 0);
-	s->handles = 5;
+	s->handles = s->fd >= 0 ? 5 : 4;
 	s->listener.data = s->prepare.data = s->check.data = s->idle.data = s->timer.data = s;
 	CHECK(uv_prepare_start(&s->prepare, prepare_cb) == 0 && uv_check_start(&s->check, check_cb) == 0);
 	CHECK(uv_timer_start(&s->timer, timer_cb, tick, tick) == 0);
@@ -283,17 +290,23 @@ int nbd_server_new(struct uv_loop_s *loop, const char *path, const struct nbd_ca
 		free(s);
 		return err_set(e, rc, "NBD socket '%s': %s", path, uv_strerror(rc));
 	}
-	s->loop = loop;
 	s->path = xstrdup(path);
-	s->cb = *callbacks;
-	s->limits = *limits;
 	s->fd = fd;
-	struct nbd_list *lists[] = {&s->conns, &s->volumes, &s->ready, &s->output, &s->stalled, &s->ended, &s->back};
-	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
-		nbd_list_init(lists[i]);
-	start(s);
+	start(s, loop, callbacks, limits);
 	*ret = s;
 	return 0;
+}
+
+struct nbd_server *nbd_server_adopt(struct uv_loop_s *loop, int fd, const struct nbd_callbacks *callbacks,
+				    const struct nbd_limits *limits)
+{
+	struct nbd_server *s = xcalloc(1, sizeof *s);
+
+	CHECK(limits_are_valid(limits));
+	s->fd = -1;
+	start(s, loop, callbacks, limits);
+	nbd_conn_new(s, fd);
+	return s;
 }
 
 /* ---- the end ---- */
@@ -336,9 +349,11 @@ void nbd_server_close(struct nbd_server *s, void (*cb)(void *ctx), void *ctx)
 	s->is_closing = true;
 	s->close_cb = cb;
 	s->close_ctx = ctx;
-	uv_close((uv_handle_t *)&s->listener, close_cb);
-	(void)close(s->fd);
-	if (!s->has_heir)
+	if (s->fd >= 0) {
+		uv_close((uv_handle_t *)&s->listener, close_cb);
+		(void)close(s->fd);
+	}
+	if (s->path && !s->has_heir)
 		(void)unlink(s->path);
 	for (struct nbd_link *l = nbd_list_first(&s->conns); l; l = nbd_list_next(&s->conns, l))
 		nbd_conn_end(CONTAINER_OF(l, struct nbd_conn, all));

@@ -99,6 +99,10 @@ extern const struct nbd_limits nbd_limits_default;
 int nbd_server_new(struct uv_loop_s *loop, const char *path, const struct nbd_callbacks *callbacks,
 		   const struct nbd_limits *limits, struct nbd_server **ret, struct err *e) KEDGE_MUST_CHECK;
 
+/* [loop] A server that does not listen: it serves only the connected socket @fd, which it takes. */
+struct nbd_server *nbd_server_adopt(struct uv_loop_s *loop, int fd, const struct nbd_callbacks *callbacks,
+				    const struct nbd_limits *limits);
+
 /* [loop] End everything: no new connection, all others end without a word, with gone(). @cb comes from the loop once
  * each request came back and every handle is closed; @s is freed before it. */
 void nbd_server_close(struct nbd_server *s, void (*cb)(void *ctx), void *ctx);
@@ -116,6 +120,7 @@ void nbd_request_dropped(struct nbd_request *r);
 struct nbd_extent {
 	uint64_t length;
 	bool is_hole;
+	bool is_backed; /* a hole whose content is elsewhere, and need not be zeroes */
 };
 
 #define NBD_EXTENTS_MAX 1024u /* in one answer: more are not used */

@@ -216,10 +216,10 @@ static void status_next(struct nbd_op *op)
 }
 
 /* It is so up to @to. True: that is enough. */
-static bool status_note(struct nbd_op *op, uint64_t to, bool is_hole)
+static bool status_note(struct nbd_op *op, uint64_t to, const struct nbd_extent *extent)
 {
 	uint64_t end = nbd_op_end(op);
-	uint32_t flags = is_hole ? NBD_STATE_HOLE | NBD_STATE_ZERO : 0;
+	uint32_t flags = extent->is_hole ? NBD_STATE_HOLE | (extent->is_backed ? 0 : NBD_STATE_ZERO) : 0;
 	uint8_t *next = op->buffer + (size_t)op->n_descriptors * 8;
 	uint32_t length;
 
@@ -337,7 +337,7 @@ void nbd_extents_done(struct nbd_request *r, int rc, const struct nbd_extent *v,
 	for (size_t i = 0; rc == 0 && i < n && at < end && !op->is_known; i++) {
 		CHECK(v[i].length > 0 && v[i].length % VOLUME_SECTOR_BYTES == 0);
 		at = v[i].length < end - at ? at + v[i].length : end;
-		op->is_known = status_note(op, at, v[i].is_hole);
+		op->is_known = status_note(op, at, &v[i]);
 	}
 	back(r, rc);
 }

@@ -3,6 +3,7 @@
 #include "tests/unit/core_help.h"
 #include "volume/core_internal.h"
 
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -138,6 +139,39 @@ static void rejected_welcome_still_times_out(void **state KEDGE_UNUSED)
 	assert_int_equal(nodes[1].n_unlinked, 1);
 }
 
+static void mark_keeps_a_slow_replica_in_sync(void **state KEDGE_UNUSED)
+{
+	assert_int_equal(volume_core_mark(nodes[1].c).minor, 1);
+	assert_int_equal(volume_core_may_mark(nodes[1].c), -EAGAIN);
+	run(3 * USEC_PER_SEC, 2 * USEC_PER_SEC);
+	assert_false(requests(VOLUME_REMOVE));
+	assert_int_equal(nodes[2].c->state.active.minor, 1);
+}
+
+static void mark_does_not_restart_a_join(void **state KEDGE_UNUSED)
+{
+	new_epoch(2, (struct volume_member){.node = 2, .reported = 77});
+	while (nodes[1].c->join == JOIN_NONE)
+		run(TICK, 0);
+	for (int i = 0; i < 10; i++) {
+		assert_int_equal(volume_core_mark(nodes[1].c).minor, 0);
+		run(TICK, 0);
+	}
+	assert_true(requests(VOLUME_ADD));
+}
+
+static void mark_waits_for_writes(void **state KEDGE_UNUSED)
+{
+	struct volume_request zero = {.kind = VOLUME_ZERO, .length = VOLUME_SECTOR_BYTES, .client = 1};
+
+	assert_int_equal(volume_core_may_mark(nodes[2].c), -EAGAIN);
+	volume_core_submit(nodes[1].c, &zero);
+	run(USEC_PER_SEC, NEVER);
+	assert_int_equal(volume_core_may_mark(nodes[1].c), -EBUSY);
+	run(USEC_PER_SEC, 0);
+	assert_int_equal(volume_core_may_mark(nodes[1].c), 0);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, connect_both, free_both)
 
 int main(void)
@@ -149,6 +183,9 @@ int main(void)
 		T(unreachable_replica_gets_no_extra_time),
 		T(replica_that_dies_during_the_handshake_is_removed),
 		T(rejected_welcome_still_times_out),
+		T(mark_keeps_a_slow_replica_in_sync),
+		T(mark_does_not_restart_a_join),
+		T(mark_waits_for_writes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

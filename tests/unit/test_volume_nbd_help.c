@@ -97,7 +97,8 @@ static void perform(struct engine *e, struct nbd_request *r)
 static void answer_extent(struct engine *e, struct nbd_request *r, int rc)
 {
 	uint64_t run = r->req.offset / e->hole;
-	const struct nbd_extent v[] = {{(run + 1) * e->hole - r->req.offset, run % 2 == 1}, {e->hole, run % 2 == 0}};
+	const struct nbd_extent v[] = {{.length = (run + 1) * e->hole - r->req.offset, .is_hole = run % 2 == 1},
+				       {.length = e->hole, .is_hole = run % 2 == 0}};
 
 	nbd_extents_done(r, rc, v, ARRAY_LEN(v));
 }

@@ -477,9 +477,12 @@ void vs_guest_backup(struct vsim *s)
 {
 	struct vs_node *n = &s->nodes[s->row.primary];
 	uint32_t copy[HOT];
-	struct volume_ballot base;
+	struct volume_core_status st;
 
 	if (!n->up || n->disk.state.incarnation != vs_member(s, n->id)->incarnation)
+		return;
+	volume_core_status(n->core, &st);
+	if (st.lead.epoch != s->row.epoch || volume_core_may_mark(n->core) != 0)
 		return;
 	memcpy(copy, s->backup.data, sizeof copy);
 	for (unsigned h = 0; h < HOT; h++) {
@@ -488,13 +491,11 @@ void vs_guest_backup(struct vsim *s)
 		if (vs_disk_sector(h) * SECTOR < n->disk.size)
 			stamp = volume_core_stamp(n->core, vs_disk_sector(h) / PER_BLOCK);
 
-		if (!s->backup.on || volume_ballot_compare(stamp, s->backup.base) > 0)
+		if (!s->backup.on || volume_ballot_compare(stamp, s->backup.since) >= 0)
 			copy[h] = n->disk.cached[h];
 	}
-	if (volume_core_checkpoint(n->core, &s->row, &base) != 0)
-		return;
 	memcpy(s->backup.data, copy, sizeof copy);
-	s->backup.base = base;
+	s->backup.since = volume_core_mark(n->core);
 	s->backup.on = true;
 	for (unsigned h = 0; h < HOT; h++)
 		if (copy[h] != n->disk.cached[h])

@@ -214,7 +214,7 @@ struct vsim {
 	uint64_t changes[HOT]; /* of what is allowed, by writes */
 	struct {
 		bool on;
-		struct volume_ballot base;
+		struct volume_ballot since;
 		uint32_t data[HOT];
 	} backup;
 

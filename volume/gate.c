@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Holds back a guest's writes during a mark (B1), and until the views have the old content (B4, B5). */
+#include "volume/view.h"
+
+#include <stdlib.h>
+
+/* One second. Counted in turns of the engine, so that a stall of the whole process breaks no view. */
+#define WAIT_TURNS 50
+
+struct held_write {
+	struct held_write *next;
+	struct nbd_request *r;
+	unsigned turns;
+};
+
+/* @gives_up: break the views that are not ready. */
+static bool may_begin(struct vol *v, const struct volume_request *req, bool gives_up)
+{
+	bool may = true;
+
+	if (v->views.held_by)
+		return false;
+	for (struct view *w = v->views.first, *next; w; w = next) {
+		next = w->next_of_vol;
+		if (view_preserve(w, req->offset, req->length))
+			continue;
+		if (gives_up)
+			view_break(w, "the disk is too slow to preserve the blocks that the guest overwrites");
+		else
+			may = false;
+	}
+	return may;
+}
+
+bool gate_holds(struct nbd_request *r)
+{
+	struct vol *v = r->volume;
+	struct held_write **at = &v->views.held;
+
+	if (r->req.kind == VOLUME_READ || r->req.kind == VOLUME_FLUSH || may_begin(v, &r->req, false))
+		return false;
+	while (*at)
+		at = &(*at)->next;
+	*at = xcalloc(1, sizeof **at);
+	(*at)->r = r;
+	return true;
+}
+
+static struct nbd_request *take(struct held_write **at)
+{
+	struct held_write *held = *at;
+	struct nbd_request *r = held->r;
+
+	*at = held->next;
+	free(held);
+	return r;
+}
+
+void gate_open(struct vol *v)
+{
+	for (struct held_write **at = &v->views.held; *at;)
+		if (may_begin(v, &(*at)->r->req, (*at)->turns >= WAIT_TURNS))
+			guest_pass(take(at));
+		else
+			at = &(*at)->next;
+}
+
+/* V32 */
+void gate_drop_client(struct vol *v, uint64_t client)
+{
+	for (struct held_write **at = &v->views.held; *at;)
+		if ((*at)->r->req.client == client)
+			nbd_request_dropped(take(at));
+		else
+			at = &(*at)->next;
+}
+
+void gate_turn(struct vol *v)
+{
+	for (struct held_write *held = v->views.held; held && !v->views.held_by; held = held->next)
+		held->turns++;
+	gate_open(v);
+}
