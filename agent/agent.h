@@ -44,6 +44,7 @@ struct agent {
 	struct guard_link *guard;
 	struct guests *guests;
 	struct volumes *volumes;
+	struct marks *marks;
 	struct images *images;
 	struct api api;
 	struct ctl *ctl;

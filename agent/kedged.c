@@ -181,6 +181,7 @@ static void check_cb(uv_check_t *check)
 	clock_step(agent);
 	if (!self_is_out(agent))
 		volumes_step(agent->volumes);
+	marks_step(agent->marks);
 	images_step(agent->images);
 	guests_step(agent->guests, agent->volumes);
 	migrations_step(agent->api.migrations);
@@ -223,6 +224,7 @@ static void close_rooms(struct agent *agent)
 	web_close(agent->api.web);
 	console_close(agent->console);
 	migrations_close(agent->api.migrations);
+	agent->marks = marks_close(agent->marks);
 	guests_close(agent->guests);
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);

@@ -299,6 +299,18 @@ static int open_volumes(struct agent *agent, struct err *e)
 	return volumes_open(&config, &agent->volumes, e);
 }
 
+static struct marks *open_marks(struct agent *agent)
+{
+	const struct marks_config config = {.loop = &agent->loop,
+					    .dir = agent->config.dir,
+					    .self = agent->config.id,
+					    .node = agent->node,
+					    .engine = volumes_engine(agent->volumes),
+					    .guests = agent->guests};
+
+	return marks_open(&config);
+}
+
 static struct images *open_images(struct agent *agent)
 {
 	const struct images_config config = {.loop = &agent->loop,
@@ -467,6 +479,8 @@ int rooms_open(struct agent *agent, struct err *e)
 	agent->logs = logs_new(&agent->loop, agent->config.dir, agent->node);
 	if (rc == 0)
 		rc = open_volumes(agent, e);
+	if (rc == 0)
+		agent->marks = open_marks(agent);
 	if (rc == 0)
 		agent->images = open_images(agent);
 	agent->api = api_of(agent);

@@ -5,6 +5,7 @@ kedge_library(host SOURCES
   disk_room.c
   engine_health.c
   engine_link.c
+  fsfreeze.c
   guard_link.c
   guest_agent.c
   guest_health.c
@@ -12,6 +13,7 @@ kedge_library(host SOURCES
   guests.c
   guests_open.c
   logs.c
+  marks.c
   notify.c
   repairs.c
   screen.c

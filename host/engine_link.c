@@ -36,6 +36,7 @@ struct channel {
 	bool has_told;   /* all that stood when we came */
 	bool is_leaving; /* it said so: its end is no death */
 	bool is_again;   /* to the engine whose connection had just ended: it may be dying */
+	bool has_views;
 	char version[64];
 	unsigned silent;
 	usec_t next_echo;
@@ -44,6 +45,7 @@ struct channel {
 struct engine_link {
 	uv_loop_t *loop;
 	struct engine_link_callbacks cb;
+	struct engine_link_listener listener;
 	char dir[PATH_BYTES_MAX];
 	char path[PATH_BYTES_MAX];  /* of the socket */
 	const char *const *options; /* of a new engine's command line */
@@ -82,6 +84,8 @@ static void disconnect(struct engine_link *l)
 	if (c->pidfd >= 0)
 		(void)close(c->pidfd);
 	fdpass_queue_clear(&c->queue);
+	if (l->listener.disconnected)
+		l->listener.disconnected(l->listener.ctx);
 }
 
 /* It only wakes the loop: the step that follows reads and writes. */
@@ -276,15 +280,30 @@ static void about_came(struct engine_link *l, const void *msg)
 
 	memcpy(l->channel->version, m->version, sizeof l->channel->version);
 	l->channel->is_leaving = m->leaving;
+	l->channel->has_views = m->has_views;
+}
+
+static void marked_came(struct engine_link *l, const void *msg)
+{
+	if (l->listener.marked)
+		l->listener.marked(l->listener.ctx, msg);
+}
+
+static void view_broken_came(struct engine_link *l, const void *msg)
+{
+	if (l->listener.view_broken)
+		l->listener.view_broken(l->listener.ctx, msg);
 }
 
 static const struct {
 	const struct message_type *type;
 	void (*fn)(struct engine_link *l, const void *msg);
 } messages[] = {
-	{&engine_echo_type, echo_came},       {&engine_opened_type, opened_came}, {&engine_propose_type, propose_came},
-	{&engine_link_state_type, link_came}, {&engine_status_type, status_came}, {&engine_dropped_type, dropped_came},
+	{&engine_echo_type, echo_came},       {&engine_opened_type, opened_came},
+	{&engine_propose_type, propose_came}, {&engine_link_state_type, link_came},
+	{&engine_status_type, status_came},   {&engine_dropped_type, dropped_came},
 	{&engine_finding_type, finding_came}, {&engine_about_type, about_came},
+	{&engine_marked_type, marked_came},   {&engine_view_broken_type, view_broken_came},
 };
 
 /* False: it makes no sense. */
@@ -299,6 +318,8 @@ static bool take(struct engine_link *l, const uint8_t *p, size_t n)
 		struct engine_drop dropped;
 		struct engine_finding finding;
 		struct engine_about about;
+		struct engine_marked marked;
+		struct engine_view_broken view_broken;
 	} msg;
 	uint32_t id;
 
@@ -447,6 +468,26 @@ bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins
 
 	(void)snprintf(msg.id, sizeof msg.id, "%s", id);
 	return say(l, &engine_verify_type, &msg, ORDERS_BYTES_MAX);
+}
+
+void engine_link_listen(struct engine_link *l, const struct engine_link_listener *listener)
+{
+	l->listener = listener ? *listener : (struct engine_link_listener){0};
+}
+
+int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd)
+{
+	struct buf b = {0};
+	int rc;
+
+	if (!l->channel || !l->channel->has_told || l->channel->queue.first) /* it must not overtake a row */
+		return -EAGAIN;
+	if (!l->channel->has_views)
+		return -ENOTSUP;
+	message_encode(&engine_view_type, view, &b);
+	rc = fdpass_send(l->channel->fd, b.data, b.len, fd);
+	buf_free(&b);
+	return rc < 0 ? -EAGAIN : 0;
 }
 
 void engine_link_proposed(struct engine_link *l, uint64_t seq, int rc)

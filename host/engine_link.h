@@ -28,6 +28,14 @@ struct engine_link_callbacks {
 	bool (*peer_known)(void *ctx, uint32_t number); /* of its certificate */
 };
 
+/* For marks (host/marks.h). These must not call into the link. */
+struct engine_link_listener {
+	void *ctx;
+	void (*marked)(void *ctx, const struct engine_marked *msg);
+	void (*view_broken)(void *ctx, const struct engine_view_broken *msg);
+	void (*disconnected)(void *ctx);
+};
+
 struct engine_link_config {
 	struct uv_loop_s *loop;
 	const char *dir;            /* the node's folder */
@@ -62,6 +70,11 @@ const char *engine_link_version(const struct engine_link *l);
 bool engine_link_row(struct engine_link *l, const struct engine_row *row);
 bool engine_link_drop(struct engine_link *l, const char *id);
 bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins);
+
+/* @listener is copied; NULL: none. */
+void engine_link_listen(struct engine_link *l, const struct engine_link_listener *listener);
+/* Request a view on @fd, which stays the caller's. -ENOTSUP: the engine is too old. -EAGAIN: it is absent or busy. */
+int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd) KEDGE_MUST_CHECK;
 
 /* What came of engine_propose @seq: 0, or a negative errno of proto/engine.h. */
 void engine_link_proposed(struct engine_link *l, uint64_t seq, int rc);

@@ -13,7 +13,9 @@
 /* One that waits. */
 struct question {
 	struct question *next;
-	struct request *request;
+	struct request *request; /* NULL: it is kedged's own */
+	guests_agent_cb cb;
+	void *ctx;
 	uint64_t ticket;
 };
 
@@ -48,27 +50,68 @@ void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm
 	free(text);
 }
 
-static struct request *take(struct guests *g, uint64_t ticket)
+bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
+		       void *ctx)
+{
+	struct question *q;
+
+	if (!g->ops || !guests_is_running(g, vm, gen))
+		return false;
+	q = xcalloc(1, sizeof *q);
+	*q = (struct question){.next = g->questions, .cb = cb, .ctx = ctx, .ticket = ++g->tickets};
+	g->questions = q;
+	g->ops->agent(g->hypervisor, vm, command, q->ticket);
+	return true;
+}
+
+void guests_cancel_calls(struct guests *g, const void *ctx)
+{
+	for (struct question *q = g->questions; q; q = q->next)
+		if (q->ctx == ctx)
+			q->cb = NULL;
+}
+
+uint64_t guests_generation(const struct guests *g, const char *vm)
+{
+	for (const struct guest *guest = g->list; guest; guest = guest->next)
+		if (!guest->gone && !guest->next_look && strcmp(guest->vm, vm) == 0)
+			return guest->gen;
+	return 0;
+}
+
+bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned)
+{
+	struct guest *guest = guest_find(g, vm, gen);
+
+	if (guest)
+		guest->is_pinned = is_pinned;
+	return guest && !guest->outgoing;
+}
+
+static struct question take(struct guests *g, uint64_t ticket)
 {
 	for (struct question **at = &g->questions, *q; (q = *at); at = &q->next) {
-		struct request *r = q->request;
+		struct question found = *q;
 
 		if (q->ticket != ticket)
 			continue;
 		*at = q->next;
 		free(q);
-		return r;
+		return found;
 	}
-	return NULL;
+	return (struct question){0};
 }
 
 void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
 {
-	struct request *r = take(g, ev->gen);
+	struct question q = take(g, ev->gen);
+	struct request *r = q.request;
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 
-	if (r && ev->answer && strlen(ev->answer) <= ANSWER_BYTES) {
+	if (q.cb) {
+		q.cb(q.ctx, ev->answer, ev->text);
+	} else if (r && ev->answer && strlen(ev->answer) <= ANSWER_BYTES) {
 		pack_map(&p);
 		pack_kv_str(&p, "answer", ev->answer);
 		pack_end(&p);
@@ -88,7 +131,8 @@ void guests_agent_close(struct guests *g)
 		struct question *q = g->questions;
 
 		g->questions = q->next;
-		g->answer(q->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
+		if (q->request)
+			g->answer(q->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
 		free(q);
 	}
 }

@@ -16,6 +16,8 @@ bool guests_migrate(struct guests *g, const char *vm, uint64_t gen, const struct
 {
 	if (!g->ops || !g->ops->migrate || !guests_is_running(g, vm, gen))
 		return false;
+	if (request->step == HYPERVISOR_DESCRIBE && guest_find(g, vm, gen)->is_pinned)
+		return false;
 	if (request->step == HYPERVISOR_DESCRIBE)
 		guest_find(g, vm, gen)->outgoing = request->id;
 	g->ops->migrate(g->hypervisor, vm, request, gen);

@@ -41,6 +41,7 @@ struct guest {
 	bool resumed;                 /* it ran: logged once */
 	uint64_t sizes[VM_DISKS_MAX]; /* of its disks, as its QEMU knows them; 0: not known (adopted) */
 	bool resizing;
+	bool is_pinned; /* its file systems may be frozen, and only this node knows it */
 	usec_t next_resize;
 	usec_t next_look;  /* it was killed: when it is looked at again; 0: it was not */
 	bool lingers;      /* it can execute nothing any more, but is there */

@@ -8,6 +8,7 @@
 #include "host/guard_link.h"
 #include "host/guests.h"
 #include "host/logs.h"
+#include "host/marks.h"
 #include "host/notify.h"
 #include "host/spawn.h"
 #include "host/strays.h"

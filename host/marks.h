@@ -19,9 +19,10 @@
 #define MARK_READERS_MAX 4   /* of one mark */
 #define MARK_TOKEN_BYTES 112 /* printable ASCII, with its terminator */
 
+struct engine_link;
 struct guests;
 struct marks;
-struct volumes;
+struct uv_loop_s;
 
 /* What a reader already has of one disk. */
 struct mark_base {
@@ -50,7 +51,8 @@ struct mark_disk {
 
 struct mark_result {
 	/* 0, or: -ENOENT, no such VM; -EINVAL, invalid request; -EREMOTE, this is not marks_node(); -ENOTSUP, the
-	 * engine is too old; -EAGAIN, try again later. Only @text is valid after a failure. */
+	 * engine is too old; -EAGAIN, try again later; -ECANCELED, marks_close(). Only @text is valid after a failure.
+	 */
 	int rc;
 	char text[REASON_BYTES_MAX]; /* why it failed, or why the requested freeze did not happen; else "" */
 	uint64_t id;
@@ -65,19 +67,23 @@ struct mark_result {
 typedef void (*marks_done)(void *ctx, const struct mark_result *result);
 
 struct marks_config {
+	struct uv_loop_s *loop;
+	const char *dir; /* the data directory; the string must stay valid */
 	node_id_t self;
 	struct node *node;
-	struct volumes *volumes;
+	struct engine_link *engine;
 	struct guests *guests;
 };
 
+/* Also thaws guests that an earlier kedged left frozen. Call it after guests_adopt(), before the loop runs. */
 struct marks *marks_open(const struct marks_config *config);
 
-/* The node that is the primary of all disks of @vm, or 0 if there is none. */
+/* The node that is the primary of all disks of @vm, or 0 if there is none. Any node can mark a VM without disks;
+ * for that, this returns the VM's node. */
 node_id_t marks_node(const struct node *node, const struct store_vm *vm);
 
 /* Mark a running or stopped VM. @done is called exactly once, from marks_step() or marks_close(), within about a
- * minute. One mark of a VM is taken at a time; others queue. */
+ * minute after the earlier marks of the same VM have finished. */
 void marks_begin(struct marks *m, const struct mark_request *request, marks_done done, void *ctx);
 
 /* Why a view of the recent mark @id broke, or NULL. Valid until the next marks_step(). */

@@ -391,6 +391,11 @@ void volumes_info(struct volumes *v, struct peer_node_info *ret)
 	disk_room_info(v->config.dir, is_held(v, &held) ? &held : NULL, ret);
 }
 
+struct engine_link *volumes_engine(const struct volumes *v)
+{
+	return v->link;
+}
+
 void volumes_socket(const char *dir, char ret[PATH_BYTES_MAX])
 {
 	(void)snprintf(ret, PATH_BYTES_MAX, "%.1000s/run/nbd.sock", dir);

@@ -10,6 +10,7 @@
 #include "node/node.h"
 
 struct uv_loop_s;
+struct engine_link;
 struct volumes;
 
 struct volumes_config {
@@ -54,6 +55,9 @@ uint64_t volumes_size(const struct volumes *v, const struct store_volume *row);
 
 /* What this node can tell of itself. */
 void volumes_info(struct volumes *v, struct peer_node_info *ret);
+
+/* Valid until volumes_close(). */
+struct engine_link *volumes_engine(const struct volumes *v);
 
 /* The engine's path for NBD, in the node's folder @dir. */
 void volumes_socket(const char *dir, char ret[PATH_BYTES_MAX]);

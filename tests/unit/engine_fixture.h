@@ -101,6 +101,7 @@ bool store_is_in_sync(const struct lab *lab, node_id_t node);
 int guest_open(struct host *h, const char *name);
 /* The same in two steps: it may have to wait. */
 int guest_ask(struct host *h, const char *name);
+int guest_greet(struct host *h, int fd, const char *name); /* guest_ask() on a connected socket */
 int guest_admitted(struct host *h, int fd);
 /* Neither waits. */
 void guest_begin_write(int fd, uint64_t offset, char byte);

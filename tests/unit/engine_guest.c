@@ -56,9 +56,8 @@ static void put(int fd, const void *p, size_t n)
 	(void)!send(fd, p, n, MSG_NOSIGNAL);
 }
 
-int guest_ask(struct host *h, const char *name)
+int guest_greet(struct host *h, int fd, const char *name)
 {
-	struct sockaddr_un at = {.sun_family = AF_UNIX};
 	struct {
 		uint32_t flags;
 		char magic[8];
@@ -66,15 +65,25 @@ int guest_ask(struct host *h, const char *name)
 		char name[32];
 	} __attribute__((packed)) hello = {htonl(3), "IHAVEOP", htonl(1), htonl((uint32_t)strlen(name)), ""};
 	char bytes[18];
-	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	(void)snprintf(at.sun_path, sizeof at.sun_path, "%.90s/run/nbd.sock", h->dir);
 	memcpy(hello.magic, "IHAVEOPT", 8);
 	memcpy(hello.name, name, strlen(name));
-	if (connect(fd, (struct sockaddr *)&at, sizeof at) == 0 && get(h, fd, bytes, 18)) {
+	if (get(h, fd, bytes, 18)) {
 		put(fd, &hello, 20 + strlen(name));
 		return fd;
 	}
+	(void)close(fd);
+	return -1;
+}
+
+int guest_ask(struct host *h, const char *name)
+{
+	struct sockaddr_un at = {.sun_family = AF_UNIX};
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	(void)snprintf(at.sun_path, sizeof at.sun_path, "%.90s/run/nbd.sock", h->dir);
+	if (connect(fd, (struct sockaddr *)&at, sizeof at) == 0)
+		return guest_greet(h, fd, name);
 	(void)close(fd);
 	return -1;
 }
