@@ -455,10 +455,13 @@ int backup_run(struct repository *r, struct err *e)
 
 	b->r = r;
 	b->n_sealers = cpus > SEALERS_MAX || cpus < 1 ? SEALERS_MAX : (size_t)cpus;
+	/* Before any blob is sent again, because a reader could not tell the new copy from the damaged one. Checking
+	 * the base may find more damage. */
+	if (rc == 0)
+		rc = deletions_repair(r, e);
 	if (rc == 0)
 		rc = load_base(b, e);
 	has_base = rc == 1;
-	/* Before any blob is sent again, because a reader could not tell the new copy from the damaged one. */
 	if (rc >= 0)
 		rc = deletions_repair(r, e);
 	if (rc == 0)

@@ -6,6 +6,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <sqlite3.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -14,9 +15,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define COPIES_MAX 32
-#define DATABASE   "index-1.db" /* another schema needs another name */
-#define VFS        "relative"
+#define TREE_BYTES_MAX (1u << 30)
+#define COPIES_MAX     32
+#define DATABASE       "index-1.db" /* another schema needs another name */
+#define VFS            "relative"
 
 /* A pack has no name until it is uploaded, and no row in `listed` until an index file names it. `prefix` is the start
  * of the hash, which keeps the lookup index small. */
@@ -44,6 +46,7 @@ struct cache {
 	sqlite3 *db;
 	unsigned copy;
 	int lock;
+	uint64_t tree_bytes;
 	struct buf statements;
 };
 
@@ -163,18 +166,47 @@ void cache_close(struct cache *c)
 	free(c);
 }
 
-void cache_drop_tree_packs(struct cache *c)
+static void drop_tree_packs(struct cache *c, bool drops_all)
 {
 	DIR *directory = opendir(cache_path(c, "").text);
 	const struct dirent *entry;
 	struct id id;
 
+	c->tree_bytes = 0;
 	if (!directory)
 		return;
-	while ((entry = readdir(directory)) != NULL)
-		if (id_parse(entry->d_name, &id) && !CACHE_RUN(c, "SELECT counts FROM packs WHERE name = ?", "h", &id))
+	while ((entry = readdir(directory)) != NULL) {
+		int64_t bytes = 0;
+
+		if (!id_parse(entry->d_name, &id))
+			continue;
+		if (!drops_all)
+			bytes = CACHE_RUN(c, "SELECT bytes FROM packs WHERE name = ? AND counts", "h", &id);
+		if (!bytes)
 			(void)unlinkat(dirfd(directory), entry->d_name, 0);
+		c->tree_bytes += (uint64_t)bytes;
+	}
 	(void)closedir(directory);
+}
+
+void cache_drop_tree_packs(struct cache *c)
+{
+	drop_tree_packs(c, false);
+}
+
+/* Neither synced nor renamed: each blob is authenticated when it is read. */
+void cache_keep_tree_pack(struct cache *c, const struct id *pack, const struct buf *content)
+{
+	int fd;
+
+	if (c->tree_bytes + content->len > TREE_BYTES_MAX)
+		drop_tree_packs(c, true);
+	fd = open(cache_path(c, id_format(pack).text).text, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return;
+	c->tree_bytes += content->len;
+	(void)!write(fd, content->data, content->len);
+	(void)close(fd);
 }
 
 static sqlite3_stmt *prepare(struct cache *c, const char *sql)

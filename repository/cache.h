@@ -24,6 +24,8 @@ struct cache_path {
 	char text[96];
 };
 struct cache_path cache_path(const struct cache *c, const char *name);
+/* Stores @content under the name of @pack. When these files reach their limit, all are deleted. */
+void cache_keep_tree_pack(struct cache *c, const struct id *pack, const struct buf *content);
 /* Deletes the copies of tree packs that no longer count. */
 void cache_drop_tree_packs(struct cache *c);
 

@@ -21,18 +21,28 @@ struct collection {
 	struct deletions deletions;
 	struct buf sparse, small; /* rows of packs */
 	uint64_t budget;
+	uint32_t forgotten;
 };
 
-static int check_points(const struct repository *r, struct err *e)
+static int check_points(struct repository *r, struct err *e)
 {
 	uint64_t found = 0, previous = 0;
 
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
-		found += ITEMS(struct point, &r->points)[i].info.number != previous;
-		previous = ITEMS(struct point, &r->points)[i].info.number;
+		uint64_t number = ITEMS(struct point, &r->points)[i].info.number;
+
+		found += number != previous && state_is_live(&r->state, number);
+		previous = number;
 	}
 	if (r->request.state.n == 0)
 		return err_set(e, -EBADMSG, DOUBT ": the cluster has no record of this repository; run a backup first");
+	if (r->has_adopted) {
+		int rc = state_commit(r, NULL, e);
+
+		return rc < 0 ? rc
+			      : err_set(e, -EAGAIN,
+					DOUBT ": the target has points that the cluster did not know; try again");
+	}
 	if (r->damaged_snapshots.len > 0)
 		return err_set(e, -EBADMSG, DOUBT ": %s is damaged; repair the target, or accept the loss",
 			       target_name("snapshots", ITEMS(struct id, &r->damaged_snapshots)).text);
@@ -54,7 +64,7 @@ static void forget(struct collection *c, const bool *keeps)
 			points[kept++] = points[i];
 		} else {
 			buf_append(&c->deletions.snapshots, &points[i].id, sizeof points[i].id);
-			c->r->result.forgotten++;
+			c->forgotten++;
 		}
 	c->r->points.len = kept * sizeof *points;
 	state_set_live(&c->r->state, &c->r->points);
@@ -81,18 +91,20 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 	return damaged;
 }
 
+/* Retention counts only points that stay, and so does not apply while damaged ones are being forgotten. */
 static int choose_points(struct collection *c, struct err *e)
 {
 	struct repository *r = c->r;
 	const struct point *points = ITEMS(struct point, &r->points);
-	size_t n = COUNT(struct point, &r->points);
-	bool *keeps = xcalloc(n + 1, sizeof *keeps);
+	bool *keeps = xcalloc(COUNT(struct point, &r->points) + 1, sizeof *keeps);
 	int rc;
 
-	retention_select(points, n, &r->request.keep, keeps);
-	for (size_t i = 0; i < n; i++)
-		keeps[i] = (keeps[i] || strstr(r->request.spare, points[i].info.id)) &&
-			   strcmp(r->request.point, points[i].info.id) != 0;
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		keeps[i] = strcmp(r->request.point, points[i].info.id) != 0;
+	forget(c, keeps);
+	retention_select(points, COUNT(struct point, &r->points), &r->request.keep, keeps);
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		keeps[i] |= r->request.accept_loss || strstr(r->request.spare, points[i].info.id);
 	do
 		rc = mark_points(c, keeps, e);
 	while (rc > 0);
@@ -109,20 +121,54 @@ static bool is_spared(struct repository *r, int64_t pack)
 			 pack, (int64_t)r->state.next, deletions_spare_since()) != 0;
 }
 
+/* The bytes of @blobs that are needed. Notes the packs whose copies make others unnecessary. */
+static uint64_t used_bytes(struct collection *c, const struct buf *blobs)
+{
+	uint64_t used = 0;
+
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
+		const struct blob *b = ITEMS(struct blob, blobs) + i;
+		struct blob copy;
+
+		if (marks_has(&c->marks, b))
+			used += b->length;
+		else if (cache_find(c->r->cache, b->is_tree, &b->id, &copy) && marks_has(&c->marks, &copy))
+			(void)CACHE_RUN(c->r->cache, "REPLACE INTO survivors VALUES (?)", "i", copy.pack);
+	}
+	return used;
+}
+
+/* A duplicate is dropped only after the copy that stays was read. */
+static int check_survivors(struct repository *r, struct err *e)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT pack FROM survivors", "");
+	struct buf content = {0};
+	int rc = 0;
+
+	while (rc == 0 && cache_next(r->cache, s)) {
+		struct id name = cache_pack_name(r->cache, cache_number(s, 0));
+
+		rc = repository_get(r, "data", &name, &content, e);
+		if (rc == -EBADMSG)
+			(void)suspect_pack(r, cache_number(s, 0), e);
+	}
+	buf_free(&content);
+	return rc;
+}
+
 static void judge_pack(struct collection *c, const struct target_file *file, struct buf *blobs)
 {
 	struct repository *r = c->r;
 	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ? AND counts", "h", &file->id);
-	uint64_t used = 0, all = 0;
+	uint64_t used, all = 0;
 	bool is_sparse;
 
 	if (pack && is_spared(r, pack))
 		return;
 	cache_pack_blobs(r->cache, pack, blobs);
-	for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++)
 		all += ITEMS(struct blob, blobs)[i].length;
-		used += marks_has(&c->marks, ITEMS(struct blob, blobs) + i) ? ITEMS(struct blob, blobs)[i].length : 0;
-	}
+	used = used_bytes(c, blobs);
 	is_sparse = used * 100 < all * USED_PERCENT_MIN;
 	if (used == 0) {
 		deletions_add_pack(r, &file->id, &c->deletions);
@@ -145,10 +191,14 @@ static int collect(struct collection *c, struct err *e)
 	buf_append(&c->deletions.snapshots, r->forgotten.data, r->forgotten.len);
 	buf_append(&c->deletions.snapshots, r->damaged_snapshots.data, r->damaged_snapshots.len);
 	buf_append(&c->deletions.indexes, r->damaged_indexes.data, r->damaged_indexes.len);
+	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE survivors (pack INTEGER PRIMARY KEY)", "");
 	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++)
 		judge_pack(c, ITEMS(struct target_file, &r->packs) + i, &blobs);
 	buf_free(&blobs);
-	rc = deletions_run(r, &c->deletions, true, e);
+	rc = check_survivors(r, e);
+	if (rc == 0)
+		rc = deletions_run(r, &c->deletions, true, e);
+	r->result.forgotten = rc == 0 ? c->forgotten : 0;
 	if (COUNT(int64_t, &c->small) > SMALL_PACKS_MAX)
 		buf_append(&c->sparse, c->small.data, c->small.len);
 	if (rc < 0 || c->sparse.len == 0)

@@ -15,13 +15,17 @@ int64_t deletions_spare_since(void)
 	return (int64_t)(clock_wall() / USEC_PER_SEC) - SPARE_SEC;
 }
 
-/* The blobs stay encrypted as they are. Damage that was not known is doubt (B13). */
+/* The blobs stay encrypted as they are. With @marks a damaged one is doubt (B13); without, it is left out. */
 static int copy_blobs(struct repository *r, struct writer *w, int64_t pack, const struct marks *marks, struct err *e)
 {
 	struct buf content = {0}, blobs = {0}, plain = {0};
 	struct id name = cache_pack_name(r->cache, pack);
-	int rc = read_pack(r, &name, 0, 0, &content, e);
+	int rc = repository_get(r, "data", &name, &content, e);
 
+	if (rc == -ENOENT)
+		rc = vanished_pack(&name, e);
+	if (rc == -EBADMSG)
+		rc = 0;
 	cache_pack_blobs(r->cache, pack, &blobs);
 	for (size_t i = 0; rc == 0 && i < COUNT(struct blob, &blobs); i++) {
 		const struct blob *b = ITEMS(struct blob, &blobs) + i;
@@ -30,8 +34,8 @@ static int copy_blobs(struct repository *r, struct writer *w, int64_t pack, cons
 			continue;
 		if (blob_open_in(&r->key, &r->codec, b, &content, &plain) == 0)
 			rc = writer_add_sealed(w, *b, content.data + b->offset, e);
-		else if (!CACHE_RUN(r->cache, "SELECT is_damaged FROM blobs WHERE id = ?", "i", b->row))
-			rc = damaged_pack(&name, e);
+		else if (marks)
+			rc = suspect_pack(r, pack, e);
 	}
 	buf_free(&content);
 	buf_free(&blobs);
@@ -64,17 +68,16 @@ int deletions_repack(struct repository *r, const struct buf *packs, const struct
 	return rc;
 }
 
-/* Takes the index files that @s names out of the cache. The packs that still count are then indexed again. */
+/* Adds the index files that @s names to @ret, and takes all of those out of the cache. The packs that still count are
+ * then indexed again. */
 static void retire_files(struct repository *r, struct sqlite3_stmt *s, struct buf *ret)
 {
-	size_t first = COUNT(struct id, ret);
-
 	while (cache_next(r->cache, s)) {
 		struct id name = cache_id(s, 0);
 
 		buf_append(ret, &name, sizeof name);
 	}
-	for (size_t i = first; i < COUNT(struct id, ret); i++)
+	for (size_t i = 0; i < COUNT(struct id, ret); i++)
 		(void)CACHE_RUN(r->cache, "DELETE FROM files WHERE name = ?", "h", ITEMS(struct id, ret) + i);
 	(void)CACHE_RUN(r->cache, "DELETE FROM listed WHERE file NOT IN (SELECT id FROM files)", "");
 }
@@ -140,41 +143,101 @@ static int remove_listed(struct repository *r, const json_t *list, const char *d
 	return rc;
 }
 
-/* If an index file that should remain is gone, restic has pruned meanwhile, and may have kept a listed pack instead of
- * its replacement. The next collection then decides again. */
 static int carry_out(struct repository *r, const json_t *list, struct err *e)
 {
-	const json_t *required = json_object_get(list, "requires");
-	struct buf files = {0};
-	bool is_current = true;
-	struct id id;
 	int rc = remove_listed(r, list, "snapshots", e);
 
 	if (rc == 0)
-		rc = target_list(&r->target, "index", &files, e);
-	for (size_t i = 0; i < json_array_size(required); i++)
-		is_current &= id_parse(json_string_value(json_array_get(required, i)), &id) && target_find(&files, &id);
-	buf_free(&files);
-	if (rc == 0 && is_current)
 		rc = remove_listed(r, list, "index", e);
-	if (rc == 0 && is_current)
+	if (rc == 0)
 		rc = remove_listed(r, list, "data", e);
 	if (rc == 0)
 		r->state.deletions[0] = '\0';
 	return rc;
 }
 
-int deletions_resume(struct repository *r, struct err *e)
+static void parse_ids(const json_t *list, const char *name, struct buf *ret)
+{
+	const json_t *names = json_object_get(list, name);
+	struct id id;
+
+	for (size_t i = 0; i < json_array_size(names); i++)
+		if (id_parse(json_string_value(json_array_get(names, i)), &id))
+			buf_append(ret, &id, sizeof id);
+}
+
+static bool has_required_files(struct repository *r, const json_t *list)
+{
+	struct buf required = {0};
+	bool has_all = true;
+
+	parse_ids(list, "requires", &required);
+	for (size_t i = 0; i < COUNT(struct id, &required); i++)
+		has_all &= CACHE_RUN(r->cache, "SELECT 1 FROM files WHERE name = ?", "h",
+				     ITEMS(struct id, &required) + i) != 0;
+	buf_free(&required);
+	return has_all;
+}
+
+/* restic has rewritten the index since the commit, and may have kept a listed pack instead of its replacement. The pack
+ * must still go, because the list's author may yet delete it. So its blobs are copied, and a new list replaces this
+ * one. */
+static int replace_list(struct repository *r, const json_t *list, struct err *e)
+{
+	struct deletions d = {0};
+	struct buf indexed = {0};
+	int rc;
+
+	parse_ids(list, "snapshots", &d.snapshots);
+	parse_ids(list, "index", &d.indexes);
+	parse_ids(list, "data", &d.packs);
+	for (size_t i = 0; i < COUNT(struct id, &d.packs); i++) {
+		int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ? AND counts", "h",
+					 ITEMS(struct id, &d.packs) + i);
+
+		if (pack)
+			buf_append(&indexed, &pack, sizeof pack);
+	}
+	rc = deletions_repack(r, &indexed, NULL, &d, e);
+	if (rc == 0)
+		rc = deletions_run(r, &d, true, e);
+	deletions_free(&d);
+	buf_free(&indexed);
+	return rc;
+}
+
+static int finish_list(struct repository *r, struct err *e)
 {
 	json_t *list = NULL;
 	struct id id;
 	int rc = id_parse(r->state.deletions, &id) ? repository_read(r, DELETION_LISTS, &id, &list, e) : -ENOENT;
 
-	/* An unreadable list must not block backups for ever. What it named is collected again. */
-	if (rc == 0 || rc == -ENOENT || rc == -EBADMSG)
-		rc = carry_out(r, list, e);
-	json_decref(list);
-	return rc;
+	if (rc == 0) {
+		rc = has_required_files(r, list) ? carry_out(r, list, e) : replace_list(r, list, e);
+		json_decref(list);
+		return rc;
+	}
+	if (rc != -ENOENT && rc != -EBADMSG)
+		return rc;
+	/* Newer points prove that the list was finished, and that only the store has gone back. */
+	if (!r->has_adopted && !r->request.accept_loss)
+		return err_set(e, -EBADMSG,
+			       DELETION_LISTS "/%s is missing or damaged; repair the target, or accept the loss",
+			       r->state.deletions);
+	r->state.deletions[0] = '\0';
+	return 0;
+}
+
+/* The first commit proves that no other run has finished the list meanwhile. */
+int deletions_resume(struct repository *r, struct err *e)
+{
+	int rc = state_commit(r, NULL, e);
+
+	if (rc == 0)
+		rc = finish_list(r, e);
+	if (rc == 0)
+		rc = index_load(r, e);
+	return rc < 0 ? rc : state_commit(r, NULL, e);
 }
 
 static void remove_all(struct repository *r, const char *directory, const struct buf *files)
@@ -189,7 +252,8 @@ static void count_freed(struct repository *r, const struct buf *packs)
 	for (size_t i = 0; i < COUNT(struct id, packs); i++) {
 		const struct target_file *file = target_find(&r->packs, ITEMS(struct id, packs) + i);
 
-		r->stored_bytes -= file ? file->bytes : 0;
+		if (file && file->bytes <= r->stored_bytes)
+			r->stored_bytes -= file->bytes;
 	}
 }
 
@@ -267,6 +331,7 @@ int deletions_repair(struct repository *r, struct err *e)
 		rc = deletions_repack(r, &packs, NULL, &d, e);
 	if (rc == 0 && d.packs.len + d.indexes.len > 0)
 		rc = deletions_run(r, &d, false, e);
+	r->damaged_indexes.len = 0;
 	deletions_free(&d);
 	buf_free(&packs);
 	return rc;

@@ -72,8 +72,7 @@ static int load_chunk(struct export *x, struct exported *d, uint64_t chunk, cons
 		rc = read_blob(x->r, false, &id, &recent->content, e);
 	}
 	*ret = recent->content.data;
-	return rc < 0 || recent->content.len == disk_chunk_length(d->cursor.disk, chunk) ? rc
-											 : missing_blob(x->r, &id, e);
+	return rc < 0 || recent->content.len == disk_chunk_length(d->cursor.disk, chunk) ? rc : missing_blob(&id, e);
 }
 
 static int read_range(struct export *x, struct exported *d, const struct volume_request *q, struct err *e)
@@ -106,7 +105,7 @@ static void submit_cb(void *ctx, struct nbd_request *request)
 	if (request->req.kind == VOLUME_READ)
 		rc = read_range(x, request->volume, &request->req, &e);
 	/* A collection that began before this export may have moved the blob. */
-	if (rc == -EAGAIN && index_load(x->r, &e) == 0)
+	if (rc == -EREMCHG && index_load(x->r, &e) == 0)
 		rc = read_range(x, request->volume, &request->req, &e);
 	supervisor_set_idle(true);
 	if (rc < 0)

@@ -155,6 +155,40 @@ void pack_header_seal(const struct key *key, const struct buf *blobs, struct buf
 	buf_free(&header);
 }
 
+static uint32_t u32_at(const uint8_t *p)
+{
+	uint32_t value;
+
+	memcpy(&value, p, sizeof value);
+	return le32toh(value);
+}
+
+int pack_header_parse(const struct buf *header, struct buf *ret)
+{
+	uint32_t offset = 0;
+
+	ret->len = 0;
+	for (size_t at = 0; at < header->len;) {
+		const uint8_t *entry = header->data + at;
+		bool is_compressed = entry[0] & 2;
+		size_t id_at = 1 + sizeof(uint32_t) * (is_compressed ? 2 : 1);
+		struct blob b = {.is_tree = entry[0] & 1, .offset = offset};
+
+		at += id_at + sizeof b.id;
+		if (entry[0] > 3 || at > header->len)
+			return -EBADMSG;
+		b.length = u32_at(entry + 1);
+		b.plain_length = is_compressed ? u32_at(entry + 1 + sizeof(uint32_t)) : 0;
+		memcpy(&b.id, entry + id_at, sizeof b.id);
+		if (b.length < SEAL_BYTES || b.length > PLAIN_BYTES_MAX || b.plain_length > PLAIN_BYTES_MAX ||
+		    offset > INT32_MAX)
+			return -EBADMSG;
+		offset += b.length;
+		buf_append(ret, &b, sizeof b);
+	}
+	return 0;
+}
+
 uint64_t pack_bytes(const struct buf *blobs)
 {
 	uint64_t bytes = SEAL_BYTES + sizeof(uint32_t);

@@ -37,6 +37,8 @@ int blob_open_in(const struct key *key, struct codec *c, const struct blob *b, c
 
 /* Appends the header that follows @blobs in their pack. */
 void pack_header_seal(const struct key *key, const struct buf *blobs, struct buf *ret);
+/* @header is decrypted. Replaces the content of @ret. */
+int pack_header_parse(const struct buf *header, struct buf *ret) KEDGE_MUST_CHECK;
 uint64_t pack_bytes(const struct buf *blobs);
 
 /* One element of an index file's `packs`. */

@@ -2,9 +2,11 @@
  * Reads index files into the cache and writes new ones. An entry counts only if its pack exists (B11). */
 #include "repository/internal.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <string.h>
 
 #define FILE_BLOBS 20000 /* a file ends with the pack that exceeds this, which keeps it below restic's 8 MiB */
 
@@ -19,19 +21,19 @@ static void add_listing(struct repository *r, int64_t pack, int64_t file)
 	(void)CACHE_RUN(r->cache, "REPLACE INTO listed VALUES (?, ?)", "ii", pack, file);
 }
 
-static void add_pack(struct repository *r, int64_t file, const struct id *name, struct buf *blobs)
+static int64_t add_pack(struct repository *r, const struct id *name, struct buf *blobs)
 {
 	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ?", "h", name);
 
-	if (!pack) {
-		pack = CACHE_RUN(r->cache, "INSERT INTO packs VALUES (NULL, ?, ?, 0, 0) RETURNING id", "hi", name,
-				 (int64_t)pack_bytes(blobs));
-		for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
-			ITEMS(struct blob, blobs)[i].pack = pack;
-			cache_add(r->cache, ITEMS(struct blob, blobs) + i);
-		}
+	if (pack)
+		return pack;
+	pack = CACHE_RUN(r->cache, "INSERT INTO packs VALUES (NULL, ?, ?, 0, 0) RETURNING id", "hi", name,
+			 (int64_t)pack_bytes(blobs));
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
+		ITEMS(struct blob, blobs)[i].pack = pack;
+		cache_add(r->cache, ITEMS(struct blob, blobs) + i);
 	}
-	add_listing(r, pack, file);
+	return pack;
 }
 
 static int add_document(struct repository *r, const struct id *name, const json_t *json)
@@ -51,7 +53,7 @@ static int add_document(struct repository *r, const struct id *name, const json_
 				json_integer_value(json_object_get(own, "written")));
 		for (size_t i = 0; i < json_array_size(packs); i++) {
 			CHECK(index_pack_parse(json_array_get(packs, i), &pack, &blobs) == 0);
-			add_pack(r, file, &pack, &blobs);
+			add_listing(r, add_pack(r, &pack, &blobs), file);
 		}
 	}
 	buf_free(&blobs);
@@ -117,6 +119,55 @@ static void compare_packs(struct repository *r)
 		r->stored_bytes += ITEMS(struct target_file, &r->packs)[i].bytes;
 }
 
+static int read_header(struct repository *r, const struct target_file *file, struct buf *ret, struct err *e)
+{
+	struct buf sealed = {0}, header = {0};
+	uint32_t length = 0;
+	uint64_t end = file->bytes - sizeof length;
+	int rc = file->bytes > sizeof length ? read_pack(r, &file->id, end, sizeof length, &sealed, e) : -EBADMSG;
+
+	if (rc == 0) {
+		memcpy(&length, sealed.data, sizeof length);
+		length = le32toh(length);
+		rc = length >= SEAL_BYTES && length <= end && length <= PLAIN_BYTES_MAX
+			     ? read_pack(r, &file->id, end - length, length, &sealed, e)
+			     : -EBADMSG;
+	}
+	if (rc == 0)
+		rc = key_unseal(&r->key, sealed.data, sealed.len, &header);
+	if (rc == 0)
+		rc = pack_header_parse(&header, ret);
+	buf_free(&sealed);
+	buf_free(&header);
+	return rc;
+}
+
+bool index_needs_recovery(const struct repository *r)
+{
+	return r->damaged_indexes.len > 0 || r->request.accept_loss || r->request.operation == REPOSITORY_REPAIR;
+}
+
+/* Adds the packs that no index file names, from their own headers, so that a lost index file loses no data. */
+static int recover_packs(struct repository *r, struct err *e)
+{
+	struct buf blobs = {0};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &r->packs); i++) {
+		const struct target_file *file = ITEMS(struct target_file, &r->packs) + i;
+
+		if (CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ?", "h", &file->id))
+			continue;
+		rc = read_header(r, file, &blobs, e);
+		if (rc == 0)
+			(void)add_pack(r, &file->id, &blobs);
+		if (rc == -EBADMSG || rc == -EREMCHG)
+			rc = 0;
+	}
+	buf_free(&blobs);
+	return rc;
+}
+
 int index_load(struct repository *r, struct err *e)
 {
 	struct buf files = {0};
@@ -132,6 +183,8 @@ int index_load(struct repository *r, struct err *e)
 		rc = target_list(&r->target, "data", &r->packs, e);
 	if (rc == 0) {
 		drop_unlisted_packs(r);
+		if (index_needs_recovery(r))
+			rc = recover_packs(r, e);
 		compare_packs(r);
 		cache_drop_tree_packs(r->cache);
 	}

@@ -19,6 +19,7 @@ struct state {
 	struct buf key, config, snapshot;
 	char deletions[REPOSITORY_ID_BYTES]; /* the deletion list that is committed and unfinished (B12) */
 	bool is_destroyed;
+	uint64_t adopted; /* points up to this number were taken from a listing, which may have been incomplete */
 };
 
 struct lock {
@@ -33,6 +34,7 @@ struct repository {
 	struct repository_location location;
 	struct repository_result result;
 	bool is_owner;
+	bool has_adopted; /* the state was older than the points on the target */
 	struct state state;
 	struct target target;
 	struct key key;
@@ -88,6 +90,8 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 
 /* index.c */
 int index_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Whether index_load() also reads the headers of packs that no index file names. */
+bool index_needs_recovery(const struct repository *r);
 /* Write index files for the uploaded packs that none names. @point: the number of the backup that needs them, or 0. */
 int index_write(struct repository *r, uint64_t point, struct err *e) KEDGE_MUST_CHECK;
 
@@ -98,8 +102,10 @@ int read_tree(struct repository *r, const struct id *id, struct buf *ret, struct
 int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size_t length, struct buf *ret,
 	      struct err *e) KEDGE_MUST_CHECK;
 int damaged_pack(const struct id *pack, struct err *e);
-int missing_blob(const struct repository *r, const struct id *id, struct err *e);
-void keep_tree_pack(struct repository *r, const struct id *pack, const struct buf *content);
+int vanished_pack(const struct id *pack, struct err *e); /* -EREMCHG: load the index again */
+/* Also notes the pack in the cache, so that the next backup repairs it. */
+int suspect_pack(struct repository *r, int64_t pack, struct err *e);
+int missing_blob(const struct id *id, struct err *e);
 /* @ret_files is a tree, and may be NULL. */
 int read_point(struct repository *r, const struct point *p, struct manifest *ret, struct buf *ret_files,
 	       struct err *e) KEDGE_MUST_CHECK;

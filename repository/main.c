@@ -85,6 +85,7 @@ static int run(struct repository *r, struct err *e)
 		if (++op == operations + ARRAY_LEN(operations))
 			return err_set(e, -EINVAL, "unknown operation %u: upgrade this node", r->request.operation);
 	r->is_owner = op->is_owner;
+	r->result.is_untouched = op->id == REPOSITORY_RESTORE;
 	rc = state_decode(&r->request.state, &r->state, e);
 	if (rc == 0 && (op->opens || op->is_owner))
 		rc = enter_cache(r->request.cache, e);
@@ -121,6 +122,7 @@ int main(void)
 		return 2;
 	}
 	(void)signal(SIGPIPE, SIG_IGN);
+	(void)signal(SIGHUP, SIG_IGN); /* `restic unlock` sends it to find out whether a lock's process exists */
 	(void)umask(022);
 	lower_priority();
 	if (receive(&repository_request_type, &request, &r.request) &&

@@ -235,9 +235,25 @@ static int check_config(struct repository *r, const struct buf *sealed, struct e
 	return 0;
 }
 
+/* The storage may have changed since the commit. A repository that is already there is used instead. */
+static int resume_creation(struct repository *r, struct buf *found, struct err *e)
+{
+	struct state *s = &r->state;
+	int rc = target_get(&r->target, "config", 0, 0, found, e);
+
+	if (rc < 0 && rc != -ENOENT)
+		return rc;
+	if (rc < 0 || (found->len == s->config.len && memcmp(found->data, s->config.data, found->len) == 0))
+		return write_first_files(r, e);
+	buf_free(&s->key);
+	buf_free(&s->config);
+	s->repository[0] = '\0';
+	return 0;
+}
+
 static int read_config(struct repository *r, struct buf *ret, struct err *e)
 {
-	int rc = r->is_owner && r->state.config.len > 0 ? write_first_files(r, e) : 0;
+	int rc = r->is_owner && r->state.config.len > 0 ? resume_creation(r, ret, e) : 0;
 
 	if (rc == 0)
 		rc = target_get(&r->target, "config", 0, 0, ret, e);
@@ -271,16 +287,15 @@ int repository_open(struct repository *r, struct err *e)
 /* Points come before the index, because a point is written after its index files. */
 int repository_load(struct repository *r, bool is_exclusive, struct err *e)
 {
-	bool has_deletions = r->is_owner && r->state.deletions[0];
 	int rc = lock_acquire(r, is_exclusive, e);
 
-	if (rc == 0 && has_deletions)
-		rc = deletions_resume(r, e);
 	if (rc == 0)
 		rc = points_load(r, e);
 	if (rc == 0)
 		rc = index_load(r, e);
-	if (rc == 0 && r->is_owner && r->state.snapshot.len > 0)
-		return points_publish(r, e);
-	return rc == 0 && has_deletions ? state_commit(r, NULL, e) : rc;
+	if (rc == 0 && r->is_owner && r->state.deletions[0])
+		rc = deletions_resume(r, e);
+	if (rc == 0 && r->is_owner && index_needs_recovery(r))
+		rc = index_write(r, 0, e);
+	return rc == 0 && r->is_owner && r->state.snapshot.len > 0 ? points_publish(r, e) : rc;
 }

@@ -75,10 +75,11 @@ static int compare_points(const void *a, const void *b)
 static void hide_forgotten(struct repository *r)
 {
 	struct point *points = ITEMS(struct point, &r->points);
+	uint64_t adopted = r->state.deletions[0] ? 0 : r->state.adopted;
 	size_t kept = 0;
 
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		if (points[i].info.number == 0 || state_is_live(&r->state, points[i].info.number))
+		if (points[i].info.number <= adopted || state_is_live(&r->state, points[i].info.number))
 			points[kept++] = points[i];
 		else
 			buf_append(&r->forgotten, &points[i].id, sizeof points[i].id);
@@ -105,6 +106,8 @@ int points_load(struct repository *r, struct err *e)
 		/* The state is missing or older than the repository, so it says nothing about these points. */
 		state_set_live(&r->state, &r->points);
 		buf_free(&r->state.snapshot);
+		r->state.adopted = newest->info.number;
+		r->has_adopted = true;
 	}
 	hide_forgotten(r);
 	return 0;

@@ -60,7 +60,7 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 
 #define T struct repository_result
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
-     F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more));
+     F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched));
 #undef T
 
 uint32_t repository_chunk_bytes(uint64_t disk_bytes)

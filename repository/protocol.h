@@ -56,7 +56,7 @@ enum repository_operation {
  * newest point are always kept. */
 struct repository_keep {
 	uint32_t last, hourly, daily, weekly, monthly, yearly;
-	uint64_t within_sec; /* before the newest point */
+	uint64_t within_sec; /* before the third newest point */
 };
 
 struct repository_request {
@@ -70,7 +70,7 @@ struct repository_request {
 	char previous[REPOSITORY_ID_BYTES];  /* RESTORE: see REPOSITORY_HOLDS_PREVIOUS */
 	char spare[8 * REPOSITORY_ID_BYTES]; /* COLLECT: points to keep, separated by spaces */
 	struct repository_keep keep;
-	bool accept_loss;       /* COLLECT: forget missing and damaged points; needs an administrator's consent (B13) */
+	bool accept_loss;       /* COLLECT: forget missing and damaged points instead of applying `keep` (B13) */
 	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
 	uint64_t quota_bytes;   /* BACKUP: of the repository; 0: unlimited */
@@ -97,7 +97,7 @@ struct repository_ready {
 };
 
 /* What the destination of a restore contains. Unless it is zeroes, all data that is needed is read and checked before
- * the first write. */
+ * the first write. After a failed restore it holds ANYTHING. */
 enum repository_holds {
 	REPOSITORY_HOLDS_ZEROES,
 	REPOSITORY_HOLDS_ANYTHING, /* it is read, and the chunks that differ are written */
@@ -182,7 +182,8 @@ struct repository_result {
 	uint64_t done, sent, received;   /* bytes */
 	uint64_t freed_bytes;
 	uint32_t forgotten;
-	bool more; /* COLLECT: repack_bytes was reached */
+	bool more;         /* COLLECT: repack_bytes was reached */
+	bool is_untouched; /* RESTORE: it failed before its first write. False does not prove a write */
 };
 
 enum repository_message {

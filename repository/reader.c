@@ -15,6 +15,20 @@ int damaged_pack(const struct id *pack, struct err *e)
 	return err_set(e, -EBADMSG, "pack %s is damaged; " DAMAGE_REMEDY, target_name("data", pack).text);
 }
 
+int suspect_pack(struct repository *r, int64_t pack, struct err *e)
+{
+	struct id name = cache_pack_name(r->cache, pack);
+
+	cache_set_damaged(r->cache, pack, 0);
+	cache_save(r->cache);
+	return damaged_pack(&name, e);
+}
+
+int vanished_pack(const struct id *pack, struct err *e)
+{
+	return err_set(e, -EREMCHG, "pack %.12s was deleted while it was being read; try again", id_format(pack).text);
+}
+
 static int invalid_tree(struct err *e)
 {
 	return err_set(e, -EBADMSG, "the point does not have the structure of a Kedge backup");
@@ -26,20 +40,8 @@ int read_pack(struct repository *r, const struct id *pack, uint64_t offset, size
 	int rc = target_get(&r->target, target_name("data", pack).text, offset, length, ret, e);
 
 	if (rc == -ENOENT)
-		return err_set(e, -EAGAIN, "pack %.12s was deleted while it was being read; try again",
-			       id_format(pack).text);
+		return vanished_pack(pack, e);
 	return rc == -EBADMSG ? damaged_pack(pack, e) : rc;
-}
-
-/* Neither synced nor renamed: each blob is authenticated when it is read. */
-void keep_tree_pack(struct repository *r, const struct id *pack, const struct buf *content)
-{
-	int fd = open(cache_path(r->cache, id_format(pack).text).text, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-
-	if (fd < 0)
-		return;
-	(void)!write(fd, content->data, content->len);
-	(void)close(fd);
 }
 
 static bool read_kept(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret)
@@ -56,11 +58,8 @@ static bool read_kept(struct repository *r, const struct id *pack, const struct 
 	return is_read;
 }
 
-int missing_blob(const struct repository *r, const struct id *id, struct err *e)
+int missing_blob(const struct id *id, struct err *e)
 {
-	if (r->damaged_indexes.len > 0)
-		return err_set(e, -EBADMSG, "%s is damaged; rebuild it with `restic rebuild-index`",
-			       target_name("index", ITEMS(struct id, &r->damaged_indexes)).text);
 	return err_set(e, -EBADMSG, "the repository lacks blob %.12s; " DAMAGE_REMEDY, id_format(id).text);
 }
 
@@ -93,7 +92,7 @@ static int fetch_tree(struct repository *r, const struct id *pack, const struct 
 	if (rc == 0 && !is_named(&content, pack)) /* a second read tells a damaged pack from a damaged transfer */
 		rc = read_pack(r, pack, 0, 0, &content, e);
 	if (rc == 0) {
-		keep_tree_pack(r, pack, &content);
+		cache_keep_tree_pack(r->cache, pack, &content);
 		if (!is_named(&content, pack))
 			note_damage(r, b->pack, &content);
 		if (blob_open_in(&r->key, &r->codec, b, &content, ret) < 0)
@@ -112,13 +111,13 @@ int read_blob(struct repository *r, bool is_tree, const struct id *id, struct bu
 
 	ret->len = 0;
 	if (!cache_find(r->cache, is_tree, id, &b))
-		return missing_blob(r, id, e);
+		return missing_blob(id, e);
 	pack = cache_pack_name(r->cache, b.pack);
 	if (is_tree)
 		return read_kept(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
 	rc = read_pack(r, &pack, b.offset, b.length, &sealed, e);
 	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0)
-		rc = damaged_pack(&pack, e);
+		rc = suspect_pack(r, b.pack, e);
 	buf_free(&sealed);
 	return rc;
 }

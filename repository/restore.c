@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define ATTEMPTS    5
 #define JOBS        4
 #define JOB_PIECES  256
 #define JOB_BYTES   (8u << 20)
@@ -75,8 +76,9 @@ static int plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const stru
 	struct blob b = {0};
 
 	if (!is_zero && !cache_find(s->r->cache, false, id, &b))
-		return missing_blob(s->r, id, e);
-	(void)CACHE_RUN(s->r->cache, "INSERT INTO work VALUES (?, ?, ?)", "iii", b.row, (int64_t)disk, (int64_t)chunk);
+		return missing_blob(id, e);
+	(void)CACHE_RUN(s->r->cache, "INSERT INTO work VALUES (?, ?, ?, ?)", "hiii", id, b.row, (int64_t)disk,
+			(int64_t)chunk);
 	progress.total += is_zero ? 0 : disk_chunk_length(s->disks[disk], chunk);
 	return 0;
 }
@@ -159,7 +161,17 @@ static void start_job(struct restore *s, struct job *j)
 	task_start(&j->task, run_job);
 }
 
-static int fetch_all(struct restore *s, struct err *e)
+static int finish_job(struct restore *s, struct job *j, struct err *e)
+{
+	int rc = task_wait(&j->task, e);
+
+	if (rc == -EBADMSG)
+		(void)suspect_pack(s->r, j->pieces[0].blob.pack, NULL);
+	j->n = 0;
+	return rc;
+}
+
+static int fetch_once(struct restore *s, struct err *e)
 {
 	struct sqlite3_stmt *rows =
 		cache_query(s->r->cache,
@@ -169,24 +181,54 @@ static int fetch_all(struct restore *s, struct err *e)
 	struct job *j = s->jobs;
 	int rc = 0;
 
-	j->n = 0;
 	while (rc == 0 && cache_next(s->r->cache, rows)) {
 		struct piece piece = {cache_blob(rows), (size_t)cache_number(rows, 7), (uint64_t)cache_number(rows, 8)};
 
 		if (j->n > 0 && !fits(j, &piece.blob)) {
 			start_job(s, j);
 			j = &s->jobs[(j - s->jobs + 1) % JOBS];
-			rc = task_wait(&j->task, e);
-			j->n = 0;
+			rc = finish_job(s, j, e);
 		}
 		j->pieces[j->n++] = piece;
 	}
 	if (rc == 0 && j->n > 0)
 		start_job(s, j);
 	for (j = s->jobs; j < s->jobs + JOBS; j++) {
-		int finished = task_wait(&j->task, rc == 0 ? e : NULL);
+		int finished = finish_job(s, j, rc == 0 ? e : NULL);
 
 		rc = rc < 0 ? rc : finished;
+	}
+	return rc;
+}
+
+static int locate_again(struct restore *s, struct err *e)
+{
+	struct cache *cache = s->r->cache;
+	int rc = index_load(s->r, e);
+	struct sqlite3_stmt *rows = cache_query(cache, "SELECT hash, rowid FROM work WHERE blob", "");
+
+	while (rc == 0 && cache_next(cache, rows)) {
+		struct id id = cache_id(rows, 0);
+		struct blob b;
+
+		if (!cache_find(cache, false, &id, &b))
+			return missing_blob(&id, e);
+		(void)CACHE_RUN(cache, "UPDATE work SET blob = ? WHERE rowid = ?", "ii", b.row, cache_number(rows, 1));
+	}
+	return rc;
+}
+
+/* A collection that began before this restore may move blobs. */
+static int fetch_all(struct restore *s, struct err *e)
+{
+	uint64_t done = progress.done;
+	int rc = fetch_once(s, e);
+
+	for (int attempt = 1; rc == -EREMCHG && attempt < ATTEMPTS; attempt++) {
+		progress.done = done;
+		rc = locate_again(s, e);
+		if (rc == 0)
+			rc = fetch_once(s, e);
 	}
 	return rc;
 }
@@ -238,7 +280,7 @@ static int restore_disks(struct restore *s, struct err *e)
 	bool checks_first = false;
 	int rc = 0;
 
-	(void)CACHE_RUN(s->r->cache, "CREATE TEMP TABLE work (blob INT, disk INT, chunk INT)", "");
+	(void)CACHE_RUN(s->r->cache, "CREATE TEMP TABLE work (hash BLOB, blob INT, disk INT, chunk INT)", "");
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
 		rc = open_disk(s, i, e);
 		checks_first |= s->inputs.disks[i].holds != REPOSITORY_HOLDS_ZEROES;
@@ -249,9 +291,11 @@ static int restore_disks(struct restore *s, struct err *e)
 		progress.total += progress.total;
 		rc = fetch_all(s, e);
 	}
+	if (rc < 0)
+		return rc;
 	s->writes = true;
-	if (rc == 0)
-		rc = fetch_all(s, e);
+	s->r->result.is_untouched = false;
+	rc = fetch_all(s, e);
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
 		rc = write_zeroes(s, i, e);
 		if (rc == 0)

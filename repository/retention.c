@@ -41,11 +41,16 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 	const uint32_t counts[PERIODS] = {keep->last,   keep->hourly,  keep->daily,
 					  keep->weekly, keep->monthly, keep->yearly};
 	bool has_rule = keep->within_sec > 0;
+	uint64_t newest = UINT64_MAX;
 
+	/* The earliest of three, so that a point from a clock that was ahead does not expire the others. */
+	for (size_t i = n > 3 ? n - 3 : 0; i < n; i++)
+		if (points[i].info.time < newest)
+			newest = points[i].info.time;
 	for (int period = 0; period < PERIODS; period++)
 		has_rule |= counts[period] > 0;
 	for (size_t i = 0; i < n; i++) {
-		uint64_t newest = points[n - 1].info.time, own = points[i].info.time;
+		uint64_t own = points[i].info.time;
 		uint64_t age_sec = own < newest ? (newest - own) / USEC_PER_SEC : 0;
 
 		ret[i] = !has_rule || i == n - 1 || !is_scheduled(&points[i]) || age_sec < keep->within_sec;

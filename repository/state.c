@@ -15,15 +15,15 @@ struct range {
 
 struct stored {
 	char repository[REPOSITORY_ID_BYTES], deletions[REPOSITORY_ID_BYTES];
-	uint64_t next;
+	uint64_t next, adopted;
 	struct message_bin live, key, config, snapshot;
 	bool is_destroyed;
 };
 
 #define F(kind, field) MESSAGE_FIELD(struct stored, kind, field)
-static const struct message_field fields[] = {F(STR, repository), F(U64, next),         F(BIN, live),
-					      F(BIN, key),        F(BIN, config),       F(BIN, snapshot),
-					      F(STR, deletions),  F(BOOL, is_destroyed)};
+static const struct message_field fields[] = {F(STR, repository), F(U64, next),          F(BIN, live),
+					      F(BIN, key),        F(BIN, config),        F(BIN, snapshot),
+					      F(STR, deletions),  F(BOOL, is_destroyed), F(U64, adopted)};
 static const struct message_type stored_type = {1, "state", sizeof(struct stored), ARRAY_LEN(fields), fields};
 
 int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e)
@@ -34,7 +34,7 @@ int state_decode(const struct message_bin *encoded, struct state *ret, struct er
 			       s.live.n % sizeof(struct range) != 0 || s.next == 0))
 		return err_set(e, -EINVAL,
 			       "the repository's state is invalid or from a newer release: upgrade this node");
-	*ret = (struct state){.next = s.next, .is_destroyed = s.is_destroyed};
+	*ret = (struct state){.next = s.next, .adopted = s.adopted, .is_destroyed = s.is_destroyed};
 	memcpy(ret->repository, s.repository, sizeof s.repository);
 	memcpy(ret->deletions, s.deletions, sizeof s.deletions);
 	buf_append(&ret->live, s.live.p, s.live.n);
@@ -47,6 +47,7 @@ int state_decode(const struct message_bin *encoded, struct state *ret, struct er
 static void encode(const struct state *state, struct buf *ret)
 {
 	struct stored s = {.next = state->next,
+			   .adopted = state->adopted,
 			   .live = {state->live.data, state->live.len},
 			   .key = {state->key.data, state->key.len},
 			   .config = {state->config.data, state->config.len},

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <mntent.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,7 +14,8 @@
 #include <unistd.h>
 
 #define STEP_BYTES     (256u << 10)
-#define RESERVE_BYTES  (4u << 20) /* packs leave space for the files that a collection needs */
+#define RESERVE_BYTES  (4u << 20)
+#define RESERVE_SHARE  512
 #define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
 static int fail(const struct target *t, const char *verb, const char *name, int error, struct err *e)
@@ -90,12 +92,14 @@ static int write_file(int at, const char *name, const struct buf *content)
 	return close(fd) < 0 && !error ? errno : error;
 }
 
+/* Packs leave space for the index files that a collection must write before it can delete anything. */
 static bool has_space(const struct target *t, const char *name, size_t bytes)
 {
 	struct statvfs fs;
 
 	return strncmp(name, "data/", 5) != 0 || fstatvfs(t->directory, &fs) < 0 || fs.f_blocks == 0 ||
-	       (uint64_t)fs.f_bavail * fs.f_frsize >= bytes + RESERVE_BYTES;
+	       (uint64_t)fs.f_bavail * fs.f_frsize >=
+		       bytes + RESERVE_BYTES + (fs.f_blocks - fs.f_bfree) / RESERVE_SHARE * fs.f_frsize;
 }
 
 static int put_file(struct target *t, const char *name, const struct buf *content, struct err *e)
@@ -249,6 +253,36 @@ static int descend(int *fd, const char *name, bool creates, bool is_last)
 	return error;
 }
 
+static bool is_unmounted(const char *directory)
+{
+	struct statx st;
+
+	return statx(AT_FDCWD, directory, 0, 0, &st) == 0 && st.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT &&
+	       !(st.stx_attributes & STATX_ATTR_MOUNT_ROOT);
+}
+
+/* A first backup has no repository ID to compare, and would otherwise fill the file system below the mount point. */
+static int check_mounts(const char *url, struct err *e)
+{
+	FILE *table = setmntent("/etc/fstab", "re");
+	const struct mntent *entry;
+	int rc = 0;
+
+	if (!table)
+		return 0;
+	while (rc == 0 && (entry = getmntent(table)) != NULL) {
+		size_t n = strlen(entry->mnt_dir);
+
+		while (n > 0 && entry->mnt_dir[n - 1] == '/')
+			n--;
+		if (n > 0 && strncmp(url, entry->mnt_dir, n) == 0 && (!url[n] || url[n] == '/') &&
+		    is_unmounted(entry->mnt_dir))
+			rc = err_set(e, -ENOENT, "%s is in /etc/fstab but not mounted; mount it", entry->mnt_dir);
+	}
+	(void)endmntent(table);
+	return rc;
+}
+
 int target_directory_open(struct target *t, bool creates, struct err *e)
 {
 	const char *url = t->location->url;
@@ -262,6 +296,8 @@ int target_directory_open(struct target *t, bool creates, struct err *e)
 	if (t->directory < 0)
 		return err_set(e, errno == ENOENT ? -ENOENT : -EIO, "cannot open directory %s: %s; is it mounted?", url,
 			       strerror(errno));
+	if (check_mounts(url, e) < 0)
+		return -ENOENT;
 	memcpy(path, t->location->path, sizeof path);
 	while (!error && rest && rest[0]) {
 		const char *name = strsep(&rest, "/");

@@ -51,38 +51,39 @@ static int finish_job(struct repository *r, struct job *j, struct err *e)
 	return rc;
 }
 
-/* Packs of trees are always read, because every point depends on them. */
-static void sample_packs(struct repository *r, struct buf *ret)
+/* Packs of trees are always in the sample, because every point depends on them. */
+static void sample_packs(struct repository *r, struct buf *ret, struct buf *ret_others)
 {
-	struct sqlite3_stmt *s = cache_query(
-		r->cache, "SELECT id, bytes, (SELECT is_tree FROM blobs WHERE pack = p.id) FROM packs p WHERE counts",
-		"");
+	struct sqlite3_stmt *s =
+		cache_query(r->cache,
+			    "SELECT id, (SELECT is_tree FROM blobs WHERE pack = p.id) OR name IN suspects"
+			    " FROM packs p WHERE counts",
+			    "");
 
 	while (cache_next(r->cache, s)) {
 		int64_t pack = cache_number(s, 0);
 
-		if (cache_number(s, 2) || random_u64() % 100 < r->request.read_percent) {
-			buf_append(ret, &pack, sizeof pack);
-			progress.total += (uint64_t)cache_number(s, 1);
-		}
+		buf_append(cache_number(s, 1) || random_u64() % 100 < r->request.read_percent ? ret : ret_others, &pack,
+			   sizeof pack);
 	}
 }
 
-static int check_packs(struct repository *r, struct err *e)
+static int check_packs(struct repository *r, const struct buf *packs, struct err *e)
 {
 	struct job jobs[JOBS] = {0};
-	struct buf packs = {0};
 	int rc = 0;
 
-	sample_packs(r, &packs);
-	for (size_t i = 0; i < COUNT(int64_t, &packs); i++) {
+	for (size_t i = 0; i < COUNT(int64_t, packs); i++)
+		progress.total += (uint64_t)CACHE_RUN(r->cache, "SELECT bytes FROM packs WHERE id = ?", "i",
+						      ITEMS(int64_t, packs)[i]);
+	for (size_t i = 0; i < COUNT(int64_t, packs); i++) {
 		struct job *j = &jobs[i % JOBS];
 
 		rc = finish_job(r, j, e);
 		if (rc < 0)
 			break;
 		j->r = r;
-		j->pack = ITEMS(int64_t, &packs)[i];
+		j->pack = ITEMS(int64_t, packs)[i];
 		j->name = cache_pack_name(r->cache, j->pack);
 		cache_pack_blobs(r->cache, j->pack, &j->blobs);
 		task_start(&j->task, check_pack);
@@ -97,7 +98,6 @@ static int check_packs(struct repository *r, struct err *e)
 		buf_free(&j->damaged);
 		codec_free(&j->codec);
 	}
-	buf_free(&packs);
 	cache_save(r->cache);
 	return rc;
 }
@@ -144,13 +144,22 @@ static int conclude(struct repository *r, struct err *e)
 		       r->location.url, r->location.path, files, points);
 }
 
+/* Damage in the sample is a reason to read everything. */
 int verify_run(struct repository *r, struct err *e)
 {
+	struct buf sample = {0}, others = {0};
 	int rc;
 
+	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE suspects AS SELECT name FROM packs WHERE is_damaged", "");
 	cache_clear(r->cache);
 	rc = repository_load(r, false, e);
-	if (rc == 0)
-		rc = check_packs(r, e);
+	if (rc < 0)
+		return rc;
+	sample_packs(r, &sample, &others);
+	rc = check_packs(r, &sample, e);
+	if (rc == 0 && CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE is_damaged LIMIT 1", ""))
+		rc = check_packs(r, &others, e);
+	buf_free(&sample);
+	buf_free(&others);
 	return rc < 0 ? rc : conclude(r, e);
 }

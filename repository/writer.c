@@ -74,7 +74,7 @@ static int finish_upload(struct writer *w, struct upload *u, struct err *e)
 		(void)CACHE_RUN(w->r->cache, "UPDATE packs SET name = ?, bytes = ? WHERE id = ?", "hii", &u->name,
 				(int64_t)u->pack.content.len, u->pack.row);
 		if (u->pack.has_trees)
-			keep_tree_pack(w->r, &u->name, &u->pack.content);
+			cache_keep_tree_pack(w->r->cache, &u->name, &u->pack.content);
 	}
 	u->pack.row = 0;
 	u->pack.content.len = u->pack.blobs.len = 0;

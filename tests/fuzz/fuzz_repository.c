@@ -94,6 +94,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	json = document_open(&key, &sealed);
 	parse_index_and_point(json);
 	json_decref(json);
+	if (pack_header_parse(&input, &sealed) == 0)
+		CHECK(COUNT(struct blob, &sealed) <= input.len / 37);
 	if (tree_parse(&input, &tree) < 0)
 		CHECK(tree.len == 0);
 	if (manifest_parse(&input, &manifest) == 0)

@@ -45,7 +45,8 @@ MESSAGES = {
     "progress": dict(done=0, total=0, sent=0, received=0),
     "commit": dict(revision=0, state=b"", base="", points=0, newest="", newest_time=0, stored_bytes=0),
     "answer": dict(committed=False),
-    "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False),
+    "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
+                   is_untouched=False),
 }
 
 
@@ -130,7 +131,7 @@ class Operation:
         self.servers, self.failure, self.peak_bytes = [], None, 0
         self.socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:
-            self.process = subprocess.Popen([os.path.join(harness.BUILD, "kedge-backup")], stdin=theirs)
+            self.process = subprocess.Popen([*repository.prefix, harness.BUILD + "/kedge-backup"], stdin=theirs)
         self.send("request", operation=OPERATIONS.index(name), cache=os.path.join(repository.scratch, cache),
                   generation=self.generation, revision=self.record.revision, state=self.record.state, **request)
         self.send("location", **repository.location)
@@ -169,7 +170,7 @@ class Operation:
             ours, theirs = socket.socketpair()
             with ours, theirs:
                 self.servers.append(subprocess.Popen(["nbdkit", "--single", "--log=null", *disk.argv], stdin=theirs,
-                                                     stdout=theirs))
+                                                     stdout=theirs, stderr=subprocess.DEVNULL))
                 self.send("disk", ours.fileno(), name=name, **disk.fields)
         for name, content in self.files.items():
             with tempfile.TemporaryFile(buffering=0) as f:
@@ -222,6 +223,7 @@ class Repository:
         self.scratch, self.directory = scratch, directory
         self.location = {"path": "cluster/vm", "password": PASSWORD, **location}
         self.record = Record()
+        self.prefix = []  # a command that runs kedge-backup
         self.expected = {}  # the disks of each point, by its time
         self.clock = EPOCH
 

@@ -182,16 +182,17 @@ class Restores(Case):
                 ("not-found", "no point 0000", r, held, {"point": "0" * 64})):
             result, after = repository.restore_into(contents, ANYTHING, outcome, **options)
             self.assertIn(words, result.error)
-            self.assertTrue(after == contents)
+            self.assertTrue(after == contents and result.is_untouched)
         self.assertEqual(r.files(), files)
-        self.assertIn("no free space", r.run("restore", "full", inputs=lambda _: {"vda": Nbd("full", "5M")}).error)
+        result = r.run("restore", "full", inputs=lambda _: {"vda": Nbd("full", "5M")})
+        self.assertTrue("no free space" in result.error and not result.is_untouched)
 
     def test_damaged_pack_is_found_before_the_first_write(self):
         r, held = self.repository, {"vda": noise(9, 5 * MIB)}
         flip(data_pack(r), 3 * MIB - 1000)
         result, after = r.restore_into(held, ANYTHING, "damaged")
         self.assertIn("pack %s is damaged" % os.path.relpath(data_pack(r), r.directory), result.error)
-        self.assertTrue(after == held)
+        self.assertTrue(after == held and result.is_untouched)
         flip(data_pack(r), 3 * MIB - 1000)
 
     def test_export_serves_a_point_and_protects_it(self):
@@ -243,13 +244,20 @@ class Collections(Case):
         self.assertEqual(kept(), hours)
         self.assertEqual(kept(within_sec=50 * 3600, monthly=2, spare=ids[-200] + " " + ids[-1]), hours)
         self.assertEqual(kept(last=2, hourly=2, daily=2, weekly=2, yearly=2), [-120, -100, -1, 47, 48, 49.5, 49.9])
-        self.assertEqual(kept(within_sec=3600, monthly=2), [-120, -100, 49.5, 49.9])
-        self.assertEqual(kept(point=ids[-120]), [-100, 49.5, 49.9])
-        self.assertEqual(kept(point=ids[49.9], last=1), [])
+        self.assertEqual(kept(within_sec=3600, monthly=2), [-120, -100, 48, 49.5, 49.9])
+        self.assertEqual(kept(point=ids[-120]), [-100, 48, 49.5, 49.9])
+        self.assertEqual(kept(point=ids[49.9], last=1), [49.5])
+        self.assertEqual(kept(point=ids[49.5], last=1), [])
         r.run("collect", "not-found", point=ids[0])
         self.assertEqual(r.files("data") + r.files("index"), [])
         self.assertFalse(r.backup({"vda": disk}).seen["ready"][0].has_base)
         self.assertEqual([p.number for p in r.points()], [len(hours) + 1])
+
+    def test_point_from_the_future_expires_nothing(self):
+        r = self.repository
+        self.history(2)
+        r.backup({"vda": self.vda}, start={"time": 2 * EPOCH * 10**6})
+        self.assertEqual(r.run("collect", within_sec=3600).forgotten, 0)
 
     def test_space_is_freed_in_batches(self):
         r, disk = self.repository, self.disk(4 * MIB, data_bytes=0)
@@ -296,8 +304,7 @@ class Collections(Case):
                 ("data, found by a reader", lambda: flip(data_pack(r), 5000), "verify"),
                 ("missing", lambda: os.unlink(data_pack(r)), "repair"),
                 ("truncated", lambda: os.truncate(data_pack(r), 1000), "repair"),
-                ("trees", lambda: flip(min(r.files("data"), key=os.path.getsize), 30), None),
-                ("index", lambda: flip(max(r.files("index"), key=os.path.getsize), 30), "repair")):
+                ("trees", lambda: flip(min(r.files("data"), key=os.path.getsize), 30), None)):
             with self.subTest(name):
                 r.backup({"vda": self.vda})
                 r.run("collect", last=1)
@@ -310,6 +317,48 @@ class Collections(Case):
                 self.assertFalse(r.backup({"vda": self.vda}).seen["ready"][0].has_base)
                 r.run("collect")
                 self.assertEqual(len(r.check()), 2)  # the same chunks complete the older point too
+
+    def test_damage_that_a_restore_found_is_sent_again(self):
+        r = self.repository
+        self.history(1)
+        r.backup({"vda": self.vda})
+        flip(data_pack(r), MIB - 1000)
+        r.restore_into({"vda": bytes(2 * MIB)}, ZEROES, "damaged")
+        self.assertLess(r.backup({"vda": self.vda}).sent, 1.1 * MIB)
+
+    def test_lost_index_is_rebuilt_from_the_packs(self):
+        r = self.repository
+        self.history(2)
+        flip(r.files("index")[0], 30)
+        for point in r.points():
+            r.assert_restores(point, cache="reader")
+        self.assertEqual([p.damaged for p in r.run("verify", "damaged").seen["point"]], [False, False])
+        self.assertTrue(r.backup({"vda": self.vda}).seen["ready"][0].has_base)
+        r.check()
+        for operation, request in (("repair", {}), ("collect", {"accept_loss": True})):
+            for path in r.files("index"):
+                os.unlink(path)
+            r.run("verify", "damaged")
+            r.run(operation, **request)
+            self.assertEqual(len(r.check()), 3)
+
+    def test_accepting_a_loss_expires_no_intact_point(self):
+        r, points = self.repository, self.history(1)
+        packs = r.files("data")
+        r.backup({"vda": self.vda})
+        os.unlink(max(set(r.files("data")) - set(packs), key=os.path.getsize))
+        r.run("collect", "damaged", last=1)
+        r.run("collect", last=1, accept_loss=True)
+        self.assertEqual([p.id for p in r.points()], points)
+
+    def test_point_that_an_adopted_listing_lacked_still_counts(self):
+        path = "%s/snapshots/%s" % (self.repository.directory, self.history(2)[0])
+        self.repository = r = self.repository.stranger()
+        os.rename(path, self.scratch + "/aside")
+        r.backup({"vda": self.vda})
+        os.rename(self.scratch + "/aside", path)
+        r.run("collect")
+        self.assertEqual(([p.number for p in r.points()], r.record.points), ([1, 2, 3], 3))
 
     def test_lost_point_blocks_collection_until_it_is_given_up(self):
         r, points = self.repository, self.history(2)
@@ -326,6 +375,7 @@ class Collections(Case):
         self.history(2)
         r.run("collect", last=2)
         vars(r.record).update(old)
+        self.assertIn("nothing was deleted", r.run("collect", "retry", last=1).error)
         self.assertFalse(r.backup({"vda": self.vda}).seen["ready"][0].has_base)
         r.run("collect")
         self.assertEqual([p.number for p in r.points()], [2, 3, 4])
@@ -384,6 +434,7 @@ class StockRestic(Case):
         r, disk = self.repository, self.disk()
 
         def interfere(_has_base):
+            r.restic("unlock")  # signals the process, to find out whether it exists
             with self.assertRaisesRegex(AssertionError, "already locked"):
                 r.restic("prune")
             r.restic("unlock", "--remove-all")

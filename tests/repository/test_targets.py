@@ -12,7 +12,7 @@ import unittest
 
 import stores
 from stores import Response
-from supervisor import CHUNK, DEADLINE_S, MIB, Case, Operation, Repository, harness, noise, wait_for
+from supervisor import ANYTHING, CHUNK, DEADLINE_S, MIB, Case, Nbd, Operation, Repository, harness, noise, wait_for
 
 
 class FaultyDirectory(Case):
@@ -47,6 +47,30 @@ class FaultyDirectory(Case):
         r.check()
         os.unlink(self.point + "/filler")
         r.backup({"vda": disk})
+
+    def test_first_backup_needs_the_mount_that_fstab_names(self):
+        r = self.repository
+        with open(self.scratch + "/fstab", "w", encoding="utf-8") as f:
+            f.write("server:/backups %s/ nfs defaults 0 0\n" % self.point)
+        # Only kedge-backup sees this file.
+        script = 'mount -t tmpfs none /etc; cp "$0" /etc/fstab; exec "$@"'
+        r.prefix = ["unshare", "--mount", "sh", "-ec", script, f.name]
+        subprocess.run(["umount", self.point], check=True)
+        self.assertIn("not mounted", r.backup({"vda": self.disk()}, "not-found").error)
+        self.assertEqual(os.listdir(self.point), [])
+        self.mount("--bind", self.storage, self.point)
+        r.backup({"vda": self.disk()})
+
+    def test_interrupted_creation_does_not_overwrite_a_repository(self):
+        r, disk = self.repository, self.disk()
+        r.backup({"vda": disk})
+        self.repository = other = r.stranger()
+        subprocess.run(["umount", self.point], check=True)
+        other.backup({"vda": disk}, "deposed",
+                     on_commit=lambda commit: vars(other.record).update(generation=1 + commit.revision))
+        self.mount("--bind", self.storage, self.point)
+        other.backup({"vda": disk})
+        self.assertEqual(other.record.points, 2)
 
     def test_unmounted_replaced_or_read_only(self):
         r, disk = self.repository, self.disk()
@@ -267,15 +291,69 @@ class Owners(ScriptedCase):
         r.run("collect", cache="another-node")
         self.assertEqual((r.record.points, r.record.newest), (2, r.record.base))
 
-    def test_successor_abandons_a_list_after_restic_has_pruned(self):
-        r = self.prepare(2)
-        self.refuse("DELETE", "index/", Response(403))
+    def interrupt_deletions(self):
+        """Returns the packs that are due, whose chunks the disk then has again."""
+        r = self.prepare(1)
+        due, old = r.files("data"), bytes(self.vda.content[4 * CHUNK:])
+        self.vda.write(0, noise(9, 8 * CHUNK))
+        r.backup({"vda": self.vda})
+        self.refuse("DELETE", "data/", Response(403))
         r.run("collect", "denied", last=1)
         self.server.reset()
-        packs = r.files("data")
-        r.restic("rebuild-index")
+        self.vda.write(4 * CHUNK, old)
+        return due
+
+    def test_listed_packs_are_not_used_although_restic_has_indexed_them(self):
+        due = self.interrupt_deletions()
+        self.repository.restic("rebuild-index")
+        self.repository.backup({"vda": self.vda})
+        self.assertEqual([path for path in due if os.path.exists(path)], [])
+
+    def test_lost_deletion_list_needs_consent(self):
+        self.interrupt_deletions()
+        r = self.repository
+        os.unlink(*r.files("kedge"))
+        self.assertIn("accept the loss", r.backup({"vda": self.vda}, "damaged").error)
+        r.run("collect", accept_loss=True)
         r.backup({"vda": self.vda})
-        self.assertLessEqual(set(packs), set(r.files("data")))
+
+    def test_duplicate_stays_until_the_other_copy_was_read(self):
+        r = self.prepare(2)
+        packs = r.files("data")
+
+        def refuse_second_list(method, name):
+            if method == "PUT" and "kedge/" in name and set(r.files("data")) - set(packs):
+                raise Response(403)
+        self.server.hook = refuse_second_list
+        r.run("collect", "denied", last=1)
+        self.server.reset()
+        copy = max(set(r.files("data")) - set(packs), key=os.path.getsize)
+        with open(copy, "r+b") as f:
+            f.write(b"rotten")
+        r.run("collect", "damaged")
+        r.backup({"vda": self.vda})
+        r.run("collect")
+
+    def test_restore_follows_blobs_that_a_collection_moves(self):
+        r, reached, released = self.prepare(2), threading.Event(), threading.Event()
+        point, packs = r.points()[-1], r.files("data")
+
+        def pause(method, name):
+            if method == "PUT" and "index/" in name and set(r.files("data")) - set(packs):
+                reached.set()
+                released.wait(DEADLINE_S)
+
+        def destination(_has_base):
+            released.set()
+            collection.wait("ok")
+            return {"vda": Nbd("file", path, holds=ANYTHING)}
+        self.server.hook = pause
+        collection, path = Operation(r, "collect", last=1), self.scratch + "/restored"
+        wait_for(lambda: reached.is_set() or collection.is_done(), "the collection has repacked")
+        with open(path, "w+b") as f:
+            f.truncate(8 * CHUNK)
+            r.run("restore", inputs=destination, cache="reader")
+            self.assertTrue(f.read() == r.expected[point.time]["vda"])
 
 
 class StoreCase(Case):
