@@ -183,6 +183,7 @@ static void check_cb(uv_check_t *check)
 		volumes_step(agent->volumes);
 	marks_step(agent->marks);
 	images_step(agent->images);
+	backups_step(agent->api.backups);
 	guests_step(agent->guests, agent->volumes);
 	migrations_step(agent->api.migrations);
 	consensus_step(agent->consensus);
@@ -221,6 +222,7 @@ static void part_closed_cb(void *ctx)
 
 static void close_rooms(struct agent *agent)
 {
+	backups_close(agent->api.backups);
 	web_close(agent->api.web);
 	console_close(agent->console);
 	migrations_close(agent->api.migrations);
@@ -264,6 +266,7 @@ static void release(struct agent *agent)
 	agent->alerts = alerts_free(agent->alerts);
 	agent->api.notifier = notifier_free(agent->api.notifier);
 	agent->api.users = users_free(agent->api.users);
+	agent->api.backups = backups_free(agent->api.backups);
 	agent->api.jobs = jobs_free(agent->api.jobs);
 	agent->api.migrations = migrations_free(agent->api.migrations);
 	agent->api.power = power_free(agent->api.power);

@@ -367,6 +367,34 @@ static struct migrations *open_migrations(struct agent *agent)
 	return migrations_open(&config);
 }
 
+static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *params, submit_done done,
+			       void *done_ctx)
+{
+	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
+
+	ctl_submit_as(((struct agent *)ctx)->ctl, &drill, method, params, done, done_ctx);
+}
+
+static struct backups *open_backups(struct agent *agent)
+{
+	const struct backups_config config = {.dir = agent->config.dir,
+					      .cluster = agent->config.cluster,
+					      .self = agent->config.id,
+					      .settings = &agent->config.jobs,
+					      .store = agent->store,
+					      .node = agent->node,
+					      .volumes = agent->volumes,
+					      .marks = agent->marks,
+					      .images = agent->images,
+					      .jobs = agent->api.jobs,
+					      .answer = ctl_answer,
+					      .ctx = agent,
+					      .submit = submit_cb,
+					      .submit_as_operator = submit_as_drill_cb};
+
+	return backups_open(&config);
+}
+
 static void addresses_cb(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX])
 {
 	struct store_vm row = {.gen = gen};
@@ -485,6 +513,7 @@ int rooms_open(struct agent *agent, struct err *e)
 		agent->images = open_images(agent);
 	agent->api = api_of(agent);
 	agent->api.jobs = open_jobs(agent);
+	agent->api.backups = open_backups(agent);
 	if (rc == 0)
 		agent->api.migrations = open_migrations(agent);
 	agent->api.power = site_open_power(&agent->api);

@@ -13,6 +13,9 @@ kedge_library(api SOURCES ${kinds}
   apply_taken.c
   apply_volume.c
   authorize.c
+  backup_jobs.c
+  backup_reports.c
+  backups.c
   ctl.c
   ctl_conn.c
   ctl_files.c
@@ -56,4 +59,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_migration kedge_auth kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)
+  LINK kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)

@@ -221,6 +221,25 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "A background job failed and will not be retried. The text gives its last error.",
 		.remedy = "correct the cause and repeat the command, or dismiss it with `kedge job cancel NAME`",
 	},
+	[ALERT_BACKUP_OVERDUE] = {
+		.code = "backup-overdue", .severity = ALERT_WARNING,
+		.cause = "The VM's newest point is older than the `max-age` of its backup policy. The text gives the "
+			 "last error, if a backup has failed. Backups are retried at least every five minutes.",
+		.remedy = "correct the cause, then check with `kedge backup run NAME`",
+		.resolved = "has a current backup again",
+	},
+	[ALERT_BACKUP_DAMAGED] = {
+		.code = "backup-damaged", .severity = ALERT_WARNING,
+		.cause = "Data is missing or corrupt in the VM's repository, so some points cannot be restored. The "
+			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
+		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
+	},
+	[ALERT_BACKUP_KEY_NOT_EXPORTED] = {
+		.code = "backup-key-not-exported", .severity = ALERT_WARNING,
+		.cause = "The target's key exists only in this cluster. If the cluster is lost, its backups cannot be read.",
+		.remedy = "store the output of `kedge backup key export NAME` outside the cluster",
+		.resolved = "no longer has an unexported key",
+	},
 	[ALERT_WEB_CERTIFICATE_EXPIRES] = {
 		.code = "web-certificate-expires", .severity = ALERT_WARNING,
 		.cause = "Your own certificate for the web server expires within 14 days, or has expired.",

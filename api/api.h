@@ -7,6 +7,7 @@
 #include "api/authorize.h"
 #include "api/health_check.h"
 #include "api/restart.h"
+#include "backup/backup.h"
 #include "host/host.h"
 #include "image/image.h"
 #include "job/job.h"
@@ -40,6 +41,7 @@ struct api {
 	struct images *images;
 	struct jobs *jobs;
 	struct power *power;
+	struct backups *backups;
 	struct console *console;
 	struct web *web;
 	struct list_cache *list_cache; /* NULL: empty */

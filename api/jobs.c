@@ -80,8 +80,7 @@ static bool has_unescaped_password(const char *url)
 	return memchr(authority, ':', n) && strchr(authority + n, '@');
 }
 
-/* A repeated request yields the same ID. */
-static void derive_id(const struct msgpack_object *params, char ret[NAME_BYTES_MAX])
+void jobs_derive_id(const struct msgpack_object *params, char ret[NAME_BYTES_MAX])
 {
 	const uint64_t request[] = {number(params, "session", 0), number(params, "num", 0)};
 	struct net_digest *sum = net_digest_new();
@@ -116,7 +115,7 @@ int method_image_download(struct api *api, const struct msgpack_object *params, 
 		return err_set(e, PROTO_E_INVALID, "sha256 must have 64 lower-case hexadecimal digits");
 	if (copies < 1 || copies > NODES_MAX)
 		return err_set(e, PROTO_E_INVALID, "copies must be from 1 to %d", NODES_MAX);
-	derive_id(params, job.id);
+	jobs_derive_id(params, job.id);
 	if (store_image(api->store, job.object, &image) && !store_job(api->store, job.id, &repeated))
 		return err_set(e, PROTO_E_EXISTS, "image '%s' already exists: remove it first", job.object);
 	message_encode(&worker_download_type, &spec, &packed);

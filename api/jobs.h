@@ -18,6 +18,9 @@ int method_job_cancel(struct api *api, const struct msgpack_object *params, stru
 int method_job_progress(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_job_finish(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
+/* The ID of the job that a request creates. A repeated request yields the same one. */
+void jobs_derive_id(const struct msgpack_object *params, char ret[NAME_BYTES_MAX]);
+
 void jobs_find_alerts(struct trouble_list *l);
 
 #endif

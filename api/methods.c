@@ -3,6 +3,7 @@
 #include "api/methods.h"
 
 #include "api/apply.h"
+#include "api/backups.h"
 #include "api/jobs.h"
 #include "api/members.h"
 #include "api/metrics.h"
@@ -506,6 +507,7 @@ static const struct method methods[] = {
 	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events},
 	METRICS_METHODS,
+	BACKUP_METHODS,
 	MEMBERS_METHODS,
 	POWER_METHODS,
 	TIMING_METHODS,

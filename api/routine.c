@@ -76,6 +76,8 @@ bool routine_volume_is_provisioning(struct api *api, const struct store_volume *
 	for (size_t i = 0; i < volume->n_members; i++)
 		if (!replica_is_healthy(api, volume, &volume->members[i]))
 			return false;
+	if (store_volume_is_restoring(volume))
+		return store_volume_has_restore(api->store, volume->id);
 	if (volume->image[0] && store_image(api->store, volume->image, &image))
 		allowed += image.size / IMAGE_BYTES_PER_SEC * USEC_PER_SEC;
 	return is_within(volume->created, allowed);

@@ -2,6 +2,7 @@
  * What is wrong, found from what the leader was told, or elsewhere from the applied state and the own links. */
 #include "api/troubles.h"
 
+#include "api/backups.h"
 #include "api/jobs.h"
 #include "api/metrics.h"
 #include "api/notifier.h"
@@ -448,6 +449,7 @@ static void find_all(struct trouble_list *l)
 	notifier_find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);
+	backups_find_alerts(l);
 	web_server_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);

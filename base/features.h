@@ -16,5 +16,6 @@
 #define FEATURE_WITNESS   7 /* witnesses, and timing profiles as cluster state */
 #define FEATURE_MEMBERS   7 /* node replacement, reuse of node slots and recovery from a lost majority */
 #define FEATURE_POWER     7 /* site shutdown and rolling reboots */
+#define FEATURE_BACKUP    7 /* backups, snapshots and restores */
 
 #endif

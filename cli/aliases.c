@@ -8,17 +8,15 @@
 #include <string.h>
 
 #define WORDS_BYTES 64
-#define CLONE_HINT  "cloning is not supported; create another VM from the same image: kedge vm create NAME --image IMAGE"
 #define MOVE_HINT   "use kedge vm move VM --to NODE"
-#define COPY_HINT   "snapshots are not supported; to copy a detached volume: kedge volume export NAME --node NODE"
+#define COPY_HINT   "use kedge snapshot create VM NAME"
 #define RESIZE_HINT "use kedge vm set VM disks.DISK.size=SIZE, or kedge edit volume NAME"
 
 /* Commands of other VM managers. */
 static const struct {
 	const char *words, *hint;
 } equivalents[] = {
-	{"vm clone", CLONE_HINT},
-	{"vm copy", CLONE_HINT},
+	{"vm copy", "use kedge vm clone VM NAME"},
 	{"vm migrate", MOVE_HINT},
 	{"vm snapshot", COPY_HINT},
 	{"volume snapshot", COPY_HINT},

@@ -22,6 +22,8 @@ struct args {
 	const char *dir, *context, *name, *listen, *zone, *cluster, *file, *expires, *role, *timeout, *limit, *node,
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
 	const char *certificate, *key;
+	const char *target, *as, *console;
+	bool freeze;
 	const char *to, *deadline, *replace;
 	bool no_wait, cancel;
 	bool all, keep_on;

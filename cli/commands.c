@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The command table. Help, the manual page, docs/reference/cli.md and shell completion are generated from it. */
+#include "cli/backup.h"
 #include "cli/command.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
@@ -126,6 +127,12 @@ const struct command fixed_commands[] = {
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
 	 "image's virtual size. --dry-run prints the equivalent file for kedge apply.",
 	 "--image --disk --memory --vcpus --network --ssh-key --user --dry-run --wait", 1, command_vm_create},
+	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze]",
+	 "copy a VM, or one of its snapshots",
+	 "  kedge vm clone web web-test\n"
+	 "Without POINT, the VM is backed up first, so the cluster needs a backup target. The copy is\n"
+	 "stopped, and has a new UUID, new MAC addresses and no static IP addresses.",
+	 "--target --network --freeze", 2, command_vm_clone},
 	{"vm set", "NAME FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
 	 "  kedge vm set web disks.root.size=20GiB labels.shop=12 'networks=[lan, back]'\n"
@@ -207,6 +214,55 @@ const struct command fixed_commands[] = {
 	{"image ls", "[--stale]", "list the images and the nodes that store them", "", "--stale", 0, command_image_ls},
 	{"image rm", "NAME", "remove an image", "Volumes created from the image are unaffected.", "", 1,
 	 command_image_rm},
+	{"backup run", "VM [--target NAME] [--freeze] [--detach]", "back up a VM now",
+	 "Stores all disks as of one instant, with the VM's definition. --freeze first freezes the guest's\n"
+	 "file systems through the guest agent. --target is needed if several targets are possible. --detach\n"
+	 "does not wait for the job. To begin, see kedge explain backup-target.",
+	 "--target --freeze --detach", 1, command_backup_run},
+	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
+	 "  kedge backup ls                 # this cluster's backups and their state\n"
+	 "  kedge backup ls web             # the points of a VM\n"
+	 "  kedge backup ls --target nas    # the VMs on a target, also those of other clusters",
+	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
+	{"backup verify", "VM [--target NAME] [--detach]", "read and check all backups of a VM", "",
+	 "--target --detach", 1, command_backup_verify},
+	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach]",
+	 "apply the retention to a VM's backups now",
+	 "This also happens once a day. Nothing is deleted while points are missing or damaged;\n"
+	 "--accept-data-loss forgets those points.",
+	 "--target --accept-data-loss --detach", 1, command_backup_prune},
+	{"backup drill", "VM [--target NAME] [--console TEXT] [--detach]", "test that a VM's newest point boots",
+	 "Restores a temporary copy without NICs, and waits until it prints TEXT on its serial console, or\n"
+	 "else until its guest agent responds. kedge backup ls and kedge events show the measured times.",
+	 "--target --console --detach", 1, command_backup_drill},
+	{"backup export", "VM[@POINT] --node NODE [--target NAME] [--cluster ID]",
+	 "serve a point read-only over NBD, to fetch single files",
+	 "The disks are served as vda, vdb and so on, on a socket of NODE, until kedge job cancel.",
+	 "--node --target --cluster", 1, command_backup_export},
+	{"backup key", "export TARGET", "print the key of a backup target",
+	 "  kedge backup key export nas >nas.key\n"
+	 "Store it outside the cluster. Another cluster needs it as the field key of the target, and restic\n"
+	 "as its password.",
+	 "", 2, command_backup_key},
+	{"restore", "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--detach]",
+	 "recreate a VM from a backup",
+	 "  kedge restore web\n"
+	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
+	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
+	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
+	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.",
+	 "--as --network --target --cluster --detach", 1, command_restore},
+	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
+	 "A snapshot is a named point on a backup target. It stays until it is deleted.", "--target --freeze --detach",
+	 2, command_snapshot_create},
+	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
+	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--detach]",
+	 "return the disks of a stopped VM to a snapshot or point",
+	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
+	 "not change.",
+	 "--target --cluster --detach", 2, command_snapshot_rollback},
+	{"snapshot rm", "VM NAME [--target NAME] [--detach]", "delete a snapshot",
+	 "An administrator can also delete any other point by its ID.", "--target --detach", 2, command_snapshot_rm},
 	{"notify test", "NAME", "send a test message through a notification",
 	 "The node that receives the command sends the message, and a heartbeat if one is configured. To\n"
 	 "define a notification, see kedge explain notification.",

@@ -22,6 +22,7 @@
 static const char *const owned[] = {"volumes",
 				    "volumes.closed",
 				    "images",
+				    "backup",
 				    "libvirt",
 				    "console",
 				    "log",

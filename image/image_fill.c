@@ -141,7 +141,7 @@ static void begin(struct images *im, const struct store_volume *v)
 
 static bool is_mine(struct images *im, const struct store_volume *v)
 {
-	return v->filling && !v->deleting && v->primary == im->config.self;
+	return v->filling && !store_volume_is_restoring(v) && !v->deleting && v->primary == im->config.self;
 }
 
 /* The one behind the last, in the order of the list. */

@@ -12,9 +12,15 @@ usec_t job_due(const struct store_job *job)
 }
 
 /* A clock that was set back must not postpone a job. */
-static bool is_due(const struct store_job *job, usec_t wall)
+bool job_is_due(const struct store_job *job, usec_t wall)
 {
 	return job->attempt == 0 || wall >= job_due(job) || wall + CLOCK_DIFFERS < job->updated;
+}
+
+/* A backup job must run where the VM's disks are, so that node assigns it to itself. */
+static bool awaits_node(const struct store_job *job, usec_t wall)
+{
+	return job->state == JOB_PENDING && !store_job_is_backup(job->kind) && job_is_due(job, wall);
 }
 
 /* The first attempt goes to the least busy node, preferably not a vote-only one. Retries visit the nodes in turn,
@@ -42,10 +48,10 @@ bool job_decide(const struct store_job *jobs, size_t n, const struct job_node no
 	unsigned load[NODES_MAX + 1] = {0};
 
 	for (size_t i = 0; i < n; i++)
-		load[jobs[i].node] += jobs[i].state == JOB_RUNNING;
+		load[jobs[i].node] += jobs[i].state == JOB_RUNNING && !store_job_is_backup(jobs[i].kind);
 	for (size_t i = 0; i < n; i++) {
 		const struct store_job *job = &jobs[i];
-		node_id_t node = job->state == JOB_PENDING && is_due(job, wall) ? choose_node(job, nodes, load) : 0;
+		node_id_t node = awaits_node(job, wall) ? choose_node(job, nodes, load) : 0;
 
 		if (node)
 			*ret = (struct command_job_update){.action = JOB_ASSIGN, .node = node};

@@ -16,6 +16,7 @@ struct job_node {
 
 /* [any] The cluster time from which a pending job may start. */
 usec_t job_due(const struct store_job *job);
+bool job_is_due(const struct store_job *job, usec_t wall);
 
 /* [any] The next update of @jobs at the cluster time @wall. False: there is nothing to do. */
 bool job_decide(const struct store_job *jobs, size_t n, const struct job_node nodes[NODES_MAX + 1], usec_t wall,

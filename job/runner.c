@@ -268,7 +268,8 @@ void jobs_step(struct jobs *jobs)
 	/* A restarted node catches up first, so that it does not repeat an attempt that is over. */
 	if (node_lease_valid(c->node) && node_knows(c->node) && !jobs->is_sweeping) {
 		for (size_t i = 0; i < n; i++)
-			if (rows[i].state == JOB_RUNNING && rows[i].node == c->self)
+			if (rows[i].state == JOB_RUNNING && rows[i].node == c->self &&
+			    !store_job_is_backup(rows[i].kind))
 				ensure_started(jobs, &rows[i]);
 		sweep(jobs);
 	}

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Turns a view into Prometheus series. A value that is not known is omitted, never exported as 0. */
 #include "metrics/families.h"
+#include "metrics/metrics.h"
 #include "metrics/view.h"
 
 #include <math.h>
@@ -212,6 +213,22 @@ static void put_volume(struct out *o, const struct view *v, const struct view_vo
 	put(o, M_volume_writes_total, name, (double)r->totals[VOLUME_WRITES]);
 }
 
+static void put_backup(struct out *o, const struct store_repository *row)
+{
+	const char *const *labels = LABELS(row->vm, row->key.target);
+
+	put_series(o, M_backup_points, "", labels, row->points);
+	put_series(o, M_backup_stored_bytes, "", labels, (double)row->stored_bytes);
+	put_series(o, M_backup_consecutive_failures, "", labels, row->failures);
+	if (row->newest)
+		put_series(o, M_backup_last_point_timestamp_seconds, "", labels, seconds(row->newest));
+	if (!row->drill.passed)
+		return;
+	put_series(o, M_backup_last_drill_timestamp_seconds, "", labels, seconds(row->drill.passed));
+	put_series(o, M_backup_last_drill_duration_seconds, "", labels,
+		   seconds(row->drill.restore_time + row->drill.boot_time));
+}
+
 static void put_all(struct out *o, const struct view *v)
 {
 	put_cluster(o, v);
@@ -222,6 +239,8 @@ static void put_all(struct out *o, const struct view *v)
 		put_vm(o, v, &v->vms[i]);
 	for (size_t i = 0; i < v->n_volumes; i++)
 		put_volume(o, v, &v->volumes[i]);
+	for (size_t i = 0; i < v->n_backups; i++)
+		put_backup(o, &v->backups[i]);
 }
 
 void view_write_text(const struct view *v, struct buf *ret)

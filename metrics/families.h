@@ -48,6 +48,12 @@
 	X(vm_disk_written_bytes_total, counter, "Data written to all disks.", "vm") \
 	X(vm_network_receive_bytes_total, counter, "Data received on all NICs.", "vm") \
 	X(vm_network_transmit_bytes_total, counter, "Data sent on all NICs.", "vm") \
+	X(backup_points, gauge, "The number of points and snapshots of the VM on the target.", "vm", "target") \
+	X(backup_last_point_timestamp_seconds, gauge, "The instant that the newest point shows, in Unix time.", "vm", "target") \
+	X(backup_stored_bytes, gauge, "The size of the VM's repository on the target.", "vm", "target") \
+	X(backup_consecutive_failures, gauge, "Failed backups since the last successful one.", "vm", "target") \
+	X(backup_last_drill_timestamp_seconds, gauge, "When a drill last passed, in Unix time.", "vm", "target") \
+	X(backup_last_drill_duration_seconds, gauge, "Time from the start of that drill until the restored guest responded.", "vm", "target") \
 	X(volume_size_bytes, gauge, "The size of the volume.", "volume") \
 	X(volume_replicas_wanted, gauge, "The configured number of replicas.", "volume") \
 	X(volume_replicas_in_sync, gauge, "The number of replicas that are in sync.", "volume") \

@@ -109,6 +109,18 @@ void view_take(struct metrics *m, struct view *ret)
 	failovers_add_to_view(m, ret);
 }
 
+static void take_backups(struct metrics *m, struct view *v)
+{
+	size_t n = store_repositories(m->config.store, &v->backups);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_vm *vm = node_find_vm(m->config.node, v->backups[i].vm);
+
+		if (vm && strcmp(vm->spec.uuid, v->backups[i].key.uuid) == 0)
+			v->backups[v->n_backups++] = v->backups[i];
+	}
+}
+
 /* The state has no alert for the missing quorum: nothing can be committed then. */
 void view_take_alerts(struct metrics *m, struct view *v)
 {
@@ -124,6 +136,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	if (!v->has_quorum)
 		v->alerts[v->n_alerts++] = (struct view_alert){.code = "no-quorum", .is_critical = true};
 	free(rows);
+	take_backups(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -205,5 +218,6 @@ void view_free(struct view *v)
 	free(v->vms);
 	free(v->volumes);
 	free(v->alerts);
+	free(v->backups);
 	*v = (struct view){0};
 }

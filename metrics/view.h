@@ -60,13 +60,15 @@ struct view {
 	struct view_vm *vms;         /* by name */
 	struct view_volume *volumes; /* by ID, after view_decode() */
 	struct view_alert *alerts;
+	size_t n_backups;
+	struct store_repository *backups; /* of existing VMs */
 };
 
 /* ---- view.c ---- */
 
 /* [loop] */
 void view_take(struct metrics *m, struct view *ret);
-/* [loop] Add the alerts, which only the export needs. */
+/* [loop] Add the alerts and the backups, which only the export needs. */
 void view_take_alerts(struct metrics *m, struct view *v);
 /* [worker] Fill in the reports. Call it before any of the functions below. */
 void view_decode(struct view *v);

@@ -28,6 +28,10 @@ static void describe_filling(const struct node *n, const struct store_volume *v,
 {
 	char how[REASON_BYTES_MAX];
 
+	if (store_volume_is_restoring(v)) {
+		text_fit(ret, REASON_BYTES_MAX, "waiting for a restore or rollback to succeed (kedge job ls)");
+		return;
+	}
 	node_wait(n, v->primary, v->id, how);
 	(void)snprintf(ret, REASON_BYTES_MAX, "initializing from image '%.40s'%s%.80s", v->image, how[0] ? ": " : "",
 		       how);

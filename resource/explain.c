@@ -46,7 +46,9 @@ static void add_type(const struct field *f, struct buf *ret)
 			buf_printf(ret, " (kedge %s ls)", f->refers_to);
 		break;
 	case FIELD_NAMES:
-		buf_printf(ret, "a list of at most %llu names (kedge %s ls)", (unsigned long long)f->max, f->refers_to);
+		buf_printf(ret, "a list of at most %llu names", (unsigned long long)f->max);
+		if (f->refers_to)
+			buf_printf(ret, " (kedge %s ls)", f->refers_to);
 		break;
 	case FIELD_MAP:
 		buf_printf(ret, "a mapping of at most %llu names to strings of at most %d bytes",

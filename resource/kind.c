@@ -280,7 +280,9 @@ static int read_names(const struct reader *r, const struct field *f, const struc
 			return mistake_set(r->m, item, "%s accepts at most %llu names", f->name,
 					   (unsigned long long)f->max);
 		if (!get_text(item, text))
-			return mistake_set(r->m, item, "invalid %s name (kedge %s ls)", f->refers_to, f->refers_to);
+			return f->refers_to ? mistake_set(r->m, item, "invalid %s name (kedge %s ls)", f->refers_to,
+							  f->refers_to)
+					    : mistake_set(r->m, item, "%s must contain only names", f->name);
 		if (set_name(r, f, item, text, &MEMBER_AT(char, spec, f->offset + i * NAME_BYTES_MAX)) < 0)
 			return -EINVAL;
 		*n = (uint32_t)i + 1;

@@ -6,15 +6,17 @@
 #include "resource/kind.h"
 
 /* X(NAME) registers the field table NAME_kind and the server operations NAME_ops. */
-#define KINDS(X)        \
-	X(vm)           \
-	X(volume)       \
-	X(network)      \
-	X(secret)       \
-	X(web_server)   \
-	X(user)         \
-	X(user_token)   \
-	X(notification) \
+#define KINDS(X)         \
+	X(vm)            \
+	X(volume)        \
+	X(network)       \
+	X(secret)        \
+	X(web_server)    \
+	X(user)          \
+	X(user_token)    \
+	X(notification)  \
+	X(backup_target) \
+	X(backup_policy) \
 	X(metrics_target)
 
 #define KIND_DECLARE(name) extern const struct kind name##_kind;

@@ -9,6 +9,8 @@
 #include "resource/document.h"
 #include "resource/explain.h"
 #include "resource/kind.h"
+#include "resource/kinds/backup_policy.h"
+#include "resource/kinds/backup_target.h"
 #include "resource/kinds/metrics_target.h"
 #include "resource/kinds/notification.h"
 #include "resource/kinds/user.h"

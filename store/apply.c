@@ -90,6 +90,14 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(clock_step)       \
 	X(volume_seal)      \
 	X(power)            \
+	X(backup_claim)     \
+	X(backup_commit)    \
+	X(backup_note)      \
+	X(backup_key)       \
+	X(backup_handoff)   \
+	X(restore_begin)    \
+	X(restore_filled)   \
+	X(restore_end)      \
 	X(job_create)       \
 	X(job_update)       \
 	X(migration_begin)  \

@@ -80,7 +80,7 @@ void store_apply_image_rm(struct store *s, const struct command_image_rm *c, str
 	}
 	st = sql_query(&s->q,
 		       "SELECT v.name FROM sources JOIN volumes v ON v.id = volume WHERE image=? AND filled=0"
-		       " ORDER BY v.name LIMIT 1",
+		       " AND digest<>'' ORDER BY v.name LIMIT 1",
 		       "s", c->name);
 	while (sql_row(&s->q, st)) {
 		char volume[NAME_BYTES_MAX];

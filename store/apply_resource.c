@@ -168,6 +168,8 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 
 	if (!must_find(s, &c->key, &old, r) || !store_resource_is_unused(s, c->key.kind, c->key.name, r))
 		return;
+	if (strcmp(c->key.kind, BACKUP_TARGET_KIND) == 0 && !store_target_release(s, c->key.name, r))
+		return;
 	store_resource_remove(s, c->key.kind, c->key.name);
 	store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }

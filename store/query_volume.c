@@ -118,7 +118,7 @@ static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 	sql_str(st, 15, ret->image, sizeof ret->image);
 	sql_str(st, 16, ret->digest, sizeof ret->digest);
 	sql_str(st, 17, ret->format, sizeof ret->format);
-	ret->filling = ret->image[0] && sql_u64(st, 18) == 0;
+	ret->filling = ret->format[0] && sql_u64(st, 18) == 0;
 	ret->grow_to = sql_u64(st, 19);
 	ret->created = sql_u64(st, 20);
 	ret->used = sql_u64(st, 21); /* NULL: 0 */

@@ -64,6 +64,19 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS growing(volume TEXT PRIMARY KEY, size INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS rooms(volume TEXT NOT NULL, node INTEGER NOT NULL, size INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
+	/* store/backup.h (level 7). */
+	"CREATE TABLE IF NOT EXISTS repositories(target TEXT NOT NULL, uuid TEXT NOT NULL, vm TEXT NOT NULL,"
+	" created INTEGER NOT NULL, version INTEGER DEFAULT 0, node INTEGER DEFAULT 0, gen INTEGER DEFAULT 0,"
+	" revision INTEGER DEFAULT 0, read_fully INTEGER DEFAULT 0, points INTEGER DEFAULT 0,"
+	" newest INTEGER DEFAULT 0, stored INTEGER DEFAULT 0, attempted INTEGER DEFAULT 0,"
+	" collected INTEGER DEFAULT 0, verified INTEGER DEFAULT 0, failures INTEGER DEFAULT 0,"
+	" needs_repair INTEGER DEFAULT 0, drill_started INTEGER DEFAULT 0, drill_passed INTEGER DEFAULT 0,"
+	" drill_restore INTEGER DEFAULT 0, drill_boot INTEGER DEFAULT 0, base TEXT DEFAULT '', error TEXT DEFAULT '',"
+	" damage TEXT DEFAULT '', tokens BLOB DEFAULT x'', state BLOB DEFAULT x'',"
+	" newest_point TEXT DEFAULT '', PRIMARY KEY(target, uuid));"
+	"CREATE INDEX IF NOT EXISTS repositories_version ON repositories(version);"
+	"CREATE TABLE IF NOT EXISTS restoring(volume TEXT PRIMARY KEY, job TEXT NOT NULL, disk INTEGER NOT NULL,"
+	" vm TEXT NOT NULL, uuid TEXT NOT NULL, is_new INTEGER NOT NULL, start INTEGER NOT NULL) WITHOUT ROWID;"
 	/* struct store_seal (level 5). */
 	"CREATE TABLE IF NOT EXISTS seals(volume TEXT NOT NULL, node INTEGER NOT NULL, name INTEGER NOT NULL,"
 	" state INTEGER NOT NULL, copy_epoch INTEGER NOT NULL, synced_epoch INTEGER NOT NULL,"
@@ -136,6 +149,8 @@ const char *const store_hashed_6[] = {
 };
 
 const char *const store_hashed_7[] = {
+	"SELECT target, uuid, vm, version, node, gen, revision, base, points, newest FROM repositories ORDER BY 1, 2",
+	"SELECT volume, job, disk, vm, uuid, is_new, start FROM restoring ORDER BY 1",
 	"SELECT vm, id, state, source, target, time_limit, started, ended, pause FROM migrations ORDER BY 1",
 	"SELECT node, number FROM node_numbers ORDER BY 1",
 	"SELECT node FROM leaving_nodes ORDER BY 1",

@@ -6,6 +6,7 @@
 #ifndef KEDGE_STORE_STORE_H
 #define KEDGE_STORE_STORE_H
 
+#include "store/backup.h"
 #include "store/command.h"
 #include "store/job.h"
 #include "store/members.h"
@@ -169,6 +170,12 @@ struct store_cluster {
 	uint64_t event_max; /* highest id of an event */
 	uint64_t gen_max;   /* highest generation that was ever drawn */
 };
+
+/* It is being filled from a backup, or an unsuccessful rollback has left it incomplete. */
+static inline bool store_volume_is_restoring(const struct store_volume *v)
+{
+	return v->filling && !v->digest[0];
+}
 
 /* [any] NULL: none there. */
 const struct store_replica *store_volume_on(const struct store_volume *v, uint32_t node);

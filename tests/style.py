@@ -38,10 +38,11 @@ LAYERS = {
     "worker": ["base", "proto", "net"],
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
+    "backup": ["base", "proto", "resource", "store", "node", "host", "image", "job", "repository"],
     "metrics": ["base", "proto", "resource", "lan", "worker", "job"],
     "auth": ["base", "net"],
     "notification": ["resource", "job"],
-    "api": ["metrics", "migration", "power",
+    "api": ["metrics", "backup", "migration", "power",
             "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job"],
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
@@ -72,7 +73,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "worker", "web", "migration", "repository"]
+                   "metrics", "job", "backup", "worker", "web", "migration", "repository"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

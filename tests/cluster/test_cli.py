@@ -67,9 +67,9 @@ class Offline(Case):
         for typed, expected in (("stauts", "'kedge status'"), ("vm strat web", "'kedge vm start'"),
                                 ("start web", "'kedge vm start'"), ("drain node n1", "'kedge node drain'"),
                                 ("vms ls", "'kedge vm ls'"), ("status --jsno", "'--json'"),
-                                ("vm clone a b", "kedge vm create"), ("vm migrate a --to n2", "kedge vm move"),
+                                ("vm copy a b", "kedge vm clone"), ("vm migrate a --to n2", "kedge vm move"),
                                 ("vm rename a b", "vm.disks.volume"),
-                                ("vm snapshot a", "not supported"), ("volume resize a", "kedge vm set"),
+                                ("vm snapshot a", "kedge snapshot create"), ("volume resize a", "kedge vm set"),
                                 ("frobnicate", "see kedge --help"), ("x" * 500, "see kedge --help")):
             self.assertIn(expected, self.kedge(*typed.split(), code=INVALID))
 

@@ -17,7 +17,8 @@ ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
 EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
-         "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"}}
+         "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
+         "backup-target": {"path": "/nonexistent"}, "backup-policy": {"target": "holder", "vms": ["none"]}}
 
 
 def documented_roles():
@@ -79,7 +80,8 @@ class Resources(Requests):
         return {s["properties"]["kind"]["const"]: s for s in self.c.kedge(1, "schema")["oneOf"]}
 
     def samples(self, name):
-        self.put({"kind": "user", "name": "holder"})
+        self.put({"kind": "user", "name": "holder"},
+                 {"kind": "backup-target", "name": "holder", "type": "directory", "path": "/nonexistent"})
         for kind, schema in self.schemas().items():
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, {**required, **EXTRA.get(kind, {}), "kind": kind, "name": name}

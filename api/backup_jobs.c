@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods that start backup jobs. They refuse what the cluster state already rules out; the job does the rest. */
+#include "api/backups.h"
+
+#include "api/jobs.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* clang-format off */
+#define VM_PARAMS \
+	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP}, \
+	{"target", PARAM_STRING, .help = "the backup target; required if several are possible"}
+#define POINT_PARAMS \
+	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
+	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
+	{"point", PARAM_STRING, "the point's ID, from backup.points", .required = true}
+/* clang-format on */
+
+const struct param params_backup_run[] = {
+	VM_PARAMS,
+	{"snapshot", PARAM_STRING, .help = "a name for the point, which exempts it from retention"},
+	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	{0},
+};
+
+const struct param params_backup_verify[] = {VM_PARAMS, {0}};
+
+const struct param params_backup_prune[] = {
+	VM_PARAMS,
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "also forget points that are missing or damaged"},
+	{0},
+};
+
+const struct param params_backup_drill[] = {
+	VM_PARAMS,
+	{"console", PARAM_STRING, .help = "text that the guest must print; the default is that of the VM's policy"},
+	{0},
+};
+
+const struct param params_backup_point[] = {POINT_PARAMS, {0}};
+
+const struct param params_backup_restore[] = {
+	POINT_PARAMS,
+	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},
+	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
+	{0},
+};
+
+const struct param params_backup_export[] = {
+	POINT_PARAMS,
+	{"node", PARAM_STRING, "the node that serves the point", .required = true},
+	{0},
+};
+
+/* ---- choosing the repository ---- */
+
+static int ambiguous(const char *vm, struct err *e)
+{
+	return err_set(e, PROTO_E_INVALID, "VM '%s': several backup targets are possible; choose one with --target",
+		       vm);
+}
+
+/* The only target of the VM's policies, or else of the cluster. */
+static int choose_target(struct api *api, struct backup_source *source, struct err *e)
+{
+	const struct backup_plan *plan = backups_plan(api->backups);
+	char names[2][NAME_BYTES_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; i < plan->n_duties && n < ARRAY_LEN(names); i++)
+		if (strcmp(plan->duties[i].key.uuid, source->key.uuid) == 0)
+			memcpy(names[n++], plan->duties[i].key.target, NAME_BYTES_MAX);
+	if (n == 0)
+		n = store_resource_names(api->store, BACKUP_TARGET_KIND, "", names, ARRAY_LEN(names));
+	if (n != 1)
+		return ambiguous(source->vm, e);
+	memcpy(source->key.target, names[0], NAME_BYTES_MAX);
+	return 0;
+}
+
+static int read_names(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
+{
+	text_fit(ret->cluster, sizeof ret->cluster, api->cluster);
+	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
+		return PROTO_E_INVALID;
+	return backup_check_target(api, ret->key.target, e);
+}
+
+/* Of several VMs that have had the name, the one with the newest point. */
+static int find_row(struct api *api, const struct msgpack_object *params, struct backup_source *ret,
+		    struct store_repository *ret_row, struct err *e)
+{
+	struct store_repository *rows = NULL;
+	int rc = read_names(api, params, ret, e);
+	size_t n = rc == 0 ? store_repositories(api->store, &rows) : 0;
+
+	*ret_row = (struct store_repository){0};
+	for (size_t i = 0; i < n; i++) {
+		if (strcmp(rows[i].vm, ret->vm) != 0 || (rows[i].points == 0 && !rows[i].damage[0]) ||
+		    (ret->key.target[0] && strcmp(rows[i].key.target, ret->key.target) != 0))
+			continue;
+		if (ret_row->version && strcmp(ret_row->key.target, rows[i].key.target) != 0)
+			rc = ambiguous(ret->vm, e);
+		if (rows[i].newest >= ret_row->newest)
+			*ret_row = rows[i];
+	}
+	free(rows);
+	if (rc == 0 && !ret_row->version)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no backups from this cluster (kedge backup ls)",
+			       ret->vm);
+	ret->key = ret_row->key;
+	return rc;
+}
+
+static int read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	char path[BACKUP_PATH_BYTES];
+
+	if (!unpack_str(unpack_key(params, "repository"), path, sizeof path) ||
+	    !backup_path_parse(path, &ret->source) ||
+	    !unpack_str(unpack_key(params, "point"), ret->point, sizeof ret->point) || !image_is_digest(ret->point))
+		return err_set(e, PROTO_E_INVALID, "expected a repository and a point as backup.points returns them");
+	if (backup_read_name(params, "target", ret->source.key.target, sizeof ret->source.key.target, e) < 0)
+		return PROTO_E_INVALID;
+	return backup_check_target(api, ret->source.key.target, e);
+}
+
+/* ---- creating the job ---- */
+
+static void set_result(const char *id, struct change *c)
+{
+	struct pack p = {.out = &c->result};
+
+	pack_map(&p);
+	pack_kv_str(&p, "id", id);
+	pack_end(&p);
+	change_require_level(c, FEATURE_BACKUP);
+}
+
+typedef int (*job_planner)(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
+
+/* A repeated request finds its job, whatever that has changed meanwhile. */
+static int create(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
+		  struct change *c, struct err *e)
+{
+	struct backup_job job = {0};
+	struct store_job repeated;
+	char id[NAME_BYTES_MAX];
+	int rc;
+
+	jobs_derive_id(params, id);
+	set_result(id, c);
+	if (store_job(api->store, id, &repeated))
+		return 0;
+	rc = plan(api, params, &job, e);
+	if (rc < 0)
+		return rc;
+	backup_job_create(id, kind, &job, &c->bodies);
+	c->n_bodies++;
+	return 0;
+}
+
+static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	int rc = read_names(api, params, &ret->source, e);
+	const struct store_vm *vm = node_find_vm(api->node, ret->source.vm);
+	size_t n_disks;
+
+	if (rc < 0 || backup_read_name(params, "snapshot", ret->name, sizeof ret->name, e) < 0)
+		return e->code;
+	if (strcmp(ret->name, BACKUP_LATEST) == 0)
+		return err_set(e, PROTO_E_INVALID,
+			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
+	if (!vm)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", ret->source.vm);
+	(void)node_disks(api->node, vm, &n_disks);
+	if (n_disks == 0)
+		return err_set(e, PROTO_E_INVALID, "VM '%s' has no disks to back up", ret->source.vm);
+	(void)unpack_bool(unpack_key(params, "freeze"), &ret->freeze);
+	memcpy(ret->source.key.uuid, vm->spec.uuid, sizeof ret->source.key.uuid);
+	return ret->source.key.target[0] ? 0 : choose_target(api, &ret->source, e);
+}
+
+int method_backup_run(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, unpack_key(params, "snapshot") ? BACKUP_JOB_SNAPSHOT : BACKUP_JOB_TAKE, plan_run, c,
+		      e);
+}
+
+static int plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct store_repository row;
+
+	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
+	return find_row(api, params, &ret->source, &row, e);
+}
+
+int method_backup_verify(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_VERIFY, plan_maintenance, c, e);
+}
+
+int method_backup_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_PRUNE, plan_maintenance, c, e);
+}
+
+int method_backup_drill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct msgpack_object *given = unpack_key(params, "console");
+	char id[NAME_BYTES_MAX], console[BACKUP_CONSOLE_BYTES_MAX] = "";
+	struct backup_source source = {0};
+	struct store_repository row;
+
+	if (given && (!unpack_str(given, console, sizeof console) || text_mistake(console)))
+		return err_set(e, PROTO_E_INVALID, "console must be text of at most %d bytes",
+			       BACKUP_CONSOLE_BYTES_MAX - 1);
+	if (find_row(api, params, &source, &row, e) < 0)
+		return e->code;
+	if (!row.newest_point[0])
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points (kedge backup run %s)", row.vm, row.vm);
+	jobs_derive_id(params, id);
+	set_result(id, c);
+	backups_begin_drill(api->backups, id, &row, console, &c->bodies);
+	c->n_bodies += 2;
+	return 0;
+}
+
+static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	if (read_point(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
+	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
+		return e->code;
+	if (ret->name[0] && node_find_vm(api->node, ret->name))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
+	if (!ret->name[0] && node_find_vm(api->node, ret->source.vm))
+		return err_set(e, PROTO_E_EXISTS,
+			       "VM '%s' already exists; restore a copy with --as NAME, or overwrite its disks with "
+			       "`kedge snapshot rollback`",
+			       ret->source.vm);
+	return 0;
+}
+
+int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_RESTORE, plan_restore, c, e);
+}
+
+static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	const char *name = ret->source.vm;
+	const struct store_vm *vm;
+
+	if (read_point(api, params, ret, e) < 0)
+		return e->code;
+	vm = node_find_vm(api->node, name);
+	if (!vm)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found; recreate it with `kedge restore %s`", name,
+			       name);
+	if (strcmp(vm->spec.uuid, ret->source.key.uuid) != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
+			       name);
+	if (vm->owner || vm->spec.run)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback: kedge vm stop %s", name,
+			       name);
+	return 0;
+}
+
+int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_ROLLBACK, plan_rollback, c, e);
+}
+
+static int plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct store_repository row;
+
+	if (read_point(api, params, ret, e) < 0)
+		return e->code;
+	if (strcmp(ret->source.cluster, api->cluster) != 0 || !store_repository(api->store, &ret->source.key, &row) ||
+	    strcmp(row.vm, ret->source.vm) != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "this cluster does not own the point's repository, and only reads it");
+	ret->only_snapshots = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
+	return 0;
+}
+
+int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_FORGET, plan_forget, c, e);
+}
+
+static int plan_export(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct store_node node;
+
+	ret->node = method_node(api, params);
+	if (!store_node(api->store, ret->node, &node) || strcmp(node.role, "witness") == 0)
+		return err_set(e, PROTO_E_INVALID, "--node names an unknown node or a witness (kedge node ls)");
+	return read_point(api, params, ret, e);
+}
+
+int method_backup_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_EXPORT, plan_export, c, e);
+}

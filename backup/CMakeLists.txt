@@ -1,0 +1,16 @@
+kedge_library(backup SOURCES
+  definition.c
+  drill.c
+  export.c
+  job.c
+  operation.c
+  plan.c
+  points.c
+  repository.c
+  restore.c
+  runner.c
+  spec.c
+  take.c
+  task.c
+  LINK kedge_job kedge_repository kedge_resource)
+add_dependencies(kedge_backup kedge-backup)

@@ -1,0 +1,530 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Backups as users see them. Stock restic and the guest's console are the witnesses."""
+import datetime
+import glob
+import io
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tarfile
+import threading
+import time
+
+import disks
+import harness
+import processes
+from disks import guest_log
+
+sys.path.insert(0, harness.ROOT + "/tests/repository")
+import stores  # noqa: E402
+
+MIB = 1 << 20
+CONSOLE_LAG = 10  # lines that the guest may have written beyond what its console shows
+
+
+def target_yaml(name, path, extra=""):
+    return "---\nkind: backup-target\nname: %s\ntype: directory\npath: %s\n%s" % (name, path, extra)
+
+
+def alerts(c, i=1):
+    return {(a["code"], a["object"]) for a in c.status(i)["alerts"]}
+
+
+class Backups(harness.ClusterCase):
+    """A cluster with the directory target `nas`."""
+
+    @classmethod
+    def add_target(cls):
+        c = cls.cluster
+        cls.nas = c.root + "/nas"
+        os.mkdir(cls.nas)
+        c.wait_for(c.has_room, 30, "all nodes have reported their disks")
+        c.apply(1, target_yaml("nas", cls.nas))
+        cls.key = c.command(1, "backup", "key", "export", "nas").stdout.strip()
+
+    def run_kedge(self, *args):
+        return self.c.command(None, *args, timeout=300).stdout
+
+    def refused(self, *args, cluster=None):
+        done = (cluster or self.c).command(1, *args, check=False, timeout=300)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
+        return done.stderr
+
+    def points(self, vm):
+        return self.c.kedge(None, "backup", "ls", vm)["points"]
+
+    def summary(self, vm):
+        return next(row for row in self.c.kedge(None, "backup", "ls")["backups"] if row["vm"] == vm)
+
+    def restic(self, point, *args):
+        return subprocess.run(["restic", "--no-cache", "--no-lock", "-r", "%s/%s" % (self.nas, point["repository"]), *args],
+                              env={**os.environ, "RESTIC_PASSWORD": self.key}, stdout=subprocess.PIPE, check=True).stdout
+
+    def dump(self, point):
+        """{disk: content}, as restic reads it."""
+        content = {}
+        with tarfile.open(fileobj=io.BytesIO(self.restic(point, "dump", point["id"], "/disks"))) as archive:
+            for member in sorted((m for m in archive if m.isfile()), key=lambda m: m.name):
+                disk = member.name.strip("/").split("/")[1]
+                content[disk] = content.get(disk, b"") + archive.extractfile(member).read()
+        return content
+
+    def check_repository(self, vm):
+        self.restic(self.points(vm)[-1], "check", "--read-data")
+
+    @staticmethod
+    def content_of(c, volume):
+        with open(disks.data(c, disks.volume(c, None, volume)["primary"], volume), "rb") as f:
+            return f.read()
+
+
+class StoppedVms(Backups):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = harness.NoGuests(1, name=cls.__name__)
+        cls.add_target()
+        cls.image = random.Random(1).randbytes(3 * MIB) + bytes(MIB)
+        with open(c.root + "/image", "wb") as f:
+            f.write(cls.image)
+        c.command(1, "image", "add", "noise", c.root + "/image")
+
+    def define(self, vm, extra="", second="1MiB"):
+        text = ("kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n%s"
+                "disks: [{name: root, size: 4MiB, image: noise, replicas: 1}, {name: data, size: %s, replicas: 1}]\n"
+                % (vm, extra, second))
+        self.c.apply(1, text)
+        self.c.wait_for(lambda: not disks.volume(self.c, 1, vm + ".root")["filling"], 60, "the disk is initialized")
+        return text
+
+    def assert_empty(self, c):
+        c.wait_for(lambda: not c.kedge(1, "vm", "ls")["vms"] and not c.kedge(1, "volume", "ls")["volumes"], 30,
+                   "the restore has left nothing behind")
+
+
+class Directory(StoppedVms):
+    def test_a_copy_has_a_new_identity_and_a_restored_vm_its_own(self):
+        c = self.c
+        c.apply(1, "kind: network\nname: shop\nbridge: br7\n")
+        text = self.define("web", "labels: {shop: 12}\nnetworks: [{network: shop, mac: '52:54:00:00:00:07', "
+                                  "address: 192.168.7.7}]\n")
+        original = c.vm(1, "web")
+        self.run_kedge("vm", "clone", "web", "twin")
+        twin = c.kedge(1, "vm", "show", "twin")["vm"]
+        self.assertEqual(self.content_of(c, "twin.root"), self.image)
+        self.assertEqual(twin["labels"], {"shop": "12"})
+        self.assertNotEqual(twin["uuid"], original["uuid"])
+        self.assertNotRegex(self.run_kedge("get", "vm", "twin"), "52:54:00:00:00:07|192.168.7.7")
+
+        self.assertIn("--as", self.refused("restore", "web"))
+        c.delete("web")
+        self.assertIn("volume 'web.root' already exists", self.refused("restore", "web"))
+        for volume in ("web.root", "web.data"):
+            c.command(1, "volume", "rm", volume)
+            c.wait_for(lambda name=volume: disks.volume(c, 1, name) is None, 30, "the volume is deleted")
+        self.run_kedge("restore", "web")
+        self.assertEqual(c.vm(1, "web")["uuid"], original["uuid"])
+        self.assertEqual(self.content_of(c, "web.root"), self.image)
+        c.command(1, "diff", "-f", "-", text=text)
+        self.run_kedge("backup", "run", "web")
+        self.assertEqual(self.dump(self.points("web")[-1]), {"vda": self.image, "vdb": bytes(MIB)})
+        self.check_repository("web")
+
+    def test_points_snapshots_and_retention(self):
+        c = self.c
+        self.define("db")
+        self.run_kedge("backup", "run", "db")
+        self.run_kedge("snapshot", "create", "db", "golden")
+        self.assertIn("already exists", self.refused("snapshot", "create", "db", "golden"))
+        for _ in range(2):
+            self.run_kedge("backup", "run", "db")
+        first, golden, _, last = self.points("db")
+        self.assertGreater(first["added_bytes"], 3 * MIB)
+        self.assertLess(last["added_bytes"], 64 << 10)
+        self.assertEqual(c.kedge(1, "snapshot", "ls", "db")["snapshots"], [golden])
+        for i, (at, point) in enumerate((("golden", golden), (first["id"][:8], first), (first["time"], first))):
+            self.assertIn(point["time"], self.run_kedge("restore", "db@" + at, "--as", "db-%d" % i))
+        self.assertIn("has no point", self.refused("restore", "db@2001-01-01", "--as", "never"))
+
+        c.apply(1, "kind: backup-policy\nname: short\ntarget: nas\nvms: [db]\ninterval: 1d\nkeep: {last: 1}\n")
+        c.wait_for(lambda: self.summary("db")["scheduled"], 30, "the policy applies")
+        self.run_kedge("backup", "prune", "db")
+        self.assertEqual(self.points("db"), [golden, last])
+        self.run_kedge("snapshot", "rm", "db", "golden")
+        self.assertEqual(self.points("db"), [last])
+        self.run_kedge("backup", "verify", "db")
+        self.check_repository("db")
+
+    def test_export(self):
+        c = self.c
+        self.define("files")
+        self.run_kedge("backup", "run", "files")
+        export = c.kedge(1, "backup", "export", "files", "--node", "n1")
+        path = "%s/%s" % (c.node(1).dir, export["socket"])
+        uri = "nbd+unix:///vda?socket=" + path
+        self.assertEqual(subprocess.run(["nbdcopy", uri, "-"], stdout=subprocess.PIPE, check=True).stdout, self.image)
+        subprocess.run(["nbdinfo", "--is", "read-only", uri], check=True)
+        c.command(1, "job", "cancel", export["id"])
+        c.wait_for(lambda: not os.path.exists(path), 30, "the export has stopped")
+
+    def test_an_empty_cluster(self):
+        self.define("shop")
+        self.define("large", second="2GiB")
+        for vm in ("shop", "large"):
+            self.run_kedge("backup", "run", vm)
+        with harness.NoGuests(1, name="empty", own_disks=True) as new:
+            new.wait_for(new.has_room, 30, "the node has reported its disk")
+            new.apply(1, target_yaml("old", self.nas, "key: %s\n" % ("wrong" * 8)))
+            self.assertIn("wrong key", self.refused("restore", "shop", cluster=new))
+            new.apply(1, target_yaml("old", self.nas, "key: '%s'\n" % self.key))
+            self.assertLessEqual({"shop", "large"},
+                                 {r["vm"] for r in new.kedge(1, "backup", "ls", "--target", "old")["repositories"]})
+            self.assertIn("enough space", self.refused("restore", "large", cluster=new))
+            self.assert_empty(new)
+
+            pack = self.largest_pack("shop")
+            self.flip(pack)
+            self.assertIn("damaged", self.refused("restore", "shop", cluster=new))
+            self.assert_empty(new)
+            self.flip(pack)
+
+            new.command(1, "restore", "shop", timeout=300)
+            self.assertEqual(self.content_of(new, "shop.root"), self.image)
+            self.assertEqual(new.vm(1, "shop")["uuid"], self.c.vm(1, "shop")["uuid"])
+            self.assertNotIn(("backup-key-not-exported", "old"), alerts(new))
+        self.check_repository("shop")
+
+    def largest_pack(self, vm):
+        return max(glob.glob("%s/%s/data/*/*" % (self.nas, self.points(vm)[0]["repository"])), key=os.path.getsize)
+
+    @staticmethod
+    def flip(path):
+        with open(path, "r+b") as f:
+            f.seek(MIB)
+            byte = f.read(1)[0]
+            f.seek(MIB)
+            f.write(bytes([byte ^ 1]))
+
+    def test_damage_is_reported_and_repaired(self):
+        self.define("frail")
+        self.run_kedge("backup", "run", "frail")
+        self.flip(self.largest_pack("frail"))
+        self.assertIn("damaged", self.refused("backup", "verify", "frail"))
+        self.c.wait_for(lambda: ("backup-damaged", "frail") in alerts(self.c), 30, "the alert is raised")
+        self.run_kedge("backup", "run", "frail")
+        self.run_kedge("backup", "verify", "frail")
+        self.c.wait_for(lambda: ("backup-damaged", "frail") not in alerts(self.c), 30, "the alert has cleared")
+        self.assertEqual(self.dump(self.points("frail")[0])["vda"], self.image)
+        self.check_repository("frail")
+
+    def test_an_unmounted_target_makes_backups_overdue(self):
+        c = self.c
+        self.define("gold", "labels: {tier: gold}\n")
+        self.define("tin", "labels: {tier: tin}\n")
+        hour = time.gmtime().tm_hour
+        c.apply(1, "kind: backup-policy\nname: later\ntarget: nas\nvms: [tin]\ninterval: 1s\nwindow: '%02d:00-%02d:00'\n"
+                % ((hour + 3) % 24, (hour + 22) % 24))
+        c.apply(1, "kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\ninterval: 1s\nmax-age: 4s\n")
+        c.wait_for(lambda: self.summary("gold")["points"] >= 2, 60, "the policy takes points")
+        self.assertIn('kedge_backup_last_point_timestamp_seconds{vm="gold",target="nas"}', self.run_kedge("metrics"))
+        os.rename(self.nas, self.nas + ".away")
+        os.mkdir(self.nas)
+        try:
+            c.wait_for(lambda: self.summary("gold")["error"] and ("backup-overdue", "gold") in alerts(c), 60,
+                       "the alert is raised")
+            self.assertEqual(os.listdir(self.nas), [])
+            count = self.summary("gold")["points"]
+        finally:
+            shutil.rmtree(self.nas)
+            os.rename(self.nas + ".away", self.nas)
+        c.wait_for(lambda: self.summary("gold")["points"] > count and ("backup-overdue", "gold") not in alerts(c), 60,
+                   "backups continue")
+        c.command(1, "backup-policy", "rm", "gold")
+        self.run_kedge("backup", "run", "gold")  # waits for the last scheduled one
+        self.assertEqual(self.points("tin"), [])
+        self.check_repository("gold")
+
+    def test_keys_and_roles(self):
+        c = self.c
+        self.define("vault")
+        text = target_yaml("second", self.nas, "prefix: second\n")
+        c.apply(1, text)
+        self.addCleanup(c.command, 1, "backup-target", "rm", "second")
+        self.assertIn(("backup-key-not-exported", "second"), alerts(c))
+        self.assertIn("--target", self.refused("backup", "run", "vault"))
+        self.run_kedge("backup", "run", "vault", "--target", "second")
+        self.assertIn("key export", self.refused("backup-target", "rm", "second"))
+        key = self.run_kedge("backup", "key", "export", "second").strip()
+        self.assertNotIn(("backup-key-not-exported", "second"), alerts(c))
+        c.apply(1, text + "description: changed\n")
+        self.assertEqual(self.run_kedge("backup", "key", "export", "second").strip(), key)
+        self.assertIn("cannot change", c.apply(1, text + "key: %s\n" % ("other" * 8), False).stderr)
+
+        context = c.root + "/operator.kedge"
+        c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context)
+        self.assertIn("admin", self.refused("backup", "key", "export", "second", "--context", context))
+        self.assertIn("administrator", self.refused("snapshot", "rm", "vault", self.points("vault")[0]["id"], "--context",
+                                                    context))
+        with open(c.node(1).log, encoding="utf-8") as f:
+            shown = f.read()
+        for words in ("get backup-target", "backup-target show second", "events --limit 1000", "backup ls vault",
+                      "job ls", "status"):
+            shown += self.run_kedge(*words.split(), "--json")
+        self.assertNotIn(key, shown)
+
+    def test_invalid_documents(self):
+        for text, expected in (("kind: backup-target\nname: x\ntype: directory\npath: here\n", "absolute"),
+                               ("kind: backup-target\nname: x\ntype: s3\nurl: http://127.0.0.1:9/b\n", "secret"),
+                               (target_yaml("x", self.nas, "key: short\n"), "32"),
+                               ("kind: backup-policy\nname: x\ntarget: nas\nwindow: 25:00-26:00\n", "window"),
+                               ("kind: backup-policy\nname: x\ntarget: nas\nmax-age: 1m\n", "longer than"),
+                               ("kind: backup-policy\nname: x\ntarget: nas\nvms: [[a]]\n", "names"),
+                               ("kind: backup-policy\nname: x\ntarget: missing\n", "not found")):
+            self.assertIn(expected, self.c.apply(1, text, False).stderr)
+
+
+class ObjectStores(StoppedVms):
+    step_needs = ("servers",)
+
+    def round_trip(self, name, kind, server_class):
+        """Also into an empty cluster, after an attempt with a wrong credential."""
+        if not stores.is_installed(name):
+            self.skipTest("%s is not installed: run tests/repository/install-servers.sh" % name)
+        server = server_class()
+        self.addCleanup(server.close)
+        secret = "kind: secret\nname: %s\nvalue: |\n  %%s\n" % name
+        target = ("---\nkind: backup-target\nname: %s\ntype: %s\nurl: %s\naccount: %s\nsecret: %s\nprefix: shops\n"
+                  % (name, kind, server.location["url"], server.location["account"], name))
+        self.define(name)
+        self.c.apply(1, secret % "d3Jvbmc=" + target)
+        self.assertNotIn("d3Jvbmc", self.refused("backup", "run", name, "--target", name))
+        self.c.apply(1, secret % server.location["secret"])
+        self.run_kedge("backup", "run", name, "--target", name)
+        self.run_kedge("backup", "verify", name)
+        key = self.run_kedge("backup", "key", "export", name).strip()
+        with harness.NoGuests(1, name="empty") as new:
+            new.wait_for(new.has_room, 30, "the node has reported its disk")
+            new.apply(1, secret % server.location["secret"] + target + "key: '%s'\n" % key)
+            new.command(1, "restore", name, timeout=300)
+            self.assertEqual(self.content_of(new, name + ".root"), self.image)
+        return server, "shops/" + self.points(name)[0]["repository"], key
+
+    def test_s3(self):
+        server, path, key = self.round_trip("minio", "s3", stores.Minio)
+        subprocess.run(server.restic_argv(path, key, "check", "--read-data"), stdout=subprocess.DEVNULL, check=True)
+
+    def test_azure(self):
+        server, path, key = self.round_trip("azurite", "azure", stores.Azurite)
+        server.download(path, self.c.root + "/copy")
+        subprocess.run(["restic", "--no-cache", "--no-lock", "-r", self.c.root + "/copy", "check", "--read-data"],
+                       env={**os.environ, "RESTIC_PASSWORD": key}, stdout=subprocess.DEVNULL, check=True)
+
+
+class Timeline(threading.Thread):
+    """Samples the last line that a guest has acknowledged, as (time before, line, time after)."""
+
+    def __init__(self, cluster, vm):
+        super().__init__(daemon=True)
+        self.cluster, self.vm = cluster, vm
+        self.samples, self.is_over = [], threading.Event()
+        self.start()
+
+    def written(self):
+        return max(disks.last_written(self.cluster, self.vm, node.number) for node in self.cluster.nodes)
+
+    def run(self):
+        while not self.is_over.wait(0.2):
+            self.samples.append((time.time(), self.written(), time.time()))
+
+
+class WithGuests(Backups):
+    nodes = 3
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.add_target()
+
+    def two_disk_vm(self, name):
+        """The guest writes each line to vda, then to vdb, and then acknowledges it."""
+        c = self.c
+        write = 'if dd if=/line of="$disk" bs=4096 seek=$((n % 1024)) conv=notrunc,sync,fsync 2>/dev/null'
+        with open(harness.ROOT + "/deploy/guest/init", encoding="utf-8") as f:
+            init = f.read()
+        self.assertIn(write, init)
+        os.makedirs(c.root + "/overlay", exist_ok=True)
+        with open(c.root + "/overlay/init", "w", encoding="utf-8") as f:
+            f.write(init.replace("disk=/dev/vda", "disk=/dev/vdb")
+                    .replace(write, write.replace('"$disk"', "/dev/vda") + " &&" + write[2:]))
+        os.chmod(c.root + "/overlay/init", 0o755)
+        shutil.copy(harness.GUEST + "/initrd.img", c.root + "/two.img")
+        with open(c.root + "/two.img", "ab") as f:
+            subprocess.run(["cpio", "--quiet", "-o", "-H", "newc"], input=b"init\n", stdout=f, cwd=c.root + "/overlay",
+                           check=True)
+        text = c.vm_yaml(name, extra="networks: []\ndisks: [{name: a, size: 5MiB, replicas: 3}, "
+                                     "{name: b, size: 5MiB, replicas: 3}]\n")
+        return text.replace(harness.GUEST + "/initrd.img", c.root + "/two.img")
+
+    def lines_of(self, content):
+        with open(self.c.root + "/ring", "wb") as f:
+            f.write(content)
+        return guest_log.log_on(self.c.root + "/ring")
+
+    def wait_in_sync(self, vm):
+        self.c.wait_for(lambda: all(disks.is_whole(self.c, None, "%s.%s" % (vm, d)) for d in "ab"), 90,
+                        "all replicas are in sync")
+
+    def check_point(self, point, later, timeline, told):
+        """@later is a time after the point's mark."""
+        content = self.dump(point)
+        a, b = self.lines_of(content["vda"]), self.lines_of(content["vdb"])
+        newest = max(a, default=0)
+        self.assertIn(newest - max(b, default=0), (0, 1), "the disks show different instants")
+        self.assertEqual({n: a.get(n) for n in b if n > newest - guest_log.RING},
+                         {n: b[n] for n in b if n > newest - guest_log.RING})
+        acknowledged = max((n for _, n, after in timeline.samples if after <= self.time_of(point)), default=0)
+        guest_log.check(b, [t for t in told if t.n <= acknowledged])
+        for _, n, _ in [s for s in timeline.samples if s[0] >= later][:1]:
+            self.assertLessEqual(newest, n + CONSOLE_LAG, "the point has writes that began after its mark")
+        return content
+
+    @staticmethod
+    def time_of(point):
+        return datetime.datetime.fromisoformat(point["time"].replace("Z", "+00:00")).timestamp()
+
+    def backup_process(self, i):
+        """kedge-backup has no arguments, so it is found as a child of kedged."""
+        agent = self.c.agent(i)
+        for process in filter(None, map(processes.look_at, processes.pids())):
+            if process.argv and process.argv[0].endswith("/kedge-backup") and int(processes.stat_fields(process.pid)[1]) == agent:
+                return process.pid
+        return None
+
+    def faults(self, timeline):
+        c = self.c
+
+        def during_backup():
+            owner = c.wait_for(lambda: c.runs_on("till"), 90, "the guest runs")
+            return owner, c.wait_for(lambda: self.backup_process(owner), 60, "a backup runs", poll=0.02)
+
+        def hang():
+            _, pid = during_backup()
+            processes.send(pid, signal.SIGSTOP)
+            before = timeline.written()
+            c.wait_for(lambda: timeline.written() > before + 2 * CONSOLE_LAG, 60, "the guest writes while the backup hangs")
+            processes.send(pid, signal.SIGCONT)
+
+        def kill_backup():
+            processes.send(during_backup()[1], signal.SIGKILL)
+
+        def kill_agent():
+            owner, _ = during_backup()
+            c.kill(owner)
+            c.start(owner)
+
+        def kill_engine():
+            c.kill(during_backup()[0], "kedge-vol")
+
+        def fail_over():
+            self.wait_in_sync("till")
+            owner, _ = during_backup()
+            c.kill_node(owner)
+            c.wait_for(lambda: c.runs_on("till", but=[owner]), 90, "the guest runs elsewhere")
+            c.start(owner)
+
+        def migrate():
+            c.wait_formed()
+            self.wait_in_sync("till")
+            c.wait_for(lambda: c.command(None, "vm", "move", "till", "--to", "n%d" % (during_backup()[0] % 3 + 1),
+                                         timeout=300), 120, "the guest has moved")
+
+        return hang, kill_backup, kill_agent, kill_engine, fail_over, migrate
+
+    def test_every_point_is_one_instant(self):
+        c = self.c
+        c.apply(1, self.two_disk_vm("till"))
+        timeline = Timeline(c, "till")
+        self.addCleanup(timeline.is_over.set)
+        c.wait_for(timeline.written, 120, "the guest writes")
+        self.run_kedge("snapshot", "create", "till", "early")
+        c.apply(1, "kind: backup-policy\nname: often\ntarget: nas\nvms: [till]\ninterval: 3s\nbandwidth: 256KiB\n")
+        for fault in self.faults(timeline):
+            fault()
+            now = time.time()
+            c.wait_for(lambda since=now: self.time_of({"time": self.summary("till")["newest"]}) > since, 120,
+                       "a new point follows " + fault.__name__, poll=0.2)
+        c.command(None, "backup-policy", "rm", "often")
+        self.run_kedge("backup", "run", "till")
+        self.assertIn("must be stopped", self.refused("snapshot", "rollback", "till", "early"))
+        c.command(None, "vm", "kill", "till")
+        c.wait_for(lambda: c.vm(None, "till")["state"] == "stopped", 60, "the VM has stopped")
+
+        points = self.points("till")
+        told = [t for node in c.nodes for t in disks.told(c, "till", node.number)]
+        ends = [self.time_of(p) for p in points[1:]] + [time.time()]
+        sampled = set(range(0, len(points), len(points) // 20 + 1)) | {len(points) - 1}
+        contents = [self.check_point(points[i], ends[i], timeline, told) for i in sorted(sampled)]
+        self.assertLess(max(p["added_bytes"] for p in points[1:]), 6 * MIB, "the kernel was sent again")
+        self.run_kedge("restore", "till", "--as", "copy")
+        self.assertEqual([self.content_of(c, "copy." + d) for d in "ab"], [contents[-1]["vda"], contents[-1]["vdb"]])
+        self.check_rollback(contents[0])
+        self.check_repository("till")
+
+    def check_rollback(self, early):
+        c = self.c
+        last = self.content_of(c, "till.b")
+        self.run_kedge("snapshot", "rollback", "till", "early")
+        safety = c.kedge(None, "snapshot", "ls", "till")["snapshots"][-1]
+        self.assertEqual(self.dump(safety)["vdb"], last)
+        self.run_kedge("backup", "run", "till")
+        self.assertEqual(self.dump(self.points("till")[-1]), early)
+        c.command(None, "vm", "start", "till")
+        owner = c.wait_for(lambda: c.runs_on("till"), 90, "the guest runs")
+        boot = c.snapshot("till", owner)[0][1]
+        found = c.wait_for(lambda: next(t for t in disks.told(c, "till", owner) if (t.boot, t.what) == (boot, "found")), 90,
+                           "the guest has read its disk")
+        self.assertEqual(found.n, max(self.lines_of(early["vdb"])))
+        c.command(None, "vm", "kill", "till")
+
+    def agent_runs(self, vm):
+        return self.c.command(None, "vm", "exec", vm, "--", "/bin/true")
+
+    def test_drills(self):
+        c = self.c
+        c.apply(1, c.with_agent(c.vm_yaml("shop", extra="networks: []\ndisks: [{name: root, size: 5MiB}]\n")))
+        c.wait_for(lambda: self.agent_runs("shop"), 120, "the guest agent responds", poll=0.3)
+        self.run_kedge("backup", "run", "shop", "--freeze")
+        c.wait_for(lambda: self.agent_runs("shop"), 60, "the guest is thawed", poll=0.3)
+        c.delete("shop")
+        c.command(None, "volume", "rm", "shop.root")
+        self.run_kedge("backup", "drill", "shop")
+        first = self.summary("shop")["drill"]
+        self.assertGreater(min(first["restore_ms"], first["boot_ms"]), 0)
+
+        c.wait_for(lambda: disks.volume(c, None, "shop.root") is None, 60, "the volume is deleted")
+        self.run_kedge("restore", "shop")
+        self.assertIn("run: true", self.run_kedge("get", "vm", "shop"))
+        c.command(None, "vm", "kill", "shop")
+        policy = "kind: backup-policy\nname: drills\ntarget: nas\nvms: [shop]\ndrill: {interval: 30d, console: %s}\n"
+        c.apply(1, policy % "never printed, timeout: 1s")
+        c.wait_for(lambda: self.summary("shop")["scheduled"], 30, "the policy applies")
+        self.assertIn("within 1 s", self.refused("backup", "drill", "shop"))
+        self.assertEqual(self.summary("shop")["drill"], first)
+
+        self.run_kedge("vm", "clone", "shop@latest", "branch")
+        c.apply(1, policy.replace("[shop]", "[branch]") % "count=1")
+        c.wait_for(lambda: self.summary("branch")["drill"], 180, "the scheduled drill has passed", poll=0.3)
+        c.command(None, "backup-policy", "rm", "drills")
+        c.wait_for(lambda: "drill-" not in json.dumps([c.kedge(None, "vm", "ls"), c.kedge(None, "volume", "ls")]), 60,
+                   "the drills have removed their VMs")
+        self.assertIn("drill passed", self.run_kedge("events", "--limit", "1000"))
+        self.check_repository("shop")
+
+
+if __name__ == "__main__":
+    harness.main()
