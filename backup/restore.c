@@ -254,6 +254,7 @@ static int write_disks(struct task *t, struct fill *fill)
 	if (rc == 0)
 		rc = operation_finish(&op);
 	operation_close(&op);
+	fill->may_have_written &= !op.result.is_untouched;
 	repository_note_damage(t, &op);
 	return rc;
 }

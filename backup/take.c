@@ -119,6 +119,7 @@ static int mark_cb(struct task *t, void *arg)
 	rc = check_vm(t, &vm);
 	if (rc < 0)
 		return rc;
+	CHECK(vm != NULL);
 	if (!c->is_begun)
 		return begin_mark(t, c, vm);
 	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, vm);

@@ -318,7 +318,7 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 void store_apply_backup_key(struct store *s, const struct command_backup_key *c, struct store_result *r)
 {
 	struct command_resource_status status = {.key = resource_key(BACKUP_TARGET_KIND, c->target)};
-	struct store_resource target;
+	struct store_resource target = {0};
 	struct buf packed = {0};
 	struct pack p = {.out = &packed};
 

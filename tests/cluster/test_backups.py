@@ -63,8 +63,9 @@ class Backups(harness.ClusterCase):
         return next(row for row in self.c.kedge(None, "backup", "ls")["backups"] if row["vm"] == vm)
 
     def restic(self, point, *args):
-        return subprocess.run(["restic", "--no-cache", "--no-lock", "-r", "%s/%s" % (self.nas, point["repository"]), *args],
-                              env={**os.environ, "RESTIC_PASSWORD": self.key}, stdout=subprocess.PIPE, check=True).stdout
+        argv = ["restic", "--no-cache", "--no-lock", "-r", "%s/%s" % (self.nas, point["repository"]), *args]
+        environment = {**os.environ, "RESTIC_PASSWORD": self.key}
+        return subprocess.run(argv, env=environment, stdout=subprocess.PIPE, check=True).stdout
 
     def dump(self, point):
         """{disk: content}, as restic reads it."""
@@ -85,19 +86,21 @@ class Backups(harness.ClusterCase):
 
 
 class StoppedVms(Backups):
+    nodes = 1
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = c = harness.NoGuests(1, name=cls.__name__)
+        cls.cluster = c = harness.NoGuests(cls.nodes, name=cls.__name__)
         cls.add_target()
         cls.image = random.Random(1).randbytes(3 * MIB) + bytes(MIB)
         with open(c.root + "/image", "wb") as f:
             f.write(cls.image)
         c.command(1, "image", "add", "noise", c.root + "/image")
 
-    def define(self, vm, extra="", second="1MiB"):
+    def define(self, vm, extra="", second="1MiB", replicas=1):
         text = ("kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n%s"
-                "disks: [{name: root, size: 4MiB, image: noise, replicas: 1}, {name: data, size: %s, replicas: 1}]\n"
-                % (vm, extra, second))
+                "disks: [{name: root, size: 4MiB, image: noise, replicas: %d}, {name: data, size: %s, replicas: %d}]\n"
+                % (vm, extra, replicas, second, replicas))
         self.c.apply(1, text)
         self.c.wait_for(lambda: not disks.volume(self.c, 1, vm + ".root")["filling"], 60, "the disk is initialized")
         return text
@@ -222,14 +225,32 @@ class Directory(StoppedVms):
         self.assertEqual(self.dump(self.points("frail")[0])["vda"], self.image)
         self.check_repository("frail")
 
+    def test_a_rollback_to_a_damaged_point_changes_nothing(self):
+        c = self.c
+        self.define("safe")
+        self.run_kedge("snapshot", "create", "safe", "old")
+        pack = self.largest_pack("safe")
+        c.command(1, "vm", "set", "safe", "disks=[]")
+        c.command(1, "volume", "export", "safe.root", "--node", "n1", "--wait")
+        subprocess.run(["qemu-io", "-f", "raw", "-c", "write -P 7 0 4M", "-c", "flush",
+                        "nbd+unix:///safe.root?socket=%s/run/nbd.sock" % c.node(1).dir], stdout=subprocess.DEVNULL,
+                       check=True)
+        c.command(1, "volume", "unexport", "safe.root")
+        c.wait_for(lambda: self.define("safe"), 30, "the disks are attached again")
+        self.flip(pack)
+        self.assertIn("the disks are unchanged", self.refused("snapshot", "rollback", "safe", "old"))
+        self.assertFalse(disks.volume(c, 1, "safe.root")["filling"])
+        self.assertEqual(self.content_of(c, "safe.root"), b"\7" * (4 * MIB))
+
     def test_an_unmounted_target_makes_backups_overdue(self):
         c = self.c
         self.define("gold", "labels: {tier: gold}\n")
         self.define("tin", "labels: {tier: tin}\n")
         hour = time.gmtime().tm_hour
-        c.apply(1, "kind: backup-policy\nname: later\ntarget: nas\nvms: [tin]\ninterval: 1s\nwindow: '%02d:00-%02d:00'\n"
-                % ((hour + 3) % 24, (hour + 22) % 24))
-        c.apply(1, "kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\ninterval: 1s\nmax-age: 4s\n")
+        c.apply(1, "kind: backup-policy\nname: later\ntarget: nas\nvms: [tin]\ninterval: 1s\n"
+                   "window: '%02d:00-%02d:00'\n" % ((hour + 3) % 24, (hour + 22) % 24))
+        c.apply(1, "kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\n"
+                   "interval: 1s\nmax-age: 4s\n")
         c.wait_for(lambda: self.summary("gold")["points"] >= 2, 60, "the policy takes points")
         self.assertIn('kedge_backup_last_point_timestamp_seconds{vm="gold",target="nas"}', self.run_kedge("metrics"))
         os.rename(self.nas, self.nas + ".away")
@@ -268,8 +289,8 @@ class Directory(StoppedVms):
         context = c.root + "/operator.kedge"
         c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context)
         self.assertIn("admin", self.refused("backup", "key", "export", "second", "--context", context))
-        self.assertIn("administrator", self.refused("snapshot", "rm", "vault", self.points("vault")[0]["id"], "--context",
-                                                    context))
+        point = self.points("vault")[0]["id"]
+        self.assertIn("administrator", self.refused("snapshot", "rm", "vault", point, "--context", context))
         with open(c.node(1).log, encoding="utf-8") as f:
             shown = f.read()
         for words in ("get backup-target", "backup-target show second", "events --limit 1000", "backup ls vault",
@@ -286,6 +307,26 @@ class Directory(StoppedVms):
                                ("kind: backup-policy\nname: x\ntarget: nas\nvms: [[a]]\n", "names"),
                                ("kind: backup-policy\nname: x\ntarget: missing\n", "not found")):
             self.assertIn(expected, self.c.apply(1, text, False).stderr)
+
+
+class NodeLoss(StoppedVms):
+    nodes = 3
+
+    def test_a_restore_continues_on_another_node(self):
+        c = self.c
+        self.define("web", replicas=3)
+        c.wait_for(lambda: all(disks.is_whole(c, 1, v) for v in ("web.root", "web.data")), 60, "they are in sync")
+        self.run_kedge("backup", "run", "web")
+        job = c.kedge(1, "restore", "web", "--as", "copy", "--detach")["id"]
+        row = c.wait_for(lambda: disks.is_whole(c, 1, "copy.data") and len(disks.in_sync(c, 1, "copy.root")) == 3
+                         and disks.volume(c, 1, "copy.root"), 60, "the volumes exist", poll=0.01)
+        lost = c.node(row["primary"]).number
+        c.kill_node(lost)
+        c.wait_for(lambda: c.command(lost % 3 + 1, "job", "show", job, "--wait", timeout=300), 120, "the job succeeds")
+        c.wait_for(lambda: disks.volume(c, None, "copy.root")["primary"] != row["primary"], 60, "the disk has moved")
+        self.assertEqual(self.content_of(c, "copy.root"), self.image)
+        self.run_kedge("backup", "run", "web")
+        self.check_repository("web")
 
 
 class ObjectStores(StoppedVms):
@@ -401,7 +442,8 @@ class WithGuests(Backups):
         """kedge-backup has no arguments, so it is found as a child of kedged."""
         agent = self.c.agent(i)
         for process in filter(None, map(processes.look_at, processes.pids())):
-            if process.argv and process.argv[0].endswith("/kedge-backup") and int(processes.stat_fields(process.pid)[1]) == agent:
+            is_backup = process.argv and process.argv[0].endswith("/kedge-backup")
+            if is_backup and int(processes.stat_fields(process.pid)[1]) == agent:
                 return process.pid
         return None
 
@@ -416,7 +458,7 @@ class WithGuests(Backups):
             _, pid = during_backup()
             processes.send(pid, signal.SIGSTOP)
             before = timeline.written()
-            c.wait_for(lambda: timeline.written() > before + 2 * CONSOLE_LAG, 60, "the guest writes while the backup hangs")
+            c.wait_for(lambda: timeline.written() > before + 2 * CONSOLE_LAG, 60, "the guest writes meanwhile")
             processes.send(pid, signal.SIGCONT)
 
         def kill_backup():
@@ -486,8 +528,8 @@ class WithGuests(Backups):
         c.command(None, "vm", "start", "till")
         owner = c.wait_for(lambda: c.runs_on("till"), 90, "the guest runs")
         boot = c.snapshot("till", owner)[0][1]
-        found = c.wait_for(lambda: next(t for t in disks.told(c, "till", owner) if (t.boot, t.what) == (boot, "found")), 90,
-                           "the guest has read its disk")
+        found = c.wait_for(lambda: next(t for t in disks.told(c, "till", owner) if (t.boot, t.what) == (boot, "found")),
+                           90, "the guest has read its disk")
         self.assertEqual(found.n, max(self.lines_of(early["vdb"])))
         c.command(None, "vm", "kill", "till")
 
