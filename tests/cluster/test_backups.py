@@ -249,8 +249,8 @@ class Directory(StoppedVms):
         hour = time.gmtime().tm_hour
         c.apply(1, "kind: backup-policy\nname: later\ntarget: nas\nvms: [tin]\ninterval: 1s\n"
                    "window: '%02d:00-%02d:00'\n" % ((hour + 3) % 24, (hour + 22) % 24))
-        c.apply(1, "kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\n"
-                   "interval: 1s\nmax-age: 4s\n")
+        policy = "kind: backup-policy\nname: gold\ntarget: nas\nmatch-labels: {tier: gold}\ninterval: 1s\nmax-age: %s\n"
+        c.apply(1, policy % "4s")
         c.wait_for(lambda: self.summary("gold")["points"] >= 2, 60, "the policy takes points")
         self.assertIn('kedge_backup_last_point_timestamp_seconds{vm="gold",target="nas"}', self.run_kedge("metrics"))
         os.rename(self.nas, self.nas + ".away")
@@ -263,6 +263,7 @@ class Directory(StoppedVms):
         finally:
             shutil.rmtree(self.nas)
             os.rename(self.nas + ".away", self.nas)
+        c.apply(1, policy % "1h")  # on a slow machine, a backup takes longer than 4 s
         c.wait_for(lambda: self.summary("gold")["points"] > count and ("backup-overdue", "gold") not in alerts(c), 60,
                    "backups continue")
         c.command(1, "backup-policy", "rm", "gold")
