@@ -31,6 +31,10 @@ def target_yaml(name, path, extra=""):
     return "---\nkind: backup-target\nname: %s\ntype: directory\npath: %s\n%s" % (name, path, extra)
 
 
+def wait_ready(c):
+    c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, 30, "the new cluster has its disks and its level")
+
+
 def alerts(c, i=1):
     return {(a["code"], a["object"]) for a in c.status(i)["alerts"]}
 
@@ -43,7 +47,7 @@ class Backups(harness.ClusterCase):
         c = cls.cluster
         cls.nas = c.root + "/nas"
         os.mkdir(cls.nas)
-        c.wait_for(c.has_room, 30, "all nodes have reported their disks")
+        wait_ready(c)
         c.apply(1, target_yaml("nas", cls.nas))
         cls.key = c.command(1, "backup", "key", "export", "nas").stdout.strip()
 
@@ -181,7 +185,7 @@ class Directory(StoppedVms):
         for vm in ("shop", "large"):
             self.run_kedge("backup", "run", vm)
         with harness.NoGuests(1, name="empty", own_disks=True) as new:
-            new.wait_for(new.has_room, 30, "the node has reported its disk")
+            wait_ready(new)
             new.apply(1, target_yaml("old", self.nas, "key: %s\n" % ("wrong" * 8)))
             self.assertIn("wrong key", self.refused("restore", "shop", cluster=new))
             new.apply(1, target_yaml("old", self.nas, "key: '%s'\n" % self.key))
@@ -350,7 +354,7 @@ class ObjectStores(StoppedVms):
         self.run_kedge("backup", "verify", name)
         key = self.run_kedge("backup", "key", "export", name).strip()
         with harness.NoGuests(1, name="empty") as new:
-            new.wait_for(new.has_room, 30, "the node has reported its disk")
+            wait_ready(new)
             new.apply(1, secret % server.location["secret"] + target + "key: '%s'\n" % key)
             new.command(1, "restore", name, timeout=300)
             self.assertEqual(self.content_of(new, name + ".root"), self.image)
