@@ -7,7 +7,7 @@
  *	  \----------\------------\---> RELEASED
  *
  * Everything is [loop]. Only view_break(), views_step_down() and views_give_way() may be called from inside the core.
-*/
+ */
 #ifndef KEDGE_VOLUME_VIEW_H
 #define KEDGE_VOLUME_VIEW_H
 
