@@ -475,15 +475,20 @@ void engine_link_listen(struct engine_link *l, const struct engine_link_listener
 	l->listener = listener ? *listener : (struct engine_link_listener){0};
 }
 
+int engine_link_may_view(const struct engine_link *l)
+{
+	if (!l->channel || !l->channel->has_told || l->channel->queue.first) /* a view must not overtake a row */
+		return -EAGAIN;
+	return l->channel->has_views ? 0 : -ENOTSUP;
+}
+
 int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd)
 {
 	struct buf b = {0};
-	int rc;
+	int rc = engine_link_may_view(l);
 
-	if (!l->channel || !l->channel->has_told || l->channel->queue.first) /* it must not overtake a row */
-		return -EAGAIN;
-	if (!l->channel->has_views)
-		return -ENOTSUP;
+	if (rc < 0)
+		return rc;
 	message_encode(&engine_view_type, view, &b);
 	rc = fdpass_send(l->channel->fd, b.data, b.len, fd);
 	buf_free(&b);

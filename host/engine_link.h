@@ -73,7 +73,9 @@ bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins
 
 /* @listener is copied; NULL: none. */
 void engine_link_listen(struct engine_link *l, const struct engine_link_listener *listener);
-/* Request a view on @fd, which stays the caller's. -ENOTSUP: the engine is too old. -EAGAIN: it is absent or busy. */
+/* -ENOTSUP: the engine is too old for views. -EAGAIN: it is absent or busy. */
+int engine_link_may_view(const struct engine_link *l);
+/* Request a view on @fd, which stays the caller's. The errors are the same. */
 int engine_link_view(struct engine_link *l, const struct engine_view *view, int fd) KEDGE_MUST_CHECK;
 
 /* What came of engine_propose @seq: 0, or a negative errno of proto/engine.h. */

@@ -31,7 +31,8 @@ enum fsfreeze_phase {
 /* Take over the notes of an earlier kedged. Blocks. */
 void fsfreezes_recover(struct fsfreezes *all);
 void fsfreezes_step(struct fsfreezes *all, usec_t now);
-/* Send a last thaw where it is due, without waiting for it. All handles must have been put. */
+/* Queue a last thaw where one is due. It may not be sent any more, so the note stays. All handles must have been put.
+ */
 void fsfreezes_close(struct fsfreezes *all);
 
 /* NULL: @vm has no process on this node. */

@@ -135,7 +135,8 @@ static int request_view(const struct marks *m, struct mark *k, size_t reader, si
 				   .reader = (uint32_t)reader,
 				   .chunk_bytes = base->chunk_bytes ? base->chunk_bytes : CHUNK_MIN,
 				   .base = parse_token(k->result.disks[disk].id, base->token),
-				   .idle_us = READER_IDLE};
+				   .idle_us = READER_IDLE,
+				   .is_frozen = k->freeze && fsfreeze_phase(k->freeze) == FSFREEZE_FROZEN};
 	int pair[2], rc;
 
 	memcpy(view.id, k->result.disks[disk].id, sizeof view.id);
@@ -212,7 +213,7 @@ static void start(struct marks *m, struct mark *k, usec_t now)
 		return;
 	k->step = FREEZING;
 	k->deadline = now + FREEZE_WITHIN;
-	if (k->request.freeze)
+	if (k->request.freeze && engine_link_may_view(m->config.engine) == 0)
 		k->freeze = fsfreeze_begin(&m->freezes, k->request.vm);
 }
 

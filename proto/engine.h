@@ -241,6 +241,7 @@ struct engine_view {
 	uint32_t chunk_bytes;
 	struct engine_base base;
 	uint64_t idle_us; /* it breaks if its reader sends no request for so long; 0: never */
+	bool is_frozen;   /* the guest waits for the answer, so the engine gives up sooner */
 };
 
 struct engine_viewed {

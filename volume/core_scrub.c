@@ -89,6 +89,13 @@ static void repair_self(struct volume_core *c, struct op *op, const struct copie
 	peer_send(c, from, &f);
 }
 
+/* B7: a joiner gets the new stamp too, once the data here is right. */
+static void update_joiner(struct volume_core *c, const struct op *op)
+{
+	if (c->join == JOIN_COPYING)
+		peer_need(c, &c->peers[c->joiner], op->offset / VOLUME_BLOCK_BYTES);
+}
+
 static void repair_peers(struct volume_core *c, const struct op *op, const struct copies *s, uint8_t right)
 {
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
@@ -96,6 +103,7 @@ static void repair_peers(struct volume_core *c, const struct op *op, const struc
 			continue;
 		report(c, op, VOLUME_WRONG, c->peers[i].node, !is_readable(s, i));
 		peer_need(c, &c->peers[i], op->offset / VOLUME_BLOCK_BYTES);
+		update_joiner(c, op);
 	}
 }
 
@@ -154,6 +162,7 @@ void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 
 void scrub_repaired(struct volume_core *c)
 {
+	update_joiner(c, c->scrub.op);
 	op_over(c, c->scrub.op);
 }
 

@@ -120,6 +120,7 @@ static void timer_cb(uv_timer_t *timer)
 	g->store->turn(g, now);
 	links_turn(g->links);
 	views_turn(g, now);
+	room_turn(g);
 	forget_erased(g);
 	if (now >= g->next_trim) {
 		pages_trim();

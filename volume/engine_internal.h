@@ -74,12 +74,12 @@ struct vol_views {
 	struct view *first;
 	uint64_t held_by; /* B1: the mark that holds back all writes; 0: none */
 	struct held_write *held;
+	bool has_copied; /* a block, since the last turn */
 };
 
 struct engine_views {
 	struct mark *marks;
 	struct view *all;
-	uint64_t lent; /* bytes that guests were allowed in place of scratch space that is being freed */
 };
 
 struct bulk_handover;
@@ -166,12 +166,13 @@ struct engine {
 	struct spin spin;
 	struct vol *vols;
 	struct engine_views views;
-	usec_t next_trim;      /* of the memory that nobody needs now */
-	usec_t room_looked;    /* when there were */
-	uint64_t room_out;     /* of writes that are under way */
-	uint64_t room_left;    /* so many bytes for volumes, but for what was written since */
-	bool looks_for_losses; /* the engine before did not end well */
-	bool knows_closed;     /* the list of the engine before was read */
+	usec_t next_trim;             /* of the memory that nobody needs now */
+	usec_t room_looked;           /* when there were */
+	struct refusal *room_waiting; /* writes that wait until scratch files are closed */
+	uint64_t room_out;            /* of writes that are under way */
+	uint64_t room_left;           /* so many bytes for volumes, but for what was written since */
+	bool looks_for_losses;        /* the engine before did not end well */
+	bool knows_closed;            /* the list of the engine before was read */
 	struct closed *closed_list;
 	size_t n_closed;
 	bool closing;
@@ -264,6 +265,7 @@ void loss_say(struct vol *v, const struct volume_io *io, int rc); /* @io failed:
 
 /* engine_room.c: is there room for @io? Else done(v, io, -ENOSPC) follows */
 bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, struct volume_io *io, int rc));
+void room_turn(struct engine *g);
 /* It ended, refused or not. */
 void room_io_done(struct vol *v, const struct volume_io *io);
 

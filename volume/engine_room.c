@@ -13,6 +13,7 @@
 
 struct refusal {
 	struct job job;
+	struct refusal *next; /* in room_waiting */
 	struct vol *v;
 	struct volume_io *io;
 	void (*done)(void *ctx, struct volume_io *io, int rc);
@@ -81,10 +82,36 @@ bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, s
 		g->room_left -= io->length;
 		return false;
 	}
-	if (is_there(volume_replica_data(v->replica), io) || views_give_way(g, io->length))
+	if (is_there(volume_replica_data(v->replica), io))
 		return false;
 	r = xcalloc(1, sizeof *r);
 	*r = (struct refusal){.job = {.run = refuse_run, .done = refuse_done}, .v = v, .io = io, .done = done};
-	job_begin(g, &r->job);
+	if (views_give_way(g)) {
+		r->next = g->room_waiting;
+		g->room_waiting = r;
+	} else {
+		job_begin(g, &r->job);
+	}
 	return true;
+}
+
+/* B5: the scratch space is free now, so these writes are judged again. */
+void room_turn(struct engine *g)
+{
+	struct refusal *r = g->room_waiting;
+
+	if (!r || views_give_way(g))
+		return;
+	g->room_waiting = NULL;
+	for (const struct refusal *each = r; each; each = each->next)
+		room_io_done(each->v, each->io);
+	while (r) {
+		struct refusal *next = r->next;
+
+		if (!room_refuses(r->v, r->io, r->done))
+			disk_io_begin(g->disk, volume_replica_data(r->v->replica), r->v->is_direct, r->io, r->done,
+				      r->v);
+		free(r);
+		r = next;
+	}
 }

@@ -6,11 +6,13 @@
 
 /* One second. Counted in turns of the engine, so that a stall of the whole process breaks no view. */
 #define WAIT_TURNS 50
+/* Discards can cover gigabytes. They may wait longer, as long as blocks are being copied. */
+#define DISCARD_TURNS (10 * WAIT_TURNS)
 
 struct held_write {
 	struct held_write *next;
 	struct nbd_request *r;
-	unsigned turns;
+	unsigned turns, excused;
 };
 
 /* @gives_up: break the views that are not ready. */
@@ -22,7 +24,7 @@ static bool may_begin(struct vol *v, const struct volume_request *req, bool give
 		return false;
 	for (struct view *w = v->views.first, *next; w; w = next) {
 		next = w->next_of_vol;
-		if (view_preserve(w, req->offset, req->length))
+		if (view_preserve(w, req))
 			continue;
 		if (gives_up)
 			view_break(w, "the disk is too slow to preserve the blocks that the guest overwrites");
@@ -77,7 +79,14 @@ void gate_drop_client(struct vol *v, uint64_t client)
 
 void gate_turn(struct vol *v)
 {
-	for (struct held_write *held = v->views.held; held && !v->views.held_by; held = held->next)
-		held->turns++;
+	for (struct held_write *held = v->views.held; held; held = held->next) {
+		if (v->views.held_by)
+			held->turns = 0;
+		else if (held->r->req.kind != VOLUME_WRITE && v->views.has_copied && held->excused < DISCARD_TURNS)
+			held->excused++;
+		else
+			held->turns++;
+	}
+	v->views.has_copied = false;
 	gate_open(v);
 }

@@ -8,10 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#define HOLD_FIRST (250 * USEC_PER_MS) /* doubles with each attempt, for disks on which writes take longer anyway */
-#define HOLD_MAX   (2 * USEC_PER_SEC)
-#define HOLD_PAUSE USEC_PER_SEC
-#define VIEWS_MAX  256 /* of an engine */
+#define HOLD_FIRST    (250 * USEC_PER_MS) /* doubles with each attempt, for disks on which writes take longer anyway */
+#define HOLD_MAX      (2 * USEC_PER_SEC)
+#define HOLD_PAUSE    USEC_PER_SEC
+#define FROZEN_WITHIN (2 * USEC_PER_SEC)
+#define VIEWS_MAX     256 /* of an engine */
 
 struct mark {
 	struct mark *next;
@@ -20,7 +21,8 @@ struct mark {
 	usec_t deadline;
 	usec_t held_since; /* 0: writes are not held */
 	usec_t hold_for, next_hold;
-	size_t n; /* requests that have come */
+	usec_t held; /* in all attempts */
+	size_t n;    /* requests that have come */
 	struct engine_view requests[ENGINE_MARK_VIEWS_MAX];
 	int fds[ENGINE_MARK_VIEWS_MAX];
 };
@@ -57,6 +59,7 @@ static void stop_holding(struct mark *m, usec_t now)
 {
 	if (m->held_since == 0)
 		return;
+	m->held += now - m->held_since;
 	m->held_since = 0;
 	m->next_hold = now + HOLD_PAUSE;
 	m->hold_for = 2 * m->hold_for < HOLD_MAX ? 2 * m->hold_for : HOLD_MAX;
@@ -83,8 +86,8 @@ static void closed_cb(uv_handle_t *handle)
 static void finish(struct mark *m, struct engine_marked *answer, usec_t now)
 {
 	answer->mark = m->requests[0].mark;
-	answer->held_us = m->held_since ? now - m->held_since : 0;
 	stop_holding(m, now);
+	answer->held_us = m->held;
 	sock_send_all(m->g->sock, &engine_marked_type, answer);
 	uv_close((uv_handle_t *)&m->timer, closed_cb);
 }
@@ -194,13 +197,13 @@ static bool is_valid(const struct engine_view *r)
 	       r->chunk_bytes >= VOLUME_BLOCK_BYTES && VOLUME_EXTENT_BYTES % r->chunk_bytes == 0;
 }
 
-static struct mark *mark_new(struct engine *g)
+static struct mark *mark_new(struct engine *g, usec_t within)
 {
 	struct mark *m = xcalloc(1, sizeof *m);
 
 	m->next = g->views.marks;
 	m->g = g;
-	m->deadline = clock_boottime() + ENGINE_MARK_WITHIN;
+	m->deadline = clock_boottime() + within;
 	m->hold_for = HOLD_FIRST;
 	CHECK(uv_timer_init(g->loop, &m->timer) == 0);
 	m->timer.data = m;
@@ -223,7 +226,7 @@ bool mark_request(struct engine *g, const uint8_t *p, size_t n, int fd)
 		return is_well_formed;
 	}
 	if (!m)
-		m = mark_new(g);
+		m = mark_new(g, request.is_frozen ? FROZEN_WITHIN : ENGINE_MARK_WITHIN);
 	m->requests[m->n] = request;
 	m->fds[m->n++] = fd;
 	return true;

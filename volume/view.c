@@ -117,7 +117,6 @@ static void scratch_closed_cb(void *ctx)
 	struct view *w = ctx;
 
 	w->store.n_slots = 0;
-	w->g->views.lent = 0;
 	view_put(w);
 }
 
@@ -168,19 +167,16 @@ void views_step_down(struct vol *v)
 		view_break(v->views.first, "this node is no longer its primary");
 }
 
-bool views_give_way(struct engine *g, uint64_t bytes)
+bool views_give_way(struct engine *g)
 {
-	uint64_t freed = 0;
+	bool any = false;
 
-	for (struct view *w = g->views.all; w; w = w->next) {
-		freed += (uint64_t)w->store.n_slots * VOLUME_BLOCK_BYTES;
-		if (w->store.n_slots > 0)
+	for (struct view *w = g->views.all; w; w = w->next)
+		if (w->store.n_slots > 0) {
 			view_break(w, "guests need the disk space of its scratch file; free space on this node");
-	}
-	if (freed < g->views.lent + bytes)
-		return false;
-	g->views.lent += bytes;
-	return true;
+			any = true;
+		}
+	return any;
 }
 
 /* A reader may be busy with another disk for hours. */

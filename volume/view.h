@@ -66,15 +66,15 @@ void view_set(struct view *w, uint64_t block, enum view_block state);
 void view_read_data(struct view *w, struct volume_io *io, disk_io_done done);
 void view_read_ended(struct vol *v);
 void views_step_down(struct vol *v);
-/* B5: a write of @bytes would be refused. True: enough scratch space is being freed for it. */
-bool views_give_way(struct engine *g, uint64_t bytes);
+/* B5: break the views that have scratch space. True: some of it is not free yet. */
+bool views_give_way(struct engine *g);
 void views_turn(struct engine *g, usec_t now);
 /* Members for the volume's status object, if it has views. */
 void views_json(const struct vol *v, struct buf *ret);
 
 /* view_copy.c */
-/* B4: true if the range may be changed. Otherwise its blocks are being copied, and gate_open() follows. */
-bool view_preserve(struct view *w, uint64_t offset, uint64_t length);
+/* B4: true if @req may change its range. Otherwise its blocks are being copied, and gate_open() follows. */
+bool view_preserve(struct view *w, const struct volume_request *req);
 uint64_t view_scratch_offset(const struct view *w, uint64_t block);
 void view_release(struct view *w, uint64_t block);
 

@@ -115,13 +115,15 @@ static void read_cb(void *ctx, struct volume_io *io, int rc)
 {
 	struct copy *c = CONTAINER_OF(io, struct copy, s.io);
 	struct view *w = c->w;
+	struct vol *v = ctx;
 
-	view_read_ended(ctx);
+	view_read_ended(v);
+	v->views.has_copied = true;
 	if (rc < 0)
 		view_break(w, "cannot read it: %s; run kedge volume verify", strerror(-rc));
 	if (!w->v || view_state(w, c->block) != VIEW_COPYING || !store(c))
 		copy_free(c);
-	gate_open(ctx);
+	gate_open(v);
 }
 
 static void copy_block(struct view *w, uint64_t block)
@@ -145,17 +147,19 @@ static void copy_block(struct view *w, uint64_t block)
 	view_read_data(w, &c->s.io, read_cb);
 }
 
-bool view_preserve(struct view *w, uint64_t offset, uint64_t length)
+bool view_preserve(struct view *w, const struct volume_request *req)
 {
-	uint64_t end = volume_blocks(offset + length < w->size ? offset + length : w->size);
+	uint64_t end = volume_blocks(req->offset + req->length < w->size ? req->offset + req->length : w->size);
+	unsigned copies_max =
+		req->kind == VOLUME_WRITE ? COPIES_MAX : COPIES_MAX / 2; /* discards leave room for writes */
 	bool is_preserved = true;
 
-	for (uint64_t block = offset / VOLUME_BLOCK_BYTES; block < end; block++) {
+	for (uint64_t block = req->offset / VOLUME_BLOCK_BYTES; block < end; block++) {
 		enum view_block state = view_state(w, block);
 
 		if (state != VIEW_LIVE && state != VIEW_COPYING)
 			continue;
-		if (w->store.copies >= COPIES_MAX)
+		if (w->store.copies >= copies_max)
 			return false;
 		if (state == VIEW_LIVE)
 			copy_block(w, block);

@@ -208,8 +208,12 @@ static void answer_survey(struct survey *s)
 static void holes_found(struct job *j)
 {
 	struct survey *s = CONTAINER_OF(j, struct survey, job);
+	struct view *w = s->r->volume;
 
 	s->v->jobs--;
+	for (uint64_t i = 0; w->v && i < s->n; i++) /* they need no copy when the guest discards them again */
+		if (s->is_hole[i] && view_state(w, s->first + i) == VIEW_LIVE)
+			view_set(w, s->first + i, VIEW_ZERO);
 	answer_survey(s);
 }
 

@@ -144,6 +144,15 @@ class OneReplica(Case):
         mark.close()
         wait_for(lambda: "views" not in self.status(), 30, "the view has ended")
 
+    def test_a_discard_of_the_whole_disk(self):
+        self.write(0, 24 * MIB)
+        self.trim(4 * MIB, 4 * MIB)
+        view, expected = self.view(), bytes(self.content)
+        self.assertEqual(view.blocks(ZEROES)[:64], list(range(64, 128)))
+        self.trim(0, self.size)
+        self.assertEqual(self.status()["scratch_bytes"], 20 * MIB)
+        self.assert_point(view, expected)
+
     def test_growth(self):
         self.write(self.size - SECTOR, SECTOR)
         before, at_before = self.view(), bytes(self.content)
