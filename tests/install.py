@@ -14,6 +14,7 @@ import shutil
 import signal
 import sys
 
+from install_backup import back_up
 from install_jobs import download
 from install_power import reboot_all, shut_down_site, watchdog_unit
 from install_web import serve_web
@@ -263,10 +264,10 @@ def libvirtd(lab: Lab, *_: str) -> None:
     wait_for(m.qemu, 40, "it runs anew")
 
 
-SHORT = (form, download, serve_web, start_guest, restart_all, upgrade_all, reboot_all, switch_off, pull_plug,
-         shut_down_site)
-ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, restart, upgrade, reboot_all,
-       switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
+SHORT = (form, download, serve_web, start_guest, back_up, restart_all, upgrade_all, reboot_all, switch_off,
+         pull_plug, shut_down_site)
+ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, back_up, restart, upgrade,
+       reboot_all, switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 
 
 def main() -> int:

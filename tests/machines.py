@@ -138,7 +138,7 @@ class Machine:
                 ["sh", "-c", "echo $$ >\"$0/cgroup.procs\" && exec \"$@\"", self.cgroup, "nsenter",
                  "--net=/run/netns/" + self.lab.netns, "systemd-nspawn", "-q", "--register=no", "--keep-unit", "--boot",
                  "--link-journal=no", "--resolv-conf=off", "-M", self.lab.netns + self.name, "-D", self.root,
-                 "--network-bridge=br0", "--capability=all"],
+                 "--network-bridge=br0", "--capability=all", "--bind=%s/backups:/var/backups/kedge" % self.lab.dir],
                 stdin=subprocess.DEVNULL, stdout=console, stderr=console, start_new_session=True,
                 env={**os.environ, "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"})
         self.leader = None
@@ -207,6 +207,7 @@ class Lab:
     def __init__(self, tree):
         self.tree, self.netns = tree, "kt%d" % os.getpid()
         self.dir = tempfile.mkdtemp(prefix="kt-install-", dir="/var/tmp")
+        os.mkdir(self.dir + "/backups", 0o700)
         self.cgroup = run("findmnt", "-nt", "cgroup2", "-o", "TARGET").splitlines()[0]
         with open(self.cgroup + "/cgroup.subtree_control", encoding="utf-8") as f:
             self.lends_controller = CONTROLLER not in f.read().split()

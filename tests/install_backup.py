@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A step of install.py: backup and restore under the packaged systemd unit, to a directory that all nodes share."""
+from machines import Lab, is_well, wait_for
+
+TARGET = "{kind: backup-target, name: nas, type: directory, path: /var/backups/kedge}"
+
+
+def back_up(lab: Lab, *_: str) -> None:
+    n1, n2 = lab.machines[1], lab.machines[2]
+    n1.sh(f"echo '{TARGET}' | kedge apply -f - && kedge backup key export nas >nas.key")
+    n1.sh("kedge backup run demo && kedge backup verify demo")
+    n2.sh("kedge restore demo --as copy")
+    assert "copy.root" in n2.sh("kedge volume ls")
+    n2.sh("kedge vm rm copy && kedge volume rm copy.root && kedge delete backup-target nas")
+    wait_for(lambda: is_well(n1), 60, "all is well")
