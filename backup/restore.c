@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Restores and rollbacks (B15). An attempt learns from the replicated state what is left to do: first the disks are
- * created or locked, then each primary fills its own. */
+ * Restores and rollbacks (docs/internals/backups.md). An attempt learns from the replicated state what is left to do:
+ * first the disks are created or locked, then each primary fills its own. */
 #include "backup/internal.h"
 
 #include <errno.h>

@@ -104,7 +104,7 @@ struct command_backup_handoff {
 	uint32_t attempt;
 };
 
-/* B15: the VM's disks are unusable until @job has filled them. For a rollback, the VM must be stopped at generation
+/* The VM's disks are unusable until @job has filled them. For a rollback, the VM must be stopped at generation
  * @gen. Otherwise it was defined earlier in the same entry, and takes the identity that is given here, if any. */
 struct command_restore_begin {
 	char job[NAME_BYTES_MAX];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Volumes that are filled from a backup (B15), and the removal of what an unsuccessful restore has created. */
+ * Volumes that are filled from a backup, and the removal of what an unsuccessful restore has created. */
 #include "store/internal.h"
 
 #include <string.h>
