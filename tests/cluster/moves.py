@@ -7,6 +7,7 @@ import ctypes
 import json
 import os
 import pathlib
+import re
 import socket
 import subprocess
 import threading
@@ -19,6 +20,8 @@ import processes
 CLIENT, ADDRESS, MAC = "10.77.0.254", "10.77.0.50", "52:54:00:77:00:50"
 ECHO_PORT = 7
 CLONE_NEWNET = 0x40000000
+# Refusals after a stall of one second, an election or a restart, until the nodes have reported to the leader.
+TRANSIENT = re.compile(r"cannot move VM .*(it is (starting|waiting);|is down|cannot run VMs)")
 
 # Runs before the demo guest's init.
 ECHO = """#!/bin/busybox sh
@@ -101,6 +104,17 @@ def start(cluster, i, *args):
                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
+def request(cluster, i, vm, *args, expected=None):
+    """`kedge vm move` on node @i. Repeats it after a transient refusal, unless that contains @expected."""
+    def attempt():
+        done = cluster.command(i, "vm", "move", vm, *args, check=False, timeout=600)
+        if TRANSIENT.search(done.stderr) and not (expected and expected in done.stderr):
+            raise harness.KedgeError(done.args, done)
+        return done
+
+    return cluster.wait_for(attempt, 60, "the leader has current reports of the nodes")
+
+
 @contextlib.contextmanager
 def filtered(cluster, i, *rules):
     """Applies nftables @rules to everything that node @i sends and receives."""
@@ -177,10 +191,10 @@ class Guest:
     def replicas(self):
         return {self.c.node(name).number for name in disks.in_sync(self.c, self.c.leader(), self.volume)}
 
-    def command(self, *args):
+    def command(self, *args, expected=None):
         """`kedge vm move` on the guest's node; returns the CompletedProcess, also of a failure."""
         self.mark_consoles()
-        return self.c.command(self.node, "vm", "move", self.name, *args, check=False, timeout=600)
+        return request(self.c, self.node, self.name, *args, expected=expected)
 
     def move(self, to, *args):
         """Moves the guest, checks that it noticed nothing, and returns the `migration` object."""

@@ -102,12 +102,14 @@ class Migration(harness.ClusterCase):
     def test_drained_and_down_targets_are_refused(self):
         c, to = self.c, "n%d" % self.third
         c.command(self.third, "node", "drain")
+        c.wait_for(lambda: c.kedge(self.source, "node", "show", to)["node"]["state"] == "draining", 30,
+                   "the leader knows of the drain")
         self.assert_refused(self.guest.command("--to", to), CONFLICT, to + ".*drain")
         c.command(self.third, "node", "undrain")
         c.kill_node(self.third)
         self.addCleanup(c.start, self.third)
         c.wait_for(lambda: c.status(self.source)["nodes"][self.third - 1]["state"] == "down", 30, "the node is down")
-        self.assert_refused(self.guest.command("--to", to), CONFLICT, to + ".*(down|not up)")
+        self.assert_refused(self.guest.command("--to", to, expected=to + " is down"), CONFLICT, to + ".*(down|not up)")
         self.guest.check_undisturbed(self.source)
 
     def test_full_target_is_refused(self):
@@ -203,7 +205,8 @@ class Migration(harness.ClusterCase):
         c.wait_for(lambda: has_nics(source, "eth0 eth1"), 60, "the guest has the second NIC")
         boot, target = c.console("full", source)[-1].boot, source % 3 + 1
 
-        c.command(1, "vm", "move", "full", "--to", "n%d" % target, timeout=600)
+        done = moves.request(c, 1, "full", "--to", "n%d" % target)
+        self.assertEqual(done.returncode, 0, done.stderr)
         c.wait_for(lambda: disks.last_written(c, "full", target), 60, "the guest writes on the target")
         c.wait_for(lambda: is_reachable(address), 60, "all nodes reach the guest")
         self.assertEqual(disks.volume(c, 1, "full.data")["primary"], "n%d" % target)
