@@ -136,8 +136,17 @@ class Interruptions(Site):
 
         return self.c.wait_for(running, 90, "the VM runs")
 
+    def wait_drains_ended(self):
+        """The record of a drain outlasts it by 5 s. Until then, a new leader takes the node's crash for a shutdown."""
+        def have_ended():
+            texts = [e["text"] for e in self.c.events() if e["kind"] == "alert"]
+            return sum(text.endswith("is drained and accepts no VMs") for text in texts) == texts.count("drain ended")
+
+        self.c.wait_for(have_ended, 60, "no drain is on record")
+
     def test_deadline_and_resume(self):
         c = self.c
+        self.wait_drains_ended()
         generation = self.wait_running()
         c.command(2, "site", "shutdown", "--yes", "--keep-on", "--no-wait")
         done = c.command(1, "site", "shutdown", "--yes", "--keep-on", "--deadline", "1s", timeout=120)
@@ -168,10 +177,10 @@ class Interruptions(Site):
     def test_power_cut_half_way_and_a_dead_node(self):
         c = self.c
         generation = self.wait_running()
-        qemu = c.qemus("deaf")[0]
+        qemu, first = c.qemus("deaf")[0], c.events()[-1]["id"]
         c.command(1, "site", "shutdown", "--yes", "--no-wait")
-        c.wait_for(lambda: any("stopping the VMs" in e["text"] for e in
-                               c.kedge(3, "events", "--stale", "--limit", "3")["events"]), 60, "n3 knows of it")
+        c.wait_for(lambda: any(e["id"] > first and "stopping the VMs" in e["text"] for e in
+                               c.kedge(3, "events", "--stale", "--limit", "1000")["events"]), 60, "n3 knows of it")
         self.assertEqual([q.pid for q in c.qemus("deaf")], [qemu.pid])
         c.cut(1, 2)
         c.wait_for(lambda: 3 in c.off, 90, "n3 powers off without a quorum")
