@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """kedge-backup on a directory: points, restores, retention, damage, and stock restic on the same repository."""
+import fcntl
 import json
 import os
 import random
@@ -8,6 +9,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import termios
 
 import nbd
 
@@ -23,6 +25,10 @@ def flip(path, offset):
 
 def data_pack(repository):
     return max(repository.files("data"), key=os.path.getsize)
+
+
+def is_drained(pipe):
+    return fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)) == bytes(4)
 
 
 class Backups(Case):
@@ -422,10 +428,12 @@ class StockRestic(Case):
         r, disk = self.repository, self.disk()
         r.backup({"vda": disk})
         with subprocess.Popen(r.restic_argv("backup", "--quiet", "--stdin"), stdin=subprocess.PIPE) as restic:
-            wait_for(lambda: [path for path in r.files("locks") if "-tmp-" not in path], "restic locks")
+            # restic looks for other locks again after it has written its own. It reads its input only after that.
+            restic.stdin.write(b"not Kedge's")
+            restic.stdin.flush()
+            wait_for(lambda: is_drained(restic.stdin) or restic.poll() is not None, "restic has its lock")
             self.assertIn("locked by restic", r.run("collect", "locked").error)
             r.backup({"vda": disk})
-            restic.stdin.write(b"not Kedge's")
         subprocess.run(["chown", "-R", "65534", r.directory], check=True)
         self.assertEqual(r.run("collect", last=1).forgotten, 1)
         self.assertEqual(r.restic("dump", "--path", "/stdin", "latest", "stdin"), b"not Kedge's")
