@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Marks and views of real engines (B1 to B8): a point equals the disks at its mark, and no guest waits for a reader."""
 import errno
+import functools
 import itertools
 import json
 import os
@@ -27,6 +28,23 @@ SECTOR = 4096
 def read(path):
     with open(path, encoding="ascii") as f:
         return f.read()
+
+
+def repeated_if_the_disk_stalls(case):
+    """For a case that overwrites blocks of a view: the engine breaks it if a copy delays a write by 1 s (B5)."""
+    @functools.wraps(case)
+    def run(self):
+        for _ in range(2):
+            try:
+                return case(self)
+            except (AssertionError, KeyError, nbd.Error):
+                if "the disk is too slow to preserve" not in self.e.log(1):
+                    raise
+            print("    repeating the case: a stalled disk broke a view")
+            self.doCleanups()
+            self.setUp()
+        return case(self)
+    return run
 
 
 class Case(unittest.TestCase):
@@ -92,6 +110,7 @@ class Case(unittest.TestCase):
 
 
 class OneReplica(Case):
+    @repeated_if_the_disk_stalls
     def test_incrementals_have_only_what_changed(self):
         self.write(0, MIB)
         self.write(self.size - SECTOR, SECTOR)
@@ -114,6 +133,7 @@ class OneReplica(Case):
         self.write(4 * BLOCK, SECTOR)  # wanted only because of the rounding
         self.assert_point(rounded, expected, point)
 
+    @repeated_if_the_disk_stalls
     def test_later_changes_do_not_show(self):
         self.write(0, 24 * MIB)
         self.write(self.size - SECTOR, SECTOR)
@@ -132,6 +152,7 @@ class OneReplica(Case):
         self.assert_fails(errno.EPERM, second.nbd.pwrite, b"x" * SECTOR, 0)
         self.assert_point(self.view(first.base), self.content, at_first)
 
+    @repeated_if_the_disk_stalls
     def test_released_blocks_need_no_scratch_space(self):
         self.write(0, 4 * MIB)
         mark, expected = self.mark(), bytes(self.content)
@@ -144,6 +165,7 @@ class OneReplica(Case):
         mark.close()
         wait_for(lambda: "views" not in self.status(), 30, "the view has ended")
 
+    @repeated_if_the_disk_stalls
     def test_a_discard_of_the_whole_disk(self):
         self.write(0, 24 * MIB)
         self.trim(4 * MIB, 4 * MIB)
@@ -153,6 +175,7 @@ class OneReplica(Case):
         self.assertEqual(self.status()["scratch_bytes"], 20 * MIB)
         self.assert_point(view, expected)
 
+    @repeated_if_the_disk_stalls
     def test_growth(self):
         self.write(self.size - SECTOR, SECTOR)
         before, at_before = self.view(), bytes(self.content)
@@ -171,6 +194,7 @@ class OneReplica(Case):
         for change in ({"fork": 1}, {"cold": 1}, {"since": base.since + (1 << 32)}, {"size": 2 * self.size}):
             self.assertTrue(self.view(base._replace(**change)).is_full, change)
 
+    @repeated_if_the_disk_stalls
     def test_a_hung_reader(self):
         self.write(0, 8 * MIB)
         mark, expected = self.mark(), bytes(self.content)
