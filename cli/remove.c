@@ -120,7 +120,7 @@ static int confirm(const struct args *args, const struct msgpack_object *running
 
 struct progress {
 	char text[ANSWER_BYTES_MAX];
-	usec_t reported_at, up_at;
+	usec_t reported_at, up_at, refused_at;
 };
 
 static void report(const struct args *args, const struct msgpack_object *removal, struct progress *p)
@@ -158,6 +158,16 @@ static int remove_emptied(const struct args *args, struct err *e)
 	return rc == PROTO_E_CONFLICT ? 0 : rc;
 }
 
+/* A drain is also refused while the only possible target of a VM misses a lease renewal. */
+static int drain(const struct args *args, struct progress *p, struct err *e)
+{
+	if (run_aside(command_node_drain, args, e) == 0)
+		return 0;
+	if (p->refused_at == 0)
+		p->refused_at = clock_boottime();
+	return e->code == PROTO_E_CONFLICT && clock_boottime() < p->refused_at + DOWN_AFTER ? 0 : e->code;
+}
+
 /* Returns as remove_emptied(). */
 static int advance(const struct args *args, const struct msgpack_object *removal, struct progress *p, struct err *e)
 {
@@ -178,7 +188,7 @@ static int advance(const struct args *args, const struct msgpack_object *removal
 	report(args, removal, p);
 	(void)text_of(removal, "step", text, sizeof text);
 	if (strcmp(text, "drain") == 0)
-		return run_aside(command_node_drain, args, e) == 0 ? 0 : e->code;
+		return drain(args, p, e);
 	return strcmp(text, "remove") == 0 ? remove_emptied(args, e) : 0;
 }
 
