@@ -73,7 +73,6 @@ class Package(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
                          ["kedge-backup", "kedge-firewall", "kedge-guard", "kedge-hypervisor.so", "kedge-migrate",
                           "kedge-vol", "kedge-watchdog", "kedge-web", "kedge-worker", "kedged"])
-                          "kedge-watchdog", "kedge-web", "kedge-worker", "kedged"])
 
     def test_units_start_what_is_there(self):
         started = []
