@@ -105,7 +105,7 @@ class Package(unittest.TestCase):
             if os.path.exists(node + "/run/volctl.sock"):
                 os.unlink(node + "/run/volctl.sock")
             self.assertEqual(argv, [self.tree + PROGRAMS + "kedge-vol", "--dir", node, *words])
-            self.assertEqual("ignoring" in said, not words, said)
+            self.assertEqual("with default settings" in said, not words, said)
 
     def test_units_are_locked_in(self):
         """systemd's measure: 0 may do nothing, 10 all."""
@@ -134,7 +134,7 @@ class Package(unittest.TestCase):
         done = subprocess.run(["man", "--warnings", "-l", page], capture_output=True, text=True, check=True,
                               env={**os.environ, "MANWIDTH": "100", "LC_ALL": "C.UTF-8"})
         self.assertEqual(done.stderr, "")
-        for word in ("kedge init", "kedge volume force", "--context FILE", "EXIT STATUS"):
+        for word in ("kedge init", "kedge volume force", "--context NAME|FILE", "EXIT STATUS"):
             self.assertIn(word, done.stdout)
 
     def complete(self, *words):
