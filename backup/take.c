@@ -43,7 +43,7 @@ static int check_vm(struct task *t, const struct store_vm **ret)
 			return err_set(&t->error, -EAGAIN, "volume '%s' is not initialized yet", disks[i].name);
 	node = marks_node(config->node, vm);
 	if (node == 0)
-		return err_set(&t->error, -EAGAIN, "the VM's disks have different primaries; start the VM once");
+		return err_set(&t->error, -EAGAIN, "no node has all disks of the VM in sync yet (kedge volume ls)");
 	return node == config->self ? 0 : err_set(&t->error, -EREMOTE, "the VM has moved to another node");
 }
 

@@ -117,7 +117,7 @@ static const struct store_volume *check_disks(const struct marks *m, struct mark
 	if (!vm)
 		fail(k, -ENOENT, "the VM does not exist");
 	else if (*ret_n > 0 && marks_node(node, vm) == 0)
-		fail(k, -EREMOTE, "the primaries of the VM's disks are on different nodes; start the VM once");
+		fail(k, -EREMOTE, "the primaries of the VM's disks are on different nodes");
 	else if (*ret_n > 0 && marks_node(node, vm) != m->config.self)
 		fail(k, -EREMOTE, "the VM's disks have moved to another node");
 	else if (is_filling)

@@ -450,6 +450,44 @@ static bool lead_elsewhere(struct node *n, const struct scheduler_view *view, si
 	return true;
 }
 
+/* An initialization from an image would start again on another primary, and ends by itself. */
+static bool should_unite(const struct store_volume *disks, size_t count)
+{
+	bool is_split = false;
+
+	for (size_t i = 0; i < count; i++) {
+		if (disks[i].deleting || (disks[i].filling && disks[i].digest[0]))
+			return false;
+		is_split |= disks[i].primary != disks[0].primary;
+	}
+	return is_split;
+}
+
+/* B1 needs one engine for all disks, also of a stopped VM. A restore may still be writing through the old primary,
+ * which then counts as not having confirmed its stop. */
+static bool lead_together(struct node *n, const struct scheduler_view *view, size_t i)
+{
+	const struct store_volume *v = &n->volumes[i];
+	const struct store_vm *row = v->vm[0] ? node_find_vm(n, v->vm) : NULL;
+	const struct disk_range *range;
+	struct command_volume_takeover c;
+	struct buf bodies = {0};
+	node_id_t to;
+
+	if (!row || row->owner || n->leader_vms[row - n->vms].busy)
+		return false;
+	range = &n->disks[row - n->vms];
+	if (!should_unite(&n->volumes[range->first], range->n))
+		return false;
+	to = scheduler_common_primary(view, &n->disk_views[range->first], range->n);
+	if (to == 0 || to == v->primary)
+		return false;
+	c = takeover_of(n, i, to, row->confirmed && !v->filling, "its VM's disks need one primary");
+	message_encode(&command_volume_takeover_type, &c, &bodies);
+	submit(n, i, &bodies, 1);
+	return true;
+}
+
 /* A replica that its engine cannot use is in sync by the row, and its VM waits for it. It is reported in an incarnation
  * that nobody has, as if it had lost power (V13): its VM is ended, another node leads, and it joins again. Where it can
  * be used after all before that, its own report makes it what it was. */
@@ -549,5 +587,5 @@ void node_volumes_step(struct node *n, const struct consensus_view *raft, const 
 	for (size_t i = 0; i < n->n_volumes && left > 0; i++)
 		if (!memory_of(n, &n->volumes[i])->busy)
 			left -= report_broken(n, view, i) || lead_unused(n, raft, view, i) ||
-				lead_elsewhere(n, view, i) || place_replicas(n, view, i);
+				lead_elsewhere(n, view, i) || lead_together(n, view, i) || place_replicas(n, view, i);
 }

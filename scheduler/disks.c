@@ -363,3 +363,31 @@ void scheduler_gather(const struct scheduler_view *v, struct scheduler_disk *dis
 			places.of[wanted] |= places_of(v, &disks[i]);
 		}
 }
+
+static bool can_lead_all(const struct scheduler_view *v, const struct scheduler_disk *disks, size_t n, node_id_t node)
+{
+	for (size_t i = 0; i < n; i++) {
+		const struct scheduler_replica *r = replica_on(&disks[i], node);
+
+		if (!r || !is_lasting(v, r))
+			return false;
+	}
+	return !node_of(v, node)->unsound;
+}
+
+node_id_t scheduler_common_primary(const struct scheduler_view *v, const struct scheduler_disk *disks, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		const struct scheduler_replica *r = replica_on(&disks[i], disks[i].primary);
+
+		if (!r || !is_whole(v, r))
+			return 0;
+	}
+	for (size_t i = 0; i < n; i++)
+		if (can_lead_all(v, disks, n, disks[i].primary))
+			return disks[i].primary;
+	for (size_t i = 0; n > 0 && i < disks[0].n_replicas; i++)
+		if (can_lead_all(v, disks, n, disks[0].replicas[i].node))
+			return disks[0].replicas[i].node;
+	return 0;
+}

@@ -164,6 +164,10 @@ node_id_t scheduler_volume(const struct scheduler_view *view, const struct sched
 /* [any] Who shall lead the unused @d because its primary is up, but leaving; 0: it is not, or nobody can yet. */
 node_id_t scheduler_successor(const struct scheduler_view *view, const struct scheduler_disk *d);
 
+/* [any] The one node that shall be the primary of all @n disks of a VM that no node runs. 0: a primary is unavailable,
+ * or no node has all of them in sync. The result stays the same while the primaries move there one by one. */
+node_id_t scheduler_common_primary(const struct scheduler_view *view, const struct scheduler_disk *disks, size_t n);
+
 enum scheduler_replicas { SCHEDULER_KEEP, SCHEDULER_ADD, SCHEDULER_DROP };
 
 /* [any] Is @d whole on a node that is up, besides @node? Then it can do without that one (P3). */

@@ -8,6 +8,7 @@ kedge_test(unit_store_seal SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_seal.c $
 kedge_test(unit_scheduler SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_disks SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_disks.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_settle SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_settle.c LINK kedge_scheduler)
+kedge_test(unit_scheduler_primary SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_primary.c LINK kedge_scheduler)
 kedge_test(unit_guard SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_guard.c LINK kedge_guard_core)
 kedge_test(unit_lease SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lease.c LINK kedge_consensus)
 kedge_test(unit_raft_traps SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_raft_traps.c LINK kedge_consensus)
