@@ -5,10 +5,12 @@
 usage: tests/install.py [--release trixie]      this machine's own release of Debian unless said otherwise
        tests/install.py --short                 what every run tries: packages of the programs that are in KEDGE_BUILD
 
+--prepare only builds the packages and the machines' files, and --prepared then tests those.
 The machines are those of tests/machines.py; the guest is emulated. Ends with `N passed, N failed`.
 """
 import argparse
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -24,6 +26,7 @@ from machines import ROOT, Lab, Machine, build, find_tree, is_well, own_release,
 COMMAND = r"\b(?:kedge|systemctl|journalctl) [a-z](?:[\w./ -]*\w)?"
 TYPED = ("kedge image ls", "kedge vm create web", "kedge vm create web --image none", "kedge node drain n9",
          "kedge node drain n3; kedge status", "kedge vm stop demo; kedge vm restart demo", "systemctl stop kedged; kedge status")
+PREPARED = pathlib.Path(ROOT, "build", "prepared-packages")
 SERVICES = "kedge-guard kedge-vol kedged"
 GUEST = """kind: vm
 name: demo
@@ -274,9 +277,16 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--release", default=own_release())
     parser.add_argument("--short", action="store_true")
+    parser.add_argument("--prepare", action="store_true")
+    parser.add_argument("--prepared", action="store_true")
     args = parser.parse_args()
-    packages = build(args.release, os.environ.get("KEDGE_BUILD", ROOT + "/build/dev") if args.short else "")
-    lab = Lab(find_tree(args.release, packages[0], more=not args.short))
+    built = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev") if args.short else ""
+    packages = PREPARED.read_text("utf-8").splitlines() if args.prepared else build(args.release, built)
+    tree = find_tree(args.release, packages[0], more=not args.short)
+    if args.prepare:
+        PREPARED.write_text("\n".join(packages), "utf-8")
+        return 0
+    lab = Lab(tree)
     passed = failed = 0
     try:
         lab.begin()

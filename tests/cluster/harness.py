@@ -812,13 +812,12 @@ def main():
 
 
 def list_classes(suite):
-    """For tests/runner, which runs each class as a step. A class may set `step_lane`, `step_needs` (setup steps) and
-    `step_weight` (heavier steps start first; the default is the number of cases)."""
+    """For tests/runner, which runs each class as a step. A class may set `step_lane` and `step_needs` (setup steps)."""
     for cases in map(list, suite):
         if cases and type(cases[0]).__module__ == "__main__":
             is_skipped = getattr(cases[0], "__unittest_skip__", False)
             print(type(cases[0]).__name__, getattr(cases[0], "step_lane", "-"),
-                  getattr(cases[0], "step_weight", len(cases)), *(() if is_skipped else getattr(cases[0], "step_needs", ())))
+                  *(() if is_skipped else getattr(cases[0], "step_needs", ())))
 
 
 def filter_suite(suite, words):

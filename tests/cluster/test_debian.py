@@ -19,7 +19,6 @@ USER_DATA = "#cloud-config\nbootcmd: [groupadd -f admin]\nruncmd: [echo first-bo
 
 class Debian(Shop):
     step_needs = ("debian-image",)
-    step_weight = 100
 
     def ssh(self, address, script):
         """The host key must stay that of the first connection."""

@@ -233,7 +233,6 @@ class CutOfThree(Cut):
 
 class Power(DiskCase):
     own_disks = True
-    step_weight = 100  # it includes the cold wait
 
     def test_all_nodes_lose_power(self):
         """They come back one after the other, the guest's node last: it runs by itself, with all that was synced."""

@@ -120,8 +120,6 @@ class Examples(harness.ClusterCase):
 
 
 class Tutorial(unittest.TestCase):
-    step_weight = 8
-
     def run_script(self, c, script):
         environment = {**os.environ, "LAB": c.root, "PATH": harness.BUILD + ":" + os.environ["PATH"]}
         done = subprocess.run(["timeout", "900", "bash", "-euvo", "pipefail", "-c", script], cwd=harness.ROOT,

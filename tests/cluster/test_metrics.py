@@ -29,7 +29,6 @@ def point(history, second):
 
 class Failover(harness.ClusterCase):
     namespaces = True
-    step_weight = 8
 
     def in_hub(self, *argv):
         return ["nsenter", "--net=/run/netns/" + self.c.hub, *argv]

@@ -20,7 +20,6 @@ class Migration(harness.ClusterCase):
     """The cases share one guest, whose disk has replicas on two of the three nodes."""
 
     namespaces = True
-    step_weight = 20
 
     @classmethod
     def setUpClass(cls):

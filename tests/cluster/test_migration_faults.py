@@ -48,8 +48,6 @@ class Attempt:
 
 
 class Faults(harness.ClusterCase):
-    step_weight = 60
-
     @classmethod
     def setUpClass(cls):
         cls.cluster, cls.log = moves.monitored_cluster(cls.__name__)

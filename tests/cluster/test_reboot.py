@@ -13,8 +13,6 @@ ALL = (1, 2, 3)
 
 
 class Reboot(harness.ClusterCase):
-    step_weight = 6
-
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = hosts.HostsWithoutGuests(3, name=cls.__name__)

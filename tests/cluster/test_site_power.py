@@ -52,8 +52,6 @@ class Site(harness.ClusterCase):
 
 
 class Guests(Site):
-    step_weight = 6
-
     def goodbyes(self, vm, i):
         with open("%s/console/%s.log" % (self.c.node(i).dir, vm), encoding="utf-8", errors="replace") as f:
             return len(re.findall(r"^kedge-guest boot=[0-9a-f]+ powering off", f.read(), re.MULTILINE))
@@ -115,7 +113,6 @@ class OwnPrograms(hosts.Hosts):
 
 
 class Interruptions(Site):
-    step_weight = 6
     kind = OwnPrograms
 
     @classmethod

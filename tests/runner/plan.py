@@ -10,6 +10,8 @@ import machines
 from step import Step
 
 FIRST = 1000  # the weight of steps that others wait for
+LATE_SETUP = {"nice": 10}  # for results that are not needed at once
+FILLER = {"lane": "cpu", "nice": 15}  # nothing waits for these
 
 
 def python(name, *argv, **options):
@@ -18,7 +20,7 @@ def python(name, *argv, **options):
 
 def setup(name, *argv, lane="build", weight=FIRST, **options):
     """Not isolated: it may download packages."""
-    return Step(name, list(argv), lane=lane, kind="setup", isolated=False, weight=weight, timeout_s=2400, **options)
+    return Step(name, list(argv), lane=lane, kind="setup", isolated=False, weight=weight, timeout_s=3600, **options)
 
 
 def build(name, preset, **options):
@@ -38,14 +40,14 @@ def unit(preset, built_by):
 def static_checks():
     return [python("count", "tests/count.py", "--self-test"),
             python("runner", "tests/runner/selftest.py"),
-            python("style", "tests/style.py", lane="cpu", timeout_s=3600),
-            python("lint", "tests/lint.py", lane="cpu", needs=("build",), timeout_s=3600)]
+            python("style", "tests/style.py", timeout_s=3600, **FILLER),
+            python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, **FILLER)]
 
 
 def simulation(name, preset, *args, timeout_s=3600):
     program = "kedge-volume-sim" if name.startswith("volume-") else "kedge-sim"
-    return Step(name, ["build/%s/%s" % (preset, program), *map(str, args)], lane="cpu", needs=("build",),
-                timeout_s=timeout_s)
+    return Step(name, ["build/%s/%s" % (preset, program), *map(str, args)], needs=("build",), timeout_s=timeout_s,
+                **FILLER)
 
 
 def simulations(preset, seeds, volume_seeds, **options):
@@ -68,17 +70,19 @@ def classes(pattern, default_lane, timeout_s=2700):
         if listed.returncode != 0 or not listed.stdout:
             steps.append(python(prefix, path, "--list"))  # fails, with the reason in its log
             continue
-        for name, lane, weight, *needs in map(str.split, listed.stdout.splitlines()):
-            steps.append(python("%s.%s" % (prefix, name), path, "__main__.%s." % name, weight=int(weight),
-                                lane=default_lane if lane == "-" else lane, needs=("build", "guest", *needs),
-                                timeout_s=timeout_s))
+        for name, lane, *needs in map(str.split, listed.stdout.splitlines()):
+            lane = default_lane if lane == "-" else lane
+            # Disk steps start first: they run one at a time, so the run would end with them.
+            steps.append(python("%s.%s" % (prefix, name), path, "__main__.%s." % name, lane=lane,
+                                weight=int(lane == "disk"), needs=("build", "guest", *needs), timeout_s=timeout_s))
     return steps
 
 
 def functional(**options):
-    releases = [setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit)
+    releases = [setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, **LATE_SETUP)
                 for commit in first_release.RELEASES]
-    return [*basics("dev"), build("build-asan", "asan"), unit("asan", "build-asan"), *static_checks(), *releases,
+    return [*basics("dev"), build("build-asan", "asan", **LATE_SETUP), unit("asan", "build-asan"), *static_checks(),
+            *releases,
             # These measure memory, which the sanitizers distort.
             Step("unit-memory", ["tests/runner/unit.sh", "build/dev", "-R", "guard_process|volume_pages"],
                  needs=("build",)),
@@ -97,7 +101,9 @@ def on_host(name, *argv, timeout_s=3600, lane="alone", needs=("build", "guest"),
 
 def default():
     return [*functional(), *simulations("dev", 48, 600),
-            on_host("systemd", "tests/install.py", "--short", timeout_s=2400)]
+            setup("packages", "tests/install.py", "--short", "--prepare", lane="disk", needs=("build",), **LATE_SETUP),
+            on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", "guest"),
+                    timeout_s=2400)]
 
 
 def quick():
@@ -142,5 +148,5 @@ def coverage():
 
 def fuzz(seconds):
     names = [os.path.basename(path)[len("fuzz_"):-2] for path in sorted(glob.glob("tests/fuzz/fuzz_*.c"))]
-    return [build("build", "fuzz")] + [Step("fuzz-" + name, ["tests/runner/fuzz.sh", name, str(seconds)], lane="cpu",
-                                            kind="check", needs=("build",), timeout_s=seconds + 300) for name in names]
+    return [build("build", "fuzz")] + [Step("fuzz-" + name, ["tests/runner/fuzz.sh", name, str(seconds)], kind="check",
+                                            needs=("build",), timeout_s=seconds + 300, **FILLER) for name in names]

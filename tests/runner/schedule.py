@@ -9,8 +9,9 @@ Each step belongs to a lane, which limits how many of its kind run simultaneousl
     cpu       only computes, at low priority, while the others wait
     alone     is timing-sensitive: nothing else runs with it
 
-Within these limits, a step only starts while the CPUs have spare time. An overloaded machine finishes no sooner, and
-its guests miss their deadlines.
+An overloaded machine finishes no sooner, and its guests miss their deadlines. So beyond one step per core, a step of
+normal priority starts only if its recorded load fits beside that of the others, and the CPUs do have spare time.
+times.tsv is that record: a copy of build/test-logs/times.tsv from a default run.
 """
 import collections
 import os
@@ -19,7 +20,25 @@ import time
 from step import Outcome, Running
 
 WINDOW_S = 3
-SPARE_CPUS = 0.8
+SPARE_CPUS = 0.3
+LOAD_PER_CORE = 0.8
+
+Cost = collections.namedtuple("Cost", "wall_s load")
+UNRECORDED = Cost(60, 0.7)  # as with one busy guest
+
+
+def read_costs(path):
+    with open(path, encoding="utf-8") as f:
+        rows = [line.split() for line in f][1:]
+    # Half a second more, because the load of a very short step says little.
+    return {name: Cost(float(wall_s), float(cpu_s) / (float(wall_s) + 0.5)) for name, wall_s, cpu_s in rows}
+
+
+COSTS = read_costs(os.path.join(os.path.dirname(os.path.abspath(__file__)), "times.tsv"))
+
+
+def cost(step):
+    return COSTS.get(step.name, UNRECORDED)
 
 
 class Headroom:
@@ -27,9 +46,6 @@ class Headroom:
 
     def __init__(self):
         self.samples = collections.deque()
-
-    def reset(self):
-        self.samples.clear()
 
     def is_available(self):
         with open("/proc/stat", encoding="ascii") as f:
@@ -63,20 +79,23 @@ def select(steps, words):
     return [step for step in steps if step.name in chosen]
 
 
-def has_slot(step, running, limits, has_headroom):
-    busy = [r.step.lane for r in running]
+def has_slot(step, running, limits, has_headroom, cores):
+    """May @step start beside the steps @running?"""
+    busy = [other.lane for other in running]
     if step.lane == "alone":
         return not busy
-    foreground = sum(not r.step.is_background for r in running)
-    if not (has_headroom or step.is_background or foreground < max(2, len(os.sched_getaffinity(0)))):
+    if "alone" in busy or busy.count(step.lane) >= limits[step.lane]:
         return False
-    return "alone" not in busy and busy.count(step.lane) < limits[step.lane]
+    foreground = [other for other in running if not other.is_background]
+    if step.is_background or len(foreground) < max(2, cores):
+        return True
+    return has_headroom and sum(cost(each).load for each in (step, *foreground)) <= LOAD_PER_CORE * cores
 
 
 def run(steps, limits, logs, report):
     """Calls @report with each outcome, and returns them all. An exception stops the steps that still run."""
-    waiting = sorted(steps, key=lambda step: (step.lane == "alone", -step.weight))
-    running, done, headroom = [], {}, Headroom()
+    waiting = sorted(steps, key=lambda step: (step.lane == "alone", -step.weight, -cost(step).wall_s))
+    running, done, headroom, cores = [], {}, Headroom(), len(os.sched_getaffinity(0))
 
     def finish(outcome):
         done[outcome.name] = outcome
@@ -90,9 +109,7 @@ def run(steps, limits, logs, report):
                 if broken:
                     waiting.remove(step)
                     finish(Outcome(step.name, failed=1, problem="not run, because %s failed" % broken[0]))
-                elif has_slot(step, running, limits, has_headroom):
-                    has_headroom = False
-                    headroom.reset()
+                elif has_slot(step, [r.step for r in running], limits, has_headroom, cores):
                     waiting.remove(step)
                     running.append(Running(step, logs, "%d.%d" % (os.getpid(), len(waiting))))
             time.sleep(0.25)

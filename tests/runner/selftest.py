@@ -5,6 +5,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 import harness
 import processes
@@ -49,6 +50,24 @@ class Runner(unittest.TestCase):
                               shell("a", meet % ("a", "b") + "touch a2; " + PASS, timeout_s=60),
                               shell("b", meet % ("b", "a") + "sleep 1; touch b2; " + PASS, timeout_s=60))
         self.assertEqual([o.failed for o in done.values()], [0, 0, 0])
+
+    def test_recorded_load_limits_the_steps_beyond_one_per_core(self):
+        heavy, light, filler = shell("heavy", ""), shell("light", ""), shell("heavy", "", lane="cpu", nice=10)
+
+        def starts(step, running, has_headroom=True):
+            return schedule.has_slot(step, running, schedule.lanes(4), has_headroom, 2)
+
+        with mock.patch.dict(schedule.COSTS, heavy=schedule.Cost(9, 0.7), light=schedule.Cost(9, 0.1)):
+            self.assertTrue(starts(heavy, [heavy, filler], False))
+            self.assertTrue(starts(light, [heavy, heavy, filler]))
+            self.assertTrue(starts(filler, [heavy, heavy], False))
+            self.assertFalse(starts(heavy, [heavy, heavy]))
+            self.assertFalse(starts(light, [heavy, heavy], False))
+            self.assertFalse(starts(light, [light] * 4))
+
+    def test_a_background_step_has_a_low_priority(self):
+        script = "test $(nice) -gt %d && %s" % (min(os.nice(0), 18), PASS)
+        self.assertEqual(self.run_steps(shell("low", script, nice=10))["low"].passed, 1)
 
     def test_no_process_outlives_its_step(self):
         self.run_steps(shell("daemon", "setsid -f tail -F %s/file; %s" % (self.dir, PASS)))

@@ -21,7 +21,7 @@ mount -t sysfs none /sys
 exit""", "step"]
 # With autogroups, nice only ranks the processes of one session, so the session is lowered too.
 # Sessions that the step starts keep the normal priority.
-BACKGROUND = ["sh", "-c", '[ ! -e /proc/self/autogroup ] || echo 10 >/proc/self/autogroup; exec nice "$@"', "step"]
+BACKGROUND = ["sh", "-c", '[ ! -e /proc/self/autogroup ] || echo "$0" >/proc/self/autogroup; exec nice -n "$0" "$@"']
 
 
 @dataclasses.dataclass
@@ -31,14 +31,15 @@ class Step:
     lane: str = "cluster"   # see schedule.py
     needs: tuple = ()       # steps that must succeed first
     timeout_s: int = 900
-    weight: int = 1         # heavier steps start first
+    weight: int = 0         # heavier steps start first, and then longer ones
+    nice: int = 0           # above 0, it runs on the CPU time that the others leave
     isolated: bool = True
     kind: str = "cases"     # "cases" prints counts, "check" is one case, "setup" only counts when it fails
     env: dict = dataclasses.field(default_factory=dict)
 
     @property
     def is_background(self):
-        return self.lane == "cpu"
+        return self.nice > 0
 
 
 @dataclasses.dataclass
@@ -58,7 +59,7 @@ class Running:
         self.log = os.path.join(logs, step.name + ".log")
         self.began = time.monotonic()
         self.stopped_at = None
-        argv = BACKGROUND * step.is_background + ISOLATED * step.isolated + step.argv
+        argv = [*BACKGROUND, str(step.nice)] * step.is_background + ISOLATED * step.isolated + step.argv
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                             env={**os.environ, "KEDGE_TEST_RUN": tag, **step.env},
