@@ -25,6 +25,11 @@ return [...(document.querySelector('dialog[open]') ?? document).querySelectorAll
 PREPARE_CLICK = """window.wasClicked = false;
 arguments[0].scrollIntoView({block: 'center'});
 arguments[0].addEventListener('click', () => window.wasClicked = true, {once: true});"""
+# Messages disappear after a few seconds, which a slow test could miss.
+RECORD_TOASTS = """if (!window.toasts) new MutationObserver(changes => changes.forEach(change =>
+    change.addedNodes.forEach(node => window.toasts.push(node.textContent))
+)).observe(document.querySelector('.toasts'), {childList: true});
+window.toasts = [];"""
 
 
 def is_expected(entry):
@@ -127,6 +132,16 @@ class Browser:
 
     def press(self, *keys):
         self.driver.switch_to.active_element.send_keys(*keys)
+
+    def record_toasts(self):
+        self.script(RECORD_TOASTS)
+
+    def toasts(self):
+        """Since record_toasts()."""
+        return self.script("return window.toasts")
+
+    def download_to(self, directory):
+        self.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": directory})
 
     def overflow(self):
         """By how many pixels the page is wider than the window."""

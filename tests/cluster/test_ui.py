@@ -32,12 +32,15 @@ exec /init
 
 class UiCase(harness.ClusterCase):
     @classmethod
+    def create_cluster(cls):
+        return harness.Cluster(cls.nodes, name=cls.__name__, spare=cls.spare)
+
+    @classmethod
     def setUpClass(cls):
-        super().setUpClass()
-        c = cls.cluster
+        cls.cluster = c = cls.create_cluster()
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
         cls.add_user("anna", "admin")
-        c.wait_for(lambda: all(web.Client(node).is_up() for node in c.nodes), 30, "HTTP is on")
+        c.wait_for(lambda: all(web.Client(node).is_up() for node in c.nodes[:cls.nodes]), 30, "HTTP is on")
         cls.b = browser.Browser(c)
 
     @classmethod
@@ -78,6 +81,7 @@ class Pages(UiCase):
     """One node, without guests."""
 
     nodes = 1
+    spare = 1
 
     @classmethod
     def setUpClass(cls):
@@ -115,6 +119,31 @@ class Pages(UiCase):
         b.shows(self.c.status()["power"]["text"].replace("`", ""), "[data-power=shutdown]")
         self.c.command(1, "site", "resume")
         b.wait(lambda: not b.find("[data-power]"), "the banner disappears")
+
+    def test_removal_of_a_running_node(self):
+        b, c = self.b, self.c
+        c.join(2, c.token(1))
+        c.start(2)
+        self.addCleanup(c.kill_node, 2)
+        c.wait_for(lambda: len(c.status()["nodes"]) == 2 and c.has_room(), 60, "n2 is up")
+        c.wait_for(lambda: c.apply(1, "kind: volume\nname: pair\nsize: 4MiB\nreplicas: 2\n"), 30, "pair exists")
+        self.addCleanup(c.command, 1, "volume", "rm", "pair")
+        self.log_in()
+        b.go("nodes/n2")
+
+        def start():
+            b.click("Evacuate and remove")
+            b.shows("Volume pair will have only 1 of 2 replicas", "dialog")
+            b.click("Start removal")
+        start()
+        b.click("Cancel removal")
+        b.wait(lambda: not b.find("[data-removal]"), "the removal is cancelled")
+        b.shows("pair 2 of 2 in sync", "main")
+        start()
+        b.click("Drain now")
+        b.click("Remove now")
+        b.wait(lambda: b.text("h1") == "Nodes" or b.find("dialog .danger").click(), "the removal is accepted")
+        self.assertEqual([node["name"] for node in c.status()["nodes"]], ["n1"])
 
     def test_login(self):
         b = self.b
@@ -292,8 +321,8 @@ class Pages(UiCase):
                  ("vms/watched", "Disks", {"Start", "Delete", "Edit", "Screen", "Serial console"}),
                  ("volumes", "watched.root", {"Create volume"}),
                  ("volumes/watched.root", "Used by", {"Verify", "Edit"}),
-                 ("nodes", "n1", {"Add node"}),
-                 ("nodes/n1", "Details", {"Drain"}),
+                 ("nodes", "Profile lan", {"Add node", "Change profile"}),
+                 ("nodes/n1", "Details", {"Drain", "Evacuate and remove"}),
                  ("networks", "lan", {"Create network"}),
                  ("images", "Disk images", {"Upload image", "Download from URL"}),
                  ("secrets", "Secrets", {"Create secret"})]
@@ -467,6 +496,13 @@ class Failover(UiCase):
         self.assertEqual(b.find(".banner a", "n%d" % third).get_property("href"), self.url(third) + "#/vms")
         c.start(serving)
         b.shows("Your session has expired")
+
+        b.log_in("anna", PASSWORD)
+        b.go("nodes")
+        b.click("Change profile")
+        b.fill("profile", "wan")
+        b.click("Change")
+        b.shows("Lease 20 s", ".facts")
 
 
 if __name__ == "__main__":

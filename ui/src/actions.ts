@@ -8,15 +8,17 @@ import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
 import { isMoving } from './migration';
+import { drainBlockers } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
 import { Action, ClusterNode, Doc, Job, Kind, Parameter, Schema, Vm, Volume } from './types';
-import { changeButton } from './widgets';
+import { changeButton, note } from './widgets';
 
 interface Wording {
   label?: string;
   /** What the dialog explains. */
   text?: string;
+  warning?(names: string[]): string | undefined;
   isImmediate?: boolean;
   isDestructive?: boolean;
   /** The method ignores idempotency keys. */
@@ -59,8 +61,9 @@ const WORDINGS: Record<string, Wording> = {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes; those that cannot are shut down and restarted there. ' +
       'It accepts none until it is undrained or rebooted.',
+    warning: ([name = '']) => drainBlockers(name),
   },
-  'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' },
+  'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' && !node.leaving },
   'node.reboot': {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes, and then the machine reboots.',
@@ -94,6 +97,8 @@ const IMPLICIT = ['name', 'stale', 'session', 'num'];
 const DELETE_TEXTS: Record<string, string> = {
   vm: 'The VM is shut down and removed. Its disks remain as volumes.',
   volume: 'All replicas and their data are erased. This cannot be undone.',
+  'backup-target': 'Its key and the cluster’s records of its points are deleted. The data stays in the storage, but can then be read only with an exported key.',
+  'backup-policy': 'Its backups and drills stop. The existing points are kept.',
   'user-token': 'The token stops working immediately.',
 };
 
@@ -155,7 +160,10 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
   if (wording.isImmediate) return submit().catch(error => toast(messageOf(error), true));
   return ask({
     title: `${label}: ${subject(kind, names)}`, confirm: label, isDestructive: wording.isDestructive, submit,
-    body: () => [h('p', {}, wording.text ?? capitalize(action.description ?? '')), form.view()],
+    body: () => {
+      const warning = wording.warning?.(names);
+      return [h('p', {}, wording.text ?? capitalize(action.description ?? '')), warning && note('warn', warning), form.view()];
+    },
   });
 }
 
@@ -180,7 +188,7 @@ export function canWrite(kind: string): boolean {
 
 export function deleteButton(kind: string, name: string, props = {}): Child {
   let typed = '';
-  const needsName = kind === 'volume';
+  const needsName = kind === 'volume' || kind === 'backup-target';
   const submit = async (): Promise<void> => {
     if (needsName && typed !== name) throw new Error('The name does not match.');
     await call('DELETE', objectPath(kind, name));

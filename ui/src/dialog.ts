@@ -18,7 +18,7 @@ interface Prompt {
 interface Dialog { id: number; label: string; view(): Child; element?: HTMLDialogElement }
 
 let current: Dialog | undefined;
-let toasts: { id: number; text: string; isError: boolean }[] = [];
+let toasts: { id: number; text: string; isError: boolean; topic?: string }[] = [];
 let lastId = 0;
 
 export function closeDialog(): void {
@@ -67,10 +67,10 @@ function dismiss(id: number): void {
   redraw();
 }
 
-/** Errors stay until they are dismissed. */
-export function toast(text: string, isError = false): void {
+/** Errors stay until they are dismissed. A message replaces the previous one with the same `topic`. */
+export function toast(text: string, isError = false, topic?: string): void {
   const id = ++lastId;
-  toasts = [...toasts.slice(-3), { id, text, isError }];
+  toasts = [...toasts.filter(other => !topic || other.topic !== topic).slice(-3), { id, text, isError, topic }];
   if (!isError) setTimeout(() => dismiss(id), TOAST_MS);
   redraw();
 }

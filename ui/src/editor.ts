@@ -14,11 +14,24 @@ import { badge, button, changeButton, empty, note, segmented } from './widgets';
 
 const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start' };
 
+const TARGET_FIELDS: Record<string, string[]> = {
+  directory: ['path', 'prefix'], s3: ['url', 'prefix', 'region', 'account', 'secret'], azure: ['url', 'prefix', 'account', 'secret'],
+};
+
 /** Optional refinements. A kind without them gets all its fields, in the schema's order. */
-const LAYOUTS: Record<string, { main: string[]; initial: Doc }> = {
+const LAYOUTS: Record<string, { main(draft: Doc): string[]; initial: Doc; refersTo?: Record<string, string> }> = {
   vm: {
-    main: ['name', 'description', 'vcpus', 'memory', 'disks', 'networks', 'login', 'labels'],
+    main: () => ['name', 'description', 'vcpus', 'memory', 'disks', 'networks', 'login', 'labels'],
     initial: { memory: '1GiB', disks: [{ name: 'root', size: '10GiB' }] },
+  },
+  'backup-target': {
+    main: ({ type }) => ['name', 'type', ...TARGET_FIELDS[String(type)] ?? [], 'key'],
+    initial: {},
+  },
+  'backup-policy': {
+    main: () => ['name', 'target', 'interval', 'window', 'freeze', 'vms', 'match-labels', 'keep', 'drill'],
+    initial: {},
+    refersTo: { vms: 'vm' },
   },
 };
 
@@ -248,10 +261,11 @@ export class Editor {
     if (this.name && !this.stored) return this.loadError ? note('bad', this.loadError) : empty('Loading…');
     const file = (slot: Slot): Child => this.fileField(slot), boot = (slot: Slot): Child => this.bootField(slot);
     const custom = { 'cloud-init.user-data': file, 'cloud-init.meta-data': file, 'boot.kernel': boot, 'boot.initrd': boot };
+    const layout = LAYOUTS[this.kind.kind];
     return this.review.view([
       segmented('Editor', [['form', 'Form'], ['yaml', 'YAML']], this.mode, mode => this.switchTo(mode as 'form' | 'yaml')),
       this.mode === 'yaml' ? yamlInput(this.yaml, text => this.yaml = text)
-        : formView(this.draft, this.kind.schema, { isNew: !this.name, custom }, LAYOUTS[this.kind.kind]?.main),
+        : formView(this.draft, this.kind.schema, { isNew: !this.name, custom, refersTo: layout?.refersTo }, layout?.main(this.draft)),
     ], this.name ? pageOf(this.kind.kind, this.name) : listOf(this.kind.kind));
   }
 }

@@ -12,6 +12,8 @@ export interface Form {
   isNew: boolean;
   /** Replaces the control of a field, by its path. */
   custom?: Record<string, (slot: Slot) => Child>;
+  /** The kind whose objects a field offers, by its name, where the schema also allows other names. */
+  refersTo?: Record<string, string>;
 }
 
 /** One value of a draft. */
@@ -75,7 +77,7 @@ function textControl(slot: Slot, props: Props, form: Form): VNode {
 function control(slot: Slot, form: Form, extra: Props = {}): VNode {
   const { schema } = slot;
   const props = { ...attributes(slot, form), ...extra };
-  const target = schema['x-kedge-refers-to'] ?? (slot.name === 'network' ? slot.name : ''); // NICs lack the annotation
+  const target = schema['x-kedge-refers-to'] ?? form.refersTo?.[slot.name] ?? (slot.name === 'network' ? slot.name : ''); // NICs lack the annotation
   const choices = schema.enum ?? (target ? namesOf(target) : undefined);
   if (choices) return select(slot, props, choices.map(choice => [choice, choice]));
   if (schema.type !== 'boolean') return textControl(slot, props, form);

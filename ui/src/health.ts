@@ -2,7 +2,7 @@
 // What the status means: states with their tone, and alerts with their remedies.
 import { Child, h, VNode } from './dom';
 import { age, capitalize, count, groupBy, withLocalTimes } from './format';
-import { listOf, pageOf } from './route';
+import { href, pageOf } from './route';
 import { Alert, ClusterNode, Status, Vm, Volume } from './types';
 import { badge, copyButton, soft, Tone, withCode } from './widgets';
 
@@ -63,8 +63,19 @@ export function clusterState(status: Status): State {
 export function kindOf({ code, object }: Alert, status: Status): string | undefined {
   const prefixes: Record<string, string> = {
     vm: 'vm', volume: 'volume', replica: 'volume', export: 'volume', network: 'network', job: 'job', notification: 'notification',
+    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm',
   };
   return prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);
+}
+
+/** The entry of the navigation that counts the alert. */
+export function sectionOf(alert: Alert, status: Status): string {
+  return alert.code.startsWith('backup-') ? 'backups' : `${kindOf(alert, status)}s`;
+}
+
+function pageOfAlert({ code, object }: Alert, kind: string, status: Status): string {
+  if (kind !== 'vm' || !code.startsWith('backup-')) return pageOf(kind, object);
+  return status.vms.some(vm => vm.name === object) ? pageOf(kind, object, 'backups') : href('repositories', status.id, object);
 }
 
 function remedy(text: string): VNode {
@@ -81,7 +92,7 @@ function alertView(alert: Alert, status: Status, hasLink: boolean): VNode {
         h('strong', {}, withCode(withLocalTimes(alert.text))),
         alert.since && !alert.text.includes(' since ') && soft(` · for ${age(alert.since)}`)),
       alert.remedy && remedy(alert.remedy)),
-    hasLink && kind && h('a', { href: kind === 'job' ? listOf(kind) : pageOf(kind, alert.object) }, `Open ${alert.object}`));
+    hasLink && kind && h('a', { href: pageOfAlert(alert, kind, status) }, `Open ${alert.object}`));
 }
 
 /** Critical alerts come first, then those about nodes, which usually cause the rest. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which page an address shows, and the entries of the navigation.
+import { BACKUP_SECTIONS, backupsPage, policiesPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from './pages/backups';
 import { eventsPage, failoversPage } from './pages/events';
 import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
@@ -16,11 +17,12 @@ import { notFound } from './widgets';
 /** Kinds with pages of their own. All others get the generic ones. */
 const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['vm', [vmsPage, vmPage]], ['volume', [volumesPage, volumePage]], ['network', [networksPage, networkPage]],
+  ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]],
 ]);
 
 const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage],
-  ['failovers', failoversPage], ['apply', applyPage],
+  ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
 ]);
 
 export type Entry = [segment: string, label: string];
@@ -29,10 +31,19 @@ export function navigation(): [heading: string, entries: Entry[]][] {
   const others = state.kinds.filter(kind => !SPECIAL.has(kind.kind) && hasRole(kind.roles.read));
   const apply: Entry[] = hasRole('operator') ? [['apply', 'Apply YAML']] : [];
   return [
-    ['', [['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images']]],
+    ['', [['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
+      ['backups', 'Backups']]],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs']]],
     ['Configuration', [...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...apply]],
   ];
+}
+
+/** Pages that the search finds, although they have no entry. */
+export const SUBPAGES: Entry[] = [['backup-targets', 'Backup targets'], ['backup-policies', 'Backup policies'], ['repositories', 'Repositories']];
+
+/** The entry that is current while `section` is shown. */
+export function entryOf(section: string): string {
+  return BACKUP_SECTIONS.some(([segment]) => segment === section) ? 'backups' : section;
 }
 
 function pageOfKind(kind: Kind, name: string, tab: string): Page {
@@ -45,5 +56,6 @@ export function openPage([section = '', name = '', tab = '']: string[]): Page {
   const kind = state.kinds.find(candidate => candidate.path === section);
   if (kind) return pageOfKind(kind, name, tab);
   if (section === 'nodes' && name) return nodePage(name);
+  if (section === 'repositories' && tab) return repositoryPage(name, tab);
   return FIXED.get(section)?.() ?? { title: 'Not found', view: () => notFound('This page') };
 }

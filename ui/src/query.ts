@@ -10,13 +10,12 @@ const INTERVAL_MIN_MS = 500;
 const UNUSED_MS = 120e3;
 
 export interface Query<T> { data?: T; error?: string }
-interface Entry extends Query<unknown> { version: number; loadedAt: number; usedAt: number; isBusy: boolean }
+interface Entry extends Query<unknown> { version: unknown; loadedAt: number; usedAt: number; isBusy: boolean; isWanted?: boolean }
 
 const cache = new Map<string, Entry>();
 
 async function refresh(entry: Entry, load: () => Promise<unknown>, maxAgeMs: number): Promise<void> {
   entry.isBusy = true;
-  entry.version = state.version;
   try {
     entry.data = await load();
     entry.error = undefined;
@@ -28,18 +27,23 @@ async function refresh(entry: Entry, load: () => Promise<unknown>, maxAgeMs: num
   redraw();
   setTimeout(() => {
     entry.isBusy = false;
-    if (entry.version !== state.version) redraw();
+    if (entry.isWanted) redraw();
   }, INTERVAL_MIN_MS);
   setTimeout(redraw, maxAgeMs + 1);
 }
 
-export function query<T>(key: string, maxAgeMs: number, load: () => Promise<T>): Query<T> {
+/** A change of `version` outdates the response. */
+export function query<T>(key: string, maxAgeMs: number, load: () => Promise<T>, version: unknown = state.version): Query<T> {
   const now = Date.now();
-  const entry = cache.get(key) ?? { version: -1, loadedAt: 0, usedAt: now, isBusy: false };
-  const isDue = entry.version !== state.version || now - entry.loadedAt >= maxAgeMs;
+  const entry: Entry = cache.get(key) ?? { version: -1, loadedAt: 0, usedAt: now, isBusy: false };
+  const isDue = entry.version !== version || now - entry.loadedAt >= maxAgeMs;
   entry.usedAt = now;
   cache.set(key, entry);
-  if (isDue && !entry.isBusy && state.isLive && !(document.hidden && entry.loadedAt)) void refresh(entry, load, maxAgeMs);
+  if (isDue && !entry.isBusy && state.isLive && !(document.hidden && entry.loadedAt)) {
+    entry.version = version;
+    void refresh(entry, load, maxAgeMs);
+  }
+  entry.isWanted = entry.version !== version;
   return entry as Query<T>;
 }
 
@@ -48,7 +52,7 @@ function isStale(): boolean {
   return !state.status?.quorum;
 }
 
-function read<T>(method: string, parameters: Doc = {}): Promise<T> {
+export function read<T>(method: string, parameters: Doc = {}): Promise<T> {
   return rpc<T>(method, { ...parameters, stale: isStale() });
 }
 
@@ -79,6 +83,12 @@ export function images(): Query<Image[]> {
 
 export function jobs(): Query<Job[]> {
   return query('job.list', 1500, async () => (await read<{ jobs: Job[] }>('job.list')).jobs);
+}
+
+/** A sentence for each VM that a drain would leave without a node. Undefined until that is known. */
+export function drainBlockers(name: string): string | undefined {
+  const { data } = query(`node.show ${name}`, 2000, () => read<{ drain_blockers?: { vm: string; reason: string }[] }>('node.show', { name }));
+  return data && (data.drain_blockers ?? []).map(({ vm, reason }) => `No other node can run ${vm}: ${reason}.`).join('\n');
 }
 
 export function failovers(vm?: string): Query<Failover[]> {

@@ -2,7 +2,7 @@
 // Jumps to a page or an object by name.
 import { closeDialog, openDialog } from './dialog';
 import { h } from './dom';
-import { navigation } from './pages';
+import { navigation, SUBPAGES } from './pages';
 import { go, href, pageOf } from './route';
 import { state } from './state';
 import { empty, labelText, soft } from './widgets';
@@ -21,7 +21,7 @@ function find(text: string): Result[] {
     })),
     ...nodes.map(node => ({ name: node.name, detail: `node, ${node.state}`, keywords: node.address, address: pageOf('node', node.name) })),
     ...volumes.map(volume => ({ name: volume.name, detail: 'volume', address: pageOf('volume', volume.name) })),
-    ...navigation().flatMap(([, entries]) => entries.map(([segment, name]) => ({ name, detail: 'page', address: href(segment) }))),
+    ...[...navigation().flatMap(([, entries]) => entries), ...SUBPAGES].map(([segment, name]) => ({ name, detail: 'page', address: href(segment) })),
   ];
   const rank = ({ name }: Result): number => name.toLowerCase() === term ? 0 : name.toLowerCase().startsWith(term) ? 1 : 2;
   return all.filter(result => `${result.name} ${result.keywords ?? ''}`.toLowerCase().includes(term))

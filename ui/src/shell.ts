@@ -4,8 +4,8 @@ import { messageOf } from './api';
 import { toast } from './dialog';
 import { Child, h, VNode } from './dom';
 import { moment } from './format';
-import { clusterState, kindOf } from './health';
-import { Entry, navigation } from './pages';
+import { clusterState, sectionOf } from './health';
+import { Entry, entryOf, navigation } from './pages';
 import { uploadList } from './pages/images';
 import { href } from './route';
 import { openSearch } from './search';
@@ -52,8 +52,8 @@ function powerBanner({ power }: Status): Child {
 }
 
 function navigationLink([segment, label]: Entry, section: string, status: Status): VNode {
-  const alerts = status.alerts.filter(alert => `${kindOf(alert, status)}s` === segment);
-  return h('a', { href: href(segment), 'aria-current': segment === section && 'page', onclick: () => isMenuOpen = false },
+  const alerts = status.alerts.filter(alert => sectionOf(alert, status) === segment);
+  return h('a', { href: href(segment), 'aria-current': segment === entryOf(section) && 'page', onclick: () => isMenuOpen = false },
     icon(segment || 'overview'), label,
     alerts.length > 0 && h('span.count', { class: alerts.some(alert => alert.severity === 'critical') && 'bad' },
       alerts.length, h('span.hidden', {}, alerts.length === 1 ? ' alert' : ' alerts')));

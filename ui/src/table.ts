@@ -11,7 +11,7 @@ export interface Column<T> {
   cell(row: T): Child;
   /** What the column is sorted and filtered by. */
   value?(row: T): string | number;
-  /** "wide" columns are hidden on narrow screens; "number" aligns right; "text" wraps. */
+  /** "wide" columns are hidden on narrow screens; "number" aligns right; "text" wraps; "long" gets its own line on narrow screens. */
   class?: string;
 }
 
@@ -72,7 +72,7 @@ function moveFocus(event: KeyboardEvent): void {
   if (!step) return;
   const rows = [...(event.currentTarget as Element).querySelectorAll('tbody tr')];
   const at = rows.findIndex(row => row.contains(event.target as Node));
-  rows[at + step]?.querySelector('a')?.focus();
+  rows[at + step]?.querySelector<HTMLElement>('a, button')?.focus();
   event.preventDefault();
 }
 

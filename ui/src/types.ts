@@ -10,7 +10,7 @@ export type Labels = Record<string, string>;
 export interface Session { user: string; role: Role; node: string }
 
 export interface ClusterNode {
-  name: string; state: string; role: string; address: string; zone: string; leader: boolean; vms: number;
+  name: string; state: string; role: string; address: string; zone: string; leader: boolean; leaving?: boolean; vms: number;
   memory_bytes: number; memory_free_bytes: number; cpus: number; accel: string; agent_version: string | null;
   disk_free_bytes: number; disk_room_bytes: number; disk_promised_bytes: number; problems: string[];
 }
@@ -21,7 +21,7 @@ export interface Migration {
 }
 
 export interface Vm {
-  name: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
+  name: string; uuid: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
   deleting: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
@@ -47,7 +47,7 @@ export interface Alert {
 export interface Power { operation: 'shutdown' | 'reboot'; active: boolean; text: string }
 
 export interface Status {
-  cluster: string; node: string; quorum: boolean; may_fail: string | null;
+  cluster: string; id: string; node: string; quorum: boolean; may_fail: string | null;
   nodes: ClusterNode[]; vms: Vm[]; volumes: Volume[]; alerts: Alert[]; power?: Power | null;
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Small elements that many views share.
 import { Child, h, Props, VNode } from './dom';
-import { moment } from './format';
+import { duration, moment } from './format';
 import { Query } from './query';
 import { href, pageOf } from './route';
 import { obstacle, state } from './state';
@@ -17,6 +17,7 @@ const ICONS: Record<string, string> = {
   volumes: 'M4 5c0-3 12-3 12 0s-12 3-12 0v10c0 3 12 3 12 0V5M4 10c0 3 12 3 12 0',
   networks: 'M8 2.5h4v4H8zM2.5 13.5h4v4h-4zM13.5 13.5h4v4h-4zM10 6.5V10M4.5 13.5V10h11v3.5',
   images: 'M10 2.5a7.5 7.5 0 1 0 .01 0zM10 8a2 2 0 1 0 .01 0z',
+  backups: 'M2.5 3.5h15v4h-15zM4 7.5v9h12v-9M8 11h4',
   failovers: 'M3 7h13l-3-3M17 13H4l3 3',
   jobs: 'M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2',
   events: 'M7 5h10M7 10h10M7 15h10M3.5 5h.1M3.5 10h.1M3.5 15h.1',
@@ -54,6 +55,12 @@ export function joined(items: Child[]): Child {
 
 export function time(value: string): VNode {
   return h('time', { datetime: value, title: value }, moment(value));
+}
+
+export function ago(value: string | null): Child {
+  if (!value) return soft('never');
+  const ms = Date.now() - Date.parse(value);
+  return h('time', { datetime: value, title: moment(value) }, ms < 60e3 ? 'just now' : `${duration(ms)} ago`);
 }
 
 export function button(label: Child, onclick: Props['onclick'], props: Props = {}): VNode {
@@ -97,6 +104,10 @@ export function facts(rows: [string, Child][]): VNode {
 
 export function card(heading: string, aside: Child, ...content: Child[]): VNode {
   return h('section.card', {}, h('header', {}, h('h2', {}, heading), aside), content);
+}
+
+export function tile(address: string, label: string, value: string, detail: string, tone?: Tone | false): VNode {
+  return h('a.tile', { href: address, class: tone }, soft(label), h('b', {}, value), h('span', {}, detail));
 }
 
 export function note(tone: Tone, ...content: Child[]): VNode {

@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Images with their uploads and downloads, and background jobs.
-import { actionButtons, canWrite, deleteButton, parameterForm } from '../actions';
+import { canWrite, deleteButton, parameterForm } from '../actions';
 import { messageOf, path, rpc, upload } from '../api';
 import { ask, toast } from '../dialog';
-import { Child, h, redraw, VNode } from '../dom';
-import { bytes, percent, title } from '../format';
+import { Child, h, redraw } from '../dom';
+import { bytes } from '../format';
+import { jobTable, progress } from '../jobs';
 import { images, jobs } from '../query';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
-import { Image, Job } from '../types';
-import { badge, button, card, changeButton, heading, joined, link, loaded, meter, soft, time, Tone } from '../widgets';
+import { Image } from '../types';
+import { badge, button, card, changeButton, heading, joined, link, loaded, time } from '../widgets';
 
 interface Upload { name: string; size: number; sent: number; abort: AbortController }
-
-const JOB_TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelled: 'off' };
 
 /** Uploads continue while other pages are shown. */
 export const uploads = new Set<Upload>();
@@ -70,35 +69,10 @@ function askForUrl(): void {
   });
 }
 
-function progress(done: number, total: number): VNode {
-  return h('span.usage', {}, meter(done, total, 'Progress', 1), h('span', {}, `${percent(done / total)} of ${bytes(total)}`));
-}
-
 export function uploadList(): Child {
   return uploads.size > 0 && h('ul.uploads', { 'aria-label': 'Uploads' }, [...uploads].map(({ name, sent, size, abort }) =>
     h('li', { key: name }, h('b', {}, name), sent < size ? progress(sent, size) : badge('busy', 'checking and replicating'),
       sent < size && button('Cancel', () => abort.abort(), { class: 'small' }))));
-}
-
-function jobDetail(job: Job): Child {
-  if (job.state === 'running' && job.done_bytes !== undefined) {
-    return job.total_bytes ? progress(job.done_bytes, job.total_bytes) : bytes(job.done_bytes);
-  }
-  return job.state !== 'succeeded' && job.error ? `Attempt ${job.attempt}: ${job.error}` : soft(job.summary);
-}
-
-function jobTable(id: string, rows: Job[]): Child {
-  return table({
-    id, rows: [...rows].reverse(), key: job => job.id, empty: 'No jobs. Image downloads appear here.',
-    columns: [
-      { title: 'Job', cell: job => [title(job.kind.replace('.', ' ')), ' ', h('b', {}, job.object)], value: job => job.object, class: 'text' },
-      { title: 'State', cell: job => badge(JOB_TONES[job.state] ?? 'busy', job.state), value: job => job.state },
-      { title: 'Details', cell: jobDetail, class: 'text' },
-      { title: 'Node', cell: job => link('node', job.node), class: 'wide' },
-      { title: 'Created', cell: job => [time(job.created), soft(` by ${job.actor}`)], value: job => job.created, class: 'wide' },
-      { title: '', cell: job => actionButtons('job', [{ ...job, name: job.id }]), class: 'number' },
-    ],
-  });
 }
 
 function imageTable(rows: Image[]): Child {

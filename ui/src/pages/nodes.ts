@@ -7,6 +7,7 @@ import { showOnce, toast } from '../dialog';
 import { Child, h } from '../dom';
 import { bytes, moment, percent } from '../format';
 import { alertsAbout, nodeState, stateBadge } from '../health';
+import { removalProgress, removeButton, timingCard } from '../members';
 import { cpuUsage } from '../query';
 import { listOf, Page } from '../route';
 import { hasRole } from '../state';
@@ -68,6 +69,7 @@ export function nodesPage(): Page {
     view: status => [
       heading({ title: 'Nodes', lead: status.may_fail, actions: hasRole('admin') && changeButton('Add node', addNode, { class: 'primary' }) }),
       h('section.card', {}, nodeTable(status)),
+      timingCard(),
     ],
   };
 }
@@ -90,9 +92,11 @@ export function nodePage(name: string): Page {
       const volumes = status.volumes.filter(volume => volume.replicas.some(replica => replica.node === name));
       return [
         heading({
-          title: name, parent: ['Nodes', listOf('node')], mark: stateBadge(nodeState(node, status)), actions: actionButtons('node', [node]),
+          title: name, parent: ['Nodes', listOf('node')], mark: stateBadge(nodeState(node, status)),
+          actions: [actionButtons('node', [node]), removeButton(node)],
         }),
         alertsAbout('node', name, status),
+        removalProgress(node),
         card('Details', null, h('div.spread', {}, details(node))),
         card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)),
         charts('node', name),

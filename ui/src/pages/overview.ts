@@ -9,16 +9,12 @@ import { href, listOf, Page, pageOf } from '../route';
 import { kindNamed, state } from '../state';
 import { timeline } from '../timeline';
 import { ClusterNode, Status, Vm } from '../types';
-import { card, empty, facts, link, soft, Tone } from '../widgets';
+import { card, empty, facts, link, soft, tile } from '../widgets';
 import { eventList } from './events';
 import { diskUsage, memoryUsage, roleOf } from './nodes';
 
 /** With more VMs on a node, each is a square without a name. */
 const NAMED_VMS_MAX = 16;
-
-function tile(address: string, label: string, value: string, detail: string, tone?: Tone | false): VNode {
-  return h('a.tile', { href: address, class: tone }, soft(label), h('b', {}, value), h('span', {}, detail));
-}
 
 function tiles(status: Status): VNode {
   const up = status.nodes.filter(node => node.state === 'up' || node.state === 'draining');

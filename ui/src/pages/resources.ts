@@ -48,6 +48,14 @@ export function definitionTab(kind: Kind, name: string, tab: string): { label: [
   };
 }
 
+/** `columns` follow the name. */
+export function resourceTable(kind: Kind, columns: Column<Resource>[]): Child {
+  return h('section.card', {}, loaded(resources(kind), rows => table({
+    id: kind.kind, rows, key: row => row.name, hasFilter: true, empty: `There are no ${words(kind.path)}.`,
+    columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name }, ...columns],
+  })));
+}
+
 export function listPage(kind: Kind): Page {
   const columns = kind.columns.filter(name => name !== 'name').map((name, i): Column<Resource> => ({
     title: title(name), class: `text ${i > 0 ? 'wide' : ''}`, value: row => plainText(row.spec[name]),
@@ -57,10 +65,7 @@ export function listPage(kind: Kind): Page {
     title: pluralOf(kind),
     view: () => [
       heading({ title: pluralOf(kind), lead: `${capitalize(kind.description)}.`, actions: createButton(kind) }),
-      h('section.card', {}, loaded(resources(kind), rows => table({
-        id: kind.kind, rows, key: row => row.name, hasFilter: true, empty: `There are no ${words(kind.path)}.`,
-        columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name }, ...columns],
-      }))),
+      resourceTable(kind, columns),
     ],
   };
 }
@@ -76,7 +81,7 @@ function details(kind: Kind, object: Resource): Child {
     card('Events', null, eventsAbout(kind.kind, object.name)));
 }
 
-export function objectPage(kind: Kind, name: string, tab: string): Page {
+export function objectPage(kind: Kind, name: string, tab: string, moreActions?: () => Child): Page {
   const definition = definitionTab(kind, name, tab);
   return {
     title: name,
@@ -86,7 +91,7 @@ export function objectPage(kind: Kind, name: string, tab: string): Page {
       return [
         heading({
           title: name, parent: [pluralOf(kind), listOf(kind.kind)],
-          actions: object.data && [actionButtons(kind.kind, [object.data]), deleteButton(kind.kind, name)],
+          actions: object.data && [moreActions?.(), actionButtons(kind.kind, [object.data]), deleteButton(kind.kind, name)],
         }),
         alertsAbout(kind.kind, name, status),
         tabs(pageOf(kind.kind, name), tab, [['', 'Overview'], definition.label]),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of VMs, and the page of one.
 import { actionButtons, canWrite, createButton, deleteButton } from '../actions';
+import { backupsTab, restoreProgress } from '../backup/vm';
 import { charts } from '../charts';
 import { Console, Screen, SerialConsole } from '../console';
 import { Child, h } from '../dom';
@@ -88,6 +89,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
   const console = openConsole(name, tab);
   const content = (vm: Vm, status: Status): Child => {
     if (console) return console.view(vm);
+    if (tab === 'backups') return backupsTab(vm, status);
     if (tab === 'failovers') return h('section.card', {}, loaded(failovers(name), timeline));
     return tab === 'edit' ? definition.view() : overview(vm, status);
   };
@@ -106,10 +108,11 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
         }),
         alertsAbout('vm', name, status) || (vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vm.reason}`))),
         migrationProgress(vm),
+        tab !== 'backups' && restoreProgress(vm, status),
         vm.next_start && note('busy', `Pending until the next start: ${vm.next_start}`),
         tabs(pageOf('vm', name), tab, [
           ['', 'Overview'], canWrite('vm') && ['screen', 'Screen'], canWrite('vm') && ['console', 'Serial console'],
-          ['failovers', 'Failovers'], definition.label]),
+          ['backups', 'Backups'], ['failovers', 'Failovers'], definition.label]),
         h('div', {}, content(vm, status)),
       ];
     },

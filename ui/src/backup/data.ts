@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the cluster and the targets know about backups.
+import { rpc } from '../api';
+import { State } from '../health';
+import { jobs, query, Query, read, resources } from '../query';
+import { href } from '../route';
+import { kindNamed, state } from '../state';
+import { Doc, Job, Resource, Vm } from '../types';
+
+/** A listing reads the storage, which may be slow and may charge for each request. */
+const LISTING_MAX_AGE_MS = 300e3;
+
+export interface Drill { passed: string; restore_ms: number; boot_ms: number }
+
+/** The backups of one VM on one target. */
+export interface Backups {
+  vm: string; vm_exists: boolean; target: string; repository: string; scheduled: boolean; overdue: boolean;
+  points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
+  verified: string | null; drill: Drill | null;
+}
+
+/** `repository` is CLUSTER/VM.UUID. */
+export interface Repository { vm: string; target: string; cluster: string; repository: string }
+
+export interface Point extends Repository {
+  id: string; time: string; snapshot: string | null; frozen: boolean; bytes: number; added_bytes: number;
+}
+
+export interface Listing { points: Point[]; repositories: Repository[]; omitted: number; warnings: string[] }
+
+export function backups(): Query<Backups[]> {
+  return query('backup.list', 5000, async () => (await read<{ backups: Backups[] }>('backup.list')).backups);
+}
+
+export function targets(): Resource[] | undefined {
+  const kind = kindNamed('backup-target');
+  return kind ? resources(kind).data : [];
+}
+
+/** Is repeated when the cluster's records or the targets change, and after a change by this page, but not after other events. */
+export function listing(parameters: { name?: string; target?: string; cluster?: string }): Query<Listing> {
+  const { data, error } = backups();
+  if (!data) return { error };
+  const own = parameters.name ? data.filter(row => row.vm === parameters.name).map(row => [row.points, row.newest])
+    : data.filter(row => row.points > 0).length;
+  const version = JSON.stringify([own, state.changedAt, targets()?.map(target => target.revision)]);
+  return query(`backup.points ${JSON.stringify(parameters)}`, LISTING_MAX_AGE_MS,
+    () => rpc<Listing>('backup.points', parameters), version);
+}
+
+/** The object of a restore is the copy; its summary begins with the original. */
+export function backupJobs(vm?: string): Job[] {
+  return (jobs().data ?? []).filter(job =>
+    job.kind.startsWith('backup') && (!vm || job.object === vm || job.summary.split(/[@ ]/)[0] === vm));
+}
+
+export function stateOf(row: Backups): State {
+  if (row.damage) return ['bad', 'damaged'];
+  if (row.overdue) return [row.error ? 'bad' : 'warn', 'overdue'];
+  if (row.error) return ['warn', 'failing'];
+  if (!row.vm_exists) return ['off', 'VM deleted'];
+  if (!row.scheduled) return ['off', row.points > 0 ? 'no policy' : 'no backups'];
+  return row.newest ? ['good', 'protected'] : ['busy', 'scheduled'];
+}
+
+export function vmNamed(name: string): Vm | undefined {
+  return state.status?.vms.find(vm => vm.name === name);
+}
+
+/** A VM that merely has the same name does not count. */
+export function vmOf({ vm, repository }: Pick<Repository, 'vm' | 'repository'>): Vm | undefined {
+  const namesake = vmNamed(vm);
+  return namesake && repository.endsWith(`.${namesake.uuid}`) ? namesake : undefined;
+}
+
+export function isOwn({ cluster }: Repository): boolean {
+  return cluster === state.status?.id;
+}
+
+export function pageOfRepository({ vm, repository }: Pick<Repository, 'vm' | 'repository'>): string {
+  return href('repositories', repository.split('/')[0] ?? '', vm);
+}
+
+export function addressOf({ target, repository, id }: Point): Doc {
+  return { target, repository, point: id };
+}

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+// The dialogs that start backup jobs, and the download of a target's key.
+import { call, messageOf, path, rpc } from '../api';
+import { toast } from '../dialog';
+import { Child, h } from '../dom';
+import { moment } from '../format';
+import { announce, endOf, runJob, sequences, startJob } from '../jobs';
+import { askFor, Fields } from '../prompt';
+import { namesOf } from '../query';
+import { invalidate, state } from '../state';
+import { Doc, Json, Schema, Vm } from '../types';
+import { changeButton, note } from '../widgets';
+import { addressOf, backups, Backups, isOwn, Listing, Point, targets, vmNamed } from './data';
+
+/** Neither is a valid name. */
+const SAME_NETWORKS = 'As before', NO_NICS = 'No NICs';
+const ORIGINAL = 'The original VM', COPY = 'A copy';
+
+const FREEZE: Schema = {
+  type: 'boolean', description: 'flush and freeze the file systems first; requires the guest agent, and is skipped without it',
+};
+const COPY_TEXT = 'The copy is stopped. It has a new UUID, new MAC addresses and no static IP addresses. ' +
+  'What is inside the guest, such as its host keys, stays the same.';
+
+function describe(point: Point): string {
+  return point.snapshot ? `the snapshot ${point.snapshot} of ${moment(point.time)}` : `the point of ${moment(point.time)}`;
+}
+
+/** Prefers a target of the VM's policies, then one that already has its data. */
+function targetField(vm: string): Schema {
+  const names = (targets() ?? []).map(target => target.name);
+  const rows = (backups().data ?? []).filter(row => row.vm === vm && row.vm_exists);
+  const usual = rows.find(row => row.scheduled) ?? rows[0];
+  return { enum: names, default: usual?.target ?? names[0], description: 'where the point is stored' };
+}
+
+function networkField(): Schema {
+  return {
+    enum: [SAME_NETWORKS, ...namesOf('network'), NO_NICS], default: SAME_NETWORKS,
+    description: 'another network replaces that of every NIC, and drops their static addresses',
+  };
+}
+
+function networkOf(choice: Json): Json {
+  return choice === SAME_NETWORKS ? undefined : choice === NO_NICS ? 'none' : choice;
+}
+
+function checkNewName(name: string): void {
+  if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) throw new Error('A name has at most 63 letters, digits, ".", "_" and "-".');
+  if (vmNamed(name)) throw new Error(`A VM named ${name} already exists.`);
+}
+
+export function backUp(vm: string): void {
+  askFor({
+    title: `Back up ${vm}`, confirm: 'Back up',
+    text: () => h('p', {}, 'All disks are saved as of one instant, with the definition. The guest keeps running.'),
+    fields: () => ({ target: targetField(vm), freeze: FREEZE }),
+    submit: values => runJob(`Backup of ${vm}`, 'backup.run', { ...values, name: vm }),
+  });
+}
+
+export function createSnapshot(vm: string): void {
+  askFor({
+    title: `Create a snapshot of ${vm}`, confirm: 'Create snapshot', required: ['name'],
+    text: () => h('p', {}, 'A snapshot is a named point that stays until you delete it. It has the disks and the definition, but not the memory.'),
+    fields: () => ({ name: { 'x-kedge-example': 'before-upgrade' }, target: targetField(vm), freeze: FREEZE }),
+    submit: ({ name, ...rest }) => runJob(`Snapshot ${name} of ${vm}`, 'backup.run', { ...rest, name: vm, snapshot: name }),
+  });
+}
+
+async function restoreNewest(vm: string, { name, target, network }: Doc): Promise<string> {
+  const { points: [point] } = await rpc<Listing>('backup.points', { name: vm, target, at: 'latest' });
+  return startJob('backup.restore', { ...point && addressOf(point), as: name, network: networkOf(network) });
+}
+
+export function clone(vm: string): void {
+  askFor({
+    title: `Clone ${vm}`, confirm: 'Clone', required: ['name'], initial: { name: `${vm}-clone` },
+    text: () => [h('p', {}, `${vm} is backed up, and that point is restored as a copy. Keep the browser tab open until the restore has begun.`),
+      h('p', {}, COPY_TEXT)],
+    fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), target: targetField(vm), freeze: FREEZE }),
+    submit: async values => {
+      const what = `Cloning ${vm} as ${values.name}`;
+      checkNewName(String(values.name));
+      const backup = await startJob('backup.run', { name: vm, target: values.target, freeze: values.freeze });
+      const last = endOf(backup).then(job => job.state === 'succeeded' ? restoreNewest(vm, values) : backup);
+      sequences.add(last);
+      announce(what, last.finally(() => sequences.delete(last)).then(endOf));
+    },
+  });
+}
+
+function originalText(point: Point): Child {
+  return [
+    h('p', {}, `${point.vm} is created again with its UUID and addresses, and starts if it was running. Its volumes must not exist.`),
+    !isOwn(point) && note('warn', 'Another cluster wrote this point. Make sure that the VM does not run there: two clusters do not coordinate.'),
+  ];
+}
+
+export function restore(point: Point): void {
+  const canRecreate = !vmNamed(point.vm);
+  const isCopy = (values: Doc): boolean => !canRecreate || values.restore === COPY;
+  const fields = (values: Doc): Fields => ({
+    restore: canRecreate && { enum: [ORIGINAL, COPY], default: ORIGINAL },
+    name: isCopy(values) && { description: 'of the new VM' },
+    network: networkField(),
+  });
+  askFor({
+    title: `Restore ${point.vm}`, confirm: 'Restore', fields, required: ['name'], initial: { name: `${point.vm}-restored` },
+    text: values => [h('p', {}, `From ${describe(point)}.`),
+      isCopy(values) ? h('p', {}, !canRecreate && `${point.vm} is not changed. `, COPY_TEXT) : originalText(point)],
+    submit: async ({ name, network }) => {
+      if (name) checkNewName(String(name));
+      await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
+        { ...addressOf(point), as: name, network: networkOf(network) });
+    },
+  });
+}
+
+function isStopped(vm: Vm | undefined): boolean {
+  return !vm || (vm.want === 'stopped' && vm.state === 'stopped');
+}
+
+function stopNote(vm: Vm): Child {
+  const stop = (): Promise<void> =>
+    call('POST', path('vms', vm.name, 'stop'), { json: {} }).then(invalidate, error => toast(messageOf(error), true));
+  return vm.want === 'stopped' ? note('busy', `${vm.name} is shutting down…`)
+    : note('warn', `${vm.name} must be stopped first.`, h('div.actions', {}, changeButton('Shut down', stop)));
+}
+
+export function rollBack(point: Point): void {
+  askFor({
+    title: `Roll back ${point.vm}`, confirm: 'Roll back', isDestructive: true,
+    text: () => {
+      const vm = vmNamed(point.vm);
+      return [
+        h('p', {}, h('strong', {}, `All disks of ${point.vm} return to ${describe(point)}.`), ' The definition does not change.'),
+        h('p', {}, 'Their current content is first saved as a snapshot named before-rollback-…, so you can undo this. ',
+          'The VM stays stopped, and cannot start until the rollback has succeeded.'),
+        vm && !isStopped(vm) && stopNote(vm),
+      ];
+    },
+    submit: async () => {
+      if (!isStopped(vmNamed(point.vm))) throw new Error(`${point.vm} is not stopped yet.`);
+      await runJob(`Rollback of ${point.vm}`, 'backup.rollback', addressOf(point));
+    },
+  });
+}
+
+export function forget(point: Point): void {
+  const noun = point.snapshot ? `snapshot ${point.snapshot}` : 'a point';
+  askFor({
+    title: `Delete ${noun} of ${point.vm}`, confirm: 'Delete', isDestructive: true,
+    text: () => h('p', {}, `This deletes ${describe(point)} from ${point.target}, and cannot be undone. The VM and its other points are not affected.`),
+    submit: () => runJob(`Deletion of ${noun} of ${point.vm}`, 'backup.forget', addressOf(point)),
+  });
+}
+
+export function verify({ vm, target }: Backups): void {
+  askFor({
+    title: `Verify the backups of ${vm}`, confirm: 'Verify',
+    text: () => h('p', {}, `A node reads all points from ${target} and checks every block.`),
+    submit: () => runJob(`Verification of ${vm}`, 'backup.verify', { name: vm, target }),
+  });
+}
+
+export function drill({ vm, target }: Backups): void {
+  askFor({
+    title: `Run a drill of ${vm}`, confirm: 'Run drill',
+    text: () => h('p', {}, `The newest point on ${target} is restored as a temporary VM without NICs, booted and removed. `,
+      `This needs the space and memory of a VM. ${vm} is not affected.`),
+    fields: () => ({
+      console: {
+        'x-kedge-example': 'login:',
+        description: 'text that the guest must print on its serial console; if blank, that of the policy, or else its guest agent must respond',
+      },
+    }),
+    submit: values => runJob(`Drill of ${vm}`, 'backup.drill', { ...values, name: vm, target }),
+  });
+}
+
+export function prune({ vm, target, damage }: Backups): void {
+  askFor({
+    title: `Prune the backups of ${vm}`, confirm: 'Prune', isDestructive: true,
+    text: () => h('p', {}, `The points on ${target} that no policy keeps are deleted now. Snapshots and the newest point stay.`),
+    fields: () => ({
+      accept_data_loss: !!damage && { type: 'boolean', description: 'also delete all damaged points, even snapshots and the newest one' },
+    }),
+    submit: values => runJob(`Pruning of ${vm}`, 'backup.prune', { ...values, name: vm, target }),
+  });
+}
+
+function download(name: string, text: string): void {
+  const url = URL.createObjectURL(new Blob([text], { type: 'application/octet-stream' }));
+  Object.assign(document.createElement('a'), { href: url, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(url), 60e3);
+}
+
+export function downloadKey(target: string): void {
+  const file = `${state.status?.cluster}-${target}.key`;
+  askFor({
+    title: `Download the key of ${target}`, confirm: 'Download',
+    text: () => [
+      h('p', {}, h('strong', {}, 'If the cluster is lost, the backups cannot be read without this key. '),
+        'Store it outside the cluster and apart from the backups, for example in a password manager.'),
+      h('p', {}, 'Anyone who has the key and access to the storage can read all disks.'),
+    ],
+    submit: async () => {
+      download(file, `${(await rpc<{ key: string }>('backup.export_key', { name: target })).key}\n`);
+      invalidate();
+      toast(`Check that the browser has saved ${file}`);
+    },
+  });
+}

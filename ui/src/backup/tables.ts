@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// The tables that the pages about backups share.
+import { Child, h } from '../dom';
+import { bytes, capitalize, count, duration, moment, withLocalTimes } from '../format';
+import { byUrgency, stateBadge } from '../health';
+import { isActive, jobTable } from '../jobs';
+import { Query } from '../query';
+import { pageOf } from '../route';
+import { hasRole, invalidate } from '../state';
+import { Column, table } from '../table';
+import { Job } from '../types';
+import { ago, button, card, changeButton, link, loaded, note, segmented, soft, time } from '../widgets';
+import { Backups, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, vmOf } from './data';
+import { drill, forget, prune, restore, rollBack, verify } from './operations';
+
+let showsOnlySnapshots = false;
+
+function stateCell(row: Backups): Child {
+  return [stateBadge(stateOf(row)), [row.damage, row.error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
+}
+
+function drillCell({ drill: last }: Backups): Child {
+  return [ago(last?.passed ?? null), last && h('small.detail', {}, `restore ${duration(last.restore_ms)}, boot ${duration(last.boot_ms)}`)];
+}
+
+function maintenance(row: Backups): Child {
+  const action = (label: string, open: (row: Backups) => void): Child =>
+    changeButton(label, () => open(row), { 'aria-label': `${label} ${row.vm} on ${row.target}` });
+  return (row.points > 0 || !!row.damage) && hasRole('operator') && h('div.actions', {},
+    action('Verify', verify), action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune));
+}
+
+/** A row without a target stands for a VM that has no backups. */
+export function backupTable(rows: Backups[], isOfOneVm: boolean): Child {
+  const ofTarget = (cell: (row: Backups) => Child) => (row: Backups): Child => !!row.target && cell(row);
+  const vm: Column<Backups> = {
+    title: 'VM', value: row => row.vm, class: 'text',
+    cell: row => h('a', { href: row.vm_exists ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, row.vm),
+  };
+  const columns: Column<Backups>[] = [
+    { title: 'Target', cell: row => link('backup-target', row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
+    { title: 'State', cell: stateCell, value: row => stateOf(row)[1], class: 'text' },
+    { title: 'Newest', cell: ofTarget(row => ago(row.newest)), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
+    { title: 'Points', cell: ofTarget(row => row.points), value: row => row.points, class: 'number wide' },
+    { title: 'Stored', cell: ofTarget(row => bytes(row.stored_bytes)), value: row => row.stored_bytes, class: 'number wide' },
+    { title: 'Verified', cell: ofTarget(row => ago(row.verified)), value: row => Date.parse(row.verified ?? '') || 0, class: 'wide' },
+    { title: 'Drill passed', cell: ofTarget(drillCell), value: row => Date.parse(row.drill?.passed ?? '') || 0, class: 'wide' },
+  ];
+  return table({
+    id: `backups ${isOfOneVm}`, rows: byUrgency(rows, stateOf), key: row => `${row.vm} ${row.target} ${row.repository}`, hasFilter: !isOfOneVm,
+    empty: isOfOneVm ? 'No policy selects this VM, and this cluster has not backed it up.' : 'There are no VMs with disks, and no backups.',
+    columns: isOfOneVm ? [...columns, { title: '', cell: maintenance, class: 'number' }] : [vm, ...columns],
+  });
+}
+
+export function clusterCell(repository: Repository): Child {
+  return isOwn(repository) ? 'this cluster' : h('code', { title: repository.cluster }, repository.cluster.slice(0, 8));
+}
+
+function pointActions(point: Point): Child {
+  const action = (label: string, open: (point: Point) => void, props = {}): Child =>
+    changeButton(label, () => open(point), { 'aria-label': `${label} ${point.snapshot ?? moment(point.time)}`, ...props });
+  return hasRole('operator') && h('div.actions', {},
+    action('Restore', restore),
+    vmOf(point) && action('Roll back', rollBack),
+    isOwn(point) && (!!point.snapshot || hasRole('admin')) && action('Delete', forget, { class: 'caution' }));
+}
+
+function pointCell(point: Point): Child {
+  return [time(point.time), ' ', point.snapshot && h('span.chip', {}, point.snapshot)];
+}
+
+/** Tells apart the VMs that have had one name. */
+function origin(point: Point): Child {
+  const uuid = point.repository.slice(-36);
+  return [link('backup-target', point.target), !(isOwn(point) && vmOf(point)) &&
+    h('small.detail', { title: point.repository }, isOwn(point) ? '' : `cluster ${point.cluster.slice(0, 8)}, `, `VM ${uuid.slice(0, 8)}`)];
+}
+
+function pointTable({ points, omitted, warnings }: Listing): Child {
+  return [
+    warnings.map(text => note('warn', capitalize(text))),
+    table({
+      id: 'points', rows: points.filter(point => point.snapshot || !showsOnlySnapshots).reverse(), hasFilter: points.length > 10,
+      key: point => `${point.target} ${point.repository} ${point.id}`, empty: showsOnlySnapshots ? 'No snapshots.' : 'No points.',
+      columns: [
+        { title: 'Point', cell: pointCell, value: point => `${point.time} ${moment(point.time)} ${point.snapshot ?? ''}`, class: 'text' },
+        { title: 'ID', cell: point => h('code', { title: point.id }, point.id.slice(0, 12)), value: point => point.id, class: 'wide' },
+        { title: 'Consistency', cell: point => point.frozen ? 'frozen' : 'crash-consistent', class: 'wide' },
+        { title: 'Size', cell: point => bytes(point.bytes), value: point => point.bytes, class: 'number wide' },
+        { title: 'Added', cell: point => bytes(point.added_bytes), value: point => point.added_bytes, class: 'number wide' },
+        { title: 'Target', cell: origin, value: point => point.target },
+        { title: '', cell: pointActions, class: 'number' },
+      ],
+    }),
+    omitted > 0 && h('p.more', {}, soft(`${count(omitted, 'older point')} not shown. Select them by time with `), h('code', {}, 'kedge restore VM@TIME')),
+  ];
+}
+
+export function refreshButton(): Child {
+  return button('Refresh', invalidate, { class: 'small' });
+}
+
+export function pointsCard(result: Query<Listing>): Child {
+  const filter = segmented('Points to show', [[false, 'All'], [true, 'Snapshots']], showsOnlySnapshots, value => showsOnlySnapshots = value);
+  return h('div', { 'data-points': true }, card('Points', h('div.actions', {}, filter, refreshButton()), loaded(result, pointTable)));
+}
+
+/** Shows the active jobs, the failures that no later job has superseded, and the `recent` latest ones. */
+export function jobsCard(all: Job[], recent: number): Child {
+  const isLatest = (job: Job, i: number): boolean => !all.slice(i + 1).some(later => later.kind === job.kind && later.object === job.object);
+  const rows = all.filter((job, i) => isActive(job) || i >= all.length - recent || (job.state === 'failed' && isLatest(job, i)));
+  return rows.length > 0 && h('div', { 'data-jobs': true }, card('Jobs', null, jobTable('backup jobs', rows)));
+}

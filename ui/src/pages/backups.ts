@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+// The state of all backups, their targets and policies, and the repositories that the targets hold.
+import { createButton } from '../actions';
+import { backupJobs, backups, Backups, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, targets, vmNamed, vmOf } from '../backup/data';
+import { downloadKey } from '../backup/operations';
+import { backupTable, clusterCell, jobsCard, pointsCard, refreshButton } from '../backup/tables';
+import { noTarget } from '../backup/vm';
+import { Child, h } from '../dom';
+import { bytes, capitalize, count, sum } from '../format';
+import { alertList } from '../health';
+import { href, Page, pageOf } from '../route';
+import { hasRole, kindNamed } from '../state';
+import { Column, table } from '../table';
+import { Kind, Resource, Status } from '../types';
+import { badge, card, changeButton, empty, heading, link, loaded, note, soft, tile } from '../widgets';
+import { objectPage, resourceTable } from './resources';
+
+export const BACKUP_SECTIONS: [segment: string, label: string][] = [
+  ['backups', 'Status'], ['backup-targets', 'Targets'], ['backup-policies', 'Policies'], ['repositories', 'Repositories'],
+];
+
+const RECENT_JOBS = 3;
+
+function frame(section: string, lead: string, actions: Child): Child {
+  return [
+    heading({ title: 'Backups', lead, actions }),
+    h('nav.tabs', { 'aria-label': 'Sections' }, BACKUP_SECTIONS.map(([segment, label]) =>
+      h('a', { href: href(segment), 'aria-current': segment === section && 'page' }, label))),
+  ];
+}
+
+/** Adds a row for each VM with disks that has none. The VMs of drills are temporary. */
+function withUnprotected(rows: Backups[], status: Status): Backups[] {
+  const known = new Set(rows.filter(row => row.vm_exists).map(row => row.vm));
+  const hasDisks = new Set(status.volumes.map(volume => volume.vm));
+  const drills = new Set(backupJobs().map(job => `drill-${job.id}`));
+  const blank = { target: '', repository: '', scheduled: false, overdue: false, points: 0, newest: null, stored_bytes: 0, error: null, damage: null, verified: null, drill: null };
+  const others = status.vms.filter(({ name }) => hasDisks.has(name) && !known.has(name) && !drills.has(name));
+  return [...rows, ...others.map(vm => ({ ...blank, vm: vm.name, vm_exists: true }))].sort((a, b) => a.vm.localeCompare(b.vm));
+}
+
+function tiles(rows: Backups[]): Child {
+  const vms = (test: (row: Backups) => unknown): number => new Set(rows.filter(row => row.vm_exists && test(row)).map(row => row.vm)).size;
+  const all = vms(() => true), problems = rows.filter(row => row.damage || row.overdue || row.error).length;
+  return h('div.tiles', {},
+    tile(href('backup-policies'), 'Protected VMs', `${vms(row => stateOf(row)[0] === 'good')} of ${all}`, 'backed up on schedule'),
+    tile(href('jobs'), 'Problems', String(problems), 'need attention', problems > 0 && 'bad'),
+    tile(href('events'), 'Tested VMs', `${vms(row => row.drill)} of ${all}`, 'have passed a drill'),
+    tile(href('repositories'), 'Stored', bytes(sum(rows, row => row.stored_bytes)), `in ${count(sum(rows, row => row.points), 'point')}`));
+}
+
+function summary(own: Backups[], status: Status): Child {
+  const rows = withUnprotected(own, status);
+  return [
+    own.length === 0 ? note('busy', h('p', {}, 'This cluster has no backups yet. A ', h('a', { href: href('backup-policies') }, 'policy'),
+      ' takes them on a schedule. The backups of other clusters are under ', h('a', { href: href('repositories') }, 'Repositories'), '.')) : tiles(rows),
+    h('section.card', {}, backupTable(rows, false)),
+    jobsCard(backupJobs(), RECENT_JOBS),
+  ];
+}
+
+export function backupsPage(): Page {
+  return {
+    title: 'Backups',
+    view: status => [
+      frame('backups', 'The newest point of each VM on each target, and when it was last tested.',
+        !!targets()?.length && createButton(kindNamed('backup-policy'))),
+      alertList(status.alerts.filter(alert => alert.code === 'backup-key-not-exported'), status),
+      targets()?.length === 0 ? noTarget() : loaded(backups(), rows => summary(rows, status)),
+    ],
+  };
+}
+
+function keyButton(target: string): Child {
+  return hasRole('admin') && changeButton('Download key', () => downloadKey(target), { 'aria-label': `Download the key of ${target}` });
+}
+
+export function targetsPage(kind: Kind): Page {
+  const stored = ({ name }: Resource): number => sum((backups().data ?? []).filter(row => row.target === name), row => row.stored_bytes);
+  const location = ({ spec }: Resource): string => [spec.path ?? spec.url, spec.prefix].filter(Boolean).join('/');
+  const columns: Column<Resource>[] = [
+    { title: 'Type', cell: row => String(row.spec.type), value: row => String(row.spec.type), class: 'wide' },
+    { title: 'Location', cell: location, value: location, class: 'text wide' },
+    { title: 'Stored', cell: row => bytes(stored(row)), value: stored, class: 'number wide' },
+    { title: 'Key', cell: row => row.status.key_saved ? badge('good', 'exported') : badge('warn', 'not exported') },
+    { title: '', cell: row => keyButton(row.name), class: 'number' },
+  ];
+  return {
+    title: 'Backup targets',
+    view: () => [frame(kind.path, 'Targets store the points, encrypted with their key.', createButton(kind)), resourceTable(kind, columns)],
+  };
+}
+
+export function targetPage(kind: Kind, name: string, tab: string): Page {
+  return objectPage(kind, name, tab, () => keyButton(name));
+}
+
+function selection({ spec }: Resource): string {
+  const labels = Object.entries(spec['match-labels'] ?? {}).map(entry => entry.join('=')).join(' and ');
+  return [...(spec.vms ?? []) as string[], labels].filter(Boolean).join(', ') || 'all';
+}
+
+function retention({ spec }: Resource): string {
+  const rules = Object.entries(spec.keep ?? {}).filter(([, n]) => n).map(([rule, n]) => rule === 'last' ? `last ${n}` : `${n} ${rule}`);
+  return rules.join(', ') || 'all points';
+}
+
+export function policiesPage(kind: Kind): Page {
+  const drill = ({ spec }: Resource): Child => spec.drill ? `every ${(spec.drill as { interval: string }).interval}` : soft('none');
+  const columns: Column<Resource>[] = [
+    { title: 'VMs', cell: selection, value: selection, class: 'text' },
+    { title: 'Target', cell: row => link('backup-target', String(row.spec.target)), value: row => String(row.spec.target), class: 'wide' },
+    { title: 'Schedule', cell: ({ spec }) => [`every ${spec.interval}`, !!spec.window && h('small.detail', {}, `${spec.window} UTC`)] },
+    { title: 'Keeps', cell: retention, class: 'text wide' },
+    { title: 'Drills', cell: drill, class: 'wide' },
+  ];
+  return {
+    title: 'Backup policies',
+    view: () => [frame(kind.path, 'Policies select VMs, and set their schedule, retention and drills.', createButton(kind)), resourceTable(kind, columns)],
+  };
+}
+
+function presence(repository: Repository): string {
+  if (vmOf(repository)) return 'exists here';
+  return !isOwn(repository) ? 'not in this cluster' : vmNamed(repository.vm) ? 'deleted; the name is reused' : 'deleted';
+}
+
+function repositoryTable(target: string, { repositories, warnings }: Listing): Child {
+  return [warnings.map(text => note('warn', capitalize(text))), table({
+    id: `repositories ${target}`, rows: [...repositories].sort((a, b) => a.vm.localeCompare(b.vm)), key: row => row.repository,
+    hasFilter: repositories.length > 10, empty: 'The target has no repositories.',
+    columns: [
+      { title: 'VM', cell: row => h('a', { href: pageOfRepository(row) }, row.vm), value: row => row.vm, class: 'text' },
+      { title: 'State', cell: presence, value: presence, class: 'text' },
+      { title: 'Written by', cell: clusterCell, value: row => row.cluster },
+      { title: 'UUID', cell: row => h('code', {}, row.repository.slice(-36)), value: row => row.repository.slice(-36), class: 'wide' },
+    ],
+  })];
+}
+
+export function repositoriesPage(): Page {
+  return {
+    title: 'Repositories',
+    view: () => [
+      frame('repositories', 'What the targets hold, including the backups of deleted VMs and of other clusters.', refreshButton()),
+      targets()?.length === 0 && noTarget(),
+      targets()?.map(({ name }) => h('div', { key: name },
+        card(`Target ${name}`, null, loaded(listing({ target: name }), result => repositoryTable(name, result))))) ?? empty('Loading…'),
+    ],
+  };
+}
+
+/** The points that one cluster has written for the VMs called `name`. */
+export function repositoryPage(cluster: string, name: string): Page {
+  return {
+    title: `Backups of ${name}`,
+    view: status => {
+      const rows = (backups().data ?? []).filter(row => row.vm === name && cluster === status.id);
+      return [
+        heading({
+          title: `Backups of ${name}`, parent: ['Repositories', href('repositories')],
+          lead: cluster === status.id ? 'Written by this cluster.' : `Written by the cluster ${cluster}. This cluster only reads them.`,
+          actions: vmNamed(name) && h('a.button', { href: pageOf('vm', name) }, `Open VM ${name}`),
+        }),
+        rows.length > 0 && card('Protection', null, backupTable(rows, true)),
+        jobsCard(backupJobs(name), RECENT_JOBS),
+        pointsCard(listing({ name, cluster })),
+      ];
+    },
+  };
+}

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// A dialog that explains an operation and asks for its parameters.
+import { ask } from './dialog';
+import { Child } from './dom';
+import { title } from './format';
+import { formView } from './form';
+import { Doc, Schema } from './types';
+
+export type Fields = Record<string, Schema | false>;
+
+interface Operation {
+  title: string;
+  confirm: string;
+  isDestructive?: boolean;
+  text(values: Doc): Child;
+  /** Called for each redraw, so choices can arrive later or depend on other values. False omits a field. */
+  fields?(values: Doc): Fields;
+  required?: string[];
+  initial?: Doc;
+  /** Gets the fields that are shown and not blank, with their defaults. */
+  submit(values: Doc): Promise<unknown>;
+}
+
+export function askFor(operation: Operation): void {
+  const draft: Doc = { ...operation.initial }, { required = [] } = operation;
+  const shown = (): [string, Schema][] =>
+    Object.entries(operation.fields?.(draft) ?? {}).filter((entry): entry is [string, Schema] => !!entry[1]);
+  const values = (): Doc => Object.fromEntries(
+    shown().map(([name, schema]) => [name, draft[name] === '' ? undefined : draft[name] ?? schema.default]));
+  ask({
+    ...operation,
+    body: () => [
+      operation.text(values()),
+      shown().length > 0 && formView(draft, { required, properties: Object.fromEntries(shown()) }, { isNew: true }),
+    ],
+    submit: async () => {
+      const missing = shown().find(([name]) => required.includes(name) && values()[name] === undefined);
+      if (missing) throw new Error(`${title(missing[0])} is required.`);
+      await operation.submit(values());
+    },
+  });
+}
