@@ -37,6 +37,7 @@ build recover_model
 build seal_model
 build kept_model
 build collector_model
+build site_model
 build migration_model
 build timing_model
 build view_model
@@ -83,6 +84,10 @@ run 0 collector_model 3
 for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofinish stalecache nocount nomissing \
 	anysnapshot samename; do
 	run 1 collector_model 3 $switch
+done
+run 0 site_model
+for switch in anyterm sameterm nostop nosnapshot nolock cleantest norelease keeprelease; do
+	run 1 site_model $switch
 done
 for scenario in failover scratch scrub force grow; do
 	run 0 view_model $scenario
