@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
 #include "repository/device.h"
+#include "repository/spool.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -24,7 +25,8 @@ struct piece {
 struct job {
 	struct task task;
 	struct restore *restore;
-	struct id pack;
+	struct spool_range range;
+	uint64_t spooled;
 	struct piece pieces[JOB_PIECES];
 	size_t n;
 	struct codec codec;
@@ -38,6 +40,7 @@ struct restore {
 	const struct disk *disks[REPOSITORY_DISKS_MAX];
 	struct device devices[REPOSITORY_DISKS_MAX];
 	bool writes; /* otherwise this pass only checks */
+	struct spool spool;
 	struct job jobs[JOBS];
 };
 
@@ -117,13 +120,26 @@ static bool follows(const struct piece *a, const struct piece *b)
 	return b->disk == a->disk && b->chunk == a->chunk + 1;
 }
 
+static int fetch_range(struct job *j)
+{
+	struct restore *s = j->restore;
+	int rc;
+
+	if (s->writes && spool_read(&s->spool, j->spooled, j->range.length, &j->sealed))
+		return 0;
+	rc = read_pack(s->r, &j->range.pack, j->range.start, j->range.length, &j->sealed, &j->task.e);
+	if (rc == 0 && !s->writes)
+		spool_write(&s->spool, j->spooled, &j->sealed);
+	return rc;
+}
+
 static int run_job(struct task *t)
 {
 	struct job *j = CONTAINER_OF(t, struct job, task);
 	struct restore *s = j->restore;
 	const struct piece *first = j->pieces, *end = j->pieces + j->n;
 	uint32_t start = first->blob.offset;
-	int rc = read_pack(s->r, &j->pack, start, end[-1].blob.offset + end[-1].blob.length - start, &j->sealed, &t->e);
+	int rc = fetch_range(j);
 
 	j->plain.len = 0;
 	for (const struct piece *p = first; rc == 0 && p < end; p++) {
@@ -133,7 +149,7 @@ static int run_job(struct task *t)
 		if (offset + p->blob.length > j->sealed.len ||
 		    blob_open(&s->r->key, &j->codec, &p->blob, j->sealed.data + offset, &j->plain) < 0 ||
 		    j->plain.len != expected)
-			return damaged_pack(&j->pack, &t->e);
+			return damaged_pack(&j->range.pack, &t->e);
 		if (p + 1 < end && follows(p, p + 1) && j->plain.len < WRITE_BYTES)
 			continue;
 		if (s->writes)
@@ -156,8 +172,12 @@ static bool fits(const struct job *j, const struct blob *b)
 
 static void start_job(struct restore *s, struct job *j)
 {
+	const struct blob *first = &j->pieces[0].blob, *last = &j->pieces[j->n - 1].blob;
+
 	j->restore = s;
-	j->pack = cache_pack_name(s->r->cache, j->pieces[0].blob.pack);
+	j->range = (struct spool_range){cache_pack_name(s->r->cache, first->pack), first->offset,
+					last->offset + last->length - first->offset};
+	j->spooled = s->writes ? spool_find(&s->spool, &j->range) : spool_reserve(&s->spool, &j->range);
 	task_start(&j->task, run_job);
 }
 
@@ -181,6 +201,7 @@ static int fetch_once(struct restore *s, struct err *e)
 	struct job *j = s->jobs;
 	int rc = 0;
 
+	spool_rewind(&s->spool, !s->writes);
 	while (rc == 0 && cache_next(s->r->cache, rows)) {
 		struct piece piece = {cache_blob(rows), (size_t)cache_number(rows, 7), (uint64_t)cache_number(rows, 8)};
 
@@ -289,6 +310,7 @@ static int restore_disks(struct restore *s, struct err *e)
 		rc = plan_disk(s, i, e);
 	if (rc == 0 && checks_first) {
 		progress.total += progress.total;
+		spool_open(&s->spool);
 		rc = fetch_all(s, e);
 	}
 	if (rc < 0)
@@ -338,6 +360,7 @@ int restore_run(struct repository *r, struct err *e)
 		buf_free(&s->jobs[i].sealed);
 		buf_free(&s->jobs[i].plain);
 	}
+	spool_close(&s->spool);
 	free(s);
 	return rc;
 }
