@@ -16,6 +16,8 @@ kedge_library(api SOURCES ${kinds}
   backup_jobs.c
   backup_reports.c
   backups.c
+  sites.c
+  volume_unlock.c
   ctl.c
   ctl_conn.c
   ctl_files.c

@@ -234,6 +234,20 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
 		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
 	},
+	[ALERT_SITE_CONFLICT] = {
+		.code = "site-conflict", .severity = ALERT_CRITICAL,
+		.cause = "The other site of a recovery plan has taken the VM over without a handover, so both may be "
+			 "running it. See [failback](../guides/second-site.md#failback).",
+		.remedy = "choose a version with `kedge site failback PLAN` or `kedge site failover PLAN --keep-local`",
+		.resolved = "is no longer in conflict with the other site",
+	},
+	[ALERT_SITE_NOT_READY] = {
+		.code = "site-not-ready", .severity = ALERT_WARNING,
+		.cause = "A standby is missing or older than the `max-age` of its recovery plan, or an active VM is not "
+			 "backed up to the plan's target. The text gives the reason.",
+		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
+		.resolved = "is ready for a failover between sites again",
+	},
 	[ALERT_BACKUP_KEY_NOT_EXPORTED] = {
 		.code = "backup-key-not-exported", .severity = ALERT_WARNING,
 		.cause = "The target's key exists only in this cluster. If the cluster is lost, its backups cannot be read.",

@@ -148,7 +148,7 @@ static int grow(struct api *api, const struct wanted *w, const char *where, cons
 	}
 	if (w->size == has)
 		return 0;
-	if (old->filling)
+	if (old->filling && !store_volume_is_restoring(old))
 		return wanted_refuse(e, where, w->name,
 				     "still initializing from its image; try again when that is complete");
 	rc = check_room(api, old, w->size - has, where, places, e);

@@ -3,8 +3,10 @@
 #include "api/backups.h"
 
 #include "api/apply.h"
+#include "store/site.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static const struct message_type *type_of(const struct message_bin *encoded)
 {
@@ -12,7 +14,8 @@ static const struct message_type *type_of(const struct message_bin *encoded)
 		&command_backup_claim_type,   &command_backup_commit_type, &command_backup_note_type,
 		&command_backup_handoff_type, &command_restore_begin_type, &command_restore_filled_type,
 		&command_restore_end_type,    &command_job_create_type,    &command_job_update_type,
-		&command_image_held_type,     &command_vm_want_type};
+		&command_image_held_type,     &command_vm_want_type,       &command_site_put_type,
+		&command_site_ask_type,       &command_site_drop_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
@@ -58,25 +61,25 @@ int method_backup_applied(struct api *api, const struct msgpack_object *params, 
 }
 
 /* Applying the document would update an existing VM, and adopt existing volumes. */
-static int check_unused(struct api *api, const char *name, const struct msgpack_object *doc, struct err *e)
+int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
+			    struct change *c, struct err *e)
 {
-	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	const struct msgpack_object *disks = unpack_key(unpack_at(unpack_key(params, "documents"), 0), "disks");
+	const char *alternative = unpack_key(params, "put") ? "" : ", or restore a copy with --as NAME";
 	struct store_volume volume;
 	struct store_vm vm;
 
-	if (store_vm(api->store, name, &vm))
-		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; restore a copy with --as NAME", name);
+	if (is_new && store_vm(api->store, name, &vm))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; delete it%s", name, alternative);
 	for (size_t i = 0; i < unpack_count(disks); i++) {
 		char disk[NAME_BYTES_MAX];
 
 		apply_disk_volume(name, unpack_at(disks, i), disk);
-		if (store_volume(api->store, disk, &volume))
-			return err_set(
-				e, PROTO_E_EXISTS,
-				"volume '%s' %s; delete it with `kedge volume rm`, or restore a copy with --as NAME",
-				disk, volume.deleting ? "is still being deleted" : "already exists");
+		if (store_volume(api->store, disk, &volume) && strcmp(volume.vm, name) != 0)
+			return err_set(e, PROTO_E_EXISTS, "volume '%s' %s; delete it with `kedge volume rm`%s", disk,
+				       volume.deleting ? "is still being deleted" : "already exists", alternative);
 	}
-	return 0;
+	return add_commands(api, unpack_key(params, "commands"), c, e);
 }
 
 /* The VM's files, its definition and the lock on its disks form one entry, so that it never exists unlocked. */
@@ -93,9 +96,7 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 	if (store_restoring(api->store, begin.job, rows) > 0) /* the request was repeated */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
 	if (!c->applying)
-		rc = check_unused(api, begin.vm, unpack_at(unpack_key(params, "documents"), 0), e);
-	if (!c->applying && rc == 0)
-		rc = add_commands(api, unpack_key(params, "commands"), c, e);
+		rc = backup_begin_definition(api, params, begin.vm, true, c, e);
 	if (rc == 0)
 		rc = apply_documents(api, params, c, e);
 	if (rc == 0)

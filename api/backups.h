@@ -42,6 +42,15 @@ void backups_find_alerts(struct trouble_list *l);
 int method_backup_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* Check that the document of a restore takes nothing that exists, and add the commands that precede it. */
+int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
+			    struct change *c, struct err *e);
+
+/* ---- volume_unlock.c ---- */
+
+extern const struct param params_volume_unlock[];
+
+int method_volume_unlock(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* The rows of the method table. */
 /* clang-format off */
@@ -61,6 +70,8 @@ int method_backup_applied(struct api *api, const struct msgpack_object *params, 
 	 .local = method_backup_points}, \
 	{"backup.export_key", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true, \
 	 .change = method_backup_key, .applied = method_backup_key_applied}, \
+	{"volume.unlock", METHOD_CHANGE, VERB_ADMINISTER, "volume", params_volume_unlock, .is_strict = true, \
+	 .change = method_volume_unlock}, \
 	{"backup.report", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_report, \
 	 .applied = method_backup_applied}, \
 	{"backup.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_define, \

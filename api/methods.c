@@ -4,6 +4,7 @@
 
 #include "api/apply.h"
 #include "api/backups.h"
+#include "api/sites.h"
 #include "api/jobs.h"
 #include "api/members.h"
 #include "api/metrics.h"
@@ -508,6 +509,7 @@ static const struct method methods[] = {
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events},
 	METRICS_METHODS,
 	BACKUP_METHODS,
+	SITE_METHODS,
 	MEMBERS_METHODS,
 	POWER_METHODS,
 	TIMING_METHODS,

@@ -3,6 +3,7 @@
 #include "api/troubles.h"
 
 #include "api/backups.h"
+#include "api/sites.h"
 #include "api/jobs.h"
 #include "api/metrics.h"
 #include "api/notifier.h"
@@ -450,6 +451,7 @@ static void find_all(struct trouble_list *l)
 	jobs_find_alerts(l);
 	site_find_alerts(l);
 	backups_find_alerts(l);
+	sites_find_alerts(l);
 	web_server_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);
@@ -468,7 +470,8 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 		trouble_add(&l, ALERT_NODE_REJECTED, api->name, "%s", api->out_problem(api->ctx));
 	else if (!quorum)
 		trouble_add(&l, ALERT_NO_QUORUM, "", "no quorum: changes are refused and VMs are frozen");
-	find_all(&l);
+	if (!api->membership || !api->membership->removed) /* its copy of the state is obsolete */
+		find_all(&l);
 	*ret = l.v;
 	return l.n;
 }

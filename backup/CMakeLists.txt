@@ -9,6 +9,12 @@ kedge_library(backup SOURCES
   repository.c
   restore.c
   runner.c
+  site/define.c
+  site/job.c
+  site/pass.c
+  site/runner.c
+  site/update.c
+  site/view.c
   spec.c
   take.c
   task.c

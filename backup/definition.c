@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The definition of a VM inside a point: {version, uuid, mac, machine, vm}, where `vm` is a document in the flat shape
- * (docs/WIRE.md). Points outlive releases, so keys are only ever added. */
+ * The definition of a VM inside a point: {version, uuid, mac, machine, site, vm}, where `vm` is a document in the flat
+ * shape (docs/WIRE.md). Points outlive releases, so keys are only ever added. */
 #include "backup/internal.h"
+
+#include "store/site.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -10,8 +12,7 @@
 #define VERSION          1
 #define REPLICAS_DEFAULT 2
 
-/* Copy the pairs of @map, except those whose key appears in @skip as " KEY ". */
-static void copy_except(const struct msgpack_object *map, const char *skip, struct pack *p)
+void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p)
 {
 	const struct msgpack_object *key, *value;
 
@@ -37,7 +38,7 @@ static void pack_stored(struct store *store, const char *kind, const char *name,
 
 	if (store_spec(store, kind, name, &spec))
 		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
-	copy_except(u.root, "", p);
+	definition_copy(u.root, "", p);
 	unpack_free(&u);
 	buf_free(&spec);
 }
@@ -84,6 +85,22 @@ static void pack_seed(const char *key, struct buf *text, struct pack *p)
 	buf_free(text);
 }
 
+/* docs/SITES.md, S2 and S4. */
+static void pack_lineage(struct store *store, const struct store_vm *vm, struct pack *p)
+{
+	struct site_vm row;
+
+	store_site_vm(store, vm->spec.name, &row);
+	if (strcmp(row.uuid, vm->spec.uuid) != 0)
+		return;
+	pack_key(p, "site");
+	pack_map(p);
+	pack_kv_u64(p, "term", row.term);
+	pack_kv_str(p, "origin", row.origin);
+	pack_kv_str(p, "final", row.role == SITE_LEAVING ? row.snapshot : "");
+	pack_end(p);
+}
+
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret)
 {
 	struct buf user_data = {0}, meta_data = {0};
@@ -94,6 +111,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_kv_str(&p, "uuid", vm->spec.uuid);
 	pack_kv_str(&p, "mac", vm->mac);
 	pack_kv_str(&p, "machine", vm->spec.machine);
+	pack_lineage(config->store, vm, &p);
 	pack_key(&p, "vm");
 	pack_map(&p);
 	pack_kv_str(&p, "kind", "vm");
@@ -136,7 +154,7 @@ static void restore_disks(const struct msgpack_object *disks, const struct defin
 		(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
 		pack_str(&images, name_is_valid(image) ? image : "");
 		pack_map(p);
-		copy_except(disk, " replicas image volume nodes ", p);
+		definition_copy(disk, " replicas image volume nodes ", p);
 		if (changes->is_drill || replicas <= changes->nodes)
 			pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
 		pack_end(p);
@@ -157,7 +175,7 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 	pack_array(p);
 	for (size_t i = 0; has_nics && i < unpack_count(nics); i++) {
 		pack_map(p);
-		copy_except(unpack_at(nics, i), skip, p);
+		definition_copy(unpack_at(nics, i), skip, p);
 		if (changes->network[0])
 			pack_kv_str(p, "network", changes->network);
 		pack_end(p);
@@ -175,7 +193,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 		       changes->name[0] || changes->network[0] ? "network-config " : "",
 		       strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
 		       changes->is_drill ? "labels priority " : "");
-	copy_except(vm, skip, p);
+	definition_copy(vm, skip, p);
 	if (!unpack_key(vm, "hardware"))
 		pack_kv_u64(p, "hardware", 1);
 	if (!changes->is_drill)

@@ -19,6 +19,7 @@
 #define SAFETY_PREFIX   "before-rollback-"
 
 struct capture;
+struct sites;
 struct task;
 
 struct backups {
@@ -30,6 +31,8 @@ struct backups {
 	_Atomic bool is_closing;
 	usec_t next_step, next_lead;
 	bool is_proposing;
+	struct sites *sites; /* NULL until there is a recovery plan */
+	uint64_t plans_checked;
 };
 
 /* ---- task.c ---- */
@@ -169,6 +172,9 @@ void take_scheduled(struct task *t);
 /* [loop] */
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret);
 
+/* [any] Copy the pairs of @map, except those whose key appears in @skip as " KEY ". */
+void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p);
+
 /* How a restored VM differs from the one in the point. */
 struct definition_changes {
 	const char *name;    /* of a copy, which gets a new identity; "": the original is recreated */
@@ -183,6 +189,22 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 		       struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- restore.c, drill.c, export.c: the bodies of jobs ---- */
+
+/* The task's point, with its definition. Zero-initialize, and call point_close() in any case. */
+struct opened_point {
+	struct operation show;
+	struct buf encoded;
+	struct unpack definition;
+};
+
+int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
+void point_close(struct opened_point *point);
+/* Store its kernel and initrd on this node, and append the commands that say so. Those with the digests @kernel and
+ * @initrd are in the cluster already. */
+int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
+		       struct buf *ret) KEDGE_MUST_CHECK;
+/* Connect a restore to a volume of this node's engine. */
+int restore_send_disk(struct operation *op, const struct repository_disk *disk) KEDGE_MUST_CHECK;
 
 /* Create the VM if that has not been done, and fill its disks. The task's effect marks them as filled. */
 int restore_vm(struct task *t, const struct definition_changes *changes) KEDGE_MUST_CHECK;
@@ -199,6 +221,16 @@ void backup_job_run(struct task *t);
 bool backup_job_writes(const char *kind);
 /* [loop] False: a newer release has written it. */
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
+
+/* ---- site/ ---- */
+
+/* [loop] Start and cancel the tasks of recovery plans. Only this decides about those that sites_manage(). */
+void sites_step(struct backups *b);
+bool sites_manage(const struct task *t);
+/* [loop] Append commands that forget what no plan needs any more. */
+void sites_tidy(const struct backups *b, struct buf *ret);
+void sites_free(struct backups *b);
+int site_job_run(struct task *t);
 
 /* ---- points.c ---- */
 

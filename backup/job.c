@@ -24,6 +24,7 @@ static const struct backup_kind {
 	{BACKUP_JOB_RESTORE, restore_run, false},
 	{BACKUP_JOB_DRILL, drill_run, false},
 	{BACKUP_JOB_EXPORT, export_run, false},
+	{BACKUP_JOB_SITE, site_job_run, false},
 };
 
 static const struct backup_kind *find_kind(const char *name)

@@ -2,6 +2,8 @@
  * Matches VMs with backup policies, and decides when a backup or a drill is due. */
 #include "backup/plan.h"
 
+#include "store/site.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -93,7 +95,7 @@ static void load_duties(struct backup_plan *plan, struct store *store, const str
 		needs_labels |= plan->policies[i].n_match_labels > 0;
 	for (size_t i = 0; i < n_vms && plan->n_policies > 0; i++) {
 		(void)node_disks(node, &vms[i], &n_disks);
-		if (n_disks > 0 && !vms[i].is_export)
+		if (n_disks > 0 && !vms[i].is_export && store_site_role(store, vms[i].spec.name) == SITE_ACTIVE)
 			match_vm(plan, store, &vms[i], needs_labels);
 	}
 	is_same = n_before == plan->n_duties;

@@ -16,18 +16,12 @@
 
 /* ---- the point ---- */
 
-struct point {
-	struct operation show;
-	struct buf encoded;
-	struct unpack definition;
-};
-
-static int open_point(struct task *t, struct point *ret)
+int point_open(struct task *t, struct opened_point *ret)
 {
 	ssize_t n;
 	int rc;
 
-	*ret = (struct point){.show = {.task = t, .request.operation = REPOSITORY_SHOW}};
+	*ret = (struct opened_point){.show = {.task = t, .request.operation = REPOSITORY_SHOW}};
 	memcpy(ret->show.request.point, t->spec.point, sizeof t->spec.point);
 	rc = operation_run(&ret->show);
 	repository_note_damage(t, &ret->show);
@@ -40,7 +34,7 @@ static int open_point(struct task *t, struct point *ret)
 	return 0;
 }
 
-static void close_point(struct point *point)
+void point_close(struct opened_point *point)
 {
 	operation_close(&point->show);
 	unpack_free(&point->definition);
@@ -96,14 +90,14 @@ static int copy_file(struct task *t, int fd, const char *digest)
 	return rc;
 }
 
-/* Store the kernel or the initrd on this node, and append the command that says so. */
-static int import_file(struct task *t, const struct point *point, const char *name, const char *key, struct buf *ret)
+static int import_file(struct task *t, const struct opened_point *point, const char *name, const char *key,
+		       const char *present, struct buf *ret)
 {
 	const struct msgpack_object *vm = unpack_key(point->definition.root, "vm");
 	struct command_image_held held = {.node = t->backups->config.self, .held = true};
 	int rc;
 
-	if (!unpack_str(unpack_key(vm, key), held.digest, sizeof held.digest))
+	if (!unpack_str(unpack_key(vm, key), held.digest, sizeof held.digest) || strcmp(held.digest, present) == 0)
 		return 0;
 	if (!image_is_digest(held.digest) || operation_file(&point->show, name) < 0)
 		return err_set(&t->error, -EINVAL, "the point lacks the VM's %s", name);
@@ -114,7 +108,15 @@ static int import_file(struct task *t, const struct point *point, const char *na
 	return task_call(t, adopt_cb, held.digest);
 }
 
-static int submit_definition(struct task *t, const struct point *point, const struct definition_changes *changes,
+int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
+		       struct buf *ret)
+{
+	int rc = import_file(t, point, FILE_KERNEL, "kernel_digest", kernel, ret);
+
+	return rc < 0 ? rc : import_file(t, point, FILE_INITRD, "initrd_digest", initrd, ret);
+}
+
+static int submit_definition(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
 			     const struct buf *files)
 {
 	struct command_restore_begin begin = {.attempt = t->job.attempt};
@@ -142,16 +144,14 @@ static int submit_definition(struct task *t, const struct point *point, const st
 static int create_vm(struct task *t, const struct definition_changes *changes)
 {
 	struct buf files = {0};
-	struct point point;
-	int rc = open_point(t, &point);
+	struct opened_point point;
+	int rc = point_open(t, &point);
 
 	if (rc == 0)
-		rc = import_file(t, &point, FILE_KERNEL, "kernel_digest", &files);
-	if (rc == 0)
-		rc = import_file(t, &point, FILE_INITRD, "initrd_digest", &files);
+		rc = point_import_files(t, &point, "", "", &files);
 	if (rc == 0)
 		rc = submit_definition(t, &point, changes, &files);
-	close_point(&point);
+	point_close(&point);
 	buf_free(&files);
 	return rc;
 }
@@ -217,7 +217,7 @@ static int find_disks(struct task *t, struct fill *ret)
 	return task_call(t, fill_cb, ret);
 }
 
-static int send_disk(struct operation *op, const struct repository_disk *disk)
+int restore_send_disk(struct operation *op, const struct repository_disk *disk)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), rc;
@@ -247,7 +247,7 @@ static int write_disks(struct task *t, struct fill *fill)
 	if (rc == 0)
 		rc = find_disks(t, fill);
 	for (size_t i = 0; rc == 0 && i < fill->n; i++)
-		rc = send_disk(&op, &fill->disks[i]);
+		rc = restore_send_disk(&op, &fill->disks[i]);
 	fill->may_have_written = rc == 0;
 	if (rc == 0)
 		rc = operation_send(&op, &repository_start_type, &(struct repository_point){0}, -1);
@@ -359,13 +359,13 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 static int lock_disks(struct task *t, bool *ret_were_intact)
 {
 	struct comparison c = {.begin.attempt = t->job.attempt};
-	struct point point;
-	int rc = open_point(t, &point);
+	struct opened_point point;
+	int rc = point_open(t, &point);
 
 	c.disks = unpack_key(unpack_key(point.definition.root, "vm"), "disks");
 	if (rc == 0)
 		rc = task_call(t, compare_cb, &c);
-	close_point(&point);
+	point_close(&point);
 	if (rc == 0 && !c.is_incomplete)
 		rc = take_safety_snapshot(t, c.begin.gen);
 	if (rc < 0)

@@ -96,6 +96,8 @@ static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
 	struct store_job job;
 
+	if (sites_manage(t))
+		return true;
 	if (t->deadline)
 		return now < t->deadline;
 	if (!t->job.id[0])
@@ -293,6 +295,8 @@ static void lead(struct backups *b, bool has_drill)
 		message_encode(&command_restore_end_type, &end, &commands);
 	else if (!has_drill)
 		begin_drill(b, &commands);
+	if (commands.len == 0)
+		sites_tidy(b, &commands);
 	if (commands.len > 0)
 		propose(b, &commands);
 }
@@ -319,6 +323,7 @@ void backups_step(struct backups *b)
 	if (!node_lease_valid(config->node) || !node_knows(config->node))
 		return;
 	has_drill = run_jobs(b);
+	sites_step(b);
 	run_schedule(b);
 	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
 		b->next_lead = now + USEC_PER_SEC;
@@ -379,6 +384,7 @@ struct backups *backups_free(struct backups *b)
 		b->tasks = t->next;
 		task_free(t);
 	}
+	sites_free(b);
 	backup_plan_free(&b->plan);
 	CHECK(pthread_mutex_destroy(&b->mutex) == 0 && pthread_cond_destroy(&b->called) == 0);
 	free(b);

@@ -22,6 +22,8 @@ static const struct message_field fields[] = {
 	F(U32, node),
 	F(STR, console),
 	F(U64, boot_timeout),
+	F(U32, site_action),
+	F(BOOL, no_start),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 

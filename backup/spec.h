@@ -15,6 +15,7 @@
 #define BACKUP_JOB_ROLLBACK BACKUP_JOB_PREFIX "-rollback"
 #define BACKUP_JOB_DRILL    BACKUP_JOB_PREFIX "-drill"
 #define BACKUP_JOB_EXPORT   BACKUP_JOB_PREFIX "-export"
+#define BACKUP_JOB_SITE     BACKUP_JOB_PREFIX "-site"
 
 #define BACKUP_LATEST     "latest"
 #define BACKUP_NO_NETWORK "none"
@@ -38,6 +39,8 @@ struct backup_job {
 	uint32_t node;       /* of an export */
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	uint64_t boot_timeout;
+	uint32_t site_action; /* enum site_action; source.vm is then a recovery plan */
+	bool no_start;
 };
 
 extern const struct message_type backup_job_type;

@@ -2,6 +2,8 @@
  * Takes a point: marks the VM's disks once the target is known to work, and passes the views to kedge-backup. */
 #include "backup/internal.h"
 
+#include "store/site.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -35,6 +37,8 @@ static int check_vm(struct task *t, const struct store_vm **ret)
 
 	if (!vm || strcmp(vm->spec.uuid, t->spec.source.key.uuid) != 0)
 		return err_set(&t->error, -EINVAL, "the VM was deleted");
+	if (store_site_role(config->store, vm->spec.name) > (sites_manage(t) ? SITE_LEAVING : SITE_ACTIVE))
+		return err_set(&t->error, -EINVAL, "the VM is a standby; back it up at the site where it is active");
 	disks = node_disks(config->node, vm, &n);
 	if (n == 0)
 		return err_set(&t->error, -EINVAL, "the VM has no disks");

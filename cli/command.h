@@ -24,6 +24,8 @@ struct args {
 	const char *certificate, *key;
 	const char *target, *as, *console;
 	bool freeze;
+	const char *from; /* the context of the other site */
+	bool unplanned, skip_sync, keep_local, test, end_test, no_start;
 	const char *to, *deadline, *replace;
 	bool no_wait, cancel;
 	bool all, keep_on;
@@ -208,6 +210,7 @@ int command_volume_show(const struct args *args, struct err *e);
 int command_volume_export(const struct args *args, struct err *e);
 int command_volume_unexport(const struct args *args, struct err *e);
 int command_volume_force(const struct args *args, struct err *e);
+int command_volume_unlock(const struct args *args, struct err *e);
 int command_node_fence_ack(const struct args *args, struct err *e);
 int command_node_address(const struct args *args, struct err *e);
 int command_node_remove(const struct args *args, struct err *e);

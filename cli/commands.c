@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The command table. Help, the manual page, docs/reference/cli.md and shell completion are generated from it. */
 #include "cli/backup.h"
+#include "cli/site.h"
 #include "cli/command.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
@@ -113,6 +114,32 @@ const struct command fixed_commands[] = {
 	{"site resume", "", "cancel a site shutdown and start the VMs again", "", "", 0, command_site_resume},
 	{"site status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
 	 "--wait follows it, and fails unless it succeeds.", "--wait --stale", 0, command_site_status},
+	{"site vms", "[--stale]", "list the VMs of recovery plans and their state at this site",
+	 "It also prints the cluster's ID, which the other site's plan needs as its peer.", "--stale", 0,
+	 command_site_vms},
+	{"site sync", "PLAN [--detach]", "update the standbys of a recovery plan now",
+	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach", 1,
+	 command_site_sync},
+	{"site handover", "PLAN [--yes] [--detach]", "stop a recovery plan's VMs so that the other site can take over",
+	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
+	 "standbys for the other site, where kedge site failover starts them.",
+	 "--yes --detach", 1, command_site_handover},
+	{"site failover", "PLAN [--from CONTEXT | --unplanned | --test | --end-test | --keep-local]",
+	 "start a recovery plan's VMs at this site",
+	 "  kedge site failover shop --from shop12    # planned: stops them at the other site first\n"
+	 "  kedge site failover shop                  # planned, after kedge site handover there\n"
+	 "  kedge site failover shop --unplanned      # the other site is lost\n"
+	 "  kedge site failover shop --test           # on the test networks, until --end-test\n"
+	 "A planned failover loses no write. An unplanned one starts the newest points; with --skip-sync,\n"
+	 "those that this site already has. --keep-local continues with the version that this site has\n"
+	 "written, after a conflict or a handover. --no-start leaves the VMs stopped.",
+	 "--from --unplanned --skip-sync --test --end-test --keep-local --no-start --yes --detach", 1,
+	 command_site_failover},
+	{"site failback", "PLAN [--from CONTEXT | --unplanned]", "return a recovery plan's VMs to this site",
+	 "  kedge site failback shop --from headquarters\n"
+	 "It is a failover to this site. If the VMs are still active here, they are first shut down and\n"
+	 "kept as snapshots handover-*. Only the blocks that differ are copied.",
+	 "--from --unplanned --skip-sync --no-start --yes --detach", 1, command_site_failback},
 	{"vm ls", "[--label NAME[=VALUE]] [--stale]", "list the VMs",
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
@@ -193,6 +220,9 @@ const struct command fixed_commands[] = {
 	 "Differing blocks are repaired from the majority of replicas. Without a majority, --primary-wins\n"
 	 "selects the primary's data.",
 	 "--primary-wins", 1, command_volume_verify},
+	{"volume unlock", "NAME --accept-data-loss", "use a volume whose rollback cannot be completed",
+	 "The volume may hold parts of two points, so check its file systems. Prefer another rollback.",
+	 "--accept-data-loss", 1, command_volume_unlock},
 	{"volume force", "NAME --node NODE --accept-data-loss [--yes]",
 	 "choose the replica to continue with (discards data)",
 	 "Use this when every in-sync replica is permanently lost. It shows what would be lost and asks\n"

@@ -29,7 +29,7 @@ static const struct {
 	{"Monitoring", " top history failovers metrics metrics-target "},
 	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
-	{"Backups", " backup restore snapshot backup-target backup-policy "},
+	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},
 	{"Nodes", " node site "},
 	{"Resources", " apply diff list get edit delete explain schema secret "},

@@ -213,6 +213,18 @@ static void put_volume(struct out *o, const struct view *v, const struct view_vo
 	put(o, M_volume_writes_total, name, (double)r->totals[VOLUME_WRITES]);
 }
 
+static void put_standby(struct out *o, const struct view_standby *standby)
+{
+	const char *const *labels = LABELS(standby->vm);
+
+	if (standby->point_time)
+		put_series(o, M_site_standby_point_timestamp_seconds, "", labels, seconds(standby->point_time));
+	if (!standby->test_time)
+		return;
+	put_series(o, M_site_last_test_timestamp_seconds, "", labels, seconds(standby->test_time));
+	put_series(o, M_site_last_test_duration_seconds, "", labels, seconds(standby->test_duration));
+}
+
 static void put_backup(struct out *o, const struct store_repository *row)
 {
 	const char *const *labels = LABELS(row->vm, row->key.target);
@@ -241,6 +253,8 @@ static void put_all(struct out *o, const struct view *v)
 		put_volume(o, v, &v->volumes[i]);
 	for (size_t i = 0; i < v->n_backups; i++)
 		put_backup(o, &v->backups[i]);
+	for (size_t i = 0; i < v->n_standbys; i++)
+		put_standby(o, &v->standbys[i]);
 }
 
 void view_write_text(const struct view *v, struct buf *ret)

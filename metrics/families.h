@@ -48,6 +48,9 @@
 	X(vm_disk_written_bytes_total, counter, "Data written to all disks.", "vm") \
 	X(vm_network_receive_bytes_total, counter, "Data received on all NICs.", "vm") \
 	X(vm_network_transmit_bytes_total, counter, "Data sent on all NICs.", "vm") \
+	X(site_standby_point_timestamp_seconds, gauge, "The instant that a standby's disks last showed, in Unix time.", "vm") \
+	X(site_last_test_timestamp_seconds, gauge, "When the VM last started in a test failover, in Unix time.", "vm") \
+	X(site_last_test_duration_seconds, gauge, "Time from the request for that test until the VM ran.", "vm") \
 	X(backup_points, gauge, "The number of points and snapshots of the VM on the target.", "vm", "target") \
 	X(backup_last_point_timestamp_seconds, gauge, "The instant that the newest point shows, in Unix time.", "vm", "target") \
 	X(backup_stored_bytes, gauge, "The size of the VM's repository on the target.", "vm", "target") \

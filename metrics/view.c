@@ -2,6 +2,8 @@
  * Copies the cluster's state on the loop, and joins it with the nodes' reports on a worker thread. */
 #include "metrics/internal.h"
 
+#include "store/site.h"
+
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,6 +123,24 @@ static void take_backups(struct metrics *m, struct view *v)
 	}
 }
 
+static void take_standbys(struct metrics *m, struct view *v)
+{
+	size_t n = 0;
+	const struct store_vm *vms = store_plans_stamp(m->config.store).count ? node_vms(m->config.node, &n) : NULL;
+
+	v->standbys = xcalloc(n + 1, sizeof *v->standbys);
+	for (size_t i = 0; i < n; i++) {
+		struct view_standby *standby = &v->standbys[v->n_standbys];
+		struct site_vm row;
+
+		store_site_vm(m->config.store, vms[i].spec.name, &row);
+		*standby = (struct view_standby){
+			.point_time = row.point_time, .test_time = row.test.time, .test_duration = row.test.duration};
+		memcpy(standby->vm, row.vm, sizeof standby->vm);
+		v->n_standbys += row.role >= SITE_STANDBY;
+	}
+}
+
 /* The state has no alert for the missing quorum: nothing can be committed then. */
 void view_take_alerts(struct metrics *m, struct view *v)
 {
@@ -137,6 +157,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 		v->alerts[v->n_alerts++] = (struct view_alert){.code = "no-quorum", .is_critical = true};
 	free(rows);
 	take_backups(m, v);
+	take_standbys(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -219,5 +240,6 @@ void view_free(struct view *v)
 	free(v->volumes);
 	free(v->alerts);
 	free(v->backups);
+	free(v->standbys);
 	*v = (struct view){0};
 }

@@ -48,6 +48,11 @@ struct view_alert {
 	char object[NAME_BYTES_MAX];
 };
 
+struct view_standby {
+	char vm[NAME_BYTES_MAX];
+	usec_t point_time, test_time, test_duration;
+};
+
 struct view {
 	char cluster[NAME_BYTES_MAX];
 	node_id_t self, leader;
@@ -62,6 +67,8 @@ struct view {
 	struct view_alert *alerts;
 	size_t n_backups;
 	struct store_repository *backups; /* of existing VMs */
+	size_t n_standbys;
+	struct view_standby *standbys;
 };
 
 /* ---- view.c ---- */

@@ -116,7 +116,8 @@ static void check_volumes(struct power *p, const struct power_view *view, struct
 		if (v->deleting || !view->nodes[v->primary].is_up)
 			continue;
 		if (v->filling)
-			add_problem(l, "volume %s is initializing from its image", v->name);
+			add_problem(l, "volume %s is %s", v->name,
+				    store_volume_is_restoring(v) ? "being restored" : "initializing from its image");
 		for (const struct store_replica *r = v->members; r < v->members + v->n_members && !v->filling; r++)
 			if (!r->leaving && !store_replica_is_kept(r) && view->nodes[r->node].is_up &&
 			    !is_in_sync(p, v, r))

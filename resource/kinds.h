@@ -17,6 +17,7 @@
 	X(notification)  \
 	X(backup_target) \
 	X(backup_policy) \
+	X(recovery_plan) \
 	X(metrics_target)
 
 #define KIND_DECLARE(name) extern const struct kind name##_kind;

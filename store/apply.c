@@ -98,6 +98,10 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(restore_begin)    \
 	X(restore_filled)   \
 	X(restore_end)      \
+	X(restore_unlock)   \
+	X(site_put)         \
+	X(site_ask)         \
+	X(site_drop)        \
 	X(job_create)       \
 	X(job_update)       \
 	X(migration_begin)  \
@@ -164,6 +168,7 @@ static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size
 			return 0;
 		}
 		store_resource_prepare(s, id, &body, r);
+		store_site_watch(s, id, &body, r);
 		if (r->code == 0)
 			a->apply(s, &body, r);
 		p += used;
@@ -204,6 +209,7 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 		return rc;
 	store_resource_check_totals(s, r);
 	store_resource_check_references(s, r);
+	store_site_check(s, r);
 	if (r->code)
 		CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
 	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);

@@ -111,6 +111,7 @@ static void delete_row(struct store *s, const char *name)
 	store_spec_delete(s, "vm", name);
 	store_answers_delete(s, name);
 	store_migration_delete(s, name);
+	store_site_release(s, name);
 	store_event_add(s, "vm", name, "deleted");
 }
 

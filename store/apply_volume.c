@@ -482,7 +482,7 @@ void store_apply_volume_grow(struct store *s, const struct command_volume_grow *
 			     c->name, (unsigned long long)((v.grow_to ? v.grow_to : v.size) >> 20));
 		return;
 	}
-	if (v.filling) {
+	if (v.filling && !store_volume_is_restoring(&v)) {
 		store_refuse(r, PROTO_E_CONFLICT,
 			     "volume '%s' is initializing from image '%s'; try again when that is complete", c->name,
 			     v.image);

@@ -133,6 +133,12 @@ struct command_restore_end {
 	bool keep;
 };
 
+/* Make a volume usable whose restore was interrupted for good. */
+struct command_restore_unlock {
+	char volume[NAME_BYTES_MAX];
+};
+extern const struct message_type command_restore_unlock_type;
+
 extern const struct message_type command_backup_claim_type, command_backup_commit_type, command_backup_note_type,
 	command_backup_key_type, command_backup_handoff_type, command_restore_begin_type, command_restore_filled_type,
 	command_restore_end_type;
@@ -185,6 +191,7 @@ void store_apply_backup_handoff(struct store *s, const struct command_backup_han
 void store_apply_restore_begin(struct store *s, const struct command_restore_begin *c, struct store_result *r);
 void store_apply_restore_filled(struct store *s, const struct command_restore_filled *c, struct store_result *r);
 void store_apply_restore_end(struct store *s, const struct command_restore_end *c, struct store_result *r);
+void store_apply_restore_unlock(struct store *s, const struct command_restore_unlock *c, struct store_result *r);
 /* Drop the repositories of a target that is being deleted. False: @r refuses the deletion. */
 bool store_target_release(struct store *s, const char *target, struct store_result *r);
 

@@ -3,6 +3,7 @@
 #ifndef KEDGE_STORE_INTERNAL_H
 #define KEDGE_STORE_INTERNAL_H
 
+#include "store/site.h"
 #include "store/sql.h"
 #include "store/store.h"
 
@@ -18,6 +19,7 @@ struct store_entry {
 	size_t n_totals;
 	struct resource_key removed; /* the last deleted object, for the event that follows */
 	char removed_project[NAME_BYTES_MAX];
+	char held_vm[NAME_BYTES_MAX]; /* a standby that the entry has changed (store/site.h) */
 };
 
 struct store {
@@ -207,5 +209,9 @@ void store_apply_migration_update(struct store *s, const struct command_migratio
 /* Does nothing unless @vm has an active one. */
 void store_migration_fail(struct store *s, const struct store_vm *vm, const char *reason);
 void store_migration_delete(struct store *s, const char *vm);
+
+/* restore.c: the IDs of a VM's disks, in order; and the lock on a volume that is about to be filled from a point. */
+size_t store_disks_of(struct store *s, const char *vm, char ret[VM_DISKS_MAX][VOLUME_NAME_ID]);
+void store_lock_volume(struct store *s, const char *id, const struct msgpack_object *image, struct store_result *r);
 
 #endif

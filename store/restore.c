@@ -72,7 +72,7 @@ void store_apply_backup_handoff(struct store *s, const struct command_backup_han
 
 /* ---- beginning ---- */
 
-static size_t disks_of(struct store *s, const char *vm, char ret[VM_DISKS_MAX][VOLUME_NAME_ID])
+size_t store_disks_of(struct store *s, const char *vm, char ret[VM_DISKS_MAX][VOLUME_NAME_ID])
 {
 	sqlite3_stmt *st =
 		sql_query(&s->q, "SELECT id FROM volumes WHERE tenant='default' AND vm=? ORDER BY disk LIMIT ?", "su",
@@ -111,19 +111,20 @@ static bool is_busy(struct store *s, const char *id)
 	return found || store_volume_has_restore(s, id);
 }
 
-static void begin_volume(struct store *s, const struct command_restore_begin *c, const char *uuid, const char *id,
-			 size_t disk, const struct msgpack_object *images)
+void store_lock_volume(struct store *s, const char *id, const struct msgpack_object *image, struct store_result *r)
 {
-	char image[NAME_BYTES_MAX] = "";
+	char name[NAME_BYTES_MAX] = "";
 
-	(void)unpack_str(unpack_at(images, disk), image, sizeof image);
+	if (is_busy(s, id)) {
+		store_refuse(r, PROTO_E_INVALID, "the VM's disks are still being initialized");
+		return;
+	}
+	(void)unpack_str(image, name, sizeof name);
 	CHECK(sql_run(&s->q,
 		      "INSERT INTO sources VALUES(?1,?2,'',?3,0)"
 		      " ON CONFLICT(volume) DO UPDATE SET digest='', format=?3, filled=0",
-		      "sss", id, image, BACKUP_SOURCE_FORMAT) == 0);
+		      "sss", id, name, BACKUP_SOURCE_FORMAT) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM restoring WHERE volume=?", "s", id) == 0);
-	CHECK(sql_run(&s->q, "INSERT INTO restoring VALUES(?,?,?,?,?,?,?)", "ssussuu", id, c->job, (uint64_t)disk,
-		      c->vm, uuid, (uint64_t)c->is_new, (uint64_t)c->start) == 0);
 }
 
 static bool may_begin(struct store *s, const struct command_restore_begin *c, struct store_vm *ret_vm,
@@ -153,7 +154,7 @@ static bool are_expected(const char *expected, char disks[VM_DISKS_MAX][VOLUME_N
 void store_apply_restore_begin(struct store *s, const struct command_restore_begin *c, struct store_result *r)
 {
 	char disks[VM_DISKS_MAX][VOLUME_NAME_ID];
-	size_t n = disks_of(s, c->vm, disks);
+	size_t n = store_disks_of(s, c->vm, disks);
 	struct unpack images = {0};
 	struct store_vm vm;
 
@@ -163,11 +164,12 @@ void store_apply_restore_begin(struct store *s, const struct command_restore_beg
 		store_refuse(r, PROTO_E_INVALID, "VM '%s' has no disks to restore", c->vm);
 	else if (!c->is_new && !are_expected(c->volumes, disks, n))
 		store_refuse(r, PROTO_E_INVALID, "VM '%s': its disks were changed; repeat the command", c->vm);
-	for (size_t i = 0; i < n && r->code == 0; i++)
-		if (is_busy(s, disks[i]))
-			store_refuse(r, PROTO_E_INVALID, "VM '%s': its disks are still being initialized", c->vm);
-		else
-			begin_volume(s, c, vm.spec.uuid, disks[i], i, images.root);
+	for (size_t i = 0; i < n && r->code == 0; i++) {
+		store_lock_volume(s, disks[i], unpack_at(images.root, i), r);
+		if (r->code == 0)
+			CHECK(sql_run(&s->q, "INSERT INTO restoring VALUES(?,?,?,?,?,?,?)", "ssussuu", disks[i], c->job,
+				      (uint64_t)i, c->vm, vm.spec.uuid, (uint64_t)c->is_new, (uint64_t)c->start) == 0);
+	}
 	unpack_free(&images);
 }
 
@@ -248,4 +250,32 @@ void store_apply_restore_end(struct store *s, const struct command_restore_end *
 			remove_volume(s, rows[i].volume, r);
 	}
 	CHECK(sql_run(&s->q, "DELETE FROM restoring WHERE job=?", "s", c->job) == 0);
+}
+
+/* ---- giving up ---- */
+
+static const struct message_field unlock_fields[] = {MESSAGE_FIELD(struct command_restore_unlock, STR, volume)};
+const struct message_type command_restore_unlock_type = {COMMAND_RESTORE_UNLOCK, "command_restore_unlock",
+							 sizeof(struct command_restore_unlock),
+							 ARRAY_LEN(unlock_fields), unlock_fields};
+
+void store_apply_restore_unlock(struct store *s, const struct command_restore_unlock *c, struct store_result *r)
+{
+	struct store_volume v;
+
+	if (!store_volume_must_find(s, c->volume, &v, r))
+		return;
+	if (!store_volume_is_restoring(&v))
+		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' is not locked by a restore", v.name);
+	else if (is_busy(s, v.id))
+		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' is being restored; cancel the job first (kedge job ls)",
+			     v.name);
+	else if (store_site_role(s, v.vm) != SITE_ACTIVE)
+		store_refuse(r, PROTO_E_CONFLICT,
+			     "volume '%s' belongs to a standby; delete VM '%s' first, which keeps its volumes", v.name,
+			     v.vm);
+	if (r->code)
+		return;
+	CHECK(sql_run(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", v.id) == 0);
+	store_event_add(s, "volume", v.name, "unlocked by %s; it may hold parts of two points", s->actor);
 }

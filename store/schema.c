@@ -77,6 +77,9 @@ const char store_schema[] =
 	"CREATE INDEX IF NOT EXISTS repositories_version ON repositories(version);"
 	"CREATE TABLE IF NOT EXISTS restoring(volume TEXT PRIMARY KEY, job TEXT NOT NULL, disk INTEGER NOT NULL,"
 	" vm TEXT NOT NULL, uuid TEXT NOT NULL, is_new INTEGER NOT NULL, start INTEGER NOT NULL) WITHOUT ROWID;"
+	/* store/site.h (level 7). */
+	"CREATE TABLE IF NOT EXISTS site_vms(vm TEXT PRIMARY KEY, version INTEGER DEFAULT 0, role INTEGER DEFAULT 0,"
+	" request INTEGER DEFAULT 0, serial INTEGER DEFAULT 0, content BLOB);"
 	/* struct store_seal (level 5). */
 	"CREATE TABLE IF NOT EXISTS seals(volume TEXT NOT NULL, node INTEGER NOT NULL, name INTEGER NOT NULL,"
 	" state INTEGER NOT NULL, copy_epoch INTEGER NOT NULL, synced_epoch INTEGER NOT NULL,"
@@ -151,6 +154,7 @@ const char *const store_hashed_6[] = {
 const char *const store_hashed_7[] = {
 	"SELECT target, uuid, vm, version, node, gen, revision, base, points, newest FROM repositories ORDER BY 1, 2",
 	"SELECT volume, job, disk, vm, uuid, is_new, start FROM restoring ORDER BY 1",
+	"SELECT vm, version, role, request, serial FROM site_vms ORDER BY 1",
 	"SELECT vm, id, state, source, target, time_limit, started, ended, pause FROM migrations ORDER BY 1",
 	"SELECT node, number FROM node_numbers ORDER BY 1",
 	"SELECT node FROM leaving_nodes ORDER BY 1",

@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands that move a recovery plan between two sites. */
+#include "cli/site.h"
+
+#include "cli/job.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ---- the state ---- */
+
+static int ask_vms(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	ask_begin(&p, &params);
+	return ask_read(args, "site.vms", &p, ret, e);
+}
+
+static bool has_text(const struct msgpack_object *map, const char *key, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return strcmp(text_of(map, key, text, sizeof text), wanted) == 0;
+}
+
+static bool is_listed(const struct args *args, const struct msgpack_object *row)
+{
+	return args->n_words == 0 || has_text(row, "plan", args->words[0]);
+}
+
+static void add_record(struct table *t, const struct msgpack_object *record)
+{
+	char time[32];
+
+	if (*text_of(record, "time", time, sizeof time))
+		table_cell(t, "%.10s in %.1f s", time, (double)number_of(record, "duration_ms") / 1000);
+	else
+		table_cell(t, "-");
+}
+
+static void add_note(struct table *t, const struct msgpack_object *row)
+{
+	char text[CELL_BYTES];
+
+	if (*text_of(row, "problem", text, sizeof text))
+		table_cell(t, "%s", text);
+	else if (has_text(row, "state", "conflict"))
+		table_cell(t, "the other site has taken it over; see kedge site failback --help");
+	else if (flag_of(row, "released") || flag_of(row, "handed_over"))
+		table_cell(t, "handed over; waits for a failover %s",
+			   flag_of(row, "released") ? "here" : "at the other site");
+	else if (flag_of(row, "diverged"))
+		table_cell(t, "both sites ran it; snapshot %s has this site's version",
+			   text_of(row, "snapshot", text, sizeof text));
+	else
+		table_cell(t, "-");
+}
+
+static void print_table(const struct args *args, const struct msgpack_object *rows)
+{
+	static const char *const titles[] = {"PLAN", "VM", "STATE", "POINT", "LAST TEST", "LAST FAILOVER", "NOTE"};
+	static const char *const keys[] = {"plan", "name", "state", "point_time"};
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+		char text[NAME_BYTES_MAX];
+
+		if (!is_listed(args, row))
+			continue;
+		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
+			table_cell(&t, "%s", *text_of(row, keys[k], text, sizeof text) ? text : "-");
+		add_record(&t, unpack_key(row, "last_test"));
+		add_record(&t, unpack_key(row, "last_failover"));
+		add_note(&t, row);
+	}
+	table_print(&t, "");
+}
+
+int command_site_vms(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_vms(args, &answer, e);
+	const struct msgpack_object *rows = unpack_key(answer.result, "vms");
+	char id[NAME_BYTES_MAX];
+
+	if (rc == 0 && args->json) {
+		print_json(answer.result, 0);
+	} else if (rc == 0) {
+		(void)printf("cluster ID: %s\n", text_of(answer.result, "cluster", id, sizeof id));
+		if (unpack_count(rows) > 0)
+			print_table(args, rows);
+		else
+			(void)printf("no recovery plans; to begin: kedge explain recovery-plan\n");
+	}
+	rpc_free(&answer);
+	return rc;
+}
+
+/* What a site says about the plan. */
+struct summary {
+	char cluster[NAME_BYTES_MAX];
+	size_t vms, in_conflict;
+};
+
+static int summarize(const struct args *args, struct summary *ret, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_vms(args, &answer, e);
+	const struct msgpack_object *rows = unpack_key(answer.result, "vms");
+
+	*ret = (struct summary){0};
+	(void)text_of(answer.result, "cluster", ret->cluster, sizeof ret->cluster);
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+
+		ret->vms += is_listed(args, row);
+		ret->in_conflict += is_listed(args, row) && has_text(row, "state", "conflict");
+	}
+	rpc_free(&answer);
+	if (rc == 0 && ret->vms == 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
+			       args->words[0]);
+	return rc;
+}
+
+/* ---- jobs ---- */
+
+static int confirm(const struct args *args, const char *consequence, struct err *e)
+{
+	if (!args->yes)
+		(void)fprintf(stderr, "%s\n", consequence);
+	return confirmed(args, args->words[0])
+		       ? 0
+		       : err_set(e, PROTO_E_INVALID, "not confirmed, nothing was changed (use --yes to confirm)");
+}
+
+/* @progress describes the step. Only the last one can be detached, and prints the result. */
+static int run_step(const struct args *args, const char *method, const char *progress, bool is_last, struct err *e)
+{
+	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	if (strcmp(method, "site.failover") == 0) {
+		pack_kv_bool(&p, "unplanned", args->unplanned);
+		pack_kv_bool(&p, "skip_sync", args->skip_sync);
+		pack_kv_bool(&p, "keep_local", args->keep_local);
+	}
+	if (args->no_start && is_last)
+		pack_kv_bool(&p, "no_start", true);
+	rc = ask_change(args, method, &p, &answer, e);
+	(void)text_of(answer.result, "id", id, sizeof id);
+	rpc_free(&answer);
+	if (rc == 0 && !args->json)
+		(void)printf("%s (kedge job show %s)\n", progress, id);
+	(void)fflush(stdout);
+	if (rc == 0 && !(is_last && args->detach))
+		rc = job_wait(args, id, node, e);
+	if (rc < 0 || !is_last)
+		return rc;
+	if (args->json)
+		(void)printf("{\"id\": \"%s\"}\n", id);
+	else if (!args->detach && ask_vms(args, &answer, e) == 0)
+		print_table(args, unpack_key(answer.result, "vms"));
+	rpc_free(&answer);
+	return 0;
+}
+
+int command_site_sync(const struct args *args, struct err *e)
+{
+	return run_step(args, "site.sync", "updating the standbys", true, e);
+}
+
+int command_site_handover(const struct args *args, struct err *e)
+{
+	int rc = summarize(args, &(struct summary){0}, e);
+
+	if (rc == 0)
+		rc = confirm(args, "The plan's VMs will be shut down here. They stay stopped until a failover.", e);
+	return rc < 0 ? rc : run_step(args, "site.handover", "stopping the VMs and taking their final points", true, e);
+}
+
+/* ---- failover ---- */
+
+static int check_options(const struct args *args, struct err *e)
+{
+	int modes = !!args->from + args->unplanned + args->keep_local + args->test + args->end_test;
+
+	if (modes > 1)
+		return err_set(e, PROTO_E_INVALID,
+			       "choose one of --from, --unplanned, --keep-local, --test and --end-test");
+	if (args->skip_sync && !args->unplanned)
+		return err_set(e, PROTO_E_INVALID, "--skip-sync requires --unplanned");
+	if (args->no_start && args->end_test)
+		return err_set(e, PROTO_E_INVALID, "--end-test starts nothing; remove --no-start");
+	return 0;
+}
+
+/* The context must lead to the plan's peer, or a third site would be stopped. */
+static int check_peer(const struct args *args, const struct args *there, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct summary other;
+	struct pack p;
+	int rc = summarize(there, &other, e);
+
+	if (rc < 0)
+		return err_wrap(e, rc, "the other site");
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", "recovery-plan");
+	pack_kv_str(&p, "name", args->words[0]);
+	rc = ask_read(args, "resource.get", &p, &answer, e);
+	if (rc == 0 && !has_text(unpack_key(answer.result, "spec"), "peer", other.cluster))
+		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer",
+			     other.cluster);
+	rpc_free(&answer);
+	return rc;
+}
+
+static const char *consequence_of(const struct args *args, bool gives_way)
+{
+	if (args->keep_local)
+		return "This site's version of the VMs will run. Make sure that the other site does not run them.";
+	if (args->unplanned)
+		return "The VMs will start from their newest points, without later writes. Make sure that the other "
+		       "site\n"
+		       "does not run them: Kedge cannot stop them there.";
+	if (gives_way)
+		return "The VMs will be shut down here, kept as snapshots, and replaced by the other site's version.";
+	return args->from ? "The VMs will be shut down at the other site, and started here." : NULL;
+}
+
+/* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
+static int take_over(const struct args *args, bool is_failback, struct err *e)
+{
+	struct args there = *args;
+	struct summary here = {0};
+	bool gives_way;
+	int rc = is_failback && !args->skip_sync ? run_step(args, "site.sync", "checking the other site", false, e) : 0;
+
+	if (rc == 0)
+		rc = summarize(args, &here, e);
+	there.context = args->from;
+	there.dir = NULL;
+	gives_way = is_failback && here.in_conflict > 0;
+	if (rc == 0 && args->from)
+		rc = check_peer(args, &there, e);
+	if (rc == 0 && here.in_conflict > 0 && !is_failback && !args->keep_local)
+		return run_step(args, "site.failover", "taking over the VMs", true, e); /* refused, with the choices */
+	if (rc == 0 && consequence_of(args, gives_way))
+		rc = confirm(args, consequence_of(args, gives_way), e);
+	if (rc == 0 && gives_way)
+		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
+			      e);
+	if (rc == 0 && args->from)
+		rc = run_step(args, "site.sync", "updating the standbys", false, e);
+	if (rc == 0 && args->from)
+		rc = run_step(&there, "site.handover", "stopping the VMs at the other site", false, e);
+	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
+}
+
+int command_site_failover(const struct args *args, struct err *e)
+{
+	int rc = check_options(args, e);
+
+	if (rc < 0)
+		return rc;
+	if (args->test)
+		return run_step(args, "site.test", "starting the test; to end it, use --end-test", true, e);
+	if (args->end_test)
+		return run_step(args, "site.end_test", "stopping the test and resetting the disks", true, e);
+	return take_over(args, false, e);
+}
+
+int command_site_failback(const struct args *args, struct err *e)
+{
+	int rc = check_options(args, e);
+
+	return rc < 0 ? rc : take_over(args, true, e);
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What this site knows about each VM of a recovery plan (FEATURE_BACKUP). The store enforces the role and locks the
+ * disks; the rest of a row belongs to backup/site/. See docs/SITES.md. */
+#ifndef KEDGE_STORE_SITE_H
+#define KEDGE_STORE_SITE_H
+
+#include "store/store.h"
+
+#define SITE_PLAN_KIND   "recovery-plan"
+#define SITE_DISKS_BYTES (VM_DISKS_MAX * (VOLUME_NAME_ID + 24))
+
+/* The three enums are stored. A VM that is not active can only be stopped or deleted, and started during a test. */
+enum site_role { SITE_ACTIVE, SITE_LEAVING, SITE_STANDBY, SITE_TESTING, SITE_ROLES };
+enum site_request { SITE_NO_REQUEST, SITE_CHECK, SITE_COPY, SITE_TEST, SITE_REQUESTS };
+enum site_locking { SITE_DISKS_STAY, SITE_DISKS_LOCK, SITE_DISKS_UNLOCK, SITE_LOCKINGS };
+
+/* A test or a failover. */
+struct site_record {
+	usec_t time, duration;
+};
+
+/* Points are named by their IDs, and times are cluster time. */
+struct site_vm {
+	char vm[NAME_BYTES_MAX], uuid[UUID_BYTES];
+	uint64_t version; /* random, new with every change; 0: nothing is recorded */
+	uint32_t role;
+	usec_t since; /* of the role */
+
+	/* The content of the disks. */
+	uint64_t term;
+	bool is_own;                  /* this site has written it */
+	bool is_blank;                /* nothing was ever written */
+	bool is_released;             /* it is the other site's final point */
+	char point[DIGEST_BYTES_MAX]; /* that it equals; "": none */
+	usec_t point_time;
+	char disks[SITE_DISKS_BYTES];  /* site_disks_format() as of that point */
+	char origin[DIGEST_BYTES_MAX]; /* the point at which this site took over */
+
+	char snapshot[NAME_BYTES_MAX]; /* of the last handover */
+	bool has_diverged;             /* the other site did not continue from it */
+
+	char seen[DIGEST_BYTES_MAX]; /* the other site's newest point */
+	uint64_t seen_term;
+	char error[BACKUP_TEXT_BYTES_MAX];
+	struct site_record test, failover;
+
+	/* Changed by COMMAND_SITE_ASK, which keeps the version. */
+	uint32_t request;
+	uint64_t serial;
+};
+
+/* Replace a row that is still at @expected. Earlier commands of the entry may change the VM, whatever its role. */
+struct command_site_put {
+	struct site_vm row;
+	uint64_t expected;
+	uint64_t answers; /* the serial of a request that is done */
+	uint32_t locking;
+	char primaries[SITE_DISKS_BYTES]; /* SITE_DISKS_UNLOCK: site_primaries_format() from before the first write */
+	char mac[18], machine[32];        /* if set, the VM is new and takes these and the row's UUID */
+	struct message_bin images;        /* as in struct command_restore_begin */
+	char event[BACKUP_TEXT_BYTES_MAX];
+};
+
+/* Have the node with the VM's disks do something now. */
+struct command_site_ask {
+	char vm[NAME_BYTES_MAX];
+	uint32_t request;
+	uint64_t serial;
+};
+
+/* Forget a row, unless its VM exists. */
+struct command_site_drop {
+	char vm[NAME_BYTES_MAX];
+};
+
+/* site_vm_type encodes a row without its request. */
+extern const struct message_type command_site_put_type, command_site_ask_type, command_site_drop_type, site_vm_type;
+
+/* [any] The first changes when the disks may have lost writes, the second also when a primary changes. */
+void site_disks_format(const struct store_volume *disks, size_t n, char ret[SITE_DISKS_BYTES]);
+void site_primaries_format(const struct store_volume *disks, size_t n, char ret[SITE_DISKS_BYTES]);
+
+/* Everything below is [loop]. Without a row, @ret is zeroed except for the name. */
+void store_site_vm(struct store *s, const char *vm, struct site_vm *ret);
+enum site_role store_site_role(struct store *s, const char *vm);
+/* The first row after @after whose VM does not exist. */
+bool store_site_orphan(struct store *s, const char *after, char ret[NAME_BYTES_MAX]);
+struct store_stamp store_plans_stamp(struct store *s);
+
+/* For store_apply() only. */
+void store_apply_site_put(struct store *s, const struct command_site_put *c, struct store_result *r);
+void store_apply_site_ask(struct store *s, const struct command_site_ask *c, struct store_result *r);
+void store_apply_site_drop(struct store *s, const struct command_site_drop *c, struct store_result *r);
+/* Note whether a command changes a VM that is not active. After the last command, the check refuses that. */
+void store_site_watch(struct store *s, uint32_t command, const void *body, struct store_result *r);
+void store_site_check(struct store *s, struct store_result *r);
+/* The VM was deleted. Its term is kept. */
+void store_site_release(struct store *s, const char *vm);
+
+#endif
