@@ -75,8 +75,9 @@ class Hosts(harness.Cluster):
             return
         for program in ("kedged", "kedge-vol"):
             self._terminate(i, program)
+        returns = action == "reboot" and i not in self.stays_off  # a test may change that once it sees the node off
         self.cut(i)
-        if action == "reboot" and i not in self.stays_off:
+        if returns:
             self.power_on(i)
 
     def _terminate(self, i, program):

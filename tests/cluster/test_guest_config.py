@@ -77,7 +77,7 @@ class GuestConfig(harness.ClusterCase):
         c = self.c
         pathlib.Path(c.root, "user-data").write_text("#cloud-config\n")
         disks = DISK.replace("}]", "}, {name: b, size: 8MiB, replicas: 1}, {name: idle, size: 4MiB, replicas: 1}]")
-        text = c.vm_yaml("old", cmdline="console=ttyS0 no_timer_check quiet kedge.cards",
+        text = c.vm_yaml("old", cmdline=harness.CMDLINE + " kedge.cards",
                          extra=disks + "networks: [lan]\ncloud-init: {user-data: %s/user-data}\n" % c.root)
         self.start("old", text + "hardware: 1\n")
         devices = self.devices("old")

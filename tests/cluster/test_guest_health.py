@@ -22,7 +22,7 @@ class Health(harness.ClusterCase):
         c.wait_for(lambda: c.apply(1, probe, False, "--dry-run").returncode == 0, 60, "the cluster is ready")
 
     def define(self, cmdline):
-        text = self.c.with_agent(self.c.vm_yaml("web", cmdline="console=ttyS0 no_timer_check quiet " + cmdline))
+        text = self.c.with_agent(self.c.vm_yaml("web", cmdline=harness.CMDLINE + " " + cmdline))
         with open(self.c.root + "/agent.img", "ab") as initrd:
             subprocess.run(["cpio", "--quiet", "-oH", "newc"], input=b"outb\n", stdout=initrd, cwd=harness.BUILD,
                            check=True)
@@ -62,7 +62,7 @@ class Crashes(Health):
         self.assertNotEqual(self.boot_id(), boot)
 
         self.assertIn("QEMU0001", self.shell("ls /sys/bus/acpi/devices"), "the device that the driver binds to")
-        c.apply(1, text.replace("quiet", "quiet rdinit=/bin/busybox -- false"))  # init exits at the next start
+        c.apply(1, text.replace(harness.CMDLINE, harness.CMDLINE + " rdinit=/bin/busybox -- false"))  # init will exit
         self.shell("/outb %d 1" % PVPANIC)
         self.wait_event("guest kernel panic")
         c.wait_for(lambda: c.vm(1, "web")["fails"] >= 3, BOOT_S, "the early panic adds to the back-off", poll=0.5)

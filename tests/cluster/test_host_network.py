@@ -37,7 +37,7 @@ class SingleNode(Case):
 
     def test_a_guest_in_lan(self):
         c, address = self.c, "10.77.0.50"
-        cmdline = "console=ttyS0 no_timer_check quiet kedge.cards kedge.ip=%s/24" % address
+        cmdline = harness.CMDLINE + " kedge.cards kedge.ip=%s/24" % address
 
         def change(extra):
             c.wait_for(lambda: c.apply(1, c.vm_yaml("till", cmdline=cmdline, extra=extra), False).returncode == 0,
@@ -122,7 +122,7 @@ class Carrier(Case):
             self.on(n.number, "ip link set eth1 up")
         c.wait_for(lambda: c.apply(1, "kind: network\nname: tills\nuplink: eth1\n", False).returncode == 0, 60,
                    "the network is accepted")
-        node = c.create("till", cmdline="console=ttyS0 no_timer_check quiet kedge.ip=%s/24" % address,
+        node = c.create("till", cmdline=harness.CMDLINE + " kedge.ip=%s/24" % address,
                         extra="networks: [tills]\ndisks: [{name: root, size: 1MiB}]\n")
         self.wait_ping(c.hub, address)
         harness.ip("-n", c.hub, "link", "set", "cable%d" % node, "down")
