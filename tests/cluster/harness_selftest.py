@@ -24,7 +24,7 @@ def fake(node, program, *args):
     argv = [program, "-c", SLEEPER, *args, node.dir + "/run/x"]
     p = subprocess.Popen(argv, executable=sys.executable, start_new_session=True, stdout=subprocess.DEVNULL)
     deadline = time.monotonic() + 5
-    while node.dir not in str(processes.look_at(p.pid)) and time.monotonic() < deadline:
+    while p.pid not in [found.pid for found in processes.below(node.dir)] and time.monotonic() < deadline:
         time.sleep(0.01)
     return p
 
@@ -168,8 +168,9 @@ class WitnessControls(Bare):
         """The guest's last line on n1 is followed immediately by its first on n2. Both processes remain."""
         source = self.run_fake(1)
         self.started.append(fake_qemu(self.c.node(2), "x", "-incoming", "defer"))
-        for node in self.c.nodes:
-            write_line(node, "x", 0)  # the witness only notes the size of a new file
+        for node in self.c.nodes:  # empty, because a first line would be growth if a sample preceded it
+            os.makedirs(node.dir + "/console")
+            open(node.dir + "/console/x.log", "wb").close()
         self.sampled()
         write_line(self.c.node(1), "x", 1)
         write_line(self.c.node(2), "x", 2)
