@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The programs of the first release, built from the repository's own history: what is upgraded from, for ever."""
+import fcntl
 import os
 import pathlib
 import re
@@ -31,6 +32,13 @@ def _run(*argv, **kwargs):
 def folder(commit=COMMIT):
     """Where they are; they are built at the first call, which takes a minute on two cores."""
     built = os.path.join(ROOT, "build", "release-" + commit[:7])
+    os.makedirs(os.path.dirname(built), exist_ok=True)
+    with open(built + ".lock", "wb") as lock:  # the runner may be building it
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return _build(commit, built)
+
+
+def _build(commit, built):
     programs = PROGRAMS + (LEVEL_6_PROGRAMS if commit == LEVEL_6 else ())
     if all(os.path.exists(os.path.join(built, name)) for name in programs):
         return built
