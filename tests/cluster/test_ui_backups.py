@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Backups in the web UI, in headless Chromium. Two clusters of one node share a target; no guest runs."""
+"""Backups and the second site in the web UI. Two clusters of one node share a target; no guest runs."""
 import glob
 import json
 import os
@@ -17,7 +17,7 @@ import web
 from test_ui import MARKUP, PASSWORD
 
 MIB = 1 << 20
-POINTS = "[data-points] tbody"
+POINTS, PLAN = "[data-points] tbody", "[data-plan=shop]"
 
 
 class Backups(test_ui.UiCase):
@@ -35,10 +35,21 @@ class Backups(test_ui.UiCase):
         cls.image = random.Random(1).randbytes(MIB)
         pathlib.Path(c.root, "image").write_bytes(cls.image)
         c.command(1, "image", "add", "noise", c.root + "/image")
+        cls.other = other = harness.NoGuests(1, name=cls.__name__ + "-other")
+        cls.addClassCleanup(other.close)
+        other.wait_for(lambda: other.has_room() and other.status()["level"] >= 7, 30, "the other cluster is ready")
+        other.wait_for(lambda: other.command(1, "user", "password", "anna", "--role", "admin", text=PASSWORD), 30,
+                       "the password is set")
+        other.wait_for(web.Client(other.node(1)).is_up, 30, "HTTP is on")
 
     def setUp(self):
         super().setUp()
         self.b.resize(browser.DESKTOP)
+
+    def visit(self, c, address):
+        self.b.open("https://%s/#/%s" % (c.node(1).listen, address))
+        self.b.log_in("anna", PASSWORD)
+        self.b.shows("anna", ".account")
 
     def define(self, vm, extra=""):
         self.c.apply(1, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\nnetworks: []\n"
@@ -66,8 +77,10 @@ class Backups(test_ui.UiCase):
         self.b.click(label, "dialog > form > .actions button")
         self.b.wait(lambda: not self.b.find("dialog"), "the dialog closes")
         if outcome:
-            self.b.wait(lambda: any(text.startswith(outcome) for text in self.b.toasts()),
-                        "a message reports %r" % outcome)
+            self.await_toast(outcome)
+
+    def await_toast(self, start):
+        self.b.wait(lambda: any(text.startswith(start) for text in self.b.toasts()), "a message reports %r" % start)
 
     def act(self, label):
         self.b.click(selector="[aria-label^='%s']" % label)
@@ -172,8 +185,7 @@ class Backups(test_ui.UiCase):
         self.define("till")
         self.log_in()
         b.go("backup-targets/_new")
-        self.create_target(path)
-        self.addCleanup(c.command, 1, "backup-target", "rm", "vault")
+        self.create_target(c, path)
         b.shows("only this cluster has the key", ".alerts")
         b.download_to(c.root + "/downloads")
         b.click("Download key")
@@ -197,28 +209,91 @@ class Backups(test_ui.UiCase):
         b.click("till")
         b.shows(self.points("till")[0]["id"][:12], POINTS)
 
-        with harness.NoGuests(1, name="empty") as new:
-            new.wait_for(lambda: new.has_room() and new.status()["level"] >= 7, 30, "the cluster is ready")
-            new.command(1, "user", "password", "anna", "--role", "admin", text=PASSWORD)
-            new.wait_for(web.Client(new.node(1)).is_up, 30, "HTTP is on")
-            self.addCleanup(b.driver.get, "about:blank")
-            b.open("https://%s/" % new.node(1).listen)
-            b.log_in("anna", PASSWORD)
-            b.click("Backups")
-            b.click("Create a backup target")
-            self.create_target(path, key.strip())
-            b.go("repositories")
-            b.shows("till not in this cluster " + c.status()["id"][:8], "table")
-            b.click("till")
-            self.act("Restore")
-            b.shows("two clusters do not coordinate", "dialog")
-            self.confirm("Restore", "Restore of till succeeded")
-            self.assertEqual((self.content_of(new, "till"), new.vm(1, "till")["uuid"]), (self.image, uuid))
+        new = self.other
+        self.visit(new, "backups")
+        b.click("Create a backup target")
+        self.create_target(new, path, key.strip())
+        b.go("repositories")
+        b.shows("till not in this cluster " + c.status()["id"][:8], "table")
+        b.click("till")
+        self.act("Restore")
+        b.shows("two clusters do not coordinate", "dialog")
+        self.confirm("Restore", "Restore of till succeeded")
+        self.assertEqual((self.content_of(new, "till"), new.vm(1, "till")["uuid"]), (self.image, uuid))
 
-    def create_target(self, path, key=""):
+    def create_target(self, c, path, key=""):
         for name, text in {"name": "vault", "type": "directory", "path": path, "key": key}.items():
             self.b.fill(name, text)
         self.apply("Create backup target vault")
+        self.addCleanup(c.command, 1, "backup-target", "rm", "vault")
+
+    def operate(self, label, button, outcome, **fields):
+        """Without starting the VMs."""
+        self.b.click(label)
+        for name, text in fields.items():
+            self.b.fill(name, text)
+        if label in ("Test", "Fail over", "Resume here"):
+            self.b.click(selector="[name=start_vms]")
+        self.confirm(button, outcome)
+
+    def sync(self):
+        self.b.record_toasts()
+        self.b.click("Sync now")
+        self.await_toast("Sync of shop succeeded")
+
+    def test_second_site(self):
+        b, c, other = self.b, self.c, self.other
+        path = self.add_target("link")
+        self.define("db")
+        self.add_policy("link", "target: link\ninterval: 1d\nvms: [db]\n")
+        c.apply(1, "kind: recovery-plan\nname: shop\ntarget: link\npeer: %s\nvms: [db]\n" % other.status()["id"])
+        self.addCleanup(c.command, 1, "recovery-plan", "rm", "shop")
+        other.apply(1, "kind: backup-target\nname: link\ntype: directory\npath: %s\nkey: '%s'\n"
+                       % (path, c.kedge(1, "backup", "key", "export", "link")["key"]))
+        self.addCleanup(other.command, 1, "backup-target", "rm", "link")
+        c.wait_for(lambda: self.points("db"), 60, "the policy has taken a point")
+
+        self.visit(other, "recovery-plans")
+        b.shows(other.status()["id"], ".secret")
+        b.click("Create recovery plan")
+        self.act("Add to VMs")
+        for name, text in {"name": "shop", "target": "link", "peer": c.status()["id"], "vms.0": "db",
+                           "description": MARKUP}.items():
+            b.fill(name, text)
+        self.apply("Create recovery plan shop")
+        self.addCleanup(other.command, 1, "recovery-plan", "rm", "shop")
+        b.click("Second site")
+        b.shows("db standby", PLAN)
+        self.operate("Test", "Start test", "Test of shop succeeded")
+        b.shows("db testing", PLAN)
+        self.operate("End test", "End test", "End of the test of shop succeeded")
+        self.operate("Fail over", "Fail over", "Failover of shop failed: the other site has not handed over")
+        b.resize(browser.PHONE)
+        b.shows(MARKUP, PLAN)
+        self.assertEqual((b.texts("#mark, img[src=x]"), b.overflow()), ([], 0))
+        b.resize(browser.DESKTOP)
+        self.operate("Fail over", "Fail over", "Failover of shop succeeded", mode="Unplanned", confirmation="shop")
+        b.shows("db active here", PLAN)
+        self.assertEqual((self.content_of(other, "db"), other.vm(1, "db")["want"]), (self.image, "stopped"))
+        other.command(1, "backup", "run", "db", "--target", "link", timeout=300)
+
+        self.visit(c, "recovery-plans")
+        self.sync()
+        b.shows("db active at both sites", PLAN)
+        self.operate("Fail back", "Shut down here", "Handover of shop succeeded")
+        other.command(1, "site", "handover", "shop", "--yes", timeout=300)
+        self.sync()
+        b.shows("The other site has handed over", PLAN)
+        self.operate("Fail over", "Fail over", "Failover of shop succeeded")
+        self.operate("Hand over", "Hand over", "Handover of shop succeeded")
+        b.shows("This site has handed over", PLAN)
+        self.operate("Resume here", "Resume here", "Failover of shop succeeded", confirmation="shop")
+        b.shows("db active here", PLAN)
+
+        self.log_in("otto")
+        b.go("recovery-plans")
+        b.shows("db active here", PLAN)
+        self.assertEqual(b.texts(PLAN + " button"), [])
 
 
 if __name__ == "__main__":

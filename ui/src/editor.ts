@@ -33,6 +33,10 @@ const LAYOUTS: Record<string, { main(draft: Doc): string[]; initial: Doc; refers
     initial: {},
     refersTo: { vms: 'vm' },
   },
+  'recovery-plan': {
+    main: () => ['name', 'target', 'peer', 'description', 'vms', 'networks'],
+    initial: {},
+  },
 };
 
 function diffView(change: Change): Child {

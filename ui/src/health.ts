@@ -8,6 +8,9 @@ import { badge, copyButton, soft, Tone, withCode } from './widgets';
 
 export type State = [Tone, string];
 
+/** Their object is a VM. */
+const PLAN_ALERTS = ['site-conflict', 'site-not-ready'];
+
 /** With this many alerts of one code, all but the first are folded. */
 const ALERTS_FOLDED = 3;
 
@@ -65,15 +68,18 @@ export function kindOf({ code, object }: Alert, status: Status): string | undefi
     vm: 'vm', volume: 'volume', replica: 'volume', export: 'volume', network: 'network', job: 'job', notification: 'notification',
     backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm',
   };
+  if (PLAN_ALERTS.includes(code)) return 'vm';
   return prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);
 }
 
 /** The entry of the navigation that counts the alert. */
 export function sectionOf(alert: Alert, status: Status): string {
+  if (PLAN_ALERTS.includes(alert.code)) return 'recovery-plans';
   return alert.code.startsWith('backup-') ? 'backups' : `${kindOf(alert, status)}s`;
 }
 
 function pageOfAlert({ code, object }: Alert, kind: string, status: Status): string {
+  if (PLAN_ALERTS.includes(code)) return href('recovery-plans');
   if (kind !== 'vm' || !code.startsWith('backup-')) return pageOf(kind, object);
   return status.vms.some(vm => vm.name === object) ? pageOf(kind, object, 'backups') : href('repositories', status.id, object);
 }

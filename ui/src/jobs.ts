@@ -8,13 +8,14 @@ import { bytes, capitalize, percent, title, withLocalTimes } from './format';
 import { invalidate } from './state';
 import { table } from './table';
 import { Doc, Job } from './types';
-import { badge, link, meter, soft, time, Tone } from './widgets';
+import { badge, link, meter, soft, time, Tone, withCode } from './widgets';
 
 const POLL_MS = 1000;
 const TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelled: 'off' };
 const TITLES: Record<string, string> = {
   'backup-snapshot': 'Snapshot', 'backup-verify': 'Verification', 'backup-prune': 'Pruning', 'backup-forget': 'Point deletion',
   'backup-restore': 'Restore', 'backup-rollback': 'Rollback', 'backup-drill': 'Drill', 'backup-export': 'Export',
+  'backup-site': 'Recovery plan',
 };
 
 /** Sequences of jobs that this page drives. Closing it would leave them unfinished. */
@@ -71,7 +72,7 @@ export function jobDetail(job: Job): Child {
     return job.total_bytes ? progress(job.done_bytes, job.total_bytes) : bytes(job.done_bytes);
   }
   if (job.state === 'succeeded' || !job.error) return soft(job.summary);
-  return withLocalTimes(job.attempt > 1 || isActive(job) ? `Attempt ${job.attempt}: ${job.error}` : capitalize(job.error));
+  return withCode(withLocalTimes(job.attempt > 1 || isActive(job) ? `Attempt ${job.attempt}: ${job.error}` : capitalize(job.error)));
 }
 
 /** Newest first. */

@@ -7,6 +7,7 @@ import { networkPage, networksPage } from './pages/networks';
 import { nodePage, nodesPage } from './pages/nodes';
 import { overviewPage } from './pages/overview';
 import { applyPage, createPage, listPage, objectPage, pluralOf } from './pages/resources';
+import { sitePage } from './pages/site';
 import { vmPage, vmsPage } from './pages/vms';
 import { volumePage, volumesPage } from './pages/volumes';
 import { NEW, Page } from './route';
@@ -17,7 +18,7 @@ import { notFound } from './widgets';
 /** Kinds with pages of their own. All others get the generic ones. */
 const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['vm', [vmsPage, vmPage]], ['volume', [volumesPage, volumePage]], ['network', [networksPage, networkPage]],
-  ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]],
+  ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]], ['recovery-plan', [sitePage, objectPage]],
 ]);
 
 const FIXED = new Map<string, () => Page>([
@@ -32,7 +33,7 @@ export function navigation(): [heading: string, entries: Entry[]][] {
   const apply: Entry[] = hasRole('operator') ? [['apply', 'Apply YAML']] : [];
   return [
     ['', [['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
-      ['backups', 'Backups']]],
+      ['backups', 'Backups'], ['recovery-plans', 'Second site']]],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs']]],
     ['Configuration', [...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...apply]],
   ];

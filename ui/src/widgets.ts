@@ -18,6 +18,7 @@ const ICONS: Record<string, string> = {
   networks: 'M8 2.5h4v4H8zM2.5 13.5h4v4h-4zM13.5 13.5h4v4h-4zM10 6.5V10M4.5 13.5V10h11v3.5',
   images: 'M10 2.5a7.5 7.5 0 1 0 .01 0zM10 8a2 2 0 1 0 .01 0z',
   backups: 'M2.5 3.5h15v4h-15zM4 7.5v9h12v-9M8 11h4',
+  'recovery-plans': 'M2.5 17V8l4-3 4 3v9zM10.5 17h7v-6.5L14.5 8l-4 3',
   failovers: 'M3 7h13l-3-3M17 13H4l3 3',
   jobs: 'M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2',
   events: 'M7 5h10M7 10h10M7 15h10M3.5 5h.1M3.5 10h.1M3.5 15h.1',

@@ -4,6 +4,7 @@ import { rpc } from '../api';
 import { State } from '../health';
 import { jobs, query, Query, read, resources } from '../query';
 import { href } from '../route';
+import { SITE_JOB } from '../site/data';
 import { kindNamed, state } from '../state';
 import { Doc, Job, Resource, Vm } from '../types';
 
@@ -51,7 +52,7 @@ export function listing(parameters: { name?: string; target?: string; cluster?: 
 /** The object of a restore is the copy; its summary begins with the original. */
 export function backupJobs(vm?: string): Job[] {
   return (jobs().data ?? []).filter(job =>
-    job.kind.startsWith('backup') && (!vm || job.object === vm || job.summary.split(/[@ ]/)[0] === vm));
+    job.kind.startsWith('backup') && job.kind !== SITE_JOB && (!vm || job.object === vm || job.summary.split(/[@ ]/)[0] === vm));
 }
 
 export function stateOf(row: Backups): State {

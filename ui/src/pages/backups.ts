@@ -9,6 +9,7 @@ import { Child, h } from '../dom';
 import { bytes, capitalize, count, sum } from '../format';
 import { alertList } from '../health';
 import { href, Page, pageOf } from '../route';
+import { standbys } from '../site/data';
 import { hasRole, kindNamed } from '../state';
 import { Column, table } from '../table';
 import { Kind, Resource, Status } from '../types';
@@ -29,13 +30,13 @@ function frame(section: string, lead: string, actions: Child): Child {
   ];
 }
 
-/** Adds a row for each VM with disks that has none. The VMs of drills are temporary. */
+/** Adds a row for each VM with disks that has none. The VMs of drills are temporary, and standbys are backed up by the other site. */
 function withUnprotected(rows: Backups[], status: Status): Backups[] {
   const known = new Set(rows.filter(row => row.vm_exists).map(row => row.vm));
   const hasDisks = new Set(status.volumes.map(volume => volume.vm));
-  const drills = new Set(backupJobs().map(job => `drill-${job.id}`));
+  const exempt = new Set([...backupJobs().map(job => `drill-${job.id}`), ...standbys().map(vm => vm.name)]);
   const blank = { target: '', repository: '', scheduled: false, overdue: false, points: 0, newest: null, stored_bytes: 0, error: null, damage: null, verified: null, drill: null };
-  const others = status.vms.filter(({ name }) => hasDisks.has(name) && !known.has(name) && !drills.has(name));
+  const others = status.vms.filter(({ name }) => hasDisks.has(name) && !known.has(name) && !exempt.has(name));
   return [...rows, ...others.map(vm => ({ ...blank, vm: vm.name, vm_exists: true }))].sort((a, b) => a.vm.localeCompare(b.vm));
 }
 

@@ -16,6 +16,7 @@ import { Kind, Status, Vm } from '../types';
 import { card, facts, heading, icon, labels, labelText, link, loaded, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { definitionTab } from './resources';
+import { standbyNote } from './site';
 import { volumeTable } from './volumes';
 
 function consoleLinks({ name, state }: Vm): Child {
@@ -108,6 +109,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
         }),
         alertsAbout('vm', name, status) || (vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vm.reason}`))),
         migrationProgress(vm),
+        standbyNote(vm),
         tab !== 'backups' && restoreProgress(vm, status),
         vm.next_start && note('busy', `Pending until the next start: ${vm.next_start}`),
         tabs(pageOf('vm', name), tab, [

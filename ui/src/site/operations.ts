@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+// The operations on a recovery plan. Each acts on this site only; the dialogs say what is left to do at the other.
+import { messageOf } from '../api';
+import { toast } from '../dialog';
+import { Child, h } from '../dom';
+import { age, moment } from '../format';
+import { runJob } from '../jobs';
+import { askFor } from '../prompt';
+import { Doc, Schema } from '../types';
+import { changeButton, note } from '../widgets';
+import { isStandby, SiteVm, siteVms } from './data';
+
+const START: Schema = { type: 'boolean', default: true, description: 'in the order of the plan' };
+
+function vmsOf(plan: string): SiteVm[] {
+  return siteVms().data?.filter(vm => vm.plan === plan) ?? [];
+}
+
+function confirmation(plan: string): Schema {
+  return { description: `type ${plan} to confirm` };
+}
+
+function checkConfirmation(plan: string, values: Doc): void {
+  if (values.confirmation !== plan) throw new Error(`Type ${plan} to confirm.`);
+}
+
+function plannedText(vms: SiteVm[]): Child {
+  return [
+    h('p', {}, 'The VMs start here from their final points, so no write is lost. A failback is the same operation in the other direction.'),
+    !vms.every(vm => vm.released) && note('warn', 'No handover has arrived yet. Choose Hand over at the other site first; without it, the failover is refused.'),
+  ];
+}
+
+function unplannedText(vms: SiteVm[]): Child {
+  const [oldest] = vms.flatMap(vm => vm.point_time ?? []).sort();
+  return [
+    h('p', {}, 'The VMs start here from their newest points, without the writes made since. ',
+      oldest && `The oldest of these points is from ${moment(oldest)}, ${age(oldest)} ago.`),
+    note('warn', 'Make sure that the other site does not run the VMs. Kedge cannot stop them there.'),
+  ];
+}
+
+function failOver(plan: string): void {
+  const isUnplanned = (values: Doc): boolean => values.mode === 'Unplanned';
+  askFor({
+    title: `Fail over ${plan} to this site`, confirm: 'Fail over', isDestructive: true,
+    text: values => (isUnplanned(values) ? unplannedText : plannedText)(vmsOf(plan).filter(isStandby)),
+    fields: values => ({
+      mode: { enum: ['Planned', 'Unplanned'], default: 'Planned', description: 'unplanned is for a site that is lost' },
+      sync_first: isUnplanned(values) && { type: 'boolean', default: true, description: 'look for newer points; turn this off if the target is lost too' },
+      start_vms: START,
+      confirmation: isUnplanned(values) && confirmation(plan),
+    }),
+    submit: async values => {
+      const unplanned = isUnplanned(values);
+      if (unplanned) checkConfirmation(plan, values);
+      await runJob(`Failover of ${plan}`, 'site.failover',
+        { name: plan, unplanned, skip_sync: unplanned && !values.sync_first, no_start: !values.start_vms });
+    },
+  });
+}
+
+function handOver(plan: string): void {
+  askFor({
+    title: `Hand over ${plan} to the other site`, confirm: 'Hand over', isDestructive: true,
+    text: () => [
+      h('p', {}, h('strong', {}, 'The VMs are shut down here, '), 'and their final points go to the target. This site then keeps them as standbys.'),
+      h('p', {}, 'They stay stopped until you choose Fail over at the other site, or Resume here.'),
+    ],
+    submit: () => runJob(`Handover of ${plan}`, 'site.handover', { name: plan }),
+  });
+}
+
+function failBack(plan: string): void {
+  askFor({
+    title: `Fail back ${plan} to this site`, confirm: 'Shut down here', isDestructive: true,
+    text: () => [
+      h('p', {}, 'The VMs continue here with the other site’s version. This button performs the first of three steps:'),
+      h('ol.steps', {},
+        h('li', {}, h('strong', {}, 'The VMs are shut down here. '), 'This site’s version is kept as snapshots, and the disks receive the other site’s.'),
+        h('li', {}, 'At the other site, choose Hand over.'),
+        h('li', {}, 'At this site, choose Fail over.')),
+    ],
+    submit: () => runJob(`Handover of ${plan}`, 'site.handover', { name: plan }),
+  });
+}
+
+function keepLocal(plan: string, label: string): void {
+  askFor({
+    title: `Continue ${plan} at this site`, confirm: label, isDestructive: true,
+    text: () => [
+      h('p', {}, 'The VMs continue here with the version that this site has written. What the other site has written is not merged.'),
+      note('warn', 'Make sure that the other site does not run the VMs. Kedge cannot stop them there.'),
+    ],
+    fields: () => ({ start_vms: START, confirmation: confirmation(plan) }),
+    submit: async values => {
+      checkConfirmation(plan, values);
+      await runJob(`Failover of ${plan}`, 'site.failover', { name: plan, keep_local: true, no_start: !values.start_vms });
+    },
+  });
+}
+
+function beginTest(plan: string): void {
+  askFor({
+    title: `Test the failover of ${plan}`, confirm: 'Start test',
+    text: () => h('p', {}, 'The standbys start in the plan’s test networks; NICs without one are removed for the test. ',
+      'The other site is not affected. The standbys receive no new points until you end the test.'),
+    fields: () => ({ start_vms: START }),
+    submit: values => runJob(`Test of ${plan}`, 'site.test', { name: plan, no_start: !values.start_vms }),
+  });
+}
+
+function endTest(plan: string): void {
+  askFor({
+    title: `End the test of ${plan}`, confirm: 'End test',
+    text: () => h('p', {}, 'The VMs are forced off, and what they wrote during the test is discarded.'),
+    submit: () => runJob(`End of the test of ${plan}`, 'site.end_test', { name: plan }),
+  });
+}
+
+/** The operations that the states of the plan's VMs allow. */
+export function planActions(plan: string): Child {
+  const vms = vmsOf(plan);
+  const has = (...states: SiteVm['state'][]): boolean => vms.some(vm => states.includes(vm.state));
+  const isOwnVersion = vms.every(vm => !isStandby(vm) || vm.handed_over);
+  const keep = has('conflict') ? 'Keep this version' : 'Resume here';
+  const sync = (): unknown => runJob(`Sync of ${plan}`, 'site.sync', { name: plan }).catch(error => toast(messageOf(error), true));
+  return vms.length > 0 && [
+    !has('testing') && changeButton('Sync now', sync),
+    has('testing') ? changeButton('End test', () => endTest(plan), { class: 'primary' })
+      : vms.every(isStandby) && changeButton('Test', () => beginTest(plan)),
+    !has('conflict') && has('active', 'leaving') && changeButton('Hand over', () => handOver(plan)),
+    isOwnVersion && vms.some(vm => vm.state !== 'active') && changeButton(keep, () => keepLocal(plan, keep)),
+    has('conflict') && changeButton('Fail back', () => failBack(plan)),
+    !isOwnVersion && !has('conflict', 'leaving') &&
+      changeButton('Fail over', () => failOver(plan), { class: vms.some(vm => vm.released) && 'primary' }),
+  ];
+}
