@@ -8,6 +8,8 @@
 #include <string.h>
 
 #define PATIENCE_SEC 10 /* of listings, for which a failover may be waiting */
+#define RETRY_FOR    (15 * USEC_PER_SEC)
+#define RETRY_AFTER  (500 * USEC_PER_MS)
 
 uint64_t site_random(void)
 {
@@ -277,18 +279,27 @@ static void conclude(struct pass *p, int rc, uint64_t serial)
 		log_debug("vm %s: state of its recovery plan not recorded: %s", p->row.vm, p->task->error.text);
 }
 
+static bool may_pass(int rc)
+{
+	return rc == -EAGAIN || rc == PROTO_E_CONFLICT;
+}
+
+/* A job fails with the error that answers it, so errors that may pass are retried first. */
 void site_pass_run(struct task *t)
 {
+	usec_t end = clock_boottime() + RETRY_FOR;
 	struct pass *p = xcalloc(1, sizeof *p);
 	uint64_t serial;
 	int rc;
 
-	p->task = t;
-	rc = task_call(t, load_cb, p);
-	serial = p->row.request ? p->row.serial : 0;
-	if (rc == 0)
-		rc = act(p);
-	point_close(&p->point);
+	do {
+		*p = (struct pass){.task = t};
+		rc = task_call(t, load_cb, p);
+		serial = p->row.request ? p->row.serial : 0;
+		if (rc == 0)
+			rc = act(p);
+		point_close(&p->point);
+	} while (serial && may_pass(rc) && clock_boottime() < end && task_sleep(t, RETRY_AFTER) == 0);
 	if (rc <= 0 && rc != -EREMOTE && rc != -ECANCELED && !t->control.cancel)
 		conclude(p, rc, serial);
 	free(p);

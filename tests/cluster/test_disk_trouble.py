@@ -327,8 +327,9 @@ class Removed(AwayCase):
         self.assertEqual((status["term"], status["quorum"]), (term, True))
         self.assertFalse(self.c.status(other)["quorum"])
         removed = "was removed from its cluster"
-        self.c.wait_for(lambda: [removed in p for p in self.c.status(other)["problems"]] == [True],
-                        10, "it knows that it was removed, and does not call the others down")
+        problems = self.c.wait_for(lambda: removed in (seen := self.c.status(other)["problems"])[0] and seen, 10,
+                                   "it knows that it was removed")
+        self.assertEqual(problems[1:], [], "it reports from its obsolete state")
         self.assertEqual([self.linked(i, other) for i in others], before, "it was let in")
         self.c.kill_node(other)
 

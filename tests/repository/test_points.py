@@ -158,6 +158,12 @@ class Restores(Case):
         self.assertTrue(after["vda"] == self.old + bytes(MIB))
         self.assertEqual(result.done, 2 * 2 * CHUNK)
 
+    def test_a_rollback_downloads_its_data_once(self):
+        fresh = self.repository.restore_into({"vda": self.old}, ZEROES, point=self.first)[0]
+        checked = self.repository.restore_into({"vda": noise(5, len(self.old))}, ANYTHING, point=self.first)[0]
+        self.assertGreater(fresh.received, MIB)
+        self.assertLess(checked.received, 1.2 * fresh.received)
+
     def test_standby_advances_from_the_previous_point(self):
         r, held = self.repository, {"vda": self.old + noise(3, MIB)}
         result, after = r.restore_into(held, PREVIOUS, previous=self.first)
