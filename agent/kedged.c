@@ -102,6 +102,7 @@ static void info_step(struct agent *agent, usec_t now)
 	hash_step(agent);
 	slow_info(agent, &info);
 	power_info(agent->api.power, &info);
+	marks_info(agent->marks, &info);
 	info.disk_hangs = hung_step(agent, now);
 	memcpy(info.other_name, agent->other_name, sizeof info.other_name);
 	node_set_info(agent->node, &info);

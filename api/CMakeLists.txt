@@ -13,6 +13,7 @@ kedge_library(api SOURCES ${kinds}
   apply_taken.c
   apply_volume.c
   authorize.c
+  backup_destroy.c
   backup_jobs.c
   backup_reports.c
   backups.c

@@ -234,6 +234,20 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
 		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
 	},
+	[ALERT_BACKUP_PRUNE_FAILING] = {
+		.code = "backup-prune-failing", .severity = ALERT_WARNING,
+		.cause = "The retention could not be applied three times in a row, so the VM's repository keeps growing. "
+			 "A restore or export that delays it counts only after a day.",
+		.remedy = "correct the cause, then check with `kedge backup prune NAME`",
+		.resolved = "has its backups pruned again",
+	},
+	[ALERT_BACKUP_THAW_FAILING] = {
+		.code = "backup-thaw-failing", .severity = ALERT_CRITICAL,
+		.cause = "A backup froze the guest's file systems, and its agent has not confirmed the thaw. The guest may "
+			 "be unable to write, and does not migrate. The thaw is repeated at least every 15 s.",
+		.remedy = "check qemu-guest-agent in the guest, or run `kedge vm kill NAME` and start it again",
+		.resolved = "no longer has frozen file systems",
+	},
 	[ALERT_SITE_CONFLICT] = {
 		.code = "site-conflict", .severity = ALERT_CRITICAL,
 		.cause = "The other site of a recovery plan has taken the VM over without a handover, so both may be "

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define PRUNE_FAILURES_ALERT 3
+
 const struct param params_backup_points[] = {
 	{"name", PARAM_STRING, .help = "the VM; if omitted, the repositories on the targets are listed"},
 	{"target", PARAM_STRING, .help = "look only at this backup target"},
@@ -57,7 +59,7 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 
 void method_backup_points(struct api *api, struct request *r)
 {
-	struct backup_query query = {0};
+	struct backup_query query = {.is_viewer = !authorize(&r->who, VERB_OPERATE, "vm", NULL)};
 	struct err e = {0};
 
 	if (read_query(api, r->params, &query, &e) < 0)
@@ -112,6 +114,10 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_kv_str(p, "error", row->error[0] ? row->error : NULL);
 	pack_kv_str(p, "damage", row->damage[0] ? row->damage : NULL);
 	pack_time(p, "verified", row->verified);
+	pack_time(p, "sampled", row->sampled);
+	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
+	pack_kv_u64(p, "prune_failures", row->prune_failures);
+	pack_kv_str(p, "prune_error", row->prune_error[0] ? row->prune_error : NULL);
 	pack_drill(&row->drill, p);
 	pack_end(p);
 }
@@ -215,6 +221,35 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 	}
 }
 
+static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan)
+{
+	size_t first = l->n;
+
+	for (size_t i = 0; i < plan->n_rows; i++) {
+		const struct store_repository *row = &plan->rows[i];
+
+		if (row->prune_failures >= PRUNE_FAILURES_ALERT && backup_plan_duty(plan, &row->key) &&
+		    !has_alert(l, first, row->vm))
+			(void)trouble_add(l, ALERT_BACKUP_PRUNE_FAILING, row->vm,
+					  "vm %s: its backups on %s cannot be pruned: %s", row->vm, row->key.target,
+					  row->prune_error);
+	}
+}
+
+void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info)
+{
+	char names[sizeof info->unthawed], *rest = names;
+
+	memcpy(names, info->unthawed, sizeof names);
+	for (const char *vm; (vm = strsep(&rest, " "));)
+		if (name_is_valid(vm))
+			(void)trouble_add(
+				l, ALERT_BACKUP_THAW_FAILING, vm,
+				"vm %s: its file systems may still be frozen after a backup, because its guest "
+				"agent has not confirmed the thaw",
+				vm);
+}
+
 void backups_find_alerts(struct trouble_list *l)
 {
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
@@ -229,6 +264,7 @@ void backups_find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, ALERT_BACKUP_KEY_NOT_EXPORTED, targets[i],
 					  "backup target %s: only this cluster has the key to the backups", targets[i]);
 	find_overdue(l, plan);
+	find_unpruned(l, plan);
 	first = l->n;
 	for (size_t i = 0; i < plan->n_rows; i++) {
 		const struct store_repository *row = &plan->rows[i];

@@ -36,6 +36,13 @@ int backup_read_name(const struct msgpack_object *params, const char *key, char 
 int backup_check_target(struct api *api, const char *name, struct err *e);
 
 void backups_find_alerts(struct trouble_list *l);
+void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info);
+
+/* ---- backup_destroy.c ---- */
+
+extern const struct param params_backup_destroy[];
+
+int method_backup_destroy(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* ---- backup_reports.c: from the nodes ---- */
 
@@ -60,6 +67,7 @@ int method_volume_unlock(struct api *api, const struct msgpack_object *params, s
 	BACKUP_JOB_METHOD(run, VERB_OPERATE, params_backup_run), \
 	BACKUP_JOB_METHOD(verify, VERB_OPERATE, params_backup_verify), \
 	BACKUP_JOB_METHOD(prune, VERB_ADMINISTER, params_backup_prune), \
+	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, params_backup_destroy), \
 	BACKUP_JOB_METHOD(drill, VERB_OPERATE, params_backup_drill), \
 	BACKUP_JOB_METHOD(restore, VERB_WRITE, params_backup_restore), \
 	BACKUP_JOB_METHOD(rollback, VERB_WRITE, params_backup_point), \

@@ -171,6 +171,7 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 	if (told.info.disk_hangs)
 		trouble_add(l, ALERT_DISK_UNRESPONSIVE, node->name, "node %s: disk is unresponsive; its VMs may stall",
 			    node->name);
+	backups_find_unthawed(l, &told.info);
 	if (told.info.other_name[0])
 		trouble_add(l, ALERT_NODE_NAME_MISMATCH, node->name,
 			    "node %s: the name '%s' in its kedge.conf is ignored because nodes cannot be renamed",

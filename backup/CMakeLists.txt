@@ -1,5 +1,7 @@
 kedge_library(backup SOURCES
+  caches.c
   definition.c
+  destroy.c
   drill.c
   export.c
   job.c

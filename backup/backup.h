@@ -35,6 +35,7 @@ struct backups_config {
 struct backup_query {
 	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], cluster[UUID_BYTES];
 	char at[DIGEST_BYTES_MAX]; /* selects one point: BACKUP_LATEST, a snapshot, an ID or a time */
+	bool is_viewer;            /* the caller cannot restore, and leaves some listings to those who can */
 };
 
 struct backups *backups_open(const struct backups_config *config);
@@ -49,6 +50,10 @@ const struct backup_plan *backups_plan(const struct backups *b);
 
 /* The method backup.points. @r is answered once, through config.answer. */
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query);
+
+/* Check that the repository of @row may be deleted by the job @id. */
+int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
+			  struct err *e) KEDGE_MUST_CHECK;
 
 /* Append the two commands that start a drill of the newest point of @row. @console may be empty. */
 void backups_begin_drill(const struct backups *b, const char *id, const struct store_repository *row,

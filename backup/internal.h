@@ -29,7 +29,8 @@ struct backups {
 	pthread_mutex_t mutex; /* guards the calls of all tasks */
 	pthread_cond_t called;
 	_Atomic bool is_closing;
-	usec_t next_step, next_lead;
+	usec_t next_step, next_lead, next_sweep;
+	size_t swept_rows; /* the number of repositories at the last step */
 	bool is_proposing;
 	struct sites *sites; /* NULL until there is a recovery plan */
 	uint64_t plans_checked;
@@ -157,8 +158,17 @@ void repository_note(struct task *t, enum backup_event event, const char *text);
 void repository_note_damage(struct task *t, const struct operation *op);
 void repository_repair(struct task *t);
 int repository_verify(struct task *t);
+/* The `run` of a scheduled verification. */
+void repository_sample(struct task *t);
 int repository_prune(struct task *t);
 int repository_forget(struct task *t);
+
+/* ---- destroy.c, caches.c ---- */
+
+/* The body of the job that deletes a repository and its row. */
+int destroy_run(struct task *t);
+/* [loop] Start a task that removes unused caches, if that is due. */
+void caches_step(struct backups *b, usec_t now);
 
 /* ---- take.c ---- */
 

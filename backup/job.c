@@ -18,6 +18,7 @@ static const struct backup_kind {
 	{BACKUP_JOB_TAKE, take, true},
 	{BACKUP_JOB_SNAPSHOT, take, true},
 	{BACKUP_JOB_PRUNE, repository_prune, true},
+	{BACKUP_JOB_DESTROY, destroy_run, true},
 	{BACKUP_JOB_FORGET, repository_forget, true},
 	{BACKUP_JOB_ROLLBACK, restore_roll_back, true},
 	{BACKUP_JOB_VERIFY, repository_verify, false},

@@ -87,7 +87,7 @@ static int locate(const struct operation *op, struct repository_location *ret)
 static bool needs_ownership(const struct operation *op)
 {
 	return op->request.operation == REPOSITORY_BACKUP || op->request.operation == REPOSITORY_COLLECT ||
-	       op->request.operation == REPOSITORY_REPAIR;
+	       op->request.operation == REPOSITORY_REPAIR || op->request.operation == REPOSITORY_DESTROY;
 }
 
 struct preparation {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Matches VMs with backup policies, and decides when a backup or a drill is due. */
+ * Matches VMs with backup policies, and decides when a backup, a verification or a drill is due. */
 #include "backup/plan.h"
 
 #include "store/site.h"
@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MINUTE      (60 * USEC_PER_SEC)
-#define BACKOFF_MAX (5 * MINUTE)
+#define MINUTE       (60 * USEC_PER_SEC)
+#define BACKOFF_MAX  (5 * MINUTE)
+#define SAMPLE_RETRY (60 * MINUTE)
 
 _Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
 
@@ -216,6 +217,9 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		keeps_all |= !add_keep(&rules.keep, &policy->keep);
 		rules.bandwidth = stricter(rules.bandwidth, policy->bandwidth);
 		rules.max_age = stricter(rules.max_age, max_age_of(policy));
+		rules.prune_interval = stricter(rules.prune_interval, policy->prune_interval);
+		if (policy->verify_interval)
+			rules.verify_percent = (uint32_t)larger(rules.verify_percent, policy->verify_percent);
 		rules.freeze |= policy->freeze;
 		if (stricter(rules.drill.interval, policy->drill.interval) != rules.drill.interval)
 			rules.drill = policy->drill;
@@ -253,6 +257,24 @@ bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *dut
 
 		if (applies(plan, duty, i, wall) && backup_age(row->newest, wall) >= interval &&
 		    backup_age(row->attempted, wall) >= stricter(backoff, interval))
+			return true;
+	}
+	return false;
+}
+
+/* Known damage stays an alert until a full verification succeeds, so a sample would add nothing. */
+bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
+{
+	const struct store_repository *row = backup_plan_row(plan, &duty->key);
+	usec_t checked = larger(row->created, larger(row->verified, row->sampled));
+
+	if (backup_age(checked, wall) == USEC_INFINITY) /* the clock was set back */
+		checked = row->sampled;
+	for (size_t i = 0; i < plan->n_policies && row->points > 0 && !row->damage[0]; i++) {
+		usec_t interval = plan->policies[i].verify_interval;
+
+		if (interval && applies(plan, duty, i, wall) && backup_age(checked, wall) >= interval &&
+		    backup_age(row->sample_started, wall) >= stricter(SAMPLE_RETRY, interval))
 			return true;
 	}
 	return false;

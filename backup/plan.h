@@ -34,7 +34,8 @@ struct backup_rules {
 	struct backup_keep keep;
 	uint64_t bandwidth;
 	bool freeze;
-	usec_t max_age;
+	usec_t max_age, prune_interval;
+	uint32_t verify_percent;
 	struct backup_drill drill; /* of the policy that drills most often */
 };
 
@@ -50,6 +51,7 @@ const struct store_repository *backup_plan_row(const struct backup_plan *plan, c
 struct backup_rules backup_plan_rules(const struct backup_plan *plan, const struct backup_duty *duty);
 
 bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* The newest point, or the wait for the first one, is older than the policies allow. */
 bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);

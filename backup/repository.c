@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CLAIM_TRIES 3
+#define CLAIM_TRIES  3
+#define LOCKED_GRACE (86400 * USEC_PER_SEC) /* for readers that delay a collection */
+#define NOTE_BACKOFF (2 * USEC_PER_SEC)
 
 /* ---- the row ---- */
 
@@ -70,17 +72,47 @@ void repository_note_damage(struct task *t, const struct operation *op)
 
 /* ---- verification ---- */
 
+/* Points that a concurrent collection deletes look lost, so damage that was found beside the owner is confirmed. */
+static int verify(struct task *t, uint32_t percent, uint64_t bandwidth)
+{
+	for (bool is_first = true;; is_first = false) {
+		struct operation op = {.task = t,
+				       .request = {.operation = REPOSITORY_VERIFY,
+						   .read_percent = percent,
+						   .bytes_per_sec = bandwidth},
+				       .shows_progress = true};
+		struct store_repository row;
+		int rc = operation_run(&op);
+
+		operation_close(&op);
+		if (is_first && op.result.outcome == REPOSITORY_DAMAGED && repository_row(t, &row) == 0 &&
+		    row.revision != op.row.revision)
+			continue;
+		repository_note_damage(t, &op);
+		return rc;
+	}
+}
+
 int repository_verify(struct task *t)
 {
-	struct operation op = {
-		.task = t, .request = {.operation = REPOSITORY_VERIFY, .read_percent = 100}, .shows_progress = true};
-	int rc = operation_run(&op);
+	int rc = verify(t, 100, 0);
 
-	operation_close(&op);
-	repository_note_damage(t, &op);
 	if (rc == 0)
 		repository_note(t, BACKUP_VERIFIED, "");
 	return rc;
+}
+
+void repository_sample(struct task *t)
+{
+	const struct backup_source *source = &t->spec.source;
+	struct command_backup_note start = {.key = source->key, .event = BACKUP_SAMPLE_STARTED};
+
+	if (task_commit_one(t, &command_backup_note_type, &start) < 0)
+		(void)task_sleep(t, NOTE_BACKOFF);
+	else if (verify(t, t->rules.verify_percent, t->rules.bandwidth) == 0)
+		repository_note(t, BACKUP_SAMPLED, "");
+	else if (!t->control.cancel)
+		log_warning("vm %s: verification of %s failed: %s", source->vm, source->key.target, t->error.text);
 }
 
 /* B13: damaged data leaves the index, and the next backup sends what the disks still have of it. */
@@ -139,6 +171,18 @@ static int retention_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Damage has its own alert, and needs an administrator rather than another attempt. */
+static void note_retention(struct task *t, const struct operation *op, int rc)
+{
+	bool may_wait = op->result.outcome == REPOSITORY_LOCKED &&
+			backup_age(op->row.collected, op->row.attempted) < t->rules.prune_interval + LOCKED_GRACE;
+
+	if (rc == 0 ? !op->result.more : op->result.outcome == REPOSITORY_DAMAGED)
+		repository_note(t, BACKUP_COLLECTED, "");
+	else if (rc < 0 && !may_wait && !t->control.cancel)
+		repository_note(t, BACKUP_COLLECT_FAILED, t->error.text);
+}
+
 /* One batch. Without a @point it applies the retention. */
 static int collect(struct task *t, const char *point, bool *ret_more)
 {
@@ -159,8 +203,8 @@ static int collect(struct task *t, const char *point, bool *ret_more)
 	operation_close(&op);
 	repository_note_damage(t, &op);
 	*ret_more = rc == 0 && op.result.more;
-	if (!point[0] && !*ret_more && (rc == 0 || op.result.outcome == REPOSITORY_DAMAGED))
-		repository_note(t, BACKUP_COLLECTED, "");
+	if (!point[0])
+		note_retention(t, &op, rc);
 	return rc;
 }
 

@@ -11,7 +11,8 @@
 #define PROGRESS_EVERY       (500 * USEC_PER_MS)
 #define QUERY_TIME_MAX       (120 * USEC_PER_SEC)
 #define QUERIES_MAX          16
-#define SCHEDULED_PER_TARGET 3 /* limits are per target, so that one that hangs does not delay the others */
+#define VIEWER_QUERIES_MAX   12 /* a restore needs a listing too */
+#define SCHEDULED_PER_TARGET 3  /* limits are per target, so that one that hangs does not delay the others */
 #define JOBS_PER_TARGET      4
 
 /* ---- tasks ---- */
@@ -249,20 +250,39 @@ static const struct backup_duty *choose_duty(const struct backups *b)
 	return best;
 }
 
-static void run_schedule(struct backups *b)
+/* One at a time for each target. It is no writer, so backups continue meanwhile. */
+static const struct backup_duty *choose_sample(const struct backups *b)
 {
-	const struct backup_duty *duty = choose_duty(b);
+	const struct backup_plan *plan = &b->plan;
+	const struct backup_duty *best = NULL;
+	usec_t wall = clock_cluster();
+
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		const struct backup_duty *duty = &plan->duties[i];
+
+		if (!backup_sample_is_due(plan, duty, wall) || !can_mark(b, duty->vm) ||
+		    count_tasks(b, repository_sample, duty->key.target) > 0)
+			continue;
+		if (!best || backup_plan_row(plan, &duty->key)->sample_started <
+				     backup_plan_row(plan, &best->key)->sample_started)
+			best = duty;
+	}
+	return best;
+}
+
+static void start_duty(struct backups *b, const struct backup_duty *duty, void (*run)(struct task *t))
+{
 	struct task *t;
 
 	if (!duty)
 		return;
 	t = xcalloc(1, sizeof *t);
-	t->run = take_scheduled;
+	t->run = run;
 	t->spec.source.key = duty->key;
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, b->config.cluster);
 	memcpy(t->spec.source.vm, duty->vm, sizeof t->spec.source.vm);
 	t->rules = backup_plan_rules(&b->plan, duty);
-	t->is_writer = true;
+	t->is_writer = run == take_scheduled;
 	task_start(b, t);
 }
 
@@ -324,7 +344,9 @@ void backups_step(struct backups *b)
 		return;
 	has_drill = run_jobs(b);
 	sites_step(b);
-	run_schedule(b);
+	start_duty(b, choose_duty(b), take_scheduled);
+	start_duty(b, choose_sample(b), repository_sample);
+	caches_step(b, now);
 	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
 		b->next_lead = now + USEC_PER_SEC;
 		lead(b, has_drill);
@@ -335,7 +357,8 @@ void backups_query(struct backups *b, struct request *r, const struct backup_que
 {
 	struct task *t;
 
-	if (b->is_closing || count_tasks(b, points_run, NULL) >= QUERIES_MAX) {
+	if (b->is_closing ||
+	    count_tasks(b, points_run, NULL) >= (query->is_viewer ? VIEWER_QUERIES_MAX : QUERIES_MAX)) {
 		b->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent listings of backups: try again", NULL);
 		return;
 	}

@@ -13,7 +13,6 @@
 
 #define DAY              (86400 * USEC_PER_SEC)
 #define READ_FULLY_EVERY (30 * DAY) /* B7 */
-#define COLLECT_EVERY    DAY
 #define CLAIM_BACKOFF    (2 * USEC_PER_SEC)
 
 /* A mark, and the VM as it was then. */
@@ -323,7 +322,7 @@ void take_scheduled(struct task *t)
 		return;
 	}
 	if (repository_row(t, &row) == 0 && row.gen == t->gen &&
-	    (t->is_target_full || (rc == 0 && backup_age(row.collected, row.attempted) >= COLLECT_EVERY)) &&
+	    (t->is_target_full || (rc == 0 && backup_age(row.collected, row.attempted) >= t->rules.prune_interval)) &&
 	    repository_prune(t) < 0)
 		log_warning("vm %s: pruning of %s failed: %s", source->vm, source->key.target, t->error.text);
 }

@@ -6,6 +6,7 @@ kedge_program(kedge SOURCES apply.c apply_files.c ask.c cert.c change.c console.
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   recover.c remove.c
   backup.c backup_show.c site.c volume_unlock.c
+  backup_rm.c
   ui.c ui_proxy.c ui_request.c
   metrics.c move.c local_peer.c notify.c power.c screen.c screenshot.c user.c
   LINK kedge_cli_apply kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)

@@ -57,6 +57,8 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "damaged: %s", text);
 	else if (!flag_of(row, "vm_exists"))
 		table_cell(t, "VM deleted");
+	else if (*text_of(row, "prune_error", text, sizeof text) && !flag_of(row, "overdue"))
+		table_cell(t, "not pruned: %s", text);
 	else
 		table_cell(t, "%s",
 			   flag_of(row, "overdue")     ? "overdue"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The command table. Help, the manual page, docs/reference/cli.md and shell completion are generated from it. */
 #include "cli/backup.h"
+#include "cli/backup_rm.h"
 #include "cli/site.h"
 #include "cli/command.h"
 #include "cli/job.h"
@@ -258,9 +259,13 @@ const struct command fixed_commands[] = {
 	 "--target --detach", 1, command_backup_verify},
 	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach]",
 	 "apply the retention to a VM's backups now",
-	 "This also happens once a day. Nothing is deleted while points are missing or damaged;\n"
-	 "--accept-data-loss forgets those points.",
+	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
+	 "damaged; --accept-data-loss forgets those points.",
 	 "--target --accept-data-loss --detach", 1, command_backup_prune},
+	{"backup rm", "VM|REPOSITORY [--target NAME] [--yes] [--detach]", "delete all backups of a deleted VM",
+	 "This deletes the VM's points and snapshots from one target, and cannot be undone. If several\n"
+	 "deleted VMs had the name, give the repository that kedge backup ls --json shows.",
+	 "--target --yes --detach", 1, command_backup_rm},
 	{"backup drill", "VM [--target NAME] [--console TEXT] [--detach]", "test that a VM's newest point boots",
 	 "Restores a temporary copy without NICs, and waits until it prints TEXT on its serial console, or\n"
 	 "else until its guest agent responds. kedge backup ls and kedge events show the measured times.",

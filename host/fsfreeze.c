@@ -223,6 +223,16 @@ void fsfreezes_step(struct fsfreezes *all, usec_t now)
 	}
 }
 
+void fsfreezes_unthawed(const struct fsfreezes *all, char *ret, size_t size)
+{
+	for (const struct fsfreeze *f = all->list; f; f = f->next) {
+		size_t used = strlen(ret);
+
+		if (f->step == THAW && f->retry_after && used + strlen(f->vm) + 1 < size)
+			(void)snprintf(ret + used, size - used, "%s ", f->vm);
+	}
+}
+
 /* ---- handles ---- */
 
 static struct fsfreeze *add(struct fsfreezes *all, const char *vm)

@@ -31,8 +31,10 @@ enum fsfreeze_phase {
 /* Take over the notes of an earlier kedged. Blocks. */
 void fsfreezes_recover(struct fsfreezes *all);
 void fsfreezes_step(struct fsfreezes *all, usec_t now);
-/* Queue a last thaw where one is due. It may not be sent any more, so the note stays. All handles must have been put.
- */
+/* Append to @ret the VMs whose thaw has failed and is being repeated, each followed by a space. */
+void fsfreezes_unthawed(const struct fsfreezes *all, char *ret, size_t size);
+/* Queue a last thaw where one is due; guests_close() sends it. Its outcome is unknown, so the note stays. All handles
+ * must have been put. */
 void fsfreezes_close(struct fsfreezes *all);
 
 /* NULL: @vm has no process on this node. */

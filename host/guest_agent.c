@@ -57,6 +57,10 @@ bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const cha
 
 	if (!g->ops || !guests_is_running(g, vm, gen))
 		return false;
+	if (!cb) {
+		g->ops->agent(g->hypervisor, vm, command, HYPERVISOR_LAST_TICKET);
+		return true;
+	}
 	q = xcalloc(1, sizeof *q);
 	*q = (struct question){.next = g->questions, .cb = cb, .ctx = ctx, .ticket = ++g->tickets};
 	g->questions = q;
@@ -86,6 +90,13 @@ bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned)
 	if (guest)
 		guest->is_pinned = is_pinned;
 	return guest && !guest->outgoing;
+}
+
+bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen)
+{
+	const struct guest *guest = guest_find(g, vm, gen);
+
+	return guest && guest->is_pinned;
 }
 
 static struct question take(struct guests *g, uint64_t ticket)

@@ -87,7 +87,8 @@ struct msgpack_object;
 void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
 		      const struct msgpack_object *params);
 /* [loop] The same for kedged's own commands to generation @gen of @vm. @cb gets the JSON response, or NULL and the
- * reason; it is not called after guests_close(). False: the guest cannot run now, and nothing was sent. */
+ * reason; it is not called after guests_close(). Without @cb, guests_close() still sends the command, and waits
+ * some seconds for it. False: the guest cannot run now, and nothing was sent. */
 typedef void (*guests_agent_cb)(void *ctx, const char *response, const char *reason);
 bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
 		       void *ctx);
@@ -97,6 +98,7 @@ void guests_cancel_calls(struct guests *g, const void *ctx);
 uint64_t guests_generation(const struct guests *g, const char *vm);
 /* [loop] A pinned guest does not begin to migrate. Returns false if the guest is gone, or is migrating already. */
 bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned);
+bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen);
 /* vm.screen of a guest that runs here; docs/WIRE.md has @params. */
 void guests_ask_screen(struct guests *g, struct request *r, const struct store_vm *vm,
 		       const struct msgpack_object *params);

@@ -360,6 +360,13 @@ const char *marks_why_broken(const struct marks *m, uint64_t id)
 	return NULL;
 }
 
+void marks_info(const struct marks *m, struct peer_node_info *ret)
+{
+	ret->unthawed[0] = '\0';
+	if (m)
+		fsfreezes_unthawed(&m->freezes, ret->unthawed, sizeof ret->unthawed);
+}
+
 void marks_step(struct marks *m)
 {
 	usec_t now;

@@ -89,6 +89,9 @@ void marks_begin(struct marks *m, const struct mark_request *request, marks_done
 /* Why a view of the recent mark @id broke, or NULL. Valid until the next marks_step(). */
 const char *marks_why_broken(const struct marks *m, uint64_t id);
 
+/* Set @ret->unthawed. @m may be NULL. */
+void marks_info(const struct marks *m, struct peer_node_info *ret);
+
 /* Once per loop iteration, after volumes_step(). */
 void marks_step(struct marks *m);
 

@@ -145,6 +145,8 @@ struct hypervisor_found {
 	int32_t pid;
 };
 
+#define HYPERVISOR_LAST_TICKET UINT64_MAX /* of an agent command that is sent even after close() has begun */
+
 struct hypervisor_ops {
 	int version;
 	/* [loop] Connect (blocking, up to some seconds at the first time) and start the threads. @notify(ctx) is called

@@ -234,6 +234,10 @@ static void put_backup(struct out *o, const struct store_repository *row)
 	put_series(o, M_backup_consecutive_failures, "", labels, row->failures);
 	if (row->newest)
 		put_series(o, M_backup_last_point_timestamp_seconds, "", labels, seconds(row->newest));
+	put_series(o, M_backup_consecutive_prune_failures, "", labels, row->prune_failures);
+	if (row->verified || row->sampled)
+		put_series(o, M_backup_last_verification_timestamp_seconds, "", labels,
+			   seconds(row->verified > row->sampled ? row->verified : row->sampled));
 	if (!row->drill.passed)
 		return;
 	put_series(o, M_backup_last_drill_timestamp_seconds, "", labels, seconds(row->drill.passed));

@@ -55,6 +55,8 @@
 	X(backup_last_point_timestamp_seconds, gauge, "The instant that the newest point shows, in Unix time.", "vm", "target") \
 	X(backup_stored_bytes, gauge, "The size of the VM's repository on the target.", "vm", "target") \
 	X(backup_consecutive_failures, gauge, "Failed backups since the last successful one.", "vm", "target") \
+	X(backup_consecutive_prune_failures, gauge, "Failed attempts to apply the retention since the last successful one.", "vm", "target") \
+	X(backup_last_verification_timestamp_seconds, gauge, "When a verification, of all data or of a sample, last found no damage, in Unix time.", "vm", "target") \
 	X(backup_last_drill_timestamp_seconds, gauge, "When a drill last passed, in Unix time.", "vm", "target") \
 	X(backup_last_drill_duration_seconds, gauge, "Time from the start of that drill until the restored guest responded.", "vm", "target") \
 	X(volume_size_bytes, gauge, "The size of the volume.", "volume") \

@@ -28,7 +28,9 @@ static void prepare_step(struct migrations *m, const struct store_vm *row, usec_
 	struct outgoing *out = &m->out;
 	struct attempt *a = &out->attempt;
 
-	if (now >= out->deadline) {
+	if (now >= out->deadline && guests_is_pinned(m->config.guests, a->report.vm, a->gen)) {
+		attempt_fail(m, a, "a backup has frozen the guest's file systems, and its agent has not thawed them");
+	} else if (now >= out->deadline) {
 		attempt_fail(m, a, "the target was not ready within %d s", (int)(PREPARE_MAX / USEC_PER_SEC));
 	} else if (!a->description) {
 		attempt_ask(m, a, HYPERVISOR_DESCRIBE, 0);

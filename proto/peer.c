@@ -72,7 +72,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(STR, no_kvm),
 							     F(U64, cpu_model),
 							     F(U64, boot),
-							     F(BOOL, can_power)};
+							     F(BOOL, can_power),
+							     F(STR, unthawed)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

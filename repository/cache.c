@@ -107,8 +107,10 @@ static int lock_copy(struct cache *c, struct err *e)
 	for (c->copy = 0; c->copy < COPIES_MAX; c->copy++) {
 		(void)mkdir(cache_path(c, "").text, 0700);
 		c->lock = file_lock(cache_path(c, "lock").text, e);
-		if (c->lock >= 0)
+		if (c->lock >= 0) {
+			(void)futimens(c->lock, NULL); /* kedged expires copies by this time */
 			return 0;
+		}
 		if (c->lock != -EWOULDBLOCK) {
 			(void)err_wrap(e, c->lock, "backup cache");
 			return c->lock == -ENOSPC ? -ENOSPC : -EIO;

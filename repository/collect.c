@@ -227,7 +227,8 @@ int collect_run(struct repository *r, struct err *e)
 	return rc;
 }
 
-/* Snapshot files go first, so that no point is listed without its data, and `config` goes last. */
+/* Snapshot files go first, so that no point is listed without its data, and `config` goes last. A commit follows each
+ * listing, so that a deposed owner cannot delete the files of a later repository at the same path. */
 int destroy_run(struct repository *r, struct err *e)
 {
 	static const char *const directories[] = {"snapshots", "index", "data", DELETION_LISTS, "tmp", "keys", "locks"};
@@ -245,6 +246,8 @@ int destroy_run(struct repository *r, struct err *e)
 		rc = state_commit(r, NULL, e);
 	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(directories); i++) {
 		rc = target_list(&r->target, directories[i], &files, e);
+		if (rc == 0)
+			rc = state_commit(r, NULL, e);
 		for (size_t k = 0; rc == 0 && k < COUNT(struct target_file, &files); k++) {
 			rc = target_remove(&r->target,
 					   target_name(directories[i], &ITEMS(struct target_file, &files)[k].id).text,

@@ -40,7 +40,7 @@ enum repository_operation {
 	REPOSITORY_BACKUP = 1, /* disks and files become a point; creates the repository if the state is empty */
 	REPOSITORY_COLLECT,    /* forget `point` and what `keep` does not cover, then free the space */
 	REPOSITORY_REPAIR,     /* VERIFY, then drop what is damaged, so that the next backup sends it again */
-	REPOSITORY_DESTROY,    /* delete the repository; its path must never be used again */
+	REPOSITORY_DESTROY,    /* delete the repository; a new one at its path needs an empty state */
 	/* Readers. Pass the state if there is one: it hides forgotten points and detects a replaced repository. */
 	REPOSITORY_LIST,    /* sends each point, oldest first */
 	REPOSITORY_SHOW,    /* sends `point`, its disks, and its files as memory files */

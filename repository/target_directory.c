@@ -16,6 +16,7 @@
 #define STEP_BYTES     (256u << 10)
 #define RESERVE_BYTES  (4u << 20)
 #define RESERVE_SHARE  512
+#define DEPTH_MAX      3 /* of directories below a cluster's: VM/data/00 */
 #define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
 static int fail(const struct target *t, const char *verb, const char *name, int error, struct err *e)
@@ -161,6 +162,27 @@ static int get_file(struct target *t, const char *name, uint64_t offset, size_t 
 	return error ? fail(t, "read", name, error, e) : 0;
 }
 
+/* Returns whether @name contains no files within @depth levels. With @removes, its empty subdirectories are removed. */
+static bool is_empty(int at, const char *name, unsigned depth, bool removes)
+{
+	int fd = openat(at, name, OPEN_DIRECTORY);
+	DIR *directory = fd < 0 ? NULL : fdopendir(fd);
+	bool has_files = false;
+
+	if (!directory)
+		return false;
+	for (const struct dirent *entry; (removes || !has_files) && (entry = readdir(directory));) {
+		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
+			continue;
+		if (depth == 0 || !is_empty(fd, entry->d_name, depth - 1, removes))
+			has_files = true;
+		else if (removes)
+			(void)unlinkat(fd, entry->d_name, AT_REMOVEDIR);
+	}
+	(void)closedir(directory);
+	return !has_files;
+}
+
 /* B12 needs the deletion of an index file to be durable before that of its packs. */
 static int remove_file(struct target *t, const char *name, struct err *e)
 {
@@ -169,6 +191,8 @@ static int remove_file(struct target *t, const char *name, struct err *e)
 	progress.activity++;
 	if (t->directory >= 0)
 		error = unlinkat(t->directory, name, 0) < 0 ? errno : sync_parent(t->directory, name);
+	if (!error && strcmp(name, "config") == 0) /* the last file of a repository */
+		(void)is_empty(t->directory, ".", DEPTH_MAX, true);
 	return error ? fail(t, "delete", name, error, e) : 0;
 }
 
@@ -188,6 +212,8 @@ static int walk_entry(const struct walk *w, int at, const char *prefix, const ch
 	if (fstatat(at, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : errno;
 	(void)snprintf(path, sizeof path, "%.255s%s%.255s", prefix, prefix[0] ? "/" : "", name);
+	if (w->wants_directories && is_empty(at, name, DEPTH_MAX, false)) /* as in a bucket */
+		return 0;
 	if (S_ISDIR(st.st_mode) == w->wants_directories)
 		w->found(w->ctx, path, (uint64_t)st.st_size);
 	else if (S_ISDIR(st.st_mode) && !prefix[0])

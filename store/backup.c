@@ -49,7 +49,8 @@ TYPE(command_restore_end, COMMAND_RESTORE_END, F(STR, job), F(BOOL, keep));
 #define SELECT_ROWS                                                                                         \
 	"SELECT target, uuid, vm, version, created, node, gen, revision, base, read_fully, points, newest," \
 	" stored, attempted, collected, verified, failures, needs_repair, error, damage, drill_started,"    \
-	" drill_passed, drill_restore, drill_boot, newest_point FROM repositories"
+	" drill_passed, drill_restore, drill_boot, newest_point, prune_failures, prune_error,"              \
+	" sample_started, sampled FROM repositories"
 
 /* ---- queries ---- */
 
@@ -82,6 +83,9 @@ static void read_row(sqlite3_stmt *st, struct store_repository *ret)
 					 .collected = sql_u64(st, 14),
 					 .verified = sql_u64(st, 15),
 					 .failures = (uint32_t)sql_u64(st, 16),
+					 .prune_failures = (uint32_t)sql_u64(st, 25),
+					 .sample_started = sql_u64(st, 27),
+					 .sampled = sql_u64(st, 28),
 					 .needs_repair = sql_u64(st, 17) != 0,
 					 .drill = {sql_u64(st, 20), sql_u64(st, 21), sql_u64(st, 22), sql_u64(st, 23)}};
 	sql_str(st, 0, ret->key.target, sizeof ret->key.target);
@@ -91,6 +95,7 @@ static void read_row(sqlite3_stmt *st, struct store_repository *ret)
 	sql_str(st, 18, ret->error, sizeof ret->error);
 	sql_str(st, 19, ret->damage, sizeof ret->damage);
 	sql_str(st, 24, ret->newest_point, sizeof ret->newest_point);
+	sql_str(st, 26, ret->prune_error, sizeof ret->prune_error);
 }
 
 bool store_repository(struct store *s, const struct repository_key *key, struct store_repository *ret)
@@ -179,13 +184,14 @@ static void put_row(struct store *s, const struct store_repository *row)
 	CHECK(sql_run(&s->q,
 		      "UPDATE repositories SET version=?, node=?, gen=?, revision=?, base=?, read_fully=?, points=?,"
 		      " newest=?, stored=?, attempted=?, collected=?, verified=?, failures=?, needs_repair=?, error=?,"
-		      " damage=?, drill_started=?, drill_passed=?, drill_restore=?, drill_boot=?, newest_point=?"
-		      " WHERE target=? AND uuid=?",
-		      "uuuusuuuuuuuuussuuuusss", s->entry.index, (uint64_t)row->node, row->gen, row->revision,
+		      " damage=?, drill_started=?, drill_passed=?, drill_restore=?, drill_boot=?, newest_point=?,"
+		      " prune_failures=?, prune_error=?, sample_started=?, sampled=? WHERE target=? AND uuid=?",
+		      "uuuusuuuuuuuuussuuuususuuss", s->entry.index, (uint64_t)row->node, row->gen, row->revision,
 		      row->base, row->read_fully, (uint64_t)row->points, row->newest, row->stored_bytes, row->attempted,
 		      row->collected, row->verified, (uint64_t)row->failures, (uint64_t)row->needs_repair, row->error,
 		      row->damage, row->drill.started, row->drill.passed, row->drill.restore_time, row->drill.boot_time,
-		      row->newest_point, row->key.target, row->key.uuid) == 0);
+		      row->newest_point, (uint64_t)row->prune_failures, row->prune_error, row->sample_started,
+		      row->sampled, row->key.target, row->key.uuid) == 0);
 }
 
 static bool find_target(struct store *s, const char *name, struct store_resource *ret, struct store_result *r)
@@ -200,7 +206,8 @@ static void insert_row(struct store *s, const struct command_backup_claim *c, st
 {
 	if (store_repositories_stamp(s).count >= REPOSITORIES_MAX) {
 		store_refuse(r, PROTO_E_TOO_MANY,
-			     "the limit of %d backup repositories is reached; delete a target that is no longer needed",
+			     "the limit of %d backup repositories is reached; delete those of deleted VMs with `kedge "
+			     "backup rm`",
 			     REPOSITORIES_MAX);
 		return;
 	}
@@ -279,6 +286,18 @@ static void note(struct store *s, const struct command_backup_note *c, struct st
 		break;
 	case BACKUP_COLLECTED:
 		row->collected = s->wall;
+		row->prune_failures = 0;
+		row->prune_error[0] = '\0';
+		break;
+	case BACKUP_COLLECT_FAILED:
+		row->prune_failures++;
+		memcpy(row->prune_error, c->text, sizeof row->prune_error);
+		break;
+	case BACKUP_SAMPLE_STARTED:
+		row->sample_started = s->wall;
+		break;
+	case BACKUP_SAMPLED:
+		row->sampled = s->wall;
 		break;
 	case BACKUP_REPAIRED:
 		row->needs_repair = false;
@@ -309,6 +328,12 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 
 	if (!store_repository(s, &c->key, &row) || (c->event <= BACKUP_REPAIRED && c->gen != row.gen)) {
 		refuse_deposed(r);
+		return;
+	}
+	if (c->event == BACKUP_DESTROYED) {
+		CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", c->key.target,
+			      c->key.uuid) == 0);
+		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
 		return;
 	}
 	note(s, c, &row);

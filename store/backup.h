@@ -41,9 +41,10 @@ struct store_repository {
 	uint64_t stored_bytes;
 
 	usec_t attempted, collected, verified;
-	uint32_t failures; /* of backups, in a row */
+	usec_t sample_started, sampled;    /* a scheduled verification began, and found no damage */
+	uint32_t failures, prune_failures; /* of backups and of collections, in a row */
 	bool needs_repair;
-	char error[BACKUP_TEXT_BYTES_MAX], damage[BACKUP_TEXT_BYTES_MAX];
+	char error[BACKUP_TEXT_BYTES_MAX], damage[BACKUP_TEXT_BYTES_MAX], prune_error[BACKUP_TEXT_BYTES_MAX];
 
 	struct store_drill {
 		usec_t started, passed;
@@ -75,11 +76,15 @@ struct command_backup_commit {
 
 /* The numbers are in the log. */
 enum backup_event {
-	BACKUP_SUCCEEDED, /* this and the next three are accepted only from the owner */
+	BACKUP_SUCCEEDED, /* this and those up to BACKUP_REPAIRED are accepted only from the owner */
 	BACKUP_FAILED,
 	BACKUP_COLLECTED,
+	BACKUP_COLLECT_FAILED,
+	BACKUP_DESTROYED, /* deletes the row */
 	BACKUP_REPAIRED,
 	BACKUP_VERIFIED,
+	BACKUP_SAMPLE_STARTED,
+	BACKUP_SAMPLED,
 	BACKUP_DAMAGED,
 	BACKUP_DRILL_STARTED,
 	BACKUP_DRILL_PASSED,

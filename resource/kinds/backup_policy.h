@@ -36,6 +36,8 @@ struct backup_policy_spec {
 	uint64_t bandwidth;
 	bool freeze;
 	struct backup_keep keep;
+	usec_t prune_interval, verify_interval;
+	uint32_t verify_percent;
 	struct backup_drill drill;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;

@@ -1,9 +1,190 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """What keeps backups working without an administrator: primaries, retention, verification, space and caches."""
+import fcntl
+import glob
+import os
+import random
+import subprocess
+import threading
+import time
+
 import disks
 import harness
 import test_backups
+from test_backups import MIB, alerts, stores, target_yaml
+
+
+class Upkeep(test_backups.StoppedVms):
+    def set_policy(self, vm, fields, target="nas"):
+        self.c.apply(1, "kind: backup-policy\nname: %s\ntarget: %s\nvms: [%s]\n%s" % (vm, target, vm, fields))
+
+    def end_policy(self, vm, target="nas"):
+        self.c.command(1, "backup-policy", "rm", vm)
+        self.run_kedge("backup", "run", vm, "--target", target)  # waits for the last scheduled one
+
+    def wait_summary(self, vm, condition, what):
+        return self.c.wait_for(lambda: condition(self.summary(vm)), 60, what, poll=0.2)
+
+    def wait_alert(self, code, vm, is_raised=True):
+        self.c.wait_for(lambda: ((code, vm) in alerts(self.c)) == is_raised, 60, "%s: %s" % (code, is_raised), poll=0.2)
+
+    def caches(self, vm):
+        return glob.glob("%s/backup/*.%s" % (self.c.node(1).dir, self.summary(vm)["repository"].rsplit(".", 1)[1]))
+
+    def test_scheduled_pruning_and_its_alert(self):
+        self.define("db")
+        server = self.add_scripted_target("bucket")
+        policy = "interval: 1s\nkeep: {last: 1}\n"
+        self.set_policy("db", policy, "bucket")
+        self.wait_summary("db", lambda s: s["points"] >= 3, "points accumulate until the daily prune")
+        self.assertEqual([self.summary("db")[key] for key in ("pruned", "sampled")], [None, None])
+        oldest = self.points("db")[0]
+
+        def refuse_deletion_lists(method, name):
+            if method == "PUT" and "/kedge/" in name:
+                raise stores.Response(403, code="AccessDenied")
+        server.hook = refuse_deletion_lists
+        self.set_policy("db", policy + "prune-interval: 1s\n", "bucket")
+        self.wait_alert("backup-prune-failing", "db")
+        self.assertIn("AccessDenied", self.summary("db")["prune_error"])
+        self.assertRegex(self.run_kedge("metrics"), r'kedge_backup_consecutive_prune_failures\{vm="db".*\} [1-9]')
+        server.reset()
+        self.wait_alert("backup-prune-failing", "db", False)
+        self.wait_summary("db", lambda s: s["pruned"] and s["points"] == 1, "the retention is applied")
+        self.end_policy("db", "bucket")
+        self.assertNotIn(oldest, self.points("db"))
+        self.assertEqual(self.dump(self.points("db")[0])["vda"], self.image)
+        self.check_repository("db")
+
+    def test_scheduled_verification_finds_damage(self):
+        self.define("frail")
+        self.set_policy("frail", "interval: 1d\nverify-interval: 1s\nverify-percent: 50\n")
+        self.wait_summary("frail", lambda s: s["sampled"], "a verification succeeds")
+        self.flip(self.largest_pack("frail"))
+        self.wait_alert("backup-damaged", "frail")
+        self.end_policy("frail")
+        self.run_kedge("backup", "verify", "frail")
+        self.wait_alert("backup-damaged", "frail", False)
+        self.check_repository("frail")
+
+    def test_a_full_target_loses_nothing(self):
+        c = self.c
+        self.nas = c.root + "/small"
+        os.mkdir(self.nas)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "none", self.nas], check=True)
+        self.addCleanup(harness.unmount, self.nas)
+        self.add_second_target("small", target_yaml("small", self.nas))
+        self.define("fat")
+        self.run_kedge("backup", "run", "fat", "--target", "small")
+        with open(self.nas + "/ballast", "wb") as f:
+            f.write(bytes(8 * MIB))
+        changed = random.Random(2).randbytes(4 * MIB)
+        self.overwrite("fat", changed)
+        self.set_policy("fat", "interval: 1s\nmax-age: 2s\n", "small")
+        self.wait_summary("fat", lambda s: "No space left" in (s["error"] or ""), "the backup fails")
+        self.wait_alert("backup-overdue", "fat")
+        self.assertEqual([self.dump(point)["vda"] for point in self.points("fat")], [self.image])
+        os.unlink(self.nas + "/ballast")
+        self.wait_summary("fat", lambda s: s["points"] > 1 and not s["error"], "the next backup succeeds")
+        self.end_policy("fat", "small")
+        self.assertEqual([self.dump(point)["vda"] for point in self.points("fat")[:2]], [self.image, changed])
+        self.check_repository("fat")
+
+    def remove_vm(self, vm):
+        self.c.delete(vm)
+        for volume in (vm + ".root", vm + ".data"):
+            self.c.command(1, "volume", "rm", volume)
+            self.c.wait_for(lambda name=volume: disks.volume(self.c, 1, name) is None, 30, "the volume is deleted")
+
+    def test_deleting_the_backups_of_a_deleted_vm(self):
+        c = self.c
+        paths = []
+        for _ in range(3):
+            if paths:
+                self.remove_vm("gone")
+            self.define("gone")
+            self.run_kedge("snapshot", "create", "gone", "kept", "--target", "nas")
+            paths.append(self.points("gone")[-1]["repository"])
+        self.assertIn("still exists", self.refused("backup", "rm", paths[2], "--yes"))
+        self.assertIn("several repositories", self.refused("backup", "rm", "gone", "--yes"))
+        self.assertIn("not confirmed", self.refused("backup", "rm", paths[0]))
+        self.assertIn("invalid repository", self.refused("backup", "rm", "../" + paths[0], "--yes"))
+        self.assertIn("admin", self.refused("backup", "rm", paths[0], "--yes", "--context", self.context("operator")))
+
+        os.rename(self.nas + "/" + paths[0], c.root + "/away")
+        self.assertIn("mounted", self.refused("backup", "rm", paths[0], "--yes"))
+        os.rename(c.root + "/away", self.nas + "/" + paths[0])
+        self.run_kedge("backup", "rm", paths[0], "--yes")
+        self.run_kedge("backup", "rm", "gone", "--yes")
+        self.assertEqual([os.listdir(self.nas + "/" + path) for path in paths[:2]], [[], []])
+        for listing in (c.kedge(1, "backup", "ls")["backups"],
+                        c.kedge(1, "backup", "ls", "--target", "nas")["repositories"]):
+            self.assertEqual([row["repository"] for row in listing if row["vm"] == "gone"], paths[2:])
+        c.wait_for(lambda: not glob.glob("%s/backup/*.%s" % (c.node(1).dir, paths[1].rsplit(".", 1)[1])), 30,
+                   "the cache is removed")
+        self.assertTrue(self.caches("gone"))
+        self.check_repository("gone")
+
+    def test_unused_caches_expire(self):
+        c = self.c
+        self.define("used")
+        self.run_kedge("backup", "run", "used", "--target", "nas")
+        own, = self.caches("used")
+        old = (time.time() - 8 * 86400,) * 2
+        os.utime(own + "/0/lock", old)
+        self.points("used")
+
+        def foreign_cache(name, times):
+            path = "%s/backup/far.site.%s" % (c.node(1).dir, name)
+            os.makedirs(path + "/0")
+            for file in ("lock", "index-1.db"):
+                with open("%s/0/%s" % (path, file), "wb"):
+                    os.utime("%s/0/%s" % (path, file), times)
+            return path
+        recent, busy, idle = foreign_cache("recent", None), foreign_cache("busy", old), foreign_cache("idle", old)
+        with open(busy + "/0/lock", "rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            c.kill(1)
+            c.start(1)
+            c.wait_for(lambda: not os.path.exists(idle), 60, "the unused cache is removed")
+            self.run_kedge("backup", "verify", "used")
+            self.assertEqual([os.path.exists(path + "/0/index-1.db") for path in (own, recent, busy)], [True] * 3)
+        self.check_repository("used")
+
+    def context(self, role):
+        path = "%s/%s.kedge" % (self.c.root, role)
+        if not os.path.exists(path):
+            self.c.command(1, "cert", "issue", "a-" + role, "--role", role, "-f", path)
+        return path
+
+    def test_viewers_leave_listings_to_operators(self):
+        c = self.c
+        self.define("shown")
+        self.run_kedge("backup", "run", "shown", "--target", "nas")
+        server, is_released, waiting = self.add_scripted_target("hung"), threading.Event(), []
+        self.addCleanup(is_released.set)
+
+        def hang(method, _name):
+            waiting.append(method)
+            is_released.wait()
+        server.hook = hang
+        viewer, viewers = ("--context", self.context("viewer")), []
+
+        def is_refused():
+            """A listing gives up after 10 s, so a slow machine needs new ones."""
+            viewers[:] = [thread for thread in viewers if thread.is_alive()]
+            for _ in range(16 - len(viewers)):
+                viewers.append(threading.Thread(target=c.command, kwargs={"check": False, "timeout": 300},
+                                                args=(1, "backup", "ls", "--target", "hung", *viewer)))
+                viewers[-1].start()
+            return len(waiting) >= 12 and "too many" in c.command(1, "backup", "ls", "shown", *viewer,
+                                                                  check=False).stderr
+        c.wait_for(is_refused, 60, "viewers have used up their listings", poll=0.5)
+        self.assertEqual(len(self.points("shown")), 1)
+        is_released.set()
+        for thread in viewers:
+            thread.join()
 
 
 class SplitDisks(test_backups.StoppedVms):
@@ -22,9 +203,34 @@ class SplitDisks(test_backups.StoppedVms):
         c.apply(1, "kind: vm\nname: split\nmemory: 64MiB\nrun: false\n"
                    "disks: [{name: a, volume: a}, {name: b, volume: b}]\n")
         c.wait_for(lambda: self.primaries("a", "b") == {"n3"}, 30, "the node that has both disks is their primary")
-        self.run_kedge("backup", "run", "split")
+        self.run_kedge("backup", "run", "split", "--target", "nas")
         self.assertEqual(self.dump(self.points("split")[0]), {"vda": self.image, "vdb": self.image})
         self.check_repository("split")
+
+    def test_primaries_that_a_node_loss_has_split_unite_during_a_rollback(self):
+        c = self.c
+        server = self.add_scripted_target("bucket")
+        c.apply(1, "kind: vm\nname: pair\nmemory: 64MiB\nrun: false\ndisks:\n"
+                   "- {name: a, size: 4MiB, image: noise, replicas: 2, nodes: [n1, n2]}\n"
+                   "- {name: b, size: 4MiB, image: noise, replicas: 2, nodes: [n1, n3]}\n")
+        names = "pair.a", "pair.b"
+
+        def are_in_sync():
+            return all(len(disks.in_sync(c, None, name)) == 2 for name in names)
+        self.run_kedge("snapshot", "create", "pair", "old", "--target", "bucket")
+        is_holding, is_released = self.hold_restores(server, "pair.a")
+        job = c.kedge(1, "snapshot", "rollback", "pair", "old", "--detach")["id"]
+        c.wait_for(lambda: is_holding.is_set() and are_in_sync(), 60, "the rollback waits for its data")
+        c.kill_node(1)
+        c.wait_for(lambda: self.primaries(*names) == {"n2", "n3"}, 60, "the other replicas have taken over")
+        c.start(1)
+        c.wait_for(lambda: self.primaries(*names) == {"n1"}, 60, "the node that has both disks is their primary")
+        self.assertTrue(disks.volume(c, None, "pair.a")["filling"])
+        is_released.set()
+        c.wait_for(lambda: c.command(None, "job", "show", job, "--wait", timeout=300), 120, "the job succeeds")
+        c.wait_for(are_in_sync, 60, "the replicas are in sync again")
+        self.assertEqual([self.content_of(c, name) for name in names], [self.image] * 2)
+        self.check_repository("pair")
 
 
 if __name__ == "__main__":

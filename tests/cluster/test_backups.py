@@ -1,30 +1,25 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Backups as users see them. Stock restic and the guest's console are the witnesses."""
-import datetime
+"""Backups as users see them. Stock restic is the witness."""
 import glob
 import io
-import json
 import os
 import random
 import shutil
-import signal
 import subprocess
 import sys
 import tarfile
+import tempfile
 import threading
 import time
 
 import disks
 import harness
-import processes
-from disks import guest_log
 
 sys.path.insert(0, harness.ROOT + "/tests/repository")
 import stores  # noqa: E402
 
 MIB = 1 << 20
-CONSOLE_LAG = 10  # lines that the guest may have written beyond what its console shows
 
 
 def target_yaml(name, path, extra=""):
@@ -37,6 +32,26 @@ def wait_ready(c):
 
 def alerts(c, i=1):
     return {(a["code"], a["object"]) for a in c.status(i)["alerts"]}
+
+
+def guest_init(*replacements):
+    """The demo guest's program, with each (old, new) replaced."""
+    with open(harness.ROOT + "/deploy/guest/init", encoding="utf-8") as f:
+        init = f.read()
+    for old, new in replacements:
+        assert old in init, old
+        init = init.replace(old, new)
+    return init
+
+
+def append_files(initrd, **scripts):
+    with tempfile.TemporaryDirectory() as directory, open(initrd, "ab") as f:
+        for name, text in scripts.items():
+            with open(os.path.join(directory, name), "w", encoding="utf-8") as script:
+                script.write(text)
+            os.chmod(script.name, 0o755)
+        subprocess.run(["cpio", "--quiet", "-o", "-H", "newc"], input="\n".join(scripts).encode(), stdout=f,
+                       cwd=directory, check=True)
 
 
 class Backups(harness.ClusterCase):
@@ -59,6 +74,37 @@ class Backups(harness.ClusterCase):
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
         return done.stderr
+
+    def add_second_target(self, name, text):
+        """restic() then uses its key."""
+        self.c.apply(1, text)
+        self.addCleanup(self.c.command, None, "backup-target", "rm", name)
+        self.key = self.run_kedge("backup", "key", "export", name).strip()
+
+    def add_scripted_target(self, name):
+        """An S3 server with a hook, whose files restic() then reads."""
+        self.nas = "%s/%s" % (self.c.root, name)
+        os.mkdir(self.nas)
+        server = stores.Scripted(self.nas)
+        self.addCleanup(server.close)
+        self.add_second_target(name, "kind: secret\nname: %s\nvalue: secret\n---\nkind: backup-target\nname: %s\n"
+                                     "type: s3\nurl: %s\naccount: account\nsecret: %s\n"
+                               % (name, name, server.location["url"], name))
+        return server
+
+    def hold_restores(self, server, volume):
+        """While @volume is being restored, @server sets the first event and waits for the second."""
+        is_holding, is_released = threading.Event(), threading.Event()
+        self.addCleanup(is_released.set)
+
+        def hook(_method, _name):
+            if is_released.is_set():
+                return
+            if is_holding.is_set() or (disks.volume(self.c, None, volume) or {}).get("filling"):
+                is_holding.set()
+                is_released.wait()
+        server.hook = hook
+        return is_holding, is_released
 
     def points(self, vm):
         return self.c.kedge(None, "backup", "ls", vm)["points"]
@@ -109,6 +155,29 @@ class StoppedVms(Backups):
         self.c.wait_for(lambda: not disks.volume(self.c, 1, vm + ".root")["filling"], 60, "the disk is initialized")
         return text
 
+    def largest_pack(self, vm):
+        return max(glob.glob("%s/%s/data/*/*" % (self.nas, self.points(vm)[0]["repository"])), key=os.path.getsize)
+
+    @staticmethod
+    def flip(path):
+        with open(path, "r+b") as f:
+            f.seek(MIB)
+            byte = f.read(1)[0]
+            f.seek(MIB)
+            f.write(bytes([byte ^ 1]))
+
+    def overwrite(self, vm, content):
+        """Writes @content to the root disk through an export."""
+        c = self.c
+        with open(c.root + "/content", "wb") as f:
+            f.write(content)
+        c.command(1, "vm", "set", vm, "disks=[]")
+        c.command(1, "volume", "export", vm + ".root", "--node", "n1", "--wait")
+        subprocess.run(["nbdcopy", "--flush", "--connections=1", c.root + "/content",
+                        "nbd+unix:///%s.root?socket=%s/run/nbd.sock" % (vm, c.node(1).dir)], check=True)
+        c.command(1, "volume", "unexport", vm + ".root")
+        c.wait_for(lambda: self.define(vm), 30, "the disks are attached again")
+
     def assert_empty(self, c):
         c.wait_for(lambda: not c.kedge(1, "vm", "ls")["vms"] and not c.kedge(1, "volume", "ls")["volumes"], 30,
                    "the restore has left nothing behind")
@@ -121,7 +190,7 @@ class Directory(StoppedVms):
         text = self.define("web", "labels: {shop: 12}\nnetworks: [{network: shop, mac: '52:54:00:00:00:07', "
                                   "address: 192.168.7.7}]\n")
         original = c.vm(1, "web")
-        self.run_kedge("vm", "clone", "web", "twin")
+        self.run_kedge("vm", "clone", "web", "twin", "--target", "nas")
         twin = c.kedge(1, "vm", "show", "twin")["vm"]
         self.assertEqual(self.content_of(c, "twin.root"), self.image)
         self.assertEqual(twin["labels"], {"shop": "12"})
@@ -146,8 +215,8 @@ class Directory(StoppedVms):
         c = self.c
         self.define("db")
         self.run_kedge("backup", "run", "db")
-        self.run_kedge("snapshot", "create", "db", "golden")
-        self.assertIn("already exists", self.refused("snapshot", "create", "db", "golden"))
+        self.run_kedge("snapshot", "create", "db", "golden", "--target", "nas")
+        self.assertIn("already exists", self.refused("snapshot", "create", "db", "golden", "--target", "nas"))
         for _ in range(2):
             self.run_kedge("backup", "run", "db")
         first, golden, _, last = self.points("db")
@@ -206,17 +275,6 @@ class Directory(StoppedVms):
             self.assertNotIn(("backup-key-not-exported", "old"), alerts(new))
         self.check_repository("shop")
 
-    def largest_pack(self, vm):
-        return max(glob.glob("%s/%s/data/*/*" % (self.nas, self.points(vm)[0]["repository"])), key=os.path.getsize)
-
-    @staticmethod
-    def flip(path):
-        with open(path, "r+b") as f:
-            f.seek(MIB)
-            byte = f.read(1)[0]
-            f.seek(MIB)
-            f.write(bytes([byte ^ 1]))
-
     def test_damage_is_reported_and_repaired(self):
         self.define("frail")
         self.run_kedge("backup", "run", "frail")
@@ -232,15 +290,9 @@ class Directory(StoppedVms):
     def test_a_rollback_to_a_damaged_point_changes_nothing(self):
         c = self.c
         self.define("safe")
-        self.run_kedge("snapshot", "create", "safe", "old")
+        self.run_kedge("snapshot", "create", "safe", "old", "--target", "nas")
         pack = self.largest_pack("safe")
-        c.command(1, "vm", "set", "safe", "disks=[]")
-        c.command(1, "volume", "export", "safe.root", "--node", "n1", "--wait")
-        subprocess.run(["qemu-io", "-f", "raw", "-c", "write -P 7 0 4M", "-c", "flush",
-                        "nbd+unix:///safe.root?socket=%s/run/nbd.sock" % c.node(1).dir], stdout=subprocess.DEVNULL,
-                       check=True)
-        c.command(1, "volume", "unexport", "safe.root")
-        c.wait_for(lambda: self.define("safe"), 30, "the disks are attached again")
+        self.overwrite("safe", b"\7" * (4 * MIB))
         self.flip(pack)
         self.assertIn("the disks are unchanged", self.refused("snapshot", "rollback", "safe", "old"))
         self.assertFalse(disks.volume(c, 1, "safe.root")["filling"])
@@ -319,18 +371,23 @@ class NodeLoss(StoppedVms):
 
     def test_a_restore_continues_on_another_node(self):
         c = self.c
+        server = self.add_scripted_target("bucket")
         self.define("web", replicas=3)
         c.wait_for(lambda: all(disks.is_whole(c, 1, v) for v in ("web.root", "web.data")), 60, "they are in sync")
-        self.run_kedge("backup", "run", "web")
+        self.run_kedge("backup", "run", "web", "--target", "bucket")
+        is_holding, is_released = self.hold_restores(server, "copy.root")
         job = c.kedge(1, "restore", "web", "--as", "copy", "--detach")["id"]
-        row = c.wait_for(lambda: disks.is_whole(c, 1, "copy.data") and len(disks.in_sync(c, 1, "copy.root")) == 3
-                         and disks.volume(c, 1, "copy.root"), 60, "the volumes exist", poll=0.01)
+        c.wait_for(lambda: is_holding.is_set() and all(len(disks.in_sync(c, 1, "copy." + d)) == 3
+                                                       for d in ("root", "data")), 60, "the restore waits for its data")
+        row = disks.volume(c, 1, "copy.root")
+        self.assertTrue(row["filling"])
         lost = c.node(row["primary"]).number
         c.kill_node(lost)
+        is_released.set()
         c.wait_for(lambda: c.command(lost % 3 + 1, "job", "show", job, "--wait", timeout=300), 120, "the job succeeds")
         c.wait_for(lambda: disks.volume(c, None, "copy.root")["primary"] != row["primary"], 60, "the disk has moved")
         self.assertEqual(self.content_of(c, "copy.root"), self.image)
-        self.run_kedge("backup", "run", "web")
+        self.run_kedge("backup", "run", "web", "--target", "bucket")
         self.check_repository("web")
 
 
@@ -369,208 +426,6 @@ class ObjectStores(StoppedVms):
         server.download(path, self.c.root + "/copy")
         subprocess.run(["restic", "--no-cache", "--no-lock", "-r", self.c.root + "/copy", "check", "--read-data"],
                        env={**os.environ, "RESTIC_PASSWORD": key}, stdout=subprocess.DEVNULL, check=True)
-
-
-class Timeline(threading.Thread):
-    """Samples the last line that a guest has acknowledged, as (time before, line, time after)."""
-
-    def __init__(self, cluster, vm):
-        super().__init__(daemon=True)
-        self.cluster, self.vm = cluster, vm
-        self.samples, self.is_over = [], threading.Event()
-        self.start()
-
-    def written(self):
-        return max(disks.last_written(self.cluster, self.vm, node.number) for node in self.cluster.nodes)
-
-    def run(self):
-        while not self.is_over.wait(0.2):
-            self.samples.append((time.time(), self.written(), time.time()))
-
-
-class WithGuests(Backups):
-    nodes = 3
-
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.add_target()
-
-    def two_disk_vm(self, name):
-        """The guest writes each line to vda, then to vdb, and then acknowledges it."""
-        c = self.c
-        write = 'if dd if=/line of="$disk" bs=4096 seek=$((n % 1024)) conv=notrunc,sync,fsync 2>/dev/null'
-        with open(harness.ROOT + "/deploy/guest/init", encoding="utf-8") as f:
-            init = f.read()
-        self.assertIn(write, init)
-        os.makedirs(c.root + "/overlay", exist_ok=True)
-        with open(c.root + "/overlay/init", "w", encoding="utf-8") as f:
-            f.write(init.replace("disk=/dev/vda", "disk=/dev/vdb")
-                    .replace(write, write.replace('"$disk"', "/dev/vda") + " &&" + write[2:]))
-        os.chmod(c.root + "/overlay/init", 0o755)
-        shutil.copy(harness.GUEST + "/initrd.img", c.root + "/two.img")
-        with open(c.root + "/two.img", "ab") as f:
-            subprocess.run(["cpio", "--quiet", "-o", "-H", "newc"], input=b"init\n", stdout=f, cwd=c.root + "/overlay",
-                           check=True)
-        text = c.vm_yaml(name, extra="networks: []\ndisks: [{name: a, size: 5MiB, replicas: 3}, "
-                                     "{name: b, size: 5MiB, replicas: 3}]\n")
-        return text.replace(harness.GUEST + "/initrd.img", c.root + "/two.img")
-
-    def lines_of(self, content):
-        with open(self.c.root + "/ring", "wb") as f:
-            f.write(content)
-        return guest_log.log_on(self.c.root + "/ring")
-
-    def wait_in_sync(self, vm):
-        self.c.wait_for(lambda: all(disks.is_whole(self.c, None, "%s.%s" % (vm, d)) for d in "ab"), 90,
-                        "all replicas are in sync")
-
-    def check_point(self, point, later, timeline, told):
-        """@later is a time after the point's mark."""
-        content = self.dump(point)
-        a, b = self.lines_of(content["vda"]), self.lines_of(content["vdb"])
-        newest = max(a, default=0)
-        self.assertIn(newest - max(b, default=0), (0, 1), "the disks show different instants")
-        self.assertEqual({n: a.get(n) for n in b if n > newest - guest_log.RING},
-                         {n: b[n] for n in b if n > newest - guest_log.RING})
-        acknowledged = max((n for _, n, after in timeline.samples if after <= self.time_of(point)), default=0)
-        guest_log.check(b, [t for t in told if t.n <= acknowledged])
-        for _, n, _ in [s for s in timeline.samples if s[0] >= later][:1]:
-            self.assertLessEqual(newest, n + CONSOLE_LAG, "the point has writes that began after its mark")
-        return content
-
-    @staticmethod
-    def time_of(point):
-        return datetime.datetime.fromisoformat(point["time"].replace("Z", "+00:00")).timestamp()
-
-    def backup_process(self, i):
-        """kedge-backup has no arguments, so it is found as a child of kedged."""
-        agent = self.c.agent(i)
-        for process in filter(None, map(processes.look_at, processes.pids())):
-            is_backup = process.argv and process.argv[0].endswith("/kedge-backup")
-            if is_backup and int(processes.stat_fields(process.pid)[1]) == agent:
-                return process.pid
-        return None
-
-    def faults(self, timeline):
-        c = self.c
-
-        def during_backup():
-            owner = c.wait_for(lambda: c.runs_on("till"), 90, "the guest runs")
-            return owner, c.wait_for(lambda: self.backup_process(owner), 60, "a backup runs", poll=0.02)
-
-        def hang():
-            _, pid = during_backup()
-            processes.send(pid, signal.SIGSTOP)
-            before = timeline.written()
-            c.wait_for(lambda: timeline.written() > before + 2 * CONSOLE_LAG, 60, "the guest writes meanwhile")
-            processes.send(pid, signal.SIGCONT)
-
-        def kill_backup():
-            processes.send(during_backup()[1], signal.SIGKILL)
-
-        def kill_agent():
-            owner, _ = during_backup()
-            c.kill(owner)
-            c.start(owner)
-
-        def kill_engine():
-            c.kill(during_backup()[0], "kedge-vol")
-
-        def fail_over():
-            self.wait_in_sync("till")
-            owner, _ = during_backup()
-            c.kill_node(owner)
-            c.wait_for(lambda: c.runs_on("till", but=[owner]), 90, "the guest runs elsewhere")
-            c.start(owner)
-
-        def migrate():
-            c.wait_formed()
-            self.wait_in_sync("till")
-            c.wait_for(lambda: c.command(None, "vm", "move", "till", "--to", "n%d" % (during_backup()[0] % 3 + 1),
-                                         timeout=300), 120, "the guest has moved")
-
-        return hang, kill_backup, kill_agent, kill_engine, fail_over, migrate
-
-    def test_every_point_is_one_instant(self):
-        c = self.c
-        c.apply(1, self.two_disk_vm("till"))
-        timeline = Timeline(c, "till")
-        self.addCleanup(timeline.is_over.set)
-        c.wait_for(timeline.written, 120, "the guest writes")
-        self.run_kedge("snapshot", "create", "till", "early")
-        c.apply(1, "kind: backup-policy\nname: often\ntarget: nas\nvms: [till]\ninterval: 3s\nbandwidth: 256KiB\n")
-        for fault in self.faults(timeline):
-            fault()
-            now = time.time()
-            c.wait_for(lambda since=now: self.time_of({"time": self.summary("till")["newest"]}) > since, 120,
-                       "a new point follows " + fault.__name__, poll=0.2)
-        c.command(None, "backup-policy", "rm", "often")
-        self.run_kedge("backup", "run", "till")
-        self.assertIn("must be stopped", self.refused("snapshot", "rollback", "till", "early"))
-        c.command(None, "vm", "kill", "till")
-        c.wait_for(lambda: c.vm(None, "till")["state"] == "stopped", 60, "the VM has stopped")
-
-        points = self.points("till")
-        told = [t for node in c.nodes for t in disks.told(c, "till", node.number)]
-        ends = [self.time_of(p) for p in points[1:]] + [time.time()]
-        sampled = set(range(0, len(points), len(points) // 20 + 1)) | {len(points) - 1}
-        contents = [self.check_point(points[i], ends[i], timeline, told) for i in sorted(sampled)]
-        self.assertLess(max(p["added_bytes"] for p in points[1:]), 6 * MIB, "the kernel was sent again")
-        self.run_kedge("restore", "till", "--as", "copy")
-        self.assertEqual([self.content_of(c, "copy." + d) for d in "ab"], [contents[-1]["vda"], contents[-1]["vdb"]])
-        self.check_rollback(contents[0])
-        self.check_repository("till")
-
-    def check_rollback(self, early):
-        c = self.c
-        last = self.content_of(c, "till.b")
-        self.run_kedge("snapshot", "rollback", "till", "early")
-        safety = c.kedge(None, "snapshot", "ls", "till")["snapshots"][-1]
-        self.assertEqual(self.dump(safety)["vdb"], last)
-        self.run_kedge("backup", "run", "till")
-        self.assertEqual(self.dump(self.points("till")[-1]), early)
-        c.command(None, "vm", "start", "till")
-        owner = c.wait_for(lambda: c.runs_on("till"), 90, "the guest runs")
-        boot = c.snapshot("till", owner)[0][1]
-        found = c.wait_for(lambda: next(t for t in disks.told(c, "till", owner) if (t.boot, t.what) == (boot, "found")),
-                           90, "the guest has read its disk")
-        self.assertEqual(found.n, max(self.lines_of(early["vdb"])))
-        c.command(None, "vm", "kill", "till")
-
-    def agent_runs(self, vm):
-        return self.c.command(None, "vm", "exec", vm, "--", "/bin/true")
-
-    def test_drills(self):
-        c = self.c
-        c.apply(1, c.with_agent(c.vm_yaml("shop", extra="networks: []\ndisks: [{name: root, size: 5MiB}]\n")))
-        c.wait_for(lambda: self.agent_runs("shop"), 120, "the guest agent responds", poll=0.3)
-        self.run_kedge("backup", "run", "shop", "--freeze")
-        c.wait_for(lambda: self.agent_runs("shop"), 60, "the guest is thawed", poll=0.3)
-        c.delete("shop")
-        c.command(None, "volume", "rm", "shop.root")
-        self.run_kedge("backup", "drill", "shop")
-        first = self.summary("shop")["drill"]
-        self.assertGreater(min(first["restore_ms"], first["boot_ms"]), 0)
-
-        c.wait_for(lambda: disks.volume(c, None, "shop.root") is None, 60, "the volume is deleted")
-        self.run_kedge("restore", "shop")
-        self.assertIn("run: true", self.run_kedge("get", "vm", "shop"))
-        c.command(None, "vm", "kill", "shop")
-        policy = "kind: backup-policy\nname: drills\ntarget: nas\nvms: [shop]\ndrill: {interval: 30d, console: %s}\n"
-        c.apply(1, policy % "never printed, timeout: 1s")
-        c.wait_for(lambda: self.summary("shop")["scheduled"], 30, "the policy applies")
-        self.assertIn("within 1 s", self.refused("backup", "drill", "shop"))
-        self.assertEqual(self.summary("shop")["drill"], first)
-
-        self.run_kedge("vm", "clone", "shop@latest", "branch")
-        c.apply(1, policy.replace("[shop]", "[branch]") % "count=1")
-        c.wait_for(lambda: self.summary("branch")["drill"], 180, "the scheduled drill has passed", poll=0.3)
-        c.command(None, "backup-policy", "rm", "drills")
-        c.wait_for(lambda: "drill-" not in json.dumps([c.kedge(None, "vm", "ls"), c.kedge(None, "volume", "ls")]), 60,
-                   "the drills have removed their VMs")
-        self.assertIn("drill passed", self.run_kedge("events", "--limit", "1000"))
-        self.check_repository("shop")
 
 
 if __name__ == "__main__":

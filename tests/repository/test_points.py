@@ -403,6 +403,7 @@ class Collections(Case):
         r.run("destroy")
         r.backup({"vda": self.vda}, "not-found")
         self.assertEqual((r.files(), r.record.points), ([], 0))
+        self.assertEqual(os.listdir(r.directory), [])
 
 
 class StockRestic(Case):

@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Freezing through the real qemu-guest-agent, with a mounted ext4 file system. e2fsprogs is the witness."""
+import os
+import signal
+import subprocess
+
+import harness
+import test_backups
+from test_backups import alerts
+
+# The agent runs this before a freeze and after a thaw. The test can hold it up once, until the disk grows.
+HOOK = """#!/bin/sh
+size=$(cat /sys/block/vda/size)
+echo "hook=$1" >/dev/ttyS0
+if rm "/slow-$1"; then sleep 1; fi
+if rm "/hold-$1"; then
+    while [ "$(cat /sys/block/vda/size)" = "$size" ]; do sleep 0.2; done
+fi
+"""
+
+
+class Freeze(test_backups.Backups):
+    nodes = 1
+    size_mib = 8
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.add_target()
+        c = cls.cluster
+        subprocess.run(["mkfs.ext4", "-q", "-F", c.root + "/ext4", "8M"], stdout=subprocess.DEVNULL, check=True)
+        c.command(1, "image", "add", "ext4", c.root + "/ext4")
+        cls.text = c.with_agent(c.vm_yaml("db", extra="networks: []\ndisks: [{name: root, size: 8MiB, image: ext4}]\n"))
+        init = test_backups.guest_init(("\twrite_log &\n", ""), ("qemu-ga -m", "qemu-ga -F/hook -m"))
+        test_backups.append_files(c.root + "/agent.img", init=init, hook=HOOK)
+        c.apply(1, cls.text)
+        mount = "mkdir -p /mnt && { grep -q /mnt /proc/mounts || mount -t ext4 /dev/vda /mnt; }"
+        c.wait_for(lambda: cls.in_guest(mount), 120, "the guest has mounted its disk", poll=0.3)
+
+    @classmethod
+    def in_guest(cls, script):
+        return cls.cluster.command(1, "vm", "exec", "db", "--", "/bin/sh", "-c", script)
+
+    def until_done(self, script):
+        """The agent refuses commands while the guest is frozen."""
+        self.c.wait_for(lambda: self.in_guest(script), 60, "the guest runs: " + script, poll=0.3)
+
+    def hooks(self, word):
+        with open(self.c.node(1).dir + "/console/db.log", "rb") as f:
+            return f.read().count(b"hook=" + word.encode())
+
+    def release_hook(self):
+        type(self).size_mib += 1
+        self.c.wait_for(lambda: self.c.apply(1, self.text.replace("size: 8MiB", "size: %dMiB" % self.size_mib)), 60,
+                        "the disk grows")
+
+    def start_backup(self, flag):
+        """Returns the job once the hook has run that @flag names, such as hold-freeze."""
+        word = flag.split("-")[1]
+        self.until_done("touch /" + flag)
+        before = self.hooks(word)
+
+        def reaches_hook():
+            job = self.c.kedge(1, "backup", "run", "db", "--freeze", "--detach")["id"]
+            self.c.wait_for(lambda: self.hooks(word) > before or self.has_succeeded(job), 60, "the hook runs")
+            return self.hooks(word) > before and job
+        return self.c.wait_for(reaches_hook, 120, "the agent responds in time")
+
+    def has_succeeded(self, job):
+        return self.c.kedge(1, "job", "show", job)["job"]["state"] == "succeeded"
+
+    def assert_recovers(self, job):
+        self.c.wait_for(lambda: self.has_succeeded(job), 120, "the backup succeeds", poll=0.3)
+        self.until_done("date >/mnt/thawed && sync")
+        self.c.wait_for(lambda: not os.path.exists(self.c.node(1).dir + "/run/frozen-db"), 60, "the freeze is over")
+        self.check_repository("db")
+
+    def inspect(self, point, request):
+        with open(self.c.root + "/point", "wb") as f:
+            f.write(self.dump(point)["vda"])
+        return subprocess.run(["debugfs", "-c", "-R", request, self.c.root + "/point"], capture_output=True, text=True,
+                              check=True).stdout
+
+    def test_a_frozen_point_has_a_clean_file_system(self):
+        self.until_done("echo unsynced >/mnt/file")
+        self.run_kedge("backup", "run", "db")
+        self.assertIn("needs_recovery", self.inspect(self.points("db")[-1], "features"))
+
+        def frozen_point():
+            self.run_kedge("backup", "run", "db", "--freeze")
+            point = self.points("db")[-1]
+            return point["frozen"] and point
+        point = self.c.wait_for(frozen_point, 120, "the agent freezes the guest in time")
+        self.assertNotIn("needs_recovery", self.inspect(point, "features"))
+        self.assertEqual(self.inspect(point, "cat /file"), "unsynced\n")
+        subprocess.run(["e2fsck", "-f", "-n", self.c.root + "/point"], capture_output=True, check=True)
+        self.until_done("date >/mnt/thawed && sync")
+        self.check_repository("db")
+
+    def test_a_failing_thaw_is_an_alert(self):
+        alert = ("backup-thaw-failing", "db")
+        job = self.start_backup("hold-thaw")
+        self.c.wait_for(lambda: alert in alerts(self.c), 60, "the alert is raised", poll=0.3)
+        self.release_hook()
+        self.c.wait_for(lambda: alert not in alerts(self.c), 60, "the alert has cleared", poll=0.3)
+        self.assert_recovers(job)
+
+    def test_the_next_kedged_thaws(self):
+        job = self.start_backup("hold-freeze")
+        self.c.kill(1)
+        self.c.start(1)
+        self.release_hook()
+        self.assert_recovers(job)
+
+    def test_a_stopping_kedged_thaws(self):
+        """kedged waits only some seconds for the agent, so a slow machine may need several attempts."""
+        c = self.c
+
+        def thaws_before_the_restart():
+            job = self.start_backup("slow-freeze")
+            c.stop(1)
+            before = self.hooks("thaw")
+            c.signal(1, "kedged", signal.SIGTERM)
+            c.cont(1)
+            c.node(1).kedged.wait()
+            has_thawed = self.hooks("thaw") > before
+            c.start(1)
+            self.assert_recovers(job)
+            return has_thawed
+        c.wait_for(thaws_before_the_restart, 120, "the guest is thawed while kedged stops")
+
+
+if __name__ == "__main__":
+    harness.main()
