@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <libxml/parser.h>
+#include <openssl/evp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -135,6 +136,20 @@ static KEDGE_PRINTF(2, 3) void add_header(struct request *q, const char *format,
 
 #define SET(option, value) CHECK(curl_easy_setopt(q->curl, CURLOPT_##option, value) == CURLE_OK)
 
+/* Buckets with a default Object Lock retention require it. OpenSSL in FIPS mode has no MD5. */
+static void add_content_md5(struct request *q)
+{
+	uint8_t digest[EVP_MAX_MD_SIZE];
+	struct buf text = {0};
+	unsigned n;
+
+	if (EVP_Digest(q->body->data, q->body->len, digest, &n, EVP_md5(), NULL) != 1)
+		return;
+	base64_append(digest, n, &text);
+	add_header(q, "Content-MD5: %s", (char *)text.data);
+	buf_free(&text);
+}
+
 static void sign_s3(struct request *q)
 {
 	const struct repository_location *l = q->target->location;
@@ -142,6 +157,8 @@ static void sign_s3(struct request *q)
 	char provider[NAME_BYTES_MAX + 16];
 
 	(void)snprintf(provider, sizeof provider, "aws:amz:%s:s3", l->region[0] ? l->region : "us-east-1");
+	if (q->body)
+		add_content_md5(q);
 	add_header(q, "x-amz-content-sha256: %s", id_format(&hash).text);
 	if (q->length)
 		add_header(q, "Range: bytes=%" PRIu64 "-%" PRIu64, q->offset, q->offset + q->length - 1);
@@ -281,6 +298,7 @@ static const struct {
 	{400, "RequestTimeout", -EAGAIN, ""},
 	{400, "IncompleteBody", -EAGAIN, ""},
 	{400, "SHA256Mismatch", -EAGAIN, ""},
+	{400, "BadDigest", -EAGAIN, ""},
 	{400, "Authorization", -EACCES, "; check the target's region and credentials"},
 	{401, "", -EACCES, "; check the target's credentials"},
 	{403, "", -EACCES, "; check the target's credentials and permissions"},

@@ -2,6 +2,7 @@
 """Object stores on the loopback interface: MinIO, Azurite, and a small S3 server whose requests a test controls."""
 import base64
 import email.utils
+import hashlib
 import hmac
 import http.client
 import http.server
@@ -81,11 +82,11 @@ class Minio(Server):
                    MINIO_ROOT_USER=self.ACCOUNT, MINIO_ROOT_PASSWORD=self.SECRET, MINIO_UPDATE="off",
                    MINIO_CALLHOME_ENABLE="off", MINIO_BROWSER="off")
 
-    def curl(self, method, path):
+    def curl(self, method, path, *args, body=""):
         """@path may have one of curl's ranges, such as [1-10]."""
         subprocess.run(["curl", "--silent", "--show-error", "--fail", "--retry", "20", "--noproxy", "*", "--aws-sigv4",
                         "aws:amz:us-east-1:s3", "--user", self.ACCOUNT + ":" + self.SECRET, "--request", method,
-                        "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--header", "Content-Length: 0",
+                        "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--data-binary", body, *args,
                         self.url + path], check=True, stdout=subprocess.DEVNULL)
 
     def restic_argv(self, path, password, *args):
@@ -177,6 +178,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     do_GET = do_PUT = do_DELETE = serve
 
     def put(self, name, body):
+        if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+            return Response(400, code="InvalidRequest")  # as S3 does in a bucket with a default retention
         path = os.path.join(self.server.root, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         fd, temporary = tempfile.mkstemp(dir=os.path.dirname(self.server.root))

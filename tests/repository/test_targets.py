@@ -394,6 +394,16 @@ class Minio(StoreCase):
         self.assertIn("SignatureDoesNotMatch", r.stranger(secret="wrong").run("list", "denied").error)
         self.assertIn("create the bucket", r.stranger(url=self.store.url + "-missing").run("list", "invalid").error)
 
+    def test_default_object_lock_retention(self):
+        rule = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
+                "<Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
+        self.store.curl("PUT", "-locked", "--header", "x-amz-bucket-object-lock-enabled: true")
+        self.store.curl("PUT", "-locked?object-lock=", body=rule)
+        self.repository = r = Repository(self.scratch, **{**self.location(), "url": self.store.url + "-locked"})
+        r.restic_argv = lambda *args: [word.replace(self.store.url, self.store.url + "-locked") for word in
+                                       self.store.restic_argv(r.location["path"], r.location["password"], *args)]
+        self.exercise(r)
+
     def test_listing_of_several_pages(self):
         r = self.repository
         r.backup({"vda": self.disk()})
