@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores backups and collections of one repository (B9 to B13): every point that counts can be restored.
+// Explores backups, collections and repairs of one repository (B9 to B13): every point that counts can be restored.
 // Each run deposes the one before it, which may continue at any later time, or never. Run N names its pack, its index
 // file and its point N, and sets are bit masks.
 //
@@ -18,6 +18,7 @@
 namespace {
 
 constexpr int NAMES = 5;
+constexpr uint8_t RECOVERS = 8; // in place of a backup's blobs
 using Set = uint8_t;
 
 enum Step : uint8_t { IDLE, FINISH, LIST_POINTS, LIST_INDEXES, LIST_PACKS, PUT_PACK, PUT_INDEX, COMMIT };
@@ -109,12 +110,14 @@ Set usable_packs(const State &s, const Run &r)
 
 void begin(const State &from)
 {
-	for (Set wanted : {0, 1, 2, 4}) {
+	for (Set wanted : {0, 1, 2, 4, int(RECOVERS)}) {
 		State s = from;
 		int n = ++s.generation;
 
 		s.runs[n] = {option == "nofinish" ? LIST_POINTS : FINISH, wanted, false, s.store, {}};
-		reach(s, n, wanted ? "begins a backup" : "begins a collection");
+		if (wanted == RECOVERS && option == "recoverearly")
+			s.runs[n].seen.packs = s.target.packs;
+		reach(s, n, wanted == RECOVERS ? "begins a repair" : wanted ? "begins a backup" : "begins a collection");
 	}
 }
 
@@ -158,7 +161,7 @@ void list(const State &from, int n, Set Files::*kind, Step next, const char *wha
 	s.runs[n].step = next;
 	if (!s.runs[n].wanted)
 		reach(s, n, "gets an empty listing");
-	s.runs[n].seen.*kind = s.target.*kind;
+	s.runs[n].seen.*kind |= s.target.*kind;
 	reach(s, n, what);
 }
 
@@ -185,8 +188,17 @@ void back_up(State s, int n)
 	upload(s, n, r.wanted & ~join(s.holds, usable_packs(s, r)), 0);
 }
 
-// Keeps the newest point and @also. Packs with unused blobs are rewritten, and all index files are merged.
-void collect(State s, int n, Set also)
+// Indexes the packs that no index file names, from their headers. Some may be a deposed owner's.
+void recover(const State &s, int n)
+{
+	const Run &r = s.runs[n];
+
+	upload(s, n, 0, r.seen.packs & ~join(s.names, r.seen.indexes));
+}
+
+// Keeps the newest point and @also, and merges all index files. Without @repacks, only unused packs and duplicates go,
+// as in the first commit of a collection; with it, packs with unused blobs are rewritten too.
+void collect(State s, int n, Set also, bool repacks)
 {
 	Run &r = s.runs[n];
 	Set points = r.seen.points & r.record.live, usable = usable_packs(s, r), kept = points & also, whole = 0;
@@ -198,8 +210,8 @@ void collect(State s, int n, Set also)
 	Set needed = join(s.needs, kept);
 	if (needed & ~join(s.holds, usable) && option != "nomissing")
 		return give_up(s, n, "misses a blob");
-	for (int i = 0; i < NAMES; i++)
-		if (usable >> i & 1 && !(s.holds[i] & ~needed))
+	for (int i = NAMES - 1; i >= 0; i--)
+		if (usable >> i & 1 && s.holds[i] & needed & ~join(s.holds, whole) && !(repacks && s.holds[i] & ~needed))
 			whole |= 1 << i;
 	r.record.live &= ~(points & ~kept);
 	r.record.due = {Set(r.seen.points & ~kept), r.seen.indexes, Set(r.seen.packs & ~whole)};
@@ -242,10 +254,11 @@ void run_steps(const State &s, int n)
 		return list(s, n, &Files::packs, PUT_PACK, "lists the packs");
 	case PUT_PACK:
 		if (s.runs[n].wanted)
-			return back_up(s, n);
-		collect(s, n, 0);
-		collect(s, n, 1);
-		return collect(s, n, 0xff);
+			return s.runs[n].wanted == RECOVERS ? recover(s, n) : back_up(s, n);
+		for (Set also : {0, 1, 0xff})
+			for (bool repacks : {false, true})
+				collect(s, n, also, repacks);
+		return;
 	case PUT_INDEX:
 		return put_index(s, n);
 	case COMMIT:
@@ -290,7 +303,7 @@ int main(int argc, char **argv)
 {
 	const std::set<std::string> switches = {"",          "indexlast",   "deposedcommits", "deposeddeletes",
 						"packfirst", "nopackcheck", "nofinish",       "stalecache",
-						"nocount",   "nomissing",   "anysnapshot",    "samename"};
+						"nocount",   "nomissing",   "anysnapshot",    "samename", "recoverearly"};
 	State first;
 	size_t repacked = 0;
 

@@ -82,7 +82,7 @@ for switch in nolease nowatch nostore nowait snapshot through spans instant; do
 done
 run 0 collector_model 3
 for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofinish stalecache nocount nomissing \
-	anysnapshot samename; do
+	anysnapshot samename recoverearly; do
 	run 1 collector_model 3 $switch
 done
 run 0 site_model
