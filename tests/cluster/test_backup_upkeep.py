@@ -59,7 +59,7 @@ class Upkeep(test_backups.StoppedVms):
 
     def test_scheduled_verification_finds_damage(self):
         self.define("frail")
-        self.set_policy("frail", "interval: 1d\nverify-interval: 1s\nverify-percent: 50\n")
+        self.set_policy("frail", "interval: 1d\nverify-interval: 1s\nverify-percent: 100\n")
         self.wait_summary("frail", lambda s: s["sampled"], "a verification succeeds")
         self.flip(self.largest_pack("frail"))
         self.wait_alert("backup-damaged", "frail")
@@ -133,12 +133,13 @@ class Upkeep(test_backups.StoppedVms):
         own, = self.caches("used")
         old = (time.time() - 8 * 86400,) * 2
         os.utime(own + "/0/lock", old)
-        self.points("used")
+        self.points("used")  # this uses it
+        os.link(own + "/0/index-1.db", own + "/0/same")
 
         def foreign_cache(name, times):
             path = "%s/backup/far.site.%s" % (c.node(1).dir, name)
             os.makedirs(path + "/0")
-            for file in ("lock", "index-1.db"):
+            for file in ("lock", "same"):
                 with open("%s/0/%s" % (path, file), "wb"):
                     os.utime("%s/0/%s" % (path, file), times)
             return path
@@ -149,7 +150,7 @@ class Upkeep(test_backups.StoppedVms):
             c.start(1)
             c.wait_for(lambda: not os.path.exists(idle), 60, "the unused cache is removed")
             self.run_kedge("backup", "verify", "used")
-            self.assertEqual([os.path.exists(path + "/0/index-1.db") for path in (own, recent, busy)], [True] * 3)
+            self.assertEqual([os.path.exists(path + "/0/same") for path in (own, recent, busy)], [True] * 3)
         self.check_repository("used")
 
     def context(self, role):
@@ -168,6 +169,7 @@ class Upkeep(test_backups.StoppedVms):
         def hang(method, _name):
             waiting.append(method)
             is_released.wait()
+            raise stores.Response(403, code="AccessDenied")
         server.hook = hang
         viewer, viewers = ("--context", self.context("viewer")), []
 
