@@ -154,7 +154,7 @@ class Backups(test_ui.UiCase):
         b.click(vm)
         self.act("Verify")
         self.confirm("Verify", "Verification of %s succeeded" % vm)
-        b.wait(lambda: len(b.texts("[data-protection] td time")) == 2, "the verification has a time")
+        b.wait(lambda: b.find("[data-protection] td:nth-child(6) > time"), "the verification has a time")
         self.act("Drill")
         self.confirm("Run drill")
         b.shows("Drill %s running" % vm, "[data-jobs]")  # the guest cannot start
@@ -220,6 +220,14 @@ class Backups(test_ui.UiCase):
         b.shows("two clusters do not coordinate", "dialog")
         self.confirm("Restore", "Restore of till succeeded")
         self.assertEqual((self.content_of(new, "till"), new.vm(1, "till")["uuid"]), (self.image, uuid))
+
+        self.visit(c, "repositories/%s/till" % c.status()["id"])
+        self.act("Delete all")
+        b.click("Delete all")
+        b.shows("Type till to confirm", "dialog [role=alert]")
+        b.fill("confirmation", "till")
+        self.confirm("Delete all", "Deletion of the backups of till succeeded")
+        self.assertEqual(glob.glob(path + "/*/till.*/data/*/*"), [])
 
     def create_target(self, c, path, key=""):
         for name, text in {"name": "vault", "type": "directory", "path": path, "key": key}.items():

@@ -21,6 +21,15 @@ interface Operation {
   submit(values: Doc): Promise<unknown>;
 }
 
+/** For the field `confirmation`. */
+export function confirmationField(name: string): Schema {
+  return { description: `type ${name} to confirm` };
+}
+
+export function checkConfirmation(name: string, values: Doc): void {
+  if (values.confirmation !== name) throw new Error(`Type ${name} to confirm.`);
+}
+
 export function askFor(operation: Operation): void {
   const draft: Doc = { ...operation.initial }, { required = [] } = operation;
   const shown = (): [string, Schema][] =>

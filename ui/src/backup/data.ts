@@ -17,7 +17,7 @@ export interface Drill { passed: string; restore_ms: number; boot_ms: number }
 export interface Backups {
   vm: string; vm_exists: boolean; target: string; repository: string; scheduled: boolean; overdue: boolean;
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
-  verified: string | null; drill: Drill | null;
+  verified: string | null; sampled?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
 }
 
 /** `repository` is CLUSTER/VM.UUID. */
@@ -60,6 +60,7 @@ export function stateOf(row: Backups): State {
   if (row.overdue) return [row.error ? 'bad' : 'warn', 'overdue'];
   if (row.error) return ['warn', 'failing'];
   if (!row.vm_exists) return ['off', 'VM deleted'];
+  if (row.prune_error && row.scheduled) return ['warn', 'not pruned'];
   if (!row.scheduled) return ['off', row.points > 0 ? 'no policy' : 'no backups'];
   return row.newest ? ['good', 'protected'] : ['busy', 'scheduled'];
 }

@@ -3,9 +3,9 @@
 import { call, messageOf, path, rpc } from '../api';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
-import { moment } from '../format';
+import { count, moment } from '../format';
 import { announce, endOf, runJob, sequences, startJob } from '../jobs';
-import { askFor, Fields } from '../prompt';
+import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { namesOf } from '../query';
 import { invalidate, state } from '../state';
 import { Doc, Json, Schema, Vm } from '../types';
@@ -187,6 +187,18 @@ export function prune({ vm, target, damage }: Backups): void {
       accept_data_loss: !!damage && { type: 'boolean', description: 'also delete all damaged points, even snapshots and the newest one' },
     }),
     submit: values => runJob(`Pruning of ${vm}`, 'backup.prune', { ...values, name: vm, target }),
+  });
+}
+
+export function destroy({ vm, target, repository, points }: Backups): void {
+  askFor({
+    title: `Delete all backups of ${vm}`, confirm: 'Delete all', isDestructive: true,
+    text: () => h('p', {}, `The repository of the deleted VM is erased from ${target}, with its ${count(points, 'point')}. This cannot be undone.`),
+    fields: () => ({ confirmation: confirmationField(vm) }),
+    submit: async values => {
+      checkConfirmation(vm, values);
+      await runJob(`Deletion of the backups of ${vm}`, 'backup.destroy', { target, repository });
+    },
   });
 }
 

@@ -11,12 +11,22 @@ import { Column, table } from '../table';
 import { Job } from '../types';
 import { ago, button, card, changeButton, link, loaded, note, segmented, soft, time } from '../widgets';
 import { Backups, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, vmOf } from './data';
-import { drill, forget, prune, restore, rollBack, verify } from './operations';
+import { destroy, drill, forget, prune, restore, rollBack, verify } from './operations';
 
 let showsOnlySnapshots = false;
 
 function stateCell(row: Backups): Child {
-  return [stateBadge(stateOf(row)), [row.damage, row.error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
+  return [stateBadge(stateOf(row)), [row.damage, row.error, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
+}
+
+function lastCheck({ verified, sampled }: Backups): number {
+  return Math.max(Date.parse(verified ?? '') || 0, Date.parse(sampled ?? '') || 0);
+}
+
+/** A scheduled verification reads only a sample of the data. */
+function verifiedCell(row: Backups): Child {
+  const { verified, sampled } = row;
+  return [ago(verified), sampled && lastCheck(row) > (Date.parse(verified ?? '') || 0) && h('small.detail', {}, 'a sample ', ago(sampled))];
 }
 
 function drillCell({ drill: last }: Backups): Child {
@@ -24,10 +34,12 @@ function drillCell({ drill: last }: Backups): Child {
 }
 
 function maintenance(row: Backups): Child {
-  const action = (label: string, open: (row: Backups) => void): Child =>
-    changeButton(label, () => open(row), { 'aria-label': `${label} ${row.vm} on ${row.target}` });
-  return (row.points > 0 || !!row.damage) && hasRole('operator') && h('div.actions', {},
-    action('Verify', verify), action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune));
+  const action = (label: string, open: (row: Backups) => void, props = {}): Child =>
+    changeButton(label, () => open(row), { 'aria-label': `${label} ${row.vm} on ${row.target}`, ...props });
+  return hasRole('operator') && h('div.actions', {},
+    (row.points > 0 || !!row.damage) && [
+      action('Verify', verify), action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune)],
+    hasRole('admin') && !row.vm_exists && action('Delete all', destroy, { class: 'caution' }));
 }
 
 /** A row without a target stands for a VM that has no backups. */
@@ -41,9 +53,9 @@ export function backupTable(rows: Backups[], isOfOneVm: boolean): Child {
     { title: 'Target', cell: row => link('backup-target', row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
     { title: 'State', cell: stateCell, value: row => stateOf(row)[1], class: 'text' },
     { title: 'Newest', cell: ofTarget(row => ago(row.newest)), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
-    { title: 'Points', cell: ofTarget(row => row.points), value: row => row.points, class: 'number wide' },
+    { title: 'Points', cell: ofTarget(row => h('span', { title: row.pruned && `Pruned ${moment(row.pruned)}` }, row.points)), value: row => row.points, class: 'number wide' },
     { title: 'Stored', cell: ofTarget(row => bytes(row.stored_bytes)), value: row => row.stored_bytes, class: 'number wide' },
-    { title: 'Verified', cell: ofTarget(row => ago(row.verified)), value: row => Date.parse(row.verified ?? '') || 0, class: 'wide' },
+    { title: 'Verified', cell: ofTarget(verifiedCell), value: lastCheck, class: 'wide' },
     { title: 'Drill passed', cell: ofTarget(drillCell), value: row => Date.parse(row.drill?.passed ?? '') || 0, class: 'wide' },
   ];
   return table({

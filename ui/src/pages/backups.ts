@@ -42,7 +42,7 @@ function withUnprotected(rows: Backups[], status: Status): Backups[] {
 
 function tiles(rows: Backups[]): Child {
   const vms = (test: (row: Backups) => unknown): number => new Set(rows.filter(row => row.vm_exists && test(row)).map(row => row.vm)).size;
-  const all = vms(() => true), problems = rows.filter(row => row.damage || row.overdue || row.error).length;
+  const all = vms(() => true), problems = rows.filter(row => ['bad', 'warn'].includes(stateOf(row)[0])).length;
   return h('div.tiles', {},
     tile(href('backup-policies'), 'Protected VMs', `${vms(row => stateOf(row)[0] === 'good')} of ${all}`, 'backed up on schedule'),
     tile(href('jobs'), 'Problems', String(problems), 'need attention', problems > 0 && 'bad'),

@@ -5,7 +5,7 @@ import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { age, moment } from '../format';
 import { runJob } from '../jobs';
-import { askFor } from '../prompt';
+import { askFor, checkConfirmation, confirmationField } from '../prompt';
 import { Doc, Schema } from '../types';
 import { changeButton, note } from '../widgets';
 import { isStandby, SiteVm, siteVms } from './data';
@@ -14,14 +14,6 @@ const START: Schema = { type: 'boolean', default: true, description: 'in the ord
 
 function vmsOf(plan: string): SiteVm[] {
   return siteVms().data?.filter(vm => vm.plan === plan) ?? [];
-}
-
-function confirmation(plan: string): Schema {
-  return { description: `type ${plan} to confirm` };
-}
-
-function checkConfirmation(plan: string, values: Doc): void {
-  if (values.confirmation !== plan) throw new Error(`Type ${plan} to confirm.`);
 }
 
 function plannedText(vms: SiteVm[]): Child {
@@ -49,7 +41,7 @@ function failOver(plan: string): void {
       mode: { enum: ['Planned', 'Unplanned'], default: 'Planned', description: 'unplanned is for a site that is lost' },
       sync_first: isUnplanned(values) && { type: 'boolean', default: true, description: 'look for newer points; turn this off if the target is lost too' },
       start_vms: START,
-      confirmation: isUnplanned(values) && confirmation(plan),
+      confirmation: isUnplanned(values) && confirmationField(plan),
     }),
     submit: async values => {
       const unplanned = isUnplanned(values);
@@ -92,7 +84,7 @@ function keepLocal(plan: string, label: string): void {
       h('p', {}, 'The VMs continue here with the version that this site has written. What the other site has written is not merged.'),
       note('warn', 'Make sure that the other site does not run the VMs. Kedge cannot stop them there.'),
     ],
-    fields: () => ({ start_vms: START, confirmation: confirmation(plan) }),
+    fields: () => ({ start_vms: START, confirmation: confirmationField(plan) }),
     submit: async values => {
       checkConfirmation(plan, values);
       await runJob(`Failover of ${plan}`, 'site.failover', { name: plan, keep_local: true, no_start: !values.start_vms });
