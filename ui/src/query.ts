@@ -7,12 +7,17 @@ import { kindNamed, state } from './state';
 import { Doc, Failover, Image, Job, Kind, Network, Resource, Top } from './types';
 
 const INTERVAL_MIN_MS = 500;
+const AFTER_ERROR_MS = 15e3;
 const UNUSED_MS = 120e3;
 
 export interface Query<T> { data?: T; error?: string }
 interface Entry extends Query<unknown> { version: unknown; loadedAt: number; usedAt: number; isBusy: boolean; isWanted?: boolean }
 
 const cache = new Map<string, Entry>();
+
+function lifetime(entry: Entry, maxAgeMs: number): number {
+  return entry.error ? Math.min(maxAgeMs, AFTER_ERROR_MS) : maxAgeMs;
+}
 
 async function refresh(entry: Entry, load: () => Promise<unknown>, maxAgeMs: number): Promise<void> {
   entry.isBusy = true;
@@ -29,14 +34,14 @@ async function refresh(entry: Entry, load: () => Promise<unknown>, maxAgeMs: num
     entry.isBusy = false;
     if (entry.isWanted) redraw();
   }, INTERVAL_MIN_MS);
-  setTimeout(redraw, maxAgeMs + 1);
+  setTimeout(redraw, lifetime(entry, maxAgeMs) + 1);
 }
 
 /** A change of `version` outdates the response. */
 export function query<T>(key: string, maxAgeMs: number, load: () => Promise<T>, version: unknown = state.version): Query<T> {
   const now = Date.now();
   const entry: Entry = cache.get(key) ?? { version: -1, loadedAt: 0, usedAt: now, isBusy: false };
-  const isDue = entry.version !== version || now - entry.loadedAt >= maxAgeMs;
+  const isDue = entry.version !== version || now - entry.loadedAt >= lifetime(entry, maxAgeMs);
   entry.usedAt = now;
   cache.set(key, entry);
   if (isDue && !entry.isBusy && state.isLive && !(document.hidden && entry.loadedAt)) {
