@@ -3,7 +3,6 @@
 #include "api/backups.h"
 
 #include "api/apply.h"
-#include "store/site.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,6 @@
 #include "api/backups.h"
 #include "api/jobs.h"
 #include "api/troubles.h"
-#include "backup/site/site.h"
 
 #include <stdio.h>
 #include <string.h>

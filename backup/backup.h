@@ -5,6 +5,7 @@
 #define KEDGE_BACKUP_BACKUP_H
 
 #include "backup/plan.h"
+#include "backup/site/site.h"
 #include "job/job.h"
 
 #define BACKUP_KEY_BYTES_MIN 32

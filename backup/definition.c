@@ -3,8 +3,6 @@
  * shape (docs/WIRE.md). Points outlive releases, so keys are only ever added. */
 #include "backup/internal.h"
 
-#include "store/site.h"
-
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -2,8 +2,6 @@
  * Matches VMs with backup policies, and decides when a backup, a verification or a drill is due. */
 #include "backup/plan.h"
 
-#include "store/site.h"
-
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,8 +2,6 @@
  * Takes a point: marks the VM's disks once the target is known to work, and passes the views to kedge-backup. */
 #include "backup/internal.h"
 
-#include "store/site.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -100,28 +100,34 @@ int command_site_vms(const struct args *args, struct err *e)
 	return rc;
 }
 
-/* What a site says about the plan. */
-struct summary {
-	char cluster[NAME_BYTES_MAX];
-	size_t vms, in_conflict;
-};
-
-static int summarize(const struct args *args, struct summary *ret, struct err *e)
+/* The number of the plan's VMs that have @state in @site, and also in @other unless that is NULL. */
+static size_t count(const struct args *args, const struct rpc_answer *site, const char *state,
+		    const struct rpc_answer *other)
 {
-	struct rpc_answer answer = {0};
-	int rc = ask_vms(args, &answer, e);
-	const struct msgpack_object *rows = unpack_key(answer.result, "vms");
+	const struct msgpack_object *rows = unpack_key(site->result, "vms");
+	const struct msgpack_object *others = other ? unpack_key(other->result, "vms") : rows;
+	char name[NAME_BYTES_MAX];
+	size_t n = 0;
 
-	*ret = (struct summary){0};
-	(void)text_of(answer.result, "cluster", ret->cluster, sizeof ret->cluster);
 	for (size_t i = 0; i < unpack_count(rows); i++) {
 		const struct msgpack_object *row = unpack_at(rows, i);
 
-		ret->vms += is_listed(args, row);
-		ret->in_conflict += is_listed(args, row) && has_text(row, "state", "conflict");
+		if (!is_listed(args, row) || (state && !has_text(row, "state", state)))
+			continue;
+		(void)text_of(row, "name", name, sizeof name);
+		for (size_t k = 0; k < unpack_count(others); k++)
+			n += has_text(unpack_at(others, k), "name", name) &&
+			     (!state || has_text(unpack_at(others, k), "state", state));
 	}
-	rpc_free(&answer);
-	if (rc == 0 && ret->vms == 0)
+	return n;
+}
+
+/* The caller frees @ret. */
+static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	int rc = ask_vms(args, ret, e);
+
+	if (rc == 0 && count(args, ret, NULL, NULL) == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
 			       args->words[0]);
 	return rc;
@@ -181,8 +187,10 @@ int command_site_sync(const struct args *args, struct err *e)
 
 int command_site_handover(const struct args *args, struct err *e)
 {
-	int rc = summarize(args, &(struct summary){0}, e);
+	struct rpc_answer here = {0};
+	int rc = ask_plan(args, &here, e);
 
+	rpc_free(&here);
 	if (rc == 0)
 		rc = confirm(args, "The plan's VMs will be shut down here. They stay stopped until a failover.", e);
 	return rc < 0 ? rc : run_step(args, "site.handover", "stopping the VMs and taking their final points", true, e);
@@ -204,25 +212,33 @@ static int check_options(const struct args *args, struct err *e)
 	return 0;
 }
 
-/* The context must lead to the plan's peer, or a third site would be stopped. */
-static int check_peer(const struct args *args, const struct args *there, struct err *e)
+/* Nothing is stopped at a third site, nor at a site that has taken over unnoticed. */
+static int check_peer(const struct args *args, const struct rpc_answer *here, const struct args *there, struct err *e)
 {
-	struct rpc_answer answer = {0};
+	struct rpc_answer other = {0}, plan = {0};
+	char cluster[NAME_BYTES_MAX];
 	struct buf params = {0};
-	struct summary other;
 	struct pack p;
-	int rc = summarize(there, &other, e);
+	int rc = ask_plan(there, &other, e);
 
-	if (rc < 0)
+	if (rc < 0) {
+		rpc_free(&other);
 		return err_wrap(e, rc, "the other site");
+	}
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "kind", "recovery-plan");
 	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "resource.get", &p, &answer, e);
-	if (rc == 0 && !has_text(unpack_key(answer.result, "spec"), "peer", other.cluster))
-		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer",
-			     other.cluster);
-	rpc_free(&answer);
+	rc = ask_read(args, "resource.get", &p, &plan, e);
+	if (rc == 0 && !has_text(unpack_key(plan.result, "spec"), "peer",
+				 text_of(other.result, "cluster", cluster, sizeof cluster)))
+		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
+	if (rc == 0 && count(args, here, "active", &other) > 0)
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "a VM is active at both sites, and no backup shows yet which took over; run `kedge backup "
+			     "run` for it at "
+			     "the other site, and repeat the command");
+	rpc_free(&plan);
+	rpc_free(&other);
 	return rc;
 }
 
@@ -239,25 +255,40 @@ static const char *consequence_of(const struct args *args, bool gives_way)
 	return args->from ? "The VMs will be shut down at the other site, and started here." : NULL;
 }
 
+/* @ret_gives_way: this site's version must be stopped first. */
+static int prepare(const struct args *args, const struct args *there, bool is_failback, bool *ret_gives_way,
+		   struct err *e)
+{
+	struct rpc_answer here = {0};
+	bool has_conflict;
+	int rc = ask_plan(args, &here, e);
+
+	has_conflict = count(args, &here, "conflict", NULL) > 0;
+	*ret_gives_way = has_conflict && is_failback;
+	if (rc == 0 && args->from)
+		rc = check_peer(args, &here, there, e);
+	rpc_free(&here);
+	if (rc == 0 && has_conflict && !is_failback && !args->keep_local)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the VMs are active at both sites; take the other site's version with `kedge site "
+			       "failback %s`, or "
+			       "keep this one with --keep-local",
+			       args->words[0]);
+	return rc == 0 && consequence_of(args, *ret_gives_way) ? confirm(args, consequence_of(args, *ret_gives_way), e)
+							       : rc;
+}
+
 /* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
 static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
 	struct args there = *args;
-	struct summary here = {0};
-	bool gives_way;
+	bool gives_way = false;
 	int rc = is_failback && !args->skip_sync ? run_step(args, "site.sync", "checking the other site", false, e) : 0;
 
-	if (rc == 0)
-		rc = summarize(args, &here, e);
 	there.context = args->from;
 	there.dir = NULL;
-	gives_way = is_failback && here.in_conflict > 0;
-	if (rc == 0 && args->from)
-		rc = check_peer(args, &there, e);
-	if (rc == 0 && here.in_conflict > 0 && !is_failback && !args->keep_local)
-		return run_step(args, "site.failover", "taking over the VMs", true, e); /* refused, with the choices */
-	if (rc == 0 && consequence_of(args, gives_way))
-		rc = confirm(args, consequence_of(args, gives_way), e);
+	if (rc == 0)
+		rc = prepare(args, &there, is_failback, &gives_way, e);
 	if (rc == 0 && gives_way)
 		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
 			      e);

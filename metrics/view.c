@@ -2,8 +2,6 @@
  * Copies the cluster's state on the loop, and joins it with the nodes' reports on a worker thread. */
 #include "metrics/internal.h"
 
-#include "store/site.h"
-
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>

@@ -66,7 +66,8 @@ static int take(void *arg, const struct yaml_value *v)
 		free(doc);
 		return yaml_say(v->source, yaml_find(v, m.at), m.text);
 	}
-	r->docs = xrealloc(r->docs, (r->n + 1) * sizeof *r->docs);
+	if ((r->n & (r->n - 1)) == 0) /* 0 or a power of two: the array is full */
+		r->docs = xrealloc(r->docs, (r->n ? 2 * r->n : 1) * sizeof *r->docs);
 	r->docs[r->n++] = *doc;
 	free(doc);
 	return 0;

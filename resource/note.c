@@ -197,6 +197,16 @@ void note_say(const struct kind *k, const void *spec, bool all, struct pack *p)
 	}
 }
 
+void note_reset_missing(const struct kind *k, const struct msgpack_object *doc, struct pack *p)
+{
+	struct flat_kind flat;
+
+	k = kind_flatten(k, &flat);
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
+		if (f->in_specs && !unpack_key(doc, f->name))
+			pack_kv_str(p, f->name, NULL);
+}
+
 void note_show(const struct kind *k, const struct msgpack_object *note, struct pack *p)
 {
 	struct flat_kind flat;

@@ -19,6 +19,9 @@ void note_read(const struct kind *k, const struct msgpack_object *note, void *sp
  * the others, as nil, but for those that stay. */
 void note_say(const struct kind *k, const void *spec, bool all, struct pack *p);
 
+/* [any] Into a map that has begun, pack nil for each field that @doc lacks, so that no old value stays. */
+void note_reset_missing(const struct kind *k, const struct msgpack_object *doc, struct pack *p);
+
 /* [any] Into a map that has begun, pack every field that may stand in @note, but for those that are live: nil, or an
  * empty list or map, for what does not. */
 void note_show(const struct kind *k, const struct msgpack_object *note, struct pack *p);

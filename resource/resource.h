@@ -13,6 +13,7 @@
 #include "resource/kinds/backup_target.h"
 #include "resource/kinds/metrics_target.h"
 #include "resource/kinds/notification.h"
+#include "resource/kinds/recovery_plan.h"
 #include "resource/kinds/user.h"
 #include "resource/kinds/web_server.h"
 #include "resource/note.h"

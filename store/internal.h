@@ -3,7 +3,6 @@
 #ifndef KEDGE_STORE_INTERNAL_H
 #define KEDGE_STORE_INTERNAL_H
 
-#include "store/site.h"
 #include "store/sql.h"
 #include "store/store.h"
 

@@ -241,7 +241,8 @@ void store_apply_restore_end(struct store *s, const struct command_restore_end *
 
 	if (n == 0 || (store_job(s, c->job, &job) && job.state <= JOB_RUNNING))
 		return;
-	if (c->keep && rows[0].start && find_vm(s, &rows[0], &vm) && !vm.deleting)
+	if (c->keep && rows[0].start && find_vm(s, &rows[0], &vm) && !vm.deleting &&
+	    store_site_role(s, rows[0].vm) == SITE_ACTIVE)
 		set_wanted(s, rows[0].vm, true, r);
 	if (!c->keep && rows[0].is_new) {
 		if (!remove_vm(s, &rows[0], r))

@@ -40,8 +40,7 @@ void site_disks_format(const struct store_volume *disks, size_t n, char ret[SITE
 {
 	ret[0] = '\0';
 	for (size_t i = 0, at = 0; i < n && i < VM_DISKS_MAX; i++)
-		at += (size_t)snprintf(ret + at, SITE_DISKS_BYTES - at, "%s:%u:%u ", disks[i].id, disks[i].fork,
-				       disks[i].cold);
+		at += (size_t)snprintf(ret + at, SITE_DISKS_BYTES - at, "%s:%u ", disks[i].id, disks[i].fork);
 }
 
 void site_primaries_format(const struct store_volume *disks, size_t n, char ret[SITE_DISKS_BYTES])

@@ -4,10 +4,12 @@
 #ifndef KEDGE_STORE_SITE_H
 #define KEDGE_STORE_SITE_H
 
-#include "store/store.h"
+#include "store/backup.h"
 
 #define SITE_PLAN_KIND   "recovery-plan"
-#define SITE_DISKS_BYTES (VM_DISKS_MAX * (VOLUME_NAME_ID + 24))
+#define SITE_DISKS_BYTES (VM_DISKS_MAX * (VOLUME_NAME_ID + 12))
+
+struct store_volume;
 
 /* The three enums are stored. A VM that is not active can only be stopped or deleted, and started during a test. */
 enum site_role { SITE_ACTIVE, SITE_LEAVING, SITE_STANDBY, SITE_TESTING, SITE_ROLES };
@@ -76,7 +78,7 @@ struct command_site_drop {
 /* site_vm_type encodes a row without its request. */
 extern const struct message_type command_site_put_type, command_site_ask_type, command_site_drop_type, site_vm_type;
 
-/* [any] The first changes when the disks may have lost writes, the second also when a primary changes. */
+/* [any] The first changes when a disk is replaced or forced to another replica, the second with a primary. */
 void site_disks_format(const struct store_volume *disks, size_t n, char ret[SITE_DISKS_BYTES]);
 void site_primaries_format(const struct store_volume *disks, size_t n, char ret[SITE_DISKS_BYTES]);
 

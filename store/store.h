@@ -13,6 +13,7 @@
 #include "store/migration.h"
 #include "store/power.h"
 #include "store/resource.h"
+#include "store/site.h"
 
 struct store;
 

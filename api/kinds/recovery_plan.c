@@ -2,8 +2,6 @@
  * Server operations for recovery plans. */
 #include "api/kinds.h"
 
-#include "backup/site/site.h"
-
 #include <string.h>
 
 static int validate(struct plan *plan, struct mistake *m)

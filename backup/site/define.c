@@ -3,10 +3,9 @@
 #include "backup/site/internal.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define ATTACHED_PREFIX "attached-"
 
 /* The VM as this site has it. */
 struct local {
@@ -88,14 +87,14 @@ static const char *own_name(const struct store_volume *v)
 static const struct store_volume *find_disk(const struct local *local, const struct msgpack_object *disk,
 					    size_t position)
 {
-	char name[NAME_BYTES_MAX] = "";
+	char name[NAME_BYTES_MAX] = "", attached[NAME_BYTES_MAX];
 
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	(void)snprintf(attached, sizeof attached, "attached-%zu", position);
 	for (size_t i = 0; i < local->n_disks; i++)
 		if (own_name(&local->disks[i]) && strcmp(own_name(&local->disks[i]), name) == 0)
 			return &local->disks[i];
-	if (strncmp(name, ATTACHED_PREFIX, strlen(ATTACHED_PREFIX)) == 0 && position < local->n_disks &&
-	    !own_name(&local->disks[position]))
+	if (strcmp(name, attached) == 0 && position < local->n_disks && !own_name(&local->disks[position]))
 		return &local->disks[position];
 	return NULL;
 }
@@ -116,6 +115,7 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 			pack_kv_u64(p, "size", size);
 		else if (v)
 			pack_kv_u64(p, "size", v->grow_to ? v->grow_to : v->size);
+		note_reset_missing(&disk_kind, disk, p);
 		if (v && !own_name(v))
 			pack_kv_str(p, "volume", v->name);
 		pack_end(p);
@@ -124,6 +124,20 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 }
 
 /* ---- the request ---- */
+
+static bool is_mac(const char *text)
+{
+	return strlen(text) == strlen("52:54:00:00:00:00") && text[strspn(text, "0123456789abcdef:")] == '\0';
+}
+
+/* Another cluster must not make this one read its nodes' files. */
+static bool is_node_file(const struct msgpack_object *vm, const char *key, const char *digest_key)
+{
+	char empty[1];
+
+	return unpack_is_str(unpack_key(vm, key)) && !unpack_str(unpack_key(vm, key), empty, sizeof empty) &&
+	       !unpack_is_str(unpack_key(vm, digest_key));
+}
 
 /* A guest without its NICs would fail its health check. */
 static int pack_document(struct pass *pass, const struct local *local, bool is_test, struct command_restore_begin *ret,
@@ -136,8 +150,13 @@ static int pack_document(struct pass *pass, const struct local *local, bool is_t
 				    ret_images, &pass->task->error);
 
 	if (rc == 0 && (unpack_open(&u, restored.data, restored.len) < 0 || strcmp(ret->vm, pass->row.vm) != 0 ||
-			strcmp(ret->uuid, pass->row.uuid) != 0 || !ret->mac[0]))
+			strcmp(ret->uuid, pass->row.uuid) != 0 || !is_mac(ret->mac)))
 		rc = err_set(&pass->task->error, -EINVAL, "the point has no valid VM definition");
+	if (rc == 0 &&
+	    (is_node_file(u.root, "kernel", "kernel_digest") || is_node_file(u.root, "initrd", "initrd_digest")))
+		rc = err_set(&pass->task->error, -EINVAL,
+			     "the VM boots from files on the other site's nodes; apply its definition there again, "
+			     "which uploads them");
 	if (rc == 0) {
 		bool has_nics;
 
@@ -145,6 +164,9 @@ static int pack_document(struct pass *pass, const struct local *local, bool is_t
 		has_nics = pack_nics(&pass->plan, unpack_key(u.root, "networks"), is_test, p);
 		pack_disks(local, unpack_key(u.root, "disks"), p);
 		definition_copy(u.root, has_nics ? " networks disks " : " networks disks check ", p);
+		if (!has_nics && unpack_key(u.root, "check"))
+			pack_kv_str(p, "check", NULL);
+		note_reset_missing(&vm_kind, u.root, p);
 		pack_end(p);
 	}
 	unpack_free(&u);

@@ -7,7 +7,6 @@
 #define KEDGE_BACKUP_SITE_INTERNAL_H
 
 #include "backup/internal.h"
-#include "backup/site/site.h"
 
 #define SITE_PASS_KIND "site-pass" /* in task.job, whose object is the VM */
 
@@ -23,6 +22,7 @@ struct pass {
 	struct recovery_plan_spec plan;
 	struct site_view view; /* its row is what the store has */
 	struct site_vm row;    /* the next version */
+	node_id_t primary;     /* of all disks; 0: they have none in common */
 
 	struct repository_point newest; /* of the other site; task.spec.source is its repository */
 	struct opened_point point;
@@ -32,6 +32,8 @@ struct pass {
 /* ---- pass.c ---- */
 
 void site_pass_run(struct task *t);
+/* [any] Then its task is a writer. */
+bool pass_takes_point(const struct site_vm *row, bool exists);
 /* Commit p->row, after the commands in @before, which may be NULL. @put has the other members of the command. */
 int pass_commit(struct pass *p, struct command_site_put *put, const struct buf *before) KEDGE_MUST_CHECK;
 /* Complete @put, for a caller that sends it. pass_committed() follows its success. */

@@ -17,6 +17,7 @@ struct move {
 	const char *vm; /* that the following members describe */
 	struct site_view view;
 	bool is_wanted, is_running, leads;
+	usec_t reachable; /* when the node with its disks was last up */
 	char reason[REASON_BYTES_MAX];
 	struct err late; /* about the first VM that did not start */
 };
@@ -70,6 +71,7 @@ static int look_cb(struct task *t, void *arg)
 	const struct backups_config *config = &t->backups->config;
 	struct move *m = arg;
 	const struct store_vm *vm;
+	struct node_peer_status holder = {.lease = true};
 	char state[16] = "";
 	int rc = load_plan(t, m);
 
@@ -82,6 +84,10 @@ static int look_cb(struct task *t, void *arg)
 	m->is_wanted = vm && vm->spec.run;
 	m->is_running = strcmp(state, "running") == 0;
 	m->leads = node_leads(config->node);
+	if (vm && marks_node(config->node, vm))
+		node_peer_status(config->node, marks_node(config->node, vm), &holder);
+	if (holder.lease)
+		m->reachable = clock_boottime();
 	return 0;
 }
 
@@ -97,6 +103,20 @@ static int look_again(struct move *m)
 	return rc < 0 ? rc : look(m);
 }
 
+/* No pass runs while the node with the VM's disks is down. */
+static int await_pass(struct move *m)
+{
+	int rc = look_again(m);
+
+	if (rc < 0 || !m->leads)
+		return rc < 0 ? rc : -EREMOTE;
+	if (clock_boottime() > m->reachable + m->plan.timeout)
+		return err_set(&m->task->error, -EINVAL,
+			       "the node with the disks of VM '%s' is down; start it, or remove the VM from the plan",
+			       m->vm);
+	return 0;
+}
+
 /* Run @step for each VM until one fails. */
 static int for_each(struct move *m, bool is_reversed, int (*step)(struct move *m))
 {
@@ -104,6 +124,7 @@ static int for_each(struct move *m, bool is_reversed, int (*step)(struct move *m
 
 	for (size_t i = 0; rc == 0 && i < m->plan.n_vms; i++) {
 		m->vm = m->plan.vms[is_reversed ? m->plan.n_vms - 1 - i : i];
+		m->reachable = clock_boottime();
 		rc = look(m);
 		if (rc == 0)
 			rc = step(m);
@@ -168,7 +189,7 @@ static int await_answer(struct move *m)
 	int rc = 0;
 
 	while (rc == 0 && m->view.row.request && m->view.row.serial == m->serial)
-		rc = look_again(m);
+		rc = await_pass(m);
 	if (rc < 0 || m->view.row.serial != m->serial || !m->view.row.error[0])
 		return rc;
 	return err_set(&m->task->error, -EINVAL, "VM '%s': %s", m->vm, m->view.row.error);
@@ -199,24 +220,31 @@ static int decide_record(struct move *m, struct command_site_put *put, struct bu
 	return 0;
 }
 
-/* Only the leader knows whether a VM runs. One that does not must not keep the others from starting. */
-static int await_start(struct move *m)
+/* Only the leader knows whether a VM runs. */
+static int await_running(struct move *m)
 {
-	const struct site_record *record = m->action == SITE_BEGIN_TEST ? &m->view.row.test : &m->view.row.failover;
 	usec_t end = clock_boottime() + m->plan.timeout;
 	int rc = 0;
 
-	if (!m->is_wanted || record->time >= m->view.row.since)
-		return 0;
 	while (rc == 0 && m->leads && !m->is_running && clock_boottime() < end)
 		rc = look_again(m);
-	if (rc < 0 || !m->leads)
-		return rc < 0 ? rc : -EREMOTE;
-	if (!m->is_running && !m->late.code)
+	return rc == 0 && !m->leads ? -EREMOTE : rc;
+}
+
+/* A VM that does not start must not keep the others from starting. */
+static int await_start(struct move *m)
+{
+	const struct site_record *record = m->action == SITE_BEGIN_TEST ? &m->view.row.test : &m->view.row.failover;
+	int rc;
+
+	if (!m->is_wanted || record->time >= m->view.row.since)
+		return 0;
+	rc = await_running(m);
+	if (rc == 0 && !m->is_running && !m->late.code)
 		(void)err_set(&m->late, -EINVAL, "VM '%s' has not started: %s (kedge vm show %s)", m->vm,
 			      m->reason[0] ? m->reason : "timed out", m->vm);
-	if (!m->is_running)
-		return 0;
+	if (rc < 0 || !m->is_running)
+		return rc;
 	rc = change(m, decide_record);
 	return rc < 0 || m->vm == m->plan.vms[m->plan.n_vms - 1] ? rc : task_sleep(m->task, m->plan.delay);
 }
@@ -356,13 +384,16 @@ static int check_ready(struct move *m)
 	int rc = 0;
 
 	while (rc == 0 && m->view.state == SITE_IS_SYNCING && !m->view.row.error[0])
-		rc = look_again(m);
-	if (rc < 0 || !is_standby(m))
+		rc = await_pass(m);
+	if (rc == 0 && m->view.state == SITE_IS_TESTING)
+		return err_set(&m->task->error, -EINVAL, "a test of VM '%s' has begun meanwhile; repeat the command",
+			       m->vm);
+	if (rc < 0 || !is_standby(m) || (m->action == SITE_KEEP_LOCAL && m->view.exists))
 		return rc;
 	if (m->view.state != SITE_IS_READY)
 		return err_set(&m->task->error, -EINVAL, "VM '%s' has no complete point at this site: %s", m->vm,
 			       m->view.row.error);
-	if (m->action == SITE_FAIL_OVER && !(m->view.row.is_released && m->view.is_intact))
+	if (m->action == SITE_FAIL_OVER && !m->view.row.is_released)
 		return err_set(&m->task->error, -EINVAL,
 			       "the other site has not handed over VM '%s'; run `kedge site handover %s` there, or use "
 			       "--unplanned if that site is lost",

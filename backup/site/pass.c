@@ -31,6 +31,8 @@ static int load_cb(struct task *t, void *arg)
 		p->plan = *plan;
 	site_plans_free(&plans);
 	site_view_load(config->store, config->node, t->job.object, &p->view);
+	if (p->view.exists)
+		p->primary = marks_node(config->node, node_find_vm(config->node, t->job.object));
 	p->row = p->view.row;
 	store_site_vm(config->store, t->job.object, &p->view.row);
 	return plan ? 0 : task_cancelled(t);
@@ -248,25 +250,26 @@ static int begin_test(struct pass *p)
 	return define_standby(p, &put, true);
 }
 
+bool pass_takes_point(const struct site_vm *row, bool exists)
+{
+	return exists && (row->role == SITE_LEAVING || (row->role == SITE_ACTIVE && row->request == SITE_COPY));
+}
+
 /* 1: the role or the request has changed since the task was started, or the VM runs. */
 static int act(struct pass *p)
 {
-	bool copies = p->view.exists && p->row.role == SITE_ACTIVE && p->row.request == SITE_COPY;
-
 	if (p->row.role == SITE_TESTING)
 		return 0;
-	if (p->row.role != SITE_ACTIVE && !p->view.is_stopped)
+	if ((p->row.role != SITE_ACTIVE && !p->view.is_stopped) ||
+	    pass_takes_point(&p->row, p->view.exists) != p->task->is_writer)
 		return 1;
-	if (p->task->is_writer && !copies && p->row.role != SITE_LEAVING)
-		return p->view.exists ? 1 : 0;
-	if (copies || p->row.role == SITE_LEAVING) {
-		if (!p->task->is_writer)
-			return 1;
-		return copies ? take_point(p->task, "") : release(p);
-	}
-	if (p->view.exists && p->row.role == SITE_ACTIVE)
+	if (p->task->is_writer)
+		return p->row.role == SITE_LEAVING ? release(p) : take_point(p->task, "");
+	if (!p->view.exists)
+		return follow(p, true);
+	if (p->row.role == SITE_ACTIVE)
 		return watch(p);
-	return p->view.exists && p->row.request == SITE_TEST ? begin_test(p) : follow(p, p->row.request != 0);
+	return p->row.request == SITE_TEST ? begin_test(p) : follow(p, p->row.request != 0);
 }
 
 /* A new standby is created by the leader, and filled by its primary, which then answers the request. */

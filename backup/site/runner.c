@@ -36,9 +36,10 @@ static bool may_start(const struct backups *b, const struct backup_source *sourc
 	return n < limit;
 }
 
-static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan, const struct site_vm *row)
+static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v)
 {
-	bool is_writer = row->role == SITE_LEAVING || (row->role == SITE_ACTIVE && row->request == SITE_COPY);
+	const struct site_vm *row = &v->row;
+	bool is_writer = pass_takes_point(row, v->exists);
 	struct backup_source source = {.key = repository_key(plan->target, row->uuid)};
 	struct task *t;
 
@@ -90,7 +91,7 @@ static bool consider(struct backups *b, const struct recovery_plan_spec *plan, s
 	pause = pause_of(plan, &v);
 	if (pause == USEC_INFINITY)
 		return false;
-	if ((*started == 0 || now >= *started + pause) && start_pass(b, plan, &v.row))
+	if ((*started == 0 || now >= *started + pause) && start_pass(b, plan, &v))
 		*started = now;
 	if (*started + pause < s->next)
 		s->next = *started + pause;

@@ -5,8 +5,6 @@
 
 #include "backup/spec.h"
 #include "node/node.h"
-#include "resource/kinds/recovery_plan.h"
-#include "store/site.h"
 
 /* The numbers are in the log. */
 enum site_action {

@@ -160,6 +160,9 @@ int update_standby(struct pass *p)
 		return create(p);
 	if (p->view.is_intact && strcmp(p->row.point, p->newest.id) == 0)
 		return define_standby(p, &(struct command_site_put){0}, false);
+	if (p->primary != p->task->backups->config.self)
+		return err_set(&p->task->error, p->primary ? -EREMOTE : -EAGAIN,
+			       "the VM's disks have different primaries");
 	memcpy(op.request.point, p->newest.id, sizeof op.request.point);
 	memcpy(op.request.previous, p->row.point, sizeof op.request.previous);
 	rc = operation_open(&op);

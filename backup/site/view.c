@@ -57,7 +57,7 @@ static enum site_state state_of(const struct site_view *v)
 	if (!v->exists)
 		return SITE_IS_MISSING;
 	if (v->row.role == SITE_STANDBY)
-		return v->row.point[0] ? SITE_IS_READY : SITE_IS_SYNCING;
+		return v->is_intact ? SITE_IS_READY : SITE_IS_SYNCING;
 	if (v->row.role != SITE_ACTIVE)
 		return v->row.role == SITE_LEAVING ? SITE_IS_LEAVING : SITE_IS_TESTING;
 	return v->row.seen[0] && v->row.seen_term >= v->row.term ? SITE_IS_IN_CONFLICT : SITE_IS_ACTIVE;

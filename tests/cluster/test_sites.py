@@ -145,7 +145,7 @@ class StoppedVms(Sites):
         a.apply(1, "kind: network\nname: shop\nbridge: br7\n---\nkind: network\nname: back\nbridge: br8\n")
         b.apply(1, "kind: network\nname: hall\nbridge: br7\n---\nkind: network\nname: yard\nbridge: br8\n")
         nics = "networks: [{network: shop, address: 192.168.7.7}, {network: back, address: 192.168.8.8}]\n"
-        self.define("web", extra=nics)
+        self.define("web", extra=nics + "labels: {old: 1}\nfirewall: [{from: any, ports: [22]}]\n")
         self.plan(b, "follow", "web", "interval: 1s\nnetworks: [{from: shop, to: hall}, "
                                       "{from: back, to: yard, keep-addresses: false}]\n")
         b.wait_for(lambda: "has no point" in (states(b)["web"]["problem"] or ""), 30, "the missing point is reported")
@@ -169,7 +169,15 @@ class StoppedVms(Sites):
         self.follows("web")
         self.assertEqual((content(b, "web.root"), content(b, "web.data")), (second, bytes(MIB)))
         self.assertEqual(b.vm(None, "web")["vcpus"], 2)
+        self.assertRegex(definition, "(?s)firewall.*labels")
+        self.assertNotRegex(run(b, "get", "vm", "web"), "firewall|labels")
+        changes = self.definition_changes("web")
+        self.follows("web")
+        self.assertEqual(self.definition_changes("web"), changes, "each update is an event")
         b.wait_for(lambda: disks.is_whole(b, None, "web.root"), 60, "the standby has its replicas")
+
+    def definition_changes(self, vm):
+        return [e for e in self.b.kedge(None, "events", "--limit", "1000")["events"] if e["object"] == vm]
 
     def follows(self, vm):
         run(self.a, "backup", "run", vm)
@@ -216,6 +224,22 @@ class StoppedVms(Sites):
         site(b, "failover", "tough", "--unplanned", "--no-start", "--yes")
         self.assertEqual(content(b, "tough.root"), data)
 
+    def test_half_updated_disks_are_unlocked_only_on_request(self):
+        b = self.b
+        self.protect("torn")
+        _, pack = self.new_point("torn")
+
+        def lose_the_plan():
+            run(b, "recovery-plan", "rm", "torn")
+            self.assertIn("standby", self.refused(b, "volume", "unlock", "torn.root", "--accept-data-loss"))
+            b.delete("torn")
+
+        self.interrupt_update("torn", pack, lose_the_plan)
+        self.assertTrue(disks.volume(b, None, "torn.root")["filling"])
+        self.assertIn("--accept-data-loss", self.refused(b, "volume", "unlock", "torn.root"))
+        run(b, "volume", "unlock", "torn.root", "--accept-data-loss")
+        self.assertFalse(disks.volume(b, None, "torn.root")["filling"])
+
     def test_a_planned_failover_and_back(self):
         a, b = self.a, self.b
         self.protect("plan")
@@ -242,6 +266,7 @@ class StoppedVms(Sites):
         a, b = self.a, self.b
         self.protect(vm)
         site(b, "failover", vm, "--unplanned", "--no-start", "--yes")
+        self.assertIn("active at both", self.refused(a, "site", "failback", vm, "--from", b.context, "--yes"))
         versions = self.write(a, vm, 0), self.write(b, vm, 3 * MIB, 4096)
         for c in (a, b):
             run(c, "backup", "run", vm)
