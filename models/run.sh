@@ -35,6 +35,7 @@ build lease_model
 build members_model -pthread
 build recover_model
 build seal_model
+build snapshot_model
 build kept_model
 build collector_model
 build site_model
@@ -75,6 +76,10 @@ done
 run 0 timing_model
 for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do
 	run 1 timing_model $switch
+done
+run 0 snapshot_model
+for switch in nofence oneput listfirst onlynew nocas eraseearly; do
+	run 1 snapshot_model $switch
 done
 run 0 seal_model
 for switch in nolease nowatch nostore nowait snapshot through spans instant; do
