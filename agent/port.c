@@ -246,6 +246,11 @@ static void migration_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 	migrations_accept(((struct agent *)ctx)->api.migrations, fd, first, n);
 }
 
+static void snapshot_cb(void *ctx, int fd, const uint8_t *first, size_t n)
+{
+	backups_accept(((struct agent *)ctx)->api.backups, fd, first, n);
+}
+
 static bool http_cb(void *ctx, int fd, const char *host, const uint8_t *first, size_t n)
 {
 	return web_accept(((struct agent *)ctx)->api.web, fd, host, first, n);
@@ -285,6 +290,7 @@ int port_open(struct agent *agent, struct err *e)
 					 .conn_closed = conn_closed_cb,
 					 .bulk = bulk_cb,
 					 .migration = migration_cb,
+					 .snapshot = snapshot_cb,
 					 .http = http_cb};
 
 	return port_open_with(agent, cb, e);

@@ -19,6 +19,7 @@ kedge_library(api SOURCES ${kinds}
   backups.c
   sites.c
   volume_unlock.c
+  snapshots.c
   ctl.c
   ctl_conn.c
   ctl_files.c

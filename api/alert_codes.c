@@ -221,6 +221,19 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "A background job failed and will not be retried. The text gives its last error.",
 		.remedy = "correct the cause and repeat the command, or dismiss it with `kedge job cancel NAME`",
 	},
+	[ALERT_SNAPSHOTS_DEGRADED] = {
+		.code = "snapshots-degraded", .severity = ALERT_WARNING,
+		.cause = "Fewer than two nodes with a copy of the VM's [snapshots](../guides/snapshots.md) are up; critical "
+			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed.",
+		.remedy = "start or remove the node that is down, or free space (kedge snapshot ls NAME)",
+		.resolved = "has all copies of its snapshots again",
+	},
+	[ALERT_SNAPSHOTS_ORPHANED] = {
+		.code = "snapshots-orphaned", .severity = ALERT_WARNING,
+		.cause = "The VM was deleted. Its snapshots stay in the cluster until they are deleted too.",
+		.remedy = "restore the VM, or run `kedge backup rm NAME --target builtin`",
+		.resolved = "no longer has snapshots without a VM",
+	},
 	[ALERT_BACKUP_OVERDUE] = {
 		.code = "backup-overdue", .severity = ALERT_WARNING,
 		.cause = "The VM's newest point is older than the `max-age` of its backup policy. The text gives the "

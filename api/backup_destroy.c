@@ -30,6 +30,8 @@ static int read_source(struct api *api, const struct msgpack_object *params, str
 	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
 	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
 		return PROTO_E_INVALID;
+	if (store_target_is_builtin(ret->key.target) || !ret->key.target[0])
+		return 0;
 	return backup_check_target(api, ret->key.target, e);
 }
 

@@ -10,7 +10,7 @@
 /* clang-format off */
 #define VM_PARAMS \
 	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP}, \
-	{"target", PARAM_STRING, .help = "the backup target; required if several are possible"}
+	{"target", PARAM_STRING, .help = "the backup target; required if several are possible. The default for a snapshot is builtin"}
 #define POINT_PARAMS \
 	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
 	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
@@ -47,6 +47,14 @@ const struct param params_backup_restore[] = {
 	{0},
 };
 
+const struct param params_backup_clone[] = {
+	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP},
+	{"as", PARAM_STRING, "the name of the copy, which is stopped and has a new identity", .required = true},
+	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
+	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	{0},
+};
+
 const struct param params_backup_export[] = {
 	POINT_PARAMS,
 	{"node", PARAM_STRING, "the node that serves the point", .required = true},
@@ -73,10 +81,17 @@ static int choose_target(struct api *api, struct backup_source *source, struct e
 			memcpy(names[n++], plan->duties[i].key.target, NAME_BYTES_MAX);
 	if (n == 0)
 		n = store_resource_names(api->store, BACKUP_TARGET_KIND, "", names, ARRAY_LEN(names));
+	if (n == 0)
+		return backup_check_target(api, "", e);
 	if (n != 1)
 		return ambiguous(source->vm, e);
 	memcpy(source->key.target, names[0], NAME_BYTES_MAX);
 	return 0;
+}
+
+static int check_target(struct api *api, const char *name, struct err *e)
+{
+	return !name[0] || store_target_is_builtin(name) ? 0 : backup_check_target(api, name, e);
 }
 
 static int read_names(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
@@ -85,21 +100,35 @@ static int read_names(struct api *api, const struct msgpack_object *params, stru
 	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
 	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
 		return PROTO_E_INVALID;
-	return backup_check_target(api, ret->key.target, e);
+	return check_target(api, ret->key.target, e);
 }
 
-/* Of several VMs that have had the name, the one with the newest point. */
+static bool is_candidate(const struct store_repository *row, const struct backup_source *wanted)
+{
+	return strcmp(row->vm, wanted->vm) == 0 && (row->points > 0 || row->damage[0]) &&
+	       (!wanted->key.target[0] || strcmp(row->key.target, wanted->key.target) == 0);
+}
+
+static bool has_outside_row(const struct store_repository *rows, size_t n, const struct backup_source *wanted)
+{
+	for (size_t i = 0; i < n; i++)
+		if (is_candidate(&rows[i], wanted) && !store_target_is_builtin(rows[i].key.target))
+			return true;
+	return false;
+}
+
+/* Of several VMs that have had the name, the one with the newest point. The built-in storage is the last choice. */
 static int find_row(struct api *api, const struct msgpack_object *params, struct backup_source *ret,
 		    struct store_repository *ret_row, struct err *e)
 {
 	struct store_repository *rows = NULL;
 	int rc = read_names(api, params, ret, e);
 	size_t n = rc == 0 ? store_repositories(api->store, &rows) : 0;
+	bool has_outside = has_outside_row(rows, n, ret);
 
 	*ret_row = (struct store_repository){0};
 	for (size_t i = 0; i < n; i++) {
-		if (strcmp(rows[i].vm, ret->vm) != 0 || (rows[i].points == 0 && !rows[i].damage[0]) ||
-		    (ret->key.target[0] && strcmp(rows[i].key.target, ret->key.target) != 0))
+		if (!is_candidate(&rows[i], ret) || (has_outside && store_target_is_builtin(rows[i].key.target)))
 			continue;
 		if (ret_row->version && strcmp(ret_row->key.target, rows[i].key.target) != 0)
 			rc = ambiguous(ret->vm, e);
@@ -124,7 +153,9 @@ static int read_point(struct api *api, const struct msgpack_object *params, stru
 		return err_set(e, PROTO_E_INVALID, "expected a repository and a point as backup.points returns them");
 	if (backup_read_name(params, "target", ret->source.key.target, sizeof ret->source.key.target, e) < 0)
 		return PROTO_E_INVALID;
-	return backup_check_target(api, ret->source.key.target, e);
+	if (store_target_is_builtin(ret->source.key.target) && strcmp(ret->source.cluster, api->cluster) != 0)
+		return err_set(e, PROTO_E_INVALID, "the built-in storage has only this cluster's snapshots");
+	return check_target(api, ret->source.key.target, e);
 }
 
 /* ---- creating the job ---- */
@@ -162,17 +193,14 @@ static int create(struct api *api, const struct msgpack_object *params, const ch
 	return 0;
 }
 
-static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+static int read_vm(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	int rc = read_names(api, params, &ret->source, e);
 	const struct store_vm *vm = node_find_vm(api->node, ret->source.vm);
 	size_t n_disks;
 
-	if (rc < 0 || backup_read_name(params, "snapshot", ret->name, sizeof ret->name, e) < 0)
-		return e->code;
-	if (strcmp(ret->name, BACKUP_LATEST) == 0)
-		return err_set(e, PROTO_E_INVALID,
-			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
+	if (rc < 0)
+		return rc;
 	if (!vm)
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", ret->source.vm);
 	(void)node_disks(api->node, vm, &n_disks);
@@ -180,7 +208,25 @@ static int plan_run(struct api *api, const struct msgpack_object *params, struct
 		return err_set(e, PROTO_E_INVALID, "VM '%s' has no disks to back up", ret->source.vm);
 	(void)unpack_bool(unpack_key(params, "freeze"), &ret->freeze);
 	memcpy(ret->source.key.uuid, vm->spec.uuid, sizeof ret->source.key.uuid);
-	return ret->source.key.target[0] ? 0 : choose_target(api, &ret->source, e);
+	return 0;
+}
+
+static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	char *target = ret->source.key.target;
+
+	if (backup_read_name(params, "snapshot", ret->name, sizeof ret->name, e) < 0)
+		return e->code;
+	if (strcmp(ret->name, BACKUP_LATEST) == 0)
+		return err_set(e, PROTO_E_INVALID,
+			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
+	if (read_vm(api, params, ret, e) < 0)
+		return e->code;
+	if (ret->name[0] && !target[0])
+		text_fit(target, sizeof ret->source.key.target, BUILTIN_TARGET);
+	if (!ret->name[0] && store_target_is_builtin(target))
+		return err_set(e, PROTO_E_INVALID, "the built-in storage holds only snapshots (kedge snapshot create)");
+	return target[0] ? 0 : choose_target(api, &ret->source, e);
 }
 
 int method_backup_run(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -246,6 +292,24 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	return create(api, params, BACKUP_JOB_RESTORE, plan_restore, c, e);
+}
+
+static int plan_clone(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	if (read_vm(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
+	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
+		return e->code;
+	if (!ret->name[0])
+		return err_set(e, PROTO_E_INVALID, "the name of the copy is missing");
+	if (node_find_vm(api->node, ret->name))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
+	text_fit(ret->source.key.target, sizeof ret->source.key.target, BUILTIN_TARGET);
+	return 0;
+}
+
+int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
 }
 
 static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)

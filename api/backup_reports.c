@@ -14,7 +14,7 @@ static const struct message_type *type_of(const struct message_bin *encoded)
 		&command_backup_handoff_type, &command_restore_begin_type, &command_restore_filled_type,
 		&command_restore_end_type,    &command_job_create_type,    &command_job_update_type,
 		&command_image_held_type,     &command_vm_want_type,       &command_site_put_type,
-		&command_site_ask_type,       &command_site_drop_type};
+		&command_site_ask_type,       &command_site_drop_type,     &command_snapshot_copies_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)

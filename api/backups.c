@@ -54,6 +54,8 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 		return PROTO_E_INVALID;
 	if (at && (!ret->vm[0] || !unpack_str(at, ret->at, sizeof ret->at) || !ret->at[0]))
 		return err_set(e, PROTO_E_INVALID, "expected a VM and a point: a snapshot, an ID or a UTC time");
+	if (store_target_is_builtin(ret->target) || (ret->vm[0] && !ret->target[0]))
+		return 0;
 	return backup_check_target(api, ret->target, e);
 }
 

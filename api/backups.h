@@ -17,6 +17,8 @@ int method_backup_verify(struct api *api, const struct msgpack_object *params, s
 int method_backup_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_drill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+extern const struct param params_backup_clone[];
+int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
@@ -44,6 +46,12 @@ extern const struct param params_backup_destroy[];
 
 int method_backup_destroy(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
+/* ---- snapshots.c ---- */
+
+void snapshots_find_alerts(struct trouble_list *l);
+/* A VM whose snapshots are on @node and lack copies on the set of nodes @others, or NULL. */
+const char *snapshots_need_node(struct api *api, node_id_t node, uint64_t others);
+
 /* ---- backup_reports.c: from the nodes ---- */
 
 int method_backup_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
@@ -70,6 +78,7 @@ int method_volume_unlock(struct api *api, const struct msgpack_object *params, s
 	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, params_backup_destroy), \
 	BACKUP_JOB_METHOD(drill, VERB_OPERATE, params_backup_drill), \
 	BACKUP_JOB_METHOD(restore, VERB_WRITE, params_backup_restore), \
+	BACKUP_JOB_METHOD(clone, VERB_WRITE, params_backup_clone), \
 	BACKUP_JOB_METHOD(rollback, VERB_WRITE, params_backup_point), \
 	BACKUP_JOB_METHOD(forget, VERB_WRITE, params_backup_point), \
 	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, params_backup_export), \

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Removing a running node: what it still holds, and whether it can go (docs/MEMBERS.md, M25). */
+#include "api/backups.h"
 #include "api/members.h"
 
 #include <stdio.h>
@@ -179,6 +180,7 @@ static bool votes(struct api *api, node_id_t node)
 /* The next step of the removal, and in @ret_text what it waits for. */
 static const char *step_of(const struct removal *r, char ret_text[ANSWER_BYTES_MAX])
 {
+	const char *snapshots_of = snapshots_need_node(r->api, r->node->node, r->others);
 	struct node_peer_status s;
 
 	node_peer_status(r->api->node, r->node->node, &s);
@@ -187,6 +189,13 @@ static const char *step_of(const struct removal *r, char ret_text[ANSWER_BYTES_M
 		(void)snprintf(ret_text, ANSWER_BYTES_MAX, "left to copy: volumes %u (%llu MiB), files %u%s%s",
 			       r->volumes, (unsigned long long)(r->bytes >> 20), r->files, r->stalled[0] ? "; " : "",
 			       r->stalled);
+		return "copy";
+	}
+	if (snapshots_of) {
+		(void)snprintf(
+			ret_text, ANSWER_BYTES_MAX,
+			"copying the snapshots of VM %s, which need nodes that are up and have enough free space",
+			snapshots_of);
 		return "copy";
 	}
 	if (!s.info.draining || store_vms_on(r->api->store, r->node->node) > 0) {

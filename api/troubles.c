@@ -453,6 +453,7 @@ static void find_all(struct trouble_list *l)
 	site_find_alerts(l);
 	backups_find_alerts(l);
 	sites_find_alerts(l);
+	snapshots_find_alerts(l);
 	web_server_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);

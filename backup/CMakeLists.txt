@@ -1,4 +1,9 @@
 kedge_library(backup SOURCES
+  builtin/clone.c
+  builtin/copies.c
+  builtin/erase.c
+  builtin/links.c
+  builtin/upkeep.c
   caches.c
   definition.c
   destroy.c

@@ -4,6 +4,7 @@
 #ifndef KEDGE_BACKUP_BACKUP_H
 #define KEDGE_BACKUP_BACKUP_H
 
+#include "backup/builtin/holders.h"
 #include "backup/plan.h"
 #include "backup/site/site.h"
 #include "job/job.h"
@@ -20,6 +21,9 @@ struct backups_config {
 	const char *dir, *cluster;
 	node_id_t self;
 	const struct worker_settings *settings;
+	const char *listen, *ca_cert, *cert, *key; /* for links to the built-in storage of other nodes */
+	usec_t replace_after;                      /* 0: never */
+	struct net *net;
 	struct store *store;
 	struct node *node;
 	struct volumes *volumes;
@@ -45,6 +49,9 @@ void backups_step(struct backups *b);
 /* Stop all work. Call it before marks_close(), and backups_free() after ctl_free(); that accepts and returns NULL. */
 void backups_close(struct backups *b);
 struct backups *backups_free(struct backups *b);
+
+/* From the listener: a socket that asks for kedge-snapshot/1, with what was read from it. Takes @fd. */
+void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n);
 
 /* As of the last step, which may be 200 ms ago. */
 const struct backup_plan *backups_plan(const struct backups *b);

@@ -8,6 +8,7 @@
 #define KEDGE_BACKUP_INTERNAL_H
 
 #include "backup/backup.h"
+#include "backup/builtin/state.h"
 #include "repository/repository.h"
 
 #include <pthread.h>
@@ -25,6 +26,7 @@ struct task;
 struct backups {
 	struct backups_config config;
 	struct backup_plan plan;
+	struct builtin builtin;
 	struct task *tasks;
 	pthread_mutex_t mutex; /* guards the calls of all tasks */
 	pthread_cond_t called;
@@ -53,6 +55,7 @@ struct task {
 	struct store_job job; /* a scheduled backup and a query have no ID */
 	struct backup_job spec;
 	struct backup_rules rules;
+	struct builtin_task builtin;
 	bool is_target_full;
 	bool is_writer;          /* it may become the repository's owner */
 	uint64_t gen;            /* as the owner; 0 before the claim */
@@ -110,6 +113,7 @@ struct operation {
 	struct repository_request request;
 	const char *path; /* below the target's prefix; NULL: that of the task's source */
 	bool shows_progress;
+	const struct copy_set *copies; /* of a built-in repository; NULL: those that the store lists */
 
 	struct store_repository row; /* as it was when the process started */
 	struct buf tokens;           /* of the base, until the caller replaces them by those of its mark */
@@ -133,6 +137,8 @@ struct operation {
 };
 
 int operation_open(struct operation *op) KEDGE_MUST_CHECK;
+/* Only start the process, and send the request and @location. */
+int operation_start(struct operation *op, const struct repository_location *location) KEDGE_MUST_CHECK;
 int operation_await_ready(struct operation *op) KEDGE_MUST_CHECK;
 /* @fd stays the caller's, and may be -1. */
 int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd) KEDGE_MUST_CHECK;

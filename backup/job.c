@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * One attempt of a backup job: runs its kind, and reports the outcome. */
+#include "backup/builtin/builtin.h"
 #include "backup/internal.h"
 
 #include <errno.h>
@@ -17,6 +18,7 @@ static const struct backup_kind {
 } kinds[] = {
 	{BACKUP_JOB_TAKE, take, true},
 	{BACKUP_JOB_SNAPSHOT, take, true},
+	{BUILTIN_JOB_CLONE, builtin_clone, true},
 	{BACKUP_JOB_PRUNE, repository_prune, true},
 	{BACKUP_JOB_DESTROY, destroy_run, true},
 	{BACKUP_JOB_FORGET, repository_forget, true},
@@ -92,7 +94,7 @@ void backup_job_run(struct task *t)
 {
 	const struct backup_kind *kind = find_kind(t->job.kind);
 	int rc = kind && t->spec.source.vm[0]
-			 ? kind->run(t)
+			 ? builtin_run_job(t, kind->run)
 			 : err_set(&t->error, -ENOTSUP, "the node does not support this job: upgrade it");
 
 	if (t->control.cancel)

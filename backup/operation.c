@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Starts and supervises kedge-backup (repository/protocol.h), and performs the commits that it requests. */
+#include "backup/builtin/builtin.h"
 #include "backup/internal.h"
 
 #include <ctype.h>
@@ -63,6 +64,8 @@ static int locate(const struct operation *op, struct repository_location *ret)
 	char own[BACKUP_PATH_BYTES];
 	const char *path = op->path ? op->path : own;
 
+	if (store_target_is_builtin(source->key.target))
+		return 0;
 	if (!load_target(config->store, source->key.target, &target))
 		return err_set(&op->task->error, -EINVAL, "backup-target '%s' not found (kedge backup-target ls)",
 			       source->key.target);
@@ -107,7 +110,7 @@ static int prepare_cb(struct task *t, void *arg)
 		store_repository_state(config->store, &source->key, &op->state, &op->tokens);
 	if (needs_ownership(op) && op->row.gen != t->gen)
 		return err_set(&t->error, -EAGAIN, "another node has taken over the repository");
-	op->request.generation = op->row.gen;
+	op->request.generation = op->copies ? t->gen : op->row.gen;
 	op->request.revision = op->row.revision;
 	op->request.state = (struct message_bin){op->state.data, op->state.len};
 	return locate(op, &preparation->location);
@@ -348,29 +351,47 @@ static int make_cache(struct operation *op)
 	return file_make_folder(parent, 0711, &op->task->error) < 0 ? -EAGAIN : 0;
 }
 
+int operation_start(struct operation *op, const struct repository_location *location)
+{
+	int rc = spawn(op, &op->task->error);
+
+	if (rc == 0)
+		rc = operation_send(op, &repository_request_type, &op->request, -1);
+	return rc < 0 ? rc : operation_send(op, &repository_location_type, location, -1);
+}
+
+static int start_outside(struct operation *op, struct repository_location *location)
+{
+	const char *ca_file = op->task->backups->config.settings->ca_file;
+	struct buf ca = {0};
+	int rc = 0;
+
+	if (ca_file[0] && location->target != REPOSITORY_DIRECTORY)
+		rc = file_read(ca_file, CA_BYTES_MAX, &ca, &op->task->error) < 0 ? -EINVAL : 0;
+	location->ca = (struct message_bin){ca.data, ca.len};
+	if (rc == 0)
+		rc = operation_start(op, location);
+	buf_free(&ca);
+	return rc;
+}
+
 int operation_open(struct operation *op)
 {
 	struct task *t = op->task;
-	const char *ca_file = t->backups->config.settings->ca_file;
+	bool is_builtin = store_target_is_builtin(t->spec.source.key.target);
 	struct preparation preparation = {.op = op};
-	struct buf ca = {0};
-	int rc = task_call(t, prepare_cb, &preparation);
+	int rc = is_builtin && needs_ownership(op) ? builtin_place(t) : 0;
 
-	if (rc == 0 && ca_file[0] && preparation.location.target != REPOSITORY_DIRECTORY)
-		rc = file_read(ca_file, CA_BYTES_MAX, &ca, &t->error) < 0 ? -EINVAL : 0;
-	preparation.location.ca = (struct message_bin){ca.data, ca.len};
 	if (t->deadline)
 		op->request.patience_sec = QUERY_PATIENCE_SEC;
 	if (rc == 0)
+		rc = task_call(t, prepare_cb, &preparation);
+	if (rc == 0)
 		rc = make_cache(op);
-	if (rc == 0)
-		rc = spawn(op, &t->error);
-	if (rc == 0)
-		rc = operation_send(op, &repository_request_type, &op->request, -1);
-	if (rc == 0)
-		rc = operation_send(op, &repository_location_type, &preparation.location, -1);
-	buf_free(&ca);
-	return rc;
+	if (rc < 0)
+		return rc;
+	return is_builtin ? builtin_start(op, needs_ownership(op) || op->copies)
+			  : start_outside(op, &preparation.location);
 }
 
 int operation_await_ready(struct operation *op)

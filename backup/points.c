@@ -3,6 +3,7 @@
  *
  * The repositories of a VM are those that this cluster has written. Only if there are none, or another cluster is asked
  * for, are the targets searched: clusters that share a target may use the same VM names. */
+#include "backup/builtin/builtin.h"
 #include "backup/internal.h"
 
 #include <ctype.h>
@@ -134,6 +135,8 @@ static void list_source(struct search *s, size_t source)
 	for (size_t i = op.n_points; i-- > 0;) {
 		bool counts = !is_safety_snapshot(&op.points[i]);
 
+		if (builtin_is_temporary(&op.points[i]))
+			continue;
 		s->points[s->n_points++] = (struct found_point){op.points[i], source, counts && !has_later};
 		has_later |= counts;
 	}
@@ -260,6 +263,7 @@ static void pack_point(const struct search *s, const struct found_point *found, 
 	pack_kv_u64(p, "bytes", point->bytes);
 	pack_kv_u64(p, "added_bytes", point->added_bytes);
 	pack_source(&s->sources[found->source], p);
+	builtin_pack_holders(s->task, &s->sources[found->source].key, p);
 	pack_end(p);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reconciles this node's tasks with the replicated state: starts scheduled backups, assigns backup jobs to the node,
  * and cancels what has been superseded. As the leader it also starts drills and removes abandoned restores. */
+#include "backup/builtin/builtin.h"
 #include "backup/internal.h"
 
 #include <stdio.h>
@@ -97,7 +98,7 @@ static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
 	struct store_job job;
 
-	if (sites_manage(t))
+	if (sites_manage(t) || t->builtin.is_background)
 		return true;
 	if (t->deadline)
 		return now < t->deadline;
@@ -347,6 +348,7 @@ void backups_step(struct backups *b)
 	start_duty(b, choose_duty(b), take_scheduled);
 	start_duty(b, choose_sample(b), repository_sample);
 	caches_step(b, now);
+	builtin_step(b, now);
 	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
 		b->next_lead = now + USEC_PER_SEC;
 		lead(b, has_drill);
@@ -408,6 +410,7 @@ struct backups *backups_free(struct backups *b)
 		task_free(t);
 	}
 	sites_free(b);
+	builtin_free(b);
 	backup_plan_free(&b->plan);
 	CHECK(pthread_mutex_destroy(&b->mutex) == 0 && pthread_cond_destroy(&b->called) == 0);
 	free(b);

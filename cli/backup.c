@@ -3,6 +3,7 @@
 #include "cli/backup.h"
 
 #include "cli/job.h"
+#include "resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -113,7 +114,7 @@ int command_backup_drill(const struct args *args, struct err *e)
 
 /* ---- commands about one point ---- */
 
-static int find_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
+static int ask_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = backup_ask_points(args, vm, at, &answer, e);
@@ -127,6 +128,19 @@ static int find_point(const struct args *args, const char *vm, const char *at, s
 	(void)text_of(point, "snapshot", ret->snapshot, sizeof ret->snapshot);
 	rpc_free(&answer);
 	return rc;
+}
+
+/* A snapshot inside the cluster is found first, so that using it never depends on outside targets. */
+static int find_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
+{
+	struct args builtin = *args;
+	struct err ignored = {0};
+
+	builtin.target = BACKUP_TARGET_BUILTIN;
+	if (!args->target && !args->cluster && strcmp(at, "latest") != 0 &&
+	    ask_point(&builtin, vm, at, ret, &ignored) == 0 && strcmp(ret->snapshot, at) == 0)
+		return 0;
+	return ask_point(args, vm, at, ret, e);
 }
 
 /* The first word is VM or VM@POINT. */
@@ -170,7 +184,23 @@ int command_restore(const struct args *args, struct err *e)
 	return restore(args, args->as, e);
 }
 
-/* The point that was just taken is the newest on all targets. */
+static int clone_inside(const struct args *args, struct err *e)
+{
+	struct buf params = {0};
+	char done[300];
+	struct pack p;
+
+	(void)snprintf(done, sizeof done, "cloned from %.63s; to start it: kedge vm start %.63s", args->words[0],
+		       args->words[1]);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	pack_kv_str(&p, "as", args->words[1]);
+	pack_optional(&p, "network", args->network);
+	pack_kv_bool(&p, "freeze", args->freeze);
+	return run_job(args, "backup.clone", &p, args->words[1], done, e);
+}
+
+/* With an outside target, the point that was just taken is the newest on it. */
 int command_vm_clone(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
@@ -179,6 +209,8 @@ int command_vm_clone(const struct args *args, struct err *e)
 	int rc = 0;
 
 	if (!strchr(args->words[0], '@')) {
+		if (!args->target || strcmp(args->target, BACKUP_TARGET_BUILTIN) == 0)
+			return clone_inside(args, e);
 		begin_for_vm(args, &p, &params);
 		pack_kv_bool(&p, "freeze", args->freeze);
 		rc = submit(args, "backup.run", &p, id, e);

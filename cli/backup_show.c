@@ -59,6 +59,8 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "VM deleted");
 	else if (*text_of(row, "prune_error", text, sizeof text) && !flag_of(row, "overdue"))
 		table_cell(t, "not pruned: %s", text);
+	else if (strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) == 0)
+		table_cell(t, "snapshots");
 	else
 		table_cell(t, "%s",
 			   flag_of(row, "overdue")     ? "overdue"
@@ -182,6 +184,40 @@ static void pack_snapshots(const struct msgpack_object *points, struct buf *ret)
 	pack_end(&p);
 }
 
+static void add_holders(struct table *t, const struct msgpack_object *holders)
+{
+	struct buf text = {0};
+
+	for (size_t i = 0; i < unpack_count(holders); i++) {
+		char name[NAME_BYTES_MAX];
+
+		buf_printf(&text, "%s%s%s", i ? ", " : "", text_of(unpack_at(holders, i), "node", name, sizeof name),
+			   flag_of(unpack_at(holders, i), "available") ? "" : " (down)");
+	}
+	table_cell(t, "%.*s", text.len ? (int)text.len : 1, text.len ? (const char *)text.data : "-");
+	buf_free(&text);
+}
+
+static void print_snapshots(const struct msgpack_object *points)
+{
+	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "TARGET", "COPIES"};
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(points); i++) {
+		const struct msgpack_object *point = unpack_at(points, i);
+
+		add_text(&t, point, "snapshot", CELL_BYTES);
+		add_text(&t, point, "time", CELL_BYTES);
+		table_cell(&t, "%s", flag_of(point, "frozen") ? "yes" : "no");
+		add_size(&t, point, "bytes");
+		add_size(&t, point, "added_bytes");
+		add_text(&t, point, "target", CELL_BYTES);
+		add_holders(&t, unpack_key(point, "holders"));
+	}
+	table_print(&t, "");
+}
+
 int command_snapshot_ls(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -196,7 +232,7 @@ int command_snapshot_ls(const struct args *args, struct err *e)
 	else if (rc == 0 && unpack_count(unpack_key(u.root, "snapshots")) == 0)
 		(void)printf("no snapshots\n");
 	else if (rc == 0)
-		print_points(unpack_key(u.root, "snapshots"));
+		print_snapshots(unpack_key(u.root, "snapshots"));
 	unpack_free(&u);
 	buf_free(&packed);
 	rpc_free(&answer);

@@ -158,8 +158,8 @@ const struct command fixed_commands[] = {
 	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
-	 "Without POINT, the VM is backed up first, so the cluster needs a backup target. The copy is\n"
-	 "stopped, and has a new UUID, new MAC addresses and no static IP addresses.",
+	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
+	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.",
 	 "--target --network --freeze", 2, command_vm_clone},
 	{"vm set", "NAME FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
@@ -181,7 +181,8 @@ const struct command fixed_commands[] = {
 	 "where it is and kedge exits with 1. Ctrl-C only stops waiting; --cancel ends the move.",
 	 "--to --deadline --no-wait --cancel", 1, command_vm_move},
 	{"vm rm", "NAME", "delete a VM; its disks remain as volumes",
-	 "To erase a disk afterwards: kedge volume rm VM.DISK", "", 1, command_vm_rm},
+	 "To erase a disk afterwards: kedge volume rm VM.DISK. Snapshots remain too: kedge snapshot rm.", "", 1,
+	 command_vm_rm},
 	{"vm screen", "VM", "serve a VM's graphical console on a local VNC port",
 	 "Prints an address such as vnc://127.0.0.1:5900 for any VNC viewer, and runs until Ctrl-C. Only\n"
 	 "your own user can connect. After a failover, connect the viewer again.",
@@ -288,8 +289,9 @@ const struct command fixed_commands[] = {
 	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.",
 	 "--as --network --target --cluster --detach", 1, command_restore},
 	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
-	 "A snapshot is a named point on a backup target. It stays until it is deleted.", "--target --freeze --detach",
-	 2, command_snapshot_create},
+	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
+	 "deleted, also after kedge vm rm.",
+	 "--target --freeze --detach", 2, command_snapshot_create},
 	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
 	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--detach]",
 	 "return the disks of a stopped VM to a snapshot or point",

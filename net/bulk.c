@@ -278,7 +278,11 @@ int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_hands
 	int rc;
 
 	CHECK(h->n_first <= NET_BULK_FIRST_BYTES_MAX);
-	rc = tls_init(&t, h->is_migration ? TLS_MIGRATE : TLS_BULK, h->is_client, &id->tls, e);
+	rc = tls_init(&t,
+		      h->is_migration  ? TLS_MIGRATE
+		      : h->is_snapshot ? TLS_SNAPSHOT
+				       : TLS_BULK,
+		      h->is_client, &id->tls, e);
 	buf_append(&t.in, h->first, h->n_first);
 	if (rc == 0)
 		rc = prepare_socket(h->fd, e);

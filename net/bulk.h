@@ -39,6 +39,7 @@ struct net_bulk_handshake {
 	int fd; /* a connected stream; it becomes non-blocking and stays the caller's */
 	bool is_client;
 	bool is_migration;    /* ALPN kedge-migrate/1 */
+	bool is_snapshot;     /* ALPN kedge-snapshot/1 */
 	bool probe;           /* client only: check first that the path delivers full-size segments */
 	node_id_t expected;   /* only this peer will do; 0: any node of the cluster but ourselves */
 	const uint8_t *first; /* what the caller has read from @fd already, at most NET_BULK_FIRST_BYTES_MAX */

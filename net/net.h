@@ -134,6 +134,8 @@ struct net_callbacks {
 	void (*bulk)(void *ctx, int fd, const uint8_t *first, size_t n);
 	/* The same for kedge-migrate/1. */
 	void (*migration)(void *ctx, int fd, const uint8_t *first, size_t n);
+	/* The same for kedge-snapshot/1. */
+	void (*snapshot)(void *ctx, int fd, const uint8_t *first, size_t n);
 	/* The same for a ClientHello that asks for none of Kedge's protocols, but @fd is only borrowed. False, or NULL:
 	 * the client is refused. */
 	bool (*http)(void *ctx, int fd, const char *host, const uint8_t *first, size_t n);

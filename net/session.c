@@ -361,7 +361,9 @@ static void begin_tls(struct session *s)
 static void hand_on(struct session *s)
 {
 	const struct net_callbacks *cb = &s->net->cb;
-	void (*take)(void *, int, const uint8_t *, size_t) = s->protocol == TLS_BULK ? cb->bulk : cb->migration;
+	void (*take)(void *, int, const uint8_t *, size_t) = s->protocol == TLS_BULK      ? cb->bulk
+							     : s->protocol == TLS_MIGRATE ? cb->migration
+											  : cb->snapshot;
 	uv_os_fd_t fd;
 	int own;
 

@@ -11,12 +11,12 @@
 #include <mbedtls/x509_crt.h>
 
 /* What a session speaks; each has its own rule about who is let in. */
-enum tls_protocol { TLS_PEER, TLS_CTL, TLS_JOIN, TLS_BULK, TLS_HTTP, TLS_MIGRATE, TLS_PROTOCOLS };
+enum tls_protocol { TLS_PEER, TLS_CTL, TLS_JOIN, TLS_BULK, TLS_HTTP, TLS_MIGRATE, TLS_SNAPSHOT, TLS_PROTOCOLS };
 
 /* Another process does the records of these, with the keys of the handshake. */
 static inline bool tls_is_bulk(enum tls_protocol protocol)
 {
-	return protocol == TLS_BULK || protocol == TLS_MIGRATE;
+	return protocol == TLS_BULK || protocol == TLS_MIGRATE || protocol == TLS_SNAPSHOT;
 }
 
 /* Is this name in a ClientHello one of @protocol's, of whatever level? */

@@ -10,9 +10,16 @@
 #define SPARE_SEC        (7 * 86400) /* for the uploads of a backup that keeps failing */
 #define SMALL_FILE_BLOBS 10000
 
+static bool spares_nothing;
+
+void deletions_spare_nothing(void)
+{
+	spares_nothing = true;
+}
+
 int64_t deletions_spare_since(void)
 {
-	return (int64_t)(clock_wall() / USEC_PER_SEC) - SPARE_SEC;
+	return spares_nothing ? INT64_MAX : (int64_t)(clock_wall() / USEC_PER_SEC) - SPARE_SEC;
 }
 
 /* The blobs stay encrypted as they are. With @marks a damaged one is doubt (B13); without, it is left out. */

@@ -175,6 +175,7 @@ int deletions_repack(struct repository *r, const struct buf *packs, const struct
  * number and deletions_spare_since(). */
 #define IS_SPARED "(f.point >= ? AND f.written >= ?)"
 int64_t deletions_spare_since(void);
+void deletions_spare_nothing(void);
 
 /* inputs.c: what the supervisor sends up to `start`. */
 struct inputs {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge-backup: receives one request, opens its directories, drops its privileges, and runs the operation. */
+#include "repository/copies/copies.h"
 #include "repository/internal.h"
 
 #include <errno.h>
@@ -26,7 +27,8 @@ static const struct operation {
 	{REPOSITORY_LIST, list_run, false, true},       {REPOSITORY_SHOW, show_run, false, true},
 	{REPOSITORY_RESTORE, restore_run, false, true}, {REPOSITORY_VERIFY, verify_run, false, true},
 	{REPOSITORY_EXPORT, export_run, false, true},   {REPOSITORY_PROBE, probe_run, false, false},
-	{REPOSITORY_BROWSE, browse_run, false, false},
+	{REPOSITORY_BROWSE, browse_run, false, false},  {REPOSITORY_MIRROR, mirror_run, true, false},
+	{REPOSITORY_SERVE, serve_run, false, false},
 };
 
 /* The process inherits kedged's priorities, but must yield to it and to guests. */
@@ -70,6 +72,8 @@ static int open_target(struct repository *r, struct err *e)
 		r->request.operation == REPOSITORY_BACKUP && (!r->state.repository[0] || r->state.config.len > 0);
 	size_t n = strlen(l->path);
 
+	if (l->target == REPOSITORY_COPIES)
+		return copies_open(r, e);
 	if (is_probe &&
 	    (size_t)snprintf(l->path + n, sizeof l->path - n, "%s.probe", n ? "/" : "") >= sizeof l->path - n)
 		return err_set(e, -EINVAL, "the target's path is too long");
@@ -97,7 +101,9 @@ static int run(struct repository *r, struct err *e)
 	if (rc < 0)
 		return rc;
 	supervisor_watch(r->request.bytes_per_sec, lock_refresh_cb, lock_release_cb, r);
-	rc = op->opens ? repository_open(r, e) : 0;
+	rc = copies_prepare(r, e);
+	if (rc == 0 && op->opens)
+		rc = repository_open(r, e);
 	return rc < 0 ? rc : op->run(r, e);
 }
 

@@ -17,7 +17,11 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
 
 #define T struct repository_location
 TYPE(repository_location, REPOSITORY_LOCATION, F(U32, target), F(STR, url), F(STR, path), F(STR, region),
-     F(STR, account), F(STR, secret), F(STR, password), F(BIN, ca), F(STR, proxy), F(STR, no_proxy));
+     F(STR, account), F(STR, secret), F(STR, password), F(BIN, ca), F(STR, proxy), F(STR, no_proxy), F(U32, copies));
+#undef T
+
+#define T struct repository_copy
+TYPE(repository_copy, REPOSITORY_COPY, F(STR, directory), F(STR, node), F(BOOL, is_new), F(BIN, keys));
 #undef T
 
 #define T struct repository_ready

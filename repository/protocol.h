@@ -6,6 +6,7 @@
  *
  *   supervisor                          kedge-backup
  *   request, location            ->
+ *   file, copy...                ->                     only for REPOSITORY_COPIES
  *                                <-     ready           BACKUP, RESTORE, EXPORT: the target works
  *   disk..., file..., start      ->                     may also be sent without waiting for `ready`
  *                                <-     progress        at least every few seconds while anything moves
@@ -30,6 +31,7 @@
 #define REPOSITORY_ID_BYTES           DIGEST_BYTES_MAX
 #define REPOSITORY_NOTE_BYTES_MAX     256
 #define REPOSITORY_DISKS_MAX          16
+#define REPOSITORY_COPIES_MAX         4
 #define REPOSITORY_FILES_MAX          16
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
 #define REPOSITORY_PASSWORD_BYTES_MIN 32 /* it must be random: the key derivation is cheap */
@@ -50,6 +52,9 @@ enum repository_operation {
 	/* These need no repository and no password. */
 	REPOSITORY_PROBE,  /* writes, lists, reads and deletes a file below `path` */
 	REPOSITORY_BROWSE, /* sends an entry for each directory directly below `path` */
+	/* Only for REPOSITORY_COPIES. */
+	REPOSITORY_MIRROR, /* as the owner: fences the copies, and gives each the files of the others */
+	REPOSITORY_SERVE,  /* answers another node on the link of its only `copy`, until that closes */
 };
 
 /* The newest point of each of so many hours, days and so on, in UTC. All zero: keep everything. Named points and the
@@ -73,12 +78,12 @@ struct repository_request {
 	bool accept_loss;       /* COLLECT: forget missing and damaged points instead of applying `keep` (B13) */
 	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
-	uint64_t quota_bytes;   /* BACKUP: of the repository; 0: unlimited */
-	uint64_t repack_bytes;  /* COLLECT: the most that one run rewrites; 0: 1 GiB */
-	uint32_t patience_sec;  /* for a target that stalls or asks for a retry; 0: 60 */
+	uint64_t quota_bytes; /* BACKUP: of the repository; 0: unlimited. MIRROR: what a new copy must be able to add */
+	uint64_t repack_bytes; /* COLLECT: the most that one run rewrites; 0: 1 GiB */
+	uint32_t patience_sec; /* for a target that stalls or asks for a retry; 0: 60 */
 };
 
-enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE };
+enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_COPIES };
 
 struct repository_location {
 	uint32_t target;
@@ -90,6 +95,17 @@ struct repository_location {
 	char password[256];
 	struct message_bin ca; /* PEM, trusted in addition to the system's */
 	char proxy[PATH_BYTES_MAX], no_proxy[PATH_BYTES_MAX];
+	/* REPOSITORY_COPIES: `url` is this node's directory of copies. A `file` follows, whose first 8 bytes say at any
+	 * time how much of that file system must stay free, and then so many `copy` messages. */
+	uint32_t copies;
+};
+
+/* A directory with the repository's files (B14). On another node it comes with a socket and its keys. */
+struct repository_copy {
+	char directory[NAME_BYTES_MAX];
+	char node[NAME_BYTES_MAX]; /* its name, for errors */
+	bool is_new;               /* the owner creates it */
+	struct message_bin keys;   /* a struct bulk_handover */
 };
 
 struct repository_ready {
@@ -199,12 +215,14 @@ enum repository_message {
 	REPOSITORY_COMMIT,
 	REPOSITORY_ANSWER,
 	REPOSITORY_RESULT,
+	REPOSITORY_COPY,
 };
 
 /* repository_start_type encodes a struct repository_point. */
 extern const struct message_type repository_request_type, repository_location_type, repository_ready_type,
 	repository_disk_type, repository_file_type, repository_start_type, repository_point_type, repository_entry_type,
-	repository_progress_type, repository_commit_type, repository_answer_type, repository_result_type;
+	repository_progress_type, repository_commit_type, repository_answer_type, repository_result_type,
+	repository_copy_type;
 
 /* [any] The chunk size of a disk. A disk that grows into another size needs a full backup. */
 uint32_t repository_chunk_bytes(uint64_t disk_bytes);

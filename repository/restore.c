@@ -310,7 +310,8 @@ static int restore_disks(struct restore *s, struct err *e)
 		rc = plan_disk(s, i, e);
 	if (rc == 0 && checks_first) {
 		progress.total += progress.total;
-		spool_open(&s->spool);
+		if (s->r->location.target != REPOSITORY_COPIES) /* it would take space that volumes may need */
+			spool_open(&s->spool);
 		rc = fetch_all(s, e);
 	}
 	if (rc < 0)

@@ -12,7 +12,7 @@
 #define PAUSE_FIRST (100 * USEC_PER_MS)
 #define PAUSE_MAX   (8 * USEC_PER_SEC)
 
-static bool path_is_valid(const char *path)
+bool target_path_is_valid(const char *path)
 {
 	size_t n = strspn(path, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-/");
 	char enclosed[PATH_BYTES_MAX + 2];
@@ -28,7 +28,7 @@ int target_open(struct target *t, const struct repository_location *location, us
 	t->location = location;
 	t->patience = patience;
 	t->directory = -1;
-	if (!path_is_valid(location->path))
+	if (!target_path_is_valid(location->path))
 		return err_set(e, -EINVAL, "invalid path '%s': use letters, digits, '.', '_' and '-' between slashes",
 			       location->path);
 	if (location->target == REPOSITORY_DIRECTORY)

@@ -36,6 +36,7 @@ struct target {
 /* [main] Needs root for a directory. @creates: create the location's path if it is missing. */
 int target_open(struct target *t, const struct repository_location *location, usec_t patience, bool creates,
 		struct err *e) KEDGE_MUST_CHECK;
+bool target_path_is_valid(const char *path);
 int target_directory_open(struct target *t, bool creates, struct err *e) KEDGE_MUST_CHECK;
 int target_http_open(struct target *t, struct err *e) KEDGE_MUST_CHECK;
 

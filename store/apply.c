@@ -90,6 +90,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(clock_step)       \
 	X(volume_seal)      \
 	X(power)            \
+	X(snapshot_copies)  \
 	X(backup_claim)     \
 	X(backup_commit)    \
 	X(backup_note)      \

@@ -142,6 +142,7 @@ void store_node_delete(struct store *s, uint32_t node)
 					      "DELETE FROM leaving_nodes WHERE node=?",
 					      "DELETE FROM nodes WHERE node=?"};
 
+	store_snapshots_leave(s, node);
 	for (size_t i = 0; i < ARRAY_LEN(deletes); i++)
 		CHECK(sql_run(&s->q, deletes[i], "u", (uint64_t)node) == 0);
 }

@@ -222,7 +222,10 @@ void store_apply_backup_claim(struct store *s, const struct command_backup_claim
 	struct store_resource target;
 	bool exists = store_repository(s, &c->key, &row);
 
-	if (!find_target(s, c->key.target, &target, r) || (exists && row.gen == c->gen && row.node == c->node))
+	if (!(s->level >= FEATURE_BACKUP && store_target_is_builtin(c->key.target)) &&
+	    !find_target(s, c->key.target, &target, r))
+		return;
+	if (exists && row.gen == c->gen && row.node == c->node)
 		return;
 	if (row.version != c->version || c->gen <= row.gen)
 		store_refuse(r, PROTO_E_CONFLICT, "the repository of VM '%s' was changed concurrently", c->vm);

@@ -64,6 +64,9 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS growing(volume TEXT PRIMARY KEY, size INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS rooms(volume TEXT NOT NULL, node INTEGER NOT NULL, size INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
+	/* store/snapshots.h (level 7). */
+	"CREATE TABLE IF NOT EXISTS snapshot_copies(uuid TEXT NOT NULL, number INTEGER NOT NULL, id INTEGER NOT NULL,"
+	" PRIMARY KEY(uuid, number)) WITHOUT ROWID;"
 	/* store/backup.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS repositories(target TEXT NOT NULL, uuid TEXT NOT NULL, vm TEXT NOT NULL,"
 	" created INTEGER NOT NULL, version INTEGER DEFAULT 0, node INTEGER DEFAULT 0, gen INTEGER DEFAULT 0,"
@@ -160,6 +163,7 @@ const char *const store_hashed_7[] = {
 	"SELECT node, number FROM node_numbers ORDER BY 1",
 	"SELECT node FROM leaving_nodes ORDER BY 1",
 	"SELECT token, number FROM replacements ORDER BY 1",
+	"SELECT uuid, number, id FROM snapshot_copies ORDER BY 1, 2",
 	"SELECT state, version FROM timing",
 	NULL,
 };

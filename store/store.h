@@ -14,6 +14,7 @@
 #include "store/power.h"
 #include "store/resource.h"
 #include "store/site.h"
+#include "store/snapshots.h"
 
 struct store;
 

@@ -7,6 +7,7 @@ TARGET = "{kind: backup-target, name: nas, type: directory, path: /var/backups/k
 
 def back_up(lab: Lab, *_: str) -> None:
     n1, n2 = lab.machines[1], lab.machines[2]
+    n1.sh("kedge snapshot create demo first && kedge backup verify demo && kedge snapshot rm demo first")
     n1.sh(f"echo '{TARGET}' | kedge apply -f - && kedge backup key export nas >nas.key")
     n1.sh("kedge backup run demo && kedge backup verify demo")
     n2.sh("kedge restore demo --as copy")

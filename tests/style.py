@@ -38,7 +38,7 @@ LAYERS = {
     "worker": ["base", "proto", "net"],
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
-    "backup": ["base", "proto", "resource", "store", "node", "host", "image", "job", "repository"],
+    "backup": ["base", "proto", "resource", "net", "store", "node", "host", "image", "job", "repository"],
     "metrics": ["base", "proto", "resource", "lan", "worker", "job"],
     "auth": ["base", "net"],
     "notification": ["resource", "job"],

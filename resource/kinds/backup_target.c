@@ -21,6 +21,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const struct backup_target_spec *t = spec;
 	const struct msgpack_object *type = unpack_key(root, "type");
 
+	if (strcmp(t->name, BACKUP_TARGET_BUILTIN) == 0)
+		return mistake_set(m, unpack_key(root, "name"),
+				   "this name stands for the snapshot storage inside the cluster; choose another");
 	if (strcmp(t->type, "directory") == 0)
 		return check_directory(t, root, m);
 	if (t->path[0])

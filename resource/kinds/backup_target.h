@@ -6,8 +6,9 @@
 #include "resource/kind.h"
 #include "resource/spec.h"
 
-#define BACKUP_TARGETS_MAX   16
-#define BACKUP_KEY_BYTES_MAX 256
+#define BACKUP_TARGET_BUILTIN "builtin" /* the storage inside the cluster, which is not a resource */
+#define BACKUP_TARGETS_MAX    16
+#define BACKUP_KEY_BYTES_MAX  256
 
 struct backup_target_spec {
 	uint32_t said;
