@@ -18,7 +18,13 @@ ROLES = ["admin", "operator", "viewer"]
 EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
          "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
-         "backup-target": {"path": "/nonexistent"}, "backup-policy": {"target": "holder", "vms": ["none"]}}
+         "backup-target": {"path": "/nonexistent"}, "backup-policy": {"target": "holder", "vms": ["none"]},
+         "recovery-plan": {"target": "holder", "interval": "24h"}}
+
+
+def named(doc, name):
+    """A VM can be in one recovery plan only."""
+    return {**doc, "name": name, **({"vms": ["missing-" + name]} if doc["kind"] == "recovery-plan" else {})}
 
 
 def documented_roles():
@@ -84,11 +90,11 @@ class Resources(Requests):
                  {"kind": "backup-target", "name": "holder", "type": "directory", "path": "/nonexistent"})
         for kind, schema in self.schemas().items():
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
-            yield kind, {**required, **EXTRA.get(kind, {}), "kind": kind, "name": name}
+            yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)
 
     def check_verbs(self, role, kind, doc, read, write):
         client, key = self.client(role), {"kind": kind, "name": doc["name"]}
-        created = {**doc, "name": doc["name"] + "-new"}
+        created = named(doc, doc["name"] + "-new")
         self.put(doc)
         revision = self.get(**key)["revision"]
         for weakest, method, params in (
