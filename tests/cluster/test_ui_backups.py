@@ -90,7 +90,6 @@ class Backups(test_ui.UiCase):
 
     def test_snapshots_rollback_and_copies(self):
         b, c = self.b, self.c
-        self.add_target("nas")
         self.define("web")
         self.log_in("otto")
         b.go("vms/web/backups")
@@ -99,6 +98,8 @@ class Backups(test_ui.UiCase):
         b.shows("Name is required", "dialog [role=alert]")
         b.fill("name", "golden")
         self.confirm("Create snapshot", "Snapshot golden of web succeeded")
+        b.shows("builtin n1", POINTS)
+        self.add_target("nas")
         b.click("Back up now")
         self.confirm("Back up", "Backup of web succeeded")
         golden, newest = self.points("web")

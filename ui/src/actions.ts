@@ -95,7 +95,7 @@ const HIDDEN = ['show', 'console', 'screen', 'agent'];
 const IMPLICIT = ['name', 'stale', 'session', 'num'];
 
 const DELETE_TEXTS: Record<string, string> = {
-  vm: 'The VM is shut down and removed. Its disks remain as volumes.',
+  vm: 'The VM is shut down and removed. Its disks remain as volumes, and its snapshots and backups are kept.',
   volume: 'All replicas and their data are erased. This cannot be undone.',
   'backup-target': 'Its key and the cluster’s records of its points are deleted. The data stays in the storage, but can then be read only with an exported key.',
   'backup-policy': 'Its backups and drills stop. The existing points are kept.',

@@ -8,6 +8,7 @@ import { badge, copyButton, soft, Tone, withCode } from './widgets';
 
 export type State = [Tone, string];
 
+const BACKUP_ALERT = /^(backup|snapshots)-/;
 /** Their object is a VM. */
 const PLAN_ALERTS = ['site-conflict', 'site-not-ready'];
 
@@ -66,7 +67,7 @@ export function clusterState(status: Status): State {
 export function kindOf({ code, object }: Alert, status: Status): string | undefined {
   const prefixes: Record<string, string> = {
     vm: 'vm', volume: 'volume', replica: 'volume', export: 'volume', network: 'network', job: 'job', notification: 'notification',
-    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm',
+    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm',
   };
   if (PLAN_ALERTS.includes(code)) return 'vm';
   return prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);
@@ -75,12 +76,12 @@ export function kindOf({ code, object }: Alert, status: Status): string | undefi
 /** The entry of the navigation that counts the alert. */
 export function sectionOf(alert: Alert, status: Status): string {
   if (PLAN_ALERTS.includes(alert.code)) return 'recovery-plans';
-  return alert.code.startsWith('backup-') ? 'backups' : `${kindOf(alert, status)}s`;
+  return BACKUP_ALERT.test(alert.code) ? 'backups' : `${kindOf(alert, status)}s`;
 }
 
 function pageOfAlert({ code, object }: Alert, kind: string, status: Status): string {
   if (PLAN_ALERTS.includes(code)) return href('recovery-plans');
-  if (kind !== 'vm' || !code.startsWith('backup-')) return pageOf(kind, object);
+  if (kind !== 'vm' || !BACKUP_ALERT.test(code)) return pageOf(kind, object);
   return status.vms.some(vm => vm.name === object) ? pageOf(kind, object, 'backups') : href('repositories', status.id, object);
 }
 

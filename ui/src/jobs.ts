@@ -15,24 +15,15 @@ const TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelle
 const TITLES: Record<string, string> = {
   'backup-snapshot': 'Snapshot', 'backup-verify': 'Verification', 'backup-prune': 'Pruning', 'backup-forget': 'Point deletion',
   'backup-restore': 'Restore', 'backup-rollback': 'Rollback', 'backup-drill': 'Drill', 'backup-export': 'Export',
-  'backup-destroy': 'Repository deletion', 'backup-site': 'Recovery plan',
+  'backup-clone': 'Clone', 'backup-destroy': 'Repository deletion', 'backup-site': 'Recovery plan',
 };
-
-/** Sequences of jobs that this page drives. Closing it would leave them unfinished. */
-export const sequences = new Set<Promise<unknown>>();
 
 export function isActive(job: Job): boolean {
   return !(job.state in TONES);
 }
 
-export async function startJob(method: string, parameters: Doc): Promise<string> {
-  const { id } = await rpc<{ id: string }>(method, parameters);
-  invalidate();
-  return id;
-}
-
 /** Outlasts a lost connection, as the job does. */
-export async function endOf(id: string): Promise<Job> {
+async function endOf(id: string): Promise<Job> {
   for (;;) {
     await new Promise(resolve => setTimeout(resolve, POLL_MS));
     try {
@@ -44,19 +35,16 @@ export async function endOf(id: string): Promise<Job> {
   }
 }
 
-/** Reports the outcome on whichever page is shown by then. */
-export function announce(what: string, end: Promise<Job>): void {
+/** Resolves once the job exists. Its outcome is reported on whichever page is shown by then. */
+export async function runJob(what: string, method: string, parameters: Doc): Promise<void> {
   const report = (text: string, isError = false): void => toast(what + text, isError, what);
+  const { id } = await rpc<{ id: string }>(method, parameters);
+  invalidate();
   report(' started');
-  end.then(
+  endOf(id).then(
     job => job.state === 'failed' ? report(` failed: ${withLocalTimes(job.error ?? '')}`, true)
       : report(job.state === 'cancelled' ? ' was cancelled' : ' succeeded'),
     error => report(`: see Jobs for the result. ${capitalize(messageOf(error))}`, true)).finally(invalidate);
-}
-
-/** Resolves once the job exists. */
-export async function runJob(what: string, method: string, parameters: Doc): Promise<void> {
-  announce(what, endOf(await startJob(method, parameters)));
 }
 
 export function progress(done: number, total: number): VNode {

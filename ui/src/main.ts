@@ -2,7 +2,6 @@
 // Starts the UI, and follows the address.
 import { closeDialog, overlays } from './dialog';
 import { Child, h, redraw, render } from './dom';
-import { sequences } from './jobs';
 import { loginView, redeemLink } from './login';
 import { openPage } from './pages';
 import { uploads } from './pages/images';
@@ -54,7 +53,7 @@ function navigate(): void {
 addEventListener('hashchange', navigate);
 document.addEventListener('visibilitychange', redraw);
 addEventListener('beforeunload', event => {
-  if (uploads.size > 0 || sequences.size > 0 || page?.isDirty?.()) event.preventDefault();
+  if (uploads.size > 0 || page?.isDirty?.()) event.preventDefault();
 });
 addEventListener('keydown', event => {
   const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, select, dialog, .console .host');

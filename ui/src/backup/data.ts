@@ -11,6 +11,9 @@ import { Doc, Job, Resource, Vm } from '../types';
 /** A listing reads the storage, which may be slow and may charge for each request. */
 const LISTING_MAX_AGE_MS = 300e3;
 
+/** The storage for snapshots inside the cluster. It is not a resource. */
+export const BUILTIN = 'builtin';
+
 export interface Drill { passed: string; restore_ms: number; boot_ms: number }
 
 /** The backups of one VM on one target. */
@@ -25,12 +28,14 @@ export interface Repository { vm: string; target: string; cluster: string; repos
 
 export interface Point extends Repository {
   id: string; time: string; snapshot: string | null; frozen: boolean; bytes: number; added_bytes: number;
+  holders?: { node: string; available: boolean }[];
 }
 
 export interface Listing { points: Point[]; repositories: Repository[]; omitted: number; warnings: string[] }
 
 export function backups(): Query<Backups[]> {
-  return query('backup.list', 5000, async () => (await read<{ backups: Backups[] }>('backup.list')).backups);
+  return query('backup.list', 5000, async () =>
+    (await read<{ backups: Backups[] }>('backup.list')).backups.filter(row => row.target !== BUILTIN || row.points > 0));
 }
 
 export function targets(): Resource[] | undefined {
@@ -44,7 +49,8 @@ export function listing(parameters: { name?: string; target?: string; cluster?: 
   if (!data) return { error };
   const own = parameters.name ? data.filter(row => row.vm === parameters.name).map(row => [row.points, row.newest])
     : data.filter(row => row.points > 0).length;
-  const version = JSON.stringify([own, state.changedAt, targets()?.map(target => target.revision)]);
+  const down = state.status?.nodes.map(node => node.state === 'down'); // nodes hold the built-in snapshots
+  const version = JSON.stringify([own, down, state.changedAt, targets()?.map(target => target.revision)]);
   return query(`backup.points ${JSON.stringify(parameters)}`, LISTING_MAX_AGE_MS,
     () => rpc<Listing>('backup.points', parameters), version);
 }
@@ -59,8 +65,12 @@ export function stateOf(row: Backups): State {
   if (row.damage) return ['bad', 'damaged'];
   if (row.overdue) return [row.error ? 'bad' : 'warn', 'overdue'];
   if (row.error) return ['warn', 'failing'];
+  if (row.target === BUILTIN && state.status?.alerts.some(alert => alert.code === 'snapshots-degraded' && alert.object === row.vm)) {
+    return ['warn', 'degraded'];
+  }
   if (!row.vm_exists) return ['off', 'VM deleted'];
   if (row.prune_error && row.scheduled) return ['warn', 'not pruned'];
+  if (row.target === BUILTIN) return ['off', 'snapshots'];
   if (!row.scheduled) return ['off', row.points > 0 ? 'no policy' : 'no backups'];
   return row.newest ? ['good', 'protected'] : ['busy', 'scheduled'];
 }

@@ -4,13 +4,13 @@ import { call, messageOf, path, rpc } from '../api';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { count, moment } from '../format';
-import { announce, endOf, runJob, sequences, startJob } from '../jobs';
+import { runJob } from '../jobs';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { namesOf } from '../query';
 import { invalidate, state } from '../state';
 import { Doc, Json, Schema, Vm } from '../types';
 import { changeButton, note } from '../widgets';
-import { addressOf, backups, Backups, isOwn, Listing, Point, targets, vmNamed } from './data';
+import { addressOf, backups, Backups, BUILTIN, isOwn, Point, targets, vmNamed } from './data';
 
 /** Neither is a valid name. */
 const SAME_NETWORKS = 'As before', NO_NICS = 'No NICs';
@@ -29,9 +29,14 @@ function describe(point: Point): string {
 /** Prefers a target of the VM's policies, then one that already has its data. */
 function targetField(vm: string): Schema {
   const names = (targets() ?? []).map(target => target.name);
-  const rows = (backups().data ?? []).filter(row => row.vm === vm && row.vm_exists);
+  const rows = (backups().data ?? []).filter(row => row.vm === vm && row.vm_exists && row.target !== BUILTIN);
   const usual = rows.find(row => row.scheduled) ?? rows[0];
   return { enum: names, default: usual?.target ?? names[0], description: 'where the point is stored' };
+}
+
+function snapshotTargetField(): Schema | false {
+  const names = (targets() ?? []).map(target => target.name);
+  return names.length > 0 && { enum: [BUILTIN, ...names], default: BUILTIN, description: `${BUILTIN} is inside the cluster, and is lost with it` };
 }
 
 function networkField(): Schema {
@@ -63,30 +68,18 @@ export function createSnapshot(vm: string): void {
   askFor({
     title: `Create a snapshot of ${vm}`, confirm: 'Create snapshot', required: ['name'],
     text: () => h('p', {}, 'A snapshot is a named point that stays until you delete it. It has the disks and the definition, but not the memory.'),
-    fields: () => ({ name: { 'x-kedge-example': 'before-upgrade' }, target: targetField(vm), freeze: FREEZE }),
+    fields: () => ({ name: { 'x-kedge-example': 'before-upgrade' }, target: snapshotTargetField(), freeze: FREEZE }),
     submit: ({ name, ...rest }) => runJob(`Snapshot ${name} of ${vm}`, 'backup.run', { ...rest, name: vm, snapshot: name }),
   });
-}
-
-async function restoreNewest(vm: string, { name, target, network }: Doc): Promise<string> {
-  const { points: [point] } = await rpc<Listing>('backup.points', { name: vm, target, at: 'latest' });
-  return startJob('backup.restore', { ...point && addressOf(point), as: name, network: networkOf(network) });
 }
 
 export function clone(vm: string): void {
   askFor({
     title: `Clone ${vm}`, confirm: 'Clone', required: ['name'], initial: { name: `${vm}-clone` },
-    text: () => [h('p', {}, `${vm} is backed up, and that point is restored as a copy. Keep the browser tab open until the restore has begun.`),
-      h('p', {}, COPY_TEXT)],
-    fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), target: targetField(vm), freeze: FREEZE }),
-    submit: async values => {
-      const what = `Cloning ${vm} as ${values.name}`;
-      checkNewName(String(values.name));
-      const backup = await startJob('backup.run', { name: vm, target: values.target, freeze: values.freeze });
-      const last = endOf(backup).then(job => job.state === 'succeeded' ? restoreNewest(vm, values) : backup);
-      sequences.add(last);
-      announce(what, last.finally(() => sequences.delete(last)).then(endOf));
-    },
+    text: () => [h('p', {}, `The disks of ${vm} are copied as they are now. The guest keeps running.`), h('p', {}, COPY_TEXT)],
+    fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), freeze: FREEZE }),
+    submit: ({ name, network, freeze }) =>
+      runJob(`Cloning ${vm} as ${name}`, 'backup.clone', { name: vm, as: name, network: networkOf(network), freeze }),
   });
 }
 

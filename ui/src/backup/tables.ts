@@ -10,10 +10,14 @@ import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
 import { Job } from '../types';
 import { ago, button, card, changeButton, link, loaded, note, segmented, soft, time } from '../widgets';
-import { Backups, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, vmOf } from './data';
+import { Backups, BUILTIN, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, vmOf } from './data';
 import { destroy, drill, forget, prune, restore, rollBack, verify } from './operations';
 
 let showsOnlySnapshots = false;
+
+function targetLink(name: string): Child {
+  return name === BUILTIN ? h('span', { title: 'Inside the cluster' }, name) : link('backup-target', name);
+}
 
 function stateCell(row: Backups): Child {
   return [stateBadge(stateOf(row)), [row.damage, row.error, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
@@ -39,7 +43,7 @@ function maintenance(row: Backups): Child {
   return hasRole('operator') && h('div.actions', {},
     (row.points > 0 || !!row.damage) && [
       action('Verify', verify), action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune)],
-    hasRole('admin') && !row.vm_exists && action('Delete all', destroy, { class: 'caution' }));
+    hasRole('admin') && !row.vm_exists && row.target !== BUILTIN && action('Delete all', destroy, { class: 'caution' }));
 }
 
 /** A row without a target stands for a VM that has no backups. */
@@ -50,7 +54,7 @@ export function backupTable(rows: Backups[], isOfOneVm: boolean): Child {
     cell: row => h('a', { href: row.vm_exists ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, row.vm),
   };
   const columns: Column<Backups>[] = [
-    { title: 'Target', cell: row => link('backup-target', row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
+    { title: 'Target', cell: row => targetLink(row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
     { title: 'State', cell: stateCell, value: row => stateOf(row)[1], class: 'text' },
     { title: 'Newest', cell: ofTarget(row => ago(row.newest)), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
     { title: 'Points', cell: ofTarget(row => h('span', { title: row.pruned && `Pruned ${moment(row.pruned)}` }, row.points)), value: row => row.points, class: 'number wide' },
@@ -85,7 +89,8 @@ function pointCell(point: Point): Child {
 /** Tells apart the VMs that have had one name. */
 function origin(point: Point): Child {
   const uuid = point.repository.slice(-36);
-  return [link('backup-target', point.target), !(isOwn(point) && vmOf(point)) &&
+  const holders = point.holders?.map(({ node, available }) => available ? node : `${node} (down)`).join(', ');
+  return [targetLink(point.target), holders && h('small.detail', {}, holders), !(isOwn(point) && vmOf(point)) &&
     h('small.detail', { title: point.repository }, isOwn(point) ? '' : `cluster ${point.cluster.slice(0, 8)}, `, `VM ${uuid.slice(0, 8)}`)];
 }
 

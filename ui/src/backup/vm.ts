@@ -14,7 +14,7 @@ import { backupTable, jobsCard, pointsCard } from './tables';
 const RECENT_JOBS = 1;
 
 export function noTarget(): Child {
-  return h('section.card', {}, empty('Backups and snapshots need a target. ', canWrite('backup-target')
+  return h('section.card', {}, empty('Backups need a target outside the cluster. ', canWrite('backup-target')
     ? [h('a', { href: pageOf('backup-target', NEW) }, 'Create a backup target'),
       '. To restore the VMs of another cluster, define its target with the exported key.']
     : 'An admin can create one.'));
@@ -23,21 +23,22 @@ export function noTarget(): Child {
 /** A restore or rollback that is writing the VM's disks. */
 export function restoreProgress(vm: Vm, status: Status): Child {
   const job = status.volumes.some(volume => volume.vm === vm.name && volume.filling) &&
-    backupJobs(vm.name).find(other => other.object === vm.name && isActive(other) && /restore|rollback/.test(other.kind));
+    backupJobs(vm.name).find(other => other.object === vm.name && isActive(other) && /restore|rollback|clone/.test(other.kind));
   return job && note('busy', h('b', {}, `${jobTitle(job)} in progress. `), jobDetail(job));
 }
 
 export function backupsTab({ name, deleting }: Vm, status: Status): Child {
   if (!targets()) return empty('Loading…');
-  if (targets()?.length === 0) return noTarget();
+  const hasTarget = !!targets()?.length;
   const hasDisks = status.volumes.some(volume => volume.vm === name);
   const actions = !hasDisks ? 'The VM has no disks to back up.' : hasRole('operator') && !deleting && h('div.actions', {},
     changeButton('Clone', () => clone(name)), changeButton('Create snapshot', () => createSnapshot(name)),
-    changeButton('Back up now', () => backUp(name), { class: 'primary' }));
+    hasTarget && changeButton('Back up now', () => backUp(name), { class: 'primary' }));
   return [
     h('div', { 'data-protection': true },
       card('Protection', actions, loaded(backups(), rows => backupTable(rows.filter(row => row.vm === name && row.vm_exists), true)))),
     jobsCard(backupJobs(name), RECENT_JOBS),
     pointsCard(listing({ name })),
+    !hasTarget && noTarget(),
   ];
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of all backups, their targets and policies, and the repositories that the targets hold.
 import { createButton } from '../actions';
-import { backupJobs, backups, Backups, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, targets, vmNamed, vmOf } from '../backup/data';
+import { backupJobs, backups, Backups, BUILTIN, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, targets, vmNamed, vmOf } from '../backup/data';
 import { downloadKey } from '../backup/operations';
 import { backupTable, clusterCell, jobsCard, pointsCard, refreshButton } from '../backup/tables';
 import { noTarget } from '../backup/vm';
@@ -32,7 +32,7 @@ function frame(section: string, lead: string, actions: Child): Child {
 
 /** Adds a row for each VM with disks that has none. The VMs of drills are temporary, and standbys are backed up by the other site. */
 function withUnprotected(rows: Backups[], status: Status): Backups[] {
-  const known = new Set(rows.filter(row => row.vm_exists).map(row => row.vm));
+  const known = new Set(rows.filter(row => row.vm_exists && row.target !== BUILTIN).map(row => row.vm));
   const hasDisks = new Set(status.volumes.map(volume => volume.vm));
   const exempt = new Set([...backupJobs().map(job => `drill-${job.id}`), ...standbys().map(vm => vm.name)]);
   const blank = { target: '', repository: '', scheduled: false, overdue: false, points: 0, newest: null, stored_bytes: 0, error: null, damage: null, verified: null, drill: null };
@@ -53,7 +53,7 @@ function tiles(rows: Backups[]): Child {
 function summary(own: Backups[], status: Status): Child {
   const rows = withUnprotected(own, status);
   return [
-    own.length === 0 ? note('busy', h('p', {}, 'This cluster has no backups yet. A ', h('a', { href: href('backup-policies') }, 'policy'),
+    targets()?.length === 0 ? noTarget() : own.every(row => row.target === BUILTIN) ? note('busy', h('p', {}, 'This cluster has no backups yet. A ', h('a', { href: href('backup-policies') }, 'policy'),
       ' takes them on a schedule. The backups of other clusters are under ', h('a', { href: href('repositories') }, 'Repositories'), '.')) : tiles(rows),
     h('section.card', {}, backupTable(rows, false)),
     jobsCard(backupJobs(), RECENT_JOBS),
@@ -67,7 +67,7 @@ export function backupsPage(): Page {
       frame('backups', 'The newest point of each VM on each target, and when it was last tested.',
         !!targets()?.length && createButton(kindNamed('backup-policy'))),
       alertList(status.alerts.filter(alert => alert.code === 'backup-key-not-exported'), status),
-      targets()?.length === 0 ? noTarget() : loaded(backups(), rows => summary(rows, status)),
+      loaded(backups(), rows => summary(rows, status)),
     ],
   };
 }
@@ -126,7 +126,7 @@ function presence(repository: Repository): string {
   return !isOwn(repository) ? 'not in this cluster' : vmNamed(repository.vm) ? 'deleted; the name is reused' : 'deleted';
 }
 
-function repositoryTable(target: string, { repositories, warnings }: Listing): Child {
+function repositoryTable(target: string, { repositories, warnings }: Pick<Listing, 'repositories' | 'warnings'>): Child {
   return [warnings.map(text => note('warn', capitalize(text))), table({
     id: `repositories ${target}`, rows: [...repositories].sort((a, b) => a.vm.localeCompare(b.vm)), key: row => row.repository,
     hasFilter: repositories.length > 10, empty: 'The target has no repositories.',
@@ -139,14 +139,20 @@ function repositoryTable(target: string, { repositories, warnings }: Listing): C
   })];
 }
 
+function builtinCard({ id }: Status): Child {
+  const repositories = (backups().data ?? []).filter(row => row.target === BUILTIN).map(row => ({ ...row, cluster: id }));
+  return repositories.length > 0 && card('Snapshots inside the cluster', null, repositoryTable(BUILTIN, { repositories, warnings: [] }));
+}
+
 export function repositoriesPage(): Page {
   return {
     title: 'Repositories',
-    view: () => [
+    view: status => [
       frame('repositories', 'What the targets hold, including the backups of deleted VMs and of other clusters.', refreshButton()),
       targets()?.length === 0 && noTarget(),
       targets()?.map(({ name }) => h('div', { key: name },
         card(`Target ${name}`, null, loaded(listing({ target: name }), result => repositoryTable(name, result))))) ?? empty('Loading…'),
+      builtinCard(status),
     ],
   };
 }
@@ -157,6 +163,8 @@ export function repositoryPage(cluster: string, name: string): Page {
     title: `Backups of ${name}`,
     view: status => {
       const rows = (backups().data ?? []).filter(row => row.vm === name && cluster === status.id);
+      // Naming a cluster searches the targets, which misses the built-in snapshots.
+      const points = listing(rows.some(row => row.points > 0) ? { name } : { name, cluster });
       return [
         heading({
           title: `Backups of ${name}`, parent: ['Repositories', href('repositories')],
@@ -165,7 +173,7 @@ export function repositoryPage(cluster: string, name: string): Page {
         }),
         rows.length > 0 && card('Protection', null, backupTable(rows, true)),
         jobsCard(backupJobs(name), RECENT_JOBS),
-        pointsCard(listing({ name, cluster })),
+        pointsCard(points),
       ];
     },
   };
