@@ -47,9 +47,15 @@ class Backups(test_ui.UiCase):
         self.b.resize(browser.DESKTOP)
 
     def visit(self, c, address):
-        self.b.open("https://%s/#/%s" % (c.node(1).listen, address))
-        self.b.log_in("anna", PASSWORD)
-        self.b.shows("anna", ".account")
+        """As an admin. The sessions at both clusters are kept, which saves CPU time."""
+        b = self.b
+        b.origins.add(c.node(1).listen)
+        b.driver.get("https://%s/#/%s" % (c.node(1).listen, address))
+        b.wait(lambda: b.find(".account, [name=password]"), "the page loads")
+        if not b.find(".account b", "anna"):
+            b.open(b.driver.current_url)
+            b.log_in("anna", PASSWORD)
+            b.shows("anna", ".account")
 
     def define(self, vm, extra=""):
         self.c.apply(1, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\nnetworks: []\n"
@@ -149,8 +155,7 @@ class Backups(test_ui.UiCase):
         path = self.add_target("odd", MARKUP)
         self.define(vm, "labels: {note: %s}\n" % json.dumps(MARKUP))
         self.add_policy("odd", "target: odd\ninterval: 1d\nmatch-labels: {note: %s}\n" % json.dumps(MARKUP))
-        self.log_in()
-        b.go("backups")
+        self.visit(self.c, "backups")
         b.shows(vm + " odd protected", "table")
         b.click(vm)
         self.act("Verify")
@@ -170,22 +175,19 @@ class Backups(test_ui.UiCase):
         b.shows("Verification %s failed" % vm, "[data-jobs]")
         os.rename(path, path + ".away")
         b.click("Refresh")
-        for size in (browser.DESKTOP, browser.PHONE):
-            b.resize(size)
-            for address, text in {"vms/%s/backups" % vm: MARKUP, "backups": "damaged", "backup-policies": MARKUP,
-                                  "backup-targets": MARKUP if size == browser.DESKTOP else "exported",
-                                  "repositories": MARKUP}.items():
-                b.go(address)
-                b.shows(text, "main")
-                self.assertEqual((b.texts("#mark, img[src=x]"), b.overflow()), ([], 0), address)
+        b.shows(MARKUP + ": No such file", "[data-points]")
+        for address in ("backup-targets", "vms/%s/backups" % vm, "backups", "backup-policies", "repositories"):
+            b.go(address)
+            b.shows(MARKUP, "main")
+            b.resize(browser.PHONE)  # only now: a phone does not show the location of a target
+            self.assertEqual((b.texts("#mark, img[src=x]"), b.overflow()), ([], 0), address)
 
     def test_an_empty_cluster_restores_with_the_downloaded_key(self):
         b, c = self.b, self.c
         path = c.root + "/vault"
         os.mkdir(path)
         self.define("till")
-        self.log_in()
-        b.go("backup-targets/_new")
+        self.visit(c, "backup-targets/_new")
         self.create_target(c, path)
         b.shows("only this cluster has the key", ".alerts")
         b.download_to(c.root + "/downloads")

@@ -10,7 +10,7 @@ import { table } from './table';
 import { Doc, Job } from './types';
 import { badge, link, meter, soft, time, Tone, withCode } from './widgets';
 
-const POLL_MS = 1000;
+const POLL_MIN_MS = 250, POLL_MAX_MS = 2000;
 const TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelled: 'off' };
 const TITLES: Record<string, string> = {
   'backup-snapshot': 'Snapshot', 'backup-verify': 'Verification', 'backup-prune': 'Pruning', 'backup-forget': 'Point deletion',
@@ -24,8 +24,8 @@ export function isActive(job: Job): boolean {
 
 /** Outlasts a lost connection, as the job does. */
 async function endOf(id: string): Promise<Job> {
-  for (;;) {
-    await new Promise(resolve => setTimeout(resolve, POLL_MS));
+  for (let delay = POLL_MIN_MS; ; delay = Math.min(1.5 * delay, POLL_MAX_MS)) {
+    await new Promise(resolve => setTimeout(resolve, delay));
     try {
       const { job } = await rpc<{ job: Job }>('job.show', { name: id });
       if (!isActive(job)) return job;
