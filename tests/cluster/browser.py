@@ -16,6 +16,9 @@ WAIT_S = 60
 DESKTOP, PHONE = (1280, 800), (360, 740)
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--no-proxy-server", "--disable-dev-shm-usage", "--lang=en-US"]
+# Processes that Chromium starts in advance, or for its own controls, only cost CPU time here.
+FLAGS += ["--disable-features=SpareRendererForSitePerProcess,PreloadTopChromeWebUI,WebUIOmniboxPopup,"
+          "WebUIOmniboxAimPopup,BackForwardCache,RenderDocument"]
 
 # Only a modal dialog's elements can be used while it is open.
 FIND = """const [selector, text] = arguments;
@@ -72,7 +75,7 @@ class Browser:
             except WebDriverException as e:
                 raise LookupError(e.msg) from e
         try:
-            return self.c.wait_for(attempt, WAIT_S, what, poll=0.1)
+            return self.c.wait_for(attempt, WAIT_S, what, poll=0.2)
         except AssertionError as e:
             raise AssertionError("%s\n--- the page shows:\n%s" % (e, self.text())) from None
 

@@ -142,6 +142,12 @@ class Backups(test_ui.UiCase):
         b.wait(lambda: "golden" not in b.text(POINTS), "the snapshot disappears")
         self.assertNotIn(golden, self.points("web"))
 
+        c.apply(1, "kind: recovery-plan\nname: shop\ntarget: nas\npeer: elsewhere\nvms: [web]\n")
+        self.addCleanup(c.command, 1, "recovery-plan", "rm", "shop")
+        b.go("recovery-plans")
+        b.shows("web active here", PLAN)
+        self.assertEqual(b.texts(PLAN + " button"), [])
+
         self.log_in("vera")
         b.go("vms/web/backups")
         b.shows(newest["id"][:12], POINTS)
@@ -300,11 +306,6 @@ class Backups(test_ui.UiCase):
         b.shows("This site has handed over", PLAN)
         self.operate("Resume here", "Resume here", "Failover of shop succeeded", confirmation="shop")
         b.shows("db active here", PLAN)
-
-        self.log_in("otto")
-        b.go("recovery-plans")
-        b.shows("db active here", PLAN)
-        self.assertEqual(b.texts(PLAN + " button"), [])
 
 
 if __name__ == "__main__":

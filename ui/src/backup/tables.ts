@@ -19,8 +19,10 @@ function targetLink(name: string): Child {
   return name === BUILTIN ? h('span', { title: 'Inside the cluster' }, name) : link('backup-target', name);
 }
 
-function stateCell(row: Backups): Child {
-  return [stateBadge(stateOf(row)), [row.damage, row.error, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
+/** Includes the age of the newest point where a narrow screen hides its column. */
+function stateCell(row: Backups, showsAge: boolean): Child {
+  return [stateBadge(stateOf(row)), ' ', showsAge && row.newest && h('small.soft.narrow', {}, ago(row.newest)),
+    [row.damage, row.error, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
 }
 
 function lastCheck({ verified, sampled }: Backups): number {
@@ -55,7 +57,7 @@ export function backupTable(rows: Backups[], isOfOneVm: boolean): Child {
   };
   const columns: Column<Backups>[] = [
     { title: 'Target', cell: row => targetLink(row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
-    { title: 'State', cell: stateCell, value: row => stateOf(row)[1], class: 'text' },
+    { title: 'State', cell: row => stateCell(row, isOfOneVm), value: row => stateOf(row)[1], class: 'text' },
     { title: 'Newest', cell: ofTarget(row => ago(row.newest)), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
     { title: 'Points', cell: ofTarget(row => h('span', { title: row.pruned && `Pruned ${moment(row.pruned)}` }, row.points)), value: row => row.points, class: 'number wide' },
     { title: 'Stored', cell: ofTarget(row => bytes(row.stored_bytes)), value: row => row.stored_bytes, class: 'number wide' },
