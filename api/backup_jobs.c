@@ -327,7 +327,10 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, s
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
 			       name);
-	if (vm->owner || vm->spec.run)
+	if (vm->owner && !vm->spec.run)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is still shutting down; repeat the command in a moment",
+			       name);
+	if (vm->spec.run)
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback: kedge vm stop %s", name,
 			       name);
 	return 0;

@@ -210,6 +210,15 @@ static bool has_several_clusters(const struct search *s)
 	return false;
 }
 
+static bool is_ambiguous(const struct search *s, const struct found_point *chosen, const char *at)
+{
+	for (size_t i = 0; i < s->n_points; i++)
+		if (strcmp(s->points[i].point.name, at) == 0 &&
+		    strcmp(s->sources[s->points[i].source].key.target, s->sources[chosen->source].key.target) != 0)
+			return true;
+	return false;
+}
+
 /* An older point must never be chosen silently because the newest one could not be listed. */
 static int narrow(struct search *s, struct err *e)
 {
@@ -226,11 +235,18 @@ static int narrow(struct search *s, struct err *e)
 			q->vm, q->vm);
 	if (!chosen && s->n_points == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no backups (kedge backup ls --target NAME)", q->vm);
+	if (!chosen && time_length(q->at) > 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no point as old as %s (kedge backup ls %s)", q->vm,
+			       q->at, q->vm);
 	if (!chosen)
 		return err_set(
 			e, PROTO_E_NOT_FOUND,
 			"VM '%s' has no point '%s': expected a snapshot, an ID or a UTC time (kedge backup ls %s)",
 			q->vm, q->at, q->vm);
+	if (is_ambiguous(s, chosen, q->at))
+		return err_set(e, PROTO_E_CONFLICT,
+			       "several targets have a snapshot '%s' of VM '%s'; choose one with --target", q->at,
+			       q->vm);
 	s->points[0] = *chosen;
 	s->n_points = 1;
 	return 0;

@@ -49,8 +49,8 @@ static void add_note(struct table *t, const struct msgpack_object *row)
 	else if (has_text(row, "state", "conflict"))
 		table_cell(t, "the other site has taken it over; see kedge site failback --help");
 	else if (flag_of(row, "released") || flag_of(row, "handed_over"))
-		table_cell(t, "handed over; waits for a failover %s",
-			   flag_of(row, "released") ? "here" : "at the other site");
+		table_cell(t, "handed over; %s",
+			   flag_of(row, "released") ? "waits for a failover here" : "the other site may be running it");
 	else if (flag_of(row, "diverged"))
 		table_cell(t, "both sites ran it; snapshot %s has this site's version",
 			   text_of(row, "snapshot", text, sizeof text));
@@ -223,7 +223,7 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 
 	if (rc < 0) {
 		rpc_free(&other);
-		return err_wrap(e, rc, "the other site");
+		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
 	}
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "kind", "recovery-plan");

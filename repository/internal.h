@@ -200,5 +200,7 @@ int probe_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int restore_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int show_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int verify_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Open the repository, and fail unless every point has its blobs. It reads no data. */
+int repository_check_points(struct repository *r, struct err *e);
 
 #endif

@@ -35,6 +35,7 @@
 #define REPOSITORY_FILES_MAX          16
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
 #define REPOSITORY_PASSWORD_BYTES_MIN 32 /* it must be random: the key derivation is cheap */
+#define REPOSITORY_COPY_MISSING       "its copy of the snapshots is missing" /* in the error, if that is certain */
 #define REPOSITORY_SILENCE            (120 * USEC_PER_SEC)
 
 enum repository_operation {
@@ -75,7 +76,9 @@ struct repository_request {
 	char previous[REPOSITORY_ID_BYTES];  /* RESTORE: see REPOSITORY_HOLDS_PREVIOUS */
 	char spare[8 * REPOSITORY_ID_BYTES]; /* COLLECT: points to keep, separated by spaces */
 	struct repository_keep keep;
-	bool accept_loss;       /* COLLECT: forget missing and damaged points instead of applying `keep` (B13) */
+	/* COLLECT: forget missing and damaged points instead of applying `keep` (B13). MIRROR: do not check the points.
+	 */
+	bool accept_loss;
 	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
 	uint64_t quota_bytes; /* BACKUP: of the repository; 0: unlimited. MIRROR: what a new copy must be able to add */

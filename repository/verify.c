@@ -127,6 +127,19 @@ static int64_t check_points(struct repository *r, struct err *e)
 	return rc < 0 && rc != -EBADMSG ? rc : damaged + lost;
 }
 
+int repository_check_points(struct repository *r, struct err *e)
+{
+	int rc = repository_open(r, e);
+	int64_t points;
+
+	if (rc == 0)
+		rc = repository_load(r, false, e);
+	points = rc < 0 ? rc : check_points(r, e);
+	return points > 0 ? err_set(e, -EIO,
+				    "the available copy is incomplete; start or remove the other node that holds one")
+			  : (int)points;
+}
+
 static int conclude(struct repository *r, struct err *e)
 {
 	int64_t files = CACHE_RUN(r->cache, "SELECT count(*) FROM packs WHERE is_damaged", "") +

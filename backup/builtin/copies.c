@@ -124,6 +124,8 @@ struct placement {
 	bool is_full;
 	bool may_change;  /* a reason was not a lack of space, so waiting may help */
 	bool has_refusal; /* by a node that is up */
+	bool has_absent;  /* a holder is down */
+	bool has_doubt;   /* a holder that is up has failed, but may still have its copy */
 };
 
 static size_t count_staying(const struct copy_set *set)
@@ -146,7 +148,9 @@ static bool try_node(struct placement *p, const struct builtin_node *node, uint6
 	p->set.of[p->set.n++] = *node;
 	do {
 		op = (struct operation){.task = t,
-					.request = {.operation = REPOSITORY_MIRROR, .quota_bytes = growth},
+					.request = {.operation = REPOSITORY_MIRROR,
+						    .quota_bytes = growth,
+						    .accept_loss = !p->has_absent || t->spec.accept_loss},
 					.copies = &p->set,
 					.shows_progress = node->is_new};
 		rc = operation_run(&op);
@@ -155,9 +159,10 @@ static bool try_node(struct placement *p, const struct builtin_node *node, uint6
 	if (rc == 0)
 		return true;
 	p->set.n--;
-	if (!p->is_full)
+	if (!p->is_full && (node->is_up || !p->has_refusal))
 		p->problem = t->error;
 	p->has_refusal |= node->is_up;
+	p->has_doubt |= node->is_up && !node->is_new && !strstr(t->error.text, REPOSITORY_COPY_MISSING);
 	p->is_full |= op.result.outcome == REPOSITORY_FULL;
 	p->may_change |= op.result.outcome != REPOSITORY_FULL;
 	return false;
@@ -202,13 +207,9 @@ static void add_nodes(struct placement *p, uint64_t growth)
  * come back. Other jobs must also work after a node has failed. */
 static size_t copies_required(const struct placement *p)
 {
-	size_t returning = 0;
-
-	if (strcmp(p->task->job.kind, BACKUP_JOB_SNAPSHOT) == 0 && !p->task->builtin.is_tidying)
-		return p->view.wanted;
-	for (size_t i = 0; i < p->view.n_nodes && p->task->builtin.is_tidying; i++)
-		returning += p->view.nodes[i].copy && !p->view.nodes[i].is_up;
-	return returning ? p->view.wanted : 1;
+	if (p->task->builtin.is_tidying)
+		return p->has_absent || p->has_doubt ? p->view.wanted : 1;
+	return strcmp(p->task->job.kind, BACKUP_JOB_SNAPSHOT) == 0 ? p->view.wanted : 1;
 }
 
 /* Nodes with space for the VM's whole disks are preferred. */
@@ -216,13 +217,15 @@ static int choose(struct placement *p)
 {
 	bool has_copies = false;
 
+	for (size_t i = 0; i < p->view.n_nodes; i++)
+		p->has_absent |= p->view.nodes[i].copy && !p->view.nodes[i].is_up;
 	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++)
 		if (node->copy) {
 			has_copies = true;
 			(void)try_node(p, node, 0);
 		}
-	/* A holder that is up gets time to recover before its copy is given up. */
-	if ((has_copies && p->set.n == 0) || (p->has_refusal && p->may_change && !p->is_last_try))
+	/* A holder gets time to recover before its copy is given up. */
+	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_absent) && p->may_change && !p->is_last_try))
 		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
 	add_nodes(p, p->view.disk_bytes);
 	p->is_full = false;
@@ -259,6 +262,8 @@ static int start_over(struct placement *p)
 	struct err reason = t->error;
 	int rc;
 
+	if (p->view.row.points > 0 && p->has_doubt)
+		return -EAGAIN;
 	if (p->view.row.points > 0 && p->is_last_try && !t->spec.accept_loss)
 		return err_set(
 			&t->error, -EAGAIN,

@@ -116,6 +116,8 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 		else if (v)
 			pack_kv_u64(p, "size", v->grow_to ? v->grow_to : v->size);
 		note_reset_missing(&disk_kind, disk, p);
+		if (!v && !unpack_key(disk, "replicas")) /* this site has fewer nodes */
+			pack_kv_u64(p, "replicas", local->nodes);
 		if (v && !own_name(v))
 			pack_kv_str(p, "volume", v->name);
 		pack_end(p);

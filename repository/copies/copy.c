@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #define GENERATION_FILE "generation"
+#define LOCK_BYTES_MAX  4096
 #define HEADROOM_BYTES  (64u << 20) /* a collection writes before it deletes */
 
 struct copy_answer {
@@ -61,7 +62,7 @@ static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 	buf_free(&content);
 	if (rc == -ENOENT && c->opening.is_new)
 		return 0;
-	return rc == -ENOENT || rc == -EBADMSG ? err_set(e, -EIO, "its copy of the snapshots is missing") : rc;
+	return rc == -ENOENT || rc == -EBADMSG ? err_set(e, -EIO, REPOSITORY_COPY_MISSING) : rc;
 }
 
 static int fence(struct copy *c, struct err *e)
@@ -99,7 +100,7 @@ static int as_owner(struct copy *c, const struct copy_call *call, const struct b
 	if (!c->opening.generation)
 		return err_set(e, -EACCES, "only the owner may change the repository");
 	if (flock(c->directory.directory, LOCK_EX) < 0)
-		return err_set(e, -EIO, "its copy of the snapshots is missing");
+		return err_set(e, -EIO, REPOSITORY_COPY_MISSING);
 	rc = fence(c, e);
 	if (rc == 0 && call->verb != COPY_OPEN)
 		rc = change(c, call, in, e);
@@ -129,7 +130,7 @@ static int perform(struct copy *c, const struct copy_call *call, const struct bu
 		return c->opening.generation ? as_owner(c, call, in, e) : read_generation(c, &generation, e);
 	case COPY_PUT:
 	case COPY_REMOVE:
-		return is_lock ? change(c, call, in, e) : as_owner(c, call, in, e);
+		return is_lock && in->len <= LOCK_BYTES_MAX ? change(c, call, in, e) : as_owner(c, call, in, e);
 	case COPY_GET:
 		if (call->length > TARGET_FILE_BYTES_MAX)
 			return err_set(e, -EINVAL, "invalid range");

@@ -100,7 +100,7 @@ static void heal(const char *name, const struct buf *content, unsigned damaged)
 struct reading {
 	struct buf content, broken;
 	bool is_found;
-	unsigned damaged; /* a bit for each copy */
+	unsigned damaged, unreadable; /* a bit for each copy */
 	struct err error;
 };
 
@@ -112,6 +112,7 @@ static void read_copy(size_t i, const struct copy_call *call, struct reading *r,
 
 	if (copy_call(&mirror.copies[i], call, NULL, content, &problem) < 0) {
 		keep_error(&r->error, &problem);
+		r->unreadable |= (unsigned)(mirror.copies[i].failure.code == 0) << i;
 	} else if (is_damaged(call, content)) {
 		replace(&r->broken, content);
 		r->damaged |= 1u << i;
@@ -133,6 +134,8 @@ static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t of
 	call.length = length;
 	for (size_t i = 0; i < mirror.n && (!r.is_found || reads_all); i++)
 		read_copy(i, &call, &r, ret);
+	if (r.is_found && reads_all)
+		r.damaged |= r.unreadable;
 	if (r.is_found)
 		heal(name, ret, r.damaged);
 	if (r.damaged && (!r.is_found || (reads_all && !mirror.is_owner)))
@@ -364,14 +367,17 @@ int copies_prepare(struct repository *r, struct err *e)
 	return rc;
 }
 
-/* Copies that have lost their files must not replace one that is unreachable, so the points are counted. */
+/* Copies that have lost files must not replace one that is unreachable. */
 int mirror_run(struct repository *r, struct err *e)
 {
 	struct buf files = {0};
-	int rc = target_list(&r->target, "snapshots", &files, e);
+	int rc;
 
-	if (rc == 0 && files.len == 0 && state_count(&r->state) > (r->state.snapshot.len > 0))
-		rc = err_set(e, -EIO, "the available copies of the snapshots are empty");
+	if (state_count(&r->state) <= (r->state.snapshot.len > 0))
+		return 0;
+	rc = target_list(&r->target, "snapshots", &files, e);
+	if (rc == 0 && files.len == 0)
+		rc = err_set(e, -EIO, "a node has no files: " REPOSITORY_COPY_MISSING);
 	buf_free(&files);
-	return rc;
+	return rc < 0 || r->request.accept_loss ? rc : repository_check_points(r, e);
 }

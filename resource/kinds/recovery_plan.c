@@ -5,7 +5,8 @@
 
 #include <string.h>
 
-#define HOUR (3600 * USEC_PER_SEC)
+#define EXAMPLE_ID "4f0c2a9b-e1d3-4c77-88a1-b5e0c6d2f913"
+#define HOUR       (3600 * USEC_PER_SEC)
 
 bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *vm)
 {
@@ -19,6 +20,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 {
 	const struct recovery_plan_spec *p = spec;
 
+	if (strlen(p->peer) != strlen(EXAMPLE_ID))
+		return mistake_set(m, unpack_key(root, "peer"),
+				   "peer must be a whole cluster ID, as kedge site vms prints it");
 	if (p->n_vms == 0)
 		return mistake_set(m, unpack_key(root, "vms"), "vms must name at least one VM");
 	for (size_t i = 0; i < p->n_vms; i++)
@@ -55,7 +59,7 @@ static const struct field fields[] = {
 	{"target", "the backup target that both sites use, with the same key", NAME(target), .required = true,
 	 .refers_to = "backup-target", .in_specs = true, .is_column = true, .level = FEATURE_BACKUP, .example = "nas"},
 	{"peer", "the ID of the other cluster, as kedge site vms prints it there", NAME(peer), .required = true,
-	 .in_specs = true, .is_column = true, .example = "4f0c2a9be1d34c7788a1b5e0c6d2f913"},
+	 .in_specs = true, .is_column = true, .example = EXAMPLE_ID},
 	{"vms", "the VMs, in the order in which they start; they stop in the reverse order", NAMES(vms),
 	 .required = true, .in_specs = true, .example = "[db, web]"},
 	{"networks", "how the other site's networks map to this site's; others keep their names",

@@ -329,6 +329,7 @@ class StoppedVms(Sites):
         plan = "kind: recovery-plan\nname: %s\ntarget: nas\npeer: %s\nvms: [%s]\n"
         b.apply(None, plan % ("first", self.a.id, "x"))
         for text, expected in ((plan % ("second", self.a.id, "x"), "already in recovery plan 'first'"),
+                               (plan % ("second", self.a.id[:8], "y"), "whole cluster ID"),
                                (plan % ("second", b.id, "y"), "this cluster"),
                                (plan % ("second", self.a.id, "y, y"), "twice"),
                                (plan % ("second", self.a.id, "y") + "networks: [{from: a, to: nowhere}]\n", "nowhere")):

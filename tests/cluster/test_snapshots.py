@@ -215,6 +215,7 @@ class NodeLoss(Snapshots):
             if self.c.agent(node.number) is None:
                 self.c.start(node.number)
         self.until(self.c.has_room, "all nodes are up")
+        self.c.wait_formed()
         super().tearDown()
 
     def test_a_node_dies_and_returns_with_stale_files(self):
@@ -258,6 +259,11 @@ class NodeLoss(Snapshots):
             f.write(b"damage")
         self.assertIn("damaged", self.refused("backup", "verify", "db"))
         self.check_copy(uuid, other)
+        self.until(lambda: c.kedge(None, "backup", "verify", "db", timeout=300), "the damage is repaired")
+
+        os.remove(max(self.packs(uuid, other), key=os.path.getsize))
+        self.until(lambda: c.command(None, "backup", "verify", "db", check=False, timeout=300) and self.stored_mib(uuid, other) == 4,
+                   "a verification has found the missing pack")
         self.until(lambda: c.kedge(None, "backup", "verify", "db", timeout=300), "the damage is repaired")
 
         c.kill(1)
@@ -324,6 +330,11 @@ class WithAWitness(Snapshots):
         self.until(lambda: self.holders("web") == {1: True, 2: False}, "n2 is down")
         self.assertIn("need two nodes", self.refused("snapshot", "create", "web", "two"))
         self.assertEqual(self.holders("web"), {1: True, 2: False})
+        pack = max(self.packs(uuid, 1), key=os.path.getsize)
+        os.rename(pack, c.root + "/pack")
+        self.assertIn("incomplete", self.refused("snapshot", "rm", "web", "one"))
+        self.assertEqual(self.holders("web"), {1: True, 2: False}, "the complete copy was given up")
+        os.rename(c.root + "/pack", pack)
         self.run_kedge("snapshot", "rollback", "web", "one")
         self.assert_content("web", noise(1))
         self.assertEqual(self.holders("web"), {1: True})

@@ -64,7 +64,7 @@ function nextStep(plan: string, vms: SiteVm[]): Child {
   if (vms.some(vm => vm.state === 'leaving')) return note('warn', 'The handover is incomplete, and the VMs are stopped. Repeat it, or resume here.');
   if (vms.some(vm => vm.state === 'testing')) return note('busy', 'A test is running. The standbys receive no new points until it ends.');
   if (vms.some(vm => vm.released)) return note('warn', 'The other site has handed over. The VMs are stopped until you fail over here.');
-  return vms.some(vm => vm.handed_over) && note('warn', 'This site has handed over. The VMs are stopped until you fail over at the other site.');
+  return vms.some(vm => vm.handed_over) && note('warn', 'This site has handed over. The VMs start with a failover at the other site, which shows here after its first backup.');
 }
 
 function planCard({ name, spec }: Resource, vms: SiteVm[]): Child {
