@@ -30,6 +30,7 @@ LAYERS = {
     "hypervisor": ["base", "lan", "health"],
     "volume": ["base", "proto"],
     "repository": ["base", "proto", "volume"],
+    "firmware": ["base"],
     "guard": ["base"],
     "node": ["base", "proto", "store", "scheduler", "consensus"],
     "host": ["base", "proto", "net", "store", "lan", "health", "hypervisor", "node"],
@@ -67,12 +68,12 @@ OWNED_LIBRARIES = {
     "libwebsockets": ["web"],
     "openssl": ["web", "repository"],
     "curl": ["worker", "repository"],
-    "libnbd": ["repository"],
+    "libnbd": ["firmware", "repository"],
     "zstd": ["repository"],
     "argon2": ["auth"],
 }
 
-LOGGING_FOLDERS = ["power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
+LOGGING_FOLDERS = ["firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
                    "metrics", "job", "backup", "worker", "web", "migration", "repository"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",

@@ -18,7 +18,7 @@ LEVEL_6 = "4469fb91e50b039bd745ace00751b5b5c62bb75a"
 RELEASES = (COMMIT, PREVIOUS, LEVEL_6)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
 LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
-LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup")
+LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup", "kedge-firmware")
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 

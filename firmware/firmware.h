@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge-firmware keeps the UEFI variables and the TPM state of one guest in its firmware volume. QEMU gets the response
+ * to a write only after the volume has it. One thread with blocking I/O; docs/internals/firmware.md has the design. */
+#ifndef KEDGE_FIRMWARE_FIRMWARE_H
+#define KEDGE_FIRMWARE_FIRMWARE_H
+
+#include "base/base.h"
+
+#define VARIABLES_BYTES_MAX (960u << 10)
+#define TPM_BYTES_MAX       ((1u << 20) - 4096)
+
+struct nbd_handle;
+
+/* ---- state.c: the volume. While the engine is unavailable, each call waits; it exits the process if QEMU is gone. */
+
+struct state {
+	const char *socket, *volume;
+	int qemu; /* its flash connection; -1 before it has connected, when errors are returned instead */
+	struct nbd_handle *nbd;
+	bool is_loaded;
+	struct buf variables, tpm; /* as the volume has them */
+	uint64_t tpm_sequence;
+	bool is_dirty;       /* a write is not flushed yet */
+	size_t dirty_sector; /* and this is where */
+};
+
+/* Read the volume. A blank one is initialized with the variables in the file @template, unless that is NULL. */
+int state_load(struct state *s, const char *template, struct err *e) KEDGE_MUST_CHECK;
+/* Set the variable that the firmware's setup menu uses for this. */
+int state_set_secure_boot(struct state *s, bool is_on, struct err *e) KEDGE_MUST_CHECK;
+/* The range must be within the variables. */
+int state_write_variables(struct state *s, size_t offset, const uint8_t *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+int state_flush(struct state *s, struct err *e) KEDGE_MUST_CHECK;
+/* Atomic and durable. */
+int state_write_tpm(struct state *s, const uint8_t *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- flash.c: an NBD server for QEMU's flash device. A negative result ends the connection. */
+
+int flash_negotiate(int fd, size_t bytes) KEDGE_MUST_CHECK;
+/* Serve one request. */
+int flash_serve(int fd, size_t bytes, struct state *s) KEDGE_MUST_CHECK;
+
+/* ---- tpm.c: swtpm, and a relay between it and QEMU. */
+
+enum { TPM_CONTROL_QEMU, TPM_CONTROL_SWTPM, TPM_DATA_QEMU, TPM_DATA_SWTPM, TPM_ENDS };
+
+struct tpm {
+	int ends[TPM_ENDS]; /* -1: not connected */
+	int memory;         /* swtpm's state file */
+	int32_t pid;
+	bool is_initialized; /* QEMU has sent CMD_INIT */
+	bool is_shut_down;   /* and CMD_SHUTDOWN */
+};
+
+int tpm_start(struct tpm *t, const struct buf *state, struct err *e) KEDGE_MUST_CHECK;
+/* Relay what has arrived at @end. A negative result ends the TPM. */
+int tpm_relay(struct tpm *t, size_t end, struct state *s) KEDGE_MUST_CHECK;
+/* Returns whether swtpm had exited at QEMU's request. */
+bool tpm_close(struct tpm *t);
+
+/* ---- stream.c: all of @n bytes on a blocking socket, or a negative errno. */
+
+int stream_read(int fd, void *ret, size_t n) KEDGE_MUST_CHECK;
+int stream_write(int fd, const void *p, size_t n) KEDGE_MUST_CHECK;
+
+#endif

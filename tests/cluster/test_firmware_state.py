@@ -1,0 +1,182 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""kedge-firmware with the real swtpm. The test plays QEMU, and nbdkit serves the volume."""
+import concurrent.futures
+import fcntl
+import os
+import pathlib
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+import unittest
+
+import nbd
+
+import harness
+import tpm_commands as tpm
+
+TEMPLATE = "/usr/share/OVMF/OVMF_VARS_4M.ms.fd"
+MIB, VARIABLES_AT, FREE = 1 << 20, 64 << 10, 200 << 10
+CMD_INIT, CMD_SET_DATAFD = 2, 16
+
+
+def wait_for(condition, what):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, what
+        time.sleep(0.02)
+
+
+class State(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory(prefix="kt-")
+        self.addCleanup(directory.cleanup)
+        self.dir = pathlib.Path(directory.name)
+        self.volume = self.dir / "volume"
+        self.volume.write_bytes(bytes(4 * MIB))
+        self.engine = self.flash = self.control = self.data = None
+        self.start_engine()
+        self.addCleanup(self.stop_engine)
+        self.addCleanup(self.power_off)
+
+    def start_engine(self):
+        for name in ("nbd", "pid"):
+            (self.dir / name).unlink(missing_ok=True)
+        self.engine = subprocess.Popen(["nbdkit", "-f", "-U", self.dir / "nbd", "-P", self.dir / "pid", "file",
+                                        self.volume])
+        wait_for((self.dir / "pid").exists, "nbdkit listens")
+
+    def stop_engine(self):
+        self.engine.kill()
+        self.engine.wait()
+
+    def launch(self, mode):
+        (self.dir / "lock").unlink(missing_ok=True)
+        argv = [harness.BUILD + "/kedge-firmware", mode, self.dir / "nbd", "vm.firmware", TEMPLATE,
+                *(self.dir / name for name in ("lock", "flash", "tpm"))]
+        return subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120)
+
+    def power_on(self, mode="secure"):
+        done = self.launch(mode)
+        self.assertEqual((done.returncode, done.stderr), (0, ""))
+        self.flash = nbd.NBD()
+        self.flash.connect_unix(str(self.dir / "flash"))
+        self.control = socket.socket(socket.AF_UNIX)
+        self.control.connect(str(self.dir / "tpm"))
+        self.data, theirs = socket.socketpair()
+        with theirs:
+            socket.send_fds(self.control, [struct.pack(">I", CMD_SET_DATAFD)], [theirs.fileno()])
+        self.assertEqual(self.control.recv(4), bytes(4))
+        self.assertNotEqual(tpm.code(self.ask(tpm.STARTUP)), 0)  # QEMU probes it like this
+        if mode != "incoming":
+            self.control.sendall(struct.pack(">II", CMD_INIT, 0))
+            self.assertEqual(self.control.recv(4), bytes(4))
+            self.assertEqual(tpm.code(self.ask(tpm.STARTUP)), 0)
+
+    def is_running(self):
+        with open(self.dir / "lock", "r+b") as f:
+            try:
+                fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError:
+                return True
+        return False
+
+    def power_off(self):
+        """As if QEMU were killed."""
+        if self.flash:
+            with socket.socket(fileno=os.dup(self.flash.aio_get_fd())) as connection:
+                connection.shutdown(socket.SHUT_RDWR)
+            self.control.close()
+            self.data.close()
+            self.flash = None
+            wait_for(lambda: not self.is_running(), "kedge-firmware exits with QEMU")
+
+    def ask(self, command):
+        self.data.sendall(command)
+        return self.data.recv(4096)
+
+    def store(self, *values):
+        for command in (tpm.DEFINE, *map(tpm.write, values)):
+            self.assertEqual(tpm.code(self.ask(command)), 0)
+
+    def damage(self, offset):
+        with open(self.volume, "r+b") as f:
+            f.seek(offset)
+            f.write(b"damaged!")
+
+    def test_a_response_implies_that_the_volume_has_the_change(self):
+        self.power_on()
+        self.assertEqual(self.flash.pread(self.flash.get_size(), 0), pathlib.Path(TEMPLATE).read_bytes())
+        self.flash.pwrite(b"variable", FREE + 508)
+        self.store(b"sealed-1")
+        at_response = self.volume.read_bytes()
+        self.power_off()
+        self.volume.write_bytes(at_response)
+        self.power_on()
+        self.assertEqual(self.flash.pread(8, FREE + 508), b"variable")
+        self.assertEqual(tpm.value(self.ask(tpm.READ)), b"sealed-1")
+
+    def test_writes_wait_for_the_engine(self):
+        self.power_on()
+        self.store()
+        self.stop_engine()
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            writes = [pool.submit(self.flash.pwrite, b"variable", FREE), pool.submit(self.ask, tpm.write(b"sealed-2"))]
+            early = concurrent.futures.wait(writes, timeout=0.5).done
+            self.start_engine()
+            self.assertFalse(early, "a write was acknowledged without the volume")
+            self.assertEqual([writes[0].result(120), tpm.code(writes[1].result(120))], [None, 0])
+        self.assertIn(b"sealed-2", self.volume.read_bytes())
+        self.assertEqual(self.volume.read_bytes()[VARIABLES_AT + FREE:][:8], b"variable")
+
+    def test_a_waiting_write_dies_with_qemu(self):
+        self.power_on()
+        self.stop_engine()
+        self.flash.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"too late")), FREE)
+        self.power_off()
+        self.assertNotIn(b"too late", self.volume.read_bytes())
+
+    def test_an_incoming_guest_leaves_the_volume_alone(self):
+        self.power_on()
+        self.store(b"sealed-3")
+        self.power_off()
+        before = self.volume.read_bytes()
+        self.power_on("incoming")
+        self.flash.pread(self.flash.get_size(), 0)
+        self.flash.flush()
+        self.power_off()
+        self.assertEqual(self.volume.read_bytes(), before)
+
+    def test_a_torn_tpm_state_falls_back_and_two_are_refused(self):
+        self.power_on()
+        self.store(b"previous", b"the-last")
+        content = self.volume.read_bytes()
+        self.power_off()
+        self.damage(content.index(b"the-last"))
+        torn = self.volume.read_bytes()
+        self.power_on()
+        self.assertEqual(tpm.value(self.ask(tpm.READ)), b"previous")
+        self.power_off()
+        self.volume.write_bytes(torn)
+        self.damage(content.index(b"previous"))
+        self.assertRegex(self.launch("secure").stderr, "^volume 'vm.firmware': the TPM state is damaged; restore .*\n$")
+
+    def test_a_broken_tpm_is_reported_and_the_flash_is_still_served(self):
+        self.power_on()
+        self.data.close()
+        wait_for((self.dir / "lock").read_bytes, "the lock file has the mark for kedged")
+        self.flash.pwrite(b"variable", FREE)
+
+    def test_other_data_is_not_overwritten(self):
+        self.damage(510)
+        before = self.volume.read_bytes()
+        done = self.launch("insecure")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("holds other data", done.stderr)
+        self.assertEqual(self.volume.read_bytes(), before)
+
+
+if __name__ == "__main__":
+    harness.main()
