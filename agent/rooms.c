@@ -106,6 +106,13 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	guests_start(agent->guests, &row, &how, agent->volumes);
 }
 
+static void platform_cb(void *ctx, const char *vm, struct hypervisor_platform *ret)
+{
+	const struct agent *agent = ctx;
+
+	platform_of(agent->store, agent->images, vm, ret);
+}
+
 static bool vm_may_migrate_cb(void *ctx, const struct store_vm *vm)
 {
 	const struct api *api = &((struct agent *)ctx)->api;
@@ -154,7 +161,8 @@ static bool disks_serve_cb(void *ctx, const struct store_vm *vm)
 	bool is_incoming = vm->owner != agent->config.id;
 
 	return (is_incoming ? volumes_stand_by(agent->volumes, vm) : volumes_serve(agent->volumes, vm)) &&
-	       volumes_seals_are_stored(agent->volumes, vm) && images_ready(agent->images, vm);
+	       volumes_seals_are_stored(agent->volumes, vm) && images_ready(agent->images, vm) &&
+	       images_cdroms_ready(agent->images, vm);
 }
 
 static usec_t files_progress_cb(void *ctx, const struct store_vm *vm)
@@ -202,13 +210,18 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 		if (atomic_load(&slot->gen) != vm->gen || strcmp(slot->vm, vm->spec.name) != 0)
 			slot = NULL;
 	}
-	if (!slot || atomic_load(&slot->pid) == 0)
+	if (!slot || atomic_load(&slot->pid) == 0) {
+		images_cdroms_describe(agent->images, vm, ret);
 		return;
+	}
 	(void)snprintf(path, sizeof path, "/proc/%llu/cmdline", (unsigned long long)atomic_load(&slot->pid));
 	if (file_read(path, FRAME_BYTES_MAX, &args, NULL) == 0) {
 		const struct store_volume *disks = node_disks(agent->node, vm, &n);
+		struct hypervisor_platform platform;
 
 		restart_explain(&args, vm, disks, n, cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
+		platform_cb(ctx, vm->spec.name, &platform);
+		restart_explain_platform(&args, &platform, ret);
 	}
 	buf_free(&args);
 }
@@ -261,6 +274,8 @@ static int open_node(struct agent *agent, struct err *e)
 							.check_of = health_check_of,
 							.submit = submit_cb,
 							.ctx = agent},
+					     .platform_of = platform_cb,
+					     .ctx = agent,
 					     .answer = ctl_answer};
 	int rc;
 

@@ -7,6 +7,7 @@ kedge_library(api SOURCES ${kinds}
   apply_guest.c
   apply_networks.c
   apply_place.c
+  apply_platform.c
   apply_read.c
   apply_request.c
   apply_spec.c
@@ -45,6 +46,7 @@ kedge_library(api SOURCES ${kinds}
   notifier.c
   notifier_test.c
   params.c
+  platform.c
   power.c
   resource_change.c
   resource_read.c

@@ -6,6 +6,7 @@
 
 #include "api/authorize.h"
 #include "api/health_check.h"
+#include "api/platform.h"
 #include "api/restart.h"
 #include "backup/backup.h"
 #include "host/host.h"

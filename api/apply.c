@@ -5,8 +5,10 @@
 #include "api/apply_files.h"
 #include "api/apply_guest.h"
 #include "api/apply_networks.h"
+#include "api/apply_platform.h"
 #include "api/apply_spec.h"
 #include "api/apply_volume.h"
+#include "api/kinds.h"
 #include "api/networks.h"
 #include "api/spec.h"
 
@@ -85,7 +87,7 @@ static const char *read_boot(const struct msgpack_object *doc, const struct comm
 		       "previous value to keep";
 	if (!get_text(doc, "cmdline", v->cmdline, sizeof v->cmdline))
 		return "cmdline must be a string of at most 2047 bytes without control characters";
-	if (v->run && v->kernel[0] == '\0' && apply_disks_count(doc) == 0)
+	if (v->run && v->kernel[0] == '\0' && apply_disks_count(doc) + unpack_count(unpack_key(doc, "cdrom")) == 0)
 		return "a running VM needs boot.kernel or a disk to boot from";
 	return NULL;
 }
@@ -245,13 +247,16 @@ int apply_vm_document(struct api *api, const struct msgpack_object *doc, const c
 		      struct change *c, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "";
-	struct buf completed = {0};
-	struct unpack u = {0};
+	struct buf detected = {0}, completed = {0};
+	struct unpack with_firmware = {0}, u = {0};
 	struct store_vm old;
 	int rc;
 
 	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
 	a->is_silent = !unpack_key(doc, "networks") && !store_vm(api->store, name, &old);
+	apply_detect_firmware(api, doc, name, &detected);
+	if (detected.len > 0)
+		doc = kind_open(&with_firmware, &detected);
 	rc = apply_networks(api, doc, &a->places, where, name, a->has_lan && a->is_silent, &completed, e);
 	if (rc == 0)
 		rc = apply_firewall(doc, where, name, e);
@@ -263,6 +268,8 @@ int apply_vm_document(struct api *api, const struct msgpack_object *doc, const c
 		rc = add_vm_as_said(api, u.root ? u.root : doc, where, a, c, e);
 	unpack_free(&u);
 	buf_free(&completed);
+	unpack_free(&with_firmware);
+	buf_free(&detected);
 	return rc;
 }
 

@@ -2,6 +2,7 @@
  * Validates the guest settings of a VM document that the field table cannot check. */
 #include "api/apply_guest.h"
 
+#include "api/apply_platform.h"
 #include "api/health_check.h"
 #include "api/spec.h"
 #include "image/image.h"
@@ -43,6 +44,8 @@ int apply_guest(struct api *api, const struct msgpack_object *doc, const char *w
 	read_result(api->store, doc, vm, spec);
 	error = health_check_validate(spec);
 	rc = error ? err_set(e, -EINVAL, "ha.check: %s", error) : check_network_config(spec, e);
+	if (rc == 0)
+		rc = apply_check_platform(api, doc, spec, e);
 	free(spec);
 	return rc < 0 ? err_wrap(e, PROTO_E_INVALID, "%s%svm '%s'", where, where[0] ? ": " : "", vm) : 0;
 }

@@ -3,6 +3,7 @@
 #include "api/apply_volume.h"
 
 #include "api/apply_place.h"
+#include "api/apply_platform.h"
 #include "api/apply_spec.h"
 
 #include <stdio.h>
@@ -393,12 +394,9 @@ static void find_beside(struct api *api, const char *vm, uint32_t ret[REPLICAS_M
 	add_nodes_of(api, v->name, ret);
 }
 
-int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
-		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e)
+static int read_disks(struct api *api, const struct apply_places *places, const struct msgpack_object *disks,
+		      const char *where, const char *vm, struct wanted w[VM_DISKS_MAX], struct err *e)
 {
-	const struct msgpack_object *disks = unpack_key(doc, "disks");
-	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
-	struct wanted w[VM_DISKS_MAX];
 	size_t n = unpack_count(disks);
 	int rc = 0;
 
@@ -410,11 +408,27 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 			if (strcmp(w[k].name, w[i].name) == 0)
 				rc = wanted_refuse(e, where, w[i].name, "duplicate disk name");
 	}
+	return rc;
+}
+
+int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
+		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e)
+{
+	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
+	struct wanted w[VM_DISKS_MAX];
+	size_t n = unpack_count(disks);
+	int rc = read_disks(api, places, disks, where, vm, w, e);
+	int has_firmware = rc < 0 ? rc : apply_firmware_disk(api, doc, where, vm, w, &n, e);
+
+	if (has_firmware < 0)
+		return has_firmware;
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
 		add_nodes_of(api, w[i].name, beside);
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = apply_disk(api, &w[i], where, vm, i, beside, places, c, e);
+		rc = apply_disk(api, &w[i], where, vm, has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : i, beside,
+				places, c, e);
 	if (rc == 0)
 		rc = detach_rest(api, where, vm, w, n, c, e);
 	*ret_changed = c->n_bodies > before;

@@ -2,6 +2,7 @@
  * The methods of background jobs. */
 #include "api/jobs.h"
 
+#include "api/apply_platform.h"
 #include "api/apply_spec.h"
 
 #include <stdio.h>
@@ -217,14 +218,18 @@ int method_job_progress(struct api *api, const struct msgpack_object *params, st
 }
 
 /* The effect is encoded again, because a command that nodes cannot decode would stop them. */
-static int add_effect(const struct message_bin *effect, struct change *c, struct err *e)
+static int add_effect(struct api *api, const struct message_bin *effect, struct change *c, struct err *e)
 {
+	struct command_image_uefi uefi;
 	struct command_image_add add;
+	size_t used;
 
-	if (message_decode(&command_image_add_type, effect->p, effect->n, &add, NULL) < 0)
+	if (message_decode(&command_image_add_type, effect->p, effect->n, &add, &used) < 0)
 		return err_set(e, PROTO_E_INVALID, "the leader does not support the result of this job");
 	message_encode(&command_image_add_type, &add, &c->bodies);
 	c->n_bodies++;
+	if (message_decode(&command_image_uefi_type, effect->p + used, effect->n - used, &uefi, NULL) == 0)
+		apply_image_needs_uefi(api, add.name, c);
 	return 0;
 }
 
@@ -244,5 +249,5 @@ int method_job_finish(struct api *api, const struct msgpack_object *params, stru
 	if (!unpack_bin(unpack_key(params, "effect"), &effect.p, &effect.n))
 		update.action = is_permanent ? JOB_FAIL : JOB_RETRY;
 	add_command(c, job.id, &command_job_update_type, &update);
-	return effect.n > 0 ? add_effect(&effect, c, e) : 0;
+	return effect.n > 0 ? add_effect(api, &effect, c, e) : 0;
 }

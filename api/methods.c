@@ -3,6 +3,7 @@
 #include "api/methods.h"
 
 #include "api/apply.h"
+#include "api/apply_platform.h"
 #include "api/backups.h"
 #include "api/sites.h"
 #include "api/jobs.h"
@@ -422,13 +423,15 @@ static int image_add(struct api *api, const struct msgpack_object *params, struc
 					 .copies = (uint32_t)get_number(params, "copies", 0),
 					 .node = (uint32_t)get_number(params, "node", 0)};
 	int rc = get_name(params, body.name, e);
+	bool needs_uefi;
 
-	(void)api;
 	if (rc == 0 && (!unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest) ||
 			!unpack_str(unpack_key(params, "format"), body.format, sizeof body.format)))
 		rc = err_set(e, PROTO_E_INVALID, "an image needs a digest and a format");
 	if (rc == 0)
 		change_add(c, &command_image_add_type, &body);
+	if (rc == 0 && unpack_bool(unpack_key(params, "needs_uefi"), &needs_uefi) && needs_uefi)
+		apply_image_needs_uefi(api, body.name, c);
 	return rc;
 }
 

@@ -88,6 +88,8 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, const st
 	ret[0] = '\0';
 	if (args->len == 0 || args->data[args->len - 1] != '\0')
 		return;
+	if (n_disks > 0 && disks[n_disks - 1].disk == VM_FIRMWARE_DISK) /* QEMU does not open it */
+		n_disks--;
 	compare_size(args, vm, ret);
 	if (!is_file(value_of(args, "-kernel"), vm->spec.kernel, vm->kernel_digest))
 		add(ret, "kernel");
@@ -101,4 +103,33 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, const st
 		add(ret, "disks");
 	if (lacks_cards)
 		add(ret, "networks");
+}
+
+void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
+			      char ret[REASON_BYTES_MAX])
+{
+	const struct {
+		const char *field, *argument;
+		bool is_wanted;
+	} signs[] = {
+		{"firmware", ",pflash0=", platform->is_uefi},
+		{"secure-boot", "property=secure,value=on", platform->has_secure_boot},
+		{"tpm", "\"driver\":\"tpm-crb\"", platform->has_tpm},
+		{"clock", "base=localtime", platform->has_local_clock},
+		{"hyperv", ",hv-relaxed", platform->has_hyperv},
+		{"rng", "\"driver\":\"virtio-rng-pci\"", platform->has_rng},
+	};
+	bool has_compatible, has_virtio;
+
+	if (args->len == 0 || args->data[args->len - 1] != '\0')
+		return;
+	has_compatible = has_value(args, "driver", "ide-hd") || has_value(args, "driver", "e1000e");
+	has_virtio = count(args, "\"werror\":\"stop\"") > 0 || has_value(args, "driver", "virtio-net-pci");
+	if (platform->is_compatible ? has_virtio && !has_compatible : has_compatible)
+		add(ret, "devices");
+	for (size_t i = 0; i < ARRAY_LEN(signs); i++)
+		if ((count(args, signs[i].argument) > 0) != signs[i].is_wanted)
+			add(ret, signs[i].field);
+	if (count(args, "\"driver\":\"ide-cd\"") < platform->n_drives)
+		add(ret, "cdrom");
 }

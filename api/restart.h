@@ -12,4 +12,8 @@
 void restart_explain(const struct buf *args, const struct store_vm *vm, const struct store_volume *disks,
 		     size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX]);
 
+/* [any] Add to @ret what the same @args lack of @platform. */
+void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
+			      char ret[REASON_BYTES_MAX]);
+
 #endif

@@ -113,7 +113,7 @@ static void of_vm(struct api *api, const struct store_vm *vm, struct vm_spec *re
 	size_t n;
 	const struct store_volume *disks = node_disks(api->node, vm, &n);
 
-	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++)
+	for (size_t i = 0; i < n && i < VM_DISKS_MAX && disks[i].disk != VM_FIRMWARE_DISK; i++)
 		of_disk(api, vm->spec.name, &disks[i], &ret->disks[ret->n_disks++]);
 	for (struct volume_spec *d = ret->disks; d < ret->disks + ret->n_disks; d++) {
 		char letter[2] = "a";

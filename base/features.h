@@ -17,5 +17,6 @@
 #define FEATURE_MEMBERS   7 /* node replacement, reuse of node slots and recovery from a lost majority */
 #define FEATURE_POWER     7 /* site shutdown and rolling reboots */
 #define FEATURE_BACKUP    7 /* backups, snapshots and restores */
+#define FEATURE_PLATFORM  7 /* UEFI, TPM, CD-ROMs and the other hardware options of a VM */
 
 #endif

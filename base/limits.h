@@ -21,6 +21,9 @@
 #define VOLUMES_MAX      2048 /* in the cluster */
 #define VOLUME_BYTES_MAX (64ULL << 40)
 #define VM_DISKS_MAX     8
+#define VM_FIRMWARE_DISK VM_DISKS_MAX /* the disk number of the firmware volume, which counts as one of them */
+#define VM_CDROMS_MAX    2
+#define VM_SATA_PORTS    6
 #define VM_CARDS_MAX     4   /* network cards; a guest with one has the slots for all of them */
 #define NETWORKS_MAX     127 /* in the cluster, besides lan */
 #define REPLICAS_MAX     3

@@ -30,6 +30,9 @@ struct args {
 	bool no_wait, cancel;
 	bool all, keep_on;
 	const char *address; /* of a witness */
+	bool windows;
+	const char *cdroms[VM_CDROMS_MAX];
+	size_t n_cdroms; /* as given; may exceed VM_CDROMS_MAX */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */

@@ -3,6 +3,7 @@
 #include "cli/backup.h"
 #include "cli/backup_rm.h"
 #include "cli/site.h"
+#include "cli/cdrom.h"
 #include "cli/command.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
@@ -147,14 +148,19 @@ const struct command fixed_commands[] = {
 	 "--stale --label", 0, command_vm_ls},
 	{"vm show", "NAME", "show the details of a VM, with its disks and NICs", "", "--stale", 1, command_vm_show},
 	{"vm create",
-	 "NAME --image IMAGE [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] [--ssh-key FILE] [--user NAME] "
-	 "[--dry-run] [--wait]",
-	 "create a VM from an image",
+	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] "
+	 "[--ssh-key FILE] [--user NAME] [--dry-run] [--wait]",
+	 "create a VM from an image or an installer ISO",
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
-	 "image's virtual size. --dry-run prints the equivalent file for kedge apply.",
-	 "--image --disk --memory --vcpus --network --ssh-key --user --dry-run --wait", 1, command_vm_create},
+	 "image's virtual size. --dry-run prints the equivalent file for kedge apply.\n"
+	 "  kedge vm create office --windows --cdrom windows --cdrom virtio --disk 80GiB\n"
+	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
+	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
+	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".",
+	 "--image --cdrom --windows --disk --memory --vcpus --network --ssh-key --user --dry-run --wait", 1,
+	 command_vm_create},
 	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
@@ -168,6 +174,12 @@ const struct command fixed_commands[] = {
 	 "empty value removes the field, as if it were omitted from a file. kedge explain vm lists the\n"
 	 "fields.",
 	 "--dry-run --wait", MAY_LACK_REST, command_vm_set},
+	{"vm insert", "NAME IMAGE", "put an ISO image into a VM's CD-ROM drive",
+	 "Uses the first empty drive, or else replaces the medium in the first drive. A running guest sees\n"
+	 "the change immediately. A VM without a drive gets one at its next start.",
+	 "", 2, command_vm_insert},
+	{"vm eject", "NAME [IMAGE]", "empty a VM's CD-ROM drives, or the one that holds IMAGE",
+	 "The medium is removed even if the guest has locked the drive.", "", 2 | MAY_LACK_LAST, command_vm_eject},
 	{"vm start", "NAME", "start a VM", "", "", 1, command_vm_start},
 	{"vm stop", "NAME", "shut a VM down; it stays stopped",
 	 "Sends an ACPI shutdown and forces the VM off after 30 s.", "", 1, command_vm_stop},

@@ -2,6 +2,7 @@
  * kedge vm create: writes the document that a VM needs, applies it, and says how to get in. */
 #include "cli/command.h"
 
+#include "cli/cdrom.h"
 #include "cli/size.h"
 
 #include <errno.h>
@@ -14,9 +15,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#define MEMORY_USUAL "1GiB"
-#define KEY_BYTES    8192
-#define ANSWER_MAX   (180 * USEC_PER_SEC)
+#define MEMORY_USUAL   "1GiB"
+#define WINDOWS_MEMORY "4GiB" /* the minimums of Windows 11 */
+#define WINDOWS_VCPUS  "2"
+#define WINDOWS_DISK   (64ULL << 30)
+#define KEY_BYTES      8192
+#define ANSWER_MAX     (180 * USEC_PER_SEC)
 
 /* Is there such a VM? 0: no. Else a negative code. */
 static int check_name(const struct args *args, struct err *e)
@@ -108,26 +112,46 @@ static int add_keys(const char *path, struct buf *ret, struct err *e)
 	return rc < 0 || n > 0 ? rc : err_set(e, PROTO_E_INVALID, "%s contains no SSH public key", path);
 }
 
+static void write_platform(const struct args *args, struct buf *ret)
+{
+	if (args->windows)
+		buf_printf(ret, "devices: compatible\nfirmware: uefi\nsecure-boot: true\ntpm: true\nclock: local\n"
+				"hyperv: true\non-shutdown: stop\n");
+	for (size_t i = 0; i < args->n_cdroms; i++) {
+		buf_printf(ret, i == 0 ? "cdrom: [" : ", ");
+		add_text(args->cdroms[i], strlen(args->cdroms[i]), ret);
+	}
+	if (args->n_cdroms > 0)
+		buf_printf(ret, "]\n");
+}
+
 static int write_document(const struct args *args, uint64_t size, struct buf *ret, struct err *e)
 {
+	const char *memory = args->windows ? WINDOWS_MEMORY : MEMORY_USUAL;
+	const char *vcpus = args->windows && !args->vcpus ? WINDOWS_VCPUS : args->vcpus;
 	int rc = 0;
 
+	if (args->memory)
+		memory = args->memory;
 	buf_printf(ret, "kind: vm\nname: ");
 	add_text(args->words[0], strlen(args->words[0]), ret);
 	buf_printf(ret, "\nmemory: ");
-	add_text(args->memory ? args->memory : MEMORY_USUAL, strlen(args->memory ? args->memory : MEMORY_USUAL), ret);
-	if (args->vcpus) {
+	add_text(memory, strlen(memory), ret);
+	if (vcpus) {
 		buf_printf(ret, "\nvcpus: ");
-		add_text(args->vcpus, strlen(args->vcpus), ret);
+		add_text(vcpus, strlen(vcpus), ret);
 	}
 	buf_printf(ret, "\ndisks: [{name: root, size: ");
 	if (args->disk)
 		add_text(args->disk, strlen(args->disk), ret);
 	else
 		buf_printf(ret, "%llu", (unsigned long long)size);
-	buf_printf(ret, ", image: ");
-	add_text(args->image, strlen(args->image), ret);
+	if (args->image) {
+		buf_printf(ret, ", image: ");
+		add_text(args->image, strlen(args->image), ret);
+	}
 	buf_printf(ret, "}]\n");
+	write_platform(args, ret);
 	if (args->network) {
 		buf_printf(ret, "networks: [");
 		add_text(args->network, strlen(args->network), ret);
@@ -230,24 +254,43 @@ static int tell(const struct args *args, usec_t began, struct err *e)
 	return 0;
 }
 
+static int check_options(const struct args *args, struct err *e)
+{
+	if (!args->image && args->n_cdroms == 0)
+		return err_set(e, PROTO_E_INVALID,
+			       "--image is missing, or --cdrom for an installer (kedge image ls; other VMs: kedge "
+			       "apply --help)");
+	if (args->n_cdroms > VM_CDROMS_MAX)
+		return err_set(e, PROTO_E_INVALID, "--cdrom can be given at most %d times", VM_CDROMS_MAX);
+	if (!args->image && !args->disk && !args->windows)
+		return err_set(e, PROTO_E_INVALID, "--cdrom requires --disk SIZE, the disk to install to");
+	if (args->user && !args->ssh_key)
+		return err_set(e, PROTO_E_INVALID, "--user %.63s requires --ssh-key FILE", args->user);
+	return 0;
+}
+
+static int follow(const struct args *args, usec_t began, struct err *e)
+{
+	if (!args->image)
+		return cdrom_follow_installer(args, e);
+	return !args->json && wait_is_wanted(args) ? tell(args, began, e) : 0;
+}
+
 int command_vm_create(const struct args *args, struct err *e)
 {
 	usec_t began = clock_boottime();
 	char folder[PATH_MAX];
 	struct buf text = {0};
-	uint64_t size = 0;
+	uint64_t size = args->image ? 0 : WINDOWS_DISK;
 	bool changed;
-	int rc;
+	int rc = check_options(args, e);
 
-	if (!args->image)
-		return err_set(e, PROTO_E_INVALID,
-			       "--image is missing (kedge image ls; other VMs: kedge apply --help)");
-	if (args->user && !args->ssh_key)
-		return err_set(e, PROTO_E_INVALID, "--user %.63s requires --ssh-key FILE", args->user);
+	if (rc < 0)
+		return rc;
 	if (!getcwd(folder, sizeof folder))
 		return err_set(e, PROTO_E_INVALID, "get the current directory: %s", strerror(errno));
 	rc = check_name(args, e);
-	if (rc == 0)
+	if (rc == 0 && args->image)
 		rc = image_size(args, &size, e);
 	if (rc == 0)
 		rc = write_document(args, size, &text, e);
@@ -255,8 +298,8 @@ int command_vm_create(const struct args *args, struct err *e)
 		(void)printf("%.*s", (int)text.len, (char *)text.data);
 	else if (rc == 0)
 		rc = apply_text(args, "<vm create>", folder, &text, &changed, e);
-	if (rc == 0 && !args->dry_run && !args->json && wait_is_wanted(args))
-		rc = tell(args, began, e);
+	if (rc == 0 && !args->dry_run)
+		rc = follow(args, began, e);
 	buf_free(&text);
 	return rc;
 }

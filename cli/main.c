@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL };
+enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL, OPTION_CDROM };
 
 struct option_slot {
 	const char *name;
@@ -59,6 +59,8 @@ static const struct option_slot options[] = {
 	FLAG("--end-test", end_test),
 	FLAG("--no-start", no_start),
 	VALUE("--image", image),
+	SLOT("--cdrom", cdroms, OPTION_CDROM),
+	FLAG("--windows", windows),
 	VALUE("--disk", disk),
 	VALUE("--memory", memory),
 	VALUE("--vcpus", vcpus),
@@ -143,6 +145,8 @@ static void take_option(int argc, char **argv, int *at, struct args *args, struc
 		line->no_value = argv[*at];
 	else if (options[i].type == OPTION_VALUE)
 		*(const char **)(void *)member = argv[++*at];
+	else if (options[i].type == OPTION_CDROM)
+		args->cdroms[args->n_cdroms++ % VM_CDROMS_MAX] = argv[++*at];
 	else if (args->n_labels == LABELS_ASKED)
 		line->too_many = true;
 	else

@@ -10,6 +10,7 @@ kedge_library(host SOURCES
   guest_agent.c
   guest_health.c
   guest_migration.c
+  guest_platform.c
   guests.c
   guests_open.c
   logs.c

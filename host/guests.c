@@ -73,6 +73,7 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 	guest_release(guest);
 	node_vm_ended(guest->all->node, guest->vm, guest->gen,
 		      guest->health.verdict[0] ? guest->health.verdict : "QEMU exited");
+	guest_platform_exited(guest->all, guest);
 }
 
 struct guest *guest_add(struct guests *g, const char *vm, uint64_t gen, int32_t pid, int pidfd)
@@ -266,6 +267,10 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 	case HYPERVISOR_MIGRATION_CHANGED:
 		guest_migration_event(g, ev);
 		break;
+	case HYPERVISOR_MEDIA:
+	case HYPERVISOR_POWERED_OFF:
+		guest_platform_event(g, ev);
+		break;
 	case HYPERVISOR_FORGOTTEN:
 		break;
 	}
@@ -300,8 +305,13 @@ static void add_disks(const struct guests *g, const struct store_vm *vm, const s
 
 	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++) {
 		const char *dot = strrchr(disks[i].name, '.');
-		struct hypervisor_disk *d = &ret->disks[ret->n_disks++];
+		struct hypervisor_disk *d = &ret->disks[ret->n_disks];
 
+		if (disks[i].disk == VM_FIRMWARE_DISK) {
+			memcpy(ret->firmware_volume, disks[i].name, sizeof ret->firmware_volume);
+			continue;
+		}
+		ret->n_disks++;
 		memcpy(d->volume, disks[i].name, sizeof d->volume);
 		(void)snprintf(d->serial, sizeof d->serial, "%.20s", dot ? dot + 1 : disks[i].name);
 		d->size = volumes_size(volumes, &disks[i]);
@@ -324,6 +334,7 @@ void guests_start(struct guests *g, const struct store_vm *vm, const struct gues
 	(void)snprintf(v.seed, sizeof v.seed, "%s", how->seed);
 	v.has_fixed_layout = how->has_fixed_layout;
 	v.has_baseline_cpu = how->has_baseline_cpu;
+	g->platform_of(g->platform_ctx, v.name, &v.platform);
 	add_disks(g, vm, volumes, &v);
 	cards_of(g->cards, v.name, &v.cards);
 	log_info("vm %s: %s generation %llu", v.name, how->incoming ? "receiving" : "starting",
@@ -384,7 +395,7 @@ static bool has_grown(const struct guests *g, const struct guest *i, const struc
 	memcpy(row.spec.name, i->vm, sizeof row.spec.name);
 	memcpy(ret->name, i->vm, sizeof ret->name);
 	disks = node_disks(g->node, &row, &n);
-	for (size_t k = 0; k < n && k < VM_DISKS_MAX; k++) {
+	for (size_t k = 0; k < n && k < VM_DISKS_MAX && disks[k].disk != VM_FIRMWARE_DISK; k++) {
 		ret->disks[k].size = volumes_size(volumes, &disks[k]);
 		if (ret->disks[k].size == 0)
 			return false; /* the engine has not told it yet */
@@ -446,6 +457,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 		resume_step(g, i, volumes, now);
 		resize_step(g, i, volumes, now);
 		guest_health_step(g, i, volumes, now);
+		guest_media_step(g, i, volumes, now);
 		if (cards)
 			cards_turn(g, i, volumes, now);
 	}

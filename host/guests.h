@@ -39,6 +39,8 @@ struct guests_config {
 	struct guard_link *guard;
 	guests_answer answer;
 	struct guests_health_config health;
+	void (*platform_of)(void *ctx, const char *vm, struct hypervisor_platform *ret);
+	void *ctx;
 };
 
 /* [loop] Load the module and connect; with uri "none" nothing is loaded and nothing can be started. Blocks for a

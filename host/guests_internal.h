@@ -21,6 +21,17 @@ struct guest_health {
 	char verdict[REASON_BYTES_MAX];      /* why it was killed, or "" */
 };
 
+/* The CD-ROM drives of a guest. */
+struct guest_media {
+	enum { DRIVES_UNKNOWN, DRIVES_NONE, DRIVES_SOME } drives;
+	bool is_busy;  /* a change is in progress */
+	bool is_known; /* QEMU has these paths */
+	bool has_warned;
+	uint64_t changes; /* of the store, when they were loaded */
+	usec_t next;
+	char paths[VM_CDROMS_MAX][PATH_BYTES_MAX];
+};
+
 #define OUTGOING_UNKNOWN UINT64_MAX /* a previous kedged began it */
 
 /* One QEMU that this agent knows: made by it, or adopted. */
@@ -34,6 +45,7 @@ struct guest {
 	uv_poll_t poll;
 	bool gone;
 	struct guest_health health;
+	struct guest_media media;
 	/* QEMU paused it, since its disk was not served: it is resumed until this time, again and again, because
 	 * libvirt can take a resume for done that the next error has undone. 0: it was not paused */
 	usec_t resume_until;
@@ -64,6 +76,8 @@ struct guests {
 	struct peer_node_info info;
 	guests_answer answer;
 	struct guests_health_config health;
+	void (*platform_of)(void *ctx, const char *vm, struct hypervisor_platform *ret);
+	void *platform_ctx;
 	struct question *questions; /* to agents inside guests */
 	struct screen *screens;
 	uint64_t tickets;
@@ -90,6 +104,12 @@ bool guest_is_incoming(const struct guests *g, const struct guest *guest);
 /* Takes the event's answer. */
 void guest_migration_event(struct guests *g, const struct hypervisor_event *ev);
 void guest_migration_step(struct guests *g, struct guest *guest);
+
+/* guest_platform.c */
+void guest_media_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);
+void guest_platform_event(struct guests *g, const struct hypervisor_event *ev);
+/* Call after node_vm_ended(). */
+void guest_platform_exited(struct guests *g, const struct guest *guest);
 
 /* guest_health.c */
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

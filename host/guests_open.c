@@ -44,7 +44,10 @@ static int load_module(struct guests *g, struct err *e)
 static int connect_hypervisor(struct guests *g, const struct guests_config *config, struct err *e)
 {
 	struct hypervisor_config hc = {0};
+	int rc = spawn_beside(HYPERVISOR_FIRMWARE_PROGRAM, hc.firmware_program, e);
 
+	if (rc < 0)
+		return rc;
 	(void)snprintf(hc.uri, sizeof hc.uri, "%s", config->uri);
 	(void)snprintf(hc.accel, sizeof hc.accel, "%s", config->accel);
 	(void)snprintf(hc.root, sizeof hc.root, "%.900s/libvirt", config->dir);
@@ -83,6 +86,8 @@ int guests_open(const struct guests_config *config, struct guests **ret, struct 
 	g->cards = config->cards;
 	g->health = config->health;
 	g->answer = config->answer;
+	g->platform_of = config->platform_of;
+	g->platform_ctx = config->ctx;
 	CHECK(uv_async_init(g->loop, &g->wake, guests_wake_cb) == 0);
 	g->wake.data = g;
 	*ret = g;

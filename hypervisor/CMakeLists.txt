@@ -2,11 +2,12 @@
 # kedge-hypervisor.so: a module, so that a node that runs no VMs never has libvirt in its memory. Only its table of
 # operations is visible; what comes out of the static libraries is not.
 kedge_library(hypervisor_parts SOURCES cards.c connection.c cpu.c domain_xml.c events.c examine.c host.c incoming_xml.c
-  jobs.c lane.c loop.c migrate.c module.c probe.c threads.c
+  firmware.c platform_xml.c xml.c jobs.c lane.c loop.c migrate.c module.c probe.c threads.c
   LINK kedge_base kedge_health kedge_lan PkgConfig::JSON PkgConfig::VIRT PkgConfig::VIRT_QEMU PkgConfig::XML Threads::Threads)
 add_library(kedge-hypervisor MODULE module.c)
 target_link_libraries(kedge-hypervisor PRIVATE kedge_hypervisor_parts)
 target_link_options(kedge-hypervisor PRIVATE -Wl,--exclude-libs,ALL -Wl,-z,nodelete)
 set_target_properties(kedge-hypervisor PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
   C_VISIBILITY_PRESET hidden)
+add_dependencies(kedge-hypervisor kedge-firmware)
 kedge_install_beside(kedge-hypervisor)

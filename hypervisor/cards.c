@@ -4,6 +4,7 @@
 
 #include "hypervisor/domain_xml.h"
 #include "hypervisor/jobs.h"
+#include "hypervisor/platform_xml.h"
 
 #include <errno.h>
 #include <libvirt/libvirt-qemu.h>
@@ -172,10 +173,20 @@ static int unplug(const struct change *c, struct err *e)
 	return rc;
 }
 
+/* As the guest was started; its definition may have changed since. */
+static bool is_compatible(const struct change *c)
+{
+	char *xml = virDomainGetXMLDesc(c->dom, 0);
+	bool ret = xml && platform_is_compatible(xml);
+
+	free(xml);
+	return ret;
+}
+
 /* In the device that is there: from one bridge to another without the guest noticing. */
 static int move(const struct change *c, struct err *e)
 {
-	char *xml = domain_card(c->vm->name, c->card, c->h->config.root, &c->place, false);
+	char *xml = domain_card(c->vm->name, c->card, c->h->config.root, &c->place, false, is_compatible(c));
 	int rc = virDomainUpdateDeviceFlags(c->dom, xml, VIR_DOMAIN_AFFECT_LIVE);
 
 	free(xml);
@@ -184,7 +195,7 @@ static int move(const struct change *c, struct err *e)
 
 static bool attach(const struct change *c, const struct lan_place *place, bool in_own_slot)
 {
-	char *xml = domain_card(c->vm->name, c->card, c->h->config.root, place, in_own_slot);
+	char *xml = domain_card(c->vm->name, c->card, c->h->config.root, place, in_own_slot, is_compatible(c));
 	int rc = virDomainAttachDeviceFlags(c->dom, xml, VIR_DOMAIN_AFFECT_LIVE);
 
 	free(xml);

@@ -25,9 +25,10 @@ static void tell(struct hypervisor *h, virDomainPtr dom, enum hypervisor_event_k
 static void lifecycle_cb(virConnectPtr conn, virDomainPtr dom, int event, int detail, void *ctx)
 {
 	(void)conn;
-	(void)detail;
 	if (event == VIR_DOMAIN_EVENT_SUSPENDED)
 		tell(ctx, dom, HYPERVISOR_PAUSED);
+	if (event == VIR_DOMAIN_EVENT_SHUTDOWN && detail == VIR_DOMAIN_EVENT_SHUTDOWN_GUEST)
+		tell(ctx, dom, HYPERVISOR_POWERED_OFF);
 }
 
 /* [loop thread of libvirt] */

@@ -4,41 +4,21 @@
  */
 #include "hypervisor/domain_xml.h"
 
+#include "hypervisor/platform_xml.h"
+
 #include <libxml/parser.h>
-#include <libxml/tree.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#define TEXT_BYTES     (CMDLINE_BYTES_MAX + 16)
 #define PORTS_SLOT     1 /* on the first bus: the ports that network cards are behind */
 #define PORTS_PER_SLOT 8
+#define RNG_SLOT       0x1a
+#define USB_SLOT       0x1b
 #define VIDEO_SLOT     0x1d
 #define AGENT_SLOT     0x1e /* the guest agent's channel */
-
-/* A child with text, or without when @fmt is NULL; libxml2 escapes it. */
-static xmlNodePtr child(xmlNodePtr parent, const char *name, const char *fmt, ...) KEDGE_PRINTF(3, 4);
-
-static xmlNodePtr child(xmlNodePtr parent, const char *name, const char *fmt, ...)
-{
-	char text[TEXT_BYTES] = "";
-	va_list ap;
-
-	if (fmt) {
-		va_start(ap, fmt);
-		(void)vsnprintf(text, sizeof text, fmt, ap);
-		va_end(ap);
-	}
-	return xmlNewTextChild(parent, NULL, BAD_CAST name, fmt ? BAD_CAST text : NULL);
-}
-
-static void attribute(xmlNodePtr node, const char *name, const char *value)
-{
-	(void)xmlNewProp(node, BAD_CAST name, BAD_CAST value);
-}
 
 static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)
 {
@@ -53,7 +33,7 @@ static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, cons
 	(void)child(domain, "vcpu", "%u", vm->vcpus);
 }
 
-static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm)
+static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)
 {
 	xmlNodePtr os = child(domain, "os", NULL), type = child(os, "type", "hvm");
 
@@ -66,7 +46,8 @@ static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm)
 	if (vm->cmdline[0])
 		(void)child(os, "cmdline", "%s", vm->cmdline);
 	if (!vm->kernel[0])
-		attribute(child(os, "boot", NULL), "dev", "hd");
+		platform_add_boot_order(os, &vm->platform);
+	platform_add_firmware(os, &vm->platform, place->variables);
 }
 
 /* QEMU's default model lacks x86-64-v2, which RHEL 9 requires. Five-level paging is slow to emulate. */
@@ -112,7 +93,8 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 		add_emulated_cpu(domain);
 	}
 	clock = child(domain, "clock", NULL);
-	attribute(clock, "offset", "utc");
+	attribute(clock, "offset", vm->platform.has_local_clock ? "localtime" : "utc");
+	platform_add_features(domain, features, clock, &vm->platform);
 	(void)child(domain, "on_poweroff", "destroy");
 	(void)child(domain, "on_reboot", "restart");
 	/* Preserved so that kedged can determine the cause; a release that we may roll back to would leave it paused.
@@ -122,12 +104,12 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 
 /* An error, and there is one only where the engine is gone, pauses the guest, which never hears of it. libvirt from 9.2
  * on lets QEMU's client connect anew by itself, an older one takes no notice of that. */
-static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *disk, size_t i,
+static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *disk, size_t i, bool is_sata,
 			   const struct domain_place *place)
 {
 	char delay[16];
 	xmlNodePtr node = child(devices, "disk", NULL), driver, source, host, target;
-	const char name[] = {'v', 'd', (char)('a' + i), 0};
+	const char name[] = {is_sata ? 's' : 'v', 'd', (char)('a' + i), 0};
 
 	attribute(node, "type", "network");
 	attribute(node, "device", "disk");
@@ -149,8 +131,10 @@ static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *dis
 		attribute(child(source, "reconnect", NULL), "delay", delay);
 	target = child(node, "target", NULL);
 	attribute(target, "dev", name);
-	attribute(target, "bus", "virtio");
+	attribute(target, "bus", is_sata ? "sata" : "virtio");
 	(void)child(node, "serial", "%s", disk->serial);
+	if (is_sata)
+		platform_add_sata_port(node, i);
 	return node;
 }
 
@@ -211,9 +195,9 @@ static void add_slots(xmlNodePtr devices, unsigned n)
 	}
 }
 
-/* Without a ROM: nobody boots from the network, and the file need not be there. */
+/* Without a ROM unless the VM boots from the network: the file need not be there. */
 static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hypervisor_card *card, const char *root,
-			   const struct lan_place *place)
+			   const struct lan_place *place, const struct hypervisor_platform *platform)
 {
 	bool is_own = lan_device_is_own(place);
 	char device[IFNAMSIZ];
@@ -228,8 +212,9 @@ static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hype
 	attribute(target, "dev", device);
 	if (is_own)
 		attribute(target, "managed", "no");
-	attribute(child(node, "model", NULL), "type", "virtio");
-	attribute(child(node, "rom", NULL), "enabled", "no");
+	attribute(child(node, "model", NULL), "type", platform->is_compatible ? "e1000e" : "virtio");
+	if (!platform_boots_from_network(platform))
+		attribute(child(node, "rom", NULL), "enabled", "no");
 	return node;
 }
 
@@ -267,12 +252,12 @@ static void add_agent(xmlNodePtr devices)
 }
 
 /* GRUB hangs without a video device if its output includes gfxterm, as in Debian's cloud images. */
-static void add_video(xmlNodePtr devices)
+static void add_video(xmlNodePtr devices, const struct hypervisor_platform *platform)
 {
 	xmlNodePtr node = child(devices, "video", NULL), model = child(node, "model", NULL);
 
 	attribute(model, "type", "vga");
-	attribute(model, "vram", "4096");
+	attribute(model, "vram", platform_is_graphical(platform) ? "16384" : "4096");
 	add_address(node, 0, VIDEO_SLOT, 0);
 }
 
@@ -296,14 +281,41 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 	if (vm->has_fixed_layout || vm->cards.n)
 		add_slots(devices, VM_CARDS_MAX + n_disks);
 	for (size_t i = 0; i < vm->cards.n; i++) {
-		node = add_card(devices, vm->name, &vm->cards.v[i], place->root, &place->cards[i]);
+		node = add_card(devices, vm->name, &vm->cards.v[i], place->root, &place->cards[i], &vm->platform);
 		add_address(node, vm->cards.v[i].slot + 1, 0, 0);
 	}
 	for (unsigned i = 0; i < n_disks; i++) {
-		node = i < vm->n_disks ? add_disk(devices, &vm->disks[i], i, place) : add_seed(devices, vm->seed, i);
-		if (vm->has_fixed_layout)
+		bool is_sata = i < vm->n_disks && vm->platform.is_compatible;
+
+		node = i < vm->n_disks ? add_disk(devices, &vm->disks[i], i, is_sata, place)
+				       : add_seed(devices, vm->seed, i);
+		if (vm->has_fixed_layout && !is_sata)
 			add_address(node, VM_CARDS_MAX + 1 + i, 0, 0);
 	}
+}
+
+/* A tablet keeps the guest's pointer under the viewer's. */
+static void add_usb(xmlNodePtr devices, const struct hypervisor_platform *platform)
+{
+	xmlNodePtr node = child(devices, "controller", NULL);
+
+	attribute(node, "type", "usb");
+	attribute(node, "model", platform_is_graphical(platform) ? "qemu-xhci" : "none");
+	if (!platform_is_graphical(platform))
+		return;
+	add_address(node, 0, USB_SLOT, 0);
+	node = child(devices, "input", NULL);
+	attribute(node, "type", "tablet");
+	attribute(node, "bus", "usb");
+}
+
+static void add_rng(xmlNodePtr devices)
+{
+	xmlNodePtr node = child(devices, "rng", NULL);
+
+	attribute(node, "model", "virtio");
+	attribute(child(node, "backend", NULL), "model", "builtin");
+	add_address(node, 0, RNG_SLOT, 0);
 }
 
 /* What libvirt would add by itself is said to be absent. */
@@ -311,17 +323,18 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 {
 	xmlNodePtr devices = child(domain, "devices", NULL), node;
 
-	node = child(devices, "controller", NULL);
-	attribute(node, "type", "usb");
-	attribute(node, "model", "none");
+	add_usb(devices, &vm->platform);
 	add_nics_and_disks(devices, vm, place);
+	platform_add_devices(devices, &vm->platform, place->tpm);
+	if (vm->platform.has_rng)
+		add_rng(devices);
 	add_console(devices, place);
 	if (strcmp(place->type, "test") != 0)
 		add_agent(devices);
 	node = child(devices, "memballoon", NULL);
 	attribute(node, "model", "none");
 	add_screen(devices);
-	add_video(devices);
+	add_video(devices, &vm->platform);
 	attribute(child(devices, "panic", NULL), "model", "isa");
 }
 
@@ -365,7 +378,7 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 	if (domain) {
 		(void)xmlDocSetRootElement(doc, domain);
 		add_identity(domain, vm, place);
-		add_boot(domain, vm);
+		add_boot(domain, vm, place);
 		add_hardware(domain, vm, strcmp(place->type, "kvm") == 0);
 		add_devices(domain, vm, place);
 		if (vm->own_files && strcmp(place->type, "test") != 0)
@@ -382,41 +395,22 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 
 /* ---- one card ---- */
 
-static char *dump(xmlNodePtr node)
-{
-	xmlBufferPtr text = xmlBufferCreate();
-	char *ret = NULL;
-
-	if (text && node && xmlNodeDump(text, node->doc, node, 0, 0) >= 0)
-		ret = strdup((const char *)xmlBufferContent(text));
-	xmlBufferFree(text);
-	return ret;
-}
-
 char *domain_card(const char *vm, const struct hypervisor_card *card, const char *root, const struct lan_place *place,
-		  bool in_own_slot)
+		  bool in_own_slot, bool is_compatible)
 {
+	const struct hypervisor_platform platform = {.is_compatible = is_compatible};
 	xmlDocPtr doc = xmlNewDoc(BAD_CAST "1.0");
 	xmlNodePtr devices = xmlNewNode(NULL, BAD_CAST "devices"), node;
 	char *ret;
 
 	CHECK(doc && devices);
 	(void)xmlDocSetRootElement(doc, devices);
-	node = add_card(devices, vm, card, root, place);
+	node = add_card(devices, vm, card, root, place, &platform);
 	if (in_own_slot)
 		add_address(node, card->slot + 1, 0, 0);
 	ret = dump(node);
 	xmlFreeDoc(doc);
 	return ret;
-}
-
-static xmlNodePtr find_child(xmlNodePtr parent, const char *name)
-{
-	xmlNodePtr node = parent ? parent->children : NULL;
-
-	while (node && strcmp((const char *)node->name, name) != 0)
-		node = node->next;
-	return node;
 }
 
 char *domain_interface(const char *xml, const char *device)

@@ -17,7 +17,8 @@ struct domain_place {
 	const char *root;                                  /* for lan_device() */
 	struct lan_place cards[VM_CARDS_MAX];              /* where they are connected */
 	const char *nbd_socket;                            /* where its disks are served */
-	uint32_t reconnect;                                /* seconds, 0: not at all */
+	char variables[PATH_BYTES_MAX + 48], tpm[PATH_BYTES_MAX + 48]; /* the sockets of kedge-firmware, or "" */
+	uint32_t reconnect;                                            /* seconds, 0: not at all */
 };
 
 /* [any] The definition of @vm for libvirt, to be freed. NULL when it cannot be written, being no UTF-8, or with
@@ -26,7 +27,7 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 
 /* [any] The part of it that is one card of the VM @vm, to be freed. Without @in_own_slot it has no PCI address. */
 char *domain_card(const char *vm, const struct hypervisor_card *card, const char *root, const struct lan_place *place,
-		  bool in_own_slot);
+		  bool in_own_slot, bool is_compatible);
 
 /* [any] The part of the definition @xml that is the card with the device @device, to be freed. NULL: it has none. */
 char *domain_interface(const char *xml, const char *device);

@@ -2,6 +2,8 @@
  * Examines one guest: QEMU's run state, the console, and the VM's health check. May block; runs on a lane. */
 #include "hypervisor/jobs.h"
 
+#include "hypervisor/firmware.h"
+
 #include <errno.h>
 #include <libvirt/libvirt-qemu.h>
 #include <libvirt/virterror.h>
@@ -142,7 +144,9 @@ void job_examine(struct hypervisor *h, const struct hypervisor_vm *vm, struct hy
 	ev->health = HEALTH_SKIPPED;
 	if (!dom)
 		return;
-	crash = is_halted_by_panic(h, dom) ? PANIC : job_crash_reason(dom);
+	crash = firmware_failure(h, vm->name); /* first: QEMU may be blocked on it */
+	if (!crash)
+		crash = is_halted_by_panic(h, dom) ? PANIC : job_crash_reason(dom);
 	if (crash) {
 		ev->health = HEALTH_CRASHED;
 		(void)snprintf(ev->text, sizeof ev->text, "%s", crash);

@@ -14,9 +14,13 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        11
+#define HYPERVISOR_VERSION        12
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
+
+#define HYPERVISOR_FIRMWARE_PROGRAM "kedge-firmware"
+#define HYPERVISOR_FIRMWARE_BYTES   (4u << 20) /* of the volume with a VM's UEFI variables and TPM state */
+#define HYPERVISOR_BOOT_DEVICES     3
 
 struct hypervisor;
 
@@ -28,7 +32,8 @@ struct hypervisor_config {
 	char listen[ADDRESS_BYTES_MAX];   /* the node's address: guests' cards are where it is */
 	char nbd_socket[PATH_BYTES_MAX];  /* of the volume engine */
 	uint32_t reconnect;               /* seconds that QEMU waits for it before it pauses the guest */
-	struct lan_tables *tables;        /* kedged's lan_tables() */
+	char firmware_program[PATH_BYTES_MAX];
+	struct lan_tables *tables; /* kedged's lan_tables() */
 };
 
 /* A disk over NBD: the export @volume at the engine's socket. */
@@ -54,6 +59,19 @@ struct hypervisor_cards {
 	struct lan_rule rules[LAN_RULES_MAX];
 };
 
+enum hypervisor_boot { HYPERVISOR_BOOT_DISK, HYPERVISOR_BOOT_CDROM, HYPERVISOR_BOOT_NETWORK };
+
+/* The hardware options. All zero is the hardware of earlier releases. */
+struct hypervisor_platform {
+	bool is_compatible; /* SATA and e1000e instead of virtio */
+	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng;
+	bool stays_off; /* on-shutdown: stop */
+	size_t n_boot;  /* 0: the disk, then the CD-ROM */
+	enum hypervisor_boot boot[HYPERVISOR_BOOT_DEVICES];
+	size_t n_drives;
+	char media[VM_CDROMS_MAX][PATH_BYTES_MAX]; /* "": the drive is empty */
+};
+
 /* What a guest sees; the same after every failover. */
 struct hypervisor_vm {
 	char name[NAME_BYTES_MAX];
@@ -69,6 +87,8 @@ struct hypervisor_vm {
 	char cmdline[CMDLINE_BYTES_MAX];
 	size_t n_disks; /* in their order: vda, vdb, ... Without a kernel it boots from the first */
 	struct hypervisor_disk disks[VM_DISKS_MAX];
+	struct hypervisor_platform platform;
+	char firmware_volume[NAME_BYTES_MAX]; /* required with UEFI */
 	struct hypervisor_cards cards;
 	struct health_check check;                                    /* for examine() */
 	char addresses[REASON_BYTES_MAX + LAN_ADDRESS_BYTES_MAX + 2]; /* likewise: that the guest claims, with commas */
@@ -116,6 +136,8 @@ enum hypervisor_event_kind {
 	HYPERVISOR_SCREEN,            /* gen is the ticket; with code 0, the receiver owns fd */
 	HYPERVISOR_MIGRATION,         /* the answer to migrate(); answer is to be freed */
 	HYPERVISOR_MIGRATION_CHANGED, /* QEMU's migration has another status; without gen */
+	HYPERVISOR_MEDIA,             /* its CD-ROM drives have the media; or code and text */
+	HYPERVISOR_POWERED_OFF,       /* by the guest, not by a signal; without gen */
 };
 
 struct hypervisor_event {
@@ -175,6 +197,8 @@ struct hypervisor_ops {
 	/* [loop] Give it the network cards of @vm instead of those that it has -> CARDS. Of @vm only the name and the
 	 * cards count. Harmless when it has them. */
 	void (*cards)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
+	/* [loop] Put the media of @vm into the CD-ROM drives that it has -> MEDIA. Harmless when they are there. */
+	void (*media)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] Hand @command (JSON) to the agent inside the guest -> AGENT, with @ticket. It has some seconds. */
 	void (*agent)(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket);
 	/* [loop] Connect a socket to the VNC server of its QEMU -> SCREEN, with @ticket. */

@@ -89,13 +89,37 @@ static void set_geometry(xmlNodePtr disk, const struct hypervisor_vm *vm)
 	(void)xmlNewProp(geometry, BAD_CAST "secs", BAD_CAST text);
 }
 
+static bool is_drive(xmlNodePtr disk)
+{
+	return strcmp(attribute_of(disk, "device"), "cdrom") == 0;
+}
+
+/* A medium's file is named after its digest. An empty drive stays empty until the guest runs here. */
+static int adapt_drive(xmlNodePtr drive, xmlNodePtr local, struct err *e)
+{
+	xmlNodePtr own = counterpart(local, drive, "target", "dev");
+	const char *has = strrchr(attribute_of(first(drive, "source"), "file"), '/');
+	const char *here = strrchr(attribute_of(first(own, "source"), "file"), '/');
+
+	if (!has)
+		return 0;
+	if (!here || strcmp(has, here) != 0)
+		return err_set(e, -EINVAL, "the VM's CD-ROM is not on the target yet; try again, or eject it");
+	take(drive, own, "source");
+	return 0;
+}
+
 /* The cloud-init disk is the one whose source has no name. */
 static int adapt_disks(xmlNodePtr devices, xmlNodePtr local, const struct hypervisor_vm *vm, struct err *e)
 {
 	for (xmlNodePtr disk = first(devices, "disk"); disk; disk = next_named(disk->next, "disk")) {
 		xmlNodePtr own = counterpart(local, disk, "source", "name");
 
-		if (!own)
+		if (is_drive(disk) && adapt_drive(disk, local, e) < 0)
+			return -EINVAL;
+		if (is_drive(disk))
+			continue;
+		if (!own || is_drive(own))
 			return changed(e, "disks or cloud-init data");
 		take(disk, own, "source");
 		set_geometry(disk, vm);
@@ -133,6 +157,21 @@ static int adapt_boot(xmlNodePtr os, xmlNodePtr local, struct err *e)
 	return 0;
 }
 
+/* The sockets of kedge-firmware. */
+static int adapt_firmware(xmlNodePtr domain, xmlNodePtr local, struct err *e)
+{
+	xmlNodePtr nvram = first(first(domain, "os"), "nvram"), own_nvram = first(first(local, "os"), "nvram");
+	xmlNodePtr tpm = first(first(domain, "devices"), "tpm"), own_tpm = first(first(local, "devices"), "tpm");
+
+	if (!nvram != !own_nvram || !tpm != !own_tpm)
+		return changed(e, "firmware or TPM");
+	if (nvram)
+		take(nvram, own_nvram, "source");
+	if (tpm)
+		take(tpm, own_tpm, "backend");
+	return 0;
+}
+
 static void defer_incoming(xmlNodePtr domain)
 {
 	xmlNsPtr ns = xmlSearchNsByHref(domain->doc, domain, BAD_CAST QEMU_NAMESPACE);
@@ -154,6 +193,8 @@ static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm
 	if (!devices || !own)
 		return err_set(e, -EINVAL, "the source sent an unusable definition");
 	rc = adapt_boot(first(domain, "os"), first(local, "os"), e);
+	if (rc == 0)
+		rc = adapt_firmware(domain, local, e);
 	if (rc == 0)
 		rc = adapt_disks(devices, own, vm, e);
 	if (rc == 0)

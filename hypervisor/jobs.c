@@ -5,7 +5,9 @@
 #include "hypervisor/cards.h"
 #include "hypervisor/connection.h"
 #include "hypervisor/domain_xml.h"
+#include "hypervisor/firmware.h"
 #include "hypervisor/migrate.h"
+#include "hypervisor/platform_xml.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -134,6 +136,7 @@ void job_forget(struct hypervisor *h, const char *vm, struct hypervisor_event *e
 	ev->kind = HYPERVISOR_FORGOTTEN;
 	cards_remove(h, vm);
 	remove_domain(h, vm, ev);
+	firmware_stop(h, vm);
 }
 
 /* ---- the beginning ---- */
@@ -158,6 +161,9 @@ static bool let_read(const struct hypervisor *h, const char *path, struct hyperv
 
 static bool let_read_files(const struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
 {
+	for (size_t i = 0; i < vm->platform.n_drives; i++)
+		if (!let_read(h, vm->platform.media[i], ev))
+			return false;
 	return !vm->own_files ||
 	       (let_read(h, vm->kernel, ev) && let_read(h, vm->initrd, ev) && let_read(h, vm->seed, ev));
 }
@@ -242,6 +248,8 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 	(void)snprintf(place.console, sizeof place.console, "%s/%s.log", h->config.console_dir, vm->name);
 	(void)snprintf(place.typed, sizeof place.typed, "%s/%s.sock", h->config.console_dir, vm->uuid);
 	health_console_begin(place.console);
+	if (!firmware_start(h, vm, incoming != NULL, &place, ev))
+		return false;
 	xml = domain_xml(vm, &place);
 	if (!xml) {
 		(void)snprintf(ev->text, sizeof ev->text,
@@ -250,6 +258,7 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 	}
 	dom = incoming ? create_incoming(h, vm, incoming, xml, ev) : create_new(h, vm, &place, xml, ev);
 	free(xml);
+	firmware_remove_sockets(&place);
 	if (vm->seed[0] && !(dom && runs_as_root(job_pid(h, vm->name))))
 		(void)unlink(vm->seed);
 	if (!dom)
@@ -288,6 +297,7 @@ void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, const char 
 	connection_wait(h); /* a libvirtd that ended meanwhile may have made it */
 	remove_domain(h, vm->name, &rest);
 	cards_remove(h, vm->name);
+	firmware_stop(h, vm->name);
 }
 
 /* ---- in between ---- */
@@ -388,6 +398,34 @@ void job_resize(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 		hypervisor_error(ev->text, sizeof ev->text);
 	}
 	(void)virDomainFree(dom);
+}
+
+/* By force: a guest may have locked the tray. */
+void job_media(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
+{
+	virDomainPtr dom = job_find(h, vm->name, ev);
+	char *running = dom ? virDomainGetXMLDesc(dom, 0) : NULL;
+
+	ev->kind = HYPERVISOR_MEDIA;
+	if (dom && !running) {
+		ev->code = -EIO;
+		hypervisor_error(ev->text, sizeof ev->text);
+	}
+	for (size_t i = 0; running && i < VM_CDROMS_MAX; i++) {
+		char *drive = platform_changed_drive(running, i, vm->platform.media[i]);
+
+		if (drive && !let_read(h, vm->platform.media[i], ev)) {
+			ev->code = -EACCES;
+		} else if (drive && virDomainUpdateDeviceFlags(
+					    dom, drive, VIR_DOMAIN_AFFECT_LIVE | VIR_DOMAIN_DEVICE_MODIFY_FORCE) < 0) {
+			ev->code = -EIO;
+			hypervisor_error(ev->text, sizeof ev->text);
+		}
+		free(drive);
+	}
+	free(running);
+	if (dom)
+		(void)virDomainFree(dom);
 }
 
 bool job_agent_is_unresponsive(void)

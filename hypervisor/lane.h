@@ -11,6 +11,7 @@ enum lane_job {
 	LANE_SHUTDOWN,
 	LANE_RESIZE,
 	LANE_CARDS,
+	LANE_MEDIA,
 	LANE_FORGET,
 	LANE_AGENT,
 	LANE_SCREEN,
@@ -18,8 +19,8 @@ enum lane_job {
 	LANE_MIGRATE
 };
 
-/* [loop] Queue @job on the lane of @vm; its result comes as an event. @spec: of LANE_START, LANE_RESIZE, LANE_CARDS
- * and LANE_EXAMINE, else NULL.
+/* [loop] Queue @job on the lane of @vm; its result comes as an event. @spec: of LANE_START, LANE_RESIZE, LANE_CARDS,
+ * LANE_MEDIA and LANE_EXAMINE, else NULL.
  */
 void lane_add(struct hypervisor *h, enum lane_job job, const char *vm, uint64_t gen, const struct hypervisor_vm *spec);
 

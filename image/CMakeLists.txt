@@ -1,4 +1,6 @@
 kedge_library(image SOURCES
+  cdrom.c
+  image_boot.c
   image_fetch.c
   image_file.c
   image_fill.c

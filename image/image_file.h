@@ -16,6 +16,7 @@ struct image_writer;
 struct image_info {
 	char format[8]; /* raw | qcow2 */
 	uint64_t size;  /* of the disk in it */
+	bool needs_uefi;
 };
 
 /* [any] */
@@ -43,6 +44,11 @@ struct image_writer *image_writer_free(struct image_writer *w);
 
 /* [worker] How many bytes the raw disk @fd must have by its partition table; 0: it has none. */
 uint64_t image_table_end(int fd);
+
+/* [any] Whether the disk that begins with these @n bytes has an EFI system partition and nothing for a BIOS. */
+bool image_head_needs_uefi(const uint8_t *head, size_t n);
+/* [worker] The same for an image that has passed inspection. False if it cannot be read. */
+bool image_needs_uefi(const char *path, const char *format, const _Atomic bool *cancel);
 
 /* [worker] What is in the file at @path, by its first bytes, and, for qcow2, by `qemu-img check`. -EINVAL: nothing that
  * a volume can be filled from, with the reason. -ECANCELED, at once, when @cancel becomes true; it may be NULL. */

@@ -212,6 +212,7 @@ int image_inspect(const char *path, const _Atomic bool *cancel, struct image_inf
 	}
 	if (fd >= 0)
 		(void)close(fd);
+	info.needs_uefi = rc == 0 && image_needs_uefi(path, info.format, cancel);
 	if (rc == 0)
 		*ret = info;
 	return rc;

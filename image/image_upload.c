@@ -123,6 +123,7 @@ static void pack_what(struct pack *p, const struct image_upload *u, uint64_t byt
 		pack_kv_u64(p, "size", u->info.size);
 		pack_kv_str(p, "format", u->info.format);
 		pack_kv_u64(p, "copies", u->copies);
+		pack_kv_bool(p, "needs_uefi", u->info.needs_uefi);
 	}
 }
 

@@ -67,6 +67,13 @@ usec_t images_progress(const struct images *im, const struct store_vm *vm);
 /* Where the file is, for one start, once images_ready(): before the next one it is read again. */
 void images_path(struct images *im, const char *digest, char ret[PATH_BYTES_MAX]);
 
+/* cdrom.c: the file of the image @name, or "" unless it is on this node. */
+void images_cdrom_path(struct images *im, const char *name, char ret[PATH_BYTES_MAX]);
+/* Whether @vm may start as far as its CD-ROMs are concerned. A medium that arrives later is inserted then. */
+bool images_cdroms_ready(struct images *im, const struct store_vm *vm);
+/* Which medium @vm lacks; leaves @ret alone if it has all. */
+void images_cdroms_describe(struct images *im, const struct store_vm *vm, char ret[REASON_BYTES_MAX]);
+
 /* Stop what is going on; the memory goes by images_free() after the loop has ended. */
 void images_close(struct images *im);
 /* NULL is allowed; returns NULL. */

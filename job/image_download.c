@@ -126,6 +126,8 @@ static int run(struct job_attempt *a, struct err *e)
 		memcpy(add.digest, image_writer_digest(writer), sizeof add.digest);
 		memcpy(add.format, info.format, sizeof add.format);
 		message_encode(&command_image_add_type, &add, &a->effect);
+		if (info.needs_uefi) /* the leader fills in the name */
+			message_encode(&command_image_uefi_type, &(struct command_image_uefi){0}, &a->effect);
 	}
 	(void)image_writer_free(writer);
 	if (rc == 0 || rc == -EINVAL || rc == -ENOSPC)

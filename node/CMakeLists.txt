@@ -10,6 +10,7 @@ kedge_library(node SOURCES
   node_movable.c
   node_networks.c
   node_own.c
+  node_power_off.c
   node_started.c
   node_timing.c
   node_told.c

@@ -97,6 +97,10 @@ void node_started_saved(struct node *n, uint64_t seq);
 void node_vm_started(struct node *n, const char *vm, uint64_t gen, int32_t pid, uint64_t start_time);
 /* No process of this generation exists and none will: it is gone, or its start failed. */
 void node_vm_ended(struct node *n, const char *vm, uint64_t gen, const char *reason);
+/* The guest of a VM with on-shutdown: stop has powered itself off. May come before or after node_vm_ended(). */
+void node_vm_powered_off(struct node *n, const char *vm);
+/* After node_vm_ended(): wait a moment for node_vm_powered_off() before reporting an unexpected exit. */
+void node_vm_await_cause(struct node *n, const char *vm);
 /* It was killed and can execute nothing any more (L16), but a disk that hangs keeps its process: others may run it. */
 void node_vm_lingers(struct node *n, const char *vm, uint64_t gen);
 

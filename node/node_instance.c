@@ -394,6 +394,7 @@ static void tell_stopped(struct node *n, struct instance *i, const struct judged
 	memcpy(m.reason, i->reason, sizeof m.reason);
 	m.elsewhere = i->elsewhere;
 	m.failed = j->row->spec.run && j->row->end_gen < i->gen && !i->asked_to_end;
+	m.stays_off = m.failed && i->stays_off;
 	node_send(n, j->raft->leader, &peer_stopped_type, &m);
 }
 

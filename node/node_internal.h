@@ -44,6 +44,7 @@ struct instance {
 	usec_t killed_at;
 	usec_t guarded_at, next_ask; /* L20: since when the guard shall watch it */
 	bool asked_to_end;
+	bool stays_off; /* see struct peer_stopped */
 	usec_t next_stopped;
 	char reason[REASON_BYTES_MAX];
 	char told[16]; /* state last told to the leader */
@@ -301,6 +302,8 @@ void node_networks_know(struct node *n, network_set_t lacking);
 void node_unsound_step(struct node *n, const struct scheduler_view *view, bool has_moved);
 
 /* node_leader.c */
+/* node_power_off.c: true if @m has been dealt with because its guest powered itself off. */
+bool node_leave_off(struct node *n, const struct store_vm *row, const struct peer_stopped *m);
 /* Propose @entry, which holds the one command for @row that is in flight. Takes @entry. */
 void node_leader_propose(struct node *n, const struct store_vm *row, struct buf *entry);
 bool node_lease_is_fresh(const struct node *n, node_id_t node);

@@ -112,7 +112,7 @@ static void receive_stopped(struct node *n, node_id_t from, const struct peer_st
 	if (n->leader_nodes[from].before_at && now_of(n) < n->leader_nodes[from].before_at + n->config.timing->takeover)
 		return;
 	v = node_leader_vm(n, row);
-	if (v->busy)
+	if (v->busy || node_leave_off(n, row, m))
 		return;
 	n->next_plan = 0;
 	v->stopped_gen = PLANTED(nocas) ? row->gen : m->gen;

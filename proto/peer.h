@@ -98,6 +98,7 @@ struct peer_stopped {
 	bool failed; /* it ended by itself, or never came up: restart it with back-off */
 	char reason[REASON_BYTES_MAX];
 	bool elsewhere; /* it cannot be started here: rather on another node */
+	bool stays_off; /* the guest powered itself off, and has on-shutdown: stop */
 };
 
 /* Owner to leader: the guard watches @vm, make it movable at @mver (L20). */

@@ -114,6 +114,14 @@ struct vm_card {
 	struct dns_entry dns[DNS_ENTRIES_MAX], search[DNS_ENTRIES_MAX];
 };
 
+#define BOOT_DEVICES_MAX 3
+#define CDROM_EMPTY      "none"
+
+struct boot_device {
+	uint32_t said;
+	char device[8];
+};
+
 #define VM_HARDWARE_FIXED_LAYOUT 2 /* the first hardware version with reserved NIC slots and a network-config */
 #define VM_HARDWARE_LATEST       2
 
@@ -125,6 +133,12 @@ struct vm_spec {
 	uint64_t memory;
 	bool run;
 	uint32_t hardware; /* version */
+	char devices[12], firmware[8], clock[8], on_shutdown[8];
+	bool secure_boot, tpm, hyperv, rng;
+	uint32_t n_cdrom;
+	char cdrom[VM_CDROMS_MAX][NAME_BYTES_MAX]; /* an image or CDROM_EMPTY for each drive */
+	uint32_t n_boot_order;
+	struct boot_device boot_order[BOOT_DEVICES_MAX];
 	struct vm_boot boot;
 	struct vm_ha ha;
 	struct vm_cloud_init cloud_init;

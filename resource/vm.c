@@ -128,6 +128,17 @@ static const struct field rule_fields[] = {
 static const struct kind rule_kind = {"rule", "a rule", "allowed traffic", FIELDS(rule_fields)};
 #undef S
 
+#define S struct boot_device
+static const struct field boot_device_fields[] = {
+	{"device", "the first disk, the first CD-ROM drive or the first NIC", ENUM(device, "disk", "cdrom", "network"),
+	 .required = true, .counts = COUNTS_NEXT_START, .example = "disk"},
+};
+static const struct kind boot_device_kind = {"boot-device", "a boot device", "a boot device",
+					     FIELDS(boot_device_fields)};
+#undef S
+
+#define PLATFORM .in_specs = true, .level = FEATURE_PLATFORM
+
 #define S struct vm_spec
 static const struct field vm_fields[] = {
 	{"kind", "vm", .type = FIELD_KIND, .required = true},
@@ -147,6 +158,27 @@ static const struct field vm_fields[] = {
 	 "the virtual hardware version; if omitted, a new VM gets the latest and an existing VM keeps its version",
 	 U32(hardware), .min = 1, .max = VM_HARDWARE_LATEST, .preset = "1", .in_specs = true, .stays = true,
 	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG},
+	{"devices", "compatible provides SATA disks and Intel e1000e NICs, for guests without virtio drivers",
+	 ENUM(devices, "virtio", "compatible"), .preset = "virtio", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"firmware", "if omitted, a new VM gets uefi if its image requires it, and an existing VM keeps its firmware",
+	 ENUM(firmware, "bios", "uefi"), .preset = "bios", PLATFORM, .stays = true, .counts = COUNTS_NEXT_START},
+	{"secure-boot", "start only boot loaders signed by Microsoft or Debian; requires uefi", BOOL(secure_boot),
+	 .preset = "false", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"tpm", "provide a TPM 2.0 with replicated state; requires uefi", BOOL(tpm), .preset = "false", PLATFORM,
+	 .counts = COUNTS_NEXT_START},
+	{"clock", "the time in the hardware clock; local is the node's time zone, as Windows expects",
+	 ENUM(clock, "utc", "local"), .preset = "utc", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"hyperv", "provide Hyper-V enlightenments, which speed up Windows", BOOL(hyperv), .preset = "false", PLATFORM,
+	 .counts = COUNTS_NEXT_START},
+	{"rng", "provide a virtio random number generator", BOOL(rng), .preset = "false", PLATFORM,
+	 .counts = COUNTS_NEXT_START},
+	{"cdrom", "the image in each CD-ROM drive, or none; media change immediately, drives at the next start",
+	 NAMES(cdrom), .refers_to = "image", PLATFORM, .example = "[installer]"},
+	{"boot-order", "the devices to boot from; if omitted, the disk and then the CD-ROM",
+	 LIST(boot_order, boot_device_kind), .by_name = true, PLATFORM, .counts = COUNTS_NEXT_START,
+	 .example = "[cdrom, disk]"},
+	{"on-shutdown", "what happens when the guest powers itself off", ENUM(on_shutdown, "restart", "stop"),
+	 .preset = "restart", PLATFORM},
 	{"boot", "direct kernel boot; if omitted, the VM boots from its first disk", GROUP(boot, boot_kind)},
 	{"ha", "failover settings", GROUP(ha, ha_kind)},
 	{"disks", "replicated volumes in guest order, starting at /dev/vda; disk NAME is stored in volume VM.NAME",

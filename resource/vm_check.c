@@ -50,7 +50,7 @@ int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mi
 		rc = check_ssh_keys(&vm->login, unpack_key(root, "login"), m);
 	if (rc < 0)
 		return rc;
-	if (vm->run && vm->boot.kernel[0] == '\0' && vm->n_disks == 0)
+	if (vm->run && vm->boot.kernel[0] == '\0' && vm->n_disks + vm->n_cdrom == 0)
 		return mistake_set(m, root,
 				   "a running VM needs boot.kernel or a disk to boot from (or set run: false)");
 	return 0;

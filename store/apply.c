@@ -69,6 +69,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(export)           \
 	X(node_fence)       \
 	X(image_add)        \
+	X(image_uefi)       \
 	X(image_rm)         \
 	X(image_held)       \
 	X(vm_files)         \

@@ -91,6 +91,8 @@ void store_apply_image_rm(struct store *s, const struct command_image_rm *c, str
 			"image '%s' is in use: volume '%s' is initializing from it; try again when that is complete",
 			c->name, volume);
 	}
+	if (r->code == 0)
+		store_image_release(s, c->name, r);
 	if (r->code)
 		return;
 	CHECK(sql_run(&s->q, "DELETE FROM images WHERE tenant='default' AND name=?", "s", c->name) == 0);

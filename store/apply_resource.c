@@ -61,7 +61,7 @@ static bool set_references(struct store *s, const struct command_resource_put *c
 	return valid;
 }
 
-/* The network `lan` is built in and has no row. */
+/* The network `lan` is built in and has no row; nor have images. */
 void store_resource_check_references(struct store *s, struct store_result *r)
 {
 	sqlite3_stmt *st;
@@ -70,7 +70,7 @@ void store_resource_check_references(struct store *s, struct store_result *r)
 		return;
 	st = sql_query(&s->q,
 		       "SELECT kind, name, to_kind, to_name FROM refs JOIN resources USING(kind, name)"
-		       " WHERE revision=? AND NOT (to_kind='network' AND to_name='lan')"
+		       " WHERE revision=? AND NOT (to_kind='network' AND to_name='lan') AND to_kind<>'image'"
 		       " AND NOT EXISTS(SELECT 1 FROM resources t WHERE t.kind=to_kind AND t.name=to_name)"
 		       " ORDER BY 1, 2, 3, 4 LIMIT 1",
 		       "u", s->entry.index);

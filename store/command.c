@@ -150,6 +150,11 @@ static const struct message_field command_image_add_fields[] = {
 TYPE(command_image_add, COMMAND_IMAGE_ADD);
 #undef T
 
+#define T struct command_image_uefi
+static const struct message_field command_image_uefi_fields[] = {F(STR, name)};
+TYPE(command_image_uefi, COMMAND_IMAGE_UEFI);
+#undef T
+
 #define T struct command_image_rm
 static const struct message_field command_image_rm_fields[] = {F(STR, name)};
 TYPE(command_image_rm, COMMAND_IMAGE_RM);

@@ -69,6 +69,7 @@ enum command_id {
 	COMMAND_RESTORE_BEGIN,
 	COMMAND_RESTORE_FILLED,
 	COMMAND_RESTORE_END,
+	COMMAND_IMAGE_UEFI = 205,
 	COMMAND_SITE_PUT = 180,
 	COMMAND_SITE_ASK,
 	COMMAND_SITE_DROP,
@@ -390,6 +391,12 @@ struct command_clock_step {
 };
 
 /* Not while a volume is being filled from it. */
+/* Follows COMMAND_IMAGE_ADD in its entry: the image boots only with UEFI (FEATURE_PLATFORM). */
+struct command_image_uefi {
+	char name[NAME_BYTES_MAX];
+};
+extern const struct message_type command_image_uefi_type;
+
 struct command_image_rm {
 	char name[NAME_BYTES_MAX];
 };

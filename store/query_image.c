@@ -62,6 +62,8 @@ size_t store_files(struct store *s, struct store_file *ret, size_t max)
 				    "SELECT digest, max(copies) FROM (SELECT digest, copies FROM images"
 				    " UNION ALL SELECT kernel_digest, 64 FROM vm_files"
 				    " UNION ALL SELECT initrd_digest, 64 FROM vm_files"
+				    " UNION ALL SELECT digest, 64 FROM refs JOIN images ON images.name = to_name"
+				    " WHERE to_kind = 'image' AND kind = 'vm'"
 				    " UNION ALL SELECT digest, 1 FROM sources WHERE filled = 0)"
 				    " WHERE digest <> '' GROUP BY digest ORDER BY digest",
 				    ""),

@@ -29,8 +29,10 @@ void store_resource_set_spec(struct store *s, const struct command_spec *c)
 	store_resource_create(s, c->kind, c->name);
 	CHECK(sql_run(&s->q, "UPDATE resources SET spec=ifnull(?, x'') WHERE kind=? AND name=?", "bss", &c->spec,
 		      c->kind, c->name) == 0);
-	if (strcmp(c->kind, "vm") == 0)
-		refer_to_networks(s, c->name, &c->spec);
+	if (strcmp(c->kind, "vm") != 0)
+		return;
+	refer_to_networks(s, c->name, &c->spec);
+	store_refer_to_cdroms(s, c->name, &c->spec);
 }
 
 void store_resource_migrate(struct store *s)

@@ -98,6 +98,7 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS images(tenant TEXT NOT NULL, name TEXT NOT NULL, digest TEXT NOT NULL,"
 	" bytes INTEGER NOT NULL, size INTEGER NOT NULL, format TEXT NOT NULL, copies INTEGER NOT NULL,"
 	" created INTEGER NOT NULL, PRIMARY KEY(tenant, name)) WITHOUT ROWID;"
+	"CREATE TABLE IF NOT EXISTS uefi_images(name TEXT PRIMARY KEY) WITHOUT ROWID;" /* level 7 */
 	"CREATE TABLE IF NOT EXISTS holders(digest TEXT NOT NULL, node INTEGER NOT NULL, PRIMARY KEY(digest, node))"
 	" WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS vm_files(tenant TEXT NOT NULL, vm TEXT NOT NULL, kernel_digest TEXT NOT NULL,"
@@ -159,6 +160,7 @@ const char *const store_hashed_7[] = {
 	"SELECT vm, id, state, source, target, time_limit, started, ended, pause FROM migrations ORDER BY 1",
 	"SELECT node, number FROM node_numbers ORDER BY 1",
 	"SELECT node FROM leaving_nodes ORDER BY 1",
+	"SELECT name FROM uefi_images ORDER BY 1",
 	"SELECT token, number FROM replacements ORDER BY 1",
 	"SELECT state, version FROM timing",
 	NULL,

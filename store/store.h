@@ -296,6 +296,9 @@ bool store_volume(struct store *s, const char *name, struct store_volume *ret);
 bool store_volume_by_id(struct store *s, const char *id, struct store_volume *ret);
 size_t store_images(struct store *s, struct store_image *ret, size_t max);
 bool store_image(struct store *s, const char *name, struct store_image *ret);
+bool store_image_needs_uefi(struct store *s, const char *name);
+/* The digests of the images in the CD-ROM drives of @vm, in no particular order. */
+size_t store_vm_cdroms(struct store *s, const char *vm, char ret[VM_CDROMS_MAX][DIGEST_BYTES_MAX]);
 /* Every file that is in use, by digest. */
 size_t store_files(struct store *s, struct store_file *ret, size_t max);
 /* The nodes that hold @digest, a bit each: 1 << (node - 1). */

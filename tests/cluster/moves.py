@@ -31,12 +31,12 @@ exec /init
 """ % ECHO_PORT
 
 
-def socket_in(namespace):
+def socket_in(namespace, *kind):
     def create():
         with open("/run/netns/" + namespace, encoding="ascii") as f:
             if ctypes.CDLL(None, use_errno=True).setns(f.fileno(), CLONE_NEWNET) < 0:
                 raise OSError(ctypes.get_errno(), "setns " + namespace)
-        return socket.socket()
+        return socket.socket(*kind)
 
     with concurrent.futures.ThreadPoolExecutor(1) as thread:  # setns() affects only the calling thread
         return thread.submit(create).result()

@@ -87,6 +87,7 @@ def functional(**options):
             Step("unit-memory", ["tests/runner/unit.sh", "build/dev", "-R", "guard_process|volume_pages"],
                  needs=("build",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", lane="disk"),
+            setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The parts of a domain's definition that the hardware options add. */
+#include "hypervisor/platform_xml.h"
+
+#include <libxml/parser.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CODE        "/usr/share/OVMF/OVMF_CODE_4M.fd"
+#define CODE_SECURE "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd" /* protects the variables with SMM */
+#define COMPATIBLE  "devices: compatible"
+#define FIRST_DRIVE 'y' /* sdy and sdz */
+
+/* QEMU acknowledges a flash write even if it fails, so it has to wait for kedge-firmware until kedged kills it. */
+#define VARIABLES_RECONNECT_SEC "86400"
+
+bool platform_is_graphical(const struct hypervisor_platform *platform)
+{
+	return platform->is_compatible || platform->is_uefi || platform->has_hyperv;
+}
+
+bool platform_boots_from_network(const struct hypervisor_platform *platform)
+{
+	for (size_t i = 0; i < platform->n_boot; i++)
+		if (platform->boot[i] == HYPERVISOR_BOOT_NETWORK)
+			return true;
+	return false;
+}
+
+void platform_add_boot_order(xmlNodePtr os, const struct hypervisor_platform *platform)
+{
+	static const char *const names[] = {[HYPERVISOR_BOOT_DISK] = "hd",
+					    [HYPERVISOR_BOOT_CDROM] = "cdrom",
+					    [HYPERVISOR_BOOT_NETWORK] = "network"};
+
+	for (size_t i = 0; i < platform->n_boot; i++)
+		attribute(child(os, "boot", NULL), "dev", names[platform->boot[i]]);
+	if (platform->n_boot > 0)
+		return;
+	attribute(child(os, "boot", NULL), "dev", "hd");
+	if (platform->n_drives > 0)
+		attribute(child(os, "boot", NULL), "dev", "cdrom");
+}
+
+void platform_add_firmware(xmlNodePtr os, const struct hypervisor_platform *platform, const char *variables)
+{
+	xmlNodePtr loader, nvram, source, host;
+
+	if (!platform->is_uefi)
+		return;
+	loader = child(os, "loader", "%s", platform->has_secure_boot ? CODE_SECURE : CODE);
+	attribute(loader, "readonly", "yes");
+	attribute(loader, "secure", platform->has_secure_boot ? "yes" : "no");
+	attribute(loader, "type", "pflash");
+	nvram = child(os, "nvram", NULL);
+	attribute(nvram, "type", "network");
+	source = child(nvram, "source", NULL);
+	attribute(source, "protocol", "nbd");
+	host = child(source, "host", NULL);
+	attribute(host, "transport", "unix");
+	attribute(host, "socket", variables);
+	attribute(child(source, "reconnect", NULL), "delay", VARIABLES_RECONNECT_SEC);
+}
+
+/* Only those that do not prevent live migration. */
+static void add_hyperv(xmlNodePtr features, xmlNodePtr clock)
+{
+	static const char *const names[] = {"relaxed", "vapic", "spinlocks", "vpindex",
+					    "runtime", "synic", "stimer",    "ipi"};
+	xmlNodePtr hyperv = child(features, "hyperv", NULL), timer = child(clock, "timer", NULL);
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		attribute(child(hyperv, names[i], NULL), "state", "on");
+	attribute(find_child(hyperv, "spinlocks"), "retries", "8191");
+	attribute(timer, "name", "hypervclock");
+	attribute(timer, "present", "yes");
+}
+
+void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr clock,
+			   const struct hypervisor_platform *platform)
+{
+	xmlNodePtr pm;
+
+	if (platform->has_secure_boot)
+		attribute(child(features, "smm", NULL), "state", "on");
+	if (platform->has_hyperv)
+		add_hyperv(features, clock);
+	if (platform->is_compatible)
+		(void)child(domain, "description", COMPATIBLE);
+	if (!platform_is_graphical(platform))
+		return;
+	pm = child(domain, "pm", NULL); /* desktop systems go to sleep when they are idle */
+	attribute(child(pm, "suspend-to-mem", NULL), "enabled", "no");
+	attribute(child(pm, "suspend-to-disk", NULL), "enabled", "no");
+}
+
+bool platform_is_compatible(const char *running)
+{
+	return strstr(running, "<description>" COMPATIBLE "<") != NULL;
+}
+
+/* ---- devices ---- */
+
+void platform_add_sata_port(xmlNodePtr disk, size_t port)
+{
+	xmlNodePtr address = child(disk, "address", NULL);
+	const char unit[] = {(char)('0' + port), '\0'};
+
+	attribute(address, "type", "drive");
+	attribute(address, "controller", "0");
+	attribute(address, "unit", unit);
+}
+
+static xmlNodePtr add_drive(xmlNodePtr devices, size_t i, const char *medium)
+{
+	xmlNodePtr node = child(devices, "disk", NULL), driver = child(node, "driver", NULL), target;
+	const char name[] = {'s', 'd', (char)(FIRST_DRIVE + i), '\0'};
+
+	attribute(node, "type", "file");
+	attribute(node, "device", "cdrom");
+	attribute(driver, "name", "qemu");
+	attribute(driver, "type", "raw");
+	if (medium[0])
+		attribute(child(node, "source", NULL), "file", medium);
+	target = child(node, "target", NULL);
+	attribute(target, "dev", name);
+	attribute(target, "bus", "sata");
+	(void)child(node, "readonly", NULL);
+	return node;
+}
+
+/* Disks take the first SATA ports, and drives the last. */
+void platform_add_devices(xmlNodePtr devices, const struct hypervisor_platform *platform, const char *tpm)
+{
+	xmlNodePtr node;
+
+	for (size_t i = 0; i < platform->n_drives; i++)
+		platform_add_sata_port(add_drive(devices, i, platform->media[i]),
+				       VM_SATA_PORTS - platform->n_drives + i);
+	if (!platform->has_tpm)
+		return;
+	node = child(devices, "tpm", NULL);
+	attribute(node, "model", "tpm-crb");
+	node = child(node, "backend", NULL);
+	attribute(node, "type", "external");
+	node = child(node, "source", NULL);
+	attribute(node, "type", "unix");
+	attribute(node, "mode", "connect");
+	attribute(node, "path", tpm);
+}
+
+/* A missing attribute equals "". */
+static bool has_value(xmlNodePtr node, const char *name, const char *value)
+{
+	xmlChar *found = node ? xmlGetProp(node, BAD_CAST name) : NULL;
+	bool ret = strcmp(found ? (const char *)found : "", value) == 0;
+
+	xmlFree(found);
+	return ret;
+}
+
+char *platform_changed_drive(const char *running, size_t i, const char *medium)
+{
+	xmlDocPtr doc = xmlReadMemory(running, (int)strlen(running), NULL, NULL, XML_PARSE_NONET | XML_PARSE_NOERROR);
+	xmlNodePtr devices = doc ? find_child(xmlDocGetRootElement(doc), "devices") : NULL;
+	const char name[] = {'s', 'd', (char)(FIRST_DRIVE + i), '\0'};
+	xmlNodePtr old = find_child(devices, "disk");
+	char *ret = NULL;
+
+	while (old && !has_value(find_child(old, "target"), "dev", name))
+		old = old->next;
+	if (old && !has_value(find_child(old, "source"), "file", medium)) {
+		xmlNodePtr drive = add_drive(devices, i, medium);
+
+		(void)xmlAddChild(drive, xmlDocCopyNode(find_child(old, "address"), doc, 1));
+		ret = dump(drive);
+	}
+	xmlFreeDoc(doc);
+	return ret;
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The parts of a domain's definition that the hardware options add. Everything is [any]. */
+#ifndef KEDGE_HYPERVISOR_PLATFORM_XML_H
+#define KEDGE_HYPERVISOR_PLATFORM_XML_H
+
+#include "hypervisor/hypervisor.h"
+#include "hypervisor/xml.h"
+
+/* Whether the guest is likely to be used through its screen. */
+bool platform_is_graphical(const struct hypervisor_platform *platform);
+bool platform_boots_from_network(const struct hypervisor_platform *platform);
+
+void platform_add_boot_order(xmlNodePtr os, const struct hypervisor_platform *platform);
+/* @variables and @tpm are the sockets of kedge-firmware. */
+void platform_add_firmware(xmlNodePtr os, const struct hypervisor_platform *platform, const char *variables);
+void platform_add_devices(xmlNodePtr devices, const struct hypervisor_platform *platform, const char *tpm);
+void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr clock,
+			   const struct hypervisor_platform *platform);
+void platform_add_sata_port(xmlNodePtr disk, size_t port);
+
+/* Whether the domain with the definition @running has compatible devices. */
+bool platform_is_compatible(const char *running);
+/* The definition of its CD-ROM drive @i with @medium, to be freed. NULL if it has that medium, or no such drive. */
+char *platform_changed_drive(const char *running, size_t i, const char *medium);
+
+#endif

@@ -1,0 +1,190 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The hardware fields of a VM as definitions, and on guests that boot with BIOS."""
+import functools
+import hashlib
+import http.server
+import pathlib
+import signal
+import socket
+import subprocess
+import threading
+
+import disks
+import first_release
+import harness
+import moves
+import processes
+
+VM = "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n%s\n"
+BIOS_BOOT = "21686148-6449-6E6F-744E-656564454649"
+
+
+def make_disk(path, *types):
+    pathlib.Path(path).write_bytes(bytes(2 << 20))
+    subprocess.run(["sfdisk", "-q", path], check=True, text=True,
+                   input="label: gpt\nfirst-lba: 64\n" + "".join("size=64, type=%s\n" % name for name in types))
+    return path
+
+
+class Definitions(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = harness.NoGuests(1, name=cls.__name__)
+        c.wait_for(lambda: c.has_room() and c.status()["level"] >= 7, 30, "the cluster is ready")
+        make_disk(c.root + "/uefi", "U", "L")
+        make_disk(c.root + "/hybrid", "U", BIOS_BOOT, "L")
+        subprocess.run(["qemu-img", "convert", "-O", "qcow2", c.root + "/uefi", c.root + "/uefi.qcow2"], check=True)
+        for name in ("uefi", "hybrid", "uefi.qcow2"):
+            c.command(1, "image", "add", name, c.root + "/" + name)
+
+    def show(self, vm):
+        return self.c.kedge(1, "vm", "show", vm)["vm"]
+
+    def refused(self, *args, text=""):
+        done = self.c.command(1, *args, text=text, check=False)
+        self.assertEqual((done.returncode != 0, len(done.stderr.splitlines())), (True, 1), done.stderr)
+        return done.stderr
+
+    def test_uefi_is_detected_once_and_can_be_overridden(self):
+        disk = "disks: [{name: root, size: 2MiB, image: %s}]"
+        for vm, fields, firmware in (("raw", disk % "uefi", "uefi"), ("qcow2", disk % "uefi.qcow2", "uefi"),
+                                     ("hybrid", disk % "hybrid", None),
+                                     ("forced", disk % "uefi" + "\nfirmware: bios", None)):
+            self.c.apply(1, VM % (vm, fields))
+            self.assertEqual(self.show(vm)["firmware"], firmware, vm)
+            self.assertEqual(bool(disks.volume(self.c, 1, vm + ".firmware")), bool(firmware), vm)
+        for vm in ("raw", "forced"):
+            self.c.command(1, "diff", "-f", "-", text=VM % (vm, disk % "uefi"))
+
+    def test_uefi_is_detected_in_a_download(self):
+        class Quiet(http.server.SimpleHTTPRequestHandler):
+            def log_message(self, *_):
+                pass
+
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=self.c.root))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        digest = hashlib.sha256(pathlib.Path(self.c.root, "uefi").read_bytes()).hexdigest()
+        self.c.command(1, "image", "add", "fetched", "http://127.0.0.1:%d/uefi" % server.server_port, "--sha256",
+                       digest, "--download", "cluster", timeout=300)
+        self.c.apply(1, VM % ("fetched", "disks: [{name: root, size: 2MiB, image: fetched}]"))
+        self.assertEqual(self.show("fetched")["firmware"], "uefi")
+
+    def test_the_firmware_volume_follows_the_definition(self):
+        c = self.c
+        c.apply(1, VM % ("till", "firmware: uefi\ntpm: true\n"
+                                 "disks: [{name: root, size: 1MiB, replicas: 1, nodes: [n1]}]"))
+        volume = disks.volume(c, 1, "till.firmware")
+        self.assertEqual((volume["vm"], volume["replicas_wanted"]), ("till", 1))
+        text = c.command(1, "get", "vm", "till").stdout
+        self.assertNotIn("name: firmware", text)
+        self.assertNotIn("secure-boot", text)
+        c.command(1, "diff", "-f", "-", text=text)
+        c.command(1, "vm", "set", "till", "disks=[{name: root, size: 1MiB}, {name: data, size: 1MiB}]")
+        c.command(1, "vm", "set", "till", "firmware=bios", "tpm=false")
+        self.assertIsNone(disks.volume(c, 1, "till.firmware")["vm"])
+        c.command(1, "vm", "set", "till", "firmware=uefi")
+        again = disks.volume(c, 1, "till.firmware")
+        self.assertEqual((again["id"], again["vm"]), (volume["id"], "till"))
+
+    def test_a_disk_called_firmware_is_not_taken_over(self):
+        self.c.apply(1, VM % ("old", "disks: [{name: firmware, size: 4MiB}]"))
+        self.assertIn("use another one for the disk", self.refused("vm", "set", "old", "firmware=uefi"))
+
+    def test_invalid_definitions(self):
+        many = "disks: [%s]" % ", ".join("{name: d%d, size: 1MiB}" % i for i in range(8))
+        for fields, reason in (("secure-boot: true", "secure-boot requires firmware: uefi"),
+                               ("tpm: true", "tpm requires firmware: uefi"),
+                               ("cdrom: [missing]", "image 'missing' not found"),
+                               ("cdrom: [uefi.qcow2]", "add an ISO file"),
+                               ("cdrom: [none, none, none]", "at most 2"),
+                               ("boot-order: [disk, disk]", "lists disk twice"),
+                               ("boot-order: [floppy]", "cdrom"),
+                               ("devices: compatible\n" + many, "at most 6 disks and CD-ROM drives"),
+                               ("firmware: uefi\n" + many, "at most 7 other disks")):
+            self.assertIn(reason, self.refused("apply", "-f", "-", text=VM % ("bad", fields)))
+        self.assertIn("at most 54", self.refused("apply", "-f", "-", text=VM % ("x" * 55, "firmware: uefi")))
+        self.assertIn("--disk SIZE", self.refused("vm", "create", "bad", "--cdrom", "uefi"))
+        self.assertIn("at most 2", self.refused("vm", "create", "bad", "--windows", *["--cdrom", "uefi"] * 3))
+
+    def test_insert_and_eject(self):
+        c = self.c
+        c.command(1, "image", "add", "tools", c.root + "/hybrid")
+        c.apply(1, VM % ("player", "cdrom: [hybrid, none]"))
+        for command, drives in (("insert tools", ["hybrid", "tools"]), ("insert uefi", ["uefi", "tools"]),
+                                ("eject uefi", ["none", "tools"]), ("insert tools", ["none", "tools"])):
+            c.command(1, "vm", command.split()[0], "player", command.split()[1])
+            self.assertEqual(self.show("player")["cdrom"], drives, command)
+        self.assertIn("has no CD-ROM 'uefi'", self.refused("vm", "eject", "player", "uefi"))
+        self.assertIn("kedge vm eject player", self.refused("image", "rm", "tools"))
+        c.command(1, "vm", "eject", "player")
+        c.command(1, "image", "rm", "tools")
+
+
+class Guests(harness.ClusterCase):
+    nodes = 1
+    namespaces = True
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.cluster.wait_for(lambda: cls.cluster.status()["level"] >= 7, 30, "the cluster has its level")
+
+    def test_only_the_guests_own_shutdown_stops_the_vm(self):
+        c = self.c
+        c.create("till", extra="on-shutdown: stop\nnetworks: []\n")
+        first = c.qemu("till", 1).pid
+        c.command(1, "vm", "restart", "till")
+        second = c.wait_for(lambda: c.qemu("till", 1).pid != first and c.vm(1, "till")["state"] == "running"
+                            and c.qemu("till", 1).pid, 120, "it starts after a requested shutdown")
+        c.command(1, "vm", "set", "till", "boot.cmdline=%s kedge.exit=1" % harness.CMDLINE)
+        processes.send(second, signal.SIGTERM)  # libvirt reports this as a shutdown too
+        c.wait_for(lambda: c.vm(1, "till")["want"] == "stopped", 120, "it stays off")
+        last = c.console("till", 1)[-1]
+        self.assertEqual((last.count, last.boot != c.console("till", 1)[0].boot), (6, True), "the third boot ended")
+        self.assertEqual(c.vm(1, "till")["reason"], "the guest powered off")
+
+    def test_network_boot_with_compatible_devices(self):
+        c = self.c
+        sniffer = moves.socket_in(c.hub, socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
+        self.addCleanup(sniffer.close)
+        sniffer.settimeout(harness.BOOT_S)
+        c.wait_for(c.has_room, 30, "the node has reported its disk")
+        c.apply(1, "kind: vm\nname: pxe\nmemory: 128MiB\ndevices: compatible\nboot-order: [network, disk]\n"
+                   "disks: [{name: root, size: 1MiB}]\nnetworks: [lan]\n")
+        self.addCleanup(c.command, 1, "vm", "kill", "pxe")
+        while b"PXEClient" not in sniffer.recv(2000):
+            pass
+
+
+class RollbackWindow(harness.ClusterCase):
+    step_needs = ("release-4469fb9",)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(2, cls.__name__, first_release.LEVEL_6)
+
+    def test_new_fields_are_refused_and_old_vms_are_unchanged(self):
+        c = self.c
+        c.wait_for(lambda: c.status()["level"] == 6, 30, "the old cluster has its level")
+        c.apply(1, VM % ("old", "labels: {a: b}"))
+        first_release.install(c.node(1), harness.BUILD)
+        c.signal(1, "kedged", signal.SIGTERM)
+        c.node(1).kedged.wait()
+        c.start(1)
+        c.wait_formed()
+        for fields in ("firmware: uefi", "devices: compatible", "clock: local", "hyperv: true", "rng: true",
+                       "cdrom: [none]", "boot-order: [disk]", "on-shutdown: stop"):
+            c.wait_for(lambda: "upgrade all nodes" in c.apply(1, VM % ("new", fields), False).stderr, 30,
+                       fields + " is refused")
+        self.assertIsNone(c.vm(1, "new"))
+        c.command(1, "diff", "-f", "-", text=VM % ("old", "labels: {a: b}\ntpm: false"))
+        c.command(1, "image", "add", "uefi", make_disk(c.root + "/uefi", "U"))
+        c.wait_for(lambda: len({(s["applied"], s["hash"]) for s in (c.status(i, stale=True) for i in (1, 2))}) == 1, 30,
+                   "both releases have the same state")
+
+
+if __name__ == "__main__":
+    harness.main()
