@@ -69,7 +69,7 @@ static void notify(void *ctx)
 	assert_int_equal(write(*(int *)ctx, &one, sizeof one), sizeof one);
 }
 
-/* The next event; each must have been notified. That a guest is paused when it is created is no news here. */
+/* The next event; each must have been notified. Pauses and power-offs arrive at any time, and are skipped. */
 static struct hypervisor_event next(struct hypervisor *h)
 {
 	struct hypervisor_event ev = {0};
@@ -78,7 +78,7 @@ static struct hypervisor_event next(struct hypervisor *h)
 
 	for (;;) {
 		while (ops->poll(h, &ev))
-			if (ev.kind != HYPERVISOR_PAUSED)
+			if (ev.kind != HYPERVISOR_PAUSED && ev.kind != HYPERVISOR_POWERED_OFF)
 				return ev;
 		assert_int_equal(poll(&fd, 1, (int)(WAIT / USEC_PER_MS)), 1);
 		assert_int_equal(read(wake, &count, sizeof count), sizeof count);
