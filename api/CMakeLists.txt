@@ -3,6 +3,7 @@ kedge_library(api SOURCES ${kinds}
   alert_codes.c
   alerts.c
   apply.c
+  apply_container.c
   apply_files.c
   apply_guest.c
   apply_networks.c

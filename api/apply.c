@@ -263,7 +263,7 @@ int apply_vm_document(struct api *api, const struct msgpack_object *doc, const c
 	if (rc == 0 && completed.len > 0)
 		CHECK(unpack_open(&u, completed.data, completed.len) == 0);
 	if (rc == 0)
-		rc = apply_guest(api, u.root ? u.root : doc, where, name, e);
+		rc = apply_guest(api, a, u.root ? u.root : doc, where, name, e);
 	if (rc == 0)
 		rc = add_vm_as_said(api, u.root ? u.root : doc, where, a, c, e);
 	unpack_free(&u);

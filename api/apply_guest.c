@@ -3,6 +3,7 @@
 #include "api/apply_guest.h"
 
 #include "api/apply_platform.h"
+#include "api/apply_container.h"
 #include "api/health_check.h"
 #include "api/spec.h"
 #include "image/image.h"
@@ -35,7 +36,8 @@ static int check_network_config(const struct vm_spec *spec, struct err *e)
 	return 0;
 }
 
-int apply_guest(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm, struct err *e)
+int apply_guest(struct api *api, const struct applying *a, const struct msgpack_object *doc, const char *where,
+		const char *vm, struct err *e)
 {
 	struct vm_spec *spec = xcalloc(1, sizeof *spec);
 	const char *error;
@@ -46,6 +48,7 @@ int apply_guest(struct api *api, const struct msgpack_object *doc, const char *w
 	rc = error ? err_set(e, -EINVAL, "ha.check: %s", error) : check_network_config(spec, e);
 	if (rc == 0)
 		rc = apply_check_platform(api, doc, spec, e);
+	rc = rc < 0 ? PROTO_E_INVALID : apply_check_container(api, a, doc, spec, e);
 	free(spec);
-	return rc < 0 ? err_wrap(e, PROTO_E_INVALID, "%s%svm '%s'", where, where[0] ? ": " : "", vm) : 0;
+	return rc < 0 ? err_wrap(e, rc, "%s%svm '%s'", where, where[0] ? ": " : "", vm) : 0;
 }

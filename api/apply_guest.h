@@ -3,9 +3,10 @@
 #ifndef KEDGE_API_APPLY_GUEST_H
 #define KEDGE_API_APPLY_GUEST_H
 
-#include "api/methods.h"
+#include "api/apply.h"
 
-/* [loop] @doc has its NICs completed. Returns 0 or PROTO_E_INVALID. */
-int apply_guest(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm, struct err *e);
+/* [loop] @doc, a document of @a, has its NICs completed. Returns 0 or a PROTO_E_*. */
+int apply_guest(struct api *api, const struct applying *a, const struct msgpack_object *doc, const char *where,
+		const char *vm, struct err *e);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Disks that a VM gets with what is on them: people are told which, and how old it is. */
 #include "api/apply_volume.h"
+#include "api/apply_container.h"
 
 #include "api/apply_spec.h"
 
@@ -72,7 +73,7 @@ int apply_check_idle(struct api *api, const struct store_volume *v, const char *
 	struct store_node node;
 	struct store_vm vm;
 
-	if (v->vm[0] == '\0' || !store_vm(api->store, v->vm, &vm) || vm.owner == 0 ||
+	if (v->vm[0] == '\0' || !store_vm(api->store, v->vm, &vm) || vm.owner == 0 || apply_is_container_root(api, v) ||
 	    !store_node(api->store, vm.owner, &node))
 		return 0;
 	return err_set(e, PROTO_E_CONFLICT,

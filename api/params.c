@@ -24,6 +24,8 @@ const struct param params_console[] = {
 	{"after", PARAM_INTEGER, .help = "the output offset to continue from"},
 	{"input", PARAM_BINARY, .help = "bytes to send to the guest"},
 	{"wait_ms", PARAM_INTEGER, .help = "how long to wait for output"},
+	{"log", PARAM_BOOLEAN,
+	 .help = "begin with all output that the node has kept; for a stopped VM, node says which"},
 	{0},
 };
 

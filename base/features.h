@@ -12,11 +12,12 @@
 #define FEATURE_SECOND_UDP_PORT 6 /* encrypted and unencrypted managed networks use different ports */
 #define FEATURE_HIGHER_LIMITS   6 /* more networks and events, larger specs and log entries (base/limits.h) */
 
-#define FEATURE_MIGRATION 7 /* live migration and the CPU model of a VM */
-#define FEATURE_WITNESS   7 /* witnesses, and timing profiles as cluster state */
-#define FEATURE_MEMBERS   7 /* node replacement, reuse of node slots and recovery from a lost majority */
-#define FEATURE_POWER     7 /* site shutdown and rolling reboots */
-#define FEATURE_BACKUP    7 /* backups, snapshots and restores */
-#define FEATURE_PLATFORM  7 /* UEFI, TPM, CD-ROMs and the other hardware options of a VM */
+#define FEATURE_MIGRATION  7 /* live migration and the CPU model of a VM */
+#define FEATURE_WITNESS    7 /* witnesses, and timing profiles as cluster state */
+#define FEATURE_MEMBERS    7 /* node replacement, reuse of node slots and recovery from a lost majority */
+#define FEATURE_POWER      7 /* site shutdown and rolling reboots */
+#define FEATURE_BACKUP     7 /* backups, snapshots and restores */
+#define FEATURE_PLATFORM   7 /* UEFI, TPM, CD-ROMs and the other hardware options of a VM */
+#define FEATURE_CONTAINERS 7 /* VMs with the group `container` */
 
 #endif

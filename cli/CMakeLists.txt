@@ -6,6 +6,7 @@ kedge_program(kedge SOURCES apply.c apply_files.c ask.c cert.c change.c console.
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   cdrom.c
   recover.c remove.c
+  container.c container_commands.c container_image.c
   backup.c backup_show.c site.c volume_unlock.c
   backup_rm.c
   ui.c ui_proxy.c ui_request.c
@@ -23,3 +24,8 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/kedge.1 DESTINATION ${CMAKE_INSTALL_MA
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/kedge.bash
   DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME kedge)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/_kedge DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
+
+file(RELATIVE_PATH container_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)
+set_source_files_properties(container_image.c PROPERTIES
+  COMPILE_DEFINITIONS KEDGE_CONTAINER_DIRECTORY="${container_directory}")
+add_dependencies(kedge kedge-init)

@@ -28,7 +28,6 @@ static const struct {
 	{"vm reset", "use kedge vm restart NAME --hard"},
 	{"vm shutdown", "use kedge vm stop NAME"},
 	{"vm destroy", "kedge vm kill NAME forces a VM off; kedge vm rm NAME deletes it"},
-	{"vm logs", "use kedge vm console NAME, or kedge events"},
 	{"vm info", "use kedge vm show NAME"},
 	{"vm status", "use kedge vm show NAME"},
 	{"volume create", "use kedge apply -f FILE; see kedge explain volume"},

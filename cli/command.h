@@ -14,6 +14,12 @@
 /* As monitoring plugins answer: one line that counts, the rest below it, and the state as the exit code. */
 enum { CHECK_OK, CHECK_WARNING, CHECK_CRITICAL, CHECK_UNKNOWN };
 
+/* The values of an option that may be given several times. */
+struct repeated {
+	const char *v[32];
+	size_t n;
+};
+
 /* The command line, taken apart. */
 struct args {
 	const char *words[ARGS_MAX]; /* after the command's own words */
@@ -33,6 +39,9 @@ struct args {
 	bool windows;
 	const char *cdroms[VM_CDROMS_MAX];
 	size_t n_cdroms; /* as given; may exceed VM_CDROMS_MAX */
+	const char *entrypoint;
+	struct repeated env, secrets, volumes;
+	bool pull; /* resolve the tag of a container, or of @image instead, again */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */

@@ -2,6 +2,7 @@
  * The command table. Help, the manual page, docs/reference/cli.md and shell completion are generated from it. */
 #include "cli/backup.h"
 #include "cli/backup_rm.h"
+#include "cli/container.h"
 #include "cli/site.h"
 #include "cli/cdrom.h"
 #include "cli/command.h"
@@ -146,6 +147,25 @@ const struct command fixed_commands[] = {
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
 	 "--stale --label", 0, command_vm_ls},
+	{"run", "NAME docker://IMAGE [OPTIONS] [-- COMMAND...]", "run a container image as a VM",
+	 "  kedge run web docker://docker.io/library/nginx:1.27\n"
+	 "  kedge run db docker://docker.io/library/postgres:17 --memory 1GiB \\\n"
+	 "      --secret POSTGRES_PASSWORD=db-password --volume data:/var/lib/postgresql/data:20GiB\n"
+	 "--env NAME=VALUE, --secret [NAME=]SECRET and --volume DISK:PATH[:SIZE] may be repeated. The VM gets\n"
+	 "256 MiB of memory, and a volume 1 GiB, by default. --dry-run prints its document.",
+	 "--memory --vcpus --network --env --secret --volume --entrypoint --user --dry-run --wait", MAY_LACK_REST,
+	 command_run},
+	{"vm pull", "NAME [docker://IMAGE]", "update a container to the current image of its tag, or to another",
+	 "If the image differs, the container is restarted with it. Its data volumes are kept.", "--dry-run --wait",
+	 2 | MAY_LACK_LAST, command_vm_pull},
+	{"vm logs", "NAME [--follow]", "print what a container or VM has written to its serial console",
+	 "Each node keeps the output of the runs that it has hosted. This shows that of the VM's node, or of\n"
+	 "its last node if it is stopped.",
+	 "--follow", 1, command_vm_logs},
+	{"registry login", "REGISTRY [--user NAME]", "store this user's login for a container registry",
+	 "The password is asked for, or read from standard input. Logins of podman and docker work too. The\n"
+	 "cluster never sees them.",
+	 "--user", 1, command_registry_login},
 	{"vm show", "NAME", "show the details of a VM, with its disks and NICs", "", "--stale", 1, command_vm_show},
 	{"vm create",
 	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] "

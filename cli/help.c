@@ -27,7 +27,7 @@ static const struct {
 } sections[] = {
 	{"Cluster", " init token join recover timing status events job notify notification "},
 	{"Monitoring", " top history failovers metrics metrics-target "},
-	{"Virtual machines", " vm "},
+	{"Virtual machines", " vm run registry "},
 	{"Storage", " volume image "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL, OPTION_CDROM };
+enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL, OPTION_CDROM, OPTION_REPEATED };
 
 struct option_slot {
 	const char *name;
@@ -66,6 +66,10 @@ static const struct option_slot options[] = {
 	VALUE("--vcpus", vcpus),
 	VALUE("--network", network),
 	VALUE("--ssh-key", ssh_key),
+	VALUE("--entrypoint", entrypoint),
+	SLOT("--env", env, OPTION_REPEATED),
+	SLOT("--secret", secrets, OPTION_REPEATED),
+	SLOT("--volume", volumes, OPTION_REPEATED),
 	VALUE("--user", user),
 	VALUE("--copies", copies),
 	VALUE("--sha256", sha256),
@@ -127,6 +131,14 @@ static size_t find_option(const char *name)
 	return i;
 }
 
+static bool repeat(struct repeated *values, const char *value)
+{
+	if (values->n == ARRAY_LEN(values->v))
+		return false;
+	values->v[values->n++] = value;
+	return true;
+}
+
 /* The option at argv[*at], with its value. */
 static void take_option(int argc, char **argv, int *at, struct args *args, struct line *line)
 {
@@ -147,6 +159,8 @@ static void take_option(int argc, char **argv, int *at, struct args *args, struc
 		*(const char **)(void *)member = argv[++*at];
 	else if (options[i].type == OPTION_CDROM)
 		args->cdroms[args->n_cdroms++ % VM_CDROMS_MAX] = argv[++*at];
+	else if (options[i].type == OPTION_REPEATED)
+		line->too_many |= !repeat((struct repeated *)(void *)member, argv[++*at]);
 	else if (args->n_labels == LABELS_ASKED)
 		line->too_many = true;
 	else

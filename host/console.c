@@ -82,12 +82,15 @@ static void give(struct console *c, const struct ask *a, int fd)
 	ssize_t n = pread(fd, piece, PIECE_BYTES, (off_t)a->after);
 	struct buf result = {0};
 	struct pack p = {.out = &result};
+	struct stat st = {0};
 
 	if (n < 0)
 		n = 0;
+	(void)fstat(fd, &st);
 	pack_map(&p);
 	pack_kv_u64(&p, "node", a->node);
 	pack_kv_u64(&p, "after", a->after + (uint64_t)n);
+	pack_kv_u64(&p, "modified", (uint64_t)st.st_mtime);
 	pack_key(&p, "data");
 	pack_bin(&p, piece, (size_t)n);
 	pack_end(&p);
@@ -213,6 +216,13 @@ static int type(struct console *c, const char *uuid, const uint8_t *p, size_t n,
 
 /* ---- requests ---- */
 
+bool console_wants_log(const struct msgpack_object *params)
+{
+	bool log = false;
+
+	return unpack_bool(unpack_key(params, "log"), &log) && log && !unpack_key(params, "input");
+}
+
 /* Where to go on: where the last answer ended, if it came from this node. */
 static uint64_t place(const struct console *c, const char *vm, uint32_t node, const struct msgpack_object *params)
 {
@@ -222,6 +232,8 @@ static uint64_t place(const struct console *c, const char *vm, uint32_t node, co
 	(void)unpack_u64(unpack_key(params, "node"), &told);
 	if (told == node && unpack_u64(unpack_key(params, "after"), &after))
 		return after;
+	if (console_wants_log(params))
+		return 0;
 	fd = open_log(c, vm, &size);
 	if (fd < 0)
 		return 0;

@@ -23,6 +23,9 @@ struct console *console_open(uv_loop_t *loop, const char *dir, console_answer an
 void console_request(struct console *c, struct request *r, const struct store_vm *vm,
 		     const struct msgpack_object *params);
 
+/* Whether the request only reads what the node has kept. */
+bool console_wants_log(const struct msgpack_object *params);
+
 /* Once per turn. */
 void console_step(struct console *c);
 

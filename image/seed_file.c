@@ -2,6 +2,7 @@
  * The disk for cloud-init of a VM that starts here: made from the row at each start, never copied between nodes. */
 #include "image/seed_file.h"
 
+#include "image/container_config.h"
 #include "image/network_config.h"
 #include "image/seed.h"
 #include "image/vendor_data.h"
@@ -51,8 +52,12 @@ int seed_file_make(const char *dir, struct store *store, const struct store_vm *
 	int rc = 0;
 
 	ret[0] = '\0';
-	if (store_vm_seed(store, vm->spec.name, &user_data, &meta_data) || spec->login.n_ssh_keys > 0 ||
-	    spec->cloud_init.network_config[0] || network_config_is_required(spec)) {
+	if (spec->container.digest[0]) {
+		container_config_write(store, vm->spec.name, spec, &disk);
+		path_of(dir, vm->spec.name, ret);
+		rc = write_file(ret, &disk, e);
+	} else if (store_vm_seed(store, vm->spec.name, &user_data, &meta_data) || spec->login.n_ssh_keys > 0 ||
+		   spec->cloud_init.network_config[0] || network_config_is_required(spec)) {
 		if (meta_data.len == 0)
 			buf_printf(&meta_data, "instance-id: %s\nlocal-hostname: \"%s\"\n", vm->spec.uuid,
 				   vm->spec.name);

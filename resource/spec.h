@@ -4,6 +4,7 @@
 #ifndef KEDGE_RESOURCE_SPEC_H
 #define KEDGE_RESOURCE_SPEC_H
 
+#include "resource/container.h"
 #include "resource/kinds.h"
 
 /* The first member of every spec says which fields were said: kind_said(). The others have their defaults. */
@@ -149,6 +150,7 @@ struct vm_spec {
 	uint32_t n_firewall;
 	struct firewall_rule firewall[FIREWALL_RULES_MAX];
 	struct vm_login login;
+	struct vm_container container;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];

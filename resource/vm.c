@@ -194,6 +194,8 @@ static const struct field vm_fields[] = {
 	{"cloud-init", "cloud-init data for the first boot", GROUP(cloud_init, cloud_init_kind)},
 	{"login", "login account that cloud-init creates at the first boot; users in user-data take precedence",
 	 GROUP(login, login_kind), .in_specs = true, .stays = true},
+	{"container", "run a container image; the command line then adds the kernel and the root disk",
+	 GROUP(container, container_kind), .in_specs = true, .level = FEATURE_CONTAINERS},
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"},
 	{"labels", "labels for filtering: kedge vm ls --label shop=12", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12, zone: north}"},

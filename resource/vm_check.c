@@ -48,7 +48,9 @@ int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mi
 
 	if (rc == 0)
 		rc = check_ssh_keys(&vm->login, unpack_key(root, "login"), m);
-	if (rc < 0)
+	if (rc == 0)
+		rc = container_check(&vm->container, unpack_key(root, "container"), m);
+	if (rc < 0 || vm->container.image[0])
 		return rc;
 	if (vm->run && vm->boot.kernel[0] == '\0' && vm->n_disks + vm->n_cdrom == 0)
 		return mistake_set(m, root,

@@ -20,6 +20,30 @@ static void refer_to_networks(struct store *s, const char *vm, const struct mess
 	unpack_free(&u);
 }
 
+/* An entry of a container's `secrets` is SECRET or NAME=SECRET. */
+static void refer_to_secrets(struct store *s, const char *vm, const struct message_bin *spec)
+{
+	const struct msgpack_object *entries = NULL;
+	struct resource_key from = resource_key("vm", vm);
+	struct unpack u = {0};
+	char text[256];
+
+	if (s->level < FEATURE_CONTAINERS)
+		return;
+	CHECK(sql_run(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='secret'", "s", vm) == 0);
+	if (spec->n > 0 && unpack_open(&u, spec->p, spec->n) == 0)
+		entries = unpack_key(unpack_key(u.root, "container"), "secrets");
+	for (size_t i = 0; i < unpack_count(entries); i++) {
+		struct resource_key to;
+
+		if (!unpack_str(unpack_key(unpack_at(entries, i), "secret"), text, sizeof text))
+			continue;
+		to = resource_key("secret", strchr(text, '=') ? strchr(text, '=') + 1 : text);
+		store_resource_refer(s, &from, &to);
+	}
+	unpack_free(&u);
+}
+
 void store_resource_set_spec(struct store *s, const struct command_spec *c)
 {
 	if (c->spec.n == 0 && strcmp(c->kind, "network") == 0) {
@@ -33,6 +57,7 @@ void store_resource_set_spec(struct store *s, const struct command_spec *c)
 		return;
 	refer_to_networks(s, c->name, &c->spec);
 	store_refer_to_cdroms(s, c->name, &c->spec);
+	refer_to_secrets(s, c->name, &c->spec);
 }
 
 void store_resource_migrate(struct store *s)

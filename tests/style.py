@@ -49,6 +49,7 @@ LAYERS = {
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
               "image", "api", "worker", "job", "power"],
     "web": ["base", "proto", "resource", "net"],
+    "container": [],
     "cli": ["base", "proto", "resource", "net"],
     "tests": None,
     "bench": None,

@@ -29,7 +29,9 @@ def build(name, preset, **options):
 
 def basics(preset):
     return [build("build", preset, weight=FIRST + 2),
-            setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2)]
+            setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2),
+            setup("container-kernel", "sh", "-c", "XDG_CACHE_HOME=$PWD/build/cache container/kedge-container.sh kernel",
+                  lane="disk", needs=("guest",))]
 
 
 def unit(preset, built_by):

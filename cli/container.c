@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Completes the documents of containers: the digest, the root disk, the data volumes' file systems and the kernel. */
+#include "cli/container.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CMDLINE "console=ttyS0 quiet loglevel=2 panic=1 no_timer_check"
+#define MIB     (1ULL << 20)
+
+/* The VM as the cluster has it. */
+struct existing {
+	char image[sizeof((struct vm_container *)0)->image], digest[sizeof((struct vm_container *)0)->digest];
+	bool is_wanted;
+};
+
+static int ask_named(const struct args *args, const char *method, const char *name, struct rpc_answer *ret,
+		     struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", name);
+	if (strstr(method, ".show"))
+		return ask_read(args, method, &p, ret, e);
+	if (strcmp(method, "delete") == 0)
+		pack_kv_str(&p, "kind", "volume");
+	return ask_change(args, method, &p, ret, e);
+}
+
+static int request(const struct args *args, const char *method, const char *name, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_named(args, method, name, &answer, e);
+
+	rpc_free(&answer);
+	return rc;
+}
+
+static int find_existing(const struct args *args, const char *name, struct existing *ret, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_named(args, "vm.show", name, &answer, e);
+	const struct msgpack_object *vm = unpack_key(answer.result, "vm"), *container = unpack_key(vm, "container");
+	char text[NAME_BYTES_MAX];
+
+	(void)text_of(container, "image", ret->image, sizeof ret->image);
+	(void)text_of(container, "digest", ret->digest, sizeof ret->digest);
+	ret->is_wanted = strcmp(text_of(vm, "want", text, sizeof text), "running") == 0;
+	rpc_free(&answer);
+	if (rc == 0 && !ret->image[0])
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' exists and is not a container; choose another name", name);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
+/* @ret_size is 0 if it does not exist. */
+static int find_volume(const struct args *args, const char *vm, const char *disk, uint64_t *ret_size, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	char name[2 * NAME_BYTES_MAX];
+	int rc;
+
+	(void)snprintf(name, sizeof name, "%s.%s", vm, disk);
+	rc = ask_named(args, "volume.show", name, &answer, e);
+	*ret_size = number_of(unpack_key(answer.result, "volume"), "size");
+	rpc_free(&answer);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
+/* ---- completing a document ---- */
+
+/* A document from `kedge get` still has the old digest when its image has been edited. */
+static int choose_digest(const struct args *args, const struct existing *old, struct vm_container *c, struct err *e)
+{
+	bool is_same_image = strcmp(old->image, c->image) == 0;
+	struct mistake m;
+
+	if (args->pull && args->image)
+		text_fit(c->image, sizeof c->image, args->image);
+	if (container_check(c, NULL, &m) < 0)
+		return err_set(e, PROTO_E_INVALID, "%s", m.text);
+	if (args->pull || (!is_same_image && strcmp(old->digest, c->digest) == 0))
+		c->digest[0] = '\0';
+	else if (is_same_image && !c->digest[0])
+		memcpy(c->digest, old->digest, sizeof c->digest);
+	return c->digest[0] ? 0 : container_resolve(c->image, c->digest, sizeof c->digest, e);
+}
+
+static int insert_root(struct vm_spec *vm, struct err *e)
+{
+	if (vm->n_disks > 0 && strncmp(vm->disks[0].name, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0)
+		return 0;
+	if (vm->n_disks == VM_DISKS_MAX)
+		return err_set(e, PROTO_E_INVALID, "a container can have at most %d disks besides its image",
+			       VM_DISKS_MAX - 1);
+	memmove(vm->disks + 1, vm->disks, vm->n_disks++ * sizeof *vm->disks);
+	if (vm->n_disks == 1)
+		kind_defaults(&disk_kind, vm->disks);
+	vm->disks[0].volume[0] = '\0'; /* otherwise like the first data volume: it needs the same nodes */
+	return 0;
+}
+
+static int complete_root(const struct args *args, struct vm_spec *vm, bool is_update, struct err *e)
+{
+	struct volume_spec *root = vm->disks;
+	uint64_t size = 0, asked;
+	int rc = insert_root(vm, e);
+
+	if (rc < 0)
+		return rc;
+	asked = !is_update && strncmp(root->name, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0
+			? root->size
+			: 0;
+	container_root_name(vm->container.digest, root->name);
+	root->image[0] = '\0';
+	rc = find_volume(args, vm->name, root->name, &root->size, e);
+	if (rc == 0 && root->size == 0) {
+		rc = container_add_image(args, &vm->container, &size, e);
+		root->size = (size + vm->container.space + MIB - 1) / MIB * MIB;
+	}
+	if (size > 0)
+		container_image_name(vm->container.digest, root->image);
+	if (asked > root->size)
+		root->size = asked;
+	return rc;
+}
+
+static bool is_mounted(const struct vm_container *c, const char *disk)
+{
+	char name[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (container_mount_of(&c->mounts[i], name) && strcmp(name, disk) == 0)
+			return true;
+	return false;
+}
+
+/* Only a new volume is formatted. */
+static int complete_volume(const struct args *args, const struct vm_spec *vm, struct volume_spec *disk, struct err *e)
+{
+	uint64_t size;
+	int rc;
+
+	if (disk->image[0] || disk->volume[0] || !is_mounted(&vm->container, disk->name))
+		return 0;
+	rc = find_volume(args, vm->name, disk->name, &size, e);
+	if (rc < 0 || size > 0)
+		return rc;
+	rc = container_add_image(args, NULL, &size, e);
+	if (rc == 0 && size > disk->size)
+		return err_set(e, PROTO_E_INVALID, "disk '%s': a data volume needs at least %llu MiB", disk->name,
+			       (unsigned long long)(size / MIB));
+	if (size > 0)
+		text_fit(disk->image, sizeof disk->image, CONTAINER_VOLUME_IMAGE);
+	return rc;
+}
+
+/* The kernel is renewed together with the image. */
+static int complete_boot(struct vm_boot *boot, bool keeps_image, struct err *e)
+{
+	if (!boot->cmdline[0])
+		text_fit(boot->cmdline, sizeof boot->cmdline, CMDLINE);
+	if (boot->kernel[0] && strcmp(boot->kernel, VALUE_KEPT) != 0)
+		return 0;
+	if (!keeps_image)
+		return container_boot_files(boot, e);
+	text_fit(boot->kernel, sizeof boot->kernel, VALUE_KEPT);
+	text_fit(boot->initrd, sizeof boot->initrd, VALUE_KEPT);
+	return 0;
+}
+
+static int complete(const struct args *args, struct vm_spec *vm, struct container_update *ret, struct err *e)
+{
+	struct existing old;
+	bool is_update;
+	int rc = find_existing(args, vm->name, &old, e);
+
+	if (rc == 0)
+		rc = choose_digest(args, &old, &vm->container, e);
+	is_update = old.digest[0] && strcmp(old.digest, vm->container.digest) != 0;
+	if (rc == 0)
+		rc = complete_root(args, vm, is_update, e);
+	for (size_t i = 1; rc == 0 && i < vm->n_disks; i++)
+		rc = complete_volume(args, vm, &vm->disks[i], e);
+	if (rc == 0)
+		rc = complete_boot(&vm->boot, old.digest[0] && !is_update, e);
+	if (rc < 0 || !is_update)
+		return rc;
+	memcpy(ret->vm, vm->name, sizeof ret->vm);
+	memcpy(ret->old_digest, old.digest, sizeof old.digest);
+	ret->was_running = old.is_wanted;
+	if (!kind_said(&vm_kind, vm, "run"))
+		vm->run = old.is_wanted;
+	vm->said |= 1u << (kind_field(&vm_kind, "run") - vm_kind.fields);
+	return 0;
+}
+
+int containers_complete(const struct args *args, struct document *docs, size_t n, struct container_update **ret,
+			struct err *e)
+{
+	struct container_update *update = *ret = xcalloc(n + 1, sizeof **ret);
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		if (docs[i].kind == &vm_kind && docs[i].vm.container.image[0])
+			rc = complete(args, &docs[i].vm, update, e);
+		update += update->vm[0] != '\0';
+	}
+	return rc;
+}
+
+/* ---- updates ---- */
+
+static int check_revision(struct args *args, const char *vm, struct err *e)
+{
+	struct args fresh = *args;
+	struct buf text = {0};
+	int rc = edit_fetch(&fresh, "vm", vm, &text, e);
+
+	buf_free(&text);
+	if (rc == 0 && fresh.revision != args->revision)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' was changed meanwhile; try again", vm);
+	args->revision = 0;
+	return rc;
+}
+
+int containers_stop(struct args *args, struct container_update *updates, struct err *e)
+{
+	int rc = updates->vm[0] && args->revision ? check_revision(args, updates->vm, e) : 0;
+
+	for (struct container_update *u = updates; rc == 0 && u->vm[0]; u++) {
+		if (u->was_running)
+			(void)fprintf(stderr, "vm %s: stopping to replace its image\n", u->vm);
+		rc = u->was_running ? request(args, "vm.stop", u->vm, e) : 0;
+		u->was_stopped = u->was_running && rc == 0;
+		if (rc == 0)
+			rc = wait_until_so(args, "vm", u->vm, e);
+	}
+	return rc;
+}
+
+/* The previous root disk stays, because it may hold data that should have been on a volume. */
+static void delete_older(const struct args *args, const struct container_update *u)
+{
+	char previous[NAME_BYTES_MAX], prefix[2 * NAME_BYTES_MAX], name[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
+	const struct msgpack_object *volumes;
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct err ignored;
+	struct pack p;
+
+	container_image_name(u->old_digest, name);
+	(void)request(args, "image.rm", name, &ignored);
+	container_root_name(u->old_digest, previous);
+	(void)snprintf(prefix, sizeof prefix, "%s." CONTAINER_ROOT_PREFIX, u->vm);
+	ask_begin(&p, &params);
+	(void)ask_read(args, "volume.list", &p, &answer, &ignored);
+	volumes = unpack_key(answer.result, "volumes");
+	for (size_t i = 0; i < unpack_count(volumes); i++) {
+		const struct msgpack_object *v = unpack_at(volumes, i);
+
+		if (strncmp(text_of(v, "name", name, sizeof name), prefix, strlen(prefix)) == 0 &&
+		    strlen(name) == strlen(prefix) + CONTAINER_ROOT_DIGITS && !*text_of(v, "vm", user, sizeof user) &&
+		    strcmp(name + strlen(u->vm) + 1, previous) != 0)
+			(void)request(args, "delete", name, &ignored);
+	}
+	rpc_free(&answer);
+	(void)fprintf(stderr, "vm %s: volume %s.%s keeps the previous root file system until the next update\n", u->vm,
+		      u->vm, previous);
+}
+
+void containers_finish(const struct args *args, const struct container_update *updates, bool is_applied)
+{
+	for (const struct container_update *u = updates; u && u->vm[0]; u++) {
+		struct err e;
+
+		if (is_applied)
+			delete_older(args, u);
+		else if (u->was_stopped && request(args, "vm.start", u->vm, &e) < 0)
+			print_warning("vm %s stays stopped: %s", u->vm, e.text);
+	}
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge-init, the first process of a container's VM (docs/internals/containers.md). It stays in the initial RAM disk,
+ * and runs the container's program below ROOT. Memory is never freed, and a failure powers the VM off. */
+#ifndef KEDGE_CONTAINER_INIT_INIT_H
+#define KEDGE_CONTAINER_INIT_INIT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/types.h>
+
+#define ROOT       "/root"
+#define PATH_BYTES 1024
+
+/* ---- main.c ---- */
+
+void say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Adds the text of errno, unless that is 0. */
+_Noreturn void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* A new string. */
+char *text(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Run an applet of busybox; the arguments end with NULL. Returns whether it has succeeded. */
+bool busybox(const char *applet, ...) __attribute__((sentinel));
+
+/* ---- records.c: strings KEY=VALUE, one after the other, up to an empty one ---- */
+
+const char *records_read(const char *path);
+const char *record_next(const char *record);
+/* The value of @record if it has @key, else NULL. */
+const char *record_value(const char *record, const char *key);
+/* The last value of @key, or @otherwise. */
+const char *records_find(const char *records, const char *key, const char *otherwise);
+
+/* ---- devices.c ---- */
+
+void devices_begin(void);
+/* The path of the disk with this serial number. */
+char *devices_find_disk(const char *serial);
+/* The name of the NIC with this MAC address, or NULL. */
+char *devices_find_nic(const char *mac);
+/* A descriptor that becomes readable when the power button is pressed, or -1. */
+int devices_open_button(void);
+
+/* ---- root.c ---- */
+
+/* Mount the container's file systems. Returns the records of its image. */
+const char *root_mount(const char *settings);
+/* Bind the file @name of the RAM disk's /run over @path in the container. */
+void root_bind_file(const char *name, const char *path);
+/* Make the file systems clean. No other process may be left. */
+void root_close(void);
+
+/* ---- network.c ---- */
+
+void network_begin(const char *settings);
+
+/* ---- program.c ---- */
+
+pid_t program_start(const char *image, const char *settings);
+int program_stop_signal(const char *image);
+
+#endif

@@ -1,0 +1,222 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Turns container images into the parts of a VM. `kedge run` and `kedge apply` call it; see docs/internals/containers.md.
+#
+# usage: kedge-container resolve IMAGE             print the digest of docker://REGISTRY/NAME:TAG
+#        kedge-container root IMAGE DIGEST FILE    write the image's file system to FILE
+#        kedge-container volume FILE               write an empty file system to FILE
+#        kedge-container kernel                    download the guest's kernel, and print its directory
+#        kedge-container boot                      add the initial RAM disk, and print that directory
+#        kedge-container login REGISTRY [OPTION...]
+#
+# On failure, the last line of its output is the reason.
+set -euo pipefail
+umask 022
+PATH=$PATH:/usr/sbin:/sbin
+self=$(readlink -f "$0")
+config=$HOME/.config/containers
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/kedge/container
+modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng)
+work=
+
+die() {
+	echo "$*" >&2
+	exit 1
+}
+
+need() { # PROGRAM:PACKAGE...
+	local item
+	for item; do
+		command -v "${item%:*}" >/dev/null || die "containers need the package ${item#*:} on this machine"
+	done
+}
+
+# ---- images ----
+
+# Runs a program that sees the system's programs and $work, which is /work. Options of bwrap may precede it.
+confine() {
+	bwrap 9<&- --unshare-ipc --unshare-pid --unshare-uts --die-with-parent --new-session --cap-drop ALL --ro-bind /usr /usr \
+		--symlink usr/bin /bin --symlink usr/sbin /sbin --symlink usr/lib /lib --symlink usr/lib64 /lib64 \
+		--dev /dev --bind "$work" /work --dir /work/tmp --symlink /work/tmp /tmp --symlink /work/tmp /var/tmp \
+		--chdir /work --setenv HOME /home --unsetenv XDG_RUNTIME_DIR --unsetenv XDG_CONFIG_HOME --unsetenv TMPDIR \
+		--setenv PATH /usr/bin:/usr/sbin "$@"
+}
+
+# The first file in which skopeo, podman or docker would have stored a login.
+auth_file() {
+	local file
+	for file in "${REGISTRY_AUTH_FILE:-}" "$config/auth.json" "${XDG_RUNTIME_DIR:-/run/user/$UID}/containers/auth.json" \
+		"$HOME/.docker/config.json"; do
+		if [ -r "$file" ]; then
+			echo "$file"
+			return
+		fi
+	done
+}
+
+# skopeo also gets the network, its settings and the logins.
+registry() {
+	local path options=()
+	for path in /etc/{containers,docker/certs.d,ssl/certs,hosts,resolv.conf,nsswitch.conf,passwd}; do
+		[ ! -r "$path" ] || options+=(--ro-bind "$path" "$path")
+	done
+	[ ! -d "$config" ] || options+=(--ro-bind "$config" /home/.config/containers)
+	path=$(auth_file)
+	[ -z "$path" ] || options+=(--ro-bind "$path" /auth.json)
+	if ! confine "${options[@]}" --setenv REGISTRY_AUTH_FILE /auth.json skopeo --override-os linux --override-arch amd64 "$@" 2>"$work/error"; then
+		path=$(tail -n 1 "$work/error" | sed -E 's/.* msg="(.*)" *$/\1/; s/\\"/"/g; s/^Error parsing image name "[^"]*": //')
+		case $path in
+		*nauthorized* | *"authentication required"* | *denied*) die "access denied: check the name, or run kedge registry login" ;;
+		*"HTTP response to HTTPS"* | *x509*) die "the registry has no trusted certificate; see containers-registries.conf(5) and containers-certs.d(5)" ;;
+		*) die "$path" ;;
+		esac
+	fi
+}
+
+resolve() {
+	local digest
+	need skopeo:skopeo bwrap:bubblewrap
+	registry inspect --raw "$1" >"$work/manifest"
+	digest=$(sha256sum <"$work/manifest")
+	echo "sha256:${digest%% *}"
+}
+
+# Runs confined, as root or as root of a user namespace. The file system has the image in rootfs/, and its settings.
+unpack() {
+	local manifest blob kib files
+	umoci --log error raw unpack --image oci:image disk/rootfs
+	manifest=$(jq -r '.manifests[0].digest' oci/index.json)
+	blob=oci/blobs/sha256/$(jq -r .config.digest "oci/blobs/sha256/${manifest#*:}" | cut -d: -f2)
+	[ "$(jq -r '.os + "/" + .architecture' "$blob")" = linux/amd64 ] || die "the image is not for linux/amd64"
+	jq -j '.config // {} | (.Entrypoint // [] | .[] | "entrypoint=" + .), (.Cmd // [] | .[] | "command=" + .),
+		(.Env // [] | .[] | "env=" + .), ({user: .User, workdir: .WorkingDir, "stop-signal": .StopSignal} | to_entries[] |
+		select(.value // "" | length > 0) | .key + "=" + .value) | . + "\u0000"' "$blob" >disk/config
+	rm -r oci
+	files=$(find disk -printf . | wc -c)
+	kib=$(($(du -sk --apparent-size disk | cut -f1) * 21 / 20 + files * 5 + 16384))
+	mke2fs -q -t ext4 -b 4096 -I 256 -N $((files + kib / 16)) -m 0 -J size=8 -E root_owner=0:0 -d disk root.img "${kib}k" >/dev/null
+}
+
+# Files keep their owners, so the unpacker needs all user IDs: as root with few capabilities, else subordinate ones.
+as_owner() {
+	local capability options=(--unshare-net --ro-bind "$self" /script --ro-bind /etc/mke2fs.conf /etc/mke2fs.conf)
+	for capability in CHOWN DAC_OVERRIDE FOWNER FSETID MKNOD SETFCAP; do
+		options+=(--cap-add "CAP_$capability")
+	done
+	trap 'rm -rf "$work/disk"' EXIT
+	mkdir "$work/disk"
+	confine "${options[@]}" bash /script unpack
+}
+
+root() {
+	local name=${1%@*} owner=()
+	need skopeo:skopeo umoci:umoci bwrap:bubblewrap jq:jq mke2fs:e2fsprogs
+	if [ "$UID" -ne 0 ]; then
+		need newuidmap:uidmap
+		owner=(unshare --map-auto --map-root-user)
+		"${owner[@]}" true 2>/dev/null || die "unpacking needs root, or subordinate IDs for this user; see subuid(5)"
+	fi
+	[[ ${name##*/} != *:* ]] || name=${name%:*}
+	registry copy --quiet --remove-signatures "$name@$2" oci:oci:image
+	"${owner[@]}" "$self" as-owner "$work" 2>"$work/error" || die "cannot unpack the image: $(tail -n 1 "$work/error")"
+	cp --sparse=always "$work/root.img" "$3"
+}
+
+# The guest grows it to the size of its volume.
+volume() {
+	need mke2fs:e2fsprogs
+	mke2fs -q -t ext4 -b 4096 -I 256 -i 16384 -m 0 -J size=12 -E root_owner=0:0 "$work/volume.img" 32M >/dev/null
+	cp --sparse=always "$work/volume.img" "$1"
+}
+
+# ---- the kernel and the initial RAM disk ----
+
+archive() { # DIRECTORY: the same bytes for the same content
+	find "$1" -exec touch -h -d @0 {} +
+	(cd "$1" && find . -mindepth 1 -print0 | LC_ALL=C sort -z | cpio --null --create --format newc --owner 0:0 --reproducible --quiet)
+}
+
+copy_modules() { # VERSION
+	local module file n=10
+	[ -e "$work/packages/lib" ] || ln -s usr/lib "$work/packages/lib"
+	depmod -b "$work/packages" "$1"
+	for module in "${modules[@]}"; do
+		modprobe -d "$work/packages" -S "$1" --show-depends "$module" 2>/dev/null || true
+	done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r file; do
+		n=$((n + 1))
+		xz -dcf "$file" >"$work/base/modules/$n-$(basename "$file" .xz)"
+	done
+}
+
+# Debian's kernel for virtual machines, and busybox. Neither is installed.
+download_kernel() { # PACKAGE
+	(cd "$work" && apt-get download -qq "$1" busybox-static) >/dev/null 2>&1 || return 1
+	for package in "$work"/*.deb; do
+		dpkg-deb -x "$package" "$work/packages"
+	done
+	mkdir -p "$work"/base/{dev,disks,modules,proc,root,run,sys} "$work/result"
+	copy_modules "${1#linux-image-}"
+	cp "$(find "$work/packages" -type f -path '*/bin/busybox')" "$work/base/busybox"
+	cp "$work/packages/boot/vmlinuz-${1#linux-image-}" "$work/result/vmlinuz"
+	archive "$work/base" >"$work/result/base.cpio"
+	mv -T "$work/result" "$cache/$1"
+}
+
+# Without a network, the newest one in the cache will do.
+kernel() {
+	local package newest
+	need apt-get:apt cpio:cpio depmod:kmod xz:xz-utils
+	package=$(apt-cache depends linux-image-cloud-amd64 2>/dev/null | grep -om 1 'linux-image-[0-9].*-cloud-amd64$' || true)
+	if [ -n "$package" ] && [ ! -d "$cache/$package" ]; then
+		"$self" download-kernel "$package" 2>/dev/null || true
+	fi
+	newest=$(find "$cache" -mindepth 1 -maxdepth 1 -name 'linux-image-*' | sort -V | tail -n 1)
+	[ -n "$newest" ] || die "cannot download the package linux-image-cloud-amd64; run apt-get update on Debian, or copy $cache from a machine that has it"
+	echo "$newest"
+}
+
+boot() {
+	local directory
+	directory=$(kernel)
+	mkdir "$work/init"
+	install -m 755 "${self%/*}/kedge-init" "$work/init/init"
+	cat >"$work/init/dhcp" <<-'EOF'
+		#!/busybox sh
+		[ "$1" != deconfig ] || exec ip -4 address flush dev "$interface"
+		[ "$1" = bound ] || [ "$1" = renew ] || exit 0
+		ip address replace "$ip/${mask:-32}" broadcast + dev "$interface" 2>/dev/null || ip address add "$ip/${mask:-32}" dev "$interface"
+		[ -z "$router" ] || ip route add default via "${router%% *}" dev "$interface" metric "$(cat "/sys/class/net/$interface/ifindex")"
+		{
+			[ -z "${search:-$domain}" ] || echo "search ${search:-$domain}"
+			for server in $dns; do echo "nameserver $server"; done
+		} >"/run/resolv.dhcp.$interface"
+		[ -s /run/resolv.static ] || cat /run/resolv.dhcp.* >/run/resolv.conf
+	EOF
+	chmod 755 "$work/init/dhcp"
+	archive "$work/init" | cat "$directory/base.cpio" - >"$work/initrd.img"
+	mv "$work/initrd.img" "$directory/initrd.img"
+	echo "$directory"
+}
+
+command=${1:-}
+shift || true
+case $command in
+unpack) unpack ;;
+as-owner) work=$1 && as_owner ;;
+login)
+	need skopeo:skopeo
+	mkdir -p "$config"
+	exec skopeo login --authfile "${REGISTRY_AUTH_FILE:-$config/auth.json}" "$@"
+	;;
+resolve | root | volume | kernel | download-kernel | boot)
+	mkdir -p "$cache"
+	# A process that was killed has left its directory unlocked.
+	find "$cache" -maxdepth 1 -name 'work.*' -mmin +1 -exec flock -n {} rm -rf {} \; 2>/dev/null || true
+	work=$(mktemp -d "$cache/work.XXXXXX")
+	exec 9<"$work" && flock 9
+	trap 'rm -rf "$work"' EXIT
+	trap 'exit 130' INT TERM
+	"${command//-/_}" "$@"
+	;;
+*) die "usage: see the beginning of $self" ;;
+esac
