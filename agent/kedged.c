@@ -183,6 +183,7 @@ static void check_cb(uv_check_t *check)
 	if (!self_is_out(agent))
 		volumes_step(agent->volumes);
 	marks_step(agent->marks);
+	disk_streams_step(&agent->api);
 	images_step(agent->images);
 	backups_step(agent->api.backups);
 	guests_step(agent->guests, agent->volumes);
@@ -266,6 +267,7 @@ static void release(struct agent *agent)
 	agent->api.web = web_free(agent->api.web);
 	agent->alerts = alerts_free(agent->alerts);
 	agent->api.notifier = notifier_free(agent->api.notifier);
+	disk_streams_free(&agent->api);
 	agent->api.users = users_free(agent->api.users);
 	agent->api.backups = backups_free(agent->api.backups);
 	agent->api.jobs = jobs_free(agent->api.jobs);

@@ -498,6 +498,8 @@ static struct api api_of(struct agent *agent)
 			    .guests = agent->guests,
 			    .volumes = agent->volumes,
 			    .images = agent->images,
+			    .marks = agent->marks,
+			    .dir = agent->config.dir,
 			    .console = agent->console,
 			    .ctx = agent,
 			    .refused = refused_cb,

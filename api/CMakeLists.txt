@@ -26,6 +26,7 @@ kedge_library(api SOURCES ${kinds}
   ctl_files.c
   ctl_submit.c
   ctl_work.c
+  disk_stream.c
   firewall.c
   health_check.c
   job_alerts.c

@@ -43,6 +43,9 @@ struct api {
 	struct jobs *jobs;
 	struct power *power;
 	struct backups *backups;
+	struct marks *marks;
+	struct disk_stream *disk_streams;
+	const char *dir; /* the data directory */
 	struct console *console;
 	struct web *web;
 	struct list_cache *list_cache; /* NULL: empty */
@@ -73,6 +76,13 @@ struct api {
 	/* A new cluster has not reached its feature level yet. Changes wait for that. */
 	bool (*is_founding)(void *ctx);
 };
+
+/* ---- disk_stream.c ---- */
+
+/* Once per turn: close idle streams. */
+void disk_streams_step(struct api *api);
+/* After marks_close(). */
+void disk_streams_free(struct api *api);
 
 /* ---- ctl.c: requests from administrators and from other nodes ---- */
 

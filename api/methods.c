@@ -6,6 +6,7 @@
 #include "api/apply_platform.h"
 #include "api/backups.h"
 #include "api/sites.h"
+#include "api/disk_stream.h"
 #include "api/jobs.h"
 #include "api/members.h"
 #include "api/metrics.h"
@@ -514,6 +515,7 @@ static const struct method methods[] = {
 	BACKUP_METHODS,
 	SITE_METHODS,
 	MEMBERS_METHODS,
+	DISK_STREAM_METHODS,
 	POWER_METHODS,
 	TIMING_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
