@@ -8,6 +8,7 @@
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   lint      what the longer tests look at package and Ansible's role with
+#   vcsim     Go and the sources of VMware's simulator, for the longer tests; only if it is named
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
 set -euo pipefail
@@ -27,7 +28,7 @@ esac
 
 build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev "$msgpack"
 	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libgnutls28-dev zlib1g-dev
-	libcurl4-openssl-dev libargon2-dev libpng-dev
+	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libseccomp-dev
 	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
@@ -55,8 +56,9 @@ for set in "${sets[@]}"; do
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;
+	vcsim) want+=(golang-go golang-github-vmware-govmomi-dev) ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test package machines lint)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test package machines lint vcsim)" >&2
 		exit 2
 		;;
 	esac

@@ -50,7 +50,8 @@ LAYERS = {
               "image", "api", "worker", "job", "power"],
     "web": ["base", "proto", "resource", "net"],
     "container": [],
-    "cli": ["base", "proto", "resource", "net"],
+    "convert": ["base", "proto"],
+    "cli": ["base", "proto", "resource", "net", "convert"],
     "tests": None,
     "bench": None,
 }
@@ -67,9 +68,11 @@ OWNED_LIBRARIES = {
            "metrics", "migration"],
     "png": ["cli"],
     "libwebsockets": ["web"],
-    "openssl": ["web", "repository"],
-    "curl": ["worker", "repository"],
     "libnbd": ["firmware", "repository"],
+    "openssl": ["web", "repository", "convert"],
+    "curl": ["worker", "repository", "convert"],
+    "archive": ["convert"],
+    "seccomp": ["convert"],
     "zstd": ["repository"],
     "argon2": ["auth"],
 }
