@@ -1,6 +1,6 @@
 pkg_check_modules(PNG REQUIRED IMPORTED_TARGET libpng>=1.6)
 kedge_library(cli_apply SOURCES apply_check.c size.c LINK kedge_resource_files PkgConfig::ZLIB)
-kedge_program(kedge SOURCES apply.c apply_files.c ask.c cert.c change.c console.c context.c create.c drain.c exec.c explain.c force.c get.c help.c image.c
+kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c context.c create.c drain.c exec.c explain.c force.c get.c help.c image.c
   init.c join.c kinds.c labels.c main.c manual.c network.c node_files.c node_find.c rpc.c
   service.c show.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
@@ -9,10 +9,20 @@ kedge_program(kedge SOURCES apply.c apply_files.c ask.c cert.c change.c console.
   container.c container_commands.c container_image.c
   backup.c backup_show.c site.c volume_unlock.c
   backup_rm.c
+  convert_image.c transfer.c
   ui.c ui_proxy.c ui_request.c
   metrics.c move.c local_peer.c notify.c power.c screen.c screenshot.c user.c
-  LINK kedge_cli_apply kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
+  LINK kedge_cli_apply kedge_convert_disk kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
+kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
+
+# The same command line, with import and export.
+kedge_program(kedge-convert SOURCES disk_stream.c export.c import.c import_plan.c import_source.c import_volume.c
+  LINK kedge_cli kedge_convert)
+kedge_install_beside(kedge-convert)
+file(RELATIVE_PATH helper_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)
+target_compile_definitions(kedge PRIVATE KEDGE_HELPER_DIRECTORY="${helper_directory}")
+add_dependencies(kedge kedge-convert)
 
 # Generated from the tables of commands and options.
 add_custom_command(OUTPUT kedge.1 kedge.bash _kedge

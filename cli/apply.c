@@ -205,16 +205,27 @@ static bool is_changed(const struct msgpack_object *changes)
 	return false;
 }
 
-static void pack_precondition(struct pack *p, const struct document *doc, uint64_t revision)
+static void pack_precondition(struct pack *p, const struct document *docs, size_t n, uint64_t revision)
 {
 	pack_key(p, "preconditions");
 	pack_array(p);
-	pack_map(p);
-	pack_kv_str(p, "kind", doc->kind->name);
-	pack_kv_str(p, "name", document_name(doc));
-	pack_kv_u64(p, "revision", revision);
+	for (size_t i = 0; i < n; i++) {
+		pack_map(p);
+		pack_kv_str(p, "kind", docs[i].kind->name);
+		pack_kv_str(p, "name", document_name(&docs[i]));
+		pack_kv_u64(p, "revision", revision);
+		pack_end(p);
+	}
 	pack_end(p);
-	pack_end(p);
+}
+
+static int report(const struct args *args, const struct msgpack_object *result, struct err *e)
+{
+	if (args->json)
+		print_json(result, 0);
+	else
+		print_changes(unpack_key(result, "changes"), args->dry_run);
+	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
 }
 
 static int send_documents(const struct args *args, const struct document *docs, size_t n,
@@ -232,16 +243,14 @@ static int send_documents(const struct args *args, const struct document *docs, 
 		return rc;
 	}
 	if (args->revision)
-		pack_precondition(&p, docs, args->revision);
+		pack_precondition(&p, docs, 1, args->revision);
+	else if (args->must_be_new)
+		pack_precondition(&p, docs, n, 0);
 	pack_kv_bool(&p, "dry_run", args->dry_run);
 	rc = ask_change(args, "apply", &p, &answer, e);
-	if (rc == 0 && args->json)
-		print_json(answer.result, 0);
-	else if (rc == 0)
-		print_changes(unpack_key(answer.result, "changes"), args->dry_run);
 	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
-	if (rc == 0 && !args->dry_run && wait_is_wanted(args))
-		rc = wait_for_all(args, unpack_key(answer.result, "changes"), e);
+	if (rc == 0 && !args->is_quiet)
+		rc = report(args, answer.result, e);
 	rpc_free(&answer);
 	return rc;
 }

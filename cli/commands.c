@@ -6,6 +6,7 @@
 #include "cli/site.h"
 #include "cli/cdrom.h"
 #include "cli/command.h"
+#include "cli/convert.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
 #include "cli/power.h"
@@ -237,6 +238,25 @@ const struct command fixed_commands[] = {
 	 "connected. Piped input is sent to the guest:\n"
 	 "  echo reboot | kedge vm console till-7",
 	 "", 1, command_vm_console},
+	{"import",
+	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
+	 "[--fingerprint SHA256] [--dry-run] [--yes]",
+	 "create VMs from an OVA, OVF or VMX file, or from ESXi",
+	 "  kedge import appliance.ova\n"
+	 "  kedge import esxi://root@esx1/office\n"
+	 "Shows what it will create and what it leaves out, and prompts. The VMs are stopped. --network\n"
+	 "names the networks of the NICs in order; the default is lan. --configuration selects an OVF\n"
+	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
+	 "For ESXi or vCenter, the VM must be off. The password is read from the terminal or from standard\n"
+	 "input, and --fingerprint accepts a self-signed certificate.",
+	 "--name --network --configuration --fingerprint --dry-run --yes", 1, command_import},
+	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force]",
+	 "write a VM to an OVA, or one disk to an image file",
+	 "  kedge export web --to web.ova\n"
+	 "FILE ends in .ova, .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
+	 "be running: all disks are read as of one instant, for which --freeze freezes the guest's file\n"
+	 "systems. --disk selects one disk. --force replaces FILE.",
+	 "--to --disk --freeze --force", 1, command_export},
 	{"volume ls", "[--label NAME[=VALUE]] [--stale]", "list the volumes and their replicas",
 	 "--label filters by label. If it is repeated, all labels must match.", "--stale --label", 0,
 	 command_volume_ls},
@@ -268,7 +288,7 @@ const struct command fixed_commands[] = {
 	{"image add", "NAME FILE|URL|- [--copies N] [--sha256 SUM] [--download WHERE] [--detach]", "add a disk image",
 	 "Accepts raw images and qcow2 images without a backing file, also compressed with gzip, xz, zstd\n"
 	 "or bzip2. With - it reads standard input. The image is validated and stored on two nodes, or on\n"
-	 "N. To replace an image, remove it first.\n"
+	 "N. To replace an image, remove it first. A local VMDK, VHDX, VHD or VDI is converted to qcow2.\n"
 	 "--sha256 verifies the source before decompression. With it, the cluster downloads an admin's URL\n"
 	 "itself, as a job; --detach does not wait for the job. Otherwise this machine downloads the URL.\n"
 	 "--download cluster or --download client forces the choice.\n"

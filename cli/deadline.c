@@ -55,6 +55,12 @@ void deadline_restart(void)
 		arm();
 }
 
+void deadline_clear(void)
+{
+	deadline_disarm();
+	deadline = 0;
+}
+
 usec_t deadline_or(usec_t fallback)
 {
 	return deadline ? deadline : clock_boottime() + fallback;

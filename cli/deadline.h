@@ -15,6 +15,9 @@ int deadline_start(const char *timeout, int exit_code, struct err *e) KEDGE_MUST
 void deadline_disarm(void);
 void deadline_restart(void);
 
+/* [worker] Continue as without --timeout, to clean up. */
+void deadline_clear(void);
+
 /* [any] The deadline, or @fallback from now without --timeout. */
 usec_t deadline_or(usec_t fallback);
 

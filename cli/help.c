@@ -29,6 +29,7 @@ static const struct {
 	{"Monitoring", " top history failovers metrics metrics-target "},
 	{"Virtual machines", " vm run registry "},
 	{"Storage", " volume image "},
+	{"Import and export", " import export "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},
 	{"Nodes", " node site "},

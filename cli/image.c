@@ -2,6 +2,7 @@
  * The commands about images. */
 #include "cli/upload.h"
 
+#include "cli/convert.h"
 #include "cli/job.h"
 #include "cli/size.h"
 
@@ -89,7 +90,7 @@ int command_image_add(const struct args *args, struct err *e)
 	}
 	if (rc != DOWNLOAD_BY_CLIENT)
 		return rc < 0 ? rc : 0;
-	rc = source_open(args->words[1], args->sha256, &source, e);
+	rc = convert_source_open(args->words[1], args->sha256, &source, e);
 	if (rc < 0)
 		return rc;
 	u.file = source.file;

@@ -82,6 +82,8 @@ static const struct option_slot options[] = {
 	VALUE("--as", as),
 	VALUE("--console", console),
 	FLAG("--freeze", freeze),
+	VALUE("--configuration", configuration),
+	VALUE("--fingerprint", fingerprint),
 	VALUE("--certificate", certificate),
 	VALUE("--key", key),
 	VALUE("--to", to),
@@ -289,7 +291,7 @@ static int no_command(const struct args *args, const struct line *line)
 
 int main(int argc, char **argv)
 {
-	struct args args = {0};
+	struct args args = {.argv = argv};
 	struct line line = {0};
 	const struct command *c;
 	struct err e = {0};

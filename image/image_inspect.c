@@ -19,18 +19,20 @@
 #define QCOW2_DATA_FILE 4 /* bit 2 of the incompatible features */
 #define CHECK_LEAKS     3 /* exit codes of `qemu-img check`: there are clusters that nobody uses */
 
+#define CONVERT_LOCALLY "save it as an uncompressed file and add that with 'kedge image add', which converts it"
+
 /* What a raw disk never begins with. */
 static const struct magic {
 	const char *bytes;
 	size_t n, at;
 	const char *what;
 } magics[] = {
-	{"KDMV", 4, 0, "a VMDK image: convert it with 'qemu-img convert -O qcow2'"},
-	{"# Disk Descriptor", 17, 0, "a VMDK descriptor: convert it with 'qemu-img convert -O qcow2'"},
-	{"vhdxfile", 8, 0, "a VHDX image: convert it with 'qemu-img convert -O qcow2'"},
-	{"conectix", 8, 0, "a VHD image: convert it with 'qemu-img convert -O qcow2'"},
+	{"KDMV", 4, 0, "a VMDK image: " CONVERT_LOCALLY},
+	{"# Disk Descriptor", 17, 0, "a VMDK descriptor: " CONVERT_LOCALLY},
+	{"vhdxfile", 8, 0, "a VHDX image: " CONVERT_LOCALLY},
+	{"conectix", 8, 0, "a VHD image: " CONVERT_LOCALLY},
 	{"QED", 4, 0, "a QED image: convert it with 'qemu-img convert -O qcow2'"},
-	{"\x7f\x10\xda\xbe", 4, 64, "a VDI image: convert it with 'qemu-img convert -O qcow2'"},
+	{"\x7f\x10\xda\xbe", 4, 64, "a VDI image: " CONVERT_LOCALLY},
 	{"\x1f\x8b", 2, 0, "compressed with gzip: decompress it first"},
 	{"\xfd"
 	 "7zXZ",
@@ -39,7 +41,7 @@ static const struct magic {
 	{"1AY&SY", 6, 4, "compressed with bzip2: decompress it first"},
 	{"PK\x03\x04", 4, 0, "a zip archive: extract it and add the disk image inside"},
 	{"7z\xbc\xaf\x27\x1c", 6, 0, "a 7z archive: extract it and add the disk image inside"},
-	{"ustar", 5, 257, "a tar archive or OVA: extract it with 'tar -xf' and add the disk image inside"},
+	{"ustar", 5, 257, "a tar archive or OVA: use 'kedge import', or extract it and add the disk image inside"},
 };
 
 static uint64_t big_endian(const uint8_t *p, size_t n)

@@ -58,7 +58,8 @@ def form(lab, package, _):
     def first(m: Machine) -> None:
         if m.name == "n3":  # a workstation that becomes a node
             install(m, package.replace("/kedge_", "/kedge-client_"))
-            m.sh("kedge version && test -e /usr/share/zsh/vendor-completions/_kedge && test ! -e /usr/libexec/kedge")
+            m.sh("kedge version && test -e /usr/share/zsh/vendor-completions/_kedge && test ! -e /usr/libexec/kedge/kedged")
+            m.sh("kedge import none.ova --dry-run 2>&1 | grep 'import none.ova: No such file'")
         said = install(m, package)
         assert "first node:   kedge init\n" in said and "other nodes:  kedge join TOKEN\n" in said, said
 

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge import: checks everything that can be checked, fills the volumes, and creates the VMs last, in one change. */
+#include "cli/import.h"
+
+#include "cli/convert.h"
+#include "cli/transfer.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static int apply_machines(const struct import *im, bool dry_run, struct err *e)
+{
+	struct buf text = {0};
+	int rc;
+
+	import_documents(im, !dry_run, &text);
+	rc = import_apply(im, &text, dry_run, e);
+	buf_free(&text);
+	return rc;
+}
+
+static int check_cluster(const struct import *im, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
+		const struct machine *m = &im->appliance.machines[i];
+
+		rc = import_check_absent(im, "vm", m->name, e);
+		for (size_t k = 0; rc == 0 && k < m->n_disks; k++)
+			rc = import_check_absent(im, "volume", im->disks[i][k].volume, e);
+	}
+	return rc < 0 ? rc : apply_machines(im, true, e);
+}
+
+/* Remote disks are downloaded one at a time instead, to limit the temporary space. */
+static int check_files(struct import *im, struct err *e)
+{
+	int rc = 0;
+
+	if (im->package->is_remote)
+		return 0;
+	transfer_step("verifying the manifest");
+	if (package_has_suffix(im->package->main, ".ovf"))
+		rc = package_verify(im->package, e);
+	im->n_verified = rc > 0 ? rc : 0;
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		for (size_t k = 0; rc >= 0 && k < im->appliance.machines[i].n_disks; k++)
+			rc = import_open_disk(im, i, k, e);
+	return rc < 0 ? rc : 0;
+}
+
+static int confirm(const struct import *im, struct err *e)
+{
+	if (!im->args.json || !im->args.yes)
+		import_print_plan(im, im->args.json ? stderr : stdout);
+	if (confirmed(&im->args, "yes"))
+		return 0;
+	return err_set(e, PROTO_E_INVALID, "not confirmed; nothing was imported (--yes skips the prompt)");
+}
+
+static int run(struct import *im, struct err *e)
+{
+	int rc = check_cluster(im, e);
+
+	if (rc == 0)
+		rc = confirm(im, e);
+	if (rc < 0)
+		return rc;
+	transfer_catch_signals();
+	rc = check_files(im, e);
+	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++)
+		rc = import_write_disks(im, i, e);
+	if (rc == 0)
+		rc = apply_machines(im, false, e);
+	if (transfer_end(rc, e) < 0) {
+		deadline_clear();
+		import_undo(im);
+	}
+	return rc;
+}
+
+static void print_result(const struct import *im, bool dry_run)
+{
+	struct buf text = {0};
+
+	if (im->args.json) {
+		import_print_json(im, !dry_run);
+	} else if (dry_run) {
+		import_print_left_out(im, "# ", stdout);
+		import_documents(im, false, &text);
+		(void)printf("%.*s", (int)text.len, (char *)text.data);
+		buf_free(&text);
+	} else {
+		if (im->n_verified > 0)
+			(void)printf("manifest: %d files verified\n", im->n_verified);
+		for (size_t i = 0; i < im->appliance.n_machines; i++)
+			(void)printf("vm %s: imported; to start it: kedge vm start %s\n",
+				     im->appliance.machines[i].name, im->appliance.machines[i].name);
+	}
+}
+
+int command_import(const struct args *args, struct err *e)
+{
+	struct import *im = xcalloc(1, sizeof *im);
+	const char *source = args->words[0];
+	int rc;
+
+	im->args = *args;
+	rc = import_read(im, source, e);
+	if (rc == 0)
+		rc = import_adapt(im, e);
+	if (rc == 0 && !args->dry_run)
+		rc = run(im, e);
+	if (rc == 0)
+		print_result(im, args->dry_run);
+	else /* a URL may contain a password */
+		(void)err_wrap(e, rc, "import %.100s",
+			       !strstr(source, "://") ? source
+			       : im->host[0]          ? im->host
+						      : "URL");
+	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++)
+		disk_close(&im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX].disk);
+	(void)package_free(im->package);
+	buf_free(&im->appliance.left_out);
+	explicit_bzero(im->password, sizeof im->password);
+	free(im);
+	return transfer_end(rc, e);
+}

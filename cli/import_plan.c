@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What an import will create, as documents, as a summary and as JSON. */
+#include "cli/import.h"
+
+#include "cli/size.h"
+
+#include <string.h>
+
+#define VM_NAME_MAX    48 /* "export:NAME.disk0" must be a name too */
+#define SATA_DISKS_MAX 6
+
+/* ---- options ---- */
+
+/* The last name also applies to all further NICs. */
+static int read_networks(struct import *im, struct err *e)
+{
+	const char *list = im->args.network ? im->args.network : "lan";
+
+	if (strcmp(list, "none") == 0)
+		return 0;
+	for (size_t i = 0; i < VM_CARDS_MAX; i++) {
+		size_t n = strcspn(list, ",");
+
+		(void)snprintf(im->networks[i], NAME_BYTES_MAX, "%.*s", (int)n, list);
+		if (n >= NAME_BYTES_MAX || !name_is_valid(im->networks[i]) || (list[n] && i + 1 == VM_CARDS_MAX))
+			return err_set(e, PROTO_E_INVALID, "--network: expected none, or up to %d names with commas",
+				       VM_CARDS_MAX);
+		list += list[n] ? n + 1 : 0;
+	}
+	return 0;
+}
+
+static int set_name(struct import *im, struct err *e)
+{
+	const char *name = im->args.name;
+
+	if (im->appliance.n_machines > 1)
+		return err_set(e, PROTO_E_INVALID, "--name requires a package with a single VM");
+	if (!name_is_valid(name) || strlen(name) > VM_NAME_MAX)
+		return err_set(
+			e, PROTO_E_INVALID,
+			"invalid name '%.80s': use at most %d letters, digits, '.', '_' and '-', starting with a "
+			"letter or digit",
+			name, VM_NAME_MAX);
+	text_fit(im->appliance.machines[0].name, NAME_BYTES_MAX, name);
+	return 0;
+}
+
+static void note_platform(struct appliance *a, const struct machine *m)
+{
+	if (m->is_uefi)
+		appliance_leave_out(a, "%s: the UEFI variables, such as boot entries", m->name);
+	if (m->has_tpm)
+		appliance_leave_out(a, "%s: the content of the TPM; BitLocker will need its recovery key", m->name);
+	if (m->n_disks > SATA_DISKS_MAX)
+		appliance_leave_out(a, "%s: SATA, which has only %d ports; the guest needs virtio drivers", m->name,
+				    SATA_DISKS_MAX);
+}
+
+int import_adapt(struct import *im, struct err *e)
+{
+	struct appliance *a = &im->appliance;
+	char certificate[PACKAGE_NAME_BYTES];
+	int rc = read_networks(im, e);
+
+	if (rc == 0 && im->args.name)
+		rc = set_name(im, e);
+	for (size_t i = 0; rc == 0 && i < a->n_machines; i++) {
+		struct machine *m = &a->machines[i];
+
+		for (size_t k = 0; k < i; k++)
+			if (strcmp(a->machines[k].name, m->name) == 0)
+				return err_set(e, PROTO_E_INVALID,
+					       "two VMs are named '%s'; rename one in the descriptor", m->name);
+		for (size_t k = 0; k < m->n_disks; k++)
+			(void)snprintf(im->disks[i][k].volume, NAME_BYTES_MAX, "%.48s.disk%c", m->name, (int)('0' + k));
+		m->n_nics = im->networks[0][0] ? m->n_nics : 0;
+		note_platform(a, m);
+	}
+	package_sibling(im->package, ".cert", certificate);
+	if (!im->package->is_remote && package_has(im->package, certificate))
+		appliance_leave_out(a, "the check of the signature in %.100s", certificate);
+	return rc;
+}
+
+/* ---- documents ---- */
+
+/* A guest from another hypervisor may lack virtio drivers. */
+static void write_platform(const struct machine *m, struct buf *ret)
+{
+	buf_printf(ret, "firmware: %s\non-shutdown: stop\n", m->is_uefi ? "uefi" : "bios");
+	if (m->n_disks <= SATA_DISKS_MAX)
+		buf_printf(ret, "devices: compatible\n");
+	if (m->has_secure_boot)
+		buf_printf(ret, "secure-boot: true\n");
+	if (m->has_tpm)
+		buf_printf(ret, "tpm: true\n");
+	if (m->is_windows)
+		buf_printf(ret, "clock: local\nhyperv: true\n");
+}
+
+static void write_machine(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
+{
+	char size[32];
+
+	size_write(m->memory, size, sizeof size);
+	buf_printf(ret, "---\nkind: vm\nname: \"%s\"\nrun: false\nvcpus: %llu\nmemory: %s\n", m->name,
+		   (unsigned long long)m->vcpus, size);
+	write_platform(m, ret);
+	buf_printf(ret, "disks:\n");
+	for (size_t i = 0; i < m->n_disks; i++) {
+		size_write(import_volume_size(m->disks[i].size), size, sizeof size);
+		buf_printf(ret, "- {name: disk%zu, size: %s%s}%s\n", i, size, unpin ? ", nodes: []" : "",
+			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
+	}
+	buf_printf(ret, "networks:%s\n", m->n_nics ? "" : " []");
+	for (size_t i = 0; i < m->n_nics; i++) {
+		buf_printf(ret, "- {network: \"%s\"", im->networks[i]);
+		if (m->nics[i].mac[0])
+			buf_printf(ret, ", mac: \"%s\"", m->nics[i].mac);
+		buf_printf(ret, "}\n");
+	}
+}
+
+void import_documents(const struct import *im, bool unpin, struct buf *ret)
+{
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		write_machine(im, &im->appliance.machines[i], unpin, ret);
+}
+
+/* ---- output ---- */
+
+static const char *plain(const char *text, char ret[PACKAGE_NAME_BYTES])
+{
+	text_fit(ret, PACKAGE_NAME_BYTES, text);
+	return text_plain(ret);
+}
+
+static const char *next_left_out(const struct import *im, const char *previous)
+{
+	const struct buf *all = &im->appliance.left_out;
+	size_t at = previous ? (size_t)(previous - (const char *)all->data) + strlen(previous) + 1 : 0;
+
+	return at < all->len ? (const char *)all->data + at : NULL;
+}
+
+void import_print_left_out(const struct import *im, const char *prefix, FILE *to)
+{
+	char text[PACKAGE_NAME_BYTES];
+
+	for (const char *item = next_left_out(im, NULL); item; item = next_left_out(im, item))
+		(void)fprintf(to, "%sleft out: %s\n", prefix, plain(item, text));
+}
+
+static void print_machine(const struct import *im, const struct machine *m, FILE *to)
+{
+	char size[32], text[PACKAGE_NAME_BYTES];
+
+	size_format(m->memory, size, sizeof size);
+	(void)fprintf(to, "vm %s: %llu vCPU%s, %s of memory, %s%s\n", m->name, (unsigned long long)m->vcpus,
+		      m->vcpus == 1 ? "" : "s", size, m->is_uefi ? "UEFI" : "BIOS",
+		      m->has_secure_boot ? " with secure boot" : "");
+	for (size_t i = 0; i < m->n_disks; i++) {
+		size_format(m->disks[i].size, size, sizeof size);
+		(void)fprintf(to, "  disk%zu: %s, %s%s\n", i, m->disks[i].size ? size : "size unknown",
+			      m->disks[i].file[0] ? "from " : "empty", plain(m->disks[i].file, text));
+	}
+	for (size_t i = 0; i < m->n_nics; i++)
+		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s\n", i, im->networks[i],
+			      plain(m->nics[i].network, text), m->nics[i].mac[0] ? m->nics[i].mac : "new MAC address");
+}
+
+void import_print_plan(const struct import *im, FILE *to)
+{
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		print_machine(im, &im->appliance.machines[i], to);
+	import_print_left_out(im, "", to);
+	(void)fflush(to);
+}
+
+static void pack_optional(struct pack *p, const char *key, const char *text)
+{
+	char copy[PACKAGE_NAME_BYTES];
+
+	pack_key(p, key);
+	if (text[0])
+		pack_str(p, plain(text, copy));
+	else
+		pack_nil(p);
+}
+
+static void pack_machine(const struct import *im, size_t index, struct pack *p)
+{
+	const struct machine *m = &im->appliance.machines[index];
+
+	pack_map(p);
+	pack_kv_str(p, "name", m->name);
+	pack_kv_u64(p, "vcpus", m->vcpus);
+	pack_kv_u64(p, "memory_bytes", m->memory);
+	pack_kv_str(p, "firmware", m->is_uefi ? "uefi" : "bios");
+	pack_key(p, "disks");
+	pack_array(p);
+	for (size_t i = 0; i < m->n_disks; i++) {
+		pack_map(p);
+		pack_kv_str(p, "volume", im->disks[index][i].volume);
+		pack_kv_u64(p, "size", m->disks[i].size);
+		pack_optional(p, "file", m->disks[i].file);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_key(p, "networks");
+	pack_array(p);
+	for (size_t i = 0; i < m->n_nics; i++) {
+		pack_map(p);
+		pack_kv_str(p, "network", im->networks[i]);
+		pack_optional(p, "mac", m->nics[i].mac);
+		pack_optional(p, "source", m->nics[i].network);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_end(p);
+}
+
+void import_print_json(const struct import *im, bool is_imported)
+{
+	struct buf packed = {0}, documents = {0};
+	struct pack p = {.out = &packed};
+	char text[PACKAGE_NAME_BYTES];
+	struct unpack result;
+
+	import_documents(im, false, &documents);
+	buf_append(&documents, "", 1);
+	pack_map(&p);
+	pack_kv_bool(&p, "imported", is_imported);
+	pack_kv_u64(&p, "verified_files", (uint64_t)im->n_verified);
+	pack_key(&p, "vms");
+	pack_array(&p);
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		pack_machine(im, i, &p);
+	pack_end(&p);
+	pack_key(&p, "left_out");
+	pack_array(&p);
+	for (const char *item = next_left_out(im, NULL); item; item = next_left_out(im, item))
+		pack_str(&p, plain(item, text));
+	pack_end(&p);
+	pack_kv_str(&p, "documents", (char *)documents.data);
+	pack_end(&p);
+	CHECK(unpack_open(&result, packed.data, packed.len) == 0);
+	print_json(result.root, 0);
+	unpack_free(&result);
+	buf_free(&packed);
+	buf_free(&documents);
+}

@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Creates the volumes of an import, and writes the disks into them through NBD exports. */
+#include "cli/import.h"
+
+#include "cli/disk_stream.h"
+#include "cli/transfer.h"
+
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define BLOCK_BYTES 4096
+#define WAIT_MAX    (120 * USEC_PER_SEC)
+
+/* All disks of a VM get the nodes of its first disk, so that the VM can start without moving a replica. */
+struct placement {
+	char nodes[REPLICAS_MAX * (NAME_BYTES_MAX + 4)]; /* the items of a YAML list */
+	char writer[NAME_BYTES_MAX];                     /* exports them */
+	char contacted[NAME_BYTES_MAX];
+};
+
+/* ---- requests ---- */
+
+static int show(const struct import *im, const char *method, const char *name, struct rpc_answer *ret, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	rpc_free(ret);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", name);
+	return ask_read(&im->args, method, &p, ret, e);
+}
+
+/* @key may be NULL. */
+static int change(const struct import *im, const char *method, const char *name, const char *key, const char *value,
+		  struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", name);
+	if (key)
+		pack_kv_str(&p, key, value);
+	rc = ask_change(&im->args, method, &p, &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* The user has no file, so a position in it is removed from the message. */
+int import_apply(const struct import *im, const struct buf *text, bool dry_run, struct err *e)
+{
+	struct args args = im->args;
+	const char *rest;
+	bool changed;
+	int rc;
+
+	args.dry_run = dry_run;
+	args.is_quiet = args.must_be_new = true;
+	rc = apply_text(&args, "<import>", "/", text, &changed, e);
+	rest = strstr(e->text, ": ");
+	if (rc < 0 && rest && strncmp(e->text, "<import>:", strlen("<import>:")) == 0)
+		memmove(e->text, rest + 2, strlen(rest + 2) + 1);
+	return rc;
+}
+
+int import_check_absent(const struct import *im, const char *kind, const char *name, struct err *e)
+{
+	bool is_vm = strcmp(kind, "vm") == 0;
+	struct rpc_answer answer = {0};
+	int rc = show(im, is_vm ? "vm.show" : "volume.show", name, &answer, e);
+
+	rpc_free(&answer);
+	if (rc == 0)
+		return err_set(e, PROTO_E_EXISTS, "%s '%s' already exists; use --name, or delete it (kedge %s show %s)",
+			       is_vm ? "VM" : "volume", name, kind, name);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
+/* ---- the states of a volume ---- */
+
+typedef bool (*volume_test)(const struct msgpack_object *volume, struct placement *place);
+
+static int wait_for(const struct import *im, const char *name, volume_test test, struct placement *place, struct err *e)
+{
+	usec_t end = clock_boottime() + WAIT_MAX;
+	struct rpc_answer answer = {0};
+	int rc;
+
+	while ((rc = show(im, "volume.show", name, &answer, e)) == 0 &&
+	       !test(unpack_key(answer.result, "volume"), place)) {
+		(void)err_set(e, PROTO_E_TIMED_OUT, "timed out waiting for volume '%s' (kedge status)", name);
+		rc = transfer_pause(end, e);
+		if (rc < 0)
+			break;
+	}
+	rpc_free(&answer);
+	return rc;
+}
+
+/* Also completes @place. The contacted node is the best writer, because the data passes through it anyway. */
+static bool is_placed(const struct msgpack_object *volume, struct placement *place)
+{
+	const struct msgpack_object *replicas = unpack_key(volume, "replicas");
+	char node[NAME_BYTES_MAX];
+
+	if (!flag_of(volume, "led"))
+		return false;
+	if (place->writer[0])
+		return true;
+	(void)text_of(volume, "primary", place->writer, sizeof place->writer);
+	for (size_t i = 0; i < unpack_count(replicas) && i < REPLICAS_MAX; i++) {
+		size_t n = strlen(place->nodes);
+
+		(void)text_of(unpack_at(replicas, i), "node", node, sizeof node);
+		(void)snprintf(place->nodes + n, sizeof place->nodes - n, "%s\"%s\"", i ? ", " : "", node);
+		if (strcmp(node, place->contacted) == 0)
+			memcpy(place->writer, node, sizeof node);
+	}
+	return true;
+}
+
+static bool is_served(const struct msgpack_object *volume, struct placement *place)
+{
+	char primary[NAME_BYTES_MAX];
+
+	return flag_of(volume, "served") && flag_of(volume, "led") && flag_of(volume, "export_placed") &&
+	       strcmp(text_of(volume, "primary", primary, sizeof primary), place->writer) == 0;
+}
+
+static bool is_unexported(const struct msgpack_object *volume, struct placement *place KEDGE_UNUSED)
+{
+	return !flag_of(volume, "exported");
+}
+
+static int unexport(const struct import *im, const char *name, struct err *e)
+{
+	int rc = change(im, "volume.unexport", name, NULL, NULL, e);
+
+	return rc < 0 ? rc : wait_for(im, name, is_unexported, NULL, e);
+}
+
+uint64_t import_volume_size(uint64_t bytes)
+{
+	return bytes ? (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES : BLOCK_BYTES;
+}
+
+/* A volume that somebody else has created meanwhile is neither written nor deleted. */
+static int create(const struct import *im, struct import_disk *d, uint64_t size, struct placement *place, struct err *e)
+{
+	struct buf text = {0};
+	int rc;
+
+	buf_printf(&text, "kind: volume\nname: \"%s\"\nsize: %llu\nnodes: [%s]\n", d->volume,
+		   (unsigned long long)import_volume_size(size), place->nodes);
+	rc = import_apply(im, &text, false, e);
+	buf_free(&text);
+	d->is_created = rc == 0;
+	if (rc == PROTO_E_TIMED_OUT || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_UNREACHABLE)
+		print_warning("the empty volume '%s' may have been created (kedge volume rm %s)", d->volume, d->volume);
+	return rc < 0 ? rc : wait_for(im, d->volume, is_placed, place, e);
+}
+
+/* ---- writing ---- */
+
+/* The engine's own socket, or -1 if it is on another machine or not accessible. */
+static int connect_locally(const struct import *im, const struct placement *place)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	int fd;
+
+	if (context_is_remote(&im->args) || strcmp(place->writer, place->contacted) != 0)
+		return -1;
+	(void)snprintf(address.sun_path, sizeof address.sun_path, "%s/run/nbd.sock", context_dir(&im->args));
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof address) == 0)
+		return fd;
+	(void)close(fd);
+	return -1;
+}
+
+static int with_connection(const struct import *im, const struct import_disk *d, const struct placement *place,
+			   int (*use)(const struct disk *disk, int fd, const char *volume, struct err *e),
+			   struct err *e)
+{
+	struct disk_stream stream = {.args = &im->args};
+	int fd = connect_locally(im, place), rc;
+
+	if (fd >= 0) {
+		rc = use(&d->disk, fd, d->volume, e);
+		(void)close(fd);
+		return rc;
+	}
+	memcpy(stream.node, place->writer, sizeof stream.node);
+	rc = disk_stream_open(&stream, "volume", d->volume, e);
+	fd = rc < 0 ? rc : disk_stream_attach(&stream, 0, e);
+	rc = fd < 0 ? fd : disk_stream_detach(&stream, use(&d->disk, fd, d->volume, e), e);
+	disk_stream_close(&stream);
+	return rc;
+}
+
+static int fill_once(const struct import *im, const struct import_disk *d, struct placement *place, struct err *e)
+{
+	int rc = change(im, "volume.export", d->volume, "node", place->writer, e);
+
+	if (rc == 0)
+		rc = wait_for(im, d->volume, is_served, place, e);
+	if (rc == 0)
+		rc = with_connection(im, d, place, disk_to_nbd, e);
+	if (rc == 0)
+		rc = with_connection(im, d, place, disk_flush, e);
+	return rc < 0 ? err_wrap(e, rc, "write %s", d->volume) : 0;
+}
+
+/* A lost lease or connection ends the session. What an earlier attempt wrote is correct, so zeroes are still skipped.
+ */
+static int fill(const struct import *im, const struct import_disk *d, struct placement *place, struct err *e)
+{
+	unsigned attempt = 0;
+	int rc;
+
+	do
+		rc = fill_once(im, d, place, e);
+	while (!strstr(e->text, "error while reading") && transfer_may_retry(rc, ++attempt, e));
+	return rc < 0 ? rc : unexport(im, d->volume, e);
+}
+
+int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e)
+{
+	struct machine_disk *source = &im->appliance.machines[machine].disks[disk];
+	struct disk *d = &im->disks[machine][disk].disk;
+	int rc;
+
+	if (source->file[0] == '\0' || d->size > 0)
+		return 0;
+	transfer_step("%s %s", im->package->is_remote ? "downloading" : "checking", source->file);
+	rc = disk_open(im->package, source->file, source->is_gzip, d, e);
+	if (rc == 0 && d->format == DISK_RAW && d->size < source->size)
+		rc = err_set(e, PROTO_E_INVALID, "unknown disk format, or a truncated raw disk");
+	if (rc == 0 && d->size > source->size)
+		source->size = d->size;
+	return rc < 0 ? err_wrap(e, rc, "%.100s", source->file) : 0;
+}
+
+int import_write_disks(struct import *im, size_t machine, struct err *e)
+{
+	const struct machine *m = &im->appliance.machines[machine];
+	struct rpc_answer status = {0};
+	struct placement place = {0};
+	int rc = ask_local_status(&im->args, &status, e);
+
+	(void)text_of(status.result, "node", place.contacted, sizeof place.contacted);
+	rpc_free(&status);
+	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
+		struct import_disk *d = &im->disks[machine][i];
+
+		rc = import_open_disk(im, machine, i, e);
+		transfer_step("writing %s", d->volume);
+		if (rc == 0)
+			rc = create(im, d, m->disks[i].size, &place, e);
+		if (rc == 0 && m->disks[i].file[0])
+			rc = fill(im, d, &place, e);
+		disk_close(&d->disk);
+	}
+	return rc;
+}
+
+/* The cluster refuses this for a volume of a VM, so an import that did succeed stays intact. */
+void import_undo(struct import *im)
+{
+	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++) {
+		const struct import_disk *d = &im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX];
+		struct err why = {0};
+
+		if (d->is_created &&
+		    (unexport(im, d->volume, &why) < 0 || change(im, "delete", d->volume, "kind", "volume", &why) < 0))
+			print_warning(
+				"volume '%s' remains: %s; to delete it: kedge volume unexport %s; kedge volume rm %s",
+				d->volume, why.text, d->volume, d->volume);
+	}
+}

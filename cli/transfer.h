@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The progress line of an import or export, and its cancellation by a signal or by --timeout. [worker] */
+#ifndef KEDGE_CLI_TRANSFER_H
+#define KEDGE_CLI_TRANSFER_H
+
+#include "base/base.h"
+
+/* From now on, the first SIGINT, SIGTERM or SIGHUP makes transfer_watch() fail, so that the command can clean up. */
+void transfer_catch_signals(void);
+
+/* Name the current step. */
+void transfer_step(const char *fmt, ...) KEDGE_PRINTF(1, 2);
+
+/* A watch_fn that shows the progress on a terminal. */
+int transfer_watch(unsigned percent, struct err *e);
+
+/* transfer_watch() and a short pause, for polling. At @end it fails with PROTO_E_TIMED_OUT, and leaves @e unchanged. */
+int transfer_pause(usec_t end, struct err *e);
+
+/* After the failure @rc of attempt number @attempt, from 1: should another one follow? If so, warns. */
+bool transfer_may_retry(int rc, unsigned attempt, struct err *e);
+
+/* Erase the progress line, and ignore an earlier signal. Returns @rc, after making the text in @e safe to print. */
+int transfer_end(int rc, struct err *e);
+
+#endif

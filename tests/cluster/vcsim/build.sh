@@ -1,0 +1,11 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# Builds build/vcsim from Debian's govmomi sources. Without it, the tests of esxi:// are reported as skipped.
+set -u
+cd "$(dirname "$0")/../../.." || exit
+[ -z "$(find build/vcsim -newer tests/cluster/vcsim/main.go 2>/dev/null)" ] || exit 0
+if ! { deploy/install-deps.sh vcsim &&
+	GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE="$PWD/build/go-cache" CGO_ENABLED=0 \
+		go build -gcflags='all=-N -l' -o build/vcsim tests/cluster/vcsim/main.go; }; then
+	echo "vcsim cannot be built, so its tests will be skipped"
+fi
