@@ -51,6 +51,20 @@ static void forget(struct disk_stream *s)
 	s->id = 0;
 }
 
+int disk_stream_check_access(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_u64(&p, "stream", 0); /* no stream has this ID */
+	rc = ask_read(args, "disk.close", &p, &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
 /* One request towards an open stream. 1: it is ready. */
 static int advance(struct disk_stream *s, const char *kind, const char *name, struct err *e)
 {

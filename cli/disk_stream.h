@@ -21,6 +21,9 @@ struct disk_stream {
 	pthread_t thread;
 };
 
+/* Fails if the caller may not open streams. */
+int disk_stream_check_access(const struct args *args, struct err *e);
+
 /* @kind is "vm" or "volume". Waits until the stream is ready. Call disk_stream_close() in any case. */
 int disk_stream_open(struct disk_stream *s, const char *kind, const char *name, struct err *e);
 void disk_stream_close(struct disk_stream *s);

@@ -3,6 +3,7 @@
 #include "cli/import.h"
 
 #include "cli/convert.h"
+#include "cli/disk_stream.h"
 #include "cli/transfer.h"
 
 #include <stdlib.h>
@@ -21,7 +22,7 @@ static int apply_machines(const struct import *im, bool dry_run, struct err *e)
 
 static int check_cluster(const struct import *im, struct err *e)
 {
-	int rc = 0;
+	int rc = disk_stream_check_access(&im->args, e);
 
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
 		const struct machine *m = &im->appliance.machines[i];

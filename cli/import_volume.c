@@ -137,6 +137,11 @@ static bool is_unexported(const struct msgpack_object *volume, struct placement 
 	return !flag_of(volume, "exported");
 }
 
+static bool is_never(const struct msgpack_object *volume KEDGE_UNUSED, struct placement *place KEDGE_UNUSED)
+{
+	return false;
+}
+
 static int unexport(const struct import *im, const char *name, struct err *e)
 {
 	int rc = change(im, "volume.unexport", name, NULL, NULL, e);
@@ -269,15 +274,26 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 	return rc;
 }
 
-/* The cluster refuses this for a volume of a VM, so an import that did succeed stays intact. */
+/* The cluster refuses this for a volume of a VM, so an import that did succeed stays intact. Waits until the name is
+ * free for another attempt. */
+static int remove_volume(const struct import *im, const char *name, struct err *e)
+{
+	int rc = unexport(im, name, e);
+
+	if (rc == 0)
+		rc = change(im, "delete", name, "kind", "volume", e);
+	if (rc == 0)
+		rc = wait_for(im, name, is_never, NULL, e);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
 void import_undo(struct import *im)
 {
 	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++) {
 		const struct import_disk *d = &im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX];
 		struct err why = {0};
 
-		if (d->is_created &&
-		    (unexport(im, d->volume, &why) < 0 || change(im, "delete", d->volume, "kind", "volume", &why) < 0))
+		if (d->is_created && remove_volume(im, d->volume, &why) < 0)
 			print_warning(
 				"volume '%s' remains: %s; to delete it: kedge volume unexport %s; kedge volume rm %s",
 				d->volume, why.text, d->volume, d->volume);
