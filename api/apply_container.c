@@ -17,17 +17,32 @@ static bool is_own_disk(const struct msgpack_object *disk, const char *wanted)
 	       !unpack_is_str(unpack_key(disk, "volume"));
 }
 
-static int check_mounts(const struct vm_container *c, const struct msgpack_object *disks, struct err *e)
+/* A restore fills its disks afterwards, and the command line adds no image for a dry run. */
+static bool would_be_blank(struct api *api, const struct applying *a, const char *vm, const struct msgpack_object *disk)
+{
+	char name[NAME_BYTES_MAX];
+	struct store_volume v;
+
+	apply_disk_volume(vm, disk, name);
+	return !a->dry_run && api->caller->role != NET_ROLE_NODE && !unpack_is_str(unpack_key(disk, "image")) &&
+	       !store_volume(api->store, name, &v);
+}
+
+static int check_mounts(struct api *api, const struct applying *a, const char *vm, const struct vm_container *c,
+			const struct msgpack_object *disks, struct err *e)
 {
 	for (size_t i = 0; i < c->n_mounts; i++) {
-		char disk[NAME_BYTES_MAX];
-		bool exists = false;
+		char name[NAME_BYTES_MAX];
+		size_t k = 0;
 
-		(void)container_mount_of(&c->mounts[i], disk);
-		for (size_t k = 0; k < unpack_count(disks); k++)
-			exists |= is_own_disk(unpack_at(disks, k), disk);
-		if (!exists)
-			return err_set(e, PROTO_E_INVALID, "container.mounts: add '%s' to disks, with a size", disk);
+		(void)container_mount_of(&c->mounts[i], name);
+		while (k < unpack_count(disks) && !is_own_disk(unpack_at(disks, k), name))
+			k++;
+		if (k == unpack_count(disks))
+			return err_set(e, PROTO_E_INVALID, "container.mounts: add '%s' to disks, with a size", name);
+		if (would_be_blank(api, a, vm, unpack_at(disks, k)))
+			return err_set(e, PROTO_E_INVALID,
+				       "disk '%s' would have no file system; add it with kedge apply", name);
 	}
 	return 0;
 }
@@ -49,16 +64,17 @@ static int check_secrets(struct api *api, const struct msgpack_object *documents
 }
 
 /* A guest cannot lose its root file system. A dry run passes: the command line stops the VM after it. */
-static int check_update(struct api *api, const struct msgpack_object *doc, const struct vm_container *c, struct err *e)
+static int check_previous(struct api *api, const struct applying *a, const char *name, const struct vm_container *c,
+			  struct err *e)
 {
 	struct vm_spec *old = xcalloc(1, sizeof *old);
-	char name[NAME_BYTES_MAX] = "";
 	struct store_vm vm;
-	int rc = 0;
+	int rc;
 
-	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
 	spec_of_vm(api->store, name, old);
-	if (store_vm(api->store, name, &vm) && vm.owner && strcmp(old->container.digest, c->digest) != 0)
+	rc = check_secrets(api, a->places.documents, &old->container, e);
+	if (rc == 0 && !a->dry_run && store_vm(api->store, name, &vm) && vm.owner &&
+	    strcmp(old->container.digest, c->digest) != 0)
 		rc = err_set(e, PROTO_E_CONFLICT, "its image can change only while it is stopped: kedge vm stop %s",
 			     name);
 	free(old);
@@ -70,14 +86,16 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 {
 	const struct msgpack_object *disks = unpack_key(doc, "disks");
 	const struct vm_container *c = &spec->container;
-	char root[NAME_BYTES_MAX] = "";
+	char name[NAME_BYTES_MAX] = "", root[NAME_BYTES_MAX] = "";
 	struct mistake m;
 	int rc;
 
-	if (!c->image[0])
-		return 0;
 	if (container_check(c, NULL, &m) < 0)
 		return err_set(e, PROTO_E_INVALID, "%s", m.text);
+	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+	rc = check_previous(api, a, name, c, e);
+	if (rc < 0 || !c->image[0])
+		return rc;
 	if (strcmp(spec->devices, "virtio") != 0 || strcmp(spec->firmware, "bios") != 0)
 		return err_set(e, PROTO_E_INVALID,
 			       "a container boots its kernel directly, with virtio; remove devices and firmware");
@@ -87,10 +105,8 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 		return err_set(
 			e, PROTO_E_INVALID,
 			"the command line installs container images; use kedge run, kedge apply or kedge vm pull");
-	rc = check_mounts(c, disks, e);
-	if (rc == 0)
-		rc = check_secrets(api, a->places.documents, c, e);
-	return rc < 0 || a->dry_run ? rc : check_update(api, doc, c, e);
+	rc = check_mounts(api, a, name, c, disks, e);
+	return rc < 0 ? rc : check_secrets(api, a->places.documents, c, e);
 }
 
 bool apply_is_container_root(struct api *api, const struct store_volume *v)

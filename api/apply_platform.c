@@ -125,7 +125,8 @@ static void follow(struct api *api, const struct wanted *first, struct wanted *w
 	bool exists = store_volume(api->store, first->name, &v);
 
 	w->replicas = exists && !first->has_replicas ? v.replicas : first->replicas;
-	w->has_replicas = first->has_replicas || w->replicas != REPLICAS_DEFAULT;
+	w->has_replicas = first->has_replicas || w->replicas != REPLICAS_DEFAULT ||
+			  store_volume(api->store, w->name, &(struct store_volume){0});
 	w->has_nodes = true;
 	memcpy(w->nodes, exists && !first->has_nodes ? v.nodes : first->nodes, sizeof w->nodes);
 	if (w->replicas < place_count_named(w->nodes)) {
@@ -145,6 +146,27 @@ static bool is_taken(struct api *api, const struct wanted *w, const struct wante
 	return store_volume(api->store, w->name, &v) && (v.size != w->size || (v.vm[0] && v.disk != VM_FIRMWARE_DISK));
 }
 
+/* A new VM with an old name must not inherit that VM's keys. */
+static bool is_left_over(struct api *api, const struct wanted *w, const struct wanted *first)
+{
+	struct store_volume v;
+
+	return !store_volume(api->store, first->name, &v) && store_volume(api->store, w->name, &v) && !v.vm[0];
+}
+
+bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
+			    struct store_volume *ret_old, struct wanted *ret)
+{
+	*ret = (struct wanted){.size = HYPERVISOR_FIRMWARE_BYTES};
+	if (!disk->vm[0] || disk->disk != 0 ||
+	    snprintf(ret->name, sizeof ret->name, "%s." FIRMWARE_DISK, disk->vm) >= (int)sizeof ret->name ||
+	    !store_volume(api->store, ret->name, ret_old) || ret_old->disk != VM_FIRMWARE_DISK ||
+	    strcmp(ret_old->vm, disk->vm) != 0)
+		return false;
+	follow(api, changed, ret);
+	return true;
+}
+
 int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
 			struct wanted disks[VM_DISKS_MAX], size_t *n, struct err *e)
 {
@@ -160,6 +182,10 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 			"a VM with UEFI keeps its variables under this name; use another one for the disk");
 	if (*n > 0 && strcmp(disks[*n - 1].name, w.name) == 0)
 		return 1;
+	if (*n > 0 && is_left_over(api, &w, &disks[0]))
+		return wanted_refuse(
+			e, where, w.name,
+			"holds the UEFI variables and the TPM of an earlier VM; delete it with `kedge volume rm`");
 	if (*n == VM_DISKS_MAX)
 		return wanted_refuse(e, where, w.name, "a VM with UEFI can have at most 7 other disks");
 	if (*n > 0)

@@ -19,5 +19,8 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 
 /* Record in @c that the image which @c adds needs UEFI, if the cluster feature level allows it. */
 void apply_image_needs_uefi(struct api *api, const char *image, struct change *c);
+/* Whether @disk, which becomes @changed, is followed by a firmware volume. That is @ret_old, and must become @ret. */
+bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
+			    struct store_volume *ret_old, struct wanted *ret);
 
 #endif

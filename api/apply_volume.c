@@ -258,6 +258,22 @@ static const char *read_wanted(struct api *api, const struct msgpack_object *doc
 	return read_nodes(api, doc, ret);
 }
 
+static int change_with_firmware(struct api *api, const struct wanted *w, const char *where,
+				const struct store_volume *old, struct apply_places *places, struct change *c,
+				struct err *e)
+{
+	struct store_volume firmware;
+	struct wanted follower;
+	int rc;
+
+	if (old->vm[0] && old->disk == VM_FIRMWARE_DISK && w->size != old->size)
+		return wanted_refuse(e, where, w->name, "the size of a firmware volume cannot change");
+	rc = change(api, w, where, old, places, c, e);
+	if (rc == 0 && apply_firmware_follows(api, old, w, &firmware, &follower))
+		rc = change(api, &follower, where, &firmware, places, c, e);
+	return rc;
+}
+
 int apply_volume(struct api *api, const struct msgpack_object *doc, const char *where, struct apply_places *places,
 		 struct change *c, const char **ret_action, struct err *e)
 {
@@ -274,7 +290,8 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 	if (wrong)
 		return wanted_refuse(e, where, w.name, wrong);
 	exists = store_volume(api->store, w.name, &old);
-	rc = exists ? change(api, &w, where, &old, places, c, e) : create(api, &w, where, beside, places, c, e);
+	rc = exists ? change_with_firmware(api, &w, where, &old, places, c, e)
+		    : create(api, &w, where, beside, places, c, e);
 	*ret_action = !exists ? "create" : c->n_bodies > before ? "update" : "none";
 	return rc;
 }

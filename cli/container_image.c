@@ -100,12 +100,34 @@ static int find_image(const struct args *args, const char *wanted, uint64_t *ret
 	return rc;
 }
 
+static bool is_on_a_volume(const struct vm_container *c, const char *path)
+{
+	char disk[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < c->n_mounts; i++) {
+		const char *mount = container_mount_of(&c->mounts[i], disk);
+		size_t n = strlen(mount) - (mount[strlen(mount) - 1] == '/');
+
+		if (strncmp(path, mount, n) == 0 && (path[n] == '\0' || path[n] == '/'))
+			return true;
+	}
+	return false;
+}
+
+static void warn_of_volumes(const struct vm_container *c, char *paths)
+{
+	for (char *rest, *path = strtok_r(paths, " ", &rest); path; path = strtok_r(NULL, " ", &rest))
+		if (!is_on_a_volume(c, path))
+			print_warning("the image keeps data in %s, which an update discards; mount a volume there",
+				      path);
+}
+
 /* The helper writes through /proc to a file without a name, so that an interrupt leaves nothing behind. */
 static int make_file(const struct vm_container *c, FILE **ret, struct err *e)
 {
 	const char *directory = getenv("TMPDIR");
-	char path[PATH_MAX], line[8];
-	int fd;
+	char path[PATH_MAX], line[PATH_BYTES_MAX];
+	int fd, rc;
 
 	(void)snprintf(path, sizeof path, "%s/kedge-container-XXXXXX",
 		       directory && directory[0] ? directory : "/var/tmp");
@@ -116,7 +138,10 @@ static int make_file(const struct vm_container *c, FILE **ret, struct err *e)
 	if (!c)
 		return run_helper((const char *[4]){"volume", path}, line, sizeof line, e);
 	(void)fprintf(stderr, "pulling %s (%.19s)\n", c->image, c->digest);
-	return run_helper((const char *[4]){"root", c->image, c->digest, path}, line, sizeof line, e);
+	rc = run_helper((const char *[4]){"root", c->image, c->digest, path}, line, sizeof line, e);
+	if (rc == 0)
+		warn_of_volumes(c, line);
+	return rc;
 }
 
 int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size, struct err *e)

@@ -3,7 +3,7 @@
 # Turns container images into the parts of a VM. `kedge run` and `kedge apply` call it; see docs/internals/containers.md.
 #
 # usage: kedge-container resolve IMAGE             print the digest of docker://REGISTRY/NAME:TAG
-#        kedge-container root IMAGE DIGEST FILE    write the image's file system to FILE
+#        kedge-container root IMAGE DIGEST FILE    write the image's file system to FILE, and print its volumes
 #        kedge-container volume FILE               write an empty file system to FILE
 #        kedge-container kernel                    download the guest's kernel, and print its directory
 #        kedge-container boot                      add the initial RAM disk, and print that directory
@@ -33,11 +33,12 @@ need() { # PROGRAM:PACKAGE...
 
 # ---- images ----
 
-# Runs a program that sees the system's programs and $work, which is /work. Options of bwrap may precede it.
+# Runs a program that sees the system's programs and $work/box, which is /work. Options of bwrap may precede it.
 confine() {
+	mkdir -p "$work/box"
 	bwrap 9<&- --unshare-ipc --unshare-pid --unshare-uts --die-with-parent --new-session --cap-drop ALL --ro-bind /usr /usr \
 		--symlink usr/bin /bin --symlink usr/sbin /sbin --symlink usr/lib /lib --symlink usr/lib64 /lib64 \
-		--dev /dev --bind "$work" /work --dir /work/tmp --symlink /work/tmp /tmp --symlink /work/tmp /var/tmp \
+		--dev /dev --bind "$work/box" /work --dir /work/tmp --symlink /work/tmp /tmp --symlink /work/tmp /var/tmp \
 		--chdir /work --setenv HOME /home --unsetenv XDG_RUNTIME_DIR --unsetenv XDG_CONFIG_HOME --unsetenv TMPDIR \
 		--setenv PATH /usr/bin:/usr/sbin "$@"
 }
@@ -81,16 +82,27 @@ resolve() {
 	echo "sha256:${digest%% *}"
 }
 
+# A layer can expand without bound, and this machine may be a node.
+keep_space() { # PID
+	while kill -0 "$1" 2>/dev/null; do
+		(($(stat -f -c '%a * %S' .) > 1 << 30)) || die "less than 1 GiB is left; set XDG_CACHE_HOME"
+		sleep 0.1
+	done
+	wait "$1"
+}
+
 # Runs confined, as root or as root of a user namespace. The file system has the image in rootfs/, and its settings.
 unpack() {
 	local manifest blob kib files
-	umoci --log error raw unpack --image oci:image disk/rootfs
+	umoci --log error raw unpack --image oci:image disk/rootfs &
+	keep_space $!
 	manifest=$(jq -r '.manifests[0].digest' oci/index.json)
 	blob=oci/blobs/sha256/$(jq -r .config.digest "oci/blobs/sha256/${manifest#*:}" | cut -d: -f2)
 	[ "$(jq -r '.os + "/" + .architecture' "$blob")" = linux/amd64 ] || die "the image is not for linux/amd64"
 	jq -j '.config // {} | (.Entrypoint // [] | .[] | "entrypoint=" + .), (.Cmd // [] | .[] | "command=" + .),
 		(.Env // [] | .[] | "env=" + .), ({user: .User, workdir: .WorkingDir, "stop-signal": .StopSignal} | to_entries[] |
 		select(.value // "" | length > 0) | .key + "=" + .value) | . + "\u0000"' "$blob" >disk/config
+	jq -r '.config.Volumes // {} | keys | join(" ")' "$blob"
 	rm -r oci
 	files=$(find disk -printf . | wc -c)
 	kib=$(($(du -sk --apparent-size disk | cut -f1) * 21 / 20 + files * 5 + 16384))
@@ -103,9 +115,8 @@ as_owner() {
 	for capability in CHOWN DAC_OVERRIDE FOWNER FSETID MKNOD SETFCAP; do
 		options+=(--cap-add "CAP_$capability")
 	done
-	trap 'rm -rf "$work/disk"' EXIT
-	mkdir "$work/disk"
-	confine "${options[@]}" bash /script unpack
+	trap 'rm -rf "$work/box/disk"' EXIT
+	confine "${options[@]}" --proc /proc --dir /work/disk bash /script unpack
 }
 
 root() {
@@ -118,8 +129,10 @@ root() {
 	fi
 	[[ ${name##*/} != *:* ]] || name=${name%:*}
 	registry copy --quiet --remove-signatures "$name@$2" oci:oci:image
-	"${owner[@]}" "$self" as-owner "$work" 2>"$work/error" || die "cannot unpack the image: $(tail -n 1 "$work/error")"
-	cp --sparse=always "$work/root.img" "$3"
+	"${owner[@]}" "$self" as-owner "$work" >"$work/volumes" 2>"$work/error" || die "cannot unpack the image: $(tail -n 1 "$work/error")"
+	[ ! -L "$work/box/root.img" ] || die "cannot unpack the image"
+	cp --sparse=always "$work/box/root.img" "$3"
+	tail -n 1 "$work/volumes"
 }
 
 # The guest grows it to the size of its volume.

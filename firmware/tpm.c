@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <seccomp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,20 @@
 #define CMD_INIT     "\0\0\0\2" /* of the control channel; four bytes of flags follow */
 #define CMD_SHUTDOWN "\0\0\0\3"
 
+/* swtpm parses the guest's commands as QEMU's user, but outside the VM's scope, so the engine would serve it any
+ * volume. */
+static bool confine(void)
+{
+	static const int denied[] = {SCMP_SYS(socket),      SCMP_SYS(connect),          SCMP_SYS(io_uring_setup),
+				     SCMP_SYS(pidfd_getfd), SCMP_SYS(process_vm_readv), SCMP_SYS(process_vm_writev)};
+	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+	bool is_complete = filter != NULL;
+
+	for (size_t i = 0; is_complete && i < ARRAY_LEN(denied); i++)
+		is_complete = seccomp_rule_add(filter, SCMP_ACT_ERRNO(EPERM), denied[i], 0) == 0;
+	return is_complete && seccomp_load(filter) == 0;
+}
+
 static _Noreturn void become_swtpm(int memory, int control, pid_t parent)
 {
 	char state[64], channel[48];
@@ -28,7 +43,7 @@ static _Noreturn void become_swtpm(int memory, int control, pid_t parent)
 	(void)snprintf(state, sizeof state, "backend-uri=file:///proc/self/fd/%d", dup(memory));
 	(void)snprintf(channel, sizeof channel, "type=unixio,clientfd=%d", dup(control));
 	if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && dup2(null, STDOUT_FILENO) >= 0 &&
-	    dup2(null, STDERR_FILENO) >= 0)
+	    dup2(null, STDERR_FILENO) >= 0 && confine())
 		(void)execl(SWTPM, SWTPM, "socket", "--tpm2", "--tpmstate", state, "--ctrl", channel, NULL);
 	_exit(127);
 }

@@ -8,12 +8,16 @@
 
 #define DISK_UNIT (64u << 10)
 
-static void add(struct buf *ret, const char *key, const char *value)
+static void add_even_empty(struct buf *ret, const char *key, const char *value)
 {
-	if (!value[0])
-		return;
 	buf_printf(ret, "%s=%s", key, value);
 	buf_append(ret, "", 1);
+}
+
+static void add(struct buf *ret, const char *key, const char *value)
+{
+	if (value[0])
+		add_even_empty(ret, key, value);
 }
 
 static void add_secret(struct store *store, const struct container_pair *entry, struct buf *ret)
@@ -62,7 +66,7 @@ void container_config_write(struct store *store, const char *vm, const struct vm
 	add(ret, "user", c->user);
 	add(ret, "workdir", c->workdir);
 	for (size_t i = 0; i < c->n_command; i++)
-		add(ret, "command", c->command[i].text);
+		add_even_empty(ret, "command", c->command[i].text);
 	for (size_t i = 0; i < c->n_env; i++)
 		add(ret, "env", c->env[i].text);
 	for (size_t i = 0; i < c->n_secrets; i++)

@@ -52,7 +52,7 @@ int seed_file_make(const char *dir, struct store *store, const struct store_vm *
 	int rc = 0;
 
 	ret[0] = '\0';
-	if (spec->container.digest[0]) {
+	if (spec->container.image[0] && container_digest_is_valid(spec->container.digest)) {
 		container_config_write(store, vm->spec.name, spec, &disk);
 		path_of(dir, vm->spec.name, ret);
 		rc = write_file(ret, &disk, e);

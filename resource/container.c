@@ -131,7 +131,7 @@ static int check_lists(const struct vm_container *c, const struct msgpack_object
 
 int container_check(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m)
 {
-	if (!c->image[0])
+	if (!c->image[0] && !c->digest[0] && c->n_secrets == 0)
 		return 0;
 	if (!is_reference(c->image))
 		return mistake_set(m, unpack_key(group, "image"),

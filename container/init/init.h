@@ -56,6 +56,7 @@ void network_begin(const char *settings);
 /* ---- program.c ---- */
 
 pid_t program_start(const char *image, const char *settings);
-int program_stop_signal(const char *image);
+/* Send it the stop signal of its image. */
+void program_stop(pid_t pid, const char *image);
 
 #endif

@@ -17,7 +17,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-#define STOP_SECONDS  20 /* kedged forces the VM off after 30 */
+#define STOP_SECONDS  15 /* kedged forces the VM off after 30 */
 #define ARGUMENTS_MAX 24
 #define NAME          "kedge-init: "
 
@@ -110,7 +110,7 @@ static bool has_ended(pid_t program)
 	return false;
 }
 
-static void supervise(pid_t program, int signals, int stop_signal)
+static void supervise(pid_t program, int signals, const char *image)
 {
 	struct pollfd fds[] = {{.fd = signals, .events = POLLIN}, {.fd = devices_open_button(), .events = POLLIN}};
 	struct signalfd_siginfo info = {0};
@@ -122,7 +122,7 @@ static void supervise(pid_t program, int signals, int stop_signal)
 		}
 		if (fds[1].revents) {
 			fds[1].fd = -1;
-			(void)kill(program, stop_signal);
+			program_stop(program, image);
 			(void)alarm(STOP_SECONDS);
 		}
 	}
@@ -149,6 +149,6 @@ int main(void)
 	signals = sigprocmask(SIG_BLOCK, &wanted, NULL) == 0 ? signalfd(-1, &wanted, SFD_CLOEXEC) : -1;
 	if (signals < 0)
 		fail("watch for signals");
-	supervise(program_start(image, settings), signals, program_stop_signal(image));
+	supervise(program_start(image, settings), signals, image);
 	power_off();
 }

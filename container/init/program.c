@@ -7,10 +7,12 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <pwd.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -134,6 +136,13 @@ static void open_streams(void)
 		give_up("open", "/dev/console");
 }
 
+/* Unlike a plain chroot(), this lets the program create user namespaces. */
+static bool enter_root(void)
+{
+	return unshare(CLONE_NEWNS) == 0 && chdir(ROOT) == 0 && mount(".", "/", NULL, MS_MOVE, NULL) == 0 &&
+	       chroot(".") == 0 && mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV, NULL) == 0;
+}
+
 static _Noreturn void execute(const char *image, const char *settings)
 {
 	const char *workdir = records_find(settings, "workdir", records_find(image, "workdir", "/"));
@@ -144,7 +153,7 @@ static _Noreturn void execute(const char *image, const char *settings)
 	sigset_t none;
 
 	n = add_arguments(argv, n, has_command ? settings : image, "command");
-	if (sigemptyset(&none) < 0 || sigprocmask(SIG_SETMASK, &none, NULL) < 0 || setsid() < 0 || chroot(ROOT) < 0)
+	if (sigemptyset(&none) < 0 || sigprocmask(SIG_SETMASK, &none, NULL) < 0 || setsid() < 0 || !enter_root())
 		give_up("enter", "the image");
 	open_streams();
 	(void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILES_MAX, FILES_MAX});
@@ -164,9 +173,10 @@ static _Noreturn void execute(const char *image, const char *settings)
 	give_up("run", argv[0]);
 }
 
+/* Images expect to be the first process of a PID namespace. */
 pid_t program_start(const char *image, const char *settings)
 {
-	pid_t pid = fork();
+	pid_t pid = unshare(CLONE_NEWPID) == 0 ? fork() : -1;
 
 	if (pid < 0)
 		fail("start the program");
@@ -175,15 +185,22 @@ pid_t program_start(const char *image, const char *settings)
 	return pid;
 }
 
-int program_stop_signal(const char *image)
+static int stop_signal(const char *image)
 {
 	const char *name = records_find(image, "stop-signal", "");
 
 	if (is_number(name))
 		return (int)strtol(name, NULL, 10);
 	name += strncmp(name, "SIG", 3) == 0 ? 3 : 0;
+	if (strncmp(name, "RTMIN+", 6) == 0)
+		return SIGRTMIN + (int)strtol(name + 6, NULL, 10);
 	for (int number = 1; number < SIGRTMIN; number++)
 		if (sigabbrev_np(number) && strcmp(sigabbrev_np(number), name) == 0)
 			return number;
 	return SIGTERM;
+}
+
+void program_stop(pid_t pid, const char *image)
+{
+	(void)kill(pid, stop_signal(image));
 }

@@ -160,7 +160,7 @@ static void mount_system(void)
 	for (size_t i = 0; i < sizeof links / sizeof *links; i++)
 		if (symlink(links[i][0], links[i][1]) < 0)
 			fail("create %s", links[i][1]);
-	mount_inside("/proc", "/proc", NULL, MS_BIND, NULL);
+	(void)directory_inside("/proc");
 	mount_inside("/sys", "/sys", NULL, MS_BIND, NULL);
 	mount_inside("/dev", "/dev", NULL, MS_BIND, NULL);
 	mount_inside("devpts", "/dev/pts", "devpts", MS_NOSUID, "gid=5,mode=620,ptmxmode=666");

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Container images as VMs, from a real registry."""
 import glob
+import json
 import os
 import re
 import subprocess
@@ -14,7 +15,7 @@ import registry
 # Counts on its data volume, and prints each number once it is durable.
 PROGRAM = b"""#!/bin/sh
 trap 'echo "stopping cleanly"; exit 0' QUIT
-echo "version $(cat /version): $* as $(id -u):$(id -G) in $PWD on $(hostname); $GREETING; $PASSWORD; $(cat /run/secrets/pin)"
+echo "version $(cat /version): $* as $(id -u):$(id -G) and PID $$ in $PWD on $(hostname); $GREETING; $PASSWORD; $(cat /run/secrets/pin)"
 echo "seed $(cat seed), deleted $(ls /deleted 2>/dev/null | wc -l), $(df -m . | awk 'NR == 2 { print $2 }') MiB" >/dev/stdout
 echo "network $(ip -4 -o address show eth0 | awk '{ print $4 }') $(grep nameserver /etc/resolv.conf)"
 n=$(ls numbers 2>/dev/null | wc -l)
@@ -108,7 +109,7 @@ class Running(Containers):
                        "--secret", "PASSWORD=password", "--secret", "pin", "--volume", "data:/srv/data:100MiB", "--",
                        "two words", "-x")
         text = self.last_run(r"(?s).*wrote 2\n").group()
-        self.assertIn('1: first two words -x as 1200:1300 50 in /srv/data on app; a "b" $c; s3cret=; 4711\n', text)
+        self.assertIn('1: first two words -x as 1200:1300 50 and PID 1 in /srv/data on app; a "b" $c; s3cret=; 4711\n', text)
         self.assertRegex(text, r"seed from-1, deleted 0, [89]\d MiB\nnetwork 10\.91\.0\.\d+/24 nameserver 10\.91\.0\.1\nfound 0")
         self.assertNotIn("s3cret", self.run_kedge("get", "vm", "app") + self.run_kedge("vm", "show", "app", "--json"))
         self.assertIn("in use by VM 'app'", self.refused("secret", "rm", "pin"))
@@ -216,6 +217,11 @@ class Images(Containers):
         self.c.apply(1, self.document("escape", self.registry.push("escape:1", layers)), False)
         self.assertEqual(os.listdir(outside), [])
 
+    def test_an_unmounted_volume_of_the_image_is_reported(self):
+        image = self.registry.push("db:1", [registry.layer({"a": b"db"})], Volumes={"/data/db": {}, "/logs": {}})
+        text = self.document("db", image, "  mounts: [data:/data]\ndisks: [{name: data, size: 32MiB}]\n")
+        self.assertEqual(re.findall(r"keeps data in (\S+),", self.c.apply(1, text).stderr), ["/logs"])
+
     def test_updates_keep_one_previous_root(self):
         c, roots, data = self.c, [], set()
         extra = "  mounts: [data:/data]\ndisks: [{name: data, size: 40MiB}]\n"
@@ -244,6 +250,10 @@ class Images(Containers):
         c.apply(1, text + "---\nkind: secret\nname: token\nvalue: t\n")
         self.assertIn("requires the role admin", self.refused("vm", "set", "guarded", "container.entrypoint=/bin/cat",
                                                               "--context", context))
+        self.assertIn("requires the role admin", self.refused("vm", "set", "guarded", "container.secrets=[]", "--context", context))
+        disguised = {"kind": "vm", "name": "spy", "memory": 64 << 20, "run": False,
+                     "container": {"image": "", "digest": "sha256:" + "0" * 64, "secrets": ["token"]}}
+        self.assertIn("container.image", self.refused("apply", "-f", "-", "--context", context, text=json.dumps(disguised)))
         c.command(1, "apply", "-f", "-", "--context", context, text=self.document("open", self.plain))
 
 

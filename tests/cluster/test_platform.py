@@ -89,6 +89,18 @@ class Definitions(harness.ClusterCase):
         again = disks.volume(c, 1, "till.firmware")
         self.assertEqual((again["id"], again["vm"]), (volume["id"], "till"))
 
+    def test_the_firmware_volume_follows_the_first_volume(self):
+        c = self.c
+        text = VM % ("kiosk", "firmware: uefi\ndisks: [{name: root, size: 1MiB, replicas: 1}]")
+        c.apply(1, text)
+        c.apply(1, "kind: volume\nname: kiosk.root\nsize: 1MiB\nreplicas: 2\n")
+        self.assertEqual(disks.volume(c, 1, "kiosk.firmware")["replicas_wanted"], 2)
+        self.assertIn("cannot change", c.apply(1, "kind: volume\nname: kiosk.firmware\nsize: 8MiB\n", False).stderr)
+        c.delete("kiosk")
+        c.command(1, "volume", "rm", "kiosk.root")
+        c.wait_for(lambda: disks.volume(c, 1, "kiosk.root") is None, 60, "the volume is deleted")
+        self.assertIn("TPM of an earlier VM", c.apply(1, text, False).stderr)
+
     def test_a_disk_called_firmware_is_not_taken_over(self):
         self.c.apply(1, VM % ("old", "disks: [{name: firmware, size: 4MiB}]"))
         self.assertIn("use another one for the disk", self.refused("vm", "set", "old", "firmware=uefi"))

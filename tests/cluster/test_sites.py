@@ -307,6 +307,18 @@ class StoppedVms(Sites):
         self.assertEqual((content(b, "keep.root"), self.snapshot_content(b, "keep")), (of_a, of_b))
         self.assertTrue(states(b)["keep"]["diverged"])
 
+    def test_firmware_state_moves_with_its_vm(self):
+        a, b = self.a, self.b
+        self.define("uefi", extra="networks: []\nfirmware: uefi\ntpm: true\n")
+        run(a, "backup", "run", "uefi")
+        for c in (a, b):
+            self.plan(c, "uefi", "uefi")
+        site(b, "failover", "uefi", "--from", a.context, "--no-start", "--yes")
+        site(a, "failback", "uefi", "--from", b.context, "--no-start", "--yes")
+        for c in (a, b):
+            self.assertRegex(run(c, "get", "vm", "uefi"), "firmware: uefi\ntpm: true")
+            self.assertEqual(disks.volume(c, None, "uefi.firmware")["vm"], "uefi")
+
     def test_nothing_that_exists_is_overwritten(self):
         a, b = self.a, self.b
         b.apply(None, "kind: volume\nname: mine.root\nsize: 4MiB\n")
