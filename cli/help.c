@@ -27,8 +27,9 @@ static const struct {
 } sections[] = {
 	{"Cluster", " init token join recover timing status events job notify notification "},
 	{"Monitoring", " top history failovers metrics metrics-target "},
-	{"Virtual machines", " vm run registry "},
+	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
+	{"Containers", " run registry "},
 	{"Import and export", " import export "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},

@@ -133,9 +133,9 @@ bool value_is_set(const struct field *f, const void *spec)
 		return !f->level || MEMBER_AT(bool, spec, f->offset) != (f->preset && strcmp(f->preset, "true") == 0);
 	case FIELD_DURATION:
 		return MEMBER_AT(usec_t, spec, f->offset) != scalar_default_duration(f);
-	case FIELD_SIZE:
-		return MEMBER_AT(uint64_t, spec, f->offset) > 0;
 	default:
+		if (f->type == FIELD_SIZE && MEMBER_AT(uint64_t, spec, f->offset) == 0)
+			return false;
 		value_add(f, spec, &value);
 		is_default = value.len == 0 || (f->preset && value.len == strlen(f->preset) &&
 						memcmp(value.data, f->preset, value.len) == 0);

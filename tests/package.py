@@ -58,7 +58,7 @@ class Package(unittest.TestCase):
         self.assertIn(self.version, run(tree + "usr/bin/kedge", "--version"))
         self.assertNotRegex(run("dpkg-deb", "-f", package, "Depends", "Recommends"), "qemu|libvirt|systemd")
         self.assertEqual(sorted(os.listdir(tree + "usr")), ["bin", "libexec", "share"])
-        self.assertEqual(os.listdir(tree + PROGRAMS), ["kedge-convert"])
+        self.assertEqual(sorted(os.listdir(tree + PROGRAMS)), ["kedge-container", "kedge-convert", "kedge-init"])
         self.assertTrue(os.path.exists(tree + "usr/share/zsh/vendor-completions/_kedge"))
 
     def test_witness_package(self):
@@ -72,8 +72,8 @@ class Package(unittest.TestCase):
 
     def test_programs_lie_side_by_side(self):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
-                         ["kedge-backup", "kedge-convert", "kedge-firewall", "kedge-firmware", "kedge-guard",
-                          "kedge-hypervisor.so", "kedge-migrate", "kedge-vol", "kedge-watchdog", "kedge-web",
+                         ["kedge-backup", "kedge-container", "kedge-convert", "kedge-firewall", "kedge-firmware", "kedge-guard",
+                          "kedge-hypervisor.so", "kedge-init", "kedge-migrate", "kedge-vol", "kedge-watchdog", "kedge-web",
                           "kedge-worker", "kedged"])
 
     def test_units_start_what_is_there(self):
