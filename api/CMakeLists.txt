@@ -3,10 +3,12 @@ kedge_library(api SOURCES ${kinds}
   alert_codes.c
   alerts.c
   apply.c
+  apply_container.c
   apply_files.c
   apply_guest.c
   apply_networks.c
   apply_place.c
+  apply_platform.c
   apply_read.c
   apply_request.c
   apply_spec.c
@@ -25,6 +27,7 @@ kedge_library(api SOURCES ${kinds}
   ctl_files.c
   ctl_submit.c
   ctl_work.c
+  disk_stream.c
   firewall.c
   health_check.c
   job_alerts.c
@@ -46,6 +49,7 @@ kedge_library(api SOURCES ${kinds}
   notifier.c
   notifier_test.c
   params.c
+  platform.c
   power.c
   resource_change.c
   resource_read.c

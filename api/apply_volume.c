@@ -3,6 +3,7 @@
 #include "api/apply_volume.h"
 
 #include "api/apply_place.h"
+#include "api/apply_platform.h"
 #include "api/apply_spec.h"
 
 #include <stdio.h>
@@ -257,6 +258,22 @@ static const char *read_wanted(struct api *api, const struct msgpack_object *doc
 	return read_nodes(api, doc, ret);
 }
 
+static int change_with_firmware(struct api *api, const struct wanted *w, const char *where,
+				const struct store_volume *old, struct apply_places *places, struct change *c,
+				struct err *e)
+{
+	struct store_volume firmware;
+	struct wanted follower;
+	int rc;
+
+	if (old->vm[0] && old->disk == VM_FIRMWARE_DISK && w->size != old->size)
+		return wanted_refuse(e, where, w->name, "the size of a firmware volume cannot change");
+	rc = change(api, w, where, old, places, c, e);
+	if (rc == 0 && apply_firmware_follows(api, old, w, &firmware, &follower))
+		rc = change(api, &follower, where, &firmware, places, c, e);
+	return rc;
+}
+
 int apply_volume(struct api *api, const struct msgpack_object *doc, const char *where, struct apply_places *places,
 		 struct change *c, const char **ret_action, struct err *e)
 {
@@ -273,7 +290,8 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 	if (wrong)
 		return wanted_refuse(e, where, w.name, wrong);
 	exists = store_volume(api->store, w.name, &old);
-	rc = exists ? change(api, &w, where, &old, places, c, e) : create(api, &w, where, beside, places, c, e);
+	rc = exists ? change_with_firmware(api, &w, where, &old, places, c, e)
+		    : create(api, &w, where, beside, places, c, e);
 	*ret_action = !exists ? "create" : c->n_bodies > before ? "update" : "none";
 	return rc;
 }
@@ -393,12 +411,9 @@ static void find_beside(struct api *api, const char *vm, uint32_t ret[REPLICAS_M
 	add_nodes_of(api, v->name, ret);
 }
 
-int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
-		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e)
+static int read_disks(struct api *api, const struct apply_places *places, const struct msgpack_object *disks,
+		      const char *where, const char *vm, struct wanted w[VM_DISKS_MAX], struct err *e)
 {
-	const struct msgpack_object *disks = unpack_key(doc, "disks");
-	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
-	struct wanted w[VM_DISKS_MAX];
 	size_t n = unpack_count(disks);
 	int rc = 0;
 
@@ -410,11 +425,27 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 			if (strcmp(w[k].name, w[i].name) == 0)
 				rc = wanted_refuse(e, where, w[i].name, "duplicate disk name");
 	}
+	return rc;
+}
+
+int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
+		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e)
+{
+	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
+	struct wanted w[VM_DISKS_MAX];
+	size_t n = unpack_count(disks);
+	int rc = read_disks(api, places, disks, where, vm, w, e);
+	int has_firmware = rc < 0 ? rc : apply_firmware_disk(api, doc, where, vm, w, &n, e);
+
+	if (has_firmware < 0)
+		return has_firmware;
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
 		add_nodes_of(api, w[i].name, beside);
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = apply_disk(api, &w[i], where, vm, i, beside, places, c, e);
+		rc = apply_disk(api, &w[i], where, vm, has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : i, beside,
+				places, c, e);
 	if (rc == 0)
 		rc = detach_rest(api, where, vm, w, n, c, e);
 	*ret_changed = c->n_bodies > before;

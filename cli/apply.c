@@ -2,6 +2,7 @@
  * `kedge apply`: make the cluster what a file says. */
 #include "cli/apply_check.h"
 #include "cli/apply_files.h"
+#include "cli/container.h"
 #include "cli/command.h"
 #include "cli/size.h"
 
@@ -204,16 +205,27 @@ static bool is_changed(const struct msgpack_object *changes)
 	return false;
 }
 
-static void pack_precondition(struct pack *p, const struct document *doc, uint64_t revision)
+static void pack_precondition(struct pack *p, const struct document *docs, size_t n, uint64_t revision)
 {
 	pack_key(p, "preconditions");
 	pack_array(p);
-	pack_map(p);
-	pack_kv_str(p, "kind", doc->kind->name);
-	pack_kv_str(p, "name", document_name(doc));
-	pack_kv_u64(p, "revision", revision);
+	for (size_t i = 0; i < n; i++) {
+		pack_map(p);
+		pack_kv_str(p, "kind", docs[i].kind->name);
+		pack_kv_str(p, "name", document_name(&docs[i]));
+		pack_kv_u64(p, "revision", revision);
+		pack_end(p);
+	}
 	pack_end(p);
-	pack_end(p);
+}
+
+static int report(const struct args *args, const struct msgpack_object *result, struct err *e)
+{
+	if (args->json)
+		print_json(result, 0);
+	else
+		print_changes(unpack_key(result, "changes"), args->dry_run);
+	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
 }
 
 static int send_documents(const struct args *args, const struct document *docs, size_t n,
@@ -231,16 +243,14 @@ static int send_documents(const struct args *args, const struct document *docs, 
 		return rc;
 	}
 	if (args->revision)
-		pack_precondition(&p, docs, args->revision);
+		pack_precondition(&p, docs, 1, args->revision);
+	else if (args->must_be_new)
+		pack_precondition(&p, docs, n, 0);
 	pack_kv_bool(&p, "dry_run", args->dry_run);
 	rc = ask_change(args, "apply", &p, &answer, e);
-	if (rc == 0 && args->json)
-		print_json(answer.result, 0);
-	else if (rc == 0)
-		print_changes(unpack_key(answer.result, "changes"), args->dry_run);
 	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
-	if (rc == 0 && !args->dry_run && wait_is_wanted(args))
-		rc = wait_for_all(args, unpack_key(answer.result, "changes"), e);
+	if (rc == 0 && !args->is_quiet)
+		rc = report(args, answer.result, e);
 	rpc_free(&answer);
 	return rc;
 }
@@ -286,23 +296,53 @@ static int check_level(const struct args *args, const struct document *docs, siz
 	return rc;
 }
 
-int apply_text(const struct args *args, const char *file, const char *folder, const struct buf *text, bool *ret_changed,
-	       struct err *e)
+/* A dry run comes first, so that an invalid file stops no container. */
+static int stop_for_updates(struct args *args, const struct document *docs, size_t n, const struct apply_file *files,
+			    struct container_update *updates, struct err *e)
 {
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	rc = pack_documents(&p, docs, n, files, e);
+	pack_kv_bool(&p, "dry_run", true);
+	if (rc == 0)
+		rc = ask_change(args, "apply", &p, &answer, e);
+	else
+		buf_free(&params);
+	rpc_free(&answer);
+	return rc < 0 ? rc : containers_stop(args, updates, e);
+}
+
+int apply_text(const struct args *given, const char *file, const char *folder, const struct buf *text,
+	       bool *ret_changed, struct err *e)
+{
+	struct container_update *updates = NULL;
 	struct document *docs = NULL;
 	struct apply_file *files = NULL;
+	struct args copy = *given, *args = &copy;
 	size_t n = 0;
 	int rc = documents_read(file, folder, text, apply_check_files, &docs, &n, e);
 
 	if (rc < 0)
 		return PROTO_E_INVALID;
+	*ret_changed = false;
 	rc = check_level(args, docs, n, e);
 	if (rc == 0)
+		rc = containers_complete(args, docs, n, &updates, e);
+	if (rc == 0)
 		rc = apply_files_send(args, docs, n, &files, e);
+	if (rc == 0 && updates->vm[0] && !args->dry_run)
+		rc = stop_for_updates(args, docs, n, files, updates, e);
 	if (rc == 0)
 		rc = send_documents(args, docs, n, files, ret_changed, e);
+	if (!args->dry_run)
+		containers_finish(args, updates, *ret_changed);
 	if (rc == 0 && !args->dry_run)
 		apply_files_wait(args, files);
+	free(updates);
 	free(files);
 	free(docs);
 	return rc;

@@ -2,8 +2,11 @@
  * The command table. Help, the manual page, docs/reference/cli.md and shell completion are generated from it. */
 #include "cli/backup.h"
 #include "cli/backup_rm.h"
+#include "cli/container.h"
 #include "cli/site.h"
+#include "cli/cdrom.h"
 #include "cli/command.h"
+#include "cli/convert.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
 #include "cli/power.h"
@@ -145,16 +148,40 @@ const struct command fixed_commands[] = {
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
 	 "--stale --label", 0, command_vm_ls},
+	{"run", "NAME docker://IMAGE [OPTIONS] [-- COMMAND...]", "run a container image as a VM",
+	 "  kedge run web docker://docker.io/library/nginx:1.27\n"
+	 "  kedge run db docker://docker.io/library/postgres:17 --memory 1GiB \\\n"
+	 "      --secret POSTGRES_PASSWORD=db-password --volume data:/var/lib/postgresql/data:20GiB\n"
+	 "--env NAME=VALUE, --secret [NAME=]SECRET and --volume DISK:PATH[:SIZE] may be repeated. The VM gets\n"
+	 "256 MiB of memory, and a volume 1 GiB, by default. --dry-run prints its document.",
+	 "--memory --vcpus --network --env --secret --volume --entrypoint --user --dry-run --wait", MAY_LACK_REST,
+	 command_run},
+	{"vm pull", "NAME [docker://IMAGE]", "update a container to the current image of its tag, or to another",
+	 "If the image differs, the container is restarted with it. Its data volumes are kept.", "--dry-run --wait",
+	 2 | MAY_LACK_LAST, command_vm_pull},
+	{"vm logs", "NAME [--follow]", "print what a container or VM has written to its serial console",
+	 "Each node keeps the output of the runs that it has hosted. This shows that of the VM's node, or of\n"
+	 "its last node if it is stopped.",
+	 "--follow", 1, command_vm_logs},
+	{"registry login", "REGISTRY [--user NAME]", "store this user's login for a container registry",
+	 "The password is asked for, or read from standard input. Logins of podman and docker work too. The\n"
+	 "cluster never sees them.",
+	 "--user", 1, command_registry_login},
 	{"vm show", "NAME", "show the details of a VM, with its disks and NICs", "", "--stale", 1, command_vm_show},
 	{"vm create",
-	 "NAME --image IMAGE [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] [--ssh-key FILE] [--user NAME] "
-	 "[--dry-run] [--wait]",
-	 "create a VM from an image",
+	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] "
+	 "[--ssh-key FILE] [--user NAME] [--dry-run] [--wait]",
+	 "create a VM from an image or an installer ISO",
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
-	 "image's virtual size. --dry-run prints the equivalent file for kedge apply.",
-	 "--image --disk --memory --vcpus --network --ssh-key --user --dry-run --wait", 1, command_vm_create},
+	 "image's virtual size. --dry-run prints the equivalent file for kedge apply.\n"
+	 "  kedge vm create office --windows --cdrom windows --cdrom virtio --disk 80GiB\n"
+	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
+	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
+	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".",
+	 "--image --cdrom --windows --disk --memory --vcpus --network --ssh-key --user --dry-run --wait", 1,
+	 command_vm_create},
 	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
@@ -168,6 +195,12 @@ const struct command fixed_commands[] = {
 	 "empty value removes the field, as if it were omitted from a file. kedge explain vm lists the\n"
 	 "fields.",
 	 "--dry-run --wait", MAY_LACK_REST, command_vm_set},
+	{"vm insert", "NAME IMAGE", "put an ISO image into a VM's CD-ROM drive",
+	 "Uses the first empty drive, or else replaces the medium in the first drive. A running guest sees\n"
+	 "the change immediately. A VM without a drive gets one at its next start.",
+	 "", 2, command_vm_insert},
+	{"vm eject", "NAME [IMAGE]", "empty a VM's CD-ROM drives, or the one that holds IMAGE",
+	 "The medium is removed even if the guest has locked the drive.", "", 2 | MAY_LACK_LAST, command_vm_eject},
 	{"vm start", "NAME", "start a VM", "", "", 1, command_vm_start},
 	{"vm stop", "NAME", "shut a VM down; it stays stopped",
 	 "Sends an ACPI shutdown and forces the VM off after 30 s.", "", 1, command_vm_stop},
@@ -206,6 +239,25 @@ const struct command fixed_commands[] = {
 	 "connected. Piped input is sent to the guest:\n"
 	 "  echo reboot | kedge vm console till-7",
 	 "", 1, command_vm_console},
+	{"import",
+	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
+	 "[--fingerprint SHA256] [--dry-run] [--yes]",
+	 "create VMs from an OVA, OVF or VMX file, or from ESXi",
+	 "  kedge import appliance.ova\n"
+	 "  kedge import esxi://root@esx1/office\n"
+	 "Shows what it will create and what it leaves out, and prompts. The VMs are stopped. --network\n"
+	 "names the networks of the NICs in order; the default is lan. --configuration selects an OVF\n"
+	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
+	 "For ESXi or vCenter, the VM must be off. The password is read from the terminal or from standard\n"
+	 "input, and --fingerprint accepts a self-signed certificate.",
+	 "--name --network --configuration --fingerprint --dry-run --yes", 1, command_import},
+	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force]",
+	 "write a VM to an OVA, or one disk to an image file",
+	 "  kedge export web --to web.ova\n"
+	 "FILE ends in .ova, .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
+	 "be running: all disks are read as of one instant, for which --freeze freezes the guest's file\n"
+	 "systems. --disk selects one disk. --force replaces FILE.",
+	 "--to --disk --freeze --force", 1, command_export},
 	{"volume ls", "[--label NAME[=VALUE]] [--stale]", "list the volumes and their replicas",
 	 "--label filters by label. If it is repeated, all labels must match.", "--stale --label", 0,
 	 command_volume_ls},
@@ -237,7 +289,7 @@ const struct command fixed_commands[] = {
 	{"image add", "NAME FILE|URL|- [--copies N] [--sha256 SUM] [--download WHERE] [--detach]", "add a disk image",
 	 "Accepts raw images and qcow2 images without a backing file, also compressed with gzip, xz, zstd\n"
 	 "or bzip2. With - it reads standard input. The image is validated and stored on two nodes, or on\n"
-	 "N. To replace an image, remove it first.\n"
+	 "N. To replace an image, remove it first. A local VMDK, VHDX, VHD or VDI is converted to qcow2.\n"
 	 "--sha256 verifies the source before decompression. With it, the cluster downloads an admin's URL\n"
 	 "itself, as a job; --detach does not wait for the job. Otherwise this machine downloads the URL.\n"
 	 "--download cluster or --download client forces the choice.\n"

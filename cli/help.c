@@ -29,6 +29,8 @@ static const struct {
 	{"Monitoring", " top history failovers metrics metrics-target "},
 	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
+	{"Containers", " run registry "},
+	{"Import and export", " import export "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},
 	{"Nodes", " node site "},

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL };
+enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL, OPTION_CDROM, OPTION_REPEATED };
 
 struct option_slot {
 	const char *name;
@@ -59,11 +59,17 @@ static const struct option_slot options[] = {
 	FLAG("--end-test", end_test),
 	FLAG("--no-start", no_start),
 	VALUE("--image", image),
+	SLOT("--cdrom", cdroms, OPTION_CDROM),
+	FLAG("--windows", windows),
 	VALUE("--disk", disk),
 	VALUE("--memory", memory),
 	VALUE("--vcpus", vcpus),
 	VALUE("--network", network),
 	VALUE("--ssh-key", ssh_key),
+	VALUE("--entrypoint", entrypoint),
+	SLOT("--env", env, OPTION_REPEATED),
+	SLOT("--secret", secrets, OPTION_REPEATED),
+	SLOT("--volume", volumes, OPTION_REPEATED),
 	VALUE("--user", user),
 	VALUE("--copies", copies),
 	VALUE("--sha256", sha256),
@@ -76,6 +82,8 @@ static const struct option_slot options[] = {
 	VALUE("--as", as),
 	VALUE("--console", console),
 	FLAG("--freeze", freeze),
+	VALUE("--configuration", configuration),
+	VALUE("--fingerprint", fingerprint),
 	VALUE("--certificate", certificate),
 	VALUE("--key", key),
 	VALUE("--to", to),
@@ -125,6 +133,14 @@ static size_t find_option(const char *name)
 	return i;
 }
 
+static bool repeat(struct repeated *values, const char *value)
+{
+	if (values->n == ARRAY_LEN(values->v))
+		return false;
+	values->v[values->n++] = value;
+	return true;
+}
+
 /* The option at argv[*at], with its value. */
 static void take_option(int argc, char **argv, int *at, struct args *args, struct line *line)
 {
@@ -143,6 +159,10 @@ static void take_option(int argc, char **argv, int *at, struct args *args, struc
 		line->no_value = argv[*at];
 	else if (options[i].type == OPTION_VALUE)
 		*(const char **)(void *)member = argv[++*at];
+	else if (options[i].type == OPTION_CDROM)
+		args->cdroms[args->n_cdroms++ % VM_CDROMS_MAX] = argv[++*at];
+	else if (options[i].type == OPTION_REPEATED)
+		line->too_many |= !repeat((struct repeated *)(void *)member, argv[++*at]);
 	else if (args->n_labels == LABELS_ASKED)
 		line->too_many = true;
 	else
@@ -271,7 +291,7 @@ static int no_command(const struct args *args, const struct line *line)
 
 int main(int argc, char **argv)
 {
-	struct args args = {0};
+	struct args args = {.argv = argv};
 	struct line line = {0};
 	const struct command *c;
 	struct err e = {0};

@@ -8,6 +8,7 @@
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   lint      what the longer tests look at package and Ansible's role with
+#   vcsim     Go and the sources of VMware's simulator, for the longer tests; only if it is named
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
 set -euo pipefail
@@ -27,17 +28,20 @@ esac
 
 build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev "$msgpack"
 	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libgnutls28-dev zlib1g-dev
-	libcurl4-openssl-dev libargon2-dev libpng-dev
+	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libseccomp-dev
 	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
 build_backports=(libraft-dev libvirt-dev)
-run_packages=(busybox-static cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils)
+run_packages=(busybox-static cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
+	ovmf swtpm swtpm-tools)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
 	restic python3-cryptography python3-websocket python3-jsonschema openapi-specification
 	fio libnbd-bin python3-libnbd nbdkit wireguard-tools e2fsprogs xfsprogs btrfs-progs mount fdisk
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
+	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
+	skopeo umoci bubblewrap jq docker-registry apache2-utils
 	node-typescript chromium chromium-driver python3-selenium)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)
@@ -52,8 +56,9 @@ for set in "${sets[@]}"; do
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;
+	vcsim) want+=(golang-go golang-github-vmware-govmomi-dev) ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test package machines lint)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test package machines lint vcsim)" >&2
 		exit 2
 		;;
 	esac

@@ -1,4 +1,6 @@
 kedge_library(image SOURCES
+  cdrom.c
+  image_boot.c
   image_fetch.c
   image_file.c
   image_fill.c
@@ -8,7 +10,7 @@ kedge_library(image SOURCES
   images.c
   login.c
   network_config.c
-  seed.c
+  container_config.c seed.c
   seed_file.c
   vendor_data.c
   LINK kedge_host kedge_resource)

@@ -4,6 +4,7 @@
 #ifndef KEDGE_RESOURCE_SPEC_H
 #define KEDGE_RESOURCE_SPEC_H
 
+#include "resource/container.h"
 #include "resource/kinds.h"
 
 /* The first member of every spec says which fields were said: kind_said(). The others have their defaults. */
@@ -114,6 +115,14 @@ struct vm_card {
 	struct dns_entry dns[DNS_ENTRIES_MAX], search[DNS_ENTRIES_MAX];
 };
 
+#define BOOT_DEVICES_MAX 3
+#define CDROM_EMPTY      "none"
+
+struct boot_device {
+	uint32_t said;
+	char device[8];
+};
+
 #define VM_HARDWARE_FIXED_LAYOUT 2 /* the first hardware version with reserved NIC slots and a network-config */
 #define VM_HARDWARE_LATEST       2
 
@@ -125,6 +134,12 @@ struct vm_spec {
 	uint64_t memory;
 	bool run;
 	uint32_t hardware; /* version */
+	char devices[12], firmware[8], clock[8], on_shutdown[8];
+	bool secure_boot, tpm, hyperv, rng;
+	uint32_t n_cdrom;
+	char cdrom[VM_CDROMS_MAX][NAME_BYTES_MAX]; /* an image or CDROM_EMPTY for each drive */
+	uint32_t n_boot_order;
+	struct boot_device boot_order[BOOT_DEVICES_MAX];
 	struct vm_boot boot;
 	struct vm_ha ha;
 	struct vm_cloud_init cloud_init;
@@ -135,6 +150,7 @@ struct vm_spec {
 	uint32_t n_firewall;
 	struct firewall_rule firewall[FIREWALL_RULES_MAX];
 	struct vm_login login;
+	struct vm_container container;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];

@@ -129,13 +129,13 @@ bool value_is_set(const struct field *f, const void *spec)
 	case FIELD_NAMES:
 	case FIELD_MAP:
 		return MEMBER_AT(uint32_t, spec, f->count) > 0;
-	case FIELD_BOOL:
-		return true;
+	case FIELD_BOOL: /* the default of a later field must not change the stored bytes of older objects */
+		return !f->level || MEMBER_AT(bool, spec, f->offset) != (f->preset && strcmp(f->preset, "true") == 0);
 	case FIELD_DURATION:
 		return MEMBER_AT(usec_t, spec, f->offset) != scalar_default_duration(f);
-	case FIELD_SIZE:
-		return MEMBER_AT(uint64_t, spec, f->offset) > 0;
 	default:
+		if (f->type == FIELD_SIZE && MEMBER_AT(uint64_t, spec, f->offset) == 0)
+			return false;
 		value_add(f, spec, &value);
 		is_default = value.len == 0 || (f->preset && value.len == strlen(f->preset) &&
 						memcmp(value.data, f->preset, value.len) == 0);

@@ -30,6 +30,7 @@ LAYERS = {
     "hypervisor": ["base", "lan", "health"],
     "volume": ["base", "proto"],
     "repository": ["base", "proto", "volume"],
+    "firmware": ["base"],
     "guard": ["base"],
     "node": ["base", "proto", "store", "scheduler", "consensus"],
     "host": ["base", "proto", "net", "store", "lan", "health", "hypervisor", "node"],
@@ -48,7 +49,9 @@ LAYERS = {
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
               "image", "api", "worker", "job", "power"],
     "web": ["base", "proto", "resource", "net"],
-    "cli": ["base", "proto", "resource", "net"],
+    "container": [],
+    "convert": ["base", "proto"],
+    "cli": ["base", "proto", "resource", "net", "convert"],
     "tests": None,
     "bench": None,
 }
@@ -65,14 +68,16 @@ OWNED_LIBRARIES = {
            "metrics", "migration"],
     "png": ["cli"],
     "libwebsockets": ["web"],
-    "openssl": ["web", "repository"],
-    "curl": ["worker", "repository"],
-    "libnbd": ["repository"],
+    "libnbd": ["firmware", "repository"],
+    "openssl": ["web", "repository", "convert"],
+    "curl": ["worker", "repository", "convert"],
+    "archive": ["convert"],
+    "seccomp": ["convert"],
     "zstd": ["repository"],
     "argon2": ["auth"],
 }
 
-LOGGING_FOLDERS = ["power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
+LOGGING_FOLDERS = ["firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
                    "metrics", "job", "backup", "worker", "web", "migration", "repository"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",

@@ -29,7 +29,9 @@ def build(name, preset, **options):
 
 def basics(preset):
     return [build("build", preset, weight=FIRST + 2),
-            setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2)]
+            setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2),
+            setup("container-kernel", "sh", "-c", "XDG_CACHE_HOME=$PWD/build/cache container/kedge-container.sh kernel",
+                  lane="disk", needs=("guest",))]
 
 
 def unit(preset, built_by):
@@ -87,6 +89,7 @@ def functional(**options):
             Step("unit-memory", ["tests/runner/unit.sh", "build/dev", "-R", "guard_process|volume_pages"],
                  needs=("build",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", lane="disk"),
+            setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),
@@ -115,6 +118,7 @@ def long():
     quickstart = 'q="deploy/quickstart.sh --dir /tmp/kt-$KEDGE_TEST_RUN-quickstart"; $q && $q && $q --stop'
     steps = [*functional(timeout_s=5400), *simulations("dev", 2000, 5000, timeout_s=14400),
              simulation("simulation-disks", "dev", "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
+             setup("vcsim", "tests/cluster/vcsim/build.sh"),
              *classes("tests/cluster/day.py", "cluster", timeout_s=5400),
              *classes("tests/cluster/ansible_module.py", "cluster"),
              on_host("dashboard", sys.executable, "tests/dashboard.py"),
