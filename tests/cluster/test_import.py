@@ -169,10 +169,11 @@ class Descriptors(Case):
 
 class WithCluster(Case):
     nodes = 1
+    cluster_type = harness.NoGuests
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = c = harness.NoGuests(cls.nodes, name=cls.__name__)
+        cls.cluster = c = cls.cluster_type(cls.nodes, name=cls.__name__)
         cls.addClassCleanup(c.close)
         c.wait_for(lambda: c.has_room() and c.status()["level"] >= 7, 60, "the cluster accepts volumes")
 
@@ -386,6 +387,24 @@ class Formats(WithCluster):
                 seen += os.read(ours, 4096)
         self.assertRegex(seen.decode(), "(?s)2 vCPUs, 96 MiB.*MiB, from a.vmdk.*Floppy 1.*Type 'yes'.*checking a.vmdk"
                                         ".*kedge vm start asked")
+
+
+class Guest(WithCluster):
+    cluster_type = harness.Cluster
+
+    def test_an_imported_vm_boots_and_is_exported_while_it_runs(self):
+        """The boot sector prints a word on the serial port, and halts."""
+        code = b"\xba\xf8\x03" + b"".join(b"\xb0%c\xee" % c for c in b"imported\n") + b"\xf4\xeb\xfd"
+        data = code.ljust(510, b"\0") + b"\x55\xaa" + content(17)[512:]
+        convert(data, self.dir / "a.vmdk", "vmdk", STREAM)
+        self.c.wait_for(lambda: self.c.status()["nodes"][0]["memory_bytes"], 120, "the hypervisor is ready")
+        self.kedge("import", self.write("a.ovf", ovf("boots", ["a.vmdk"])), "--yes")
+        self.kedge("vm", "start", "boots")
+        console = pathlib.Path(self.c.node(1).dir, "console/boots.log")
+        self.c.wait_for(lambda: b"imported" in console.read_bytes() and self.c.vm(1, "boots")["state"] == "running",
+                        120, "the boot sector has run")
+        self.assertTrue(self.kedge("export", "boots", "--to", "a.vhdx")["running"])
+        self.assert_same(appliances.to_raw(self.dir / "a.vhdx", "vhdx"), data, "a.vhdx")
 
 
 class Remote(WithCluster):
