@@ -66,7 +66,7 @@ def kedge_import(c: Any, directory: str, *target: str) -> tuple[float, float]:
 
 def main() -> int:
     parser = measure.parser(__doc__)
-    parser.add_argument("--size", type=int, default=2048, metavar="MIB", help="of the disk (default 2048)")
+    parser.add_argument("--size", type=int, default=1024, metavar="MIB", help="of the disk (default 1024)")
     args = parser.parse_args()
     setattr(harness, "BUILD", os.path.abspath(args.build or measure.engines.BUILD))
     with measure.Folder() as folder, harness.NoGuests(1, name="bench") as c:
