@@ -72,7 +72,7 @@ OWNED_LIBRARIES = {
     "openssl": ["web", "repository", "convert"],
     "curl": ["worker", "repository", "convert"],
     "archive": ["convert"],
-    "seccomp": ["convert"],
+    "seccomp": ["convert", "firmware"],
     "zstd": ["repository"],
     "argon2": ["auth"],
 }
