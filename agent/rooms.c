@@ -217,9 +217,12 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 	(void)snprintf(path, sizeof path, "/proc/%llu/cmdline", (unsigned long long)atomic_load(&slot->pid));
 	if (file_read(path, FRAME_BYTES_MAX, &args, NULL) == 0) {
 		const struct store_volume *disks = node_disks(agent->node, vm, &n);
+		const char *missing = guests_missing_disks(agent->guests, vm->spec.name, vm->gen);
 		struct hypervisor_platform platform;
 
-		restart_explain(&args, vm, disks, n, cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
+		restart_explain(&args, vm, missing ? NULL : disks, missing ? 0 : n,
+				cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
+		restart_add(ret, missing);
 		platform_cb(ctx, vm->spec.name, &platform);
 		restart_explain_platform(&args, &platform, ret);
 	}

@@ -30,6 +30,7 @@ kedge_library(api SOURCES ${kinds}
   disk_stream.c
   firewall.c
   health_check.c
+  hotplug.c
   job_alerts.c
   jobs.c
   join.c

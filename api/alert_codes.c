@@ -161,6 +161,13 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.remedy = "configure the allowed address in the guest or on the DHCP server, or remove `address` "
 			  "from the NIC",
 	},
+	[ALERT_DISK_NOT_RELEASED] = {
+		.code = "disk-not-released", .severity = ALERT_WARNING,
+		.cause = "A disk was [removed from the running VM](../guides/devices.md#disk-hot-plug), but the guest "
+			 "has not released it. Until then the volume stays attached, and the VM cannot migrate.",
+		.remedy = "stop using the disk in the guest, add it to the VM again, or run `kedge vm restart NAME`",
+		.resolved = "has no removed disks any more",
+	},
 	[ALERT_DISK_SPACE_LOW] = {
 		.code = "disk-space-low", .legacy_key = "room", .severity = ALERT_WARNING,
 		.cause = "The data directory has less than 256 MiB free (critical below 80 MiB), or volumes are "

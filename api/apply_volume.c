@@ -5,6 +5,7 @@
 #include "api/apply_place.h"
 #include "api/apply_platform.h"
 #include "api/apply_spec.h"
+#include "api/hotplug.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -357,7 +358,7 @@ static int apply_disk(struct api *api, const struct wanted *w, const char *where
 	if (rc < 0 || (strcmp(old.vm, vm) == 0 && old.disk == number))
 		return rc;
 	attach(w->name, old.vm, vm, number, c);
-	return apply_check_idle(api, &old, where, e);
+	return hotplug_check_move(api, &old, (uint32_t)number, where, e);
 }
 
 /* Disks that the document does not name any more become volumes of nobody: nothing is lost by an edit. */
@@ -373,10 +374,13 @@ static int detach_rest(struct api *api, const char *where, const char *vm, const
 
 		for (size_t k = 0; k < n && !named; k++)
 			named = strcmp(w[k].name, v[i].name) == 0;
-		if (named)
+		if (named || v[i].disk == VM_DETACHING_DISK)
 			continue;
-		attach(v[i].name, vm, "", 0, c);
-		rc = apply_check_idle(api, &v[i], where, e);
+		if (node_find_vm(api->node, vm)->owner)
+			attach(v[i].name, vm, vm, VM_DETACHING_DISK, c);
+		else
+			attach(v[i].name, vm, "", 0, c);
+		rc = hotplug_check_move(api, &v[i], VM_DETACHING_DISK, where, e);
 	}
 	return rc;
 }
@@ -440,6 +444,7 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 
 	if (has_firmware < 0)
 		return has_firmware;
+	rc = hotplug_check_list(api, vm, w, n, where, e);
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
 		add_nodes_of(api, w[i].name, beside);

@@ -5,6 +5,7 @@
 #include "api/apply.h"
 #include "api/apply_platform.h"
 #include "api/backups.h"
+#include "api/hotplug.h"
 #include "api/sites.h"
 #include "api/disk_stream.h"
 #include "api/jobs.h"
@@ -492,6 +493,8 @@ static const struct method methods[] = {
 	{"volume.report", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_report},
 	{"volume.seal", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_seal},
 	{"volume.erased", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_erased},
+	{"volume.released", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true,
+	 .change = method_volume_released},
 	{"network.list", METHOD_READ, VERB_READ, "network", .read = network_list},
 	{"job.list", METHOD_READ, VERB_READ, "job", .is_strict = true, .read = method_job_list},
 	{"job.show", METHOD_READ, VERB_READ, "job", params_name, .is_strict = true, .read = method_job_show},

@@ -44,6 +44,8 @@ static node_id_t plan(struct api *api, const struct store_vm *vm, struct node_mi
 		      char ret_reason[ANSWER_BYTES_MAX])
 {
 	char state[16], waits[REASON_BYTES_MAX];
+	size_t n_detaching;
+	const struct store_volume *detaching = node_detaching(api->node, vm, &n_detaching);
 
 	node_vm_status(api->node, vm, state, waits);
 	if (store_level(api->store) < FEATURE_MIGRATION)
@@ -58,6 +60,9 @@ static node_id_t plan(struct api *api, const struct store_vm *vm, struct node_mi
 			       vm->spec.name);
 	else if (strcmp(state, "running") != 0)
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "it is %s; only a running VM can be migrated", state);
+	else if (n_detaching > 0)
+		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "its guest has not released the removed disk %s yet",
+			       detaching->name);
 	else
 		return find_target(api, vm, wish, ret_reason);
 	return 0;

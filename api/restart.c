@@ -24,6 +24,12 @@ static void add(char text[REASON_BYTES_MAX], const char *what)
 	(void)snprintf(text + n, REASON_BYTES_MAX - n, "%s%s", n ? ", " : "", what);
 }
 
+void restart_add(char text[REASON_BYTES_MAX], const char *what)
+{
+	if (what && what[0])
+		add(text, what);
+}
+
 /* libvirt gives whole MiB, and writes them as size=98304k. */
 static uint64_t mib_of(uint64_t kib)
 {
@@ -99,7 +105,7 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, const st
 		add(ret, "cmdline");
 	for (size_t i = 0; i < n_disks; i++)
 		known += has_value(args, "export", disks[i].name);
-	if (known != n_disks || known != count(args, "\"export\":\""))
+	if (disks && (known != n_disks || known != count(args, "\"export\":\"")))
 		add(ret, "disks");
 	if (lacks_cards)
 		add(ret, "networks");

@@ -8,9 +8,12 @@
 
 /* [any] In words, what of its definition a running VM does not have; "" when it has all. @args: the arguments of its
  * QEMU, each with a zero behind it. They say what it has whoever started it, and after an upgrade too. @lacks_cards:
- * its network cards could not be changed. */
+ * its network cards could not be changed. Without @disks, they are not compared. */
 void restart_explain(const struct buf *args, const struct store_vm *vm, const struct store_volume *disks,
 		     size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX]);
+
+/* [any] Add @what to such a @text, unless it is NULL or empty. */
+void restart_add(char text[REASON_BYTES_MAX], const char *what);
 
 /* [any] Add to @ret what the same @args lack of @platform. */
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,

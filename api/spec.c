@@ -3,6 +3,7 @@
 #include "api/spec.h"
 
 #include "api/apply_volume.h"
+#include "api/hotplug.h"
 
 #include "resource/resource.h"
 
@@ -249,6 +250,19 @@ static bool tell(const struct kind *k, const void *from, const void *to, struct 
 	return next_start;
 }
 
+/* Whether the list of disks can change immediately depends on the VM. */
+static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool can_hotplug, struct pack *p)
+{
+	struct field fields[KIND_FIELDS_MAX];
+	struct kind k = vm_kind;
+
+	memcpy(fields, k.fields, k.n * sizeof *fields);
+	if (can_hotplug)
+		fields[kind_field(&vm_kind, "disks") - vm_kind.fields].counts = COUNTS_AT_ONCE;
+	k.fields = fields;
+	return tell(&k, from, to, p);
+}
+
 void spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
 		  const struct store_vm *old, struct pack *p)
 {
@@ -266,7 +280,7 @@ void spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struc
 	name_content(unpack_key(doc, "kernel_digest"), old->kernel_digest, from.boot.kernel, to.boot.kernel);
 	name_content(unpack_key(doc, "initrd_digest"), old->initrd_digest, from.boot.initrd, to.boot.initrd);
 	name_seed(api, doc, &from, &to);
-	next_start = tell(&vm_kind, &from, &to, p);
+	next_start = tell_vm(&from, &to, hotplug_is_possible(api, old), p);
 	pack_kv_bool(p, "restart", next_start && old->owner != 0 && v->run);
 }
 

@@ -3,6 +3,7 @@
 #include "api/troubles.h"
 
 #include "api/backups.h"
+#include "api/hotplug.h"
 #include "api/sites.h"
 #include "api/jobs.h"
 #include "api/metrics.h"
@@ -454,6 +455,7 @@ static void find_all(struct trouble_list *l)
 	backups_find_alerts(l);
 	sites_find_alerts(l);
 	snapshots_find_alerts(l);
+	hotplug_find_alerts(l);
 	web_server_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);

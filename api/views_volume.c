@@ -101,6 +101,7 @@ static void pack_use(struct api *api, struct pack *p, const struct store_volume 
 
 	pack_kv_bool(p, "exported", exported);
 	pack_kv_str(p, "vm", v->vm[0] && !exported ? v->vm : NULL);
+	pack_kv_bool(p, "detaching", v->disk == VM_DETACHING_DISK);
 	if (!exported || !store_vm(api->store, v->vm, &vm))
 		return;
 	pack_kv_str(p, "export_node", node_name(api, vm.node, &room));

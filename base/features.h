@@ -19,5 +19,6 @@
 #define FEATURE_BACKUP     7 /* backups, snapshots and restores */
 #define FEATURE_PLATFORM   7 /* UEFI, TPM, CD-ROMs and the other hardware options of a VM */
 #define FEATURE_CONTAINERS 7 /* VMs with the group `container` */
+#define FEATURE_DEVICES    7 /* disk hot-plug, and USB and PCI passthrough */
 
 #endif

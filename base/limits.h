@@ -17,16 +17,17 @@
 #define VMS_MAX   1024 /* in the cluster */
 #define SLOTS_MAX 256  /* VM instances on one node: slots of the guard's page */
 
-#define EXPORTS_MAX      64   /* volumes served without a VM, on one node */
-#define VOLUMES_MAX      2048 /* in the cluster */
-#define VOLUME_BYTES_MAX (64ULL << 40)
-#define VM_DISKS_MAX     8
-#define VM_FIRMWARE_DISK VM_DISKS_MAX /* the disk number of the firmware volume, which counts as one of them */
-#define VM_CDROMS_MAX    2
-#define VM_SATA_PORTS    6
-#define VM_CARDS_MAX     4   /* network cards; a guest with one has the slots for all of them */
-#define NETWORKS_MAX     127 /* in the cluster, besides lan */
-#define REPLICAS_MAX     3
+#define EXPORTS_MAX       64   /* volumes served without a VM, on one node */
+#define VOLUMES_MAX       2048 /* in the cluster */
+#define VOLUME_BYTES_MAX  (64ULL << 40)
+#define VM_DISKS_MAX      8
+#define VM_FIRMWARE_DISK  VM_DISKS_MAX /* the disk number of the firmware volume, which counts as one of them */
+#define VM_DETACHING_DISK (VM_FIRMWARE_DISK + 1) /* that of a removed disk which the running guest may still use */
+#define VM_CDROMS_MAX     2
+#define VM_SATA_PORTS     6
+#define VM_CARDS_MAX      4   /* network cards; a guest with one has the slots for all of them */
+#define NETWORKS_MAX      127 /* in the cluster, besides lan */
+#define REPLICAS_MAX      3
 
 #define IMAGES_MAX         256         /* in the cluster */
 #define FILES_MAX          4096        /* contents of images, kernels, initrds in the cluster, times their copies */

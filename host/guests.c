@@ -271,6 +271,9 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 	case HYPERVISOR_POWERED_OFF:
 		guest_platform_event(g, ev);
 		break;
+	case HYPERVISOR_DISKS:
+		guest_disks_event(g, ev);
+		break;
 	case HYPERVISOR_FORGOTTEN:
 		break;
 	}
@@ -297,6 +300,15 @@ void guests_info(const struct guests *g, struct peer_node_info *ret)
 /* ---- effects ---- */
 
 /* A disk is called by what stands behind the VM's name. */
+void guest_disk_of(const struct store_volume *volume, uint64_t size, struct hypervisor_disk *ret)
+{
+	const char *dot = strrchr(volume->name, '.');
+
+	memcpy(ret->volume, volume->name, sizeof ret->volume);
+	(void)snprintf(ret->serial, sizeof ret->serial, "%.20s", dot ? dot + 1 : volume->name);
+	ret->size = size;
+}
+
 static void add_disks(const struct guests *g, const struct store_vm *vm, const struct volumes *volumes,
 		      struct hypervisor_vm *ret)
 {
@@ -304,17 +316,11 @@ static void add_disks(const struct guests *g, const struct store_vm *vm, const s
 	const struct store_volume *disks = node_disks(g->node, vm, &n);
 
 	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++) {
-		const char *dot = strrchr(disks[i].name, '.');
-		struct hypervisor_disk *d = &ret->disks[ret->n_disks];
-
 		if (disks[i].disk == VM_FIRMWARE_DISK) {
 			memcpy(ret->firmware_volume, disks[i].name, sizeof ret->firmware_volume);
 			continue;
 		}
-		ret->n_disks++;
-		memcpy(d->volume, disks[i].name, sizeof d->volume);
-		(void)snprintf(d->serial, sizeof d->serial, "%.20s", dot ? dot + 1 : disks[i].name);
-		d->size = volumes_size(volumes, &disks[i]);
+		guest_disk_of(&disks[i], volumes_size(volumes, &disks[i]), &ret->disks[ret->n_disks++]);
 	}
 }
 
@@ -396,7 +402,7 @@ static bool has_grown(const struct guests *g, const struct guest *i, const struc
 	memcpy(ret->name, i->vm, sizeof ret->name);
 	disks = node_disks(g->node, &row, &n);
 	for (size_t k = 0; k < n && k < VM_DISKS_MAX && disks[k].disk != VM_FIRMWARE_DISK; k++) {
-		ret->disks[k].size = volumes_size(volumes, &disks[k]);
+		guest_disk_of(&disks[k], volumes_size(volumes, &disks[k]), &ret->disks[k]);
 		if (ret->disks[k].size == 0)
 			return false; /* the engine has not told it yet */
 		ret->n_disks++;
@@ -455,6 +461,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 		linger_step(g, i, now);
 		guest_migration_step(g, i);
 		resume_step(g, i, volumes, now);
+		guest_disks_step(g, i, volumes, now);
 		resize_step(g, i, volumes, now);
 		guest_health_step(g, i, volumes, now);
 		guest_media_step(g, i, volumes, now);

@@ -56,6 +56,9 @@ void guests_info(const struct guests *g, struct peer_node_info *ret);
 /* [loop] Once per turn: guests that were paused by a lost disk go on when it is served again, and learn what grew. */
 void guests_step(struct guests *g, const struct volumes *volumes);
 
+/* [loop] In words, why the guest lacks disks of its VM; "" if it has all. NULL if it has those that it started with. */
+const char *guests_missing_disks(struct guests *g, const char *vm, uint64_t gen);
+
 /* What a start needs besides the VM's row. */
 struct guests_start {
 	const char *seed; /* the path of its disk for cloud-init, or "" */

@@ -32,6 +32,26 @@ struct guest_media {
 	char paths[VM_CDROMS_MAX][PATH_BYTES_MAX];
 };
 
+/* The volumes of a VM, by ID. */
+struct disk_set {
+	uint32_t n_wanted, n_detaching;
+	char wanted[VM_DISKS_MAX][VOLUME_NAME_ID], detaching[VM_DISKS_MAX][VOLUME_NAME_ID];
+	uint32_t ready;                  /* a bit for each wanted one that this node serves */
+	uint64_t versions[VM_DISKS_MAX]; /* of the detaching ones */
+};
+
+struct guest_disks {
+	struct disk_set set; /* of the last request */
+	bool is_busy;
+	bool has_moved;     /* that request changed the wanted ones */
+	bool is_unplugging; /* the guest was asked to release a disk */
+	bool may_eject;     /* such a disk was added again, but the request cannot be withdrawn */
+	bool has_warned;
+	usec_t next_look, next_retry;
+	usec_t delay;                   /* before the request is repeated; 0: it is not */
+	char missing[REASON_BYTES_MAX]; /* see guests_missing_disks() */
+};
+
 #define OUTGOING_UNKNOWN UINT64_MAX /* a previous kedged began it */
 
 /* One QEMU that this agent knows: made by it, or adopted. */
@@ -46,6 +66,7 @@ struct guest {
 	bool gone;
 	struct guest_health health;
 	struct guest_media media;
+	struct guest_disks disks;
 	/* QEMU paused it, since its disk was not served: it is resumed until this time, again and again, because
 	 * libvirt can take a resume for done that the next error has undone. 0: it was not paused */
 	usec_t resume_until;
@@ -110,6 +131,12 @@ void guest_media_step(struct guests *g, struct guest *guest, const struct volume
 void guest_platform_event(struct guests *g, const struct hypervisor_event *ev);
 /* Call after node_vm_ended(). */
 void guest_platform_exited(struct guests *g, const struct guest *guest);
+
+void guest_disk_of(const struct store_volume *volume, uint64_t size, struct hypervisor_disk *ret);
+
+/* guest_disks.c */
+void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);
+void guest_disks_event(struct guests *g, const struct hypervisor_event *ev);
 
 /* guest_health.c */
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

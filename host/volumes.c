@@ -355,17 +355,21 @@ bool volumes_stand_by(const struct volumes *v, const struct store_vm *vm)
 	return true;
 }
 
+bool volumes_seal_is_stored(const struct volumes *v, const struct store_volume *row)
+{
+	const struct local *l = volumes_local(v, row->id);
+
+	return l && l->seal.name == l->status.seal;
+}
+
 bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm)
 {
 	size_t n;
 	const struct store_volume *disks = node_disks(v->config.node, vm, &n);
 
-	for (size_t i = 0; i < n && store_level(v->config.store) >= COMMAND_SEAL_LEVEL; i++) {
-		const struct local *l = volumes_local(v, disks[i].id);
-
-		if (!l || l->seal.name != l->status.seal)
+	for (size_t i = 0; i < n && store_level(v->config.store) >= COMMAND_SEAL_LEVEL; i++)
+		if (!volumes_seal_is_stored(v, &disks[i]))
 			return false;
-	}
 	return true;
 }
 

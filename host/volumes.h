@@ -46,6 +46,7 @@ bool volumes_stand_by(const struct volumes *v, const struct store_vm *vm);
 
 /* V35: does the store know the present opening of each disk here? Until then an older copy would count. */
 bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm);
+bool volumes_seal_is_stored(const struct volumes *v, const struct store_volume *row);
 
 /* Would @row be served to a client that connects now? */
 bool volumes_serve_one(const struct volumes *v, const struct store_volume *row);

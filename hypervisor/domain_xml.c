@@ -15,6 +15,8 @@
 
 #define PORTS_SLOT     1 /* on the first bus: the ports that network cards are behind */
 #define PORTS_PER_SLOT 8
+#define PORTS_MAX      (VM_CARDS_MAX + VM_DISKS_MAX + 1)
+#define PORTS_SPARE    4 /* for hot-plugged disks */
 #define RNG_SLOT       0x1a
 #define USB_SLOT       0x1b
 #define VIDEO_SLOT     0x1d
@@ -177,7 +179,7 @@ static void add_address(xmlNodePtr node, unsigned bus, unsigned slot, unsigned f
 		attribute(address, "multifunction", "on");
 }
 
-_Static_assert(VM_CARDS_MAX + VM_DISKS_MAX + 1 <= 2 * PORTS_PER_SLOT, "all root ports fit into two slots");
+_Static_assert(PORTS_MAX <= 2 * PORTS_PER_SLOT, "all root ports fit into two slots");
 
 /* Root ports for buses 1 to @n. NICs use the first VM_CARDS_MAX buses, and the guest names them after the bus. */
 static void add_slots(xmlNodePtr devices, unsigned n)
@@ -271,6 +273,13 @@ static void add_screen(xmlNodePtr devices)
 	attribute(child(node, "listen", NULL), "type", "none");
 }
 
+static unsigned count_ports(const struct hypervisor_vm *vm, unsigned n_disks)
+{
+	unsigned n = VM_CARDS_MAX + n_disks + (vm->has_fixed_layout && !vm->platform.is_compatible ? PORTS_SPARE : 0);
+
+	return n < PORTS_MAX ? n : PORTS_MAX;
+}
+
 /* Without the fixed layout, libvirt puts disks on the lowest free buses, and there they must stay. The ports that
  * it leaves empty take hot-plugged NICs. */
 static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *vm, const struct domain_place *place)
@@ -279,7 +288,7 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 	xmlNodePtr node;
 
 	if (vm->has_fixed_layout || vm->cards.n)
-		add_slots(devices, VM_CARDS_MAX + n_disks);
+		add_slots(devices, count_ports(vm, n_disks));
 	for (size_t i = 0; i < vm->cards.n; i++) {
 		node = add_card(devices, vm->name, &vm->cards.v[i], place->root, &place->cards[i], &vm->platform);
 		add_address(node, vm->cards.v[i].slot + 1, 0, 0);
@@ -390,6 +399,21 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 	xmlFree(text);
 	if (doc)
 		xmlFreeDoc(doc);
+	return ret;
+}
+
+char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned bus, const struct domain_place *place)
+{
+	xmlDocPtr doc = xmlNewDoc(BAD_CAST "1.0");
+	xmlNodePtr devices = xmlNewNode(NULL, BAD_CAST "devices"), node;
+	char *ret;
+
+	CHECK(doc && devices);
+	(void)xmlDocSetRootElement(doc, devices);
+	node = add_disk(devices, disk, letter, false, place);
+	add_address(node, bus, 0, 0);
+	ret = dump(node);
+	xmlFreeDoc(doc);
 	return ret;
 }
 

@@ -25,6 +25,9 @@ struct domain_place {
  * control characters. */
 char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *place);
 
+/* [any] The part of it that is one virtio disk behind the root port @bus, to be freed. @letter is 0 for vda. */
+char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned bus, const struct domain_place *place);
+
 /* [any] The part of it that is one card of the VM @vm, to be freed. Without @in_own_slot it has no PCI address. */
 char *domain_card(const char *vm, const struct hypervisor_card *card, const char *root, const struct lan_place *place,
 		  bool in_own_slot, bool is_compatible);

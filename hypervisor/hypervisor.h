@@ -87,6 +87,8 @@ struct hypervisor_vm {
 	char cmdline[CMDLINE_BYTES_MAX];
 	size_t n_disks; /* in their order: vda, vdb, ... Without a kernel it boots from the first */
 	struct hypervisor_disk disks[VM_DISKS_MAX];
+	size_t n_detaching; /* for disks(): the volumes to unplug */
+	char detaching[VM_DISKS_MAX][NAME_BYTES_MAX];
 	struct hypervisor_platform platform;
 	char firmware_volume[NAME_BYTES_MAX]; /* required with UEFI */
 	struct hypervisor_cards cards;
@@ -137,7 +139,9 @@ enum hypervisor_event_kind {
 	HYPERVISOR_MIGRATION,         /* the answer to migrate(); answer is to be freed */
 	HYPERVISOR_MIGRATION_CHANGED, /* QEMU's migration has another status; without gen */
 	HYPERVISOR_MEDIA,             /* its CD-ROM drives have the media; or code and text */
-	HYPERVISOR_POWERED_OFF,       /* by the guest, not by a signal; without gen */
+	HYPERVISOR_DISKS, /* see plugged and released; code and text if a change failed. -ENOTSUP: it would fail again
+			   */
+	HYPERVISOR_POWERED_OFF, /* by the guest, not by a signal; without gen */
 };
 
 struct hypervisor_event {
@@ -155,7 +159,9 @@ struct hypervisor_event {
 	char *answer;                  /* AGENT; NULL: none came */
 	uint32_t slots;                /* CARDS: a bit for each slot where something changed */
 	int fd;                        /* SCREEN */
-	enum hypervisor_step step;     /* MIGRATION */
+	uint32_t plugged,
+		released; /* DISKS: a bit for each disk that it has, and for each detaching one that it has not */
+	enum hypervisor_step step; /* MIGRATION */
 	uint64_t migration;
 	struct hypervisor_progress progress;
 };
@@ -199,6 +205,9 @@ struct hypervisor_ops {
 	void (*cards)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] Put the media of @vm into the CD-ROM drives that it has -> MEDIA. Harmless when they are there. */
 	void (*media)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
+	/* [loop] Plug in those disks of @vm that it lacks and that have a size, and ask the guest to release the
+	 * detaching ones -> DISKS. Does not wait for the guest. */
+	void (*disks)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] Hand @command (JSON) to the agent inside the guest -> AGENT, with @ticket. It has some seconds. */
 	void (*agent)(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket);
 	/* [loop] Connect a socket to the VNC server of its QEMU -> SCREEN, with @ticket. */

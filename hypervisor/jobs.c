@@ -8,6 +8,7 @@
 #include "hypervisor/firmware.h"
 #include "hypervisor/migrate.h"
 #include "hypervisor/platform_xml.h"
+#include "hypervisor/running.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -380,24 +381,23 @@ static bool is_resized(virDomainPtr dom, const char *target, uint64_t size)
 void job_resize(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
 {
 	virDomainPtr dom = job_find(h, vm->name, ev);
+	xmlDocPtr definition = running_load(dom, ev);
 
 	ev->kind = HYPERVISOR_RESIZED;
-	if (!dom)
-		return;
-	for (size_t i = 0; i < vm->n_disks && ev->code == 0; i++) {
-		const char target[] = {'v', 'd', (char)('a' + i), '\0'};
+	for (size_t i = 0; definition && i < vm->n_disks && ev->code == 0; i++) {
+		char target[RUNNING_TEXT_BYTES];
 
+		if (!running_text(definition, target, "disk[source/@name='%s']/target[@bus='virtio']/@dev",
+				  vm->disks[i].volume))
+			continue; /* a SATA disk, or one that is not plugged in */
 		if (!is_resized(dom, target, vm->disks[i].size))
-			touch(dom, i);
-		if (virDomainBlockResize(dom, target, vm->disks[i].size, VIR_DOMAIN_BLOCK_RESIZE_BYTES) == 0)
-			continue;
-		if (virGetLastErrorCode() == VIR_ERR_INVALID_ARG)
-			continue; /* the VM got this disk while it ran, and its guest will see it after the next start
-				   */
-		ev->code = -EIO;
-		hypervisor_error(ev->text, sizeof ev->text);
+			touch(dom, (size_t)(target[2] - 'a'));
+		if (virDomainBlockResize(dom, target, vm->disks[i].size, VIR_DOMAIN_BLOCK_RESIZE_BYTES) < 0)
+			running_failed(ev);
 	}
-	(void)virDomainFree(dom);
+	xmlFreeDoc(definition);
+	if (dom)
+		(void)virDomainFree(dom);
 }
 
 /* By force: a guest may have locked the tray. */

@@ -9,8 +9,7 @@
 
 #define CODE        "/usr/share/OVMF/OVMF_CODE_4M.fd"
 #define CODE_SECURE "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd" /* protects the variables with SMM */
-#define COMPATIBLE  "devices: compatible"
-#define FIRST_DRIVE 'y' /* sdy and sdz */
+#define FIRST_DRIVE 'y'                                       /* sdy and sdz */
 
 /* QEMU acknowledges a flash write even if it fails, so it has to wait for kedge-firmware until kedged kills it. */
 #define VARIABLES_RECONNECT_SEC "86400"
@@ -87,7 +86,7 @@ void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr cl
 	if (platform->has_hyperv)
 		add_hyperv(features, clock);
 	if (platform->is_compatible)
-		(void)child(domain, "description", COMPATIBLE);
+		(void)child(domain, "description", PLATFORM_COMPATIBLE);
 	if (!platform_is_graphical(platform))
 		return;
 	pm = child(domain, "pm", NULL); /* desktop systems go to sleep when they are idle */
@@ -97,7 +96,7 @@ void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr cl
 
 bool platform_is_compatible(const char *running)
 {
-	return strstr(running, "<description>" COMPATIBLE "<") != NULL;
+	return strstr(running, "<description>" PLATFORM_COMPATIBLE "<") != NULL;
 }
 
 /* ---- devices ---- */

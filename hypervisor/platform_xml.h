@@ -6,6 +6,8 @@
 #include "hypervisor/hypervisor.h"
 #include "hypervisor/xml.h"
 
+#define PLATFORM_COMPATIBLE "devices: compatible" /* the description of such a domain */
+
 /* Whether the guest is likely to be used through its screen. */
 bool platform_is_graphical(const struct hypervisor_platform *platform);
 bool platform_boots_from_network(const struct hypervisor_platform *platform);

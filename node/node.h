@@ -211,6 +211,8 @@ const struct store_vm *node_find_vm(const struct node *n, const char *name);
 const struct store_volume *node_volumes(const struct node *n, size_t *ret_n);
 /* The disks of @row, in their order. */
 const struct store_volume *node_disks(const struct node *n, const struct store_vm *row, size_t *ret_n);
+/* Those that were removed from it, and that its guest may still use. They follow the others in memory. */
+const struct store_volume *node_detaching(const struct node *n, const struct store_vm *row, size_t *ret_n);
 /* What the node that leads @v told last about it; false: nothing. @ret->peers is valid until the next frame. */
 bool node_volume_status(const struct node *n, const struct store_volume *v, struct engine_status *ret);
 /* The same of what the engine of @node says of its replica. */

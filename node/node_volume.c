@@ -146,7 +146,8 @@ const struct store_volume *node_volumes(const struct node *n, size_t *ret_n)
 	return n->volumes;
 }
 
-const struct store_volume *node_disks(const struct node *n, const struct store_vm *row, size_t *ret_n)
+/* Its disks, followed by those that are detaching. */
+static const struct store_volume *volumes_of(const struct node *n, const struct store_vm *row, size_t *ret_n)
 {
 	const struct store_vm *own = node_find_vm(n, row->spec.name);
 	const struct disk_range *range = own ? &n->disks[own - n->vms] : NULL;
@@ -155,12 +156,21 @@ const struct store_volume *node_disks(const struct node *n, const struct store_v
 	return range ? &n->volumes[range->first] : NULL;
 }
 
+const struct store_volume *node_disks(const struct node *n, const struct store_vm *row, size_t *ret_n)
+{
+	const struct store_volume *v = volumes_of(n, row, ret_n);
+
+	while (*ret_n > 0 && v[*ret_n - 1].disk == VM_DETACHING_DISK)
+		(*ret_n)--;
+	return v;
+}
+
 /* ---- on the owner ---- */
 
 bool node_disk_is_lost(const struct node *n, const struct store_vm *row)
 {
 	size_t count;
-	const struct store_volume *v = node_disks(n, row, &count);
+	const struct store_volume *v = volumes_of(n, row, &count);
 
 	for (size_t i = 0; i < count; i++) {
 		const struct store_replica *r = store_volume_on(&v[i], n->config.self);

@@ -224,6 +224,16 @@ void node_volume_problem(struct node *n, const struct store_volume *v, char ret[
 
 /* ---- the disks of a VM ---- */
 
+const struct store_volume *node_detaching(const struct node *n, const struct store_vm *row, size_t *ret_n)
+{
+	const struct store_vm *own = node_find_vm(n, row->spec.name);
+	size_t count;
+	const struct store_volume *v = node_disks(n, row, &count);
+
+	*ret_n = own ? n->disks[own - n->vms].n - count : 0;
+	return own ? v + count : NULL;
+}
+
 /* Where @v is in sync: 1 << (node - 1) each. */
 static uint64_t places_of(const struct store_volume *v)
 {

@@ -181,7 +181,9 @@ static const struct field vm_fields[] = {
 	 .preset = "restart", PLATFORM},
 	{"boot", "direct kernel boot; if omitted, the VM boots from its first disk", GROUP(boot, boot_kind)},
 	{"ha", "failover settings", GROUP(ha, ha_kind)},
-	{"disks", "replicated volumes in guest order, starting at /dev/vda; disk NAME is stored in volume VM.NAME",
+	{"disks",
+	 "replicated volumes in guest order, starting at /dev/vda; disk NAME is stored in volume VM.NAME. virtio disks "
+	 "are added and removed immediately",
 	 LIST(disks, disk_kind), .counts = COUNTS_NEXT_START},
 	{"networks",
 	 "NICs, each given by its network name; by default a new VM has one in lan, if available; [] means none",

@@ -66,6 +66,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(volume_set)       \
 	X(volume_delete)    \
 	X(disk)             \
+	X(disk_released)    \
 	X(export)           \
 	X(node_fence)       \
 	X(image_add)        \

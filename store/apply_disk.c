@@ -19,6 +19,12 @@ static bool is_export(const char *vm)
 	return strncmp(vm, STORE_EXPORT, strlen(STORE_EXPORT)) == 0;
 }
 
+/* The volume stays with its VM, so a running guest loses nothing. */
+static bool is_renumbering(const struct store *s, const struct store_volume *v, const struct command_disk *c)
+{
+	return s->level >= FEATURE_DEVICES && strcmp(v->vm, c->vm) == 0;
+}
+
 void store_apply_disk(struct store *s, const struct command_disk *c, struct store_result *r)
 {
 	struct store_volume v;
@@ -36,7 +42,7 @@ void store_apply_disk(struct store *s, const struct command_disk *c, struct stor
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' is now attached to '%s'", c->volume, v.vm);
 		return;
 	}
-	if (!store_volume_is_free(s, &v, r))
+	if (!is_renumbering(s, &v, c) && !store_volume_is_free(s, &v, r))
 		return;
 	if (strcmp(v.vm, c->vm) != 0)
 		note_use(s, &v, c->vm);

@@ -230,6 +230,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		      c->vm) == 0);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
+	store_release_detaching(s, c->vm);
 	if (vm.deleting && c->to == 0)
 		delete_row(s, c->vm);
 }

@@ -74,6 +74,7 @@ enum command_id {
 	COMMAND_SITE_ASK,
 	COMMAND_SITE_DROP,
 	COMMAND_RESTORE_UNLOCK,
+	COMMAND_DISK_RELEASED = 220,
 };
 
 struct command_head {
@@ -263,6 +264,13 @@ struct command_disk {
 	uint32_t disk;
 	char from[NAME_BYTES_MAX]; /* whose it is, as whoever asks saw it */
 };
+
+/* The guest no longer has the detaching volume @id, as of that @version of its row (FEATURE_DEVICES). */
+struct command_disk_released {
+	char id[VOLUME_NAME_ID];
+	uint64_t version;
+};
+extern const struct message_type command_disk_released_type;
 
 /* Serve @volume without a VM on @node; 0: not any more. It is a placement like a VM's (L23). */
 struct command_export {

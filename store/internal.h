@@ -70,6 +70,9 @@ void store_apply_volume_grow(struct store *s, const struct command_volume_grow *
 void store_apply_volume_set(struct store *s, const struct command_volume_set *c, struct store_result *r);
 void store_apply_volume_delete(struct store *s, const struct command_volume_delete *c, struct store_result *r);
 void store_apply_disk(struct store *s, const struct command_disk *c, struct store_result *r);
+/* hotplug.c */
+void store_apply_disk_released(struct store *s, const struct command_disk_released *c, struct store_result *r);
+void store_release_detaching(struct store *s, const char *vm);
 void store_apply_node_fence(struct store *s, const struct command_node_fence *c, struct store_result *r);
 void store_apply_export(struct store *s, const struct command_export *c, struct store_result *r);
 void store_apply_image_add(struct store *s, const struct command_image_add *c, struct store_result *r);

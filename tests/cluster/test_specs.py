@@ -63,7 +63,7 @@ class Specs(harness.ClusterCase):
         nodes = [{r["node"] for r in disks.volume(self.c, 1, name)["replicas"]} for name in ("first.root", "second.data")]
         self.assertEqual(nodes[0], nodes[1], "its disks are on the same nodes")
         text = self.c.vm_yaml("second", extra="disks: [{name: data, size: 4MiB}, {name: root, volume: first.root}]\n")
-        for less in (text, text.replace("{name: data, size: 4MiB}, ", "")):
+        for less in (text, text.replace(", {name: root, volume: first.root}", "")):
             for args in ([], ["--dry-run"]):
                 done = self.c.apply(1, less, False, *args)
                 self.assertIn("in use by VM 'second'; run `kedge vm stop second", done.stderr)
