@@ -186,6 +186,7 @@ static void check_cb(uv_check_t *check)
 	disk_streams_step(&agent->api);
 	images_step(agent->images);
 	backups_step(agent->api.backups);
+	devices_step(agent->api.devices);
 	guests_step(agent->guests, agent->volumes);
 	migrations_step(agent->api.migrations);
 	consensus_step(agent->consensus);
@@ -227,6 +228,7 @@ static void close_rooms(struct agent *agent)
 	backups_close(agent->api.backups);
 	web_close(agent->api.web);
 	console_close(agent->console);
+	devices_close(agent->api.devices);
 	migrations_close(agent->api.migrations);
 	agent->marks = marks_close(agent->marks);
 	guests_close(agent->guests);
@@ -272,6 +274,7 @@ static void release(struct agent *agent)
 	agent->api.backups = backups_free(agent->api.backups);
 	agent->api.jobs = jobs_free(agent->api.jobs);
 	agent->api.migrations = migrations_free(agent->api.migrations);
+	agent->api.devices = devices_free(agent->api.devices);
 	agent->api.power = power_free(agent->api.power);
 	agent->api.metrics = metrics_free(agent->api.metrics);
 	agent->console = console_free(agent->console);

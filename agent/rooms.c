@@ -113,6 +113,11 @@ static void platform_cb(void *ctx, const char *vm, struct hypervisor_platform *r
 	platform_of(agent->store, agent->images, vm, ret);
 }
 
+static bool hostdevs_cb(void *ctx, const char *vm, struct hypervisor_hostdevs *ret)
+{
+	return devices_of(((struct agent *)ctx)->api.devices, vm, ret);
+}
+
 static bool vm_may_migrate_cb(void *ctx, const struct store_vm *vm)
 {
 	const struct api *api = &((struct agent *)ctx)->api;
@@ -223,6 +228,7 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 		restart_explain(&args, vm, missing ? NULL : disks, missing ? 0 : n,
 				cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
 		restart_add(ret, missing);
+		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));
 		platform_cb(ctx, vm->spec.name, &platform);
 		restart_explain_platform(&args, &platform, ret);
 	}
@@ -278,6 +284,7 @@ static int open_node(struct agent *agent, struct err *e)
 							.submit = submit_cb,
 							.ctx = agent},
 					     .platform_of = platform_cb,
+					     .hostdevs_of = hostdevs_cb,
 					     .ctx = agent,
 					     .answer = ctl_answer};
 	int rc;
@@ -383,6 +390,17 @@ static struct migrations *open_migrations(struct agent *agent)
 						 .ctx = agent};
 
 	return migrations_open(&config);
+}
+
+static struct devices *open_devices(struct agent *agent)
+{
+	const struct devices_config config = {.loop = &agent->loop,
+					      .self = agent->config.id,
+					      .store = agent->store,
+					      .node = agent->node,
+					      .answer = ctl_answer};
+
+	return devices_open(&config);
 }
 
 static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *params, submit_done done,
@@ -539,6 +557,7 @@ int rooms_open(struct agent *agent, struct err *e)
 		agent->images = open_images(agent);
 	agent->api = api_of(agent);
 	agent->api.jobs = open_jobs(agent);
+	agent->api.devices = open_devices(agent);
 	agent->api.backups = open_backups(agent);
 	if (rc == 0)
 		agent->api.migrations = open_migrations(agent);

@@ -50,6 +50,7 @@ kedge_library(api SOURCES ${kinds}
   notifier.c
   notifier_test.c
   params.c
+  passthrough.c
   platform.c
   power.c
   resource_change.c
@@ -68,4 +69,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)
+  LINK kedge_devices kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)

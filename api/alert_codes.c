@@ -168,6 +168,13 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.remedy = "stop using the disk in the guest, add it to the VM again, or run `kedge vm restart NAME`",
 		.resolved = "has no removed disks any more",
 	},
+	[ALERT_DEVICE_UNAVAILABLE] = {
+		.code = "device-unavailable", .severity = ALERT_WARNING,
+		.cause = "A VM's [passthrough device](../guides/devices.md#passthrough) is missing or unusable on a "
+			 "node that it is mapped on, so the VM cannot start there. Critical if the VM is on that node.",
+		.remedy = "plug it in, or correct its mapping; `kedge device show NAME` lists all nodes",
+		.resolved = "is available again",
+	},
 	[ALERT_DISK_SPACE_LOW] = {
 		.code = "disk-space-low", .legacy_key = "room", .severity = ALERT_WARNING,
 		.cause = "The data directory has less than 256 MiB free (critical below 80 MiB), or volumes are "

@@ -9,6 +9,7 @@
 #include "api/platform.h"
 #include "api/restart.h"
 #include "backup/backup.h"
+#include "devices/devices.h"
 #include "host/host.h"
 #include "image/image.h"
 #include "job/job.h"
@@ -51,6 +52,7 @@ struct api {
 	struct list_cache *list_cache; /* NULL: empty */
 	struct metrics *metrics;
 	struct migrations *migrations;
+	struct devices *devices;
 	struct users *users; /* created on first use */
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */

@@ -5,6 +5,7 @@
 #include "api/apply_platform.h"
 #include "api/apply_container.h"
 #include "api/health_check.h"
+#include "api/passthrough.h"
 #include "api/spec.h"
 #include "image/image.h"
 
@@ -48,6 +49,8 @@ int apply_guest(struct api *api, const struct applying *a, const struct msgpack_
 	rc = error ? err_set(e, -EINVAL, "ha.check: %s", error) : check_network_config(spec, e);
 	if (rc == 0)
 		rc = apply_check_platform(api, doc, spec, e);
+	if (rc == 0)
+		rc = passthrough_check(api, vm, spec, a->places.documents, e);
 	rc = rc < 0 ? PROTO_E_INVALID : apply_check_container(api, a, doc, spec, e);
 	free(spec);
 	return rc < 0 ? err_wrap(e, rc, "%s%svm '%s'", where, where[0] ? ": " : "", vm) : 0;

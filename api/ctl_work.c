@@ -79,10 +79,14 @@ static void run_list(struct request *r)
 
 void ctl_answer_now(struct request *r)
 {
-	if (r->method->list)
+	if (r->method->local) {
+		ctl_move(r, REQUEST_LOCAL);
+		r->method->local(r->ctl->api, r);
+	} else if (r->method->list) {
 		run_list(r);
-	else
+	} else {
 		run_read(r, r->method->read);
+	}
 }
 
 void ctl_answer_locally(struct request *r)

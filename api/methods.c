@@ -15,6 +15,7 @@
 #include "api/networks.h"
 #include "api/kinds.h"
 #include "api/notifier.h"
+#include "api/passthrough.h"
 #include "api/power.h"
 #include "api/screen.h"
 #include "api/users.h"
@@ -488,6 +489,7 @@ static const struct method methods[] = {
 	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack},
 	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain},
 	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain},
+	{"node.devices", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .local = method_node_devices},
 	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove},
 	{"volume.change", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_change},
 	{"volume.report", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_report},

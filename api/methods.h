@@ -75,7 +75,8 @@ struct method {
 	method_change change;
 	method_read applied; /* after a change was applied: its result. NULL: change->result */
 	method_list list;    /* in place of @read, where the answer can be long */
-	/* METHOD_LOCAL or METHOD_GUEST: runs on the node that answers, and calls ctl_answer() now or later */
+	/* METHOD_LOCAL, METHOD_GUEST or METHOD_NODE: runs on the node that answers, and calls ctl_answer() now or later
+	 */
 	void (*local)(struct api *api, struct request *r);
 };
 

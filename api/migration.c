@@ -60,6 +60,10 @@ static node_id_t plan(struct api *api, const struct store_vm *vm, struct node_mi
 			       vm->spec.name);
 	else if (strcmp(state, "running") != 0)
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "it is %s; only a running VM can be migrated", state);
+	else if (node_vm_device(api->node, vm->spec.name))
+		(void)snprintf(ret_reason, ANSWER_BYTES_MAX,
+			       "its passthrough device '%s' prevents live migration; a drain restarts it elsewhere",
+			       node_vm_device(api->node, vm->spec.name));
 	else if (n_detaching > 0)
 		(void)snprintf(ret_reason, ANSWER_BYTES_MAX, "its guest has not released the removed disk %s yet",
 			       detaching->name);
@@ -144,7 +148,7 @@ static bool may_find_target(struct api *api, const struct store_vm *vm)
 	size_t n = store_nodes(api->store, nodes, NODES_MAX), n_disks;
 	const struct store_volume *disks = node_disks(api->node, vm, &n_disks);
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n && !node_vm_device(api->node, vm->spec.name); i++) {
 		struct node_peer_status s;
 		bool may;
 

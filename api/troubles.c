@@ -9,6 +9,7 @@
 #include "api/metrics.h"
 #include "api/notifier.h"
 #include "api/networks.h"
+#include "api/passthrough.h"
 #include "api/power.h"
 #include "api/routine.h"
 #include "api/spec.h"
@@ -456,6 +457,7 @@ static void find_all(struct trouble_list *l)
 	sites_find_alerts(l);
 	snapshots_find_alerts(l);
 	hotplug_find_alerts(l);
+	passthrough_find_alerts(l);
 	web_server_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);
@@ -502,6 +504,11 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 /* What may fail now, in a sentence; only the leader knows. */
 static void pack_tolerance(struct api *api, struct pack *p)
 {
+	static const char *const reasons[] = {
+		[SCHEDULER_NO_ROOM] = "no other node has enough capacity",
+		[SCHEDULER_NO_PLACE] = "no other available node has its disks and networks",
+		[SCHEDULER_NO_DEVICE] = "no other available node with its disks has its passthrough devices",
+		[SCHEDULER_TIED] = "a PCI device prevents automatic failover"};
 	struct node_tolerance t;
 	struct store_node node = {0};
 	char text[400];
@@ -521,8 +528,7 @@ static void pack_tolerance(struct api *api, struct pack *p)
 					: " now");
 	else if (store_node(api->store, t.not, &node))
 		(void)snprintf(text, sizeof text, "If node %s fails, vm %s stops: %s.", node.name, t.vm,
-			       t.no_room ? "no other node has enough capacity"
-					 : "no other available node has its disks and networks");
+			       reasons[t.fate]);
 	pack_kv_str(p, "may_fail", text);
 }
 

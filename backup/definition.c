@@ -182,12 +182,12 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 }
 
 /* meta-data holds the instance ID, and network-config may hold addresses. A guest without NICs fails health checks.
- * The images in CD-ROM drives are not part of a point. */
+ * The images in CD-ROM drives are not part of a point, and a device belongs to one VM of one cluster. */
 static void restore_fields(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
 {
 	char skip[160];
 
-	(void)snprintf(skip, sizeof skip, " kind name run disks networks cdrom %s%s%s%s",
+	(void)snprintf(skip, sizeof skip, " kind name run disks networks cdrom passthrough %s%s%s%s",
 		       changes->name[0] ? "meta_data " : "",
 		       changes->name[0] || changes->network[0] ? "network-config " : "",
 		       strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",

@@ -26,6 +26,8 @@
 #define VM_CDROMS_MAX     2
 #define VM_SATA_PORTS     6
 #define VM_CARDS_MAX      4   /* network cards; a guest with one has the slots for all of them */
+#define VM_DEVICES_MAX    4   /* passthrough devices */
+#define DEVICES_MAX       64  /* in a cluster */
 #define NETWORKS_MAX      127 /* in the cluster, besides lan */
 #define REPLICAS_MAX      3
 

@@ -5,6 +5,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   service.c show.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   cdrom.c
+  devices.c
   recover.c remove.c
   container.c container_commands.c container_image.c
   backup.c backup_show.c site.c volume_unlock.c

@@ -7,6 +7,7 @@
 #include "cli/cdrom.h"
 #include "cli/command.h"
 #include "cli/convert.h"
+#include "cli/devices.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
 #include "cli/power.h"
@@ -71,6 +72,10 @@ const struct command fixed_commands[] = {
 	 "replicas relative to its capacity.",
 	 "--stale", 0, command_node_ls},
 	{"node show", "NODE", "show the details of a node", "", "--stale", 1, command_node_show},
+	{"node devices", "[NODE]", "list a node's USB and PCI hardware, for passthrough",
+	 "Shows the values that a device resource needs (kedge explain device). DEVICE is the resource that\n"
+	 "selects the hardware, if it is usable. NODE defaults to this machine.",
+	 "", 1 | MAY_LACK_LAST, command_node_devices},
 	{"node drain", "[NODE] [--deadline DURATION] [--force]", "move a node's VMs to other nodes, for maintenance",
 	 "  kedge node drain n2 && ssh n2 reboot\n"
 	 "VMs migrate live. One that cannot, or is still there after --deadline, is named, shut down and\n"

@@ -33,7 +33,7 @@ static const struct {
 	{"Import and export", " import export "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},
-	{"Nodes", " node site "},
+	{"Nodes", " node site device "},
 	{"Resources", " apply diff list get edit delete explain schema secret "},
 	{"Remote access", " ui web-server cert context user user-token "},
 	{"Other commands", ""},

@@ -274,6 +274,9 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 	case HYPERVISOR_DISKS:
 		guest_disks_event(g, ev);
 		break;
+	case HYPERVISOR_USB:
+		guest_usb_event(g, ev);
+		break;
 	case HYPERVISOR_FORGOTTEN:
 		break;
 	}
@@ -341,6 +344,7 @@ void guests_start(struct guests *g, const struct store_vm *vm, const struct gues
 	v.has_fixed_layout = how->has_fixed_layout;
 	v.has_baseline_cpu = how->has_baseline_cpu;
 	g->platform_of(g->platform_ctx, v.name, &v.platform);
+	(void)g->hostdevs_of(g->platform_ctx, v.name, &v.hostdevs);
 	add_disks(g, vm, volumes, &v);
 	cards_of(g->cards, v.name, &v.cards);
 	log_info("vm %s: %s generation %llu", v.name, how->incoming ? "receiving" : "starting",
@@ -462,6 +466,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 		guest_migration_step(g, i);
 		resume_step(g, i, volumes, now);
 		guest_disks_step(g, i, volumes, now);
+		guest_usb_step(g, i, now);
 		resize_step(g, i, volumes, now);
 		guest_health_step(g, i, volumes, now);
 		guest_media_step(g, i, volumes, now);

@@ -40,6 +40,7 @@ struct guests_config {
 	guests_answer answer;
 	struct guests_health_config health;
 	void (*platform_of)(void *ctx, const char *vm, struct hypervisor_platform *ret);
+	bool (*hostdevs_of)(void *ctx, const char *vm, struct hypervisor_hostdevs *ret); /* false: not known yet */
 	void *ctx;
 };
 
@@ -58,6 +59,8 @@ void guests_step(struct guests *g, const struct volumes *volumes);
 
 /* [loop] In words, why the guest lacks disks of its VM; "" if it has all. NULL if it has those that it started with. */
 const char *guests_missing_disks(struct guests *g, const char *vm, uint64_t gen);
+/* [loop] Why a USB device that is plugged in cannot be reconnected; "" or NULL if there is none. */
+const char *guests_missing_usb(struct guests *g, const char *vm, uint64_t gen);
 
 /* What a start needs besides the VM's row. */
 struct guests_start {

@@ -52,6 +52,14 @@ struct guest_disks {
 	char missing[REASON_BYTES_MAX]; /* see guests_missing_disks() */
 };
 
+struct guest_usb {
+	bool is_busy;
+	bool is_known; /* QEMU has these devices */
+	struct hypervisor_hostdevs hostdevs;
+	usec_t next;
+	char problem[REASON_BYTES_MAX];
+};
+
 #define OUTGOING_UNKNOWN UINT64_MAX /* a previous kedged began it */
 
 /* One QEMU that this agent knows: made by it, or adopted. */
@@ -67,6 +75,7 @@ struct guest {
 	struct guest_health health;
 	struct guest_media media;
 	struct guest_disks disks;
+	struct guest_usb usb;
 	/* QEMU paused it, since its disk was not served: it is resumed until this time, again and again, because
 	 * libvirt can take a resume for done that the next error has undone. 0: it was not paused */
 	usec_t resume_until;
@@ -98,6 +107,7 @@ struct guests {
 	guests_answer answer;
 	struct guests_health_config health;
 	void (*platform_of)(void *ctx, const char *vm, struct hypervisor_platform *ret);
+	bool (*hostdevs_of)(void *ctx, const char *vm, struct hypervisor_hostdevs *ret);
 	void *platform_ctx;
 	struct question *questions; /* to agents inside guests */
 	struct screen *screens;
@@ -137,6 +147,10 @@ void guest_disk_of(const struct store_volume *volume, uint64_t size, struct hype
 /* guest_disks.c */
 void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);
 void guest_disks_event(struct guests *g, const struct hypervisor_event *ev);
+
+/* guest_usb.c */
+void guest_usb_step(struct guests *g, struct guest *guest, usec_t now);
+void guest_usb_event(struct guests *g, const struct hypervisor_event *ev);
 
 /* guest_health.c */
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

@@ -87,6 +87,7 @@ int guests_open(const struct guests_config *config, struct guests **ret, struct 
 	g->health = config->health;
 	g->answer = config->answer;
 	g->platform_of = config->platform_of;
+	g->hostdevs_of = config->hostdevs_of;
 	g->platform_ctx = config->ctx;
 	CHECK(uv_async_init(g->loop, &g->wake, guests_wake_cb) == 0);
 	g->wake.data = g;

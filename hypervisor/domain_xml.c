@@ -4,6 +4,7 @@
  */
 #include "hypervisor/domain_xml.h"
 
+#include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
 
 #include <libxml/parser.h>
@@ -304,15 +305,19 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 }
 
 /* A tablet keeps the guest's pointer under the viewer's. */
-static void add_usb(xmlNodePtr devices, const struct hypervisor_platform *platform)
+static void add_usb(xmlNodePtr devices, const struct hypervisor_vm *vm)
 {
+	bool has_tablet = platform_is_graphical(&vm->platform), has_others = passthrough_has_usb(&vm->hostdevs);
 	xmlNodePtr node = child(devices, "controller", NULL);
 
 	attribute(node, "type", "usb");
-	attribute(node, "model", platform_is_graphical(platform) ? "qemu-xhci" : "none");
-	if (!platform_is_graphical(platform))
+	attribute(node, "model", has_tablet || has_others ? "qemu-xhci" : "none");
+	if (has_others)
+		attribute(node, "ports", "8"); /* libvirt would otherwise add a slow hub */
+	if (has_tablet || has_others)
+		add_address(node, 0, USB_SLOT, 0);
+	if (!has_tablet)
 		return;
-	add_address(node, 0, USB_SLOT, 0);
 	node = child(devices, "input", NULL);
 	attribute(node, "type", "tablet");
 	attribute(node, "bus", "usb");
@@ -332,7 +337,9 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 {
 	xmlNodePtr devices = child(domain, "devices", NULL), node;
 
-	add_usb(devices, &vm->platform);
+	add_usb(devices, vm);
+	for (size_t i = 0; i < vm->hostdevs.n; i++)
+		(void)passthrough_add(devices, &vm->hostdevs, i);
 	add_nics_and_disks(devices, vm, place);
 	platform_add_devices(devices, &vm->platform, place->tpm);
 	if (vm->platform.has_rng)

@@ -72,6 +72,20 @@ struct hypervisor_platform {
 	char media[VM_CDROMS_MAX][PATH_BYTES_MAX]; /* "": the drive is empty */
 };
 
+/* A USB or PCI device of this node. */
+struct hypervisor_hostdev {
+	char name[NAME_BYTES_MAX];
+	bool is_pci;
+	uint32_t domain, bus, device, function; /* USB has only a bus and a device number */
+	char path[48];                          /* that QEMU opens; "": it is not available */
+};
+
+/* Compared byte by byte. */
+struct hypervisor_hostdevs {
+	size_t n;
+	struct hypervisor_hostdev v[VM_DEVICES_MAX];
+};
+
 /* What a guest sees; the same after every failover. */
 struct hypervisor_vm {
 	char name[NAME_BYTES_MAX];
@@ -90,6 +104,7 @@ struct hypervisor_vm {
 	size_t n_detaching; /* for disks(): the volumes to unplug */
 	char detaching[VM_DISKS_MAX][NAME_BYTES_MAX];
 	struct hypervisor_platform platform;
+	struct hypervisor_hostdevs hostdevs;
 	char firmware_volume[NAME_BYTES_MAX]; /* required with UEFI */
 	struct hypervisor_cards cards;
 	struct health_check check;                                    /* for examine() */
@@ -141,6 +156,7 @@ enum hypervisor_event_kind {
 	HYPERVISOR_MEDIA,             /* its CD-ROM drives have the media; or code and text */
 	HYPERVISOR_DISKS, /* see plugged and released; code and text if a change failed. -ENOTSUP: it would fail again
 			   */
+	HYPERVISOR_USB,   /* it has the available USB devices; or code and text. -EAGAIN: repeat the request */
 	HYPERVISOR_POWERED_OFF, /* by the guest, not by a signal; without gen */
 };
 
@@ -208,6 +224,8 @@ struct hypervisor_ops {
 	/* [loop] Plug in those disks of @vm that it lacks and that have a size, and ask the guest to release the
 	 * detaching ones -> DISKS. Does not wait for the guest. */
 	void (*disks)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
+	/* [loop] Replace its USB devices by those of @vm -> USB. Harmless when it has them. */
+	void (*usb)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] Hand @command (JSON) to the agent inside the guest -> AGENT, with @ticket. It has some seconds. */
 	void (*agent)(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket);
 	/* [loop] Connect a socket to the VNC server of its QEMU -> SCREEN, with @ticket. */

@@ -7,6 +7,7 @@
 #include "hypervisor/domain_xml.h"
 #include "hypervisor/firmware.h"
 #include "hypervisor/migrate.h"
+#include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
 #include "hypervisor/running.h"
 
@@ -243,7 +244,8 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 	virDomainPtr dom;
 	char *xml;
 
-	if (!let_read_files(h, vm, ev) || !cards_make(h, vm, place.cards, ev))
+	if (!let_read_files(h, vm, ev) || !passthrough_prepare(h, &vm->hostdevs, ev) ||
+	    !cards_make(h, vm, place.cards, ev))
 		return false;
 	make_title(h, place.title);
 	(void)snprintf(place.console, sizeof place.console, "%s/%s.log", h->config.console_dir, vm->name);

@@ -13,6 +13,7 @@ void job_resize(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 void job_cards(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_media(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_disks(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
+void job_usb(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_screen(struct hypervisor *h, const char *vm, struct hypervisor_event *ev);
 void job_agent(struct hypervisor *h, const char *vm, const char *command, struct hypervisor_event *ev);
 void job_examine(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);

@@ -61,6 +61,9 @@ static void run(struct hypervisor *h, const char *vm, const struct job *job)
 	case LANE_DISKS:
 		job_disks(h, &job->spec, &ev);
 		break;
+	case LANE_USB:
+		job_usb(h, &job->spec, &ev);
+		break;
 	case LANE_AGENT:
 		job_agent(h, vm, job->command, &ev);
 		break;

@@ -173,6 +173,11 @@ static void op_disks(struct hypervisor *h, const struct hypervisor_vm *vm, uint6
 	lane_add(h, LANE_DISKS, vm->name, gen, vm);
 }
 
+static void op_usb(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
+{
+	lane_add(h, LANE_USB, vm->name, gen, vm);
+}
+
 static void op_agent(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket)
 {
 	lane_ask(h, vm, command, ticket);
@@ -236,6 +241,7 @@ __attribute__((visibility("default"))) const struct hypervisor_ops kedge_hypervi
 	.cards = op_cards,
 	.media = op_media,
 	.disks = op_disks,
+	.usb = op_usb,
 	.agent = op_agent,
 	.screen = op_screen,
 	.examine = op_examine,

@@ -1,6 +1,7 @@
 # What decides is compiled into the simulator too, which plants bugs in it.
 kedge_library(node SOURCES
   node.c
+  node_devices.c
   node_drain.c
   node_export.c
   node_instance.c

@@ -37,6 +37,7 @@ struct node *node_free(struct node *n)
 		buf_free(&n->leader_nodes[i].waits);
 		buf_free(&n->leader_nodes[i].networks);
 		buf_free(&n->leader_nodes[i].doubts);
+		buf_free(&n->leader_nodes[i].devices);
 		node_told_changed(n, (node_id_t)i);
 	}
 	node_explained(n);
@@ -44,6 +45,7 @@ struct node *node_free(struct node *n)
 	buf_free(&n->waits_told);
 	buf_free(&n->networks_told);
 	buf_free(&n->doubts_told);
+	buf_free(&n->devices_told);
 	free(n->vm_networks);
 	free(n->volumes);
 	free(n->disks);
@@ -207,6 +209,7 @@ static void refresh(struct node *n)
 	n->next_plan = 0;
 	node_volumes_refresh(n, is_first, vms_are_new);
 	node_networks_refresh(n);
+	node_devices_refresh(n);
 }
 
 /* Has the state of an instance changed since it was told? */
@@ -246,9 +249,11 @@ static void tell_info(struct node *n, const struct consensus_view *raft)
 	n->info.waits = (struct message_bin){n->waits_told.data, n->waits_told.len};
 	n->info.networks = (struct message_bin){n->networks_told.data, n->networks_told.len};
 	n->info.doubts = (struct message_bin){n->doubts_told.data, n->doubts_told.len};
+	n->info.devices = (struct message_bin){n->devices_told.data, n->devices_told.len};
 	n->info.wall = n->env.wall(n->env.ctx);
 	node_send(n, raft->leader, &peer_node_info_type, &n->info);
 	n->info.vms = n->info.volumes = n->info.waits = n->info.networks = n->info.doubts = (struct message_bin){0};
+	n->info.devices = (struct message_bin){0};
 	n->info_told_to = raft->leader;
 	n->next_info = now + INFO_EVERY;
 	buf_free(&vms);

@@ -117,6 +117,15 @@ void node_set_networks(struct node *n, const void *p, size_t len);
 /* Likewise those in which they would not be heard. */
 void node_set_doubts(struct node *n, const void *p, size_t len);
 
+/* The passthrough devices that are mapped here: struct peer_wait, without a text for those that are usable; copied. */
+void node_set_devices(struct node *n, const void *p, size_t len);
+/* The devices as applied, in the order of their names; valid until the next node_step(). */
+const struct store_device *node_devices(const struct node *n, size_t *ret_n);
+/* The first device of @vm, or NULL. */
+const char *node_vm_device(const struct node *n, const char *vm);
+/* Did @node last report @device as usable? If not, @ret_problem says why, or is empty without a report. */
+bool node_has_device(const struct node *n, node_id_t node, const char *device, char ret_problem[REASON_BYTES_MAX]);
+
 /* Shall this node have no guests? Then those that it has end by their power button, and run elsewhere where they can.
  */
 void node_drain(struct node *n, bool draining);
@@ -230,10 +239,10 @@ void node_volume_problem(struct node *n, const struct store_volume *v, char ret[
 
 /* As the leader sees it: may any one node fail now? */
 struct node_tolerance {
-	bool any_one;            /* the VMs go on, and a majority of the voters is left */
-	node_id_t not ;          /* this one may not, 0: no node may */
-	char vm[NAME_BYTES_MAX]; /* since this VM would not go on; "": since too few voters would be left */
-	bool no_room;            /* there is no room for it; else no other node has its disks and networks */
+	bool any_one;             /* the VMs go on, and a majority of the voters is left */
+	node_id_t not ;           /* this one may not, 0: no node may */
+	char vm[NAME_BYTES_MAX];  /* since this VM would not go on; "": since too few voters would be left */
+	enum scheduler_fate fate; /* of that VM */
 };
 void node_tolerance(struct node *n, struct node_tolerance *ret);
 

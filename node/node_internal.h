@@ -106,7 +106,7 @@ struct leader_node {
 	uint32_t number; /* of the node that this describes */
 	usec_t info_at;  /* 0: never */
 	struct peer_node_info info;
-	struct buf volumes, waits, networks, doubts;
+	struct buf volumes, waits, networks, doubts, devices;
 	int64_t ahead;       /* its clock */
 	usec_t silent_since; /* 0: its lease is fresh */
 	uint32_t replicas;
@@ -162,6 +162,10 @@ struct node {
 	network_set_t networks_known; /* for which networks the next one is right */
 	network_set_t *vm_networks;   /* one per VM, in the order of vms */
 
+	size_t n_devices;
+	struct store_device devices[DEVICES_MAX];
+	struct scheduler_devices vm_devices[VMS_MAX]; /* in the order of vms */
+
 	struct scheduler_disk *disk_views;
 
 	struct instance *instances;
@@ -178,7 +182,7 @@ struct node {
 
 	bool draining; /* node_drain() */
 	struct peer_node_info info;
-	struct buf volumes_told, waits_told, networks_told, doubts_told;
+	struct buf volumes_told, waits_told, networks_told, doubts_told, devices_told;
 	struct told_index told[NODES_MAX + 1], told_waits[NODES_MAX + 1];
 	struct explaining explaining;
 	usec_t next_info;
@@ -296,6 +300,11 @@ network_set_t node_unplugged(const struct node *n, node_id_t node);
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved);
 /* Make n->vm_networks right for @lacking. */
 void node_networks_know(struct node *n, network_set_t lacking);
+
+/* node_devices.c */
+void node_devices_refresh(struct node *n);
+/* For struct scheduler_node. */
+uint64_t node_ready_devices(const struct node *n, node_id_t node);
 
 /* node_unsound.c */
 /* Who leaves a node whose engine cannot be relied on; what became of the engines is kept as an event. */

@@ -169,6 +169,9 @@ static void receive_info(struct node *n, node_id_t from, struct peer_node_info *
 	buf_consume(&l->doubts, l->doubts.len);
 	buf_append(&l->doubts, info->doubts.p, info->doubts.n);
 	l->info.doubts = (struct message_bin){l->doubts.data, l->doubts.len};
+	buf_consume(&l->devices, l->devices.len);
+	buf_append(&l->devices, info->devices.p, info->devices.n);
+	l->info.devices = (struct message_bin){l->devices.data, l->devices.len};
 	node_volumes_heard(n, from);
 }
 
@@ -353,6 +356,7 @@ static size_t view_nodes(struct node *n, struct scheduler_node *ret)
 			.memory_bytes = l->info.memory_bytes,
 			.cpus = l->info.cpus,
 			.cpu_model = l->info.cpu_model,
+			.devices = node_ready_devices(n, n->nodes[i].node),
 		};
 		lacking |= ret[i].lacks | ret[i].doubts;
 	}
@@ -367,6 +371,8 @@ static enum scheduler_out out_of(const struct node *n, const struct consensus_vi
 		return SCHEDULER_IN;
 	if (v->stopped_gen == row->gen) /* L10 */
 		return SCHEDULER_STOPPED;
+	if (n->vm_devices[row - n->vms].ties) /* every placement is movable until that is withdrawn */
+		return SCHEDULER_IN;
 	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now_of(n))) /* L8 */
 		return SCHEDULER_LAPSED;
 	return SCHEDULER_IN;
@@ -394,6 +400,7 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		.not_before = v->not_before_gen == row->gen ? v->not_before : 0,
 		.is_export = row->is_export,
 		.node = row->node,
+		.devices = n->vm_devices[row - n->vms],
 		.target = migration_is_pending(&row->migration) ? row->migration.target : 0,
 	};
 

@@ -67,7 +67,7 @@ void node_tolerance(struct node *n, struct node_tolerance *ret)
 		if (!keeps_majority(n, &raft, node))
 			continue; /* worse than a VM that has one replica */
 		ret->not = node;
-		ret->no_room = fate == SCHEDULER_NO_ROOM;
+		ret->fate = fate;
 		if (fate == SCHEDULER_ALL_GO_ON)
 			ret->any_one = true;
 		else
@@ -135,11 +135,22 @@ static void own_state(struct node *n, const struct store_vm *row, char ret_state
 /* The owner is silent: its lease is over, and something else is waited for, or that itself. */
 static void explain_silence(struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
 {
+	const struct store_vm *own = node_find_vm(n, row->spec.name);
+	const struct scheduler_devices *devices = own ? &n->vm_devices[own - n->vms] : NULL;
+
 	explain(n, row, ret);
-	if (ret[0] == '\0')
-		(void)snprintf(ret, REASON_BYTES_MAX, "%s",
-			       row->movable ? "its node is unreachable; failover starts when the lease expires"
-					    : "its node is unreachable, and no other node has its disks");
+	if (ret[0])
+		return;
+	if (devices && devices->ties)
+		text_fit(ret, REASON_BYTES_MAX,
+			 "its node is unreachable, and a PCI device prevents automatic failover; if the node is off, "
+			 "run "
+			 "kedge node fence-ack");
+	else if (row->movable)
+		text_fit(ret, REASON_BYTES_MAX, "its node is unreachable; failover starts when the lease expires");
+	else
+		(void)snprintf(ret, REASON_BYTES_MAX, "its node is unreachable, and no other node has its disks%s",
+			       devices && devices->all ? " and passthrough devices" : "");
 }
 
 /* What its node waits for, then its disks, then what the scheduler sees. */

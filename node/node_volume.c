@@ -299,9 +299,12 @@ void node_disks_view(struct node *n, const struct scheduler_view *view)
 	}
 	for (size_t i = 0; i < n->n_vms; i++) {
 		struct scheduler_disk *disks = &n->disk_views[n->disks[i].first];
+		const struct scheduler_vm vm = {
+			.run = n->vms[i].spec.run, .owner = n->vms[i].owner, .devices = n->vm_devices[i]};
 
 		if (n->vms[i].is_export && n->disks[i].n && disks->nodes[0] == 0)
 			disks->nodes[0] = n->vms[i].node; /* it can be served nowhere else */
+		scheduler_follow_devices(view, &vm, disks, n->disks[i].n);
 		scheduler_gather(view, disks, n->disks[i].n, n->vms[i].owner);
 		if (migration_is_pending(&n->vms[i].migration))
 			scheduler_want_replicas(disks, n->disks[i].n, n->vms[i].migration.target);

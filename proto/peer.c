@@ -73,7 +73,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U64, cpu_model),
 							     F(U64, boot),
 							     F(BOOL, can_power),
-							     F(STR, unthawed)};
+							     F(STR, unthawed),
+							     F(BIN, devices)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

@@ -18,6 +18,7 @@
 	X(backup_target) \
 	X(backup_policy) \
 	X(recovery_plan) \
+	X(device)        \
 	X(metrics_target)
 
 #define KIND_DECLARE(name) extern const struct kind name##_kind;

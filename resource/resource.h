@@ -11,6 +11,7 @@
 #include "resource/kind.h"
 #include "resource/kinds/backup_policy.h"
 #include "resource/kinds/backup_target.h"
+#include "resource/kinds/device.h"
 #include "resource/kinds/metrics_target.h"
 #include "resource/kinds/notification.h"
 #include "resource/kinds/recovery_plan.h"

@@ -147,6 +147,8 @@ struct vm_spec {
 	struct volume_spec disks[VM_DISKS_MAX];
 	uint32_t n_networks;
 	struct vm_card networks[VM_CARDS_MAX];
+	uint32_t n_passthrough;
+	char passthrough[VM_DEVICES_MAX][NAME_BYTES_MAX];
 	uint32_t n_firewall;
 	struct firewall_rule firewall[FIREWALL_RULES_MAX];
 	struct vm_login login;

@@ -192,6 +192,10 @@ static const struct field vm_fields[] = {
 	 "firewall allow rules. With any from rule, other inbound connections are blocked; with any to rule, other "
 	 "outbound ones. Replies, ping, ARP and DHCP always pass",
 	 LIST(firewall, rule_kind), .in_specs = true, .example = "[{from: any, ports: [443]}]"},
+	{"passthrough",
+	 "USB and PCI devices from kedge device ls; the VM runs only where all of them are. Stop it to change them",
+	 NAMES(passthrough), .refers_to = "device", .in_specs = true, .counts = COUNTS_NEXT_START,
+	 .level = FEATURE_DEVICES, .example = "[dongle]"},
 	{"placement", .type = FIELD_LATER},
 	{"cloud-init", "cloud-init data for the first boot", GROUP(cloud_init, cloud_init_kind)},
 	{"login", "login account that cloud-init creates at the first boot; users in user-data take precedence",

@@ -84,7 +84,8 @@ static bool can_hold(const struct scheduler_view *v, const struct scheduler_node
 {
 	if (vm->is_export)
 		return node->is_up && node->node == vm->node;
-	return node->can_run && !(vm->networks & node->lacks) && fits(v, node, u, vm);
+	return node->can_run && !(vm->networks & node->lacks) && scheduler_is_equipped(node, &vm->devices) &&
+	       fits(v, node, u, vm);
 }
 
 static bool can_lead_disks(const struct scheduler_vm *vm, node_id_t node)
@@ -394,6 +395,27 @@ static bool explain_disks(const struct scheduler_view *v, const struct scheduler
 	return false;
 }
 
+static bool explain_devices(const struct scheduler_view *v, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
+{
+	bool any = false;
+
+	for (size_t i = 0; i < v->n_nodes; i++) {
+		if (!v->nodes[i].can_run || !scheduler_is_equipped(&v->nodes[i], &vm->devices))
+			continue;
+		if (can_lead_disks(vm, v->nodes[i].node))
+			return false;
+		any = true;
+	}
+	(void)snprintf(ret, REASON_BYTES_MAX, "no available node has %sits passthrough devices (see kedge device show)",
+		       any ? "both its disks and " : "");
+	return true;
+}
+
+static bool explain_needs(const struct scheduler_view *v, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
+{
+	return explain_disks(v, vm, ret) || (vm->devices.all && explain_devices(v, vm, ret));
+}
+
 static void explain_pause(const struct scheduler_view *v, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
 {
 	char text[2 * REASON_BYTES_MAX];
@@ -441,7 +463,7 @@ void scheduler_explain(const struct scheduler_view *v, size_t i, char ret[REASON
 		explain_pause(v, vm, ret);
 	else if (!any_can_run(v) && !vm->is_export)
 		(void)snprintf(ret, REASON_BYTES_MAX, "no node is able to run VMs");
-	else if (best(v, vm, &uses) != 0 || explain_disks(v, vm, ret))
+	else if (best(v, vm, &uses) != 0 || explain_needs(v, vm, ret))
 		return;
 	else if (!any_has_networks(v, vm->networks))
 		(void)snprintf(ret, REASON_BYTES_MAX,

@@ -36,6 +36,7 @@ struct scheduler_node {
 	uint64_t memory_bytes;
 	uint32_t cpus;
 	uint64_t cpu_model;
+	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 };
 
 /* Why the owner of a VM is known unable to run it any more (P2). */
@@ -73,6 +74,13 @@ struct scheduler_disk {
 	bool filling;    /* from an image: nobody uses it yet */
 };
 
+/* The passthrough devices of a VM. All zero: it has none. */
+struct scheduler_devices {
+	uint64_t all;   /* a bit each */
+	uint64_t nodes; /* on which all of them are mapped, whether present or not: 1 << (node - 1) each */
+	bool ties;      /* one keeps working while the guest is frozen, so an expired lease permits no failover */
+};
+
 struct scheduler_vm {
 	const char *name;
 	bool run; /* what the administrator wants */
@@ -97,6 +105,7 @@ struct scheduler_vm {
 	bool is_export;
 	node_id_t node;
 	node_id_t target; /* of its pending live migration, or 0 */
+	struct scheduler_devices devices;
 };
 
 struct scheduler_view {
@@ -188,6 +197,15 @@ void scheduler_gather(const struct scheduler_view *view, struct scheduler_disk *
 enum scheduler_replicas scheduler_replicas(const struct scheduler_view *view, const struct scheduler_disk *d,
 					   node_id_t *ret_node);
 
+/* [any] Are all these devices usable on @node now? Are they mapped there? */
+bool scheduler_is_equipped(const struct scheduler_node *node, const struct scheduler_devices *needs);
+bool scheduler_is_mapped(const struct scheduler_devices *needs, node_id_t node);
+
+/* [any] Name nodes with the devices of @vm for the first of its @n disks, unless an administrator has named any. Call
+ * it before scheduler_gather(). */
+void scheduler_follow_devices(const struct scheduler_view *view, const struct scheduler_vm *vm,
+			      struct scheduler_disk *disks, size_t n);
+
 /* A live migration of the VM with the index @vm. */
 struct scheduler_migration {
 	size_t vm;
@@ -219,8 +237,10 @@ uint64_t scheduler_memory_free(const struct scheduler_view *view, size_t node);
 /* What becomes of the VMs of a node that dies. */
 enum scheduler_fate {
 	SCHEDULER_ALL_GO_ON,
-	SCHEDULER_NO_ROOM,  /* one does not fit into what is free on the others */
-	SCHEDULER_NO_PLACE, /* no other node that is up has its disks and networks */
+	SCHEDULER_NO_ROOM,   /* one does not fit into what is free on the others */
+	SCHEDULER_NO_PLACE,  /* no other node that is up has its disks and networks */
+	SCHEDULER_NO_DEVICE, /* or those and its passthrough devices */
+	SCHEDULER_TIED,      /* a device prevents its automatic failover */
 };
 
 /* [any] If @dead died now. @ret_vm: the first VM (index) that would not go on. */

@@ -40,27 +40,41 @@ static bool has_all(const struct scheduler_vm *vm, const struct scheduler_node *
 	return true;
 }
 
+static enum scheduler_fate place(const struct scheduler_view *v, const struct scheduler_vm *vm, struct room *room)
+{
+	bool has_place = false, has_devices = false;
+
+	if (vm->devices.ties)
+		return SCHEDULER_TIED;
+	for (size_t n = 0; n < v->n_nodes; n++) {
+		if (v->nodes[n].node == vm->owner || !v->nodes[n].can_run || !has_all(vm, &v->nodes[n]))
+			continue;
+		has_place = true;
+		if (!scheduler_is_equipped(&v->nodes[n], &vm->devices))
+			continue;
+		has_devices = true;
+		if (take(&room[n], vm))
+			return SCHEDULER_ALL_GO_ON;
+	}
+	if (has_devices)
+		return SCHEDULER_NO_ROOM;
+	return has_place ? SCHEDULER_NO_DEVICE : SCHEDULER_NO_PLACE;
+}
+
 enum scheduler_fate scheduler_fate(const struct scheduler_view *v, node_id_t dead, size_t *ret_vm)
 {
+	enum scheduler_fate fate = SCHEDULER_ALL_GO_ON;
 	struct room room[NODES_MAX];
 
 	CHECK(v->n_nodes <= NODES_MAX);
 	measure(v, room);
-	for (size_t i = 0; i < v->n_vms; i++) {
+	for (size_t i = 0; i < v->n_vms && fate == SCHEDULER_ALL_GO_ON; i++) {
 		const struct scheduler_vm *vm = &v->vms[i];
-		bool has_any = false, taken = false;
 
 		if (vm->owner != dead || !vm->run || vm->is_export)
 			continue;
-		for (size_t n = 0; n < v->n_nodes && !taken; n++) {
-			if (v->nodes[n].node == dead || !v->nodes[n].can_run || !has_all(vm, &v->nodes[n]))
-				continue;
-			has_any = true;
-			taken = take(&room[n], vm);
-		}
 		*ret_vm = i;
-		if (!taken)
-			return has_any ? SCHEDULER_NO_ROOM : SCHEDULER_NO_PLACE;
+		fate = place(v, vm, room);
 	}
-	return SCHEDULER_ALL_GO_ON;
+	return fate;
 }

@@ -79,6 +79,7 @@ void store_apply_image_add(struct store *s, const struct command_image_add *c, s
 void store_apply_image_uefi(struct store *s, const struct command_image_uefi *c, struct store_result *r);
 /* Record the images that the CD-ROM drives in @spec hold. */
 void store_refer_to_cdroms(struct store *s, const char *vm, const struct message_bin *spec);
+void store_refer_to_devices(struct store *s, const char *vm, const struct message_bin *spec);
 /* Refuses while a CD-ROM drive holds the image. */
 void store_image_release(struct store *s, const char *image, struct store_result *r);
 void store_apply_image_rm(struct store *s, const struct command_image_rm *c, struct store_result *r);

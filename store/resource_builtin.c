@@ -58,6 +58,7 @@ void store_resource_set_spec(struct store *s, const struct command_spec *c)
 	refer_to_networks(s, c->name, &c->spec);
 	store_refer_to_cdroms(s, c->name, &c->spec);
 	refer_to_secrets(s, c->name, &c->spec);
+	store_refer_to_devices(s, c->name, &c->spec);
 }
 
 void store_resource_migrate(struct store *s)

@@ -15,6 +15,7 @@ import moves
 
 ROOT, DATA = "{name: root, size: 8MiB, replicas: 3}", "{name: data, size: 4MiB, replicas: 3}"
 LOGS = "{name: logs, size: 2MiB, replicas: 3}"
+ALONE = ROOT.replace("replicas: 3", "replicas: 1")  # no failover while kedged restarts
 
 # Runs the commands that the test types. A repeated ID is ignored, so that the test may repeat a line.
 INIT = """#!/bin/busybox sh
@@ -113,20 +114,20 @@ class Hotplug(harness.ClusterCase):
         self.c.wait_formed()
 
     def add(self):
-        change = self.define(ROOT, DATA, LOGS, args=["--dry-run", "--json"]).stdout
+        change = self.define(ALONE, DATA, LOGS, args=["--dry-run", "--json"]).stdout
         self.assertRegex(change, r'"restart": false')
-        self.define(ROOT, DATA, LOGS)
+        self.define(ALONE, DATA, LOGS)
         self.wait_seen(root=8, data=4, logs=2)
         self.write("data", "first")
         self.write("logs", "second")
         self.c.wait_for(lambda: self.row()["next_start"] is None, 30, "nothing waits for a restart")
-        self.assertIn("the order of its disks", self.define(ROOT, LOGS, DATA, check=False).stderr)
+        self.assertIn("the order of its disks", self.define(ALONE, LOGS, DATA, check=False).stderr)
         self.assertIn("the first disk", self.define(DATA, LOGS, check=False).stderr)
 
     def refuse_removal(self):
         """Returns with `data` removed from the definition, and still in use."""
         self.assertEqual(self.run_in_guest(EVENT % "mask"), "")
-        self.define(ROOT, LOGS)
+        self.define(ALONE, LOGS)
         self.c.wait_for(lambda: "disk-not-released" in [a["code"] for a in self.c.status(self.c.leader())["alerts"]], 30,
                         "the alert is raised")
         self.assertNotIn("name: data", self.c.kedge(1, "get", "vm", "till", json=False))
@@ -136,13 +137,14 @@ class Hotplug(harness.ClusterCase):
         self.assertIn("has not released", moves.request(self.c, 1, "till").stderr)
 
     def test_life_of_added_disks(self):
-        self.define(ROOT)
+        self.define(ALONE)
         self.uuid = self.row()["uuid"]
         self.wait_seen(root=8)
         boot = self.run_in_guest("cat /proc/sys/kernel/random/boot_id")
         self.add()
 
         self.refuse_removal()
+        self.c.wait_for(lambda: not self.can_fail_over(), 60, "the VM stays on its node")
         self.restart_kedged()
         self.write("data", "third")
         self.assertTrue(self.volume("till.data")["detaching"])
@@ -152,12 +154,13 @@ class Hotplug(harness.ClusterCase):
 
         # `logs` is now the second disk of the definition, and the third one in QEMU.
         grown = LOGS.replace("2MiB", "6MiB")
-        self.define(ROOT, grown)
+        self.define(ALONE, grown)
         self.wait_seen(root=8, logs=6)
-        self.define(ROOT, grown, DATA)
+        self.define(ALONE, grown, DATA)
         before = self.wait_seen(root=8, logs=6, data=4)
         self.assertEqual(self.read("data"), "third")
 
+        self.define(ROOT, grown, DATA)
         self.wait_in_sync("root", "logs", "data")
         moved = moves.request(self.c, 1, "till")
         self.assertEqual(moved.returncode, 0, moved.stderr)

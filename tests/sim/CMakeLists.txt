@@ -5,7 +5,7 @@ foreach(f
     proto/engine.c proto/error.c proto/json.c proto/member.c proto/message.c proto/pack.c proto/peer.c proto/unpack.c
     store/apply.c store/apply_address.c store/apply_alert.c store/apply_clock.c store/apply_disk.c store/apply_export.c store/apply_image.c store/apply_kept.c store/apply_node.c store/apply_recover.c store/apply_remove.c store/members.c store/apply_seal.c store/apply_spec.c store/apply_vm.c store/apply_volume.c store/command.c store/level.c store/look.c store/query.c
     store/query_image.c store/query_volume.c store/schema.c store/session.c
-    store/backup.c store/hotplug.c store/restore.c store/apply_resource.c store/resource.c store/resource_builtin.c store/power.c store/sql.c store/store.c store/touched.c store/job.c store/migration.c scheduler/migration.c node/node_migration.c job/leader.c
+    store/backup.c store/hotplug.c store/devices.c scheduler/devices.c node/node_devices.c store/restore.c store/apply_resource.c store/resource.c store/resource_builtin.c store/power.c store/sql.c store/store.c store/touched.c store/job.c store/migration.c scheduler/migration.c node/node_migration.c job/leader.c
     consensus/consensus.c consensus/fsm.c consensus/lease_leader.c consensus/lease_node.c consensus/links.c
     consensus/members.c consensus/roles.c consensus/self.c consensus/self_members.c consensus/watch.c consensus/wire.c
     consensus/encrypted.c consensus/witness.c net/cipher.c store/witness.c node/node_timing.c

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The host's USB and PCI devices in a domain. Kedge never takes a PCI device from a host driver. */
+#include "hypervisor/passthrough.h"
+
+#include "hypervisor/jobs.h"
+#include "hypervisor/running.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FIRST_SLOT 0x10 /* on the root bus, so that addresses do not depend on the number of disks */
+#define ALIAS      "ua-passthrough%zu"
+
+bool passthrough_has_usb(const struct hypervisor_hostdevs *hostdevs)
+{
+	for (size_t i = 0; i < hostdevs->n; i++)
+		if (!hostdevs->v[i].is_pci)
+			return true;
+	return false;
+}
+
+static void number(xmlNodePtr node, const char *name, size_t value)
+{
+	char text[24];
+
+	(void)snprintf(text, sizeof text, "%zu", value);
+	attribute(node, name, text);
+}
+
+xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs, size_t i)
+{
+	const struct hypervisor_hostdev *d = &hostdevs->v[i];
+	xmlNodePtr node = child(devices, "hostdev", NULL),
+		   address = child(child(node, "source", NULL), "address", NULL);
+	char alias[RUNNING_TEXT_BYTES];
+
+	attribute(node, "mode", "subsystem");
+	attribute(node, "type", d->is_pci ? "pci" : "usb");
+	attribute(node, "managed", "no");
+	(void)snprintf(alias, sizeof alias, ALIAS, i);
+	attribute(child(node, "alias", NULL), "name", alias);
+	number(address, "bus", d->bus);
+	number(address, d->is_pci ? "slot" : "device", d->device);
+	if (!d->is_pci)
+		return node;
+	number(address, "domain", d->domain);
+	number(address, "function", d->function);
+	address = child(node, "address", NULL);
+	attribute(address, "type", "pci");
+	number(address, "bus", 0);
+	number(address, "slot", FIRST_SLOT + i);
+	return node;
+}
+
+/* libvirt changes no owners for these domains. QEMU's group is the one that may open the disks' socket. */
+static bool grant(const struct hypervisor *h, const struct hypervisor_hostdev *d, struct hypervisor_event *ev)
+{
+	struct stat sock;
+	gid_t group = stat(h->config.nbd_socket, &sock) == 0 ? sock.st_gid : getegid();
+
+	if (d->path[0] && chown(d->path, (uid_t)-1, group) == 0 && chmod(d->path, 0660) == 0)
+		return true;
+	ev->code = -ENODEV;
+	if (d->path[0])
+		(void)snprintf(ev->text, sizeof ev->text, "device '%s': grant QEMU access to %s: %s", d->name, d->path,
+			       strerror(errno));
+	else
+		(void)snprintf(ev->text, sizeof ev->text, "device '%s' is not available on this node", d->name);
+	return false;
+}
+
+bool passthrough_prepare(const struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
+			 struct hypervisor_event *ev)
+{
+	for (size_t i = 0; i < hostdevs->n; i++)
+		if (!grant(h, &hostdevs->v[i], ev))
+			return false;
+	return true;
+}
+
+static void attach(virDomainPtr dom, const struct hypervisor_hostdevs *hostdevs, size_t i, struct hypervisor_event *ev)
+{
+	xmlDocPtr doc = xmlNewDoc(BAD_CAST "1.0");
+	xmlNodePtr devices = xmlNewNode(NULL, BAD_CAST "devices");
+	char *xml;
+
+	CHECK(doc && devices);
+	(void)xmlDocSetRootElement(doc, devices);
+	xml = dump(passthrough_add(devices, hostdevs, i));
+	if (virDomainAttachDeviceFlags(dom, xml, VIR_DOMAIN_AFFECT_LIVE) < 0)
+		running_failed(ev);
+	free(xml);
+	xmlFreeDoc(doc);
+}
+
+/* The kernel gives a USB device another number each time it is plugged in. */
+static void reconnect(const struct hypervisor *h, virDomainPtr dom, xmlDocPtr definition,
+		      const struct hypervisor_hostdevs *hostdevs, size_t i, struct hypervisor_event *ev)
+{
+	const struct hypervisor_hostdev *d = &hostdevs->v[i];
+	char alias[RUNNING_TEXT_BYTES];
+
+	(void)snprintf(alias, sizeof alias, ALIAS, i);
+	if (running_text(definition, NULL, "hostdev[alias/@name='%s']/source/address[@bus=%u][@device=%u]/@bus", alias,
+			 d->bus, d->device))
+		return;
+	if (!running_text(definition, NULL, "hostdev/alias[@name='%s']/@name", alias)) {
+		if (d->path[0] && grant(h, d, ev))
+			attach(dom, hostdevs, i, ev);
+	} else if (virDomainDetachDeviceAlias(dom, alias, VIR_DOMAIN_AFFECT_LIVE) < 0) {
+		running_failed(ev);
+	} else if (ev->code == 0) {
+		ev->code = -EAGAIN;
+	}
+}
+
+void job_usb(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
+{
+	virDomainPtr dom = job_find(h, vm->name, ev);
+	xmlDocPtr definition = running_load(dom, ev);
+
+	ev->kind = HYPERVISOR_USB;
+	for (size_t i = 0; definition && i < vm->hostdevs.n; i++)
+		if (!vm->hostdevs.v[i].is_pci)
+			reconnect(h, dom, definition, &vm->hostdevs, i, ev);
+	xmlFreeDoc(definition);
+	if (dom)
+		(void)virDomainFree(dom);
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The host's USB and PCI devices in a domain. */
+#ifndef KEDGE_HYPERVISOR_PASSTHROUGH_H
+#define KEDGE_HYPERVISOR_PASSTHROUGH_H
+
+#include "hypervisor/hypervisor.h"
+#include "hypervisor/xml.h"
+
+/* [any] */
+bool passthrough_has_usb(const struct hypervisor_hostdevs *hostdevs);
+
+/* [any] Add the device @i to the element @devices. */
+xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs, size_t i);
+
+/* [worker] Let QEMU open all of them. False: @ev says why not. */
+bool passthrough_prepare(const struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
+			 struct hypervisor_event *ev);
+
+#endif
