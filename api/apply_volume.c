@@ -376,7 +376,7 @@ static int detach_rest(struct api *api, const char *where, const char *vm, const
 			named = strcmp(w[k].name, v[i].name) == 0;
 		if (named || v[i].disk == VM_DETACHING_DISK)
 			continue;
-		if (node_find_vm(api->node, vm)->owner)
+		if (hotplug_is_possible(api, node_find_vm(api->node, vm)))
 			attach(v[i].name, vm, vm, VM_DETACHING_DISK, c);
 		else
 			attach(v[i].name, vm, "", 0, c);

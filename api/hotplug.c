@@ -23,6 +23,8 @@ static const char *obstacle(struct api *api, const struct store_vm *vm)
 		ret = "hardware version 1 cannot hot-plug disks";
 	else if (strcmp(spec->devices, "compatible") == 0)
 		ret = "SATA disks cannot be hot-plugged";
+	else if (spec->container.image[0])
+		ret = "a container keeps its disks mounted";
 	free(spec);
 	return ret;
 }
@@ -32,11 +34,13 @@ bool hotplug_is_possible(struct api *api, const struct store_vm *vm)
 	return vm->owner && !obstacle(api, vm);
 }
 
+/* Returns 0 for a container's root disk, which apply_check_container() decides about. */
 static int refuse(struct api *api, const struct store_volume *v, const char *reason, const char *where, struct err *e)
 {
 	struct err in_use = {0};
 
-	(void)apply_check_idle(api, v, where, &in_use);
+	if (apply_check_idle(api, v, where, &in_use) == 0)
+		return 0;
 	return err_set(e, PROTO_E_CONFLICT, "%s (%s)", in_use.text, reason);
 }
 
