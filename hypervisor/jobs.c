@@ -163,6 +163,8 @@ static bool let_read(const struct hypervisor *h, const char *path, struct hyperv
 
 static bool let_read_files(const struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
 {
+	if (!passthrough_prepare(h, &vm->hostdevs, ev))
+		return false;
 	for (size_t i = 0; i < vm->platform.n_drives; i++)
 		if (!let_read(h, vm->platform.media[i], ev))
 			return false;
@@ -244,8 +246,7 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 	virDomainPtr dom;
 	char *xml;
 
-	if (!let_read_files(h, vm, ev) || !passthrough_prepare(h, &vm->hostdevs, ev) ||
-	    !cards_make(h, vm, place.cards, ev))
+	if (!let_read_files(h, vm, ev) || !cards_make(h, vm, place.cards, ev))
 		return false;
 	make_title(h, place.title);
 	(void)snprintf(place.console, sizeof place.console, "%s/%s.log", h->config.console_dir, vm->name);

@@ -76,16 +76,6 @@ static void count_replicas(struct node *n)
 		}
 }
 
-/* Disks are sparse, and none shall find its room taken. A node of an older release tells only what is free now. */
-uint64_t node_unpromised(const struct leader_node *l)
-{
-	uint64_t room = l->info.disk_room / 100 * l->info.overcommit;
-
-	if (l->info.disk_room == 0)
-		return l->info.disk_free;
-	return room > l->promised ? room - l->promised : 0;
-}
-
 /* Both lists are in the order of the VMs' names. */
 static void find_disks(struct node *n)
 {

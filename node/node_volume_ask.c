@@ -222,6 +222,16 @@ void node_volume_problem(struct node *n, const struct store_volume *v, char ret[
 		describe_replicas(n, v, &s, ret);
 }
 
+/* Disks are sparse, and none shall find its room taken. A node of an older release tells only what is free now. */
+uint64_t node_unpromised(const struct leader_node *l)
+{
+	uint64_t room = l->info.disk_room / 100 * l->info.overcommit;
+
+	if (l->info.disk_room == 0)
+		return l->info.disk_free;
+	return room > l->promised ? room - l->promised : 0;
+}
+
 /* ---- the disks of a VM ---- */
 
 const struct store_volume *node_detaching(const struct node *n, const struct store_vm *row, size_t *ret_n)

@@ -27,11 +27,15 @@ exec </dev/ttyS0 >/dev/ttyS0 2>&1
 stty -echo
 while read -r module; do insmod "/lib/modules/$module"; done </lib/modules/order
 disk() { for d in /sys/block/vd*; do [ "$(cat $d/serial)" != "$1" ] || echo "/dev/${d##*/}"; done; }
-list() { for d in /sys/block/vd*; do echo "$(cat $d/serial),$(($(cat $d/size) / 2048)),$(basename $(readlink -f $d/device/..))"; done; }
+list() {
+    for d in /sys/block/vd*; do
+        echo "$(cat $d/serial),$(($(cat $d/size) / 2048)),$(basename $(readlink -f $d/device/..))"
+    done
+}
 while read -r id command; do
-	case "$command" in *"#end") ;; *) continue ;; esac
-	[ "$id" = "$last" ] || echo "<$id>$(eval "$command" 2>&1 </dev/null)</$id>"
-	last=$id
+    case "$command" in *"#end") ;; *) continue ;; esac
+    [ "$id" = "$last" ] || echo "<$id>$(eval "$command" 2>&1 </dev/null)</$id>"
+    last=$id
 done
 """
 # The guest learns of a removal by this ACPI event. While it is masked, the guest ignores the request.
@@ -53,7 +57,8 @@ class Hotplug(harness.ClusterCase):
     def define(self, *wanted, name="till", extra="", check=True, args=()):
         text = self.c.vm_yaml(name, cmdline=harness.CMDLINE + " rdinit=/shell",
                               extra="networks: []\ndisks: [%s]\n%s" % (", ".join(wanted), extra))
-        return self.c.apply(self.c.leader(), text.replace(harness.GUEST + "/initrd.img", str(self.initrd)), check, *args)
+        text = text.replace(harness.GUEST + "/initrd.img", str(self.initrd))
+        return self.c.apply(self.c.leader(), text, check, *args)
 
     def row(self, name="till"):
         return self.c.vm(self.c.leader(), name)
@@ -92,7 +97,8 @@ class Hotplug(harness.ClusterCase):
         return self.c.wait_for(matches, 60, "the guest has the disks %s" % sizes)
 
     def write(self, disk, text):
-        self.assertEqual(self.run_in_guest("echo %s | dd of=$(disk %s) conv=fsync 2>/dev/null; echo $?" % (text, disk)), "0")
+        status = self.run_in_guest("echo %s | dd of=$(disk %s) conv=fsync 2>/dev/null; echo $?" % (text, disk))
+        self.assertEqual(status, "0")
 
     def read(self, disk):
         return self.run_in_guest("dd if=$(disk %s) bs=4096 count=1 iflag=direct 2>/dev/null | head -n 1" % disk)
@@ -128,8 +134,8 @@ class Hotplug(harness.ClusterCase):
         """Returns with `data` removed from the definition, and still in use."""
         self.assertEqual(self.run_in_guest(EVENT % "mask"), "")
         self.define(ALONE, LOGS)
-        self.c.wait_for(lambda: "disk-not-released" in [a["code"] for a in self.c.status(self.c.leader())["alerts"]], 30,
-                        "the alert is raised")
+        self.c.wait_for(lambda: "disk-not-released" in [a["code"] for a in self.c.status(self.c.leader())["alerts"]],
+                        30, "the alert is raised")
         self.assertNotIn("name: data", self.c.kedge(1, "get", "vm", "till", json=False))
         self.assertIn("is a disk of VM till", self.c.command(1, "delete", "volume", "till.data", check=False).stderr)
         other = self.define("{name: taken, volume: till.data}", name="other", check=False)
@@ -193,7 +199,8 @@ class Hotplug(harness.ClusterCase):
 
     def test_old_hardware_needs_a_restart(self):
         one = "{name: %s, size: 1MiB, replicas: 1}"
-        for name, extra, reason in (("old", "hardware: 1\n", "hardware version 1"), ("sata", "devices: compatible\n", "SATA")):
+        cases = ("old", "hardware: 1\n", "hardware version 1"), ("sata", "devices: compatible\n", "SATA")
+        for name, extra, reason in cases:
             with self.subTest(name):
                 self.define(one % "root", name=name, extra=extra)
                 self.c.wait_for(lambda: self.row(name)["state"] == "running", 60, "it runs")  # noqa: B023

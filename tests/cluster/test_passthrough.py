@@ -45,8 +45,9 @@ def hide_real_devices():
     mount("-t", "tmpfs", "none", "/sys/bus")
     mount("-t", "tmpfs", "none", "/sys/kernel")
     mount("-t", "tmpfs", "none", "/run")
-    for path in (USB, PCI, "/dev/bus/usb/001", "/dev/vfio", "/sys/kernel/iommu_groups", "/sys/bus/pci/drivers/vfio-pci"):
+    for path in (USB, PCI, "/dev/bus/usb/001", "/dev/vfio", "/sys/bus/pci/drivers/vfio-pci"):
         os.makedirs(path)
+    os.mkdir("/sys/kernel/iommu_groups")
     pathlib.Path("/dev/vfio/vfio").touch()
 
 
