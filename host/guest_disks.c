@@ -25,7 +25,7 @@ static void collect(const struct guests *g, const struct store_vm *row, const st
 
 		guest_disk_of(&v[i], is_ready ? volumes_size(volumes, &v[i]) : 0, &vm->disks[vm->n_disks++]);
 		memcpy(ret->wanted[i], v[i].id, sizeof v[i].id);
-		ret->ready |= (uint32_t)is_ready << i;
+		ret->ready |= is_ready ? 1U << i : 0;
 	}
 	ret->n_wanted = (uint32_t)vm->n_disks;
 	v = node_detaching(g->node, row, &n);

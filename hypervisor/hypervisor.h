@@ -75,7 +75,7 @@ struct hypervisor_platform {
 /* A USB or PCI device of this node. */
 struct hypervisor_hostdev {
 	char name[NAME_BYTES_MAX];
-	bool is_pci;
+	uint32_t is_pci;                        /* a bool would leave padding */
 	uint32_t domain, bus, device, function; /* USB has only a bus and a device number */
 	char path[48];                          /* that QEMU opens; "": it is not available */
 };

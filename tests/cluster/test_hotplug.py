@@ -142,6 +142,16 @@ class Hotplug(harness.ClusterCase):
         self.assertIn("attached to VM 'till'", other.stderr)
         self.assertIn("has not released", moves.request(self.c, 1, "till").stderr)
 
+    def check_backup(self):
+        """It has the added disk, and not the removed one."""
+        target = pathlib.Path(self.c.root, "nas")
+        target.mkdir()
+        self.c.apply(1, "kind: backup-target\nname: nas\ntype: directory\npath: %s\n" % target)
+        self.c.command(1, "vm", "clone", "till", "twin", "--target", "nas", timeout=300)
+        self.assertIsNone(self.volume("twin.data"))
+        with open(disks.data(self.c, self.volume("twin.logs")["primary"], "twin.logs"), "rb") as f:
+            self.assertEqual(f.readline(), b"second\n")
+
     def test_life_of_added_disks(self):
         self.define(ALONE)
         self.uuid = self.row()["uuid"]
@@ -151,6 +161,7 @@ class Hotplug(harness.ClusterCase):
 
         self.refuse_removal()
         self.c.wait_for(lambda: not self.can_fail_over(), 60, "the VM stays on its node")
+        self.check_backup()
         self.restart_kedged()
         self.write("data", "third")
         self.assertTrue(self.volume("till.data")["detaching"])
