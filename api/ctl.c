@@ -357,19 +357,6 @@ static void look_for_leader(struct request *r)
 	}
 }
 
-/* The console log of a stopped VM is read from the node that the request names. */
-static bool find_guest(const struct request *r, const char *name, struct store_vm *ret)
-{
-	uint64_t node = 0;
-
-	if (!store_vm(r->ctl->api->store, name, ret) || ret->is_export)
-		return false;
-	if (!ret->owner && strcmp(r->method->name, "vm.console") == 0 && console_wants_log(r->params) &&
-	    unpack_u64(unpack_key(r->params, "node"), &node) && node <= NODES_MAX)
-		ret->owner = (node_id_t)node;
-	return true;
-}
-
 /* Asked of the node that runs the VM, whoever leads. */
 static void look_for_guest(struct request *r)
 {
@@ -380,7 +367,7 @@ static void look_for_guest(struct request *r)
 	if (clock_boottime() < r->not_before)
 		return;
 	(void)unpack_str(unpack_key(r->params, "name"), name, sizeof name);
-	if (!find_guest(r, name, &vm)) {
+	if (!console_find_vm(api->store, r->method->name, name, r->params, &vm)) {
 		(void)snprintf(text, sizeof text, "VM '%s' not found", name);
 		ctl_fail(r, PROTO_E_NOT_FOUND, text);
 	} else if (vm.owner == api->self) {

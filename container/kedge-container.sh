@@ -33,13 +33,13 @@ need() { # PROGRAM:PACKAGE...
 
 # ---- images ----
 
-# Runs a program that sees the system's programs and $work/box, which is /work. Options of bwrap may precede it.
+# Runs a program that sees the system's programs and $work/box, which is /box. Options of bwrap may precede it.
 confine() {
 	mkdir -p "$work/box"
 	bwrap 9<&- --unshare-ipc --unshare-pid --unshare-uts --die-with-parent --new-session --cap-drop ALL --ro-bind /usr /usr \
 		--symlink usr/bin /bin --symlink usr/sbin /sbin --symlink usr/lib /lib --symlink usr/lib64 /lib64 \
-		--dev /dev --bind "$work/box" /work --dir /work/tmp --symlink /work/tmp /tmp --symlink /work/tmp /var/tmp \
-		--chdir /work --setenv HOME /home --unsetenv XDG_RUNTIME_DIR --unsetenv XDG_CONFIG_HOME --unsetenv TMPDIR \
+		--dev /dev --bind "$work/box" /box --dir /box/tmp --symlink /box/tmp /tmp --symlink /box/tmp /var/tmp \
+		--chdir /box --setenv HOME /home --unsetenv XDG_RUNTIME_DIR --unsetenv XDG_CONFIG_HOME --unsetenv TMPDIR \
 		--setenv PATH /usr/bin:/usr/sbin "$@"
 }
 
@@ -116,7 +116,7 @@ as_owner() {
 		options+=(--cap-add "CAP_$capability")
 	done
 	trap 'rm -rf "$work/box/disk"' EXIT
-	confine "${options[@]}" --proc /proc --dir /work/disk bash /script unpack
+	confine "${options[@]}" --proc /proc --dir /box/disk bash /script unpack
 }
 
 root() {

@@ -216,11 +216,24 @@ static int type(struct console *c, const char *uuid, const uint8_t *p, size_t n,
 
 /* ---- requests ---- */
 
-bool console_wants_log(const struct msgpack_object *params)
+static bool wants_log(const struct msgpack_object *params)
 {
 	bool log = false;
 
 	return unpack_bool(unpack_key(params, "log"), &log) && log && !unpack_key(params, "input");
+}
+
+bool console_find_vm(struct store *store, const char *method, const char *name, const struct msgpack_object *params,
+		     struct store_vm *ret)
+{
+	uint64_t node = 0;
+
+	if (!store_vm(store, name, ret) || ret->is_export)
+		return false;
+	if (!ret->owner && strcmp(method, "vm.console") == 0 && wants_log(params) &&
+	    unpack_u64(unpack_key(params, "node"), &node) && node <= NODES_MAX)
+		ret->owner = (node_id_t)node;
+	return true;
 }
 
 /* Where to go on: where the last answer ended, if it came from this node. */
@@ -232,7 +245,7 @@ static uint64_t place(const struct console *c, const char *vm, uint32_t node, co
 	(void)unpack_u64(unpack_key(params, "node"), &told);
 	if (told == node && unpack_u64(unpack_key(params, "after"), &after))
 		return after;
-	if (console_wants_log(params))
+	if (wants_log(params))
 		return 0;
 	fd = open_log(c, vm, &size);
 	if (fd < 0)

@@ -23,8 +23,9 @@ struct console *console_open(uv_loop_t *loop, const char *dir, console_answer an
 void console_request(struct console *c, struct request *r, const struct store_vm *vm,
 		     const struct msgpack_object *params);
 
-/* Whether the request only reads what the node has kept. */
-bool console_wants_log(const struct msgpack_object *params);
+/* The VM of a request to a guest. Its owner must answer; for the log of a stopped VM, that is the requested node. */
+bool console_find_vm(struct store *store, const char *method, const char *name, const struct msgpack_object *params,
+		     struct store_vm *ret);
 
 /* Once per turn. */
 void console_step(struct console *c);
