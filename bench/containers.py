@@ -61,7 +61,8 @@ class Baseline:
         (tree / "init").write_bytes(PROGRAM)
         (tree / "init").chmod(0o755)
         with open(directory / "initrd.img", "wb") as f:
-            subprocess.run(["cpio", "--quiet", "-o", "-H", "newc"], input=b"bin\nbin/sh\ninit\n", stdout=f, cwd=tree, check=True)
+            subprocess.run(["cpio", "--quiet", "-o", "-H", "newc"], input=b"bin\nbin/sh\ninit\n", stdout=f, cwd=tree,
+                           check=True)
         kept = [word for i, option in enumerate(argv) if option in KEPT_OPTIONS for word in (option, argv[i + 1])]
         self.argv = ["qemu-system-x86_64", "-machine", "q35", "-nodefaults", "-display", "none", "-serial",
                      f"file:{self.log}", "-initrd", str(directory / "initrd.img"), *kept]

@@ -198,8 +198,8 @@ static int find_last_node(const struct args *args, struct position *ret, struct 
 
 		if (strcmp(text_of(unpack_at(nodes, i), "state", state, sizeof state), "up") == 0 &&
 		    strcmp(text_of(unpack_at(nodes, i), "role", state, sizeof state), "witness") != 0 &&
-		    ask_log(args, &at, 0, &answer, e) == 0 && number_of(answer.result, "modified") > newest) {
-			newest = number_of(answer.result, "modified");
+		    ask_log(args, &at, 0, &answer, e) == 0 && number_of(answer.result, "modified_ms") > newest) {
+			newest = number_of(answer.result, "modified_ms");
 			*ret = at;
 		}
 		rpc_free(&answer);

@@ -90,7 +90,7 @@ static void give(struct console *c, const struct ask *a, int fd)
 	pack_map(&p);
 	pack_kv_u64(&p, "node", a->node);
 	pack_kv_u64(&p, "after", a->after + (uint64_t)n);
-	pack_kv_u64(&p, "modified", (uint64_t)st.st_mtime);
+	pack_kv_u64(&p, "modified_ms", (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000);
 	pack_key(&p, "data");
 	pack_bin(&p, piece, (size_t)n);
 	pack_end(&p);

@@ -178,7 +178,7 @@ static int disks_cb(struct task *t, void *arg)
 static int release(struct pass *p)
 {
 	struct command_site_put put = {0};
-	struct store_repository repository;
+	struct store_repository repository = {0};
 	char disks[SITE_DISKS_BYTES];
 	int rc = task_call(p->task, disks_cb, disks);
 

@@ -28,17 +28,21 @@ class Registry:
             shutil.copytree(kernel.path, "%s/cache/kedge/container/%s" % (directory, kernel.name))
         self.environment = {"HOME": directory + "/home", "XDG_CACHE_HOME": directory + "/cache", "TMPDIR": directory}
         self.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-                 "/CN=registry", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key.pem", "-out", trusted + "/ca.crt")
+                 "/CN=registry", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key.pem", "-out",
+                 trusted + "/ca.crt")
         self.run("htpasswd", "-Bbc", "passwords", USER, PASSWORD)
         with open(directory + "/registry.yml", "w", encoding="utf-8") as f:
             json.dump({"version": "0.1", "storage": {"filesystem": {"rootdirectory": directory + "/storage"}},
                        "auth": {"htpasswd": {"realm": "test", "path": directory + "/passwords"}},
-                       "http": {"addr": self.host, "tls": {"certificate": trusted + "/ca.crt", "key": directory + "/key.pem"}}}, f)
+                       "http": {"addr": self.host,
+                                "tls": {"certificate": trusted + "/ca.crt", "key": directory + "/key.pem"}}}, f)
         with open(directory + "/registry.log", "wb") as log:
-            self.server = subprocess.Popen(["docker-registry", "serve", directory + "/registry.yml"], stdout=log, stderr=log)
+            self.server = subprocess.Popen(["docker-registry", "serve", directory + "/registry.yml"], stdout=log,
+                                           stderr=log)
 
     def run(self, *argv):
-        subprocess.run(argv, cwd=self.directory, env={**os.environ, **self.environment}, capture_output=True, check=True)
+        subprocess.run(argv, cwd=self.directory, env={**os.environ, **self.environment}, capture_output=True,
+                       check=True)
 
     def listens(self):
         with socket.socket() as s:
@@ -63,7 +67,8 @@ class Registry:
         blobs = [blob("layer.v1.tar", data) for data in layers]
         settings = {"os": "linux", "architecture": architecture, "config": config,
                     "rootfs": {"type": "layers", "diff_ids": [b["digest"] for b in blobs]}}
-        manifest = {"schemaVersion": 2, "config": blob("config.v1+json", json.dumps(settings).encode()), "layers": blobs}
+        manifest = {"schemaVersion": 2, "config": blob("config.v1+json", json.dumps(settings).encode()),
+                    "layers": blobs}
         for file, content in (("oci-layout", {"imageLayoutVersion": "1.0.0"}),
                               ("index.json", {"schemaVersion": 2,
                                               "manifests": [blob("manifest.v1+json", json.dumps(manifest).encode())]})):

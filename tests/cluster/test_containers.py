@@ -15,16 +15,19 @@ import registry
 # Counts on its data volume, and prints each number once it is durable.
 PROGRAM = b"""#!/bin/sh
 trap 'echo "stopping cleanly"; exit 0' QUIT
-echo "version $(cat /version): $* as $(id -u):$(id -G) and PID $$ in $PWD on $(hostname); $GREETING; $PASSWORD; $(cat /run/secrets/pin)"
-echo "seed $(cat seed), deleted $(ls /deleted 2>/dev/null | wc -l), $(df -m . | awk 'NR == 2 { print $2 }') MiB" >/dev/stdout
+echo "version $(cat /version): $* as $(id -u):$(id -G) and PID $$ in $PWD on $(hostname);" \\
+    "$GREETING; $PASSWORD; $(cat /run/secrets/pin)"
+echo "seed $(cat seed), deleted $(ls /deleted 2>/dev/null | wc -l)," \\
+    "$(df -m . | awk 'NR == 2 { print $2 }') MiB" >/dev/stdout
+until grep -q nameserver /etc/resolv.conf; do sleep 0.5; done
 echo "network $(ip -4 -o address show eth0 | awk '{ print $4 }') $(grep nameserver /etc/resolv.conf)"
 n=$(ls numbers 2>/dev/null | wc -l)
 echo "found $n"
 mkdir -p numbers
 while :; do
-	n=$((n + 1))
-	: >numbers/$n && sync && echo "wrote $n"
-	sleep 0.5
+    n=$((n + 1))
+    : >numbers/$n && sync && echo "wrote $n"
+    sleep 0.5
 done
 """
 ACCOUNTS = {"etc/passwd": b"app:x:1200:1300::/home/app:/bin/sh\n", "etc/group": b"app:x:1300:\nstaff:x:50:app\n"}
@@ -50,7 +53,8 @@ class Containers(harness.ClusterCase):
         """Outside the nodes' namespaces, so only the command line can reach the registry."""
         c = cls.cluster
         environment = {**os.environ, "KEDGE_DIR": c.node(c.wait_for(c.leader, 30, "there is a leader")).dir}
-        done = subprocess.run([harness.BUILD + "/kedge", *args], env=environment, input=text, capture_output=True, text=True,
+        done = subprocess.run([harness.BUILD + "/kedge", *args], env=environment, input=text, capture_output=True,
+                              text=True,
                               timeout=300, check=False)
         if done.returncode != 0:
             raise harness.KedgeError(["kedge", *args], done)
@@ -88,7 +92,7 @@ class Running(Containers):
         return self.c.wait_for(find, 180, "the container prints " + pattern, poll=0.3)
 
     def written(self):
-        return max(map(int, re.findall(r"wrote (\d+)\n", self.run_kedge("vm", "logs", "app"))))
+        return max(map(int, re.findall(r"wrote (\d+)\n", self.run_kedge("vm", "logs", "app"))), default=0)
 
     def starts(self):
         count = 0
@@ -109,8 +113,10 @@ class Running(Containers):
                        "--secret", "PASSWORD=password", "--secret", "pin", "--volume", "data:/srv/data:100MiB", "--",
                        "two words", "-x")
         text = self.last_run(r"(?s).*wrote 2\n").group()
-        self.assertIn('1: first two words -x as 1200:1300 50 and PID 1 in /srv/data on app; a "b" $c; s3cret=; 4711\n', text)
-        self.assertRegex(text, r"seed from-1, deleted 0, [89]\d MiB\nnetwork 10\.91\.0\.\d+/24 nameserver 10\.91\.0\.1\nfound 0")
+        self.assertIn('1: first two words -x as 1200:1300 50 and PID 1 in /srv/data on app; a "b" $c; s3cret=; 4711\n',
+                      text)
+        self.assertRegex(text, r"seed from-1, deleted 0, [89]\d MiB\n"
+                               r"network 10\.91\.0\.\d+/24 nameserver 10\.91\.0\.1\nfound 0")
         self.assertNotIn("s3cret", self.run_kedge("get", "vm", "app") + self.run_kedge("vm", "show", "app", "--json"))
         self.assertIn("in use by VM 'app'", self.refused("secret", "rm", "pin"))
 
@@ -125,7 +131,8 @@ class Running(Containers):
 
     def fail_over(self):
         c = self.c
-        c.wait_for(lambda: all(disks.is_whole(c, None, v["name"]) for v in c.kedge(None, "volume", "ls")["volumes"]), 90,
+        c.wait_for(lambda: all(disks.is_whole(c, None, v["name"]) for v in c.kedge(None, "volume", "ls")["volumes"]),
+                   90,
                    "all replicas are in sync")
         c.wait_for(lambda: c.status(c.leader())["may_fail"] == "Any one node may fail.", 60, "it can fail over")
         old, last = self.node(), self.written()
@@ -139,14 +146,16 @@ class Running(Containers):
         c.wait_formed()
         first = c.vm(None, "app")["container"]["digest"]
         self.push(2)
-        self.assertIn("unchanged", c.apply(None, re.sub(r"  digest: .*\n", "", self.run_kedge("get", "vm", "app"))).stdout)
+        self.assertIn("unchanged",
+                      c.apply(None, re.sub(r"  digest: .*\n", "", self.run_kedge("get", "vm", "app"))).stdout)
         last = self.written()
         self.run_kedge("vm", "pull", "app")
         found = self.last_run(r"(?s)^2: first two words.*seed from-1.*found (\d+)\n")
         self.assertGreaterEqual(int(found.group(1)), last)
         self.assertEqual(c.vm(None, "app")["container"]["image"], image)
         self.assertNotEqual(c.vm(None, "app")["container"]["digest"], first)
-        c.wait_for(lambda: all(disks.is_whole(c, None, v["name"]) for v in c.kedge(None, "volume", "ls")["volumes"]), 90,
+        c.wait_for(lambda: all(disks.is_whole(c, None, v["name"]) for v in c.kedge(None, "volume", "ls")["volumes"]),
+                   90,
                    "all replicas are in sync")
 
     def restore(self):
@@ -156,7 +165,8 @@ class Running(Containers):
         c.apply(None, "kind: backup-target\nname: nas\ntype: directory\npath: %s/nas\n" % c.root)
         self.run_kedge("vm", "stop", "app")
         c.wait_for(lambda: c.vm(None, "app")["state"] == "stopped", 90, "it has stopped")
-        self.assertRegex(self.run_kedge("vm", "logs", "app"), "stopping cleanly\nkedge-init: the program exited with status 0\n")
+        self.assertRegex(self.run_kedge("vm", "logs", "app"),
+                         "stopping cleanly\nkedge-init: the program exited with status 0\n")
         last = self.written()
         self.run_kedge("backup", "run", "app")
         c.delete("app")
@@ -168,8 +178,10 @@ class Running(Containers):
         for node in c.nodes:
             subprocess.run(node.inside(["ip", "link", "add", "br-wire", "up", "type", "bridge"]), check=True)
         c.apply(None, "kind: network\nname: wire\nbridge: br-wire\n")
-        self.run_kedge("vm", "set", "copy", "run=true", "on-shutdown=stop", "container.user=0:50", "container.entrypoint=/bin/sh",
-                       "container.command=[-c, 'id -G; cat /version /etc/resolv.conf; ls numbers | wc -l; ip route; exit 3']",
+        self.run_kedge("vm", "set", "copy", "run=true", "on-shutdown=stop", "container.user=0:50",
+                       "container.entrypoint=/bin/sh",
+                       "container.command=[-c, 'id -G; cat /version /etc/resolv.conf; "
+                       "ls numbers | wc -l; ip route; exit 3']",
                        "networks=[{network: wire, address: 192.168.5.9/24, gateway: 192.168.5.1, dns: [192.168.5.2]}]")
         c.wait_for(lambda: c.vm(None, "copy")["want"] == "stopped", 180, "the program has ended")
         found = re.search(r"(?s)^50\n2nameserver 192.168.5.2\n(\d+)\ndefault via 192.168.5.1 .*exited with status 3\n",
@@ -191,7 +203,8 @@ class Images(Containers):
 
     @staticmethod
     def document(name, image, extra=""):
-        return "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\nnetworks: []\ncontainer:\n  image: %s\n%s" % (name, image, extra)
+        return ("kind: vm\nname: %s\nmemory: 64MiB\nrun: false\nnetworks: []\ncontainer:\n  image: %s\n%s"
+                % (name, image, extra))
 
     def names(self, kind):
         return {row["name"] for row in self.c.kedge(1, kind, "ls")[kind + "s"]}
@@ -208,12 +221,14 @@ class Images(Containers):
                                 ("  digest: sha256:12\n", "64 hexadecimal")):
             self.assertIn(expected, self.refused("apply", "-f", "-", text=self.document("bad", self.plain, extra)))
         self.assertEqual([self.names(kind) for kind in ("vm", "volume", "image")], before)
-        self.assertEqual([n for n in os.listdir(r.directory + "/cache/kedge/container") if not n.startswith("linux-")], [])
+        self.assertEqual([n for n in os.listdir(r.directory + "/cache/kedge/container") if not n.startswith("linux-")],
+                         [])
 
     def test_layers_cannot_write_outside(self):
         outside = self.c.root + "/outside"
         os.mkdir(outside)
-        layers = [registry.layer({"link/through": b"x", "../../../../../../.." + outside + "/up": b"x"}, {"link": outside})]
+        layers = [registry.layer({"link/through": b"x", "../../../../../../.." + outside + "/up": b"x"},
+                                 {"link": outside})]
         self.c.apply(1, self.document("escape", self.registry.push("escape:1", layers)), False)
         self.assertEqual(os.listdir(outside), [])
 
@@ -228,13 +243,15 @@ class Images(Containers):
         for version in range(3):
             image = self.registry.push("kept:%d" % version, [registry.layer({"a": b"%d" % version})])
             if version == 1:
-                self.assertEqual(c.command(1, "diff", "-f", "-", text=self.document("kept", image, extra), check=False).returncode, 2)
+                self.assertEqual(c.command(1, "diff", "-f", "-", text=self.document("kept", image, extra),
+                                           check=False).returncode, 2)
             if version == 2:
                 self.run_kedge("vm", "pull", "kept", image)
             else:
                 c.apply(1, self.document("kept", image, extra))
             roots.append("kept.image-" + c.vm(1, "kept")["container"]["digest"][7:19])
-            c.wait_for(lambda: not any(v["filling"] for v in c.kedge(1, "volume", "ls")["volumes"]), 60, "all is filled")
+            c.wait_for(lambda: not any(v["filling"] for v in c.kedge(1, "volume", "ls")["volumes"]), 60,
+                       "all is filled")
             data.add(disks.volume(c, 1, "kept.data")["id"])
         c.wait_for(lambda: {n for n in self.names("volume") if n.startswith("kept.")} == {"kept.data", *roots[1:]}, 30,
                    "the oldest root is deleted")
@@ -250,10 +267,12 @@ class Images(Containers):
         c.apply(1, text + "---\nkind: secret\nname: token\nvalue: t\n")
         self.assertIn("requires the role admin", self.refused("vm", "set", "guarded", "container.entrypoint=/bin/cat",
                                                               "--context", context))
-        self.assertIn("requires the role admin", self.refused("vm", "set", "guarded", "container.secrets=[]", "--context", context))
+        self.assertIn("requires the role admin",
+                      self.refused("vm", "set", "guarded", "container.secrets=[]", "--context", context))
         disguised = {"kind": "vm", "name": "spy", "memory": 64 << 20, "run": False,
                      "container": {"image": "", "digest": "sha256:" + "0" * 64, "secrets": ["token"]}}
-        self.assertIn("container.image", self.refused("apply", "-f", "-", "--context", context, text=json.dumps(disguised)))
+        self.assertIn("container.image",
+                      self.refused("apply", "-f", "-", "--context", context, text=json.dumps(disguised)))
         c.command(1, "apply", "-f", "-", "--context", context, text=self.document("open", self.plain))
 
 

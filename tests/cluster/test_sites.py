@@ -68,7 +68,8 @@ class Sites(unittest.TestCase):
     def plan(self, c, name, vms, extra="interval: 1h\n"):
         """By default, standbys are updated only on request."""
         peer = self.b if c is self.a else self.a
-        c.apply(None, "kind: recovery-plan\nname: %s\ntarget: nas\npeer: %s\nvms: [%s]\n%s" % (name, peer.id, vms, extra))
+        c.apply(None, "kind: recovery-plan\nname: %s\ntarget: nas\npeer: %s\nvms: [%s]\n%s"
+                % (name, peer.id, vms, extra))
 
     def tearDown(self):
         for c in (self.a, self.b):
@@ -111,9 +112,10 @@ class StoppedVms(Sites):
         run(c, "vm", "set", vm, "disks=[]")
         node = c.node(disks.volume(c, None, volume)["primary"])
         run(c, "volume", "export", volume, "--node", node.name, "--wait")
-        subprocess.run(["qemu-io", "-f", "raw", "-c", "write -s %s/data %d %d" % (c.root, offset, length), "-c", "flush",
-                        "nbd+unix:///%s?socket=%s/run/nbd.sock" % (volume, node.dir)], stdout=subprocess.DEVNULL,
-                       check=True)
+        argv = ["qemu-io", "-f", "raw", "-c", "write -s %s/data %d %d" % (c.root, offset, length), "-c", "flush",
+                "nbd+unix:///%s?socket=%s/run/nbd.sock" % (volume, node.dir)]
+        c.wait_for(lambda: subprocess.run(argv, stdout=subprocess.DEVNULL, check=False).returncode == 0, 30,
+                   "the disk is written")
         run(c, "volume", "unexport", volume)
         c.wait_for(lambda: c.apply(None, definition), 30, "the disks are attached again")
         return content(c, volume)
@@ -153,7 +155,8 @@ class StoppedVms(Sites):
         first = self.write(a, "web", MIB)
         self.follows("web")
         self.assertEqual(content(b, "web.root"), first)
-        self.assertEqual([b.vm(None, "web")[key] for key in ("uuid", "mac")], [a.vm(1, "web")[key] for key in ("uuid", "mac")])
+        self.assertEqual([b.vm(None, "web")[key] for key in ("uuid", "mac")],
+                         [a.vm(1, "web")[key] for key in ("uuid", "mac")])
         definition = run(b, "get", "vm", "web")
         self.assertRegex(definition, "(?s)hall.*192.168.7.7.*yard")
         self.assertNotIn("192.168.8.8", definition)
@@ -177,7 +180,8 @@ class StoppedVms(Sites):
         b.wait_for(lambda: disks.is_whole(b, None, "web.root"), 60, "the standby has its replicas")
 
     def definition_changes(self, vm):
-        return [e for e in self.b.kedge(None, "events", "--limit", "1000")["events"] if e["object"] == vm]
+        return [e for e in self.b.kedge(None, "events", "--limit", "1000")["events"]
+                if (e["kind"], e["object"]) == ("vm", vm)]
 
     def follows(self, vm):
         run(self.a, "backup", "run", vm)
@@ -326,7 +330,8 @@ class StoppedVms(Sites):
         run(a, "backup", "run", "mine")
         self.plan(b, "mine", "mine")
         self.assertIn("volume 'mine.root' already exists", self.refused(b, "site", "sync", "mine"))
-        b.apply(None, "kind: vm\nname: mine\nmemory: 64MiB\nrun: false\nnetworks: []\ndisks: [{name: root, size: 4MiB}]\n")
+        b.apply(None,
+                "kind: vm\nname: mine\nmemory: 64MiB\nrun: false\nnetworks: []\ndisks: [{name: root, size: 4MiB}]\n")
         data = self.write(b, "mine", 0)
         site(b, "handover", "mine", "--yes")
         b.wait_for(lambda: run(a, "backup", "run", "mine") and
@@ -346,7 +351,8 @@ class StoppedVms(Sites):
                                (plan % ("second", self.a.id, "y, y"), "twice"),
                                (plan % ("second", self.a.id, "y") + "networks: [{from: a, to: nowhere}]\n", "nowhere")):
             self.assertIn(expected, self.refused(b, "apply", "-f", "-", text=text))
-        for words, expected in (("failover none --unplanned --yes", "not found"), ("failover first --skip-sync", "requires"),
+        for words, expected in (("failover none --unplanned --yes", "not found"),
+                                ("failover first --skip-sync", "requires"),
                                 ("failover first --test --unplanned", "choose one"),
                                 ("failover first --unplanned --yes", "has no point")):
             self.assertIn(expected, self.refused(b, "site", *words.split()))
@@ -393,7 +399,8 @@ class WithGuests(Sites):
         self.assertIn(self.first_found(b, "db") - last, (0, 1), "a planned failover has lost a write")
         starts = [vm for _, vm, _, _, state in b.witness.history if state == "running"]
         self.assertEqual(list(dict.fromkeys(starts)), ["web", "db"])
-        events = [e["object"] for e in a.kedge(1, "events", "--limit", "1000")["events"] if e["text"].startswith("stopped by")]
+        events = [e["object"] for e in a.kedge(1, "events", "--limit", "1000")["events"]
+                  if e["text"].startswith("stopped by")]
         self.assertEqual(events, ["db", "web"])
 
         self.writes(b, "db", last)
@@ -407,7 +414,8 @@ class WithGuests(Sites):
         self.assertGreaterEqual(self.first_found(a, "db"), acknowledged)
         run(a, "backup", "run", "db")
         b.start(1)
-        b.wait_for(lambda: ("site-conflict", "db") in alerts(b), 120, "the site that has returned reports the conflict")
+        b.wait_for(lambda: site(b, "sync", "shop") and ("site-conflict", "db") in alerts(b), 120,
+                   "the site that has returned reports the conflict")
         for c in (a, b):
             c.witness.check()
 

@@ -262,7 +262,8 @@ class NodeLoss(Snapshots):
         self.until(lambda: c.kedge(None, "backup", "verify", "db", timeout=300), "the damage is repaired")
 
         os.remove(max(self.packs(uuid, other), key=os.path.getsize))
-        self.until(lambda: c.command(None, "backup", "verify", "db", check=False, timeout=300) and self.stored_mib(uuid, other) == 4,
+        self.until(lambda: c.command(None, "backup", "verify", "db", check=False, timeout=300)
+                   and self.stored_mib(uuid, other) == 4,
                    "a verification has found the missing pack")
         self.until(lambda: c.kedge(None, "backup", "verify", "db", timeout=300), "the damage is repaired")
 

@@ -142,7 +142,8 @@ class Backups(test_ui.UiCase):
         b.wait(lambda: "golden" not in b.text(POINTS), "the snapshot disappears")
         self.assertNotIn(golden, self.points("web"))
 
-        c.apply(1, "kind: recovery-plan\nname: shop\ntarget: nas\npeer: 4f0c2a9b-e1d3-4c77-88a1-b5e0c6d2f913\nvms: [web]\n")
+        c.apply(1, "kind: recovery-plan\nname: shop\ntarget: nas\n"
+                   "peer: 4f0c2a9b-e1d3-4c77-88a1-b5e0c6d2f913\nvms: [web]\n")
         self.addCleanup(c.command, 1, "recovery-plan", "rm", "shop")
         b.go("recovery-plans")
         b.shows("web active here", PLAN)
