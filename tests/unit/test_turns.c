@@ -113,6 +113,12 @@ void guests_ask_agent(struct guests *g KEDGE_UNUSED, struct request *r KEDGE_UNU
 {
 }
 
+bool console_find_vm(struct store *store KEDGE_UNUSED, const char *method KEDGE_UNUSED, const char *name KEDGE_UNUSED,
+		     const struct msgpack_object *params KEDGE_UNUSED, struct store_vm *ret KEDGE_UNUSED)
+{
+	return false;
+}
+
 void console_request(struct console *c KEDGE_UNUSED, struct request *r KEDGE_UNUSED,
 		     const struct store_vm *vm KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED)
 {
