@@ -119,6 +119,10 @@ static void note_missing(struct guest *guest, const struct hypervisor_event *ev)
 		log_warning("vm %s: cannot change its disks while it is running: %s", guest->vm, ev->text);
 	d->has_warned = ev->code < 0;
 	d->missing[0] = '\0';
+	memset(d->absent, 0, sizeof d->absent);
+	for (size_t i = 0; ev->plugged && i < d->set.n_wanted; i++) /* without any, QEMU did not answer */
+		if (!(ev->plugged & 1U << i))
+			memcpy(d->absent[i], d->set.wanted[i], sizeof d->absent[i]);
 	if (ev->plugged != all_of(d->set.n_wanted))
 		(void)snprintf(d->missing, sizeof d->missing, "disks (%.100s)",
 			       ev->code < 0 ? ev->text : "not available on its node yet");
@@ -146,6 +150,28 @@ void guest_disks_event(struct guests *g, const struct hypervisor_event *ev)
 	repeats = d->set.n_detaching > 0 || d->may_eject || (ev->code < 0 && ev->code != -ENOTSUP);
 	d->delay = repeats ? longer(d->delay) : 0;
 	d->next_retry = clock_boottime() + d->delay;
+}
+
+static bool is_absent(const struct guest_disks *d, const char *id)
+{
+	for (size_t i = 0; i < VM_DISKS_MAX; i++)
+		if (strcmp(d->absent[i], id) == 0)
+			return true;
+	return false;
+}
+
+bool guest_disks_are_served(const struct guests *g, const struct guest *guest, const struct volumes *volumes)
+{
+	struct store_vm row = {0};
+	const struct store_volume *v;
+	size_t n;
+
+	memcpy(row.spec.name, guest->vm, sizeof row.spec.name);
+	v = node_disks(g->node, &row, &n);
+	for (size_t i = 0; i < n; i++)
+		if (!is_absent(&guest->disks, v[i].id) && !volumes_serve_one(volumes, &v[i]))
+			return false;
+	return true;
 }
 
 const char *guests_missing_disks(struct guests *g, const char *vm, uint64_t gen)

@@ -374,11 +374,8 @@ bool guests_is_running(struct guests *g, const char *vm, uint64_t gen)
 
 bool guest_can_run(struct guests *g, const struct guest *guest, const struct volumes *volumes)
 {
-	struct store_vm row = {0};
-
-	memcpy(row.spec.name, guest->vm, sizeof row.spec.name);
 	return !guest->outgoing && !guest_is_incoming(g, guest) && guests_is_running(g, guest->vm, guest->gen) &&
-	       volumes_serve(volumes, &row);
+	       guest_disks_are_served(g, guest, volumes);
 }
 
 static void resume_step(struct guests *g, struct guest *i, const struct volumes *volumes, usec_t now)

@@ -47,6 +47,7 @@ struct guest_disks {
 	bool is_unplugging; /* the guest was asked to release a disk */
 	bool may_eject;     /* such a disk was added again, but the request cannot be withdrawn */
 	bool has_warned;
+	char absent[VM_DISKS_MAX][VOLUME_NAME_ID]; /* the wanted ones that QEMU was last seen without */
 	usec_t next_look, next_retry;
 	usec_t delay;                   /* before the request is repeated; 0: it is not */
 	char missing[REASON_BYTES_MAX]; /* see guests_missing_disks() */
@@ -147,6 +148,8 @@ void guest_disk_of(const struct store_volume *volume, uint64_t size, struct hype
 /* guest_disks.c */
 void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);
 void guest_disks_event(struct guests *g, const struct hypervisor_event *ev);
+/* Would the disks that are plugged into @guest be served to its QEMU now? */
+bool guest_disks_are_served(const struct guests *g, const struct guest *guest, const struct volumes *volumes);
 
 /* guest_usb.c */
 void guest_usb_step(struct guests *g, struct guest *guest, usec_t now);

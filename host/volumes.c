@@ -318,6 +318,8 @@ bool volumes_serve_one(const struct volumes *v, const struct store_volume *row)
 {
 	const struct local *l = volumes_local(v, row->id);
 
+	if (!v->link || !engine_link_is_connected(v->link))
+		return false; /* what an engine said that is gone counts no more */
 	return l && l->has_status && l->status.serves && l->status.epoch >= row->vm_epoch;
 }
 
@@ -333,8 +335,6 @@ bool volumes_serve(const struct volumes *v, const struct store_vm *vm)
 	size_t n;
 	const struct store_volume *disks = node_disks(v->config.node, vm, &n);
 
-	if (n > 0 && (!v->link || !engine_link_is_connected(v->link)))
-		return false; /* what an engine said that is gone counts no more */
 	for (size_t i = 0; i < n; i++)
 		if (!volumes_serve_one(v, &disks[i]))
 			return false;
