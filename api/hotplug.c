@@ -82,7 +82,7 @@ int hotplug_check_list(struct api *api, const char *vm, const struct wanted *dis
 		       struct err *e)
 {
 	const struct store_vm *row = node_find_vm(api->node, vm);
-	size_t n_present, n_detaching, previous = 0, total = n;
+	size_t n_present, n_detaching, kept = 0, total = n;
 	const struct store_volume *v;
 
 	if (!row || !hotplug_is_possible(api, row))
@@ -95,9 +95,8 @@ int hotplug_check_list(struct api *api, const char *vm, const struct wanted *dis
 		total += at == n;
 		if (at == n || i >= n_present)
 			continue;
-		if (at < previous)
+		if (at != kept++)
 			return refuse(api, &v[i], "the order of its disks cannot change while it runs", where, e);
-		previous = at;
 	}
 	if (total > VM_DISKS_MAX)
 		return wanted_refuse(e, where, vm,

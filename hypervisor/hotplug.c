@@ -22,10 +22,10 @@ struct disks {
 /* QEMU names a disk by an NBD URI, or by its options as embedded JSON. */
 static bool has_disk(const struct disks *d, const char *volume)
 {
-	char uri[NAME_BYTES_MAX + 4], option[NAME_BYTES_MAX + 4];
+	char uri[NAME_BYTES_MAX + 4], option[NAME_BYTES_MAX + 24];
 
 	(void)snprintf(uri, sizeof uri, "/%s?", volume);
-	(void)snprintf(option, sizeof option, "\"%s\\\"", volume);
+	(void)snprintf(option, sizeof option, "\\\"export\\\": \\\"%s\\\"", volume);
 	return strstr(d->blocks, uri) || strstr(d->blocks, option) ||
 	       running_text(d->definition, NULL, "disk/source[@name='%s']/@name", volume);
 }

@@ -70,16 +70,26 @@ class Hotplug(harness.ClusterCase):
         key, consoles, typed = "c%d" % next(self.ids), {}, {}
 
         def answer():
-            qemu = self.c.qemus("till")[0]
+            qemus = self.c.qemus("till")
+            if len(qemus) != 1:  # it is starting, or its previous process has not ended yet
+                return None
+            qemu = qemus[0]
             folder = pathlib.Path(self.c.node(qemu.node).dir, "console")
-            if qemu.pid not in consoles:
-                console = stack.enter_context(socket.socket(socket.AF_UNIX))
-                console.connect(str(folder / (self.uuid + ".sock")))
-                consoles[qemu.pid] = console
-            if time.monotonic() > typed.get(qemu.pid, 0) + 2:  # input is lost while the guest boots
-                consoles[qemu.pid].sendall(("\n%s %s #end\n" % (key, command)).encode())
-                typed[qemu.pid] = time.monotonic()
-            return re.search("<%s>(.*?)</%s>" % (key, key), (folder / "till.log").read_text("latin-1"), re.S)
+            try:
+                if qemu.pid not in consoles:
+                    console = stack.enter_context(socket.socket(socket.AF_UNIX))
+                    console.connect(str(folder / (self.uuid + ".sock")))
+                    console.setblocking(False)
+                    consoles[qemu.pid] = console
+                if time.monotonic() > typed.get(qemu.pid, 0) + 2:  # input is lost while the guest boots
+                    consoles[qemu.pid].sendall(("\n%s %s #end\n" % (key, command)).encode())
+                    typed[qemu.pid] = time.monotonic()
+                with contextlib.suppress(BlockingIOError):
+                    while consoles[qemu.pid].recv(65536):  # a full socket would block the guest's output
+                        pass
+                return re.search("<%s>(.*?)</%s>" % (key, key), (folder / "till.log").read_text("latin-1"), re.S)
+            except OSError:  # QEMU is not listening yet
+                return None
 
         with contextlib.ExitStack() as stack:
             return self.c.wait_for(answer, 120, "the guest runs: " + command).group(1).strip()
@@ -128,6 +138,8 @@ class Hotplug(harness.ClusterCase):
         self.write("logs", "second")
         self.c.wait_for(lambda: self.row()["next_start"] is None, 30, "nothing waits for a restart")
         self.assertIn("the order of its disks", self.define(ALONE, LOGS, DATA, check=False).stderr)
+        self.assertIn("the order of its disks",
+                      self.define(ALONE, DATA, "{name: between, size: 1MiB}", LOGS, check=False).stderr)
         self.assertIn("the first disk", self.define(DATA, LOGS, check=False).stderr)
 
     def refuse_removal(self):
