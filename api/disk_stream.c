@@ -147,6 +147,7 @@ static int open_volume(struct api *api, const char *name, struct pack *out, stru
 	fd = connect_engine(api->dir);
 	if (fd < 0)
 		return err_set(e, PROTO_E_NOT_YET, "the volume engine on %s is not ready", api->name);
+	log_info("volume %s: opened for reading and writing by %s", name, api->caller->name);
 	s = add(api);
 	s->mark.n_disks = 1;
 	s->mark.views[0][0].fd = fd;
@@ -180,6 +181,7 @@ static int open_vm(struct api *api, const struct mark_request *request, struct p
 		pack_opened(api, node, 0, out);
 		return 0;
 	}
+	log_info("vm %s: disks opened for reading by %s", request->vm, api->caller->name);
 	s = add(api);
 	s->is_marking = true;
 	marks_begin(api->marks, request, marked_cb, s);
