@@ -175,13 +175,23 @@ static int create_partial(struct export_job *x, struct err *e)
 	return x->file.fd < 0 ? err_set(e, PROTO_E_INVALID, "create %.200s: %s", to, strerror(errno)) : 0;
 }
 
+/* The file may have been created during the export. Not every file system supports RENAME_NOREPLACE. */
+static int move_into_place(const struct export_job *x)
+{
+	if (x->args->force)
+		return rename(x->partial, x->args->to);
+	if (renameat2(AT_FDCWD, x->partial, AT_FDCWD, x->args->to, RENAME_NOREPLACE) == 0)
+		return 0;
+	return errno == EEXIST ? -1 : rename(x->partial, x->args->to);
+}
+
 static int publish(struct export_job *x, struct err *e)
 {
 	struct stat st;
 	int directory;
 
 	transfer_step("syncing");
-	if (fsync(x->file.fd) < 0 || fstat(x->file.fd, &st) < 0 || rename(x->partial, x->args->to) < 0)
+	if (fsync(x->file.fd) < 0 || fstat(x->file.fd, &st) < 0 || move_into_place(x) < 0)
 		return err_set(e, PROTO_E_INVALID, "write %.200s: %s", x->args->to, strerror(errno));
 	x->file.size = (uint64_t)st.st_size;
 	directory = open(x->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -34,12 +34,12 @@ static void url_decode(const char *text, const char *end, char ret[PATH_BYTES_MA
 static int read_url(struct import *im, const char *url, struct err *e)
 {
 	const char *start = url + strlen(SCHEME), *slash = start + strcspn(start, "/");
-	const char *at = memrchr(start, '@', (size_t)(slash - start));
+	const char *at = memrchr(start, '@', (size_t)(slash - start)), *last = strrchr(start, '@');
 
-	if (at && memchr(start, ':', (size_t)(at - start)))
+	if (last && memchr(start, ':', (size_t)(last - start))) /* a password can contain slashes */
 		return err_set(e, PROTO_E_INVALID,
 			       "the URL contains a password, which other users can see; enter it at the prompt, or "
-			       "pass it on standard input");
+			       "pass it on standard input (write @ in a VM's name as %%40)");
 	url_decode(at ? at + 1 : start, slash, im->host);
 	if (at)
 		url_decode(start, at, im->user);
