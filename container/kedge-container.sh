@@ -181,7 +181,7 @@ kernel() {
 	need apt-get:apt cpio:cpio depmod:kmod xz:xz-utils
 	package=$(apt-cache depends linux-image-cloud-amd64 2>/dev/null | grep -om 1 'linux-image-[0-9].*-cloud-amd64$' || true)
 	if [ -n "$package" ] && [ ! -d "$cache/$package" ]; then
-		"$self" download-kernel "$package" 2>/dev/null || true
+		"$self" download-kernel "$package" 2>/dev/null || "$self" download-kernel "$package" 2>/dev/null || true
 	fi
 	newest=$(find "$cache" -mindepth 1 -maxdepth 1 -name 'linux-image-*' | sort -V | tail -n 1)
 	[ -n "$newest" ] || die "cannot download the package linux-image-cloud-amd64; run apt-get update on Debian, or copy $cache from a machine that has it"

@@ -8,7 +8,7 @@
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   lint      what the longer tests look at package and Ansible's role with
-#   vcsim     Go and the sources of VMware's simulator, for the longer tests; only if it is named
+#   vcsim     Go and the sources of VMware's simulator, for the import tests; only if it is named
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
 set -euo pipefail

@@ -144,6 +144,7 @@ class Running(Containers):
     def update(self, image):
         c = self.c
         c.wait_formed()
+        c.wait_for(c.has_room, 60, "the restarted node accepts replicas")
         first = c.vm(None, "app")["container"]["digest"]
         self.push(2)
         self.assertIn("unchanged",

@@ -164,7 +164,9 @@ class Descriptors(Case):
             with self.subTest(expected=expected, name=name):
                 self.refused(expected, "import", self.write(name, data), "--dry-run")
         self.refused("the descriptor has: none", "import", self.write("a.ovf", good), "--configuration", "x")
-        self.assertNotIn("hunter2", self.refused("contains a password", "import", "esxi://root:hunter2@127.0.0.1/a"))
+        for password in ("hunter2", "hunter2/x", "x/hunter2"):
+            url = "esxi://root:%s@127.0.0.1/a" % password
+            self.assertNotIn("hunter2", self.refused("contains a password", "import", url))
 
 
 class WithCluster(Case):
@@ -476,13 +478,12 @@ class Remote(WithCluster):
         self.assertEqual(client.call("disk.io", call=1, **stream)[0]["symbol"], "not-found")
 
 
-@unittest.skipUnless(harness.LONG or VCSIM.exists(), "run tests/cluster/vcsim/build.sh first")
 class VMware(WithCluster):
-    step_needs = ("vcsim",) if harness.LONG else ()
+    step_needs = ("vcsim",)
 
     def simulate(self, kind, user):
         if not VCSIM.exists():
-            self.skipTest("vcsim could not be built")
+            self.skipTest("vcsim is missing (tests/cluster/vcsim/build.sh)")
         (self.dir / "vcsim").mkdir()
         server = subprocess.Popen([VCSIM, kind, user, "p<a&ss"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                   stderr=subprocess.DEVNULL, env={"TMPDIR": self.dir / "vcsim"})

@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 
 import disks
 import first_release
@@ -167,8 +168,9 @@ class Guests(harness.ClusterCase):
         c.apply(1, "kind: vm\nname: pxe\nmemory: 128MiB\ndevices: compatible\nboot-order: [network, disk]\n"
                    "disks: [{name: root, size: 1MiB}]\nnetworks: [lan]\n")
         self.addCleanup(c.command, 1, "vm", "kill", "pxe")
+        deadline = time.monotonic() + harness.BOOT_S
         while b"PXEClient" not in sniffer.recv(2000):
-            pass
+            self.assertLess(time.monotonic(), deadline, "the guest sent no PXE request")
 
 
 class RollbackWindow(harness.ClusterCase):

@@ -268,7 +268,8 @@ class NodeLoss(Snapshots):
         self.until(lambda: c.kedge(None, "backup", "verify", "db", timeout=300), "the damage is repaired")
 
         c.kill(1)
-        shutil.rmtree(c.node(1).dir + "/volumes/snapshots")
+        path = c.node(1).dir + "/volumes/snapshots"  # kedge-backup may still be removing its lock
+        self.until(lambda: shutil.rmtree(path, ignore_errors=True) or not os.path.exists(path), "the copy is erased")
         c.start(1)
         self.until(lambda: all(self.stored_mib(uuid, i) == 4 for i in self.holders("db")), "both copies exist")
         self.until(c.has_room, "all nodes are up")

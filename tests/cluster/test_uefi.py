@@ -194,7 +194,8 @@ class Windows(harness.ClusterCase):
         self.c.share_disks()
 
     def power_off(self):
-        self.sh("(sleep 1; poweroff -f) >/dev/null 2>&1 &")
+        self.sh("true")
+        self.kedge("vm", "console", VM, text="%d poweroff -f\n" % next(self.ids), check=False)
         self.c.wait_for(lambda: (self.row()["want"], self.row()["state"]) == ("stopped",) * 2, 120, "it stays off")
         self.assertEqual(self.row()["reason"], "the guest powered off")
         self.c.wait_for(lambda: not self.pids("kedge-firmware"), 60, "kedge-firmware has exited")

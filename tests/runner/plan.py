@@ -90,6 +90,7 @@ def functional(**options):
                  needs=("build",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", lane="disk"),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
+            setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk", **LATE_SETUP),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),
@@ -118,7 +119,6 @@ def long():
     quickstart = 'q="deploy/quickstart.sh --dir /tmp/kt-$KEDGE_TEST_RUN-quickstart"; $q && $q && $q --stop'
     steps = [*functional(timeout_s=5400), *simulations("dev", 2000, 5000, timeout_s=14400),
              simulation("simulation-disks", "dev", "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
-             setup("vcsim", "tests/cluster/vcsim/build.sh"),
              *classes("tests/cluster/day.py", "cluster", timeout_s=5400),
              *classes("tests/cluster/ansible_module.py", "cluster"),
              on_host("dashboard", sys.executable, "tests/dashboard.py"),
