@@ -96,6 +96,7 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	if (row.initrd_digest[0])
 		images_path(agent->images, row.initrd_digest, row.spec.initrd);
 	spec_of_vm(agent->store, vm->spec.name, &spec);
+	restart_stamp_container(&spec.container, row.spec.cmdline);
 	cards_of(agent->cards, vm->spec.name, &cards);
 	for (size_t i = 0; i < cards.n; i++)
 		memcpy(spec.networks[i].mac, cards.v[i].mac, sizeof spec.networks[i].mac);
@@ -224,6 +225,7 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 		const struct store_volume *disks = node_disks(agent->node, vm, &n);
 		const char *missing = guests_missing_disks(agent->guests, vm->spec.name, vm->gen);
 		struct hypervisor_platform platform;
+		struct vm_spec spec;
 
 		restart_explain(&args, vm, missing ? NULL : disks, missing ? 0 : n,
 				cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
@@ -231,6 +233,8 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));
 		platform_cb(ctx, vm->spec.name, &platform);
 		restart_explain_platform(&args, &platform, ret);
+		spec_of_vm(agent->store, vm->spec.name, &spec);
+		restart_explain_container(&args, &spec.container, ret);
 	}
 	buf_free(&args);
 }

@@ -2,9 +2,15 @@
  * What a VM gets only when it starts anew: its definition beside the arguments of its QEMU. */
 #include "api/restart.h"
 
+#include "base/crc32c.h"
+#include "resource/write.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define STAMP       " kedge.settings="
+#define STAMP_BYTES (sizeof STAMP + 8)
 
 /* The argument behind @option; NULL: it is not there. */
 static const char *value_of(const struct buf *args, const char *option)
@@ -65,6 +71,15 @@ static bool is_file(const char *has, const char *path, const char *digest)
 	return digest[0] && slash ? strcmp(slash + 1, digest) == 0 : strcmp(has, path) == 0;
 }
 
+static bool is_cmdline(const char *has, const char *wanted)
+{
+	size_t n = strlen(wanted);
+
+	if (!has)
+		return n == 0;
+	return strncmp(has, wanted, n) == 0 && (has[n] == '\0' || strncmp(has + n, STAMP, strlen(STAMP)) == 0);
+}
+
 /* How many arguments hold @part? */
 static size_t count(const struct buf *args, const char *part)
 {
@@ -88,7 +103,6 @@ static bool has_value(const struct buf *args, const char *key, const char *value
 void restart_explain(const struct buf *args, const struct store_vm *vm, const struct store_volume *disks,
 		     size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX])
 {
-	const char *cmdline = value_of(args, "-append");
 	size_t known = 0;
 
 	ret[0] = '\0';
@@ -101,7 +115,7 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, const st
 		add(ret, "kernel");
 	if (!is_file(value_of(args, "-initrd"), vm->spec.initrd, vm->initrd_digest))
 		add(ret, "initrd");
-	if (strcmp(cmdline ? cmdline : "", vm->spec.cmdline) != 0)
+	if (!is_cmdline(value_of(args, "-append"), vm->spec.cmdline))
 		add(ret, "cmdline");
 	for (size_t i = 0; i < n_disks; i++)
 		known += has_value(args, "export", disks[i].name);
@@ -138,4 +152,33 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 			add(ret, signs[i].field);
 	if (count(args, "\"driver\":\"ide-cd\"") < platform->n_drives)
 		add(ret, "cdrom");
+}
+
+/* It covers the names of secrets, and not their values. */
+static void stamp_of(const struct vm_container *c, char ret[STAMP_BYTES])
+{
+	struct buf text = {0};
+
+	kind_write(&container_kind, c, &text);
+	(void)snprintf(ret, STAMP_BYTES, STAMP "%08x", crc32c(0, text.data, text.len));
+	buf_free(&text);
+}
+
+void restart_stamp_container(const struct vm_container *c, char cmdline[CMDLINE_BYTES_MAX])
+{
+	size_t n = strlen(cmdline);
+
+	if (c->image[0] && n + STAMP_BYTES <= CMDLINE_BYTES_MAX)
+		stamp_of(c, cmdline + n);
+}
+
+void restart_explain_container(const struct buf *args, const struct vm_container *c, char ret[REASON_BYTES_MAX])
+{
+	char stamp[STAMP_BYTES];
+
+	if (args->len == 0 || args->data[args->len - 1] != '\0' || count(args, STAMP) == 0)
+		return;
+	stamp_of(c, stamp);
+	if (count(args, stamp) == 0)
+		add(ret, "container");
 }

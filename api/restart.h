@@ -4,6 +4,7 @@
 #define KEDGE_API_RESTART_H
 
 #include "hypervisor/hypervisor.h"
+#include "resource/container.h"
 #include "store/store.h"
 
 /* [any] In words, what of its definition a running VM does not have; "" when it has all. @args: the arguments of its
@@ -18,5 +19,11 @@ void restart_add(char text[REASON_BYTES_MAX], const char *what);
 /* [any] Add to @ret what the same @args lack of @platform. */
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
 			      char ret[REASON_BYTES_MAX]);
+
+/* [any] A container's settings are on a disk, so a checksum of them is added to its kernel's command line. */
+void restart_stamp_container(const struct vm_container *c, char cmdline[CMDLINE_BYTES_MAX]);
+
+/* [any] Add to @ret if the same @args have the stamp of other settings than @c. */
+void restart_explain_container(const struct buf *args, const struct vm_container *c, char ret[REASON_BYTES_MAX]);
 
 #endif

@@ -250,7 +250,7 @@ static bool tell(const struct kind *k, const void *from, const void *to, struct 
 	return next_start;
 }
 
-/* Whether the list of disks can change immediately depends on the VM. */
+/* Whether the list of disks can change immediately depends on the VM. A new CD-ROM drive needs a start. */
 static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool can_hotplug, struct pack *p)
 {
 	struct field fields[KIND_FIELDS_MAX];
@@ -259,6 +259,8 @@ static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool c
 	memcpy(fields, k.fields, k.n * sizeof *fields);
 	if (can_hotplug)
 		fields[kind_field(&vm_kind, "disks") - vm_kind.fields].counts = COUNTS_AT_ONCE;
+	if (to->n_cdrom > from->n_cdrom)
+		fields[kind_field(&vm_kind, "cdrom") - vm_kind.fields].counts = COUNTS_NEXT_START;
 	k.fields = fields;
 	return tell(&k, from, to, p);
 }
