@@ -68,7 +68,9 @@ registry() {
 		path=$(tail -n 1 "$work/error" | sed -E 's/.* msg="(.*)" *$/\1/; s/\\"/"/g; s/^Error parsing image name "[^"]*": //')
 		case $path in
 		*nauthorized* | *"authentication required"* | *denied*) die "access denied: check the name, or run kedge registry login" ;;
-		*"HTTP response to HTTPS"* | *x509*) die "the registry has no trusted certificate; see containers-registries.conf(5) and containers-certs.d(5)" ;;
+		*"HTTP response to HTTPS"*) die "the registry does not use TLS; to allow that, set insecure = true for it in $config/registries.conf" ;;
+		*x509*) die "the registry has no trusted certificate; save its CA as $config/certs.d/HOST/ca.crt" ;;
+		*"manifest unknown"*) die "image or tag not found in the registry" ;;
 		*) die "$path" ;;
 		esac
 	fi
