@@ -147,7 +147,7 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.code = "vm-restarting", .severity = ALERT_WARNING,
 		.cause = "The VM crashed, exited or failed its health check at least three times in a row. The alert "
 			 "clears once the VM has run for 10 minutes.",
-		.remedy = "watch it boot with `kedge vm console NAME`, and verify its ha.check",
+		.remedy = "read its output with `kedge vm logs NAME`, and verify its ha.check",
 	},
 	[ALERT_VM_NO_FAILOVER] = {
 		.code = "vm-no-failover", .legacy_key = "apart", .severity = ALERT_WARNING,

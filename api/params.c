@@ -26,6 +26,7 @@ const struct param params_console[] = {
 	{"wait_ms", PARAM_INTEGER, .help = "how long to wait for output"},
 	{"log", PARAM_BOOLEAN,
 	 .help = "begin with all output that the node has kept; for a stopped VM, node says which"},
+	{"pinned", PARAM_BOOLEAN, .help = "with log: node answers even if the VM runs elsewhere"},
 	{0},
 };
 

@@ -164,10 +164,10 @@ const struct command fixed_commands[] = {
 	{"vm pull", "NAME [docker://IMAGE]", "update a container to the current image of its tag, or to another",
 	 "If the image differs, the container is restarted with it. Its data volumes are kept.", "--dry-run --wait",
 	 2 | MAY_LACK_LAST, command_vm_pull},
-	{"vm logs", "NAME [--follow]", "print what a container or VM has written to its serial console",
+	{"vm logs", "NAME [--follow] [--node NODE]", "print what a container or VM has written to its serial console",
 	 "Each node keeps the output of the runs that it has hosted. This shows that of the VM's node, or of\n"
-	 "its last node if it is stopped.",
-	 "--follow", 1, command_vm_logs},
+	 "its last node if it is stopped or has written nothing yet. --node selects a node.",
+	 "--follow --node", 1, command_vm_logs},
 	{"registry login", "REGISTRY [--user NAME]", "store this user's login for a container registry",
 	 "The password is asked for, or read from standard input. Logins of podman and docker work too. The\n"
 	 "cluster never sees them.",

@@ -96,8 +96,9 @@ static int refuse_existing(const struct args *args, struct err *e)
 	rc = ask_read(args, "vm.show", &p, &answer, e);
 	rpc_free(&answer);
 	if (rc == 0)
-		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; to change its image: kedge vm pull %s IMAGE",
-			       args->words[0], args->words[0]);
+		return err_set(e, PROTO_E_EXISTS,
+			       "VM '%s' already exists; choose another name, or update a container with kedge vm pull",
+			       args->words[0]);
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
 }
 
@@ -138,6 +139,7 @@ int command_vm_pull(const struct args *args, struct err *e)
 
 struct position {
 	uint64_t node, after;
+	bool is_pinned; /* to that node, wherever the VM runs */
 	struct text_stream output;
 };
 
@@ -174,11 +176,22 @@ static int ask_log(const struct args *args, const struct position *at, uint64_t 
 	pack_kv_u64(&p, "node", at->node);
 	pack_kv_u64(&p, "after", at->after);
 	pack_kv_bool(&p, "log", true);
+	if (at->is_pinned)
+		pack_kv_bool(&p, "pinned", true);
 	pack_kv_u64(&p, "wait_ms", wait_ms);
 	return ask_read(args, "vm.console", &p, ret, e);
 }
 
-/* For a stopped VM: the node that is up and has its newest output. */
+static bool may_have_log(const struct args *args, const struct msgpack_object *node)
+{
+	char text[NAME_BYTES_MAX];
+
+	return strcmp(text_of(node, "state", text, sizeof text), "up") == 0 &&
+	       strcmp(text_of(node, "role", text, sizeof text), "witness") != 0 &&
+	       (!args->node || strcmp(text_of(node, "name", text, sizeof text), args->node) == 0);
+}
+
+/* Finds the node that is up and has the newest output. --node limits the choice. */
 static int find_last_node(const struct args *args, struct position *ret, struct err *e)
 {
 	struct rpc_answer status = {0};
@@ -192,22 +205,22 @@ static int find_last_node(const struct args *args, struct position *ret, struct 
 	rc = ask_read(args, "node.list", &p, &status, e);
 	nodes = unpack_key(status.result, "nodes");
 	for (size_t i = 0; i < unpack_count(nodes); i++) {
-		struct position at = {.node = number_node((uint32_t)number_of(unpack_at(nodes, i), "id"))};
+		struct position at = {.node = number_node((uint32_t)number_of(unpack_at(nodes, i), "id")),
+				      .is_pinned = true};
 		struct rpc_answer answer = {0};
-		char state[16];
 
-		if (strcmp(text_of(unpack_at(nodes, i), "state", state, sizeof state), "up") == 0 &&
-		    strcmp(text_of(unpack_at(nodes, i), "role", state, sizeof state), "witness") != 0 &&
-		    ask_log(args, &at, 0, &answer, e) == 0 && number_of(answer.result, "modified_ms") > newest) {
+		if (may_have_log(args, unpack_at(nodes, i)) && ask_log(args, &at, 0, &answer, e) == 0 &&
+		    number_of(answer.result, "after") > 0 && number_of(answer.result, "modified_ms") > newest) {
 			newest = number_of(answer.result, "modified_ms");
 			*ret = at;
 		}
 		rpc_free(&answer);
 	}
 	rpc_free(&status);
+	ret->is_pinned = args->node || !args->follow;
 	if (rc == 0 && newest == 0)
-		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has not run on a node that is up (kedge vm show %s)",
-			       args->words[0], args->words[0]);
+		return err_set(e, PROTO_E_NOT_FOUND, "no output of VM '%s' is on %s that is up (kedge vm show %s)",
+			       args->words[0], args->node ? "such a node" : "a node", args->words[0]);
 	return rc;
 }
 
@@ -218,23 +231,39 @@ static bool may_pass(const struct args *args, int rc)
 				rc == PROTO_E_UNKNOWN_OUTCOME);
 }
 
-int command_vm_logs(const struct args *args, struct err *e)
+static int print_log(const struct args *args, struct position *at, struct err *e)
 {
-	struct position at = {0};
 	bool has_more = true;
 	int rc = 0;
 
 	while (rc == 0 && (has_more || args->follow) && !deadline_passed()) {
 		struct rpc_answer answer = {0};
 
-		rc = ask_log(args, &at, args->follow ? FOLLOW_WAIT_MS : 0, &answer, e);
+		rc = ask_log(args, at, args->follow ? FOLLOW_WAIT_MS : 0, &answer, e);
 		if (rc == 0)
-			has_more = print_piece(answer.result, &at);
-		else if (rc == PROTO_E_CONFLICT && !at.node)
-			rc = find_last_node(args, &at, e);
-		else if (at.node && may_pass(args, rc))
+			has_more = print_piece(answer.result, at);
+		else if (rc == PROTO_E_CONFLICT && !at->node)
+			rc = find_last_node(args, at, e);
+		else if (at->node && may_pass(args, rc))
 			rc = usleep(RETRY_AFTER);
 		rpc_free(&answer);
+	}
+	return rc;
+}
+
+int command_vm_logs(const struct args *args, struct err *e)
+{
+	struct position at = {0};
+	struct err ignored = {0};
+	int rc = args->node ? find_last_node(args, &at, e) : 0;
+
+	if (rc == 0)
+		rc = print_log(args, &at, e);
+	/* A program that fails is often restarted on another node, which has no output yet. */
+	if ((rc == 0 || rc == PROTO_E_NOT_FOUND) && at.after == 0 && !at.is_pinned && !args->follow &&
+	    find_last_node(args, &at, &ignored) == 0) {
+		print_warning("the VM has written nothing on its node yet; this output is from an earlier run");
+		rc = print_log(args, &at, e);
 	}
 	return rc;
 }

@@ -226,11 +226,13 @@ static bool wants_log(const struct msgpack_object *params)
 bool console_find_vm(struct store *store, const char *method, const char *name, const struct msgpack_object *params,
 		     struct store_vm *ret)
 {
+	bool is_pinned = false;
 	uint64_t node = 0;
 
 	if (!store_vm(store, name, ret) || ret->is_export)
 		return false;
-	if (!ret->owner && strcmp(method, "vm.console") == 0 && wants_log(params) &&
+	(void)unpack_bool(unpack_key(params, "pinned"), &is_pinned);
+	if ((!ret->owner || is_pinned) && strcmp(method, "vm.console") == 0 && wants_log(params) &&
 	    unpack_u64(unpack_key(params, "node"), &node) && node <= NODES_MAX)
 		ret->owner = (node_id_t)node;
 	return true;

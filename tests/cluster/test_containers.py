@@ -87,12 +87,14 @@ class Running(Containers):
     def last_run(self, pattern):
         """The match in the output of the newest start."""
         def find():
-            return re.search(pattern, self.run_kedge("vm", "logs", "app").rsplit("version ", 1)[-1])
+            log = self.run_kedge("vm", "logs", "app", "--node", self.c.vm(None, "app")["node"])
+            return re.search(pattern, log.rsplit("version ", 1)[-1])
 
         return self.c.wait_for(find, 180, "the container prints " + pattern, poll=0.3)
 
     def written(self):
-        return max(map(int, re.findall(r"wrote (\d+)\n", self.run_kedge("vm", "logs", "app"))), default=0)
+        log = self.run_kedge("vm", "logs", "app")
+        return max(map(int, re.findall(r"wrote (\d+)\n", log)), default=0)
 
     def starts(self):
         count = 0
@@ -123,11 +125,23 @@ class Running(Containers):
         self.fail_over()
         self.update(image)
         c.wait_formed()
-        starts, last = self.starts(), self.written()
+        starts, last, source = self.starts(), self.written(), c.vm(None, "app")["node"]
         c.wait_for(lambda: self.run_kedge("vm", "move", "app"), 120, "the container has moved")
         c.wait_for(lambda: self.written() > last + 1, 60, "the container writes on its new node")
         self.assertEqual(self.starts(), starts)
+        self.read_earlier_logs(source)
+        self.assertIsNone(c.vm(None, "app")["next_start"])
+        self.run_kedge("vm", "set", "app", "container.env=[GREETING=changed]")
+        c.wait_for(lambda: c.vm(None, "app")["next_start"] == "container", 60, "the change waits for a restart")
         self.restore()
+
+    def read_earlier_logs(self, source):
+        self.assertIn("version 2", self.run_kedge("vm", "logs", "app", "--node", source))
+        self.assertIn("no output", self.refused("vm", "logs", "app", "--node", "n9"))
+        path = self.c.node(self.node()).dir + "/console/app.log"
+        os.rename(path, path + ".hidden")  # as if it had not started there yet
+        self.assertIn("version 2", self.run_kedge("vm", "logs", "app"))
+        os.rename(path + ".hidden", path)
 
     def fail_over(self):
         c = self.c
@@ -214,7 +228,7 @@ class Images(Containers):
         r = self.registry
         self.assertIn("kedge registry login", self.without_login.stderr)
         before = [self.names(kind) for kind in ("vm", "volume", "image")]
-        for image, expected in ((self.plain + "0", "manifest unknown"), ("nginx", "expected docker://"),
+        for image, expected in ((self.plain + "0", "image or tag not found"), ("nginx", "expected docker://"),
                                 (r.push("arm:1", [registry.layer({"a": b"2"})], "arm64"), "not for linux/amd64"),
                                 (r.push("cut:1", [registry.layer({"a": bytes(9000)})[:5000]]), "cannot unpack")):
             self.assertIn(expected, self.refused("apply", "-f", "-", text=self.document("bad", image)))
