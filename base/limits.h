@@ -49,8 +49,8 @@
 #define MEMORY_BYTES_MIN (32ULL << 20)
 #define MEMORY_BYTES_MAX (4ULL << 40)
 
-#define FRAME_BYTES_MAX       (1u << 20) /* a message on a peer link or the control port */
-#define REQUEST_VALUES_MAX    (1u << 16) /* numbers, texts, lists and maps in a request: each takes its time */
+#define FRAME_BYTES_MAX       (1u << 20)  /* a message on a peer link or the control port */
+#define REQUEST_VALUES_MAX    (96u << 10) /* numbers, texts, lists and maps in a request: each takes its time */
 #define ENTRY_BYTES_MAX       (576u << 10)
 #define SNAPSHOT_BYTES_MAX    (64u << 20)
 #define SNAPSHOT_CHUNK_BYTES  (128u << 10)
