@@ -2,9 +2,6 @@
  * What a VM gets only when it starts anew: its definition beside the arguments of its QEMU. */
 #include "api/restart.h"
 
-#include "base/crc32c.h"
-#include "resource/write.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

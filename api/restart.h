@@ -4,7 +4,7 @@
 #define KEDGE_API_RESTART_H
 
 #include "hypervisor/hypervisor.h"
-#include "resource/container.h"
+#include "resource/resource.h"
 #include "store/store.h"
 
 /* [any] In words, what of its definition a running VM does not have; "" when it has all. @args: the arguments of its
