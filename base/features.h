@@ -20,5 +20,8 @@
 #define FEATURE_PLATFORM   7 /* UEFI, TPM, CD-ROMs and the other hardware options of a VM */
 #define FEATURE_CONTAINERS 7 /* VMs with the group `container` */
 #define FEATURE_DEVICES    7 /* disk hot-plug, and USB and PCI passthrough */
+#define FEATURE_PROJECTS   7 /* projects, quotas and roles per project */
+#define FEATURE_PKI        7 /* renewal and revocation of certificates, and CA rotation */
+#define FEATURE_AUDIT      7 /* the audit trail */
 
 #endif
