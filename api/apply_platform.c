@@ -154,6 +154,16 @@ static bool is_left_over(struct api *api, const struct wanted *w, const struct w
 	return !store_volume(api->store, first->name, &v) && store_volume(api->store, w->name, &v) && !v.vm[0];
 }
 
+bool apply_firmware_is_reused(struct api *api, const struct msgpack_object *doc, const char *vm,
+			      struct store_volume *ret)
+{
+	char name[NAME_BYTES_MAX];
+
+	return snprintf(name, sizeof name, "%s." FIRMWARE_DISK, vm) < (int)sizeof name &&
+	       store_volume(api->store, name, ret) && !ret->vm[0] && wants_uefi(api, doc, vm) &&
+	       count_guest_disks(doc, true) == apply_disks_count(doc);
+}
+
 bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
 			    struct store_volume *ret_old, struct wanted *ret)
 {
@@ -185,7 +195,8 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 	if (*n > 0 && is_left_over(api, &w, &disks[0]))
 		return wanted_refuse(
 			e, where, w.name,
-			"holds the UEFI variables and the TPM of an earlier VM; delete it with `kedge volume rm`");
+			"holds the UEFI variables and the TPM of an earlier VM; rename the new VM, or delete it with "
+			"`kedge volume rm` if no disk is encrypted with that TPM");
 	if (*n == VM_DISKS_MAX)
 		return wanted_refuse(e, where, w.name, "a VM with UEFI can have at most 7 other disks");
 	if (*n > 0)

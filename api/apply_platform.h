@@ -17,6 +17,10 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
 			struct wanted disks[VM_DISKS_MAX], size_t *n, struct err *e) KEDGE_MUST_CHECK;
 
+/* Whether @doc attaches the existing firmware volume @ret to @vm without listing it. */
+bool apply_firmware_is_reused(struct api *api, const struct msgpack_object *doc, const char *vm,
+			      struct store_volume *ret);
+
 /* Record in @c that the image which @c adds needs UEFI, if the cluster feature level allows it. */
 void apply_image_needs_uefi(struct api *api, const char *image, struct change *c);
 /* Whether @disk, which becomes @changed, is followed by a firmware volume. That is @ret_old, and must become @ret. */

@@ -3,6 +3,7 @@
 #include "api/apply_volume.h"
 #include "api/apply_container.h"
 
+#include "api/apply_platform.h"
 #include "api/apply_spec.h"
 
 #include <stdio.h>
@@ -90,14 +91,14 @@ static void pack_time(struct pack *p, const char *key, uint64_t wall)
 	pack_kv_str(p, key, wall ? text : NULL);
 }
 
-static void tell(const struct msgpack_object *disk, const struct store_volume *v, struct pack *p)
+static void tell(const char *disk, bool is_firmware, const struct store_volume *v, struct pack *p)
 {
 	usec_t now = clock_cluster(), last = v->used ? v->used : v->created;
-	char name[NAME_BYTES_MAX] = "";
 
-	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
 	pack_map(p);
-	pack_kv_str(p, "disk", name);
+	pack_kv_str(p, "disk", disk);
+	if (is_firmware)
+		pack_kv_bool(p, "firmware", true);
 	pack_kv_str(p, "volume", v->name);
 	pack_time(p, "used", v->used);
 	pack_time(p, "created", v->created);
@@ -108,16 +109,19 @@ static void tell(const struct msgpack_object *disk, const struct store_volume *v
 void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct pack *p)
 {
 	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	struct store_volume v;
 
 	pack_key(p, "taken");
 	pack_array(p);
 	for (size_t i = 0; i < unpack_count(disks); i++) {
-		char name[NAME_BYTES_MAX];
-		struct store_volume v;
+		char name[NAME_BYTES_MAX], disk[NAME_BYTES_MAX] = "";
 
+		(void)unpack_str(unpack_key(unpack_at(disks, i), "name"), disk, sizeof disk);
 		apply_disk_volume(vm, unpack_at(disks, i), name);
 		if (store_volume(api->store, name, &v) && v.vm[0] == '\0')
-			tell(unpack_at(disks, i), &v, p);
+			tell(disk, false, &v, p);
 	}
+	if (apply_firmware_is_reused(api, doc, vm, &v))
+		tell("firmware", true, &v, p);
 	pack_end(p);
 }

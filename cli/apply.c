@@ -139,8 +139,9 @@ static void print_taken(const struct msgpack_object *change)
 		char disk[NAME_BYTES_MAX], volume[NAME_BYTES_MAX], used[40], age[32];
 
 		duration_format(number_of(t, "age_sec"), age, sizeof age);
-		(void)printf("  disk %s: attaches existing volume %s with its data: %s %s ago\n",
+		(void)printf("  disk %s: attaches existing volume %s with its %s: %s %s ago\n",
 			     text_of(t, "disk", disk, sizeof disk), text_of(t, "volume", volume, sizeof volume),
+			     flag_of(t, "firmware") ? "UEFI variables and TPM" : "data",
 			     text_of(t, "used", used, sizeof used)[0] ? "last used" : "created", age);
 	}
 }
