@@ -137,6 +137,7 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 static void pack_job(struct api *api, const struct store_job *job, struct pack *p)
 {
 	const struct job_progress *progress = jobs_progress(api->jobs, job);
+	const char *text = job->error[0] ? job->error : NULL;
 	struct store_node node;
 
 	pack_map(p);
@@ -151,7 +152,8 @@ static void pack_job(struct api *api, const struct store_job *job, struct pack *
 		pack_kv_u64(p, "done_bytes", progress->done);
 	if (progress && progress->total)
 		pack_kv_u64(p, "total_bytes", progress->total);
-	pack_kv_str(p, "error", job->error[0] ? job->error : NULL);
+	pack_kv_str(p, "error", job->state == JOB_SUCCEEDED ? NULL : text);
+	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED ? text : NULL);
 	pack_kv_str(p, "actor", job->actor);
 	pack_time(p, "created", job->created);
 	pack_time(p, "updated", job->updated);

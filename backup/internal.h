@@ -51,6 +51,7 @@ struct task {
 	void (*run)(struct task *t);
 	struct job_control control;
 	struct err error;
+	char warning[JOB_TEXT_BYTES_MAX]; /* reported with a job's success */
 
 	struct store_job job; /* a scheduled backup and a query have no ID */
 	struct backup_job spec;
@@ -180,6 +181,8 @@ void caches_step(struct backups *b, usec_t now);
 
 /* Take a point of the task's VM. A named one is a snapshot, and taking it can be repeated. */
 int take_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
+/* [any] Set the task's warning from a point that an earlier attempt has taken. */
+void take_recall_warning(struct task *t, const struct repository_point *point);
 /* The `run` of a scheduled backup. */
 void take_scheduled(struct task *t);
 

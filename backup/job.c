@@ -82,8 +82,7 @@ static int report(struct task *t, int rc)
 
 	memcpy(update.id, t->job.id, sizeof update.id);
 	memcpy(end.job, t->job.id, sizeof end.job);
-	if (rc < 0)
-		text_fit(update.error, sizeof update.error, t->error.text);
+	text_fit(update.error, sizeof update.error, rc < 0 ? t->error.text : t->warning);
 	message_encode(&command_job_update_type, &update, &t->effect);
 	message_encode(&command_restore_end_type, &end, &t->effect);
 	return commit_effect(t);

@@ -276,6 +276,7 @@ static void pack_point(const struct search *s, const struct found_point *found, 
 	pack_kv_str(p, "time", text);
 	pack_kv_str(p, "snapshot", name_is_valid(point->name) ? point->name : NULL);
 	pack_kv_bool(p, "frozen", point->frozen);
+	pack_kv_bool(p, "freeze_failed", point->freeze_failed);
 	pack_kv_u64(p, "bytes", point->bytes);
 	pack_kv_u64(p, "added_bytes", point->added_bytes);
 	pack_source(&s->sources[found->source], p);

@@ -290,9 +290,31 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 	return rc < 0 ? rc : fill_disks(t, &(struct fill){0});
 }
 
+/* A copy keeps the TPM, because its disks may be encrypted with it. */
+static int warn_of_tpm_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	size_t used = strlen(t->warning);
+	struct buf spec = {0};
+	struct unpack u = {0};
+	bool has_tpm = false;
+
+	if (store_spec(t->backups->config.store, "vm", t->spec.name, &spec) &&
+	    unpack_open(&u, spec.data, spec.len) == 0)
+		(void)unpack_bool(unpack_key(u.root, "tpm"), &has_tpm);
+	if (has_tpm)
+		(void)snprintf(t->warning + used, sizeof t->warning - used,
+			       "%sthe copy has the same TPM keys as its original (kedge vm clone --help)",
+			       used ? "; " : "");
+	unpack_free(&u);
+	buf_free(&spec);
+	return 0;
+}
+
 int restore_run(struct task *t)
 {
-	return restore_vm(t, &(struct definition_changes){.name = t->spec.name, .network = t->spec.network});
+	int rc = restore_vm(t, &(struct definition_changes){.name = t->spec.name, .network = t->spec.network});
+
+	return rc == 0 && t->spec.name[0] ? task_call(t, warn_of_tpm_cb, NULL) : rc;
 }
 
 /* ---- rollback ---- */

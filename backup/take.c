@@ -12,6 +12,7 @@
 #define DAY              (86400 * USEC_PER_SEC)
 #define READ_FULLY_EVERY (30 * DAY) /* B7 */
 #define CLAIM_BACKOFF    (2 * USEC_PER_SEC)
+#define FREEZE_FAILED    "the freeze failed, so the point is only crash-consistent"
 
 /* A mark, and the VM as it was then. */
 struct capture {
@@ -205,16 +206,25 @@ static int send_boot_file(struct operation *op, const char *name, const char *di
 	return send_file(op, name, open(path, O_RDONLY | O_CLOEXEC));
 }
 
+/* A stopped VM has nothing to freeze, and its mark has no text. */
 static int send_point(struct operation *op, const struct capture *c, const char *name)
 {
-	struct repository_point start = {.time = c->mark.wall, .frozen = c->mark.is_frozen};
+	struct repository_point start = {
+		.time = c->mark.wall, .frozen = c->mark.is_frozen, .freeze_failed = c->mark.text[0] != '\0'};
+	struct task *t = op->task;
 	int rc = send_views(op, &c->mark);
 
-	if (c->request.freeze && !c->mark.is_frozen)
-		log_warning("vm %s: the backup is only crash-consistent: %s", c->request.vm, c->mark.text);
+	t->warning[0] = '\0';
+	if (start.freeze_failed) {
+		char reason[120];
+
+		text_fit(reason, sizeof reason, c->mark.text);
+		(void)snprintf(t->warning, sizeof t->warning, FREEZE_FAILED ": %s", reason);
+		log_warning("vm %s: %s", c->request.vm, t->warning);
+	}
 	text_fit(start.vm, sizeof start.vm, c->request.vm);
 	text_fit(start.name, sizeof start.name, name);
-	text_fit(start.note, sizeof start.note, op->task->job.id);
+	text_fit(start.note, sizeof start.note, t->job.id);
 	if (rc == 0)
 		rc = send_definition(op, &c->definition);
 	if (rc == 0)
@@ -256,6 +266,12 @@ static int take(struct task *t, const char *name, const char *base)
 	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
 }
 
+void take_recall_warning(struct task *t, const struct repository_point *point)
+{
+	if (point->freeze_failed && !t->warning[0])
+		text_fit(t->warning, sizeof t->warning, FREEZE_FAILED);
+}
+
 /* 1: an earlier attempt of this job has taken it. */
 static int find_snapshot(struct task *t, const char *name)
 {
@@ -265,6 +281,7 @@ static int find_snapshot(struct task *t, const char *name)
 	for (size_t i = 0; rc == 0 && i < list.n_points; i++) {
 		if (strcmp(list.points[i].name, name) != 0)
 			continue;
+		take_recall_warning(t, &list.points[i]);
 		rc = strcmp(list.points[i].note, t->job.id) == 0
 			     ? 1
 			     : err_set(&t->error, -EINVAL, "snapshot '%s' already exists; choose another name", name);

@@ -29,24 +29,53 @@ static int submit(const struct args *args, const char *method, struct pack *p, c
 	return rc;
 }
 
-/* Start a job and wait for it. @vm and @done describe its success. */
-static int run_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
-		   struct err *e)
+static void print_job(const char *id, struct buf *warnings)
+{
+	struct buf packed = {0};
+	struct pack p = {.out = &packed};
+	struct unpack u;
+
+	buf_append(warnings, "", 1);
+	pack_map(&p);
+	pack_kv_str(&p, "id", id);
+	if (warnings->len > 1)
+		pack_kv_str(&p, "warning", (const char *)warnings->data);
+	pack_end(&p);
+	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	print_json(u.root, 0);
+	unpack_free(&u);
+	buf_free(&packed);
+}
+
+/* Start a job and wait for it. @vm and @done describe its success. @warnings are those of the command's earlier jobs.
+ */
+static int run_last_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
+			struct buf *warnings, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
 	int rc = submit(args, method, p, id, e);
 
 	if (rc == 0 && !args->detach)
-		rc = job_wait(args, id, node, e);
+		rc = job_wait_collecting(args, id, node, warnings, e);
 	if (rc < 0)
 		return rc;
 	if (args->json)
-		(void)printf("{\"id\": \"%s\"}\n", id);
+		print_job(id, warnings);
 	else if (args->detach)
 		(void)printf("vm %s: job started (kedge job show %s)\n", vm, id);
 	else
 		(void)printf("vm %s: %s\n", vm, done);
 	return 0;
+}
+
+static int run_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
+		   struct err *e)
+{
+	struct buf warnings = {0};
+	int rc = run_last_job(args, method, p, vm, done, &warnings, e);
+
+	buf_free(&warnings);
+	return rc;
 }
 
 static void pack_optional(struct pack *p, const char *key, const char *value)
@@ -161,7 +190,7 @@ static void begin_for_point(const struct point *point, struct pack *p, struct bu
 	pack_kv_str(p, "point", point->id);
 }
 
-static int restore(const struct args *args, const char *copy, struct err *e)
+static int restore(const struct args *args, const char *copy, struct buf *warnings, struct err *e)
 {
 	struct buf params = {0};
 	struct point point;
@@ -176,12 +205,16 @@ static int restore(const struct args *args, const char *copy, struct err *e)
 	begin_for_point(&point, &p, &params);
 	pack_optional(&p, "as", copy);
 	pack_optional(&p, "network", args->network);
-	return run_job(args, "backup.restore", &p, copy ? copy : point.vm, done, e);
+	return run_last_job(args, "backup.restore", &p, copy ? copy : point.vm, done, warnings, e);
 }
 
 int command_restore(const struct args *args, struct err *e)
 {
-	return restore(args, args->as, e);
+	struct buf warnings = {0};
+	int rc = restore(args, args->as, &warnings, e);
+
+	buf_free(&warnings);
+	return rc;
 }
 
 static int clone_inside(const struct args *args, struct err *e)
@@ -204,7 +237,7 @@ static int clone_inside(const struct args *args, struct err *e)
 int command_vm_clone(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
-	struct buf params = {0};
+	struct buf params = {0}, warnings = {0};
 	struct pack p;
 	int rc = 0;
 
@@ -215,9 +248,12 @@ int command_vm_clone(const struct args *args, struct err *e)
 		pack_kv_bool(&p, "freeze", args->freeze);
 		rc = submit(args, "backup.run", &p, id, e);
 		if (rc == 0)
-			rc = job_wait(args, id, node, e);
+			rc = job_wait_collecting(args, id, node, &warnings, e);
 	}
-	return rc < 0 ? rc : restore(args, args->words[1], e);
+	if (rc == 0)
+		rc = restore(args, args->words[1], &warnings, e);
+	buf_free(&warnings);
+	return rc;
 }
 
 int command_snapshot_rm(const struct args *args, struct err *e)

@@ -124,10 +124,28 @@ static void print_repositories(const struct msgpack_object *rows)
 	table_print(&t, "");
 }
 
+/* Returns whether a freeze has failed. */
+static bool add_frozen(struct table *t, const struct msgpack_object *point)
+{
+	bool has_failed = flag_of(point, "freeze_failed");
+
+	table_cell(t, "%s", flag_of(point, "frozen") ? "yes" : has_failed ? "failed" : "no");
+	return has_failed;
+}
+
+static void print_table(struct table *t, bool has_failed_freeze)
+{
+	table_print(t, "");
+	(void)fflush(stdout);
+	if (has_failed_freeze)
+		print_warning("points whose freeze failed are only crash-consistent; check the VM's guest agent");
+}
+
 static void print_points(const struct msgpack_object *points)
 {
 	static const char *const titles[] = {"POINT", "TIME",  "SNAPSHOT", "FROZEN",
 					     "SIZE",  "ADDED", "TARGET",   "CLUSTER"};
+	bool has_failed = false;
 	struct table t;
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
@@ -137,13 +155,13 @@ static void print_points(const struct msgpack_object *points)
 		add_text(&t, point, "id", 12);
 		add_text(&t, point, "time", CELL_BYTES);
 		add_text(&t, point, "snapshot", CELL_BYTES);
-		table_cell(&t, "%s", flag_of(point, "frozen") ? "yes" : "no");
+		has_failed |= add_frozen(&t, point);
 		add_size(&t, point, "bytes");
 		add_size(&t, point, "added_bytes");
 		add_text(&t, point, "target", CELL_BYTES);
 		add_text(&t, point, "cluster", 8);
 	}
-	table_print(&t, "");
+	print_table(&t, has_failed);
 }
 
 int command_backup_ls(const struct args *args, struct err *e)
@@ -201,6 +219,7 @@ static void add_holders(struct table *t, const struct msgpack_object *holders)
 static void print_snapshots(const struct msgpack_object *points)
 {
 	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "TARGET", "COPIES"};
+	bool has_failed = false;
 	struct table t;
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
@@ -209,13 +228,13 @@ static void print_snapshots(const struct msgpack_object *points)
 
 		add_text(&t, point, "snapshot", CELL_BYTES);
 		add_text(&t, point, "time", CELL_BYTES);
-		table_cell(&t, "%s", flag_of(point, "frozen") ? "yes" : "no");
+		has_failed |= add_frozen(&t, point);
 		add_size(&t, point, "bytes");
 		add_size(&t, point, "added_bytes");
 		add_text(&t, point, "target", CELL_BYTES);
 		add_holders(&t, unpack_key(point, "holders"));
 	}
-	table_print(&t, "");
+	print_table(&t, has_failed);
 }
 
 int command_snapshot_ls(const struct args *args, struct err *e)

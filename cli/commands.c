@@ -191,7 +191,12 @@ const struct command fixed_commands[] = {
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
 	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
-	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.",
+	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.\n"
+	 "The copy keeps the UEFI variables and the TPM with its keys, because its disks may be encrypted\n"
+	 "with them. To replace both, first turn off such encryption (BitLocker) in the copy and stop it:\n"
+	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
+	 "  kedge volume rm web-test.firmware\n"
+	 "  kedge vm set web-test firmware=uefi secure-boot=true tpm=true",
 	 "--target --network --freeze", 2, command_vm_clone},
 	{"vm set", "NAME FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"

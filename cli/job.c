@@ -7,13 +7,17 @@
 #include <unistd.h>
 
 #define POLL_EVERY (300 * USEC_PER_MS)
+#define TEXT_BYTES 300
 
-/* The progress of a running job, or else its last error. */
+/* The progress of a running job, or else its warning or last error. */
 static const char *detail_of(const struct msgpack_object *job, char *ret, size_t size)
 {
 	unsigned long long done = number_of(job, "done_bytes"), total = number_of(job, "total_bytes");
+	char warning[TEXT_BYTES];
 
-	if (total)
+	if (text_of(job, "warning", warning, sizeof warning)[0])
+		(void)snprintf(ret, size, "warning: %.*s", (int)(size - sizeof "warning: "), warning);
+	else if (total)
 		(void)snprintf(ret, size, "%.1f of %.1f MiB (%llu%%)", (double)done / (1 << 20),
 			       (double)total / (1 << 20), done * 100 / total);
 	else if (done)
@@ -85,7 +89,7 @@ int command_job_cancel(const struct args *args, struct err *e)
 
 static int outcome_of(const struct msgpack_object *job, const char *id, struct err *e)
 {
-	char state[16], detail[300];
+	char state[16], detail[TEXT_BYTES];
 
 	(void)text_of(job, "state", state, sizeof state);
 	(void)detail_of(job, detail, sizeof detail);
@@ -98,7 +102,8 @@ static int outcome_of(const struct msgpack_object *job, const char *id, struct e
 	return err_set(e, PROTO_E_NOT_YET, "job %s is %s%s%s", id, state, detail[0] ? ": " : "", detail);
 }
 
-int job_wait(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], struct err *e)
+static int follow(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], char ret_warning[TEXT_BYTES],
+		  struct err *e)
 {
 	bool shows_progress = isatty(STDERR_FILENO);
 
@@ -113,6 +118,7 @@ int job_wait(const struct args *args, const char *id, char ret_node[NAME_BYTES_M
 		rc = ask_read(args, "job.show", &p, &answer, e);
 		if (rc == 0) {
 			(void)text_of(unpack_key(answer.result, "job"), "node", ret_node, NAME_BYTES_MAX);
+			(void)text_of(unpack_key(answer.result, "job"), "warning", ret_warning, TEXT_BYTES);
 			rc = outcome_of(unpack_key(answer.result, "job"), id, e);
 		} else if (rc != PROTO_E_NOT_FOUND) {
 			(void)err_wrap(e, rc, "cannot follow job %s, which may still be running", id);
@@ -128,4 +134,22 @@ int job_wait(const struct args *args, const char *id, char ret_node[NAME_BYTES_M
 			(void)fprintf(stderr, "%.79s", e->text);
 		(void)usleep(POLL_EVERY);
 	}
+}
+
+int job_wait_collecting(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], struct buf *warnings,
+			struct err *e)
+{
+	char warning[TEXT_BYTES] = "";
+	int rc = follow(args, id, ret_node, warning, e);
+
+	if (warning[0])
+		print_warning("%s", warning);
+	if (warning[0] && warnings)
+		buf_printf(warnings, "%s%s", warnings->len ? "; " : "", warning);
+	return rc;
+}
+
+int job_wait(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], struct err *e)
+{
+	return job_wait_collecting(args, id, ret_node, NULL, e);
 }

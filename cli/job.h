@@ -9,8 +9,12 @@ int command_job_ls(const struct args *args, struct err *e);
 int command_job_show(const struct args *args, struct err *e);
 int command_job_cancel(const struct args *args, struct err *e);
 
-/* Wait for success, with progress on a terminal. @ret_node ran the job. PROTO_E_NOT_YET: --timeout has passed. */
+/* Wait for success, with progress on a terminal, and print the job's warning. @ret_node ran the job. PROTO_E_NOT_YET:
+ * --timeout has passed. */
 int job_wait(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], struct err *e);
+/* The same, but the warning is also appended to @warnings. */
+int job_wait_collecting(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], struct buf *warnings,
+			struct err *e);
 
 /* download.c: have the cluster download the source of `image add`, if the options ask for that. Returns one of these
  * values or a PROTO_E_*. With DOWNLOAD_DONE, @ret is what an upload would have returned. */

@@ -352,6 +352,8 @@ int point_print(const struct point *p, struct buf *ret)
 		rc |= json_array_append_new(tags, json_sprintf("note=%s", info->note));
 	if (info->frozen)
 		rc |= json_array_append_new(tags, json_string("frozen"));
+	if (info->freeze_failed)
+		rc |= json_array_append_new(tags, json_string("freeze-failed"));
 	if (!gmtime_r(&seconds, &tm) || strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &tm) != 19)
 		rc = -1;
 	json = json_pack("{so ss s[s] ss ss so}", "time",
@@ -403,6 +405,7 @@ int point_parse(json_t *json, struct point *ret)
 	info->bytes = strtoull(tag_value(tags, "bytes="), NULL, 10);
 	info->added_bytes = strtoull(tag_value(tags, "added="), NULL, 10);
 	info->frozen = has_tag(tags, "frozen");
+	info->freeze_failed = has_tag(tags, "freeze-failed");
 	(void)snprintf(info->vm, sizeof info->vm, "%s", vm ? vm : "");
 	(void)snprintf(info->name, sizeof info->name, "%s", tag_value(tags, "name="));
 	(void)snprintf(info->note, sizeof info->note, "%s", tag_value(tags, "note="));

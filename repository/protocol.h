@@ -152,6 +152,7 @@ struct repository_point {
 	bool frozen;
 	uint64_t bytes, added_bytes; /* the size of all disks; what the run uploaded */
 	bool damaged;                /* VERIFY, REPAIR */
+	bool freeze_failed;          /* the VM was running, and a freeze was requested */
 };
 
 struct repository_entry {

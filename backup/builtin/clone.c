@@ -22,9 +22,12 @@ static int find_point(struct task *t, const char *name)
 
 	if (rc == 0 && row.points > 0)
 		rc = operation_run(&list);
-	for (size_t i = 0; i < list.n_points; i++)
-		if (strcmp(list.points[i].name, name) == 0)
-			memcpy(t->spec.point, list.points[i].id, sizeof t->spec.point);
+	for (size_t i = 0; i < list.n_points; i++) {
+		if (strcmp(list.points[i].name, name) != 0)
+			continue;
+		memcpy(t->spec.point, list.points[i].id, sizeof t->spec.point);
+		take_recall_warning(t, &list.points[i]);
+	}
 	operation_close(&list);
 	return rc;
 }

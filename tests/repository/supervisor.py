@@ -29,7 +29,8 @@ OPERATIONS = "- backup collect repair destroy list show restore verify export pr
 OUTCOMES = "ok retry invalid denied full locked deposed wrong-key not-found damaged needs-full".split()
 DIRECTORY, S3, AZURE = 1, 2, 3
 ZEROES, ANYTHING, PREVIOUS = 0, 1, 2
-POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False)
+POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False,
+             freeze_failed=False)
 MESSAGES = {
     "request": dict(operation=0, cache="", generation=0, revision=0, state=b"", point="", previous="", spare="", last=0,
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,

@@ -27,7 +27,7 @@ export interface Backups {
 export interface Repository { vm: string; target: string; cluster: string; repository: string }
 
 export interface Point extends Repository {
-  id: string; time: string; snapshot: string | null; frozen: boolean; bytes: number; added_bytes: number;
+  id: string; time: string; snapshot: string | null; frozen: boolean; freeze_failed: boolean; bytes: number; added_bytes: number;
   holders?: { node: string; available: boolean }[];
 }
 

@@ -20,7 +20,7 @@ const FREEZE: Schema = {
   type: 'boolean', description: 'flush and freeze the file systems first; requires the guest agent, and is skipped without it',
 };
 const COPY_TEXT = 'The copy is stopped. It has a new UUID, new MAC addresses and no static IP addresses. ' +
-  'What is inside the guest, such as its host keys, stays the same.';
+  'What is inside the guest, such as its host keys and its TPM, stays the same.';
 
 function describe(point: Point): string {
   return point.snapshot ? `the snapshot ${point.snapshot} of ${moment(point.time)}` : `the point of ${moment(point.time)}`;

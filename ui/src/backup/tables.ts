@@ -9,7 +9,7 @@ import { pageOf } from '../route';
 import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
 import { Job } from '../types';
-import { ago, button, card, changeButton, link, loaded, note, segmented, soft, time } from '../widgets';
+import { ago, badge, button, card, changeButton, link, loaded, note, segmented, soft, time } from '../widgets';
 import { Backups, BUILTIN, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, vmOf } from './data';
 import { destroy, drill, forget, prune, restore, rollBack, verify } from './operations';
 
@@ -105,7 +105,10 @@ function pointTable({ points, omitted, warnings }: Listing): Child {
       columns: [
         { title: 'Point', cell: pointCell, value: point => `${point.time} ${moment(point.time)} ${point.snapshot ?? ''}`, class: 'text' },
         { title: 'ID', cell: point => h('code', { title: point.id }, point.id.slice(0, 12)), value: point => point.id, class: 'wide' },
-        { title: 'Consistency', cell: point => point.frozen ? 'frozen' : 'crash-consistent', class: 'wide' },
+        {
+          title: 'Consistency', class: 'wide',
+          cell: point => point.frozen ? 'frozen' : point.freeze_failed ? badge('warn', 'crash-consistent: freeze failed') : 'crash-consistent',
+        },
         { title: 'Size', cell: point => bytes(point.bytes), value: point => point.bytes, class: 'number wide' },
         { title: 'Added', cell: point => bytes(point.added_bytes), value: point => point.added_bytes, class: 'number wide' },
         { title: 'Target', cell: origin, value: point => point.target },
