@@ -63,6 +63,7 @@ static void guest_release(struct guest *guest)
 static void gone_cb(uv_poll_t *poll, int status, int events)
 {
 	struct guest *guest = poll->data;
+	char reason[REASON_BYTES_MAX] = "QEMU exited";
 
 	(void)status;
 	(void)events;
@@ -71,8 +72,9 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 	if (guest->lingers) /* libvirt could not clean up then */
 		guests_forget(guest->all, guest->vm, guest->gen);
 	guest_release(guest);
+	guest_container_explain_exit(guest, reason);
 	node_vm_ended(guest->all->node, guest->vm, guest->gen,
-		      guest->health.verdict[0] ? guest->health.verdict : "QEMU exited");
+		      guest->health.verdict[0] ? guest->health.verdict : reason);
 	guest_platform_exited(guest->all, guest);
 }
 
@@ -89,6 +91,7 @@ struct guest *guest_add(struct guests *g, const char *vm, uint64_t gen, int32_t 
 	CHECK(uv_poll_init(g->loop, &guest->poll, pidfd) == 0);
 	guest->poll.data = guest;
 	CHECK(uv_poll_start(&guest->poll, UV_READABLE, gone_cb) == 0);
+	guest_container_added(guest);
 	guest->has_cards = !guest_is_incoming(g, guest);
 	if (guest->has_cards)
 		cards_watch(g->cards, vm, gen);

@@ -61,6 +61,11 @@ struct guest_usb {
 	char problem[REASON_BYTES_MAX];
 };
 
+struct guest_container {
+	bool is_one;
+	uint64_t log_start; /* what its console log has before this offset is from earlier runs */
+};
+
 #define OUTGOING_UNKNOWN UINT64_MAX /* a previous kedged began it */
 
 /* One QEMU that this agent knows: made by it, or adopted. */
@@ -77,6 +82,7 @@ struct guest {
 	struct guest_media media;
 	struct guest_disks disks;
 	struct guest_usb usb;
+	struct guest_container container;
 	/* QEMU paused it, since its disk was not served: it is resumed until this time, again and again, because
 	 * libvirt can take a resume for done that the next error has undone. 0: it was not paused */
 	usec_t resume_until;
@@ -104,6 +110,7 @@ struct guests {
 	uv_async_t wake;
 	struct guest *list;
 	char root[PATH_BYTES_MAX + 16]; /* what every guest's command line holds; "": not known */
+	char console_dir[PATH_BYTES_MAX];
 	struct peer_node_info info;
 	guests_answer answer;
 	struct guests_health_config health;
@@ -150,6 +157,11 @@ void guest_disks_step(struct guests *g, struct guest *guest, const struct volume
 void guest_disks_event(struct guests *g, const struct hypervisor_event *ev);
 /* Would the disks that are plugged into @guest be served to its QEMU now? */
 bool guest_disks_are_served(const struct guests *g, const struct guest *guest, const struct volumes *volumes);
+
+/* guest_container.c */
+void guest_container_added(struct guest *guest);
+/* Replace @reason if the exited @guest is a container whose program has ended. The new one begins "the program ". */
+void guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX]);
 
 /* guest_usb.c */
 void guest_usb_step(struct guests *g, struct guest *guest, usec_t now);

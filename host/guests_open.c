@@ -56,6 +56,7 @@ static int connect_hypervisor(struct guests *g, const struct guests_config *conf
 	hc.reconnect = config->reconnect;
 	(void)snprintf(hc.listen, sizeof hc.listen, "%s", config->listen);
 	(void)snprintf(hc.console_dir, sizeof hc.console_dir, "%.900s/console", config->dir);
+	text_fit(g->console_dir, sizeof g->console_dir, hc.console_dir);
 	if (strncmp(config->uri, "qemu:///embed", strlen("qemu:///embed")) == 0)
 		(void)snprintf(g->root, sizeof g->root, "%s/", hc.root);
 	if (g->root[0])

@@ -199,6 +199,7 @@ class Running(Containers):
                        "ls numbers | wc -l; ip route; exit 3']",
                        "networks=[{network: wire, address: 192.168.5.9/24, gateway: 192.168.5.1, dns: [192.168.5.2]}]")
         c.wait_for(lambda: c.vm(None, "copy")["want"] == "stopped", 180, "the program has ended")
+        self.assertEqual(c.vm(None, "copy")["reason"], "the program exited with status 3")
         found = re.search(r"(?s)^50\n2nameserver 192.168.5.2\n(\d+)\ndefault via 192.168.5.1 .*exited with status 3\n",
                           log := self.run_kedge("vm", "logs", "copy"), re.M)
         self.assertGreaterEqual(int(found.group(1)) if found else -1, last, log)
