@@ -300,6 +300,20 @@ bool view_vms(struct api *api, struct listing *l)
 	return true;
 }
 
+static void pack_detaching(struct api *api, struct pack *p, const struct store_vm *vm)
+{
+	size_t n;
+	const struct store_volume *volumes = node_detaching(api->node, vm, &n);
+
+	if (n == 0)
+		return;
+	pack_key(p, "detaching");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++)
+		pack_str(p, volumes[i].name);
+	pack_end(p);
+}
+
 bool view_vm(struct api *api, struct pack *p, const char *name)
 {
 	struct store_vm vm;
@@ -309,6 +323,7 @@ bool view_vm(struct api *api, struct pack *p, const char *name)
 	pack_map(p);
 	pack_key(p, "vm");
 	pack_vm(api, p, &vm);
+	pack_detaching(api, p, &vm);
 	pack_end(p);
 	return true;
 }

@@ -18,15 +18,21 @@ bool wait_is_wanted(const struct args *args)
 }
 
 /* Is it so? @ret_state: what it is instead. */
-static bool vm_is_so(const struct msgpack_object *vm, char *ret_state, size_t size)
+static bool vm_is_so(const struct msgpack_object *shown, char *ret_state, size_t size)
 {
-	char want[16], state[16], reason[REASON_BYTES_MAX];
+	const struct msgpack_object *vm = unpack_key(shown, "vm");
+	char want[16], state[16], reason[REASON_BYTES_MAX], volume[NAME_BYTES_MAX];
 
 	(void)text_of(vm, "want", want, sizeof want);
 	(void)text_of(vm, "state", state, sizeof state);
 	(void)text_of(vm, "reason", reason, sizeof reason);
 	(void)snprintf(ret_state, size, "%s%s%s", state, reason[0] ? ": " : "", reason);
-	return strcmp(want, state) == 0;
+	if (strcmp(want, state) != 0)
+		return false;
+	if (!unpack_str(unpack_at(unpack_key(shown, "detaching"), 0), volume, sizeof volume))
+		return true;
+	(void)snprintf(ret_state, size, "waiting for its guest to release the removed disk %s", text_plain(volume));
+	return false;
 }
 
 /* By the node that shall: while an export moves, the one before serves on, and is still heard of a little later. */
@@ -65,7 +71,7 @@ static int look(const struct args *args, const char *kind, const char *name, cha
 	pack_kv_str(&p, "name", name);
 	rc = ask_read(args, is_vm ? "vm.show" : "volume.show", &p, &answer, e);
 	if (rc == 0)
-		rc = is_vm ? vm_is_so(unpack_key(answer.result, "vm"), ret_state, size)
+		rc = is_vm ? vm_is_so(answer.result, ret_state, size)
 			   : volume_is_so(unpack_key(answer.result, "volume"), ret_state, size);
 	rpc_free(&answer);
 	return rc;
