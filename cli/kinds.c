@@ -54,15 +54,48 @@ int ask_all_pages(const struct args *args, const char *method, const char *kind,
 	return rc;
 }
 
-/* Appends a terminated line that is safe for a terminal. */
-static const char *format_value(const struct msgpack_object *value, struct buf *text)
+static void write_value(const struct msgpack_object *value, struct buf *text);
+
+/* "n1: id=0529:0001 serial=A, n2: id=0529:0001" */
+static void write_map(const struct msgpack_object *map, struct buf *text)
+{
+	const struct msgpack_object *key, *value;
+	const char *separator = "";
+
+	for (size_t i = 0; unpack_pair(map, i, &key, &value); i++) {
+		if (unpack_is_nil(value))
+			continue;
+		buf_printf(text, "%s", separator);
+		write_value(key, text);
+		buf_printf(text, "%s", unpack_is_map(value) ? ": " : "=");
+		write_value(value, text);
+		separator = unpack_is_map(value) ? ", " : " ";
+	}
+}
+
+/* A string of several lines is quoted. */
+static void write_value(const struct msgpack_object *value, struct buf *text)
 {
 	char *string = (char *)buf_reserve(text, FIELD_LINES_BYTES_MAX + 1);
 
-	if (unpack_str(value, string, FIELD_LINES_BYTES_MAX + 1) && !strchr(string, '\n'))
-		return text_plain(string);
-	if (value)
+	if (unpack_str(value, string, FIELD_LINES_BYTES_MAX + 1) && !strchr(string, '\n')) {
+		text->len += strlen(string);
+	} else if (unpack_is_map(value)) {
+		write_map(value, text);
+	} else if (unpack_is_array(value)) {
+		for (size_t i = 0; unpack_at(value, i); i++) {
+			buf_printf(text, "%s", i ? ", " : "");
+			write_value(unpack_at(value, i), text);
+		}
+	} else if (value && !unpack_is_nil(value)) {
 		unpack_json(value, -1, text);
+	}
+}
+
+/* Appends a terminated line that is safe for a terminal. */
+static const char *format_value(const struct msgpack_object *value, struct buf *text)
+{
+	write_value(value, text);
 	buf_append(text, "", 1);
 	return text_plain((char *)text->data);
 }
