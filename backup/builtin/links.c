@@ -5,6 +5,7 @@
 #include "proto/proto.h"
 
 #include <errno.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 #define CONNECT_MS    5000
 #define HANDSHAKE_MAX (8 * USEC_PER_SEC) /* kedged waits for it when it stops */
 #define SERVED_MAX    64
+#define SHAKING_MAX   ((size_t)64)   /* incoming links that have proved nothing yet */
 #define MARGIN_BYTES  (512ULL << 20) /* the most that a node withholds from volumes */
 
 struct link {
@@ -26,6 +28,8 @@ struct link {
 
 struct incoming_link {
 	int fd;
+	struct in6_addr source; /* or an IPv4 address, followed by zeroes */
+	bool is_displaced;      /* its thread is about to end */
 	size_t n_first;
 	uint8_t first[NET_BULK_FIRST_BYTES_MAX];
 };
@@ -223,15 +227,23 @@ int builtin_start(struct operation *op, bool is_owner)
 
 /* ---- incoming ---- */
 
-/* The peer link proves that the node is admitted, which its certificate alone does not (P8). */
+/* Ends every handshake, so that the loop forgets its socket before that is closed. The number is 0 after a failure. The
+ * peer link proves that the node is admitted, which its certificate alone does not (P8). */
 static int admit_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	uint32_t number = *(const uint32_t *)arg;
+	size_t served = 0;
 
-	if (store_node_is_member(config->store, number) && net_peer_is_up(config->net, number_node(number)))
-		return 0;
-	return err_set(&t->error, -EAGAIN, "node %u is not a connected member", number);
+	t->builtin.link = NULL;
+	if (number == 0)
+		return -EAGAIN;
+	if (!store_node_is_member(config->store, number) || !net_peer_is_up(config->net, number_node(number)))
+		return err_set(&t->error, -EAGAIN, "node %u is not a connected member", number);
+	for (const struct task *other = t->backups->tasks; other; other = other->next)
+		served += other->builtin.is_serving;
+	t->builtin.is_serving = served < SERVED_MAX;
+	return t->builtin.is_serving ? 0 : err_set(&t->error, -EAGAIN, "%d links are served already", SERVED_MAX);
 }
 
 static void serve(struct task *t)
@@ -241,12 +253,13 @@ static void serve(struct task *t)
 	struct link *link = xcalloc(1, sizeof *link);
 	uint32_t number = 0;
 	struct net_bulk_handshake h = {.fd = in->fd, .first = in->first, .n_first = in->n_first, .ret_number = &number};
-	int rc = shake_hands(t, &h, &link->keys);
+	int rc;
 
+	if (shake_hands(t, &h, &link->keys) < 0)
+		number = 0;
+	rc = task_call(t, admit_cb, &number);
 	link->fd = in->fd;
 	free(in);
-	if (rc == 0)
-		rc = task_call(t, admit_cb, &number);
 	if (rc == 0)
 		rc = start_process(&op, link, 1);
 	free_links(link, 1);
@@ -258,14 +271,62 @@ static void serve(struct task *t)
 		log_debug("incoming snapshot link: %s", t->error.text);
 }
 
+static void read_source(int fd, struct in6_addr *ret)
+{
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+	} peer = {.v6 = {0}};
+
+	(void)getpeername(fd, &peer.any, &(socklen_t){sizeof peer});
+	if (peer.any.sa_family == AF_INET6)
+		*ret = peer.v6.sin6_addr;
+	else
+		memcpy(ret, &peer.v4.sin_addr, sizeof peer.v4.sin_addr);
+}
+
+/* The oldest handshake of the address that has the most gives way, so no host can keep another one out. @links has the
+ * newest first. */
+static void displace(struct incoming_link *const *links, size_t n)
+{
+	size_t chosen = 0, most = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		size_t count = 0;
+
+		for (size_t k = 0; k <= i; k++)
+			count += memcmp(&links[k]->source, &links[i]->source, sizeof links[i]->source) == 0;
+		if (count >= most) {
+			most = count;
+			chosen = i;
+		}
+	}
+	links[chosen]->is_displaced = true;
+	(void)shutdown(links[chosen]->fd, SHUT_RDWR);
+}
+
+/* False: too many threads of displaced handshakes have not ended yet. */
+static bool make_room(const struct backups *b)
+{
+	struct incoming_link *shaking[SHAKING_MAX];
+	size_t n = 0, displaced = 0;
+
+	for (const struct task *t = b->tasks; t; t = t->next)
+		if (t->builtin.link && t->builtin.link->is_displaced)
+			displaced++;
+		else if (t->builtin.link && n < SHAKING_MAX)
+			shaking[n++] = t->builtin.link;
+	if (n == SHAKING_MAX && displaced < SHAKING_MAX)
+		displace(shaking, n);
+	return n < SHAKING_MAX || displaced < SHAKING_MAX;
+}
+
 void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n)
 {
-	size_t served = 0;
 	struct task *t;
 
-	for (t = b ? b->tasks : NULL; t; t = t->next)
-		served += t->run == serve;
-	if (!b || b->is_closing || served >= SERVED_MAX || n > NET_BULK_FIRST_BYTES_MAX) {
+	if (!b || b->is_closing || n > NET_BULK_FIRST_BYTES_MAX || !make_room(b)) {
 		(void)close(fd);
 		return;
 	}
@@ -274,6 +335,7 @@ void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n)
 	t->builtin.is_background = true;
 	t->builtin.link = xcalloc(1, sizeof *t->builtin.link);
 	t->builtin.link->fd = fd;
+	read_source(fd, &t->builtin.link->source);
 	t->builtin.link->n_first = n;
 	memcpy(t->builtin.link->first, first, n);
 	task_start(b, t);

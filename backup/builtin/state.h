@@ -24,9 +24,10 @@ struct builtin {
 struct builtin_task {
 	bool is_background; /* it belongs to no job and no policy */
 	bool is_tidying;
-	uint64_t placed_gen; /* the generation in which it has chosen the copies */
-	struct err shortage; /* why there were too few then */
-	struct incoming_link *link;
+	uint64_t placed_gen;        /* the generation in which it has chosen the copies */
+	struct err shortage;        /* why there were too few then */
+	struct incoming_link *link; /* until its handshake has ended */
+	bool is_serving;            /* a link of a member */
 	char holders_of[UUID_BYTES];
 	struct builtin_holders holders;
 };

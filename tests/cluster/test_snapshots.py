@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Snapshots and clones on the storage inside the cluster. Stock restic checks each copy by itself."""
+import contextlib
 import glob
 import os
 import random
 import shutil
+import socket
+import ssl
 import subprocess
+import time
 
 import disks
 import harness
@@ -275,6 +279,38 @@ class NodeLoss(Snapshots):
         self.until(c.has_room, "all nodes are up")
         self.run_kedge("vm", "clone", "db@one", "db-copy")
         self.assert_content("db-copy", noise(3))
+
+    def stall_handshake(self, i, source):
+        """Sends a ClientHello, and then nothing."""
+        context, hello = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
+        context.check_hostname = False
+        context.set_alpn_protocols(["kedge-snapshot/1"])
+        with contextlib.suppress(ssl.SSLWantReadError):
+            context.wrap_bio(ssl.MemoryBIO(), hello).do_handshake()
+        host, port = self.c.node(i).listen.rsplit(":", 1)
+        connection = self.enterContext(socket.create_connection((host, int(port)), DEADLINE, (source, 0)))
+        connection.sendall(hello.read())
+        return connection
+
+    def test_unfinished_handshakes_keep_no_link_out(self):
+        def is_open(connection):
+            connection.setblocking(False)
+            try:
+                while connection.recv(65536):
+                    pass
+            except OSError as error:
+                return isinstance(error, BlockingIOError)
+            return False
+
+        self.define("busy", noise(7, MIB), (1, 2))
+        began, stalled = time.monotonic(), []
+        for source in ["127.0.0.9"] + ["127.0.0.8"] * 70:
+            stalled.append(self.stall_handshake(2, source))
+            self.assertEqual(stalled[-1].recv(1), b"\x16", "handshake %d got no response" % len(stalled))
+        self.until(lambda: not is_open(stalled[1]), "the busiest address has lost its oldest handshake")
+        self.assertTrue(is_open(stalled[0]) or time.monotonic() - began >= 8, "another address was displaced")
+        self.run_kedge("snapshot", "create", "busy", "one")
+        self.assertEqual(len(self.holders("busy")), 2)
 
     def test_one_copy_is_not_enough(self):
         self.define("shop", noise(4))
