@@ -259,6 +259,11 @@ static void put_all(struct out *o, const struct view *v)
 		put_backup(o, &v->backups[i]);
 	for (size_t i = 0; i < v->n_standbys; i++)
 		put_standby(o, &v->standbys[i]);
+	for (size_t i = 0; i < v->n_devices; i++) {
+		const struct view_device *d = &v->devices[i];
+
+		put_series(o, M_device_available, "", LABELS(d->name, v->nodes[d->node].name, d->vm), d->is_available);
+	}
 }
 
 void view_write_text(const struct view *v, struct buf *ret)

@@ -48,6 +48,7 @@
 	X(vm_disk_written_bytes_total, counter, "Data written to all disks.", "vm") \
 	X(vm_network_receive_bytes_total, counter, "Data received on all NICs.", "vm") \
 	X(vm_network_transmit_bytes_total, counter, "Data sent on all NICs.", "vm") \
+	X(device_available, gauge, "1 if the passthrough device can be used on the node. Only the leader exports it for other nodes than itself. The label `vm` names the VM that lists it, if any.", "device", "node", "vm") \
 	X(site_standby_point_timestamp_seconds, gauge, "The instant that a standby's disks last showed, in Unix time.", "vm") \
 	X(site_last_test_timestamp_seconds, gauge, "When the VM last started in a test failover, in Unix time.", "vm") \
 	X(site_last_test_duration_seconds, gauge, "Time from the request for that test until the VM ran.", "vm") \

@@ -139,6 +139,30 @@ static void take_standbys(struct metrics *m, struct view *v)
 	}
 }
 
+/* Nodes report their devices only to the leader. */
+static void take_devices(struct metrics *m, struct view *v)
+{
+	size_t n;
+	const struct store_device *all = node_devices(m->config.node, &n);
+
+	v->devices = xcalloc(n * v->n_nodes + 1, sizeof *v->devices);
+	for (const struct store_device *d = all; d < all + n; d++) {
+		for (node_id_t id = 1; id <= v->n_nodes; id++) {
+			struct view_device *row = &v->devices[v->n_devices];
+			char problem[REASON_BYTES_MAX];
+
+			if (!(d->nodes & 1ULL << (id - 1)) || !v->nodes[id].is_up ||
+			    (id != v->self && v->leader != v->self))
+				continue;
+			row->node = id;
+			row->is_available = node_has_device(m->config.node, id, d->name, problem);
+			memcpy(row->name, d->name, sizeof row->name);
+			memcpy(row->vm, d->vm, sizeof row->vm);
+			v->n_devices += row->is_available || problem[0];
+		}
+	}
+}
+
 /* The state has no alert for the missing quorum: nothing can be committed then. */
 void view_take_alerts(struct metrics *m, struct view *v)
 {
@@ -156,6 +180,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	free(rows);
 	take_backups(m, v);
 	take_standbys(m, v);
+	take_devices(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -239,5 +264,6 @@ void view_free(struct view *v)
 	free(v->alerts);
 	free(v->backups);
 	free(v->standbys);
+	free(v->devices);
 	*v = (struct view){0};
 }

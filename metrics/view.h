@@ -53,6 +53,13 @@ struct view_standby {
 	usec_t point_time, test_time, test_duration;
 };
 
+/* A passthrough device on one node. */
+struct view_device {
+	char name[NAME_BYTES_MAX], vm[NAME_BYTES_MAX];
+	node_id_t node;
+	bool is_available;
+};
+
 struct view {
 	char cluster[NAME_BYTES_MAX];
 	node_id_t self, leader;
@@ -69,13 +76,15 @@ struct view {
 	struct store_repository *backups; /* of existing VMs */
 	size_t n_standbys;
 	struct view_standby *standbys;
+	size_t n_devices;
+	struct view_device *devices;
 };
 
 /* ---- view.c ---- */
 
 /* [loop] */
 void view_take(struct metrics *m, struct view *ret);
-/* [loop] Add the alerts and the backups, which only the export needs. */
+/* [loop] Add the alerts, backups and devices, which only the export needs. */
 void view_take_alerts(struct metrics *m, struct view *v);
 /* [worker] Fill in the reports. Call it before any of the functions below. */
 void view_decode(struct view *v);

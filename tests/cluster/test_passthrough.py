@@ -137,6 +137,10 @@ class Passthrough(harness.ClusterCase):
 
         self.c.wait_for(matches, 60, "status shows " + pattern)
 
+    def wait_metric(self, text):
+        text = "kedge_device_available{" + text
+        self.c.wait_for(lambda: text in self.c.command(self.c.leader(), "metrics").stdout, 60, text)
+
     def wait_refusal(self, pattern, *args):
         """After an election, the reason differs until the nodes have reported."""
         self.c.wait_for(lambda: re.search(pattern, self.c.command(1, *args, check=False).stderr), 60, pattern)
@@ -168,6 +172,10 @@ class Passthrough(harness.ClusterCase):
         table = self.c.kedge(3, "node", "devices", json=False)
         self.assertRegex(table, r"usb +0529:0001 +1-7 +- +L1 +- +- +- +Evil\?\[2J HASP key")
         self.assertRegex(table, r"pci +8086:1533 +- +0000:07:00.0 +- +igb +7 +- +network controller")
+        shown = self.c.kedge(1, "device", "show", "listed", json=False)
+        self.assertRegex(shown, r"\nnodes +node=n2 id=0529:0001 serial=L1\n(?s:.*)\nnodes +node=n2 available=")
+        self.assertNotRegex(shown + self.c.kedge(1, "device", "ls", json=False), r'[{"\[]|null')
+        self.wait_metric('device="listed",node="n2"} 1')
 
     def test_refusals(self):
         self.refused(device("d", n1="id: '529:1'"), "id must be the vendor and product")
@@ -190,6 +198,7 @@ class Passthrough(harness.ClusterCase):
         self.addCleanup(self.stop, "till")
         self.wait_row("till", state="waiting", reason="no available node has its passthrough devices")
         self.wait_status("alerts", "device-unavailable.*on node n2: no USB device 0529:0001 with serial U2")
+        self.wait_metric('device="dongle",node="n2",vm="till"} 0')
         c.wait_for(lambda: {"n2", "n3"} <= set(disks.in_sync(c, 1, "till.root")), 60, "its disk follows the mapping")
 
         third = plug("1-3", "U3")
@@ -209,6 +218,7 @@ class Passthrough(harness.ClusterCase):
         self.wait_status("may_fail", "Any one node may fail")
         shown = c.kedge(1, "device", "show", "dongle")["status"]
         self.assertEqual((shown["vm"], [n["available"] for n in shown["nodes"]]), ("till", [True, True]))
+        self.wait_metric('device="dongle",node="n2",vm="till"} 1')
 
         c.wait_for(lambda: 'kedge_vm_failover_ready{vm="till"} 1' in c.command(c.leader(), "metrics").stdout, 60,
                    "the VM can fail over")
