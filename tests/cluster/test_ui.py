@@ -291,6 +291,53 @@ class Pages(UiCase):
         self.apply("Create volume copy")
         b.shows("Image my-disk", ".facts")
 
+    def test_hardware_and_cdrom(self):
+        b, c = self.b, self.c
+        with open(c.root + "/iso", "wb") as f:
+            f.write(b"iso" * 4096)
+        for image in ("setup", "drivers"):
+            c.command(1, "image", "add", image, c.root + "/iso")
+            self.addCleanup(c.command, 1, "image", "rm", image)
+        c.apply(1, "kind: device\nname: dongle\ntype: usb\nnodes: {n1: {id: '0529:0001'}}\n")
+        self.addCleanup(c.command, 1, "device", "rm", "dongle")
+        self.define("office", "firmware: uefi\nsecure-boot: true\ntpm: true\ndevices: compatible\n"
+                              "passthrough: [dongle]\nlogin: {user: bob}\n")
+        self.addCleanup(c.delete, "office")
+        before = c.command(1, "get", "vm", "office").stdout
+        self.log_in()
+        b.go("vms/office")
+        b.shows("Firmware UEFI, secure boot, TPM 2.0 Devices SATA and e1000e Passthrough dongle", "main")
+        for button, image in (("Insert CD-ROM", "setup"), ("Change", "drivers")):
+            b.click(button)
+            b.fill("image", image)
+            b.click("Insert", "dialog button")
+            b.shows("CD-ROM " + image, "main")
+            self.assertEqual(c.vm(1, "office")["cdrom"], [image])
+        b.click("Eject")
+        b.shows("CD-ROM empty", "main")
+        self.assertEqual(c.vm(1, "office")["cdrom"], ["none"])
+        c.command(1, "vm", "set", "office", "cdrom=")
+        self.assertEqual(c.command(1, "get", "vm", "office").stdout, before)
+
+    def test_container_and_log(self):
+        b, c = self.b, self.c
+        web.client(c).ok("POST", "/v1/vms", {
+            "kind": "vm", "name": "app", "memory": "64MiB", "run": False, "networks": [],
+            "container": {"image": "docker://example.org/app:1", "digest": "sha256:" + "ab" * 32},
+            "disks": [{"name": "image-" + "ab" * 6, "size": "4MiB", "replicas": 1}]})
+        self.log_in()
+        b.go("vms/app")
+        b.shows("Image docker://example.org/app:1 Digest sha256:abababababab", "main")
+        b.click("Log", ".tabs a")
+        b.shows("No node that is up has output of app", "main")
+        os.makedirs(c.node(1).dir + "/console", exist_ok=True)
+        with open(c.node(1).dir + "/console/app.log", "w", encoding="utf-8", buffering=1) as log:
+            log.write("grüße\r\n" * 9000 + "\x1b[31m%s\x1b[0m\r\n" % MARKUP)
+            b.shows("grüße " + MARKUP, "pre.log")
+            log.write("the end\n")
+            b.shows(MARKUP + " the end", "pre.log")
+        self.assertEqual(b.script("return document.querySelector('pre.log').textContent").count("grüße\n"), 9000)
+
     def test_markup_stays_text(self):
         b = self.b
         quoted = "'%s'" % MARKUP.replace("'", "''")
@@ -318,7 +365,8 @@ class Pages(UiCase):
         b = self.b
         self.define("watched")
         pages = [("vms", "watched", {"Create VM", "Apply YAML", "Users"}),
-                 ("vms/watched", "Disks", {"Start", "Delete", "Edit", "Screen", "Serial console"}),
+                 ("vms/watched", "Disks", {"Start", "Delete", "Edit", "Screen", "Serial console", "Log",
+                                           "Insert CD-ROM"}),
                  ("volumes", "watched.root", {"Create volume"}),
                  ("volumes/watched.root", "Used by", {"Verify", "Edit"}),
                  ("nodes", "Profile lan", {"Add node", "Change profile"}),
@@ -445,6 +493,8 @@ class Failover(UiCase):
         serving = next(node.number for node in c.nodes if node.number != first)
         self.log_in(i=serving)
         b.click("till")
+        b.click("Log", ".tabs a")
+        b.shows("count=", "pre.log")
         b.click("Serial console")
         b.shows("count=", ".console")
         self.guest_reads(first, "ttyS0", "serial grüße", self.type_keys)

@@ -56,7 +56,9 @@ function changeView(change: Change): VNode {
     h('h3', {}, badge(change.action === 'none' ? 'off' : 'good', `${verb} ${words(change.kind)} ${change.name}`)),
     diffView(change),
     !!change.networks?.length && h('p', {}, `The VM gets a NIC in ${change.networks.join(', ')}.`),
-    change.taken?.map(({ disk, volume }) => note('warn', `Disk ${disk} reuses the existing volume ${volume} with its data.`)),
+    change.taken?.map(({ disk, volume, firmware }) => note('warn', firmware
+      ? `The VM reuses the existing volume ${volume} with its UEFI variables and TPM.`
+      : `Disk ${disk} reuses the existing volume ${volume} with its data.`)),
     change.restart && note('warn', 'The VM is running. Some changes take effect only after you restart it.'));
 }
 

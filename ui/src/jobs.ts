@@ -43,7 +43,8 @@ export async function runJob(what: string, method: string, parameters: Doc): Pro
   report(' started');
   endOf(id).then(
     job => job.state === 'failed' ? report(` failed: ${withLocalTimes(job.error ?? '')}`, true)
-      : report(job.state === 'cancelled' ? ' was cancelled' : ' succeeded'),
+      : job.warning ? report(` succeeded, but ${job.warning}`, true)
+        : report(job.state === 'cancelled' ? ' was cancelled' : ' succeeded'),
     error => report(`: see Jobs for the result. ${capitalize(messageOf(error))}`, true)).finally(invalidate);
 }
 
@@ -59,6 +60,7 @@ export function jobDetail(job: Job): Child {
   if (job.state === 'running' && job.done_bytes !== undefined) {
     return job.total_bytes ? progress(job.done_bytes, job.total_bytes) : bytes(job.done_bytes);
   }
+  if (job.warning) return withCode(`Warning: ${job.warning}`);
   if (job.state === 'succeeded' || !job.error) return soft(job.summary);
   return withCode(withLocalTimes(job.attempt > 1 || isActive(job) ? `Attempt ${job.attempt}: ${job.error}` : capitalize(job.error)));
 }

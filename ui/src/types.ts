@@ -10,7 +10,7 @@ export type Labels = Record<string, string>;
 export interface Session { user: string; role: Role; node: string }
 
 export interface ClusterNode {
-  name: string; state: string; role: string; address: string; zone: string; leader: boolean; leaving?: boolean; vms: number;
+  id: number; name: string; state: string; role: string; address: string; zone: string; leader: boolean; leaving?: boolean; vms: number;
   memory_bytes: number; memory_free_bytes: number; cpus: number; accel: string; agent_version: string | null;
   disk_free_bytes: number; disk_room_bytes: number; disk_promised_bytes: number; problems: string[];
 }
@@ -25,6 +25,8 @@ export interface Vm {
   deleting: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
+  firmware?: string | null; 'secure-boot'?: boolean | null; tpm?: boolean | null; devices?: string | null;
+  cdrom?: string[] | null; passthrough?: string[] | null; container?: { image?: string; digest?: string } | null;
 }
 
 export interface Replica {
@@ -66,7 +68,7 @@ export interface Image {
 
 export interface Job {
   id: string; kind: string; object: string; summary: string; state: string; node: string | null; attempt: number;
-  error: string | null; actor: string; created: string; done_bytes?: number; total_bytes?: number;
+  error: string | null; warning: string | null; actor: string; created: string; done_bytes?: number; total_bytes?: number;
 }
 
 export interface Phase { name: string; start_ms: number; duration_ms: number | null }
@@ -86,7 +88,7 @@ export interface Resource {
 export interface Change {
   kind: string; name: string; action: 'create' | 'update' | 'none'; restart?: boolean; networks?: string[];
   fields?: { field: string; from: string | null; to: string | null; counts: string }[];
-  taken?: { disk: string; volume: string }[];
+  taken?: { disk: string; volume: string; firmware?: boolean }[];
 }
 
 /** The subset of JSON Schema that `kedge schema` prints. */

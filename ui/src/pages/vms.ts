@@ -6,7 +6,9 @@ import { charts } from '../charts';
 import { Console, Screen, SerialConsole } from '../console';
 import { Child, h } from '../dom';
 import { age, bytes, capitalize, count, percent } from '../format';
+import { hardwareCard } from '../hardware';
 import { alertsAbout, byUrgency, stateBadge, vmReason, vmState } from '../health';
+import { Log } from '../log';
 import { isMoving, migrationProgress, migrationResult } from '../migration';
 import { cpuUsage, failovers } from '../query';
 import { listOf, Page, pageOf } from '../route';
@@ -72,9 +74,11 @@ function overview(vm: Vm, status: Status): Child {
     h('div', {},
       card('Details', null, facts([
         ['Node', vm.node && [link('node', vm.node), soft(` for ${age(vm.since)}`)]],
+        ['Last exit', vm.container?.image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
         ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
         ['NICs', nics.length > 0 ? nics : soft('none')], ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
       ])),
+      hardwareCard(vm),
       migrationResult(vm),
       card('Events', null, eventsAbout('vm', vm.name))));
 }
@@ -88,8 +92,10 @@ function openConsole(name: string, tab: string): Console | undefined {
 export function vmPage(kind: Kind, name: string, tab: string): Page {
   const definition = definitionTab(kind, name, tab);
   const console = openConsole(name, tab);
+  const log = tab === 'log' && canWrite('vm') && new Log();
   const content = (vm: Vm, status: Status): Child => {
     if (console) return console.view(vm);
+    if (log) return log.view(vm, status);
     if (tab === 'backups') return backupsTab(vm, status);
     if (tab === 'failovers') return h('section.card', {}, loaded(failovers(name), timeline));
     return tab === 'edit' ? definition.view() : overview(vm, status);
@@ -114,7 +120,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
         vm.next_start && note('busy', `Pending until the next start: ${vm.next_start}`),
         tabs(pageOf('vm', name), tab, [
           ['', 'Overview'], canWrite('vm') && ['screen', 'Screen'], canWrite('vm') && ['console', 'Serial console'],
-          ['backups', 'Backups'], ['failovers', 'Failovers'], definition.label]),
+          canWrite('vm') && ['log', 'Log'], ['backups', 'Backups'], ['failovers', 'Failovers'], definition.label]),
         h('div', {}, content(vm, status)),
       ];
     },

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a VM has written to its serial console, which for a container is the program's output. Each node keeps that of
+// the runs that it hosted.
+import { ApiError, rpc } from './api';
+import { Child, h } from './dom';
+import { query } from './query';
+import { ClusterNode, Status, Vm } from './types';
+import { card, copyButton, empty, loaded, soft } from './widgets';
+
+const POLL_MS = 1000;
+const CHARACTERS_MAX = 256 << 10;
+const PIECES_MAX = 64; // per poll, so that a guest that never pauses is shown too
+const CONTROLS = /\x1b\[[0-?]*[ -/]*[@-~]|[\0-\x08\x0b-\x1f\x7f]/g;
+
+interface Piece { after: number; modified_ms: number; data: string }
+interface Output { node: ClusterNode; after: number; modified: number; text: string; decoder: TextDecoder }
+interface Shown { node: string; text: string }
+
+/** Appends what is new. A node that has never run the VM has nothing. */
+async function readOn(name: string, output: Output): Promise<void> {
+  for (let i = 0; i < PIECES_MAX; i++) {
+    let piece: Piece;
+    try {
+      piece = await rpc<Piece>('vm.console', { name, node: output.node.id, after: output.after, log: true, pinned: true });
+    } catch (error) {
+      if (error instanceof ApiError && error.status === 404) return;
+      throw error;
+    }
+    const bytes = Uint8Array.from(atob(piece.data), character => character.charCodeAt(0));
+    output.text = (output.text + output.decoder.decode(bytes, { stream: true })).slice(-CHARACTERS_MAX);
+    output.after = piece.after;
+    output.modified = piece.modified_ms;
+    if (bytes.length === 0) return;
+  }
+}
+
+let lastId = 0;
+
+export class Log {
+  private readonly key = `log ${++lastId}`;
+  private readonly outputs = new Map<number, Output>();
+
+  private async read(vm: Vm, nodes: ClusterNode[]): Promise<Shown | undefined> {
+    const outputs = nodes.map(node =>
+      this.outputs.get(node.id) ?? { node, after: 0, modified: 0, text: '', decoder: new TextDecoder() });
+    for (const output of outputs) {
+      this.outputs.set(output.node.id, output);
+      await readOn(vm.name, output);
+    }
+    const [newest] = outputs.filter(output => output.text).sort((a, b) => b.modified - a.modified);
+    return newest && { node: newest.node.name, text: newest.text.replace(CONTROLS, '') };
+  }
+
+  /** A program that fails is often restarted on another node, which has no output yet. */
+  private async load(vm: Vm, status: Status): Promise<Shown | null> {
+    const nodes = status.nodes.filter(node => node.state !== 'down' && node.role !== 'witness');
+    return await this.read(vm, nodes.filter(node => node.name === vm.node)) ?? await this.read(vm, nodes) ?? null;
+  }
+
+  view(vm: Vm, status: Status): Child {
+    const log = query(this.key, POLL_MS, () => this.load(vm, status), vm.node);
+    return card('Log', log.data && h('div.actions', {}, soft(`from ${log.data.node}`), copyButton(log.data.text)),
+      loaded(log, shown => shown ? h('div.scrolled', { tabindex: 0 }, h('pre.log', {}, shown.text))
+        : empty(`No node that is up has output of ${vm.name}.`)));
+  }
+}
