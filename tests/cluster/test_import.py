@@ -330,8 +330,9 @@ class Formats(WithCluster):
         self.c.apply(1, "kind: volume\nname: taken.disk1\nsize: 4MiB\nreplicas: 1\n")
         self.refused("volume 'taken.disk1' already exists", "import", "a.ova", "--yes", "--name", "taken")
 
-    def interfered(self, number, *args):
-        """Runs kedge through a proxy. At its first disk.io it gets the signal @number, or else loses the connection."""
+    def interfered(self, number, *args, meanwhile=None):
+        """Runs kedge through a proxy. At its first disk.io it gets the signal @number, or @meanwhile makes it fail, or
+        else it loses the connection."""
         started, struck = queue.Queue(), threading.Event()
         node = self.c.node(1).dir
 
@@ -342,9 +343,12 @@ class Formats(WithCluster):
                     while data := (ready := select.select([self.request, server], [], [])[0][0]).recv(MIB):
                         if b"disk.io" in data and not struck.is_set():
                             struck.set()
-                            if not number:
+                            if meanwhile:
+                                meanwhile()
+                            elif number:
+                                started.get().send_signal(number)
+                            else:
                                 return
-                            started.get().send_signal(number)
                         (self.request if ready is server else server).sendall(data)
 
         with tempfile.TemporaryDirectory() as fake:
@@ -356,7 +360,7 @@ class Formats(WithCluster):
                     started.put(process)
                     said = process.communicate(timeout=600)[1]
                 proxy.shutdown()
-        self.assertEqual(process.returncode, 1 if number else 0, said)
+        self.assertEqual(process.returncode, 2 if meanwhile else 1 if number else 0, said)
         return said
 
     def test_an_interrupt_leaves_nothing(self):
@@ -367,6 +371,13 @@ class Formats(WithCluster):
             for args in (("import", "a.ovf", "--yes"), ("export", "complete", "--to", "a.ova")):
                 self.assert_one_line(self.interfered(number, *args), "interrupted")
                 self.assertEqual(self.leftovers(), before)
+
+    def test_export_keeps_a_file_that_appears_meanwhile(self):
+        self.kedge("import", self.write("a.ovf", ovf("late", [None])), "--yes")
+        said = self.interfered(0, "export", "late", "--to", "a.qcow2", meanwhile=lambda: self.write("a.qcow2", "mine"))
+        self.assert_one_line(said, "a.qcow2: File exists")
+        self.assertEqual((self.dir / "a.qcow2").read_text(), "mine")
+        self.assertEqual(sorted(path.name for path in self.dir.iterdir()), ["a.ovf", "a.qcow2"])
 
     def test_a_lost_connection_is_retried(self):
         self.write("a.vmdk", self.stream(16))

@@ -4,6 +4,7 @@
 import functools
 import hashlib
 import http.server
+import json
 import pathlib
 import signal
 import socket
@@ -102,6 +103,36 @@ class Definitions(harness.ClusterCase):
         c.wait_for(lambda: disks.volume(c, 1, "kiosk.root") is None, 60, "the volume is deleted")
         self.assertIn("TPM of an earlier VM", c.apply(1, text, False).stderr)
 
+    def test_a_reused_firmware_volume_is_reported(self):
+        c = self.c
+        for vm, fields in (("again", "disks: [{name: root, size: 1MiB}]"), ("diskless", "")):
+            text = VM % (vm, "firmware: uefi\ntpm: true\n" + fields)
+            self.assertNotIn("existing volume", c.apply(1, text).stdout)
+            before = disks.volume(c, 1, vm + ".firmware")["id"]
+            c.delete(vm)
+            c.wait_for(lambda: not disks.volume(c, 1, vm + ".firmware")["vm"], 60, "the volume is unattached")
+            notice = "attaches existing volume %s.firmware with its UEFI variables and TPM" % vm
+            self.assertIn(notice, c.command(1, "diff", "-f", "-", text=text, check=False).stdout)
+            self.assertIn(notice, c.apply(1, text).stdout)
+            self.assertEqual(disks.volume(c, 1, vm + ".firmware")["id"], before)
+            self.assertNotIn("existing volume", c.apply(1, text).stdout)
+
+    def test_a_copy_of_a_tpm_is_reported(self):
+        c = self.c
+        c.apply(1, VM % ("vault", "firmware: uefi\ntpm: true\ndisks: [{name: root, size: 1MiB}]"))
+        done = c.command(1, "vm", "clone", "vault", "twin", "--freeze", timeout=300)
+        self.assertRegex(done.stderr, "^kedge: warning: the copy has the same TPM keys[^;]*\n$")
+        c.command(1, "snapshot", "create", "vault", "one", timeout=300)
+        self.assertIn("same TPM keys", c.kedge(1, "restore", "vault@one", "--as", "third", timeout=300)["warning"])
+
+        copied = disks.volume(c, 1, "twin.firmware")["id"]
+        c.command(1, "vm", "set", "twin", "firmware=bios", "tpm=false")
+        c.command(1, "volume", "rm", "twin.firmware")
+        c.wait_for(lambda: not disks.volume(c, 1, "twin.firmware"), 60, "the volume is deleted")
+        c.command(1, "vm", "set", "twin", "firmware=uefi")
+        self.assertNotEqual(disks.volume(c, 1, "twin.firmware")["id"], copied)
+        self.assertNotIn("warning", c.kedge(1, "vm", "clone", "twin", "plain", timeout=300))
+
     def test_a_disk_called_firmware_is_not_taken_over(self):
         self.c.apply(1, VM % ("old", "disks: [{name: firmware, size: 4MiB}]"))
         self.assertIn("use another one for the disk", self.refused("vm", "set", "old", "firmware=uefi"))
@@ -145,13 +176,44 @@ class Guests(harness.ClusterCase):
         super().setUpClass()
         cls.cluster.wait_for(lambda: cls.cluster.status()["level"] >= 7, 30, "the cluster has its level")
 
+    def remove_a_disk(self):
+        self.c.command(1, "vm", "set", "till", "disks=[{name: root, size: 8MiB}]", "--wait", timeout=300)
+        self.assertIsNone(disks.volume(self.c, 1, "till.data")["vm"])
+
+    def fail_to_freeze(self):
+        """The guest has no agent."""
+        c = self.c
+        done = c.command(1, "snapshot", "create", "till", "tried", "--freeze", "--json", timeout=300)
+        self.assertRegex(done.stderr, "kedge: warning: the freeze failed, so the point is only crash-consistent")
+        result = json.loads(done.stdout)
+        job = c.kedge(1, "job", "show", result["id"])["job"]
+        self.assertEqual((job["state"], job["error"], job["warning"]), ("succeeded", None, result["warning"]))
+        self.assertIn("warning: the freeze failed", c.command(1, "job", "ls").stdout)
+        self.assertNotIn("warning", c.kedge(1, "snapshot", "create", "till", "plain", timeout=300))
+        self.assertEqual([(p["frozen"], p["freeze_failed"]) for p in c.kedge(1, "snapshot", "ls", "till")["snapshots"]],
+                         [(False, True), (False, False)])
+        for noun in ("snapshot", "backup"):
+            listed = c.command(1, noun, "ls", "till")
+            self.assertRegex(listed.stdout, r"tried .* failed .*\n.*plain .* no ")
+            self.assertIn("only crash-consistent", listed.stderr)
+
     def test_only_the_guests_own_shutdown_stops_the_vm(self):
         c = self.c
-        c.create("till", extra="on-shutdown: stop\nnetworks: []\n")
+        c.wait_for(c.has_room, 30, "the node has reported its disk")
+        c.create("till", extra="on-shutdown: stop\nnetworks: []\n"
+                               "disks: [{name: root, size: 8MiB}, {name: data, size: 1MiB}]\n")
+        self.remove_a_disk()
+        self.fail_to_freeze()
+        c.command(1, "image", "add", "tools", make_disk(c.root + "/tools", "L"))
+        self.assertIn("a restart is required: kedge vm restart till",
+                      c.command(1, "vm", "insert", "till", "tools").stdout)
+        c.wait_for(lambda: c.vm(1, "till")["next_start"] == "cdrom", 60, "the new drive waits for a start")
         first = c.qemu("till", 1).pid
         c.command(1, "vm", "restart", "till")
         second = c.wait_for(lambda: c.qemu("till", 1).pid != first and c.vm(1, "till")["state"] == "running"
                             and c.qemu("till", 1).pid, 120, "it starts after a requested shutdown")
+        self.assertNotIn("restart", c.command(1, "vm", "eject", "till").stdout)
+        c.wait_for(lambda: c.vm(1, "till")["next_start"] is None, 60, "the guest has its drive")
         c.command(1, "vm", "set", "till", "boot.cmdline=%s kedge.exit=1" % harness.CMDLINE)
         processes.send(second, signal.SIGTERM)  # libvirt reports this as a shutdown too
         c.wait_for(lambda: c.vm(1, "till")["want"] == "stopped", 120, "it stays off")
