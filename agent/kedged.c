@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
+#include "agent/crash.h"
 #include "power/power.h"
 
 #include <errno.h>
@@ -467,6 +468,7 @@ static int run(char **argv, const char *path, bool only_check)
 	if (!only_check) {
 		log_setup(LOG_LEVEL_INFO, getenv("JOURNAL_STREAM") != NULL);
 		(void)signal(SIGPIPE, SIG_IGN);
+		crash_log_backtraces();
 		allow_descriptors();
 		reserve_low_descriptors();
 		folder_care(&agent, path);

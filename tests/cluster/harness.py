@@ -24,6 +24,7 @@ import sys
 import time
 import unittest
 
+import exits
 import processes
 from witness import Witness
 
@@ -777,6 +778,8 @@ class Result(unittest.TestResult):
         print("\n".join("    " + line for line in text.splitlines()), flush=True)
         for cluster in live_clusters:
             cluster.failed = True
+            for node in cluster.nodes:
+                print(exits.report(node), end="", flush=True)
 
     def _line(self, word, test):
         print("%-6s %s (%.1f s)" % (word, name_of(test), time.monotonic() - self._began), flush=True)

@@ -62,7 +62,7 @@ def output_of(name):
 
 
 def causes_of(outcome):
-    return [line for line in output_of(outcome.name) if re.search("FAILED|FAIL:|ERROR|[Ee]rror:|, in test", line)][:20]
+    return [line for line in output_of(outcome.name) if re.search("FAILED|FAIL:|ERROR|[Ee]rror:|, in test", line)][:60]
 
 
 def quote(lines):
