@@ -43,6 +43,12 @@ struct incoming {
 	usec_t ready_at;
 };
 
+/* The source can apply the migration's entry before the target does. */
+struct early_offer {
+	node_id_t from;
+	struct buf frame; /* empty: there is none */
+};
+
 struct drain {
 	usec_t since, limit, until;
 	struct drained *vms;
@@ -54,6 +60,7 @@ struct migrations {
 	uint64_t changes; /* of the store, when it was searched for migrations */
 	struct outgoing out;
 	struct incoming in;
+	struct early_offer early;
 	struct drain drain;
 };
 

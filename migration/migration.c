@@ -105,14 +105,27 @@ static void follow_source(struct migrations *m, const struct store_vm *row)
 	source_begin(m);
 }
 
+/* To the protocol, this is a message that the network delayed. */
+static void deliver_early_offer(struct migrations *m)
+{
+	struct early_offer early = m->early;
+
+	m->early = (struct early_offer){0};
+	if (early.frame.len > 0)
+		(void)migrations_frame(m, early.from, early.frame.data, early.frame.len);
+	buf_free(&early.frame);
+}
+
 static void follow_target(struct migrations *m, const struct store_vm *row)
 {
 	if (row && row->migration.id == m->in.attempt.report.id)
 		return;
 	attempt_end(&m->in.attempt);
 	m->in = (struct incoming){0};
-	if (row)
-		attempt_begin(&m->in.attempt, row, row->migration.id, row->migration.source);
+	if (!row)
+		return;
+	attempt_begin(&m->in.attempt, row, row->migration.id, row->migration.source);
+	deliver_early_offer(m);
 }
 
 static void follow(struct migrations *m)
@@ -167,16 +180,20 @@ static bool is_answer(struct attempt *a, const struct hypervisor_event *ev)
 	return a->report.phase != PEER_MIGRATION_FAILED;
 }
 
+/* Reports leave here, before the turn: a leader would otherwise act on its own only in the turn after. */
 static void event_cb(void *ctx, const struct hypervisor_event *ev)
 {
 	struct migrations *m = ctx;
 
-	if (is_answer(&m->out.attempt, ev))
+	if (is_answer(&m->out.attempt, ev)) {
 		source_answered(m, ev);
-	else if (is_answer(&m->in.attempt, ev))
+		attempt_tell(m, &m->out.attempt, clock_boottime());
+	} else if (is_answer(&m->in.attempt, ev)) {
 		target_answered(m, ev);
-	else if (ev->kind == HYPERVISOR_PAUSED && strcmp(ev->vm, m->out.attempt.report.vm) == 0)
+		attempt_tell(m, &m->in.attempt, clock_boottime());
+	} else if (ev->kind == HYPERVISOR_PAUSED && strcmp(ev->vm, m->out.attempt.report.vm) == 0) {
 		source_stopped(m);
+	}
 }
 
 bool migrations_frame(struct migrations *m, node_id_t from, const uint8_t *p, size_t n)
@@ -189,8 +206,14 @@ bool migrations_frame(struct migrations *m, node_id_t from, const uint8_t *p, si
 		return false;
 	a = id == PEER_MIGRATION_OFFER ? &m->in.attempt : &m->out.attempt;
 	if (message_decode(id == PEER_MIGRATION_OFFER ? &peer_migration_offer_type : &peer_migration_accept_type, p, n,
-			   &message, NULL) < 0 ||
-	    from != a->peer || message.id != a->report.id)
+			   &message, NULL) < 0)
+		return true;
+	if (id == PEER_MIGRATION_OFFER && message.id != a->report.id) {
+		m->early.from = from;
+		m->early.frame.len = 0;
+		buf_append(&m->early.frame, p, n);
+	}
+	if (from != a->peer || message.id != a->report.id)
 		return true;
 	if (id == PEER_MIGRATION_OFFER)
 		target_offered(m, &message);
@@ -228,8 +251,10 @@ void migrations_close(struct migrations *m)
 
 struct migrations *migrations_free(struct migrations *m)
 {
-	if (m)
-		free(m->drain.vms);
+	if (!m)
+		return NULL;
+	buf_free(&m->early.frame);
+	free(m->drain.vms);
 	free(m);
 	return NULL;
 }

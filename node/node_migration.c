@@ -111,14 +111,21 @@ static void announced_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED,
 	/* The entry has served its purpose when it is sent. */
 }
 
+/* The two nodes would otherwise wait for a heartbeat to carry the commit of the current state. */
+static void announce(struct node *n, struct leader_migration *heard)
+{
+	if (!heard->is_announced)
+		heard->is_announced = consensus_barrier(n->config.consensus, announced_cb, NULL) == 0;
+}
+
 static void switched_step(struct node *n, const struct store_vm *row)
 {
 	struct leader_migration *heard = memory_of(n, row);
 
 	if (heard->target.phase == PEER_MIGRATION_RESUMED)
 		propose(n, row, MIGRATION_DONE, heard->target.pause, "");
-	else if (!heard->is_announced) /* the paused guest would otherwise wait for a heartbeat to carry the commit */
-		heard->is_announced = consensus_barrier(n->config.consensus, announced_cb, NULL) == 0;
+	else
+		announce(n, heard);
 }
 
 static bool is_target_ready(const struct node *n, const struct scheduler_view *view, size_t i)
@@ -132,7 +139,7 @@ static bool is_target_ready(const struct node *n, const struct scheduler_view *v
 static bool pending_step(struct node *n, const struct scheduler_view *view, size_t i)
 {
 	const struct store_vm *row = &n->vms[i];
-	const struct leader_migration *heard = memory_of(n, row);
+	struct leader_migration *heard = memory_of(n, row);
 	char failure[REASON_BYTES_MAX];
 
 	find_failure(n, view, i, failure);
@@ -143,8 +150,12 @@ static bool pending_step(struct node *n, const struct scheduler_view *view, size
 	if (!is_target_ready(n, view, i))
 		return false;
 	if ((heard->source.phase == PEER_MIGRATION_HANDED || PLANTED(migrate_unhanded)) &&
-	    heard->target.phase == PEER_MIGRATION_READY)
+	    heard->target.phase == PEER_MIGRATION_READY) {
+		heard->is_announced = false;
 		propose(n, row, MIGRATION_SWITCHED, heard->source.pause, "");
+	} else if (row->migration.state == MIGRATION_COPYING) {
+		announce(n, heard);
+	}
 	return row->migration.state == MIGRATION_QUEUED;
 }
 
