@@ -45,9 +45,15 @@ bool tls_is_protocol(enum tls_protocol protocol, const char *name, size_t n)
 	return n > family(best) && memcmp(name, best, family(best)) == 0;
 }
 
+#if MBEDTLS_VERSION_MAJOR >= 3
 static const int suites_ecdsa[] = {MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
 				   MBEDTLS_TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
 				   MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, 0};
+#else /* its ChaCha20 is 1.5 times as fast as its AES-GCM, even with AES-NI */
+static const int suites_ecdsa[] = {MBEDTLS_TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+				   MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+				   MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, 0};
+#endif
 /* Those that volume/record.c knows; the cheaper one first. */
 static const int suites_bulk[] = {MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
 				  MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, 0};
