@@ -17,7 +17,7 @@ RECORDED = os.path.join(harness.ROOT, "tests", "first_release")
 # What belongs to the machine, the cluster or the moment: only its type is compared.
 OWN = re.compile(r"(^|\.)(id|uuid|mac|time|since|created|expires|token|address|hash|applied|term|epoch|generation|silent_us|"
                  r"version|agent_version|engine_version|guard_version|guard|accel|cpus|disk_free_bytes|text)$"
-                 r"|^node\.list\.nodes\.memory_bytes$|^status\.nodes\.memory_bytes$"
+                 r"|^node\.(list\.nodes|show\.node)\.memory_bytes$|^status\.nodes\.memory_bytes$"
                  r"|\.disk_room_bytes$|^status\.level$|^network\.list\..*\.problem$|\.taken\.(used|age_sec)$")
 LEVEL_EVENTS = {("cluster", "")}  # a new cluster has none
 
