@@ -5,6 +5,7 @@
 #include "hypervisor/domain_xml.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/platform_xml.h"
+#include "hypervisor/running.h"
 
 #include <errno.h>
 #include <libvirt/libvirt-qemu.h>
@@ -13,8 +14,8 @@
 #include <string.h>
 #include <time.h>
 
-#define UNPLUG_TRIES 50 /* each 200 ms: the guest has to let go of it */
-#define UNPLUG_PAUSE (200 * 1000 * 1000)
+#define UNPLUG_TRIES 150 /* each 100 ms: the guest has to let go of it */
+#define UNPLUG_PAUSE (100 * 1000 * 1000)
 
 /* ---- before it starts ---- */
 
@@ -142,35 +143,31 @@ static int refused(struct err *e, const char *what)
 	return err_set(e, -EIO, "%s: %s", what, text);
 }
 
-/* What libvirt says of the card; NULL: the domain has none. */
-static char *find_interface(const struct change *c)
+static bool find_alias(const struct change *c, char ret[RUNNING_TEXT_BYTES])
 {
-	char *xml = virDomainGetXMLDesc(c->dom, 0), *ret = xml ? domain_interface(xml, c->device) : NULL;
+	struct hypervisor_event ignored = {0};
+	xmlDocPtr definition = running_load(c->dom, &ignored);
+	bool found = definition && running_text(definition, ret, "interface[target/@dev='%s']/alias/@name", c->device);
 
-	free(xml);
-	return ret;
+	xmlFreeDoc(definition);
+	return found;
 }
 
 static int unplug(const struct change *c, struct err *e)
 {
 	const struct timespec pause = {.tv_nsec = UNPLUG_PAUSE};
-	char *xml = find_interface(c);
-	int rc = 0;
+	struct hypervisor_event ev = {0};
+	char alias[RUNNING_TEXT_BYTES];
 
-	if (xml && virDomainDetachDeviceFlags(c->dom, xml, VIR_DOMAIN_AFFECT_LIVE) < 0)
-		rc = refused(e, "detach");
-	for (int i = 0; xml && rc == 0 && i < UNPLUG_TRIES; i++) {
-		free(xml);
-		xml = find_interface(c);
-		if (xml)
-			(void)nanosleep(&pause, NULL);
+	if (find_alias(c, alias) && !running_unplug(c->dom, alias, &ev))
+		return err_set(e, -EIO, "detach: %s", ev.text);
+	for (int i = 0; find_alias(c, alias); i++) {
+		if (i == UNPLUG_TRIES)
+			return err_set(e, -EBUSY, "the guest did not release the NIC");
+		(void)nanosleep(&pause, NULL);
 	}
-	if (xml && rc == 0)
-		rc = err_set(e, -EBUSY, "the guest did not release the NIC");
-	if (!xml)
-		lan_device_remove(c->device);
-	free(xml);
-	return rc;
+	lan_device_remove(c->device);
+	return 0;
 }
 
 /* As the guest was started; its definition may have changed since. */

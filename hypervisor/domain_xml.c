@@ -443,23 +443,3 @@ char *domain_card(const char *vm, const struct hypervisor_card *card, const char
 	xmlFreeDoc(doc);
 	return ret;
 }
-
-char *domain_interface(const char *xml, const char *device)
-{
-	xmlDocPtr doc = xmlReadMemory(xml, (int)strlen(xml), NULL, NULL, XML_PARSE_NONET | XML_PARSE_NOERROR);
-	xmlNodePtr node = doc ? find_child(find_child(xmlDocGetRootElement(doc), "devices"), "interface") : NULL;
-	char *ret = NULL;
-
-	for (; node && !ret; node = node->next) {
-		xmlNodePtr target =
-			strcmp((const char *)node->name, "interface") == 0 ? find_child(node, "target") : NULL;
-		xmlChar *name = target ? xmlGetProp(target, BAD_CAST "dev") : NULL;
-
-		if (name && strcmp((const char *)name, device) == 0)
-			ret = dump(node);
-		xmlFree(name);
-	}
-	if (doc)
-		xmlFreeDoc(doc);
-	return ret;
-}

@@ -32,7 +32,4 @@ char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned 
 char *domain_card(const char *vm, const struct hypervisor_card *card, const char *root, const struct lan_place *place,
 		  bool in_own_slot, bool is_compatible);
 
-/* [any] The part of the definition @xml that is the card with the device @device, to be freed. NULL: it has none. */
-char *domain_interface(const char *xml, const char *device);
-
 #endif

@@ -42,8 +42,8 @@ static void unplug(const struct disks *d, const char *volume, struct hypervisor_
 
 	if (!running_text(d->definition, alias, "disk[source/@name='%s']/alias/@name", volume))
 		refuse(ev, "libvirt has lost track of the disk");
-	else if (virDomainDetachDeviceAlias(d->dom, alias, VIR_DOMAIN_AFFECT_LIVE) < 0)
-		running_failed(ev);
+	else
+		(void)running_unplug(d->dom, alias, ev);
 }
 
 /* 0: none. The ports up to VM_CARDS_MAX are reserved for NICs. */

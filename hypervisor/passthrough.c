@@ -111,9 +111,7 @@ static void reconnect(const struct hypervisor *h, virDomainPtr dom, xmlDocPtr de
 	if (!running_text(definition, NULL, "hostdev/alias[@name='%s']/@name", alias)) {
 		if (d->path[0] && grant(h, d, ev))
 			attach(dom, hostdevs, i, ev);
-	} else if (virDomainDetachDeviceAlias(dom, alias, VIR_DOMAIN_AFFECT_LIVE) < 0) {
-		running_failed(ev);
-	} else if (ev->code == 0) {
+	} else if (running_unplug(dom, alias, ev) && ev->code == 0) {
 		ev->code = -EAGAIN;
 	}
 }

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Queries of a running domain's definition. */
+ * Queries of a running domain's definition, and the removal of its devices. */
 #include "hypervisor/running.h"
 
 #include <errno.h>
+#include <jansson.h>
+#include <libvirt/libvirt-qemu.h>
 #include <libxml/parser.h>
 #include <libxml/xpath.h>
 #include <stdarg.h>
@@ -51,4 +53,42 @@ bool running_text(xmlDocPtr doc, char ret[RUNNING_TEXT_BYTES], const char *fmt, 
 	xmlXPathFreeObject(result);
 	xmlXPathFreeContext(context);
 	return found;
+}
+
+/* NULL if the device is gone or will go. */
+static const char *unplug_refusal(const json_t *response)
+{
+	const json_t *error = json_object_get(response, "error");
+	const char *class = json_string_value(json_object_get(error, "class"));
+	const char *text = json_string_value(json_object_get(error, "desc"));
+
+	if (json_object_get(response, "return"))
+		return NULL;
+	if (!class || !text)
+		return "invalid response";
+	return strcmp(class, "DeviceNotFound") == 0 || strstr(text, "in the process of unplug") ? NULL : text;
+}
+
+/* libvirt's own functions use freed memory if the guest has just released the device (docs/PLATFORM.md). */
+bool running_unplug(virDomainPtr dom, const char *alias, struct hypervisor_event *ev)
+{
+	char command[RUNNING_TEXT_BYTES + 64], *text = NULL;
+	const char *refusal;
+	json_t *response;
+
+	(void)snprintf(command, sizeof command, "{\"execute\": \"device_del\", \"arguments\": {\"id\": \"%s\"}}",
+		       alias);
+	if (virDomainQemuMonitorCommand(dom, command, &text, 0) < 0) {
+		running_failed(ev);
+		return false;
+	}
+	response = json_loads(text, 0, NULL);
+	refusal = unplug_refusal(response);
+	if (refusal) {
+		ev->code = -EIO;
+		(void)snprintf(ev->text, sizeof ev->text, "QEMU: %s", refusal);
+	}
+	json_decref(response);
+	free(text);
+	return refusal == NULL;
 }

@@ -95,7 +95,8 @@ LONG_FILES = {  # path: why it is better long than cut
 }
 
 BANNED_CALLS = ["sprintf", "vsprintf", "strcpy", "strcat", "strtok", "atoi", "atol", "atof", "alloca", "rand", "srand",
-                "random", "gets", "gettimeofday", "time"]
+                "random", "gets", "gettimeofday", "time",
+                "virDomainDetachDevice", "virDomainDetachDeviceAlias", "virDomainDetachDeviceFlags"]  # docs/PLATFORM.md
 WALL_CLOCK_FILE = "base/clock.c"
 CLANG_FORMAT_MAJOR = 14  # other releases format a little differently
 
