@@ -54,6 +54,7 @@ struct api {
 	struct migrations *migrations;
 	struct devices *devices;
 	struct users *users; /* created on first use */
+	struct audit *audit;
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
 

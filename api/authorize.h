@@ -10,6 +10,7 @@
 struct principal {
 	enum net_role role; /* NONE: the holder of a join token */
 	char name[PRINCIPAL_BYTES_MAX];
+	char source[ADDRESS_BYTES_MAX]; /* the client's IP address, or "local socket"; empty: unknown */
 	bool is_relayed; /* a node composed the request on the principal's behalf, after an upload or a join handshake
 			  */
 };

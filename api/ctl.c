@@ -319,6 +319,7 @@ static bool forward(struct request *r, node_id_t leader)
 		return false;
 	memcpy(f.principal, r->who.name, sizeof f.principal);
 	memcpy(f.actor, r->actor, sizeof f.actor);
+	memcpy(f.source, r->who.source, sizeof f.source);
 	message_encode(&peer_forward_type, &f, &frame);
 	rc = net_peer_send(r->ctl->api->net, leader, frame.data, frame.len);
 	buf_free(&frame);
@@ -494,6 +495,7 @@ static void receive_forward(struct ctl *ctl, node_id_t from, const struct peer_f
 	struct request *r;
 
 	(void)snprintf(who.name, sizeof who.name, "%s", f->principal[0] ? f->principal : f->actor);
+	memcpy(who.source, f->source, sizeof who.source);
 	r = ctl_request_new(ctl, &who, f->actor);
 	r->from = from;
 	r->from_number = f->id;

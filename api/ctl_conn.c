@@ -32,6 +32,7 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 	int rc;
 
 	(void)snprintf(who.name, sizeof who.name, "%s", net_conn_identity(conn)->name);
+	text_fit(who.source, sizeof who.source, net_conn_host(conn));
 	ctl_name_actor(who.name, net_conn_host(conn), actor);
 	buf_append(&c->in, p, n);
 	while ((rc = unpack_scan_on(&c->seen, c->in.data + at, c->in.len - at, &used)) == 0) {

@@ -158,6 +158,7 @@ static bool authenticate(struct web_gateway *g, const struct web_call *call, str
 	int rc = call->credential == WEB_CERTIFICATE ? authenticate_certificate(g, call->secret, ret, &e)
 						     : users_authenticate(g->api, secret_of(call, secret), ret, &e);
 
+	memcpy(ret->source, call->host, sizeof ret->source);
 	if (rc == 0)
 		return true;
 	g->api->refused(g->api->ctx, call->host, "invalid HTTP credentials");

@@ -215,6 +215,7 @@ struct peer_forward {
 	char principal[PRINCIPAL_BYTES_MAX]; /* empty from earlier releases */
 	bool is_relayed;       /* then @role is the node role, which earlier releases require for internal methods, */
 	uint32_t relayed_role; /* and this is the principal's */
+	char source[ADDRESS_BYTES_MAX]; /* of the principal; empty from earlier releases */
 };
 
 struct peer_answer {
