@@ -53,6 +53,7 @@ kedge_library(api SOURCES ${kinds}
   passthrough.c
   platform.c
   power.c
+  principal.c
   resource_change.c
   resource_read.c
   restart.c

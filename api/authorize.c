@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The access policy. Roles apply to the whole cluster, so no decision depends on the object. */
+ * The access policy. It depends on an object only through its project. */
 #include "api/authorize.h"
 
 #include "api/kinds.h"
@@ -13,9 +13,10 @@ static const struct {
 } others[] = {
 	{"cluster", {.read = NET_ROLE_VIEWER}},
 	{"event", {.read = NET_ROLE_VIEWER}},
-	{"job", {.read = NET_ROLE_VIEWER}},
+	{"job", {.read = NET_ROLE_VIEWER, .grants = ACCESS_OWNED}},
 	{"node", {.read = NET_ROLE_VIEWER}},
-	{"image", {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .use = NET_ROLE_OPERATOR}},
+	{"image",
+	 {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .use = NET_ROLE_OPERATOR, .grants = ACCESS_OWNED}},
 };
 
 const char *verb_name(enum verb verb)
@@ -32,7 +33,8 @@ const char *role_name(enum net_role role)
 {
 	static const char *const names[] = {
 		[NET_ROLE_NONE] = "none",         [NET_ROLE_NODE] = "node",     [NET_ROLE_ADMIN] = "admin",
-		[NET_ROLE_OPERATOR] = "operator", [NET_ROLE_VIEWER] = "viewer", [NET_ROLE_WITNESS] = "witness"};
+		[NET_ROLE_OPERATOR] = "operator", [NET_ROLE_VIEWER] = "viewer", [NET_ROLE_WITNESS] = "witness",
+		[NET_ROLE_MEMBER] = "member"};
 
 	return (size_t)role < ARRAY_LEN(names) ? names[role] : "unknown";
 }
@@ -78,11 +80,34 @@ bool authorize(const struct principal *who, enum verb verb, const char *kind, co
 	return who->role <= authorize_weakest_role(verb, kind);
 }
 
+bool authorize_has_projects(const char *kind)
+{
+	return access_of(kind).grants != ACCESS_CLUSTER;
+}
+
+static bool grants_count(enum verb verb, const char *kind)
+{
+	if (verb == VERB_REPORT || verb == VERB_JOIN || verb == VERB_ADMINISTER)
+		return false;
+	return !kind || access_of(kind).grants >= (verb == VERB_READ ? ACCESS_SHOWN : ACCESS_OWNED);
+}
+
+bool authorize_in(const struct principal *who, enum verb verb, const char *kind, const char *project)
+{
+	if (authorize(who, verb, kind, NULL))
+		return true;
+	for (size_t i = 0; i < who->n_grants && grants_count(verb, kind); i++)
+		if ((!project || strcmp(who->grants[i].project, project) == 0) &&
+		    who->grants[i].role <= authorize_weakest_role(verb, kind))
+			return true;
+	return false;
+}
+
 int authorize_or_deny(const struct principal *who, enum verb verb, const char *kind, const char *object, struct err *e)
 {
 	if (authorize(who, verb, kind, object))
 		return 0;
-	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s", proto_error_text(PROTO_E_DENIED),
+	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s%s", proto_error_text(PROTO_E_DENIED),
 		       verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
-		       role_name(authorize_weakest_role(verb, kind)));
+		       role_name(authorize_weakest_role(verb, kind)), who->n_grants ? " in the whole cluster" : "");
 }

@@ -8,7 +8,10 @@
 
 /* Set by the node that authenticated the request, and forwarded with it. */
 struct principal {
-	enum net_role role; /* NONE: the holder of a join token */
+	enum net_role role; /* in the whole cluster. NONE: the holder of a join token; MEMBER: only @grants count */
+	size_t n_grants;
+	struct net_grant grants[GRANTS_MAX];
+	char project[NAME_BYTES_MAX]; /* the request's parameter `project`, which limits it; "": there is none */
 	char name[PRINCIPAL_BYTES_MAX];
 	char source[ADDRESS_BYTES_MAX]; /* the client's IP address, or "local socket"; empty: unknown */
 	bool is_relayed; /* a node composed the request on the principal's behalf, after an upload or a join handshake
@@ -30,15 +33,40 @@ enum verb {
 /* The weakest role for each class of verbs; @write also covers deleting and operating. Unset means admin. */
 struct access {
 	enum net_role read, write, use;
+	enum { ACCESS_CLUSTER, ACCESS_SHOWN, ACCESS_OWNED } grants; /* count not at all, for reading, or fully */
 };
 
-/* [any] May @who apply @verb to the object of @kind named @object? A NULL @object asks about any object, and a NULL
- * @kind about any registered kind; the handler must then ask again for each object. */
+/* [any] The principal of a certificate. */
+struct principal principal_of(const struct net_identity *identity);
+
+/* [any] Give @who the @role in @project, or in the whole cluster if that is NULL; the stronger role counts. Every login
+ * method builds its principal with this, starting from the role MEMBER. False: it has GRANTS_MAX other grants. */
+bool principal_grant(struct principal *who, const char *project, enum net_role role);
+
+/* [any] Take from @who what exceeds @role, and, unless @project is empty, all rights outside that project. */
+void principal_restrict(struct principal *who, const char *project, enum net_role role);
+
+/* [any] The stronger of the cluster-wide role and the grant; MEMBER if there is neither. */
+enum net_role principal_role_in(const struct principal *who, const char *project);
+
+/* [any] The grants as struct peer_forward carries them. Reading skips what it does not understand. */
+void principal_pack_grants(const struct principal *who, struct buf *ret);
+void principal_read_grants(struct principal *who, const struct message_bin *packed);
+
+/* [any] May @who apply @verb to objects of @kind in @project? Grants count only for the kinds that projects own, and
+ * never for VERB_ADMINISTER. A NULL @project asks about any project. api/scope.h finds the project of an object. */
+bool authorize_in(const struct principal *who, enum verb verb, const char *kind, const char *project);
+
+/* [any] May @who apply @verb to objects of @kind in the whole cluster? Grants do not count. A NULL @kind asks about any
+ * registered kind; the handler must then ask again for each object. */
 bool authorize(const struct principal *who, enum verb verb, const char *kind, const char *object);
 
 /* [any] authorize() as 0 or PROTO_E_DENIED, with the reason in @e. */
 int authorize_or_deny(const struct principal *who, enum verb verb, const char *kind, const char *object,
 		      struct err *e) KEDGE_MUST_CHECK;
+
+/* [any] Does a project limit who sees the objects of @kind? */
+bool authorize_has_projects(const char *kind);
 
 /* [any] The weakest role that authorize() accepts, for messages and API descriptions. */
 enum net_role authorize_weakest_role(enum verb verb, const char *kind);

@@ -239,6 +239,7 @@ static bool parse(struct request *r)
 		ctl_fail(r, PROTO_E_INVALID, "the request contains a string that is not UTF-8");
 		return false;
 	}
+	(void)unpack_str(unpack_key(r->params, "project"), r->who.project, sizeof r->who.project);
 	r->method = method_find(name);
 	if (!r->method) {
 		(void)snprintf(text, sizeof text, "this node does not support the method '%s'", name);
@@ -254,6 +255,8 @@ static bool parse(struct request *r)
 /* Only for who is connected here: what is uploaded belongs to the connection. */
 static void run_local(struct request *r)
 {
+	if (!ctl_admit(r))
+		return;
 	if (r->method->local) {
 		ctl_move(r, REQUEST_LOCAL);
 		r->method->local(r->ctl->api, r);
@@ -312,7 +315,7 @@ static bool forward(struct request *r, node_id_t leader)
 				 .relayed_role = r->who.role,
 				 .request = {r->raw.data, r->raw.len},
 				 .parts = true};
-	struct buf frame = {0};
+	struct buf frame = {0}, grants = {0};
 	int rc;
 
 	if (ctl_must_yield(r, leader))
@@ -320,7 +323,10 @@ static bool forward(struct request *r, node_id_t leader)
 	memcpy(f.principal, r->who.name, sizeof f.principal);
 	memcpy(f.actor, r->actor, sizeof f.actor);
 	memcpy(f.source, r->who.source, sizeof f.source);
+	principal_pack_grants(&r->who, &grants);
+	f.grants = (struct message_bin){grants.data, grants.len};
 	message_encode(&peer_forward_type, &f, &frame);
+	buf_free(&grants);
 	rc = net_peer_send(r->ctl->api->net, leader, frame.data, frame.len);
 	buf_free(&frame);
 	return rc == 0;
@@ -365,7 +371,7 @@ static void look_for_guest(struct request *r)
 	char name[NAME_BYTES_MAX] = "", text[2 * NAME_BYTES_MAX + 32];
 	struct store_vm vm = {0};
 
-	if (clock_boottime() < r->not_before)
+	if (clock_boottime() < r->not_before || !ctl_admit(r))
 		return;
 	(void)unpack_str(unpack_key(r->params, "name"), name, sizeof name);
 	if (!console_find_vm(api->store, r->method->name, name, r->params, &vm)) {
@@ -496,6 +502,7 @@ static void receive_forward(struct ctl *ctl, node_id_t from, const struct peer_f
 
 	(void)snprintf(who.name, sizeof who.name, "%s", f->principal[0] ? f->principal : f->actor);
 	memcpy(who.source, f->source, sizeof who.source);
+	principal_read_grants(&who, &f->grants);
 	r = ctl_request_new(ctl, &who, f->actor);
 	r->from = from;
 	r->from_number = f->id;

@@ -26,12 +26,11 @@ void ctl_name_actor(const char *name, const char *host, char ret[NAME_BYTES_MAX]
 void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n)
 {
 	struct client *c = net_conn_data(conn);
-	struct principal who = {.role = net_conn_identity(conn)->role};
+	struct principal who = principal_of(net_conn_identity(conn));
 	char actor[NAME_BYTES_MAX];
 	size_t at = 0, used;
 	int rc;
 
-	(void)snprintf(who.name, sizeof who.name, "%s", net_conn_identity(conn)->name);
 	text_fit(who.source, sizeof who.source, net_conn_host(conn));
 	ctl_name_actor(who.name, net_conn_host(conn), actor);
 	buf_append(&c->in, p, n);

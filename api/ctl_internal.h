@@ -76,6 +76,8 @@ void ctl_request_begin(struct request *r);
 void ctl_request_submit(struct request *r, const char *method, const struct buf *params, submit_done done, void *ctx);
 /* ctl_work.c: must @r wait before it, or its response, is queued for @node? Leases and Raft share that link. */
 bool ctl_must_yield(const struct request *r, node_id_t node);
+/* ctl_work.c: authorize @r for its object, by the state that is about to serve it. False: it has been refused. */
+bool ctl_admit(struct request *r);
 /* ctl_conn.c: how events name a client. */
 void ctl_name_actor(const char *name, const char *host, char ret[NAME_BYTES_MAX]);
 

@@ -21,6 +21,16 @@ bool ctl_must_yield(const struct request *r, node_id_t node)
 	return r->who.role != NET_ROLE_NODE && node && net_peer_queued(r->ctl->api->net, node) > LINK_SHARE;
 }
 
+bool ctl_admit(struct request *r)
+{
+	struct err e = {0};
+
+	if (method_check_object(r->ctl->api, r->method, &r->who, r->params, &e) == 0)
+		return true;
+	ctl_reject(r, e.code, e.text);
+	return false;
+}
+
 static void run_read(struct request *r, method_read read)
 {
 	struct buf result = {0};
@@ -79,6 +89,8 @@ static void run_list(struct request *r)
 
 void ctl_answer_now(struct request *r)
 {
+	if (!ctl_admit(r))
+		return;
 	if (r->method->local) {
 		ctl_move(r, REQUEST_LOCAL);
 		r->method->local(r->ctl->api, r);
@@ -93,7 +105,9 @@ void ctl_answer_locally(struct request *r)
 {
 	forget_list(r);
 	r->listing.until = USEC_INFINITY;
+	r->ctl->api->caller = &r->who;
 	CHECK(view_status(r->ctl->api, &r->listing, true, false));
+	r->ctl->api->caller = NULL;
 	ctl_succeed(r, &r->listed);
 }
 
@@ -185,6 +199,8 @@ static bool change(struct request *r)
 	usec_t until;
 	int rc;
 
+	if (!ctl_admit(r))
+		return true;
 	if (!may_go_on(r, r->change.applying != NULL, &until))
 		ctl_forget_change(r);
 	if (r->interrupted > INTERRUPTED_MAX) {
@@ -213,7 +229,7 @@ static bool change(struct request *r)
 }
 
 /* Two files for one new VM, each made an entry while there was none, would both be applied, and the VM would have the
- * disks of both (P4). */
+ * disks of both (P4). What a project limits waits too: an earlier entry could give the name to another project. */
 void ctl_change(struct request *r)
 {
 	struct ctl *ctl = r->ctl;
@@ -221,7 +237,7 @@ void ctl_change(struct request *r)
 
 	if (ctl->api->is_founding(ctl->api->ctx))
 		return;
-	if (r->method->kind == METHOD_CHANGE) {
+	if (r->method->kind == METHOD_CHANGE && r->who.n_grants == 0 && !r->who.project[0]) {
 		if (ctl->waits_since == 0 || now < ctl->waits_since + PATIENCE)
 			(void)change(r);
 	} else if (node_is_settled(ctl->api->node) && change(r)) {

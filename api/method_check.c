@@ -81,6 +81,24 @@ static int check_keys(const struct method *m, const struct msgpack_object *param
 	return 0;
 }
 
+int method_authorize(const struct method *m, const struct principal *who, const char *name, struct err *e)
+{
+	if (m->is_internal && !who->is_relayed && authorize_or_deny(who, VERB_REPORT, m->target, NULL, e) < 0)
+		return PROTO_E_DENIED;
+	return authorize_or_deny(who, m->verb, m->target, name, e);
+}
+
+int method_check_object(struct api *api, const struct method *m, const struct principal *who,
+			const struct msgpack_object *params, struct err *e)
+{
+	(void)api;
+	(void)m;
+	(void)who;
+	(void)params;
+	(void)e;
+	return 0;
+}
+
 int method_check(struct api *api, const struct method *m, const struct principal *who,
 		 const struct msgpack_object *params, struct err *e)
 {
@@ -88,9 +106,7 @@ int method_check(struct api *api, const struct method *m, const struct principal
 	char name[NAME_BYTES_MAX];
 	bool is_named = m->target && unpack_str(unpack_key(params, key), name, sizeof name);
 
-	if (m->is_internal && !who->is_relayed && authorize_or_deny(who, VERB_REPORT, m->target, NULL, e) < 0)
-		return PROTO_E_DENIED;
-	if (authorize_or_deny(who, m->verb, m->target, is_named ? name : NULL, e) < 0)
+	if (method_authorize(m, who, is_named ? name : NULL, e) < 0)
 		return PROTO_E_DENIED;
 	return check_keys(m, params, e) < 0 ? PROTO_E_INVALID : check_values(api, m, params, e);
 }

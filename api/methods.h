@@ -62,6 +62,13 @@ typedef int (*method_read)(struct api *api, const struct msgpack_object *params,
 typedef int (*method_list)(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e);
 typedef int (*method_change)(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
+/* How a method keeps a caller inside its projects (api/scope.h). */
+enum method_scope {
+	SCOPE_CLUSTER,  /* it does not, so it requires a cluster-wide role */
+	SCOPE_NAMED,    /* it acts only on the object of the kind @target in the parameter `name` */
+	SCOPE_FILTERED, /* the handler authorizes every object that it shows or changes */
+};
+
 struct method {
 	const char *name;
 	enum method_kind kind;
@@ -71,6 +78,7 @@ struct method {
 	const struct param *params;
 	bool is_internal; /* only a node can compose it; @params is not documented */
 	bool is_strict;   /* @params is enforced; earlier methods ignore unknown parameters */
+	enum method_scope scope;
 	method_read read;
 	method_change change;
 	method_read applied; /* after a change was applied: its result. NULL: change->result */
@@ -89,6 +97,12 @@ const struct method *method_at(size_t i);
 /* method_check.c: authorize a call and check its parameters; the method api.describe. */
 int method_check(struct api *api, const struct method *m, const struct principal *who,
 		 const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;
+/* The part of that which needs no parameters. @name is only for the message, and may be NULL. */
+int method_authorize(const struct method *m, const struct principal *who, const char *name,
+		     struct err *e) KEDGE_MUST_CHECK;
+/* The part that depends on the state, for the node that serves the call. */
+int method_check_object(struct api *api, const struct method *m, const struct principal *who,
+			const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;
 int method_describe(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* methods_node.c: what an administrator says of a node. */

@@ -137,8 +137,7 @@ static int authenticate_certificate(struct web_gateway *g, struct message_bin de
 		return err_set(
 			e, PROTO_E_DENIED,
 			"the client certificate has expired or is not a user's of this cluster (kedge cert issue)");
-	*ret = (struct principal){.role = k->identity.role};
-	memcpy(ret->name, k->identity.name, sizeof k->identity.name);
+	*ret = principal_of(&k->identity);
 	return 0;
 }
 
@@ -190,7 +189,7 @@ static bool is_authorized(struct web_gateway *g, const struct web_call *call, co
 	char what[NAME_BYTES_MAX + 96];
 	struct err e = {0};
 
-	if (!m || authorize_or_deny(who, m->is_internal ? VERB_REPORT : m->verb, m->target, NULL, &e) == 0)
+	if (!m || method_authorize(m, who, NULL, &e) == 0)
 		return true;
 	(void)snprintf(what, sizeof what, "%s:%.63s requested %s", role_name(who->role), who->name, m->name);
 	g->api->refused(g->api->ctx, call->host, what);
@@ -232,6 +231,11 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	begin_result(&p);
 	pack_kv_str(&p, "user", who->name);
 	pack_kv_str(&p, "role", role_name(who->role));
+	pack_key(&p, "projects");
+	pack_map(&p);
+	for (size_t i = 0; i < who->n_grants; i++)
+		pack_kv_str(&p, who->grants[i].project, role_name(who->grants[i].role));
+	pack_end(&p);
 	pack_kv_str(&p, "cluster", cluster.name);
 	pack_kv_str(&p, "node", g->api->name);
 	reply_result(g, call, &p);

@@ -57,6 +57,7 @@ struct auth_session {
 	bool is_code;   /* a one-time code, which can only be exchanged for a session */
 	/* Either the role that a certificate had, or the user object and password that the session depends on. */
 	enum net_role role;
+	struct net_grant grant;
 	uint64_t uid;
 	char password_digest[DIGEST_BYTES_MAX];
 

@@ -40,6 +40,8 @@
 #define FETCH_CHUNK_BYTES  (128u << 10) /* on the links that carry leases: small, and one at a time */
 #define UPLOADS_MAX        16
 
+#define PROJECTS_MAX              64
+#define GRANTS_MAX                16          /* projects in which one user has a role */
 #define PRINCIPAL_BYTES_MAX       256         /* fits an OpenID Connect subject */
 #define RESOURCE_BYTES_MAX        (64u << 10) /* spec and secret fields of one object */
 #define RESOURCE_STATUS_BYTES_MAX 1024u

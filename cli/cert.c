@@ -67,18 +67,22 @@ static int make(const struct args *args, struct issue *i, struct err *e)
 {
 	const char *role = args->role ? args->role : "viewer";
 	struct buf request = {0};
-	char who[NAME_BYTES_MAX + 16];
+	char who[NET_COMMON_NAME_BYTES_MAX];
 	int rc;
 
-	(void)snprintf(who, sizeof who, "%s:%s", role, args->words[0]);
+	if (args->project)
+		(void)snprintf(who, sizeof who, "member:%s:%s:%s", role, args->project, args->words[0]);
+	else
+		(void)snprintf(who, sizeof who, "%s:%s", role, args->words[0]);
 	rc = net_pki_make_request(who, &i->key, &request, e);
 	if (rc == 0)
 		rc = net_pki_sign(&i->ca_key, &i->ca_cert, &request, who, i->cluster, i->days, &i->cert, e);
 	buf_free(&request);
 	buf_printf(&i->file,
-		   "# %s, role %s. This file contains a private key: keep it secret.\n"
+		   "# %s, role %s%s%s. This file contains a private key: keep it secret.\n"
 		   "#   kedge status --context FILE\naddress=%s\n",
-		   args->words[0], role, i->address);
+		   args->words[0], role, args->project ? " in project " : "", args->project ? args->project : "",
+		   i->address);
 	buf_append(&i->file, i->cert.data, i->cert.len);
 	buf_append(&i->file, i->ca_cert.data, i->ca_cert.len);
 	buf_append(&i->file, i->key.data, i->key.len);

@@ -27,6 +27,7 @@ struct args {
 	bool json, stale, check, wait, dry_run, hard, follow, primary_wins, yes, force, accept_data_loss, detach, off;
 	const char *dir, *context, *name, *listen, *zone, *cluster, *file, *expires, *role, *timeout, *limit, *node,
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
+	const char *project; /* sent with every request */
 	const char *certificate, *key;
 	const char *target, *as, *console;
 	bool freeze;

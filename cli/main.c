@@ -30,6 +30,7 @@ static const struct option_slot options[] = {
 	VALUE("--dir", dir),
 	VALUE("--context", context),
 	VALUE("--timeout", timeout),
+	VALUE("--project", project),
 	VALUE("--name", name),
 	VALUE("--listen", listen),
 	VALUE("--zone", zone),
@@ -93,7 +94,7 @@ static const struct option_slot options[] = {
 	SLOT("--label", labels, OPTION_LABEL),
 };
 
-#define COMMON_OPTIONS 4 /* the first ones */
+#define COMMON_OPTIONS 5 /* the first ones */
 
 const char *option_at(size_t i, bool *ret_has_value)
 {
@@ -245,6 +246,8 @@ static int check(const struct command *c, const struct args *args, const struct 
 	if (line->no_value)
 		return err_set(e, PROTO_E_INVALID, "%s requires a value (see kedge %s --help)", line->no_value,
 			       c->words);
+	if (args->project && !name_is_valid(args->project))
+		return err_set(e, PROTO_E_INVALID, "--project: invalid name '%.64s' (kedge project ls)", args->project);
 	if (line->too_many)
 		return err_set(e, PROTO_E_INVALID, "too many arguments (see kedge %s --help)", c->words);
 	if (!line->help && !takes(c, args->n_words))

@@ -18,7 +18,24 @@ struct net_conn;
 
 /* ---- identities and certificates (pki) ---- */
 
-enum net_role { NET_ROLE_NONE, NET_ROLE_NODE, NET_ROLE_ADMIN, NET_ROLE_OPERATOR, NET_ROLE_VIEWER, NET_ROLE_WITNESS };
+/* The numbers go over the wire. Among users, a higher one is a weaker role. */
+enum net_role {
+	NET_ROLE_NONE,
+	NET_ROLE_NODE,
+	NET_ROLE_ADMIN,
+	NET_ROLE_OPERATOR,
+	NET_ROLE_VIEWER,
+	NET_ROLE_WITNESS,
+	NET_ROLE_MEMBER, /* a user without a cluster-wide role, whom releases without projects deny everything */
+};
+
+/* A role in one project. The common name "member:ROLE:PROJECT:NAME" gives it. */
+struct net_grant {
+	char project[NAME_BYTES_MAX];
+	enum net_role role; /* ADMIN, OPERATOR or VIEWER; NONE: there is no grant */
+};
+
+#define NET_COMMON_NAME_BYTES_MAX (2 * NAME_BYTES_MAX + 16)
 
 /* Who is at the other end. From the verified certificate only (CN "node:3" or "admin:NAME", O = cluster id). For the
  * local socket: root is ADMIN "root", by SO_PEERCRED; everyone else is refused. */
@@ -28,6 +45,7 @@ struct net_identity {
 	uint32_t number; /* likewise: as in the certificate; @node follows from it */
 	char name[NAME_BYTES_MAX];
 	char cluster[40];
+	struct net_grant grant; /* of a MEMBER */
 };
 
 /* [worker] Make a P-256 CA for @cluster: PEM key and self-signed certificate, valid 20 years from 2020 on (nodes

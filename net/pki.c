@@ -241,7 +241,7 @@ int net_pki_make_request(const char *common_name, struct buf *ret_key, struct bu
 {
 	struct buf key_pem = {0}, csr_pem = {0};
 	mbedtls_pk_context key;
-	char name[96];
+	char name[NET_COMMON_NAME_BYTES_MAX + 4];
 	int rc;
 
 	tls_global_init();

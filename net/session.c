@@ -206,7 +206,8 @@ static bool is_welcome(const struct session *s)
 	if (!is_of_cluster(s))
 		return false;
 	if (s->protocol == TLS_CTL)
-		return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER;
+		return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER ||
+		       id->role == NET_ROLE_MEMBER;
 	if ((id->role != NET_ROLE_NODE && (id->role != NET_ROLE_WITNESS || net->is_witness)) ||
 	    id->node == net->config.self)
 		return false;

@@ -398,11 +398,8 @@ static enum net_role role_of(const char *cn, const char **ret_rest)
 	static const struct {
 		const char *prefix;
 		enum net_role role;
-	} roles[] = {{"node:", NET_ROLE_NODE},
-		     {"witness:", NET_ROLE_WITNESS},
-		     {"admin:", NET_ROLE_ADMIN},
-		     {"operator:", NET_ROLE_OPERATOR},
-		     {"viewer:", NET_ROLE_VIEWER}};
+	} roles[] = {{"node:", NET_ROLE_NODE},         {"witness:", NET_ROLE_WITNESS}, {"admin:", NET_ROLE_ADMIN},
+		     {"operator:", NET_ROLE_OPERATOR}, {"viewer:", NET_ROLE_VIEWER},   {"member:", NET_ROLE_MEMBER}};
 
 	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
 		if (strncmp(cn, roles[i].prefix, strlen(roles[i].prefix)) == 0) {
@@ -428,10 +425,24 @@ static bool parse_node(const char *text, struct net_identity *ret)
 	return true;
 }
 
+/* Consume "ROLE:PROJECT:". */
+static bool parse_grant(const char **text, struct net_grant *ret)
+{
+	size_t n;
+
+	ret->role = role_of(*text, text);
+	n = strcspn(*text, ":");
+	if (ret->role < NET_ROLE_ADMIN || ret->role > NET_ROLE_VIEWER || n >= sizeof ret->project || !(*text)[n])
+		return false;
+	memcpy(ret->project, *text, n);
+	*text += n + 1;
+	return name_is_valid(ret->project);
+}
+
 static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 {
 	struct net_identity id = {0};
-	char cn[NAME_BYTES_MAX + 16];
+	char cn[NET_COMMON_NAME_BYTES_MAX];
 	const char *rest;
 
 	if (!cert ||
@@ -440,6 +451,8 @@ static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 		       id.cluster, sizeof id.cluster))
 		return -EACCES;
 	id.role = role_of(cn, &rest);
+	if (id.role == NET_ROLE_MEMBER && !parse_grant(&rest, &id.grant))
+		return -EACCES;
 	if (id.role == NET_ROLE_NONE || strlen(rest) >= sizeof id.name)
 		return -EACCES;
 	if ((id.role == NET_ROLE_NODE || id.role == NET_ROLE_WITNESS) && !parse_node(rest, &id))

@@ -102,9 +102,9 @@ TYPE(peer_file_data, PEER_FILE_DATA);
 #undef T
 
 #define T struct peer_forward
-static const struct message_field peer_forward_fields[] = {F(U64, id),          F(U32, role),         F(STR, actor),
-							   F(BIN, request),     F(BOOL, parts),       F(STR, principal),
-							   F(BOOL, is_relayed), F(U32, relayed_role), F(STR, source)};
+static const struct message_field peer_forward_fields[] = {
+	F(U64, id),        F(U32, role),        F(STR, actor),        F(BIN, request), F(BOOL, parts),
+	F(STR, principal), F(BOOL, is_relayed), F(U32, relayed_role), F(STR, source),  F(BIN, grants)};
 TYPE(peer_forward, PEER_FORWARD);
 #undef T
 

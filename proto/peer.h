@@ -216,6 +216,7 @@ struct peer_forward {
 	bool is_relayed;       /* then @role is the node role, which earlier releases require for internal methods, */
 	uint32_t relayed_role; /* and this is the principal's */
 	char source[ADDRESS_BYTES_MAX]; /* of the principal; empty from earlier releases */
+	struct message_bin grants;      /* a packed map from projects to roles, or empty */
 };
 
 struct peer_answer {

@@ -19,6 +19,13 @@ char *kind_spec_name(const struct kind *k, const void *spec)
 	return &MEMBER_AT(char, spec, kind_field(k, "name")->offset);
 }
 
+char *kind_spec_project(const struct kind *k, const void *spec)
+{
+	const struct field *f = kind_field(k, "project");
+
+	return f ? &MEMBER_AT(char, spec, f->offset) : NULL;
+}
+
 int kind_unknown(const char *name, const struct msgpack_object *at, struct mistake *m)
 {
 	struct buf names = {0};

@@ -27,6 +27,9 @@ KINDS(KIND_DECLARE)
 /* [any] The name in a spec of a registered kind. */
 char *kind_spec_name(const struct kind *k, const void *spec);
 
+/* [any] The field `project` of @spec; NULL if projects do not own objects of @k. */
+char *kind_spec_project(const struct kind *k, const void *spec);
+
 /* [any] Report that @name, the value at @at, is not a registered kind, and list those that are. Returns -EINVAL. */
 int kind_unknown(const char *name, const struct msgpack_object *at, struct mistake *m);
 

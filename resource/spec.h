@@ -15,7 +15,7 @@
 /* A volume, or a disk of a VM. */
 struct volume_spec {
 	uint32_t said;
-	char name[NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint64_t size;
 	uint32_t replicas;
 	uint32_t n_nodes; /* that shall have a replica */
@@ -128,7 +128,7 @@ struct boot_device {
 
 struct vm_spec {
 	uint32_t said;
-	char name[NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint32_t vcpus;
 	char cpu[16];
 	uint64_t memory;
@@ -172,7 +172,7 @@ struct network_node {
 
 struct network_spec {
 	uint32_t said;
-	char name[NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char bridge[DEVICE_BYTES_MAX];
 	char uplink[DEVICE_BYTES_MAX];
 	uint32_t vlan;

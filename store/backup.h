@@ -28,7 +28,8 @@ struct repository_key {
 struct store_repository {
 	struct repository_key key;
 	char vm[NAME_BYTES_MAX];
-	uint64_t version; /* the index of the last entry that changed the row */
+	char project[NAME_BYTES_MAX]; /* of the VM, also after its deletion; "": unknown */
+	uint64_t version;             /* the index of the last entry that changed the row */
 	usec_t created;
 
 	node_id_t node; /* the owner (B9) */

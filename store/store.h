@@ -13,6 +13,7 @@
 #include "store/members.h"
 #include "store/migration.h"
 #include "store/power.h"
+#include "store/project.h"
 #include "store/resource.h"
 #include "store/site.h"
 #include "store/snapshots.h"

@@ -244,6 +244,21 @@ int method_check(struct api *a KEDGE_UNUSED, const struct method *m KEDGE_UNUSED
 	return 0;
 }
 
+int method_check_object(struct api *a KEDGE_UNUSED, const struct method *m KEDGE_UNUSED,
+			const struct principal *who KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
+			struct err *e KEDGE_UNUSED)
+{
+	return 0;
+}
+
+void principal_pack_grants(const struct principal *who KEDGE_UNUSED, struct buf *ret KEDGE_UNUSED)
+{
+}
+
+void principal_read_grants(struct principal *who KEDGE_UNUSED, const struct message_bin *packed KEDGE_UNUSED)
+{
+}
+
 const char *role_name(enum net_role role KEDGE_UNUSED)
 {
 	return "";
