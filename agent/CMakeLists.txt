@@ -1,5 +1,6 @@
 kedge_program(kedged SOURCES
   address.c
+  audit.c
   clock.c
   config.c
   consensus.c

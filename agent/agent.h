@@ -256,6 +256,12 @@ void slow_info(const struct agent *agent, struct peer_node_info *ret);
 
 void memory_step(struct agent *agent, usec_t now);
 
+/* ---- audit.c ---- */
+
+void agent_audit_open(struct agent *agent);
+/* Record a refused connection. A witness has no trail. */
+void agent_audit_refused(struct agent *agent, const char *host, const char *why);
+
 /* ---- metrics.c ---- */
 
 /* After the other modules. */

@@ -208,6 +208,7 @@ static void check_cb(uv_check_t *check)
 	power_step(agent->api.power);
 	port_step(agent);
 	info_step(agent, now);
+	audit_step(agent->api.audit);
 	metrics_step(agent->api.metrics);
 	checkpoint_step(agent, now);
 	reserve_step(agent, now);
@@ -236,6 +237,7 @@ static void close_rooms(struct agent *agent)
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
 	jobs_close(agent->api.jobs);
+	audit_close(agent->api.audit);
 	metrics_close(agent->api.metrics);
 	images_close(agent->images);
 	volumes_close(agent->volumes);
@@ -278,6 +280,7 @@ static void release(struct agent *agent)
 	agent->api.devices = devices_free(agent->api.devices);
 	agent->api.power = power_free(agent->api.power);
 	agent->api.metrics = metrics_free(agent->api.metrics);
+	agent->api.audit = audit_free(agent->api.audit);
 	agent->console = console_free(agent->console);
 	agent->logs = logs_free(agent->logs);
 	agent->cards = cards_free(agent->cards);

@@ -15,6 +15,7 @@ void agent_metrics_open(struct agent *agent)
 					      .node = agent->node,
 					      .net = agent->net,
 					      .page = agent->page,
+					      .audit = audit_status(agent->api.audit),
 					      .answer = ctl_answer,
 					      .alert_code = alert_code_name};
 

@@ -39,6 +39,7 @@ static void peer_down_cb(void *ctx, node_id_t node, const char *reason)
 	consensus_link_down(agent->consensus, node);
 	ctl_link_down(agent->ctl, node);
 	images_link_down(agent->images, node);
+	audit_link_down(agent->api.audit, node);
 	metrics_link_down(agent->api.metrics, node);
 }
 
@@ -85,6 +86,7 @@ void port_refused(struct agent *agent, const char *from, const char *what)
 static void refused_cb(void *ctx, const char *host, const char *why)
 {
 	port_refused(ctx, host, why);
+	agent_audit_refused(ctx, host, why);
 }
 
 static void conn_open_cb(void *ctx, struct net_conn *conn, enum net_protocol protocol)

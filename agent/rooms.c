@@ -566,6 +566,7 @@ int rooms_open(struct agent *agent, struct err *e)
 	if (rc == 0)
 		agent->api.migrations = open_migrations(agent);
 	agent->api.power = site_open_power(&agent->api);
+	agent_audit_open(agent);
 	agent_metrics_open(agent);
 	return rc;
 }

@@ -14,6 +14,8 @@ kedge_library(api SOURCES ${kinds}
   apply_spec.c
   apply_taken.c
   apply_volume.c
+  audit.c
+  audit_hooks.c
   authorize.c
   backup_destroy.c
   backup_jobs.c
@@ -70,4 +72,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_devices kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)

@@ -230,6 +230,25 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "least every five minutes.",
 		.remedy = "see the error in `kedge notification show NAME`, and check the remedy with `kedge notify test`",
 	},
+	[ALERT_LOGIN_FAILURES] = {
+		.code = "login-failures", .severity = ALERT_WARNING,
+		.cause = "At least 10 logins or bearer tokens were refused within 10 minutes, on all nodes together. A "
+			 "client may be guessing passwords, or still using an expired token.",
+		.remedy = "find the client with `kedge audit ls --outcome denied`, and correct or block it",
+	},
+	[ALERT_AUDIT_WRITE_FAILING] = {
+		.code = "audit-write-failing", .severity = ALERT_WARNING,
+		.cause = "The node's disk is full, failing or unresponsive. Requests are still served. Entries of the "
+			 "[audit trail](../guides/audit.md#failures) wait in memory, and are dropped when that is full.",
+		.remedy = "free space in the data directory of NAME, or repair its disk",
+		.resolved = "writes its audit trail again",
+	},
+	[ALERT_AUDIT_FORWARD_FAILING] = {
+		.code = "audit-forward-failing", .severity = ALERT_WARNING,
+		.cause = "Three deliveries in a row to an audit target have failed. The node sends the entries later.",
+		.remedy = "check that NAME can reach the syslog server, and `kedge audit-target ls`",
+		.resolved = "forwards its audit trail again",
+	},
 	[ALERT_JOB_FAILED] = {
 		.code = "job-failed", .severity = ALERT_WARNING,
 		.cause = "A background job failed and will not be retried. The text gives its last error.",

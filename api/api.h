@@ -8,6 +8,7 @@
 #include "api/health_check.h"
 #include "api/platform.h"
 #include "api/restart.h"
+#include "audit/audit.h"
 #include "backup/backup.h"
 #include "devices/devices.h"
 #include "host/host.h"

@@ -5,6 +5,7 @@
 #include "api/ctl_internal.h"
 
 #include "api/apply_spec.h"
+#include "api/audit.h"
 #include "api/list_cache.h"
 #include "api/views.h"
 #include "api/witness.h"
@@ -173,6 +174,7 @@ static void send_back(struct request *r)
 static void hand_out(struct request *r)
 {
 	CHECK(r->state == REQUEST_ANSWERED);
+	audit_request(r);
 	if (r->conn && (net_conn_send(r->conn, r->response.data, r->response.len) < 0 || net_conn_is_surplus(r->conn)))
 		net_conn_close(r->conn);
 	if (r->from)

@@ -150,7 +150,7 @@ static void added(void *ctx, const uint8_t *response, size_t n)
 
 static void add_node(struct join *j, const struct msgpack_object *asked)
 {
-	static const struct principal holder = {.role = NET_ROLE_NONE, .name = "join token", .is_relayed = true};
+	struct principal holder = {.role = NET_ROLE_NONE, .name = "join token", .is_relayed = true};
 	static const char *const keys[] = {"name", "address", "zone"};
 	struct buf params = {0};
 	struct pack p = {.out = &params};
@@ -167,6 +167,7 @@ static void add_node(struct join *j, const struct msgpack_object *asked)
 	pack_kv_u64(&p, "num", 1);
 	pack_end(&p);
 	j->state = JOIN_ADDING;
+	text_fit(holder.source, sizeof holder.source, net_conn_host(j->conn));
 	ctl_submit_as(j->ctl, &holder, "node.add", &params, added, j);
 	buf_free(&params);
 }

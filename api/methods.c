@@ -4,6 +4,7 @@
 
 #include "api/apply.h"
 #include "api/apply_platform.h"
+#include "api/audit.h"
 #include "api/backups.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
@@ -516,6 +517,7 @@ static const struct method methods[] = {
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end},
 	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events},
+	AUDIT_METHODS,
 	METRICS_METHODS,
 	BACKUP_METHODS,
 	SITE_METHODS,

@@ -2,6 +2,7 @@
  * What is wrong, found from what the leader was told, or elsewhere from the applied state and the own links. */
 #include "api/troubles.h"
 
+#include "api/audit.h"
 #include "api/backups.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
@@ -449,6 +450,7 @@ static void find_all(struct trouble_list *l)
 		find_of_cipher(l, networks[i], api->name);
 	}
 	find_of_addresses(l);
+	audit_find_alerts(l);
 	metrics_find_alerts(l);
 	notifier_find_alerts(l);
 	jobs_find_alerts(l);

@@ -3,6 +3,7 @@
  * its own. */
 #include "api/web.h"
 
+#include "api/audit.h"
 #include "api/ctl_internal.h"
 #include "api/users.h"
 
@@ -19,6 +20,7 @@ struct pending {
 	struct web_gateway *gateway;
 	uint64_t id; /* 0: its process is gone */
 	char host[ADDRESS_BYTES_MAX];
+	char user[NAME_BYTES_MAX]; /* of a login */
 };
 
 /* A verified client certificate. */
@@ -161,6 +163,7 @@ static bool authenticate(struct web_gateway *g, const struct web_call *call, str
 	if (rc == 0)
 		return true;
 	g->api->refused(g->api->ctx, call->host, "invalid HTTP credentials");
+	audit_http_invalid(g->api, call);
 	reply_error(g, call, true, PROTO_E_DENIED, e.text);
 	return false;
 }
@@ -193,6 +196,7 @@ static bool is_authorized(struct web_gateway *g, const struct web_call *call, co
 		return true;
 	(void)snprintf(what, sizeof what, "%s:%.63s requested %s", role_name(who->role), who->name, m->name);
 	g->api->refused(g->api->ctx, call->host, what);
+	audit_http_denied(g->api, who, m);
 	reply_error(g, call, false, PROTO_E_DENIED, e.text);
 	return false;
 }
@@ -241,15 +245,25 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	reply_result(g, call, &p);
 }
 
+static void logged_in_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct pending *p = ctx;
+
+	audit_http_login(p->gateway->api, p->user, p->host, response, n);
+	done_cb(p, response, n);
+}
+
 static void login(struct web_gateway *g, const struct web_call *call)
 {
 	struct pending *p = admit(g, call);
+	const struct msgpack_object *params;
 	struct unpack u;
 
 	if (!p)
 		return;
-	users_login(g->api, unpack_open(&u, call->params.p, call->params.n) == 0 ? u.root : NULL, call->host, done_cb,
-		    p);
+	params = unpack_open(&u, call->params.p, call->params.n) == 0 ? u.root : NULL;
+	audit_login_user(g->api, params, p->user);
+	users_login(g->api, params, call->host, logged_in_cb, p);
 	unpack_free(&u);
 }
 
@@ -260,6 +274,8 @@ static void serve_anonymous(struct web_gateway *g, const struct web_call *call)
 	struct pack p = {.out = &response};
 
 	begin_result(&p);
+	if (call->operation == WEB_LOGOUT)
+		audit_http_logout(g->api, secret_of(call, secret), call->host);
 	if (call->operation == WEB_LOGOUT)
 		users_logout(g->api, secret_of(call, secret));
 	else if (call->operation == WEB_UPLOAD_ABORT)

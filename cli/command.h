@@ -43,6 +43,7 @@ struct args {
 	const char *entrypoint;
 	struct repeated env, secrets, volumes;
 	bool pull; /* resolve the tag of a container, or of @image instead, again */
+	const char *source, *action, *object, *outcome, *since, *before; /* filters of the audit trail */
 	const char *configuration, *fingerprint;
 	char **argv;      /* as given to main() */
 	bool is_quiet;    /* apply_text() neither prints nor waits */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The command table. Help, the manual page, docs/reference/cli.md and shell completion are generated from it. */
+#include "cli/audit.h"
 #include "cli/backup.h"
 #include "cli/backup_rm.h"
 #include "cli/container.h"
@@ -56,6 +57,17 @@ const struct command fixed_commands[] = {
 	 "Prints the last 50 events, or up to 1000 with --limit. --follow continues until Ctrl-C or\n"
 	 "--timeout.",
 	 "--follow --limit --stale", 0, command_events},
+	{"audit ls", "[FILTER...] [--limit N]", "show who did what from where",
+	 "Prints the last 50 entries of all nodes, or up to 1000 with --limit. Needs no quorum. The filters:\n"
+	 "  --user NAME  --source ADDRESS  --node NODE  --outcome ok|denied|ERROR\n"
+	 "  --action PREFIX  --object PART  --since TIME  --before TIME\n"
+	 "A time is in UTC, such as 2026-03-01T08:00Z, or a duration before now.\n"
+	 "  kedge audit ls --object vm/web --since 7d",
+	 "--user --source --node --outcome --action --object --since --before --limit", 0, command_audit_ls},
+	{"audit verify", "", "check the audit trail for changed, missing and reordered entries",
+	 "Checks each node's hash chains, and compares them with the copies on other nodes. Exits with 1 if\n"
+	 "it finds a problem, or else with 13 if a node could not be asked.",
+	 "", 0, command_audit_verify},
 	{"top", "", "show the current load of nodes and VMs",
 	 "The busiest VMs are first. A VM's CPU is relative to its vCPUs. Nodes measure every 5 s. On a\n"
 	 "terminal the display refreshes until Ctrl-C or --timeout.",

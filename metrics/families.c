@@ -153,6 +153,12 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 		put(o, M_node_disk_bytes, name, (double)r->disk_bytes);
 		put(o, M_node_disk_free_bytes, name, (double)r->disk_free_bytes);
 	}
+	if (r->audit.is_known) {
+		put(o, M_node_audit_entries_total, name, (double)r->audit.entries);
+		put(o, M_node_audit_lost_entries_total, name, (double)r->audit.lost);
+		put(o, M_node_refusals_total, name, (double)r->audit.refusals);
+		put(o, M_node_failed_logins_total, name, (double)r->audit.failed_logins);
+	}
 	put_commits(o, name, r);
 }
 

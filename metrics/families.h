@@ -30,6 +30,10 @@
 	X(node_memory_used_bytes, gauge, "Memory in use, excluding reclaimable caches.", "node") \
 	X(node_disk_bytes, gauge, "Capacity for volumes.", "node") \
 	X(node_disk_free_bytes, gauge, "Free space for volumes.", "node") \
+	X(node_audit_entries_total, counter, "Entries added to the node's audit trail.", "node") \
+	X(node_audit_lost_entries_total, counter, "Audit entries that were dropped because they could not be written.", "node") \
+	X(node_refusals_total, counter, "Refused connections, invalid credentials and denied requests.", "node") \
+	X(node_failed_logins_total, counter, "Refused logins and bearer tokens.", "node") \
 	X(vm_info, gauge, "Always 1. Gives the node on which the VM is placed, if any.", "vm", "node") \
 	X(vm_wanted, gauge, "1 if the VM should run.", "vm") \
 	X(vm_up, gauge, "1 if the VM is running and not frozen; 0 also if its node is unreachable for longer than a lease. Absent if the exporting node cannot tell.", "vm") \

@@ -14,7 +14,9 @@ TYPE(report, PEER_METRICS, F(U32, measured), F(STR, version), F(U32, cpus), F(U6
      F(U64, memory_bytes), F(U64, memory_used_bytes), F(U64, disk_bytes), F(U64, disk_free_bytes),
      F(U64, lease_margin_us), F(U64, lease_expirations), F(U64, applied), F(U64, commits), F(U64, commit_us), BUCKET(0),
      BUCKET(1), BUCKET(2), BUCKET(3), BUCKET(4), BUCKET(5), BUCKET(6), BUCKET(7), BUCKET(8), BUCKET(9),
-     F(U64, commit_mean_us), F(BIN, vms), F(BIN, volumes));
+     F(U64, commit_mean_us), F(BIN, vms), F(BIN, volumes), F(BOOL, audit.is_known), F(U64, audit.entries),
+     F(U64, audit.refusals), F(U64, audit.lost), F(U64, audit.failed_logins), F(U32, audit.recent_failed_logins),
+     F(STR, audit.failed_login_source), F(STR, audit.write_problem), F(STR, audit.forward_problem));
 #undef T
 
 #define T struct report_vm

@@ -3,6 +3,7 @@
 #ifndef KEDGE_METRICS_MESSAGES_H
 #define KEDGE_METRICS_MESSAGES_H
 
+#include "audit/audit.h"
 #include "proto/proto.h"
 
 #define COMMIT_BUCKETS 10
@@ -29,6 +30,7 @@ struct report {
 	uint64_t commit_mean_us;                 /* since the previous report; 0: no commits */
 	struct message_bin vms;                  /* struct report_vm each */
 	struct message_bin volumes;              /* struct report_volume each: those that it leads */
+	struct audit_status audit;
 };
 
 struct report_vm {

@@ -125,6 +125,17 @@ bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n
 	return true;
 }
 
+bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret)
+{
+	struct message_bin encoded = m ? messages_in(&m->peers[node].report) : (struct message_bin){0};
+	struct report report;
+
+	if (!messages_next(&report_type, &encoded, &report) || !report.audit.is_known)
+		return false;
+	*ret = report.audit;
+	return true;
+}
+
 void metrics_close(struct metrics *m)
 {
 	m->is_closed = true;

@@ -7,6 +7,7 @@
 #ifndef KEDGE_METRICS_METRICS_H
 #define KEDGE_METRICS_METRICS_H
 
+#include "audit/audit.h"
 #include "job/job.h"
 
 #define METRICS_RANGE_SEC_MAX (400u * 86400)
@@ -27,6 +28,7 @@ struct metrics_config {
 	struct node *node;
 	struct net *net;
 	const struct guard_page *page;
+	const struct audit_status *audit; /* NULL: none */
 	guests_answer answer;
 	const char *(*alert_code)(const char *key); /* of a stored alert */
 };
@@ -57,6 +59,9 @@ void metrics_top(struct metrics *m, struct request *r);
 void metrics_history(struct metrics *m, struct request *r, const char *kind, const char *name, uint64_t range_sec);
 /* @vm: "" for all. */
 void metrics_pack_failovers(const struct metrics *m, const char *vm, struct pack *out);
+
+/* As @node last reported it. False: unknown. @m may be NULL. */
+bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret);
 
 /* ---- remote write ---- */
 

@@ -233,6 +233,8 @@ static void begin_regular(struct metrics *m, struct sample *s)
 	s->elapsed = now - sampler->measured_at;
 	sampler->measured_at = now;
 	s->report = sampler->counts;
+	if (m->config.audit)
+		s->report.audit = *m->config.audit;
 	text_fit(s->report.version, sizeof s->report.version, version_own());
 	s->report.disk_bytes = info->disk_room;
 	s->report.disk_free_bytes = info->disk_free < info->disk_room ? info->disk_free : info->disk_room;

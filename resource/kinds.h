@@ -19,6 +19,7 @@
 	X(backup_policy) \
 	X(recovery_plan) \
 	X(device)        \
+	X(audit_target)  \
 	X(metrics_target)
 
 #define KIND_DECLARE(name) extern const struct kind name##_kind;

@@ -9,6 +9,7 @@
 #include "resource/document.h"
 #include "resource/explain.h"
 #include "resource/kind.h"
+#include "resource/kinds/audit_target.h"
 #include "resource/kinds/backup_policy.h"
 #include "resource/kinds/backup_target.h"
 #include "resource/kinds/device.h"

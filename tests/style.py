@@ -41,10 +41,11 @@ LAYERS = {
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
     "backup": ["base", "proto", "resource", "net", "store", "node", "host", "image", "job", "repository"],
-    "metrics": ["base", "proto", "resource", "lan", "worker", "job"],
     "auth": ["base", "net"],
+    "audit": ["base", "proto", "resource", "net", "job", "auth"],
+    "metrics": ["base", "proto", "resource", "lan", "worker", "job", "audit"],
     "notification": ["resource", "job"],
-    "api": ["devices", "metrics", "backup", "migration", "power",
+    "api": ["audit", "devices", "metrics", "backup", "migration", "power",
             "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job"],
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
@@ -66,7 +67,7 @@ OWNED_LIBRARIES = {
     "sqlite3": ["store", "repository"],
     "mbedtls": ["net", "agent", "cli", "lan"],
     "uv": ["repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
-           "metrics", "migration", "devices"],
+           "metrics", "migration", "devices", "audit"],
     "png": ["cli"],
     "libwebsockets": ["web"],
     "libnbd": ["firmware", "repository"],
@@ -79,7 +80,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "backup", "worker", "web", "migration", "repository"]
+                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

@@ -411,6 +411,20 @@ static bool evict(void)
 	return victim != NULL;
 }
 
+/* The handshake fails without a request, so kedged is shown an empty certificate, which it refuses and records. */
+static int verify_cb(int is_valid, X509_STORE_CTX *store)
+{
+	const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+	const struct conn *c = SSL_get_app_data(ssl);
+	struct credential rejected = {.type = WEB_CERTIFICATE};
+
+	if (!is_valid) {
+		memcpy(rejected.host, c->host, sizeof rejected.host);
+		link_call(&rejected, &(struct call){.operation = WEB_AUTHORIZE}, NULL, NULL);
+	}
+	return is_valid;
+}
+
 void conn_adopt(struct lws_vhost *vhost, int fd, const struct web_socket *socket)
 {
 	struct lws *wsi;
@@ -432,6 +446,10 @@ void conn_adopt(struct lws_vhost *vhost, int fd, const struct web_socket *socket
 	TAILQ_INSERT_TAIL(&conns, c, all);
 	n_conns++;
 	lws_set_opaque_user_data(wsi, c);
+	if (lws_get_ssl(wsi)) {
+		CHECK(SSL_set_app_data(lws_get_ssl(wsi), c) == 1);
+		SSL_set_verify(lws_get_ssl(wsi), SSL_VERIFY_PEER, verify_cb);
+	}
 	if (!lws_get_ssl(wsi) || !tls_replay_hello(lws_get_ssl(wsi), socket->hello))
 		kill_conn(c);
 }

@@ -26,6 +26,8 @@ static const struct {
 	{HTTP_GET, ROUTE_CALL, "/v1/timing", "timing.show", "Read the timing profile"},
 	{HTTP_POST, ROUTE_CALL, "/v1/timing", "timing.set", "Change the timing profile"},
 	{HTTP_GET, ROUTE_EVENTS, "/v1/events", "events", "Read the event log, or follow it as server-sent events"},
+	{HTTP_GET, ROUTE_CALL, "/v1/audit", "audit.list", "Read the audit trail"},
+	{HTTP_GET, ROUTE_CALL, "/v1/audit/verify", "audit.verify", "Verify the audit trail"},
 	{HTTP_GET, ROUTE_WATCH, "/v1/watch", "status", "Follow the status and new events on a WebSocket"},
 	{HTTP_POST, ROUTE_APPLY, "/v1/apply", "resource.apply", "Create or update several resources atomically"},
 	{HTTP_PUT, ROUTE_UPLOAD, "/v1/images/{name}", "upload.end", "Upload a raw or qcow2 image"},

@@ -39,6 +39,9 @@ int http_post(const struct worker *w, struct http_post *post, struct err *e) KED
 int webhook_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 int mail_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 
+/* syslog.c */
+int syslog_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
 /* download.c */
 int download_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 int decompress_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;

@@ -28,6 +28,7 @@ static const struct {
 	{WORKER_IMAGE_DOWNLOAD, download_run},
 	{WORKER_DECOMPRESS, decompress_run},
 	{WORKER_REMOTE_WRITE, remote_write_run},
+	{WORKER_SYSLOG, syslog_run},
 };
 
 static void send_report(const struct worker_report *report)

@@ -24,3 +24,7 @@ TYPE(worker_notify, 10, F(STR, url), F(STR, user), F(STR, secret), F(STR, from),
 #define T struct worker_download
 TYPE(worker_download, 3, F(STR, url), F(STR, sha256), F(U32, copies));
 #undef T
+
+#define T struct syslog_input
+TYPE(syslog_input, 24, F(BIN, url), F(BIN, ca), F(BIN, messages));
+#undef T

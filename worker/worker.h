@@ -9,6 +9,7 @@
 #include "proto/proto.h"
 #include "worker/notify.h"
 #include "worker/push.h"
+#include "worker/syslog.h"
 
 #define WORKER_PROGRAM           "kedge-worker"
 #define WORKER_MESSAGE_BYTES_MAX 16384

@@ -69,6 +69,9 @@ class Console(harness.ClusterCase):
             c.wait_for(lambda t=terminal: t.echoed("anybody there?"), 20, "both see what one types")
         second.type("\x1d")
         self.assertEqual(second.process.wait(10), 0)
+        recorded = c.wait_for(lambda: c.kedge(node, "audit", "ls", "--action", "vm.console", "--outcome", "ok", "--node",
+                                              "n%d" % others[1])["entries"], 30, "the session is in the audit trail")
+        self.assertEqual((recorded[0]["user"], recorded[0]["object"]), ("root", "vm/talk"))
 
         c.kill_node(node)
         another_boot = r"boot=(?!%s)[0-9a-f]{8} count=1 " % c.console("talk", node)[-1].boot

@@ -79,6 +79,8 @@ class Screen(harness.ClusterCase):
         self.assertIn("lost", client.call("vm.screen", **read)[0]["text"])
         self.assertIn("16 KiB", client.call("vm.screen", name="till", stream=streams[1], input=bytes(20000))[0]["text"])
         self.assertIn("ended", client.call("vm.screen", name="till", stream=streams[1])[0]["text"])
+        self.c.wait_for(lambda: self.c.kedge(1, "audit", "ls", "--user", "otto", "--action", "vm.screen", "--object",
+                                             "vm/till", "--outcome", "ok")["entries"], 30, "it is in the audit trail")
 
 
 if __name__ == "__main__":

@@ -145,6 +145,15 @@ class Pages(UiCase):
         b.wait(lambda: b.text("h1") == "Nodes" or b.find("dialog .danger").click(), "the removal is accepted")
         self.assertEqual([node["name"] for node in c.status()["nodes"]], ["n1"])
 
+    def test_audit_trail(self):
+        b = self.b
+        self.log_in()
+        self.c.wait_for(lambda: self.c.kedge(1, "audit", "ls", "--action", "login")["entries"], 30, "it is recorded")
+        b.click("Audit trail")
+        b.shows("login", "table")
+        b.click("Verify")
+        b.shows("The audit trail is intact")
+
     def test_login(self):
         b = self.b
         b.open(self.url())

@@ -8,6 +8,7 @@ function(kedge_fuzz name)
 endfunction()
 
 kedge_fuzz(control LINK kedge_base) # has a mistake, which must be found
+kedge_fuzz(audit LINK kedge_audit_files)
 kedge_fuzz(firmware LINK kedge_firmware_parts kedge_image)
 kedge_fuzz(descriptor LINK kedge_convert)
 kedge_fuzz(health LINK kedge_health)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which page an address shows, and the entries of the navigation.
+import { auditPage } from './pages/audit';
 import { BACKUP_SECTIONS, backupsPage, policiesPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from './pages/backups';
 import { eventsPage, failoversPage } from './pages/events';
 import { imagesPage, jobsPage } from './pages/images';
@@ -24,6 +25,7 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
 const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage],
   ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
+  ['audit', auditPage],
 ]);
 
 export type Entry = [segment: string, label: string];
@@ -31,10 +33,11 @@ export type Entry = [segment: string, label: string];
 export function navigation(): [heading: string, entries: Entry[]][] {
   const others = state.kinds.filter(kind => !SPECIAL.has(kind.kind) && hasRole(kind.roles.read));
   const apply: Entry[] = hasRole('operator') ? [['apply', 'Apply YAML']] : [];
+  const audit: Entry[] = hasRole('admin') ? [['audit', 'Audit trail']] : [];
   return [
     ['', [['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
       ['backups', 'Backups'], ['recovery-plans', 'Second site']]],
-    ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs']]],
+    ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ...audit]],
     ['Configuration', [...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...apply]],
   ];
 }

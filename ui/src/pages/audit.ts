@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// The audit trail. Reading it is recorded in it, so the page loads on request and does not poll.
+import { messageOf, rpc } from '../api';
+import { Child, h, redraw } from '../dom';
+import { count } from '../format';
+import { Page } from '../route';
+import { table } from '../table';
+import { badge, button, empty, heading, note, segmented, soft, time } from '../widgets';
+
+const PAGE_ENTRIES = 200;
+
+interface Entry {
+  time: string; node: string; user: string; source: string; via: string; action: string; object: string; detail: string;
+  outcome: string; repeats: number; hash: string;
+}
+interface Unreachable { node: string; reason: string }
+interface Listing { entries: Entry[]; next: string | null; unreachable: Unreachable[] }
+interface Verdict {
+  intact: boolean; problems: { node: string; file: string; text: string }[]; nodes: { entries: number }[]; unreachable: Unreachable[];
+}
+
+function unreachable(nodes: Unreachable[]): Child {
+  return nodes.map(({ node, reason }) => note('warn', `Node ${node} could not be asked: ${reason}.`));
+}
+
+function verdictOf({ intact, problems, nodes, unreachable: missing }: Verdict): Child {
+  const total = nodes.reduce((sum, node) => sum + node.entries, 0);
+  return [
+    intact && note('good', `The audit trail is intact on ${count(nodes.length, 'node')}. Entries checked: ${total}.`),
+    problems.map(({ node, file, text }) => note('bad', `Node ${node}: ${file}: ${text}.`)),
+    unreachable(missing),
+  ];
+}
+
+function entryTable(rows: Entry[]): Child {
+  return table({
+    id: 'audit', rows, key: entry => `${entry.hash} ${rows.indexOf(entry)}`, hasFilter: true, empty: 'No entries.',
+    columns: [
+      { title: 'Time', cell: entry => soft(time(entry.time)), value: entry => entry.time },
+      { title: 'User', cell: entry => entry.user, value: entry => entry.user },
+      { title: 'From', cell: entry => [entry.source, entry.via && soft(` via ${entry.via}`)], value: entry => entry.source, class: 'wide' },
+      { title: 'Action', cell: entry => [entry.action, entry.repeats > 0 && soft(` ${entry.repeats} more`)], value: entry => entry.action },
+      { title: 'Object', cell: entry => [entry.object, ' ', soft(entry.detail)], value: entry => `${entry.object} ${entry.detail}`, class: 'text long' },
+      { title: 'Outcome', cell: ({ outcome }) => outcome && badge(outcome === 'ok' ? 'good' : outcome === 'denied' ? 'bad' : 'warn', outcome),
+        value: entry => entry.outcome },
+      { title: 'Node', cell: entry => entry.node, value: entry => entry.node, class: 'wide' },
+    ],
+  });
+}
+
+export function auditPage(): Page {
+  let listing: Listing | undefined, verdict: Verdict | undefined, error = '', outcome = '', isVerifying = false, loads = 0;
+
+  /** Continues `newer`, if given. Its entries are newest first. */
+  async function load(newer?: Listing): Promise<void> {
+    const own = ++loads;
+    try {
+      const page = await rpc<Listing>('audit.list', { limit: PAGE_ENTRIES, outcome, before: newer?.next ?? '' });
+      if (own === loads) listing = { ...page, entries: [...newer?.entries ?? [], ...page.entries.reverse()] };
+      error = '';
+    } catch (failure) {
+      error = messageOf(failure);
+    }
+    redraw();
+  }
+
+  async function verify(): Promise<void> {
+    isVerifying = true;
+    verdict = undefined;
+    try {
+      verdict = await rpc<Verdict>('audit.verify');
+      error = '';
+    } catch (failure) {
+      error = messageOf(failure);
+    }
+    isVerifying = false;
+  }
+
+  void load();
+  return {
+    title: 'Audit trail',
+    view: () => [
+      heading({
+        title: 'Audit trail', lead: 'Who did what from where, newest first.',
+        actions: [
+          segmented('Outcome', [['', 'All'], ['denied', 'Denied']], outcome, value => {
+            outcome = value;
+            void load();
+          }),
+          button('Refresh', () => load()), button('Verify', verify, { disabled: isVerifying }),
+        ],
+      }),
+      error && note('warn', error),
+      verdict ? verdictOf(verdict) : unreachable(listing?.unreachable ?? []),
+      h('section.card', {}, listing ? entryTable(listing.entries) : !error && empty('Loading…'),
+        listing?.next && h('p.more', {}, button('Load older entries', () => load(listing)))),
+    ],
+  };
+}
