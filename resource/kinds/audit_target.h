@@ -6,7 +6,7 @@
 #include "resource/kind.h"
 #include "resource/spec.h"
 
-#define AUDIT_TARGETS_MAX 2
+#define AUDIT_TARGETS_MAX 4
 
 struct audit_target_spec {
 	uint32_t said;

@@ -46,9 +46,9 @@ def rehash(lines):
 
 
 def self_signed(path):
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-                    "/CN=admin:eve", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", path + ".key", "-out",
-                    path + ".crt"], check=True, capture_output=True)
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                    "-subj", "/CN=admin:eve", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", path + ".key",
+                    "-out", path + ".crt"], check=True, capture_output=True)
     write(path, read(path + ".crt") + read(path + ".key"))
     return path
 
@@ -114,7 +114,8 @@ class AuditCase(harness.ClusterCase):
         return [alert for alert in self.c.status(i)["alerts"] if alert["code"] == code]
 
     def metric(self, name, i):
-        found = re.search(r'^kedge_node_%s\{node="n%d"\} (\S+)' % (name, i), self.c.kedge(i, "metrics", json=False), re.M)
+        text = self.c.kedge(i, "metrics", json=False)
+        found = re.search(r'^kedge_node_%s\{node="n%d"\} (\S+)' % (name, i), text, re.M)
         return float(found[1]) if found else 0
 
 
@@ -151,7 +152,8 @@ class Recording(AuditCase):
             client.call(name)
         client.call("vm.list")
         self.assertTrue(len(denied) > 5 and len(acting) > 15)
-        self.wait(lambda: denied | acting <= {e["action"] for e in self.entries(user="the-operator")}, "all are recorded")
+        self.wait(lambda: denied | acting <= {e["action"] for e in self.entries(user="the-operator")},
+                  "all are recorded")
         self.assertEqual(self.entries(action="vm.list"), [])
 
     def test_sensitive_reads(self):
@@ -348,7 +350,8 @@ class Failures(AuditCase):
             self.change(2, "after-the-restore")
             self.wait(lambda: b"after-the-restore" in self.stored(1, "2-*"), "the new entries are copied")
             self.find(node="n2", object="after-the-backup")
-            self.assertEqual({p["node"] for p in self.wait(lambda: self.verify()["problems"], "it is reported")}, {"n2"})
+            problems = self.wait(lambda: self.verify()["problems"], "the loss is reported")
+            self.assertEqual({p["node"] for p in problems}, {"n2"})
         finally:
             self.stop(2)
             for path in self.files(1, "2-*") + self.files(3, "2-*"):
@@ -385,7 +388,8 @@ class Disks(AuditCase):
             for _ in range(20):  # each takes 286 entries, and is refused at its first document
                 client.call("apply", documents=[{"kind": "unknown", "name": "%060d" % n} for n in range(1716)],
                             session=next(SESSIONS), num=1)
-            self.assertIn("full", self.wait(lambda: self.alerts("audit-write-failing"), "the alert is raised")[0]["text"])
+            alerts = self.wait(lambda: self.alerts("audit-write-failing"), "the alert is raised")
+            self.assertIn("full", alerts[0]["text"])
             self.wait(lambda: self.metric("audit_lost_entries_total", 1) > 0, "the metric counts the loss")
         finally:
             os.unlink(filler)
@@ -479,7 +483,8 @@ class Syslog(AuditCase):
         self.assertIn("logs", self.wait(lambda: self.alerts("audit-forward-failing"), "the alert is raised")[0]["text"])
         self.start_server()
         self.wait_complete(b"vm/forged")
-        self.assertEqual(set(self.received().values()), {b"audit.notice n1 kedge actions", b"audit.warning n1 kedge refusals"})
+        self.assertEqual(set(self.received().values()),
+                         {b"audit.notice n1 kedge actions", b"audit.warning n1 kedge refusals"})
         self.server.send_signal(signal.SIGSTOP)
         self.change(1, "while-hung")
         self.wait(self.unread, "a delivery is pending")
@@ -493,8 +498,8 @@ class Syslog(AuditCase):
         self.assertEqual(read(self.c.root + "/received").splitlines().count(first), 1, "the position was saved")
 
     def unread(self):
-        sockets = subprocess.run(["ss", "-Htn", "sport", "=", str(self.port)], capture_output=True, text=True, check=True)
-        return any(int(line.split()[1]) > 0 for line in sockets.stdout.splitlines())
+        sockets = subprocess.check_output(["ss", "-Htn", "sport", "=", str(self.port)], text=True)
+        return any(int(line.split()[1]) > 0 for line in sockets.splitlines())
 
     def test_tls_verifies_the_server(self):
         self.start_server(TLS)

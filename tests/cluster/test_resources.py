@@ -227,7 +227,8 @@ class Resources(Requests):
         viewer = self.client("viewer")
         for name, method in methods.items():
             error, _ = viewer.call(name)
-            self.assertEqual(bool(error) and error["symbol"] == "denied", method["verb"] != "read", name)
+            is_open = method["verb"] == "read" and method["kind"] != "audit"
+            self.assertEqual(bool(error) and error["symbol"] == "denied", not is_open, name)
             if method["internal"]:
                 self.fails("denied", name)
 
