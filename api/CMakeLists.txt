@@ -27,6 +27,7 @@ kedge_library(api SOURCES ${kinds}
   ctl.c
   ctl_conn.c
   ctl_files.c
+  ctl_response.c
   ctl_submit.c
   ctl_work.c
   disk_stream.c
