@@ -9,6 +9,7 @@ kedge_library(api SOURCES ${kinds}
   apply_networks.c
   apply_place.c
   apply_platform.c
+  apply_project.c
   apply_read.c
   apply_request.c
   apply_spec.c
@@ -61,6 +62,7 @@ kedge_library(api SOURCES ${kinds}
   resource_read.c
   restart.c
   routine.c
+  scope.c
   screen.c
   spec.c
   static_address.c

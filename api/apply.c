@@ -257,7 +257,8 @@ int apply_vm_document(struct api *api, const struct msgpack_object *doc, const c
 	apply_detect_firmware(api, doc, name, &detected);
 	if (detected.len > 0)
 		doc = kind_open(&with_firmware, &detected);
-	rc = apply_networks(api, doc, &a->places, where, name, a->has_lan && a->is_silent, &completed, e);
+	rc = apply_networks(api, doc, &a->places, where, name,
+			    a->has_lan && a->is_silent && apply_gets_lan(api, &a->places), &completed, e);
 	if (rc == 0)
 		rc = apply_firewall(doc, where, name, e);
 	if (rc == 0 && completed.len > 0)

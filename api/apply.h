@@ -14,7 +14,8 @@ struct applying {
 	struct apply_places places;
 	bool dry_run;
 	bool has_lan;
-	bool is_silent; /* the current document creates a VM and omits `networks` */
+	bool has_entered; /* a body has left the default project */
+	bool is_silent;   /* the current document creates a VM and omits `networks` */
 };
 
 /* apply_request.c: the method apply, which accepts both shapes, and resource.apply, for the documented one only. */
@@ -27,6 +28,13 @@ size_t apply_count(const struct msgpack_object *documents, const char *kind, con
 
 /* apply_read.c: pack the @i-th document of @params in the flat shape. */
 int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, struct pack *out, struct err *e);
+
+/* apply_project.c: plan a flat document in the project of its object, if the caller may write there. */
+struct kind_ops;
+int apply_in_project(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
+		     struct change *c, struct err *e);
+/* Does its project allow the NIC that a new VM gets by default? */
+bool apply_gets_lan(struct api *api, const struct apply_places *places);
 
 /* apply.c: add the commands for a flat document to @c, and its entry to the list of changes. */
 int apply_vm_document(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,

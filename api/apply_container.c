@@ -4,6 +4,7 @@
 
 #include "api/apply.h"
 #include "api/authorize.h"
+#include "api/scope.h"
 #include "api/spec.h"
 
 #include <stdlib.h>
@@ -48,16 +49,19 @@ static int check_mounts(struct api *api, const struct applying *a, const char *v
 }
 
 /* Whoever defines the container can read its secrets. */
-static int check_secrets(struct api *api, const struct msgpack_object *documents, const struct vm_container *c,
+static int check_secrets(struct api *api, const struct apply_places *places, const struct vm_container *c,
 			 struct err *e)
 {
 	for (size_t i = 0; i < c->n_secrets; i++) {
 		const char *name = container_secret_of(&c->secrets[i]);
 		struct store_resource row;
+		bool exists = store_resource(api->store, "secret", name, &row);
+		int rc = exists ? scope_check(api, api->caller, VERB_USE, "secret", name, e)
+				: scope_check_in(api->caller, VERB_USE, "secret", places->project, e);
 
-		if (authorize_or_deny(api->caller, VERB_USE, "secret", name, e) < 0)
-			return PROTO_E_DENIED;
-		if (!store_resource(api->store, "secret", name, &row) && apply_count(documents, "secret", name) == 0)
+		if (rc < 0)
+			return rc;
+		if (!exists && apply_count(places->documents, "secret", name) == 0)
 			return err_set(e, PROTO_E_NOT_FOUND, "secret '%s' not found (kedge secret ls)", name);
 	}
 	return 0;
@@ -72,7 +76,7 @@ static int check_previous(struct api *api, const struct applying *a, const char 
 	int rc;
 
 	spec_of_vm(api->store, name, old);
-	rc = check_secrets(api, a->places.documents, &old->container, e);
+	rc = check_secrets(api, &a->places, &old->container, e);
 	if (rc == 0 && !a->dry_run && store_vm(api->store, name, &vm) && vm.owner &&
 	    strcmp(old->container.digest, c->digest) != 0)
 		rc = err_set(e, PROTO_E_CONFLICT, "its image can change only while it is stopped: kedge vm stop %s",
@@ -106,7 +110,7 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 			e, PROTO_E_INVALID,
 			"the command line installs container images; use kedge run, kedge apply or kedge vm pull");
 	rc = check_mounts(api, a, name, c, disks, e);
-	return rc < 0 ? rc : check_secrets(api, a->places.documents, c, e);
+	return rc < 0 ? rc : check_secrets(api, &a->places, c, e);
 }
 
 bool apply_is_container_root(struct api *api, const struct store_volume *v)

@@ -4,6 +4,7 @@
 
 #include "api/firewall.h"
 #include "api/networks.h"
+#include "api/scope.h"
 #include "api/spec.h"
 #include "api/static_address.h"
 #include "resource/resource.h"
@@ -199,9 +200,12 @@ bool apply_has_lan(struct api *api)
 }
 
 /* The VM that was given an address of @new already; false: none. */
-static bool find_taken(struct api *api, struct nic_index *index, const char *vm, const struct vm_spec *new,
+static bool find_taken(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *new,
 		       char ret[REASON_BYTES_MAX])
 {
+	struct nic_index *index = &places->existing;
+	char text[SCOPE_VM_TEXT_BYTES];
+
 	for (size_t k = 0; k < new->n_networks; k++) {
 		if (new->networks[k].address[0] == '\0')
 			continue;
@@ -211,7 +215,8 @@ static bool find_taken(struct api *api, struct nic_index *index, const char *vm,
 
 			if (strcmp(g->address, new->networks[k].address) != 0 || strcmp(g->vm, vm) == 0)
 				continue;
-			(void)snprintf(ret, REASON_BYTES_MAX, "VM '%s' already has the address %s", g->vm, g->address);
+			(void)snprintf(ret, REASON_BYTES_MAX, "%s already has the address %s",
+				       scope_name_vm(api, places->project, g->vm, text), g->address);
 			return true;
 		}
 	}
@@ -227,9 +232,12 @@ static bool has_address(const struct vm_spec *vm, const char *address)
 }
 
 /* A guest that has by DHCP what another VM is given now would be silenced. */
-static bool find_user(struct api *api, struct nic_index *index, const char *vm, const struct vm_spec *old,
+static bool find_user(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *old,
 		      const struct vm_spec *new, char ret[REASON_BYTES_MAX])
 {
+	struct nic_index *index = &places->existing;
+	char text[SCOPE_VM_TEXT_BYTES];
+
 	for (size_t k = 0; k < new->n_networks; k++) {
 		const char *address = new->networks[k].address;
 		char wanted[LAN_ADDRESS_BYTES_MAX + 2];
@@ -243,7 +251,8 @@ static bool find_user(struct api *api, struct nic_index *index, const char *vm, 
 
 			if (!strstr(user->text, wanted) || strcmp(user->vm, vm) == 0)
 				continue;
-			(void)snprintf(ret, REASON_BYTES_MAX, "VM '%s' uses the address %s", user->vm, address);
+			(void)snprintf(ret, REASON_BYTES_MAX, "%s uses the address %s",
+				       scope_name_vm(api, places->project, user->vm, text), address);
 			return true;
 		}
 	}
@@ -298,7 +307,7 @@ static bool is_mac_taken(struct api *api, struct apply_places *places, const cha
 	for (size_t i = 0; i < new->n_networks; i++) {
 		const char *mac = new->networks[i].mac;
 		uint64_t number = number_of(mac);
-		char other[NAME_BYTES_MAX];
+		char other[NAME_BYTES_MAX], text[SCOPE_VM_TEXT_BYTES];
 		bool found = false;
 
 		if (mac[0] == '\0')
@@ -307,8 +316,10 @@ static bool is_mac_taken(struct api *api, struct apply_places *places, const cha
 			found |= places->macs[k] == number;
 		find_mac(api, &places->existing, vm, mac, other);
 		if (found || other[0]) {
-			(void)snprintf(ret, REASON_BYTES_MAX, "VM '%s' already has the MAC address %s",
-				       other[0] ? other : "(earlier in this file)", mac);
+			(void)snprintf(
+				ret, REASON_BYTES_MAX, "%s already has the MAC address %s",
+				scope_name_vm(api, places->project, other[0] ? other : "(earlier in this file)", text),
+				mac);
 			return true;
 		}
 		if (places->n_macs < APPLY_ADDRESSES_MAX)
@@ -369,8 +380,7 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	wrong = check(api, places->documents, &new);
 	if (!wrong)
 		wrong = check_static(api, places, &new);
-	if (!wrong && (find_taken(api, &places->existing, vm, &new, taken) ||
-		       find_user(api, &places->existing, vm, &old, &new, taken) ||
+	if (!wrong && (find_taken(api, places, vm, &new, taken) || find_user(api, places, vm, &old, &new, taken) ||
 		       is_mac_taken(api, places, vm, &new, taken) || !network_choose(api, places, &old, &new, taken)))
 		wrong = taken;
 	if (wrong)

@@ -2,6 +2,7 @@
  * The part of apply that is about firmware, CD-ROMs and the other hardware fields. */
 #include "api/apply_platform.h"
 
+#include "api/scope.h"
 #include "api/spec.h"
 #include "resource/resource.h"
 
@@ -146,6 +147,14 @@ static bool is_taken(struct api *api, const struct wanted *w, const struct wante
 	return store_volume(api->store, w->name, &v) && (v.size != w->size || (v.vm[0] && v.disk != VM_FIRMWARE_DISK));
 }
 
+static bool is_of_other_vm(struct api *api, const struct wanted *w, const char *vm)
+{
+	struct store_volume v;
+
+	return store_volume(api->store, w->name, &v) && v.vm[0] && strcmp(v.vm, vm) != 0 &&
+	       !scope_shows(api, api->caller, "volume", w->name);
+}
+
 /* A new VM with an old name must not inherit that VM's keys. */
 static bool is_left_over(struct api *api, const struct wanted *w, const struct wanted *first)
 {
@@ -186,7 +195,7 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 		return 0;
 	if (snprintf(w.name, sizeof w.name, "%s." FIRMWARE_DISK, vm) >= (int)sizeof w.name)
 		return wanted_refuse(e, where, vm, "the name of a VM with UEFI can have at most 54 characters");
-	if (is_taken(api, &w, disks, *n))
+	if (is_taken(api, &w, disks, *n) || is_of_other_vm(api, &w, vm))
 		return wanted_refuse(
 			e, where, w.name,
 			"a VM with UEFI keeps its variables under this name; use another one for the disk");

@@ -93,11 +93,11 @@ static int plan_document(struct api *api, size_t i, bool is_last_pass, struct ch
 		return 0;
 	(void)unpack_str(unpack_key(doc, "where"), where, sizeof where);
 	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
-	if (authorize_or_deny(api->caller, VERB_WRITE, ops->kind->name, name, e) < 0)
-		return PROTO_E_DENIED;
+	if (!authorize_in(api->caller, VERB_WRITE, ops->kind->name, NULL))
+		return authorize_or_deny(api->caller, VERB_WRITE, ops->kind->name, name, e);
 	if (apply_count(documents, ops->kind->name, name) > 1)
 		return err_set(e, PROTO_E_INVALID, "%s '%s' is defined twice in this request", ops->kind->name, name);
-	return ops->plan ? ops->plan(api, doc, where, c->applying, c, e) : resource_plan(api, ops, doc, where, c, e);
+	return apply_in_project(api, ops, doc, where, c, e);
 }
 
 static int finish(struct api *api, struct change *c, struct err *e)

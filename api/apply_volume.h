@@ -18,6 +18,7 @@ struct apply_places {
 	char given[VOLUMES_MAX][NAME_BYTES_MAX]; /* volumes that its documents make or give to a VM */
 	size_t n_given;
 	const struct msgpack_object *documents; /* all of the request */
+	char project[NAME_BYTES_MAX];           /* of the one that is being planned */
 	/* hardware addresses that its cards were given, their others, and the networks that it defines */
 	uint64_t macs[APPLY_ADDRESSES_MAX];
 	size_t n_macs;

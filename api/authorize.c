@@ -11,10 +11,10 @@ static const struct {
 	const char *kind;
 	struct access access;
 } others[] = {
-	{"cluster", {.read = NET_ROLE_VIEWER}},
-	{"event", {.read = NET_ROLE_VIEWER}},
+	{"cluster", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
+	{"event", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
 	{"job", {.read = NET_ROLE_VIEWER, .grants = ACCESS_OWNED}},
-	{"node", {.read = NET_ROLE_VIEWER}},
+	{"node", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
 	{"image",
 	 {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .use = NET_ROLE_OPERATOR, .grants = ACCESS_OWNED}},
 };
@@ -85,7 +85,7 @@ bool authorize_has_projects(const char *kind)
 	return access_of(kind).grants != ACCESS_CLUSTER;
 }
 
-static bool grants_count(enum verb verb, const char *kind)
+bool authorize_grants_count(enum verb verb, const char *kind)
 {
 	if (verb == VERB_REPORT || verb == VERB_JOIN || verb == VERB_ADMINISTER)
 		return false;
@@ -96,7 +96,7 @@ bool authorize_in(const struct principal *who, enum verb verb, const char *kind,
 {
 	if (authorize(who, verb, kind, NULL))
 		return true;
-	for (size_t i = 0; i < who->n_grants && grants_count(verb, kind); i++)
+	for (size_t i = 0; i < who->n_grants && authorize_grants_count(verb, kind); i++)
 		if ((!project || strcmp(who->grants[i].project, project) == 0) &&
 		    who->grants[i].role <= authorize_weakest_role(verb, kind))
 			return true;

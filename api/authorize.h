@@ -67,6 +67,8 @@ int authorize_or_deny(const struct principal *who, enum verb verb, const char *k
 
 /* [any] Does a project limit who sees the objects of @kind? */
 bool authorize_has_projects(const char *kind);
+/* [any] Can a role in a project allow this at all? */
+bool authorize_grants_count(enum verb verb, const char *kind);
 
 /* [any] The weakest role that authorize() accepts, for messages and API descriptions. */
 enum net_role authorize_weakest_role(enum verb verb, const char *kind);

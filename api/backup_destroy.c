@@ -2,6 +2,7 @@
  * The method that deletes the backups of a deleted VM. */
 #include "api/backups.h"
 #include "api/jobs.h"
+#include "api/scope.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -48,11 +49,13 @@ static int choose_row(struct api *api, const struct backup_source *wanted, struc
 	const struct store_vm *vm = node_find_vm(api->node, wanted->vm);
 	struct store_repository *rows;
 	size_t n = store_repositories(api->store, &rows), deleted = 0, current = 0;
+	struct project_set projects;
 
+	scope_projects(api->caller, &projects);
 	for (size_t i = 0; i < n; i++) {
 		bool is_current = vm && strcmp(vm->spec.uuid, rows[i].key.uuid) == 0;
 
-		if (!matches(wanted, &rows[i]))
+		if (!matches(wanted, &rows[i]) || !project_set_has(&projects, rows[i].project))
 			continue;
 		if (!is_current || deleted == 0)
 			*ret = rows[i];
@@ -91,6 +94,7 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 	    backups_check_destroy(api->backups, id, &row, e) < 0)
 		return e->code;
 	job.source.key = row.key;
+	scope_enter(api, row.project, c);
 	backup_job_create(id, BACKUP_JOB_DESTROY, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;

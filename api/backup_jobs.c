@@ -3,6 +3,7 @@
 #include "api/backups.h"
 
 #include "api/jobs.h"
+#include "api/scope.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -61,6 +62,45 @@ const struct param params_backup_export[] = {
 	{0},
 };
 
+/* ---- projects ---- */
+
+/* False: this cluster knows neither the VM nor its repository. */
+static bool find_project(struct api *api, const struct backup_source *source, char ret[NAME_BYTES_MAX])
+{
+	const struct store_vm *vm = node_find_vm(api->node, source->vm);
+	struct store_repository row;
+
+	if (vm && strcmp(vm->spec.uuid, source->key.uuid) == 0)
+		return store_project_of(api->store, "vm", source->vm, ret);
+	if (strcmp(source->cluster, api->cluster) != 0 || !store_repository(api->store, &source->key, &row) ||
+	    strcmp(row.vm, source->vm) != 0)
+		return false;
+	memcpy(ret, row.project, NAME_BYTES_MAX);
+	return true;
+}
+
+static bool may_use(struct api *api, const char *project)
+{
+	struct project_set projects;
+
+	scope_projects(api->caller, &projects);
+	return project_set_has(&projects, project) && authorize_in(api->caller, VERB_WRITE, "vm", project);
+}
+
+/* What another cluster has written requires a cluster-wide role. */
+static int check_source(struct api *api, const struct backup_source *source, struct err *e)
+{
+	bool is_cluster_wide = authorize(api->caller, VERB_WRITE, "vm", NULL);
+	char project[NAME_BYTES_MAX];
+
+	if (!find_project(api, source, project)
+		    ? is_cluster_wide
+		    : may_use(api, project) && (is_cluster_wide || strcmp(source->cluster, api->cluster) == 0))
+		return 0;
+	return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no backups that you may use here (kedge backup ls)",
+		       source->vm);
+}
+
 /* ---- choosing the repository ---- */
 
 static int ambiguous(const char *vm, struct err *e)
@@ -117,13 +157,25 @@ static bool has_outside_row(const struct store_repository *rows, size_t n, const
 	return false;
 }
 
+/* Those of @vm that the caller may use. */
+static size_t load_rows(struct api *api, const char *vm, struct store_repository **ret)
+{
+	size_t all = store_repositories(api->store, ret), n = 0;
+	struct store_repository *rows = *ret;
+
+	for (size_t i = 0; i < all; i++)
+		if (strcmp(rows[i].vm, vm) == 0 && may_use(api, rows[i].project))
+			rows[n++] = rows[i];
+	return n;
+}
+
 /* Of several VMs that have had the name, the one with the newest point. The built-in storage is the last choice. */
 static int find_row(struct api *api, const struct msgpack_object *params, struct backup_source *ret,
 		    struct store_repository *ret_row, struct err *e)
 {
 	struct store_repository *rows = NULL;
 	int rc = read_names(api, params, ret, e);
-	size_t n = rc == 0 ? store_repositories(api->store, &rows) : 0;
+	size_t n = rc == 0 ? load_rows(api, ret->vm, &rows) : 0;
 	bool has_outside = has_outside_row(rows, n, ret);
 
 	*ret_row = (struct store_repository){0};
@@ -155,7 +207,7 @@ static int read_point(struct api *api, const struct msgpack_object *params, stru
 		return PROTO_E_INVALID;
 	if (store_target_is_builtin(ret->source.key.target) && strcmp(ret->source.cluster, api->cluster) != 0)
 		return err_set(e, PROTO_E_INVALID, "the built-in storage has only this cluster's snapshots");
-	return check_target(api, ret->source.key.target, e);
+	return check_source(api, &ret->source, e) < 0 ? e->code : check_target(api, ret->source.key.target, e);
 }
 
 /* ---- creating the job ---- */
@@ -178,7 +230,7 @@ static int create(struct api *api, const struct msgpack_object *params, const ch
 {
 	struct backup_job job = {0};
 	struct store_job repeated;
-	char id[NAME_BYTES_MAX];
+	char id[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	int rc;
 
 	jobs_derive_id(params, id);
@@ -188,6 +240,7 @@ static int create(struct api *api, const struct msgpack_object *params, const ch
 	rc = plan(api, params, &job, e);
 	if (rc < 0)
 		return rc;
+	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
 	backup_job_create(id, kind, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;
@@ -269,6 +322,7 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points (kedge backup run %s)", row.vm, row.vm);
 	jobs_derive_id(params, id);
 	set_result(id, c);
+	scope_enter(api, row.project, c);
 	backups_begin_drill(api->backups, id, &row, console, &c->bodies);
 	c->n_bodies += 2;
 	return 0;

@@ -94,6 +94,7 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 		return err_set(e, PROTO_E_INVALID, "malformed restore request");
 	if (store_restoring(api->store, begin.job, rows) > 0) /* the request was repeated */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
+	(void)store_project_of(api->store, "job", begin.job, c->project);
 	if (!c->applying)
 		rc = backup_begin_definition(api, params, begin.vm, true, c, e);
 	if (rc == 0)

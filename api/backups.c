@@ -4,6 +4,7 @@
 
 #include "api/ctl_internal.h"
 #include "api/kinds.h"
+#include "api/scope.h"
 #include "api/troubles.h"
 
 #include <stdlib.h>
@@ -61,9 +62,11 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 
 void method_backup_points(struct api *api, struct request *r)
 {
-	struct backup_query query = {.is_viewer = !authorize(&r->who, VERB_OPERATE, "vm", NULL)};
+	struct backup_query query = {.is_viewer = !authorize_in(&r->who, VERB_OPERATE, "vm", NULL),
+				     .is_member = scope_is_member(&r->who)};
 	struct err e = {0};
 
+	scope_projects(&r->who, &query.projects);
 	if (read_query(api, r->params, &query, &e) < 0)
 		ctl_answer(r, e.code, e.text, NULL);
 	else
@@ -98,12 +101,17 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	const struct store_vm *vm = node_find_vm(api->node, row->vm);
 	struct backup_source source = {.key = row->key};
 	char path[BACKUP_PATH_BYTES];
+	struct project_set projects;
 
+	scope_projects(api->caller, &projects);
+	if (!project_set_has(&projects, row->project))
+		return;
 	text_fit(source.cluster, sizeof source.cluster, api->cluster);
 	memcpy(source.vm, row->vm, sizeof source.vm);
 	backup_path_format(&source, path);
 	pack_map(p);
 	pack_kv_str(p, "vm", row->vm);
+	pack_kv_str(p, "project", row->project[0] ? row->project : NULL);
 	pack_kv_bool(p, "vm_exists", vm && strcmp(vm->spec.uuid, row->key.uuid) == 0);
 	pack_kv_str(p, "target", row->key.target);
 	pack_kv_str(p, "repository", path);
@@ -158,6 +166,7 @@ int method_backup_list(struct api *api, const struct msgpack_object *params, str
 		    store_repository(api->store, &plan->duties[i].key, &row))
 			continue;
 		memcpy(row.vm, plan->duties[i].vm, sizeof row.vm);
+		(void)store_project_of(api->store, "vm", row.vm, row.project);
 		pack_row(api, &row, &plan->duties[i], &l->p);
 	}
 	pack_end(&l->p);

@@ -177,6 +177,7 @@ static bool parse(struct request *r)
 		ctl_fail(r, PROTO_E_INVALID, "the request contains a string that is not UTF-8");
 		return false;
 	}
+	r->who.project[0] = '\0';
 	(void)unpack_str(unpack_key(r->params, "project"), r->who.project, sizeof r->who.project);
 	r->method = method_find(name);
 	if (!r->method) {
@@ -319,10 +320,8 @@ static void look_for_guest(struct request *r)
 		ctl_move(r, REQUEST_LOCAL);
 		if (r->method->local)
 			r->method->local(api, r);
-		else if (strcmp(r->method->name, "vm.agent") == 0)
-			guests_ask_agent(api->guests, r, &vm, r->params);
 		else
-			console_request(api->console, r, &vm, r->params);
+			guests_ask_agent(api->guests, r, &vm, r->params);
 	} else if (r->from) { /* its sender looks further */
 		ctl_fail(r, PROTO_E_NO_LEADER, "");
 	} else if (vm.owner == 0) {

@@ -4,6 +4,7 @@
 
 #include "api/apply_platform.h"
 #include "api/apply_spec.h"
+#include "api/scope.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -16,6 +17,7 @@ const struct param params_download[] = {
 	{"url", PARAM_STRING, "an HTTP or HTTPS URL", .required = true},
 	{"sha256", PARAM_STRING, "the SHA-256 of the file as served, in lower-case hexadecimal", .required = true},
 	{"copies", PARAM_INTEGER, .help = "the number of nodes that store the image"},
+	{"project", PARAM_STRING, .help = "the project that owns the image"},
 	{0},
 };
 
@@ -121,6 +123,7 @@ int method_image_download(struct api *api, const struct msgpack_object *params, 
 		return err_set(e, PROTO_E_EXISTS, "image '%s' already exists: remove it first", job.object);
 	message_encode(&worker_download_type, &spec, &packed);
 	job.spec = (struct message_bin){packed.data, packed.len};
+	scope_enter(api, scope_own_project(api->caller), c);
 	add_command(c, job.id, &command_job_create_type, &job);
 	buf_free(&packed);
 	return 0;
@@ -144,6 +147,7 @@ static void pack_job(struct api *api, const struct store_job *job, struct pack *
 	pack_kv_str(p, "id", job->id);
 	pack_kv_str(p, "kind", job->kind);
 	pack_kv_str(p, "object", job->object);
+	scope_pack_project(api, "job", job->id, p);
 	pack_kv_str(p, "summary", job->summary);
 	pack_kv_str(p, "state", store_job_state_name(job->state));
 	pack_kv_str(p, "node", store_node(api->store, job->node, &node) ? node.name : NULL);
@@ -172,7 +176,8 @@ int method_job_list(struct api *api, const struct msgpack_object *params, struct
 	pack_key(out, "jobs");
 	pack_array(out);
 	for (size_t i = 0; i < n; i++)
-		pack_job(api, &jobs[i], out);
+		if (scope_shows(api, api->caller, "job", jobs[i].id))
+			pack_job(api, &jobs[i], out);
 	pack_end(out);
 	pack_end(out);
 	return 0;
@@ -239,6 +244,7 @@ int method_job_finish(struct api *api, const struct msgpack_object *params, stru
 {
 	struct command_job_update update = {.action = JOB_SUCCEED, .attempt = (uint32_t)number(params, "attempt", 0)};
 	struct message_bin effect = {0};
+	char project[NAME_BYTES_MAX];
 	bool is_permanent = false;
 	struct store_job job;
 	int rc = find_job(api, params, &job, e);
@@ -251,5 +257,7 @@ int method_job_finish(struct api *api, const struct msgpack_object *params, stru
 	if (!unpack_bin(unpack_key(params, "effect"), &effect.p, &effect.n))
 		update.action = is_permanent ? JOB_FAIL : JOB_RETRY;
 	add_command(c, job.id, &command_job_update_type, &update);
+	if (effect.n > 0 && store_project_of(api->store, "job", job.id, project))
+		scope_enter(api, project, c);
 	return effect.n > 0 ? add_effect(api, &effect, c, e) : 0;
 }

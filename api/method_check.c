@@ -2,6 +2,8 @@
  * What follows from a method's table row: who may call it, with which parameters, and its description. */
 #include "api/kinds.h"
 
+#include "api/scope.h"
+
 #include <string.h>
 
 static const char *const type_names[] = {
@@ -75,7 +77,7 @@ static int check_keys(const struct method *m, const struct msgpack_object *param
 
 		(void)unpack_str(key, name, sizeof name);
 		if (!has_param(m->params, name) && !has_param(params_any_read, name) &&
-		    !has_param(params_any_change, name))
+		    !has_param(params_any_change, name) && !has_param(params_project, name))
 			return err_set(e, PROTO_E_INVALID, "%s: unknown parameter '%s'", m->name, name);
 	}
 	return 0;
@@ -85,17 +87,51 @@ int method_authorize(const struct method *m, const struct principal *who, const 
 {
 	if (m->is_internal && !who->is_relayed && authorize_or_deny(who, VERB_REPORT, m->target, NULL, e) < 0)
 		return PROTO_E_DENIED;
+	if (m->scope != SCOPE_CLUSTER && authorize_in(who, m->verb, m->target, NULL))
+		return 0;
 	return authorize_or_deny(who, m->verb, m->target, name, e);
 }
 
 int method_check_object(struct api *api, const struct method *m, const struct principal *who,
 			const struct msgpack_object *params, struct err *e)
 {
-	(void)api;
-	(void)m;
-	(void)who;
-	(void)params;
-	(void)e;
+	bool may_lag = m->kind == METHOD_LOCAL || m->kind == METHOD_GUEST;
+	char name[NAME_BYTES_MAX] = "";
+
+	if (who->project[0] && !may_lag && !store_project_exists(api->store, who->project))
+		return err_set(e, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)", who->project);
+	if (m->scope != SCOPE_NAMED)
+		return 0;
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	return scope_check(api, who, m->verb, m->target, name, e);
+}
+
+static bool names_project(const struct msgpack_object *params)
+{
+	const struct msgpack_object *documents = unpack_key(params, "documents");
+
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		if (unpack_is_str(unpack_key(unpack_at(documents, i), "project")))
+			return true;
+	return false;
+}
+
+/* The leader may run an earlier release, which would ignore the project. */
+static int check_project(struct api *api, const struct principal *who, const struct msgpack_object *params,
+			 struct err *e)
+{
+	bool is_given = unpack_key(params, "project") != NULL;
+
+	if (is_given && !name_is_valid(who->project))
+		return err_set(e, PROTO_E_INVALID, "invalid project name (kedge project ls)");
+	if (store_level(api->store) < FEATURE_PROJECTS && (is_given || who->n_grants > 0 || names_project(params)))
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"projects require cluster feature level %d: upgrade all nodes, and wait until the rollback "
+			"window has ended (kedge status)",
+			FEATURE_PROJECTS);
+	if (is_given && principal_role_in(who, who->project) == NET_ROLE_MEMBER)
+		return err_set(e, PROTO_E_DENIED, "you have no role in project '%s' (kedge project ls)", who->project);
 	return 0;
 }
 
@@ -108,6 +144,8 @@ int method_check(struct api *api, const struct method *m, const struct principal
 
 	if (method_authorize(m, who, is_named ? name : NULL, e) < 0)
 		return PROTO_E_DENIED;
+	if (check_project(api, who, params, e) < 0)
+		return e->code;
 	return check_keys(m, params, e) < 0 ? PROTO_E_INVALID : check_values(api, m, params, e);
 }
 
@@ -139,10 +177,12 @@ int method_describe(struct api *api, const struct msgpack_object *params, struct
 		pack_kv_str(out, "verb", verb_name(m->verb));
 		pack_kv_str(out, "kind", m->target);
 		pack_kv_str(out, "role", role_name(authorize_weakest_role(m->verb, m->target)));
+		pack_kv_bool(out, "projects", m->scope != SCOPE_CLUSTER);
 		pack_kv_bool(out, "internal", m->is_internal);
 		pack_key(out, "parameters");
 		pack_array(out);
 		describe_params(m->params, out);
+		describe_params(m->scope == SCOPE_FILTERED ? params_project : NULL, out);
 		describe_params(common_params(m), out);
 		pack_end(out);
 		pack_end(out);

@@ -25,10 +25,11 @@ struct change {
 	uint32_t level;    /* of the cluster that they need; 0: 1 */
 	struct buf result; /* one packed value; empty: {} */
 
-	struct applying *applying; /* how far apply is; free() it */
-	struct buf input;          /* the documents of apply, converted */
-	struct unpack parsed;      /* @input */
-	usec_t until;              /* a method may return METHOD_GOES_ON from then on */
+	char project[NAME_BYTES_MAX]; /* of what apply creates, whatever the documents say; or "" */
+	struct applying *applying;    /* how far apply is; free() it */
+	struct buf input;             /* the documents of apply, converted */
+	struct unpack parsed;         /* @input */
+	usec_t until;                 /* a method may return METHOD_GOES_ON from then on */
 };
 
 /* The entry requires at least the cluster feature level @level. Use this instead of assigning to c->level. */

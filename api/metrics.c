@@ -3,7 +3,10 @@
 #include "api/metrics.h"
 
 #include "api/ctl_internal.h"
+#include "api/scope.h"
 #include "api/troubles.h"
+
+#include <string.h>
 
 #define RANGE_SEC_USUAL     3600
 #define PUSH_FAILURES_ALERT 3
@@ -20,25 +23,52 @@ const struct param params_failovers[] = {
 	{0},
 };
 
+static bool shows(struct request *r, const char *kind, const char *name)
+{
+	return scope_shows(r->ctl->api, &r->who, kind, name);
+}
+
+static bool shows_alert(struct request *r, const char *name, const char *object)
+{
+	enum alert_code code = 0;
+
+	while (code < ALERT_CODES && strcmp(alert_types[code].code, name) != 0)
+		code++;
+	return scope_shows_alert(r->ctl->api, &r->who, code, object);
+}
+
+static const struct metrics_filter *filter_of(const struct request *r)
+{
+	static const struct metrics_filter filter = {shows, shows_alert};
+	struct project_set projects;
+
+	scope_projects(&r->who, &projects);
+	return projects.is_all ? NULL : &filter;
+}
+
 void method_metrics(struct api *api, struct request *r)
 {
-	metrics_export(api->metrics, r);
+	metrics_export(api->metrics, r, filter_of(r));
 }
 
 void method_metrics_top(struct api *api, struct request *r)
 {
-	metrics_top(api->metrics, r);
+	metrics_top(api->metrics, r, filter_of(r));
 }
 
 void method_metrics_history(struct api *api, struct request *r)
 {
 	char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
 	uint64_t range_sec = RANGE_SEC_USUAL;
+	struct err e = {0};
 
 	(void)unpack_str(unpack_key(r->params, "kind"), kind, sizeof kind);
 	(void)unpack_str(unpack_key(r->params, "name"), name, sizeof name);
 	(void)unpack_u64(unpack_key(r->params, "range_sec"), &range_sec);
-	metrics_history(api->metrics, r, kind, name, range_sec);
+	if (filter_of(r) && scope_check(api, &r->who, VERB_READ, kind, name, &e) < 0)
+		ctl_answer(r, e.code, e.text, NULL);
+	else
+		metrics_history(api->metrics, r, kind, name, range_sec);
 }
 
 void method_failover_list(struct api *api, struct request *r)
@@ -48,10 +78,10 @@ void method_failover_list(struct api *api, struct request *r)
 	struct buf result = {0};
 	struct err e = {0};
 
-	if (given && (!unpack_str(given, vm, sizeof vm) || !node_find_vm(api->node, vm)))
+	if (given && (!unpack_str(given, vm, sizeof vm) || !node_find_vm(api->node, vm) || !shows(r, "vm", vm)))
 		(void)err_set(&e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", vm);
 	else
-		metrics_pack_failovers(api->metrics, vm, &(struct pack){.out = &result});
+		metrics_pack_failovers(api->metrics, vm, r, filter_of(r), &(struct pack){.out = &result});
 	ctl_answer(r, e.code, e.text, &result);
 	buf_free(&result);
 }

@@ -20,14 +20,16 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	 params_move,                                                                                               \
 	 .is_strict = true,                                                                                         \
 	 .change = method_vm_move,                                                                                  \
-	 .applied = method_vm_moving},                                                                              \
+	 .applied = method_vm_moving,                                                                               \
+	 .scope = SCOPE_NAMED},                                                                                     \
 		{"vm.cancel_move",                                                                                  \
 		 METHOD_DERIVED,                                                                                    \
 		 VERB_OPERATE,                                                                                      \
 		 "vm",                                                                                              \
 		 params_name,                                                                                       \
 		 .is_strict = true,                                                                                 \
-		 .change = method_vm_cancel_move},                                                                  \
+		 .change = method_vm_cancel_move,                                                                   \
+		 .scope = SCOPE_NAMED},                                                                             \
 	{                                                                                                           \
 		"vm.evacuate", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_evacuate \
 	}

@@ -4,6 +4,7 @@
 
 #include "api/kinds.h"
 #include "api/firewall.h"
+#include "api/scope.h"
 #include "api/spec.h"
 
 #include <arpa/inet.h>
@@ -488,6 +489,7 @@ static void pack_network(struct api *api, const char *network, const struct stor
 
 	pack_map(p);
 	pack_kv_str(p, "name", network);
+	scope_pack_project(api, "network", network, p);
 	pack_key(p, "nodes");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
@@ -497,7 +499,8 @@ static void pack_network(struct api *api, const char *network, const struct stor
 	pack_key(p, "vms");
 	pack_array(p);
 	for (size_t i = 0; i < n_vms; i++)
-		pack_str(p, vms[i]);
+		if (scope_shows(api, api->caller, "vm", vms[i]))
+			pack_str(p, vms[i]);
 	pack_end(p);
 	spec_show(api, &network_kind, network, p);
 	pack_end(p);
@@ -516,9 +519,11 @@ int network_list(struct api *api, const struct msgpack_object *params, struct pa
 	pack_map(out);
 	pack_key(out, "networks");
 	pack_array(out);
-	pack_network(api, LAN, nodes, n_nodes, out);
+	if (scope_shows(api, api->caller, "network", LAN))
+		pack_network(api, LAN, nodes, n_nodes, out);
 	for (size_t i = 0; i < n; i++)
-		pack_network(api, names[i], nodes, n_nodes, out);
+		if (scope_shows(api, api->caller, "network", names[i]))
+			pack_network(api, names[i], nodes, n_nodes, out);
 	pack_end(out);
 	pack_end(out);
 	return 0;
@@ -541,7 +546,10 @@ static void pack_status(struct api *api, const char *network, struct pack *p)
 
 const struct kind_ops network_ops = {
 	.kind = &network_kind,
-	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .use = NET_ROLE_OPERATOR},
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
 	.limit = NETWORKS_MAX,
 	.validate = validate,
 	.status = pack_status,

@@ -138,6 +138,11 @@ const struct param params_apply[] = {
 	{0},
 };
 
+const struct param params_project[] = {
+	{"project", PARAM_STRING, .help = "limit the request to this project, which also owns what it creates"},
+	{0},
+};
+
 const struct param params_any_read[] = {
 	{"stale", PARAM_BOOLEAN, .help = "respond from the local state, without the leader"},
 	{0},

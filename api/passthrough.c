@@ -4,6 +4,7 @@
 #include "api/passthrough.h"
 
 #include "api/apply.h"
+#include "api/scope.h"
 #include "api/troubles.h"
 
 #include <errno.h>
@@ -42,6 +43,8 @@ static int check_device(struct api *api, const char *vm, const char *name, const
 
 	if (!d && apply_count(documents, device_kind.name, name) == 0)
 		return err_set(e, -ENOENT, "passthrough: device '%s' not found (kedge device ls)", name);
+	if (d && d->vm[0] && !scope_shows(api, api->caller, "vm", d->vm))
+		return err_set(e, -EBUSY, "passthrough: device '%s' belongs to a VM of another project", name);
 	if (d && d->vm[0] && strcmp(d->vm, vm) != 0)
 		return err_set(e, -EBUSY, "passthrough: device '%s' belongs to VM '%s'; remove it there first", name,
 			       d->vm);

@@ -3,6 +3,7 @@
 #include "api/apply.h"
 #include "api/apply_spec.h"
 #include "api/kinds.h"
+#include "api/scope.h"
 #include "api/spec.h"
 
 #include <stdio.h>
@@ -121,7 +122,8 @@ static int check_reference(const struct plan *plan, const struct msgpack_object 
 	if (authorize_or_deny(plan->api->caller, VERB_USE, to.kind, to.name, e) < 0)
 		return PROTO_E_DENIED;
 	if (store_resource(plan->api->store, to.kind, to.name, &row) || apply_count(documents, to.kind, to.name) > 0 ||
-	    (strcmp(to.kind, "network") == 0 && strcmp(to.name, "lan") == 0))
+	    (strcmp(to.kind, "network") == 0 && strcmp(to.name, "lan") == 0) ||
+	    (strcmp(to.kind, PROJECT_KIND) == 0 && strcmp(to.name, PROJECT_DEFAULT) == 0))
 		return 0;
 	return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", to.kind, to.name, to.kind);
 }
@@ -190,7 +192,7 @@ static void add_put(const struct kind_ops *ops, const struct plan *plan, struct 
 		return;
 	}
 	(void)store_resource(plan->api->store, body.key.kind, body.key.name, &row);
-	memcpy(body.project, row.project, sizeof body.project);
+	memcpy(body.project, plan->places->project, sizeof body.project);
 	body.owner = row.owner;
 	change_add(c, &command_resource_put_type, &body);
 	change_require_level(c, FEATURE_RESOURCES);
@@ -251,16 +253,24 @@ static const struct kind_ops *read_key(struct api *api, const struct msgpack_obj
 {
 	const struct kind_ops *ops = kind_ops_of(map, e);
 	char name[NAME_BYTES_MAX];
+	struct store_resource row;
+	uint64_t revision = 0;
 
 	if (!ops)
 		return NULL;
+	(void)unpack_u64(unpack_key(map, "revision"), &revision);
 	/* Exports are stored as VMs with a colon in the name. */
 	if (!unpack_str(unpack_key(map, "name"), name, sizeof name) || (ops == &vm_ops && strchr(name, ':'))) {
 		(void)err_set(e, PROTO_E_INVALID, "the name is missing or invalid");
 		return NULL;
 	}
 	*ret = resource_key(ops->kind->name, name);
-	return authorize_or_deny(api->caller, verb, ret->kind, ret->name, e) == 0 ? ops : NULL;
+	/* The store reports a missing object, or the result of an earlier attempt. A name that is taken is no secret.
+	 */
+	if (authorize_in(api->caller, verb, ret->kind, NULL) &&
+	    (!store_resource(api->store, ret->kind, ret->name, &row) || (verb == VERB_READ && revision == 0)))
+		return ops;
+	return scope_check(api, api->caller, verb, ret->kind, ret->name, e) == 0 ? ops : NULL;
 }
 
 /* A failed condition is logged too: if the request is the retry of one that succeeded, its session has that answer. */

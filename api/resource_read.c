@@ -4,6 +4,7 @@
 #include "api/kinds.h"
 
 #include "api/list_cache.h"
+#include "api/scope.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -62,7 +63,7 @@ static void pack_users(struct api *api, const char *kind, const char *name, stru
 
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		if (authorize(api->caller, VERB_READ, users[i].kind, users[i].name))
+		if (scope_shows(api, api->caller, users[i].kind, users[i].name))
 			pack_reference(&users[i], p);
 	pack_end(p);
 }
@@ -110,6 +111,15 @@ static void pack_yaml(struct api *api, const struct kind_ops *ops, const char *n
 static const struct format as_objects = {"resources", pack_object, .limit = PAGE_OBJECTS_DEFAULT};
 static const struct format as_yaml = {"documents", pack_yaml, .skips_embedded = true};
 
+/* Documents of the default project stay valid for earlier releases. */
+static void name_project(struct api *api, const struct kind *k, const char *name, void *spec)
+{
+	char *project = kind_spec_project(k, spec);
+
+	if (project && (!store_project_of(api->store, k->name, name, project) || strcmp(project, PROJECT_DEFAULT) == 0))
+		project[0] = '\0';
+}
+
 static bool pack_one(struct api *api, const struct kind_ops *ops, const char *name, const struct format *format,
 		     struct pack *p)
 {
@@ -117,6 +127,7 @@ static bool pack_one(struct api *api, const struct kind_ops *ops, const char *na
 	bool exists = kind_load(api, ops, name, spec);
 
 	if (exists) {
+		name_project(api, ops->kind, name, spec);
 		pack_map(p);
 		pack_metadata(api, ops->kind->name, name, p);
 		format->pack(api, ops, name, spec, p);
@@ -153,7 +164,7 @@ static int pack_named(struct api *api, const struct msgpack_object *params, cons
 	char name[NAME_BYTES_MAX] = "";
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
-	if (!ops || authorize_or_deny(api->caller, VERB_READ, ops->kind->name, name, e) < 0)
+	if (!ops || scope_check(api, api->caller, VERB_READ, ops->kind->name, name, e) < 0)
 		return e->code;
 	if (pack_one(api, ops, name, format, p))
 		return 0;
@@ -164,7 +175,7 @@ static bool is_listed(struct api *api, const struct kind_ops *ops, const char *n
 {
 	if (format->skips_embedded && ops->is_embedded && ops->is_embedded(api, name))
 		return false;
-	return authorize(api->caller, VERB_READ, ops->kind->name, name);
+	return scope_shows(api, api->caller, ops->kind->name, name);
 }
 
 static void begin_page(const struct format *format, struct listing *l)
@@ -188,6 +199,7 @@ static int fill_page(struct api *api, const struct kind_ops *ops, const struct f
 	char name[1][NAME_BYTES_MAX];
 
 	while (store_resource_names(api->store, ops->kind->name, l->after, name, 1) > 0) {
+		/* A full page ends right after its last object, so `next` is never a hidden name. */
 		if (limit && (l->next >= limit || l->p.out->len >= PAGE_BYTES))
 			return end_page(l, l->after);
 		if (is_listed(api, ops, name[0], format))
@@ -208,7 +220,7 @@ static int list(struct api *api, const struct msgpack_object *params, const stru
 	const struct kind_ops *ops = kind_ops_of(params, e);
 	uint64_t limit = format->limit;
 
-	if (!ops || authorize_or_deny(api->caller, VERB_READ, ops->kind->name, NULL, e) < 0)
+	if (!ops || scope_check_in(api->caller, VERB_READ, ops->kind->name, NULL, e) < 0)
 		return e->code;
 	if (unpack_u64(unpack_key(params, "limit"), &limit) && limit == 0)
 		return err_set(e, PROTO_E_INVALID, "limit must be at least 1");

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The parameters and the entry point of the method vm.screen. */
+ * The entry points of the methods vm.screen and vm.console. */
 #include "api/screen.h"
 
 #include "api/ctl_internal.h"
+#include "api/scope.h"
+#include "health/health.h"
+
+#include <stdio.h>
 
 const struct param params_screen[] = {
 	{"name", PARAM_STRING, .help = "the VM's name", .required = true, .level = FEATURE_GUEST_CONFIG},
@@ -22,4 +26,19 @@ void method_vm_screen(struct api *api, struct request *r)
 	/* The request has just been routed by this row. */
 	CHECK(unpack_str(unpack_key(r->params, "name"), name, sizeof name) && store_vm(api->store, name, &vm));
 	guests_ask_screen(api->guests, r, &vm, r->params);
+}
+
+void method_vm_console(struct api *api, struct request *r)
+{
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX], log[PATH_BYTES_MAX + NAME_BYTES_MAX];
+	struct store_vm vm;
+
+	CHECK(unpack_str(unpack_key(r->params, "name"), name, sizeof name) &&
+	      console_find_vm(api->store, r->method->name, name, r->params, &vm));
+	(void)snprintf(log, sizeof log, "%.900s/console/%s.log", api->dir, name);
+	if (scope_is_member(&r->who) && store_project_of(api->store, "vm", name, project) &&
+	    !health_console_is_own(log, vm.spec.uuid, project))
+		ctl_answer(r, PROTO_E_NOT_FOUND, "this node has no console for the VM", NULL);
+	else
+		console_request(api->console, r, &vm, r->params);
 }

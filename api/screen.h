@@ -6,6 +6,7 @@
 #include "api/methods.h"
 
 extern const struct param params_screen[];
+void method_vm_console(struct api *api, struct request *r);
 void method_vm_screen(struct api *api, struct request *r);
 
 #endif

@@ -13,6 +13,7 @@
 #include "api/passthrough.h"
 #include "api/power.h"
 #include "api/routine.h"
+#include "api/scope.h"
 #include "api/spec.h"
 #include "api/views.h"
 #include "api/web.h"
@@ -516,7 +517,7 @@ static void pack_tolerance(struct api *api, struct pack *p)
 	char text[400];
 	size_t n = store_nodes(api->store, (struct store_node[NODES_MAX]){0}, NODES_MAX);
 
-	if (!node_leads(api->node)) {
+	if (!node_leads(api->node) || scope_is_member(api->caller)) {
 		pack_kv_str(p, "may_fail", NULL);
 		return;
 	}
@@ -539,8 +540,11 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 	struct store_alert *known = xcalloc(ALERTS_MAX, sizeof *known);
 	size_t n_known = store_alerts(api->store, known, ALERTS_MAX);
 	struct trouble *v;
-	size_t n = troubles_find(api, quorum, &v);
+	size_t found = troubles_find(api, quorum, &v), n = 0;
 
+	for (size_t i = 0; i < found; i++)
+		if (scope_shows_alert(api, api->caller, v[i].code, v[i].object))
+			v[n++] = v[i];
 	pack_key(p, "problems");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)

@@ -20,6 +20,7 @@
 const struct param params_user_token[] = {
 	{NAME},
 	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default the user's role, or viewer"},
+	{"project", PARAM_STRING, .help = "limit the token to this project; a new user gets a role only there"},
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds; by default 90 days"},
 	{0},
 };
@@ -28,6 +29,7 @@ const struct param params_user_password[] = {
 	{NAME},
 	{"password", PARAM_STRING, .help = "at least 8 characters", .required = true},
 	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default unchanged, or viewer"},
+	{"project", PARAM_STRING, .help = "the role applies to this project; a new user gets no other"},
 	{0},
 };
 
@@ -36,7 +38,8 @@ struct update {
 	struct api *api;
 	struct request *request;
 	char user[NAME_BYTES_MAX];
-	enum net_role role; /* NONE: not specified */
+	enum net_role role;  /* NONE: not specified */
+	const char *project; /* to which @role applies; "": the whole cluster */
 	/* user.password */
 	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
 	/* user.token */
@@ -51,6 +54,7 @@ static void finish(struct update *u, int code, const char *text)
 	pack_map(&p);
 	pack_kv_str(&p, "user", u->user);
 	pack_kv_str(&p, "role", role_name(u->role));
+	pack_kv_str(&p, "project", u->project[0] ? u->project : NULL);
 	if (u->token[0]) {
 		pack_kv_str(&p, "token", u->token);
 		pack_kv_str(&p, "id", u->id);
@@ -73,22 +77,49 @@ static void applied_cb(void *ctx, const uint8_t *response, size_t n)
 	unpack_free(&opened);
 }
 
+static bool is_grant_in(const struct msgpack_object *grant, const char *project)
+{
+	char name[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(grant, "name"), name, sizeof name) && strcmp(name, project) == 0;
+}
+
+static void pack_grants(const struct update *u, const struct msgpack_object *old, struct pack *p)
+{
+	pack_key(p, "projects");
+	pack_array(p);
+	for (size_t i = 0; i < unpack_count(old); i++)
+		if (!is_grant_in(unpack_at(old, i), u->project))
+			pack_copy(p, unpack_at(old, i));
+	pack_map(p);
+	pack_kv_str(p, "name", u->project);
+	pack_kv_str(p, "role", role_name(u->role));
+	pack_end(p);
+	pack_end(p);
+}
+
 /* @old is the current document, or NULL. */
 static void pack_user(const struct update *u, const struct msgpack_object *old, struct pack *p)
 {
+	const char *replaced = u->project[0] ? "projects" : "role";
 	const struct msgpack_object *key, *value;
 	char name[NAME_BYTES_MAX];
 
 	pack_map(p);
-	pack_kv_str(p, "role", role_name(u->role));
+	if (u->project[0])
+		pack_grants(u, unpack_key(old, "projects"), p);
+	else
+		pack_kv_str(p, "role", u->role == NET_ROLE_MEMBER ? USER_ROLE_NONE : role_name(u->role));
 	if (u->hash[0])
 		pack_kv_str(p, "password-hash", u->hash);
 	if (!old) {
 		pack_kv_str(p, "kind", user_kind.name);
 		pack_kv_str(p, "name", u->user);
 	}
+	if (!old && u->project[0])
+		pack_kv_str(p, "role", USER_ROLE_NONE);
 	for (size_t i = 0; unpack_pair(old, i, &key, &value); i++) {
-		if (unpack_str(key, name, sizeof name) && strcmp(name, "role") != 0 &&
+		if (unpack_str(key, name, sizeof name) && strcmp(name, replaced) != 0 &&
 		    strcmp(name, "password-hash") != 0) {
 			pack_key(p, name);
 			pack_copy(p, value);
@@ -107,6 +138,8 @@ static void pack_token(const struct update *u, struct pack *p)
 	pack_kv_str(p, "name", u->id);
 	pack_kv_str(p, "user", u->user);
 	pack_kv_str(p, "role", role_name(u->role));
+	if (u->project[0])
+		pack_kv_str(p, "only-project", u->project);
 	pack_kv_str(p, "expires", u->expires);
 	pack_kv_str(p, "sha256", digest);
 	pack_end(p);
@@ -142,20 +175,41 @@ static void apply(struct update *u, const struct msgpack_object *user)
 	buf_free(&params);
 }
 
+static enum net_role role_in(const struct msgpack_object *map)
+{
+	char role[16] = "";
+
+	(void)unpack_str(unpack_key(map, "role"), role, sizeof role);
+	return users_role_named(role);
+}
+
+/* The user's strongest role where the update applies. A token without a project applies everywhere. */
+static enum net_role held_role(const struct update *u, const struct msgpack_object *spec)
+{
+	const struct msgpack_object *grants = unpack_key(spec, "projects");
+	struct principal who = {.role = NET_ROLE_MEMBER};
+
+	(void)principal_grant(&who, NULL, role_in(spec));
+	for (size_t i = 0; i < unpack_count(grants); i++)
+		if (u->project[0] ? is_grant_in(unpack_at(grants, i), u->project) : u->token[0] != '\0')
+			(void)principal_grant(&who, NULL, role_in(unpack_at(grants, i)));
+	return who.role;
+}
+
 static void read_cb(void *ctx, const uint8_t *response, size_t n)
 {
 	struct update *u = ctx;
 	struct unpack opened = {0};
 	struct err e = {0};
 	const struct msgpack_object *user = ctl_open_response(&opened, response, n, &e);
-	char role[16] = "viewer";
+	enum net_role held = user ? held_role(u, unpack_key(user, "spec")) : NET_ROLE_VIEWER;
 
-	(void)unpack_str(unpack_key(unpack_key(user, "spec"), "role"), role, sizeof role);
 	if (u->role == NET_ROLE_NONE)
-		u->role = users_role_named(role);
-	if (user && u->token[0] && u->role < users_role_named(role))
+		u->role = held == NET_ROLE_MEMBER && (u->project[0] || u->token[0]) ? NET_ROLE_VIEWER : held;
+	if (user && u->token[0] && u->role < held)
 		(void)err_set(&e, PROTO_E_CONFLICT, "user '%s' has the role %s, which a token cannot exceed: %s %s",
-			      u->user, role, "kedge edit user", u->user);
+			      u->user, held == NET_ROLE_MEMBER ? USER_ROLE_NONE : role_name(held), "kedge edit user",
+			      u->user);
 	if (e.code == 0 || e.code == PROTO_E_NOT_FOUND)
 		apply(u, user);
 	else
@@ -183,7 +237,7 @@ static struct update *begin(struct api *api, struct request *r)
 	struct update *u = xcalloc(1, sizeof *u);
 	char name[16] = "";
 
-	*u = (struct update){.work.data = u, .api = api, .request = r};
+	*u = (struct update){.work.data = u, .api = api, .request = r, .project = r->who.project};
 	(void)unpack_str(role, name, sizeof name);
 	u->role = users_role_named(name);
 	if (!unpack_str(unpack_key(r->params, "name"), u->user, sizeof u->user) || !name_is_valid(u->user))

@@ -91,34 +91,37 @@ void users_format_time(usec_t delay, char ret[USER_TIME_BYTES])
 
 /* ---- tokens and sessions ---- */
 
-/* NET_ROLE_NONE: the user is missing or disabled. */
-static enum net_role role_of_user(struct api *api, const char *name)
+/* These three fill in the zeroed @ret. False: the credential is not valid, or the user is missing or disabled. */
+static bool load_user(struct api *api, const char *name, struct principal *ret)
 {
 	struct user_spec user;
 
-	return kind_load(api, &user_ops, name, &user) && !user.disabled ? users_role_named(user.role) : NET_ROLE_NONE;
+	if (!kind_load(api, &user_ops, name, &user) || user.disabled)
+		return false;
+	ret->role = NET_ROLE_MEMBER;
+	text_fit(ret->name, sizeof ret->name, name);
+	(void)principal_grant(ret, NULL, users_role_named(user.role));
+	for (size_t i = 0; i < user.n_projects; i++)
+		(void)principal_grant(ret, user.projects[i].name, users_role_named(user.projects[i].role));
+	return true;
 }
 
-static enum net_role role_of_token(struct api *api, const char *token, char ret_user[NAME_BYTES_MAX])
+static bool load_token(struct api *api, const char *token, struct principal *ret)
 {
 	const char *dot = strchr(token + strlen(USERS_TOKEN_PREFIX), '.');
 	char digest[DIGEST_BYTES_MAX], now[USER_TIME_BYTES];
 	struct user_token_spec spec;
-	enum net_role role, limit;
 
 	if (!dot || !name_is_valid(dot + 1) || !kind_load(api, &user_token_ops, dot + 1, &spec))
-		return NET_ROLE_NONE;
+		return false;
 	kind_load_secret(api, user_token_kind.name, spec.name, "sha256", spec.sha256, sizeof spec.sha256);
 	auth_digest(token, digest);
 	users_format_time(0, now);
-	if (strcmp(digest, spec.sha256) != 0 || strcmp(now, spec.expires) >= 0)
-		return NET_ROLE_NONE;
-	memcpy(ret_user, spec.user, NAME_BYTES_MAX);
-	role = role_of_user(api, spec.user);
-	limit = users_role_named(spec.role);
-	if (role == NET_ROLE_NONE || limit == NET_ROLE_NONE)
-		return NET_ROLE_NONE;
-	return role > limit ? role : limit; /* a higher number is a weaker role */
+	if (strcmp(digest, spec.sha256) != 0 || strcmp(now, spec.expires) >= 0 ||
+	    users_role_named(spec.role) == NET_ROLE_NONE || !load_user(api, spec.user, ret))
+		return false;
+	principal_restrict(ret, spec.only_project, users_role_named(spec.role));
+	return true;
 }
 
 /* Fill in what a password session of s->user depends on, and return the stored hash. */
@@ -132,17 +135,27 @@ static void describe_password(struct api *api, struct auth_session *s, char ret_
 	auth_digest(ret_hash, s->password_digest);
 }
 
-static enum net_role role_of_session(struct api *api, const struct auth_session *s)
+static bool load_session(struct api *api, const struct auth_session *s, struct principal *ret)
 {
 	char hash[PASSWORD_HASH_BYTES_MAX];
 	struct auth_session current = *s;
 
-	if (s->role != NET_ROLE_NONE)
-		return s->role;
+	if (s->role != NET_ROLE_NONE) {
+		ret->role = s->role;
+		text_fit(ret->name, sizeof ret->name, s->user);
+		return principal_grant(ret, s->grant.project, s->grant.role);
+	}
 	describe_password(api, &current, hash);
-	if (current.uid != s->uid || strcmp(current.password_digest, s->password_digest) != 0)
-		return NET_ROLE_NONE;
-	return role_of_user(api, s->user);
+	return current.uid == s->uid && strcmp(current.password_digest, s->password_digest) == 0 &&
+	       load_user(api, s->user, ret);
+}
+
+/* NET_ROLE_NONE: the session is no longer valid. */
+static enum net_role role_of_session(struct api *api, const struct auth_session *s)
+{
+	struct principal who = {0};
+
+	return load_session(api, s, &who) ? who.role : NET_ROLE_NONE;
 }
 
 static const struct auth_session *find_session(struct api *api, const char *secret, bool is_code)
@@ -157,16 +170,11 @@ int users_authenticate(struct api *api, const char *secret, struct principal *re
 	bool is_token = strncmp(secret, USERS_TOKEN_PREFIX, strlen(USERS_TOKEN_PREFIX)) == 0;
 	const struct auth_session *s = is_token ? NULL : find_session(api, secret, false);
 	struct principal who = {0};
+	bool is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
 
-	if (is_token) {
-		who.role = role_of_token(api, secret, who.name);
-	} else if (s) {
-		who.role = role_of_session(api, s);
-		memcpy(who.name, s->user, sizeof s->user);
-		if (who.role == NET_ROLE_NONE)
-			auth_sessions_remove(&api->users->sessions, s);
-	}
-	if (who.role == NET_ROLE_NONE)
+	if (s && !is_valid)
+		auth_sessions_remove(&api->users->sessions, s);
+	if (!is_valid)
 		return err_set(e, PROTO_E_DENIED, "%s",
 			       is_token ? "the token is unknown, expired or revoked: create one with kedge user token"
 					: "the credential is unknown or has expired: log in again, or check the token");
@@ -321,10 +329,11 @@ void method_user_link(struct api *api, struct request *r)
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 
-	if (!r->conn || users_role_named(role_name(code.role)) == NET_ROLE_NONE) {
+	if (!r->conn) {
 		ctl_answer(r, PROTO_E_DENIED, "only kedge ui can create a login link", NULL);
 		return;
 	}
+	code.grant = net_conn_identity(r->conn)->grant;
 	text_fit(code.user, sizeof code.user, r->who.name);
 	auth_sessions_add(&users_of(api)->sessions, &code, clock_boottime(), secret);
 	users_format_time(CODE_LIFETIME, expires);

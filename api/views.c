@@ -7,6 +7,7 @@
 #include "api/migration.h"
 #include "api/power.h"
 #include "api/routine.h"
+#include "api/scope.h"
 #include "api/spec.h"
 #include "api/troubles.h"
 #include "resource/resource.h"
@@ -118,6 +119,10 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_str(p, "zone", node->zone);
 	pack_kv_bool(p, "leaving", node->leaving);
 	pack_kv_bool(p, "leader", raft->leader == node->node);
+	if (scope_is_member(api->caller)) { /* the load is that of all projects */
+		pack_end(p);
+		return;
+	}
 	pack_kv_u64(p, "vms", store_vms_on(api->store, node->node));
 	pack_kv_u64(p, "memory_bytes", v.status.info.memory_bytes);
 	pack_kv_u64(p, "memory_free_bytes", node_memory_free(api->node, node->node, v.status.info.memory_bytes));
@@ -239,6 +244,7 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm)
 	clock_format(vm->since, since, sizeof since);
 	pack_map(p);
 	pack_kv_str(p, "name", vm->spec.name);
+	scope_pack_project(api, "vm", vm->spec.name, p);
 	pack_kv_str(p, "want", vm->spec.run ? "running" : "stopped");
 	pack_kv_str(p, "state", live.state);
 	pack_kv_str(p, "node", node_name(api, vm->owner, &room));
@@ -280,7 +286,7 @@ static bool pack_vm_list(struct api *api, struct listing *l)
 	while (l->next < n) {
 		const struct store_vm *vm = &vms[l->next++];
 
-		if (!vm->is_export)
+		if (!vm->is_export && scope_shows(api, api->caller, "vm", vm->spec.name))
 			pack_vm(api, &l->p, vm);
 		if (clock_boottime() >= l->until)
 			return false;
@@ -350,17 +356,20 @@ static void pack_cluster(struct api *api, struct pack *p, bool quorum)
 static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 {
 	usec_t rises = api->level_rises_at(api->ctx);
+	bool is_member = scope_is_member(api->caller);
 	char time[32];
 
 	pack_kv_str(p, "node", api->name);
 	pack_kv_u64(p, "applied", store_applied(api->store));
-	pack_kv_u64(p, "hash", store_hash(api->store));
+	if (!is_member)
+		pack_kv_u64(p, "hash", store_hash(api->store));
 	pack_kv_u64(p, "level", store_level(api->store));
 	pack_kv_str(p, "timing", api->timing->profile);
 	if (rises)
 		clock_format(rises, time, sizeof time);
 	pack_kv_str(p, "level_rises", rises ? time : NULL);
-	site_pack_power(api, p);
+	if (!is_member)
+		site_pack_power(api, p);
 	pack_kv_bool(p, "stale", is_local);
 }
 
@@ -402,11 +411,14 @@ bool view_status(struct api *api, struct listing *l, bool is_local, bool quorum)
 void view_events(struct api *api, struct pack *p, uint64_t after, uint64_t limit)
 {
 	struct store_event *events = xcalloc(limit + 1, sizeof *events);
+	struct project_set projects;
 	size_t n;
 
-	if (after == 0)
-		after = store_events_tail(api->store, limit);
-	n = store_events(api->store, after, events, limit);
+	scope_projects(api->caller, &projects);
+	if (projects.is_all)
+		n = store_events(api->store, after ? after : store_events_tail(api->store, limit), events, limit);
+	else
+		n = store_project_events(api->store, &projects, after, events, limit);
 	pack_map(p);
 	pack_key(p, "events");
 	pack_array(p);

@@ -2,6 +2,8 @@
  * What is shown of images, in the words of docs/WIRE.md. */
 #include "api/views.h"
 
+#include "api/scope.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -14,6 +16,7 @@ static void pack_image(struct api *api, struct pack *p, const struct store_image
 	clock_format(image->created, created, sizeof created);
 	pack_map(p);
 	pack_kv_str(p, "name", image->name);
+	scope_pack_project(api, "image", image->name, p);
 	pack_kv_str(p, "digest", image->digest);
 	pack_kv_str(p, "format", image->format);
 	pack_kv_u64(p, "size", image->size);
@@ -39,8 +42,10 @@ void view_images(struct api *api, struct pack *p)
 	pack_key(p, "images");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		pack_image(api, p, &images[i], nodes, n_nodes);
+		if (scope_shows(api, api->caller, "image", images[i].name))
+			pack_image(api, p, &images[i], nodes, n_nodes);
 	pack_end(p);
+	pack_kv_str(p, "upload_project", scope_own_project(api->caller));
 	pack_end(p);
 	free(nodes);
 	free(images);

@@ -3,6 +3,7 @@
 #include "api/views.h"
 
 #include "api/methods.h"
+#include "api/scope.h"
 #include "api/spec.h"
 #include "resource/resource.h"
 
@@ -117,6 +118,7 @@ static void pack_volume(struct api *api, struct pack *p, const struct store_volu
 
 	pack_map(p);
 	pack_kv_str(p, "name", v->name);
+	scope_pack_project(api, "volume", v->name, p);
 	pack_kv_str(p, "id", v->id);
 	pack_kv_u64(p, "size", v->size);
 	pack_key(p, "grow_to");
@@ -162,7 +164,10 @@ bool view_volume_list(struct api *api, struct listing *l)
 		pack_array(&l->p);
 	}
 	while (l->next < n) {
-		pack_volume(api, &l->p, &v[l->next++]);
+		const struct store_volume *volume = &v[l->next++];
+
+		if (scope_shows(api, api->caller, "volume", volume->name))
+			pack_volume(api, &l->p, volume);
 		if (clock_boottime() >= l->until)
 			return false;
 	}

@@ -106,6 +106,8 @@ static void describe(struct api *api, struct pack *p)
 		pack_map(p);
 		pack_kv_str(p, "read", role_name(authorize_weakest_role(VERB_READ, kind_at(i)->name)));
 		pack_kv_str(p, "write", role_name(authorize_weakest_role(VERB_WRITE, kind_at(i)->name)));
+		pack_kv_bool(p, "project_read", authorize_grants_count(VERB_READ, kind_at(i)->name));
+		pack_kv_bool(p, "project_write", authorize_grants_count(VERB_WRITE, kind_at(i)->name));
 		pack_end(p);
 	}
 	pack_end(p);

@@ -39,8 +39,10 @@ struct backups_config {
 /* Empty members do not restrict the result. Without @vm, repositories are listed instead of points. */
 struct backup_query {
 	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], cluster[UUID_BYTES];
-	char at[DIGEST_BYTES_MAX]; /* selects one point: BACKUP_LATEST, a snapshot, an ID or a time */
-	bool is_viewer;            /* the caller cannot restore, and leaves some listings to those who can */
+	char at[DIGEST_BYTES_MAX];   /* selects one point: BACKUP_LATEST, a snapshot, an ID or a time */
+	struct project_set projects; /* whose repositories count among this cluster's */
+	bool is_member;              /* the caller sees no others */
+	bool is_viewer;              /* the caller cannot restore, and leaves some listings to those who can */
 };
 
 struct backups *backups_open(const struct backups_config *config);

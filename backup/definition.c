@@ -103,6 +103,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 {
 	struct buf user_data = {0}, meta_data = {0};
 	struct pack p = {.out = ret};
+	char project[NAME_BYTES_MAX];
 
 	pack_map(&p);
 	pack_kv_u64(&p, "version", VERSION);
@@ -114,6 +115,8 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_map(&p);
 	pack_kv_str(&p, "kind", "vm");
 	pack_kv_str(&p, "name", vm->spec.name);
+	if (store_project_of(config->store, "vm", vm->spec.name, project) && strcmp(project, PROJECT_DEFAULT) != 0)
+		pack_kv_str(&p, "project", project);
 	pack_kv_u64(&p, "vcpus", vm->spec.vcpus);
 	pack_kv_u64(&p, "memory", vm->spec.memory_bytes);
 	pack_kv_bool(&p, "run", vm->spec.run);

@@ -65,14 +65,18 @@ static int own_cb(struct task *t, void *arg)
 	const struct backups_config *config = &t->backups->config;
 	const struct backup_query *q = &t->query;
 	struct store_repository *rows = NULL;
-	size_t n = q->vm[0] && !q->cluster[0] ? store_repositories(config->store, &rows) : 0;
+	size_t n = q->is_member || (q->vm[0] && !q->cluster[0]) ? store_repositories(config->store, &rows) : 0;
 	struct search *s = arg;
 
-	s->n_targets = store_resource_names(config->store, BACKUP_TARGET_KIND, "", s->targets, BACKUP_TARGETS_MAX);
+	if (!q->is_member)
+		s->n_targets =
+			store_resource_names(config->store, BACKUP_TARGET_KIND, "", s->targets, BACKUP_TARGETS_MAX);
 	for (size_t i = 0; i < n; i++) {
 		struct backup_source source = {.key = rows[i].key};
 
-		if (rows[i].points == 0 || strcmp(rows[i].vm, q->vm) != 0 || !is_wanted(q->target, source.key.target))
+		if (rows[i].points == 0 || !is_wanted(q->vm, rows[i].vm) || !is_wanted(q->target, source.key.target) ||
+		    !project_set_has(&q->projects, rows[i].project) ||
+		    strncmp(config->cluster, q->cluster, strlen(q->cluster)) != 0)
 			continue;
 		text_fit(source.cluster, sizeof source.cluster, config->cluster);
 		memcpy(source.vm, rows[i].vm, sizeof source.vm);

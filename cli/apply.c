@@ -153,7 +153,8 @@ static void print_networks(const struct msgpack_object *change)
 	char name[NAME_BYTES_MAX] = "";
 
 	if (networks && unpack_count(networks) == 0)
-		(void)printf("  networks: none, because no node has the lan network (kedge network ls)\n");
+		(void)printf("  networks: none, because no node has the lan network, or the project may not use it "
+			     "(kedge network ls)\n");
 	else if (unpack_str(unpack_at(networks, 0), name, sizeof name))
 		(void)printf("  networks: %s\n", name);
 }

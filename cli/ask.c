@@ -20,10 +20,11 @@ void ask_begin(struct pack *p, struct buf *params)
 static int ask(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
 	struct rpc_target target = {0};
-	int rc;
+	int rc = project_pack(args, p, e);
 
 	pack_end(p);
-	rc = context_find(args, &target, e);
+	if (rc == 0)
+		rc = context_find(args, &target, e);
 	if (rc == 0)
 		rc = rpc_call(&target, method, p->out, deadline_request(TIMEOUT_USUAL), ret, e);
 	buf_free(p->out);

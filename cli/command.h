@@ -197,6 +197,8 @@ struct table {
 };
 void table_begin(struct table *t, size_t columns, const char *const *titles);
 void table_cell(struct table *t, const char *fmt, ...) KEDGE_PRINTF(2, 3);
+/* Insert the column PROJECT, unless all @items, one for each row, belong to the default project. */
+void table_add_projects(struct table *t, const struct msgpack_object *items);
 void table_print(struct table *t, const char *indent);
 
 /* the commands */
@@ -260,6 +262,12 @@ int command_context_rm(const struct args *args, struct err *e);
 int command_version(const struct args *args, struct err *e);
 int command_completion(const struct args *args, struct err *e);
 int command_manual(const struct args *args, struct err *e);
+
+/* project.c */
+int command_project_ls(const struct args *args, struct err *e);
+int command_project_show(const struct args *args, struct err *e);
+/* Add --project to a request. Fails if the cluster would ignore it. */
+int project_pack(const struct args *args, struct pack *p, struct err *e);
 
 /* witness.c */
 #define TOKEN_PREFIX         "kedge-join:"

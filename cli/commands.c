@@ -443,8 +443,15 @@ const struct command fixed_commands[] = {
 	 "A viewer has read-only access, an operator can also change VMs and volumes, and an admin has\n"
 	 "full access. A certificate cannot be revoked before it expires.",
 	 "--role --expires -f", 1, command_cert_issue},
+	{"project ls", "[--label NAME[=VALUE]] [--stale]", "list the projects with their usage and quotas",
+	 "To define one, apply a document of the kind project (kedge explain project). To give somebody a\n"
+	 "role in it, add --project to kedge cert issue, kedge user password or kedge user token.",
+	 "--label --stale", 0, command_project_ls},
+	{"project show", "NAME [--stale]", "show a project's usage, quotas and shared objects", "", "--stale", 1,
+	 command_project_show},
 	{"user password", "NAME [--role viewer|operator|admin]", "set a user's password for the web UI",
 	 "  kedge user password anna --role admin\n"
+	 "  kedge user password otto --role operator --project shop\n"
 	 "Prompts for the password, or reads one line from standard input. Creates the user if necessary,\n"
 	 "by default as a viewer, and ends the user's sessions. The first user turns on HTTP.",
 	 "--role", 1, command_user_password},

@@ -12,6 +12,7 @@
 /* The VM as the cluster has it. */
 struct existing {
 	char image[sizeof((struct vm_container *)0)->image], digest[sizeof((struct vm_container *)0)->digest];
+	char project[NAME_BYTES_MAX];
 	bool is_wanted;
 };
 
@@ -48,6 +49,7 @@ static int find_existing(const struct args *args, const char *name, struct exist
 
 	(void)text_of(container, "image", ret->image, sizeof ret->image);
 	(void)text_of(container, "digest", ret->digest, sizeof ret->digest);
+	(void)text_of(vm, "project", ret->project, sizeof ret->project);
 	ret->is_wanted = strcmp(text_of(vm, "want", text, sizeof text), "running") == 0;
 	rpc_free(&answer);
 	if (rc == 0 && !ret->image[0])
@@ -121,7 +123,7 @@ static int complete_root(const struct args *args, struct vm_spec *vm, bool is_up
 		root->size = (size + vm->container.space + MIB - 1) / MIB * MIB;
 	}
 	if (size > 0)
-		container_image_name(vm->container.digest, root->image);
+		container_image_name(args->project, vm->container.digest, root->image);
 	if (asked > root->size)
 		root->size = asked;
 	return rc;
@@ -153,7 +155,7 @@ static int complete_volume(const struct args *args, const struct vm_spec *vm, st
 		return err_set(e, PROTO_E_INVALID, "disk '%s': a data volume needs at least %llu MiB", disk->name,
 			       (unsigned long long)(size / MIB));
 	if (size > 0)
-		text_fit(disk->image, sizeof disk->image, CONTAINER_VOLUME_IMAGE);
+		container_image_name(args->project, NULL, disk->image);
 	return rc;
 }
 
@@ -171,12 +173,29 @@ static int complete_boot(struct vm_boot *boot, bool keeps_image, struct err *e)
 	return 0;
 }
 
-static int complete(const struct args *args, struct vm_spec *vm, struct container_update *ret, struct err *e)
+/* The container's images go to its project. Below FEATURE_PROJECTS, a request must not even name the default one. */
+static int enter_project(struct args *args, const struct vm_spec *vm, char project[NAME_BYTES_MAX], struct err *e)
 {
+	int rc = 0;
+
+	if (!project[0])
+		memcpy(project, vm->project, NAME_BYTES_MAX);
+	if (!project[0])
+		rc = container_find_project(args, project, e);
+	if (!args->project && project[0] && strcmp(project, "default") != 0)
+		args->project = project;
+	return rc;
+}
+
+static int complete(const struct args *given, struct vm_spec *vm, struct container_update *ret, struct err *e)
+{
+	struct args copy = *given, *args = &copy;
 	struct existing old;
 	bool is_update;
 	int rc = find_existing(args, vm->name, &old, e);
 
+	if (rc == 0)
+		rc = enter_project(args, vm, old.project, e);
 	if (rc == 0)
 		rc = choose_digest(args, &old, &vm->container, e);
 	is_update = old.digest[0] && strcmp(old.digest, vm->container.digest) != 0;
@@ -189,6 +208,7 @@ static int complete(const struct args *args, struct vm_spec *vm, struct containe
 	if (rc < 0 || !is_update)
 		return rc;
 	memcpy(ret->vm, vm->name, sizeof ret->vm);
+	memcpy(ret->project, old.project, sizeof ret->project);
 	memcpy(ret->old_digest, old.digest, sizeof old.digest);
 	ret->was_running = old.is_wanted;
 	if (!kind_said(&vm_kind, vm, "run"))
@@ -251,7 +271,7 @@ static void delete_older(const struct args *args, const struct container_update 
 	struct err ignored;
 	struct pack p;
 
-	container_image_name(u->old_digest, name);
+	container_image_name(u->project, u->old_digest, name);
 	(void)request(args, "image.rm", name, &ignored);
 	container_root_name(u->old_digest, previous);
 	(void)snprintf(prefix, sizeof prefix, "%s." CONTAINER_ROOT_PREFIX, u->vm);

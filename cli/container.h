@@ -8,11 +8,9 @@
 
 #include <limits.h>
 
-#define CONTAINER_VOLUME_IMAGE "container-volume"
-
 /* A container whose image an apply replaces. The last one in an array has no name. */
 struct container_update {
-	char vm[NAME_BYTES_MAX];
+	char vm[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char old_digest[DIGEST_BYTES_MAX + 8];
 	bool was_running, was_stopped;
 };
@@ -33,8 +31,10 @@ int container_helper_path(char ret[PATH_MAX], struct err *e) KEDGE_MUST_CHECK;
 int container_resolve(const char *image, char *ret_digest, size_t size, struct err *e) KEDGE_MUST_CHECK;
 /* Set the kernel and the initial RAM disk. */
 int container_boot_files(struct vm_boot *ret, struct err *e) KEDGE_MUST_CHECK;
-/* The cluster's name for the image with @digest. */
-void container_image_name(const char *digest, char ret[NAME_BYTES_MAX]);
+/* The project of an upload without --project; "" if the cluster cannot tell. */
+int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+/* The cluster's name for the image with @digest, or for NULL the empty data volume. Each project has its own. */
+void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX]);
 /* Add the image of @c, or for NULL the empty data volume, unless the cluster has it. With --dry-run, the size of a
  * missing one is 0. */
 int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size,

@@ -75,9 +75,28 @@ int container_boot_files(struct vm_boot *ret, struct err *e)
 	return rc;
 }
 
-void container_image_name(const char *digest, char ret[NAME_BYTES_MAX])
+void container_image_name(const char *project, const char *digest, char ret[NAME_BYTES_MAX])
 {
-	(void)snprintf(ret, NAME_BYTES_MAX, "container-%.32s", digest + strlen(CONTAINER_DIGEST_PREFIX));
+	const char *what = digest ? digest + strlen(CONTAINER_DIGEST_PREFIX) : "volume";
+
+	if (project && project[0] && strcmp(project, "default") != 0)
+		(void)snprintf(ret, NAME_BYTES_MAX, "container-%.20s-%.32s", what, project);
+	else
+		(void)snprintf(ret, NAME_BYTES_MAX, "container-%.32s", what);
+}
+
+int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	rc = ask_read(args, "image.list", &p, &answer, e);
+	(void)text_of(answer.result, "upload_project", ret, NAME_BYTES_MAX);
+	rpc_free(&answer);
+	return rc;
 }
 
 static int find_image(const struct args *args, const char *wanted, uint64_t *ret_size, struct err *e)
@@ -146,13 +165,12 @@ static int make_file(const struct vm_container *c, FILE **ret, struct err *e)
 
 int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size, struct err *e)
 {
-	char name[NAME_BYTES_MAX] = CONTAINER_VOLUME_IMAGE;
+	char name[NAME_BYTES_MAX];
 	struct upload u = {.label = name, .image = name, .copies = IMAGE_COPIES};
 	struct rpc_answer answer = {0};
 	int rc;
 
-	if (c)
-		container_image_name(c->digest, name);
+	container_image_name(args->project, c ? c->digest : NULL, name);
 	rc = find_image(args, name, ret_size, e);
 	if (rc < 0 || *ret_size || args->dry_run)
 		return rc;

@@ -11,6 +11,7 @@ const char help_options[] =
 	"  --json               print the result as JSON\n"
 	"  --dir DIR            the local node's data directory (default: KEDGE_DIR, then /var/lib/kedge)\n"
 	"  --context NAME|FILE  connect to a remote cluster (see kedge context --help)\n"
+	"  --project NAME       show and change only this project, and create objects in it\n"
 	"  --timeout DURATION   time limit for the whole command, such as 30s or 5m\n"
 	"  --help               show help for a command or group: kedge vm --help\n";
 
@@ -34,7 +35,7 @@ static const struct {
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},
 	{"Nodes", " node site device "},
-	{"Resources", " apply diff list get edit delete explain schema secret "},
+	{"Resources", " apply diff list get edit delete explain schema secret project "},
 	{"Remote access", " ui web-server cert context user user-token "},
 	{"Other commands", ""},
 };

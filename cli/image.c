@@ -146,6 +146,7 @@ int command_image_ls(const struct args *args, struct err *e)
 		table_begin(&t, ARRAY_LEN(titles), titles);
 		for (size_t i = 0; i < unpack_count(images); i++)
 			add_row(&t, unpack_at(images, i));
+		table_add_projects(&t, images);
 		table_print(&t, "");
 	}
 	rpc_free(&answer);

@@ -131,6 +131,7 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	for (size_t i = 0; i < unpack_count(objects); i++)
 		for (size_t column = 0; column < n; column++)
 			add_cell(&t, unpack_key(unpack_key(unpack_at(objects, i), "spec"), keys[column]));
+	table_add_projects(&t, objects);
 	table_print(&t, "");
 }
 
@@ -185,7 +186,8 @@ static int show(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	} else if (rc == 0) {
 		print_map(unpack_key(answer.result, "spec"));
-		print_value("project", unpack_key(answer.result, "project"));
+		if (!unpack_key(unpack_key(answer.result, "spec"), "project"))
+			print_value("project", unpack_key(answer.result, "project"));
 		print_value("revision", unpack_key(answer.result, "revision"));
 		print_value("owner", unpack_key(answer.result, "owner"));
 		print_value("used by", unpack_key(answer.result, "used_by"));

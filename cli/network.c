@@ -107,6 +107,7 @@ int command_network_ls(const struct args *args, struct err *e)
 		table_begin(&t, ARRAY_LEN(titles), titles);
 		for (size_t i = 0; i < unpack_count(networks); i++)
 			add_row(&t, unpack_at(networks, i));
+		table_add_projects(&t, networks);
 		table_print(&t, "");
 		for (size_t i = 0; i < unpack_count(networks); i++)
 			print_problems(unpack_at(networks, i));

@@ -8,9 +8,10 @@
 #include <string.h>
 #include <time.h>
 
-#define MESSAGE_BYTES 1024
-#define EVENTS_USUAL  50
-#define FOLLOW_EVERY  (500 * USEC_PER_MS)
+#define MESSAGE_BYTES  1024
+#define MEMBER_COLUMNS 4 /* of the nodes, for a user without a cluster-wide role */
+#define EVENTS_USUAL   50
+#define FOLLOW_EVERY   (500 * USEC_PER_MS)
 
 int ask_and_maybe_print(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
 {
@@ -54,6 +55,8 @@ static void add_node_row(struct table *t, const struct msgpack_object *node)
 	table_cell(t, "%s", text_of(node, "state", text, sizeof text));
 	table_cell(t, "%s%s", text_of(node, "role", text, sizeof text), flag_of(node, "leader") ? ", leader" : "");
 	table_cell(t, "%s", text_of(node, "address", text, sizeof text));
+	if (t->columns == MEMBER_COLUMNS)
+		return;
 	table_cell(t, "%llu", (unsigned long long)number_of(node, "vms"));
 	add_size_cell(t, node, "memory_bytes", "memory_bytes");
 	add_size_cell(t, node, "memory_free_bytes", "memory_bytes");
@@ -73,7 +76,9 @@ static void print_nodes(const struct msgpack_object *nodes, const char *indent)
 					     "FREE MEM", "CPUS",  "ACCEL", "GUARD",   "FREE DISK", "PROVISIONED"};
 	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
+	table_begin(&t,
+		    unpack_at(nodes, 0) && !unpack_key(unpack_at(nodes, 0), "vms") ? MEMBER_COLUMNS : ARRAY_LEN(titles),
+		    titles);
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		add_node_row(&t, unpack_at(nodes, i));
 	table_print(&t, indent);
@@ -133,6 +138,7 @@ static void print_vms(const struct msgpack_object *vms, const char *indent)
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(vms); i++)
 		add_vm_row(&t, unpack_at(vms, i));
+	table_add_projects(&t, vms);
 	table_print(&t, indent);
 }
 

@@ -127,7 +127,7 @@ static int send_all(struct net_client *client, const struct upload *u, struct ne
 	return rc;
 }
 
-static int send_end(struct net_client *client, const struct upload *u, struct net_digest *sum,
+static int send_end(struct net_client *client, const char *project, const struct upload *u, struct net_digest *sum,
 		    struct rpc_answer *answer, struct err *e)
 {
 	char digest[DIGEST_BYTES_MAX];
@@ -137,6 +137,8 @@ static int send_end(struct net_client *client, const struct upload *u, struct ne
 	net_digest_end(sum, digest);
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "digest", digest);
+	if (project)
+		pack_kv_str(&p, "project", project);
 	if (u->image) {
 		pack_kv_str(&p, "name", u->image);
 		pack_kv_u64(&p, "copies", u->copies);
@@ -162,7 +164,7 @@ int upload_send(const struct args *args, const struct upload *u, struct rpc_answ
 		rc = source_check(u->source, e);
 	if (rc == 0) {
 		tell(&progress, ", verifying");
-		rc = send_end(client, u, sum, ret, e);
+		rc = send_end(client, args->project, u, sum, ret, e);
 	}
 	tell_end(&progress);
 	(void)net_digest_free(sum);

@@ -71,6 +71,7 @@ void print_volumes(const struct msgpack_object *volumes, const char *indent)
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(volumes); i++)
 		add_row(&t, unpack_at(volumes, i));
+	table_add_projects(&t, volumes);
 	table_print(&t, indent);
 }
 

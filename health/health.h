@@ -47,6 +47,13 @@ void health_probe_started(struct health_state *s);
 bool health_probe_finished(struct health_state *s, const struct health_check *check, enum health_result result);
 bool health_is_booting(const struct health_state *s, const struct health_check *check);
 
+/* ---- console_owner.c: a console log outlives its VM, and another project may reuse the name ---- */
+
+/* [worker] Call before QEMU starts. Discards the log at @path if it is another project's. */
+void health_console_claim(const char *path, const char *uuid, const char *project);
+/* [any] Whether the log at @path is missing, or was written by this VM or by an earlier one in its project. */
+bool health_console_is_own(const char *path, const char *uuid, const char *project);
+
 /* ---- panic.c: Linux panics without a pvpanic driver ---- */
 
 /* [any] Whether the last line of console output is the last line of a panic. */

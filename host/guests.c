@@ -338,6 +338,7 @@ void guests_start(struct guests *g, const struct store_vm *vm, const struct gues
 	CHECK(g->ops != NULL); /* the leader places nothing on a node without runs_vms */
 	memcpy(v.name, vm->spec.name, sizeof v.name);
 	memcpy(v.uuid, vm->spec.uuid, sizeof v.uuid);
+	(void)store_project_of(g->health.store, "vm", v.name, v.project);
 	memcpy(v.machine, vm->spec.machine, sizeof v.machine);
 	memcpy(v.kernel, vm->spec.kernel, sizeof v.kernel);
 	memcpy(v.initrd, vm->spec.initrd, sizeof v.initrd);

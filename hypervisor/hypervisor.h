@@ -90,6 +90,7 @@ struct hypervisor_hostdevs {
 struct hypervisor_vm {
 	char name[NAME_BYTES_MAX];
 	char uuid[40];
+	char project[NAME_BYTES_MAX]; /* for start() and receive() */
 	char machine[32];
 	bool has_fixed_layout; /* every NIC slot is reserved; otherwise libvirt assigns free ones to disks */
 	uint32_t vcpus;

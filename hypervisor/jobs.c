@@ -251,6 +251,7 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 	make_title(h, place.title);
 	(void)snprintf(place.console, sizeof place.console, "%s/%s.log", h->config.console_dir, vm->name);
 	(void)snprintf(place.typed, sizeof place.typed, "%s/%s.sock", h->config.console_dir, vm->uuid);
+	health_console_claim(place.console, vm->uuid, vm->project);
 	health_console_begin(place.console);
 	if (!firmware_start(h, vm, incoming != NULL, &place, ev))
 		return false;

@@ -21,7 +21,8 @@ struct image_upload {
 	const uint8_t *data;
 	size_t n;
 	char digest[DIGEST_BYTES_MAX];
-	char name[NAME_BYTES_MAX]; /* "": a file, not an image */
+	char name[NAME_BYTES_MAX];    /* "": a file, not an image */
+	char project[NAME_BYTES_MAX]; /* as the request names it, or "" */
 	uint32_t copies;
 	struct image_info info;
 	int rc;
@@ -169,6 +170,8 @@ static void end_done(struct image_job *j)
 	(void)image_arrived(im, u->digest);
 	image_params(im, &p, &params);
 	pack_what(&p, u, image_writer_bytes(u->writer));
+	if (u->project[0])
+		pack_kv_str(&p, "project", u->project);
 	if (!u->name[0])
 		pack_kv_bool(&p, "held", true);
 	pack_end(&p);
@@ -216,6 +219,7 @@ static void end(struct images *im, struct image_upload *u, struct request *r, co
 	uint64_t copies = COPIES_USUAL;
 
 	(void)unpack_u64(unpack_key(params, "copies"), &copies);
+	(void)unpack_str(unpack_key(params, "project"), u->project, sizeof u->project);
 	if (!unpack_str(unpack_key(params, "digest"), u->digest, sizeof u->digest) || !image_is_digest(u->digest))
 		im->config.answer(r, PROTO_E_INVALID, "upload: the digest must have 64 hexadecimal digits", NULL);
 	else if (name && (!unpack_str(name, u->name, sizeof u->name) || !name_is_valid(u->name)))

@@ -7,6 +7,7 @@ kedge_library(metrics SOURCES
   lane.c
   messages.c
   metrics.c
+  projects.c
   push.c
   query.c
   sample.c

@@ -8,6 +8,7 @@ struct export
 {
 	struct task task;
 	struct request *request;
+	const struct metrics_filter *filter;
 	void (*pack)(const struct view *v, struct pack *p);
 	struct view view;
 	struct buf result;
@@ -32,6 +33,8 @@ static void export_begin(struct task *t)
 	view_take(t->m, &x->view);
 	if (x->pack == pack_text)
 		view_take_alerts(t->m, &x->view);
+	if (x->filter)
+		view_narrow(&x->view, x->filter, x->request);
 }
 
 static void export_run(struct task *t)
@@ -52,7 +55,8 @@ static void export_done(struct task *t)
 	free(x);
 }
 
-static void start(struct metrics *m, struct request *r, void (*pack)(const struct view *v, struct pack *p))
+static void start(struct metrics *m, struct request *r, const struct metrics_filter *filter,
+		  void (*pack)(const struct view *v, struct pack *p))
 {
 	struct export *x;
 
@@ -61,17 +65,19 @@ static void start(struct metrics *m, struct request *r, void (*pack)(const struc
 		return;
 	}
 	x = xcalloc(1, sizeof *x);
-	*x = (struct export){
-		.task = {.begin = export_begin, .run = export_run, .done = export_done}, .request = r, .pack = pack};
+	*x = (struct export){.task = {.begin = export_begin, .run = export_run, .done = export_done},
+			     .request = r,
+			     .filter = filter,
+			     .pack = pack};
 	lane_add(m, &m->views, &x->task);
 }
 
-void metrics_export(struct metrics *m, struct request *r)
+void metrics_export(struct metrics *m, struct request *r, const struct metrics_filter *filter)
 {
-	start(m, r, pack_text);
+	start(m, r, filter, pack_text);
 }
 
-void metrics_top(struct metrics *m, struct request *r)
+void metrics_top(struct metrics *m, struct request *r, const struct metrics_filter *filter)
 {
-	start(m, r, view_pack_top);
+	start(m, r, filter, view_pack_top);
 }

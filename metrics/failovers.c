@@ -418,13 +418,15 @@ static void pack_failover(const struct failover *f, struct pack *p)
 	pack_end(p);
 }
 
-void metrics_pack_failovers(const struct metrics *m, const char *vm, struct pack *out)
+void metrics_pack_failovers(const struct metrics *m, const char *vm, struct request *r,
+			    const struct metrics_filter *filter, struct pack *out)
 {
 	pack_map(out);
 	pack_key(out, "failovers");
 	pack_array(out);
 	for (size_t i = m->failovers.n; i-- > 0;)
-		if (!vm[0] || strcmp(m->failovers.v[i].vm, vm) == 0)
+		if ((!vm[0] || strcmp(m->failovers.v[i].vm, vm) == 0) &&
+		    (!filter || filter->shows(r, "vm", m->failovers.v[i].vm)))
 			pack_failover(&m->failovers.v[i], out);
 	pack_end(out);
 	pack_end(out);

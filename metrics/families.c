@@ -101,7 +101,8 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_cluster_feature_level, NULL, v->level);
 	put(o, M_quorum, NULL, v->has_quorum);
 	put(o, M_raft_term, NULL, (double)v->term);
-	put(o, M_failovers_total, NULL, (double)v->failovers);
+	if (!v->is_narrow)
+		put(o, M_failovers_total, NULL, (double)v->failovers);
 	put(o, M_site_shutdown, NULL, v->is_shut_down);
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	for (size_t i = 0; i < v->n_alerts; i++) {
@@ -168,6 +169,8 @@ static void put_vm(struct out *o, const struct view *v, const struct view_vm *vm
 	const char *name = vm->name;
 
 	put_series(o, M_vm_info, "", LABELS(name, view_node_by_id(v, vm->owner)->name), 1);
+	if (vm->project[0])
+		put_series(o, M_vm_project_info, "", LABELS(name, vm->project), 1);
 	put(o, M_vm_wanted, name, vm->is_wanted);
 	put(o, M_vm_up, name, view_vm_up(v, vm));
 	put(o, M_vm_failover_ready, name, vm->can_fail_over);
@@ -251,12 +254,24 @@ static void put_backup(struct out *o, const struct store_repository *row)
 		   seconds(row->drill.restore_time + row->drill.boot_time));
 }
 
+static void put_project(struct out *o, const struct store_project *project)
+{
+	for (enum quota q = 0; q < QUOTAS; q++) {
+		put_series(o, M_project_used, "", LABELS(project->name, quota_name(q)), (double)project->used[q]);
+		if (project->quota[q])
+			put_series(o, M_project_quota, "", LABELS(project->name, quota_name(q)),
+				   (double)project->quota[q]);
+	}
+}
+
 static void put_all(struct out *o, const struct view *v)
 {
 	put_cluster(o, v);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
-		if (v->nodes[id].name[0])
+		if (v->nodes[id].name[0] && !v->is_narrow)
 			put_node(o, &v->nodes[id], id == v->leader);
+	for (size_t i = 0; i < v->n_projects; i++)
+		put_project(o, &v->projects[i]);
 	for (size_t i = 0; i < v->n_vms; i++)
 		put_vm(o, v, &v->vms[i]);
 	for (size_t i = 0; i < v->n_volumes; i++)

@@ -34,6 +34,9 @@
 	X(node_audit_lost_entries_total, counter, "Audit entries that were dropped because they could not be written.", "node") \
 	X(node_refusals_total, counter, "Refused connections, invalid credentials and denied requests.", "node") \
 	X(node_failed_logins_total, counter, "Refused logins and bearer tokens.", "node") \
+	X(project_used, gauge, "What the project uses of vms, vcpus, memory or disk; the last two in bytes. Absent until a project is defined.", "project", "resource") \
+	X(project_quota, gauge, "The project's quota for the resource, if it has one.", "project", "resource") \
+	X(vm_project_info, gauge, "Always 1. Gives the VM's project. Absent until a project is defined.", "vm", "project") \
 	X(vm_info, gauge, "Always 1. Gives the node on which the VM is placed, if any.", "vm", "node") \
 	X(vm_wanted, gauge, "1 if the VM should run.", "vm") \
 	X(vm_up, gauge, "1 if the VM is running and not frozen; 0 also if its node is unreachable for longer than a lease. Absent if the exporting node cannot tell.", "vm") \

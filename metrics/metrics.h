@@ -54,11 +54,18 @@ void metrics_vm_resumes(struct metrics *m, const char *vm, uint64_t gen);
 
 /* ---- requests (docs/WIRE.md); each @r is answered once, through config.answer ---- */
 
-void metrics_export(struct metrics *m, struct request *r);
-void metrics_top(struct metrics *m, struct request *r);
+/* What the sender of @r may see. It must outlive the request; NULL shows everything. A filter hides the nodes. */
+struct metrics_filter {
+	bool (*shows)(struct request *r, const char *kind, const char *name); /* "vm", "volume" or "project" */
+	bool (*shows_alert)(struct request *r, const char *code, const char *object);
+};
+
+void metrics_export(struct metrics *m, struct request *r, const struct metrics_filter *filter);
+void metrics_top(struct metrics *m, struct request *r, const struct metrics_filter *filter);
 void metrics_history(struct metrics *m, struct request *r, const char *kind, const char *name, uint64_t range_sec);
 /* @vm: "" for all. */
-void metrics_pack_failovers(const struct metrics *m, const char *vm, struct pack *out);
+void metrics_pack_failovers(const struct metrics *m, const char *vm, struct request *r,
+			    const struct metrics_filter *filter, struct pack *out);
 
 /* As @node last reported it. False: unknown. @m may be NULL. */
 bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret);

@@ -185,7 +185,7 @@ void view_pack_top(const struct view *v, struct pack *p)
 	pack_key(p, "nodes");
 	pack_array(p);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
-		if (v->nodes[id].name[0])
+		if (v->nodes[id].name[0] && !v->is_narrow)
 			pack_node(&v->nodes[id], p);
 	pack_end(p);
 	pack_end(p);

@@ -181,6 +181,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	take_backups(m, v);
 	take_standbys(m, v);
 	take_devices(m, v);
+	view_take_projects(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -265,5 +266,6 @@ void view_free(struct view *v)
 	free(v->backups);
 	free(v->standbys);
 	free(v->devices);
+	free(v->projects);
 	*v = (struct view){0};
 }

@@ -8,6 +8,9 @@
 #include "worker/worker.h"
 
 struct metrics;
+struct metrics_filter;
+struct request;
+struct store_project;
 
 struct view_node {
 	char name[NAME_BYTES_MAX]; /* "": there is no such node */
@@ -19,7 +22,8 @@ struct view_node {
 
 struct view_vm {
 	char name[NAME_BYTES_MAX];
-	uint64_t key; /* in the history */
+	char project[NAME_BYTES_MAX]; /* "" unless the view has projects */
+	uint64_t key;                 /* in the history */
 	node_id_t owner;
 	uint64_t gen;
 	bool is_wanted, can_fail_over;
@@ -78,6 +82,9 @@ struct view {
 	struct view_standby *standbys;
 	size_t n_devices;
 	struct view_device *devices;
+	size_t n_projects; /* 0 until one is defined */
+	struct store_project *projects;
+	bool is_narrow; /* it has only what some projects may see */
 };
 
 /* ---- view.c ---- */
@@ -98,6 +105,13 @@ struct view_volume *view_find_volume(const struct view *v, const char *id);
 const struct view_node *view_node_by_id(const struct view *v, node_id_t id);
 /* [any] 1, 0, or NaN if this node cannot tell. */
 float view_vm_up(const struct view *v, const struct view_vm *vm);
+
+/* ---- projects.c ---- */
+
+/* [loop] */
+void view_take_projects(struct metrics *m, struct view *v);
+/* [loop] Remove what the sender of @r may not see. */
+void view_narrow(struct view *v, const struct metrics_filter *filter, struct request *r);
 
 /* ---- families.c ---- */
 

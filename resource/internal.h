@@ -28,7 +28,7 @@ bool field_is_string(const struct field *f);
 
 struct flat_kind {
 	struct kind kind;
-	struct field fields[KIND_FIELDS_MAX];
+	struct field fields[2 * KIND_FIELDS_MAX]; /* those from groups have no bit in `said` */
 };
 
 /* note.c: @k as the table `specs` sees it. An in_specs field of a group that is not itself in_specs is stored at the

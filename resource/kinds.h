@@ -11,6 +11,7 @@
 	X(volume)        \
 	X(network)       \
 	X(secret)        \
+	X(project)       \
 	X(web_server)    \
 	X(user)          \
 	X(user_token)    \

@@ -21,6 +21,7 @@ static const struct field fields[] = {
 	{"kind", "network", .type = FIELD_KIND, .required = true},
 	{"name", "network name, unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .example = "tills"},
+	PROJECT_FIELD,
 	{"bridge", BRIDGE, TEXT(bridge), .in_specs = true, .example = "br0"},
 	{"uplink", UPLINK, TEXT(uplink), .in_specs = true, .example = "eno2"},
 	{"vlan", VLAN, U32(vlan), .in_specs = true, .max = VLAN_MAX, .preset = "0"},

@@ -18,7 +18,7 @@ const struct kind *kind_flatten(const struct kind *k, struct flat_kind *storage)
 
 			if (!f.in_specs)
 				continue;
-			CHECK(storage->kind.n < KIND_FIELDS_MAX && !f.stays && !f.count &&
+			CHECK(storage->kind.n < ARRAY_LEN(storage->fields) && !f.stays && !f.count &&
 			      !kind_field(&storage->kind, f.name));
 			f.offset += group->offset;
 			storage->fields[storage->kind.n++] = f;

@@ -15,6 +15,7 @@
 #include "resource/kinds/device.h"
 #include "resource/kinds/metrics_target.h"
 #include "resource/kinds/notification.h"
+#include "resource/kinds/project.h"
 #include "resource/kinds/recovery_plan.h"
 #include "resource/kinds/user.h"
 #include "resource/kinds/web_server.h"

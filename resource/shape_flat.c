@@ -125,8 +125,12 @@ static int pack_seed(struct pack *p, const char *key, const char *path, const st
 int shape_pack_flat(const struct kind *k, const void *spec, const struct shape_files *files, struct pack *p,
 		    struct err *e)
 {
+	const char *project = kind_spec_project(k, spec);
+
 	pack_kv_str(p, "kind", k->name);
 	pack_kv_str(p, "name", kind_spec_name(k, spec));
+	if (project && project[0])
+		pack_kv_str(p, "project", project);
 	if (k == &vm_kind) {
 		const struct vm_spec *vm = spec;
 

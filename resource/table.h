@@ -33,6 +33,15 @@
 	.offset = _Generic(&((S *)0)->m[0], struct named_text * \
 			   : offsetof(S, m)),                   \
 	.size = SIZE_OF(m), .count = offsetof(S, n_##m), .max = SIZE_OF(m) / SIZE_OF(m[0])
+/* The row of a kind whose objects belong to projects. Its value is not stored in the spec. */
+#define PROJECT_FIELD                                                                                          \
+	{                                                                                                      \
+		"project",                                                                                     \
+			"the owner; if omitted, an existing object keeps its project, and a new one gets the " \
+			"caller's",                                                                            \
+			NAME(project), .refers_to = "project", .is_computed = true, .level = FEATURE_PROJECTS, \
+				       .example = "shop"                                                       \
+	}
 /* @n; does not compile if it exceeds @max. */
 #define AT_MOST(n, max) sizeof(char[(n) <= (max) ? (int)(n) : -1])
 #define FIELDS(table)   .n = AT_MOST(ARRAY_LEN(table), KIND_FIELDS_MAX), .fields = (table), .size = sizeof(S)

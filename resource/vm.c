@@ -144,6 +144,7 @@ static const struct field vm_fields[] = {
 	{"kind", "vm", .type = FIELD_KIND, .required = true},
 	{"name", "VM name, unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .example = "till-7"},
+	PROJECT_FIELD,
 	{"vcpus", "number of virtual CPUs", U32(vcpus), .min = 1, .max = VCPUS_MAX, .preset = "1",
 	 .counts = COUNTS_NEXT_START},
 	{"cpu",

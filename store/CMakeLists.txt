@@ -2,5 +2,6 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   backup.c restore.c site.c
   snapshots.c
   platform.c
+  apply_project.c project.c
   devices.c hotplug.c
   LINK kedge_proto PkgConfig::SQLITE)

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 void store_refuse(struct store_result *r, int code, const char *fmt, ...)
@@ -113,6 +114,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(resource_delete)  \
 	X(resource_expect)  \
 	X(resource_status)  \
+	X(project_enter)    \
+	X(project_move)     \
 	X(token_replace)    \
 	X(node_replace)     \
 	X(node_leave)       \
@@ -172,6 +175,7 @@ static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size
 		}
 		store_resource_prepare(s, id, &body, r);
 		store_site_watch(s, id, &body, r);
+		store_project_watch(s, id, &body, r);
 		if (r->code == 0)
 			a->apply(s, &body, r);
 		p += used;
@@ -213,6 +217,7 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 	store_resource_check_totals(s, r);
 	store_resource_check_references(s, r);
 	store_site_check(s, r);
+	store_project_check(s, r);
 	if (r->code)
 		CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
 	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
@@ -233,12 +238,17 @@ static void undo(struct store *s)
 
 int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret)
 {
+	int rc;
+
 	*ret = (struct store_result){0};
 	if (index <= s->applied)
 		return 0; /* delivered again after a restart */
 	begin(s);
 	s->entry = (struct store_entry){.index = index};
-	if (apply_entry(s, entry, n, ret) < 0) {
+	rc = apply_entry(s, entry, n, ret);
+	free(s->entry.usage_before);
+	s->entry.usage_before = NULL;
+	if (rc < 0) {
 		undo(s);
 		return -EPROTONOSUPPORT;
 	}

@@ -66,6 +66,7 @@ void store_apply_image_add(struct store *s, const struct command_image_add *c, s
 			     c->name);
 		return;
 	}
+	store_project_add_image(s, c->name);
 	store_event_add(s, "image", c->name, "added by %s: %llu MiB", s->actor, (unsigned long long)(c->size >> 20));
 }
 
@@ -97,6 +98,7 @@ void store_apply_image_rm(struct store *s, const struct command_image_rm *c, str
 		return;
 	CHECK(sql_run(&s->q, "DELETE FROM images WHERE tenant='default' AND name=?", "s", c->name) == 0);
 	store_event_add(s, "image", c->name, "removed by %s", s->actor);
+	store_project_remove_image(s, c->name);
 }
 
 bool store_file_is_used(struct store *s, const char *digest)

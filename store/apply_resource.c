@@ -23,9 +23,10 @@ static bool must_find(struct store *s, const struct resource_key *key, struct st
 void store_resource_create(struct store *s, const char *kind, const char *name)
 {
 	CHECK(sql_run(&s->q,
-		      "INSERT INTO resources(kind, name, uid, revision) VALUES(?1,?2,?3,?3)"
+		      "INSERT INTO resources(kind, name, uid, revision, project) VALUES(?1,?2,?3,?3,?4)"
 		      " ON CONFLICT(kind, name) DO UPDATE SET revision=?3",
-		      "ssu", kind, name, s->entry.index) == 0);
+		      "ssus", kind, name, s->entry.index,
+		      s->entry.project[0] ? s->entry.project : PROJECT_DEFAULT) == 0);
 }
 
 void store_resource_refer(struct store *s, const struct resource_key *from, const struct resource_key *to)
@@ -61,7 +62,7 @@ static bool set_references(struct store *s, const struct command_resource_put *c
 	return valid;
 }
 
-/* The network `lan` is built in and has no row; nor have images. */
+/* The network `lan` and the project `default` are built in and need no row; images have none. */
 void store_resource_check_references(struct store *s, struct store_result *r)
 {
 	sqlite3_stmt *st;
@@ -71,6 +72,7 @@ void store_resource_check_references(struct store *s, struct store_result *r)
 	st = sql_query(&s->q,
 		       "SELECT kind, name, to_kind, to_name FROM refs JOIN resources USING(kind, name)"
 		       " WHERE revision=? AND NOT (to_kind='network' AND to_name='lan') AND to_kind<>'image'"
+		       " AND NOT (to_kind='project' AND to_name='default')"
 		       " AND NOT EXISTS(SELECT 1 FROM resources t WHERE t.kind=to_kind AND t.name=to_name)"
 		       " ORDER BY 1, 2, 3, 4 LIMIT 1",
 		       "u", s->entry.index);
@@ -136,6 +138,8 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		store_refuse(r, PROTO_E_INVALID, "malformed resource command");
 	else if (c->limit)
 		defer_total(s, c, r);
+	if (strcmp(kind, PROJECT_KIND) == 0)
+		store_project_refer_to_images(s, c);
 	store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
@@ -169,6 +173,8 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	if (!must_find(s, &c->key, &old, r) || !store_resource_is_unused(s, c->key.kind, c->key.name, r))
 		return;
 	if (strcmp(c->key.kind, BACKUP_TARGET_KIND) == 0 && !store_target_release(s, c->key.name, r))
+		return;
+	if (strcmp(c->key.kind, PROJECT_KIND) == 0 && !store_project_release(s, c->key.name, r))
 		return;
 	store_resource_remove(s, c->key.kind, c->key.name);
 	store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
@@ -217,9 +223,12 @@ void store_apply_principal(struct store *s, const struct command_principal *c, s
 void store_resource_event(struct store *s, uint64_t id, const char *kind, const char *object, const char *text)
 {
 	const char *actor = s->entry.principal[0] ? s->entry.principal : s->actor, *project = "";
+	bool is_rowless = strcmp(kind, "image") == 0 || strcmp(kind, "job") == 0;
 	struct store_resource row;
 
-	if (store_resource(s, kind, object, &row) || strcmp(kind, "image") == 0)
+	if (is_rowless)
+		store_project_of_object(s, kind, object, row.project);
+	if (is_rowless || store_resource(s, kind, object, &row))
 		project = row.project;
 	else if (strcmp(kind, s->entry.removed.kind) == 0 && strcmp(object, s->entry.removed.name) == 0)
 		project = s->entry.removed_project;

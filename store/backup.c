@@ -50,7 +50,7 @@ TYPE(command_restore_end, COMMAND_RESTORE_END, F(STR, job), F(BOOL, keep));
 	"SELECT target, uuid, vm, version, created, node, gen, revision, base, read_fully, points, newest," \
 	" stored, attempted, collected, verified, failures, needs_repair, error, damage, drill_started,"    \
 	" drill_passed, drill_restore, drill_boot, newest_point, prune_failures, prune_error,"              \
-	" sample_started, sampled FROM repositories"
+	" sample_started, sampled, project FROM repositories"
 
 /* ---- queries ---- */
 
@@ -95,6 +95,7 @@ static void read_row(sqlite3_stmt *st, struct store_repository *ret)
 	sql_str(st, 18, ret->error, sizeof ret->error);
 	sql_str(st, 19, ret->damage, sizeof ret->damage);
 	sql_str(st, 24, ret->newest_point, sizeof ret->newest_point);
+	sql_str(st, 29, ret->project, sizeof ret->project);
 	sql_str(st, 26, ret->prune_error, sizeof ret->prune_error);
 }
 
@@ -237,6 +238,10 @@ void store_apply_backup_claim(struct store *s, const struct command_backup_claim
 	row.gen = c->gen;
 	row.attempted = s->wall;
 	put_row(s, &row);
+	CHECK(sql_run(&s->q,
+		      "UPDATE repositories SET project=ifnull((SELECT r.project FROM vms v JOIN resources r"
+		      " ON r.kind='vm' AND r.name=v.name WHERE v.uuid=?2), project) WHERE target=?1 AND uuid=?2",
+		      "ss", c->key.target, c->key.uuid) == 0);
 }
 
 static void refuse_deposed(struct store_result *r)

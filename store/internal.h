@@ -18,6 +18,10 @@ struct store_entry {
 	size_t n_totals;
 	struct resource_key removed; /* the last deleted object, for the event that follows */
 	char removed_project[NAME_BYTES_MAX];
+	char project[NAME_BYTES_MAX];       /* of COMMAND_PROJECT_ENTER, or "" */
+	struct store_project *usage_before; /* NULL: no project can have grown */
+	size_t n_usage_before;
+	bool defines, is_standby;
 	char held_vm[NAME_BYTES_MAX]; /* a standby that the entry has changed (store/site.h) */
 };
 
@@ -129,6 +133,22 @@ void store_resource_check_totals(struct store *s, struct store_result *r);
 void store_resource_check_references(struct store *s, struct store_result *r);
 /* Insert an event with its actor and project. */
 void store_resource_event(struct store *s, uint64_t id, const char *kind, const char *object, const char *text);
+
+/* apply_project.c. The watch comes before each body, and the check after the last. */
+void store_apply_project_enter(struct store *s, const struct command_project_enter *c, struct store_result *r);
+void store_apply_project_move(struct store *s, const struct command_project_move *c, struct store_result *r);
+void store_project_watch(struct store *s, uint32_t command, const void *body, struct store_result *r);
+void store_project_check(struct store *s, struct store_result *r);
+void store_project_add_image(struct store *s, const char *name);
+void store_project_remove_image(struct store *s, const char *name);
+void store_project_add_job(struct store *s, const struct command_job_create *c);
+void store_project_refer_to_images(struct store *s, const struct command_resource_put *c);
+/* Before a project is deleted. False: @r refuses that. */
+bool store_project_release(struct store *s, const char *project, struct store_result *r);
+/* project.c: the project of an image or a job, whether or not it still exists. */
+void store_project_of_object(struct store *s, const char *kind, const char *name, char ret[NAME_BYTES_MAX]);
+/* query.c: the rows of a query for all columns of events. */
+size_t store_read_events(struct store *s, sqlite3_stmt *st, struct store_event *ret);
 
 /* resource.c: the VMs that refer to an object. */
 size_t store_resource_vms(struct store *s, const char *kind, const char *name, char (*ret)[NAME_BYTES_MAX], size_t max);

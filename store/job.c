@@ -121,6 +121,7 @@ void store_apply_job_create(struct store *s, const struct command_job_create *c,
 		      "DELETE FROM jobs WHERE id IN (SELECT id FROM jobs"
 		      " ORDER BY state>?, entry DESC, id LIMIT -1 OFFSET ?)",
 		      "uu", (uint64_t)JOB_RUNNING, (uint64_t)JOBS_MAX) == 0);
+	store_project_add_job(s, c);
 	store_event_add(s, "job", c->id, "%s of %s requested by %s", c->kind, c->object, s->actor);
 }
 

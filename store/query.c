@@ -196,7 +196,12 @@ size_t store_events(struct store *s, uint64_t after, struct store_event *ret, si
 			? "SELECT id, wall, kind, object, text, actor, project FROM events WHERE id > ? ORDER BY id "
 			  "LIMIT ?"
 			: "SELECT id, wall, kind, object, text, '', '' FROM events WHERE id > ? ORDER BY id LIMIT ?";
-	sqlite3_stmt *st = sql_query(&s->q, query, "uu", after, (uint64_t)max);
+
+	return store_read_events(s, sql_query(&s->q, query, "uu", after, (uint64_t)max), ret);
+}
+
+size_t store_read_events(struct store *s, sqlite3_stmt *st, struct store_event *ret)
+{
 	size_t n = 0;
 
 	while (sql_row(&s->q, st)) {

@@ -57,6 +57,9 @@ const char store_schema[] =
 	" object TEXT NOT NULL, actor TEXT NOT NULL, summary TEXT NOT NULL, error TEXT NOT NULL,"
 	" state INTEGER NOT NULL, attempt INTEGER NOT NULL, node INTEGER NOT NULL, created INTEGER NOT NULL,"
 	" updated INTEGER NOT NULL, spec BLOB NOT NULL);"
+	/* store/project.h (level 7): the owners of images and jobs, which are not resources. */
+	"CREATE TABLE IF NOT EXISTS project_objects(kind TEXT NOT NULL, name TEXT NOT NULL, project TEXT NOT NULL,"
+	" PRIMARY KEY(kind, name)) WITHOUT ROWID;"
 	/* struct store_migration (level 7). */
 	"CREATE TABLE IF NOT EXISTS migrations(vm TEXT PRIMARY KEY, id INTEGER NOT NULL, state INTEGER NOT NULL,"
 	" source INTEGER NOT NULL, target INTEGER NOT NULL, time_limit INTEGER NOT NULL, started INTEGER NOT NULL,"
@@ -77,7 +80,8 @@ const char store_schema[] =
 	" drill_restore INTEGER DEFAULT 0, drill_boot INTEGER DEFAULT 0, base TEXT DEFAULT '', error TEXT DEFAULT '',"
 	" damage TEXT DEFAULT '', tokens BLOB DEFAULT x'', state BLOB DEFAULT x'',"
 	" newest_point TEXT DEFAULT '', prune_failures INTEGER DEFAULT 0, prune_error TEXT DEFAULT '',"
-	" sample_started INTEGER DEFAULT 0, sampled INTEGER DEFAULT 0, PRIMARY KEY(target, uuid));"
+	" sample_started INTEGER DEFAULT 0, sampled INTEGER DEFAULT 0, project TEXT DEFAULT '',"
+	" PRIMARY KEY(target, uuid));"
 	"CREATE INDEX IF NOT EXISTS repositories_version ON repositories(version);"
 	"CREATE TABLE IF NOT EXISTS restoring(volume TEXT PRIMARY KEY, job TEXT NOT NULL, disk INTEGER NOT NULL,"
 	" vm TEXT NOT NULL, uuid TEXT NOT NULL, is_new INTEGER NOT NULL, start INTEGER NOT NULL) WITHOUT ROWID;"
@@ -166,6 +170,8 @@ const char *const store_hashed_7[] = {
 	"SELECT name FROM uefi_images ORDER BY 1",
 	"SELECT token, number FROM replacements ORDER BY 1",
 	"SELECT uuid, number, id FROM snapshot_copies ORDER BY 1, 2",
+	"SELECT kind, name, project FROM project_objects ORDER BY 1, 2",
+	"SELECT target, uuid, project FROM repositories ORDER BY 1, 2",
 	"SELECT state, version FROM timing",
 	NULL,
 };

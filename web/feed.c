@@ -2,7 +2,8 @@
  * Live updates: server-sent events and the WebSocket /v1/watch.
  *
  * One poll of the status and of the newest event ID serves all subscribers, so their number hardly loads kedged. Each
- * subscriber's own credential is checked every second, and fetches its events. */
+ * subscriber's own credential is checked every second, and fetches its events. A subscriber that sees only some
+ * projects polls for itself, and neither uses the shared polls nor lends them its credential. */
 #include "web/internal.h"
 
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include <sys/queue.h>
 
 #define EVENTS_EVERY   (200 * USEC_PER_MS)
+#define LIMITED_EVERY  (700 * USEC_PER_MS) /* the events of one limited subscriber */
 #define STATUS_EVERY   (900 * USEC_PER_MS)
 #define REFRESH_EVERY  (30 * USEC_PER_SEC) /* of a status in which only noise has changed */
 #define CHECK_EVERY    USEC_PER_SEC
@@ -19,6 +21,18 @@
 #define EVENTS_PAGE    100
 #define FETCHES_MAX    32
 
+struct poll_state {
+	bool is_waiting;
+	usec_t next;
+};
+
+struct status_poll {
+	struct poll_state poll;
+	struct buf frame, essence; /* empty: none yet */
+	uint64_t version;          /* unique among all polls */
+	usec_t refresh_at;
+};
+
 struct subscriber {
 	LIST_ENTRY(subscriber) all;
 	struct request *request;
@@ -27,21 +41,16 @@ struct subscriber {
 	uint64_t cursor; /* the last event that the client has */
 	uint64_t status_version;
 	usec_t checked_at, sent_at, retry_at;
-};
-
-struct poll_state {
-	bool is_waiting;
-	usec_t next;
+	bool is_limited; /* to some projects */
+	struct status_poll own;
 };
 
 static struct {
 	LIST_HEAD(, subscriber) subscribers;
 	unsigned n_watchers, n_fetches;
-	struct poll_state events, status;
-	uint64_t newest;
-	struct buf status_frame, status_essence; /* empty: none yet */
-	uint64_t status_version;
-	usec_t refresh_at;
+	struct poll_state events;
+	struct status_poll status;
+	uint64_t newest, versions;
 } feed;
 
 static void send_text(struct subscriber *s, const void *p, size_t n)
@@ -50,13 +59,15 @@ static void send_text(struct subscriber *s, const void *p, size_t n)
 	s->sent_at = clock_boottime();
 }
 
-static void pack_events_query(uint64_t after, uint64_t limit, struct buf *ret)
+static void pack_events_query(uint64_t after, uint64_t limit, const char *project, struct buf *ret)
 {
 	struct pack p = {.out = ret};
 
 	pack_map(&p);
 	pack_kv_u64(&p, "after", after);
 	pack_kv_u64(&p, "limit", limit);
+	if (project[0])
+		pack_kv_str(&p, "project", project);
 	pack_kv_bool(&p, "stale", true);
 	pack_end(&p);
 }
@@ -108,10 +119,12 @@ static void fetched_cb(void *ctx, const struct reply *reply)
 	if (last > 0 && (s->has_cursor || !s->is_watch))
 		send_events(s, reply->result);
 	s->has_cursor |= reply->code == 0;
-	if (last > 0)
+	if (last > 0) {
 		s->cursor = last;
-	else
-		s->retry_at = clock_boottime() + EVENTS_EVERY;
+		s->own.poll.next = 0;
+	} else {
+		s->retry_at = clock_boottime() + (s->is_limited ? LIMITED_EVERY : EVENTS_EVERY);
+	}
 	for (s = LIST_FIRST(&feed.subscribers); s && feed.n_fetches < FETCHES_MAX; s = LIST_NEXT(s, all))
 		advance(s->request);
 }
@@ -125,7 +138,8 @@ static void fetch(struct subscriber *s)
 
 	s->is_fetching = true;
 	feed.n_fetches++;
-	pack_events_query(s->cursor, s->has_cursor ? EVENTS_PAGE : first, &params);
+	pack_events_query(s->cursor, s->has_cursor ? EVENTS_PAGE : first, member_text(s->request->params, "project"),
+			  &params);
 	request_invoke(s->request, "events", &params, fetched_cb);
 }
 
@@ -134,20 +148,26 @@ static bool is_served(const struct subscriber *s, usec_t now)
 	return stream_is_open(s->request) && now < s->checked_at + CHECK_VALID;
 }
 
+static bool may_fetch(const struct subscriber *s, usec_t now)
+{
+	return !s->is_fetching && feed.n_fetches < FETCHES_MAX && now >= s->retry_at &&
+	       (!s->has_cursor || s->is_limited || s->cursor < feed.newest);
+}
+
 static void advance(struct request *r)
 {
 	struct subscriber *s = r->state;
 	const char *ping = s->is_watch ? "{\"ping\":true}" : ":\n\n";
+	const struct status_poll *status = s->is_limited ? &s->own : &feed.status;
 	usec_t now = clock_boottime();
 
 	if (!is_served(s, now) || stream_is_congested(r))
 		return;
-	if (!s->is_fetching && feed.n_fetches < FETCHES_MAX && now >= s->retry_at &&
-	    (!s->has_cursor || s->cursor < feed.newest))
+	if (may_fetch(s, now))
 		fetch(s);
-	if (s->is_watch && s->has_cursor && feed.status_frame.len > 0 && s->status_version != feed.status_version) {
-		s->status_version = feed.status_version;
-		send_text(s, feed.status_frame.data, feed.status_frame.len);
+	if (s->is_watch && s->has_cursor && status->frame.len > 0 && s->status_version != status->version) {
+		s->status_version = status->version;
+		send_text(s, status->frame.data, status->frame.len);
 	} else if (now >= s->sent_at + (s->is_watch ? WATCH_SILENCE : EVENTS_SILENCE)) {
 		send_text(s, ping, strlen(ping));
 	}
@@ -159,6 +179,26 @@ static void advance_all(void)
 		advance(s->request);
 }
 
+static void status_reset(struct status_poll *status)
+{
+	link_cancel(status);
+	buf_free(&status->frame);
+	buf_free(&status->essence);
+	*status = (struct status_poll){0};
+}
+
+/* @caller is the result of WEB_AUTHORIZE. Roles can change while the stream is open. */
+static void note_caller(struct subscriber *s, const struct msgpack_object *caller)
+{
+	char role[16] = "member";
+
+	(void)unpack_str(unpack_key(caller, "role"), role, sizeof role);
+	s->is_limited = strcmp(role, "member") == 0 || json_object_get(s->request->params, "project");
+	s->checked_at = clock_boottime();
+	if (!s->is_limited && s->own.version)
+		status_reset(&s->own);
+}
+
 static void checked_cb(void *ctx, const struct reply *reply)
 {
 	struct request *r = ctx;
@@ -166,7 +206,7 @@ static void checked_cb(void *ctx, const struct reply *reply)
 
 	s->is_checking = false;
 	if (!request_failed(r, reply))
-		s->checked_at = clock_boottime();
+		note_caller(s, reply->result);
 }
 
 static void tick(struct request *r, usec_t now)
@@ -187,12 +227,9 @@ static void end(struct request *r)
 	LIST_REMOVE(s, all);
 	feed.n_fetches -= s->is_fetching;
 	feed.n_watchers -= s->is_watch;
-	if (feed.n_watchers == 0) {
-		link_cancel(&feed.status);
-		feed.status = (struct poll_state){0};
-		buf_free(&feed.status_frame);
-		buf_free(&feed.status_essence);
-	}
+	if (feed.n_watchers == 0)
+		status_reset(&feed.status);
+	status_reset(&s->own);
 	free(s);
 }
 
@@ -207,7 +244,8 @@ static void subscribe_cb(void *ctx, const struct reply *reply)
 	s = xcalloc(1, sizeof *s);
 	s->request = r;
 	s->is_watch = r->route->type == ROUTE_WATCH;
-	s->checked_at = s->sent_at = clock_boottime();
+	note_caller(s, reply->result);
+	s->sent_at = s->checked_at;
 	if (!input_number(r->headers.last_event_id, &s->cursor))
 		s->cursor = (uint64_t)json_integer_value(json_object_get(r->params, "after"));
 	s->has_cursor = s->cursor > 0;
@@ -272,25 +310,25 @@ static void append_essence(const struct msgpack_object *map, struct buf *ret)
 
 static void status_cb(void *ctx, const struct reply *reply)
 {
+	struct status_poll *status = ctx;
 	usec_t now = clock_boottime();
 	struct buf essence = {0};
 
-	(void)ctx;
-	feed.status.is_waiting = false;
+	status->poll.is_waiting = false;
 	if (reply->code)
 		return;
 	append_essence(reply->result, &essence);
-	if (now >= feed.refresh_at || essence.len != feed.status_essence.len ||
-	    (essence.len > 0 && memcmp(essence.data, feed.status_essence.data, essence.len) != 0)) {
-		feed.status_version++;
-		feed.refresh_at = now + REFRESH_EVERY;
+	if (now >= status->refresh_at || essence.len != status->essence.len ||
+	    (essence.len > 0 && memcmp(essence.data, status->essence.data, essence.len) != 0)) {
+		status->version = ++feed.versions;
+		status->refresh_at = now + REFRESH_EVERY;
 	}
-	buf_free(&feed.status_essence);
-	feed.status_essence = essence;
-	feed.status_frame.len = 0;
-	buf_printf(&feed.status_frame, "{\"status\":");
-	unpack_json_base64(reply->result, &feed.status_frame);
-	buf_printf(&feed.status_frame, "}");
+	buf_free(&status->essence);
+	status->essence = essence;
+	status->frame.len = 0;
+	buf_printf(&status->frame, "{\"status\":");
+	unpack_json_base64(reply->result, &status->frame);
+	buf_printf(&status->frame, "}");
 	advance_all();
 }
 
@@ -303,7 +341,7 @@ static void newest_cb(void *ctx, const struct reply *reply)
 	if (newest <= feed.newest)
 		return;
 	feed.newest = newest;
-	feed.status.next = 0;
+	feed.status.poll.next = 0;
 	advance_all();
 }
 
@@ -313,7 +351,7 @@ static const struct credential *borrow_credential(usec_t now)
 	const struct subscriber *best = NULL;
 
 	for (const struct subscriber *s = LIST_FIRST(&feed.subscribers); s; s = LIST_NEXT(s, all))
-		if (is_served(s, now) && (!best || s->checked_at > best->checked_at))
+		if (is_served(s, now) && !s->is_limited && (!best || s->checked_at > best->checked_at))
 			best = s;
 	return best ? &best->request->credential : NULL;
 }
@@ -326,19 +364,30 @@ static bool is_due(struct poll_state *poll, usec_t now, usec_t every)
 	return true;
 }
 
-void feed_step(usec_t now)
+static void poll_status(struct status_poll *status, const struct credential *who, usec_t now)
 {
 	static uint8_t empty_map[] = {0x80};
+	const struct buf params = {.data = empty_map, .len = sizeof empty_map};
+
+	if (is_due(&status->poll, now, STATUS_EVERY))
+		link_call(who, &(struct call){WEB_INVOKE, "status", .params = &params}, status_cb, status);
+}
+
+void feed_step(usec_t now)
+{
 	const struct credential *who = borrow_credential(now);
 	struct buf params = {0};
 
 	if (who && is_due(&feed.events, now, EVENTS_EVERY)) {
-		pack_events_query(0, 1, &params);
+		pack_events_query(0, 1, "", &params);
 		link_call(who, &(struct call){WEB_INVOKE, "events", .params = &params}, newest_cb, &feed.events);
 		buf_free(&params);
 	}
-	if (who && feed.n_watchers > 0 && is_due(&feed.status, now, STATUS_EVERY)) {
-		params = (struct buf){.data = empty_map, .len = sizeof empty_map};
-		link_call(who, &(struct call){WEB_INVOKE, "status", .params = &params}, status_cb, &feed.status);
-	}
+	if (who && feed.n_watchers > 0)
+		poll_status(&feed.status, who, now);
+	else if (feed.status.version) /* it would be outdated when it is next needed */
+		status_reset(&feed.status);
+	for (struct subscriber *s = LIST_FIRST(&feed.subscribers); s; s = LIST_NEXT(s, all))
+		if (s->is_watch && s->is_limited && is_served(s, now))
+			poll_status(&s->own, &s->request->credential, now);
 }

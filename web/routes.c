@@ -79,6 +79,7 @@ static const char *const summaries[][2] = {
 	{"recovery.run", "Recover from a lost majority (may lose data)"},
 	{"node.fence_ack", "Confirm that the node is powered off"},
 	{"node.address", "Give the receiving node the new address of this node"},
+	{"project.list", "List the projects, including default, with their usage and quotas"},
 	{"image.list", "List the images"},
 	{"image.rm", "Remove an image"},
 	{"image.download", "Make the cluster download an image"},
@@ -334,7 +335,8 @@ bool route_has_query(const struct route *route, const json_t *param)
 	if (route_is_websocket(route) || param_is_implicit(param) || (key && strcmp(key, name) == 0))
 		return false;
 	if (route->type == ROUTE_UPLOAD)
-		return strcmp(name, "digest") == 0 || (key && strcmp(name, "copies") == 0);
+		return strcmp(name, "digest") == 0 ||
+		       (key && (strcmp(name, "copies") == 0 || strcmp(name, "project") == 0));
 	if (route->type == ROUTE_CALL || route->type == ROUTE_ACTION) {
 		if (route->verb == HTTP_POST) /* secrets do not belong in URLs */
 			return false;

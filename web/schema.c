@@ -30,7 +30,8 @@ static json_t *actions_of(const struct routes *routes, const struct kind *k)
 		if (r->type != ROUTE_ACTION || strncmp(method, k->name, n) != 0 || method[n] != '.')
 			continue;
 		CHECK(json_array_append_new(actions,
-					    json_pack("{ss ss ss ss sO}", "name", method + n + 1, "verb",
+					    json_pack("{ss sO ss ss ss sO}", "name", method + n + 1, "projects",
+						      json_object_get(r->method, "projects"), "verb",
 						      member_text(r->method, "verb"), "role", route_role(routes, r),
 						      "description", route_summary(r), "parameters",
 						      json_object_get(r->method, "parameters"))) == 0);

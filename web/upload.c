@@ -51,6 +51,8 @@ static void finish(struct request *r)
 	pack_kv_str(&p, "digest", json_object_get(r->params, "digest") ? expected : digest);
 	if (r->name[0])
 		pack_kv_str(&p, "name", r->name);
+	if (json_object_get(r->params, "project"))
+		pack_kv_str(&p, "project", member_text(r->params, "project"));
 	if (copies)
 		pack_kv_u64(&p, "copies", (uint64_t)json_integer_value(copies));
 	conn_extend(r, FINISH_TIME);

@@ -2,6 +2,8 @@
  * Server operations for passthrough devices. */
 #include "api/kinds.h"
 
+#include "api/scope.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -71,11 +73,14 @@ static void pack_node(struct api *api, const char *device, const char *name, str
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	struct device_spec *spec = xcalloc(1, sizeof *spec);
-	struct resource_key user;
+	struct resource_key users[PROJECTS_MAX + 1]; /* projects sort before the VM */
+	size_t n = store_resource_users(api->store, device_kind.name, name, users, ARRAY_LEN(users));
+	bool has_vm =
+		n > 0 && strcmp(users[n - 1].kind, "vm") == 0 && scope_shows(api, api->caller, "vm", users[n - 1].name);
 
 	(void)devices_load(api->store, name, spec);
 	pack_map(p);
-	pack_kv_str(p, "vm", store_resource_users(api->store, device_kind.name, name, &user, 1) ? user.name : NULL);
+	pack_kv_str(p, "vm", has_vm ? users[n - 1].name : NULL);
 	pack_key(p, "nodes");
 	pack_array(p);
 	for (size_t i = 0; i < spec->n_nodes; i++)
@@ -88,7 +93,7 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 /* A mapping gives a guest hardware of the host, so only administrators define one. */
 const struct kind_ops device_ops = {
 	.kind = &device_kind,
-	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_OPERATOR},
+	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_OPERATOR, .grants = ACCESS_SHOWN},
 	.limit = DEVICES_MAX,
 	.validate = validate,
 	.status = pack_status,

@@ -22,7 +22,10 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 
 const struct kind_ops vm_ops = {
 	.kind = &vm_kind,
-	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .use = NET_ROLE_OPERATOR},
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
 	.is_planned_last = true,
 	.status = pack_status,
 	.live = view_vm_live,

@@ -22,7 +22,10 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 
 const struct kind_ops volume_ops = {
 	.kind = &volume_kind,
-	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .use = NET_ROLE_OPERATOR},
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
 	.is_planned_last = true,
 	.status = pack_status,
 	.plan = apply_volume_document,

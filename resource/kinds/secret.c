@@ -4,7 +4,7 @@
 
 struct secret_spec {
 	uint32_t said;
-	char name[NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char value[FIELD_LINES_BYTES_MAX + 1];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
@@ -16,6 +16,7 @@ static const struct field fields[] = {
 	{"kind", "secret", .type = FIELD_KIND, .required = true},
 	{"name", "unique among the secrets of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .example = "backup-password"},
+	PROJECT_FIELD,
 	{"value", "write-only; (kept) leaves the stored value unchanged", LINES(value), .required = true,
 	 .is_secret = true, .example = "correct horse battery staple"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,

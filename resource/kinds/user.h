@@ -8,10 +8,20 @@
 #define USER_TOKENS_MAX 1024
 #define USER_TIME_BYTES sizeof "2030-01-01T00:00:00Z" /* in this format, times can be compared as strings */
 
+#define USER_ROLE_NONE "none"
+
+struct user_grant {
+	uint32_t said;
+	char name[NAME_BYTES_MAX]; /* of the project */
+	char role[16];
+};
+
 struct user_spec {
 	uint32_t said;
 	char name[NAME_BYTES_MAX];
 	char role[16];
+	uint32_t n_projects;
+	struct user_grant projects[GRANTS_MAX];
 	bool disabled;
 	char password_hash[256];
 	char description[DESCRIPTION_BYTES_MAX];
@@ -24,6 +34,7 @@ struct user_token_spec {
 	char name[NAME_BYTES_MAX];
 	char user[NAME_BYTES_MAX];
 	char role[16];
+	char only_project[NAME_BYTES_MAX];
 	char expires[32];
 	char sha256[DIGEST_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];

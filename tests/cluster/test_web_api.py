@@ -287,7 +287,7 @@ class Api(harness.ClusterCase):
     def test_client_certificates(self):
         node = self.c.node(1)
         self.assertEqual(self.certificate("otto", "operator").ok("GET", "/v1/session"),
-                         {"user": "otto", "role": "operator", "cluster": "kedge", "node": "n1"})
+                         {"user": "otto", "role": "operator", "projects": {}, "cluster": "kedge", "node": "n1"})
         pki, path = node.dir + "/pki/", self.c.root + "/made.pem"
         subject, by_ca = "/CN=admin:eve/O=" + self.c.status()["id"], ["-CA", pki + "ca.crt", "-CAkey", pki + "ca.key"]
 

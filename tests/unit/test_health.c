@@ -4,7 +4,10 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -90,6 +93,29 @@ static void test_http_status(void **state KEDGE_UNUSED)
 	assert_int_equal(health_http_status("SSH-2.0- 200", 12), 0);
 }
 
+static void test_a_console_log_stays_in_its_project(void **state KEDGE_UNUSED)
+{
+	char dir[] = "/tmp/kedge-console-XXXXXX", log[64], link[80];
+
+	assert_non_null(mkdtemp(dir));
+	(void)snprintf(log, sizeof log, "%s/web.log", dir);
+	(void)snprintf(link, sizeof link, "%s.owner", log);
+	assert_true(health_console_is_own(log, "uuid-2", "shop"));
+	assert_int_equal(file_replace(log, "x", 1, 0600, NULL), 0);
+	health_console_claim(log, "uuid-1", "default");
+	assert_false(health_console_is_own(log, "uuid-2", "shop"));
+	assert_int_equal(unlink(link), -1); /* the default project needs none */
+
+	health_console_claim(log, "uuid-2", "shop");
+	assert_int_equal(access(log, F_OK), -1);
+	assert_int_equal(file_replace(log, "y", 1, 0600, NULL), 0);
+	assert_false(health_console_is_own(log, "uuid-1", "default"));
+	health_console_claim(log, "uuid-3", "shop");
+	health_console_claim(log, "uuid-3", "office"); /* the VM was moved */
+	assert_false(health_console_is_own(log, "uuid-2", "shop"));
+	assert_int_equal(unlink(log) | unlink(link) | rmdir(dir), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -97,6 +123,7 @@ int main(void)
 		cmocka_unit_test(test_only_consecutive_failures_count),
 		cmocka_unit_test(test_panic),
 		cmocka_unit_test(test_http_status),
+		cmocka_unit_test(test_a_console_log_stays_in_its_project),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

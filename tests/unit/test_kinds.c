@@ -45,6 +45,7 @@ static int plan_and_commit(void *arg KEDGE_UNUSED, const struct yaml_value *v)
 	struct buf entry = {0};
 
 	c.applying->p.out = &c.result;
+	text_fit(c.applying->places.project, NAME_BYTES_MAX, PROJECT_DEFAULT);
 	result.code = resource_plan(&api, planned, v->root, "", &c, v->source->e);
 	if (result.code == 0) {
 		command_begin(&(struct command_head){.level = c.level, .bodies = c.n_bodies}, &entry);
@@ -117,7 +118,10 @@ static void every_field_is_stored_in_one_place(void **state KEDGE_UNUSED)
 		assert_string_equal(k->fields[1].name, "name");
 		assert_true(ops->plan || ops->limit > 0);
 		for (const struct field *field = k->fields + 2; field < k->fields + k->n; field++) {
-			assert_true(ops->plan ? !field->is_secret : field->in_specs != field->is_secret);
+			bool is_owner = strcmp(field->name, "project") == 0;
+
+			assert_true(ops->plan || is_owner ? !field->is_secret : field->in_specs != field->is_secret);
+			assert_true(!is_owner || (!field->in_specs && ops->access.grants == ACCESS_OWNED));
 			assert_no_secret_inside(field);
 		}
 	}

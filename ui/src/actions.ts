@@ -168,8 +168,8 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
 }
 
 function actionsOf(kind: string): Action[] {
-  const actions = kindNamed(kind)?.actions ?? (OTHER_ACTIONS[kind] ?? []).map((name): Action => ({ name, role: 'admin' }));
-  return actions.filter(action => hasRole(action.role) && action.verb !== 'read' && !HIDDEN.includes(action.name));
+  const actions = kindNamed(kind)?.actions ?? (OTHER_ACTIONS[kind] ?? []).map((name): Action => ({ name, role: 'admin', projects: kind === 'job' }));
+  return actions.filter(action => hasRole(action.role, action.projects) && action.verb !== 'read' && !HIDDEN.includes(action.name));
 }
 
 export function actionButtons(kind: string, objects: { name: string }[]): Child {
@@ -183,7 +183,8 @@ export function actionButtons(kind: string, objects: { name: string }[]): Child 
 }
 
 export function canWrite(kind: string): boolean {
-  return hasRole(kindNamed(kind)?.roles.write ?? 'operator');
+  const roles = kindNamed(kind)?.roles;
+  return hasRole(roles?.write ?? 'operator', roles?.project_write ?? true);
 }
 
 export function deleteButton(kind: string, name: string, props = {}): Child {

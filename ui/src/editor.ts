@@ -7,6 +7,7 @@ import { fromDraft, isEqual, KEPT, merge, toDraft, toYaml } from './document';
 import { Child, h, redraw, VNode } from './dom';
 import { words } from './format';
 import { formView, labelled, Slot } from './form';
+import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
 import { invalidate, obstacle } from './state';
 import { Change, Doc, Kind, Resource } from './types';
@@ -21,7 +22,7 @@ const TARGET_FIELDS: Record<string, string[]> = {
 /** Optional refinements. A kind without them gets all its fields, in the schema's order. */
 const LAYOUTS: Record<string, { main(draft: Doc): string[]; initial: Doc; refersTo?: Record<string, string> }> = {
   vm: {
-    main: () => ['name', 'description', 'vcpus', 'memory', 'disks', 'networks', 'login', 'labels'],
+    main: () => ['name', ...namesOf('project').length > 1 ? ['project'] : [], 'description', 'vcpus', 'memory', 'disks', 'networks', 'login', 'labels'],
     initial: { memory: '1GiB', disks: [{ name: 'root', size: '10GiB' }] },
   },
   'backup-target': {

@@ -7,12 +7,13 @@ import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
 import { nodePage, nodesPage } from './pages/nodes';
 import { overviewPage } from './pages/overview';
+import { projectPage, projectsPage } from './pages/projects';
 import { applyPage, createPage, listPage, objectPage, pluralOf } from './pages/resources';
 import { sitePage } from './pages/site';
 import { vmPage, vmsPage } from './pages/vms';
 import { volumePage, volumesPage } from './pages/volumes';
 import { NEW, Page } from './route';
-import { hasRole, state } from './state';
+import { canRead, hasRole, isMember, state } from './state';
 import { Kind } from './types';
 import { notFound } from './widgets';
 
@@ -20,6 +21,7 @@ import { notFound } from './widgets';
 const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['vm', [vmsPage, vmPage]], ['volume', [volumesPage, volumePage]], ['network', [networksPage, networkPage]],
   ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]], ['recovery-plan', [sitePage, objectPage]],
+  ['project', [projectsPage, projectPage]],
 ]);
 
 const FIXED = new Map<string, () => Page>([
@@ -31,14 +33,16 @@ const FIXED = new Map<string, () => Page>([
 export type Entry = [segment: string, label: string];
 
 export function navigation(): [heading: string, entries: Entry[]][] {
-  const others = state.kinds.filter(kind => !SPECIAL.has(kind.kind) && hasRole(kind.roles.read));
-  const apply: Entry[] = hasRole('operator') ? [['apply', 'Apply YAML']] : [];
+  const others = state.kinds.filter(kind => !SPECIAL.has(kind.kind) && canRead(kind));
+  const apply: Entry[] = hasRole('operator', true) ? [['apply', 'Apply YAML']] : [];
   const audit: Entry[] = hasRole('admin') ? [['audit', 'Audit trail']] : [];
+  const main: Entry[] = [
+    ['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
+    ['backups', 'Backups'], ['recovery-plans', 'Second site']];
   return [
-    ['', [['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
-      ['backups', 'Backups'], ['recovery-plans', 'Second site']]],
+    ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans'].includes(segment))],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ...audit]],
-    ['Configuration', [...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...apply]],
+    ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...apply]],
   ];
 }
 

@@ -3,8 +3,8 @@
 // they request it again after an event or after a time. Nothing is requested for views that are not shown.
 import { call, messageOf, path, rpc } from './api';
 import { redraw } from './dom';
-import { kindNamed, state } from './state';
-import { Doc, Failover, Image, Job, Kind, Network, Resource, Top } from './types';
+import { canRead, kindNamed, state } from './state';
+import { Doc, Failover, Image, Job, Kind, Network, Project, Resource, Top } from './types';
 
 const INTERVAL_MIN_MS = 500;
 const AFTER_ERROR_MS = 15e3;
@@ -62,6 +62,7 @@ export function read<T>(method: string, parameters: Doc = {}): Promise<T> {
 }
 
 export function resources(kind: Kind): Query<Resource[]> {
+  if (!canRead(kind)) return { data: [] };
   return query(kind.path, 10e3, async () => {
     const all: Resource[] = [];
     for (let after: string | null = ''; after !== null;) {
@@ -84,6 +85,10 @@ export function networks(): Query<Network[]> {
 
 export function images(): Query<Image[]> {
   return query('image.list', 3000, async () => (await read<{ images: Image[] }>('image.list')).images);
+}
+
+export function projects(): Query<Project[]> {
+  return query('project.list', 10e3, async () => (await read<{ projects: Project[] }>('project.list')).projects);
 }
 
 export function jobs(): Query<Job[]> {
@@ -114,6 +119,7 @@ export function namesOf(kind: string): string[] {
     volume: () => state.status?.volumes,
     image: () => images().data,
     network: () => networks().data,
+    project: () => projects().data,
   };
   const registered = kindNamed(kind);
   const objects = lists[kind] ? lists[kind]?.() : registered && resources(registered).data;

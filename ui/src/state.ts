@@ -31,9 +31,20 @@ let socket: WebSocket | undefined;
 let timers: number[] = [];
 let eventsWanted = 50;
 
-export function hasRole(role: Role): boolean {
+/** In the whole cluster or, with `orInProject`, in any project. The server decides for each object. */
+export function hasRole(role: Role, orInProject = false): boolean {
   const needed = ROLES.indexOf(role);
-  return !!state.session && needed >= 0 && ROLES.indexOf(state.session.role) >= needed;
+  const held = [state.session?.role, ...orInProject ? Object.values(state.session?.projects ?? {}) : []];
+  return needed >= 0 && held.some(other => ROLES.indexOf(other as Role) >= needed);
+}
+
+/** The user has roles only in projects. */
+export function isMember(): boolean {
+  return state.session?.role === 'member';
+}
+
+export function canRead({ roles }: Kind): boolean {
+  return hasRole(roles.read, roles.project_read);
 }
 
 /** Why no change is possible at the moment, or the empty string. */

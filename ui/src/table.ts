@@ -103,3 +103,9 @@ export function table<T>(spec: Table<T>): Child {
       h('tbody', {}, rows.slice(0, view.limit).map(row)))),
     rows.length > view.limit && h('p.more', {}, button(`Show all ${rows.length}`, () => view.limit = Infinity)));
 }
+
+/** The column Project, unless all rows belong to the default project. */
+export function projectColumns<T extends { project?: string }>(rows: T[]): Column<T>[] {
+  const isNeeded = rows.some(({ project }) => project && project !== 'default');
+  return isNeeded ? [{ title: 'Project', cell: row => row.project, value: row => row.project ?? '', class: 'wide' }] : [];
+}

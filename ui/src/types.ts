@@ -7,8 +7,9 @@ export interface Doc { [key: string]: Json }
 export type Labels = Record<string, string>;
 
 /** `node` serves the page. The status may come from another one, the leader. */
-export interface Session { user: string; role: Role; node: string }
+export interface Session { user: string; role: Role | 'member'; projects: Record<string, Role>; node: string }
 
+/** A member of projects gets only the fields up to `leaving`. */
 export interface ClusterNode {
   id: number; name: string; state: string; role: string; address: string; zone: string; leader: boolean; leaving?: boolean; vms: number;
   memory_bytes: number; memory_free_bytes: number; cpus: number; accel: string; agent_version: string | null;
@@ -21,7 +22,7 @@ export interface Migration {
 }
 
 export interface Vm {
-  name: string; uuid: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
+  name: string; project?: string; uuid: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
   deleting: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
@@ -35,7 +36,7 @@ export interface Replica {
 }
 
 export interface Volume {
-  name: string; size: number; grow_to: number | null; vm: string | null; exported: boolean; export_node?: string;
+  name: string; project?: string; size: number; grow_to: number | null; vm: string | null; exported: boolean; export_node?: string;
   image: string | null; filling: boolean; replicas_wanted: number; replicas: Replica[]; problem: string | null;
   scrub?: { running: boolean; at_bytes: number; bad_blocks: number; passes: number };
   description?: string | null; labels?: Labels;
@@ -62,8 +63,13 @@ export interface Network {
 }
 
 export interface Image {
-  name: string; digest: string; format: string; size: number; bytes: number; copies_wanted: number;
+  name: string; project?: string; digest: string; format: string; size: number; bytes: number; copies_wanted: number;
   nodes: string[]; created: string;
+}
+
+export type Quota = 'vms' | 'vcpus' | 'memory' | 'disk';
+export interface Project {
+  name: string; defined: boolean; description: string; used: Record<Quota, number>; quota: Record<Quota, number | null>;
 }
 
 export interface Job {
@@ -82,7 +88,7 @@ export interface Top {
 }
 
 export interface Resource {
-  name: string; revision: number | null; spec: Doc; status: Doc; used_by: { kind: string; name: string }[];
+  name: string; project?: string; revision: number | null; spec: Doc; status: Doc; used_by: { kind: string; name: string }[];
 }
 
 export interface Change {
@@ -101,9 +107,10 @@ export interface Schema {
 }
 
 export interface Parameter { name: string; type: string; required?: boolean; description: string }
-export interface Action { name: string; role: Role; verb?: string; description?: string; parameters?: Parameter[] }
+export interface Action { name: string; role: Role; projects?: boolean; verb?: string; description?: string; parameters?: Parameter[] }
 
 export interface Kind {
-  kind: string; path: string; description: string; columns: string[]; roles: { read: Role; write: Role };
+  kind: string; path: string; description: string; columns: string[];
+  roles: { read: Role; write: Role; project_read: boolean; project_write: boolean };
   actions: Action[]; schema: Schema;
 }

@@ -42,7 +42,7 @@ function drillCell({ drill: last }: Backups): Child {
 function maintenance(row: Backups): Child {
   const action = (label: string, open: (row: Backups) => void, props = {}): Child =>
     changeButton(label, () => open(row), { 'aria-label': `${label} ${row.vm} on ${row.target}`, ...props });
-  return hasRole('operator') && h('div.actions', {},
+  return hasRole('operator', true) && h('div.actions', {},
     (row.points > 0 || !!row.damage) && [
       action('Verify', verify), action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune)],
     hasRole('admin') && !row.vm_exists && row.target !== BUILTIN && action('Delete all', destroy, { class: 'caution' }));
@@ -78,7 +78,7 @@ export function clusterCell(repository: Repository): Child {
 function pointActions(point: Point): Child {
   const action = (label: string, open: (point: Point) => void, props = {}): Child =>
     changeButton(label, () => open(point), { 'aria-label': `${label} ${point.snapshot ?? moment(point.time)}`, ...props });
-  return hasRole('operator') && h('div.actions', {},
+  return hasRole('operator', true) && h('div.actions', {},
     action('Restore', restore),
     vmOf(point) && action('Roll back', rollBack),
     isOwn(point) && (!!point.snapshot || hasRole('admin')) && action('Delete', forget, { class: 'caution' }));

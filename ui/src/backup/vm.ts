@@ -4,7 +4,7 @@ import { canWrite } from '../actions';
 import { Child, h } from '../dom';
 import { isActive, jobDetail, jobTitle } from '../jobs';
 import { NEW, pageOf } from '../route';
-import { hasRole } from '../state';
+import { hasRole, isMember } from '../state';
 import { Status, Vm } from '../types';
 import { card, changeButton, empty, loaded, note } from '../widgets';
 import { backupJobs, backups, listing, targets } from './data';
@@ -14,7 +14,7 @@ import { backupTable, jobsCard, pointsCard } from './tables';
 const RECENT_JOBS = 1;
 
 export function noTarget(): Child {
-  return h('section.card', {}, empty('Backups need a target outside the cluster. ', canWrite('backup-target')
+  return !isMember() && h('section.card', {}, empty('Backups need a target outside the cluster. ', canWrite('backup-target')
     ? [h('a', { href: pageOf('backup-target', NEW) }, 'Create a backup target'),
       '. To restore the VMs of another cluster, define its target with the exported key.']
     : 'An admin can create one.'));
@@ -31,7 +31,7 @@ export function backupsTab({ name, deleting }: Vm, status: Status): Child {
   if (!targets()) return empty('Loading…');
   const hasTarget = !!targets()?.length;
   const hasDisks = status.volumes.some(volume => volume.vm === name);
-  const actions = !hasDisks ? 'The VM has no disks to back up.' : hasRole('operator') && !deleting && h('div.actions', {},
+  const actions = !hasDisks ? 'The VM has no disks to back up.' : hasRole('operator', true) && !deleting && h('div.actions', {},
     changeButton('Clone', () => clone(name)), changeButton('Create snapshot', () => createSnapshot(name)),
     hasTarget && changeButton('Back up now', () => backUp(name), { class: 'primary' }));
   return [

@@ -6,23 +6,27 @@ import { ask, toast } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { bytes } from '../format';
 import { jobTable, progress } from '../jobs';
-import { images, jobs } from '../query';
+import { images, jobs, namesOf } from '../query';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
-import { table } from '../table';
-import { Image } from '../types';
+import { projectColumns, table } from '../table';
+import { Image, Json } from '../types';
 import { badge, button, card, changeButton, heading, joined, link, loaded, time } from '../widgets';
 
 interface Upload { name: string; size: number; sent: number; abort: AbortController }
 
+const PROJECT = { name: 'project', type: 'string', description: 'the project that owns the image' };
+const PROJECT_FIELD = { project: { 'x-kedge-computed': true } };
+
 /** Uploads continue while other pages are shown. */
 export const uploads = new Set<Upload>();
 
-async function startUpload(name: string, file: File): Promise<void> {
+async function startUpload(name: string, file: File, project: Json): Promise<void> {
   const job: Upload = { name, size: file.size, sent: 0, abort: new AbortController() };
   uploads.add(job);
   try {
-    const isComplete = await upload(path('images', name), file, job.abort.signal, sent => {
+    const search = typeof project === 'string' ? `?${new URLSearchParams({ project })}` : '';
+    const isComplete = await upload(path('images', name) + search, file, job.abort.signal, sent => {
       job.sent = sent;
       redraw();
     });
@@ -35,6 +39,7 @@ async function startUpload(name: string, file: File): Promise<void> {
 }
 
 function askForFile(): void {
+  const owner = parameterForm([PROJECT], PROJECT_FIELD);
   let file: File | undefined, name = '', suggestion = '';
   const choose = (chosen: File | undefined): void => {
     const next = (chosen?.name ?? '').replace(/\.(qcow2|img|raw|iso)$/, '').replace(/[^\w.-]+/g, '-').slice(0, 63);
@@ -51,8 +56,9 @@ function askForFile(): void {
         name: 'name', required: true, value: name, pattern: '[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}', autocomplete: 'off',
         title: 'At most 63 letters, digits, ".", "_" and "-"', oninput: event => name = event.target.value,
       })),
+      namesOf('project').length > 1 && owner.view(),
     ],
-    submit: async () => file && void startUpload(name, file),
+    submit: async () => file && void startUpload(name, file, owner.values().project),
   });
 }
 
@@ -61,11 +67,12 @@ function askForUrl(): void {
     { name: 'url', type: 'string', required: true, description: 'the HTTP or HTTPS address of a raw or qcow2 image, which may be compressed' },
     { name: 'name', type: 'string', required: true, description: 'the name of the new image' },
     { name: 'sha256', type: 'string', required: true, description: 'the checksum of the file as served, in lower-case hexadecimal' },
-  ]);
+  ]), owner = parameterForm([PROJECT], PROJECT_FIELD);
   ask({
     title: 'Download an image', confirm: 'Download',
-    body: () => [h('p', {}, 'A node downloads the file in the background. You can close this page.'), form.view()],
-    submit: () => rpc('image.download', form.values()).then(invalidate),
+    body: () => [h('p', {}, 'A node downloads the file in the background. You can close this page.'), form.view(),
+      namesOf('project').length > 1 && owner.view()],
+    submit: () => rpc('image.download', { ...form.values(), ...owner.values() }).then(invalidate),
   });
 }
 
@@ -80,6 +87,7 @@ function imageTable(rows: Image[]): Child {
     id: 'images', rows, key: image => image.name, empty: 'No images. Upload a cloud image to create VMs from it.',
     columns: [
       { title: 'Name', cell: image => h('b', { title: `SHA-256 ${image.digest}` }, image.name), value: image => image.name, class: 'text' },
+      ...projectColumns(rows),
       { title: 'Format', cell: image => image.format, value: image => image.format, class: 'wide' },
       { title: 'Disk size', cell: image => bytes(image.size), value: image => image.size, class: 'number' },
       { title: 'File size', cell: image => bytes(image.bytes), value: image => image.bytes, class: 'number wide' },

@@ -10,7 +10,7 @@ import { alertsAbout, nodeState, stateBadge } from '../health';
 import { removalProgress, removeButton, timingCard } from '../members';
 import { cpuUsage } from '../query';
 import { listOf, Page } from '../route';
-import { hasRole } from '../state';
+import { hasRole, isMember } from '../state';
 import { table } from '../table';
 import { ClusterNode, Status } from '../types';
 import { card, changeButton, facts, heading, link, meter, notFound, soft } from '../widgets';
@@ -69,12 +69,13 @@ export function nodesPage(): Page {
     view: status => [
       heading({ title: 'Nodes', lead: status.may_fail, actions: hasRole('admin') && changeButton('Add node', addNode, { class: 'primary' }) }),
       h('section.card', {}, nodeTable(status)),
-      timingCard(),
+      !isMember() && timingCard(),
     ],
   };
 }
 
 function details(node: ClusterNode): Child {
+  if (isMember()) return facts([['Address', node.address], ['Role', roleOf(node)], ['Zone', node.zone]]);
   return facts([
     ['Address', node.address], ['Role', roleOf(node)], ['Zone', node.zone], ['CPUs', node.cpus || null],
     ['Memory', memoryUsage(node)], ['Disk', diskUsage(node)], ['Provisioned', bytes(node.disk_promised_bytes)],
@@ -96,10 +97,10 @@ export function nodePage(name: string): Page {
           actions: [actionButtons('node', [node]), removeButton(node)],
         }),
         alertsAbout('node', name, status),
-        removalProgress(node),
+        !isMember() && removalProgress(node),
         card('Details', null, h('div.spread', {}, details(node))),
         card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)),
-        charts('node', name),
+        !isMember() && charts('node', name),
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status)),
         card('Events', null, eventsAbout('node', name)),
       ];

@@ -4,14 +4,15 @@ import { createButton } from '../actions';
 import { Child, h, VNode } from '../dom';
 import { bytes, count, groupBy, sum } from '../format';
 import { alertList, byUrgency, clusterState, nodeState, stateBadge, vmState, volumeState } from '../health';
-import { failovers } from '../query';
+import { failovers, projects } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
-import { kindNamed, state } from '../state';
+import { isMember, kindNamed, state } from '../state';
 import { timeline } from '../timeline';
 import { ClusterNode, Status, Vm } from '../types';
-import { card, empty, facts, link, soft, tile } from '../widgets';
+import { card, empty, facts, link, loaded, soft, tile } from '../widgets';
 import { eventList } from './events';
 import { diskUsage, memoryUsage, roleOf } from './nodes';
+import { projectTable } from './projects';
 
 /** With more VMs on a node, each is a square without a name. */
 const NAMED_VMS_MAX = 16;
@@ -28,7 +29,7 @@ function tiles(status: Status): VNode {
     tile(listOf('vm'), 'VMs', `${running.length} of ${wanted.length}`, stopped ? `running, ${stopped} stopped` : 'running',
       has('vm-not-running') && 'bad'),
     tile(listOf('volume'), 'Volumes', `${healthy.length} of ${status.volumes.length}`, 'in sync', has('volume-degraded') && 'warn'),
-    tile(listOf('node'), 'Memory', bytes(sum(up, node => node.memory_free_bytes)), 'free for VMs'));
+    !isMember() && tile(listOf('node'), 'Memory', bytes(sum(up, node => node.memory_free_bytes)), 'free for VMs'));
 }
 
 function vmChips(vms: Vm[], status: Status): VNode {
@@ -44,7 +45,7 @@ function nodeCard(node: ClusterNode, vms: Vm[], status: Status): VNode {
   const current = nodeState(node, status);
   return h('section.card.node', { key: node.name, class: current[0], 'data-node': node.name },
     h('header', {}, h('h3', {}, link('node', node.name), ' ', soft(roleOf(node))), stateBadge(current)),
-    facts([['Memory', memoryUsage(node)], ['Disk', diskUsage(node)]]),
+    !isMember() && facts([['Memory', memoryUsage(node)], ['Disk', diskUsage(node)]]),
     vms.length > 0 ? vmChips(vms, status) : h('div.vms', {}, soft(node.role === 'witness' ? 'Only votes' : 'No VMs')));
 }
 
@@ -74,6 +75,7 @@ function view(status: Status): Child {
     alertList(status.alerts, status),
     status.quorum && tiles(status),
     status.vms.length === 0 && firstSteps(),
+    isMember() && card('Your projects', null, loaded(projects(), projectTable)),
     h('h2.hidden', {}, 'Nodes'),
     h('div.nodes', {}, status.nodes.map(node => nodeCard(node, byNode.get(node.name) ?? [], status))),
     unplaced.length > 0 && card('Waiting for a node', null, vmChips(unplaced, status)),

@@ -11,7 +11,7 @@ import { alertsAbout } from '../health';
 import { query, resource, resources } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
 import { state } from '../state';
-import { Column, table } from '../table';
+import { Column, projectColumns, table } from '../table';
 import { Json, Kind, Resource, Schema } from '../types';
 import { card, copyButton, facts, heading, joined, link, loaded, note, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
@@ -52,7 +52,7 @@ export function definitionTab(kind: Kind, name: string, tab: string): { label: [
 export function resourceTable(kind: Kind, columns: Column<Resource>[]): Child {
   return h('section.card', {}, loaded(resources(kind), rows => table({
     id: kind.kind, rows, key: row => row.name, hasFilter: true, empty: `There are no ${words(kind.path)}.`,
-    columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name }, ...columns],
+    columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name }, ...projectColumns(rows), ...columns],
   })));
 }
 

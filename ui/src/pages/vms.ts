@@ -12,7 +12,7 @@ import { Log } from '../log';
 import { isMoving, migrationProgress, migrationResult } from '../migration';
 import { cpuUsage, failovers } from '../query';
 import { listOf, Page, pageOf } from '../route';
-import { table } from '../table';
+import { projectColumns, table } from '../table';
 import { timeline } from '../timeline';
 import { Kind, Status, Vm } from '../types';
 import { card, facts, heading, icon, labels, labelText, link, loaded, note, notFound, soft, tabs } from '../widgets';
@@ -34,6 +34,7 @@ export function vmTable(id: string, vms: Vm[], status: Status): Child {
     bulk: canWrite('vm') ? chosen => actionButtons('vm', chosen) : undefined,
     columns: [
       { title: 'Name', cell: vm => link('vm', vm.name), value: vm => vm.name },
+      ...projectColumns(vms),
       { title: 'State', cell: vm => stateBadge(vmState(vm, status)), value: vm => vmState(vm, status)[1] },
       { title: 'Node', cell: vm => [link('node', vm.node), isMoving(vm) && soft(` → ${vm.migration?.to}`)], value: vm => vm.node ?? '' },
       { title: 'CPU', cell: vm => vm.state === 'running' && percent(cpu.get(vm.name)), value: vm => cpu.get(vm.name) ?? 0, class: 'number wide' },
@@ -75,6 +76,7 @@ function overview(vm: Vm, status: Status): Child {
       card('Details', null, facts([
         ['Node', vm.node && [link('node', vm.node), soft(` for ${age(vm.since)}`)]],
         ['Last exit', vm.container?.image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
+        ['Project', vm.project !== 'default' && vm.project],
         ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
         ['NICs', nics.length > 0 ? nics : soft('none')], ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
       ])),

@@ -6,7 +6,7 @@ import { Child, h } from '../dom';
 import { bytes, count, duration, percent } from '../format';
 import { alertsAbout, byUrgency, stateBadge, volumeState } from '../health';
 import { listOf, Page, pageOf } from '../route';
-import { Column, table } from '../table';
+import { Column, projectColumns, table } from '../table';
 import { Kind, Replica, Status, Volume } from '../types';
 import { badge, card, facts, heading, joined, labels, labelText, link, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
@@ -23,6 +23,7 @@ function replicaNodes(volume: Volume): Child {
 export function volumeTable(id: string, volumes: Volume[], status: Status, isFull = false): Child {
   const columns: (Column<Volume> | false)[] = [
     { title: 'Name', cell: v => link('volume', v.name), value: v => v.name },
+    ...isFull ? projectColumns(volumes) : [],
     { title: 'Replicas', cell: v => stateBadge(volumeState(v, status)), value: v => volumeState(v, status)[1] },
     { title: 'Size', cell: v => bytes(v.size), value: v => v.size, class: 'number' },
     { title: 'Nodes', cell: replicaNodes, value: v => v.replicas.map(r => r.node).join(' '), class: 'wide' },

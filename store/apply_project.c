@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Projects: their commands, and the rules that hold after every entry, whoever has proposed it.
+ *
+ * Only commands that define objects are checked. Placement and replication are not, so no rule can block a failover. */
+#include "store/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static bool is_enabled(const struct store *s, const char *project, struct store_result *r)
+{
+	if (s->level < FEATURE_PROJECTS)
+		store_refuse(r, PROTO_E_CONFLICT, "projects require cluster feature level %d", FEATURE_PROJECTS);
+	else if (!name_is_valid(project))
+		store_refuse(r, PROTO_E_INVALID, "malformed project command");
+	return r->code == 0;
+}
+
+static void refuse_missing(struct store_result *r, const char *project)
+{
+	store_refuse(r, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)", project);
+}
+
+/* ---- commands ---- */
+
+void store_apply_project_enter(struct store *s, const struct command_project_enter *c, struct store_result *r)
+{
+	if (is_enabled(s, c->project, r) && !store_project_exists(s, c->project))
+		refuse_missing(r, c->project);
+	memcpy(s->entry.project, c->project, sizeof s->entry.project);
+}
+
+void store_apply_project_move(struct store *s, const struct command_project_move *c, struct store_result *r)
+{
+	const char *kind = c->key.kind, *name = c->key.name;
+	struct store_resource old;
+
+	if (is_enabled(s, c->project, r) && !store_resource(s, kind, name, &old))
+		store_refuse(r, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", kind, name, kind);
+	if (r->code)
+		return;
+	CHECK(sql_run(&s->q,
+		      "UPDATE resources SET project=?1, revision=?2 WHERE (kind=?3 AND name=?4)"
+		      " OR (?3='vm' AND kind='volume' AND name IN (SELECT name FROM volumes WHERE vm=?4))",
+		      "suss", c->project, s->entry.index, kind, name) == 0);
+	CHECK(sql_run(&s->q,
+		      "UPDATE repositories SET project=?, version=? WHERE ?='vm' AND uuid=(SELECT uuid FROM vms WHERE "
+		      "name=?)",
+		      "suss", c->project, s->entry.index, kind, name) == 0);
+	store_event_add(s, kind, name, "moved to project %s by %s", c->project, s->actor);
+}
+
+/* ---- objects without a resource row ---- */
+
+static void set_owner(struct store *s, const char *kind, const char *name, const char *project)
+{
+	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO project_objects VALUES(?,?,?)", "sss", kind, name, project) == 0);
+}
+
+void store_project_add_image(struct store *s, const char *name)
+{
+	if (s->entry.project[0])
+		set_owner(s, "image", name, s->entry.project);
+}
+
+void store_project_remove_image(struct store *s, const char *name)
+{
+	CHECK(sql_run(&s->q, "DELETE FROM project_objects WHERE kind='image' AND name=?", "s", name) == 0);
+}
+
+/* A policy starts a drill without naming a project. */
+void store_project_add_job(struct store *s, const struct command_job_create *c)
+{
+	char project[NAME_BYTES_MAX];
+
+	CHECK(sql_run(&s->q,
+		      "DELETE FROM project_objects WHERE kind='job' AND (name=? OR name NOT IN (SELECT id FROM jobs))",
+		      "s", c->id) == 0);
+	if (s->entry.project[0])
+		set_owner(s, "job", c->id, s->entry.project);
+	else if (strcmp(c->kind, BACKUP_JOB_PREFIX "-drill") == 0 && store_project_of(s, "vm", c->object, project))
+		set_owner(s, "job", c->id, project);
+}
+
+/* ---- projects themselves ---- */
+
+/* Images are not resources, so the command has no references to them. */
+void store_project_refer_to_images(struct store *s, const struct command_resource_put *c)
+{
+	struct resource_key to = {.kind = "image"};
+	const struct msgpack_object *images = NULL;
+	struct unpack u = {0};
+
+	if (c->spec.n > 0 && unpack_open(&u, c->spec.p, c->spec.n) == 0)
+		images = unpack_key(u.root, "images");
+	for (size_t i = 0; i < unpack_count(images); i++)
+		if (unpack_str(unpack_at(images, i), to.name, sizeof to.name))
+			store_resource_refer(s, &c->key, &to);
+	unpack_free(&u);
+}
+
+/* A later project with the same name must not inherit anything. */
+bool store_project_release(struct store *s, const char *project, struct store_result *r)
+{
+	sqlite3_stmt *st;
+
+	if (strcmp(project, PROJECT_DEFAULT) == 0)
+		return true;
+	st = sql_query(
+		&s->q,
+		"SELECT kind, name FROM resources WHERE project=?1"
+		" UNION ALL SELECT kind, name FROM project_objects WHERE project=?1"
+		" AND (kind='image' OR name IN (SELECT id FROM jobs WHERE state<=?2))"
+		" UNION ALL SELECT 'the backups of VM', vm FROM repositories WHERE project=?1 ORDER BY 1, 2 LIMIT 1",
+		"su", project, (uint64_t)JOB_RUNNING);
+	while (sql_row(&s->q, st))
+		store_refuse(r, PROTO_E_CONFLICT,
+			     "project '%s' still owns %s '%s'; delete or move everything in it first", project,
+			     sqlite3_column_text(st, 0), sqlite3_column_text(st, 1));
+	if (r->code)
+		return false;
+	CHECK(sql_run(&s->q, "DELETE FROM project_objects WHERE project=?", "s", project) == 0);
+	CHECK(sql_run(&s->q, "UPDATE events SET project='' WHERE project=?", "s", project) == 0);
+	return true;
+}
+
+/* ---- the rules ---- */
+
+static void check_image(struct store *s, const struct command_volume_image *c, struct store_result *r)
+{
+	char project[NAME_BYTES_MAX], owner[NAME_BYTES_MAX];
+	struct store_volume v;
+
+	if (store_volume_by_id(s, c->id, &v) && store_project_of(s, "volume", v.name, project) &&
+	    store_project_of(s, "image", c->image, owner) && !store_project_may_use(s, project, "image", c->image))
+		store_refuse(r, PROTO_E_DENIED, "volume '%s': project '%s' may not use image '%s'", v.name, project,
+			     c->image);
+}
+
+void store_project_watch(struct store *s, uint32_t command, const void *body, struct store_result *r)
+{
+	struct store_entry *e = &s->entry;
+	bool may_grow = command == COMMAND_VM_PUT || command == COMMAND_VOLUME_CREATE ||
+			command == COMMAND_VOLUME_GROW || command == COMMAND_IMAGE_ADD ||
+			command == COMMAND_PROJECT_MOVE;
+
+	if (s->level < FEATURE_PROJECTS)
+		return;
+	if (may_grow && !e->usage_before && store_has_projects(s))
+		e->n_usage_before = store_projects(s, &e->usage_before);
+	if (command == COMMAND_VOLUME_IMAGE)
+		check_image(s, body, r);
+	e->defines |= command == COMMAND_SPEC || command == COMMAND_DISK || command == COMMAND_RESOURCE_PUT ||
+		      command == COMMAND_PROJECT_MOVE;
+	e->is_standby |= command == COMMAND_SITE_PUT;
+}
+
+static void check_owners(struct store *s, struct store_result *r)
+{
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT project FROM resources WHERE project<>'default' AND project NOT IN"
+				     " (SELECT name FROM resources WHERE kind='project') ORDER BY 1 LIMIT 1",
+				     "");
+
+	while (sql_row(&s->q, st))
+		refuse_missing(r, (const char *)sqlite3_column_text(st, 0));
+}
+
+/* Other resources of the cluster, such as a recovery plan, may refer to anything but a project's secrets. */
+static void check_references(struct store *s, struct store_result *r)
+{
+	sqlite3_stmt *st = sql_query(
+		&s->q,
+		"SELECT x.kind, x.name, f.project, to_kind, to_name, coalesce(t.project, o.project, 'default') AS owner"
+		" FROM refs x JOIN resources f ON f.kind=x.kind AND f.name=x.name"
+		" LEFT JOIN resources t ON t.kind=to_kind AND t.name=to_name"
+		" LEFT JOIN project_objects o ON o.kind=to_kind AND o.name=to_name"
+		" WHERE (x.kind='vm' OR to_kind='secret' OR (x.kind='project' AND to_kind<>'image'))"
+		" AND owner<>f.project AND NOT (owner='default' AND EXISTS(SELECT 1 FROM refs p WHERE p.kind='project'"
+		" AND p.name=f.project AND p.to_kind=x.to_kind AND p.to_name=x.to_name)) ORDER BY 1, 2, 4, 5 LIMIT 1",
+		"");
+
+	while (sql_row(&s->q, st))
+		if (strcmp((const char *)sqlite3_column_text(st, 0), "vm") == 0)
+			store_refuse(r, PROTO_E_DENIED, "VM '%s' would use %s '%s', which its project '%s' may not use",
+				     sqlite3_column_text(st, 1), sqlite3_column_text(st, 3), sqlite3_column_text(st, 4),
+				     sqlite3_column_text(st, 2));
+		else
+			store_refuse(r, PROTO_E_DENIED,
+				     "%s '%s' can refer to %s '%s' only if that belongs to project 'default'",
+				     sqlite3_column_text(st, 0), sqlite3_column_text(st, 1), sqlite3_column_text(st, 3),
+				     sqlite3_column_text(st, 4));
+}
+
+static void check_disks(struct store *s, struct store_result *r)
+{
+	sqlite3_stmt *st =
+		sql_query(&s->q,
+			  "SELECT v.name, v.vm FROM volumes v JOIN resources a ON a.kind='volume' AND a.name=v.name"
+			  " JOIN resources b ON b.kind='vm' AND b.name=v.vm WHERE a.project<>b.project"
+			  " ORDER BY 1 LIMIT 1",
+			  "");
+
+	while (sql_row(&s->q, st))
+		store_refuse(r, PROTO_E_DENIED, "volume '%s' and VM '%s' would belong to different projects",
+			     sqlite3_column_text(st, 0), sqlite3_column_text(st, 1));
+}
+
+static uint64_t used_before(const struct store_entry *e, const char *project, enum quota q)
+{
+	for (size_t i = 0; i < e->n_usage_before; i++)
+		if (strcmp(e->usage_before[i].name, project) == 0)
+			return e->usage_before[i].used[q];
+	return 0;
+}
+
+static void refuse_excess(const struct store_project *p, enum quota q, struct store_result *r)
+{
+	unsigned shift = q == QUOTA_MEMORY || q == QUOTA_DISK ? 20 : 0;
+	const char *unit = shift ? " MiB" : "";
+
+	store_refuse(
+		r, PROTO_E_TOO_MANY,
+		"project '%s' would exceed its quota for %s: %llu%s of %llu%s; free some, or have the quota raised",
+		p->name, quota_name(q), (unsigned long long)((p->used[q] + (1ULL << shift) - 1) >> shift), unit,
+		(unsigned long long)(p->quota[q] >> shift), unit);
+}
+
+/* A project that is above a lowered quota keeps what it has. */
+static void check_quotas(struct store *s, struct store_result *r)
+{
+	struct store_project *all;
+	size_t n = store_projects(s, &all);
+
+	for (const struct store_project *p = all; p < all + n; p++)
+		for (enum quota q = 0; q < QUOTAS && r->code == 0; q++)
+			if (p->quota[q] && p->used[q] > p->quota[q] && p->used[q] > used_before(&s->entry, p->name, q))
+				refuse_excess(p, q, r);
+	free(all);
+}
+
+/* A standby must follow the other site, or a failover would find it outdated. */
+void store_project_check(struct store *s, struct store_result *r)
+{
+	const struct store_entry *e = &s->entry;
+	bool checks_references = r->code == 0 && e->defines && store_has_projects(s);
+
+	if (r->code == 0 && e->defines)
+		check_owners(s, r);
+	if (r->code == 0 && checks_references)
+		check_references(s, r);
+	if (r->code == 0 && checks_references)
+		check_disks(s, r);
+	if (r->code == 0 && e->usage_before && !e->is_standby)
+		check_quotas(s, r);
+}

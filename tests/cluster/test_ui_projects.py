@@ -1,0 +1,54 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Projects in the web UI, for an admin and for a member. One node; no guest runs."""
+import harness
+import test_ui
+
+DOCUMENTS = """kind: project
+name: shop
+quota: {vms: 2}
+---
+kind: project
+name: hidden-team
+---
+{kind: vm, name: till, project: shop, memory: 64MiB, run: false, disks: [{name: root, size: 1MiB, replicas: 1}]}
+---
+{kind: vm, name: hidden-vm, project: hidden-team, memory: 64MiB, run: false}
+"""
+
+
+class Projects(test_ui.UiCase):
+    @classmethod
+    def create_cluster(cls):
+        return harness.NoGuests(1, name=cls.__name__)
+
+    def test_an_admin_and_a_member(self):
+        b, c = self.b, self.c
+        c.wait_for(lambda: c.apply(1, DOCUMENTS), 60, "the projects are defined")
+        c.command(1, "user", "password", "otto", "--role", "operator", "--project", "shop", text=test_ui.PASSWORD)
+        self.log_in()
+        b.go("vms")
+        b.shows("hidden-team", "main table")
+        b.go("projects/shop")
+        b.shows("1 of 2", "main")
+
+        self.log_in("otto")
+        for address, text in (("", "1 of 2"), ("vms", "till"), ("vms/till/backups", "Create snapshot"),
+                              ("vms/till", "Disks"), ("volumes", "till.root"), ("networks", "Networks"),
+                              ("images", "Upload image"), ("backups", "till"), ("events", "till"), ("nodes/n1", "Role"),
+                              ("projects", "shop")):
+            b.go(address)
+            b.shows(text, "main")
+            self.assertNotRegex(b.text(), "hidden|denied|NaN|undefined|Users", address)
+        b.go("apply")
+        b.fill("yaml", "{kind: vm, name: second, memory: 64MiB, run: false}")
+        b.click("Preview changes")
+        b.shows("Create VM second", ".review")
+        b.click("Apply", "main button")
+        c.wait_for(lambda: (c.vm(1, "second") or {}).get("project") == "shop", 60, "the VM is in the project")
+        b.go("vms")
+        b.shows("second", "main table")
+
+
+if __name__ == "__main__":
+    harness.main()
