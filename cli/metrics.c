@@ -47,6 +47,8 @@ static void print_top_nodes(const struct msgpack_object *nodes)
 	static const char *const titles[] = {"NODE", "CPU", "MEMORY USED", "MEMORY"};
 	struct table t;
 
+	if (unpack_count(nodes) == 0) /* the output is limited to projects */
+		return;
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(nodes); i++) {
 		const struct msgpack_object *node = unpack_at(nodes, i);

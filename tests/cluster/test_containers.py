@@ -225,6 +225,21 @@ class Images(Containers):
     def names(self, kind):
         return {row["name"] for row in self.c.kedge(1, kind, "ls")[kind + "s"]}
 
+    def test_each_project_has_its_own_images(self):
+        text = self.document("%s-app", self.plain, "  secrets: [KEY=%s-key]\n  mounts: ['data:/srv']\n"
+                                                   "disks: [{name: data, size: 64MiB, replicas: 1}]\n"
+                                                   "boot: {kernel: /bin/true}\n")
+        for name in ("east", "west"):
+            context = "%s/%s.kedge" % (self.c.root, name)
+            self.c.apply(1, "kind: project\nname: %s\n" % name)
+            self.run_kedge("cert", "issue", name, "--role", "admin", "--project", name, "-f", context)
+            self.run_kedge("apply", "-f", "-", "--context", context,
+                           text="{kind: secret, name: %s-key, value: x}\n---\n" % name + text % (name, name))
+            images = self.c.kedge(1, "image", "ls", "--context", context)["images"]
+            self.assertEqual([image["project"] for image in images], [name, name])
+        self.assertIn("may not use secret 'east-key'",
+                      self.refused("apply", "-f", "-", "--context", context, text=text % ("west", "east")))
+
     def test_failures_leave_nothing_behind(self):
         r = self.registry
         self.assertIn("kedge registry login", self.without_login.stderr)

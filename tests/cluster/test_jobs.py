@@ -121,6 +121,12 @@ class Downloads(JobCase):
             self.assertEqual(server.requests, [("/", "kedge", None), ("/mirror", "kedge", None)])
         self.assertRegex(self.c.command(1, "job", "ls").stdout, "xz +succeeded")
 
+    def test_into_a_project(self):
+        self.c.wait_for(lambda: self.c.apply(1, "kind: project\nname: shop\n"), 30, "the project is defined")
+        self.add("owned", *self.server().source, "--project", "shop")
+        self.assertEqual([i["name"] for i in self.c.kedge(1, "image", "ls", "--project", "shop")["images"]], ["owned"])
+        self.assertEqual(self.job("owned")["project"], "shop")
+
     def test_broken_transfer_resumes(self):
         for step in ("serve", "ignore-range"):
             server = self.server("cut", step)
