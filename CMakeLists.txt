@@ -13,7 +13,7 @@ include(cmake/dependencies.cmake)
 include(cmake/targets.cmake)
 
 enable_testing()
-foreach(folder base proto resource net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power auth audit metrics notification api agent web container convert cli tests bench)
+foreach(folder base proto resource net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power pki auth audit metrics notification api agent web container convert cli tests bench)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -14,6 +14,7 @@ kedge_program(kedged SOURCES
   memory.c
   metrics.c
   out.c
+  pki.c
   port.c
   raft_log.c
   recovery.c

@@ -53,9 +53,9 @@ struct agent {
 	struct cards *cards;
 	struct refusals refusals;
 	struct hung hung;
-	struct buf ca_cert, ca_key; /* ca_key is empty on a node without it */
-	char ca_fingerprint[65];
-	uint64_t peers_known; /* store_changes() when the links were last set up */
+	struct pki *pki;
+	char ca_id[NET_KEY_ID_BYTES]; /* that requests were last checked against */
+	uint64_t peers_known;         /* store_changes() when the links were last set up */
 	usec_t next_links, next_address;
 	bool is_telling_address;
 	usec_t level_ready; /* since when all nodes know a higher level than the cluster's; 0: they do not */
@@ -106,6 +106,13 @@ void agent_open_handles(struct agent *agent, uv_check_cb turn);
 
 /* Check and open the log, and start Raft unless the node is quarantined. */
 int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- pki.c: certificates and CA keys ---- */
+
+/* Before anything that uses a certificate or the CA key. */
+int agent_open_pki(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+/* When everything else is open, before the loop runs. */
+void agent_attach_pki(struct agent *agent);
 
 /* ---- witness.c: kedged as a witness ---- */
 

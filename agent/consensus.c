@@ -39,7 +39,7 @@ int agent_open_consensus(struct agent *agent, struct err *e)
 					  .watermark = watermark,
 					  .is_cramped = reserve_is_needed(agent),
 					  .is_witness = agent->is_witness,
-					  .ca_key = &agent->ca_key,
+					  .ca_key = &pki_ca(agent->pki)->secret,
 					  .loop = &agent->loop};
 	const struct consensus_callbacks cb = {.ctx = agent,
 					       .send = raft_send_cb,

@@ -17,7 +17,6 @@
 #define TURN_MS              20
 #define INFO_EVERY           USEC_PER_SEC
 #define CHECKPOINT_EVERY     (10 * USEC_PER_SEC)
-#define PEM_FILE_BYTES_MAX   (32u << 10)
 #define EXIT_FATAL           70
 #define RESERVED_DESCRIPTORS 20
 #define DESCRIPTORS_MAX      65536
@@ -181,6 +180,7 @@ static void check_cb(uv_check_t *check)
 	consensus_step(agent->consensus);
 	node_step(agent->node);
 	clock_step(agent);
+	pki_step(agent->pki);
 	if (!self_is_out(agent))
 		volumes_step(agent->volumes);
 	marks_step(agent->marks);
@@ -258,6 +258,7 @@ static void signal_cb(uv_signal_t *handle, int number)
 	for (size_t i = 0; i < ARRAY_LEN(agent->signals); i++)
 		uv_close((uv_handle_t *)&agent->signals[i], NULL);
 	agent->closing = 2;
+	pki_close(agent->pki);
 	if (!agent->is_witness)
 		close_rooms(agent);
 	consensus_close(agent->consensus, part_closed_cb, agent);
@@ -292,25 +293,10 @@ static void release(struct agent *agent)
 	agent->store = store_close(agent->store);
 	self_close(agent);
 	buf_free(&agent->started);
-	buf_free(&agent->ca_cert);
-	buf_free(&agent->ca_key);
+	agent->pki = pki_free(agent->pki);
 }
 
 /* ---- starting ---- */
-
-static int load_ca(struct agent *agent, struct err *e)
-{
-	char path[PATH_BYTES_MAX + 32];
-	int rc = file_read(agent->config.ca, PEM_FILE_BYTES_MAX, &agent->ca_cert, e);
-
-	if (rc < 0)
-		return rc;
-	folder_path(agent, "pki/ca.key", path);
-	rc = file_read(path, PEM_FILE_BYTES_MAX, &agent->ca_key, e);
-	if (rc < 0 && rc != -ENOENT)
-		return rc;
-	return net_pki_fingerprint(&agent->ca_cert, agent->ca_fingerprint, e);
-}
 
 /* A node keeps the name under which it came: others, and files, call it so. */
 static void keep_name(struct agent *agent)
@@ -371,7 +357,7 @@ static int start(struct agent *agent, struct err *e)
 	if (rc == 0)
 		reserve_open(agent);
 	if (rc == 0)
-		rc = load_ca(agent, e);
+		rc = agent_open_pki(agent, e);
 	if (rc == 0 && !agent->guard)
 		rc = guard_link_open(agent->config.dir, GUARD_PATIENCE, &agent->guard, &agent->page, e);
 	if (rc == 0)
@@ -388,6 +374,7 @@ static int start(struct agent *agent, struct err *e)
 		rc = net_listen(agent->net, e);
 	if (rc < 0)
 		return rc;
+	agent_attach_pki(agent);
 	agent->ctl = ctl_new(&agent->api);
 	agent->api.web = web_new(&agent->api, agent->ctl, agent->config.dir);
 	agent->alerts = alerts_new(&agent->api);

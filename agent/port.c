@@ -18,8 +18,9 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 	} else if (id >= PEER_RAFT_FIRST) {
 		if (consensus_receive(agent->consensus, from, p, n) < 0)
 			net_peer_drop(agent->net, from, "invalid Raft message");
-	} else if (!ctl_frame(agent->ctl, from, p, n) && !volumes_frame(agent->volumes, p, n) &&
-		   !images_frame(agent->images, from, p, n) && !metrics_frame(agent->api.metrics, from, p, n) &&
+	} else if (!pki_frame(agent->pki, from, p, n) && !ctl_frame(agent->ctl, from, p, n) &&
+		   !volumes_frame(agent->volumes, p, n) && !images_frame(agent->images, from, p, n) &&
+		   !metrics_frame(agent->api.metrics, from, p, n) &&
 		   !migrations_frame(agent->api.migrations, from, p, n)) {
 		(void)node_receive(agent->node, from, p, n); /* a newer release may know more kinds */
 	}
@@ -38,6 +39,7 @@ static void peer_down_cb(void *ctx, node_id_t node, const char *reason)
 	log_info("node %u: connection lost: %s", node, reason);
 	consensus_link_down(agent->consensus, node);
 	ctl_link_down(agent->ctl, node);
+	pki_link_down(agent->pki, node);
 	images_link_down(agent->images, node);
 	audit_link_down(agent->api.audit, node);
 	metrics_link_down(agent->api.metrics, node);
@@ -110,7 +112,7 @@ static void conn_data_cb(void *ctx, struct net_conn *conn, const uint8_t *p, siz
 
 	if (is_join(conn))
 		join_data(conn, p, n);
-	else
+	else if (certs_admit(&agent->api, conn))
 		ctl_data(agent->ctl, conn, p, n);
 }
 
@@ -217,6 +219,7 @@ void port_step(struct agent *agent)
 		return;
 	agent->peers_known = store_changes(agent->store);
 	agent->next_links = now + LINKS_EVERY;
+	certs_close_revoked(&agent->api, now);
 	while (refusals_due(&agent->refusals, now, line))
 		log_warning("%s", line);
 	store_cluster(agent->store, &cluster);

@@ -58,6 +58,8 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 
 	if (!peer_frame_suits_witness(p, n, false) || message_id(p, n, &id) < 0)
 		return;
+	if (pki_frame(agent->pki, from, p, n))
+		return;
 	if (id < PEER_RAFT_FIRST)
 		(void)node_receive(agent->node, from, p, n);
 	else if (consensus_receive(agent->consensus, from, p, n) < 0)
@@ -68,6 +70,7 @@ static void peer_down_cb(void *ctx, node_id_t node, const char *reason)
 {
 	log_info("node %u: connection lost: %s", node, reason);
 	consensus_link_down(((struct agent *)ctx)->consensus, node);
+	pki_link_down(((struct agent *)ctx)->pki, node);
 }
 
 /* ---- `kedge status` ---- */
@@ -210,6 +213,7 @@ static void turn_cb(uv_check_t *check)
 	consensus_step(agent->consensus);
 	report_step(agent, now);
 	node_step(agent->node);
+	pki_step(agent->pki);
 	net_set_silent_max(agent->net, node_timing(agent->node)->silent_max);
 	self_turn(agent);
 	memory_step(agent, now);
@@ -243,6 +247,8 @@ static int start(struct agent *agent, struct err *e)
 	if (rc == 0)
 		rc = folder_lock(agent, e);
 	if (rc == 0)
+		rc = agent_open_pki(agent, e);
+	if (rc == 0)
 		rc = self_open(agent, e);
 	if (rc == 0)
 		rc = store_open(":memory:", &agent->store, e);
@@ -253,6 +259,7 @@ static int start(struct agent *agent, struct err *e)
 	if (rc < 0)
 		return rc;
 	open_node(agent);
+	agent_attach_pki(agent);
 	return net_listen(agent->net, e);
 }
 
@@ -277,6 +284,7 @@ int witness_run(struct agent *agent)
 	CHECK(agent->closing == 0 && uv_loop_close(&agent->loop) == 0);
 	agent->node = node_free(agent->node);
 	agent->store = store_close(agent->store);
+	agent->pki = pki_free(agent->pki);
 	self_close(agent);
 	return 0;
 }

@@ -25,6 +25,8 @@ kedge_library(api SOURCES ${kinds}
   sites.c
   volume_unlock.c
   snapshots.c
+  certs.c
+  certs_view.c
   ctl.c
   ctl_conn.c
   ctl_files.c
@@ -75,4 +77,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

@@ -319,6 +319,19 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "Your own certificate for the web server expires within 14 days, or has expired.",
 		.remedy = "set a new one with `kedge ui --certificate FILE --key FILE --node NAME`",
 	},
+	[ALERT_CERTIFICATE_EXPIRES] = {
+		.code = "certificate-expires", .severity = ALERT_WARNING,
+		.cause = "A [certificate](../guides/certificates.md#lifetimes) of a member or the local administrator was not "
+			 "renewed and expires within 30 days, the CA expires within 180 days, or a user's newest certificate "
+			 "is in the last tenth of its lifetime and expires within 14 days.",
+		.remedy = "see `kedge cert ls`",
+	},
+	[ALERT_CA_ROTATION_INCOMPLETE] = {
+		.code = "ca-rotation-incomplete", .severity = ALERT_WARNING,
+		.cause = "A member has no certificate from the [new CA](../guides/certificates.md#ca-rotation) yet. Until "
+			 "every node has one, the old CA key still encrypts the witness's log and encrypted networks.",
+		.remedy = "start the member or remove it; `kedge cert ls` shows the progress",
+	},
 };
 /* clang-format on */
 

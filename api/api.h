@@ -18,6 +18,7 @@
 #include "migration/migration.h"
 #include "net/net.h"
 #include "node/node.h"
+#include "pki/pki.h"
 
 struct alerts;
 struct ctl;
@@ -32,7 +33,9 @@ struct api {
 	const struct timing *timing;
 	usec_t way_back; /* after an upgrade, before the cluster's level rises */
 	const char *ca_fingerprint;
-	const struct buf *ca_cert, *ca_key; /* the key is empty on a node without it */
+	const struct buf *ca_cert, *ca_key; /* the key is empty on a node without it; a rotation changes them */
+	struct pki *pki;
+	usec_t next_recheck; /* of open connections, for revoked certificates */
 
 	struct self *membership; /* NULL on a witness */
 	struct store *store;
@@ -80,6 +83,15 @@ struct api {
 	/* A new cluster has not reached its feature level yet. Changes wait for that. */
 	bool (*is_founding)(void *ctx);
 };
+
+/* ---- certs.c ---- */
+
+/* Before each read from a control connection. False: its certificate is revoked, and it was told so and closed. */
+bool certs_admit(struct api *api, struct net_conn *conn);
+/* Close the idle connections of revoked certificates; it does so at most twice a second. */
+void certs_close_revoked(struct api *api, usec_t now);
+/* C6: the CA has changed. Fail the remote requests that are still on their way to another node. */
+void certs_abort_requests(struct ctl *ctl);
 
 /* ---- disk_stream.c ---- */
 

@@ -27,6 +27,7 @@ struct join {
 	char role[16];
 	char cluster_name[NAME_BYTES_MAX];
 	uv_work_t work;
+	struct buf ca_cert, ca_key; /* copies, because a rotation may replace them during the signing */
 	struct buf cert;
 	struct err error;
 	int rc;
@@ -39,6 +40,10 @@ static void join_free(struct join *j)
 	buf_free(&j->in);
 	buf_free(&j->request);
 	buf_free(&j->cert);
+	buf_free(&j->ca_cert);
+	if (j->ca_key.data)
+		explicit_bzero(j->ca_key.data, j->ca_key.len);
+	buf_free(&j->ca_key);
 	free(j);
 }
 
@@ -72,8 +77,7 @@ static void sign_cb(uv_work_t *work)
 	char name[32];
 
 	(void)snprintf(name, sizeof name, "%s:%llu", j->role, (unsigned long long)j->node);
-	j->rc = net_pki_sign(api->ca_key, api->ca_cert, &j->request, name, api->cluster, CERT_DAYS, &j->cert,
-			     &j->error);
+	j->rc = net_pki_sign(&j->ca_key, &j->ca_cert, &j->request, name, api->cluster, CERT_DAYS, &j->cert, &j->error);
 }
 
 static void welcome(struct join *j)
@@ -93,12 +97,12 @@ static void welcome(struct join *j)
 	pack_kv_str(&p, "cluster_name", j->cluster_name);
 	pack_kv_str(&p, "role", j->role);
 	pack_key(&p, "ca_cert");
-	pack_bin(&p, api->ca_cert->data, api->ca_cert->len);
+	pack_bin(&p, j->ca_cert.data, j->ca_cert.len);
 	pack_key(&p, "cert");
 	pack_bin(&p, j->cert.data, j->cert.len);
 	if (strcmp(j->role, "witness") != 0) {
 		pack_key(&p, "ca_key");
-		pack_bin(&p, api->ca_key->data, api->ca_key->len);
+		pack_bin(&p, j->ca_key.data, j->ca_key.len);
 	}
 	pack_end(&p);
 	pack_end(&p);
@@ -209,6 +213,8 @@ static void take_request(struct join *j, size_t n)
 		refuse(j, PROTO_E_CONFLICT, "this node has no CA key; join through another node");
 	} else {
 		buf_append(&j->request, pem, pem_n);
+		buf_append(&j->ca_cert, j->ctl->api->ca_cert->data, j->ctl->api->ca_cert->len);
+		buf_append(&j->ca_key, j->ctl->api->ca_key->data, j->ctl->api->ca_key->len);
 		add_node(j, asked);
 	}
 	unpack_free(&u);

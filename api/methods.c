@@ -8,6 +8,7 @@
 #include "api/backups.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
+#include "api/certs.h"
 #include "api/disk_stream.h"
 #include "api/jobs.h"
 #include "api/members.h"
@@ -541,6 +542,7 @@ static const struct method methods[] = {
 	MEMBERS_METHODS,
 	DISK_STREAM_METHODS,
 	POWER_METHODS,
+	CERTS_METHODS,
 	TIMING_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},

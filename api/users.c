@@ -2,6 +2,7 @@
  * Checks the credentials of HTTP clients. */
 #include "api/users.h"
 
+#include "api/certs.h"
 #include "api/ctl_internal.h"
 #include "api/kinds.h"
 #include "auth/auth.h"
@@ -143,7 +144,7 @@ static bool load_session(struct api *api, const struct auth_session *s, struct p
 	if (s->role != NET_ROLE_NONE) {
 		ret->role = s->role;
 		text_fit(ret->name, sizeof ret->name, s->user);
-		return principal_grant(ret, s->grant.project, s->grant.role);
+		return certs_is_valid(api, s->user, &s->proof) && principal_grant(ret, s->grant.project, s->grant.role);
 	}
 	describe_password(api, &current, hash);
 	return current.uid == s->uid && strcmp(current.password_digest, s->password_digest) == 0 &&
@@ -238,7 +239,7 @@ static void redeem_code(struct api *api, const struct msgpack_object *value, sub
 	const struct auth_session *found = unpack_str(value, code, sizeof code) ? find_session(api, code, true) : NULL;
 	struct auth_session session;
 
-	if (!found) {
+	if (!found || role_of_session(api, found) == NET_ROLE_NONE) {
 		refuse(done, ctx, PROTO_E_DENIED, "the link has been used or has expired: run kedge ui again");
 		return;
 	}
@@ -321,7 +322,7 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 	refuse(done, ctx, e.code, e.text);
 }
 
-/* A code outlives the credential that created it, so a revocable credential must not create one. */
+/* A code and its session depend on the certificate that created them. Other credentials cannot create one. */
 void method_user_link(struct api *api, struct request *r)
 {
 	struct auth_session code = {.is_code = true, .role = r->who.role, .expires = clock_boottime() + CODE_LIFETIME};
@@ -334,6 +335,7 @@ void method_user_link(struct api *api, struct request *r)
 		return;
 	}
 	code.grant = net_conn_identity(r->conn)->grant;
+	code.proof = net_conn_identity(r->conn)->proof;
 	text_fit(code.user, sizeof code.user, r->who.name);
 	auth_sessions_add(&users_of(api)->sessions, &code, clock_boottime(), secret);
 	users_format_time(CODE_LIFETIME, expires);

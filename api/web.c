@@ -21,6 +21,7 @@ struct renewal {
 	struct web *web;
 	char names[NAMES_MAX][ADDRESS_BYTES_MAX];
 	size_t n_names;
+	struct buf ca_key, ca_cert; /* copies, because a rotation may replace them meanwhile */
 	struct buf key, cert;
 	struct err error;
 };
@@ -39,6 +40,7 @@ struct web {
 	bool is_enabled;
 
 	struct buf key, cert;
+	char issuer[DIGEST_BYTES_MAX]; /* the fingerprint of the CA whose key the last renewal had */
 	bool is_renewing;
 	usec_t next_renewal; /* 0: the setup is out of date */
 	uint64_t version;    /* of the setup */
@@ -159,7 +161,7 @@ static void renew_cb(uv_work_t *work)
 	if (r->cert.len == 0 && (file_read(key_path, PEM_BYTES_MAX, &r->key, NULL) < 0 ||
 				 file_read(cert_path, PEM_BYTES_MAX, &r->cert, NULL) < 0))
 		r->cert.len = 0;
-	if (net_pki_renew_web(api->ca_key, api->ca_cert, &(struct net_web_subject){api->self, api->cluster, names},
+	if (net_pki_renew_web(&r->ca_key, &r->ca_cert, &(struct net_web_subject){api->self, api->cluster, names},
 			      &r->key, &r->cert, &r->error) <= 0)
 		return;
 	if (file_replace(key_path, r->key.data, r->key.len, 0600, &e) < 0 ||
@@ -174,6 +176,10 @@ static void renewed_cb(uv_work_t *work, int status)
 
 	(void)status;
 	w->is_renewing = false;
+	if (r->ca_key.data)
+		explicit_bzero(r->ca_key.data, r->ca_key.len);
+	buf_free(&r->ca_key);
+	buf_free(&r->ca_cert);
 	text_fit(w->problem, sizeof w->problem, r->error.text);
 	buf_free(&w->key);
 	buf_free(&w->cert);
@@ -203,6 +209,9 @@ static void renew(struct web *w, usec_t now)
 		buf_append(&r->key, w->key.data, w->key.len);
 		buf_append(&r->cert, w->cert.data, w->cert.len);
 	}
+	buf_append(&r->ca_key, w->api->ca_key->data, w->api->ca_key->len);
+	buf_append(&r->ca_cert, w->api->ca_cert->data, w->api->ca_cert->len);
+	text_fit(w->issuer, sizeof w->issuer, r->ca_key.len > 0 ? w->api->ca_fingerprint : "");
 	r->work.data = r;
 	r->web = w;
 	w->is_renewing = true;
@@ -267,6 +276,8 @@ bool web_step(struct web *w)
 		w->next_refresh = now + REFRESH_EVERY;
 		refresh(w);
 	}
+	if (w->api->ca_key->len > 0 && strcmp(w->issuer, w->api->ca_fingerprint) != 0)
+		w->next_renewal = 0;
 	if (w->is_enabled && !w->is_renewing && now >= w->next_renewal)
 		renew(w, now);
 	return web_link_step(w->link, w->is_enabled && w->cert.len > 0);

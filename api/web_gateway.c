@@ -4,6 +4,7 @@
 #include "api/web.h"
 
 #include "api/audit.h"
+#include "api/certs.h"
 #include "api/ctl_internal.h"
 #include "api/users.h"
 
@@ -119,10 +120,12 @@ static const struct known *verify(struct web_gateway *g, struct message_bin der)
 	struct known *k, found = {0};
 
 	for (k = g->known; k < g->known + CERTIFICATES_MAX; k++)
-		if (der.n > 0 && k->der.len == der.n && memcmp(k->der.data, der.p, der.n) == 0)
+		if (der.n > 0 && k->der.len == der.n && memcmp(k->der.data, der.p, der.n) == 0 &&
+		    net_trust_holds(&k->identity))
 			return k;
 	if (net_pki_identify(g->api->ca_cert, der.p, der.n, &found.identity, &found.expires) < 0)
 		return NULL;
+	memcpy(found.identity.proof.ca_id, pki_ca(g->api->pki)->id, NET_KEY_ID_BYTES);
 	k = &g->known[g->n_verified++ % CERTIFICATES_MAX];
 	buf_free(&k->der);
 	*k = found;
@@ -135,10 +138,10 @@ static int authenticate_certificate(struct web_gateway *g, struct message_bin de
 	const struct known *k = der.n <= WEB_SECRET_BYTES_MAX ? verify(g, der) : NULL;
 
 	if (!k || k->identity.node != 0 || strcmp(k->identity.cluster, g->api->cluster) != 0 ||
-	    clock_wall() > k->expires)
-		return err_set(
-			e, PROTO_E_DENIED,
-			"the client certificate has expired or is not a user's of this cluster (kedge cert issue)");
+	    clock_wall() > k->expires || !certs_is_valid(g->api, k->identity.name, &k->identity.proof))
+		return err_set(e, PROTO_E_DENIED,
+			       "the client certificate has expired, is revoked, or is not a user's of this cluster "
+			       "(kedge cert issue)");
 	*ret = principal_of(&k->identity);
 	return 0;
 }

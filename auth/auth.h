@@ -58,6 +58,7 @@ struct auth_session {
 	/* Either the role that a certificate had, or the user object and password that the session depends on. */
 	enum net_role role;
 	struct net_grant grant;
+	struct net_proof proof; /* of that certificate */
 	uint64_t uid;
 	char password_digest[DIGEST_BYTES_MAX];
 

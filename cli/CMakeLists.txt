@@ -13,6 +13,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   backup.c backup_show.c site.c volume_unlock.c
   backup_rm.c
   convert_image.c transfer.c
+  cert_manage.c
   ui.c ui_proxy.c ui_request.c
   metrics.c move.c local_peer.c notify.c power.c screen.c screenshot.c user.c
   LINK kedge_cli_apply kedge_convert_disk kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)

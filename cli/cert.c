@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge cert issue: one file by which a laptop speaks to the cluster. */
-#include "cli/command.h"
+#include "cli/cert_manage.h"
 
 #include "cli/service.h"
 #include "cli/size.h"
@@ -16,6 +16,7 @@ struct issue {
 	struct buf ca_key, ca_cert, key, cert, file;
 	char cluster[40], address[RPC_ADDRESSES_MAX * ADDRESS_BYTES_MAX];
 	unsigned days;
+	bool has_quorum, is_recorded;
 };
 
 /* The cluster's id, and where its nodes are. */
@@ -30,6 +31,8 @@ static int ask_cluster(const struct args *args, struct issue *i, struct err *e)
 	ask_begin(&p, &params);
 	rc = ask_read(args, "status", &p, &answer, e);
 	nodes = unpack_key(answer.result, "nodes");
+	i->has_quorum = flag_of(answer.result, "quorum");
+	i->is_recorded = number_of(answer.result, "level") >= FEATURE_PKI;
 	(void)text_of(answer.result, "id", i->cluster, sizeof i->cluster);
 	for (size_t n = 0; rc == 0 && n < unpack_count(nodes) && n < RPC_ADDRESSES_MAX; n++) {
 		char address[ADDRESS_BYTES_MAX];
@@ -77,6 +80,10 @@ static int make(const struct args *args, struct issue *i, struct err *e)
 	rc = net_pki_make_request(who, &i->key, &request, e);
 	if (rc == 0)
 		rc = net_pki_sign(&i->ca_key, &i->ca_cert, &request, who, i->cluster, i->days, &i->cert, e);
+	if (rc == 0 && !net_pki_is_issuer(&i->ca_cert, &i->cert))
+		rc = err_set(e, PROTO_E_INTERNAL,
+			     "this node's pki/ca.key is not the key of its pki/ca.crt; wait until the CA rotation has "
+			     "reached it (kedge cert ls)");
 	buf_free(&request);
 	buf_printf(&i->file,
 		   "# %s, role %s%s%s. This file contains a private key: keep it secret.\n"
@@ -161,6 +168,8 @@ int command_cert_issue(const struct args *args, struct err *e)
 		rc = make(args, &i, e);
 	if (rc == 0)
 		rc = put(args, &i, e);
+	if (rc == 0 && i.is_recorded)
+		cert_record(args, &i.cert, i.has_quorum);
 	buf_free(&i.ca_key);
 	buf_free(&i.ca_cert);
 	buf_free(&i.key);

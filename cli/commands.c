@@ -3,6 +3,7 @@
 #include "cli/audit.h"
 #include "cli/backup.h"
 #include "cli/backup_rm.h"
+#include "cli/cert_manage.h"
 #include "cli/container.h"
 #include "cli/site.h"
 #include "cli/cdrom.h"
@@ -441,8 +442,24 @@ const struct command fixed_commands[] = {
 	 "  kedge cert issue otto --role operator    # on a node; writes otto.kedge\n"
 	 "  kedge vm ls --context otto.kedge         # on the other computer\n"
 	 "A viewer has read-only access, an operator can also change VMs and volumes, and an admin has\n"
-	 "full access. A certificate cannot be revoked before it expires.",
+	 "full access.",
 	 "--role --expires -f", 1, command_cert_issue},
+	{"cert ls", "[--stale]", "list the CA and the certificates of members and users",
+	 "Certificates that an earlier release issued are not listed, but can be revoked.", "--stale", 0,
+	 command_cert_ls},
+	{"cert revoke", "[ID] [--name NAME] [-f FILE]", "revoke a user's certificate, and end its connections",
+	 "  kedge cert revoke --name otto\n"
+	 "Specify an ID from kedge cert ls, a context file or PEM certificate, or a name. A name revokes\n"
+	 "all its existing certificates, including unlisted ones; those that you issue later are valid.",
+	 "--name -f", 1 | MAY_LACK_LAST, command_cert_revoke},
+	{"cert rotate-ca", "[--force] [--no-wait] [--yes]", "replace the cluster's CA while VMs keep running",
+	 "Run it on a node, after removing any stolen node. All context files and join tokens stop working\n"
+	 "immediately. --force proceeds although members are down; they get the new CA when they return.",
+	 "--force --no-wait --yes", 0, command_cert_rotate_ca},
+	{"cert pin", "NODE -f FILE", "readmit an unpinned member that missed a CA rotation",
+	 "FILE is a copy of the member's pki/node.crt. Only a member that has not been connected since the\n"
+	 "upgrade to this release, or since it joined, needs this.",
+	 "-f", 1, command_cert_pin},
 	{"project ls", "[--label NAME[=VALUE]] [--stale]", "list the projects with their usage and quotas",
 	 "To define one, apply a document of the kind project (kedge explain project). To give somebody a\n"
 	 "role in it, add --project to kedge cert issue, kedge user password or kedge user token.",

@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const pki_files[] = {"pki/ca.crt",   "pki/ca.key",    "pki/node.crt",
-					"pki/node.key", "pki/admin.crt", "pki/admin.key"};
+static const char *const pki_files[] = {"pki/ca.crt",    "pki/ca.key",    "pki/node.crt", "pki/node.key",
+					"pki/admin.crt", "pki/admin.key", "pki/trust",    "pki/keyring"};
 
 static void path_of(const char *dir, const char *file, char ret[PATH_BYTES_MAX + 32])
 {

@@ -128,6 +128,9 @@ bool consensus_set_voter(struct consensus *c, node_id_t node, bool votes);
 /* Use the election and heartbeat timeouts of @timing from now on. */
 void consensus_set_timing(struct consensus *c, const struct timing *timing);
 
+/* After a CA rotation: encrypt for a witness with the CA key @current, and also decrypt with the @n @others. */
+void consensus_set_keys(struct consensus *c, const struct buf *current, const struct buf *const *others, size_t n);
+
 /* Take a snapshot of the state now; for tests. */
 void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, unsigned trailing);
 

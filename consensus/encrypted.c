@@ -57,15 +57,31 @@ static bool box_find(const uint8_t *p, size_t n, struct box *ret)
 	return ret->plain_bytes <= n - BOX_OVERHEAD;
 }
 
+void consensus_set_keys(struct consensus *c, const struct buf *current, const struct buf *const *others, size_t n)
+{
+	c->has_cipher = net_cipher_init(current, &c->cipher) == 0;
+	c->n_others = 0;
+	for (size_t i = 0; i < n && i < ARRAY_LEN(c->others); i++)
+		c->n_others += net_cipher_init(others[i], &c->others[c->n_others]) == 0;
+}
+
+static bool box_decrypt(const struct net_cipher *cipher, const struct box *box, uint8_t *ret)
+{
+	return net_cipher_decrypt(cipher, box->p, BOX_HEAD_BYTES, box->p + BOX_HEAD_BYTES,
+				  box->plain_bytes + NET_CIPHER_OVERHEAD, ret) == 0;
+}
+
 /* In libraft's memory; NULL if the box is not authentic. */
 static uint8_t *box_open(const struct consensus *c, const struct box *box)
 {
 	uint8_t *plain = raft_malloc(box->plain_bytes + 1);
 
 	CHECK(plain != NULL);
-	if (c->has_cipher && net_cipher_decrypt(&c->cipher, box->p, BOX_HEAD_BYTES, box->p + BOX_HEAD_BYTES,
-						box->plain_bytes + NET_CIPHER_OVERHEAD, plain) == 0)
+	if (c->has_cipher && box_decrypt(&c->cipher, box, plain))
 		return plain;
+	for (size_t i = 0; i < c->n_others; i++)
+		if (box_decrypt(&c->others[i], box, plain))
+			return plain;
 	raft_free(plain);
 	return NULL;
 }

@@ -94,6 +94,8 @@ struct consensus {
 	raft_time heard_at[NODES_MAX + 1]; /* by node: its last frame */
 	bool is_witness, has_cipher;
 	struct net_cipher cipher;
+	struct net_cipher others[STORE_SECRETS_MAX + 2]; /* only for decrypting */
+	size_t n_others;
 	struct compaction compaction;
 	raft_time campaign_from; /* a witness requests no votes before */
 	struct {

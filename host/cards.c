@@ -412,6 +412,11 @@ struct cards *cards_open(const struct cards_config *config)
 	return c;
 }
 
+void cards_take_secret(struct cards *c)
+{
+	lan_set_secret(c->lan, c->config.secret->data, c->config.secret->len);
+}
+
 void cards_close(struct cards *c)
 {
 	c->lan = lan_close(c->lan);

@@ -28,6 +28,8 @@ struct cards_config {
 };
 
 struct cards *cards_open(const struct cards_config *config);
+/* config->secret has changed. */
+void cards_take_secret(struct cards *c);
 
 /* The cards with which @vm starts now. */
 void cards_of(const struct cards *c, const char *vm, struct hypervisor_cards *ret);

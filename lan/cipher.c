@@ -186,6 +186,7 @@ int cipher_keep(struct cipher *c, const struct cipher_plan *p, struct err *e)
 	buf_printf(&plan, "%zu %u", p->node, p->port);
 	for (size_t i = 0; p->others[i]; i++)
 		buf_printf(&plan, " %zu %s", p->numbers[i], p->others[i]);
+	buf_append(&plan, p->secret, p->n_secret);
 	was_made = is_same(&plan, &c->plan);
 	if (!was_made || !is_intact(c, address)) {
 		cipher_free(c);

@@ -105,6 +105,11 @@ static void put_cluster(struct out *o, const struct view *v)
 		put(o, M_failovers_total, NULL, (double)v->failovers);
 	put(o, M_site_shutdown, NULL, v->is_shut_down);
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
+	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
+	for (size_t i = 0; i < v->n_certificates; i++)
+		put_series(o, M_certificate_expiry_timestamp_seconds, "",
+			   LABELS(v->certificates[i].kind, v->certificates[i].name),
+			   seconds(v->certificates[i].expires));
 	for (size_t i = 0; i < v->n_alerts; i++) {
 		const struct view_alert *a = &v->alerts[i];
 

@@ -164,6 +164,38 @@ static void take_devices(struct metrics *m, struct view *v)
 }
 
 /* The state has no alert for the missing quorum: nothing can be committed then. */
+static void add_certificate(struct view *v, const char *kind, const char *name, usec_t expires)
+{
+	struct view_certificate *c = &v->certificates[v->n_certificates];
+
+	*c = (struct view_certificate){.kind = kind, .expires = expires};
+	text_fit(c->name, sizeof c->name, name);
+	v->n_certificates += expires != 0;
+}
+
+static void take_certificates(struct metrics *m, struct view *v)
+{
+	struct store_pki record;
+	struct store_node node;
+	size_t n;
+	struct store_certificate *rows = store_certificates(m->config.store, &n);
+
+	store_pki(m->config.store, &record);
+	v->is_rotating_ca = record.phase != PKI_STABLE;
+	v->certificates = xcalloc(1 + 2 * record.n_members + n, sizeof *v->certificates);
+	add_certificate(v, "ca", "", record.ca_expires);
+	for (const struct store_pki_member *at = record.members; at < record.members + record.n_members; at++) {
+		if (!store_node(m->config.store, number_node(at->number), &node) || node.number != at->number)
+			continue;
+		add_certificate(v, at->is_witness ? "witness" : "node", node.name, at->expires);
+		add_certificate(v, "admin", node.name, at->admin_key[0] ? at->admin_expires : 0);
+	}
+	for (size_t i = 0; i < n; i++)
+		if (store_certificate_is_newest(rows, n, i))
+			add_certificate(v, "user", rows[i].cert.name, rows[i].cert.expires);
+	free(rows);
+}
+
 void view_take_alerts(struct metrics *m, struct view *v)
 {
 	struct store_alert *rows = xrealloc(NULL, ALERTS_MAX * sizeof *rows); /* mostly untouched */
@@ -182,6 +214,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	take_standbys(m, v);
 	take_devices(m, v);
 	view_take_projects(m, v);
+	take_certificates(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -267,5 +300,6 @@ void view_free(struct view *v)
 	free(v->standbys);
 	free(v->devices);
 	free(v->projects);
+	free(v->certificates);
 	*v = (struct view){0};
 }

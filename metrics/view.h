@@ -64,6 +64,12 @@ struct view_device {
 	bool is_available;
 };
 
+struct view_certificate {
+	const char *kind; /* static */
+	char name[NAME_BYTES_MAX];
+	usec_t expires;
+};
+
 struct view {
 	char cluster[NAME_BYTES_MAX];
 	node_id_t self, leader;
@@ -85,6 +91,9 @@ struct view {
 	size_t n_projects; /* 0 until one is defined */
 	struct store_project *projects;
 	bool is_narrow; /* it has only what some projects may see */
+	bool is_rotating_ca;
+	size_t n_certificates;
+	struct view_certificate *certificates;
 };
 
 /* ---- view.c ---- */

@@ -235,6 +235,7 @@ int main(void)
 		(void)fprintf(stderr, RELAY_PROGRAM ": only kedged of the same release can start this program\n");
 		return 2;
 	}
+	net_trust_set(&relay.request.trust);
 	if (run(&relay, &e) == 0)
 		return 0;
 	report(e.text);

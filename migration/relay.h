@@ -18,6 +18,7 @@ struct relay_request {
 	char address[ADDRESS_BYTES_MAX]; /* of the target; "": this is the target */
 	char listen[ADDRESS_BYTES_MAX];
 	char ca_cert[PATH_BYTES_MAX], cert[PATH_BYTES_MAX], key[PATH_BYTES_MAX];
+	struct net_trust trust;
 	size_t n_first;
 	uint8_t first[NET_BULK_FIRST_BYTES_MAX]; /* what kedged has read from the connection */
 };

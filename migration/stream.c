@@ -181,5 +181,6 @@ void stream_relay(struct migrations *m, struct attempt *a, int peer_fd, const ui
 	text_fit(request->ca_cert, sizeof request->ca_cert, c->ca_cert);
 	text_fit(request->cert, sizeof request->cert, c->cert);
 	text_fit(request->key, sizeof request->key, c->key);
+	net_trust_get(&request->trust);
 	CHECK(uv_queue_work(c->loop, &run->work, run_cb, ended_cb) == 0);
 }

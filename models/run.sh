@@ -38,6 +38,7 @@ build seal_model
 build snapshot_model
 build kept_model
 build collector_model
+build rotation_model
 build site_model
 build migration_model
 build timing_model
@@ -89,6 +90,10 @@ run 0 collector_model 3
 for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofinish stalecache nocount nomissing \
 	anysnapshot samename recoverearly; do
 	run 1 collector_model 3 $switch
+done
+run 0 rotation_model
+for switch in nopins overlap noretry towitness earlysecret anyforward keepqueue; do
+	run 1 rotation_model $switch
 done
 run 0 site_model
 for switch in anyterm sameterm nostop nosnapshot nolock cleantest norelease keeprelease; do

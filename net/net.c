@@ -203,6 +203,18 @@ int net_listen(struct net *net, struct err *e)
 	return rc;
 }
 
+void net_recheck(struct net *net, bool (*is_revoked)(void *ctx, const struct net_identity *id), void *ctx)
+{
+	for (struct session *s = net->sessions; s; s = s->next) {
+		const struct net_identity *id = &s->identity;
+
+		if (s->state != SESSION_OPEN || !id->proof.key[0])
+			continue;
+		if (!net_trust_holds(id) || (is_revoked && id->number == 0 && is_revoked(ctx, id)))
+			session_close(s, -EACCES, "its certificate is no longer valid");
+	}
+}
+
 void net_counters(const struct net *net, struct net_counters *ret)
 {
 	*ret = net->counters;

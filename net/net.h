@@ -11,6 +11,7 @@
 #include "net/bulk.h"
 #include "net/cipher.h"
 #include "net/digest.h"
+#include "net/trust.h"
 
 struct uv_loop_s;
 struct net;
@@ -46,10 +47,10 @@ struct net_identity {
 	char name[NAME_BYTES_MAX];
 	char cluster[40];
 	struct net_grant grant; /* of a MEMBER */
+	struct net_proof proof;
 };
 
-/* [worker] Make a P-256 CA for @cluster: PEM key and self-signed certificate, valid 20 years from 2020 on (nodes
- * without a clock battery boot in 1970). */
+/* [worker] Make a P-256 CA for @cluster: PEM key and self-signed certificate, valid from 2020 on without an end. */
 int net_pki_make_ca(const char *cluster, struct buf *ret_key, struct buf *ret_cert, struct err *e) KEDGE_MUST_CHECK;
 
 /* [worker] Make a P-256 key and a PEM certificate request for CN @common_name. */
@@ -217,6 +218,13 @@ bool net_peer_is_up(const struct net *net, node_id_t node);
 
 /* [loop] The number in the certificate of the link with @node; 0 without a link. */
 uint32_t net_peer_number(const struct net *net, node_id_t node);
+
+/* [loop] What the link with @node has proved; NULL without a link. */
+const struct net_identity *net_peer_identity(const struct net *net, node_id_t node);
+
+/* [loop] Close every connection whose certificate is no longer trusted, or is a user's that @is_revoked, which may be
+ * NULL. */
+void net_recheck(struct net *net, bool (*is_revoked)(void *ctx, const struct net_identity *id), void *ctx);
 
 /* [loop] Did @node show a witness's certificate on its last link? A witness never dials, and only the frames of
  * peer_frame_suits_witness() pass its links: sending another one fails with -ENOTCONN. */

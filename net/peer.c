@@ -125,6 +125,13 @@ uint32_t net_peer_number(const struct net *net, node_id_t node)
 	return p && p->active ? p->active->identity.number : 0;
 }
 
+const struct net_identity *net_peer_identity(const struct net *net, node_id_t node)
+{
+	const struct net_peer *p = peer_find(net, node);
+
+	return p && p->active ? &p->active->identity : NULL;
+}
+
 bool net_peer_is_witness(const struct net *net, node_id_t node)
 {
 	const struct net_peer *p = peer_find(net, node);

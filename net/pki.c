@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The cluster's own certificates: P-256 keys, requests, and a CA that any full node can sign with. */
-#include "net/tls.h"
+#include "net/x509.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -17,8 +17,8 @@
 
 #define PEM_BYTES_MAX   8192
 #define NOT_BEFORE      "20200101000000" /* nodes without a clock battery boot in 1970, others a little behind */
-#define CA_NOT_AFTER    "20400101000000"
-#define BUILD_TIME_MIN  1767225600 /* 2026-01-01: no certificate is signed before */
+#define CA_NOT_AFTER    "99991231235959" /* RFC 5280, 4.1.2.5: no expiry */
+#define BUILD_TIME_MIN  1767225600       /* 2026-01-01: no certificate is signed before */
 #define SECONDS_PER_DAY 86400
 #define SERIAL_BYTES    16
 #define WEB_DAYS        800 /* Apple's clients refuse more than 825 */
@@ -48,7 +48,7 @@ static void terminated(const struct buf *pem, struct buf *ret)
 	buf_append(ret, "", 1);
 }
 
-static int parse_key(mbedtls_pk_context *key, const struct buf *pem)
+int x509_parse_key(mbedtls_pk_context *key, const struct buf *pem)
 {
 	struct buf text = {0};
 	int rc;
@@ -64,7 +64,7 @@ static int parse_key(mbedtls_pk_context *key, const struct buf *pem)
 	return rc;
 }
 
-static int parse_cert(mbedtls_x509_crt *cert, const struct buf *pem)
+int x509_parse_cert(mbedtls_x509_crt *cert, const struct buf *pem)
 {
 	struct buf text = {0};
 	int rc;
@@ -121,18 +121,6 @@ static int set_serial(mbedtls_x509write_cert *w)
 #endif
 }
 
-/* What a certificate says; names are in the form "CN=...,O=...". */
-struct statement {
-	const char *subject;
-	const char *issuer;
-	const char *not_after;
-	mbedtls_pk_context *subject_key;
-	mbedtls_pk_context *issuer_key;
-	bool is_ca;
-	const char *not_before;      /* NULL: NOT_BEFORE */
-	const struct buf *alt_names; /* DER; only for an HTTPS server */
-};
-
 static int add_server_extensions(mbedtls_x509write_cert *w, const struct buf *alt_names)
 {
 	static const unsigned char server_auth[] = "\x30\x0a\x06\x08" MBEDTLS_OID_SERVER_AUTH;
@@ -174,7 +162,7 @@ static int fill_in(mbedtls_x509write_cert *w, const struct statement *s)
 	return rc;
 }
 
-static int issue(const struct statement *s, struct buf *ret)
+int x509_issue(const struct statement *s, struct buf *ret)
 {
 	unsigned char pem[PEM_BYTES_MAX];
 	mbedtls_x509write_cert w;
@@ -207,7 +195,7 @@ int net_pki_make_ca(const char *cluster, struct buf *ret_key, struct buf *ret_ce
 	if (rc == 0)
 		rc = write_key(&key, &key_pem);
 	if (rc == 0)
-		rc = issue(&s, &cert_pem);
+		rc = x509_issue(&s, &cert_pem);
 	mbedtls_pk_free(&key);
 	if (rc != 0) {
 		buf_free(&key_pem);
@@ -284,7 +272,7 @@ static int check_request(mbedtls_x509_csr *csr, struct err *e)
 	return rc == 0 ? 0 : failed(e, rc, "certificate request: verify the signature");
 }
 
-static void validity_end(unsigned days, char ret[16])
+void x509_validity_end(unsigned days, char ret[16])
 {
 	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
 	struct tm tm;
@@ -313,8 +301,8 @@ static int sign(struct signing *g, const char *common_name, const char *cluster,
 		return rc;
 	(void)snprintf(subject, sizeof subject, "CN=%s,O=%s", common_name, cluster);
 	(void)snprintf(issuer, sizeof issuer, "CN=ca,O=%s", cluster);
-	validity_end(days, not_after);
-	rc = issue(&s, ret);
+	x509_validity_end(days, not_after);
+	rc = x509_issue(&s, ret);
 	return rc == 0 ? 0 : failed(e, rc, "sign the certificate");
 }
 
@@ -328,9 +316,9 @@ int net_pki_sign(const struct buf *ca_key, const struct buf *ca_cert, const stru
 	mbedtls_pk_init(&g.key);
 	mbedtls_x509_crt_init(&g.ca);
 	mbedtls_x509_csr_init(&g.csr);
-	rc = parse_key(&g.key, ca_key);
+	rc = x509_parse_key(&g.key, ca_key);
 	if (rc == 0)
-		rc = parse_cert(&g.ca, ca_cert);
+		rc = x509_parse_cert(&g.ca, ca_cert);
 	if (rc != 0)
 		rc = failed(e, rc, "read the CA");
 	else if ((rc = parse_request(&g.csr, csr_pem)) != 0)
@@ -350,7 +338,7 @@ int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e)
 	int rc;
 
 	mbedtls_x509_crt_init(&cert);
-	rc = parse_cert(&cert, cert_pem);
+	rc = x509_parse_cert(&cert, cert_pem);
 	if (rc == 0)
 #if MBEDTLS_VERSION_MAJOR >= 3
 		rc = mbedtls_sha256(cert.raw.p, cert.raw.len, hash, 0);
@@ -367,7 +355,7 @@ int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e)
 
 /* ---- HTTPS ---- */
 
-static usec_t expiry_of(const mbedtls_x509_crt *cert)
+usec_t x509_expiry_of(const mbedtls_x509_crt *cert)
 {
 	const mbedtls_x509_time *t = &cert->valid_to;
 	struct tm tm = {.tm_year = t->year - 1900,
@@ -387,7 +375,7 @@ static bool is_pair(mbedtls_x509_crt *cert, const struct buf *key_pem)
 	int rc;
 
 	mbedtls_pk_init(&key);
-	rc = parse_key(&key, key_pem);
+	rc = x509_parse_key(&key, key_pem);
 	if (rc == 0)
 #if MBEDTLS_VERSION_MAJOR >= 3
 		rc = mbedtls_pk_check_pair(&cert->pk, &key, tls_random, NULL);
@@ -405,27 +393,26 @@ int net_pki_inspect(const struct buf *cert_pem, const struct buf *key_pem, usec_
 
 	tls_global_init();
 	mbedtls_x509_crt_init(&cert);
-	if (parse_cert(&cert, cert_pem) != 0)
+	if (x509_parse_cert(&cert, cert_pem) != 0)
 		rc = err_set(e, -EINVAL, "the certificate must be a PEM chain with RSA or ECDSA keys");
 	else if (key_pem && !is_pair(&cert, key_pem))
 		rc = err_set(e, -EINVAL, "the private key must be the certificate's own, as unencrypted PEM");
 	else
-		*ret_expires = expiry_of(&cert);
+		*ret_expires = x509_expiry_of(&cert);
 	mbedtls_x509_crt_free(&cert);
 	return rc;
 }
 
-/* As in a handshake, a certificate that is not valid yet is accepted. */
-static bool is_issued_by(mbedtls_x509_crt *cert, const struct buf *ca_cert)
+bool x509_is_issued_by(mbedtls_x509_crt *cert, const struct buf *ca_cert, uint32_t ignored)
 {
 	mbedtls_x509_crt ca;
 	uint32_t flags = UINT32_MAX;
 
 	mbedtls_x509_crt_init(&ca);
-	if (parse_cert(&ca, ca_cert) == 0)
-		(void)mbedtls_x509_crt_verify(cert, &ca, NULL, NULL, &flags, NULL, NULL);
+	if (x509_parse_cert(&ca, ca_cert) == 0)
+		(void)mbedtls_x509_crt_verify(cert, &ca, NULL, NULL, &flags, trust_verify_cb, NULL);
 	mbedtls_x509_crt_free(&ca);
-	return (flags & ~(uint32_t)MBEDTLS_X509_BADCERT_FUTURE) == 0;
+	return (flags & ~ignored) == 0;
 }
 
 int net_pki_identify(const struct buf *ca_cert, const uint8_t *der, size_t n, struct net_identity *ret,
@@ -435,10 +422,10 @@ int net_pki_identify(const struct buf *ca_cert, const uint8_t *der, size_t n, st
 	int rc = -EACCES;
 
 	mbedtls_x509_crt_init(&cert);
-	if (n > 0 && mbedtls_x509_crt_parse_der(&cert, der, n) == 0 && is_issued_by(&cert, ca_cert))
+	if (n > 0 && mbedtls_x509_crt_parse_der(&cert, der, n) == 0 && x509_is_issued_by(&cert, ca_cert, 0))
 		rc = tls_certificate_identity(&cert, ret);
 	if (rc == 0)
-		*ret_expires = expiry_of(&cert);
+		*ret_expires = x509_expiry_of(&cert);
 	mbedtls_x509_crt_free(&cert);
 	return rc;
 }
@@ -481,9 +468,10 @@ static bool is_current(const struct buf *ca_cert, const struct buf *alt_names, c
 	bool is;
 
 	mbedtls_x509_crt_init(&cert);
-	is = parse_cert(&cert, cert_pem) == 0 && memmem(cert.raw.p, cert.raw.len, alt_names->data, alt_names->len) &&
-	     expiry_of(&cert) > clock_wall() + WEB_RENEW && is_pair(&cert, key_pem) &&
-	     (!ca_cert || is_issued_by(&cert, ca_cert));
+	is = x509_parse_cert(&cert, cert_pem) == 0 &&
+	     memmem(cert.raw.p, cert.raw.len, alt_names->data, alt_names->len) &&
+	     x509_expiry_of(&cert) > clock_wall() + WEB_RENEW && is_pair(&cert, key_pem) &&
+	     (!ca_cert || x509_is_issued_by(&cert, ca_cert, 0));
 	mbedtls_x509_crt_free(&cert);
 	return is;
 }
@@ -510,19 +498,19 @@ static int issue_web(const struct buf *ca_key, const struct net_web_subject *who
 	(void)snprintf(subject, sizeof subject, "CN=web:%u,O=%s", who->node, who->cluster);
 	(void)snprintf(issuer, sizeof issuer, "CN=ca,O=%s", who->cluster);
 	validity_start(not_before);
-	validity_end(WEB_DAYS, not_after);
+	x509_validity_end(WEB_DAYS, not_after);
 	mbedtls_pk_init(&key);
 	mbedtls_pk_init(&signer);
 	rc = new_key(&key);
 	if (rc == 0 && ca_key->len > 0) {
-		rc = parse_key(&signer, ca_key);
+		rc = x509_parse_key(&signer, ca_key);
 		s.issuer = issuer;
 		s.issuer_key = &signer;
 	}
 	if (rc == 0)
 		rc = write_key(&key, ret_key);
 	if (rc == 0)
-		rc = issue(&s, ret_cert);
+		rc = x509_issue(&s, ret_cert);
 	mbedtls_pk_free(&key);
 	mbedtls_pk_free(&signer);
 	return rc;

@@ -146,16 +146,6 @@ static int bio_recv(void *ctx, unsigned char *p, size_t n)
 	return (int)n;
 }
 
-/* A node without a clock battery boots in 1970: a certificate that is not valid yet is no error. */
-static int verify_cb(void *ctx, mbedtls_x509_crt *cert, int depth, uint32_t *flags)
-{
-	(void)ctx;
-	(void)cert;
-	(void)depth;
-	*flags &= ~(uint32_t)MBEDTLS_X509_BADCERT_FUTURE;
-	return 0;
-}
-
 static int psk_cb(void *ctx, mbedtls_ssl_context *ssl, const unsigned char *id, size_t n)
 {
 	struct tls *t = ctx;
@@ -250,9 +240,7 @@ static int configure_certificates(struct tls *t, struct tls_identity *id)
 {
 	mbedtls_ssl_conf_ciphersuites(&t->conf, tls_is_bulk(t->protocol) ? suites_bulk : suites_ecdsa);
 	mbedtls_ssl_conf_authmode(&t->conf, MBEDTLS_SSL_VERIFY_REQUIRED);
-	mbedtls_ssl_conf_verify(&t->conf, verify_cb, NULL);
-	mbedtls_ssl_conf_ca_chain(&t->conf, &id->ca, NULL);
-	return mbedtls_ssl_conf_own_cert(&t->conf, &id->cert, &id->key);
+	return trust_configure(t, id);
 }
 
 static int configure(struct tls *t, bool is_client, struct tls_identity *id)
@@ -283,6 +271,8 @@ int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct t
 	t->protocol = protocol;
 	mbedtls_ssl_init(&t->ssl);
 	mbedtls_ssl_config_init(&t->conf);
+	mbedtls_x509_crt_init(&t->ca);
+	mbedtls_x509_crt_init(&t->cert);
 	rc = configure(t, is_client, id);
 	if (rc != 0) {
 		tls_error(rc, text, sizeof text);
@@ -312,6 +302,8 @@ void tls_free(struct tls *t)
 {
 	mbedtls_ssl_free(&t->ssl);
 	mbedtls_ssl_config_free(&t->conf);
+	mbedtls_x509_crt_free(&t->ca);
+	mbedtls_x509_crt_free(&t->cert);
 	buf_free(&t->in);
 	buf_free(&t->out);
 	explicit_bzero(t->psk, sizeof t->psk);
@@ -458,13 +450,20 @@ static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 	if ((id.role == NET_ROLE_NODE || id.role == NET_ROLE_WITNESS) && !parse_node(rest, &id))
 		return -EACCES;
 	memcpy(id.name, rest, strlen(rest) + 1);
+	if (trust_key_id(&cert->pk, id.proof.key) < 0)
+		return -EACCES;
 	*ret = id;
 	return 0;
 }
 
 int tls_peer_identity(const struct tls *t, struct net_identity *ret)
 {
-	return identity_of(mbedtls_ssl_get_peer_cert(&t->ssl), ret);
+	int rc = identity_of(mbedtls_ssl_get_peer_cert(&t->ssl), ret);
+
+	if (rc < 0)
+		return rc;
+	memcpy(ret->proof.ca_id, t->ca_id, sizeof t->ca_id);
+	return net_trust_holds(ret) ? 0 : -EACCES; /* it may have changed during the handshake */
 }
 
 int tls_certificate_identity(const mbedtls_x509_crt *cert, struct net_identity *ret)

@@ -50,7 +50,9 @@ struct tls {
 	struct buf out; /* for the wire */
 	char psk_id[40];
 	uint8_t psk[32];
-	bool psk_known;             /* psk belongs to psk_id */
+	bool psk_known;            /* psk belongs to psk_id */
+	mbedtls_x509_crt ca, cert; /* from struct net_trust; may be empty */
+	char ca_id[NET_KEY_ID_BYTES];
 	struct tls_secrets secrets; /* TLS_BULK only, from the handshake on */
 	const char *padded_alpn[1 + TLS_PADDING_NAMES + 1];
 };
@@ -102,6 +104,17 @@ int tls_key_block(const struct tls *t, uint8_t *ret, size_t n) KEDGE_MUST_CHECK;
 
 /* [any] mbedTLS's words for @code. */
 void tls_error(int code, char *ret, size_t size);
+
+/* ---- whom to accept (trust.c) ---- */
+
+/* [any] Give @t its CA, its own certificate and the rule. Returns a code of mbedTLS. */
+int trust_configure(struct tls *t, struct tls_identity *id) KEDGE_MUST_CHECK;
+
+/* [any] The rule, for the chain to the CA @ca_id. With NULL, it only decides which dates matter. */
+int trust_verify_cb(void *ca_id, mbedtls_x509_crt *cert, int depth, uint32_t *flags);
+
+/* [any] -EINVAL. */
+int trust_key_id(const mbedtls_pk_context *key, char ret[NET_KEY_ID_BYTES]) KEDGE_MUST_CHECK;
 
 /* ---- reading what is sent in the clear (hello.c) ---- */
 

@@ -155,6 +155,8 @@ bool peer_frame_suits_witness(const void *p, size_t n, bool is_from_witness)
 	if (id >= PEER_RAFT_FIRST)
 		return id <= PEER_RAFT_LAST;
 	if (is_from_witness)
-		return id == PEER_LEASE_REQ || id == PEER_LEASE_PONG || id == PEER_LEASE_AGE || id == PEER_NODE_INFO;
-	return id == PEER_LEASE_PING || id == PEER_LEASE_AGES || id == PEER_LEASE_GRANT;
+		return id == PEER_LEASE_REQ || id == PEER_LEASE_PONG || id == PEER_LEASE_AGE || id == PEER_NODE_INFO ||
+		       id == PEER_PKI_REPORT;
+	return id == PEER_LEASE_PING || id == PEER_LEASE_AGES || id == PEER_LEASE_GRANT || id == PEER_PKI_RECORD ||
+	       id == PEER_PKI_CERTIFICATE;
 }

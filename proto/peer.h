@@ -25,6 +25,10 @@ enum peer_id {
 	PEER_MIGRATION_OFFER = 20,
 	PEER_MIGRATION_ACCEPT,
 	PEER_MIGRATION_REPORT,
+	PEER_PKI_REPORT = 30, /* these are defined in pki/exchange.c */
+	PEER_PKI_KEY,
+	PEER_PKI_RECORD,
+	PEER_PKI_CERTIFICATE,
 	PEER_FILE_ASK = 40,
 	PEER_FILE_DATA,
 	PEER_FILE_BAD,       /* struct peer_file_ask: what you sent is not what its name says */
@@ -40,7 +44,8 @@ enum peer_id {
 	PEER_RAFT_LAST = 80,
 };
 
-/* [any] May this frame go to a witness, or come from one? Raft's frames and those that keep its lease may (L46). */
+/* [any] May this frame go to a witness, or come from one? Raft's frames, and those that keep its lease
+ * or its certificate, may (L46). */
 bool peer_frame_suits_witness(const void *p, size_t n, bool is_from_witness);
 
 /* Both ways, before anything else on a link: who is there, and what it remembers (docs/MEMBERS.md). */

@@ -93,6 +93,10 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(clock_step)       \
 	X(volume_seal)      \
 	X(power)            \
+	X(pki)              \
+	X(cert_record)      \
+	X(cert_revoke)      \
+	X(acme)             \
 	X(snapshot_copies)  \
 	X(backup_claim)     \
 	X(backup_commit)    \

@@ -70,6 +70,10 @@ const char store_schema[] =
 	/* store/snapshots.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS snapshot_copies(uuid TEXT NOT NULL, number INTEGER NOT NULL, id INTEGER NOT NULL,"
 	" PRIMARY KEY(uuid, number)) WITHOUT ROWID;"
+	/* store/pki.h (level 7). */
+	"CREATE TABLE IF NOT EXISTS certificates(id TEXT NOT NULL, name TEXT NOT NULL, role TEXT NOT NULL,"
+	" expires INTEGER NOT NULL, issued INTEGER NOT NULL, revoked INTEGER NOT NULL, project TEXT NOT NULL,"
+	" PRIMARY KEY(id, name)) WITHOUT ROWID;"
 	/* store/backup.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS repositories(target TEXT NOT NULL, uuid TEXT NOT NULL, vm TEXT NOT NULL,"
 	" created INTEGER NOT NULL, version INTEGER DEFAULT 0, node INTEGER DEFAULT 0, gen INTEGER DEFAULT 0,"
@@ -172,6 +176,7 @@ const char *const store_hashed_7[] = {
 	"SELECT uuid, number, id FROM snapshot_copies ORDER BY 1, 2",
 	"SELECT kind, name, project FROM project_objects ORDER BY 1, 2",
 	"SELECT target, uuid, project FROM repositories ORDER BY 1, 2",
+	"SELECT id, name, role, expires, issued, revoked, project FROM certificates ORDER BY 1, 2",
 	"SELECT state, version FROM timing",
 	NULL,
 };

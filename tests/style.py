@@ -40,16 +40,17 @@ LAYERS = {
     "worker": ["base", "proto", "net"],
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
+    "pki": ["net", "node"],
     "backup": ["base", "proto", "resource", "net", "store", "node", "host", "image", "job", "repository"],
     "auth": ["base", "net"],
     "audit": ["base", "proto", "resource", "net", "job", "auth"],
     "metrics": ["base", "proto", "resource", "lan", "worker", "job", "audit"],
     "notification": ["resource", "job"],
-    "api": ["audit", "devices", "metrics", "backup", "migration", "power",
+    "api": ["audit", "devices", "metrics", "backup", "migration", "power", "pki",
             "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job"],
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
-              "image", "api", "worker", "job", "power"],
+              "image", "api", "worker", "job", "power", "pki"],
     "web": ["base", "proto", "resource", "net"],
     "container": [],
     "convert": ["base", "proto"],
@@ -67,7 +68,7 @@ OWNED_LIBRARIES = {
     "sqlite3": ["store", "repository"],
     "mbedtls": ["net", "agent", "cli", "lan"],
     "uv": ["repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
-           "metrics", "migration", "devices", "audit"],
+           "metrics", "migration", "devices", "audit", "pki"],
     "png": ["cli"],
     "libwebsockets": ["web"],
     "libnbd": ["firmware", "repository"],
@@ -80,7 +81,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit"]
+                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

@@ -90,25 +90,43 @@ void tls_configure(SSL_CTX *lws_context)
 }
 
 /* The CA in the request keeps browsers from offering unrelated certificates. kedged checks the certificate again. */
-static void configure(struct message_bin ca_pem)
+static void trust_ca(struct message_bin ca_pem)
 {
-	static const unsigned char session_context[] = WEB_PROGRAM;
 	BIO *bio = open_bytes(ca_pem);
 	X509 *ca = PEM_read_bio_X509(bio, NULL, NULL, NULL);
+	X509_STORE *store = X509_STORE_new();
 
-	CHECK(ca && X509_STORE_add_cert(SSL_CTX_get_cert_store(context), ca) == 1);
+	CHECK(ca && store && X509_STORE_add_cert(store, ca) == 1);
+	SSL_CTX_set_cert_store(context, store);
+	SSL_CTX_set_client_CA_list(context, NULL);
 	CHECK(SSL_CTX_add_client_CA(context, ca) == 1);
+	X509_free(ca);
+	BIO_free(bio);
+}
+
+/* As on the other protocols, the CA does not expire. */
+static int verify_cb(int is_valid, X509_STORE_CTX *chain)
+{
+	if (is_valid || X509_STORE_CTX_get_error(chain) != X509_V_ERR_CERT_HAS_EXPIRED ||
+	    X509_STORE_CTX_get_error_depth(chain) == 0)
+		return is_valid;
+	X509_STORE_CTX_set_error(chain, X509_V_OK);
+	return 1;
+}
+
+static void configure(void)
+{
+	static const unsigned char session_context[] = WEB_PROGRAM;
+
 	CHECK(SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1);
 	CHECK(SSL_CTX_set_cipher_list(context, CIPHERS) == 1);
 	CHECK(SSL_CTX_set_session_id_context(context, session_context, sizeof session_context) == 1);
 	(void)SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION);
 	(void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF); /* tickets need no memory */
 	(void)SSL_CTX_set_tlsext_servername_callback(context, NULL);
-	SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+	SSL_CTX_set_verify(context, SSL_VERIFY_PEER, verify_cb);
 	SSL_CTX_set_cert_cb(context, certificate_cb, NULL);
 	SSL_CTX_set_alpn_select_cb(context, alpn_cb, NULL);
-	X509_free(ca);
-	BIO_free(bio);
 }
 
 const char *tls_setup(const struct web_setup *setup)
@@ -116,7 +134,8 @@ const char *tls_setup(const struct web_setup *setup)
 	bool has_own;
 
 	if (!SSL_CTX_get_verify_mode(context))
-		configure(setup->ca);
+		configure();
+	trust_ca(setup->ca);
 	has_own = identity_load(&own, setup->own_cert, setup->own_key);
 	if (!identity_load(&issued, setup->cert, setup->key))
 		return "OpenSSL rejects the certificate that the cluster issued";

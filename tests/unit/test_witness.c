@@ -72,7 +72,7 @@ static void the_key_depends_on_the_ca_key(void **state KEDGE_UNUSED)
 	}
 }
 
-static void only_lease_frames_pass_besides_raft(void **state KEDGE_UNUSED)
+static void only_lease_and_certificate_frames_pass_besides_raft(void **state KEDGE_UNUSED)
 {
 	uint64_t to = 0, from = 0;
 
@@ -85,8 +85,10 @@ static void only_lease_frames_pass_besides_raft(void **state KEDGE_UNUSED)
 		from |= (uint64_t)peer_frame_suits_witness(frame.data, frame.len, true) << id;
 		buf_free(&frame);
 	}
-	assert_int_equal(to, 1 << PEER_LEASE_PING | 1 << PEER_LEASE_GRANT | 1 << PEER_LEASE_AGES);
-	assert_int_equal(from, 1 << PEER_LEASE_REQ | 1 << PEER_LEASE_PONG | 1 << PEER_LEASE_AGE | 1 << PEER_NODE_INFO);
+	assert_int_equal(to, 1 << PEER_LEASE_PING | 1 << PEER_LEASE_GRANT | 1 << PEER_LEASE_AGES |
+				     UINT64_C(1) << PEER_PKI_RECORD | UINT64_C(1) << PEER_PKI_CERTIFICATE);
+	assert_int_equal(from, 1 << PEER_LEASE_REQ | 1 << PEER_LEASE_PONG | 1 << PEER_LEASE_AGE | 1 << PEER_NODE_INFO |
+				       1 << PEER_PKI_REPORT);
 }
 
 int main(void)
@@ -96,7 +98,7 @@ int main(void)
 		cmocka_unit_test(a_changed_snapshot_is_refused),
 		cmocka_unit_test(another_key_is_refused),
 		cmocka_unit_test(the_key_depends_on_the_ca_key),
-		cmocka_unit_test(only_lease_frames_pass_besides_raft),
+		cmocka_unit_test(only_lease_and_certificate_frames_pass_besides_raft),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

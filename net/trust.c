@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The rule by which every TLS protocol accepts a certificate. */
+#include "net/tls.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <string.h>
+
+#define PUBLIC_KEY_BYTES_MAX 2048
+#define BAD_DATES            ((uint32_t)(MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCERT_EXPIRED))
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct net_trust current;
+
+void net_trust_set(const struct net_trust *trust)
+{
+	CHECK(trust->n_pins <= NODES_MAX);
+	CHECK(pthread_mutex_lock(&lock) == 0);
+	current = *trust;
+	CHECK(pthread_mutex_unlock(&lock) == 0);
+}
+
+void net_trust_get(struct net_trust *ret)
+{
+	CHECK(pthread_mutex_lock(&lock) == 0);
+	*ret = current;
+	CHECK(pthread_mutex_unlock(&lock) == 0);
+}
+
+int trust_key_id(const mbedtls_pk_context *key, char ret[NET_KEY_ID_BYTES])
+{
+	unsigned char der[PUBLIC_KEY_BYTES_MAX];
+	int n = mbedtls_pk_write_pubkey_der((mbedtls_pk_context *)key, der, sizeof der);
+	char hex[DIGEST_BYTES_MAX];
+	struct net_digest *digest;
+
+	if (n <= 0)
+		return -EINVAL;
+	digest = net_digest_new();
+	net_digest_add(digest, der + sizeof der - n, (size_t)n);
+	net_digest_end(digest, hex);
+	(void)net_digest_free(digest);
+	memcpy(ret, hex, NET_KEY_ID_BYTES - 1);
+	ret[NET_KEY_ID_BYTES - 1] = '\0';
+	return 0;
+}
+
+enum standing { REFUSED, PINNED, NEEDS_CA };
+
+/* C1, C2 */
+static enum standing standing_of(const struct net_identity *id)
+{
+	enum standing ret = NEEDS_CA;
+
+	CHECK(pthread_mutex_lock(&lock) == 0);
+	if (current.is_set && (!current.ca_id[0] || strcmp(current.ca_id, id->proof.ca_id) != 0))
+		ret = REFUSED;
+	for (const struct net_pin *pin = current.pins; pin < current.pins + current.n_pins; pin++)
+		if (id->number && pin->number == id->number)
+			ret = pin->is_witness == (id->role == NET_ROLE_WITNESS) && strcmp(pin->key, id->proof.key) == 0
+				      ? PINNED
+				      : REFUSED;
+	CHECK(pthread_mutex_unlock(&lock) == 0);
+	return ret;
+}
+
+bool net_trust_holds(const struct net_identity *id)
+{
+	return standing_of(id) != REFUSED;
+}
+
+/* A node without a clock battery boots in 1970, so no certificate is refused for not being valid yet. */
+int trust_verify_cb(void *ca_id, mbedtls_x509_crt *cert, int depth, uint32_t *flags)
+{
+	struct net_identity id = {0};
+	bool is_user = depth == 0 && tls_certificate_identity(cert, &id) == 0 && id.number == 0;
+	enum standing standing;
+
+	*flags &= ~(is_user ? (uint32_t)MBEDTLS_X509_BADCERT_FUTURE : BAD_DATES);
+	if (depth > 0 || !ca_id)
+		return 0;
+	memcpy(id.proof.ca_id, ca_id, NET_KEY_ID_BYTES);
+	standing = standing_of(&id);
+	if (standing == PINNED)
+		*flags = 0;
+	else if (standing == REFUSED)
+		*flags |= MBEDTLS_X509_BADCERT_NOT_TRUSTED;
+	return 0;
+}
+
+/* @own is empty; NULL: @pem is no certificate. */
+static mbedtls_x509_crt *choose(const char *pem, mbedtls_x509_crt *own, mbedtls_x509_crt *from_file)
+{
+	if (!pem[0])
+		return from_file;
+	return mbedtls_x509_crt_parse(own, (const unsigned char *)pem, strlen(pem) + 1) == 0 ? own : NULL;
+}
+
+int trust_configure(struct tls *t, struct tls_identity *id)
+{
+	mbedtls_x509_crt *ca, *cert;
+	struct net_trust trust;
+
+	net_trust_get(&trust);
+	memcpy(t->ca_id, trust.ca_id, sizeof t->ca_id);
+	ca = choose(trust.ca, &t->ca, &id->ca);
+	cert = choose(trust.cert, &t->cert, &id->cert);
+	if (!ca || !cert)
+		return MBEDTLS_ERR_X509_INVALID_FORMAT;
+	mbedtls_ssl_conf_verify(&t->conf, trust_verify_cb, t->ca_id);
+	mbedtls_ssl_conf_ca_chain(&t->conf, ca, NULL);
+	return mbedtls_ssl_conf_own_cert(&t->conf, cert, &id->key);
+}

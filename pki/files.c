@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads and renews the files in DIR/pki. kedged accesses CA keys only through read_keys() and write_keys(). */
+#include "pki/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define FILE_BYTES_MAX (32u << 10)
+#define ADMIN_NAME     "admin:root"
+
+/* ---- keys in memory ---- */
+
+void pki_forget(struct buf *secret)
+{
+	if (secret->data)
+		explicit_bzero(secret->data, secret->len);
+	buf_free(secret);
+}
+
+const struct buf *pki_keyring_find(const struct pki_keyring *keys, const char *id)
+{
+	for (size_t i = 0; i < keys->n; i++)
+		if (strcmp(keys->v[i].id, id) == 0)
+			return &keys->v[i].pem;
+	return NULL;
+}
+
+void pki_keyring_add(struct pki_keyring *keys, const char *id, const struct buf *pem)
+{
+	if (!pem || pki_keyring_find(keys, id) || keys->n == PKI_KEYS_MAX)
+		return;
+	memcpy(keys->v[keys->n].id, id, NET_KEY_ID_BYTES);
+	buf_append(&keys->v[keys->n++].pem, pem->data, pem->len);
+}
+
+void pki_keyring_free(struct pki_keyring *keys)
+{
+	while (keys->n > 0)
+		pki_forget(&keys->v[--keys->n].pem);
+}
+
+/* ---- single files ---- */
+
+struct path {
+	char text[PATH_BYTES_MAX + 32];
+};
+
+static struct path path_of(const struct pki_config *c, const char *file)
+{
+	struct path path;
+
+	(void)snprintf(path.text, sizeof path.text, "%s/pki/%s", c->dir, file);
+	return path;
+}
+
+static int read_optional(const struct pki_config *c, const char *file, struct buf *ret, struct err *e)
+{
+	struct err failure = {0};
+	int rc = file_read(path_of(c, file).text, FILE_BYTES_MAX, ret, &failure);
+
+	return rc == 0 || rc == -ENOENT ? 0 : err_set(e, rc, "%s", failure.text);
+}
+
+/* The file holds PEM keys, separated by zero bytes. Their exact text matters, because other keys are derived from it.
+ */
+static int read_keys(const struct pki_config *c, const char *file, struct pki_keyring *ret, struct err *e)
+{
+	struct buf all = {0};
+	int rc = read_optional(c, file, &all, e);
+
+	for (size_t at = 0; rc == 0 && at < all.len;) {
+		const struct buf pem = {.data = all.data + at, .len = strnlen((char *)all.data + at, all.len - at)};
+		char id[NET_KEY_ID_BYTES];
+
+		if (net_pki_key_id(&pem, id) == 0)
+			pki_keyring_add(ret, id, &pem);
+		at += pem.len + 1;
+	}
+	pki_forget(&all);
+	return rc;
+}
+
+static int write_keys(const struct pki_config *c, const char *file, const struct pki_key *keys, size_t n, struct err *e)
+{
+	struct buf all = {0};
+	int rc;
+
+	for (size_t i = 0; i < n; i++) {
+		if (i > 0)
+			buf_append(&all, "", 1);
+		buf_append(&all, keys[i].pem.data, keys[i].pem.len);
+	}
+	rc = file_replace_vital(path_of(c, file).text, all.data, all.len, 0600, e);
+	pki_forget(&all);
+	return rc;
+}
+
+static int write_public(const char *path, const struct buf *content, struct err *e)
+{
+	return file_replace_vital(path, content->data, content->len, 0644, e);
+}
+
+/* ---- loading ---- */
+
+static int load_record(const struct pki_config *c, struct store_pki *ret, struct err *e)
+{
+	struct buf bytes = {0};
+	int rc = read_optional(c, "trust", &bytes, e);
+
+	if (rc == 0 && bytes.len > 0 && !store_pki_decode(bytes.data, bytes.len, ret))
+		log_warning("%s is damaged; ignoring it until the cluster replaces it", path_of(c, "trust").text);
+	buf_free(&bytes);
+	return rc;
+}
+
+/* An admin.crt that Kedge did not create is left alone. */
+static void load_admin(const struct pki_config *c, struct store_pki_member *self)
+{
+	struct net_identity id;
+	struct buf cert = {0};
+	usec_t expires;
+
+	if (read_optional(c, "admin.crt", &cert, NULL) == 0 && net_pki_describe(&cert, &id, &expires) == 0 &&
+	    id.role == NET_ROLE_ADMIN && strcmp(id.name, "root") == 0 && strcmp(id.cluster, c->cluster) == 0) {
+		memcpy(self->admin_key, id.proof.key, NET_KEY_ID_BYTES);
+		self->admin_expires = expires;
+	}
+	buf_free(&cert);
+}
+
+static int load_certificate(const char *path, struct buf *ret, struct net_identity *ret_id, usec_t *ret_expires,
+			    struct err *e)
+{
+	int rc = file_read(path, FILE_BYTES_MAX, ret, e);
+
+	if (rc == 0 && net_pki_describe(ret, ret_id, ret_expires) < 0)
+		return err_set(e, -EINVAL, "read the certificate '%s': it is not a PEM certificate", path);
+	return rc;
+}
+
+int pki_files_load(const struct pki_config *c, struct pki_files *ret, struct err *e)
+{
+	struct net_identity ca, own;
+	usec_t ignored;
+	int rc = load_certificate(c->ca_path, &ret->ca_cert, &ca, &ignored, e);
+
+	if (rc == 0)
+		rc = load_certificate(c->cert_path, &ret->cert, &own, &ret->self.expires, e);
+	if (rc == 0)
+		rc = load_record(c, &ret->record, e);
+	if (rc == 0)
+		rc = read_keys(c, "keyring", &ret->keys, e);
+	if (rc == 0)
+		rc = read_keys(c, "ca.key", &ret->keys, e);
+	if (rc < 0)
+		return rc;
+	memcpy(ret->ca_id, ca.proof.key, NET_KEY_ID_BYTES);
+	ret->self.number = own.number;
+	ret->self.is_witness = own.role == NET_ROLE_WITNESS;
+	memcpy(ret->self.key, own.proof.key, NET_KEY_ID_BYTES);
+	if (net_pki_is_issuer(&ret->ca_cert, &ret->cert))
+		memcpy(ret->self.issuer, ret->ca_id, NET_KEY_ID_BYTES);
+	load_admin(c, &ret->self);
+	return 0;
+}
+
+void pki_files_free(struct pki_files *f)
+{
+	buf_free(&f->ca_cert);
+	buf_free(&f->cert);
+	pki_keyring_free(&f->keys);
+	*f = (struct pki_files){0};
+}
+
+/* ---- updating ---- */
+
+static int update_record(const struct pki_config *c, struct pki_files *f, const struct store_pki *record, struct err *e)
+{
+	const struct buf ca = {.data = (uint8_t *)record->ca, .len = strlen(record->ca)};
+	struct net_identity id;
+	struct buf bytes = {0};
+	usec_t ignored;
+	int rc = 0;
+
+	store_pki_encode(record, &bytes);
+	if (record->revision && record->revision != f->record.revision)
+		rc = write_public(path_of(c, "trust").text, &bytes, e);
+	buf_free(&bytes);
+	if (rc < 0 || net_pki_describe(&ca, &id, &ignored) < 0 || strcmp(id.proof.key, f->ca_id) == 0)
+		return rc;
+	f->ca_cert.len = 0;
+	buf_append(&f->ca_cert, ca.data, ca.len);
+	memcpy(f->ca_id, id.proof.key, NET_KEY_ID_BYTES);
+	return write_public(c->ca_path, &f->ca_cert, e);
+}
+
+static void keep_key(const struct pki_files *f, const struct pki_update *u, const char *id, struct pki_keyring *ret)
+{
+	pki_keyring_add(ret, id, pki_keyring_find(&f->keys, id));
+	pki_keyring_add(ret, id, pki_keyring_find(&u->keys, id));
+}
+
+/* The keyring has every key that the record names, and is written before ca.key loses the old one. */
+static int update_keys(const struct pki_config *c, struct pki_files *f, const struct pki_update *u, struct err *e)
+{
+	struct pki_keyring keys = {0}, in_ring = {0}, in_ca_key = {0};
+	bool has_current, is_stored = true;
+	int rc = read_keys(c, "keyring", &in_ring, e);
+
+	keep_key(f, u, f->ca_id, &keys);
+	has_current = keys.n > 0;
+	for (size_t i = 0; i < u->record.n_secrets; i++)
+		keep_key(f, u, u->record.secrets[i], &keys);
+	for (size_t i = 0; i < keys.n; i++)
+		is_stored &= pki_keyring_find(&in_ring, keys.v[i].id) != NULL;
+	if (rc == 0 && !is_stored)
+		rc = write_keys(c, "keyring", keys.v, keys.n, e);
+	if (rc == 0)
+		rc = read_keys(c, "ca.key", &in_ca_key, e);
+	if (rc == 0 && has_current && !pki_keyring_find(&in_ca_key, f->ca_id))
+		rc = write_keys(c, "ca.key", keys.v, 1, e);
+	pki_keyring_free(&in_ring);
+	pki_keyring_free(&in_ca_key);
+	pki_keyring_free(&f->keys);
+	f->keys = keys;
+	return rc;
+}
+
+bool pki_is_due(const struct store_pki_member *member, const char *ca_id)
+{
+	return strcmp(member->issuer, ca_id) != 0 || member->expires < clock_wall() + PKI_RENEW_BEFORE;
+}
+
+/* The key stays, so one rename completes a renewal. */
+static int renew(const struct pki_config *c, const struct pki_files *f, const char *path, const char *name,
+		 struct err *e)
+{
+	struct buf old = {0}, cert = {0};
+	struct net_identity id;
+	usec_t expires = 0;
+	int rc = load_certificate(path, &old, &id, &expires, e);
+
+	if (rc == 0 && (expires < clock_wall() + PKI_RENEW_BEFORE || !net_pki_is_issuer(&f->ca_cert, &old))) {
+		rc = net_pki_reissue(pki_keyring_find(&f->keys, f->ca_id), &old, name, c->cluster, PKI_CERT_DAYS, &cert,
+				     e);
+		if (rc == 0)
+			rc = write_public(path, &cert, e);
+		if (rc == 0)
+			log_info("renewed the certificate %s", path);
+	}
+	buf_free(&old);
+	buf_free(&cert);
+	return rc < 0 ? err_wrap(e, rc, "renew %s", path) : 0;
+}
+
+static int accept_offer(const struct pki_config *c, const struct pki_files *f, const struct buf *cert, struct err *e)
+{
+	struct net_identity id;
+	usec_t expires;
+
+	if (net_pki_describe(cert, &id, &expires) < 0 || id.number != f->self.number ||
+	    (id.role == NET_ROLE_WITNESS) != f->self.is_witness || strcmp(id.proof.key, f->self.key) != 0 ||
+	    !net_pki_is_issuer(&f->ca_cert, cert))
+		return 0;
+	log_info("the leader renewed the certificate %s", c->cert_path);
+	return write_public(c->cert_path, cert, e);
+}
+
+int pki_files_update(const struct pki_config *c, struct pki_files *f, const struct pki_update *u, struct err *e)
+{
+	int rc = update_record(c, f, &u->record, e);
+	char name[32];
+
+	if (rc < 0 || (u->record.rotations && !u->record.ca[0]))
+		return rc;
+	if (u->record.rotations && !c->is_witness)
+		rc = update_keys(c, f, u, e);
+	if (rc < 0 || !pki_keyring_find(&f->keys, f->ca_id))
+		return rc < 0 ? rc : accept_offer(c, f, &u->offered, e);
+	if (f->self.admin_key[0])
+		rc = renew(c, f, path_of(c, "admin.crt").text, ADMIN_NAME, e);
+	(void)snprintf(name, sizeof name, "node:%u", f->self.number);
+	return renew(c, f, c->cert_path, name, e) < 0 ? e->code : rc;
+}

@@ -1,0 +1,446 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Certificates: renewal under wrong clocks, revocation, and CA rotation with faults (P6, P8)."""
+import contextlib
+import datetime
+import pathlib
+import shutil
+import time
+import unittest
+from unittest import mock
+
+import certs
+import disks
+import first_release
+import harness
+import moves
+import rpc
+import test_ui
+import web
+from certs import DAY, YEAR
+
+MEMBER_PROTOCOLS = ("kedge-peer/7", "kedge-bulk/1", "kedge-snapshot/1")
+WITNESS = 3
+
+
+class Case(unittest.TestCase):
+    nodes, spare = 3, 0
+
+    @classmethod
+    def create_cluster(cls):
+        return harness.NoGuests(cls.nodes, name=cls.__name__, spare=cls.spare)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.c = cls.create_cluster()
+        cls.addClassCleanup(cls.c.close)
+
+    def setUp(self):
+        for i in range(1, self.c.size + 1):
+            if not self.c.node(i).is_running:
+                self.c.start(i)
+        self.c.wait_formed()
+        certs.wait_pinned(self.c)
+
+    def change(self, i, *args):
+        return self.c.wait_for(lambda: self.c.command(i, *args), 60, "kedge %s" % " ".join(args))
+
+    def issue(self, name, *options, i=1):
+        """Repeated if an election has kept it out of the list."""
+        def attempt():
+            file = "%s/%s-%d.kedge" % (self.c.root, name, time.monotonic_ns())
+            return not self.c.command(i, "cert", "issue", name, "-f", file, *options).stderr and file
+
+        return self.c.wait_for(attempt, 60, "a certificate is issued")
+
+    def symbol(self, file, i=1):
+        """The error of a request with this certificate, or None."""
+        with contextlib.closing(rpc.Client(self.c.node(i).listen, file, timeout=harness.COMMAND_S)) as client:
+            error = client.call("status", stale=True)[0]
+        return error and error["symbol"]
+
+    def wait_symbol(self, file, symbol):
+        def agree():
+            with contextlib.suppress(OSError):  # a revoked connection may be closed before it is told why
+                return all(self.symbol(file, i) == symbol for i in range(1, self.nodes + 1))
+
+        self.c.wait_for(agree, 30, "every node answers %s" % symbol)
+
+    def log_in(self, file, i):
+        """A web session that is derived from the certificate."""
+        browser = web.Client(self.c.node(i))
+        with contextlib.closing(rpc.Client(self.c.node(i).listen, file, timeout=harness.COMMAND_S)) as client:
+            self.assertEqual(browser.log_in(code=client.call("user.link")[1]["code"]).status, 200)
+        return browser
+
+    def alerts(self, code, i=1):
+        return {alert["object"]: alert["text"] for alert in self.c.status(i)["alerts"] if alert["code"] == code}
+
+    def wait_closed(self, connection):
+        with contextlib.suppress(ConnectionError):
+            while connection.recv(4096):
+                pass
+        connection.close()
+
+
+class Revocation(Case):
+    nodes = 2
+
+    def rows(self, name):
+        return [row for row in certs.listing(self.c)["certificates"] if row["name"] == name]
+
+    def test_the_list_and_the_metrics(self):
+        file = self.issue("lena", "--role", "operator", "--expires", "30d")
+        expires = certs.load(file).not_valid_after
+        row = self.rows("lena")[-1]
+        self.assertEqual((row["kind"], row["role"], row["state"], row["expires"][:19]),
+                         ("user", "operator", "valid", expires.isoformat()))
+        self.assertRegex(self.change(2, "cert", "ls").stdout, r"user +lena +operator +- +%s " % row["id"][:16])
+        admin = web.client(self.c)
+        kinds = {row["kind"] for row in admin.ok("GET", "/v1/certificates")["certificates"]}
+        self.assertEqual(kinds, {"node", "admin", "user"})
+        self.assertEqual(web.client(self.c, role="operator").request("GET", "/v1/certificates").status, 403)
+        line = 'kedge_certificate_expiry_timestamp_seconds{kind="user",name="lena"} %d\n'
+        seconds = expires.replace(tzinfo=datetime.timezone.utc).timestamp()
+        self.c.wait_for(lambda: line % seconds in self.c.kedge(1, "metrics", json=False), 30, "the metric is there")
+        for labels in ('kind="ca"}', 'kind="node",name="n2"}', 'kind="admin",name="n1"}'):
+            self.assertIn(labels, self.c.kedge(1, "metrics", json=False))
+
+    def test_connections_and_sessions_end(self):
+        c = self.c
+        admin = web.client(c, 2)
+        file, other = self.issue("otto", "--expires", "20d"), self.issue("otto", "--expires", "40d")
+        idle = certs.connect(c.node(2), "kedge-ctl/1", file)
+        session, other_session = self.log_in(file, 2), self.log_in(other, 2)
+        direct = web.Client(c.node(2), certificate=file)
+        watch = session.websocket("/v1/watch")
+        web.first_status(watch)
+        direct.ok("GET", "/v1/status")
+        expires = certs.load(file).not_valid_after.isoformat()
+        key = next(row["id"] for row in self.rows("otto") if row["expires"].startswith(expires))
+
+        admin.ok("POST", "/v1/certificates/revoke", {"id": key[:16]})
+        self.wait_closed(idle)
+        web.close_code(watch)
+        self.wait_symbol(file, "denied")
+        self.assertEqual([client.once("GET", "/v1/session").status for client in (session, direct, other_session)],
+                         [401, 401, 200])
+        self.wait_symbol(other, None)
+        self.assertIn("is revoked", c.command(1, "status", "--context", file, check=False).stderr)
+
+    def test_certificates_of_earlier_releases(self):
+        ca = certs.Authority(self.c, 1)
+        by_file, by_name, listed = ca.issue("admin:eve"), ca.issue("viewer:eve"), self.issue("eve")
+        self.change(2, "cert", "revoke", "-f", by_file)
+        self.wait_symbol(by_file, "denied")
+        self.wait_symbol(by_name, None)
+        self.change(2, "cert", "revoke", "--name", "eve")
+        self.wait_symbol(by_name, "denied")
+        self.wait_symbol(listed, "denied")
+        self.wait_symbol(self.issue("eve"), None)
+
+    def test_refusals(self):
+        node = self.rows("n2")[0]["id"]
+        for args, text in ((["revoke"], "specify one of"), (["revoke", "xyz"], "invalid certificate ID"),
+                           (["revoke", "0" * 16], "not found"), (["revoke", node], "kedge node remove"),
+                           (["revoke", "--name", "a b"], "invalid name"),
+                           (["revoke", "-f", str(certs.path(self.c, 1, "node.key"))], "no PEM certificate"),
+                           (["pin", "n2", "-f", str(certs.path(self.c, 1, "node.crt"))], "does not belong to n2"),
+                           (["pin", "n2", "-f", certs.Authority(self.c, 1).issue("node:2")], "another key"),
+                           (["rotate-ca"], "not confirmed"),
+                           (["rotate-ca", "--yes", "--context", self.issue("adam")], "run it on a node")):
+            self.assertIn(text, self.c.command(1, "cert", *args, check=False).stderr)
+
+
+class Rotation(Case):
+    spare = 2
+
+    def replicas(self):
+        return {path.name: path.stat().st_ino for path in pathlib.Path(self.c.node(3).dir, "volumes").rglob("data")}
+
+    def test_a_stolen_node_gets_no_one_in(self):
+        c = self.c
+        c.join(4, self.change(1, "token").stdout.strip())
+        c.start(4)
+        certs.wait_pinned(c)
+        stolen, token, admin = certs.Authority(c, 4), self.change(1, "token").stdout.strip(), web.client(c)
+        user, stranger, forged = stolen.issue("admin:mallory"), stolen.issue("node:9"), stolen.issue("node:2")
+        own = stolen.issue("node:4", certs.path(c, 4, "node.key"))
+        doors = [(p, stranger) for p in MEMBER_PROTOCOLS] + [("kedge-ctl/1", user), ("http/1.1", user)]
+        for protocol, file in doors:
+            c.wait_for(lambda p=protocol, f=file: certs.accepts(c.node(1), p, f), 30, "the CA opens " + protocol)
+        session, idle = self.log_in(user, 1), certs.connect(c.node(1), "kedge-ctl/1", user)
+        c.kill_node(4)
+        c.wait_for(lambda: "kedge node remove n4" in c.command(1, "cert", "rotate-ca", "--yes", check=False).stderr,
+                   30, "a member that is down stops the rotation")
+        self.change(1, "node", "remove", "n4", "--yes")
+        c.start(4)  # in the thief's hands
+        self.addCleanup(c.kill_node, 4)
+
+        certs.rotate(c, 2)
+        certs.wait_rotated(c, (1, 2, 3))
+        self.wait_closed(idle)
+        renewed = web.client(c, bearer=admin.headers["Authorization"].split()[1])
+        self.assertEqual(renewed.once("GET", "/v1/session", headers={"Authorization": "", **session.headers}).status,
+                         401)
+        doors += [(p, f) for p in (*MEMBER_PROTOCOLS, "kedge-migrate/1") for f in (forged, own)]
+        self.assertEqual([door for door in doors if certs.accepts(c.node(1), *door)], [])
+        self.assertFalse(certs.accepts(c.node(3), "kedge-ctl/1", user))
+        self.assertIn("rejected the token", c.join(5, token, check=False).stderr)
+        for i in (1, 2, 3, 4):
+            self.assertEqual(certs.holders(c.node(i).dir, certs.path(c, 1, "ca.key")),
+                             set() if i == 4 else {"pki/ca.key", "pki/keyring"})
+
+        fresh = self.issue("anna", "--role", "admin", i=3)
+        self.change(1, "status", "--context", fresh)
+        web.Client(c.node(1), certificate=fresh).ok("GET", "/v1/status")
+        self.assertTrue(certs.has_signed(*(certs.load(certs.path(c, 1, name)) for name in ("ca.crt", "admin.crt"))))
+
+    def test_members_that_were_off_return(self):
+        c = self.c
+        c.wait_for(lambda: c.apply(1, "kind: volume\nname: data\nsize: 4MiB\nreplicas: 3\n"), 60, "a volume exists")
+        c.wait_for(lambda: disks.is_whole(c, 1, "data"), 60, "its replicas are in sync")
+        replicas = self.replicas()
+        self.assertTrue(replicas)
+        c.join(5, self.change(1, "token").stdout.strip())  # it has never connected, so it is not pinned
+        c.kill_node(3)
+        for _ in range(2):
+            said = certs.rotate(c, 1, "--force")
+        self.assertIn("n3 is down, and gets its certificate when it returns", said)
+        self.assertIn("n5 is down, and needs kedge cert pin", said)
+        self.assertEqual(set(self.alerts("ca-rotation-incomplete")), {"n3", "n5"})
+        self.assertIn("kedge_ca_rotation 1", c.kedge(1, "metrics", json=False))
+
+        c.start(3)
+        c.wait_for(lambda: certs.states(c, 3)["n3"] == "valid" and disks.is_whole(c, 3, "data"), 60, "n3 is back")
+        self.assertEqual(self.replicas(), replicas)
+        self.change(1, "cert", "pin", "n5", "-f", str(certs.path(c, 5, "node.crt")))
+        shutil.copy(certs.path(c, 1, "trust"), certs.path(c, 5, "trust"))
+        c.start(5)
+        certs.wait_rotated(c, (1, 2, 3, 5))
+        self.assertEqual(self.alerts("ca-rotation-incomplete"), {})
+        c.kill_node(5)
+        self.change(1, "node", "remove", "n5", "--yes")
+
+    def test_a_new_leader_replaces_a_lost_key(self):
+        c = self.c
+        certs.rotate(c, 1)
+        certs.wait_rotated(c, (1, 2, 3))
+        old = certs.listing(c)["ca"]["id"]
+        for i in (1, 2, 3):  # none can store a key
+            certs.path(c, i, "keyring").rename(certs.path(c, i, "aside"))
+            certs.path(c, i, "keyring").mkdir()
+        certs.rotate(c, 1, "--no-wait")
+        lost = c.wait_for(lambda: {certs.listing(c)["ca"]["id"]} - {old, None}, 60, "a CA is generated")
+        self.assertEqual(certs.listing(c)["ca"]["rotation"], "replacing")
+        for i in (1, 2, 3):
+            c.kill_node(i)
+            certs.path(c, i, "keyring").rmdir()
+            certs.path(c, i, "aside").rename(certs.path(c, i, "keyring"))
+        for i in (2, 3):
+            c.start(i)
+        c.wait_for(lambda: certs.listing(c, 2)["ca"]["rotation"] == "waiting", 60, "n2 and n3 have a CA")
+        self.assertNotIn(certs.listing(c, 2)["ca"]["id"], {old, *lost})
+        c.start(1)
+        certs.wait_rotated(c, (1, 2, 3))
+
+    def test_a_crash_after_each_file(self):
+        c = self.c
+        order = ("trust", "ca.crt", "keyring", "ca.key", "admin.crt", "node.crt")
+        before = {name: certs.path(c, 1, name).read_bytes() for name in order if certs.path(c, 1, name).exists()}
+        certs.rotate(c, 1)
+        certs.wait_rotated(c, (1, 2, 3))
+        key = certs.path(c, 1, "ca.key").read_bytes()
+        for written in range(len(order)):
+            c.kill_node(1)
+            for name in order[written:]:
+                certs.path(c, 1, name).unlink()
+                if name in before:
+                    certs.path(c, 1, name).write_bytes(before[name])
+            c.start(1)
+            certs.wait_rotated(c, (1, 2, 3), 2)
+            self.assertEqual(certs.path(c, 1, "ca.key").read_bytes(), key)
+            self.assertTrue(certs.has_signed(*(certs.load(certs.path(c, 1, n)) for n in ("ca.crt", "admin.crt"))))
+
+
+class Witnessed(Case):
+    """Two nodes and a witness."""
+
+    @classmethod
+    def create_cluster(cls):
+        c = harness.NoGuests(2, name=cls.__name__, spare=1)
+        c.join(WITNESS, c.wait_for(lambda: c.token(1, "--role", "witness"), 30, "there is a token"))
+        return c
+
+    def setUp(self):
+        self.restart({1: 0, 2: 0, WITNESS: 0})
+        certs.wait_pinned(self.c)
+
+    def restart(self, shifts):
+        c = self.c
+        for i in (1, 2, WITNESS):
+            c.kill_node(i)
+        for i, seconds in shifts.items():
+            with certs.shifted(c, seconds) if seconds else contextlib.nullcontext():
+                c.start(i)
+        c.wait_for(lambda: all(c.status(i)["quorum"] for i in shifts), 60, "all have a quorum")
+        if len(shifts) == 3:
+            c.wait_for(lambda: c.status(1)["may_fail"] == "Any one node may fail.", 60, "all three vote")
+            applied = self.put_secret(1, "formed")
+            c.wait_for(lambda: all(c.status(i, stale=True)["applied"] >= applied for i in shifts), 60,
+                       "all have the log")
+
+    def put_secret(self, i, name):
+        text = "kind: secret\nname: %s\nvalue: at-%d\n" % (name, time.monotonic_ns())
+        self.c.wait_for(lambda: self.c.apply(i, text), 60, "n%d stores a secret" % i)
+        return self.c.status(i)["applied"]
+
+    def expiry(self, i, name="node.crt"):
+        return certs.load(certs.path(self.c, i, name)).not_valid_after.timestamp() - time.time()
+
+
+class Clocks(Witnessed):
+    def test_years_in_storage(self):
+        c = self.c
+        ca = certs.Authority(c, 1).as_of_release_02()
+        for i in (1, 2, WITNESS):
+            c.kill_node(i)
+            certs.path(c, i, "ca.crt").write_bytes(ca)
+        self.restart({1: 0, 2: 30 * YEAR, WITNESS: 86400 - int(time.time())})
+        self.restart({1: 0, 2: 0, WITNESS: 0})
+        c.wait_for(lambda: self.expiry(2) > 39 * YEAR, 30, "n2 has renewed its certificate by its own clock")
+
+        file = self.issue("otto", "--expires", "%dd" % (9 * 365))
+        self.restart({1: 9 * YEAR - 5 * DAY, 2: 9 * YEAR - 5 * DAY})
+        c.wait_for(lambda: "otto" in self.alerts("certificate-expires"), 60, "the user's certificate is reported")
+        self.restart({1: 20 * YEAR, 2: 20 * YEAR})
+        c.wait_for(lambda: min(self.expiry(1), self.expiry(1, "admin.crt")) > 29 * YEAR, 30, "n1 has renewed both")
+        c.wait_for(lambda: set(self.alerts("certificate-expires")) == {"", "n3"}, 60, "the CA and n3 are reported")
+        self.assertFalse(certs.accepts(c.node(1), "kedge-ctl/1", file))
+
+        self.restart({1: 20 * YEAR, 2: 20 * YEAR, WITNESS: 20 * YEAR})
+        c.wait_for(lambda: self.expiry(WITNESS) > 29 * YEAR, 30, "the witness's certificate is renewed")
+        c.wait_for(lambda: set(self.alerts("certificate-expires")) == {""}, 60, "only the CA is reported")
+        with certs.shifted(c, 20 * YEAR):
+            self.change(1, "status", "--context", self.issue("anna"))
+
+
+class WitnessRotation(Witnessed):
+    def test_the_log_stays_readable_and_the_key_stays_away(self):
+        c = self.c
+        old = certs.Authority(c, 1)
+        c.kill_node(2)
+        certs.rotate(c, 1, "--force")
+        self.put_secret(1, "during")
+        self.restart({2: 0, WITNESS: 0})  # n2 has only the old key, and the witness has the newer log
+        self.change(2, "secret", "show", "during")
+        c.start(1)
+        certs.wait_rotated(c, (1, 2, WITNESS))
+        self.assertEqual(certs.holders(c.node(WITNESS).dir, certs.path(c, 1, "ca.key")), set())
+        for name in ("node:1", "node:9"):
+            self.assertFalse(certs.accepts(c.node(WITNESS), "kedge-peer/7", old.issue(name)))
+        self.assertTrue(certs.accepts(c.node(WITNESS), "kedge-peer/7", certs.Authority(c, 1).issue("node:9")))
+
+        c.kill_node(2)
+        self.put_secret(1, "after")
+        self.restart({2: 0, WITNESS: 0})
+        self.change(2, "secret", "show", "after")
+
+
+class EarlierRelease(unittest.TestCase):
+    step_needs = ("release-4469fb9",)
+
+    class Cluster(first_release.Cluster):
+        configure = harness.NoGuests.configure
+
+    def upgrade(self, i):
+        self.c.kill_node(i)
+        first_release.install(self.c.node(i), harness.BUILD)
+        harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
+        self.c.start(i)
+
+    def old_kedge(self, *args):
+        self.c.node(1).wait_listening()
+        with mock.patch.object(harness, "BUILD", first_release.folder(first_release.LEVEL_6)):
+            return self.c.command(1, *args, check=False)
+
+    def test_nodes_and_clients_of_release_02(self):
+        c = self.c = self.enterContext(self.Cluster(2, "certs-upgrade", first_release.LEVEL_6))
+        old, new, before = c.root + "/old", c.root + "/new", certs.load(certs.path(c, 1, "node.crt"))
+        self.assertEqual(self.old_kedge("cert", "issue", "otto", "--expires", "3650d", "-f", old).returncode, 0)
+        with certs.shifted(c, 9 * YEAR + 100 * DAY):
+            self.upgrade(1)
+        c.wait_for(lambda: certs.load(certs.path(c, 1, "node.crt")) != before, 30, "n1 renews its certificate")
+        self.upgrade(1)
+        c.wait_formed()
+        self.assertEqual((c.status(1)["level"], self.old_kedge("status", "--context", old).returncode), (6, 0))
+        self.assertIn("feature level 7", c.command(1, "cert", "rotate-ca", "--yes", check=False).stderr)
+
+        self.upgrade(2)
+        certs.wait_pinned(c)
+        c.wait_for(lambda: c.command(1, "cert", "revoke", "-f", old), 60, "the old certificate is revoked")
+        c.wait_for(lambda: "is revoked" in self.old_kedge("status", "--context", old).stderr, 30, "it is refused")
+        certs.rotate(c, 1)
+        certs.wait_rotated(c, (1, 2))
+        c.command(1, "cert", "issue", "anna", "-f", new)
+        self.assertEqual(self.old_kedge("status", "--context", new).returncode, 0)
+
+
+class Page(test_ui.UiCase):
+    nodes = 1
+
+    @classmethod
+    def create_cluster(cls):
+        return harness.NoGuests(1, name=cls.__name__)
+
+    def test_revoke_and_rotate(self):
+        c, b = self.c, self.b
+        certs.wait_pinned(c)
+        c.command(1, "cert", "issue", "otto", "-f", c.root + "/otto")
+        self.log_in()
+        b.click("Certificates")
+        b.shows("never rotated")
+        b.click(selector="[aria-label='Revoke otto']")
+        b.click("Revoke", "dialog button")
+        b.shows("revoked", "tbody")
+        self.assertIn("is revoked", c.command(1, "status", "--context", c.root + "/otto", check=False).stderr)
+        b.click("Rotate CA")
+        b.fill("confirmation", "rotate")
+        b.click("Rotate", "dialog button")
+        certs.wait_rotated(c, (1,))
+        b.shows("complete")
+
+
+class RunningGuest(Case):
+    nodes = 2
+    step_lane = "alone"  # a lease that expires for want of CPU would look like the fault
+
+    @classmethod
+    def create_cluster(cls):
+        return harness.Cluster(cls.nodes, name=cls.__name__)
+
+    def test_it_is_neither_frozen_nor_restarted(self):
+        c = self.c
+        self.change(1, "timing", "set", "wan")
+        c.wait_for(c.has_room, 30, "all nodes have reported their disks")
+        owner = c.create("till", extra="disks: [{name: root, size: 16MiB, replicas: 2}]\n")
+        c.wait_for(lambda: disks.is_whole(c, owner, "till.root"), 60, "both replicas are in sync")
+        guest, history = c.snapshot("till", owner)[0], list(c.witness.history)
+        links = [pathlib.Path(c.node(i).log).read_text(encoding="utf-8").count("connection lost") for i in (1, 2)]
+        certs.rotate(c, owner)
+        certs.wait_rotated(c, (1, 2))
+        written = disks.last_written(c, "till", owner)
+        c.wait_for(lambda: disks.last_written(c, "till", owner) > written, 30, "the guest writes")
+        self.assertEqual((c.snapshot("till", owner)[0], list(c.witness.history)), (guest, history))
+        self.assertEqual([pathlib.Path(c.node(i).log).read_text(encoding="utf-8").count("connection lost")
+                          for i in (1, 2)], links)
+        self.assertTrue(disks.is_whole(c, owner, "till.root"))
+
+        moves.request(c, owner, "till")
+        c.wait_for(lambda: c.runs_on("till", but=(owner,)), 120, "the guest has migrated")
+        self.assertEqual(c.snapshot("till", 3 - owner)[0][1], guest[1])
+        c.witness.check()
+
+
+if __name__ == "__main__":
+    harness.main()

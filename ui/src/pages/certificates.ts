@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// The cluster's CA and certificates, with revocation and CA rotation.
+import { rpc } from '../api';
+import { Child, h } from '../dom';
+import { askFor, checkConfirmation, confirmationField } from '../prompt';
+import { query, read } from '../query';
+import { Page } from '../route';
+import { hasRole, invalidate } from '../state';
+import { table } from '../table';
+import { badge, card, changeButton, facts, heading, loaded, note, soft, Tone } from '../widgets';
+
+interface Certificate {
+  kind: string; id: string | null; name: string; role: string | null; project: string | null; state: string; expires: string | null;
+}
+
+interface Listing {
+  ca: { id: string | null; expires: string | null; rotations: number; rotation: string | null };
+  certificates: Certificate[];
+}
+
+const TONES: Record<string, Tone> = { valid: 'good', revoked: 'off', expired: 'off' };
+const ROTATIONS: Record<string, string> = { replacing: 'in progress', waiting: 'waiting for members that are down' };
+
+function revoke({ id, name }: Certificate): void {
+  askFor({
+    title: `Revoke the certificate of ${name}`, confirm: 'Revoke', isDestructive: true,
+    text: () => h('p', {}, 'Its connections and web sessions end. This cannot be undone.'),
+    submit: () => rpc('cert.revoke', { id }).then(invalidate),
+  });
+}
+
+function revokeName(): void {
+  askFor({
+    title: 'Revoke by name', confirm: 'Revoke', isDestructive: true, required: ['name'],
+    text: () => h('p', {}, 'All existing certificates with this name are revoked, including unlisted ones from earlier releases.'),
+    fields: () => ({ name: { description: 'as given to kedge cert issue' } }),
+    submit: values => rpc('cert.revoke', values).then(invalidate),
+  });
+}
+
+function rotate(): void {
+  askFor({
+    title: 'Rotate the CA', confirm: 'Rotate', isDestructive: true,
+    text: () => h('p', {}, 'All context files, join tokens and sessions from login links stop working, and the nodes get new web ',
+      'certificates. VMs keep running. Remove a stolen node first.'),
+    fields: () => ({ confirmation: confirmationField('rotate') }),
+    submit: async values => {
+      checkConfirmation('rotate', values);
+      await rpc('cert.rotate_ca', { confirm: true });
+      invalidate();
+    },
+  });
+}
+
+function day(time: string | null): string {
+  return time?.startsWith('9999') ? 'never' : time?.slice(0, 10) ?? '';
+}
+
+function certificateTable(rows: Certificate[]): Child {
+  return table({
+    id: 'certificates', rows, key: row => `${row.kind} ${row.name} ${row.id}`, empty: 'No certificates.',
+    columns: [
+      { title: 'Name', cell: row => h('b', {}, row.name), value: row => row.name, class: 'text' },
+      { title: 'Kind', cell: row => row.kind, value: row => row.kind },
+      { title: 'Role', cell: row => [row.role, row.project && soft(` in ${row.project}`)], value: row => row.role ?? '', class: 'wide' },
+      { title: 'ID', cell: row => row.id ? h('code', {}, row.id.slice(0, 16)) : row.kind === 'user' && soft('all unlisted'), class: 'wide' },
+      { title: 'Expires', cell: row => day(row.expires), value: row => row.expires ?? '' },
+      { title: 'State', cell: row => badge(TONES[row.state] ?? 'warn', row.state), value: row => row.state },
+      {
+        title: '', class: 'number',
+        cell: row => row.role && row.state === 'valid' &&
+          changeButton('Revoke', () => revoke(row), { class: 'small', 'aria-label': `Revoke ${row.name}` }),
+      },
+    ],
+  });
+}
+
+function content({ ca, certificates }: Listing): Child {
+  return [
+    card('CA', null, facts([
+      ['ID', ca.id && h('code', {}, ca.id.slice(0, 16))],
+      ['Expires', day(ca.expires)],
+      ['Rotation', ca.rotation ? ROTATIONS[ca.rotation] ?? ca.rotation : 'never rotated'],
+    ])),
+    h('section.card', {}, certificateTable(certificates)),
+  ];
+}
+
+export function certificatesPage(): Page {
+  return {
+    title: 'Certificates',
+    view: () => [
+      heading({
+        title: 'Certificates', lead: 'The certificates of members and of the local administrator are renewed automatically.',
+        actions: hasRole('admin') && [changeButton('Revoke by name', revokeName), changeButton('Rotate CA', rotate)],
+      }),
+      hasRole('admin') ? loaded(query('cert.list', 5000, () => read<Listing>('cert.list')), content)
+        : note('warn', 'Only an admin can see the certificates.'),
+    ],
+  };
+}
