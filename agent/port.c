@@ -114,6 +114,8 @@ static void conn_data_cb(void *ctx, struct net_conn *conn, const uint8_t *p, siz
 		join_data(conn, p, n);
 	else if (certs_admit(&agent->api, conn))
 		ctl_data(agent->ctl, conn, p, n);
+	else
+		agent_audit_refused(agent, net_conn_host(conn), "the certificate is revoked");
 }
 
 static void conn_closed_cb(void *ctx, struct net_conn *conn)

@@ -1,5 +1,6 @@
 file(GLOB kinds CONFIGURE_DEPENDS kinds/*.c)
 kedge_library(api SOURCES ${kinds}
+  acme.c
   alert_codes.c
   alerts.c
   apply.c

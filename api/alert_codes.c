@@ -319,6 +319,13 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "Your own certificate for the web server expires within 14 days, or has expired.",
 		.remedy = "set a new one with `kedge ui --certificate FILE --key FILE --node NAME`",
 	},
+	[ALERT_ACME_FAILING] = {
+		.code = "acme-failing", .severity = ALERT_WARNING,
+		.cause = "The last [ACME order](../guides/certificates.md#acme) failed. The previous certificate stays in "
+			 "use, and the order is repeated at least every 6 hours.",
+		.remedy = "correct the cause; a change to the web-server or its secret repeats the order immediately",
+		.resolved = "no longer has a failing ACME order",
+	},
 	[ALERT_CERTIFICATE_EXPIRES] = {
 		.code = "certificate-expires", .severity = ALERT_WARNING,
 		.cause = "A [certificate](../guides/certificates.md#lifetimes) of a member or the local administrator was not "

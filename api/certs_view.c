@@ -167,10 +167,11 @@ static void find_of_users(struct trouble_list *l, usec_t now)
 	struct store_certificate *rows = store_certificates(l->api->store, &n);
 
 	for (size_t i = 0; i < n && found < USER_ALERTS_MAX; i++) {
-		usec_t expires = rows[i].cert.expires;
+		usec_t expires = rows[i].cert.expires, notice = USER_WARN_BEFORE;
 
-		if (expires < now || expires > now + USER_WARN_BEFORE || expires < rows[i].issued ||
-		    expires - now > (expires - rows[i].issued) / 10 || !store_certificate_is_newest(rows, n, i))
+		if (expires > rows[i].issued && (expires - rows[i].issued) / 10 < notice)
+			notice = (expires - rows[i].issued) / 10;
+		if (expires < now || expires > now + notice || !store_certificate_is_newest(rows, n, i))
 			continue;
 		found++;
 		add_expiry(l, rows[i].cert.name, "the user certificate of", expires,

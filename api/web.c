@@ -39,6 +39,11 @@ struct web {
 	struct web_server_spec *spec;  /* NULL: none */
 	bool is_enabled;
 
+	struct acme *acme;
+	uint64_t order_revision;
+	struct store_acme order; /* of that object, if it uses ACME */
+	struct buf order_bytes;
+
 	struct buf key, cert;
 	char issuer[DIGEST_BYTES_MAX]; /* the fingerprint of the CA whose key the last renewal had */
 	bool is_renewing;
@@ -48,6 +53,19 @@ struct web {
 };
 
 /* ---- settings ---- */
+
+static void refresh_order(struct web *w)
+{
+	struct store_resource row = {0};
+
+	if (w->spec && w->spec->acme.directory[0])
+		(void)store_resource(w->api->store, STORE_ACME_KIND, w->settings, &row);
+	if (row.revision == w->order_revision)
+		return;
+	w->order_revision = row.revision;
+	store_acme(w->api->store, row.revision ? w->settings : "", &w->order, &w->order_bytes);
+	w->next_renewal = 0;
+}
 
 static void refresh(struct web *w)
 {
@@ -68,6 +86,7 @@ static void refresh(struct web *w)
 		text_fit(w->settings, sizeof w->settings, name);
 		w->next_renewal = 0;
 	}
+	refresh_order(w);
 	w->is_enabled = w->spec ? w->spec->enabled : users_exist(w->api);
 	if (was_enabled && !w->is_enabled)
 		users_end_sessions(w->api);
@@ -85,6 +104,8 @@ static void find_address(const struct api *api, char ret[ADDRESS_BYTES_MAX])
 
 static struct buf own_certificate(const struct web *w)
 {
+	if (w->order.cert.n > 0)
+		return (struct buf){.data = (uint8_t *)w->order.cert.p, .len = w->order.cert.n};
 	return w->spec ? (struct buf){.data = (uint8_t *)w->spec->certificate, .len = strlen(w->spec->certificate)}
 		       : (struct buf){0};
 }
@@ -128,7 +149,10 @@ static void send_setup(void *ctx)
 
 	describe(w->api, &(struct pack){.out = &description});
 	(void)store_resource_part(w->api->store, web_server_kind.name, w->settings, RESOURCE_SECRET, &stored);
-	web_server_key(&stored, &own_key);
+	if (w->order.cert.n > 0)
+		buf_append(&own_key, w->order.key.p, w->order.key.n);
+	else
+		web_server_key(&stored, &own_key);
 	web_link_send(w->link, &web_setup_type,
 		      &(struct web_setup){++w->version, bin_of(&description), bin_of(w->api->ca_cert), bin_of(&w->cert),
 					  bin_of(&w->key), bin_of(&own_cert), bin_of(&own_key)});
@@ -280,6 +304,7 @@ bool web_step(struct web *w)
 		w->next_renewal = 0;
 	if (w->is_enabled && !w->is_renewing && now >= w->next_renewal)
 		renew(w, now);
+	acme_step(w->acme, now);
 	return web_link_step(w->link, w->is_enabled && w->cert.len > 0);
 }
 
@@ -309,6 +334,7 @@ struct web *web_new(struct api *api, struct ctl *ctl, const char *dir)
 
 	w->api = api;
 	w->dir = dir;
+	w->acme = acme_new(api);
 	w->link = web_link_new(api->loop, dir, api->self,
 			       &(struct web_link_callbacks){w, send_setup, closed_cb, call_cb});
 	w->gateway = web_gateway_new(api, ctl, w->link);
@@ -319,6 +345,7 @@ struct web *web_new(struct api *api, struct ctl *ctl, const char *dir)
 void web_close(struct web *w)
 {
 	w->next_renewal = 0;
+	acme_close(w->acme);
 	web_link_close(w->link);
 }
 
@@ -330,6 +357,8 @@ struct web *web_free(struct web *w)
 	w->link = web_link_free(w->link);
 	buf_free(&w->key);
 	buf_free(&w->cert);
+	buf_free(&w->order_bytes);
+	free(w->acme);
 	free(w->spec);
 	free(w);
 	return NULL;

@@ -5,6 +5,7 @@
 
 #include "api/kinds.h"
 
+struct acme;
 struct trouble_list;
 struct web_gateway;
 
@@ -14,6 +15,14 @@ int method_web_show(struct api *api, const struct msgpack_object *params, struct
 /* kinds/web_server.c: append the private key in an object's @stored write-only fields. */
 void web_server_key(const struct buf *stored, struct buf *ret);
 void web_server_find_alerts(struct trouble_list *l);
+
+/* acme.c: orders certificates. free() it after the loop has ended. */
+struct acme *acme_new(struct api *api);
+void acme_step(struct acme *a, usec_t now);
+void acme_close(struct acme *a);
+/* Of the web-server @name. */
+void acme_pack_status(struct api *api, const char *name, struct pack *p);
+void acme_find_alert(struct trouble_list *l, const char *name);
 
 /* web_gateway.c: authenticates and runs the calls of kedge-web. */
 struct web_gateway *web_gateway_new(struct api *api, struct ctl *ctl, struct web_link *link);

@@ -106,7 +106,7 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_site_shutdown, NULL, v->is_shut_down);
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
-	for (size_t i = 0; i < v->n_certificates; i++)
+	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)
 		put_series(o, M_certificate_expiry_timestamp_seconds, "",
 			   LABELS(v->certificates[i].kind, v->certificates[i].name),
 			   seconds(v->certificates[i].expires));

@@ -14,7 +14,7 @@
 	X(failovers_total, counter, "VMs that were moved because the lease of their node expired.", NULL) \
 	X(site_shutdown, gauge, "1 while a site shutdown keeps the VMs stopped.", NULL) \
 	X(rolling_reboot, gauge, "1 while the cluster is rebooting nodes.", NULL) \
-	X(certificate_expiry_timestamp_seconds, gauge, "When a certificate expires, in Unix time. The kind is ca, node, witness, admin (named by its node) or user (the newest of each name).", "kind", "name") \
+	X(certificate_expiry_timestamp_seconds, gauge, "When a certificate expires, in Unix time. The kind is ca, node, witness, admin (named by its node), user (the newest of each name) or acme.", "kind", "name") \
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \

@@ -173,6 +173,20 @@ static void add_certificate(struct view *v, const char *kind, const char *name, 
 	v->n_certificates += expires != 0;
 }
 
+static void take_orders(struct metrics *m, struct view *v)
+{
+	char names[NODES_MAX + 1][NAME_BYTES_MAX];
+	size_t n = store_resource_names(m->config.store, STORE_ACME_KIND, "", names, ARRAY_LEN(names));
+	struct store_acme order;
+	struct buf bytes = {0};
+
+	for (size_t i = 0; i < n; i++) {
+		store_acme(m->config.store, names[i], &order, &bytes);
+		add_certificate(v, "acme", names[i], order.expires);
+	}
+	buf_free(&bytes);
+}
+
 static void take_certificates(struct metrics *m, struct view *v)
 {
 	struct store_pki record;
@@ -182,7 +196,7 @@ static void take_certificates(struct metrics *m, struct view *v)
 
 	store_pki(m->config.store, &record);
 	v->is_rotating_ca = record.phase != PKI_STABLE;
-	v->certificates = xcalloc(1 + 2 * record.n_members + n, sizeof *v->certificates);
+	v->certificates = xcalloc(1 + 2 * record.n_members + n + NODES_MAX + 1, sizeof *v->certificates);
 	add_certificate(v, "ca", "", record.ca_expires);
 	for (const struct store_pki_member *at = record.members; at < record.members + record.n_members; at++) {
 		if (!store_node(m->config.store, number_node(at->number), &node) || node.number != at->number)
@@ -194,6 +208,7 @@ static void take_certificates(struct metrics *m, struct view *v)
 		if (store_certificate_is_newest(rows, n, i))
 			add_certificate(v, "user", rows[i].cert.name, rows[i].cert.expires);
 	free(rows);
+	take_orders(m, v);
 }
 
 void view_take_alerts(struct metrics *m, struct view *v)

@@ -141,7 +141,7 @@ static int load_certificate(const char *path, struct buf *ret, struct net_identi
 
 int pki_files_load(const struct pki_config *c, struct pki_files *ret, struct err *e)
 {
-	struct net_identity ca, own;
+	struct net_identity ca = {0}, own = {0};
 	usec_t ignored;
 	int rc = load_certificate(c->ca_path, &ret->ca_cert, &ca, &ignored, e);
 
@@ -185,7 +185,7 @@ static int update_record(const struct pki_config *c, struct pki_files *f, const 
 
 	store_pki_encode(record, &bytes);
 	if (record->revision && record->revision != f->record.revision)
-		rc = write_public(path_of(c, "trust").text, &bytes, e);
+		rc = file_replace_vital(path_of(c, "trust").text, bytes.data, bytes.len, 0600, e);
 	buf_free(&bytes);
 	if (rc < 0 || net_pki_describe(&ca, &id, &ignored) < 0 || strcmp(id.proof.key, f->ca_id) == 0)
 		return rc;

@@ -121,7 +121,7 @@ static bool has_level(const struct store *s, struct store_result *r)
 
 void store_apply_pki(struct store *s, const struct command_pki *c, struct store_result *r)
 {
-	struct store_pki now, next;
+	struct store_pki now, next = {0};
 
 	if (!has_level(s, r))
 		return;

@@ -2,11 +2,12 @@
  * The protocol between kedged and kedge-worker, the unprivileged process that runs one attempt of a job.
  *
  * Standard input is a SOCK_SEQPACKET socket: kedged sends one request, and the worker sends reports, of which the last
- * has an outcome. The job's data goes to standard output. The worker writes no files. */
+ * has an outcome. The job's data goes to standard output. Only an ACME order uses files, in /tmp. */
 #ifndef KEDGE_WORKER_WORKER_H
 #define KEDGE_WORKER_WORKER_H
 
 #include "proto/proto.h"
+#include "worker/acme.h"
 #include "worker/notify.h"
 #include "worker/push.h"
 #include "worker/syslog.h"

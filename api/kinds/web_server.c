@@ -44,8 +44,11 @@ void web_server_find_alerts(struct trouble_list *l)
 		struct buf cert = {.data = (uint8_t *)spec->certificate};
 		usec_t expires;
 
-		if (kind_load(l->api, &web_server_ops, names[i], spec) && spec->enabled)
-			cert.len = strlen(spec->certificate);
+		if (!kind_load(l->api, &web_server_ops, names[i], spec) || !spec->enabled)
+			continue;
+		if (spec->acme.directory[0])
+			acme_find_alert(l, names[i]);
+		cert.len = strlen(spec->certificate);
 		if (cert.len == 0 || net_pki_inspect(&cert, NULL, &expires, NULL) < 0 ||
 		    expires > clock_cluster() + WARN_BEFORE)
 			continue;
@@ -61,4 +64,5 @@ const struct kind_ops web_server_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
 	.limit = NODES_MAX + 1,
 	.validate = validate,
+	.status = acme_pack_status,
 };

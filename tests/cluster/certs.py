@@ -24,16 +24,16 @@ SHIFT = """#define _GNU_SOURCE
 #include <unistd.h>
 int clock_gettime(clockid_t clock, struct timespec *ret)
 {
-	long rc = syscall(SYS_clock_gettime, clock, ret);
-	if (clock == CLOCK_REALTIME && getenv("SHIFT_S"))
-		ret->tv_sec += atoll(getenv("SHIFT_S"));
-	return (int)rc;
+    long rc = syscall(SYS_clock_gettime, clock, ret);
+    if (clock == CLOCK_REALTIME && getenv("SHIFT_S"))
+        ret->tv_sec += atoll(getenv("SHIFT_S"));
+    return (int)rc;
 }
 time_t time(time_t *ret)
 {
-	struct timespec now;
-	clock_gettime(CLOCK_REALTIME, &now);
-	return ret ? *ret = now.tv_sec : now.tv_sec;
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return ret ? *ret = now.tv_sec : now.tv_sec;
 }
 """
 
@@ -124,10 +124,10 @@ def wait_pinned(c, i=1):
 
 
 def rotate(c, i, *options):
-    """A link that is being replaced makes the leader refuse, so that is retried."""
+    """Retried after an election, or if the leader refuses because a link is being replaced."""
     def attempt():
         done = c.command(i, "cert", "rotate-ca", "--yes", *options, check=False, timeout=200)
-        assert done.returncode in (0, 5, 7), done.stderr
+        assert done.returncode in (0, 5, 7, 8, 11), done.stderr
         return done if done.returncode == 0 else None
 
     return c.wait_for(attempt, 60, "the rotation starts").stdout

@@ -153,7 +153,7 @@ class Revocation(Case):
 
 
 class Rotation(Case):
-    spare = 2
+    spare = 3
 
     def replicas(self):
         return {path.name: path.stat().st_ino for path in pathlib.Path(self.c.node(3).dir, "volumes").rglob("data")}
@@ -186,7 +186,7 @@ class Rotation(Case):
         doors += [(p, f) for p in (*MEMBER_PROTOCOLS, "kedge-migrate/1") for f in (forged, own)]
         self.assertEqual([door for door in doors if certs.accepts(c.node(1), *door)], [])
         self.assertFalse(certs.accepts(c.node(3), "kedge-ctl/1", user))
-        self.assertIn("rejected the token", c.join(5, token, check=False).stderr)
+        self.assertIn("rejected the token", c.join(6, token, check=False).stderr)
         for i in (1, 2, 3, 4):
             self.assertEqual(certs.holders(c.node(i).dir, certs.path(c, 1, "ca.key")),
                              set() if i == 4 else {"pki/ca.key", "pki/keyring"})
@@ -208,8 +208,8 @@ class Rotation(Case):
             said = certs.rotate(c, 1, "--force")
         self.assertIn("n3 is down, and gets its certificate when it returns", said)
         self.assertIn("n5 is down, and needs kedge cert pin", said)
-        self.assertEqual(set(self.alerts("ca-rotation-incomplete")), {"n3", "n5"})
-        self.assertIn("kedge_ca_rotation 1", c.kedge(1, "metrics", json=False))
+        c.wait_for(lambda: set(self.alerts("ca-rotation-incomplete")) == {"n3", "n5"}, 30, "both are reported")
+        c.wait_for(lambda: "\nkedge_ca_rotation 1" in c.kedge(1, "metrics", json=False), 30, "the metric shows it")
 
         c.start(3)
         c.wait_for(lambda: certs.states(c, 3)["n3"] == "valid" and disks.is_whole(c, 3, "data"), 60, "n3 is back")
@@ -218,7 +218,7 @@ class Rotation(Case):
         shutil.copy(certs.path(c, 1, "trust"), certs.path(c, 5, "trust"))
         c.start(5)
         certs.wait_rotated(c, (1, 2, 3, 5))
-        self.assertEqual(self.alerts("ca-rotation-incomplete"), {})
+        c.wait_for(lambda: not self.alerts("ca-rotation-incomplete"), 30, "the alert ends")
         c.kill_node(5)
         self.change(1, "node", "remove", "n5", "--yes")
 
@@ -413,7 +413,6 @@ class Page(test_ui.UiCase):
 
 class RunningGuest(Case):
     nodes = 2
-    step_lane = "alone"  # a lease that expires for want of CPU would look like the fault
 
     @classmethod
     def create_cluster(cls):
@@ -421,7 +420,7 @@ class RunningGuest(Case):
 
     def test_it_is_neither_frozen_nor_restarted(self):
         c = self.c
-        self.change(1, "timing", "set", "wan")
+        self.change(1, "timing", "set", "wan")  # a lease that expires for want of CPU would look like the fault
         c.wait_for(c.has_room, 30, "all nodes have reported their disks")
         owner = c.create("till", extra="disks: [{name: root, size: 16MiB, replicas: 2}]\n")
         c.wait_for(lambda: disks.is_whole(c, owner, "till.root"), 60, "both replicas are in sync")
@@ -434,7 +433,7 @@ class RunningGuest(Case):
         self.assertEqual((c.snapshot("till", owner)[0], list(c.witness.history)), (guest, history))
         self.assertEqual([pathlib.Path(c.node(i).log).read_text(encoding="utf-8").count("connection lost")
                           for i in (1, 2)], links)
-        self.assertTrue(disks.is_whole(c, owner, "till.root"))
+        c.wait_for(lambda: disks.is_whole(c, owner, "till.root"), 60, "both replicas are in sync")
 
         moves.request(c, owner, "till")
         c.wait_for(lambda: c.runs_on("till", but=(owner,)), 120, "the guest has migrated")
