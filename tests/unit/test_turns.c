@@ -2,6 +2,7 @@
  * However much is asked for, a turn of the loop works for a few milliseconds on it. The clock here moves by the work
  * alone. */
 #include "api/apply_spec.h"
+#include "api/audit.h"
 #include "api/ctl_internal.h"
 #include "api/list_cache.h"
 #include "api/views.h"
@@ -256,6 +257,10 @@ void principal_pack_grants(const struct principal *who KEDGE_UNUSED, struct buf 
 }
 
 void principal_read_grants(struct principal *who KEDGE_UNUSED, const struct message_bin *packed KEDGE_UNUSED)
+{
+}
+
+void audit_request(const struct request *r KEDGE_UNUSED)
 {
 }
 
