@@ -9,7 +9,7 @@ foreach(f
     consensus/consensus.c consensus/fsm.c consensus/lease_leader.c consensus/lease_node.c consensus/links.c
     consensus/members.c consensus/roles.c consensus/self.c consensus/self_members.c consensus/watch.c consensus/wire.c
     consensus/encrypted.c consensus/witness.c net/cipher.c store/witness.c store/pki.c node/node_timing.c
-    store/platform.c store/site.c store/snapshots.c node/node_power_off.c
+    store/apply_project.c store/project.c store/platform.c store/site.c store/snapshots.c node/node_power_off.c
     volume/core.c volume/core_clear.c volume/core_copy.c volume/core_disk.c volume/core_flush.c volume/core_grow.c volume/core_guest.c
     volume/core_need.c volume/core_peer.c volume/core_replica.c volume/core_scrub.c volume/stamps.c volume/format.c
     tests/volume_sim/check.c tests/volume_sim/disk.c tests/volume_sim/grow.c tests/volume_sim/guest.c tests/volume_sim/node.c tests/volume_sim/renew.c
