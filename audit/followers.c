@@ -50,6 +50,7 @@ void followers_choose(struct audit *a, usec_t now)
 static void retry_later(struct follower *f)
 {
 	f->not_before = clock_boottime() + RETRY_PAUSE;
+	f->has_failed = true;
 	f->is_busy = false;
 }
 
@@ -64,6 +65,7 @@ static void copied_cb(void *ctx, const uint8_t *response, size_t n)
 		/* A copy that accepts nothing differs from the segment. That is for kedge audit verify to report. */
 		f->at.bytes = bytes == f->at.bytes ? SEGMENT_BYTES_MAX : bytes;
 		f->cursors[f->at.stream] = f->at;
+		f->has_failed = false;
 		f->is_busy = false;
 	} else {
 		log_debug("cannot copy the audit trail to node %u: %s", f->node, e.text);
@@ -72,14 +74,15 @@ static void copied_cb(void *ctx, const uint8_t *response, size_t n)
 	unpack_free(&opened);
 }
 
-/* The first transfer of a segment is short, because the follower usually has it already. */
+/* The first transfer of a segment is short, because the follower usually has it already. So is a retry:
+ * a follower's disk can be full for weeks, and the link may be slow. */
 static void read_cb(uv_work_t *work)
 {
 	struct follower *f = work->data;
 	bool is_known = f->at.order == f->end.order || (f->at.bytes > 0 && f->at.bytes < SEGMENT_BYTES_MAX);
+	size_t bytes_max = is_known && !f->has_failed ? SEGMENT_BATCH_BYTES : ENTRY_LINE_BYTES_MAX;
 
-	f->rc = segment_read_from(f->audit->dir, &f->at, &f->end, is_known ? SEGMENT_BATCH_BYTES : ENTRY_LINE_BYTES_MAX,
-				  &f->lines, NULL);
+	f->rc = segment_read_from(f->audit->dir, &f->at, &f->end, bytes_max, &f->lines, NULL);
 }
 
 static void send_lines(struct follower *f, const char *node)

@@ -63,7 +63,8 @@ struct follower {
 	struct audit *audit;
 	node_id_t node; /* 0: none */
 	bool is_busy;
-	bool is_stale; /* the cursors are void once it is no longer busy */
+	bool is_stale;   /* the cursors are void once it is no longer busy */
+	bool has_failed; /* the last transfer */
 	usec_t not_before;
 	struct segment cursors[STREAMS];
 

@@ -149,13 +149,14 @@ static int sync_directory(const char *dir, const char *relative)
 	return rc;
 }
 
+/* The limit is above what a full disk has free once the reserve has released its first quarter. */
 int segments_prepare(const char *dir, struct err *e)
 {
 	struct room_size size;
 
 	if (access(dir, F_OK) < 0 && ((mkdir(dir, 0700) < 0 && errno != EEXIST) || sync_directory(dir, "..") < 0))
 		return err_set(e, -EIO, "create %s: %s", dir, strerror(errno));
-	if (room_look(dir, &size) && size.free < room_kept(size.total) / 4)
+	if (room_look(dir, &size) && size.free < room_kept(size.total) / 2)
 		return err_set(e, -ENOSPC, "the disk of %s is full", dir);
 	return 0;
 }
