@@ -120,7 +120,11 @@ def states(c, i=1):
 
 
 def wait_pinned(c, i=1):
+    """Also in the files of the running members, which follow the leader's state with a delay."""
     c.wait_for(lambda: set(states(c, i).values()) == {"valid"}, 60, "all members are pinned and renewed")
+    keys = {row["name"]: row["id"] for row in listing(c, i)["certificates"] if row["kind"] in ("node", "witness")}
+    c.wait_for(lambda: all(key.encode() in path(c, name, "trust").read_bytes() for key in keys.values()
+                           for name in keys if c.node(name).is_running), 60, "all members have stored the pins")
 
 
 def rotate(c, i, *options):

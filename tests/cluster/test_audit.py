@@ -388,8 +388,7 @@ class Disks(AuditCase):
             for _ in range(20):  # each takes 286 entries, and is refused at its first document
                 client.call("apply", documents=[{"kind": "unknown", "name": "%060d" % n} for n in range(1716)],
                             session=next(SESSIONS), num=1)
-            alerts = self.wait(lambda: self.alerts("audit-write-failing"), "the alert is raised")
-            self.assertIn("full", alerts[0]["text"])
+            self.wait(lambda: "full" in self.alerts("audit-write-failing")[0]["text"], "the alert is raised")
             self.wait(lambda: self.metric("audit_lost_entries_total", 1) > 0, "the metric counts the loss")
         finally:
             os.unlink(filler)
@@ -419,6 +418,7 @@ class Disks(AuditCase):
             for i in {1, 2, 3} - {leader}:
                 subprocess.run(["fsfreeze", "-f", c.node(i).dir + "/audit"], check=True)
                 frozen.callback(subprocess.run, ["fsfreeze", "-u", c.node(i).dir + "/audit"], check=True)
+            for i in {1, 2, 3} - {leader}:  # only now, because the leader copies its entries to both
                 self.change(i, "before-the-election")
             c.kill_node(leader)
             self.change(survivor, "after-the-election")
@@ -485,6 +485,7 @@ class Syslog(AuditCase):
         self.wait_complete(b"vm/forged")
         self.assertEqual(set(self.received().values()),
                          {b"audit.notice n1 kedge actions", b"audit.warning n1 kedge refusals"})
+        self.wait(lambda: self.files(1, "forwarded-logs"), "the node knows that the server has the first entry")
         self.server.send_signal(signal.SIGSTOP)
         self.change(1, "while-hung")
         self.wait(self.unread, "a delivery is pending")

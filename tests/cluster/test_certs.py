@@ -126,7 +126,8 @@ class Revocation(Case):
         self.assertEqual([client.once("GET", "/v1/session").status for client in (session, direct, other_session)],
                          [401, 401, 200])
         self.wait_symbol(other, None)
-        self.assertIn("is revoked", c.command(1, "status", "--context", file, check=False).stderr)
+        c.wait_for(lambda: "is revoked" in c.command(1, "status", "--context", file, check=False).stderr, 30,
+                   "the client is told why")
 
     def test_certificates_of_earlier_releases(self):
         ca = certs.Authority(self.c, 1)
@@ -306,9 +307,15 @@ class Clocks(Witnessed):
         for i in (1, 2, WITNESS):
             c.kill_node(i)
             certs.path(c, i, "ca.crt").write_bytes(ca)
+        witness = certs.path(c, WITNESS, "node.crt")
+        original, expires = witness.read_bytes(), certs.load(witness).not_valid_after.isoformat()
         self.restart({1: 0, 2: 30 * YEAR, WITNESS: 86400 - int(time.time())})
-        self.restart({1: 0, 2: 0, WITNESS: 0})
         c.wait_for(lambda: self.expiry(2) > 39 * YEAR, 30, "n2 has renewed its certificate by its own clock")
+        c.kill_node(WITNESS)
+        witness.write_bytes(original)  # if n2 has led, it may have renewed this one too
+        self.restart({1: 0, 2: 0, WITNESS: 0})
+        c.wait_for(lambda: [row["expires"][:19] for row in certs.listing(c)["certificates"] if row["name"] == "n3"]
+                   == [expires], 60, "the witness's original certificate is listed")
 
         file = self.issue("otto", "--expires", "%dd" % (9 * 365))
         self.restart({1: 9 * YEAR - 5 * DAY, 2: 9 * YEAR - 5 * DAY})
@@ -403,7 +410,8 @@ class Page(test_ui.UiCase):
         b.click(selector="[aria-label='Revoke otto']")
         b.click("Revoke", "dialog button")
         b.shows("revoked", "tbody")
-        self.assertIn("is revoked", c.command(1, "status", "--context", c.root + "/otto", check=False).stderr)
+        c.wait_for(lambda: "is revoked" in c.command(1, "status", "--context", c.root + "/otto", check=False).stderr,
+                   30, "the client is told why")
         b.click("Rotate CA")
         b.fill("confirmation", "rotate")
         b.click("Rotate", "dialog button")
