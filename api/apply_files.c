@@ -2,6 +2,7 @@
  * The part of apply that is about the files of a VM. */
 #include "api/apply_files.h"
 
+#include "api/scope.h"
 #include "image/image.h"
 
 #include <string.h>
@@ -83,4 +84,37 @@ int apply_files(struct api *api, const struct msgpack_object *doc, const char *w
 	buf_free(&user_data);
 	buf_free(&meta_data);
 	return rc;
+}
+
+/* ---- projects ---- */
+
+bool apply_file_is_usable(struct api *api, const char *digest)
+{
+	const struct principal *who = api->caller;
+
+	if (authorize(who, VERB_USE, "image", NULL))
+		return true;
+	for (size_t i = 0; i < who->n_grants; i++)
+		if (authorize_in(who, VERB_USE, "image", who->grants[i].project) &&
+		    store_project_may_use(api->store, who->grants[i].project, "file", digest))
+			return true;
+	return false;
+}
+
+void apply_file_held(struct api *api, const struct command_image_held *held, struct change *c)
+{
+	const struct principal *who = api->caller;
+	uint32_t before = c->n_bodies;
+
+	for (size_t i = 0; i < who->n_grants; i++) {
+		const char *project = who->grants[i].project;
+
+		if (!authorize_in(who, VERB_WRITE, "image", project) ||
+		    (who->project[0] && strcmp(who->project, project) != 0))
+			continue;
+		scope_enter(api, project, c);
+		change_add(c, &command_image_held_type, held);
+	}
+	if (c->n_bodies == before)
+		change_add(c, &command_image_held_type, held);
 }

@@ -11,4 +11,9 @@
 int apply_files(struct api *api, const struct msgpack_object *doc, const char *where, const struct command_vm_put *vm,
 		const struct store_vm *old, struct change *c, bool *ret_changed, struct err *e);
 
+/* May the caller use the stored file with @digest? With a role in projects only, one of them must have that file. */
+bool apply_file_is_usable(struct api *api, const char *digest);
+/* Add @held to @c. If the caller has uploaded the file, its projects then have it. */
+void apply_file_held(struct api *api, const struct command_image_held *held, struct change *c);
+
 #endif

@@ -5,6 +5,7 @@
  * The store checks the references of a VM again. They are checked here for dry runs, and so that no planner describes
  * an object of another project. */
 #include "api/apply.h"
+#include "api/apply_files.h"
 #include "api/kinds.h"
 #include "api/networks.h"
 #include "api/scope.h"
@@ -160,6 +161,21 @@ static int check_vm(struct api *api, const struct subject *s, const struct apply
 	return rc;
 }
 
+/* The error does not tell whether another project has the file. */
+static int check_files(struct api *api, const struct subject *s, struct err *e)
+{
+	static const char *const keys[][2] = {{"kernel", "kernel_digest"}, {"initrd", "initrd_digest"}};
+	char digest[DIGEST_BYTES_MAX];
+
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		if (unpack_str(unpack_key(s->doc, keys[i][1]), digest, sizeof digest) &&
+		    !apply_file_is_usable(api, digest))
+			return err_set(e, PROTO_E_DENIED,
+				       "your project does not have its %s; upload the file, or use kedge apply",
+				       keys[i][0]);
+	return 0;
+}
+
 /* A bridge or an uplink reaches the site's networks, and a subnet becomes a route on every node. */
 static int check_network(struct api *api, const struct subject *s, struct err *e)
 {
@@ -272,6 +288,8 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 		rc = find_owner(api, &s, c, e);
 	if (rc == 0)
 		rc = check_document(api, &s, places, e);
+	if (rc == 0 && ops == &vm_ops && !c->applying->dry_run) /* a dry run uploads nothing */
+		rc = check_files(api, &s, e);
 	if (rc < 0)
 		return err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", s.kind, s.name);
 	if (s.from[0] && strcmp(s.from, places->project) != 0)

@@ -3,6 +3,7 @@
 #include "api/methods.h"
 
 #include "api/apply.h"
+#include "api/apply_files.h"
 #include "api/apply_platform.h"
 #include "api/audit.h"
 #include "api/backups.h"
@@ -402,9 +403,10 @@ static int image_have(struct api *api, const struct msgpack_object *params, stru
 	pack_key(out, "copies");
 	pack_array(out);
 	for (size_t i = 0; i < unpack_count(digests); i++)
-		pack_u64(out, unpack_str(unpack_at(digests, i), digest, sizeof digest)
-				      ? (uint64_t)__builtin_popcountll(store_holders(api->store, digest))
-				      : 0);
+		pack_u64(out,
+			 unpack_str(unpack_at(digests, i), digest, sizeof digest) && apply_file_is_usable(api, digest)
+				 ? (uint64_t)__builtin_popcountll(store_holders(api->store, digest))
+				 : 0);
 	pack_end(out);
 	pack_end(out);
 	return 0;
@@ -452,10 +454,9 @@ static int image_held(struct api *api, const struct msgpack_object *params, stru
 					  .held = get_flag(params, "held"),
 					  .unused = get_flag(params, "unused")};
 
-	(void)api;
 	if (!unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest))
 		return err_set(e, PROTO_E_INVALID, "the request needs a digest");
-	change_add(c, &command_image_held_type, &body);
+	apply_file_held(api, &body, c);
 	return 0;
 }
 

@@ -79,6 +79,7 @@ static void merge(struct failovers *all, const struct failover *f)
 		return;
 	has_changed = fill_name(own->from, f->from);
 	has_changed |= fill_name(own->to, f->to);
+	has_changed |= fill_name(own->uuid, f->uuid);
 	has_changed |= fill_number(&own->lease_us, f->lease_us);
 	has_changed |= fill_number(&own->takeover_us, f->takeover_us);
 	has_changed |= fill_number(&own->start_us, f->start_us);
@@ -141,6 +142,7 @@ static struct watch *watch_add(struct metrics *m, const struct store_vm *vm, enu
 			    .since = clock_boottime(),
 			    .gen = vm->gen};
 	memcpy(w->part.vm, vm->spec.name, NAME_BYTES_MAX);
+	text_fit(w->part.uuid, sizeof w->part.uuid, vm->spec.uuid);
 	name_node(m, to, w->part.to);
 	m->failovers.watches = w;
 	return w;
@@ -378,7 +380,8 @@ void failovers_add_to_view(const struct metrics *m, struct view *v)
 		const struct failover *f = &m->failovers.v[i];
 		struct view_vm *vm = view_find_vm(v, f->vm);
 
-		if (!vm || !f->lease_us || !f->takeover_us || !f->start_us)
+		if (!vm || !f->lease_us || !f->takeover_us || !f->start_us ||
+		    (f->uuid[0] && history_key("vm", f->uuid) != vm->key))
 			continue;
 		vm->failover_wall = f->wall;
 		vm->failover_us = f->lease_us + f->takeover_us + f->start_us;
@@ -418,6 +421,15 @@ static void pack_failover(const struct failover *f, struct pack *p)
 	pack_end(p);
 }
 
+/* An earlier VM with the same name may have belonged to another project. */
+static bool is_shown(const struct metrics *m, const struct failover *f, struct request *r,
+		     const struct metrics_filter *filter)
+{
+	const struct store_vm *vm = node_find_vm(m->config.node, f->vm);
+
+	return vm && strcmp(vm->spec.uuid, f->uuid) == 0 && filter->shows(r, "vm", f->vm);
+}
+
 void metrics_pack_failovers(const struct metrics *m, const char *vm, struct request *r,
 			    const struct metrics_filter *filter, struct pack *out)
 {
@@ -426,7 +438,7 @@ void metrics_pack_failovers(const struct metrics *m, const char *vm, struct requ
 	pack_array(out);
 	for (size_t i = m->failovers.n; i-- > 0;)
 		if ((!vm[0] || strcmp(m->failovers.v[i].vm, vm) == 0) &&
-		    (!filter || filter->shows(r, "vm", m->failovers.v[i].vm)))
+		    (!filter || is_shown(m, &m->failovers.v[i], r, filter)))
 			pack_failover(&m->failovers.v[i], out);
 	pack_end(out);
 	pack_end(out);

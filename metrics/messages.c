@@ -41,7 +41,7 @@ TYPE(peer_history_values, PEER_HISTORY_VALUES, F(U64, id), F(BIN, values));
 
 #define T struct failover
 TYPE(failover, PEER_FAILOVER, F(STR, vm), F(U64, wall), F(STR, from), F(STR, to), F(U64, lease_us), F(U64, takeover_us),
-     F(U64, start_us), F(U64, boot_us), F(BOOL, is_started));
+     F(U64, start_us), F(U64, boot_us), F(BOOL, is_started), F(STR, uuid));
 #undef T
 
 #define T struct failover_list

@@ -68,7 +68,8 @@ struct failover {
 	uint64_t wall; /* of the log entry; identifies the failover together with @vm */
 	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX];
 	uint64_t lease_us, takeover_us, start_us, boot_us;
-	bool is_started; /* the new owner has begun to create the guest */
+	bool is_started;           /* the new owner has begun to create the guest */
+	char uuid[NAME_BYTES_MAX]; /* of the VM; "" from release 0.2 */
 };
 
 /* PEER_FAILOVERS, and the content of the file `metrics/failovers`. */

@@ -83,6 +83,19 @@ void store_project_add_job(struct store *s, const struct command_job_create *c)
 		set_owner(s, "job", c->id, project);
 }
 
+/* The rows of files that no node has any longer are removed here. */
+static void add_file(struct store *s, const struct command_image_held *c)
+{
+	if (!c->held || !s->entry.project[0])
+		return;
+	CHECK(sql_run(&s->q,
+		      "DELETE FROM project_objects WHERE kind='file'"
+		      " AND substr(name, 1, 64) NOT IN (SELECT digest FROM holders)",
+		      "") == 0);
+	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO project_objects VALUES('file', ?1 || '/' || ?2, ?2)", "ss",
+		      c->digest, s->entry.project) == 0);
+}
+
 /* ---- projects themselves ---- */
 
 /* Images are not resources, so the command has no references to them. */
@@ -151,6 +164,8 @@ void store_project_watch(struct store *s, uint32_t command, const void *body, st
 		e->n_usage_before = store_projects(s, &e->usage_before);
 	if (command == COMMAND_VOLUME_IMAGE)
 		check_image(s, body, r);
+	if (command == COMMAND_IMAGE_HELD)
+		add_file(s, body);
 	e->defines |= command == COMMAND_SPEC || command == COMMAND_DISK || command == COMMAND_RESOURCE_PUT ||
 		      command == COMMAND_PROJECT_MOVE;
 	e->is_standby |= command == COMMAND_SITE_PUT;

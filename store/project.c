@@ -135,10 +135,25 @@ bool store_project_of(struct store *s, const char *kind, const char *name, char 
 	return exists || (strcmp(kind, "network") == 0 && strcmp(name, "lan") == 0);
 }
 
+/* Files are stored once for each content, so several projects can have the same one. */
+static bool has_file(struct store *s, const char *project, const char *digest)
+{
+	return has_row(s,
+		       sql_query(&s->q,
+				 "SELECT 1 FROM project_objects WHERE kind='file' AND name=?1 || '/' || ?2"
+				 " UNION ALL SELECT 1 FROM vm_files f JOIN resources r ON r.kind='vm' AND r.name=f.vm"
+				 " WHERE ?1 IN (kernel_digest, initrd_digest) AND r.project=?2"
+				 " UNION ALL SELECT 1 FROM images i LEFT JOIN project_objects o ON o.kind='image'"
+				 " AND o.name=i.name WHERE digest=?1 AND ifnull(o.project, 'default')=?2 LIMIT 1",
+				 "ss", digest, project));
+}
+
 bool store_project_may_use(struct store *s, const char *project, const char *kind, const char *name)
 {
 	char owner[NAME_BYTES_MAX];
 
+	if (strcmp(kind, "file") == 0)
+		return has_file(s, project, name);
 	if (!store_project_of(s, kind, name, owner))
 		return false;
 	if (strcmp(owner, project) == 0)

@@ -13,6 +13,7 @@ import select
 import signal
 import ssl
 import subprocess
+import sys
 import time
 import types
 
@@ -38,6 +39,15 @@ def disk(size="1MiB", **fields):
 
 def project(name, **fields):
     return {"kind": "project", "name": name, **fields}
+
+
+def crc32c(data):
+    crc = 0xffffffff
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
+    return crc ^ 0xffffffff
 
 
 class Persistent(web.Client):
@@ -354,6 +364,30 @@ class Isolation(Case):
         text = self.refuses("invalid", self.intruder, vm("a", networks=[{"network": "shared", "address": address}]))
         self.assertIn("a VM of another project already has the address", text)
 
+    def test_a_digest_does_not_give_access_to_a_file(self):
+        def booting(name, digest, **more):
+            return {"documents": [vm(name, boot={"kernel": "/k"})], "digests": {"/k": digest}, **more}
+
+        path = pathlib.Path(self.c.root, "kernel")
+        path.write_bytes(b"CLASSIFIED")
+        digest = hashlib.sha256(path.read_bytes()).hexdigest()
+        text = "{kind: vm, name: %%s, memory: 64MiB, run: false, networks: [], boot: {kernel: %s}}" % path
+        self.cli(self.issue("hidden-member", "operator", "hidden-team"), "apply", "-f", "-", text=text % "hidden-boot")
+        self.assertEqual(self.ok(self.intruder, "image.have", digests=[digest])["copies"], [0])
+        self.assertEqual(*(self.fails("denied", self.intruder, "resource.apply", **booting("our-boot", d))
+                           for d in (digest, DIGEST)))
+        self.fails("denied", self.intruder, "apply", documents=[
+            vm("our-boot", memory=64 * MIB, initrd="/i", initrd_digest=digest)])
+
+        self.cli(self.intruder, "apply", "--dry-run", "-f", "-", text=text % "our-boot")
+        self.cli(self.intruder, "apply", "--wait", "-f", "-", text=text % "our-boot")  # it uploads its own copy
+        self.assertEqual(self.ok(self.intruder, "vm.show", name="our-boot")["vm"]["kernel_digest"], digest)
+        given = self.http_admin.ok("POST", "/v1/files", b"from an admin")["digest"]
+        self.ok(self.admin, "resource.apply", **booting("our-given", given, project="ours"))
+        self.ok(self.intruder, "resource.apply", **booting("our-copy", given))
+        image = self.ok(self.intruder, "image.list")["images"][0]["digest"]
+        self.assertNotEqual(self.ok(self.intruder, "image.have", digests=[image])["copies"], [0])
+
     def test_no_role_crosses_projects(self):
         """Not even an admin of the cluster, and not where only the store can tell."""
         victim, point = self.victims[0], self.victims[0]["point"]
@@ -502,6 +536,32 @@ class Quotas(Case):
         self.refuses("not-found", member, vm("mayfly"))
         self.put(self.admin, project("brief"))
         self.assertEqual(self.ok(member, "events")["events"], [])
+
+    def test_a_new_vm_inherits_no_failovers(self):
+        """Without guests nothing fails over, so the timelines are written to a node's file."""
+        member, uuids = self.team("heir"), []
+        for who in (self.admin, member):
+            self.call(self.admin, "delete", {"kind": "vm", "name": "phoenix"})
+            self.put(who, vm("phoenix"))
+            uuids.append(self.ok(who, "vm.show", name="phoenix")["vm"]["uuid"])
+        items = b"".join(rpc.pack([1, 62, "phoenix", (1 + i) * 10 ** 15, "n1", to, 1, 1, 1, 1, False, uuid])
+                         for i, (to, uuid) in enumerate((("n2", uuids[1]), ("n3", uuids[0]))))
+        content, path = rpc.pack([1, 61, 2, items]), pathlib.Path(self.c.node(1).dir, "metrics", "failovers")
+        self.c.kill(1)
+        path.parent.mkdir(exist_ok=True)
+        path.write_bytes(content + crc32c(content).to_bytes(4, sys.byteorder))
+        self.c.start(1)
+        self.c.wait_formed()
+        self.await_replication()
+
+        def targets(who, **params):
+            return [f["to"] for f in self.call(who, "failover.list", params, 1)[1]["failovers"]]
+
+        self.until(lambda: targets(self.admin) == ["n3", "n2"], "the node has read the file")
+        self.assertEqual((targets(member), targets(member, vm="phoenix")), (["n2"], ["n2"]))
+        series = re.search(r'failover_timestamp_seconds{vm="phoenix"} (\S+)',
+                           self.call(member, "metrics", node=1)[1]["text"])
+        self.assertEqual(float(series[1]), 10 ** 9)
 
     def test_users_tokens_and_sessions(self):
         def session(client):
