@@ -341,6 +341,25 @@ class StoppedVms(Sites):
         site(b, "failover", "mine", "--keep-local", "--no-start", "--yes")
         self.assertEqual(states(b)["mine"]["state"], "active")
 
+    def test_a_standby_in_a_project(self):
+        a, b = self.a, self.b
+        a.apply(1, "kind: project\nname: shop\n")
+        self.define("owned", extra="networks: []\nproject: shop\n")
+        run(a, "backup", "run", "owned")
+        for c in (a, b):
+            self.plan(c, "owned", "owned")
+        self.assertIn("project 'shop' not found", self.refused(b, "site", "sync", "owned"))
+        b.apply(None, "kind: project\nname: shop\nquota: {disk: 1MiB}\n")
+        site(b, "sync", "owned")
+        self.define("owned", "{name: root, size: 4MiB}, {name: data, size: 1MiB}")
+        site(a, "handover", "owned", "--yes")
+        site(b, "failover", "owned", "--no-start")
+        self.assertEqual((states(b)["owned"]["state"], b.vm(None, "owned")["project"]), ("active", "shop"))
+        self.assertEqual({disks.volume(b, None, "owned." + disk)["project"] for disk in ("root", "data")}, {"shop"})
+        run(b, "backup", "run", "owned")
+        self.assertEqual({row["vm"] for row in b.kedge(None, "backup", "ls", "--project", "shop")["backups"]},
+                         {"owned"})
+
     def test_invalid_requests(self):
         b = self.b
         plan = "kind: recovery-plan\nname: %s\ntarget: nas\npeer: %s\nvms: [%s]\n"
