@@ -2,6 +2,7 @@
  * Reads and renews the files in DIR/pki. kedged accesses CA keys only through read_keys() and write_keys(). */
 #include "pki/internal.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -101,17 +102,37 @@ static int write_public(const char *path, const struct buf *content, struct err 
 	return file_replace_vital(path, content->data, content->len, 0644, e);
 }
 
+/* Ends the file `trust`. One wrong bit in a pin, or the pins of another cluster, would lock a member out. */
+static uint32_t checksum_of(const struct pki_config *c, const uint8_t *record, size_t n)
+{
+	return htole32(crc32c(crc32c(0, c->cluster, strlen(c->cluster)), record, n));
+}
+
 /* ---- loading ---- */
 
-static int load_record(const struct pki_config *c, struct store_pki *ret, struct err *e)
+static bool decode_record(const struct pki_config *c, const struct buf *bytes, struct store_pki *ret)
 {
-	struct buf bytes = {0};
-	int rc = read_optional(c, "trust", &bytes, e);
+	uint32_t checksum;
+	size_t n;
 
-	if (rc == 0 && bytes.len > 0 && !store_pki_decode(bytes.data, bytes.len, ret))
-		log_warning("%s is damaged; ignoring it until the cluster replaces it", path_of(c, "trust").text);
+	if (bytes->len <= sizeof checksum)
+		return false;
+	n = bytes->len - sizeof checksum;
+	memcpy(&checksum, bytes->data + n, sizeof checksum);
+	return checksum == checksum_of(c, bytes->data, n) && store_pki_decode(bytes->data, n, ret);
+}
+
+/* The store has the record too, so a bad file does not stop the member (P7). */
+static void load_record(const struct pki_config *c, struct store_pki *ret)
+{
+	const struct path path = path_of(c, "trust");
+	struct buf bytes = {0};
+	int rc = file_read(path.text, FILE_BYTES_MAX, &bytes, NULL);
+
+	if (rc != -ENOENT && (rc < 0 || !decode_record(c, &bytes, ret)))
+		log_warning("%s: %s; ignoring it until the cluster replaces it", path.text,
+			    rc < 0 ? strerror(-rc) : "damaged, or from another cluster");
 	buf_free(&bytes);
-	return rc;
 }
 
 /* An admin.crt that Kedge did not create is left alone. */
@@ -148,13 +169,12 @@ int pki_files_load(const struct pki_config *c, struct pki_files *ret, struct err
 	if (rc == 0)
 		rc = load_certificate(c->cert_path, &ret->cert, &own, &ret->self.expires, e);
 	if (rc == 0)
-		rc = load_record(c, &ret->record, e);
-	if (rc == 0)
 		rc = read_keys(c, "keyring", &ret->keys, e);
 	if (rc == 0)
 		rc = read_keys(c, "ca.key", &ret->keys, e);
 	if (rc < 0)
 		return rc;
+	load_record(c, &ret->record);
 	memcpy(ret->ca_id, ca.proof.key, NET_KEY_ID_BYTES);
 	ret->self.number = own.number;
 	ret->self.is_witness = own.role == NET_ROLE_WITNESS;
@@ -180,10 +200,13 @@ static int update_record(const struct pki_config *c, struct pki_files *f, const 
 	const struct buf ca = {.data = (uint8_t *)record->ca, .len = strlen(record->ca)};
 	struct net_identity id;
 	struct buf bytes = {0};
+	uint32_t checksum;
 	usec_t ignored;
 	int rc = 0;
 
 	store_pki_encode(record, &bytes);
+	checksum = checksum_of(c, bytes.data, bytes.len);
+	buf_append(&bytes, &checksum, sizeof checksum);
 	if (record->revision && record->revision != f->record.revision)
 		rc = file_replace_vital(path_of(c, "trust").text, bytes.data, bytes.len, 0600, e);
 	buf_free(&bytes);

@@ -235,6 +235,17 @@ void pki_step(struct pki *p)
 	p->next_tick = now + TICK_EVERY;
 }
 
+/* The other members only see a failed handshake. */
+static void check_own_pin(const struct pki *p)
+{
+	const struct store_pki_member *pin = store_pki_member(&p->record, p->files.self.number);
+
+	if (pin && strcmp(pin->key, p->files.self.key) != 0)
+		log_error("%s: the cluster has pinned another key (%.16s) for this member and will refuse it; restore "
+			  "the previous key and certificate, or replace the member (kedge token --replace)",
+			  p->config.cert_path, pin->key);
+}
+
 int pki_open(const struct pki_config *config, struct pki **ret, struct err *e)
 {
 	struct pki *p = xcalloc(1, sizeof *p);
@@ -247,6 +258,7 @@ int pki_open(const struct pki_config *config, struct pki **ret, struct err *e)
 	p->config = *config;
 	p->record = p->files.record;
 	p->is_dirty = p->record.rotations > 0; /* a crash may have interrupted an update */
+	check_own_pin(p);
 	take_effect(p);
 	*ret = p;
 	return 0;

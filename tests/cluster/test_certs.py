@@ -153,6 +153,48 @@ class Revocation(Case):
             self.assertIn(text, self.c.command(1, "cert", *args, check=False).stderr)
 
 
+class DamagedFiles(Case):
+    """With two nodes, one refused member is a lost quorum."""
+    nodes = 2
+
+    def pinned_trust(self, c):
+        """The file of n1, once it has every pin, and the pin of the last node."""
+        certs.wait_pinned(c)
+        pins = {row["name"]: row["id"].encode() for row in certs.listing(c)["certificates"] if row["kind"] == "node"}
+        file = certs.path(c, 1, "trust")
+        c.wait_for(lambda: file.exists() and all(pin in file.read_bytes() for pin in pins.values()), 60,
+                   "n1 has stored the pins")
+        return file.read_bytes(), pins["n%d" % c.size]
+
+    def start_with(self, i, name, content):
+        self.c.kill_node(i)
+        certs.path(self.c, i, name).write_bytes(content)
+        self.c.start(i)
+
+    def test_a_wrong_trust_file_is_replaced(self):
+        c = self.c
+        good, pin = self.pinned_trust(c)
+        with harness.NoGuests(1, name="certs-other") as other:
+            foreign = self.pinned_trust(other)[0]
+        flipped = good.replace(pin, bytes([pin[0] ^ 1]) + pin[1:])
+        for i, content in ((1, flipped), (2, foreign), (1, good[:3]), (1, bytes(1 << 20))):
+            self.start_with(i, "trust", content)
+            c.wait_formed()
+            c.wait_for(lambda i=i: certs.path(c, i, "trust").read_bytes() == good, 60, "the file is replaced")
+
+    def test_a_member_with_another_key_is_told(self):
+        c = self.c
+        self.pinned_trust(c)
+        pem = pathlib.Path(certs.Authority(c, 1).issue("node:1")).read_bytes()
+        cert, key = pem[:pem.index(b"-----BEGIN PRIVATE")], pem[pem.index(b"-----BEGIN PRIVATE"):]
+        self.addCleanup(self.start_with, 1, "node.crt", certs.path(c, 1, "node.crt").read_bytes())
+        self.addCleanup(certs.path(c, 1, "node.key").write_bytes, certs.path(c, 1, "node.key").read_bytes())
+        certs.path(c, 1, "node.key").write_bytes(key)
+        self.start_with(1, "node.crt", cert)
+        c.wait_for(lambda: "has pinned another key" in pathlib.Path(c.node(1).log).read_text(encoding="utf-8"), 60,
+                   "its log has the cause")
+
+
 class Rotation(Case):
     spare = 3
 
