@@ -72,6 +72,8 @@ static void order_cb(uv_work_t *work)
 	struct job_process process = {{WORKER_ACME, .settings = o->worker}, -1, &o->control, sink_cb, &o->output};
 	struct buf spec = {0}, unused = {0};
 
+	if (o->error.code < 0)
+		return;
 	if (o->account_key.len == 0 && net_pki_make_request("account", &o->account_key, &unused, &o->error) < 0)
 		return;
 	o->spec.account_key = (struct message_bin){o->account_key.data, o->account_key.len};
@@ -206,6 +208,21 @@ static bool is_due(const struct order *o, const struct store_acme *last)
 	return strcmp(last->subject, o->subject) != 0 || now >= last->issued + (last->expires - last->issued) / 3 * 2;
 }
 
+/* The secret can change after the web-server was applied, so each order checks its size. */
+static void load_environment(struct order *o, const char *secret)
+{
+	char *value = xcalloc(1, FIELD_LINES_BYTES_MAX + 1);
+
+	kind_load_secret(o->acme->api, secret_kind.name, secret, "value", value, FIELD_LINES_BYTES_MAX + 1);
+	if (strlen(value) < sizeof o->spec.environment)
+		memcpy(o->spec.environment, value, strlen(value) + 1);
+	else
+		(void)err_set(&o->error, -E2BIG, "secret %s is too large: shorten it to less than %zu KiB", secret,
+			      sizeof o->spec.environment >> 10);
+	explicit_bzero(value, FIELD_LINES_BYTES_MAX + 1);
+	free(value);
+}
+
 static void consider(struct acme *a, const struct web_server_spec *spec)
 {
 	struct order *o = order_new(a, spec);
@@ -215,8 +232,7 @@ static void consider(struct acme *a, const struct web_server_spec *spec)
 	store_acme(a->api->store, spec->name, &last, &bytes);
 	if (is_due(o, &last)) {
 		buf_append(&o->account_key, last.account_key.p, last.account_key.n);
-		kind_load_secret(a->api, secret_kind.name, spec->acme.secret, "value", o->spec.environment,
-				 sizeof o->spec.environment);
+		load_environment(o, spec->acme.secret);
 		a->order = o;
 		CHECK(uv_queue_work(a->api->loop, &o->work, order_cb, ordered_cb) == 0);
 	} else {

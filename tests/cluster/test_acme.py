@@ -115,6 +115,8 @@ class Acme(unittest.TestCase):
             self.assertIn(text, c.apply(1, server.replace(right, wrong), check=False).stderr)
         self.apply(1, SECRET % (self.dir, "wrong-token") + "---\n" + server)
         c.wait_for(lambda: "connection refused" in self.alert(1), 60, "the outage is reported")
+        self.apply(1, SECRET % (self.dir, "x" * 8192))
+        c.wait_for(lambda: "secret dns is too large" in self.alert(1), 60, "the oversized secret is refused")
 
         pebble, root = self.start_pebble(10)
         self.apply(1, SECRET % (self.dir, "wrong-token") + "  ATTEMPT=2\n")
