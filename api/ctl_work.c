@@ -16,9 +16,16 @@
 #define LONG_TURN       (500 * USEC_PER_MS) /* for the last attempt at a change; well below a lease */
 #define LINK_SHARE      (256u << 10)        /* bytes of the queue to another node */
 
+/* Nodes exchange the audit trail on their own authority, but nothing waits for it. */
+static bool is_urgent(const struct request *r)
+{
+	return r->who.role == NET_ROLE_NODE &&
+	       !(r->method && r->method->target && strcmp(r->method->target, "audit") == 0);
+}
+
 bool ctl_must_yield(const struct request *r, node_id_t node)
 {
-	return r->who.role != NET_ROLE_NODE && node && net_peer_queued(r->ctl->api->net, node) > LINK_SHARE;
+	return !is_urgent(r) && node && net_peer_queued(r->ctl->api->net, node) > LINK_SHARE;
 }
 
 bool ctl_admit(struct request *r)

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define GATHERS_MAX 8
+#define GATHERS_MAX 2 /* their responses share a link with leases, and together are no longer than one long list */
 #define ROUND_TIME  (12 * USEC_PER_SEC) /* requests to other nodes time out earlier */
 
 enum round { ROUND_SEARCH, ROUND_COPIES, ROUND_OWN, ROUND_OVER };
