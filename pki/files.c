@@ -97,8 +97,17 @@ static int write_keys(const struct pki_config *c, const char *file, const struct
 	return rc;
 }
 
+/* kedge.conf may name one file for a certificate and its key. */
 static int write_public(const char *path, const struct buf *content, struct err *e)
 {
+	static const char marker[] = "PRIVATE KEY-----";
+	struct buf old = {0};
+	bool has_key = file_read(path, FILE_BYTES_MAX, &old, NULL) == 0 && old.len > 0 &&
+		       memmem(old.data, old.len, marker, sizeof marker - 1);
+
+	pki_forget(&old);
+	if (has_key)
+		return err_set(e, -EEXIST, "'%s' also contains a private key; move the key to a separate file", path);
 	return file_replace_vital(path, content->data, content->len, 0644, e);
 }
 

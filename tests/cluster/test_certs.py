@@ -195,6 +195,21 @@ class DamagedFiles(Case):
                    "its log has the cause")
 
 
+class CombinedFile(Case):
+    nodes = 1
+
+    def test_renewal_does_not_overwrite_a_key(self):
+        c, file = self.c, certs.path(self.c, 1, "node.crt")
+        c.kill_node(1)
+        combined = file.read_bytes() + certs.path(c, 1, "node.key").read_bytes()
+        file.write_bytes(combined)
+        with certs.shifted(c, 20 * YEAR):
+            c.start(1)
+        c.wait_for(lambda: "also contains a private key" in pathlib.Path(c.node(1).log).read_text("utf-8"), 60,
+                   "the renewal is refused")
+        self.assertEqual(file.read_bytes(), combined)
+
+
 class Rotation(Case):
     spare = 3
 
