@@ -62,9 +62,12 @@ static bool continues(const struct walk *w, struct message_bin line, struct entr
 
 static void mark(struct wanted *wanted, size_t n, const struct segment *s, const struct entry_link *link)
 {
-	for (struct wanted *w = wanted; w < wanted + n; w++)
+	for (size_t i = 0; i < n; i++) {
+		struct wanted *w = &wanted[i];
+
 		if (entry_link_equals(&w->link, link) && (w->anchor ? w->of.order == s->order : w->of.order > s->order))
 			w->is_found = true;
+	}
 }
 
 /* Stops at the first problem. False: the segment has expired since it was listed. */
@@ -208,9 +211,12 @@ void check_own(const char *dir, uint32_t own_number, const struct anchor *anchor
 		if (segments_list(dir, &chain, &files, &e) < 0)
 			report(ret, NULL, "%s", e.text);
 		wanted = xcalloc(n + files.n + 1, sizeof *wanted);
-		for (const struct anchor *a = anchors; a < anchors + n; a++)
+		for (size_t i = 0; i < n; i++) {
+			const struct anchor *a = &anchors[i];
+
 			if (segment_same_chain(&a->segment, &chain))
 				wanted[n_wanted++] = (struct wanted){.of = a->segment, .anchor = a, .link = a->link};
+		}
 		check_chain(dir, &files, wanted, n_wanted, ret);
 		free(wanted);
 		free(files.v);
