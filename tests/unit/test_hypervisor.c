@@ -466,7 +466,8 @@ static struct hypervisor_vm real_vm(char ret_uri[128])
 	(void)snprintf(ret_uri, 128, "qemu:///embed?root=%s/libvirt", dir);
 	(void)snprintf(vm.kernel, sizeof vm.kernel, GUEST_FOLDER "/vmlinuz");
 	(void)snprintf(vm.initrd, sizeof vm.initrd, GUEST_FOLDER "/initrd.img");
-	(void)snprintf(vm.cmdline, sizeof vm.cmdline, "console=ttyS0 quiet kedge.test=<&\"");
+	(void)snprintf(vm.cmdline, sizeof vm.cmdline, "console=ttyS0 no_timer_check quiet kedge.test=<&\"");
+	vm.vcpus = 1; /* as in the cluster tests, because an emulated SMP boot can hang on a busy host */
 	return vm;
 }
 
