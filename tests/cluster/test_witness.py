@@ -231,7 +231,8 @@ class Secrecy(Case):
         self.check_hidden(markers)
         self.compact(1, 1)
         self.check_hidden([*markers, b"MARK-filler"])
-        self.assertEqual(sorted(os.listdir(self.c.node(WITNESS).dir + "/pki")), ["ca.crt", "node.crt", "node.key", "trust"])
+        self.assertEqual(sorted(os.listdir(self.c.node(WITNESS).dir + "/pki")),
+                         ["ca.crt", "node.crt", "node.key", "trust"])
         self.assertEqual(os.listdir(self.c.node(WITNESS).dir + "/images"), [])
 
     def test_a_second_witness_is_refused(self):
