@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """What /proc says about the processes of a node: a witness that owes nothing to Kedge's own bookkeeping."""
+import functools
 import os
+import re
 import signal
 import time
 
 STOPPED = "Tt"
 GONE = "ZX"
+READ_BYTES = 65536
+PENDING = re.compile(rb"\nS(?:ig|hd)Pnd:\s*(\w+)")
 PF_EXITING = 0x4  # of the kernel's include/linux/sched.h, in the flags of proc(5)
 
 
@@ -16,11 +20,12 @@ class Process:
         self.pid = pid
         self.argv = argv
         self.program = os.path.basename(argv[0])
+        self._paths = "/\0".join(argv) + "/"
 
     def is_below(self, path):
-        return any(path + "/" in arg + "/" for arg in self.argv)
+        return path + "/" in self._paths
 
-    @property
+    @functools.cached_property
     def guest(self):
         """The VM that this QEMU runs; None for anything else, also for libvirt's capability probes."""
         if not self.program.startswith("qemu"):
@@ -35,14 +40,26 @@ class Process:
         return "%d %s" % (self.pid, " ".join(self.argv)[:120])
 
 
+def read(pid, name):
+    """/proc/PID/NAME, or nothing when @pid is gone. Without open(), which costs the witness several times as much."""
+    try:
+        fd = os.open("/proc/%d/%s" % (pid, name), os.O_RDONLY)
+    except OSError:
+        return b""
+    try:
+        data = b""
+        while len(piece := os.read(fd, READ_BYTES)) == READ_BYTES:
+            data += piece
+        return data + piece
+    except OSError:
+        return b""
+    finally:
+        os.close(fd)
+
+
 def look_at(pid):
     """The process @pid, or None when it is gone, a zombie or a kernel thread."""
-    try:
-        with open("/proc/%d/cmdline" % pid, "rb") as f:
-            raw = f.read()
-    except OSError:
-        return None
-    argv = [arg.decode(errors="replace") for arg in raw.split(b"\0")[:-1]]
+    argv = read(pid, "cmdline").decode(errors="replace").split("\0")[:-1]
     return Process(pid, argv) if argv else None
 
 
@@ -64,11 +81,7 @@ def own_line():
 
 def stat_fields(pid):
     """/proc/PID/stat from the third field (the state) on, or None."""
-    try:
-        with open("/proc/%d/stat" % pid, encoding="utf-8", errors="replace") as f:
-            return f.read().rpartition(")")[2].split()
-    except OSError:
-        return None
+    return read(pid, "stat").rpartition(b")")[2].decode().split() or None
 
 
 def is_exiting(fields):
@@ -84,12 +97,8 @@ def has_ended(pid):
 
 def has_sigkill(pid):
     """SIGKILL is pending: a thread that is woken for it goes straight into its end, past all code of its own."""
-    try:
-        with open("/proc/%d/status" % pid, encoding="utf-8", errors="replace") as f:
-            pending = [int(line.split()[1], 16) for line in f if line.startswith(("SigPnd:", "ShdPnd:"))]
-    except OSError:
-        return True
-    return any(mask >> (signal.SIGKILL - 1) & 1 for mask in pending)
+    pending = PENDING.findall(read(pid, "status"))
+    return not pending or any(int(mask, 16) >> (signal.SIGKILL - 1) & 1 for mask in pending)
 
 
 def state(pid):

@@ -10,6 +10,7 @@ import time
 import processes
 
 INTERVAL_S = 0.02
+BEFORE_FIRST_S = 0.1 # until there has been a QEMU: none executes its guest that early
 YOUNG_S = 2.0       # a process this young may still exec() into something else
 CONFIRM_S = 0.005   # between SIGKILL's receipt and the kernel's note of it a process can be preempted
 SAME_TIME_S = 0.15  # a guest writes each 0.2 s: two that run at once write within half of that
@@ -70,7 +71,8 @@ class Witness:
         while not self._ends.is_set():
             began = time.monotonic()
             self.sample(began)
-            self._ends.wait(max(0.0, INTERVAL_S - (time.monotonic() - began)))
+            interval = INTERVAL_S if self.history else BEFORE_FIRST_S
+            self._ends.wait(max(0.0, interval - (time.monotonic() - began)))
 
     def sample(self, now):
         grown = self._read_consoles()  # first, so that the process which wrote is among the guests
@@ -102,7 +104,7 @@ class Witness:
 
     def _compare(self, now, guests):
         for vm, found in guests.items():
-            if vm in self.excused:
+            if vm in self.excused or len(found) < 2:
                 continue
             running = [(node, pid) for node, pid, state in found if state not in processes.STOPPED + processes.GONE
                        and not self._is_receiving(node, pid) and (node, pid) not in self._superseded]
