@@ -24,6 +24,7 @@ import sys
 import time
 import unittest
 
+import capabilities
 import exits
 import processes
 from witness import Witness
@@ -32,6 +33,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 BUILD = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "dev"))
 GUEST = os.path.join(ROOT, "build", "guest")
 LOGS = os.path.join(ROOT, "build", "test-logs")
+CAPABILITIES = os.path.join(ROOT, "build", "qemu-capabilities")
 RUN = os.environ.get("KEDGE_TEST_RUN", str(os.getpid()))
 PREFIX = "kt-"
 PORT = 7443
@@ -40,10 +42,12 @@ COMMAND_S = 60
 # Added to deadlines, because other steps share the machine. A deadline of 60 s must still expire before the cold wait.
 LOAD_MARGIN_S = 45
 BOOT_S = 240
-# Emulated guests share few cores: skip the kernel's self-tests and tracing setup, and pause between disk writes.
-# The timer check makes a guest panic if it gets no CPU at that moment.
-CMDLINE = ("console=ttyS0 no_timer_check quiet kedge.pause=0.1 cryptomgr.notests noreplace-smp "
-           "initcall_blacklist=ftrace_check_for_weak_functions,trace_eval_init,tracer_init_tracefs")
+# Emulated guests share few cores: skip the kernel's self-tests, hardening and tracing setup, avoid its bytewise string
+# instructions, and pause between disk writes. The timer check makes a guest panic if it gets no CPU at that moment.
+CMDLINE = ("console=ttyS0 no_timer_check quiet kedge.pause=0.1 cryptomgr.notests noreplace-smp mitigations=off "
+           "rodata=off nokaslr init_on_alloc=0 clearcpuid=erms,fsrm "
+           "initcall_blacklist=ftrace_check_for_weak_functions,trace_eval_init,tracer_init_tracefs,init_kprobes,"
+           "init_kprobe_trace,cubictcp_register,crypto_kdf108_init,load_system_certificate_list,init_ima,slab_sysfs_init")
 
 CONSOLE_LINE = re.compile(r"^kedge-guest boot=([0-9a-f]{8}) count=(\d+) uptime=([0-9.]+)\r?\n", re.MULTILINE)
 live_clusters = []
@@ -105,6 +109,10 @@ class Node:
     @property
     def is_running(self):
         return self.kedged is not None and self.kedged.poll() is None
+
+    @property
+    def has_hypervisor(self):
+        return not any(re.match(r"uri\s*=\s*none", line) for line in tail(self.dir + "/kedge.conf", 1000))
 
     def wait_listening(self):
         """After a start: returns when kedged accepts local connections, or has exited."""
@@ -246,6 +254,8 @@ class Cluster:
     def start(self, i):
         """Start kedged on node @i. The next command for that node waits until it listens."""
         node = self.node(i)
+        if node.kedged is None and node.has_hypervisor:
+            capabilities.seed(node.dir, CAPABILITIES)
         argv = node.inside([os.path.join(node.bin, "kedged"), "--config", os.path.join(node.dir, "kedge.conf")])
         with open(node.log, "ab") as log:
             log.write(b"--- %s: kedged is started at %.2f s\n" % (node.name.encode(), time.monotonic() - self.began))
@@ -272,6 +282,7 @@ class Cluster:
         for node in self.nodes:
             if node.kedged:
                 node.kedged.wait()
+        capabilities.save(self.nodes[0].dir, CAPABILITIES)
         remove_namespaces(self.tag + "-")
         remove_mounts(self.root + "/")
         remove_pages(self.root)
@@ -778,7 +789,7 @@ class Result(unittest.TestResult):
         print("\n".join("    " + line for line in text.splitlines()), flush=True)
         for cluster in live_clusters:
             cluster.failed = True
-            for node in cluster.nodes:
+            for node in getattr(cluster, "nodes", ()):  # bare volume engines have none
                 print(exits.report(node), end="", flush=True)
 
     def _line(self, word, test):
