@@ -158,6 +158,8 @@ def is_include(text, at):
 # --- rules: each yields (path, line, what) -------------------------------------------------------------------------
 
 def rule_format(tree):
+    if tree.run(["clang-format", "--dry-run", "-Werror", *(s.path for s in tree.c)]).returncode == 0:
+        return  # starting clang-format takes longer than formatting a file
     for s in tree.c:
         done = tree.run(["clang-format", "--dry-run", "-Werror", s.path])
         if done.returncode != 0:
