@@ -35,23 +35,19 @@ void sim_check_step(struct world *w)
 /* A node reads only rows that were changed, and decides by what it has: that must be what the store has. */
 void sim_check_copy(struct world *w, unsigned node)
 {
+	static struct store_volume volumes[VOLUMES_MAX];
+	static struct store_vm vms[VMS_MAX];
 	static unsigned turns;
 	struct host *h = &w->hosts[node];
 	const struct node *n = h->node;
-	struct store_volume *volumes;
-	struct store_vm *vms;
 
 	if (turns++ % COPY_EVERY != 0 || n->changes != store_changes(h->store))
 		return;
-	vms = xcalloc(VMS_MAX, sizeof *vms);
-	volumes = xcalloc(VOLUMES_MAX, sizeof *volumes);
 	if (store_vms(h->store, vms, VMS_MAX) != n->n_vms || memcmp(vms, n->vms, n->n_vms * sizeof *vms) != 0)
 		sim_violate(w, "copy", "node %u has other VMs than its store", node);
 	if (store_volumes(h->store, volumes, VOLUMES_MAX) != n->n_volumes ||
 	    memcmp(volumes, n->volumes, n->n_volumes * sizeof *volumes) != 0)
 		sim_violate(w, "copy", "node %u has other volumes than its store", node);
-	free(vms);
-	free(volumes);
 }
 
 /* The same state at the same index, on every node, whenever it was there. */

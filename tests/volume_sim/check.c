@@ -38,18 +38,25 @@ struct volume_member *vs_member(struct vsim *s, unsigned node)
 /* A: a member of the in-sync set has what a FLUSH covered, in its cache and on its disk. */
 static void check_flushed(struct vsim *s)
 {
+	const struct vs_disk *checked = NULL; /* most values repeat, and need no second search */
+
 	for (size_t i = 0; i < s->row.n_members; i++) {
 		const struct volume_member *m = &s->row.members[i];
 		const struct vs_disk *d = &s->nodes[m->node].disk;
 
-		for (unsigned h = 0; m->in_sync && h < HOT; h++) {
+		if (!m->in_sync)
+			continue;
+		for (unsigned h = 0; h < HOT; h++) {
+			if (checked && d->durable[h] == checked->durable[h] && d->cached[h] == checked->cached[h])
+				continue;
 			if (!vs_set_has(&s->flushed[h], d->durable[h]))
 				vs_violate(s, "A", "node %u is in sync and has %u on its disk in sector %llu", m->node,
 					   d->durable[h], (unsigned long long)vs_disk_sector(h));
-			if (!vs_set_has(&s->flushed[h], d->cached[h]))
+			if (d->cached[h] != d->durable[h] && !vs_set_has(&s->flushed[h], d->cached[h]))
 				vs_violate(s, "A", "node %u is in sync and has %u in sector %llu", m->node,
 					   d->cached[h], (unsigned long long)vs_disk_sector(h));
 		}
+		checked = d;
 	}
 }
 
