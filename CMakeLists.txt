@@ -7,6 +7,7 @@ set(CMAKE_C_EXTENSIONS ON) # GNU C11: cleanup attribute, getrandom, pidfd
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 option(KEDGE_SANITIZE "comma-separated sanitizers (address,undefined or thread)" "")
 option(KEDGE_FUZZ "build the fuzzers of tests/fuzz, which needs clang" OFF)
+set(KEDGE_SIM_OPTIMIZATION -O2 CACHE STRING "optimization flag of the simulators")
 
 include(GNUInstallDirs)
 include(cmake/dependencies.cmake)

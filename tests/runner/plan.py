@@ -83,7 +83,7 @@ def classes(pattern, default_lane, timeout_s=2700):
 def functional(**options):
     releases = [setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, **LATE_SETUP)
                 for commit in first_release.RELEASES]
-    return [*basics("dev"), build("build-asan", "asan", **LATE_SETUP), unit("asan", "build-asan"), *static_checks(),
+    return [*basics("dev"), build("build-asan", "unit", **LATE_SETUP), unit("unit", "build-asan"), *static_checks(),
             *releases,
             # These measure memory, which the sanitizers distort.
             Step("unit-memory", ["tests/runner/unit.sh", "build/dev", "-R", "guard_process|volume_pages"],
