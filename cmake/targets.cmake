@@ -41,3 +41,12 @@ function(kedge_test name)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES TIMEOUT 900)
 endfunction()
+
+# Sources that several tests share, compiled once: kedge_test_objects(net_help SOURCES net_help.c LINK kedge_net).
+# The tests name ${net_help} among their sources.
+function(kedge_test_objects name)
+  cmake_parse_arguments(A "" "" "SOURCES;LINK" ${ARGN})
+  add_library(${name} OBJECT ${A_SOURCES})
+  target_link_libraries(${name} PRIVATE kedge_flags ${A_LINK} PkgConfig::CMOCKA)
+  set(${name} $<TARGET_OBJECTS:${name}> PARENT_SCOPE)
+endfunction()

@@ -3,8 +3,8 @@ kedge_test(unit_timing SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_timing.c LINK kedg
 kedge_test(unit_proto SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_proto.c LINK kedge_store)
 kedge_test(unit_store SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store.c LINK kedge_store)
 kedge_test(unit_store_level SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_level.c LINK kedge_store)
-kedge_test(unit_store_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_volume.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c LINK kedge_store)
-kedge_test(unit_store_seal SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_seal.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c LINK kedge_store)
+kedge_test(unit_store_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_volume.c ${store_help} LINK kedge_store)
+kedge_test(unit_store_seal SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_seal.c ${store_help} LINK kedge_store)
 kedge_test(unit_scheduler SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_disks SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_disks.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_settle SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_scheduler_settle.c LINK kedge_scheduler)
@@ -14,7 +14,7 @@ kedge_test(unit_lease SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lease.c LINK kedge_
 kedge_test(unit_raft_traps SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_raft_traps.c LINK kedge_consensus)
 add_test(NAME old_libraft_is_refused COMMAND ${CMAKE_CURRENT_LIST_DIR}/old_libraft.py)
 set_tests_properties(old_libraft_is_refused PROPERTIES TIMEOUT 400)
-kedge_test(unit_member SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_member.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c
+kedge_test(unit_member SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_member.c ${store_help}
   LINK kedge_store kedge_scheduler kedge_volume_engine)
 kedge_test(unit_self SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_self.c LINK kedge_consensus)
 kedge_test(unit_self_members SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_self_members.c LINK kedge_consensus)

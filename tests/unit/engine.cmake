@@ -1,10 +1,11 @@
 # With real engines beside them.
-set(engine_help ${CMAKE_CURRENT_LIST_DIR}/engine_fixture.c ${CMAKE_CURRENT_LIST_DIR}/engine_guest.c ${CMAKE_CURRENT_LIST_DIR}/pki_help.c
-  ${CMAKE_SOURCE_DIR}/host/engine_link.c ${CMAKE_SOURCE_DIR}/host/engine_health.c ${CMAKE_SOURCE_DIR}/host/bulk_maker.c ${CMAKE_SOURCE_DIR}/host/spawn.c)
+kedge_test_objects(engine_help SOURCES ${CMAKE_CURRENT_LIST_DIR}/engine_fixture.c ${CMAKE_CURRENT_LIST_DIR}/engine_guest.c
+  ${CMAKE_SOURCE_DIR}/host/engine_link.c ${CMAKE_SOURCE_DIR}/host/engine_health.c ${CMAKE_SOURCE_DIR}/host/bulk_maker.c ${CMAKE_SOURCE_DIR}/host/spawn.c
+  LINK kedge_net kedge_proto)
+target_compile_definitions(engine_help PRIVATE KEDGE_VOL="$<TARGET_FILE:kedge-vol>")
 foreach(part link export pair damage marks)
-  kedge_test(unit_engine_${part} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_engine_${part}.c ${engine_help}
+  kedge_test(unit_engine_${part} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_engine_${part}.c ${engine_help} ${pki_help}
     LINK kedge_net kedge_proto)
   add_dependencies(unit_engine_${part} kedge-vol)
-  target_compile_definitions(unit_engine_${part} PRIVATE KEDGE_VOL="$<TARGET_FILE:kedge-vol>")
 endforeach()
 target_sources(unit_engine_marks PRIVATE ${CMAKE_SOURCE_DIR}/host/marks.c ${CMAKE_SOURCE_DIR}/host/fsfreeze.c)

@@ -1,5 +1,5 @@
 kedge_test(unit_health SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_health.c LINK kedge_health)
-kedge_test(unit_guest_path SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_guest_path.c ${CMAKE_CURRENT_LIST_DIR}/lan_fixture.c
+kedge_test(unit_guest_path SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_guest_path.c ${lan_help}
   LINK kedge_lan)
 
 # Runs inside a guest, so it is static and built without the preset's instrumentation.

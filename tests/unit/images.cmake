@@ -1,4 +1,4 @@
-kedge_test(unit_store_image SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_image.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c LINK kedge_store)
+kedge_test(unit_store_image SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_image.c ${store_help} LINK kedge_store)
 kedge_test(unit_image_file SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_image_file.c ${CMAKE_SOURCE_DIR}/image/image_file.c
   ${CMAKE_SOURCE_DIR}/image/image_inspect.c ${CMAKE_SOURCE_DIR}/image/image_table.c
   ${CMAKE_SOURCE_DIR}/image/image_boot.c LINK kedge_net)

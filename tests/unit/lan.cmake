@@ -1,5 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
-set(lan_help ${CMAKE_CURRENT_LIST_DIR}/lan_fixture.c)
 kedge_test(unit_lan SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_places SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_places.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_managed SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_managed.c LINK kedge_lan)

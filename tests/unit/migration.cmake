@@ -1,2 +1,2 @@
-kedge_test(unit_migration SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_migration.c ${CMAKE_CURRENT_LIST_DIR}/store_help.c
+kedge_test(unit_migration SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_migration.c ${store_help}
   LINK kedge_hypervisor_parts kedge_scheduler kedge_store)

@@ -1,4 +1,4 @@
-set(nbd_help ${CMAKE_CURRENT_LIST_DIR}/test_volume_nbd_help.c)
+kedge_test_objects(nbd_help SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volume_nbd_help.c LINK kedge_volume_nbd)
 foreach(part option command client limits order fuzz)
   kedge_test(unit_volume_nbd_${part} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volume_nbd_${part}.c ${nbd_help}
     LINK kedge_volume_nbd)
