@@ -100,15 +100,38 @@ static int plan_document(struct api *api, size_t i, bool is_last_pass, struct ch
 	return apply_in_project(api, ops, doc, where, c, e);
 }
 
+static bool defines_project(const struct msgpack_object *documents)
+{
+	char kind[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		if (unpack_str(unpack_key(unpack_at(documents, i), "kind"), kind, sizeof kind) &&
+		    strcasecmp(kind, PROJECT_KIND) == 0)
+			return true;
+	return false;
+}
+
+/* The entry is dropped, so the refusal of a quota must come from here. */
+static int end_dry_run(struct api *api, struct change *c, struct err *e)
+{
+	struct store_result r = {0};
+
+	if (c->n_bodies > 0 && (store_has_projects(api->store) || defines_project(c->applying->places.documents)))
+		store_try_quotas(api->store, c->n_bodies, &c->bodies, &r);
+	c->n_bodies = 0;
+	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
+}
+
 static int finish(struct api *api, struct change *c, struct err *e)
 {
+	int rc;
+
 	pack_end(&c->applying->p);
 	pack_end(&c->applying->p);
 	if (c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
 		return too_large(e);
-	if (c->applying->dry_run)
-		c->n_bodies = 0;
-	return authorize(api->caller, VERB_ADMINISTER, "node", NULL) ? 0 : ctl_files_check(api, c->parsed.root, e);
+	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) ? 0 : ctl_files_check(api, c->parsed.root, e);
+	return rc == 0 && c->applying->dry_run ? end_dry_run(api, c, e) : rc;
 }
 
 static int run(struct api *api, const struct msgpack_object *params, bool allow_flat, struct change *c, struct err *e)

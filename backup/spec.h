@@ -16,7 +16,6 @@
 #define BACKUP_JOB_ROLLBACK BACKUP_JOB_PREFIX "-rollback"
 #define BACKUP_JOB_DRILL    BACKUP_JOB_PREFIX "-drill"
 #define BACKUP_JOB_EXPORT   BACKUP_JOB_PREFIX "-export"
-#define BACKUP_JOB_SITE     BACKUP_JOB_PREFIX "-site"
 
 #define BACKUP_LATEST     "latest"
 #define BACKUP_NO_NETWORK "none"

@@ -177,13 +177,15 @@ static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size
 			store_refuse(r, PROTO_E_INVALID, "malformed command");
 			return 0;
 		}
+		p += used;
+		n -= used;
+		if (s->entry.is_dry_run && !store_affects_quotas(id))
+			continue;
 		store_resource_prepare(s, id, &body, r);
 		store_site_watch(s, id, &body, r);
 		store_project_watch(s, id, &body, r);
 		if (r->code == 0)
 			a->apply(s, &body, r);
-		p += used;
-		n -= used;
 	}
 	return 0;
 }
@@ -271,5 +273,31 @@ void store_commit(struct store *s)
 	CHECK(sql_run(&s->q, "COMMIT", "") == 0);
 	s->uncommitted = 0;
 	store_keep_wal_short(s);
+	store_reads_begin(s);
+}
+
+/* Other bodies are skipped and other refusals dropped, because a dry run has uploaded no file and stopped no VM. */
+void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
+{
+	struct store_touched touched[STORE_LISTS];
+	struct store_result other = {0};
+
+	*ret = (struct store_result){0};
+	memcpy(touched, s->touched, sizeof touched);
+	begin(s);
+	s->entry = (struct store_entry){.index = s->applied + 1, .is_dry_run = true};
+	s->actor = "";
+	CHECK(sql_run(&s->q, "SAVEPOINT command", "") == 0);
+	if (apply_bodies(s, n, bodies->data, bodies->len, &other) == 0 && other.code == 0)
+		store_project_check_quotas(s, ret);
+	CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
+	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
+	free(s->entry.usage_before);
+	s->entry = (struct store_entry){.index = s->applied};
+	s->actor = NULL;
+	memcpy(s->touched, touched, sizeof touched);
+	if (--s->uncommitted > 0)
+		return;
+	CHECK(sql_run(&s->q, "ROLLBACK", "") == 0);
 	store_reads_begin(s);
 }

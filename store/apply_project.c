@@ -151,16 +151,37 @@ static void check_image(struct store *s, const struct command_volume_image *c, s
 			     c->image);
 }
 
+static bool may_grow(uint32_t command)
+{
+	return command == COMMAND_VM_PUT || command == COMMAND_VOLUME_CREATE || command == COMMAND_VOLUME_GROW ||
+	       command == COMMAND_IMAGE_ADD || command == COMMAND_PROJECT_MOVE;
+}
+
+bool store_affects_quotas(uint32_t command)
+{
+	return may_grow(command) || command == COMMAND_PROJECT_ENTER || command == COMMAND_RESOURCE_PUT ||
+	       command == COMMAND_DISK || command == COMMAND_VOLUME_DELETE;
+}
+
+/* A sync, a test or a failover, which only an admin of the whole cluster can start. */
+static bool has_site_job(struct store *s)
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT 1 FROM jobs WHERE kind=? AND state<=? LIMIT 1", "su",
+				     BACKUP_JOB_SITE, (uint64_t)JOB_RUNNING);
+	bool found = false;
+
+	while (sql_row(&s->q, st))
+		found = true;
+	return found;
+}
+
 void store_project_watch(struct store *s, uint32_t command, const void *body, struct store_result *r)
 {
 	struct store_entry *e = &s->entry;
-	bool may_grow = command == COMMAND_VM_PUT || command == COMMAND_VOLUME_CREATE ||
-			command == COMMAND_VOLUME_GROW || command == COMMAND_IMAGE_ADD ||
-			command == COMMAND_PROJECT_MOVE;
 
 	if (s->level < FEATURE_PROJECTS)
 		return;
-	if (may_grow && !e->usage_before && store_has_projects(s))
+	if (may_grow(command) && !e->usage_before && store_has_projects(s))
 		e->n_usage_before = store_projects(s, &e->usage_before);
 	if (command == COMMAND_VOLUME_IMAGE)
 		check_image(s, body, r);
@@ -168,7 +189,7 @@ void store_project_watch(struct store *s, uint32_t command, const void *body, st
 		add_file(s, body);
 	e->defines |= command == COMMAND_SPEC || command == COMMAND_DISK || command == COMMAND_RESOURCE_PUT ||
 		      command == COMMAND_PROJECT_MOVE;
-	e->is_standby |= command == COMMAND_SITE_PUT;
+	e->ignores_quotas |= command == COMMAND_SITE_PUT && has_site_job(s);
 }
 
 static void check_owners(struct store *s, struct store_result *r)
@@ -243,11 +264,14 @@ static void refuse_excess(const struct store_project *p, enum quota q, struct st
 }
 
 /* A project that is above a lowered quota keeps what it has. */
-static void check_quotas(struct store *s, struct store_result *r)
+void store_project_check_quotas(struct store *s, struct store_result *r)
 {
 	struct store_project *all;
-	size_t n = store_projects(s, &all);
+	size_t n;
 
+	if (!s->entry.usage_before || s->entry.ignores_quotas)
+		return;
+	n = store_projects(s, &all);
 	for (const struct store_project *p = all; p < all + n; p++)
 		for (enum quota q = 0; q < QUOTAS && r->code == 0; q++)
 			if (p->quota[q] && p->used[q] > p->quota[q] && p->used[q] > used_before(&s->entry, p->name, q))
@@ -255,7 +279,6 @@ static void check_quotas(struct store *s, struct store_result *r)
 	free(all);
 }
 
-/* A standby must follow the other site, or a failover would find it outdated. */
 void store_project_check(struct store *s, struct store_result *r)
 {
 	const struct store_entry *e = &s->entry;
@@ -267,6 +290,6 @@ void store_project_check(struct store *s, struct store_result *r)
 		check_references(s, r);
 	if (r->code == 0 && checks_references)
 		check_disks(s, r);
-	if (r->code == 0 && e->usage_before && !e->is_standby)
-		check_quotas(s, r);
+	if (r->code == 0)
+		store_project_check_quotas(s, r);
 }

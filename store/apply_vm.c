@@ -81,6 +81,17 @@ static void insert(struct store *s, const struct command_vm_put *c, struct store
 	store_event_add(s, "vm", c->name, "defined by %s", s->actor);
 }
 
+/* The owner may have started the guest with any definition since the MOVE, so the largest one counts until the next. */
+static void keep_guest_size(struct store *s, const struct store_vm *old, const struct command_vm_put *c)
+{
+	bool shrinks = c->vcpus < old->spec.vcpus || c->memory_bytes < old->spec.memory_bytes;
+
+	if (s->level >= FEATURE_PROJECTS && old->owner && shrinks)
+		CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO guest_sizes VALUES(?,?,?)", "suu", c->name,
+			      (uint64_t)old->spec.vcpus + old->excess_vcpus,
+			      old->spec.memory_bytes + old->excess_memory_bytes) == 0);
+}
+
 void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct store_result *r)
 {
 	struct store_vm old;
@@ -91,6 +102,7 @@ void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct 
 	}
 	if (!may_change(&old, r))
 		return;
+	keep_guest_size(s, &old, c);
 	CHECK(sql_run(&s->q,
 		      "UPDATE vms SET vcpus=?, memory=?, run=?, kernel=?, initrd=?, cmdline=?, priority=?"
 		      " WHERE tenant='default' AND name=?",
@@ -228,6 +240,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		      " confirmed=? WHERE tenant='default' AND vm=?",
 		      "uuuusus", (uint64_t)c->to, store_next_gen(s), fails, s->wall, c->reason, (uint64_t)c->confirmed,
 		      c->vm) == 0);
+	CHECK(sql_run(&s->q, "DELETE FROM guest_sizes WHERE vm=?", "s", c->vm) == 0);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
 	store_release_detaching(s, c->vm);

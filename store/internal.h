@@ -21,7 +21,8 @@ struct store_entry {
 	char project[NAME_BYTES_MAX];       /* of COMMAND_PROJECT_ENTER, or "" */
 	struct store_project *usage_before; /* NULL: no project can have grown */
 	size_t n_usage_before;
-	bool defines, is_standby;
+	bool defines, ignores_quotas;
+	bool is_dry_run;
 	char held_vm[NAME_BYTES_MAX]; /* a standby that the entry has changed (store/site.h) */
 };
 
@@ -139,6 +140,9 @@ void store_apply_project_enter(struct store *s, const struct command_project_ent
 void store_apply_project_move(struct store *s, const struct command_project_move *c, struct store_result *r);
 void store_project_watch(struct store *s, uint32_t command, const void *body, struct store_result *r);
 void store_project_check(struct store *s, struct store_result *r);
+void store_project_check_quotas(struct store *s, struct store_result *r);
+/* Can the command change a usage or a quota? */
+bool store_affects_quotas(uint32_t command);
 void store_project_add_image(struct store *s, const char *name);
 void store_project_remove_image(struct store *s, const char *name);
 void store_project_add_job(struct store *s, const struct command_job_create *c);

@@ -93,7 +93,8 @@ size_t store_projects(struct store *s, struct store_project **ret)
 		all[strcmp(p.name, PROJECT_DEFAULT) == 0 ? 0 : n++] = p;
 	}
 	st = sql_query(&s->q,
-		       "SELECT ifnull(r.project, 'default'), count(*), sum(vcpus), sum(memory), 0 FROM vms v"
+		       "SELECT ifnull(r.project, 'default'), count(*), sum(max(vcpus, ifnull(guest_vcpus, 0))),"
+		       " sum(max(memory, ifnull(guest_memory, 0))), 0 FROM vms v LEFT JOIN guest_sizes g ON g.vm=v.name"
 		       " LEFT JOIN resources r ON r.kind='vm' AND r.name=v.name WHERE NOT is_export GROUP BY 1"
 		       " UNION ALL SELECT ifnull(r.project, 'default'), 0, 0, 0, sum(max(v.size, ifnull(g.size, 0)))"
 		       " FROM volumes v LEFT JOIN resources r ON r.kind='volume' AND r.name=v.name"

@@ -51,6 +51,9 @@ bool store_project_exists(struct store *s, const char *name);
 /* All projects with their usage, PROJECT_DEFAULT first. The caller frees @ret. */
 size_t store_projects(struct store *s, struct store_project **ret);
 
+/* For dry runs: fills @ret with the refusal that a quota would give to an entry of @n @bodies. Changes nothing. */
+void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret);
+
 /* The project of a resource, an "image" or a "job"; "" for a job that has none. False: there is no such object. */
 bool store_project_of(struct store *s, const char *kind, const char *name, char ret[NAME_BYTES_MAX]);
 /* Does the object belong to @project, or to PROJECT_DEFAULT and is listed in the definition of @project? */

@@ -58,17 +58,18 @@ bool store_node(struct store *s, uint32_t node, struct store_node *ret)
 	return found;
 }
 
-#define VM_COLUMNS                                                                                               \
-	"SELECT v.name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, machine, mac, owner, gen,"  \
-	" movable, mver, end_gen, end_hard, fails, since, reason, deleting, confirmed, is_export, node, "        \
-	"want_movable, "                                                                                         \
-	"coalesce(kernel_digest, ''), coalesce(initrd_digest, ''), length(user_data) + length(meta_data),"       \
-	" m.id, m.state, m.source, m.target, m.time_limit, m.started, m.ended, m.pause, coalesce(m.failure, '')" \
-	" FROM vms v "                                                                                           \
-	"JOIN placements p ON p.tenant "                                                                         \
-	"= v.tenant"                                                                                             \
-	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name"                       \
-	" LEFT JOIN migrations m ON m.vm = v.name "
+#define VM_COLUMNS                                                                                                \
+	"SELECT v.name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, machine, mac, owner, gen,"   \
+	" movable, mver, end_gen, end_hard, fails, since, reason, deleting, confirmed, is_export, node, "         \
+	"want_movable, "                                                                                          \
+	"coalesce(kernel_digest, ''), coalesce(initrd_digest, ''), length(user_data) + length(meta_data),"        \
+	" m.id, m.state, m.source, m.target, m.time_limit, m.started, m.ended, m.pause, coalesce(m.failure, '')," \
+	" max(ifnull(guest_vcpus, 0) - vcpus, 0), max(ifnull(guest_memory, 0) - memory, 0)"                       \
+	" FROM vms v "                                                                                            \
+	"JOIN placements p ON p.tenant "                                                                          \
+	"= v.tenant"                                                                                              \
+	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name"                        \
+	" LEFT JOIN migrations m ON m.vm = v.name LEFT JOIN guest_sizes g ON g.vm = v.name "
 
 static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
 {
@@ -98,6 +99,8 @@ static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
 						  .ended = sql_u64(st, 34),
 						  .pause = sql_u64(st, 35)};
 	sql_str(st, 36, ret->migration.reason, sizeof ret->migration.reason);
+	ret->excess_vcpus = (uint32_t)sql_u64(st, 37);
+	ret->excess_memory_bytes = sql_u64(st, 38);
 }
 
 static void read_vm(sqlite3_stmt *st, struct store_vm *ret)

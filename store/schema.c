@@ -60,6 +60,9 @@ const char store_schema[] =
 	/* store/project.h (level 7): the owners of images and jobs, which are not resources. */
 	"CREATE TABLE IF NOT EXISTS project_objects(kind TEXT NOT NULL, name TEXT NOT NULL, project TEXT NOT NULL,"
 	" PRIMARY KEY(kind, name)) WITHOUT ROWID;"
+	/* The largest size that the guest of a VM can have, if its definition was lowered since its start (level 7). */
+	"CREATE TABLE IF NOT EXISTS guest_sizes(vm TEXT PRIMARY KEY, guest_vcpus INTEGER NOT NULL,"
+	" guest_memory INTEGER NOT NULL) WITHOUT ROWID;"
 	/* struct store_migration (level 7). */
 	"CREATE TABLE IF NOT EXISTS migrations(vm TEXT PRIMARY KEY, id INTEGER NOT NULL, state INTEGER NOT NULL,"
 	" source INTEGER NOT NULL, target INTEGER NOT NULL, time_limit INTEGER NOT NULL, started INTEGER NOT NULL,"
@@ -178,5 +181,6 @@ const char *const store_hashed_7[] = {
 	"SELECT target, uuid, project FROM repositories ORDER BY 1, 2",
 	"SELECT id, name, role, expires, issued, revoked, project FROM certificates ORDER BY 1, 2",
 	"SELECT state, version FROM timing",
+	"SELECT vm, guest_vcpus, guest_memory FROM guest_sizes ORDER BY 1",
 	NULL,
 };

@@ -63,6 +63,9 @@ struct store_vm {
 	char initrd_digest[DIGEST_BYTES_MAX];
 	bool has_seed; /* user-data or meta-data for cloud-init: store_vm_seed() */
 	struct store_migration migration;
+	/* What its guest may have in addition to @spec, which was lowered since the VM was last started. */
+	uint64_t excess_memory_bytes;
+	uint32_t excess_vcpus;
 };
 
 /* The actor of the entries that create a cluster. */

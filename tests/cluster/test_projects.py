@@ -468,9 +468,12 @@ class Quotas(Case):
                 ("vms", [vm("two"), vm("three")]), ("vcpus", [vm("two", vcpus=3)]),
                 ("memory", [vm("one", memory="257MiB", disks=disk("3MiB"))]), ("disk", [vm("one", disks=disk("5MiB"))]),
                 ("disk", [{"kind": "volume", "name": "loose", "size": "2MiB"}])):
-            for who in (member, self.admin):
-                self.assertIn("quota for " + resource, self.refuses("too-many", who, *documents, project="tight"))
-        self.refuses("too-many", self.admin, vm("outside", vcpus=3, project="tight"))
+            for who, dry_run in ((member, True), (member, False), (self.admin, False)):
+                self.assertIn("quota for " + resource,
+                              self.refuses("too-many", who, *documents, project="tight", dry_run=dry_run))
+        for dry_run in (True, False):
+            self.refuses("too-many", self.admin, vm("outside", vcpus=3, project="tight"), dry_run=dry_run)
+        self.assertEqual(self.put(member, vm("two", vcpus=2), dry_run=True), ["create"])
         self.cli(member, "image", "add", "fits", self.c.root + "/image")
         for command in (["vm", "clone", "one", "two"], ["restore", "one@first", "--as", "two"],
                         ["image", "add", "excess", self.c.root + "/image"],
