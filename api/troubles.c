@@ -130,7 +130,7 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 			    info->no_kvm);
 	for (size_t i = 0; i < n; i++)
 		if (vms[i].owner == node->node && !vms[i].is_export) {
-			bytes += vms[i].spec.memory_bytes;
+			bytes += vms[i].spec.memory_bytes + vms[i].excess_memory_bytes;
 			guests++;
 		}
 	bytes = scheduler_memory_needed(bytes, guests);

@@ -118,8 +118,9 @@ uint64_t node_memory_free(const struct node *n, node_id_t node, uint64_t memory_
 
 	for (size_t i = 0; i < n->n_vms; i++)
 		if (n->vms[i].owner == node && !n->vms[i].is_export)
-			vms[view.n_vms++] =
-				(struct scheduler_vm){.owner = node, .memory_bytes = n->vms[i].spec.memory_bytes};
+			vms[view.n_vms++] = (struct scheduler_vm){.owner = node,
+								  .memory_bytes = n->vms[i].spec.memory_bytes,
+								  .excess_memory_bytes = n->vms[i].excess_memory_bytes};
 	bytes = scheduler_memory_free(&view, 0);
 	free(vms);
 	return bytes;

@@ -404,6 +404,10 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		.target = migration_is_pending(&row->migration) ? row->migration.target : 0,
 	};
 
+	if (ret.out == SCHEDULER_IN) {
+		ret.excess_memory_bytes = row->excess_memory_bytes;
+		ret.excess_vcpus = row->excess_vcpus;
+	}
 	node_disks_of(n, row, &ret);
 	return ret;
 }

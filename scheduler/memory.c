@@ -25,6 +25,7 @@ uint64_t scheduler_memory_free(const struct scheduler_view *view, size_t node)
 
 	for (size_t i = 0; i < view->n_vms; i++)
 		if (view->vms[i].owner == view->nodes[node].node && !view->vms[i].is_export)
-			used += scheduler_memory_needed(view->vms[i].memory_bytes, 1);
+			used += scheduler_memory_needed(view->vms[i].memory_bytes + view->vms[i].excess_memory_bytes,
+							1);
 	return budget > used ? (budget - used) / (PAGE_TABLE_RATIO + 1) * PAGE_TABLE_RATIO : 0;
 }

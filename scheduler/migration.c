@@ -36,8 +36,8 @@ static int64_t room_left(const struct scheduler_view *v, const struct scheduler_
 	for (const struct scheduler_vm *other = v->vms; other < v->vms + v->n_vms; other++) {
 		if (other->is_export || (other != vm && other->owner != node->node && other->target != node->node))
 			continue;
-		memory += other->memory_bytes;
-		vcpus += other->vcpus;
+		memory += other->memory_bytes + other->excess_memory_bytes;
+		vcpus += other->vcpus + other->excess_vcpus;
 		guests++;
 	}
 	if (guests > v->guests_max || vcpus > (uint64_t)node->cpus * SCHEDULER_VCPUS_PER_CPU)

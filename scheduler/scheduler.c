@@ -41,11 +41,13 @@ struct uses {
 static void count(const struct scheduler_view *v, struct uses *u, const struct scheduler_vm *vm, node_id_t node,
 		  bool comes)
 {
+	uint64_t memory_bytes = vm->memory_bytes + vm->excess_memory_bytes, vcpus = vm->vcpus + vm->excess_vcpus;
+
 	for (size_t i = 0; node && i < v->n_nodes; i++) {
 		if (v->nodes[i].node != node)
 			continue;
-		u->v[i].memory_bytes += comes ? vm->memory_bytes : -vm->memory_bytes;
-		u->v[i].vcpus += comes ? vm->vcpus : -(uint64_t)vm->vcpus;
+		u->v[i].memory_bytes += comes ? memory_bytes : -memory_bytes;
+		u->v[i].vcpus += comes ? vcpus : -vcpus;
 		u->v[i].guests += comes ? !vm->is_export : -(size_t)!vm->is_export;
 		return;
 	}

@@ -88,6 +88,9 @@ struct scheduler_vm {
 	uint64_t gen;
 	uint64_t memory_bytes;
 	uint32_t vcpus;
+	/* What its running guest has in addition. A live migration takes that along; a new start does not need it. */
+	uint64_t excess_memory_bytes;
+	uint32_t excess_vcpus;
 	uint32_t priority;      /* higher first */
 	bool is_new;            /* it has never been placed */
 	bool busy;              /* a command for it is in flight */

@@ -7,12 +7,12 @@ struct room {
 	uint64_t vcpus;
 };
 
-static bool take(struct room *r, const struct scheduler_vm *vm)
+static bool take(struct room *r, uint64_t memory_bytes, uint64_t vcpus)
 {
-	if (r->memory_bytes < vm->memory_bytes || r->vcpus < vm->vcpus)
+	if (r->memory_bytes < memory_bytes || r->vcpus < vcpus)
 		return false;
-	r->memory_bytes -= vm->memory_bytes;
-	r->vcpus -= vm->vcpus;
+	r->memory_bytes -= memory_bytes;
+	r->vcpus -= vcpus;
 	return true;
 }
 
@@ -24,8 +24,9 @@ static void measure(const struct scheduler_view *v, struct room *ret)
 
 		ret[n] = (struct room){node->memory_bytes / 100 * SCHEDULER_MEMORY_PERCENT,
 				       (uint64_t)node->cpus * SCHEDULER_VCPUS_PER_CPU};
-		for (size_t i = 0; i < v->n_vms; i++)
-			if (v->vms[i].owner == node->node && !v->vms[i].is_export && !take(&ret[n], &v->vms[i]))
+		for (const struct scheduler_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++)
+			if (vm->owner == node->node && !vm->is_export &&
+			    !take(&ret[n], vm->memory_bytes + vm->excess_memory_bytes, vm->vcpus + vm->excess_vcpus))
 				ret[n] = (struct room){0};
 	}
 }
@@ -53,7 +54,7 @@ static enum scheduler_fate place(const struct scheduler_view *v, const struct sc
 		if (!scheduler_is_equipped(&v->nodes[n], &vm->devices))
 			continue;
 		has_devices = true;
-		if (take(&room[n], vm))
+		if (take(&room[n], vm->memory_bytes, vm->vcpus))
 			return SCHEDULER_ALL_GO_ON;
 	}
 	if (has_devices)

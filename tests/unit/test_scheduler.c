@@ -259,6 +259,31 @@ static void what_a_death_would_stop(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_fate(&v, 2, &vm), SCHEDULER_ALL_GO_ON);
 }
 
+static void a_shrunk_vm_keeps_its_space_while_it_runs(void **state KEDGE_UNUSED)
+{
+	struct scheduler_view v = view_of(2);
+	size_t vm;
+
+	vms[0].owner = 1;
+	vms[0].excess_memory_bytes = 2 * GIB;
+	nodes[1].can_run = nodes[2].can_run = false;
+	assert_int_equal(scheduler_plan(&v, moves, 4), 0);
+	assert_true(scheduler_memory_free(&v, 0) < GIB);
+	nodes[1].can_run = true;
+	nodes[1].memory_bytes = 2 * GIB;
+	assert_non_null(scheduler_migration_refusal(&v, &(struct scheduler_migration){.vm = 0}, 2));
+	assert_int_equal(scheduler_fate(&v, 1, &vm), SCHEDULER_ALL_GO_ON); /* with its defined size */
+	vms[1].owner = 2;
+	assert_int_equal(scheduler_fate(&v, 2, &vm), SCHEDULER_NO_ROOM);
+	vms[0].excess_memory_bytes = 0;
+	assert_null(scheduler_migration_refusal(&v, &(struct scheduler_migration){.vm = 1}, 1));
+	vms[0].excess_vcpus = 2 * SCHEDULER_VCPUS_PER_CPU - 1;
+	assert_non_null(scheduler_migration_refusal(&v, &(struct scheduler_migration){.vm = 1}, 1));
+	vms[1].owner = 0;
+	nodes[1].can_run = false;
+	assert_int_equal(scheduler_plan(&v, moves, 4), 0);
+}
+
 static void a_vm_moves_only_to_regain_a_carrier(void **state KEDGE_UNUSED)
 {
 	struct scheduler_view v = view_of(2);
@@ -303,6 +328,7 @@ int main(void)
 		TEST(who_shall_not_run_goes_to_nobody),
 		TEST(a_node_gets_no_more_than_it_can_watch),
 		TEST(what_a_death_would_stop),
+		TEST(a_shrunk_vm_keeps_its_space_while_it_runs),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
