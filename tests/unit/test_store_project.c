@@ -14,8 +14,8 @@
 #define BIN(text)        ((struct message_bin){(const uint8_t *)(text), sizeof(text) - 1})
 #define BODY(type, ...)  ((struct body){&command_##type##_type, &(struct command_##type){__VA_ARGS__}})
 #define APPLY(type, ...) apply_all(&f, &BODY(type, __VA_ARGS__), 1)
-#define VOLUME(bytes)                                                                                            \
-	BODY(volume_create, .id = "000102030405060708090a0b0c0d0e0f", .name = "v", .size = bytes, .replicas = 1, \
+#define VOLUME(bytes)                                                                                              \
+	BODY(volume_create, .id = "000102030405060708090a0b0c0d0e0f", .name = "v", .size = (bytes), .replicas = 1, \
 	     .nodes = {1})
 
 /* 4 vCPUs, 4 MiB of memory and 1 MiB of disk. */
