@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Explores a rotation of the CA (docs/internals/certificates.md) with two nodes, a witness, and a thief who has the
-// old CA key and the key of a removed node. Raft is one committed sequence of records, which members adopt late.
+// first CA's key and the key of a removed node. Raft is one committed sequence of records, which members adopt late.
 //
 // usage: rotation_model [SWITCH]     exit: 0 holds, 1 broken, 2 unknown switch. README.md lists the switches.
 #include <array>
@@ -14,6 +14,7 @@
 namespace {
 
 constexpr int NODES = 2, WITNESS = 2, MEMBERS = 3, RECORDS = 8, CRASHES = 1, OLD = 1, LAST_CA = 3, NONE = 0;
+constexpr int FOREIGN = LAST_CA + 1; // a CA that the cluster never had
 enum Phase { STABLE, REPLACING, WAITING };
 
 enum Field {
@@ -23,6 +24,7 @@ enum Field {
 	NEXT_CA,                  // the last one that was generated
 	CRASHED,                  // how often
 	QUEUED,                   // the node that accepted the thief's request and has not forwarded it, plus 1
+	CROSSED,                  // the CAs that the first one has cross-signed, a bit each
 	CA,                       // of each record
 	VIEW = CA + RECORDS,      // the record that each member trusts
 	KEYS = VIEW + MEMBERS,    // the CA keys in its memory, a bit each
@@ -60,10 +62,17 @@ bool has(const State &s, int field, int ca)
 	return s[field] >> ca & 1;
 }
 
-// C1: a pinned member is known by its key, whoever signed its certificate.
+// C1, C7: a pinned key needs a certificate from the trusted CA, the first CA, or one that the first has cross-signed.
+bool accepts_pinned(const State &s, int m, int issuer)
+{
+	if (issuer == trusted(s, m) || option == "anyissuer")
+		return true;
+	return option != "nopins" && (issuer == OLD || has(s, CROSSED, issuer));
+}
+
 bool accepts_member(const State &s, int m, int other)
 {
-	return option != "nopins" || trusted(s, m) == s[ISSUER + other];
+	return accepts_pinned(s, m, s[ISSUER + other]);
 }
 
 // C2: the record that starts a rotation withdraws the old CA.
@@ -74,10 +83,13 @@ bool accepts_thief(const State &s, int m)
 
 void append(const State &s, const char *what, int leader, int phase, int ca, int secret, int keys)
 {
+	int signer = option == "predecessor" ? s[NEXT_CA] : OLD;
+	bool crosses = ca > s[NEXT_CA] && has(s, KEYS + leader, signer) && option != "nocross";
+
 	if (s[LAST] + 1 < RECORDS)
 		step(s, what,
 		     {{LAST, s[LAST] + 1}, {PHASE, phase}, {CA + s[LAST] + 1, ca}, {SECRET, secret}, {KEYS + leader, keys},
-		      {NEXT_CA, ca > s[NEXT_CA] ? ca : s[NEXT_CA]}});
+		      {NEXT_CA, ca > s[NEXT_CA] ? ca : s[NEXT_CA]}, {CROSSED, s[CROSSED] | crosses << ca}});
 }
 
 void leader_steps(const State &s, int m)
@@ -132,6 +144,8 @@ void member_steps(const State &s, int m)
 		      {QUEUED, s[QUEUED] == m + 1 ? 0 : s[QUEUED]}});
 	if (s[VIEW + m] > 0 && accepts_thief(s, m))
 		violation = "a member that knows of the rotation accepts the old CA";
+	if (accepts_pinned(s, m, FOREIGN))
+		violation = "a member accepts a certificate from a foreign CA";
 	for (int other = 0; other < MEMBERS; other++)
 		if (other != m && !accepts_member(s, m, other))
 			violation = "two members cannot connect";
@@ -176,8 +190,8 @@ int check_progress()
 
 int main(int argc, char **argv)
 {
-	const std::set<std::string> known = {"",        "nopins",      "overlap",    "noretry",
-					     "towitness", "earlysecret", "anyforward", "keepqueue"};
+	const std::set<std::string> known = {"",           "nopins",    "overlap",   "noretry", "towitness",  "earlysecret",
+					     "anyforward", "keepqueue", "anyissuer", "nocross", "predecessor"};
 	State first{};
 
 	option = argc > 1 ? argv[1] : "";

@@ -92,7 +92,7 @@ for switch in indexlast deposedcommits deposeddeletes packfirst nopackcheck nofi
 	run 1 collector_model 3 $switch
 done
 run 0 rotation_model
-for switch in nopins overlap noretry towitness earlysecret anyforward keepqueue; do
+for switch in nopins overlap noretry towitness earlysecret anyforward keepqueue anyissuer nocross predecessor; do
 	run 1 rotation_model $switch
 done
 run 0 site_model
