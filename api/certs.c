@@ -272,6 +272,8 @@ int method_cert_rotate(struct api *api, const struct msgpack_object *params, str
 	if (record.request != request) {
 		if (check_members(api, &record, force, e) < 0)
 			return PROTO_E_CONFLICT;
+		if (pki_check_rotation(api->pki, &record, e) < 0)
+			return e->code = PROTO_E_CONFLICT;
 		pki_begin_rotation(api->pki, &record);
 		record.request = request;
 		(void)snprintf(

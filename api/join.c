@@ -27,7 +27,7 @@ struct join {
 	char role[16];
 	char cluster_name[NAME_BYTES_MAX];
 	uv_work_t work;
-	struct buf ca_cert, ca_key; /* copies, because a rotation may replace them during the signing */
+	struct buf ca_cert, ca_key, cross; /* copies, because a rotation may replace them during the signing */
 	struct buf cert;
 	struct err error;
 	int rc;
@@ -41,6 +41,7 @@ static void join_free(struct join *j)
 	buf_free(&j->request);
 	buf_free(&j->cert);
 	buf_free(&j->ca_cert);
+	buf_free(&j->cross);
 	if (j->ca_key.data)
 		explicit_bzero(j->ca_key.data, j->ca_key.len);
 	buf_free(&j->ca_key);
@@ -78,6 +79,7 @@ static void sign_cb(uv_work_t *work)
 
 	(void)snprintf(name, sizeof name, "%s:%llu", j->role, (unsigned long long)j->node);
 	j->rc = net_pki_sign(&j->ca_key, &j->ca_cert, &j->request, name, api->cluster, CERT_DAYS, &j->cert, &j->error);
+	buf_append(&j->cert, j->cross.data, j->cross.len);
 }
 
 static void welcome(struct join *j)
@@ -212,7 +214,10 @@ static void take_request(struct join *j, size_t n)
 	} else if (j->ctl->api->ca_key->len == 0) {
 		refuse(j, PROTO_E_CONFLICT, "this node has no CA key; join through another node");
 	} else {
+		const struct buf *cross = &pki_ca(j->ctl->api->pki)->cross;
+
 		buf_append(&j->request, pem, pem_n);
+		buf_append(&j->cross, cross->data, cross->len);
 		buf_append(&j->ca_cert, j->ctl->api->ca_cert->data, j->ctl->api->ca_cert->len);
 		buf_append(&j->ca_key, j->ctl->api->ca_key->data, j->ctl->api->ca_key->len);
 		add_node(j, asked);

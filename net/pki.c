@@ -17,7 +17,6 @@
 
 #define PEM_BYTES_MAX   8192
 #define NOT_BEFORE      "20200101000000" /* nodes without a clock battery boot in 1970, others a little behind */
-#define CA_NOT_AFTER    "99991231235959" /* RFC 5280, 4.1.2.5: no expiry */
 #define BUILD_TIME_MIN  1767225600       /* 2026-01-01: no certificate is signed before */
 #define SECONDS_PER_DAY 86400
 #define SERIAL_BYTES    16
@@ -410,7 +409,7 @@ bool x509_is_issued_by(mbedtls_x509_crt *cert, const struct buf *ca_cert, uint32
 
 	mbedtls_x509_crt_init(&ca);
 	if (x509_parse_cert(&ca, ca_cert) == 0)
-		(void)mbedtls_x509_crt_verify(cert, &ca, NULL, NULL, &flags, trust_verify_cb, NULL);
+		(void)mbedtls_x509_crt_verify(cert, &ca, NULL, NULL, &flags, trust_dates_cb, NULL);
 	mbedtls_x509_crt_free(&ca);
 	return (flags & ~ignored) == 0;
 }

@@ -72,3 +72,22 @@ int net_pki_reissue(const struct buf *ca_key, const struct buf *cert_pem, const 
 	mbedtls_pk_free(&key);
 	return rc;
 }
+
+int net_pki_cross_sign(const struct buf *signer_key, const struct buf *ca_cert, const char *cluster, struct buf *ret,
+		       struct err *e)
+{
+	char name[NAME_TEXT_BYTES];
+	mbedtls_pk_context key;
+	mbedtls_x509_crt ca;
+	const struct statement s = {name, name, CA_NOT_AFTER, &ca.pk, &key, .is_ca = true};
+	int rc = 0;
+
+	(void)snprintf(name, sizeof name, "CN=ca,O=%s", cluster);
+	mbedtls_pk_init(&key);
+	mbedtls_x509_crt_init(&ca);
+	if (x509_parse_cert(&ca, ca_cert) != 0 || x509_parse_key(&key, signer_key) != 0 || x509_issue(&s, ret) != 0)
+		rc = err_set(e, -EINVAL, "cannot cross-sign the new CA");
+	mbedtls_x509_crt_free(&ca);
+	mbedtls_pk_free(&key);
+	return rc;
+}

@@ -271,8 +271,9 @@ int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct t
 	t->protocol = protocol;
 	mbedtls_ssl_init(&t->ssl);
 	mbedtls_ssl_config_init(&t->conf);
-	mbedtls_x509_crt_init(&t->ca);
-	mbedtls_x509_crt_init(&t->cert);
+	mbedtls_x509_crt_init(&t->trust.ca);
+	mbedtls_x509_crt_init(&t->trust.cert);
+	mbedtls_x509_crt_init(&t->trust.first_ca);
 	rc = configure(t, is_client, id);
 	if (rc != 0) {
 		tls_error(rc, text, sizeof text);
@@ -302,8 +303,9 @@ void tls_free(struct tls *t)
 {
 	mbedtls_ssl_free(&t->ssl);
 	mbedtls_ssl_config_free(&t->conf);
-	mbedtls_x509_crt_free(&t->ca);
-	mbedtls_x509_crt_free(&t->cert);
+	mbedtls_x509_crt_free(&t->trust.ca);
+	mbedtls_x509_crt_free(&t->trust.cert);
+	mbedtls_x509_crt_free(&t->trust.first_ca);
 	buf_free(&t->in);
 	buf_free(&t->out);
 	explicit_bzero(t->psk, sizeof t->psk);
@@ -462,7 +464,7 @@ int tls_peer_identity(const struct tls *t, struct net_identity *ret)
 
 	if (rc < 0)
 		return rc;
-	memcpy(ret->proof.ca_id, t->ca_id, sizeof t->ca_id);
+	memcpy(ret->proof.ca_id, t->trust.ca_id, sizeof t->trust.ca_id);
 	return net_trust_holds(ret) ? 0 : -EACCES; /* it may have changed during the handshake */
 }
 

@@ -38,6 +38,14 @@ struct tls_secrets {
 	uint8_t randoms[64]; /* the server's, the client's */
 };
 
+/* What a session has taken from struct net_trust. */
+struct tls_trust {
+	mbedtls_x509_crt ca, cert, first_ca; /* may be empty */
+	mbedtls_x509_crt *root;              /* the cluster's first CA, here or in the identity */
+	char ca_id[NET_KEY_ID_BYTES];
+	uint32_t flags_so_far; /* of the verification of the peer's chain */
+};
+
 #define TLS_PADDING_NAMES 37 /* of 256 bytes each: more than a jumbo frame of 9216 bytes */
 
 struct tls {
@@ -50,9 +58,8 @@ struct tls {
 	struct buf out; /* for the wire */
 	char psk_id[40];
 	uint8_t psk[32];
-	bool psk_known;            /* psk belongs to psk_id */
-	mbedtls_x509_crt ca, cert; /* from struct net_trust; may be empty */
-	char ca_id[NET_KEY_ID_BYTES];
+	bool psk_known; /* psk belongs to psk_id */
+	struct tls_trust trust;
 	struct tls_secrets secrets; /* TLS_BULK only, from the handshake on */
 	const char *padded_alpn[1 + TLS_PADDING_NAMES + 1];
 };
@@ -110,8 +117,8 @@ void tls_error(int code, char *ret, size_t size);
 /* [any] Give @t its CA, its own certificate and the rule. Returns a code of mbedTLS. */
 int trust_configure(struct tls *t, struct tls_identity *id) KEDGE_MUST_CHECK;
 
-/* [any] The rule, for the chain to the CA @ca_id. With NULL, it only decides which dates matter. */
-int trust_verify_cb(void *ca_id, mbedtls_x509_crt *cert, int depth, uint32_t *flags);
+/* [any] A verification callback that clears the flags of the dates that do not matter. */
+int trust_dates_cb(void *unused, mbedtls_x509_crt *cert, int depth, uint32_t *flags);
 
 /* [any] -EINVAL. */
 int trust_key_id(const mbedtls_pk_context *key, char ret[NET_KEY_ID_BYTES]) KEDGE_MUST_CHECK;

@@ -70,21 +70,64 @@ bool net_trust_holds(const struct net_identity *id)
 }
 
 /* A node without a clock battery boots in 1970, so no certificate is refused for not being valid yet. */
-int trust_verify_cb(void *ca_id, mbedtls_x509_crt *cert, int depth, uint32_t *flags)
+int trust_dates_cb(void *unused, mbedtls_x509_crt *cert, int depth, uint32_t *flags)
 {
-	struct net_identity id = {0};
+	struct net_identity id;
 	bool is_user = depth == 0 && tls_certificate_identity(cert, &id) == 0 && id.number == 0;
+
+	(void)unused;
+	*flags &= ~(is_user ? (uint32_t)MBEDTLS_X509_BADCERT_FUTURE : BAD_DATES);
+	return 0;
+}
+
+static bool has_signed(mbedtls_x509_crt *ca, mbedtls_x509_crt *cert)
+{
+	uint32_t flags;
+
+	return mbedtls_x509_crt_verify(cert, ca, NULL, NULL, &flags, trust_dates_cb, NULL) == 0;
+}
+
+/* Without the rest of its chain, which mbedTLS would trust as well. */
+static bool copy_alone(const mbedtls_x509_crt *cert, mbedtls_x509_crt *ret)
+{
+	return cert && mbedtls_x509_crt_parse_der(ret, cert->raw.p, cert->raw.len) == 0;
+}
+
+/* C7. The links are verified separately, because a CA's certificate has a path length of zero. */
+static bool descends_from(mbedtls_x509_crt *root, const mbedtls_x509_crt *chain)
+{
+	mbedtls_x509_crt leaf, cross;
+	bool ret;
+
+	mbedtls_x509_crt_init(&leaf);
+	mbedtls_x509_crt_init(&cross);
+	ret = copy_alone(chain, &leaf) &&
+	      ((copy_alone(chain->next, &cross) && has_signed(root, &cross) && has_signed(&cross, &leaf)) ||
+	       has_signed(root, &leaf));
+	mbedtls_x509_crt_free(&leaf);
+	mbedtls_x509_crt_free(&cross);
+	return ret;
+}
+
+/* mbedTLS calls this for the issuers first, and the peer's own certificate decides for the whole chain. */
+static int verify_cb(void *ctx, mbedtls_x509_crt *cert, int depth, uint32_t *flags)
+{
+	struct tls_trust *trust = ctx;
+	struct net_identity id = {0};
 	enum standing standing;
 
-	*flags &= ~(is_user ? (uint32_t)MBEDTLS_X509_BADCERT_FUTURE : BAD_DATES);
-	if (depth > 0 || !ca_id)
+	(void)trust_dates_cb(NULL, cert, depth, flags);
+	trust->flags_so_far |= *flags;
+	*flags = depth > 0 ? 0 : trust->flags_so_far;
+	if (depth > 0)
 		return 0;
-	memcpy(id.proof.ca_id, ca_id, NET_KEY_ID_BYTES);
+	(void)!tls_certificate_identity(cert, &id); /* one without a role is refused after the handshake */
+	memcpy(id.proof.ca_id, trust->ca_id, NET_KEY_ID_BYTES);
 	standing = standing_of(&id);
-	if (standing == PINNED)
-		*flags = 0;
-	else if (standing == REFUSED)
+	if (standing == REFUSED)
 		*flags |= MBEDTLS_X509_BADCERT_NOT_TRUSTED;
+	else if (standing == PINNED && *flags != 0 && descends_from(trust->root, cert))
+		*flags = 0;
 	return 0;
 }
 
@@ -102,12 +145,14 @@ int trust_configure(struct tls *t, struct tls_identity *id)
 	struct net_trust trust;
 
 	net_trust_get(&trust);
-	memcpy(t->ca_id, trust.ca_id, sizeof t->ca_id);
-	ca = choose(trust.ca, &t->ca, &id->ca);
-	cert = choose(trust.cert, &t->cert, &id->cert);
-	if (!ca || !cert)
+	memcpy(t->trust.ca_id, trust.ca_id, sizeof trust.ca_id);
+	ca = choose(trust.ca, &t->trust.ca, &id->ca);
+	cert = choose(trust.cert, &t->trust.cert, &id->cert);
+	t->trust.root = choose(trust.first_ca, &t->trust.first_ca, ca);
+	t->trust.flags_so_far = 0;
+	if (!ca || !cert || !t->trust.root)
 		return MBEDTLS_ERR_X509_INVALID_FORMAT;
-	mbedtls_ssl_conf_verify(&t->conf, trust_verify_cb, t->ca_id);
+	mbedtls_ssl_conf_verify(&t->conf, verify_cb, &t->trust);
 	mbedtls_ssl_conf_ca_chain(&t->conf, ca, NULL);
 	return mbedtls_ssl_conf_own_cert(&t->conf, cert, &id->key);
 }

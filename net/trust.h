@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Whom this process trusts (docs/internals/certificates.md). Other directories get this through net/net.h.
  *
- * A pinned member is known by its key alone. Anyone else needs a certificate from the CA. Only a user's certificate
- * expires: the dates of members and of the CA are ignored, so that no clock can lock a member out. */
+ * Everyone needs a certificate from the current CA. Only together with a member's pinned key does another CA of this
+ * cluster suffice: the first one, or one that it has cross-signed. Only a user's certificate expires: the dates of
+ * members and of CAs are ignored, so that no clock can lock a member out. */
 #ifndef KEDGE_NET_TRUST_H
 #define KEDGE_NET_TRUST_H
 
 #include "base/base.h"
 
 #define NET_KEY_ID_BYTES   33   /* the first 128 bits of the SHA-256 of a DER public key, in hexadecimal, terminated */
-#define NET_CERT_BYTES_MAX 2048 /* of a PEM certificate that Kedge issues, terminated */
+#define NET_CERT_BYTES_MAX 2048 /* of a PEM certificate that Kedge issues and its cross-certificate, terminated */
 
 struct net_identity;
 
@@ -22,9 +23,10 @@ struct net_pin {
 /* Until it is set, a process trusts the CA in its files. */
 struct net_trust {
 	bool is_set;
-	char ca_id[NET_KEY_ID_BYTES];  /* "": no CA is trusted */
-	char ca[NET_CERT_BYTES_MAX];   /* "": the one in the files */
-	char cert[NET_CERT_BYTES_MAX]; /* to present; "": the one in the files */
+	char ca_id[NET_KEY_ID_BYTES];      /* "": no CA is trusted */
+	char ca[NET_CERT_BYTES_MAX];       /* "": the one in the files */
+	char cert[NET_CERT_BYTES_MAX];     /* to present; "": the one in the files */
+	char first_ca[NET_CERT_BYTES_MAX]; /* "": the same as @ca */
 	size_t n_pins;
 	struct net_pin pins[NODES_MAX];
 };
@@ -56,5 +58,9 @@ bool net_pki_is_issuer(const struct buf *ca_cert, const struct buf *cert);
  * @common_name and @cluster. */
 int net_pki_reissue(const struct buf *ca_key, const struct buf *cert, const char *common_name, const char *cluster,
 		    unsigned days, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* [worker] A cross-certificate: one for the key of the CA @ca_cert, signed by @signer_key. -EINVAL. */
+int net_pki_cross_sign(const struct buf *signer_key, const struct buf *ca_cert, const char *cluster, struct buf *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
 
 #endif

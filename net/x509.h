@@ -5,6 +5,8 @@
 
 #include "net/tls.h"
 
+#define CA_NOT_AFTER "99991231235959" /* RFC 5280, 4.1.2.5: no expiry */
+
 /* What a certificate says; names are in the form "CN=...,O=...". */
 struct statement {
 	const char *subject;

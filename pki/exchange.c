@@ -67,7 +67,7 @@ void pki_compose_report(struct pki *p)
 	}
 }
 
-static bool has_key(const struct pki_report *report, const char *id)
+bool pki_reports_key(const struct pki_report *report, const char *id)
 {
 	for (size_t at = 0; at + NET_KEY_ID_BYTES <= report->keys.n; at += NET_KEY_ID_BYTES)
 		if (memcmp(report->keys.p + at, id, NET_KEY_ID_BYTES) == 0)
@@ -75,13 +75,13 @@ static bool has_key(const struct pki_report *report, const char *id)
 	return false;
 }
 
-/* C4 */
+/* C4. Also while no CA is trusted, because the leader may lack the first one's key. */
 static void supply_keys(struct pki *p, node_id_t to)
 {
 	for (size_t i = 0; i < p->files.keys.n; i++) {
 		const struct pki_key *key = &p->files.keys.v[i];
 
-		if (pki_needs_key(p, key->id) && !has_key(&p->peers[to].report, key->id))
+		if (pki_needs_key(p, key->id) && !pki_reports_key(&p->peers[to].report, key->id))
 			send_supply(p, to, PEER_PKI_KEY, &key->pem);
 	}
 }
@@ -124,11 +124,11 @@ static void supply(struct pki *p, node_id_t to)
 		return;
 	if (pin->is_witness && leads && report->revision != p->record.revision)
 		supply_record(p, to);
-	if (!p->ca.id[0] || strcmp(report->ca_id, p->ca.id) != 0)
+	if (strcmp(report->ca_id, p->ca.id) != 0)
 		return;
 	if (!pin->is_witness && p->record.rotations > 0)
 		supply_keys(p, to);
-	else if (leads && !has_key(report, p->ca.id))
+	else if (leads && !pki_reports_key(report, p->ca.id))
 		supply_certificate(p, to, pin);
 }
 

@@ -169,6 +169,13 @@ static int load_certificate(const char *path, struct buf *ret, struct net_identi
 	return rc;
 }
 
+/* C7. Without the cross-certificate, @cert would be refused after the next rotation. */
+static bool is_current(const struct pki_files *f, const struct buf *cert)
+{
+	return net_pki_is_issuer(&f->ca_cert, cert) &&
+	       memmem(cert->data, cert->len, f->record.cross, strlen(f->record.cross));
+}
+
 int pki_files_load(const struct pki_config *c, struct pki_files *ret, struct err *e)
 {
 	struct net_identity ca = {0}, own = {0};
@@ -188,7 +195,7 @@ int pki_files_load(const struct pki_config *c, struct pki_files *ret, struct err
 	ret->self.number = own.number;
 	ret->self.is_witness = own.role == NET_ROLE_WITNESS;
 	memcpy(ret->self.key, own.proof.key, NET_KEY_ID_BYTES);
-	if (net_pki_is_issuer(&ret->ca_cert, &ret->cert))
+	if (is_current(ret, &ret->cert))
 		memcpy(ret->self.issuer, ret->ca_id, NET_KEY_ID_BYTES);
 	load_admin(c, &ret->self);
 	return 0;
@@ -219,6 +226,7 @@ static int update_record(const struct pki_config *c, struct pki_files *f, const 
 	if (record->revision && record->revision != f->record.revision)
 		rc = file_replace_vital(path_of(c, "trust").text, bytes.data, bytes.len, 0600, e);
 	buf_free(&bytes);
+	f->record = *record;
 	if (rc < 0 || net_pki_describe(&ca, &id, &ignored) < 0 || strcmp(id.proof.key, f->ca_id) == 0)
 		return rc;
 	f->ca_cert.len = 0;
@@ -269,13 +277,16 @@ static int renew(const struct pki_config *c, const struct pki_files *f, const ch
 		 struct err *e)
 {
 	struct buf old = {0}, cert = {0};
-	struct net_identity id;
+	struct net_identity id = {0};
 	usec_t expires = 0;
 	int rc = load_certificate(path, &old, &id, &expires, e);
 
-	if (rc == 0 && (expires < clock_wall() + PKI_RENEW_BEFORE || !net_pki_is_issuer(&f->ca_cert, &old))) {
+	if (rc == 0 && (expires < clock_wall() + PKI_RENEW_BEFORE ||
+			!(id.number ? is_current(f, &old) : net_pki_is_issuer(&f->ca_cert, &old)))) {
 		rc = net_pki_reissue(pki_keyring_find(&f->keys, f->ca_id), &old, name, c->cluster, PKI_CERT_DAYS, &cert,
 				     e);
+		if (id.number)
+			buf_append(&cert, f->record.cross, strlen(f->record.cross));
 		if (rc == 0)
 			rc = write_public(path, &cert, e);
 		if (rc == 0)
@@ -293,7 +304,7 @@ static int accept_offer(const struct pki_config *c, const struct pki_files *f, c
 
 	if (net_pki_describe(cert, &id, &expires) < 0 || id.number != f->self.number ||
 	    (id.role == NET_ROLE_WITNESS) != f->self.is_witness || strcmp(id.proof.key, f->self.key) != 0 ||
-	    !net_pki_is_issuer(&f->ca_cert, cert))
+	    !is_current(f, cert))
 		return 0;
 	log_info("the leader renewed the certificate %s", c->cert_path);
 	return write_public(c->cert_path, cert, e);
@@ -304,12 +315,12 @@ int pki_files_update(const struct pki_config *c, struct pki_files *f, const stru
 	int rc = update_record(c, f, &u->record, e);
 	char name[32];
 
+	if (rc == 0 && u->record.rotations && !c->is_witness)
+		rc = update_keys(c, f, u, e);
 	if (rc < 0 || (u->record.rotations && !u->record.ca[0]))
 		return rc;
-	if (u->record.rotations && !c->is_witness)
-		rc = update_keys(c, f, u, e);
-	if (rc < 0 || !pki_keyring_find(&f->keys, f->ca_id))
-		return rc < 0 ? rc : accept_offer(c, f, &u->offered, e);
+	if (!pki_keyring_find(&f->keys, f->ca_id))
+		return accept_offer(c, f, &u->offered, e);
 	if (f->self.admin_key[0])
 		rc = renew(c, f, path_of(c, "admin.crt").text, ADMIN_NAME, e);
 	(void)snprintf(name, sizeof name, "node:%u", f->self.number);

@@ -30,13 +30,18 @@ struct pki_files {
 	struct store_pki_member self;
 };
 
+/* A CA that a leader has generated. */
+struct pki_new_ca {
+	struct buf key, cert, cross;
+};
+
 /* Brings the files up to date on a worker. */
 struct pki_update {
 	struct store_pki record;
 	struct pki_keyring keys; /* received or generated */
 	struct buf offered;      /* a certificate for this member from the leader */
-	bool generates;          /* a CA, into @new_key and @new_cert */
-	struct buf new_key, new_cert;
+	struct buf first_key;    /* not empty: generate @new_ca, and cross-sign it with this key */
+	struct pki_new_ca new_ca;
 	node_id_t renews; /* the member that gets a successor of @theirs, which replaces it */
 	char their_name[32];
 	struct buf theirs;
@@ -71,7 +76,7 @@ struct pki {
 	bool is_dirty, is_working, is_closed;
 	usec_t next_update, next_tick;
 
-	struct buf new_key, new_cert; /* a CA that this leader has generated and may have proposed */
+	struct pki_new_ca new_ca; /* may have been proposed */
 	bool is_proposing;
 	bool is_undecided; /* something other than the store has changed since the last decision */
 	uint64_t decided;  /* store_changes() then */
@@ -105,6 +110,7 @@ bool pki_needs_key(const struct pki *p, const char *id);
 
 /* After the record or the files have changed. */
 void pki_compose_report(struct pki *p);
+bool pki_reports_key(const struct pki_report *report, const char *id);
 void pki_exchange(struct pki *p, usec_t now);
 void pki_send_certificate(struct pki *p, node_id_t to, const struct buf *cert);
 

@@ -3,6 +3,7 @@
  * decision follows from the record and the current reports, so a new leader continues where the last one stopped. */
 #include "pki/internal.h"
 
+#include <errno.h>
 #include <string.h>
 
 void pki_encode_command(const struct store_pki *record, const char *event, struct buf *ret)
@@ -24,13 +25,45 @@ bool pki_is_renewed(const struct pki *p, const struct store_pki *record, const s
 	return m && p->ca.id[0] && strcmp(m->issuer, p->ca.id) == 0;
 }
 
+/* A full list loses its oldest key except the first CA's. */
 static void add_secret(struct store_pki *record, const char *id)
 {
+	size_t moved = record->n_secrets < STORE_SECRETS_MAX ? record->n_secrets : STORE_SECRETS_MAX - 2;
+
 	if (record->n_secrets > 0 && strcmp(record->secrets[0], id) == 0)
 		return;
 	record->n_secrets += record->n_secrets < STORE_SECRETS_MAX;
-	memmove(record->secrets[1], record->secrets[0], (record->n_secrets - 1) * sizeof record->secrets[0]);
+	memmove(record->secrets[1], record->secrets[0], moved * sizeof record->secrets[0]);
 	memcpy(record->secrets[0], id, sizeof record->secrets[0]);
+}
+
+static const char *first_ca_id(const struct pki *p, const struct store_pki *record)
+{
+	return record->n_secrets > 0 ? record->secrets[record->n_secrets - 1] : p->ca.id;
+}
+
+int pki_check_rotation(const struct pki *p, const struct store_pki *record, struct err *e)
+{
+	const char *id = first_ca_id(p, record);
+	bool is_available = pki_keyring_find(&p->files.keys, id);
+
+	for (const struct pki_peer *peer = p->peers; peer < p->peers + ARRAY_LEN(p->peers); peer++)
+		is_available |= peer->encoded.len > 0 && pki_reports_key(&peer->report, id);
+	if (!is_available)
+		return err_set(e, -ENOKEY,
+			       "no running node has the key of the cluster's first CA; start a node that has it, or "
+			       "restore pki/%s on one",
+			       record->n_secrets > 0 ? "keyring" : "ca.key");
+	if (p->ca.cert.len >= sizeof record->first_ca)
+		return err_set(e, -EFBIG, "'%s' is too large; keep only the cluster's CA in it", p->config.ca_path);
+	return 0;
+}
+
+static void set_pem(char to[STORE_CA_BYTES_MAX], const struct buf *pem)
+{
+	CHECK(pem->len < STORE_CA_BYTES_MAX);
+	memset(to, 0, STORE_CA_BYTES_MAX);
+	memcpy(to, pem->data, pem->len);
 }
 
 /* C2 */
@@ -42,12 +75,15 @@ void pki_begin_rotation(const struct pki *p, struct store_pki *record)
 		if (store_node_is_member(p->links.store, record->members[i].number))
 			record->members[kept++] = record->members[i];
 	record->n_members = kept;
-	if (record->n_secrets == 0)
+	if (record->n_secrets == 0) {
 		add_secret(record, p->ca.id);
+		set_pem(record->first_ca, &p->ca.cert);
+	}
 	record->rotations++;
 	record->phase = PKI_REPLACING;
 	record->ca_expires = 0;
 	memset(record->ca, 0, sizeof record->ca);
+	memset(record->cross, 0, sizeof record->cross);
 }
 
 /* C1: the key comes from the handshake, and never changes once it is pinned. False: nothing is known of @row. */
@@ -75,17 +111,20 @@ static bool describe_member(const struct pki *p, const struct store_node *row, s
 	return true;
 }
 
-/* C3. A leader that has generated a CA keeps it in memory only: if it crashes, the next one generates another. */
+/* C3. A leader that has generated a CA keeps it in memory only: if it crashes, the next one generates another.
+ * C7: a leader without the first CA's key waits until another node sends it. */
 static void replace_ca(struct pki *p, struct store_pki *next)
 {
-	if (p->new_cert.len == 0) {
-		p->next.generates = p->is_dirty = true;
+	const struct buf *first_key = pki_keyring_find(&p->files.keys, first_ca_id(p, next));
+
+	if (p->new_ca.cert.len > 0) {
+		set_pem(next->ca, &p->new_ca.cert);
+		set_pem(next->cross, &p->new_ca.cross);
+	} else if (first_key && p->next.first_key.len == 0) {
+		buf_append(&p->next.first_key, first_key->data, first_key->len);
+		p->is_dirty = true;
 		p->next_update = 0;
-		return;
 	}
-	CHECK(p->new_cert.len < sizeof next->ca);
-	memset(next->ca, 0, sizeof next->ca);
-	memcpy(next->ca, p->new_cert.data, p->new_cert.len);
 }
 
 /* Returns the text of the event. A node renews its certificate only after it has stored the key. */

@@ -25,12 +25,20 @@ static void set(struct buf *to, const struct buf *from)
 		buf_append(to, from->data, from->len);
 }
 
+static void free_new_ca(struct pki_new_ca *ca)
+{
+	pki_forget(&ca->key);
+	buf_free(&ca->cert);
+	buf_free(&ca->cross);
+}
+
 static void set_trust(const struct pki *p)
 {
 	struct net_trust trust = {.is_set = true, .n_pins = p->record.n_members};
 
 	memcpy(trust.ca_id, p->ca.id, sizeof trust.ca_id);
 	memcpy(trust.ca, p->record.ca, sizeof trust.ca);
+	memcpy(trust.first_ca, p->record.first_ca, sizeof trust.first_ca);
 	if (p->files.cert.len < sizeof trust.cert)
 		memcpy(trust.cert, p->files.cert.data, p->files.cert.len);
 	for (size_t i = 0; i < trust.n_pins; i++) {
@@ -53,6 +61,7 @@ static void derive_ca(struct pki *p)
 	text_fit(p->ca.id, sizeof p->ca.id, is_recorded ? id.proof.key : p->record.rotations ? "" : p->files.ca_id);
 	set(&p->ca.cert, is_recorded ? &recorded : &p->files.ca_cert);
 	CHECK(net_pki_fingerprint(&p->ca.cert, p->ca.fingerprint, NULL) == 0);
+	set(&p->ca.cross, &(struct buf){.data = (uint8_t *)p->record.cross, .len = strlen(p->record.cross)});
 	set(&p->ca.key, pki_keyring_find(&p->files.keys, p->ca.id));
 	secret = pki_keyring_find(&p->files.keys, p->record.n_secrets ? p->record.secrets[0] : p->ca.id);
 	if (secret)
@@ -92,10 +101,9 @@ void pki_adopt(struct pki *p, const struct store_pki *record)
 	p->is_dirty = true;
 	p->next_update = 0;
 	take_effect(p);
-	if (p->new_key.len > 0 && net_pki_key_id(&p->new_key, id) == 0 && pki_needs_key(p, id)) {
-		pki_keyring_add(&p->next.keys, id, &p->new_key);
-		pki_forget(&p->new_key);
-		buf_free(&p->new_cert);
+	if (p->new_ca.key.len > 0 && net_pki_key_id(&p->new_ca.key, id) == 0 && pki_needs_key(p, id)) {
+		pki_keyring_add(&p->next.keys, id, &p->new_ca.key);
+		free_new_ca(&p->new_ca);
 	}
 }
 
@@ -120,8 +128,8 @@ static void follow_store(struct pki *p)
 static void free_update(struct pki_update *u)
 {
 	pki_keyring_free(&u->keys);
-	pki_forget(&u->new_key);
-	buf_free(&u->new_cert);
+	pki_forget(&u->first_key);
+	free_new_ca(&u->new_ca);
 	buf_free(&u->offered);
 	buf_free(&u->theirs);
 }
@@ -135,8 +143,19 @@ static void renew_theirs(struct task *t)
 	if (!key || net_pki_reissue(key, &u->theirs, u->their_name, t->pki->config.cluster, PKI_CERT_DAYS, &cert,
 				    &t->error) < 0)
 		u->renews = 0;
+	buf_append(&cert, u->record.cross, strlen(u->record.cross));
 	buf_free(&u->theirs);
 	u->theirs = cert;
+}
+
+static void generate_ca(struct task *t)
+{
+	const char *cluster = t->pki->config.cluster;
+	struct pki_new_ca *ca = &t->update.new_ca;
+
+	if (net_pki_make_ca(cluster, &ca->key, &ca->cert, &t->error) < 0 ||
+	    net_pki_cross_sign(&t->update.first_key, &ca->cert, cluster, &ca->cross, &t->error) < 0)
+		free_new_ca(ca);
 }
 
 static void work_cb(uv_work_t *work)
@@ -151,8 +170,8 @@ static void work_cb(uv_work_t *work)
 	t->is_loaded = pki_files_load(config, &t->files, &t->error) == 0;
 	if (u->renews)
 		renew_theirs(t);
-	if (u->generates)
-		(void)!net_pki_make_ca(config->cluster, &u->new_key, &u->new_cert, &t->error);
+	if (u->first_key.len > 0)
+		generate_ca(t);
 }
 
 static void take_results(struct pki *p, struct task *t)
@@ -166,9 +185,10 @@ static void take_results(struct pki *p, struct task *t)
 		for (size_t i = 0; i < u->keys.n; i++)
 			pki_keyring_add(&p->next.keys, u->keys.v[i].id, &u->keys.v[i].pem);
 	}
-	if (u->new_key.len > 0) {
-		set(&p->new_key, &u->new_key);
-		set(&p->new_cert, &u->new_cert);
+	if (u->new_ca.key.len > 0) {
+		free_new_ca(&p->new_ca);
+		p->new_ca = u->new_ca;
+		u->new_ca = (struct pki_new_ca){0};
 	}
 	if (u->renews)
 		pki_send_certificate(p, u->renews, &u->theirs);
@@ -284,9 +304,9 @@ struct pki *pki_free(struct pki *p)
 	free_update(&p->next);
 	pki_forget(&p->ca.key);
 	pki_forget(&p->ca.secret);
-	pki_forget(&p->new_key);
+	free_new_ca(&p->new_ca);
 	buf_free(&p->ca.cert);
-	buf_free(&p->new_cert);
+	buf_free(&p->ca.cross);
 	buf_free(&p->report);
 	free(p);
 	return NULL;

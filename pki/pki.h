@@ -31,6 +31,7 @@ struct pki_links {
 /* Its address is stable. */
 struct pki_ca {
 	struct buf cert;           /* of the last CA */
+	struct buf cross;          /* follows every member's certificate from that CA (C7); may be empty */
 	struct buf key;            /* empty unless that CA is trusted and this node has stored its key */
 	char fingerprint[65];      /* of @cert */
 	char id[NET_KEY_ID_BYTES]; /* "": no CA is trusted */
@@ -54,6 +55,8 @@ const struct pki_ca *pki_ca(const struct pki *p);
 /* The CA keys that this node has, in PEM form; NULL past the last. */
 const struct buf *pki_key_at(const struct pki *p, size_t i);
 
+/* Can this leader cross-sign a new CA (C7)? -ENOKEY, -EFBIG. */
+int pki_check_rotation(const struct pki *p, const struct store_pki *record, struct err *e) KEDGE_MUST_CHECK;
 /* Turn the current @record into the one that starts a rotation. */
 void pki_begin_rotation(const struct pki *p, struct store_pki *record);
 /* Does @row have a certificate from the CA that this node trusts, according to @record? */

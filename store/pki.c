@@ -39,9 +39,9 @@ struct record {
 };
 
 #define T struct record
-static const struct message_field record_fields[] = {F(U64, pki.revision),  F(U64, pki.request), F(U32, pki.phase),
-						     F(U32, pki.rotations), F(STR, pki.ca),      F(U64, pki.ca_expires),
-						     F(BIN, members),       F(BIN, secrets)};
+static const struct message_field record_fields[] = {
+	F(U64, pki.revision),   F(U64, pki.request), F(U32, pki.phase), F(U32, pki.rotations), F(STR, pki.ca),
+	F(U64, pki.ca_expires), F(BIN, members),     F(BIN, secrets),   F(STR, pki.first_ca),  F(STR, pki.cross)};
 static TYPE(record, COMMAND_PKI);
 #undef T
 

@@ -42,9 +42,11 @@ struct store_pki {
 	uint32_t rotations;
 	char ca[STORE_CA_BYTES_MAX]; /* PEM; "": none, or before the first rotation the one in the files */
 	usec_t ca_expires;
+	char first_ca[STORE_CA_BYTES_MAX]; /* PEM; "" before the first rotation */
+	char cross[STORE_CA_BYTES_MAX];    /* PEM: the key of @ca, signed by @first_ca; empty if @ca is empty */
 	size_t n_members;
 	struct store_pki_member members[NODES_MAX];
-	/* The CA keys that have encrypted a witness's log, newest first. Empty before the first rotation. */
+	/* The CA keys that have encrypted a witness's log, newest first. The last is always that of @first_ca. */
 	size_t n_secrets;
 	char secrets[STORE_SECRETS_MAX][STORE_KEY_ID_BYTES];
 };

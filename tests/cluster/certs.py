@@ -63,11 +63,12 @@ def has_signed(ca, cert):
 
 
 class Authority:
-    """A copy of the CA of node @i, as a thief or an earlier release would use it."""
+    """A copy of the CA of node @i, as a thief or an earlier release would use it. A foreign one has another key."""
 
-    def __init__(self, c, i):
+    def __init__(self, c, i, is_foreign=False):
         self.c, self.cert = c, load(path(c, i, "ca.crt"))
-        self.key = serialization.load_pem_private_key(path(c, i, "ca.key").read_bytes(), None)
+        self.key = (ec.generate_private_key(ec.SECP256R1()) if is_foreign
+                    else serialization.load_pem_private_key(path(c, i, "ca.key").read_bytes(), None))
 
     def sign(self, subject, key, until, is_ca=False):
         builder = x509.CertificateBuilder(self.cert.subject, subject, key.public_key(), x509.random_serial_number(),

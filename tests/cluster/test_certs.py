@@ -194,6 +194,20 @@ class DamagedFiles(Case):
         c.wait_for(lambda: "has pinned another key" in pathlib.Path(c.node(1).log).read_text(encoding="utf-8"), 60,
                    "its log has the cause")
 
+    def test_rotation_needs_the_first_key_on_one_node(self):
+        c = self.c
+        key = certs.path(c, 1, "ca.key").read_bytes()
+        for i in (1, 2):
+            c.kill_node(i)
+            certs.path(c, i, "ca.key").unlink()
+            c.start(i)
+        c.wait_for(lambda: "restore pki/ca.key" in c.command(1, "cert", "rotate-ca", "--yes", check=False).stderr, 60,
+                   "the rotation is refused")
+        self.start_with(2, "ca.key", key)
+        c.wait_formed()
+        certs.rotate(c, 2)
+        certs.wait_rotated(c, (1, 2))
+
 
 class CombinedFile(Case):
     nodes = 1
@@ -241,7 +255,8 @@ class Rotation(Case):
         renewed = web.client(c, bearer=admin.headers["Authorization"].split()[1])
         self.assertEqual(renewed.once("GET", "/v1/session", headers={"Authorization": "", **session.headers}).status,
                          401)
-        doors += [(p, f) for p in (*MEMBER_PROTOCOLS, "kedge-migrate/1") for f in (forged, own)]
+        foreign = certs.Authority(c, 1, is_foreign=True).issue("node:2", certs.path(c, 2, "node.key"))
+        doors += [(p, f) for p in MEMBER_PROTOCOLS for f in (forged, own, foreign)]
         self.assertEqual([door for door in doors if certs.accepts(c.node(1), *door)], [])
         self.assertFalse(certs.accepts(c.node(3), "kedge-ctl/1", user))
         self.assertIn("rejected the token", c.join(6, token, check=False).stderr)
