@@ -7,6 +7,7 @@
 #include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>
 #include <linux/falloc.h>
+#include <pthread.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -88,13 +89,12 @@ static bool is_hole(int fd, const struct volume_io *io)
 	return data < 0 ? errno == ENXIO : (uint64_t)data >= io->offset + io->length;
 }
 
-static int do_hash(int fd, struct volume_io *io)
+static int hash_range(int fd, struct volume_io *io, bool hole)
 {
 	char block[64 << 10] __attribute__((aligned(VOLUME_SECTOR_BYTES)));
 	gnutls_hash_hd_t h;
 	uint64_t at = 0;
 	int rc = gnutls_hash_init(&h, GNUTLS_DIG_SHA256) < 0 ? -ENOMEM : 0;
-	bool hole = is_hole(fd, io);
 
 	if (hole)
 		memset(block, 0, sizeof block);
@@ -115,6 +115,32 @@ static int do_hash(int fd, struct volume_io *io)
 	return rc;
 }
 
+/* A resync compares whole extents, and in a thin volume these are mostly holes. The hash of a hole depends only on its
+ * length, so it is computed once for each number of blocks. */
+static int hash_hole(int fd, struct volume_io *io)
+{
+	static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+	static struct {
+		bool is_known;
+		uint8_t hash[sizeof io->hash];
+	} holes[VOLUME_COPY_BYTES / VOLUME_BLOCK_BYTES + 1];
+	uint64_t n = io->length / VOLUME_BLOCK_BYTES;
+	int rc = 0;
+
+	if (io->length % VOLUME_BLOCK_BYTES != 0 || n >= ARRAY_LEN(holes))
+		return hash_range(fd, io, true);
+	CHECK(pthread_mutex_lock(&lock) == 0);
+	if (holes[n].is_known) {
+		memcpy(io->hash, holes[n].hash, sizeof io->hash);
+	} else {
+		rc = hash_range(fd, io, true);
+		memcpy(holes[n].hash, io->hash, sizeof io->hash);
+		holes[n].is_known = rc == 0;
+	}
+	CHECK(pthread_mutex_unlock(&lock) == 0);
+	return rc;
+}
+
 int disk_do(int fd, struct volume_io *io, bool direct)
 {
 	switch (io->kind) {
@@ -124,7 +150,7 @@ int disk_do(int fd, struct volume_io *io, bool direct)
 	case VOLUME_IO_SYNC:
 		return fdatasync(fd) < 0 ? -errno : 0;
 	case VOLUME_IO_HASH:
-		return do_hash(fd, io);
+		return is_hole(fd, io) ? hash_hole(fd, io) : hash_range(fd, io, false);
 	default:
 		if (fallocate(fd, disk_falloc_mode(io), (off_t)io->offset, (off_t)io->length) == 0)
 			return 0;
