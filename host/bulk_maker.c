@@ -19,6 +19,7 @@
 #define DIALLED_SHAKES  2              /* at a time: workers are few, and others need them too */
 #define ACCEPTED_SHAKES 1              /* with somebody who has proved nothing yet */
 #define ACCEPTED_MAX    32             /* that wait for that */
+#define STRANGER_MAX    (USEC_PER_SEC) /* a stranger may keep the worker so long from a peer that waits */
 #define LOG_EVERY       (5 * USEC_PER_SEC)
 #define DIAL_BACK       (3 * USEC_PER_SEC) /* the lower id dials; if none came for so long, the higher one does, too */
 
@@ -49,7 +50,9 @@ struct attempt {
 	uint32_t number; /* in the peer's certificate, after the handshake */
 	int fd;
 	bool probe;
+	bool is_stranger; /* it came to us, and not from the address of a peer */
 	usec_t until;
+	usec_t shaken_at;
 	uv_poll_t poll; /* CONNECTING */
 	uv_work_t work; /* SHAKING */
 	uint8_t *first;
@@ -205,12 +208,24 @@ static void shake_done(uv_work_t *work, int status)
 	attempt_free(a);
 }
 
-/* Where a worker is left for it. */
+/* Is a connection from the address of a peer waiting for the worker? */
+static bool is_peer_waiting(const struct bulk_maker *m)
+{
+	for (const struct attempt *a = m->attempts; a; a = a->next)
+		if (a->state == ATTEMPT_WAITING && !a->node && !a->is_stranger)
+			return true;
+	return false;
+}
+
+/* Where a worker is left for it. Peers go before strangers. */
 static void shake(struct attempt *a)
 {
 	if (*shakes_of(a) >= (a->node ? DIALLED_SHAKES : ACCEPTED_SHAKES))
 		return;
+	if (a->is_stranger && is_peer_waiting(a->maker))
+		return;
 	a->state = ATTEMPT_SHAKING;
+	a->shaken_at = clock_boottime();
 	a->made = xcalloc(1, sizeof *a->made);
 	*shakes_of(a) += 1;
 	CHECK(uv_queue_work(a->maker->loop, &a->work, shake_run, shake_done) == 0);
@@ -278,6 +293,8 @@ static void attempt_step(struct attempt *a, usec_t now)
 		attempt_free(a);
 	else if (a->state == ATTEMPT_WAITING)
 		shake(a);
+	else if (a->is_stranger && now >= a->shaken_at + STRANGER_MAX && is_peer_waiting(a->maker))
+		(void)shutdown(a->fd, SHUT_RDWR); /* the worker sees the end */
 }
 
 /* A firewall may let only one of the two out. */
@@ -307,16 +324,38 @@ void bulk_maker_step(struct bulk_maker *m, bool is_wanted)
 			dial(m, n, now);
 }
 
+static bool is_from_peer(const struct bulk_maker *m, int fd)
+{
+	for (node_id_t n = 1; n <= NODES_MAX; n++)
+		if (m->peers[n].address[0] != '\0' && net_bulk_is_from(fd, m->peers[n].address))
+			return true;
+	return false;
+}
+
+static void drop_oldest_stranger(struct bulk_maker *m)
+{
+	struct attempt *a = m->attempts;
+
+	while (a && !(a->is_stranger && a->state == ATTEMPT_WAITING))
+		a = a->next;
+	if (a)
+		attempt_free(a);
+}
+
 void bulk_maker_accept(struct bulk_maker *m, int fd, const uint8_t *first, size_t n)
 {
+	bool is_stranger = !is_from_peer(m, fd);
 	struct attempt *a;
 
+	if (!is_stranger && m->accepted >= ACCEPTED_MAX)
+		drop_oldest_stranger(m);
 	if (n > NET_BULK_FIRST_BYTES_MAX || m->accepted >= ACCEPTED_MAX) {
 		(void)close(fd);
 		return;
 	}
 	a = attempt_new(m, 0, fd, clock_boottime() + SHAKE_MAX);
 	a->state = ATTEMPT_WAITING;
+	a->is_stranger = is_stranger;
 	a->first = xcalloc(1, n + 1);
 	if (n > 0)
 		memcpy(a->first, first, n);

@@ -109,6 +109,19 @@ int net_bulk_dial(const char *address, const char *listen, enum net_mss mss, int
 	return 0;
 }
 
+bool net_bulk_is_from(int fd, const char *address)
+{
+	struct sockaddr_storage from, at;
+	char source[HOST_BYTES_MAX], host[HOST_BYTES_MAX];
+	socklen_t n = sizeof from;
+
+	if (getpeername(fd, (struct sockaddr *)&from, &n) < 0 || net_parse_address(address, &at, NULL) < 0)
+		return false;
+	admission_host(&from, source);
+	admission_host(&at, host);
+	return strcmp(source, host) == 0;
+}
+
 /* ---- the handshake ---- */
 
 static int socket_failed(int rc, struct err *e)

@@ -35,6 +35,9 @@ enum net_mss {
 int net_bulk_dial(const char *address, const char *listen, enum net_mss mss, int *ret_fd,
 		  struct err *e) KEDGE_MUST_CHECK;
 
+/* [any] Does the connection @fd come from the host of @address, "HOST:PORT"? */
+bool net_bulk_is_from(int fd, const char *address);
+
 struct net_bulk_handshake {
 	int fd; /* a connected stream; it becomes non-blocking and stays the caller's */
 	bool is_client;

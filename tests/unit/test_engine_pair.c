@@ -3,6 +3,10 @@
  * leave and take over, whatever part dies meanwhile. */
 #include "tests/unit/engine_fixture.h"
 
+#include "net/bulk.h"
+#include "proto/proto.h"
+
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <setjmp.h>
@@ -10,6 +14,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -298,6 +303,88 @@ static void a_stranger_is_not_linked(void **state)
 	UNTIL(lab, store_is_in_sync(lab, 2));
 }
 
+/* Clients at another address that send a ClientHello and nothing more, and reconnect when they are closed. */
+struct stalled {
+	uint8_t hello[NET_BULK_FIRST_BYTES_MAX];
+	ssize_t n_hello;
+	int fds[HOSTS_MAX][40]; /* more than a node accepts; 0: not connected */
+	unsigned closed[HOSTS_MAX];
+};
+
+static void record_hello(const struct host *h, struct stalled *s)
+{
+	static struct bulk_handover made;
+	struct net_bulk_handshake handshake = {.is_client = true, .deadline = clock_boottime() + LAB_PATIENCE};
+	struct net_bulk_identity *id;
+	int pair[2];
+
+	assert_int_equal(net_bulk_identity_load(h->ca, h->cert, h->key, &id, NULL), 0);
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
+	assert_int_equal(shutdown(pair[1], SHUT_WR), 0);
+	handshake.fd = pair[0];
+	assert_int_equal(net_bulk_handshake(id, &handshake, &made, NULL), -ECONNRESET);
+	s->n_hello = read(pair[1], s->hello, sizeof s->hello);
+	assert_true(s->n_hello > 0);
+	(void)close(pair[0]);
+	(void)close(pair[1]);
+	(void)net_bulk_identity_free(id);
+}
+
+static bool is_open(int fd)
+{
+	char bytes[4096];
+	ssize_t n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
+
+	return n > 0 || (n < 0 && errno == EAGAIN);
+}
+
+static void stall(struct stalled *s, const struct host *h, int *fd)
+{
+	if (*fd && is_open(*fd))
+		return;
+	if (*fd) {
+		s->closed[h->node - 1]++;
+		(void)close(*fd);
+	}
+	assert_int_equal(net_bulk_dial(h->address, "127.0.0.9:1", NET_MSS_PATH, fd, NULL), 0);
+	(void)poll(&(struct pollfd){.fd = *fd, .events = POLLOUT}, 1, 100);
+	(void)send(*fd, s->hello, (size_t)s->n_hello, MSG_NOSIGNAL);
+}
+
+static bool keep_stalling(struct lab *lab, struct stalled *s)
+{
+	for (size_t i = 0; i < lab->n; i++)
+		for (size_t k = 0; k < ARRAY_LEN(s->fds[i]); k++)
+			stall(s, &lab->hosts[i], &s->fds[i][k]);
+	lab_run(lab, 10 * USEC_PER_MS);
+	return true;
+}
+
+static void stalled_handshakes_keep_no_replica_out(void **state)
+{
+	struct lab *lab = *state;
+	struct host *a = &lab->hosts[0], *b = &lab->hosts[1];
+	struct stalled s = {0};
+
+	(void)engine_start(a);
+	(void)engine_start(b);
+	UNTIL(lab, engine_pid(a) > 0 && engine_pid(b) > 0);
+	kedged_begin(a);
+	kedged_begin(b);
+	engine_link_peer(a->link, 2, NULL);
+	engine_link_peer(b->link, 1, NULL);
+	UNTIL(lab, a->connected && b->connected);
+	record_hello(a, &s);
+	UNTIL(lab, keep_stalling(lab, &s) && s.closed[0] && s.closed[1]);
+	engine_link_peer(a->link, 2, b->address);
+	engine_link_peer(b->link, 1, a->address);
+	store_create(lab);
+	UNTIL(lab, keep_stalling(lab, &s) && store_is_in_sync(lab, 2));
+	for (size_t i = 0; i < lab->n; i++)
+		for (size_t k = 0; k < ARRAY_LEN(s.fds[i]); k++)
+			(void)close(s.fds[i][k]);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_two, tear_down_lab)
@@ -310,6 +397,7 @@ int main(void)
 		TEST(a_worn_link_is_renewed),
 		TEST(a_scrub_tells_what_it_finds),
 		TEST(a_stranger_is_not_linked),
+		TEST(stalled_handshakes_keep_no_replica_out),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
