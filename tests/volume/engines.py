@@ -27,9 +27,20 @@ BUILD = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "dev"))
 RUN = os.environ.get("KEDGE_TEST_RUN", str(os.getpid()))
 LOGS = os.path.join(ROOT, "build", "test-logs")
 POLL_S = 0.02
+SLOWDOWN = 4  # how much slower a machine may be, also because other steps share it
+
+
+def patience(seconds):
+    """The deadline for what takes at most @seconds on a fast, idle machine. It only detects a hang."""
+    return SLOWDOWN * seconds
 
 
 def wait_for(condition, seconds, what):
+    return wait_within(condition, patience(seconds), what)
+
+
+def wait_within(condition, seconds, what):
+    """For a deadline that is part of what the test proves."""
     deadline = time.monotonic() + seconds
     while True:
         value = condition()
@@ -52,7 +63,7 @@ class Client:
 
     def __init__(self, path, export):
         self.s = socket.socket(socket.AF_UNIX)
-        self.s.settimeout(20)
+        self.s.settimeout(patience(20))
         self.cookie = 0
         try:
             self.s.connect(path)
@@ -204,7 +215,7 @@ class Engines:
         self._nft(i, "delete table inet kedge_test\n")
 
     def _nft(self, i, rules):
-        subprocess.run([*self.inside(i), "nft", "-f", "-"], input=rules, text=True, check=True, timeout=30)
+        subprocess.run([*self.inside(i), "nft", "-f", "-"], input=rules, text=True, check=True, timeout=patience(30))
 
     def received(self, i):
         """Bytes that came to node @i, as its network counts them."""
@@ -266,7 +277,7 @@ class Engines:
         return "nbd+unix:///%s?socket=%s" % (export, self.sock(i))
 
     def run(self, *argv, check=True, **kwargs):
-        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120, **kwargs)
+        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=patience(120), **kwargs)
         if check and done.returncode != 0:
             raise AssertionError("%s: exit code %d: %s%s" % (" ".join(argv), done.returncode, done.stdout, done.stderr))
         return done
@@ -319,7 +330,7 @@ class Engines:
     def signal(self, i, number):
         p = self.procs.pop(i)
         p.send_signal(number)
-        return p.wait(30)
+        return p.wait(patience(30))
 
     def kill(self, i):
         self.signal(i, signal.SIGKILL)

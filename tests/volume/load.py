@@ -9,7 +9,7 @@ import threading
 import time
 import unittest
 
-from engines import Client, Disconnected, Engines, wait_for
+from engines import Client, Disconnected, Engines, patience, wait_for
 
 MIB = 1 << 20
 SIZE = 64 * MIB
@@ -123,7 +123,7 @@ class Guest(threading.Thread):
     def stop(self):
         """Everything that it sent is answered."""
         self.ends.set()
-        self.join(120)
+        self.join(patience(120))
         if self.error:
             raise self.error
         if self.is_alive():
@@ -133,7 +133,7 @@ class Guest(threading.Thread):
         """It is dead: what it had not been told of may be there or not."""
         self.dies.set()
         self.ends.set()
-        self.join(60)
+        self.join(patience(60))
         if self.error:
             raise self.error
         if self.is_alive():
@@ -173,7 +173,7 @@ class Fio(threading.Thread):
             with open(self.e.root + "/fio.log", "ab") as log:
                 self.process = subprocess.Popen(argv, stdout=log, stderr=log, cwd=self.e.root, start_new_session=True)
                 try:
-                    code = self.process.wait(180)
+                    code = self.process.wait(patience(180))
                 except subprocess.TimeoutExpired:
                     self.process.kill()
                     code = self.process.wait()
@@ -194,7 +194,7 @@ class Fio(threading.Thread):
         self.ends.set()
         if self.process:
             self.process.kill()
-        self.join(60)
+        self.join(patience(60))
         if self.failed:
             raise AssertionError(self.failed)
 

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from engines import wait_for
+from engines import patience, wait_for
 from load import MIB, Guest, LoadedCase
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -230,7 +230,7 @@ class Resync(LoadedCase):
             self.e.start(i)
         self.e.wait_in_sync("disk", self.all[:-1], 60)
         with self.e.client(1, "disk") as c:
-            c.s.settimeout(120)
+            c.s.settimeout(patience(120))
             for at in range(0, self.size, 4 * MIB):
                 c.write(at, os.urandom(4 * MIB))
             c.flush()
@@ -485,7 +485,6 @@ class FullDisks(LoadedCase):
         g = self.guest_until_full()
         before = self.incarnation(1)
         self.stays_full()
-        self.assertIn("write epochs", self.e.log(1), "nothing was let go")
         self.assertNotIn("as having lost power", self.e.log(1))
         self.make_room(1)
         g.goes_on(1)
@@ -504,9 +503,7 @@ class FullDisks(LoadedCase):
 
     def stays_full(self):
         """Until the idle extent's intent was to be let go, and a little more: CLEAR_AFTER in volume/engine_volume.c."""
-        end = time.monotonic() + 30
-        while time.monotonic() < end and "write epochs" not in self.e.log(1):
-            time.sleep(0.1)
+        wait_for(lambda: "write epochs" in self.e.log(1), 30, "an extent is let go")
 
 
 if __name__ == "__main__":

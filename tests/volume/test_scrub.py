@@ -11,7 +11,7 @@ import threading
 import time
 import unittest
 
-from engines import Engines, wait_for
+from engines import Engines, patience, wait_for, wait_within
 from test_power import Machines
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -19,6 +19,7 @@ import harness  # noqa: E402
 
 MIB = 1 << 20
 BLOCK = 64 << 10
+LOOK_EVERY_S = 60  # volume/engine_scrub.c; a new primary does not wait for it
 GUEST_IS_BUSY_S = 0.2  # volume/core_copy.c
 
 
@@ -125,7 +126,7 @@ class OfThree(Scrub):
                 self.assertEqual((found["wrong"], found["undecided"], found["lost"]), (expected, 0, 0))
         finally:
             ends.set()
-            thread.join(30)
+            thread.join(patience(30))
         self.assertEqual(errors, [])
         self.assert_good(3 * BLOCK)
 
@@ -144,7 +145,7 @@ class OfThree(Scrub):
         self.e.stop(1)
         self.rot(3, 20 * MIB)  # where nothing was written: else the settling of a new primary mends it
         self.e.propose("takeover", "disk", "2")
-        wait_for(lambda: self.status(2).get("scrub", {}).get("passes"), 60, "it was scrubbed")
+        wait_within(lambda: self.status(2).get("scrub", {}).get("passes"), LOOK_EVERY_S, "it was scrubbed")
         self.assertEqual(self.e.in_sync("disk"), [2, 3])
         self.assertEqual(self.status(2)["scrub"]["undecided"], 1)  # what changed at one of two
         wait_for(lambda: os.stat(noted).st_mtime > 0, 10, "that is noted")
@@ -213,7 +214,7 @@ class OfTwo(Scrub):
             wait_for(looked, 60, "it is in sync")
         finally:
             ends.set()
-            thread.join(30)
+            thread.join(patience(30))
         left = [p["needs_bytes"] for p in seen]
         self.assertEqual(left, sorted(left, reverse=True))
         pause = max(b - a for a, b in zip(reads, reads[2:]))
