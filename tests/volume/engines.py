@@ -8,6 +8,8 @@
             c.write(0, b"x" * 4096)
 
 What is left behind by an interrupted run is found by its folder, as that of the clusters (tests/cluster/harness.py)."""
+import contextlib
+import itertools
 import json
 import os
 import shutil
@@ -49,6 +51,19 @@ def wait_within(condition, seconds, what):
         if time.monotonic() > deadline:
             raise AssertionError("not within %s s: %s" % (seconds, what))
         time.sleep(POLL_S)
+
+
+def assert_same_files(paths):
+    """Fails with the first sector that differs."""
+    with contextlib.ExitStack() as stack:
+        files = [stack.enter_context(open(path, "rb")) for path in paths]
+        offset = 0
+        while any(pieces := [f.read(1 << 16) for f in files]):
+            if pieces.count(pieces[0]) < len(pieces):
+                at = next(at for at in itertools.count(0, 512) if len({p[at:at + 512] for p in pieces}) > 1)
+                begins = {path: piece[at:at + 12].hex() for path, piece in zip(paths, pieces)}
+                raise AssertionError("the sector at %d differs: %s" % (offset + at, begins))
+            offset += len(pieces[0])
 
 
 class Disconnected(Exception):

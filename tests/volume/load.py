@@ -1,15 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What keeps a volume busy while it is hurt: a guest that remembers what was acknowledged, and fio, which checks itself.
 And what must be true afterwards."""
-import hashlib
-import os
 import random
 import subprocess
 import threading
 import time
 import unittest
 
-from engines import Client, Disconnected, Engines, patience, wait_for
+from engines import Client, Disconnected, Engines, assert_same_files, patience, wait_for
 
 MIB = 1 << 20
 SIZE = 64 * MIB
@@ -105,10 +103,9 @@ class Guest(threading.Thread):
 
     def finish(self, number):
         kind, first, n = self.open.pop(number)
-        for sector in range(first, first + n):
-            self.acked[sector] = 0 if kind == Client.ZEROES else number
-            if self.remembers:
-                self.nth[sector] = len(self.history[sector]) - 1
+        self.acked.update(dict.fromkeys(range(first, first + n), 0 if kind == Client.ZEROES else number))
+        for sector in range(first, first + n) if self.remembers else ():
+            self.nth[sector] = len(self.history[sector]) - 1
         self.locked.difference_update(range(first, first + n))
         self.done += 1
 
@@ -237,6 +234,8 @@ class LoadedCase(unittest.TestCase):
         """Every acknowledged write reads back, and of the others the old content or the new one."""
         maybe = guest.maybe()
         for sector, got in self.sectors(guest.limit, guest.volume):
+            if got == content(guest.acked.get(sector, 0)):
+                continue
             allowed = maybe.get(sector, set()) | {guest.acked.get(sector, 0)}
             if not any(got == content(number) for number in allowed):
                 self.fail("sector %d has %s, not one of %s" % (sector, got[:8].hex(), ["%x" % n for n in allowed]))
@@ -252,31 +251,13 @@ class LoadedCase(unittest.TestCase):
     def settle(self, seconds=120, name="disk"):
         self.e.wait_in_sync(name, self.all, seconds)
 
-    def differences(self, name="disk"):
-        """The first sectors that are not the same everywhere: (number, what each node has)."""
-        found = []
-        files = {i: open(self.e.data(i, name), "rb") for i in self.all}
-        try:
-            for n in range(os.path.getsize(self.e.data(1, name)) // SECTOR):
-                got = {i: f.read(SECTOR) for i, f in files.items()}
-                if len(set(got.values())) > 1:
-                    found.append((n, {i: data[:12].hex() for i, data in got.items()}))
-        finally:
-            for f in files.values():
-                f.close()
-        return "%d sectors differ, the first: %s" % (len(found), found[:5])
-
     def assert_equal(self, name="disk"):
         """The guest is silent and all are in sync: the replicas hold the same bytes."""
         self.settle(name=name)
         with self.e.client(int(self.e.row(name)["primary"]), name, 60) as c:
             c.flush()
         self.e.wait_settled(name)
-        hashes = {}
-        for i in self.all:
-            with open(self.e.data(i, name), "rb") as f:
-                hashes[i] = hashlib.file_digest(f, "sha256").hexdigest()
-        self.assertEqual(len(set(hashes.values())), 1, "%s: %s" % (hashes, self.differences(name)))
+        assert_same_files([self.e.data(i, name) for i in self.all])
 
     def finish(self, guest, fio=None):
         if fio:

@@ -231,8 +231,9 @@ class Resync(LoadedCase):
         self.e.wait_in_sync("disk", self.all[:-1], 60)
         with self.e.client(1, "disk") as c:
             c.s.settimeout(patience(120))
-            for at in range(0, self.size, 4 * MIB):
-                c.write(at, os.urandom(4 * MIB))
+            noise = os.urandom(5 * MIB)
+            for n, at in enumerate(range(0, self.size, 4 * MIB)):
+                c.write(at, noise[n:n + 4 * MIB])  # shifted, so that no two blocks are equal
             c.flush()
         self.e.wait_in_sync("disk", self.all[:-1], 120)  # a replica that took too long to flush joins again
 

@@ -2,7 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two and three real engines over TLS: what was acknowledged is read back after any of them died, and replicas are equal
 byte by byte once all is settled."""
-import hashlib
 import os
 import random
 import re
@@ -13,7 +12,7 @@ import threading
 import time
 import unittest
 
-from engines import Client, Disconnected, Engines, patience, wait_for
+from engines import Client, Disconnected, Engines, assert_same_files, patience, wait_for
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
 import harness  # noqa: E402
@@ -118,11 +117,7 @@ class Replicas(unittest.TestCase):
 
     def assert_equal(self):
         self.e.wait_settled("disk")
-        hashes = {}
-        for i in self.all:
-            with open(self.e.data(i, "disk"), "rb") as f:
-                hashes[i] = hashlib.sha256(f.read()).hexdigest()
-        self.assertEqual(len(set(hashes.values())), 1, hashes)
+        assert_same_files([self.e.data(i, "disk") for i in self.all])
 
     def takeover(self, to):
         self.e.propose("takeover", "disk", str(to))
@@ -358,7 +353,7 @@ class Two(Replicas):
             self.assertEqual(cached[at:at + SECTOR], value, "at %d" % at)
         self.e.run("dd", "if=" + self.e.data(2, "disk"), "of=%s/disk" % self.e.root, "bs=1M", "iflag=direct")
         with open(self.e.root + "/disk", "rb") as f:
-            self.assertEqual(hashlib.sha256(f.read()).digest(), hashlib.sha256(cached).digest())
+            self.assertTrue(f.read() == cached, "the disk differs from the page cache")
 
 
 class Discards(unittest.TestCase):
