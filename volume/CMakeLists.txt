@@ -12,3 +12,6 @@ kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c eng
   LINK kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
 kedge_program(kedge-vol SOURCES ask.c main.c LINK kedge_volume_engine)
 kedge_install_beside(kedge-vol)
+if(KEDGE_SANITIZE) # its loops over bitmaps are slow without optimization
+  set_source_files_properties(format.c PROPERTIES COMPILE_OPTIONS -O2)
+endif()
