@@ -339,6 +339,7 @@ static void replace_memory(struct store *s, const void *p, size_t n)
 	sql_close(&s->q);
 	s->q.db = open_image(p, n);
 	CHECK(s->q.db != NULL);
+	CHECK(sqlite3_exec(s->q.db, store_schema, NULL, NULL, NULL) == SQLITE_OK);
 }
 
 /* The last connection checkpoints and removes the log, if it can. */

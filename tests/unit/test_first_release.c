@@ -111,6 +111,21 @@ static void the_log_gives_the_states(void **state KEDGE_UNUSED)
 	buf_free(&log);
 }
 
+/* A node restores a witness's snapshot in memory, and that snapshot may be from an earlier release. */
+static void an_image_in_memory_gets_the_new_tables(void **state KEDGE_UNUSED)
+{
+	struct buf file = {0};
+	struct store_vm vm;
+	struct store *s;
+
+	read_recorded("n1.db.gz", &file);
+	assert_int_equal(store_open(":memory:", &s, NULL), 0);
+	assert_int_equal(store_restore(s, file.data, file.len), 0);
+	assert_true(store_vm(s, "till-7", &vm));
+	s = store_close(s);
+	buf_free(&file);
+}
+
 static void check_vms(struct store *s)
 {
 	struct buf user_data = {0}, meta_data = {0};
@@ -230,6 +245,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_log_gives_the_states),
+		cmocka_unit_test(an_image_in_memory_gets_the_new_tables),
 		cmocka_unit_test(the_level_rises_and_all_is_there),
 	};
 
