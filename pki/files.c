@@ -310,6 +310,17 @@ static int accept_offer(const struct pki_config *c, const struct pki_files *f, c
 	return write_public(c->cert_path, cert, e);
 }
 
+/* C7. A renewal takes the cross-certificate from the record, so it must wait for a record that was lost. */
+static bool would_lose_cross(const struct pki_files *f)
+{
+	static const char begin[] = "-----BEGIN CERTIFICATE";
+	const uint8_t *end = f->cert.data + f->cert.len;
+	const uint8_t *first = memmem(f->cert.data, f->cert.len, begin, sizeof begin - 1);
+
+	return f->record.revision == 0 && first &&
+	       memmem(first + 1, (size_t)(end - first - 1), begin, sizeof begin - 1);
+}
+
 int pki_files_update(const struct pki_config *c, struct pki_files *f, const struct pki_update *u, struct err *e)
 {
 	int rc = update_record(c, f, &u->record, e);
@@ -323,6 +334,8 @@ int pki_files_update(const struct pki_config *c, struct pki_files *f, const stru
 		return accept_offer(c, f, &u->offered, e);
 	if (f->self.admin_key[0])
 		rc = renew(c, f, path_of(c, "admin.crt").text, ADMIN_NAME, e);
+	if (would_lose_cross(f))
+		return rc;
 	(void)snprintf(name, sizeof name, "node:%u", f->self.number);
 	return renew(c, f, c->cert_path, name, e) < 0 ? e->code : rc;
 }

@@ -52,7 +52,7 @@ int pki_check_rotation(const struct pki *p, const struct store_pki *record, stru
 	if (!is_available)
 		return err_set(e, -ENOKEY,
 			       "no running node has the key of the cluster's first CA; start a node that has it, or "
-			       "restore pki/%s on one",
+			       "restore pki/%s on one and restart its kedged",
 			       record->n_secrets > 0 ? "keyring" : "ca.key");
 	if (p->ca.cert.len >= sizeof record->first_ca)
 		return err_set(e, -EFBIG, "'%s' is too large; keep only the cluster's CA in it", p->config.ca_path);

@@ -224,6 +224,26 @@ class CombinedFile(Case):
         self.assertEqual(file.read_bytes(), combined)
 
 
+class LostRecord(Case):
+    nodes = 1
+
+    def test_a_renewal_keeps_the_cross_certificate(self):
+        c, file = self.c, certs.path(self.c, 1, "node.crt")
+        certs.wait_pinned(c)
+        certs.rotate(c, 1)
+        certs.wait_rotated(c, (1,))
+        c.kill_node(1)
+        before, log = certs.load(file), pathlib.Path(c.node(1).log)
+        log.write_bytes(b"")
+        certs.path(c, 1, "trust").unlink()
+        with certs.shifted(c, 20 * YEAR):
+            c.start(1)
+        c.wait_for(lambda: certs.load(file) != before and file.read_bytes().count(b"BEGIN CERTIFICATE") == 2, 60,
+                   "the certificate is renewed")
+        renewals = log.read_text("utf-8").count("renewed the certificate %s" % file)
+        self.assertLessEqual(renewals, 1, "the first renewal was incomplete")
+
+
 class Rotation(Case):
     spare = 3
 
