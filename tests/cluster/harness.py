@@ -639,6 +639,11 @@ def set_option(path, section, key, value):
         f.write("\n".join(lines) + "\n")
 
 
+def error_lines(done):
+    """The standard error of a `kedge` command, without its notice that it waits for an election."""
+    return [line for line in done.stderr.splitlines() if not line.startswith("kedge: no quorum, retrying")]
+
+
 def tail(path, n):
     try:
         with open(path, encoding="utf-8", errors="replace") as f:

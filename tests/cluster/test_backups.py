@@ -72,7 +72,7 @@ class Backups(harness.ClusterCase):
     def refused(self, *args, cluster=None):
         done = (cluster or self.c).command(1, *args, check=False, timeout=300)
         self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
+        self.assertEqual(len(harness.error_lines(done)), 1, done.stderr)
         return done.stderr
 
     def add_second_target(self, name, text):

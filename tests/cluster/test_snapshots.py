@@ -40,7 +40,7 @@ class Snapshots(harness.ClusterCase):
     def refused(self, *args):
         done = self.c.command(None, *args, check=False, timeout=300)
         self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
+        self.assertEqual(len(harness.error_lines(done)), 1, done.stderr)
         return done.stderr
 
     def define(self, vm, content, nodes=(1,)):
