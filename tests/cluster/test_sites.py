@@ -79,7 +79,7 @@ class Sites(unittest.TestCase):
     def refused(self, c, *args, text=""):
         done = c.command(None, *args, check=False, timeout=300, text=text)
         self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
+        self.assertEqual(len(harness.error_lines(done)), 1, done.stderr)
         return done.stderr
 
     def restic(self, point, *args):
@@ -419,7 +419,8 @@ class WithGuests(Sites):
         self.assertEqual(a.qemus("db") + a.qemus("web"), [])
         last = disks.last_written(a, "db", 1)
         self.assertIn(self.first_found(b, "db") - last, (0, 1), "a planned failover has lost a write")
-        starts = [vm for _, vm, _, _, state in b.witness.history if state == "running"]
+        history = sorted(b.witness.history, key=lambda e: (e[0], e[3]))  # within one sample, by PID
+        starts = [vm for _, vm, _, _, state in history if state == "running"]
         self.assertEqual(list(dict.fromkeys(starts)), ["web", "db"])
         events = [e["object"] for e in a.kedge(1, "events", "--limit", "1000")["events"]
                   if e["text"].startswith("stopped by")]
