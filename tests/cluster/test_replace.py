@@ -98,7 +98,7 @@ class WithGuests(membership.Cluster):
 class RunningNode(unittest.TestCase):
     def test_data_moves_off_first(self):
         with WithGuests(4, name="remove-running") as c:
-            leaving = c.leader()
+            leaving = c.wait_for(c.leader, DEADLINE, "there is a leader")
             others = [i for i in (1, 2, 3, 4) if i != leaving]
             self.fill(c, leaving, others[0])
             self.cancel(c, leaving, others)

@@ -76,7 +76,8 @@ class Guests(Site):
             has_returned.wait()  # a starved command would miss the last state
 
         c.before = before_power_off
-        done = c.command(c.leader() % 3 + 1, "site", "shutdown", "--yes", "--json", timeout=300)
+        follower = c.wait_for(c.leader, 30, "there is a leader") % 3 + 1
+        done = c.command(follower, "site", "shutdown", "--yes", "--json", timeout=300)
         self.assertEqual(json.loads(done.stdout)["power"]["state"], "powering-off")
         has_returned.set()
         self.wait_off()
