@@ -47,15 +47,15 @@ class Acme(unittest.TestCase):
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory(prefix="%s%s-acme-" % (harness.PREFIX, harness.RUN)))
         os.chmod(self.dir, 0o755)  # the worker is not root
-        self.directory, self.management, self.dns, control = free_addresses(4)
-        pathlib.Path(self.dir, "provider").write_text(PROVIDER % control, encoding="utf-8")
-        os.chmod(self.dir + "/provider", 0o755)
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
                         "-subj", "/CN=pebble", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", self.dir + "/key",
                         "-out", self.dir + "/crt"], check=True, capture_output=True)
         self.c = self.enterContext(harness.NoGuests(3, name="acme", form=False))
         self.c.configure = self.configure
-        self.c.form()
+        self.c.form()  # first, because its links take free ports
+        self.directory, self.management, self.dns, control = free_addresses(4)
+        pathlib.Path(self.dir, "provider").write_text(PROVIDER % control, encoding="utf-8")
+        os.chmod(self.dir + "/provider", 0o755)
         self.serve(control, "pebble-challtestsrv", "-dns01", self.dns, "-management", control, "-http01", "",
                    "-https01", "", "-tlsalpn01", "")
 
