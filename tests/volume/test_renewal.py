@@ -24,6 +24,7 @@ WORN_OUT = "the session keys reached their usage limit"
 
 class Renewal(LoadedCase):
     nodes = 2
+    step_lane = "alone"  # an engine that gets no CPU for 400 ms is rightly removed
 
     def setUp(self):
         super().setUp()
