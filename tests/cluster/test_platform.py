@@ -45,7 +45,7 @@ class Definitions(harness.ClusterCase):
 
     def refused(self, *args, text=""):
         done = self.c.command(1, *args, text=text, check=False)
-        self.assertEqual((done.returncode != 0, len(done.stderr.splitlines())), (True, 1), done.stderr)
+        self.assertEqual((done.returncode != 0, len(harness.error_lines(done))), (True, 1), done.stderr)
         return done.stderr
 
     def test_uefi_is_detected_once_and_can_be_overridden(self):
