@@ -19,7 +19,7 @@
 #define DIALLED_SHAKES  2              /* at a time: workers are few, and others need them too */
 #define ACCEPTED_SHAKES 1              /* with somebody who has proved nothing yet */
 #define ACCEPTED_MAX    32             /* that wait for that */
-#define STRANGER_MAX    (USEC_PER_SEC) /* a stranger may keep the worker so long from a peer that waits */
+#define STRANGER_MAX    (USEC_PER_SEC) /* handshake timeout for other hosts while a peer is waiting */
 #define LOG_EVERY       (5 * USEC_PER_SEC)
 #define DIAL_BACK       (3 * USEC_PER_SEC) /* the lower id dials; if none came for so long, the higher one does, too */
 
@@ -50,7 +50,7 @@ struct attempt {
 	uint32_t number; /* in the peer's certificate, after the handshake */
 	int fd;
 	bool probe;
-	bool is_stranger; /* it came to us, and not from the address of a peer */
+	bool is_stranger; /* an inbound connection from an address that no peer has */
 	usec_t until;
 	usec_t shaken_at;
 	uv_poll_t poll; /* CONNECTING */

@@ -32,13 +32,13 @@ POLL_S = 0.02
 SLOWDOWN = 4  # how much slower a machine may be, also because other steps share it
 
 
-def patience(seconds):
+def timeout_for(seconds):
     """The deadline for what takes at most @seconds on a fast, idle machine. It only detects a hang."""
     return SLOWDOWN * seconds
 
 
 def wait_for(condition, seconds, what):
-    return wait_within(condition, patience(seconds), what)
+    return wait_within(condition, timeout_for(seconds), what)
 
 
 def wait_within(condition, seconds, what):
@@ -78,7 +78,7 @@ class Client:
 
     def __init__(self, path, export):
         self.s = socket.socket(socket.AF_UNIX)
-        self.s.settimeout(patience(20))
+        self.s.settimeout(timeout_for(20))
         self.cookie = 0
         try:
             self.s.connect(path)
@@ -230,7 +230,7 @@ class Engines:
         self._nft(i, "delete table inet kedge_test\n")
 
     def _nft(self, i, rules):
-        subprocess.run([*self.inside(i), "nft", "-f", "-"], input=rules, text=True, check=True, timeout=patience(30))
+        subprocess.run([*self.inside(i), "nft", "-f", "-"], input=rules, text=True, check=True, timeout=timeout_for(30))
 
     def received(self, i):
         """Bytes that came to node @i, as its network counts them."""
@@ -292,7 +292,7 @@ class Engines:
         return "nbd+unix:///%s?socket=%s" % (export, self.sock(i))
 
     def run(self, *argv, check=True, **kwargs):
-        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=patience(120), **kwargs)
+        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=timeout_for(120), **kwargs)
         if check and done.returncode != 0:
             raise AssertionError("%s: exit code %d: %s%s" % (" ".join(argv), done.returncode, done.stdout, done.stderr))
         return done
@@ -345,7 +345,7 @@ class Engines:
     def signal(self, i, number):
         p = self.procs.pop(i)
         p.send_signal(number)
-        return p.wait(patience(30))
+        return p.wait(timeout_for(30))
 
     def kill(self, i):
         self.signal(i, signal.SIGKILL)

@@ -7,7 +7,7 @@ import threading
 import time
 import unittest
 
-from engines import Client, Disconnected, Engines, assert_same_files, patience, wait_for
+from engines import Client, Disconnected, Engines, assert_same_files, timeout_for, wait_for
 
 MIB = 1 << 20
 SIZE = 64 * MIB
@@ -120,7 +120,7 @@ class Guest(threading.Thread):
     def stop(self):
         """Everything that it sent is answered."""
         self.ends.set()
-        self.join(patience(120))
+        self.join(timeout_for(120))
         if self.error:
             raise self.error
         if self.is_alive():
@@ -130,7 +130,7 @@ class Guest(threading.Thread):
         """It is dead: what it had not been told of may be there or not."""
         self.dies.set()
         self.ends.set()
-        self.join(patience(60))
+        self.join(timeout_for(60))
         if self.error:
             raise self.error
         if self.is_alive():
@@ -170,7 +170,7 @@ class Fio(threading.Thread):
             with open(self.e.root + "/fio.log", "ab") as log:
                 self.process = subprocess.Popen(argv, stdout=log, stderr=log, cwd=self.e.root, start_new_session=True)
                 try:
-                    code = self.process.wait(patience(180))
+                    code = self.process.wait(timeout_for(180))
                 except subprocess.TimeoutExpired:
                     self.process.kill()
                     code = self.process.wait()
@@ -191,7 +191,7 @@ class Fio(threading.Thread):
         self.ends.set()
         if self.process:
             self.process.kill()
-        self.join(patience(60))
+        self.join(timeout_for(60))
         if self.failed:
             raise AssertionError(self.failed)
 

@@ -9,7 +9,7 @@ import re
 import signal
 import subprocess
 
-from engines import patience, wait_for
+from engines import timeout_for, wait_for
 
 MIB = 1 << 20
 SYNCS = ("fdatasync", "fsync", "sync_file_range", "syncfs", "sync", "msync")
@@ -46,7 +46,7 @@ class Witness:
 
     def end(self):
         self.p.send_signal(signal.SIGINT)  # it lets go of the engine
-        self.p.wait(patience(10))
+        self.p.wait(timeout_for(10))
 
     def __exit__(self, *_):
         self.end()

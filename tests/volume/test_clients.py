@@ -17,7 +17,7 @@ except ImportError:  # it belongs to the system's own interpreter
         raise
     os.execv("/usr/bin/python3", ["/usr/bin/python3", *sys.argv])
 
-from engines import patience, wait_for
+from engines import timeout_for, wait_for
 from load import MIB, LoadedCase
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -122,7 +122,7 @@ class Libnbd(LoadedCase):
         for t in threads:
             t.start()
         for t in threads:
-            t.join(patience(120))
+            t.join(timeout_for(120))
         self.assertEqual(errors, [])
         self.assertFalse(any(t.is_alive() for t in threads))
         self.assert_equal()

@@ -11,7 +11,7 @@ import sys
 import time
 import unittest
 
-from engines import Client, Disconnected, Engines, patience, wait_for
+from engines import Client, Disconnected, Engines, timeout_for, wait_for
 from syncs import Witness
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -189,7 +189,7 @@ class FailingDisks(Case):
             wait_for(Witness(self.e, 1).sees_all, 10, "strace is attached")
             c.write(4096, b"b" * 4096)
             self.assertRaises(Disconnected, c.flush)
-        self.assertEqual(self.e.procs.pop(1).wait(patience(30)), -signal.SIGKILL)
+        self.assertEqual(self.e.procs.pop(1).wait(timeout_for(30)), -signal.SIGKILL)
         self.assertEqual(self.e.inspect(1, "disk")["incarnation"], before)  # not yet
         self.e.start(1)
         wait_for(lambda: self.e.inspect(1, "disk")["incarnation"] != before, 10, "another incarnation")
@@ -218,7 +218,7 @@ class FailingDisks(Case):
             c.s.settimeout(2)
             self.assertRaises(TimeoutError, lambda: [sent.pop(c.end()[0]) for _ in range(10)])
             self.assertTrue(sent)
-            c.s.settimeout(patience(20))
+            c.s.settimeout(timeout_for(20))
             self.e.run("nsenter", "-t", str(self.e.procs[1].pid), "-m", "rm", self.e.dir(1) + "/ballast")
             while sent:
                 cookie, error, _ = c.end()

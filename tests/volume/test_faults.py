@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from engines import patience, wait_for
+from engines import timeout_for, wait_for
 from load import MIB, Guest, LoadedCase
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -230,7 +230,7 @@ class Resync(LoadedCase):
             self.e.start(i)
         self.e.wait_in_sync("disk", self.all[:-1], 60)
         with self.e.client(1, "disk") as c:
-            c.s.settimeout(patience(120))
+            c.s.settimeout(timeout_for(120))
             noise = os.urandom(5 * MIB)
             for n, at in enumerate(range(0, self.size, 4 * MIB)):
                 c.write(at, noise[n:n + 4 * MIB])  # shifted, so that no two blocks are equal

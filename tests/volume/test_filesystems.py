@@ -8,7 +8,7 @@ import os
 import subprocess
 import sys
 
-from engines import Client, Engines, patience, wait_for
+from engines import Client, Engines, timeout_for, wait_for
 from load import MIB, LoadedCase
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -151,7 +151,7 @@ class Xfs(LoadedCase):
                     self.assertEqual(error, 0)
                     sent.remove(cookie)
             self.assertTrue(sent)
-            c.s.settimeout(patience(60))
+            c.s.settimeout(timeout_for(60))
             os.unlink(ballast)
             while sent:
                 cookie, error, _ = c.end()

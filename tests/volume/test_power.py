@@ -13,7 +13,7 @@ import sys
 import unittest
 import uuid
 
-from engines import Client, Disconnected, Engines, patience, wait_for
+from engines import Client, Disconnected, Engines, timeout_for, wait_for
 from load import MIB, LoadedCase, content
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -125,7 +125,7 @@ class Machines(Engines):
                 p.wait(10)
             except subprocess.TimeoutExpired:
                 p.kill()
-                p.wait(patience(30))
+                p.wait(timeout_for(30))
         if os.path.exists(self.parts(i) + "/nbd.sock"):
             os.unlink(self.parts(i) + "/nbd.sock")
 

@@ -12,7 +12,7 @@ import threading
 import time
 import unittest
 
-from engines import Client, Disconnected, Engines, assert_same_files, patience, wait_for
+from engines import Client, Disconnected, Engines, assert_same_files, timeout_for, wait_for
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
 import harness  # noqa: E402
@@ -69,7 +69,7 @@ class Writer(threading.Thread):
 
     def stop(self):
         self.ends.set()
-        self.join(patience(60))
+        self.join(timeout_for(60))
         if self.error:
             raise self.error
         if self.is_alive():
@@ -78,7 +78,7 @@ class Writer(threading.Thread):
     def kill(self):
         """The guest is dead: what it had not been told of may be there or not."""
         self.ends.set()
-        self.join(patience(30))
+        self.join(timeout_for(30))
         if self.error:
             raise self.error
 
@@ -345,7 +345,7 @@ class Two(Replicas):
         self.assertGreater(passes, 1)
         wait_for(lambda: self.way(2) is False, 30, "it goes through the page cache again")
         ends.set()
-        guest.join(patience(30))
+        guest.join(timeout_for(30))
         self.assert_equal()
         with open(self.e.data(2, "disk"), "rb") as f:
             cached = f.read()

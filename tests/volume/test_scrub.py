@@ -11,7 +11,7 @@ import threading
 import time
 import unittest
 
-from engines import Engines, patience, wait_for, wait_within
+from engines import Engines, timeout_for, wait_for, wait_within
 from test_power import Machines
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -126,7 +126,7 @@ class OfThree(Scrub):
                 self.assertEqual((found["wrong"], found["undecided"], found["lost"]), (expected, 0, 0))
         finally:
             ends.set()
-            thread.join(patience(30))
+            thread.join(timeout_for(30))
         self.assertEqual(errors, [])
         self.assert_good(3 * BLOCK)
 
@@ -214,7 +214,7 @@ class OfTwo(Scrub):
             wait_for(looked, 60, "it is in sync")
         finally:
             ends.set()
-            thread.join(patience(30))
+            thread.join(timeout_for(30))
         left = [p["needs_bytes"] for p in seen]
         self.assertEqual(left, sorted(left, reverse=True))
         pause = max(b - a for a, b in zip(reads, reads[2:]))

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import unittest
 
-from engines import Engines, patience, wait_for
+from engines import Engines, timeout_for, wait_for
 from syncs import Witness
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -21,7 +21,7 @@ class SlowDisk(unittest.TestCase):
         witness = Witness(engines, node)
         strace = subprocess.Popen(["strace", "-f", "-qq", "-o", witness.log, "-e", "trace=fdatasync",
                                    "-e", "inject=fdatasync:delay_exit=600ms", "-p", str(witness.pid)])
-        self.addCleanup(strace.wait, patience(30))
+        self.addCleanup(strace.wait, timeout_for(30))
         self.addCleanup(strace.send_signal, signal.SIGINT)
         wait_for(witness.sees_all, 30, "strace is attached")
 

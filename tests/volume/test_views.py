@@ -15,7 +15,7 @@ import unittest
 
 import nbd
 
-from engines import Client, Disconnected, Engines, patience, wait_for
+from engines import Client, Disconnected, Engines, timeout_for, wait_for
 from views import BLOCK, UNCHANGED, WANTED, ZEROES, Base, Mark, Refused
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
@@ -213,7 +213,7 @@ class OneReplica(Case):
         (thread,) = [task for task in os.listdir(tasks) if read("%s/%s/comm" % (tasks, task)) == "scratch\n"]
         strace = subprocess.Popen(["strace", "-qq", "-o", os.devnull, "-e", "trace=pwrite64",
                                    "-e", "inject=pwrite64:delay_enter=600s", "-p", thread])
-        self.addCleanup(strace.wait, patience(30))
+        self.addCleanup(strace.wait, timeout_for(30))
         self.addCleanup(strace.kill)
         wait_for(lambda: "TracerPid:\t%d\n" % strace.pid in read("%s/%s/status" % (tasks, thread)), 30,
                  "strace is attached")

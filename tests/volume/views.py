@@ -9,7 +9,7 @@ import sys
 
 import nbd
 
-from engines import patience
+from engines import timeout_for
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
 import rpc  # noqa: E402
@@ -70,7 +70,7 @@ class Mark:
     def __init__(self, engines, node, disks, chunk=BLOCK, idle_us=0):
         self.views = []
         self.control = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.control.settimeout(patience(60))
+        self.control.settimeout(timeout_for(60))
         self.control.connect(engines.dir(node) + "/run/vol.sock")
         for _ in range(6):
             error, text = self._attempt([(engines.row(name)["id"], base) for name, base in disks], chunk, idle_us)
