@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 cmake_minimum_required(VERSION 3.25)
-project(kedge VERSION 0.3.0 LANGUAGES C)
+project(kedge VERSION 0.4.0 LANGUAGES C)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON) # GNU C11: cleanup attribute, getrandom, pidfd
@@ -14,7 +14,7 @@ include(cmake/dependencies.cmake)
 include(cmake/targets.cmake)
 
 enable_testing()
-foreach(folder base proto resource net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power pki auth audit metrics notification api agent web container convert cli tests bench)
+foreach(folder base proto resource storage net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power pki keys encryption auth identity audit metrics notification api agent web container convert cli tests bench)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

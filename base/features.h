@@ -24,4 +24,7 @@
 #define FEATURE_PKI        7 /* renewal and revocation of certificates, and CA rotation */
 #define FEATURE_AUDIT      7 /* the audit trail */
 
+#define FEATURE_IDENTITY   8 /* identity providers and time-limited role grants */
+#define FEATURE_ENCRYPTION 8 /* key providers, encryption at rest and secrets from Vault */
+
 #endif

@@ -30,7 +30,7 @@ build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates
 	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libgnutls28-dev zlib1g-dev
 	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libseccomp-dev
 	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev
-	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev esbuild node-xterm novnc)
+	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
 build_backports=(libraft-dev libvirt-dev)
 run_packages=(busybox-static cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
@@ -42,8 +42,11 @@ test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd 
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
-	lego pebble
+	lego pebble clevis tang socat softhsm2 gnutls-bin
+	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium)
+# These need udev, whose version must match the systemd that libvirt brings from backports.
+test_backports=(clevis-tpm2 tpm2-tools)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)
 lint_packages=(lintian man-db ansible-core python3-voluptuous python3-pycodestyle pylint yamllint)
@@ -53,7 +56,7 @@ for set in "${sets[@]}"; do
 	case "$set" in
 	build) want+=("${build_packages[@]}") want_backports+=("${build_backports[@]}") ;;
 	run) want+=("${run_packages[@]}") want_backports+=("${run_backports[@]}") ;;
-	test) want+=("${test_packages[@]}") ;;
+	test) want+=("${test_packages[@]}") want_backports+=("${test_backports[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;

@@ -397,7 +397,7 @@ class ObjectStores(StoppedVms):
     def round_trip(self, name, kind, server_class):
         """Also into an empty cluster, after an attempt with a wrong credential."""
         if not stores.is_installed(name):
-            self.skipTest("%s is not installed: run tests/repository/install-servers.sh" % name)
+            self.skipTest("%s is not installed: run tests/install-servers.sh" % name)
         server = server_class()
         self.addCleanup(server.close)
         secret = "kind: secret\nname: %s\nvalue: |\n  %%s\n" % name

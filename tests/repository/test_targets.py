@@ -379,7 +379,7 @@ class Minio(StoreCase):
     @classmethod
     def setUpClass(cls):
         if not stores.is_installed("minio"):
-            raise unittest.SkipTest("MinIO is not installed: see tests/repository/install-servers.sh")
+            raise unittest.SkipTest("MinIO is not installed: see tests/install-servers.sh")
         cls.store = stores.Minio()
         cls.addClassCleanup(cls.store.close)
 
@@ -433,7 +433,7 @@ class Azurite(StoreCase):
     @classmethod
     def setUpClass(cls):
         if not stores.is_installed("azurite"):
-            raise unittest.SkipTest("Azurite is not installed: see tests/repository/install-servers.sh")
+            raise unittest.SkipTest("Azurite is not installed: see tests/install-servers.sh")
         cls.store = stores.Azurite()
         cls.addClassCleanup(cls.store.close)
 

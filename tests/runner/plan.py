@@ -94,7 +94,7 @@ def functional(**options):
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),
-            setup("servers", "tests/repository/install-servers.sh", lane="disk"),
+            setup("servers", "tests/install-servers.sh", lane="disk"),
             *classes("tests/repository/test_*.py", "disk", **options)]
 
 

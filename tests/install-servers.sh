@@ -1,9 +1,9 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Installs the object stores that the backup tests use, and that Debian lacks, into build/servers: MinIO with
-# micromamba, and Azurite with npm. If one cannot be installed, its tests are reported as skipped.
+# Installs the test servers that Debian lacks into build/servers: MinIO and Vault with micromamba, and Azurite and
+# oidc-provider with npm. If one cannot be installed, its tests are reported as skipped.
 set -u
-cd "$(dirname "$0")/../.." || exit
+cd "$(dirname "$0")/.." || exit
 servers=$PWD/build/servers
 mkdir -p "$servers"
 
@@ -24,3 +24,6 @@ provide minio micromamba create --quiet --yes --prefix "$servers/minio" --overri
 # 3.35.0 is the last release for Node.js 20.
 provide azurite npm install --prefix "$servers/azurite" --ignore-scripts --no-audit --no-fund --no-update-notifier \
 	--loglevel=error azurite@3.35.0
+provide vault micromamba create --quiet --yes --prefix "$servers/vault" --override-channels --channel conda-forge vault
+provide oidc-provider npm install --prefix "$servers/oidc-provider" --ignore-scripts --no-audit --no-fund \
+	--no-update-notifier --loglevel=error oidc-provider@9
