@@ -35,6 +35,7 @@ struct api {
 	const char *ca_fingerprint;
 	const struct buf *ca_cert, *ca_key; /* the key is empty on a node without it; a rotation changes them */
 	struct pki *pki;
+	struct encryption *encryption;
 	usec_t next_recheck; /* of open connections, for revoked certificates */
 
 	struct self *membership; /* NULL on a witness */

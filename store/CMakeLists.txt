@@ -2,6 +2,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   backup.c restore.c site.c
   snapshots.c
   pki.c
+  encryption.c
   platform.c
   apply_project.c project.c
   devices.c hotplug.c

@@ -140,7 +140,8 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		defer_total(s, c, r);
 	if (strcmp(kind, PROJECT_KIND) == 0)
 		store_project_refer_to_images(s, c);
-	store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
+	if (!store_encryption_event(s, kind))
+		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
 bool store_resource_is_unused(struct store *s, const char *kind, const char *name, struct store_result *r)

@@ -9,6 +9,7 @@
 #include "store/backup.h"
 #include "store/command.h"
 #include "store/devices.h"
+#include "store/encryption.h"
 #include "store/job.h"
 #include "store/members.h"
 #include "store/migration.h"
