@@ -230,6 +230,12 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "least every five minutes.",
 		.remedy = "see the error in `kedge notification show NAME`, and check the remedy with `kedge notify test`",
 	},
+	[ALERT_SECRET_FETCH_FAILING] = {
+		.code = "secret-fetch-failing", .severity = ALERT_WARNING,
+		.cause = "The leader failed three times in a row to read a secret from Vault, or Vault rejected the "
+			 "credential. The secret keeps its last value.",
+		.remedy = "see the error in `kedge secret show NAME`, and check the remedy with `kedge key-provider test`",
+	},
 	[ALERT_LOGIN_FAILURES] = {
 		.code = "login-failures", .severity = ALERT_WARNING,
 		.cause = "At least 10 logins or bearer tokens were refused within 10 minutes, on all nodes together. A "

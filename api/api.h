@@ -62,6 +62,8 @@ struct api {
 	struct audit *audit;
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
+	struct vault_secrets *vault_secrets;
+	struct key_test *key_test; /* in progress, or NULL */
 
 	const struct principal *caller; /* while a method's handler runs; NULL otherwise */
 
@@ -138,6 +140,13 @@ void join_open(struct ctl *ctl, struct net_conn *conn);
 void join_data(struct net_conn *conn, const uint8_t *p, size_t n);
 void join_closed(struct net_conn *conn);
 bool join_secret(struct store *store, const char *id, uint8_t ret[32]);
+
+/* ---- vault_secrets.c and key_test.c: calls of key providers ---- */
+
+void key_providers_step(struct api *api);
+/* Cancel all calls. Call key_providers_free() after the loop has ended. */
+void key_providers_close(struct api *api);
+void key_providers_free(struct api *api);
 
 /* ---- notifier.c: sends alerts and heartbeats to the outside ---- */
 

@@ -42,7 +42,7 @@ test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd 
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
-	lego pebble clevis tang socat softhsm2 gnutls-bin
+	lego pebble clevis tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium)
 # These need udev, whose version must match the systemd that libvirt brings from backports.

@@ -20,6 +20,7 @@
 	X(backup_policy) \
 	X(recovery_plan) \
 	X(device)        \
+	X(key_provider)  \
 	X(audit_target)  \
 	X(metrics_target)
 

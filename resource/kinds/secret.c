@@ -1,15 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a secret. */
-#include "resource/table.h"
+#include "resource/kinds/secret.h"
 
-struct secret_spec {
-	uint32_t said;
-	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
-	char value[FIELD_LINES_BYTES_MAX + 1];
-	char description[DESCRIPTION_BYTES_MAX];
-	uint32_t n_labels;
-	struct named_text labels[LABELS_MAX];
-};
+#include "resource/table.h"
 
 #define S struct secret_spec
 static const struct field fields[] = {
