@@ -5,6 +5,7 @@ kedge_library(api SOURCES ${kinds}
   alerts.c
   apply.c
   apply_container.c
+  apply_encrypted.c
   apply_files.c
   apply_guest.c
   apply_networks.c

@@ -16,6 +16,7 @@ struct wanted {
 	bool has_nodes;    /* `nodes` is specified: some or all of the nodes, followed by 0 */
 	uint32_t nodes[REPLICAS_MAX];
 	char image[NAME_BYTES_MAX]; /* "": none */
+	bool encrypted, has_encrypted;
 	const struct msgpack_object *doc;
 };
 

@@ -53,6 +53,17 @@ static uint32_t required_level(const struct kind *k, const struct msgpack_object
 	return level > LEVEL ? level : LEVEL;
 }
 
+static bool asks_for_encryption(const struct msgpack_object *doc)
+{
+	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	bool asks = false;
+
+	(void)unpack_bool(unpack_key(doc, "encrypted"), &asks);
+	for (size_t i = 0; i < unpack_count(disks) && !asks; i++)
+		asks = asks_for_encryption(unpack_at(disks, i));
+	return asks;
+}
+
 static int check_document(struct api *api, uint32_t leader_level, const struct msgpack_object *doc, struct err *e)
 {
 	const struct msgpack_object *disks = unpack_key(doc, "disks");
@@ -70,6 +81,8 @@ static int check_document(struct api *api, uint32_t leader_level, const struct m
 	if (leader_level < FEATURE_RESOURCES && !shape_is_flat(k, doc)) /* that leader would ignore parts of it */
 		return apply_check_level(api, FEATURE_RESOURCES, kind, name,
 					 shape_has_flat(k) ? "a nested or unknown key" : k->article, where, e);
+	if (leader_level < FEATURE_ENCRYPTION && asks_for_encryption(doc))
+		return apply_check_level(api, FEATURE_ENCRYPTION, kind, name, "encrypted", where, e);
 	level = required_level(k, doc, &field);
 	for (size_t i = 0; i < unpack_count(disks) && !field[0]; i++)
 		field = unpack_key(unpack_at(disks, i), "volume") ? DISK_VOLUME

@@ -2,6 +2,7 @@
  * The part of apply that is about volumes. */
 #include "api/apply_volume.h"
 
+#include "api/apply_encrypted.h"
 #include "api/apply_place.h"
 #include "api/apply_platform.h"
 #include "api/apply_spec.h"
@@ -104,6 +105,9 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 	for (size_t i = 0; i < w->replicas && body.nodes[i]; i++)
 		add_beside(beside, body.nodes[i]);
 	add_body(c, &command_volume_create_type, &body);
+	rc = encrypted_create(api, w, body.id, where, c, e);
+	if (rc < 0)
+		return rc;
 	add_image(w, body.id, c);
 	if (w->nodes[0])
 		add_set(w, w->replicas, c);
@@ -175,7 +179,9 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 		return wanted_refuse(
 			e, where, w->name,
 			"already exists and was not created from that image; delete it first, or omit image");
-	rc = grow(api, w, where, old, places, c, e);
+	rc = encrypted_check_unchanged(w, old, where, e);
+	if (rc == 0)
+		rc = grow(api, w, where, old, places, c, e);
 	if (rc < 0)
 		return rc;
 	if (!w->has_nodes && replicas < place_count_named(old->nodes))
@@ -243,6 +249,7 @@ static bool read_size(const struct msgpack_object *doc, uint64_t *ret)
 
 static const char *read_wanted(struct api *api, const struct msgpack_object *doc, struct wanted *ret)
 {
+	const char *wrong = encrypted_read(doc, ret);
 	uint64_t replicas = REPLICAS_USUAL;
 
 	ret->doc = doc;
@@ -256,7 +263,7 @@ static const char *read_wanted(struct api *api, const struct msgpack_object *doc
 	if (unpack_key(doc, "image") && !unpack_is_nil(unpack_key(doc, "image")) &&
 	    (!unpack_str(unpack_key(doc, "image"), ret->image, sizeof ret->image) || !name_is_valid(ret->image)))
 		return "image must be the name of an image (kedge image ls)";
-	return read_nodes(api, doc, ret);
+	return wrong ? wrong : read_nodes(api, doc, ret);
 }
 
 static int change_with_firmware(struct api *api, const struct wanted *w, const char *where,
@@ -444,6 +451,7 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 
 	if (has_firmware < 0)
 		return has_firmware;
+	encrypted_imply(api, vm, w, n, has_firmware);
 	rc = hotplug_check_list(api, vm, w, n, where, e);
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */

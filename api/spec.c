@@ -76,6 +76,7 @@ static void of_volume(struct api *api, const struct store_volume *v, const char 
 	*ret = (struct volume_spec){.size = v->grow_to ? v->grow_to : v->size, .replicas = v->replicas};
 	(void)snprintf(ret->name, sizeof ret->name, "%s", name);
 	memcpy(ret->image, v->image, sizeof ret->image);
+	ret->encrypted = v->encrypted;
 	for (size_t i = 0; i < REPLICAS_MAX && v->nodes[i]; i++) {
 		struct store_node node;
 
@@ -164,6 +165,7 @@ static void of_document(struct api *api, const struct msgpack_object *doc, const
 	(void)unpack_str(unpack_key(doc, "name"), ret->name, sizeof ret->name);
 	(void)unpack_str(unpack_key(doc, "image"), ret->image, sizeof ret->image);
 	(void)unpack_u64(unpack_key(doc, "size"), &ret->size);
+	(void)unpack_bool(unpack_key(doc, "encrypted"), &ret->encrypted);
 	if (unpack_u64(unpack_key(doc, "replicas"), &replicas))
 		ret->replicas = (uint32_t)replicas;
 	if (unpack_is_array(nodes))

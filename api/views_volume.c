@@ -130,6 +130,7 @@ static void pack_volume(struct api *api, struct pack *p, const struct store_volu
 	pack_kv_str(p, "primary", node_name(api, v->primary, &room));
 	pack_use(api, p, v);
 	pack_kv_str(p, "image", v->image[0] ? v->image : NULL);
+	pack_kv_bool(p, "encrypted", v->encrypted);
 	pack_kv_bool(p, "filling", v->filling);
 	pack_kv_u64(p, "replicas_wanted", v->replicas);
 	pack_key(p, "nodes_wanted");

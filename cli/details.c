@@ -114,7 +114,8 @@ int print_vm_disks(const struct args *args, struct err *e)
 		size_format(number_of(v, "size"), size, sizeof size);
 		describe_replicas(unpack_key(v, "replicas"), &replicas);
 		(void)text_of(v, "problem", problem, sizeof problem);
-		(void)printf("%-15s %s: %s, %sreplicas on %s%s%s\n", title, text_of(v, "name", name, sizeof name), size,
+		(void)printf("%-15s %s: %s, %s%sreplicas on %s%s%s\n", title, text_of(v, "name", name, sizeof name),
+			     size, flag_of(v, "encrypted") ? "encrypted, " : "",
 			     flag_of(v, "detaching") ? "being unplugged, " : "", (char *)replicas.data,
 			     problem[0] ? "; " : "", problem);
 		buf_free(&replicas);

@@ -63,6 +63,8 @@ static void pack_volume(struct pack *p, const struct kind *k, const struct volum
 		pack_kv_u64(p, "replicas", v->replicas);
 	if (v->image[0])
 		pack_kv_str(p, "image", v->image);
+	if (v->encrypted || kind_said(k, v, "encrypted"))
+		pack_kv_bool(p, "encrypted", v->encrypted);
 	note_say(k, v, false, p);
 	if (!kind_said(k, v, "nodes"))
 		return;

@@ -18,6 +18,7 @@ struct volume_spec {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint64_t size;
 	uint32_t replicas;
+	bool encrypted;
 	uint32_t n_nodes; /* that shall have a replica */
 	char nodes[REPLICAS_MAX][NAME_BYTES_MAX];
 	char image[NAME_BYTES_MAX];  /* it is filled from; "": none */

@@ -4,6 +4,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   pki.c
   encryption.c
   platform.c
+  volume_encryption.c
   apply_project.c project.c
   devices.c hotplug.c
   LINK kedge_proto PkgConfig::SQLITE)

@@ -59,6 +59,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(movable)          \
 	X(want_movable)     \
 	X(volume_create)    \
+	X(volume_encrypt)   \
 	X(volume_change)    \
 	X(volume_report)    \
 	X(volume_takeover)  \

@@ -401,6 +401,7 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	CHECK(sql_run(&s->q, "DELETE FROM seals WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM openings WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id) == 0);
+	CHECK(sql_run(&s->q, "DELETE FROM encrypted_volumes WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id) == 0);
 	store_spec_delete(s, "volume", v->name);
 	store_event_add(s, "volume", v->name, "deleted");

@@ -52,6 +52,7 @@ extern const char store_schema[];
 extern const char *const store_hashed[];   /* queries over all that store_hash() covers; NULL at the end */
 extern const char *const store_hashed_6[]; /* the same, added by level 6 */
 extern const char *const store_hashed_7[];
+extern const char *const store_hashed_8[];
 
 /* Bodies of commands: change the tables and fill @r. Everything is undone when r->code is set. */
 void store_apply_genesis(struct store *s, const struct command_genesis *c, struct store_result *r);
@@ -65,6 +66,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 void store_apply_movable(struct store *s, const struct command_movable *c, struct store_result *r);
 void store_apply_want_movable(struct store *s, const struct command_want_movable *c, struct store_result *r);
 void store_apply_volume_create(struct store *s, const struct command_volume_create *c, struct store_result *r);
+void store_apply_volume_encrypt(struct store *s, const struct command_volume_encrypt *c, struct store_result *r);
 void store_apply_volume_change(struct store *s, const struct command_volume_change *c, struct store_result *r);
 void store_apply_volume_report(struct store *s, const struct command_volume_report *c, struct store_result *r);
 void store_apply_volume_seal(struct store *s, const struct command_volume_seal *c, struct store_result *r);

@@ -49,7 +49,8 @@ bool store_replica_lost_power(const struct store_replica *r)
 #define COLUMNS                                                                                                        \
 	"SELECT id, name, volumes.size, replicas, vm, disk, version, epoch, primary_node, primary_since, fork, cold, " \
 	"vm_epoch, deleting, degraded, coalesce(image, ''), coalesce(digest, ''), coalesce(format, ''), filled, "      \
-	"growing.size, created, idle.since FROM volumes LEFT JOIN sources ON sources.volume = volumes.id "             \
+	"growing.size, created, idle.since, id IN encrypted_volumes FROM volumes "                                     \
+	"LEFT JOIN sources ON sources.volume = volumes.id "                                                            \
 	"LEFT JOIN growing ON growing.volume = volumes.id LEFT JOIN idle ON idle.volume = volumes.id "
 
 static void read_members(struct store *s, struct store_volume *v)
@@ -122,6 +123,7 @@ static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 	ret->grow_to = sql_u64(st, 19);
 	ret->created = sql_u64(st, 20);
 	ret->used = sql_u64(st, 21); /* NULL: 0 */
+	ret->encrypted = sql_u64(st, 22);
 }
 
 size_t store_volumes(struct store *s, struct store_volume *ret, size_t max)

@@ -103,6 +103,7 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS openings(volume TEXT NOT NULL, node INTEGER NOT NULL,"
 	" active_epoch INTEGER NOT NULL, promised_epoch INTEGER NOT NULL, complete INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
+	"CREATE TABLE IF NOT EXISTS encrypted_volumes(volume TEXT PRIMARY KEY) WITHOUT ROWID;" /* level 8 */
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -182,5 +183,10 @@ const char *const store_hashed_7[] = {
 	"SELECT id, name, role, expires, issued, revoked, project FROM certificates ORDER BY 1, 2",
 	"SELECT state, version FROM timing",
 	"SELECT vm, guest_vcpus, guest_memory FROM guest_sizes ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_8[] = {
+	"SELECT volume FROM encrypted_volumes ORDER BY 1",
 	NULL,
 };

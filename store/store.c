@@ -225,7 +225,8 @@ static uint64_t hash_all(struct store *s)
 	hash = fold(hash, &s->n_sessions, sizeof s->n_sessions);
 	hash = fold_tables(s, hash, store_hashed);
 	hash = s->level >= FEATURE_RESOURCES ? fold_tables(s, hash, store_hashed_6) : hash;
-	return s->level >= FEATURE_MIGRATION ? fold_tables(s, hash, store_hashed_7) : hash;
+	hash = s->level >= FEATURE_MIGRATION ? fold_tables(s, hash, store_hashed_7) : hash;
+	return s->level >= FEATURE_ENCRYPTION ? fold_tables(s, hash, store_hashed_8) : hash;
 }
 
 uint64_t store_hash(struct store *s)

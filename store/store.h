@@ -19,6 +19,7 @@
 #include "store/resource.h"
 #include "store/site.h"
 #include "store/snapshots.h"
+#include "store/volume_encryption.h"
 
 struct store;
 
@@ -126,6 +127,7 @@ struct store_volume {
 	uint32_t primary_since;
 	uint32_t fork, cold, vm_epoch;
 	bool deleting;
+	bool encrypted;
 	uint64_t degraded; /* wall time since when fewer replicas than wanted are in sync; 0: they all are */
 	size_t n_members;
 	struct store_replica members[ENGINE_REPLICAS_MAX];

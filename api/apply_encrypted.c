@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Decides whether a new volume is encrypted, and refuses to change that later. */
+#include "api/apply_encrypted.h"
+
+#include "api/apply_container.h"
+#include "api/apply_spec.h"
+
+#include <string.h>
+
+const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret)
+{
+	const struct msgpack_object *value = unpack_key(doc, "encrypted");
+
+	ret->has_encrypted = value && !unpack_is_nil(value);
+	return ret->has_encrypted && !unpack_bool(value, &ret->encrypted) ? "encrypted must be true or false" : NULL;
+}
+
+static bool has_encrypted_container_root(struct api *api, const char *name)
+{
+	const struct store_volume *disks;
+	struct store_vm vm;
+	size_t n;
+
+	if (!store_vm(api->store, name, &vm))
+		return false;
+	disks = node_disks(api->node, &vm, &n);
+	return n > 0 && disks->encrypted && apply_is_container_root(api, disks);
+}
+
+/* A container gets a new root volume with each image. A firmware volume holds the secrets of a TPM. */
+void encrypted_imply(struct api *api, const char *vm, struct wanted *disks, size_t n, bool has_firmware)
+{
+	if (n > 0 && !disks[0].has_encrypted)
+		disks[0].encrypted = has_encrypted_container_root(api, vm);
+	if (has_firmware) {
+		disks[n - 1].has_encrypted = false;
+		disks[n - 1].encrypted = store_encryption_is_active(api->store);
+	}
+}
+
+int encrypted_create(struct api *api, const struct wanted *w, const char *id, const char *where, struct change *c,
+		     struct err *e)
+{
+	struct command_volume_encrypt body = {0};
+
+	if (!w->encrypted)
+		return 0;
+	if (apply_check_level(api, FEATURE_ENCRYPTION, "volume", w->name, "encrypted", where, e) < 0)
+		return e->code;
+	if (!store_encryption_is_active(api->store))
+		return wanted_refuse(e, where, w->name,
+				     "encrypted requires encryption at rest; apply an encryption-policy and wait until "
+				     "it is active (kedge explain encryption-policy)");
+	memcpy(body.id, id, sizeof body.id);
+	message_encode(&command_volume_encrypt_type, &body, &c->bodies);
+	c->n_bodies++;
+	change_require_level(c, FEATURE_ENCRYPTION);
+	return 0;
+}
+
+int encrypted_check_unchanged(const struct wanted *w, const struct store_volume *old, const char *where, struct err *e)
+{
+	if (!w->has_encrypted || w->encrypted == old->encrypted)
+		return 0;
+	return wanted_refuse(e, where, w->name,
+			     old->encrypted ? "encrypted cannot change after creation; remove encrypted: false, or "
+					      "copy the data to a new volume"
+					    : "encrypted cannot change after creation; remove encrypted: true, or "
+					      "copy the data to a new encrypted volume");
+}
