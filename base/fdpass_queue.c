@@ -43,6 +43,7 @@ static void drop_first(struct fdpass_queue *q)
 	CHECK(q->bytes >= w->n);
 	q->first = w->next;
 	q->bytes -= w->n;
+	explicit_bzero(w->bytes, w->n); /* messages may hold keys */
 	free(w);
 }
 

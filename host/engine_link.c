@@ -36,7 +36,8 @@ struct channel {
 	bool has_told;   /* all that stood when we came */
 	bool is_leaving; /* it said so: its end is no death */
 	bool is_again;   /* to the engine whose connection had just ended: it may be dying */
-	bool has_views;
+	bool has_views, has_encryption;
+	bool has_warned; /* that it lacks encryption */
 	char version[64];
 	unsigned silent;
 	usec_t next_echo;
@@ -111,6 +112,7 @@ static bool say(struct engine_link *l, const struct message_type *type, const vo
 		message_encode(type, msg, &b);
 		CHECK(b.len <= ENGINE_BYTES_MAX);
 		rc = fdpass_queue_send(&l->channel->queue, l->channel->fd, b.data, b.len, bytes_max);
+		explicit_bzero(b.data, b.len); /* a row may have a key */
 		buf_free(&b);
 	}
 	if (rc == 0)
@@ -281,6 +283,7 @@ static void about_came(struct engine_link *l, const void *msg)
 	memcpy(l->channel->version, m->version, sizeof l->channel->version);
 	l->channel->is_leaving = m->leaving;
 	l->channel->has_views = m->has_views;
+	l->channel->has_encryption = m->has_encryption;
 }
 
 static void marked_came(struct engine_link *l, const void *msg)
@@ -451,7 +454,16 @@ const char *engine_link_version(const struct engine_link *l)
 
 bool engine_link_row(struct engine_link *l, const struct engine_row *row)
 {
-	return say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
+	struct channel *c = l->channel;
+
+	if (!c || !row->encrypted || c->has_encryption)
+		return say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
+	if (c->has_told && !c->has_warned) {
+		log_error("volume %s: the running volume engine (%s) does not support encryption; restart kedge-vol",
+			  row->name, c->version);
+		c->has_warned = true;
+	}
+	return false;
 }
 
 bool engine_link_drop(struct engine_link *l, const char *id)

@@ -3,6 +3,8 @@
 #include "host/disk_room.h"
 #include "host/volumes_internal.h"
 
+#include "storage/storage.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -143,6 +145,18 @@ static void pack_members(const struct store_volume *row, node_id_t self, struct 
 	}
 }
 
+/* Existing volumes depend on every detail of this (docs/DISK.md, "Encryption"). */
+static bool derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES])
+{
+	uint8_t data_key[STORE_DATA_KEY_BYTES];
+
+	if (!store_data_key(store, data_key))
+		return false;
+	storage_derive(data_key, "kedge volume key 1", id, strlen(id), ret, ENGINE_KEY_BYTES);
+	explicit_bzero(data_key, sizeof data_key);
+	return true;
+}
+
 static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t serve, uint64_t gen)
 {
 	const struct store_seal *seal = &store_volume_on(row, v->config.self)->seal;
@@ -160,12 +174,17 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .has_seals = store_level(v->config.store) >= COMMAND_SEAL_LEVEL,
 			       .seal = seal->name,
 			       .seal_state = seal->state,
-			       .standby = is_standby(v, row)};
+			       .standby = is_standby(v, row),
+			       .encrypted = row->encrypted};
+	uint8_t key[ENGINE_KEY_BYTES];
 	struct buf members = {0};
 	bool sent;
 
 	if (seal->state == ENGINE_SEAL_ACCEPTED && !node_knows(v->config.node))
 		return false; /* an old log may accept a copy that is outdated by now */
+	if (row->encrypted && !derive_key(v->config.store, row->id, key))
+		return false;
+	m.key = (struct message_bin){key, row->encrypted ? sizeof key : 0};
 	memcpy(m.id, row->id, sizeof m.id);
 	memcpy(m.name, row->name, sizeof m.name);
 	if (serve == ENGINE_SERVE_VM || m.standby)
@@ -173,6 +192,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 	pack_members(row, v->config.self, &members);
 	m.members = (struct message_bin){members.data, members.len};
 	sent = engine_link_row(v->link, &m);
+	explicit_bzero(key, sizeof key);
 	buf_free(&members);
 	return sent;
 }

@@ -13,10 +13,11 @@ TYPE(engine_hello, ENGINE_HELLO);
 
 #define T struct engine_row
 static const struct message_field engine_row_fields[] = {
-	F(STR, id),         F(STR, name),          F(U64, size),       F(U64, version), F(U32, epoch),
-	F(U32, primary),    F(U32, primary_since), F(U32, fork),       F(U32, cold),    F(U32, vm_epoch),
-	F(U32, serve),      F(U64, gen),           F(BIN, members),    F(U64, grow_to), F(STR, vm),
-	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state), F(BOOL, standby)};
+	F(STR, id),         F(STR, name),          F(U64, size),       F(U64, version),  F(U32, epoch),
+	F(U32, primary),    F(U32, primary_since), F(U32, fork),       F(U32, cold),     F(U32, vm_epoch),
+	F(U32, serve),      F(U64, gen),           F(BIN, members),    F(U64, grow_to),  F(STR, vm),
+	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state), F(BOOL, standby), F(BOOL, encrypted),
+	F(BIN, key)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -114,7 +115,8 @@ TYPE(engine_finding, ENGINE_FINDING);
 #undef T
 
 #define T struct engine_about
-static const struct message_field engine_about_fields[] = {F(STR, version), F(BOOL, leaving), F(BOOL, has_views)};
+static const struct message_field engine_about_fields[] = {F(STR, version), F(BOOL, leaving), F(BOOL, has_views),
+							   F(BOOL, has_encryption)};
 TYPE(engine_about, ENGINE_ABOUT);
 #undef T
 

@@ -12,6 +12,7 @@
 
 #define ENGINE_BYTES_MAX    (48u << 10) /* one datagram; a hand-over is the largest */
 #define VOLUME_NAME_ID      33          /* an id of 16 bytes as hexadecimal digits, with its zero */
+#define ENGINE_KEY_BYTES    64          /* of a volume: AES-256-XTS */
 #define ENGINE_REPLICAS_MAX 4           /* members of a volume, one on its way in or out included */
 
 enum engine_id {
@@ -86,6 +87,8 @@ struct engine_row {
 	uint64_t seal;              /* the name of this node's, as the store has it */
 	uint32_t seal_state;        /* enum engine_seal */
 	bool standby;               /* the VM is migrating to this node (V38) */
+	bool encrypted;
+	struct message_bin key; /* ENGINE_KEY_BYTES if @encrypted */
 };
 
 struct engine_member {
@@ -101,7 +104,8 @@ struct engine_member {
 struct engine_about {
 	char version[64];
 	bool leaving;
-	bool has_views; /* it supports ENGINE_VIEW */
+	bool has_views;      /* it supports ENGINE_VIEW */
+	bool has_encryption; /* an older engine would ignore engine_row.encrypted, and store plaintext */
 };
 
 /* The replica here was given up by commit: close it, erase its files, then say ENGINE_DROPPED. Also where there are

@@ -34,7 +34,7 @@ LAYERS = {
     "firmware": ["base"],
     "guard": ["base"],
     "node": ["base", "proto", "store", "scheduler", "consensus"],
-    "host": ["base", "proto", "net", "store", "lan", "health", "hypervisor", "node"],
+    "host": ["base", "proto", "storage", "net", "store", "lan", "health", "hypervisor", "node"],
     "devices": ["base", "proto", "resource", "store", "hypervisor", "node"],
     "migration": ["base", "proto", "net", "store", "volume", "hypervisor", "node", "host"],
     "image": ["base", "proto", "resource", "net", "store", "consensus", "node", "host"],

@@ -7,7 +7,7 @@ kedge_library(volume_nbd SOURCES nbd.c nbd_command.c nbd_conn.c nbd_op.c nbd_opt
 kedge_library(volume_record SOURCES record.c LINK kedge_base PkgConfig::GNUTLS)
 kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c engine_agent.c engine_ask.c engine_closed.c engine_direct.c engine_erase.c
   engine_guests.c engine_links.c engine_loss.c engine_meta.c engine_room.c engine_scrub.c engine_seal.c engine_sock.c engine_static.c engine_tell.c engine_volume.c
-  gate.c mark.c scratch.c view.c view_copy.c view_export.c
+  cipher.c engine_key.c gate.c mark.c scratch.c view.c view_copy.c view_export.c
   link.c scope.c spin.c static.c static_file.c wire.c
   LINK kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
 kedge_program(kedge-vol SOURCES ask.c main.c LINK kedge_volume_engine)

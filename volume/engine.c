@@ -81,7 +81,7 @@ static void close_rest(struct engine *g)
 		struct vol *v = g->vols;
 
 		g->vols = v->next;
-		free(v);
+		vol_free(v);
 	}
 	g->parts += 3;
 	uv_close((uv_handle_t *)&g->timer, timer_closed);
@@ -107,7 +107,7 @@ static void forget_erased(struct engine *g)
 			continue;
 		}
 		*at = v->next;
-		free(v);
+		vol_free(v);
 	}
 }
 

@@ -11,6 +11,7 @@ struct engine;
 struct engine_config {
 	const char *dir;         /* the node's folder */
 	const char *static_file; /* stands for the store; NULL: cluster mode, kedged tells at run/vol.sock */
+	const char *keys;        /* static mode: a directory with a key file per encrypted volume, or NULL */
 	bool threads;            /* no io_uring */
 	bool direct;             /* O_DIRECT on the data: around the page cache */
 	uint64_t resync_rate;    /* bytes per second of a resync while guests read or write; 0: no bound */

@@ -119,8 +119,10 @@ static bool read_row(const struct engine_row *r, uint8_t ret_id[VOLUME_ID_BYTES]
 				   .fork = r->fork,
 				   .cold = r->cold,
 				   .vm_epoch = r->vm_epoch};
-	return volume_id_parse(r->id, ret_id) && name_is_valid(r->name) && volume_size_is_valid(r->size) &&
-	       r->version > 0 && r->serve <= ENGINE_SERVE_EXPORT && read_members(&r->members, ret);
+	_Static_assert(ENGINE_KEY_BYTES == CIPHER_KEY_BYTES, "the row has the cipher's key");
+	return r->key.n == (r->encrypted ? ENGINE_KEY_BYTES : 0) && volume_id_parse(r->id, ret_id) &&
+	       name_is_valid(r->name) && volume_size_is_valid(r->size) && r->version > 0 &&
+	       r->serve <= ENGINE_SERVE_EXPORT && read_members(&r->members, ret);
 }
 
 /* Does the row know what was opened here? */
@@ -142,10 +144,22 @@ static void order(struct vol *v, uint32_t serve, uint64_t gen)
 	vol_drop_clients(v);
 }
 
+static void adopt_key(struct vol *v, const struct engine_row *r)
+{
+	struct volume_encryption encryption = {.is_on = r->encrypted};
+
+	if (r->encrypted)
+		cipher_key_check(r->key.p, v->id, encryption.key_check);
+	key_expect(v, &encryption);
+	if (key_is_missing(v) && !key_offer(v, r->key.p))
+		log_error("%s: GnuTLS refuses its key; the volume cannot be served on this node", v->name);
+}
+
 static void adopt(struct vol *v, const struct engine_row *r, const struct volume_row *row)
 {
 	if (row->version < v->row.version)
 		return;
+	adopt_key(v, r);
 	memcpy(v->agent.vm, r->vm, sizeof v->agent.vm);
 	order(v, r->serve, r->gen);
 	if (r->standby != v->agent.standby)

@@ -26,7 +26,7 @@ static int guest_open(void *ctx, const char *name, bool is_asked, struct nbd_exp
 		return 0;
 	}
 	if (!vol_serves(v)) /* V32, L23 */
-		return g->store->will_serve(v) && !v->problem[0] ? -EAGAIN : -EPERM;
+		return g->store->will_serve(v) && !v->problem[0] && !key_is_missing(v) ? -EAGAIN : -EPERM;
 	volume_core_status(v->core, &st);
 	*ret = (struct nbd_export){.volume = v, .size = vol_size(v), .epoch = st.lead.epoch};
 	return 0;
@@ -74,10 +74,12 @@ void guest_pass(struct nbd_request *r)
 	struct vol *v = r->volume;
 
 	spin_note(&v->g->spin);
-	if (v->step != VOL_OPEN || !v->g->store->allows(v)) {
+	if (v->step != VOL_OPEN || key_is_missing(v) || !v->g->store->allows(v)) {
 		nbd_request_dropped(r);
 		return;
 	}
+	if (v->cipher && r->req.kind == VOLUME_WRITE) /* B17: once, however often the core sends or retries it */
+		cipher_encrypt(v->cipher, r->req.offset, r->req.data, r->req.length);
 	v->g->spin.requests++;
 	count(&v->traffic, &r->req);
 	volume_core_submit(v->core, &r->req);

@@ -4,6 +4,7 @@
 #define KEDGE_VOLUME_ENGINE_INTERNAL_H
 
 #include "proto/proto.h"
+#include "volume/cipher.h"
 #include "volume/disk_io.h"
 #include "volume/engine.h"
 #include "volume/nbd.h"
@@ -110,6 +111,8 @@ struct vol {
 	char name[NAME_BYTES_MAX];
 	uint8_t id[VOLUME_ID_BYTES];
 	struct volume_row row; /* version 0: none yet */
+	struct volume_encryption encryption; /* as in the row */
+	struct cipher *cipher;               /* NULL: the volume is plain, or its key is missing */
 	enum vol_step step;
 	bool is_reported; /* the store knows what was opened here: */
 	uint64_t incarnation;
@@ -233,6 +236,7 @@ void job_begin(struct engine *g, struct job *j);
 
 /* engine_volume.c */
 struct vol *vol_new(struct engine *g, const uint8_t id[VOLUME_ID_BYTES]); /* VOL_CLOSED */
+void vol_free(struct vol *v);
 void vol_open(struct vol *v);
 void vol_end(struct vol *v);
 void vol_broken(struct vol *v, int rc); /* V13: it ends, and is opened in a new incarnation */
@@ -248,6 +252,14 @@ void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64]); /* the replic
 /* Before @next, while nothing is under way. */
 void direct_choose(struct vol *v, const struct volume_io *next);
 void direct_begin(struct vol *v);
+
+/* engine_key.c */
+bool key_is_same(const struct volume_encryption *a, const struct volume_encryption *b);
+void key_expect(struct vol *v, const struct volume_encryption *encryption); /* from each row */
+bool key_offer(struct vol *v, const uint8_t key[CIPHER_KEY_BYTES]);         /* false: it is not the expected one */
+bool key_is_missing(const struct vol *v); /* then the engine keeps a replica, but serves no client */
+/* [worker] -EKEYREJECTED if @r is not encrypted as @expected. */
+int key_verify_replica(const struct volume_encryption *expected, const struct volume_replica *r, struct err *e);
 
 /* engine_meta.c */
 void meta_init(struct vol *v);

@@ -6,6 +6,7 @@
 #include "proto/proto.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -51,6 +52,20 @@ static void vol_row(struct vol *v, const struct volume_row *row)
 		volume_core_row(v->core, row);
 }
 
+static void load_key(struct vol *v)
+{
+	char path[PATH_BYTES_MAX + NAME_BYTES_MAX];
+	uint8_t key[CIPHER_KEY_BYTES];
+	struct err e = {0};
+
+	(void)snprintf(path, sizeof path, "%s/%s", v->g->config.keys, v->name);
+	if (cipher_read_key(path, key, &e) < 0)
+		log_error("%s: cannot be served without its key: %s", v->name, e.text);
+	else if (!key_offer(v, key))
+		log_error("%s: cannot be served: '%s' is not its key", v->name, path);
+	explicit_bzero(key, sizeof key);
+}
+
 static void take(struct engine *g, const struct static_volume *s)
 {
 	struct vol *v = engine_find(g, s->name);
@@ -58,11 +73,15 @@ static void take(struct engine *g, const struct static_volume *s)
 	if (!v && !is_member(g, s))
 		return;
 	if (v) {
+		key_expect(v, &s->encryption);
 		vol_row(v, &s->row);
 		return;
 	}
 	v = vol_new(g, s->id);
 	memcpy(v->name, s->name, sizeof v->name);
+	key_expect(v, &s->encryption);
+	if (key_is_missing(v) && g->config.keys)
+		load_key(v);
 	vol_row(v, &s->row);
 	vol_open(v);
 }

@@ -173,7 +173,7 @@ void agent_moved(struct vol *v)
 
 void tell_about(struct engine *g, bool leaving)
 {
-	struct engine_about msg = {.leaving = leaving, .has_views = true};
+	struct engine_about msg = {.leaving = leaving, .has_views = true, .has_encryption = true};
 
 	(void)snprintf(msg.version, sizeof msg.version, "%s", version_own());
 	tell(g, &engine_about_type, &msg);

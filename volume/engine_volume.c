@@ -98,10 +98,13 @@ static void fx_reply(void *ctx, struct volume_request *r, int rc)
 	struct nbd_request *request = CONTAINER_OF(r, struct nbd_request, req);
 
 	v->g->spin.requests--;
-	if (v->g->store->allows(v))
-		nbd_request_done(request, rc);
-	else
+	if (!v->g->store->allows(v)) {
 		nbd_request_dropped(request);
+		return;
+	}
+	if (v->cipher && r->kind == VOLUME_READ && rc == 0)
+		cipher_decrypt(v->cipher, r->offset, r->data, r->length);
+	nbd_request_done(request, rc);
 }
 
 static void fx_drop(void *ctx, struct volume_request *r)
@@ -240,6 +243,7 @@ struct open_job {
 	uint64_t size_max;
 	uint64_t history;
 	uint64_t accepted; /* the seal of a copy that goes on (V35); 0: none */
+	struct volume_encryption encryption;
 	struct vol_seal seal;
 	struct volume_replica *replica;
 	struct volume_stamps *stamps;
@@ -303,7 +307,8 @@ static int make(struct open_job *o, const char *path)
 		return err_set(&o->e, -ENOENT,
 			       "its files are missing; mount their file system, or if they are lost, see kedge volume "
 			       "force --help");
-	return volume_replica_create(path, o->v->id, o->size, NULL, &o->e); /* it gets more room once it is open */
+	/* It gets more room once it is open. */
+	return volume_replica_create_as(path, o->v->id, o->size, &o->encryption, NULL, &o->e);
 }
 
 static int open_or_make(struct open_job *o)
@@ -393,6 +398,8 @@ static void open_run(struct job *j)
 	loss_look(v->g);
 	closed_look(v->g);
 	o->rc = open_or_make(o);
+	if (o->rc == 0)
+		o->rc = key_verify_replica(&o->encryption, o->replica, &o->e);
 	if (o->rc == 0 && volume_replica_super(o->replica)->size > o->size_max)
 		o->rc = err_set(&o->e, -EINVAL, "the local replica is larger than the recorded volume size");
 	if (o->rc == 0)
@@ -470,7 +477,7 @@ static void open_done(struct job *j)
 {
 	struct open_job *o = CONTAINER_OF(j, struct open_job, job);
 	struct vol *v = o->v;
-	bool is_outdated = o->history != v->g->history;
+	bool is_outdated = o->history != v->g->history || !key_is_same(&o->encryption, &v->encryption);
 
 	v->jobs--;
 	v->seal = o->seal;
@@ -501,6 +508,12 @@ struct vol *vol_new(struct engine *g, const uint8_t id[VOLUME_ID_BYTES])
 	return v;
 }
 
+void vol_free(struct vol *v)
+{
+	(void)cipher_free(v->cipher);
+	free(v);
+}
+
 static bool is_zero_id(const uint8_t id[VOLUME_ID_BYTES])
 {
 	static const uint8_t none[VOLUME_ID_BYTES];
@@ -522,6 +535,7 @@ void vol_open(struct vol *v)
 	o->is_spared = is_spared(v);
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
 	o->history = v->g->history;
+	o->encryption = v->encryption;
 	o->accepted = o->in_sync && v->agent.is_accepted ? v->agent.seal : 0;
 	o->size = v->row.size;
 	o->size_max = v->row.grow_to > v->row.size ? v->row.grow_to : v->row.size;
@@ -533,7 +547,7 @@ void vol_open(struct vol *v)
 
 bool vol_serves(const struct vol *v)
 {
-	return v->step == VOL_OPEN && volume_core_serves(v->core) && v->g->store->allows(v);
+	return v->step == VOL_OPEN && volume_core_serves(v->core) && !key_is_missing(v) && v->g->store->allows(v);
 }
 
 /* The core does nothing more; the memory goes when all that is under way has ended. */

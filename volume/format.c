@@ -46,6 +46,7 @@ enum {
 	AT_SIZE = 80,
 	AT_BLOCK_BYTES = 88,
 	AT_EXTENT_BYTES = 92,
+	AT_KEY_CHECK = 96,
 	/* the state from here */
 	AT_PROMISED = 64,
 	AT_ACTIVE = 72,
@@ -187,11 +188,12 @@ void volume_super_encode(const struct volume_super *s, uint8_t *ret)
 	CHECK(volume_size_is_valid(s->size));
 	page_begin(ret, magic_super, VOLUME_FORMAT_VERSION, 0, s->replica);
 	put64(ret, AT_COMPATIBLE, s->compatible);
-	put64(ret, AT_INCOMPATIBLE, s->incompatible);
+	put64(ret, AT_INCOMPATIBLE, s->incompatible | (s->encryption.is_on ? VOLUME_INCOMPATIBLE_ENCRYPTED : 0));
 	memcpy(ret + AT_VOLUME, s->volume, VOLUME_ID_BYTES);
 	put64(ret, AT_SIZE, s->size);
 	put32(ret, AT_BLOCK_BYTES, VOLUME_BLOCK_BYTES);
 	put32(ret, AT_EXTENT_BYTES, VOLUME_EXTENT_BYTES);
+	memcpy(ret + AT_KEY_CHECK, s->encryption.key_check, VOLUME_KEY_CHECK_BYTES);
 	page_end(ret);
 }
 
@@ -210,6 +212,9 @@ enum volume_fault volume_super_decode(const uint8_t *page, struct volume_super *
 		return VOLUME_FAULT_FEATURE;
 	memcpy(s.replica, page + AT_REPLICA, VOLUME_ID_BYTES);
 	memcpy(s.volume, page + AT_VOLUME, VOLUME_ID_BYTES);
+	s.encryption.is_on = s.incompatible & VOLUME_INCOMPATIBLE_ENCRYPTED;
+	if (s.encryption.is_on)
+		memcpy(s.encryption.key_check, page + AT_KEY_CHECK, VOLUME_KEY_CHECK_BYTES);
 	s.size = get64(page, AT_SIZE);
 	if (!volume_size_is_valid(s.size) || get32(page, AT_BLOCK_BYTES) != VOLUME_BLOCK_BYTES ||
 	    get32(page, AT_EXTENT_BYTES) != VOLUME_EXTENT_BYTES)

@@ -125,6 +125,14 @@ static inline void volume_bit_set(uint8_t *bits, uint32_t i, bool on)
 
 /* ---- what the pages hold ---- */
 
+#define VOLUME_KEY_CHECK_BYTES 16
+
+/* How `data` is encrypted (B17). All zeroes for a plain volume. */
+struct volume_encryption {
+	bool is_on;
+	uint8_t key_check[VOLUME_KEY_CHECK_BYTES];
+};
+
 /* Page 0 of `meta`, written once: with the size that the volume had when the replica was made. */
 struct volume_super {
 	uint8_t volume[VOLUME_ID_BYTES];
@@ -132,10 +140,12 @@ struct volume_super {
 	uint64_t size;
 	uint64_t compatible;   /* features that may be ignored */
 	uint64_t incompatible; /* features that must be known to whoever opens it */
+	struct volume_encryption encryption; /* is_on is stored as VOLUME_INCOMPATIBLE_ENCRYPTED */
 };
 
-/* Features that this program knows. None yet; docs/DISK.md keeps bits for checksums and snapshots. */
-#define VOLUME_INCOMPATIBLE_KNOWN 0ULL
+/* Features that this program knows. docs/DISK.md reserves bits 0 and 1 for checksums and snapshots. */
+#define VOLUME_INCOMPATIBLE_ENCRYPTED (1ULL << 2)
+#define VOLUME_INCOMPATIBLE_KNOWN     VOLUME_INCOMPATIBLE_ENCRYPTED
 
 enum volume_mount_kind {
 	VOLUME_MOUNT_NONE = 0,

@@ -24,7 +24,7 @@ enum { EXIT_SOUND = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_DAMAGE = 3 };
 
 struct wish {
 	const char *inspect; /* a replica's folder */
-	const char *static_file;
+	const char *static_file, *keys;
 	const char *propose;
 	const char *dir;
 	const char *status; /* an engine's folder */
@@ -37,28 +37,30 @@ struct wish {
 
 static int usage(int code)
 {
-	(void)fprintf(code ? stderr : stdout,
-		      "usage: kedge-vol --dir DIR [--static FILE] [--direct] [--threads]\n"
-		      "         serve the node's volumes over NBD at DIR/run/nbd.sock until SIGTERM\n"
-		      "         --static FILE      read the volumes from FILE instead of kedged (DIR/run/vol.sock)\n"
-		      "         --direct           bypass the page cache\n"
-		      "         --threads          use threads instead of io_uring\n"
-		      "         --resync-rate N    resync limit in MiB/s during guest I/O (64; 0: unlimited)\n"
-		      "         --scrub-every N    days between scrubs of a volume (30; 0: never)\n"
-		      "         --scrub-rate N     scrub limit in MiB/s (16)\n"
-		      "         --memory N         MiB for in-flight requests of all guests (256, at least 33)\n"
-		      "         --volume-memory N  MiB for in-flight requests per connection (64, at least 33)\n"
-		      "         --link-bytes N     MiB per direction before a link is renewed (262144, the maximum)\n"
-		      "       kedge-vol --status DIR              print the engine's status and progress as JSON\n"
-		      "       kedge-vol --verify DIR VOLUME [--primary-wins] [--json]\n"
-		      "         on the primary: compare all replicas block by block and repair corrupt blocks;\n"
-		      "         --primary-wins uses the primary's copy of blocks that have no majority\n"
-		      "       kedge-vol --propose FILE CHANGE     apply CHANGE to the static store FILE\n"
-		      "       kedge-vol --inspect DIR [--json]    examine the replica in DIR (read-only)\n"
-		      "       kedge-vol --help | --version\n"
-		      "changes:\n"
-		      "%sexit status: 0 success, 1 failure, 2 invalid options, 3 damage found\n",
-		      static_propose_help);
+	(void)fprintf(
+		code ? stderr : stdout,
+		"usage: kedge-vol --dir DIR [--static FILE [--keys DIR]] [--direct] [--threads]\n"
+		"         serve the node's volumes over NBD at DIR/run/nbd.sock until SIGTERM\n"
+		"         --static FILE      read the volumes from FILE instead of kedged (DIR/run/vol.sock)\n"
+		"         --keys DIR         with --static: read the key of the encrypted volume NAME from DIR/NAME\n"
+		"         --direct           bypass the page cache\n"
+		"         --threads          use threads instead of io_uring\n"
+		"         --resync-rate N    resync limit in MiB/s during guest I/O (64; 0: unlimited)\n"
+		"         --scrub-every N    days between scrubs of a volume (30; 0: never)\n"
+		"         --scrub-rate N     scrub limit in MiB/s (16)\n"
+		"         --memory N         MiB for in-flight requests of all guests (256, at least 33)\n"
+		"         --volume-memory N  MiB for in-flight requests per connection (64, at least 33)\n"
+		"         --link-bytes N     MiB per direction before a link is renewed (262144, the maximum)\n"
+		"       kedge-vol --status DIR              print the engine's status and progress as JSON\n"
+		"       kedge-vol --verify DIR VOLUME [--primary-wins] [--json]\n"
+		"         on the primary: compare all replicas block by block and repair corrupt blocks;\n"
+		"         --primary-wins uses the primary's copy of blocks that have no majority\n"
+		"       kedge-vol --propose FILE CHANGE     apply CHANGE to the static store FILE\n"
+		"       kedge-vol --inspect DIR [--json]    examine the replica in DIR (read-only)\n"
+		"       kedge-vol --help | --version\n"
+		"changes:\n"
+		"%sexit status: 0 success, 1 failure, 2 invalid options, 3 damage found\n",
+		static_propose_help);
 	return code;
 }
 
@@ -69,7 +71,7 @@ static bool makes_sense(const struct wish *w, int words)
 
 	if (w->help || w->version)
 		return words == 0;
-	if (things != 1 || (w->static_file && !w->dir))
+	if (things != 1 || (w->static_file && !w->dir) || (w->keys && !w->static_file))
 		return false;
 	return w->propose ? words > 0 : words == !!w->verify;
 }
@@ -79,6 +81,7 @@ static bool parse(int argc, char **argv, struct wish *ret)
 	static const struct option options[] = {
 		{"inspect", required_argument, NULL, 'i'},
 		{"static", required_argument, NULL, 's'},
+		{"keys", required_argument, NULL, 'k'},
 		{"propose", required_argument, NULL, 'p'},
 		{"dir", required_argument, NULL, 'd'},
 		{"threads", no_argument, NULL, 't'},
@@ -100,7 +103,8 @@ static bool parse(int argc, char **argv, struct wish *ret)
 	const char **text[] = {['i'] = &ret->inspect,     ['s'] = &ret->static_file,   ['p'] = &ret->propose,
 			       ['d'] = &ret->dir,         ['S'] = &ret->status,        ['V'] = &ret->verify,
 			       ['R'] = &ret->resync_rate, ['r'] = &ret->scrub_rate,    ['e'] = &ret->scrub_every,
-			       ['m'] = &ret->memory,      ['M'] = &ret->volume_memory, ['l'] = &ret->link_bytes};
+			       ['m'] = &ret->memory,      ['M'] = &ret->volume_memory, ['l'] = &ret->link_bytes,
+			       ['k'] = &ret->keys};
 	bool *flag[] = {['t'] = &ret->threads,      ['o'] = &ret->direct, ['j'] = &ret->json,
 			['w'] = &ret->primary_wins, ['h'] = &ret->help,   ['v'] = &ret->version};
 	/* A change may have a word like "-2"; elsewhere options may stand in any place. */
@@ -211,8 +215,11 @@ static bool configure(const struct wish *w, struct engine_config *ret)
 {
 	uint64_t days;
 
-	*ret = (struct engine_config){
-		.dir = w->dir, .static_file = w->static_file, .threads = w->threads, .direct = w->direct};
+	*ret = (struct engine_config){.dir = w->dir,
+				      .static_file = w->static_file,
+				      .keys = w->keys,
+				      .threads = w->threads,
+				      .direct = w->direct};
 	if (!number(w->resync_rate, ENGINE_RESYNC_RATE >> 20, &ret->resync_rate) ||
 	    !number(w->scrub_rate, ENGINE_SCRUB_RATE >> 20, &ret->scrub_rate) ||
 	    !number(w->scrub_every, ENGINE_SCRUB_DAYS, &days) ||

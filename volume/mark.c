@@ -159,6 +159,11 @@ static int survey(const struct mark *m, char ret_why[REASON_BYTES_MAX])
 			(void)snprintf(ret_why, REASON_BYTES_MAX, "this node is not the primary of all disks");
 			return -EREMOTE;
 		}
+		if (key_is_missing(v)) {
+			(void)snprintf(ret_why, REASON_BYTES_MAX, "volume %s: this node does not have its key",
+				       v->name);
+			return -EREMOTE;
+		}
 		rc = v->step == VOL_OPEN ? volume_core_may_mark(v->core) : -EAGAIN;
 		if (rc == 0)
 			continue;

@@ -42,6 +42,10 @@ extern const struct volume_sys volume_sys_kernel;
  * large. Else what the system call said. */
 int volume_replica_create(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
 			  const struct volume_sys *sys, struct err *e) KEDGE_MUST_CHECK;
+/* [worker] The same, for a volume that may be encrypted. */
+int volume_replica_create_as(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
+			     const struct volume_encryption *encryption, const struct volume_sys *sys,
+			     struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- opening and closing ---- */
 

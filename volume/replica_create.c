@@ -21,6 +21,7 @@ struct making {
 	char parent[PATH_BYTES_MAX];
 	char label[LABEL_BYTES];
 	const struct volume_sys *sys;
+	struct volume_encryption encryption;
 	int folder;
 	int fds[FILES];
 	struct err *e;
@@ -113,7 +114,7 @@ static int size_files(struct making *m, uint64_t size)
 static int write_meta(struct making *m, const uint8_t *volume, uint64_t size)
 {
 	static const uint8_t no_bits[VOLUME_INTENTS_BYTES];
-	struct volume_super super = {.size = size};
+	struct volume_super super = {.size = size, .encryption = m->encryption};
 	struct volume_state state = {.incarnation = random_u64()};
 	uint8_t page[VOLUME_PAGE_BYTES];
 	uint64_t at = 0;
@@ -165,8 +166,18 @@ static int publish(struct making *m)
 int volume_replica_create(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
 			  const struct volume_sys *sys, struct err *e)
 {
-	struct making m = {
-		.dir = dir, .sys = sys ? sys : &volume_sys_kernel, .folder = -1, .fds = {-1, -1, -1}, .e = e};
+	return volume_replica_create_as(dir, volume, size, &(struct volume_encryption){0}, sys, e);
+}
+
+int volume_replica_create_as(const char *dir, const uint8_t volume[VOLUME_ID_BYTES], uint64_t size,
+			     const struct volume_encryption *encryption, const struct volume_sys *sys, struct err *e)
+{
+	struct making m = {.dir = dir,
+			   .encryption = *encryption,
+			   .sys = sys ? sys : &volume_sys_kernel,
+			   .folder = -1,
+			   .fds = {-1, -1, -1},
+			   .e = e};
 	int rc;
 
 	replica_label(dir, m.label);

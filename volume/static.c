@@ -3,6 +3,7 @@
 #include "volume/static_internal.h"
 
 #include "proto/proto.h"
+#include "volume/cipher.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,6 +14,7 @@
 const char static_propose_help[] =
 	"  node N DIR [HOST:PORT]          define node N with its data directory and listen address\n"
 	"  create NAME SIZE N[,N...]       create a volume (bytes, 512MiB, 4GiB); the first N is primary\n"
+	"  create NAME SIZE N[,N...] KEY   the same, encrypted with the 64 random bytes in the file KEY\n"
 	"  takeover NAME N [confirmed]     promote N; the old primary stays in sync only if confirmed\n"
 	"  cold NAME N[,N...]              after total power loss, promote the first N; the rest stay in sync\n"
 	"  force NAME N                    promote N although it is not in sync: DATA IS LOST\n"
@@ -255,6 +257,19 @@ static int do_node(const struct words *w, struct static_store *s, struct err *e)
 	return 0;
 }
 
+static int set_key_check(const char *path, struct static_volume *v, struct err *e)
+{
+	uint8_t key[CIPHER_KEY_BYTES];
+	int rc = cipher_read_key(path, key, e);
+
+	if (rc < 0)
+		return rc;
+	v->encryption.is_on = true;
+	cipher_key_check(key, v->id, v->encryption.key_check);
+	explicit_bzero(key, sizeof key);
+	return 0;
+}
+
 static int do_create(const struct words *w, struct static_store *s, struct err *e)
 {
 	struct static_volume v = {0};
@@ -281,8 +296,10 @@ static int do_create(const struct words *w, struct static_store *s, struct err *
 		v.row.members[i] = (struct volume_member){.node = nodes[i], .in_sync = i == 0};
 	}
 	v.row.n_members = (size_t)n;
-	s->volumes[s->n_volumes++] = v;
-	return 0;
+	rc = w->n > 4 ? set_key_check(w->v[4], &v, e) : 0;
+	if (rc == 0)
+		s->volumes[s->n_volumes++] = v;
+	return rc;
 }
 
 static void lead(struct volume_row *r, node_id_t node)
@@ -443,7 +460,7 @@ static const struct {
 	int min, max; /* words, itself included */
 	int (*fn)(const struct words *w, struct static_store *s, struct err *e);
 } commands[] = {
-	{"node", 3, 4, do_node},     {"create", 4, 4, do_create}, {"takeover", 3, 4, do_takeover},
+	{"node", 3, 4, do_node},     {"create", 4, 5, do_create}, {"takeover", 3, 4, do_takeover},
 	{"cold", 3, 3, do_cold},     {"force", 3, 3, do_force},   {"remove", 3, 3, do_remove},
 	{"member", 3, 3, do_member}, {"grow", 3, 3, do_grow},
 };

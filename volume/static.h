@@ -21,6 +21,7 @@ struct static_volume {
 	char name[NAME_BYTES_MAX];
 	uint8_t id[VOLUME_ID_BYTES];
 	struct volume_row row;
+	struct volume_encryption encryption;
 };
 
 struct static_store {

@@ -27,6 +27,11 @@ static void put_volume(const struct static_volume *v, struct buf *ret)
 		   " epoch %u primary %u since %u fork %u cold %u vm %u grow %" PRIu64 "\n",
 		   v->name, id, v->row.size, v->row.version, v->row.epoch, v->row.primary, v->row.primary_since,
 		   v->row.fork, v->row.cold, v->row.vm_epoch, v->row.grow_to);
+	if (v->encryption.is_on) {
+		_Static_assert(VOLUME_KEY_CHECK_BYTES == VOLUME_ID_BYTES, "a key check is written like an ID");
+		volume_id_text(v->encryption.key_check, id);
+		buf_printf(ret, "encrypted %s key-check %s\n", v->name, id);
+	}
 	for (size_t i = 0; i < v->row.n_members; i++) {
 		const struct volume_member *m = &v->row.members[i];
 
@@ -116,6 +121,19 @@ static bool read_member(const char *line, struct static_store *s)
 	return true;
 }
 
+static bool read_encrypted(const char *line, struct static_store *s)
+{
+	struct static_volume *v = s->n_volumes ? &s->volumes[s->n_volumes - 1] : NULL;
+	char name[NAME_BYTES_MAX], check[VOLUME_ID_TEXT];
+	int end = 0;
+
+	if (sscanf(line, "encrypted %63s key-check %32s%n", name, check, &end) != 2 || line[end] || !v ||
+	    strcmp(v->name, name) != 0)
+		return false;
+	v->encryption.is_on = true;
+	return volume_id_parse(check, v->encryption.key_check);
+}
+
 static bool read_line(const char *line, struct static_store *s)
 {
 	if (strncmp(line, "node ", 5) == 0)
@@ -124,6 +142,8 @@ static bool read_line(const char *line, struct static_store *s)
 		return read_volume(line, s);
 	if (strncmp(line, "member ", 7) == 0)
 		return read_member(line, s);
+	if (strncmp(line, "encrypted ", 10) == 0)
+		return read_encrypted(line, s);
 	return false;
 }
 

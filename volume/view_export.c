@@ -102,6 +102,8 @@ static void read_next(struct reading *x)
 		rc = read_piece(w, x, end);
 	if (rc == -EINPROGRESS)
 		return;
+	if (rc == 0 && w->v->cipher) /* B17: only here, so that the scratch file holds ciphertext */
+		cipher_decrypt(w->v->cipher, x->r->req.offset, x->r->req.data, x->r->req.length);
 	nbd_request_done(x->r, rc);
 	free(x);
 }

@@ -237,7 +237,7 @@ static void test_impossible_values(void **arg)
 	c.bits[12] |= 16; /* extent 100 of the second page: there is none */
 	encode(INTENTS, &c, page);
 	assert_int_equal(decode(INTENTS, page, &out), VOLUME_FAULT_VALUE);
-	c.super.incompatible = 4;
+	c.super.incompatible = 8;
 	encode(SUPER, &c, page);
 	assert_int_equal(decode(SUPER, page, &out), VOLUME_FAULT_FEATURE);
 	c.super.incompatible = 0;
