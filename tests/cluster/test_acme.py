@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Web certificates by ACME, with lego and pebble on loopback: through an outage, a failover and a renewal."""
+"""Web certificates by ACME, with lego against pebble and Vault: through an outage, a failover and a renewal."""
 import contextlib
 import json
 import os
@@ -13,6 +13,7 @@ import tempfile
 import unittest
 
 import harness
+import key_servers
 
 NAME = "kedge.shop.test"
 # lego's provider `exec` runs it with the action, the record's name and its value.
@@ -24,7 +25,7 @@ exec curl -s --noproxy '*' -d "{\\"host\\": \\"$2\\", \\"value\\": \\"$3\\"}" ht
 SERVER = """kind: web-server
 name: default
 names: [%s, 10.0.0.9]
-acme: {directory: "https://%s/dir", email: it@shop.test, dns-provider: exec, secret: dns,
+acme: {directory: "%s", email: it@shop.test, dns-provider: exec, secret: dns,
        resolver: "%s"}
 """
 SECRET = """kind: secret
@@ -44,6 +45,8 @@ def free_addresses(n):
 
 @unittest.skipUnless(shutil.which("pebble") and shutil.which("lego"), "pebble and lego are not installed")
 class Acme(unittest.TestCase):
+    step_needs = ("servers",)
+
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory(prefix="%s%s-acme-" % (harness.PREFIX, harness.RUN)))
         os.chmod(self.dir, 0o755)  # the worker is not root
@@ -109,7 +112,7 @@ class Acme(unittest.TestCase):
 
     def test_outage_failover_and_renewal(self):
         c = self.c
-        server = SERVER % (NAME, self.directory, self.dns)
+        server = SERVER % (NAME, "https://%s/dir" % self.directory, self.dns)
         for right, wrong, text in ((NAME + ", ", "", "DNS name"), ("it@", "../it@", "invalid email"),
                                    ("https", "http", "https")):
             self.assertIn(text, c.apply(1, server.replace(right, wrong), check=False).stderr)
@@ -141,6 +144,23 @@ class Acme(unittest.TestCase):
         self.apply(i, "kind: web-server\nname: default\n")
         c.wait_for(lambda: not self.served(i, root) and not self.alert(i) and
                    'kind="acme"' not in c.kedge(i, "metrics", json=False), 60, "the order is forgotten")
+
+    @unittest.skipUnless(key_servers.has_vault(), "Vault is not installed: run tests/install-servers.sh")
+    def test_vault_needs_its_response_headers(self):
+        c, vault = self.c, self.enterContext(key_servers.Vault())
+        pathlib.Path(self.dir, "crt").write_text(vault.ca, encoding="utf-8")
+        vault.call("POST", "sys/mounts/pki", type="pki", config={"max_lease_ttl": "8760h"})
+        root = vault.call("POST", "pki/root/generate/internal", common_name="Shop root", key_type="ec",
+                          ttl="8760h")["data"]["certificate"]
+        vault.call("POST", "pki/config/cluster", path=vault.url + "/v1/pki")
+        vault.call("POST", "pki/config/acme", enabled=True, dns_resolver=self.dns)
+        self.apply(1, SECRET % (self.dir, "right-token") + "---\n" +
+                   SERVER % (NAME, vault.url + "/v1/pki/acme/directory", self.dns))
+        self.assertIn("nonce", c.wait_for(lambda: self.alert(1), 90, "the missing header is reported"))
+
+        vault.call("POST", "sys/mounts/pki/tune", allowed_response_headers=["Link", "Location", "Replay-Nonce"])
+        c.wait_for(lambda: all(self.served(i, root) for i in (1, 2, 3)) and not self.alert(1), 180,
+                   "all nodes serve the certificate")
 
 
 if __name__ == "__main__":
