@@ -2,6 +2,7 @@
  * The blocking client of the command line: to the local socket, over TLS with a certificate, or with a join token. */
 #include "net/blocking.h"
 #include "net/internal.h"
+#include "net/x509.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -233,6 +234,39 @@ int net_client_https(const char *address, const char *ca_cert, const char *cert,
 		     struct net_client **ret, struct err *e)
 {
 	return connect_tls(TLS_HTTP, address, ca_cert, cert, key, NET_MSS_MIN, clock_boottime() + timeout, ret, e);
+}
+
+int net_client_https_anonymous(const char *address, const struct buf *ca_cert, usec_t timeout, struct net_client **ret,
+			       struct err *e)
+{
+	usec_t deadline = clock_boottime() + timeout;
+	int fd = dial(address, NULL, NET_MSS_MIN, deadline, e), rc = 0;
+	struct net_client *c;
+
+	if (fd < 0)
+		return fd;
+	tls_global_init();
+	c = client_new(fd);
+	c->has_identity = true;
+	mbedtls_x509_crt_init(&c->identity.ca);
+	mbedtls_x509_crt_init(&c->identity.cert);
+	mbedtls_pk_init(&c->identity.key);
+	if (ca_cert && x509_parse_cert(&c->identity.ca, ca_cert) != 0)
+		rc = err_set(e, -EINVAL, "the CA is not a PEM certificate");
+	if (rc == 0) {
+		c->is_tls = true;
+		rc = tls_init(&c->tls, TLS_HTTP, true, &c->identity, e);
+	}
+	if (rc == 0 && !ca_cert)
+		mbedtls_ssl_conf_authmode(&c->tls.conf, MBEDTLS_SSL_VERIFY_NONE);
+	if (rc == 0)
+		rc = handshake(c, deadline, e);
+	if (rc < 0) {
+		(void)net_client_close(c);
+		return rc;
+	}
+	*ret = c;
+	return 0;
 }
 
 int net_client_fd(const struct net_client *c)

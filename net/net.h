@@ -11,6 +11,7 @@
 #include "net/bulk.h"
 #include "net/cipher.h"
 #include "net/digest.h"
+#include "net/login.h"
 #include "net/trust.h"
 
 struct uv_loop_s;

@@ -271,16 +271,21 @@ static int check_request(mbedtls_x509_csr *csr, struct err *e)
 	return rc == 0 ? 0 : failed(e, rc, "certificate request: verify the signature");
 }
 
+static void format_time(time_t seconds, char ret[16])
+{
+	struct tm tm;
+
+	CHECK(gmtime_r(&seconds, &tm) != NULL);
+	CHECK(strftime(ret, 16, "%Y%m%d%H%M%S", &tm) == 14);
+}
+
 void x509_validity_end(unsigned days, char ret[16])
 {
 	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
-	struct tm tm;
 
 	if (now < BUILD_TIME_MIN)
 		now = BUILD_TIME_MIN;
-	now += (time_t)days * SECONDS_PER_DAY;
-	CHECK(gmtime_r(&now, &tm) != NULL);
-	CHECK(strftime(ret, 16, "%Y%m%d%H%M%S", &tm) == 14);
+	format_time(now + (time_t)days * SECONDS_PER_DAY, ret);
 }
 
 struct signing {
@@ -289,10 +294,10 @@ struct signing {
 	mbedtls_x509_csr csr;
 };
 
-static int sign(struct signing *g, const char *common_name, const char *cluster, unsigned days, struct buf *ret,
+static int sign(struct signing *g, const char *common_name, const char *cluster, const char *not_after, struct buf *ret,
 		struct err *e)
 {
-	char subject[200], issuer[200], not_after[16];
+	char subject[200], issuer[200];
 	struct statement s = {subject, issuer, not_after, &g->csr.pk, &g->key, .is_ca = false};
 	int rc = check_request(&g->csr, e);
 
@@ -300,13 +305,13 @@ static int sign(struct signing *g, const char *common_name, const char *cluster,
 		return rc;
 	(void)snprintf(subject, sizeof subject, "CN=%s,O=%s", common_name, cluster);
 	(void)snprintf(issuer, sizeof issuer, "CN=ca,O=%s", cluster);
-	x509_validity_end(days, not_after);
 	rc = x509_issue(&s, ret);
 	return rc == 0 ? 0 : failed(e, rc, "sign the certificate");
 }
 
-int net_pki_sign(const struct buf *ca_key, const struct buf *ca_cert, const struct buf *csr_pem,
-		 const char *common_name, const char *cluster, unsigned days, struct buf *ret_cert, struct err *e)
+static int sign_until(const struct buf *ca_key, const struct buf *ca_cert, const struct buf *csr_pem,
+		      const char *common_name, const char *cluster, const char *not_after, struct buf *ret_cert,
+		      struct err *e)
 {
 	struct signing g;
 	int rc;
@@ -323,11 +328,30 @@ int net_pki_sign(const struct buf *ca_key, const struct buf *ca_cert, const stru
 	else if ((rc = parse_request(&g.csr, csr_pem)) != 0)
 		rc = failed(e, rc, "read the certificate request");
 	else
-		rc = sign(&g, common_name, cluster, days, ret_cert, e);
+		rc = sign(&g, common_name, cluster, not_after, ret_cert, e);
 	mbedtls_x509_csr_free(&g.csr);
 	mbedtls_x509_crt_free(&g.ca);
 	mbedtls_pk_free(&g.key);
 	return rc;
+}
+
+int net_pki_sign(const struct buf *ca_key, const struct buf *ca_cert, const struct buf *csr_pem,
+		 const char *common_name, const char *cluster, unsigned days, struct buf *ret_cert, struct err *e)
+{
+	char not_after[16];
+
+	x509_validity_end(days, not_after);
+	return sign_until(ca_key, ca_cert, csr_pem, common_name, cluster, not_after, ret_cert, e);
+}
+
+int net_pki_sign_login(const struct buf *ca_key, const struct buf *ca_cert, const struct buf *csr_pem, const char *name,
+		       const char *cluster, usec_t expires, struct buf *ret_cert, struct err *e)
+{
+	char common_name[NET_COMMON_NAME_BYTES_MAX], not_after[16];
+
+	(void)snprintf(common_name, sizeof common_name, NET_LOGIN_PREFIX "%s", name);
+	format_time((time_t)(expires / USEC_PER_SEC), not_after);
+	return sign_until(ca_key, ca_cert, csr_pem, common_name, cluster, not_after, ret_cert, e);
 }
 
 int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e)

@@ -203,7 +203,7 @@ static bool is_welcome(const struct session *s)
 		return id->role == NET_ROLE_ADMIN;
 	if (s->protocol == TLS_JOIN)
 		return s->tls.psk_known;
-	if (!is_of_cluster(s))
+	if (!is_of_cluster(s) || (net->is_witness && net_identity_is_login(id))) /* a witness cannot check a login */
 		return false;
 	if (s->protocol == TLS_CTL)
 		return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER ||

@@ -392,8 +392,9 @@ static enum net_role role_of(const char *cn, const char **ret_rest)
 	static const struct {
 		const char *prefix;
 		enum net_role role;
-	} roles[] = {{"node:", NET_ROLE_NODE},         {"witness:", NET_ROLE_WITNESS}, {"admin:", NET_ROLE_ADMIN},
-		     {"operator:", NET_ROLE_OPERATOR}, {"viewer:", NET_ROLE_VIEWER},   {"member:", NET_ROLE_MEMBER}};
+	} roles[] = {{"node:", NET_ROLE_NODE},           {"witness:", NET_ROLE_WITNESS}, {"admin:", NET_ROLE_ADMIN},
+		     {"operator:", NET_ROLE_OPERATOR},   {"viewer:", NET_ROLE_VIEWER},   {"member:", NET_ROLE_MEMBER},
+		     {NET_LOGIN_PREFIX, NET_ROLE_MEMBER}};
 
 	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
 		if (strncmp(cn, roles[i].prefix, strlen(roles[i].prefix)) == 0) {
@@ -445,7 +446,8 @@ static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 		       id.cluster, sizeof id.cluster))
 		return -EACCES;
 	id.role = role_of(cn, &rest);
-	if (id.role == NET_ROLE_MEMBER && !parse_grant(&rest, &id.grant))
+	if (id.role == NET_ROLE_MEMBER && strncmp(cn, NET_LOGIN_PREFIX, strlen(NET_LOGIN_PREFIX)) != 0 &&
+	    !parse_grant(&rest, &id.grant))
 		return -EACCES;
 	if (id.role == NET_ROLE_NONE || strlen(rest) >= sizeof id.name)
 		return -EACCES;
@@ -456,6 +458,11 @@ static int identity_of(const mbedtls_x509_crt *cert, struct net_identity *ret)
 		return -EACCES;
 	*ret = id;
 	return 0;
+}
+
+bool net_identity_is_login(const struct net_identity *id)
+{
+	return id->role == NET_ROLE_MEMBER && id->grant.role == NET_ROLE_NONE;
 }
 
 int tls_peer_identity(const struct tls *t, struct net_identity *ret)

@@ -154,5 +154,5 @@ int trust_configure(struct tls *t, struct tls_identity *id)
 		return MBEDTLS_ERR_X509_INVALID_FORMAT;
 	mbedtls_ssl_conf_verify(&t->conf, verify_cb, &t->trust);
 	mbedtls_ssl_conf_ca_chain(&t->conf, ca, NULL);
-	return mbedtls_ssl_conf_own_cert(&t->conf, cert, &id->key);
+	return cert->raw.p ? mbedtls_ssl_conf_own_cert(&t->conf, cert, &id->key) : 0;
 }
