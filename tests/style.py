@@ -80,6 +80,7 @@ OWNED_LIBRARIES = {
     "seccomp": ["convert", "firmware"],
     "zstd": ["repository"],
     "argon2": ["auth"],
+    "ldap": ["worker"],
 }
 
 LOGGING_FOLDERS = ["firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",

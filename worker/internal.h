@@ -42,6 +42,9 @@ int mail_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 /* syslog.c */
 int syslog_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 
+/* ldap.c */
+int ldap_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
 /* acme.c */
 int acme_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 

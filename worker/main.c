@@ -24,6 +24,7 @@ static const struct {
 	int (*run)(const struct worker *w, struct err *e);
 } kinds[] = {
 	{WORKER_ACME, acme_run},
+	{WORKER_LDAP, ldap_run},
 	{WORKER_MAIL, mail_run},
 	{WORKER_WEBHOOK, webhook_run},
 	{WORKER_IMAGE_DOWNLOAD, download_run},

@@ -8,6 +8,7 @@
 
 #include "proto/proto.h"
 #include "worker/acme.h"
+#include "worker/ldap.h"
 #include "worker/notify.h"
 #include "worker/push.h"
 #include "worker/syslog.h"
