@@ -93,7 +93,8 @@ static void add_item(const struct kind *k, const void *spec, struct buf *ret)
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
 		struct buf value = {0};
 
-		value_add(f, spec, &value);
+		if (f->type != FIELD_BOOL || value_is_set(f, spec))
+			value_add(f, spec, &value);
 		if (value.len > 0 && !(f->type == FIELD_NAMES && MEMBER_AT(uint32_t, spec, f->count) == 0))
 			buf_printf(ret, "%s%s: %.*s", ret->len > begin ? ", " : "{", f->name, (int)value.len,
 				   (char *)value.data);
