@@ -24,6 +24,7 @@ kedge_program(kedged SOURCES
   self.c
   slow.c
   started.c
+  storage.c
   witness.c
   LINK kedge_api PkgConfig::INIH)
 kedge_install_beside(kedged)

@@ -2,6 +2,7 @@
  * Opens the Raft log and connects it to the links. */
 #include "agent/agent.h"
 #include "agent/raft_log.h"
+#include "agent/storage.h"
 
 #include <errno.h>
 
@@ -40,6 +41,7 @@ int agent_open_consensus(struct agent *agent, struct err *e)
 					  .is_cramped = reserve_is_needed(agent),
 					  .is_witness = agent->is_witness,
 					  .ca_key = &pki_ca(agent->pki)->secret,
+					  .storage_key = agent_storage_key(),
 					  .loop = &agent->loop};
 	const struct consensus_callbacks cb = {.ctx = agent,
 					       .send = raft_send_cb,

@@ -2,6 +2,7 @@
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
 #include "agent/crash.h"
+#include "agent/storage.h"
 #include "power/power.h"
 
 #include <errno.h>
@@ -348,6 +349,17 @@ void agent_open_handles(struct agent *agent, uv_check_cb turn)
 	}
 }
 
+static int open_state(struct agent *agent, struct err *e)
+{
+	int rc = self_open(agent, e);
+
+	if (rc == 0)
+		rc = agent_convert_storage(agent, e);
+	if (rc == 0)
+		rc = open_store(agent, e);
+	return rc < 0 ? rc : agent_open_consensus(agent, e);
+}
+
 static int start(struct agent *agent, struct err *e)
 {
 	int rc = folder_make(agent, e);
@@ -357,15 +369,13 @@ static int start(struct agent *agent, struct err *e)
 	if (rc == 0)
 		reserve_open(agent);
 	if (rc == 0)
+		rc = agent_open_storage(agent, e);
+	if (rc == 0)
 		rc = agent_open_pki(agent, e);
 	if (rc == 0 && !agent->guard)
 		rc = guard_link_open(agent->config.dir, GUARD_PATIENCE, &agent->guard, &agent->page, e);
 	if (rc == 0)
-		rc = self_open(agent, e);
-	if (rc == 0)
-		rc = open_store(agent, e);
-	if (rc == 0)
-		rc = agent_open_consensus(agent, e);
+		rc = open_state(agent, e);
 	if (rc == 0)
 		rc = port_open(agent, e);
 	if (rc == 0)

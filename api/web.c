@@ -3,6 +3,7 @@
 #include "api/web.h"
 
 #include "api/users.h"
+#include "storage/storage.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,13 +183,13 @@ static void renew_cb(uv_work_t *work)
 		names[i] = r->names[i];
 	(void)snprintf(key_path, sizeof key_path, "%s/pki/web.key", r->web->dir);
 	(void)snprintf(cert_path, sizeof cert_path, "%s/pki/web.crt", r->web->dir);
-	if (r->cert.len == 0 && (file_read(key_path, PEM_BYTES_MAX, &r->key, NULL) < 0 ||
+	if (r->cert.len == 0 && (storage_file_read(r->web->dir, key_path, PEM_BYTES_MAX, &r->key, NULL) < 0 ||
 				 file_read(cert_path, PEM_BYTES_MAX, &r->cert, NULL) < 0))
 		r->cert.len = 0;
 	if (net_pki_renew_web(&r->ca_key, &r->ca_cert, &(struct net_web_subject){api->self, api->cluster, names},
 			      &r->key, &r->cert, &r->error) <= 0)
 		return;
-	if (file_replace(key_path, r->key.data, r->key.len, 0600, &e) < 0 ||
+	if (storage_file_write(r->web->dir, key_path, r->key.data, r->key.len, &e) < 0 ||
 	    file_replace(cert_path, r->cert.data, r->cert.len, 0644, &e) < 0)
 		log_warning("%s; the web certificate will change at the next start", e.text);
 }

@@ -4,6 +4,7 @@
 
 #include "cli/service.h"
 #include "cli/size.h"
+#include "storage/storage.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,7 +63,7 @@ static int read_ca(const struct args *args, struct issue *i, struct err *e)
 	if (rc == 0 && access(path, F_OK) < 0)
 		return err_set(e, PROTO_E_INVALID, "this node has no %s: run it on the cluster's first node", path);
 	if (rc == 0)
-		rc = file_read(path, CONF_BYTES_MAX, &i->ca_key, e);
+		rc = storage_file_read(target.dir, path, CONF_BYTES_MAX, &i->ca_key, e);
 	return rc < 0 ? PROTO_E_INVALID : 0;
 }
 

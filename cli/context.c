@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which agent a command asks: that of a node's folder, or one over the network by a context file. */
 #include "cli/command.h"
+#include "storage/storage.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -63,7 +64,7 @@ int context_read(const char *path, struct rpc_target *t, struct err *e)
 	char copy[PATH_MAX], *line, *save = NULL;
 	const char *directory;
 	struct buf text = {0};
-	int rc = file_read(path, CONF_BYTES_MAX, &text, e);
+	int rc = storage_file_read(NULL, path, CONF_BYTES_MAX, &text, e);
 
 	if (rc < 0)
 		return rc;

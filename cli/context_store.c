@@ -3,6 +3,7 @@
  *
  * contexts/NAME.kedge is a context. contexts/current contains the name of the default one. */
 #include "cli/command.h"
+#include "storage/storage.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -75,7 +76,7 @@ static void append_addresses(const struct rpc_target *t, struct buf *ret)
 static int append_pem(const char *path, struct buf *ret, struct err *e)
 {
 	struct buf text = {0};
-	int rc = file_read(path, CONF_BYTES_MAX, &text, e);
+	int rc = storage_file_read(NULL, path, CONF_BYTES_MAX, &text, e);
 	const char *begin;
 
 	buf_append(&text, "", 1);

@@ -2,6 +2,7 @@
  * kedge init: a new cluster's CA, its first node, its first administrator. */
 #include "cli/node_find.h"
 #include "cli/service.h"
+#include "storage/storage.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -49,7 +50,7 @@ static int write_admin_and_mark(const struct founding *f, const char *dir, const
 	rc = file_replace(path, f->admin_cert.data, f->admin_cert.len, 0644, e);
 	(void)snprintf(path, sizeof path, "%.1000s/pki/admin.key", dir);
 	if (rc == 0)
-		rc = file_replace(path, f->admin_key.data, f->admin_key.len, 0600, e);
+		rc = storage_file_write(dir, path, f->admin_key.data, f->admin_key.len, e);
 	buf_printf(&mark, "cluster=%s\nname=%s\n", f->cluster, cluster_name);
 	(void)snprintf(path, sizeof path, "%.1000s/bootstrap", dir);
 	if (rc == 0)

@@ -2,6 +2,7 @@
  * The files that make a folder a node's: keys, certificates, and last the configuration. */
 #include "cli/command.h"
 #include "cli/node_stop.h"
+#include "storage/storage.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -13,6 +14,7 @@
 
 static const char *const pki_files[] = {"pki/ca.crt",    "pki/ca.key",    "pki/node.crt", "pki/node.key",
 					"pki/admin.crt", "pki/admin.key", "pki/trust",    "pki/keyring"};
+static const char *const other_files[] = {"bootstrap", STORAGE_UNLOCK_FILE, STORAGE_MARKER_FILE};
 
 static void path_of(const char *dir, const char *file, char ret[PATH_BYTES_MAX + 32])
 {
@@ -65,8 +67,11 @@ static void remove_files(const char *dir)
 		path_of(dir, pki_files[i], path);
 		(void)unlink(path);
 	}
-	path_of(dir, "bootstrap", path);
-	(void)unlink(path);
+	for (size_t i = 0; i < ARRAY_LEN(other_files); i++) {
+		path_of(dir, other_files[i], path);
+		(void)unlink(path);
+	}
+	storage_key_forget(dir);
 }
 
 /* Passing through is allowed, as kedged leaves it. */
@@ -109,6 +114,14 @@ static int write_one(const char *dir, const char *file, const struct buf *conten
 
 	path_of(dir, file, path);
 	return file_replace(path, content->data, content->len, mode, e);
+}
+
+static int write_key(const char *dir, const char *file, const struct buf *key, struct err *e)
+{
+	char path[PATH_BYTES_MAX + 32];
+
+	path_of(dir, file, path);
+	return storage_file_write(dir, path, key->data, key->len, e);
 }
 
 static void make_config(const struct node_files *f, struct buf *ret)
@@ -185,11 +198,11 @@ int node_files_write(const struct node_files *f, struct err *e)
 	int rc = write_one(f->dir, "pki/ca.crt", f->ca_cert, 0644, e);
 
 	if (rc == 0 && f->ca_key && f->ca_key->len > 0)
-		rc = write_one(f->dir, "pki/ca.key", f->ca_key, 0600, e);
+		rc = write_key(f->dir, "pki/ca.key", f->ca_key, e);
 	if (rc == 0)
 		rc = write_one(f->dir, "pki/node.crt", f->cert, 0644, e);
 	if (rc == 0)
-		rc = write_one(f->dir, "pki/node.key", f->key, 0600, e);
+		rc = write_key(f->dir, "pki/node.key", f->key, e);
 	make_config(f, &conf);
 	if (rc == 0)
 		rc = write_one(f->dir, "kedge.conf", &conf, 0600, e);

@@ -5,6 +5,7 @@
  * join refuse the directory, and the command can be repeated. Only Kedge's own entries are erased. */
 #include "cli/command.h"
 #include "cli/node_stop.h"
+#include "storage/storage.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -30,6 +31,8 @@ static const char *const owned[] = {"volumes",
 				    "audit",
 				    "run",
 				    "pki",
+				    "unlock*",
+				    "encrypted*",
 				    "bootstrap",
 				    "reserve",
 				    "started",
@@ -102,6 +105,7 @@ static int erase(int fd, const char *dir, struct err *e)
 			return err_set(e, PROTO_E_INTERNAL, "erase %s/%s: %s (repeat kedge node reset)", dir, owned[i],
 				       strerror(-rc));
 	}
+	storage_key_forget(dir);
 	return 0;
 }
 

@@ -26,8 +26,9 @@ struct consensus_config {
 	const char *watermark; /* path of the log's watermark; NULL: none is kept */
 	bool is_cramped;       /* its disk is nearly full: the log gets small files */
 	struct uv_loop_s *loop;
-	bool is_witness;          /* it stores encrypted commands and snapshots, and applies nothing (L44) */
-	const struct buf *ca_key; /* from which their key is derived; without it, nothing is sent to a witness */
+	bool is_witness;            /* it stores encrypted commands and snapshots, and applies nothing (L44) */
+	const struct buf *ca_key;   /* from which their key is derived; without it, nothing is sent to a witness */
+	const uint8_t *storage_key; /* verified; NULL: the log is not encrypted on disk */
 };
 
 struct consensus_callbacks {

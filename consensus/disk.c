@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <raft/uv.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define CRAMPED_SEGMENT_BYTES (1u << 20) /* libraft makes three at each start, of 8 MiB otherwise */
 
@@ -45,11 +46,11 @@ static void disk_closed(struct raft_io *io)
 	struct disk *d = CONTAINER_OF(io, struct disk, io);
 
 	watermark_detach(d);
-	raft_uv_close(&d->io);
+	disk_release(d);
 	free(d);
 }
 
-int disk_init(struct disk *d, uv_loop_t *loop, const char *dir, struct err *e)
+int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *config, struct err *e)
 {
 	d->transport = (struct raft_uv_transport){
 		.version = 1,
@@ -58,18 +59,26 @@ int disk_init(struct disk *d, uv_loop_t *loop, const char *dir, struct err *e)
 		.connect = transport_connect,
 		.close = transport_close,
 	};
-	if (raft_uv_init(&d->io, loop, dir, &d->transport) != 0)
-		return err_set(e, -EIO, "open the Raft log in '%s': %s", dir, d->io.errmsg);
+	if (raft_uv_init(&d->io, loop, config->dir, &d->transport) != 0)
+		return err_set(e, -EIO, "open the Raft log in '%s': %s", config->dir, d->io.errmsg);
 	/* Otherwise a damaged closed segment is silently renamed. For open segments see integrity.c. */
 	raft_uv_set_auto_recovery(&d->io, false);
+	if (config->storage_key)
+		log_cipher_attach(d, config->storage_key);
 	return 0;
+}
+
+void disk_release(struct disk *d)
+{
+	raft_uv_close(&d->io);
+	explicit_bzero(d->cipher.key, sizeof d->cipher.key);
 }
 
 int consensus_open(const struct consensus_config *config, const struct consensus_callbacks *cb, struct consensus **ret,
 		   struct err *e)
 {
 	struct disk *d = xcalloc(1, sizeof *d);
-	int rv = disk_init(d, config->loop, config->dir, e);
+	int rv = disk_init(d, config->loop, config, e);
 
 	if (rv < 0) {
 		free(d);

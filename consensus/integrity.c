@@ -16,11 +16,6 @@
 #define TERM_LEAP_MAX        (1ULL << 32)      /* the metadata files have no checksum */
 #define PADDED_SEGMENT_BYTES ((off_t)13 << 20) /* sparse: a full segment and the largest batch header */
 
-struct session {
-	uv_loop_t loop;
-	struct disk disk;
-};
-
 static uint64_t larger(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
@@ -51,13 +46,13 @@ static void remove_metadata(const char *dir)
 	}
 }
 
-static int session_open(struct session *s, const struct consensus_config *config, struct err *e)
+int log_session_open(struct log_session *s, const struct consensus_config *config, struct err *e)
 {
 	struct raft_io *io = &s->disk.io;
 	int rv;
 
 	CHECK(uv_loop_init(&s->loop) == 0);
-	if (disk_init(&s->disk, &s->loop, config->dir, e) == 0) {
+	if (disk_init(&s->disk, &s->loop, config, e) == 0) {
 		rv = io->init(io, config->server, config->address);
 		if (rv != 0 && (strstr(io->errmsg, "metadata1") || strstr(io->errmsg, "metadata2")) &&
 		    is_damage(rv, io->errmsg)) {
@@ -67,17 +62,17 @@ static int session_open(struct session *s, const struct consensus_config *config
 		if (rv == 0)
 			return 0;
 		(void)err_set(e, -EIO, "open the Raft log in '%s': %s", config->dir, io->errmsg);
-		raft_uv_close(io);
+		disk_release(&s->disk);
 	}
 	CHECK(uv_loop_close(&s->loop) == 0);
 	return -EIO;
 }
 
-static void session_close(struct session *s)
+void log_session_close(struct log_session *s)
 {
 	s->disk.io.close(&s->disk.io, NULL);
 	(void)uv_run(&s->loop, UV_RUN_DEFAULT);
-	raft_uv_close(&s->disk.io);
+	disk_release(&s->disk);
 	CHECK(uv_loop_close(&s->loop) == 0);
 }
 
@@ -113,7 +108,7 @@ static void prepare_open_segments(const char *path, bool has_watermark)
 	(void)closedir(dir);
 }
 
-static void content_free(struct log_content *log)
+void log_content_free(struct log_content *log)
 {
 	for (size_t i = 0; i < log->n; i++) /* the entries of a batch are adjacent */
 		if (i == 0 || log->entries[i].batch != log->entries[i - 1].batch)
@@ -126,6 +121,20 @@ static void content_free(struct log_content *log)
 		raft_free(log->snapshot->bufs[i].base);
 	raft_free(log->snapshot->bufs);
 	raft_free(log->snapshot);
+}
+
+int log_session_load(struct log_session *s, const struct consensus_config *config, struct log_content *ret,
+		     struct err *e)
+{
+	struct raft_io *io = &s->disk.io;
+	int rv;
+
+	prepare_open_segments(config->dir, watermark_read(config->watermark).server != 0);
+	rv = io->load(io, &ret->term, &ret->vote, &ret->snapshot, &ret->start, &ret->entries, &ret->n);
+	if (rv == 0)
+		return 0;
+	*ret = (struct log_content){.term = ret->term};
+	return err_set(e, is_damage(rv, io->errmsg) ? -EUCLEAN : -EIO, "load the Raft log: %s", io->errmsg);
 }
 
 static bool is_readable(const struct raft_snapshot *snapshot)
@@ -200,31 +209,31 @@ int integrity_check(const struct consensus_config *config, bool had_entries, str
 {
 	struct watermark mark = watermark_read(config->watermark), found = {0};
 	struct log_content log = {0};
-	struct session s = {0};
-	struct raft_io *io = &s.disk.io;
-	const char *reason = io->errmsg;
-	int rv, rc = session_open(&s, config, e);
+	struct log_session s = {0};
+	const char *reason = s.disk.io.errmsg;
+	struct err failure = {0};
+	int rc = log_session_open(&s, config, e);
 
 	if (rc < 0)
 		return rc;
-	prepare_open_segments(config->dir, mark.server != 0);
-	rv = io->load(io, &log.term, &log.vote, &log.snapshot, &log.start, &log.entries, &log.n);
+	rc = log_session_load(&s, config, &log, &failure);
 	found.term = log.term;
-	if (rv == 0) {
+	if (rc == 0) {
 		found = watermark_of(config->server, &log);
 		/* A witness's snapshot is encrypted. The watermark has its checksum. */
 		reason = config->is_witness || is_readable(log.snapshot) ? NULL : "the snapshot is unreadable";
-		content_free(&log);
+		log_content_free(&log);
 	}
 	if (!mark.server)
 		mark = estimate(config, &found, had_entries);
-	if (rv == 0 || is_damage(rv, io->errmsg)) {
+	if (rc == 0 || rc == -EUCLEAN) {
+		rc = 0;
 		judge(&found, &mark, reason, ret);
 		ret->state_is_complete = store_applied(config->store) >= larger(mark.last_command, 1);
 	} else {
-		rc = err_set(e, -EIO, "load the Raft log: %s", io->errmsg);
+		rc = err_set(e, rc, "%s", failure.text);
 	}
-	session_close(&s);
+	log_session_close(&s);
 	return rc;
 }
 
@@ -232,16 +241,16 @@ int integrity_check(const struct consensus_config *config, bool had_entries, str
 
 int integrity_reset_term(const struct consensus_config *config, const struct integrity *found, struct err *e)
 {
-	struct session s = {0};
+	struct log_session s = {0};
 	int rc;
 
 	remove_metadata(config->dir);
-	rc = session_open(&s, config, e);
+	rc = log_session_open(&s, config, e);
 	if (rc < 0)
 		return rc;
 	if (s.disk.io.set_term(&s.disk.io, found->term + 1) != 0)
 		rc = err_set(e, -EIO, "repair the log in '%s': %s", config->dir, s.disk.io.errmsg);
-	session_close(&s);
+	log_session_close(&s);
 	return rc;
 }
 
@@ -252,15 +261,15 @@ static void put_cb(struct raft_io_snapshot_put *req, int status)
 
 static int put_snapshot(const struct consensus_config *config, const struct raft_snapshot *snapshot, struct err *e)
 {
-	struct session s = {0};
-	int status = RAFT_IOERR, rc = session_open(&s, config, e);
+	struct log_session s = {0};
+	int status = RAFT_IOERR, rc = log_session_open(&s, config, e);
 	struct raft_io_snapshot_put req = {.data = &status};
 
 	if (rc < 0)
 		return rc;
 	if (s.disk.io.snapshot_put(&s.disk.io, 0, &req, snapshot, put_cb) == 0)
 		(void)uv_run(&s.loop, UV_RUN_DEFAULT);
-	session_close(&s);
+	log_session_close(&s);
 	return status == 0 ? 0 : err_set(e, -EIO, "rebuild the log in '%s': %s", config->dir, raft_strerror(status));
 }
 

@@ -37,4 +37,8 @@ int integrity_reset_term(const struct consensus_config *config, const struct int
 int integrity_rebuild(const struct consensus_config *config, const struct integrity *found,
 		      struct err *e) KEDGE_MUST_CHECK;
 
+/* Encrypt the log with config->storage_key, and remove its plaintext files. Repeat the call after a failure or a crash,
+ * before anything else uses the log. The verdict of integrity_check() does not change. */
+int integrity_encrypt_log(const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
+
 #endif

@@ -28,15 +28,39 @@ struct log_content {
 	size_t n;
 };
 
+struct log_cipher {
+	struct raft_io inner; /* the wrapped functions */
+	uint8_t key[32];
+	bool accepts_plaintext; /* only during the conversion */
+};
+
 /* libraft's uv backend. */
 struct disk {
 	struct raft_io io;
 	struct raft_uv_transport transport;
 	struct watermark_writer *writer;
+	struct log_cipher cipher;
 };
 
-/* disk.c: set up @d on @dir, without reading it. Release it with raft_uv_close(). */
-int disk_init(struct disk *d, uv_loop_t *loop, const char *dir, struct err *e) KEDGE_MUST_CHECK;
+/* The log on a private loop, before Raft runs. */
+struct log_session {
+	uv_loop_t loop;
+	struct disk disk;
+};
+
+/* disk.c: set up @d on config->dir, without reading it. */
+int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
+void disk_release(struct disk *d);
+
+/* log_cipher.c: wrap d->io so that its files are encrypted. */
+void log_cipher_attach(struct disk *d, const uint8_t *storage_key);
+
+/* integrity.c. Loading discards a torn tail. -EUCLEAN: the log is damaged, and s->disk.io.errmsg says how. */
+int log_session_open(struct log_session *s, const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
+int log_session_load(struct log_session *s, const struct consensus_config *config, struct log_content *ret,
+		     struct err *e) KEDGE_MUST_CHECK;
+void log_session_close(struct log_session *s);
+void log_content_free(struct log_content *log);
 
 /* All zero if @path is missing or damaged. */
 struct watermark watermark_read(const char *path);

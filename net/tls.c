@@ -3,6 +3,7 @@
 #include "net/tls.h"
 
 #include "proto/proto.h"
+#include "storage/storage.h"
 
 #include <errno.h>
 #include <mbedtls/error.h>
@@ -15,6 +16,8 @@
 #if MBEDTLS_VERSION_MAJOR >= 3
 #include <psa/crypto.h>
 #endif
+
+#define CREDENTIAL_BYTES_MAX (4u << 20)
 
 /* The best first. Between nodes the number is the highest cluster level that an end knows, and what is chosen is the
  * highest that both know. */
@@ -80,21 +83,57 @@ void tls_error(int code, char *ret, size_t size)
 
 /* ---- identities ---- */
 
-static int load_key(mbedtls_pk_context *key, const char *path)
-{
-#if MBEDTLS_VERSION_MAJOR >= 3
-	return mbedtls_pk_parse_keyfile(key, path, NULL, tls_random, NULL);
-#else
-	return mbedtls_pk_parse_keyfile(key, path, NULL);
-#endif
-}
-
 static int load_failed(struct err *e, int rc, const char *what, const char *path)
 {
 	char text[128];
 
 	tls_error(rc, text, sizeof text);
 	return err_set(e, -EINVAL, "read the %s '%s': %s", what, path, text);
+}
+
+/* mbedTLS expects PEM text with its terminator, and DER without one. */
+static int read_credential(const char *path, const char *what, struct buf *ret, struct err *e)
+{
+	static const char begin[] = "-----BEGIN ";
+	struct err failure = {0};
+	int rc = storage_file_read(NULL, path, CREDENTIAL_BYTES_MAX, ret, &failure);
+
+	if (rc == -ENOKEY || rc == -EBADMSG)
+		return err_set(e, -EINVAL, "read the %s: %s", what, failure.text);
+	if (rc < 0)
+		return err_set(e, -EINVAL, "read the %s '%s': %s", what, path, strerror(-rc));
+	if (ret->len == 0 || memmem(ret->data, ret->len, begin, strlen(begin)))
+		buf_append(ret, "", 1);
+	return 0;
+}
+
+/* A certificate may share a protected file with its key. */
+static int load_certificates(mbedtls_x509_crt *chain, const char *path, const char *what, struct err *e)
+{
+	struct buf file = {0};
+	int rc = read_credential(path, what, &file, e);
+
+	if (rc < 0)
+		return rc;
+	rc = mbedtls_x509_crt_parse(chain, file.data, file.len);
+	storage_wipe(&file);
+	return rc == 0 ? 0 : load_failed(e, rc, what, path);
+}
+
+static int load_key(mbedtls_pk_context *key, const char *path, struct err *e)
+{
+	struct buf file = {0};
+	int rc = read_credential(path, "private key", &file, e);
+
+	if (rc < 0)
+		return rc;
+#if MBEDTLS_VERSION_MAJOR >= 3
+	rc = mbedtls_pk_parse_key(key, file.data, file.len, NULL, 0, tls_random, NULL);
+#else
+	rc = mbedtls_pk_parse_key(key, file.data, file.len, NULL, 0);
+#endif
+	storage_wipe(&file);
+	return rc == 0 ? 0 : load_failed(e, rc, "private key", path);
 }
 
 int tls_identity_load(struct tls_identity *id, const char *ca, const char *cert, const char *key, struct err *e)
@@ -104,14 +143,10 @@ int tls_identity_load(struct tls_identity *id, const char *ca, const char *cert,
 	mbedtls_x509_crt_init(&id->ca);
 	mbedtls_x509_crt_init(&id->cert);
 	mbedtls_pk_init(&id->key);
-	rc = mbedtls_x509_crt_parse_file(&id->ca, ca);
-	if (rc != 0)
-		return load_failed(e, rc, "CA certificate", ca);
-	rc = mbedtls_x509_crt_parse_file(&id->cert, cert);
-	if (rc != 0)
-		return load_failed(e, rc, "certificate", cert);
-	rc = load_key(&id->key, key);
-	return rc == 0 ? 0 : load_failed(e, rc, "private key", key);
+	rc = load_certificates(&id->ca, ca, "CA certificate", e);
+	if (rc == 0)
+		rc = load_certificates(&id->cert, cert, "certificate", e);
+	return rc < 0 ? rc : load_key(&id->key, key, e);
 }
 
 void tls_identity_free(struct tls_identity *id)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads and renews the files in DIR/pki. kedged accesses CA keys only through read_keys() and write_keys(). */
 #include "pki/internal.h"
+#include "storage/storage.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -58,7 +59,7 @@ static struct path path_of(const struct pki_config *c, const char *file)
 static int read_optional(const struct pki_config *c, const char *file, struct buf *ret, struct err *e)
 {
 	struct err failure = {0};
-	int rc = file_read(path_of(c, file).text, FILE_BYTES_MAX, ret, &failure);
+	int rc = storage_file_read(c->dir, path_of(c, file).text, FILE_BYTES_MAX, ret, &failure);
 
 	return rc == 0 || rc == -ENOENT ? 0 : err_set(e, rc, "%s", failure.text);
 }
@@ -92,7 +93,7 @@ static int write_keys(const struct pki_config *c, const char *file, const struct
 			buf_append(&all, "", 1);
 		buf_append(&all, keys[i].pem.data, keys[i].pem.len);
 	}
-	rc = file_replace_vital(path_of(c, file).text, all.data, all.len, 0600, e);
+	rc = storage_file_write(c->dir, path_of(c, file).text, all.data, all.len, e);
 	pki_forget(&all);
 	return rc;
 }
@@ -102,7 +103,7 @@ static int write_public(const char *path, const struct buf *content, struct err 
 {
 	static const char marker[] = "PRIVATE KEY-----";
 	struct buf old = {0};
-	bool has_key = file_read(path, FILE_BYTES_MAX, &old, NULL) == 0 && old.len > 0 &&
+	bool has_key = storage_file_read(NULL, path, FILE_BYTES_MAX, &old, NULL) == 0 && old.len > 0 &&
 		       memmem(old.data, old.len, marker, sizeof marker - 1);
 
 	pki_forget(&old);
@@ -162,7 +163,7 @@ static void load_admin(const struct pki_config *c, struct store_pki_member *self
 static int load_certificate(const char *path, struct buf *ret, struct net_identity *ret_id, usec_t *ret_expires,
 			    struct err *e)
 {
-	int rc = file_read(path, FILE_BYTES_MAX, ret, e);
+	int rc = storage_file_read(NULL, path, FILE_BYTES_MAX, ret, e);
 
 	if (rc == 0 && net_pki_describe(ret, ret_id, ret_expires) < 0)
 		return err_set(e, -EINVAL, "read the certificate '%s': it is not a PEM certificate", path);

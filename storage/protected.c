@@ -37,8 +37,7 @@ static int decrypt(const uint8_t key[STORAGE_KEY_BYTES], const struct buf *file,
 	return rc;
 }
 
-static int write_encrypted(const uint8_t key[STORAGE_KEY_BYTES], const char *path, const void *p, size_t n,
-			   struct err *e)
+int storage_file_protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, const void *p, size_t n, struct err *e)
 {
 	uint8_t derived[STORAGE_KEY_BYTES], *file = xcalloc(1, n + OVERHEAD);
 	int rc;
@@ -95,7 +94,7 @@ int storage_file_write(const char *dir, const char *path, const void *p, size_t 
 		return file_replace_vital(path, p, n, 0600, e);
 	if (!storage_key_cached(dir, key))
 		return storage_locked_error(dir, e);
-	rc = write_encrypted(key, path, p, n, e);
+	rc = storage_file_protect(key, path, p, n, e);
 	explicit_bzero(key, sizeof key);
 	return rc;
 }
@@ -129,7 +128,7 @@ static int protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, bool 
 		return 0;
 	rc = file_read(target, KEY_FILE_BYTES_MAX, &file, e);
 	if (rc == 0 && !is_protected(&file) && (is_key || memmem(file.data, file.len, PEM_KEY, strlen(PEM_KEY))))
-		rc = write_encrypted(key, target, file.data, file.len, e);
+		rc = storage_file_protect(key, target, file.data, file.len, e);
 	storage_wipe(&file);
 	return rc;
 }

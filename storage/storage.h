@@ -70,6 +70,10 @@ int storage_file_read(const char *dir, const char *path, size_t bytes_max, struc
 /* As file_replace_vital() with mode 0600, but encrypts if the node is encrypted. -ENOKEY: the node is locked. */
 int storage_file_write(const char *dir, const char *path, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
 
+/* Write a protected file with the storage key @key. */
+int storage_file_protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, const void *p, size_t n,
+			 struct err *e) KEDGE_MUST_CHECK;
+
 /* ---- kedged's start ---- */
 
 /* Return the verified key, and keep it in this process, which then no longer depends on the cache. Encrypts

@@ -2,9 +2,10 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   backup.c restore.c site.c
   snapshots.c
   pki.c
+  cipher.c
   encryption.c
   platform.c
   volume_encryption.c
   apply_project.c project.c
   devices.c hotplug.c
-  LINK kedge_proto PkgConfig::SQLITE)
+  LINK kedge_proto kedge_storage PkgConfig::SQLITE)

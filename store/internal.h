@@ -180,6 +180,12 @@ int store_look(const char *path, struct err *e) KEDGE_MUST_CHECK;
 /* look.c: the file @path was written to by this process, and is to be known again. */
 void store_mark(const char *path);
 
+/* Before @path is replaced by an equivalent file. A mark that does not match stays, and so does its verdict. */
+int store_unmark(const char *path, struct err *e) KEDGE_MUST_CHECK;
+
+/* cipher.c: replace the file @path by a database image, encrypted if this process has a key. */
+int store_write_image(const char *path, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
+
 /* touched.c: notice what is changed from now on; all may have been before. */
 void store_watch(struct store *s);
 void store_touch_all(struct store *s);

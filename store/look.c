@@ -5,8 +5,10 @@
  * The file beside it, with the end -mark, says which file the state was, and when it was last changed. No copy can set
  * the change time, so a backup that was put over the state, maybe beside a newer write-ahead log, does not fit. */
 #include "store/internal.h"
+#include "storage/storage.h"
 
 #include <errno.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -73,6 +75,16 @@ static bool is_foreign(const char *path)
 	differs = !mark_of(path, now) || mark.len != strlen(now) || memcmp(mark.data, now, mark.len) != 0;
 	buf_free(&mark);
 	return differs;
+}
+
+int store_unmark(const char *path, struct err *e)
+{
+	char file[PATH_BYTES_MAX + 16];
+
+	(void)snprintf(file, sizeof file, "%s" MARK, path);
+	if (!is_foreign(path) && unlink(file) < 0 && errno != ENOENT)
+		return err_set(e, -errno, "remove '%s': %s", file, strerror(errno));
+	return storage_sync_directory(dirname(file), e);
 }
 
 static int put_aside(const char *path, const char *why, struct err *e)

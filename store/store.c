@@ -363,7 +363,7 @@ static void replace_file(struct store *s, const void *p, size_t n)
 
 	CHECK(pthread_mutex_lock(&checkpointing) == 0);
 	close_and_unlink_log(s);
-	CHECK(file_replace_vital(s->path, p, n, 0600, &e) == 0);
+	CHECK(store_write_image(s->path, p, n, &e) == 0);
 	CHECK(open_db(s->path, &s->q.db, &e) == 0);
 	store_mark(s->path);
 	CHECK(pthread_mutex_unlock(&checkpointing) == 0);

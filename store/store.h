@@ -204,6 +204,15 @@ bool store_seal_changes(const struct store_seal *seal, uint64_t name, uint32_t s
  * state opened: then @e has a text with 0. */
 int store_open(const char *path, struct store **ret, struct err *e) KEDGE_MUST_CHECK;
 
+/* From now on, this process encrypts all database files with @storage_key, which must have been verified. Call it once,
+ * before there are threads. */
+void store_use_key(const uint8_t *storage_key);
+
+/* Encrypt the closed database @path and every file whose name starts with it. Repeat the call after a failure or a
+ * crash, before opening the database. */
+int store_encrypt_files(const char *path, struct err *e) KEDGE_MUST_CHECK;
+bool store_file_is_plaintext(const char *path);
+
 /* [loop] NULL is allowed; returns NULL. Commits first. */
 struct store *store_close(struct store *s);
 

@@ -27,6 +27,7 @@ import unittest
 import capabilities
 import exits
 import processes
+import storage_key
 from witness import Witness
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -284,6 +285,7 @@ class Cluster:
                 node.kedged.wait()
         capabilities.save(self.nodes[0].dir, CAPABILITIES)
         remove_namespaces(self.tag + "-")
+        remove_keys(self.root)
         remove_mounts(self.root + "/")
         remove_pages(self.root)
         shutil.rmtree(self.root, ignore_errors=True)
@@ -707,6 +709,11 @@ def remove_pages(root):
             os.unlink(page)
 
 
+def remove_keys(root):
+    for directory in glob.glob(root + "/*/"):
+        storage_key.forget(directory)
+
+
 def sweep(run):
     """Remove everything that the tests of @run made, wherever they were interrupted."""
     prefix = "%s%s-" % (PREFIX, run)
@@ -715,6 +722,7 @@ def sweep(run):
     remove_mounts("/tmp/" + prefix)
     for path in glob.glob("/tmp/%s*" % prefix):
         remove_pages(path)
+        remove_keys(path)
         shutil.rmtree(path, ignore_errors=True)
 
 

@@ -87,7 +87,7 @@ static void write_log(void (*more)(void))
 		assert_true(wait(&status) > 0 && WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
 		return;
 	}
-	CHECK(uv_loop_init(&loop) == 0 && disk_init(&disk, &loop, config.dir, NULL) == 0);
+	CHECK(uv_loop_init(&loop) == 0 && disk_init(&disk, &loop, &config, NULL) == 0);
 	raft_uv_set_segment_size(&disk.io, 65536);
 	watermark_attach(&disk, &config, &(struct consensus_callbacks){.fatal = fatal_cb});
 	CHECK(disk.io.init(&disk.io, 1, "a") == 0);
