@@ -205,6 +205,7 @@ static void check_cb(uv_check_t *check)
 	level_step(agent);
 	alerts_step(agent->alerts);
 	notifier_step(agent->api.notifier);
+	providers_step(&agent->api);
 	jobs_step(agent->api.jobs);
 	power_step(agent->api.power);
 	port_step(agent);
@@ -237,6 +238,7 @@ static void close_rooms(struct agent *agent)
 	guests_close(agent->guests);
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
+	providers_close(&agent->api);
 	jobs_close(agent->api.jobs);
 	audit_close(agent->api.audit);
 	metrics_close(agent->api.metrics);
@@ -275,6 +277,7 @@ static void release(struct agent *agent)
 	agent->alerts = alerts_free(agent->alerts);
 	agent->api.notifier = notifier_free(agent->api.notifier);
 	disk_streams_free(&agent->api);
+	providers_free(&agent->api);
 	agent->api.users = users_free(agent->api.users);
 	agent->api.backups = backups_free(agent->api.backups);
 	agent->api.jobs = jobs_free(agent->api.jobs);

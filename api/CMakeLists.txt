@@ -39,6 +39,8 @@ kedge_library(api SOURCES ${kinds}
   firewall.c
   health_check.c
   hotplug.c
+  identity.c
+  identity_providers.c
   job_alerts.c
   jobs.c
   join.c
@@ -79,4 +81,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_migration kedge_auth kedge_backup kedge_image kedge_job kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_migration kedge_auth kedge_backup kedge_identity kedge_image kedge_job kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

@@ -242,6 +242,12 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "client may be guessing passwords, or still using an expired token.",
 		.remedy = "find the client with `kedge audit ls --outcome denied`, and correct or block it",
 	},
+	[ALERT_IDENTITY_PROVIDER_FAILING] = {
+		.code = "identity-provider-failing", .severity = ALERT_WARNING,
+		.cause = "The leader failed twice in a row to fetch the configuration or the signing keys of an OpenID "
+			 "Connect provider. New logins with it may fail. Sessions, certificates and local users still work.",
+		.remedy = "see the error in `kedge identity-provider show NAME`",
+	},
 	[ALERT_AUDIT_WRITE_FAILING] = {
 		.code = "audit-write-failing", .severity = ALERT_WARNING,
 		.cause = "The node's disk is full, failing or unresponsive. Requests are still served. Entries of the "

@@ -58,7 +58,8 @@ struct api {
 	struct metrics *metrics;
 	struct migrations *migrations;
 	struct devices *devices;
-	struct users *users; /* created on first use */
+	struct users *users;         /* created on first use */
+	struct providers *providers; /* of identities; created on first use */
 	struct audit *audit;
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
@@ -156,6 +157,14 @@ void notifier_step(struct notifier *n);
 /* Cancel all deliveries. Call notifier_free() after the loop has ended; it accepts and returns NULL. */
 void notifier_close(struct notifier *n);
 struct notifier *notifier_free(struct notifier *n);
+
+/* ---- identity_providers.c ---- */
+
+/* Once per turn. */
+void providers_step(struct api *api);
+/* Cancel all calls to providers. Call providers_free() after the loop has ended. */
+void providers_close(struct api *api);
+void providers_free(struct api *api);
 
 /* ---- users.c ---- */
 

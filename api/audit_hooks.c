@@ -206,7 +206,7 @@ void audit_http_logout(struct api *api, const char *secret, const char *source)
 	struct principal who = {0};
 	struct audit_event event;
 
-	if (users_authenticate(api, secret, &who, NULL) < 0)
+	if (users_authenticate(api, secret, source, &who, NULL) < 0)
 		return;
 	text_fit(who.source, sizeof who.source, source);
 	event = event_of(&who, "http", "logout", 0);
@@ -238,8 +238,14 @@ void audit_http_login(struct api *api, const char *user, const char *source, con
 		event.text[AUDIT_SOURCE] = source;
 		audit_record(api->audit, AUDIT_ACCESS, &event);
 	} else {
-		record_invalid(api, "login", user, source, "", e.code);
-		audit_count_failed_login(api->audit, source);
+		const struct msgpack_object *refusal = unpack_at(opened.root, 3); /* from users_refuse() */
+		char detail[sizeof e.text] = "";
+
+		(void)unpack_str(unpack_key(refusal, "user"), who.name, sizeof who.name);
+		(void)unpack_str(unpack_key(refusal, "detail"), detail, sizeof detail);
+		record_invalid(api, "login", unpack_is_map(refusal) ? who.name : user, source, detail, e.code);
+		if (e.code != PROTO_E_UNREACHABLE)
+			audit_count_failed_login(api->audit, source);
 	}
 	unpack_free(&opened);
 }

@@ -4,6 +4,7 @@
 
 #include "api/certs.h"
 #include "api/ctl_internal.h"
+#include "api/identity.h"
 #include "api/kinds.h"
 #include "auth/auth.h"
 
@@ -166,13 +167,16 @@ static const struct auth_session *find_session(struct api *api, const char *secr
 	return s && s->is_code == is_code ? s : NULL;
 }
 
-int users_authenticate(struct api *api, const char *secret, struct principal *ret, struct err *e)
+int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret, struct err *e)
 {
 	bool is_token = strncmp(secret, USERS_TOKEN_PREFIX, strlen(USERS_TOKEN_PREFIX)) == 0;
 	const struct auth_session *s = is_token ? NULL : find_session(api, secret, false);
 	struct principal who = {0};
-	bool is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
+	bool is_valid;
 
+	if (s && s->identity)
+		return identity_principal(api, s->identity, from, ret, e);
+	is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
 	if (s && !is_valid)
 		auth_sessions_remove(&api->users->sessions, s);
 	if (!is_valid)
@@ -208,16 +212,33 @@ static void refuse(submit_done done, void *ctx, int code, const char *text)
 	buf_free(&response);
 }
 
-static void admit(struct api *api, struct auth_session session, submit_done done, void *ctx)
+/* The result is for the audit trail. Clients only get the error. */
+void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx)
+{
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	ctl_pack_error(&response, 0, e->code, e->text);
+	response.len--; /* the nil result */
+	pack_map(&p);
+	pack_kv_str(&p, "user", user);
+	pack_kv_str(&p, "detail", detail);
+	pack_end(&p);
+	done(ctx, response.data, response.len);
+	buf_free(&response);
+}
+
+static void begin_session(struct api *api, struct auth_session session, enum net_role role, usec_t lifetime,
+			  submit_done done, void *ctx)
 {
 	char secret[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 
 	session.is_code = false;
-	session.expires = clock_boottime() + SESSION_LIFETIME;
-	auth_sessions_add(&api->users->sessions, &session, clock_boottime(), secret);
-	users_format_time(SESSION_LIFETIME, expires);
+	session.expires = clock_boottime() + lifetime;
+	auth_sessions_add(&users_of(api)->sessions, &session, clock_boottime(), secret);
+	users_format_time(lifetime, expires);
 	pack_array(&p);
 	pack_u64(&p, 1);
 	pack_u64(&p, 0);
@@ -225,12 +246,36 @@ static void admit(struct api *api, struct auth_session session, submit_done done
 	pack_map(&p);
 	pack_kv_str(&p, "session", secret);
 	pack_kv_str(&p, "user", session.user);
-	pack_kv_str(&p, "role", role_name(role_of_session(api, &session)));
+	pack_kv_str(&p, "role", role_name(role));
 	pack_kv_str(&p, "expires", expires);
 	pack_end(&p);
 	pack_end(&p);
 	done(ctx, response.data, response.len);
 	buf_free(&response);
+}
+
+static void admit(struct api *api, struct auth_session session, submit_done done, void *ctx)
+{
+	begin_session(api, session, role_of_session(api, &session), SESSION_LIFETIME, done, ctx);
+}
+
+bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx)
+{
+	struct auth_session session = {0};
+	struct principal who;
+	struct err e = {0};
+
+	identity_name(id, session.user);
+	if (identity_principal(api, id, from, &who, &e) < 0) {
+		api->refused(api->ctx, from, "a user of an identity provider has no rights");
+		users_refuse(&e, session.user, e.text, done, ctx);
+		return false;
+	}
+	session.identity = xcalloc(1, sizeof *id);
+	*session.identity = *id;
+	log_info("user %s logged in from %s", session.user, from);
+	begin_session(api, session, who.role, providers_find(api, id->provider)->spec.session_lifetime, done, ctx);
+	return true;
 }
 
 static void redeem_code(struct api *api, const struct msgpack_object *value, submit_done done, void *ctx)
@@ -263,8 +308,7 @@ static void verified_cb(uv_work_t *work, int status)
 
 	users_end_hash(api);
 	if (status == 0 && l->matches && role_of_session(api, &l->session) != NET_ROLE_NONE) {
-		throttle_refund(&api->users->addresses, per_address, l->from);
-		throttle_refund(&api->users->names, per_user, l->session.user);
+		users_refund(api, l->from, l->session.user);
 		log_info("user %s logged in from %s", l->session.user, l->from);
 		admit(api, l->session, l->done, l->ctx);
 	} else {
@@ -281,20 +325,34 @@ static usec_t longer(usec_t a, usec_t b)
 }
 
 /* An attempt is charged in advance, so that concurrent attempts cannot exceed the limits. */
-static int charge(struct api *api, const char *from, const char *user, struct err *e)
+static int charge(struct api *api, const char *from, const char *user, bool needs_hash, struct err *e)
 {
 	struct users *u = users_of(api);
 	usec_t now = clock_boottime(), delay = throttle_delay(&u->node, per_node, "", now);
 
 	delay = longer(delay, throttle_delay(&u->addresses, per_address, from, now));
-	delay = longer(delay, throttle_delay(&u->names, per_user, user, now));
-	if (delay > 0 || !users_begin_hash(api))
+	if (user)
+		delay = longer(delay, throttle_delay(&u->names, per_user, user, now));
+	if (delay > 0 || (needs_hash && !users_begin_hash(api)))
 		return err_set(e, PROTO_E_TOO_MANY, "too many login attempts: try again in %u s",
 			       (unsigned)(delay / USEC_PER_SEC) + 1);
 	throttle_charge(&u->node, per_node, "", now);
 	throttle_charge(&u->addresses, per_address, from, now);
-	throttle_charge(&u->names, per_user, user, now);
+	if (user)
+		throttle_charge(&u->names, per_user, user, now);
 	return 0;
+}
+
+int users_charge(struct api *api, const char *from, const char *user, struct err *e)
+{
+	return charge(api, from, user, false, e);
+}
+
+void users_refund(struct api *api, const char *from, const char *user)
+{
+	throttle_refund(&users_of(api)->addresses, per_address, from);
+	if (user)
+		throttle_refund(&api->users->names, per_user, user);
 }
 
 void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx)
@@ -309,11 +367,11 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 	l = xcalloc(1, sizeof *l);
 	*l = (struct login){.work.data = l, .api = api, .done = done, .ctx = ctx};
 	(void)snprintf(l->from, sizeof l->from, "%s", from);
-	if (!unpack_str(unpack_key(params, "user"), l->session.user, sizeof l->session.user) ||
+	if (!unpack_str(unpack_key(params, "user"), l->session.user, NAME_BYTES_MAX) ||
 	    !unpack_str(unpack_key(params, "password"), l->password, sizeof l->password)) {
 		(void)err_set(&e, PROTO_E_INVALID, "expected a user of at most %d bytes and a password of at most %d",
 			      NAME_BYTES_MAX - 1, PASSWORD_BYTES_MAX - 1);
-	} else if (charge(api, l->from, l->session.user, &e) == 0) {
+	} else if (charge(api, l->from, l->session.user, true, &e) == 0) {
 		describe_password(api, &l->session, l->hash);
 		CHECK(uv_queue_work(api->loop, &l->work, verify_work, verified_cb) == 0);
 		return;

@@ -10,13 +10,29 @@
 
 #define USERS_SECRET_BYTES_MAX 160 /* of a token or a session, terminated */
 
-/* The caller of a bearer token or a session. PROTO_E_DENIED: unknown, expired or revoked. */
-int users_authenticate(struct api *api, const char *secret, struct principal *ret, struct err *e) KEDGE_MUST_CHECK;
+struct identity;
+
+/* The caller of a bearer token or a session at the IP address @from. PROTO_E_DENIED: unknown, expired or revoked. */
+int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
 
 /* Exchange {user, password} or {code} for {session, user, role, expires}. @from is the client's IP address.
  * @done receives a msgpack-rpc response with ID 0, exactly once and possibly before this function returns.
  * PROTO_E_DENIED: wrong credentials. PROTO_E_TOO_MANY: rate-limited. */
 void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx);
+
+/* Charge an attempt to the login limits before it is checked, and refund it unless it was wrong. @user is NULL if it is
+ * not known in advance. PROTO_E_TOO_MANY: rate-limited. */
+int users_charge(struct api *api, const char *from, const char *user, struct err *e) KEDGE_MUST_CHECK;
+void users_refund(struct api *api, const char *from, const char *user);
+
+/* Complete a login that an identity provider has confirmed: respond like users_login(), with a session or with the
+ * reason why @id has no rights. True: there is a session. */
+bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx);
+
+/* Respond to a login with the error @e. The audit trail records @user and @detail, which may be empty. Unless the code
+ * is PROTO_E_UNREACHABLE, this counts as a failed login. */
+void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx);
 
 /* End a session. Anything else is ignored. */
 void users_logout(struct api *api, const char *secret);

@@ -159,8 +159,9 @@ static bool authenticate(struct web_gateway *g, const struct web_call *call, str
 {
 	char secret[USERS_SECRET_BYTES_MAX];
 	struct err e = {0};
-	int rc = call->credential == WEB_CERTIFICATE ? authenticate_certificate(g, call->secret, ret, &e)
-						     : users_authenticate(g->api, secret_of(call, secret), ret, &e);
+	int rc = call->credential == WEB_CERTIFICATE
+			 ? authenticate_certificate(g, call->secret, ret, &e)
+			 : users_authenticate(g->api, secret_of(call, secret), call->host, ret, &e);
 
 	memcpy(ret->source, call->host, sizeof ret->source);
 	if (rc == 0)

@@ -51,8 +51,10 @@ void throttle_refund(struct throttle *t, struct throttle_rate rate, const char *
 #define AUTH_SESSIONS_MAX      256
 #define AUTH_SESSIONS_PER_USER 16
 
+struct identity;
+
 struct auth_session {
-	char user[NAME_BYTES_MAX];
+	char user[PRINCIPAL_BYTES_MAX];
 	usec_t expires; /* clock_boottime() */
 	bool is_code;   /* a one-time code, which can only be exchanged for a session */
 	/* Either the role that a certificate had, or the user object and password that the session depends on. */
@@ -61,6 +63,8 @@ struct auth_session {
 	struct net_proof proof; /* of that certificate */
 	uint64_t uid;
 	char password_digest[DIGEST_BYTES_MAX];
+	/* Or what an identity provider said. auth_sessions_add() takes ownership, and releases it with free(). */
+	struct identity *identity;
 
 	char digest[DIGEST_BYTES_MAX]; /* private */
 };

@@ -7,6 +7,7 @@
 
 void auth_sessions_remove(struct auth_sessions *all, const struct auth_session *s)
 {
+	free(s->identity);
 	all->n--;
 	memmove(&all->v[s - all->v], &all->v[all->n], sizeof *s);
 }
@@ -57,6 +58,8 @@ const struct auth_session *auth_sessions_find(const struct auth_sessions *all, c
 
 void auth_sessions_free(struct auth_sessions *all)
 {
+	for (size_t i = 0; i < all->n; i++)
+		free(all->v[i].identity);
 	free(all->v);
 	*all = (struct auth_sessions){0};
 }

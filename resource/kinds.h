@@ -6,22 +6,23 @@
 #include "resource/kind.h"
 
 /* X(NAME) registers the field table NAME_kind and the server operations NAME_ops. */
-#define KINDS(X)         \
-	X(vm)            \
-	X(volume)        \
-	X(network)       \
-	X(secret)        \
-	X(project)       \
-	X(web_server)    \
-	X(user)          \
-	X(user_token)    \
-	X(notification)  \
-	X(backup_target) \
-	X(backup_policy) \
-	X(recovery_plan) \
-	X(device)        \
-	X(key_provider)  \
-	X(audit_target)  \
+#define KINDS(X)             \
+	X(vm)                \
+	X(volume)            \
+	X(network)           \
+	X(secret)            \
+	X(project)           \
+	X(web_server)        \
+	X(user)              \
+	X(identity_provider) \
+	X(user_token)        \
+	X(notification)      \
+	X(backup_target)     \
+	X(backup_policy)     \
+	X(recovery_plan)     \
+	X(device)            \
+	X(key_provider)      \
+	X(audit_target)      \
 	X(metrics_target)
 
 #define KIND_DECLARE(name) extern const struct kind name##_kind;
