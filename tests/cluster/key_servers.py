@@ -162,11 +162,11 @@ class Vault(Server):
         self.call("POST", "transit/keys/kedge")
         self.wait_until(lambda: self.request("GET", "secret/config")[0] == 200)
 
-    def request(self, method, path, /, **body):
+    def request(self, method, path, token=None, /, **body):
         connection = http.client.HTTPSConnection(self.host, self.port, timeout=DEADLINE_S, context=self.tls)
         try:
             connection.request(method, "/v1/" + path, json.dumps(body) if body else None,
-                               {"X-Vault-Token": self.token})
+                               {"X-Vault-Token": self.token if token is None else token})
             response = connection.getresponse()
             return response.status, json.loads(response.read() or "{}")
         finally:
