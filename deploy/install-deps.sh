@@ -29,7 +29,7 @@ esac
 build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev "$msgpack"
 	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libgnutls28-dev zlib1g-dev
 	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libseccomp-dev
-	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev
+	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev libp11-kit-dev libjose-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
 build_backports=(libraft-dev libvirt-dev)

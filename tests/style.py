@@ -75,7 +75,7 @@ OWNED_LIBRARIES = {
     "png": ["cli"],
     "libwebsockets": ["web"],
     "libnbd": ["firmware", "repository"],
-    "openssl": ["web", "repository", "convert"],
+    "openssl": ["keys", "web", "repository", "convert"],
     "curl": ["keys", "worker", "repository", "convert"],
     "archive": ["convert"],
     "seccomp": ["convert", "firmware"],
