@@ -9,3 +9,9 @@ foreach(part link export pair damage marks)
   add_dependencies(unit_engine_${part} kedge-vol)
 endforeach()
 target_sources(unit_engine_marks PRIVATE ${CMAKE_SOURCE_DIR}/host/marks.c ${CMAKE_SOURCE_DIR}/host/fsfreeze.c)
+
+# For tests/volume/test_encryption.py.
+kedge_program(kedge-vol-planted SOURCES ${CMAKE_SOURCE_DIR}/tests/volume/planted_encryption.c
+  ${CMAKE_SOURCE_DIR}/volume/ask.c ${CMAKE_SOURCE_DIR}/volume/main.c LINK kedge_volume_engine)
+target_link_options(kedge-vol-planted PRIVATE
+  LINKER:--wrap=cipher_new,--wrap=cipher_decrypt,--wrap=links_send,--wrap=scratch_begin)

@@ -71,8 +71,9 @@ void store_tell(struct host *h)
 	row.serve = lab->serve[h->node - 1];
 	row.gen = lab->gen;
 	row.members = (struct message_bin){members.data, members.len};
-	/* Where the connection has just ended, the next one is told. */
-	assert_true(engine_link_row(h->link, &row) || !engine_link_is_connected(h->link));
+	/* Where the connection has just ended, the next one is told. A key waits for the engine's ABOUT. */
+	assert_true(engine_link_row(h->link, &row) || !engine_link_is_connected(h->link) ||
+		    (row.encrypted && !engine_link_version(h->link)[0]));
 	buf_free(&members);
 }
 

@@ -371,6 +371,61 @@ static void a_copy_of_one_that_joins_proves_nothing(void **state)
 	it_waits(b, ENGINE_SEAL_BROKEN);
 }
 
+/* ---- encryption (B17) ---- */
+
+static const uint8_t key_a[ENGINE_KEY_BYTES] = {1}, key_b[ENGINE_KEY_BYTES] = {2};
+
+/* @key NULL: the volume is plain. */
+static void set_key(struct lab *lab, const uint8_t *key)
+{
+	lab->row.encrypted = key != NULL;
+	lab->row.key = (struct message_bin){key, key ? ENGINE_KEY_BYTES : 0};
+	store_commit(lab, false);
+}
+
+static void is_refused(struct host *h, const char *reason)
+{
+	UNTIL(h->lab, strstr(h->status.problem, reason));
+	assert_false(h->status.serves);
+	assert_int_equal(guest_open(h, "disk"), -1);
+}
+
+static void a_plain_replica_is_not_used_for_an_encrypted_volume(void **state)
+{
+	struct host *h = &begin(state)->hosts[0];
+
+	start(h);
+	it_is_there(h);
+	set_key(h->lab, key_a);
+	is_refused(h, "is not encrypted");
+	set_key(h->lab, NULL);
+	it_is_there(h);
+}
+
+static void an_encrypted_replica_needs_its_own_key(void **state)
+{
+	struct host *h = &((struct lab *)*state)->hosts[0];
+	int fd;
+
+	store_create(h->lab);
+	set_key(h->lab, key_a);
+	start(h);
+	UNTIL(h->lab, engine_link_version(h->link)[0]);
+	lab_run(h->lab, 100 * USEC_PER_MS);
+	assert_int_equal(h->n_statuses, 0); /* no row was sent before the engine had declared its support */
+	store_tell(h);
+	UNTIL(h->lab, h->status.serves);
+	fd = guest_open(h, "disk");
+	assert_true(guest_writes(h, fd, 0, 'a'));
+	guest_close(fd);
+	set_key(h->lab, key_b);
+	is_refused(h, "a different key");
+	set_key(h->lab, NULL);
+	is_refused(h, "but the volume is not");
+	set_key(h->lab, key_a);
+	it_is_there(h);
+}
+
 #define ONE(f) cmocka_unit_test_setup_teardown(f, set_up_one, tear_down_lab)
 #define TWO(f) cmocka_unit_test_setup_teardown(f, set_up_two, tear_down_lab)
 
@@ -389,6 +444,8 @@ int main(void)
 		ONE(a_seal_does_not_vouch_for_old_data_beside_it),
 		ONE(half_a_sealed_copy_waits),
 		ONE(a_replica_that_cannot_be_sealed_is_served),
+		ONE(a_plain_replica_is_not_used_for_an_encrypted_volume),
+		ONE(an_encrypted_replica_needs_its_own_key),
 		TWO(a_copy_of_one_that_joins_proves_nothing),
 		TWO(it_is_made_anew),
 		TWO(a_copy_is_kept_until_the_other_is_there),

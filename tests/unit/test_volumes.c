@@ -21,6 +21,7 @@ static struct engine_link_callbacks engine;
 static struct store_volume *rows;
 static bool knows, is_linked;
 static struct engine_row row_told;
+static uint8_t key_told[ENGINE_KEY_BYTES];
 static unsigned n_members_told;
 static unsigned n_rows_told, n_drops, n_submits;
 static char submitted[32];
@@ -63,6 +64,8 @@ bool engine_link_row(struct engine_link *l KEDGE_UNUSED, const struct engine_row
 
 	n_rows_told++;
 	row_told = *row;
+	if (row->key.n == sizeof key_told)
+		memcpy(key_told, row->key.p, sizeof key_told);
 	n_members_told = 0;
 	for (size_t at = 0; at < row->members.n; at += used, n_members_told++)
 		assert_int_equal(
@@ -426,6 +429,64 @@ static void an_old_state_accepts_no_copy(void **state KEDGE_UNUSED)
 	assert_int_equal(row_told.seal_state, ENGINE_SEAL_ACCEPTED);
 }
 
+#define ENCRYPTED_ID "ff0102030405060708090a0b0c0d0e0f"
+
+static int create_encrypted(void)
+{
+	const struct command_volume_create create = {
+		.id = ENCRYPTED_ID, .name = "secret", .size = 1 << 20, .replicas = 1, .nodes = {1}};
+	const struct command_volume_encrypt encrypt = {.id = ENCRYPTED_ID};
+
+	return apply_all(
+		&f, (struct body[]){{&command_volume_create_type, &create}, {&command_volume_encrypt_type, &encrypt}},
+		2);
+}
+
+static void raise_to_encryption(void)
+{
+	for (struct command_level c = {2}; c.level <= FEATURE_ENCRYPTION; c.level++)
+		assert_int_equal(apply(&f, &command_level_type, &c), 0);
+}
+
+static void only_a_new_volume_becomes_encrypted(void **state KEDGE_UNUSED)
+{
+	const struct command_volume_set set = {.name = "disk", .replicas = 3};
+	struct store_volume v;
+
+	assert_int_not_equal(create_encrypted(), 0);
+	assert_false(store_volume(f.s, "secret", &v));
+	raise_to_encryption();
+	assert_int_equal(create_encrypted(), 0);
+	assert_true(store_volume(f.s, "secret", &v) && v.encrypted);
+	assert_int_equal(apply(&f, &command_volume_set_type, &set), 0);
+	assert_int_equal(apply(&f, &command_volume_encrypt_type, &(struct command_volume_encrypt){ID}),
+			 PROTO_E_CONFLICT);
+	assert_true(store_volume(f.s, "disk", &v) && !v.encrypted);
+}
+
+/* The expected key is from the HKDF of python3-cryptography. If it changed, existing volumes would be unreadable. */
+static void an_encrypted_row_is_sent_only_with_its_key(void **state KEDGE_UNUSED)
+{
+	static const char expected[] = "\xf3\xb4\x44\x13\xf0\x22\x9f\x93\xfd\x69\xdd\x13\x21\xd7\xe5\xfc"
+				       "\x34\x74\x3c\x47\xd4\xe4\x5e\xff\x5a\x07\xdc\xbc\x78\x42\x71\x76"
+				       "\x04\xf3\x2d\x59\xd4\x6b\xac\x76\x23\xa9\xf8\x7b\x2f\x1b\x0d\xfd"
+				       "\x85\xc9\x25\x69\x85\x5d\x26\x65\x15\x9c\xd5\xcf\xae\x79\x45\xe1";
+	const struct command_resource_put data_key = {
+		.key = {STORE_DATA_KEY_KIND, STORE_ENCRYPTION_NAME},
+		.project = "default",
+		.secret = {(const uint8_t *)"0123456789abcdef0123456789abcdef", STORE_DATA_KEY_BYTES}};
+
+	raise_to_encryption();
+	assert_int_equal(create_encrypted(), 0);
+	volumes_step(volumes);
+	assert_string_equal(row_told.id, ID);
+	assert_true(!row_told.encrypted && row_told.key.n == 0);
+	assert_int_equal(apply(&f, &command_resource_put_type, &data_key), 0);
+	volumes_step(volumes);
+	assert_true(row_told.encrypted);
+	assert_memory_equal(key_told, expected, ENGINE_KEY_BYTES);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -438,6 +499,8 @@ int main(void)
 		T(what_is_kept_is_left_alone),
 		T(a_seal_waits_for_the_level_and_a_vm_for_the_seal),
 		T(an_old_state_accepts_no_copy),
+		T(only_a_new_volume_becomes_encrypted),
+		T(an_encrypted_row_is_sent_only_with_its_key),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

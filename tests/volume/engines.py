@@ -318,10 +318,10 @@ class Engines:
     def inspect(self, i, name):
         return json.loads(self.vol("--inspect", self.replica(i, name), "--json").stdout)
 
-    def start(self, i, wait=True, options=(), before=()):
+    def start(self, i, wait=True, options=(), before=(), program="kedge-vol"):
         """@before: a command that ends in executing what follows it."""
         log = open("%s/n%d.log" % (self.root, i), "ab")
-        self.procs[i] = subprocess.Popen([*self.inside(i), *before, BUILD + "/kedge-vol", "--static",
+        self.procs[i] = subprocess.Popen([*self.inside(i), *before, BUILD + "/" + program, "--static",
                                           self.views.get(i, self.file), "--dir", self.dir(i), *self.options, *options],
                                          stdout=log, stderr=log, start_new_session=True)
         log.close()
