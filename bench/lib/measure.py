@@ -114,7 +114,7 @@ def parser(text):
     p = argparse.ArgumentParser(description=text, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--rounds", "--runs", type=int, default=3, metavar="N",
                    help="each side is measured N times, in turn (default 3, the least)")
-    p.add_argument("--seconds", type=int, default=3, metavar="S", help="of each measurement (default 3)")
+    p.add_argument("--seconds", type=int, default=3, metavar="S", help="of each measurement (default %(default)s)")
     p.add_argument("--only", default="", metavar="WORD", help="only rows that have WORD in their name")
     p.add_argument("--build", metavar="DIR", help="where ours were built (default $KEDGE_BUILD, else build/release)")
     p.add_argument("--qemu", metavar="DIR", help="where the rival's tools are: qemu-nbd, qemu-storage-daemon (default: the "

@@ -1,0 +1,117 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Compares an encrypted volume with a plain one, and with QEMU's LUKS driver over a plain one.
+
+usage: bench/encryption.py [--rounds N] [--seconds S] [--size MIB] [--replicas N] [--direct] [--only WORD] [--build DIR]
+
+Each row is a fio job, and one engine serves all volumes. A ratio compares only sides with the same client:
+
+  at the engine   fio connects to the engine. The target for encrypted/plain is 0.9 in the 4 KiB rows.
+  through QEMU    fio connects to qemu-nbd, which opens the volume as a guest's QEMU does: with the raw driver, or with
+                  the LUKS driver (also AES-256-XTS). The same target applies, and encrypted/LUKS should exceed 1.
+
+Figures are requests per second, and a ratio is the median of the ratios of each round."""
+import argparse
+import importlib
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+measure = importlib.import_module("measure")
+engines = importlib.import_module("engines")
+servers = importlib.import_module("servers")
+
+LUKS_HEADER_MIB = 4
+SECRET = "secret,id=secret,data=benchmark"
+RATIOS = {"/plain": ("encrypted", "plain"),
+          "/plain, QEMU": ("QEMU encrypted", "QEMU plain"),
+          "/LUKS, QEMU": ("QEMU encrypted", "QEMU LUKS")}
+
+
+def start_engines(e: Any, size: int) -> None:
+    key = pathlib.Path(e.root, "encrypted")
+    key.write_bytes(os.urandom(64))
+    nodes = list(range(1, e.n + 1))
+    e.propose("create", "encrypted", "%dMiB" % size, ",".join(map(str, nodes)), str(key))
+    e.create("plain", "%dMiB" % size, *nodes)
+    e.create("luks", "%dMiB" % (size + LUKS_HEADER_MIB), *nodes)
+    for node in nodes:
+        e.start(node, options=["--keys", e.root])
+    for name, mib in (("plain", size), ("encrypted", size), ("luks", size + LUKS_HEADER_MIB)):
+        e.wait_in_sync(name, nodes, 60)
+        measure.fill_volume(e, 1, name, mib)
+
+
+def format_luks(e: Any) -> None:
+    """The random data behind the header is as good as any ciphertext."""
+    header = pathlib.Path(e.root, "luks.header")
+    subprocess.run(["qemu-img", "create", "-q", "-f", "luks", "--object", SECRET, "-o",
+                    "key-secret=secret,cipher-alg=aes-256,cipher-mode=xts,ivgen-alg=plain64,iter-time=10",
+                    str(header), "0"], capture_output=True, text=True, check=True)
+    with e.client(1, "luks") as client:
+        client.write(0, header.read_bytes())
+
+
+def through_qemu(folder: Any, tools: Any, e: Any, name: str, driver: str) -> Any:
+    sock = "%s/%s.sock" % (folder.path, name)
+    image = "driver=%s,file.driver=nbd,file.export=%s,file.server.type=unix,file.server.path=%s" % (
+        driver, name, e.sock(1))
+    process = folder.start([tools.nbd, "--persistent", "--shared=4", "--cache=none", "--socket=" + sock,
+                            "--object", SECRET, "--image-opts", image])
+    folder.listens(process, lambda: os.path.exists(sock))
+    return servers.nbd("nbd+unix:///?socket=" + sock)
+
+
+def ratios(name: str, iops: dict[str, list[float]]) -> list[str]:
+    cells = []
+    for ours, theirs in RATIOS.values():
+        ratio = measure.ratio(iops[ours], iops[theirs])
+        if theirs == "QEMU LUKS":
+            verdict = measure.verdict(ratio > 1)
+        else:
+            verdict = measure.verdict(ratio >= 0.9) if name.startswith("4k") else ""
+        cells.append("%8.2f %-6s" % (ratio, verdict))
+    return cells
+
+
+def table(args: argparse.Namespace, sides: dict[str, list[str]]) -> dict[str, Any]:
+    rows = {}
+    print("%-44s" % "median requests per second", *("%15s" % title for title in (*sides, *RATIOS)))
+    for name, row in measure.ROWS:
+        if args.only not in name:
+            continue
+        rows[name] = measure.in_turn(args.rounds, sides,
+                                     lambda where, row=row: measure.fio(where, row, args.size, args.seconds))
+        iops = {side: [speed.iops for speed in speeds] for side, speeds in rows[name].items()}
+        print("%-44s" % name, *("%15.0f" % statistics.median(v) for v in iops.values()), *ratios(name, iops),
+              flush=True)
+    return rows
+
+
+def main() -> Any:
+    p = measure.parser(__doc__)
+    p.add_argument("--size", type=int, default=256, metavar="MIB", help="of each volume (default 256)")
+    p.add_argument("--replicas", type=int, default=1, choices=(1, 2, 3), help="of each volume (default 1)")
+    p.add_argument("--direct", action="store_true", help="bypass the page cache")
+    p.set_defaults(seconds=1)
+    args = measure.parse(p)
+    tools = servers.Tools(args.qemu)
+    print("the LUKS driver is that of", tools.words)
+    with engines.Engines(args.replicas, name="bench", options=["--direct"] if args.direct else [],
+                         linked=args.replicas > 1) as e, measure.Folder() as folder:
+        start_engines(e, args.size)
+        format_luks(e)
+        report = table(args, {"plain": servers.nbd(e.uri(1, "plain")),
+                              "encrypted": servers.nbd(e.uri(1, "encrypted")),
+                              "QEMU plain": through_qemu(folder, tools, e, "plain", "raw"),
+                              "QEMU encrypted": through_qemu(folder, tools, e, "encrypted", "raw"),
+                              "QEMU LUKS": through_qemu(folder, tools, e, "luks", "luks,key-secret=secret")})
+    return measure.keep(args, report)
+
+
+if __name__ == "__main__":
+    measure.run(main)
