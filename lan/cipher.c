@@ -6,6 +6,7 @@
 #include "lan/links.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <mbedtls/base64.h>
 #include <mbedtls/ecp.h>
 #include <mbedtls/md.h>
@@ -90,16 +91,22 @@ static int run_wg(const char *const *argv, struct err *e)
 	return rc;
 }
 
-/* `wg` takes the own key from a file only. */
-static int write_key(const struct cipher_plan *p, char ret[PATH_BYTES_MAX + 16], struct err *e)
+/* `wg` reads the private key only from a file. @path is a template for mkostemp(). */
+static int write_key(const struct cipher_plan *p, char *path, struct err *e)
 {
+	int fd = mkostemp(path, O_CLOEXEC), rc = 0;
 	uint8_t key[KEY_BYTES];
 	char text[KEY_LETTERS];
 
-	(void)snprintf(ret, PATH_BYTES_MAX + 16, "%s/wg.key", p->run);
 	private_key(p, p->node, key);
 	encode(key, text);
-	return file_replace(ret, text, strlen(text), 0600, e);
+	if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text))
+		rc = err_set(e, -EIO, "write the WireGuard key to /dev/shm: %s", strerror(errno));
+	if (fd >= 0)
+		(void)close(fd);
+	explicit_bzero(key, sizeof key);
+	explicit_bzero(text, sizeof text);
+	return rc;
 }
 
 struct words {
@@ -130,7 +137,7 @@ static void add_peer(const struct cipher_plan *p, size_t i, const char *port, st
 static int set_up(const struct cipher_plan *p, struct err *e)
 {
 	struct peer_words *peers = xcalloc(NODES_MAX, sizeof *peers);
-	char port[8], path[PATH_BYTES_MAX + 16];
+	char port[8], path[] = "/dev/shm/kedge-wg-XXXXXX"; /* a key must not reach a disk */
 	struct words argv = {.v = {"wg", "set", DEVICE, "listen-port", port, "private-key", path}, .n = 7};
 	int rc = write_key(p, path, e);
 

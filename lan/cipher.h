@@ -8,7 +8,6 @@
 #define CIPHER_OVERHEAD 80 /* bytes of a packet */
 
 struct cipher_plan {
-	const char *run; /* a folder for the key */
 	const uint8_t *secret;
 	size_t n_secret;
 	uint16_t port; /* UDP, on every node */

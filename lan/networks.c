@@ -27,8 +27,7 @@ static struct managed **find_managed(struct lan *lan, uint32_t number)
 /* The first network that needs it makes it; a change of the nodes, anew. */
 static int keep_cipher(struct lan *lan, const struct managed_plan *plan, struct err *e)
 {
-	struct cipher_plan p = {.run = lan->run,
-				.port = managed_port(plan->network, lan->listen),
+	struct cipher_plan p = {.port = managed_port(plan->network, lan->listen),
 				.node = plan->node,
 				.others = plan->others,
 				.numbers = plan->numbers};

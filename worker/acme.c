@@ -150,7 +150,7 @@ static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int t
 
 int acme_run(const struct worker *w, struct err *e)
 {
-	char directory[] = "/tmp/kedge-acme-XXXXXX";
+	char directory[] = "/dev/shm/kedge-acme-XXXXXX"; /* private keys must not reach a disk */
 	struct worker_acme spec;
 	int rc;
 
@@ -158,7 +158,7 @@ int acme_run(const struct worker *w, struct err *e)
 	    strlen(spec.directory) <= strlen("https://"))
 		return err_set(e, -EINVAL, "malformed job spec");
 	if (!mkdtemp(directory) || chdir(directory) < 0)
-		return err_set(e, -EIO, "create a directory in /tmp: %s", strerror(errno));
+		return err_set(e, -EIO, "create a directory in /dev/shm: %s", strerror(errno));
 	rc = set_environment(w, &spec, e);
 	if (rc == 0)
 		rc = write_account_key(&spec, e);
