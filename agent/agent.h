@@ -50,6 +50,7 @@ struct agent {
 	struct ctl *ctl;
 	struct console *console;
 	struct logs *logs;
+	char guest_dir[PATH_BYTES_MAX]; /* see host/guest_files.h */
 	struct cards *cards;
 	struct refusals refusals;
 	struct hung hung;

@@ -100,7 +100,7 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	cards_of(agent->cards, vm->spec.name, &cards);
 	for (size_t i = 0; i < cards.n; i++)
 		memcpy(spec.networks[i].mac, cards.v[i].mac, sizeof spec.networks[i].mac);
-	if (seed_file_make(agent->config.dir, agent->store, vm, &spec, seed, &e) < 0)
+	if (seed_file_make(agent->guest_dir, agent->store, vm, &spec, seed, &e) < 0)
 		log_error("vm %s: %s; starting without cloud-init data", vm->spec.name, e.text);
 	how.has_fixed_layout = spec.hardware >= VM_HARDWARE_FIXED_LAYOUT;
 	how.has_baseline_cpu = strcmp(spec.cpu, "baseline") == 0;
@@ -180,7 +180,8 @@ static void vm_forget_cb(void *ctx, const char *vm, uint64_t gen)
 {
 	struct agent *agent = ctx;
 
-	seed_file_remove(agent->config.dir, vm);
+	seed_file_remove(agent->guest_dir, vm);
+	guest_files_forget(agent->config.dir, agent->guest_dir, vm);
 	guests_forget(agent->guests, vm, gen);
 }
 
@@ -274,6 +275,7 @@ static int open_node(struct agent *agent, struct err *e)
 					   .voters_max = VOTERS,
 					   .replace_after = agent->config.replace_after};
 	const struct guests_config guests = {.loop = &agent->loop,
+					     .guest_dir = agent->guest_dir,
 					     .dir = agent->config.dir,
 					     .uri = agent->config.uri,
 					     .accel = agent->config.accel,
@@ -294,7 +296,9 @@ static int open_node(struct agent *agent, struct err *e)
 	int rc;
 
 	agent->node = node_new(&config, &env);
-	rc = started_load(agent, e);
+	rc = guest_files_open(agent->config.dir, agent->guest_dir, e);
+	if (rc == 0)
+		rc = started_load(agent, e);
 	if (rc == 0)
 		rc = guests_open(&guests, &agent->guests, e);
 	if (rc == 0)
@@ -546,14 +550,14 @@ static struct api api_of(struct agent *agent)
 
 int rooms_open(struct agent *agent, struct err *e)
 {
-	char path[PATH_BYTES_MAX + 32];
 	int rc;
 
 	agent->cards = open_cards(agent);
 	rc = open_node(agent, e);
-	folder_path(agent, "console", path);
-	agent->console = console_open(&agent->loop, path, ctl_answer);
+	agent->console = console_open(&agent->loop, agent->config.dir, agent->guest_dir, ctl_answer);
 	agent->logs = logs_new(&agent->loop, agent->config.dir, agent->node);
+	if (rc == 0)
+		logs_set_guest_dir(agent->logs, agent->guest_dir, agent->guests);
 	if (rc == 0)
 		rc = open_volumes(agent, e);
 	if (rc == 0)

@@ -6,8 +6,6 @@
 #include "api/scope.h"
 #include "health/health.h"
 
-#include <stdio.h>
-
 const struct param params_screen[] = {
 	{"name", PARAM_STRING, .help = "the VM's name", .required = true, .level = FEATURE_GUEST_CONFIG},
 	{"stream", PARAM_INTEGER, .help = "from the first response; absent or 0 opens a stream"},
@@ -30,12 +28,12 @@ void method_vm_screen(struct api *api, struct request *r)
 
 void method_vm_console(struct api *api, struct request *r)
 {
-	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX], log[PATH_BYTES_MAX + NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX], log[CONSOLE_PATH_BYTES];
 	struct store_vm vm;
 
 	CHECK(unpack_str(unpack_key(r->params, "name"), name, sizeof name) &&
 	      console_find_vm(api->store, r->method->name, name, r->params, &vm));
-	(void)snprintf(log, sizeof log, "%.900s/console/%s.log", api->dir, name);
+	console_log_path(api->console, name, log);
 	if (scope_is_member(&r->who) && store_project_of(api->store, "vm", name, project) &&
 	    !health_console_is_own(log, vm.spec.uuid, project))
 		ctl_answer(r, PROTO_E_NOT_FOUND, "this node has no console for the VM", NULL);

@@ -10,6 +10,7 @@ kedge_library(host SOURCES
   guest_agent.c
   guest_container.c
   guest_disks.c
+  guest_files.c
   guest_health.c
   guest_migration.c
   guest_platform.c
@@ -26,4 +27,4 @@ kedge_library(host SOURCES
   volumes.c
   volumes_submit.c
   web_link.c
-  LINK kedge_health kedge_lan kedge_node kedge_net ${CMAKE_DL_LIBS})
+  LINK kedge_health kedge_lan kedge_node kedge_net kedge_storage ${CMAKE_DL_LIBS})

@@ -45,20 +45,25 @@ struct typed {
 struct console {
 	uv_loop_t *loop;
 	console_answer answer;
-	char dir[PATH_BYTES_MAX];
+	char dir[PATH_BYTES_MAX], old_dir[PATH_BYTES_MAX];
 	struct ask *asks;
 	struct line *lines;
 };
 
 /* ---- reading ---- */
 
+void console_log_path(const struct console *c, const char *vm, char ret[CONSOLE_PATH_BYTES])
+{
+	(void)snprintf(ret, CONSOLE_PATH_BYTES, "%s/%.63s.log", c->dir, vm);
+}
+
 static int open_log(const struct console *c, const char *vm, uint64_t *ret_size)
 {
-	char path[PATH_BYTES_MAX + NAME_BYTES_MAX + 8];
+	char path[CONSOLE_PATH_BYTES];
 	struct stat st = {0};
 	int fd;
 
-	(void)snprintf(path, sizeof path, "%s/%s.log", c->dir, vm);
+	console_log_path(c, vm, path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd >= 0 && fstat(fd, &st) == 0)
 		*ret_size = (uint64_t)st.st_size;
@@ -172,6 +177,8 @@ static struct line *open_line(struct console *c, const char *uuid)
 		if (!line->broken && strcmp(line->uuid, uuid) == 0)
 			return line;
 	(void)snprintf(path, sizeof path, "%s/%s.sock", c->dir, uuid);
+	if (access(path, F_OK) < 0)
+		(void)snprintf(path, sizeof path, "%s/%s.sock", c->old_dir, uuid);
 	if (access(path, F_OK) < 0)
 		return NULL;
 	line = xcalloc(1, sizeof *line);
@@ -306,13 +313,14 @@ void console_step(struct console *c)
 	}
 }
 
-struct console *console_open(uv_loop_t *loop, const char *dir, console_answer answer)
+struct console *console_open(uv_loop_t *loop, const char *dir, const char *guest_dir, console_answer answer)
 {
 	struct console *c = xcalloc(1, sizeof *c);
 
 	c->loop = loop;
 	c->answer = answer;
-	(void)snprintf(c->dir, sizeof c->dir, "%s", dir);
+	(void)snprintf(c->dir, sizeof c->dir, "%.900s/console", guest_dir);
+	(void)snprintf(c->old_dir, sizeof c->old_dir, "%.900s/console", dir);
 	return c;
 }
 

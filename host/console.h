@@ -15,8 +15,12 @@ struct request;
 /* How a request is answered, once: 0 with one packed value, or a PROTO_E_* with a text. */
 typedef void (*console_answer)(struct request *r, int code, const char *text, const struct buf *result);
 
-/* @dir: the folder with UUID.sock and VM.log of each guest. */
-struct console *console_open(uv_loop_t *loop, const char *dir, console_answer answer);
+/* console/ below @guest_dir has UUID.sock and VM.log of each guest. A guest that was started before the node was
+ * encrypted has its socket below the data directory @dir. */
+struct console *console_open(uv_loop_t *loop, const char *dir, const char *guest_dir, console_answer answer);
+
+#define CONSOLE_PATH_BYTES (PATH_BYTES_MAX + NAME_BYTES_MAX + 8)
+void console_log_path(const struct console *c, const char *vm, char ret[CONSOLE_PATH_BYTES]);
 
 /* vm.console of a guest that runs here; docs/WIRE.md has @params. The answer follows, at the latest after some seconds.
  */

@@ -29,11 +29,12 @@ struct guests_health_config {
 
 struct guests_config {
 	struct uv_loop_s *loop;
-	const char *dir;    /* the node's folder */
-	const char *uri;    /* of libvirt; "none": this node runs no VMs */
-	const char *accel;  /* as struct hypervisor_config has it */
-	uint32_t reconnect; /* likewise */
-	const char *listen; /* likewise */
+	const char *dir;       /* the node's folder */
+	const char *guest_dir; /* see host/guest_files.h */
+	const char *uri;       /* of libvirt; "none": this node runs no VMs */
+	const char *accel;     /* as struct hypervisor_config has it */
+	uint32_t reconnect;    /* likewise */
+	const char *listen;    /* likewise */
 	struct cards *cards;
 	struct guard_page *page;
 	struct guard_link *guard;

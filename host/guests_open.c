@@ -55,7 +55,7 @@ static int connect_hypervisor(struct guests *g, const struct guests_config *conf
 	hc.tables = lan_tables();
 	hc.reconnect = config->reconnect;
 	(void)snprintf(hc.listen, sizeof hc.listen, "%s", config->listen);
-	(void)snprintf(hc.console_dir, sizeof hc.console_dir, "%.900s/console", config->dir);
+	(void)snprintf(hc.console_dir, sizeof hc.console_dir, "%.900s/console", config->guest_dir);
 	text_fit(g->console_dir, sizeof g->console_dir, hc.console_dir);
 	if (strncmp(config->uri, "qemu:///embed", strlen("qemu:///embed")) == 0)
 		(void)snprintf(g->root, sizeof g->root, "%s/", hc.root);

@@ -6,6 +6,7 @@
 #include "host/cards.h"
 #include "host/console.h"
 #include "host/guard_link.h"
+#include "host/guest_files.h"
 #include "host/guests.h"
 #include "host/logs.h"
 #include "host/marks.h"

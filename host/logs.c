@@ -2,6 +2,8 @@
  * Logs of guests: a worker looks at all of them every ten seconds. */
 #include "host/logs.h"
 
+#include "host/guest_files.h"
+
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -15,25 +17,38 @@
 #define LOG_BYTES_MAX  (8 << 20)
 #define LOG_BYTES_KEPT (1 << 20)
 
+/* For console logs in memory. */
+#define MEMORY_LOOK_EVERY    (2 * USEC_PER_SEC)
+#define MEMORY_LOG_BYTES_MAX (2 << 20)
+#define DRAIN_EVERY          (250 * USEC_PER_MS)
+
 static const char *const folders[] = {"console", "libvirt/log/qemu"};
 
 struct logs {
 	uv_loop_t *loop;
 	const struct node *node;
 	char dir[PATH_BYTES_MAX];
+	char memory[PATH_BYTES_MAX]; /* the guest directory of an encrypted node, or "" */
+	bool has_old_logs;
 	uv_work_t work;
 	bool is_working;
 	usec_t next;
 	struct buf names; /* of VMs that have logs here, each with its zero */
 };
 
+static bool is_in_memory(const struct logs *l, const char *folder)
+{
+	return l->memory[0] && folder == folders[0];
+}
+
 static void path_of(const struct logs *l, const char *folder, const char *vm, const char *end, char ret[PATH_BYTES_MAX])
 {
-	(void)snprintf(ret, PATH_BYTES_MAX, "%.900s/%s/%.64s%s", l->dir, folder, vm, end);
+	(void)snprintf(ret, PATH_BYTES_MAX, "%.900s/%s/%.64s%s", is_in_memory(l, folder) ? l->memory : l->dir, folder,
+		       vm, end);
 }
 
 /* [worker] QEMU appends to the open file, so that it is emptied, not replaced; what came last is kept beside it. */
-static void trim(const char *path)
+static void trim(const char *path, off_t bytes_max, size_t bytes_kept)
 {
 	char kept[PATH_BYTES_MAX + 4];
 	char *text = NULL;
@@ -41,10 +56,10 @@ static void trim(const char *path)
 	ssize_t n;
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 
-	if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > LOG_BYTES_MAX) {
+	if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > bytes_max) {
 		(void)snprintf(kept, sizeof kept, "%s.1", path);
-		text = xcalloc(1, LOG_BYTES_KEPT);
-		n = pread(fd, text, LOG_BYTES_KEPT, st.st_size - LOG_BYTES_KEPT);
+		text = xcalloc(1, bytes_kept);
+		n = pread(fd, text, bytes_kept, st.st_size - (off_t)bytes_kept);
 		if (n > 0 && file_replace(kept, text, (size_t)n, 0600, NULL) < 0)
 			log_warning("cannot rotate %s; earlier output is discarded",
 				    path); /* a full disk needs the room */
@@ -60,6 +75,8 @@ static void work_cb(uv_work_t *work)
 	struct logs *l = work->data;
 	char path[PATH_BYTES_MAX];
 
+	if (l->has_old_logs)
+		l->has_old_logs = guest_files_drain(l->dir, l->memory);
 	for (size_t i = 0; i < ARRAY_LEN(folders); i++) {
 		const struct dirent *entry;
 		DIR *dir;
@@ -74,7 +91,10 @@ static void work_cb(uv_work_t *work)
 			buf_append(&l->names, entry->d_name, n - 4);
 			buf_append(&l->names, "", 1);
 			path_of(l, folders[i], entry->d_name, "", path);
-			trim(path);
+			if (is_in_memory(l, folders[i]))
+				trim(path, MEMORY_LOG_BYTES_MAX, GUEST_FILES_KEPT_BYTES);
+			else
+				trim(path, LOG_BYTES_MAX, LOG_BYTES_KEPT);
 		}
 		if (dir)
 			(void)closedir(dir);
@@ -112,7 +132,7 @@ void logs_step(struct logs *l)
 
 	if (now < l->next || l->is_working)
 		return;
-	l->next = now + LOOK_EVERY;
+	l->next = now + (l->has_old_logs ? DRAIN_EVERY : l->memory[0] ? MEMORY_LOOK_EVERY : LOOK_EVERY);
 	l->is_working = uv_queue_work(l->loop, &l->work, work_cb, worked_cb) == 0;
 }
 
@@ -125,6 +145,14 @@ struct logs *logs_new(struct uv_loop_s *loop, const char *dir, const struct node
 	l->work.data = l;
 	(void)snprintf(l->dir, sizeof l->dir, "%s", dir);
 	return l;
+}
+
+void logs_set_guest_dir(struct logs *l, const char *guest_dir, const struct guests *guests)
+{
+	if (strcmp(guest_dir, l->dir) == 0)
+		return;
+	text_fit(l->memory, sizeof l->memory, guest_dir);
+	l->has_old_logs = guest_files_move(l->dir, guest_dir, guests);
 }
 
 struct logs *logs_free(struct logs *l)

@@ -6,11 +6,15 @@
 
 #include "node/node.h"
 
+struct guests;
 struct logs;
 struct uv_loop_s;
 
 /* @dir: the node's folder. */
 struct logs *logs_new(struct uv_loop_s *loop, const char *dir, const struct node *node);
+
+/* Console logs are below @guest_dir (host/guest_files.h). Call it after guests_adopt(), before the first step. */
+void logs_set_guest_dir(struct logs *l, const char *guest_dir, const struct guests *guests);
 
 /* Once per turn. */
 void logs_step(struct logs *l);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The disk for cloud-init of a VM that starts here, as a file in the node's folder @dir. */
+ * The disk for cloud-init of a VM that starts here, as a file in the guest directory @dir (host/guest_files.h). */
 #ifndef KEDGE_IMAGE_SEED_FILE_H
 #define KEDGE_IMAGE_SEED_FILE_H
 

@@ -42,7 +42,7 @@ LAYERS = {
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
     "pki": ["storage", "net", "node"],
-    "backup": ["base", "proto", "resource", "net", "store", "node", "host", "image", "job", "repository"],
+    "backup": ["base", "proto", "storage", "resource", "net", "store", "node", "host", "image", "job", "repository"],
     "keys": ["resource", "store"],
     "auth": ["base", "net"],
     "identity": ["base", "proto", "resource", "auth", "worker", "job"],

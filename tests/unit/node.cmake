@@ -6,7 +6,8 @@ kedge_test(unit_give_back SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_give_back.c ${s
 # What surrounds it is the test's own.
 kedge_test(unit_volumes SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volumes.c ${store_help}
   ${CMAKE_SOURCE_DIR}/host/volumes.c ${CMAKE_SOURCE_DIR}/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/host/disk_room.c LINK kedge_store kedge_storage)
-kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/host/logs.c LINK kedge_store PkgConfig::UV)
+kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/host/logs.c
+  ${CMAKE_SOURCE_DIR}/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
 kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c ${CMAKE_SOURCE_DIR}/host/notify.c LINK kedge_base)
 kedge_test(unit_node_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_volume.c ${store_help}
   ${CMAKE_SOURCE_DIR}/node/node_volume.c ${CMAKE_SOURCE_DIR}/node/node_told.c LINK kedge_store kedge_scheduler)

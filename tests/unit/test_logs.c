@@ -2,6 +2,9 @@
  * What guests write beside their disks: it is kept short, and goes with the VM. The state is the test's. */
 #include "host/logs.h"
 
+#include "host/guest_files.h"
+
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -118,11 +121,48 @@ static void they_go_with_their_vm(void **state KEDGE_UNUSED)
 	assert_int_equal(size_of("console/here.sock"), 4);
 }
 
+static void say(const char *file, const char *text)
+{
+	int fd = open(path_of(file), O_WRONLY | O_APPEND);
+
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+	assert_int_equal(close(fd), 0);
+}
+
+static void old_logs_are_moved_once(void **state KEDGE_UNUSED)
+{
+	struct buf moved = {0}, left = {0};
+	char memory[128];
+
+	text_fit(memory, sizeof memory, path_of("libvirt"));
+	assert_int_equal(file_make_folder(path_of("libvirt/console"), 0700, NULL), 0);
+	write_log("console/here.log", 4);
+	assert_true(guest_files_drain(dir, memory));
+	assert_true(guest_files_drain(dir, memory));
+	say("console/here.log", " twice");
+	assert_true(guest_files_drain(dir, memory));
+	assert_int_equal(file_read(path_of("libvirt/console/here.log"), 100, &moved, NULL), 0);
+	assert_int_equal(moved.len, strlen("said twice"));
+	assert_memory_equal(moved.data, "said twice", moved.len);
+	assert_int_equal(file_read(path_of("console/here.log"), 100, &left, NULL), 0);
+	for (size_t i = 0; i < left.len; i++)
+		assert_int_equal(left.data[i], 0);
+	guest_files_forget(dir, dir, "here"); /* as on a node without encryption */
+	assert_true(guest_files_drain(dir, memory));
+	guest_files_forget(dir, memory, "here");
+	assert_false(guest_files_drain(dir, memory));
+	assert_int_equal(unlink(path_of("libvirt/console/here.log")), 0);
+	assert_int_equal(rmdir(path_of("libvirt/console")), 0);
+	buf_free(&moved);
+	buf_free(&left);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(long_ones_are_cut, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(they_go_with_their_vm, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(old_logs_are_moved_once, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
