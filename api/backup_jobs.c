@@ -16,6 +16,8 @@
 	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
 	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
 	{"point", PARAM_STRING, "the point's ID, from backup.points", .required = true}
+#define ENCRYPTED_PARAM \
+	{"encrypted", PARAM_BOOLEAN, "whether the new volumes are encrypted; if omitted, each is like its source", .level = FEATURE_ENCRYPTION}
 /* clang-format on */
 
 const struct param params_backup_run[] = {
@@ -45,6 +47,7 @@ const struct param params_backup_restore[] = {
 	POINT_PARAMS,
 	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},
 	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
+	ENCRYPTED_PARAM,
 	{0},
 };
 
@@ -53,6 +56,7 @@ const struct param params_backup_clone[] = {
 	{"as", PARAM_STRING, "the name of the copy, which is stopped and has a new identity", .required = true},
 	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
 	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	ENCRYPTED_PARAM,
 	{0},
 };
 
@@ -241,6 +245,8 @@ static int create(struct api *api, const struct msgpack_object *params, const ch
 	if (rc < 0)
 		return rc;
 	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
+	if (job.encryption != BACKUP_AS_SOURCE)
+		change_require_level(c, FEATURE_ENCRYPTION);
 	backup_job_create(id, kind, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;
@@ -328,6 +334,20 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 	return 0;
 }
 
+static int read_encryption(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	bool encrypts;
+
+	if (!unpack_bool(unpack_key(params, "encrypted"), &encrypts))
+		return 0;
+	if (encrypts && !store_encryption_is_active(api->store))
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"encrypted volumes require an active encryption-policy (kedge explain encryption-policy)");
+	ret->encryption = encrypts ? BACKUP_ENCRYPT : BACKUP_DECRYPT;
+	return 0;
+}
+
 static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (read_point(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
@@ -340,7 +360,7 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 			       "VM '%s' already exists; restore a copy with --as NAME, or overwrite its disks with "
 			       "`kedge snapshot rollback`",
 			       ret->source.vm);
-	return 0;
+	return read_encryption(api, params, ret, e);
 }
 
 int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -358,7 +378,7 @@ static int plan_clone(struct api *api, const struct msgpack_object *params, stru
 	if (node_find_vm(api->node, ret->name))
 		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
 	text_fit(ret->source.key.target, sizeof ret->source.key.target, BUILTIN_TARGET);
-	return 0;
+	return read_encryption(api, params, ret, e);
 }
 
 int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

@@ -8,6 +8,7 @@ kedge_library(backup SOURCES
   definition.c
   destroy.c
   drill.c
+  encrypted.c
   export.c
   job.c
   operation.c
@@ -25,5 +26,5 @@ kedge_library(backup SOURCES
   spec.c
   take.c
   task.c
-  LINK kedge_job kedge_repository kedge_resource)
+  LINK kedge_job kedge_repository kedge_resource kedge_storage)
 add_dependencies(kedge_backup kedge-backup)

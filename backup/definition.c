@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define VERSION          1
+#define VERSION_PLAIN    1
+#define VERSION          2 /* has encrypted disks, which earlier releases would restore to plain volumes */
 #define REPLICAS_DEFAULT 2
 
 void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p)
@@ -68,6 +69,8 @@ static void pack_disks(const struct backups_config *config, const struct store_v
 		pack_kv_u64(p, "size", disks[i].size);
 		pack_kv_u64(p, "replicas", disks[i].replicas);
 		pack_kv_str(p, "image", disks[i].image);
+		if (disks[i].encrypted)
+			pack_kv_bool(p, "encrypted", true);
 		pack_stored(config->store, "volume", disks[i].name, p);
 		pack_end(p);
 	}
@@ -106,7 +109,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	char project[NAME_BYTES_MAX];
 
 	pack_map(&p);
-	pack_kv_u64(&p, "version", VERSION);
+	pack_kv_u64(&p, "version", encrypted_vm(config->node, vm) ? VERSION : VERSION_PLAIN);
 	pack_kv_str(&p, "uuid", vm->spec.uuid);
 	pack_kv_str(&p, "mac", vm->mac);
 	pack_kv_str(&p, "machine", vm->spec.machine);
@@ -155,7 +158,10 @@ static void restore_disks(const struct msgpack_object *disks, const struct defin
 		(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
 		pack_str(&images, name_is_valid(image) ? image : "");
 		pack_map(p);
-		definition_copy(disk, " replicas image volume nodes ", p);
+		definition_copy(disk, " replicas image volume nodes encrypted ", p);
+		if (changes->encryption == BACKUP_ENCRYPT ||
+		    (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
+			pack_kv_bool(p, "encrypted", true);
 		if (changes->is_drill || replicas <= changes->nodes)
 			pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
 		pack_end(p);

@@ -200,12 +200,28 @@ struct definition_changes {
 	const char *network; /* as in struct backup_job */
 	bool is_drill;
 	size_t nodes; /* that can hold a replica */
+	enum backup_encryption encryption;
 };
 
 /* [any] Pack the document for apply, and fill in the VM's part of @ret, whose images are stored in @ret_images. */
 int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
 		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
 		       struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- encrypted.c ---- */
+
+/* [any] Whether a disk in a point's definition was an encrypted volume. */
+bool encrypted_disk(const struct msgpack_object *disk);
+/* [loop] Whether any volume of @vm is encrypted. */
+bool encrypted_vm(const struct node *node, const struct store_vm *vm);
+/* [any] -EINVAL: @definition has an encrypted disk, and encryption is not active. @remedy names the alternative. */
+int encrypted_check_cluster(const struct msgpack_object *definition, bool is_active, const char *remedy,
+			    struct err *e) KEDGE_MUST_CHECK;
+/* [loop] Set the password in the struct repository_location of the task's built-in repository. */
+int encrypted_password_cb(struct task *t, void *location);
+/* [loop] -EINVAL: the repository that has reported @ready must not get a point of @vm. */
+int encrypted_check_repository(struct task *t, const struct store_vm *vm,
+			       const struct repository_ready *ready) KEDGE_MUST_CHECK;
 
 /* ---- restore.c, drill.c, export.c: the bodies of jobs ---- */
 

@@ -43,7 +43,7 @@ void point_close(struct opened_point *point)
 
 /* What the cluster knows of the job. */
 struct situation {
-	bool has_begun;
+	bool has_begun, can_encrypt;
 	size_t nodes;
 };
 
@@ -56,6 +56,7 @@ static int situation_cb(struct task *t, void *arg)
 
 	*ret = (struct situation){.has_begun = store_restoring(store, t->job.id, rows) > 0};
 	ret->nodes = store_hosts(store, nodes, NODES_MAX);
+	ret->can_encrypt = store_encryption_is_active(store);
 	return 0;
 }
 
@@ -141,12 +142,15 @@ static int submit_definition(struct task *t, const struct opened_point *point, c
 	return rc;
 }
 
-static int create_vm(struct task *t, const struct definition_changes *changes)
+static int create_vm(struct task *t, const struct definition_changes *changes, bool can_encrypt)
 {
 	struct buf files = {0};
 	struct opened_point point;
 	int rc = point_open(t, &point);
 
+	if (rc == 0 && changes->encryption != BACKUP_DECRYPT)
+		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
+					     "restore to plain volumes with --decrypt", &t->error);
 	if (rc == 0)
 		rc = point_import_files(t, &point, "", "", &files);
 	if (rc == 0)
@@ -285,7 +289,8 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 
 	if (rc == 0 && !situation.has_begun) {
 		all.nodes = situation.nodes;
-		rc = create_vm(t, &all);
+		all.encryption = t->spec.encryption;
+		rc = create_vm(t, &all, situation.can_encrypt);
 	}
 	return rc < 0 ? rc : fill_disks(t, &(struct fill){0});
 }
@@ -355,6 +360,10 @@ static int compare_cb(struct task *t, void *arg)
 	fits = n == unpack_count(c->disks) && n <= VM_DISKS_MAX;
 	for (size_t i = 0; fits && i < n; i++) {
 		fits = disk_fits(vm->spec.name, &disks[i], unpack_at(c->disks, i));
+		if (fits && encrypted_disk(unpack_at(c->disks, i)) && !disks[i].encrypted)
+			return err_set(&t->error, -EINVAL,
+				       "volume '%s' is not encrypted, but was in the point; use kedge restore --as",
+				       disks[i].name);
 		c->is_incomplete |= store_volume_is_restoring(&disks[i]);
 		memcpy(c->begin.volumes + strlen(c->begin.volumes), disks[i].id, VOLUME_NAME_ID);
 	}

@@ -24,8 +24,19 @@ static const struct message_field fields[] = {
 	F(U64, boot_timeout),
 	F(U32, site_action),
 	F(BOOL, no_start),
+	F(U32, encryption),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
+
+/* Nodes below FEATURE_ENCRYPTION reject a spec that has the last field. */
+void backup_job_encode(const struct backup_job *job, struct buf *ret)
+{
+	struct message_type type = backup_job_type;
+
+	if (job->encryption == BACKUP_AS_SOURCE)
+		type.n_fields--;
+	message_encode(&type, job, ret);
+}
 
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES])
 {
@@ -64,7 +75,7 @@ void backup_job_create(const char *id, const char *kind, const struct backup_job
 	text_fit(create.object, sizeof create.object, is_copy ? job->name : job->source.vm);
 	(void)snprintf(create.summary, sizeof create.summary, "%.63s%s%.12s on target %.63s", job->source.vm,
 		       job->point[0] ? "@" : "", job->point, job->source.key.target);
-	message_encode(&backup_job_type, job, &spec);
+	backup_job_encode(job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);
 	buf_free(&spec);

@@ -28,6 +28,9 @@ struct backup_source {
 	char vm[NAME_BYTES_MAX];
 };
 
+/* Which of the volumes that a restore creates are encrypted. */
+enum backup_encryption { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
+
 /* It is stored in the log, and holds no credentials. */
 struct backup_job {
 	struct backup_source source;
@@ -41,9 +44,11 @@ struct backup_job {
 	uint64_t boot_timeout;
 	uint32_t site_action; /* enum site_action; source.vm is then a recovery plan */
 	bool no_start;
+	uint32_t encryption; /* enum backup_encryption */
 };
 
-extern const struct message_type backup_job_type;
+extern const struct message_type backup_job_type; /* for decoding */
+void backup_job_encode(const struct backup_job *job, struct buf *ret);
 
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES]);
 /* Fills in all but the target. False: Kedge has not written @path. */

@@ -17,6 +17,7 @@
 /* A mark, and the VM as it was then. */
 struct capture {
 	struct mark_request request;
+	const struct repository_ready *ready;
 	bool is_begun, is_done;
 	struct mark_result mark;
 	struct buf definition;
@@ -122,6 +123,8 @@ static int mark_cb(struct task *t, void *arg)
 	if (rc < 0)
 		return rc;
 	CHECK(vm != NULL);
+	if (encrypted_check_repository(t, vm, c->ready) < 0) /* also after the mark: a disk may have been attached */
+		return -EINVAL;
 	if (!c->is_begun)
 		return begin_mark(t, c, vm);
 	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, vm);
@@ -240,7 +243,8 @@ static int take(struct task *t, const char *name, const char *base)
 	struct operation op = {.task = t,
 			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
 			       .shows_progress = true};
-	struct capture c = {.request = {.freeze = t->spec.freeze || t->rules.freeze, .n_readers = 1}};
+	struct capture c = {.request = {.freeze = t->spec.freeze || t->rules.freeze, .n_readers = 1},
+			    .ready = &op.ready};
 	int rc;
 
 	text_fit(op.request.point, sizeof op.request.point, base);

@@ -465,7 +465,7 @@ int backup_run(struct repository *r, struct err *e)
 	if (rc >= 0)
 		rc = deletions_repair(r, e);
 	if (rc == 0)
-		rc = inputs_receive(has_base, &b->inputs, e);
+		rc = inputs_receive((struct repository_ready){has_base, r->is_unprotected}, &b->inputs, e);
 	if (rc == 0)
 		rc = describe(b, &p, e);
 	if (rc == 0)

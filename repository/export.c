@@ -199,6 +199,6 @@ int export_run(struct repository *r, struct err *e)
 	for (size_t i = 0; rc == 0 && i < x.manifest.n_disks; i++)
 		x.disks[i] = (struct exported){{.r = r, .disk = &x.manifest.disks[i]}, zero_ids(&x.manifest.disks[i])};
 	if (rc == 0)
-		rc = inputs_receive(false, &x.inputs, e);
+		rc = inputs_receive((struct repository_ready){0}, &x.inputs, e);
 	return rc < 0 ? rc : serve(&x, e);
 }

@@ -33,14 +33,14 @@ static bool add_file(struct inputs *in, const struct buf *message, int fd)
 	return fd >= 0 && file_name_is_valid(file->name);
 }
 
-int inputs_receive(bool has_base, struct inputs *ret, struct err *e)
+int inputs_receive(struct repository_ready ready, struct inputs *ret, struct err *e)
 {
 	struct buf message = {0};
 	bool is_valid = true;
 	uint32_t id = 0;
 
 	ret->n_disks = ret->n_files = 0;
-	supervisor_send(&repository_ready_type, &(struct repository_ready){has_base}, -1);
+	supervisor_send(&repository_ready_type, &ready, -1);
 	while (is_valid && id != REPOSITORY_START) {
 		id = supervisor_receive(&message, &ret->start_fd);
 		if (id == REPOSITORY_DISK)

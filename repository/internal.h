@@ -34,7 +34,8 @@ struct repository {
 	struct repository_location location;
 	struct repository_result result;
 	bool is_owner;
-	bool has_adopted; /* the state was older than the points on the target */
+	bool is_unprotected; /* see struct repository_ready */
+	bool has_adopted;    /* the state was older than the points on the target */
 	struct state state;
 	struct target target;
 	struct key key;
@@ -187,7 +188,7 @@ struct inputs {
 };
 
 /* Sends `ready` first. */
-int inputs_receive(bool has_base, struct inputs *ret, struct err *e) KEDGE_MUST_CHECK;
+int inputs_receive(struct repository_ready ready, struct inputs *ret, struct err *e) KEDGE_MUST_CHECK;
 
 /* The operations. */
 int backup_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;

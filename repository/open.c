@@ -192,6 +192,19 @@ static bool open_key_file(const struct buf *content, const char *password, struc
 	return is_open;
 }
 
+static bool try_passwords(struct repository *r, const struct buf *content)
+{
+	const struct repository_location *l = &r->location;
+	bool is_builtin = l->target == REPOSITORY_COPIES;
+
+	if (open_key_file(content, l->password, &r->key)) {
+		r->is_unprotected = is_builtin && strcmp(l->password, l->path) == 0;
+		return true;
+	}
+	r->is_unprotected = is_builtin && open_key_file(content, l->path, &r->key);
+	return r->is_unprotected;
+}
+
 static int find_key(struct repository *r, struct err *e)
 {
 	struct buf keys = {0}, content = {0};
@@ -202,7 +215,7 @@ static int find_key(struct repository *r, struct err *e)
 	for (size_t i = 0; (rc == 0 || rc == -EBADMSG) && !is_open && i < n && i < KEYS_MAX; i++) {
 		rc = repository_get(r, "keys", &ITEMS(struct target_file, &keys)[i].id, &content, e);
 		intact += rc == 0;
-		is_open = rc == 0 && open_key_file(&content, r->location.password, &r->key);
+		is_open = rc == 0 && try_passwords(r, &content);
 	}
 	buf_free(&keys);
 	buf_free(&content);

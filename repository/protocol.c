@@ -25,7 +25,7 @@ TYPE(repository_copy, REPOSITORY_COPY, F(STR, directory), F(STR, node), F(BOOL, 
 #undef T
 
 #define T struct repository_ready
-TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base));
+TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base), F(BOOL, is_unprotected));
 #undef T
 
 #define T struct repository_disk

@@ -99,7 +99,8 @@ struct repository_location {
 	struct message_bin ca; /* PEM, trusted in addition to the system's */
 	char proxy[PATH_BYTES_MAX], no_proxy[PATH_BYTES_MAX];
 	/* REPOSITORY_COPIES: `url` is this node's directory of copies. A `file` follows, whose first 8 bytes say at any
-	 * time how much of that file system must stay free, and then so many `copy` messages. */
+	 * time how much of that file system must stay free, and then so many `copy` messages. `path` is the VM's UUID,
+	 * which is the password of repositories that were created without encryption at rest. */
 	uint32_t copies;
 };
 
@@ -112,7 +113,8 @@ struct repository_copy {
 };
 
 struct repository_ready {
-	bool has_base; /* BACKUP: the base is complete. Otherwise all views must be full */
+	bool has_base;       /* BACKUP: the base is complete. Otherwise all views must be full */
+	bool is_unprotected; /* a built-in repository whose password is its VM's UUID */
 };
 
 /* What the destination of a restore contains. Unless it is zeroes, all data that is needed is read and checked before

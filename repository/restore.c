@@ -351,7 +351,7 @@ int restore_run(struct repository *r, struct err *e)
 	if (rc == 0)
 		rc = load_points(s, e);
 	if (rc == 0)
-		rc = inputs_receive(false, &s->inputs, e);
+		rc = inputs_receive((struct repository_ready){0}, &s->inputs, e);
 	if (rc == 0)
 		rc = restore_disks(s, e);
 	for (size_t i = 0; i < s->inputs.n_disks; i++)

@@ -92,8 +92,6 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 	int reserve = -1, rc = task_call(t, reserve_cb, &reserve);
 
 	(void)snprintf(location.url, sizeof location.url, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
-	/* The format requires a password. A secret one would protect nothing, because volumes are not encrypted. */
-	memcpy(location.password, t->spec.source.key.uuid, UUID_BYTES);
 	memcpy(location.path, t->spec.source.key.uuid, UUID_BYTES);
 	if (links[0].fd < 0 || op->request.operation == REPOSITORY_SERVE) {
 		struct err ignored; /* the process reports it for that copy alone */
@@ -101,8 +99,11 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 		if (file_make_folder(location.url, 0700, &ignored) == 0)
 			t->backups->builtin.was_opened = true;
 	}
+	if (rc == 0 && op->request.operation != REPOSITORY_SERVE)
+		rc = task_call(t, encrypted_password_cb, &location);
 	if (rc == 0)
 		rc = operation_start(op, &location);
+	explicit_bzero(location.password, sizeof location.password);
 	if (rc == 0)
 		rc = operation_send(op, &repository_file_type, &(struct repository_file){.name = "reserve"}, reserve);
 	for (size_t i = 0; rc == 0 && i < n; i++) {

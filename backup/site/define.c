@@ -10,6 +10,7 @@
 /* The VM as this site has it. */
 struct local {
 	size_t nodes, n_disks;
+	bool can_encrypt;
 	struct store_volume disks[VM_DISKS_MAX];
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
 };
@@ -23,6 +24,7 @@ static int local_cb(struct task *t, void *arg)
 	struct local *ret = arg;
 
 	ret->nodes = store_hosts(config->store, nodes, NODES_MAX);
+	ret->can_encrypt = store_encryption_is_active(config->store);
 	if (!vm)
 		return 0;
 	disks = node_disks(config->node, vm, &ret->n_disks);
@@ -99,7 +101,31 @@ static const struct store_volume *find_disk(const struct local *local, const str
 	return NULL;
 }
 
-/* An existing volume keeps its replicas, and never shrinks. */
+static int check_encryption(struct pass *pass, const struct local *local)
+{
+	const struct msgpack_object *definition = pass->point.definition.root;
+	const struct msgpack_object *disks = unpack_key(unpack_key(definition, "vm"), "disks");
+	struct err *e = &pass->task->error;
+
+	if (pass->plan.allow_unencrypted)
+		return 0;
+	if (encrypted_check_cluster(definition, local->can_encrypt, "set allow-unencrypted in the recovery plan", e) <
+	    0)
+		return -EINVAL;
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		const struct store_volume *v = find_disk(local, unpack_at(disks, i), i);
+
+		if (v && !v->encrypted && encrypted_disk(unpack_at(disks, i)))
+			return err_set(
+				e, -EINVAL,
+				"volume '%s' is encrypted only at the other site; delete this VM and its volumes, "
+				"or set allow-unencrypted in the recovery plan",
+				v->name);
+	}
+	return 0;
+}
+
+/* An existing volume keeps its replicas and its encryption, and never shrinks. */
 static void pack_disks(const struct local *local, const struct msgpack_object *disks, struct pack *p)
 {
 	pack_key(p, "disks");
@@ -110,7 +136,7 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 		uint64_t size = 0;
 
 		pack_map(p);
-		definition_copy(disk, v ? " replicas size " : "", p);
+		definition_copy(disk, v ? " replicas size encrypted " : "", p);
 		if (v && unpack_u64(unpack_key(disk, "size"), &size) && size > v->size && size > v->grow_to)
 			pack_kv_u64(p, "size", size);
 		else if (v)
@@ -145,7 +171,11 @@ static bool is_node_file(const struct msgpack_object *vm, const char *key, const
 static int pack_document(struct pass *pass, const struct local *local, bool is_test, struct command_restore_begin *ret,
 			 struct buf *ret_images, struct pack *p)
 {
-	const struct definition_changes changes = {.name = "", .network = "", .nodes = local->nodes};
+	const struct definition_changes changes = {.name = "",
+						   .network = "",
+						   .nodes = local->nodes,
+						   .encryption =
+							   local->can_encrypt ? BACKUP_AS_SOURCE : BACKUP_DECRYPT};
 	struct buf restored = {0};
 	struct unpack u = {0};
 	int rc = definition_restore(pass->point.definition.root, &changes, &(struct pack){.out = &restored}, ret,
@@ -212,6 +242,8 @@ int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
 	struct buf files = {0};
 	int rc = task_call(p->task, local_cb, local);
 
+	if (rc == 0)
+		rc = check_encryption(p, local);
 	if (rc == 0)
 		rc = point_import_files(p->task, &p->point, local->kernel, local->initrd, &files);
 	if (rc == 0)

@@ -41,7 +41,7 @@ void site_job_create(const char *id, const char *plan, enum site_action action, 
 	text_fit(create.id, sizeof create.id, id);
 	text_fit(create.object, sizeof create.object, plan);
 	text_fit(create.summary, sizeof create.summary, summaries[action]);
-	message_encode(&backup_job_type, &job, &spec);
+	backup_job_encode(&job, &spec);
 	create.spec = (struct message_bin){spec.data, spec.len};
 	message_encode(&command_job_create_type, &create, ret);
 	buf_free(&spec);

@@ -37,7 +37,7 @@ MESSAGES = {
                     bytes_per_sec=0, quota_bytes=0, repack_bytes=0, patience_sec=0),
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
                      no_proxy=""),
-    "ready": dict(has_base=False),
+    "ready": dict(has_base=False, is_unprotected=False),
     "disk": dict(name="", export="", is_view=False, holds=0, bytes=0, data_bytes=0),
     "file": dict(name="", bytes=0),
     "start": POINT,
