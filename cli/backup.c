@@ -190,6 +190,12 @@ static void begin_for_point(const struct point *point, struct pack *p, struct bu
 	pack_kv_str(p, "point", point->id);
 }
 
+static void pack_encryption(const struct args *args, struct pack *p)
+{
+	if (args->encrypt || args->decrypt)
+		pack_kv_bool(p, "encrypted", args->encrypt);
+}
+
 static int restore(const struct args *args, const char *copy, struct buf *warnings, struct err *e)
 {
 	struct buf params = {0};
@@ -205,6 +211,7 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 	begin_for_point(&point, &p, &params);
 	pack_optional(&p, "as", copy);
 	pack_optional(&p, "network", args->network);
+	pack_encryption(args, &p);
 	return run_last_job(args, "backup.restore", &p, copy ? copy : point.vm, done, warnings, e);
 }
 
@@ -230,6 +237,7 @@ static int clone_inside(const struct args *args, struct err *e)
 	pack_kv_str(&p, "as", args->words[1]);
 	pack_optional(&p, "network", args->network);
 	pack_kv_bool(&p, "freeze", args->freeze);
+	pack_encryption(args, &p);
 	return run_job(args, "backup.clone", &p, args->words[1], done, e);
 }
 

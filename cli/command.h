@@ -31,6 +31,7 @@ struct args {
 	const char *certificate, *key;
 	const char *target, *as, *console;
 	bool freeze;
+	bool encrypt, decrypt;
 	const char *from; /* the context of the other site */
 	bool unplanned, skip_sync, keep_local, test, end_test, no_start;
 	const char *to, *deadline, *replace;

@@ -171,9 +171,10 @@ const struct command fixed_commands[] = {
 	 "  kedge run db docker://docker.io/library/postgres:17 --memory 1GiB \\\n"
 	 "      --secret POSTGRES_PASSWORD=db-password --volume data:/var/lib/postgresql/data:20GiB\n"
 	 "--env NAME=VALUE, --secret [NAME=]SECRET and --volume DISK:PATH[:SIZE] may be repeated. The VM gets\n"
-	 "256 MiB of memory, and a volume 1 GiB, by default. --dry-run prints its document.",
-	 "--memory --vcpus --network --env --secret --volume --entrypoint --user --dry-run --wait", MAY_LACK_REST,
-	 command_run},
+	 "256 MiB of memory, and a volume 1 GiB, by default. --dry-run prints its document. --encrypt\n"
+	 "encrypts all its volumes.",
+	 "--memory --vcpus --network --env --secret --volume --entrypoint --user --encrypt --dry-run --wait",
+	 MAY_LACK_REST, command_run},
 	{"vm pull", "NAME [docker://IMAGE]", "update a container to the current image of its tag, or to another",
 	 "If the image differs, the container is restarted with it. Its data volumes are kept.", "--dry-run --wait",
 	 2 | MAY_LACK_LAST, command_vm_pull},
@@ -188,29 +189,30 @@ const struct command fixed_commands[] = {
 	{"vm show", "NAME", "show the details of a VM, with its disks and NICs", "", "--stale", 1, command_vm_show},
 	{"vm create",
 	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] "
-	 "[--ssh-key FILE] [--user NAME] [--dry-run] [--wait]",
+	 "[--ssh-key FILE] [--user NAME] [--encrypt] [--dry-run] [--wait]",
 	 "create a VM from an image or an installer ISO",
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
-	 "image's virtual size. --dry-run prints the equivalent file for kedge apply.\n"
+	 "image's virtual size. --encrypt encrypts the disk. --dry-run prints the file for kedge apply.\n"
 	 "  kedge vm create office --windows --cdrom windows --cdrom virtio --disk 80GiB\n"
 	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
 	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
 	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".",
-	 "--image --cdrom --windows --disk --memory --vcpus --network --ssh-key --user --dry-run --wait", 1,
+	 "--image --cdrom --windows --disk --memory --vcpus --network --ssh-key --user --encrypt --dry-run --wait", 1,
 	 command_vm_create},
-	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze]",
+	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
 	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
 	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.\n"
+	 "Each volume is encrypted if its source is; --encrypt and --decrypt override that.\n"
 	 "The copy keeps the UEFI variables and the TPM with its keys, because its disks may be encrypted\n"
 	 "with them. To replace both, first turn off such encryption (BitLocker) in the copy and stop it:\n"
 	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
 	 "  kedge volume rm web-test.firmware\n"
 	 "  kedge vm set web-test firmware=uefi secure-boot=true tpm=true",
-	 "--target --network --freeze", 2, command_vm_clone},
+	 "--target --network --freeze --encrypt --decrypt", 2, command_vm_clone},
 	{"vm set", "NAME FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
 	 "  kedge vm set web disks.root.size=20GiB labels.shop=12 'networks=[lan, back]'\n"
@@ -264,7 +266,7 @@ const struct command fixed_commands[] = {
 	 "", 1, command_vm_console},
 	{"import",
 	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
-	 "[--fingerprint SHA256] [--dry-run] [--yes]",
+	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--dry-run] [--yes]",
 	 "create VMs from an OVA, OVF or VMX file, or from ESXi",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
@@ -272,15 +274,17 @@ const struct command fixed_commands[] = {
 	 "names the networks of the NICs in order; the default is lan. --configuration selects an OVF\n"
 	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
 	 "For ESXi or vCenter, the VM must be off. The password is read from the terminal or from standard\n"
-	 "input, and --fingerprint accepts a self-signed certificate.",
-	 "--name --network --configuration --fingerprint --dry-run --yes", 1, command_import},
-	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force]",
+	 "input, and --fingerprint accepts a self-signed certificate. The volumes are encrypted if Kedge\n"
+	 "exported the OVA from encrypted ones; --encrypt and --decrypt override that.",
+	 "--name --network --configuration --fingerprint --encrypt --decrypt --dry-run --yes", 1, command_import},
+	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",
 	 "  kedge export web --to web.ova\n"
 	 "FILE ends in .ova, .qcow2, .vmdk, .vhdx or .vhd; a .vhd is fixed and aligned for Azure. The VM may\n"
 	 "be running: all disks are read as of one instant, for which --freeze freezes the guest's file\n"
-	 "systems. --disk selects one disk. --force replaces FILE.",
-	 "--to --disk --freeze --force", 1, command_export},
+	 "systems. --disk selects one disk. --force replaces FILE. FILE is never encrypted, so encrypted disks\n"
+	 "require --decrypt.",
+	 "--to --disk --freeze --force --decrypt", 1, command_export},
 	{"volume ls", "[--label NAME[=VALUE]] [--stale]", "list the volumes and their replicas",
 	 "--label filters by label. If it is repeated, all labels must match.", "--stale --label", 0,
 	 command_volume_ls},
@@ -355,14 +359,16 @@ const struct command fixed_commands[] = {
 	 "Store it outside the cluster. Another cluster needs it as the field key of the target, and restic\n"
 	 "as its password.",
 	 "", 2, command_backup_key},
-	{"restore", "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--detach]",
+	{"restore",
+	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] [--detach]",
 	 "recreate a VM from a backup",
 	 "  kedge restore web\n"
 	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
 	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
 	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
-	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.",
-	 "--as --network --target --cluster --detach", 1, command_restore},
+	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
+	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.",
+	 "--as --network --target --cluster --encrypt --decrypt --detach", 1, command_restore},
 	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
 	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
 	 "deleted, also after kedge vm rm.",

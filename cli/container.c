@@ -203,6 +203,8 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 		rc = complete_root(args, vm, is_update, e);
 	for (size_t i = 1; rc == 0 && i < vm->n_disks; i++)
 		rc = complete_volume(args, vm, &vm->disks[i], e);
+	for (size_t i = 0; args->encrypt && i < vm->n_disks; i++)
+		vm->disks[i].encrypted = true;
 	if (rc == 0)
 		rc = complete_boot(&vm->boot, old.digest[0] && !is_update, e);
 	if (rc < 0 || !is_update)

@@ -150,7 +150,7 @@ static int write_document(const struct args *args, uint64_t size, struct buf *re
 		buf_printf(ret, ", image: ");
 		add_text(args->image, strlen(args->image), ret);
 	}
-	buf_printf(ret, "}]\n");
+	buf_printf(ret, "%s}]\n", args->encrypt ? ", encrypted: true" : "");
 	write_platform(args, ret);
 	if (args->network) {
 		buf_printf(ret, "networks: [");

@@ -49,6 +49,11 @@ static int select_disks(struct export_job *x, const struct vm_spec *spec, struct
 
 		if (x->args->disk && strcmp(d->name, x->args->disk) != 0)
 			continue;
+		if (d->encrypted && !x->args->decrypt)
+			return err_set(e, PROTO_E_INVALID,
+				       "disk '%s' is encrypted, but the file would not be; confirm that with --decrypt",
+				       d->name);
+		m->is_encrypted |= d->encrypted;
 		if (d->volume[0])
 			text_fit(x->volumes[m->n_disks], sizeof x->volumes[0], d->volume);
 		else

@@ -31,7 +31,12 @@ static int check_cluster(const struct import *im, struct err *e)
 		for (size_t k = 0; rc == 0 && k < m->n_disks; k++)
 			rc = import_check_absent(im, "volume", im->disks[i][k].volume, e);
 	}
-	return rc < 0 ? rc : apply_machines(im, true, e);
+	if (rc == 0)
+		rc = apply_machines(im, true, e);
+	if (rc < 0 && !im->args.encrypt && strstr(e->text, "encrypted"))
+		return err_wrap(e, rc,
+				"the VM was exported from encrypted volumes (--decrypt imports it to plain ones)");
+	return rc;
 }
 
 /* Remote disks are downloaded one at a time instead, to limit the temporary space. */

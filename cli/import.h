@@ -11,7 +11,7 @@
 struct import_disk {
 	char volume[NAME_BYTES_MAX];
 	struct disk disk;
-	bool is_created;
+	bool is_encrypted, is_created;
 };
 
 struct import {

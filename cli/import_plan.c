@@ -75,6 +75,7 @@ int import_adapt(struct import *im, struct err *e)
 		for (size_t k = 0; k < m->n_disks; k++)
 			(void)snprintf(im->disks[i][k].volume, NAME_BYTES_MAX, "%.48s.disk%c", m->name, (int)('0' + k));
 		m->n_nics = im->networks[0][0] ? m->n_nics : 0;
+		m->is_encrypted = im->args.encrypt || (m->is_encrypted && !im->args.decrypt);
 		note_platform(a, m);
 	}
 	package_sibling(im->package, ".cert", certificate);
@@ -110,7 +111,8 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 	buf_printf(ret, "disks:\n");
 	for (size_t i = 0; i < m->n_disks; i++) {
 		size_write(import_volume_size(m->disks[i].size), size, sizeof size);
-		buf_printf(ret, "- {name: disk%zu, size: %s%s}%s\n", i, size, unpin ? ", nodes: []" : "",
+		buf_printf(ret, "- {name: disk%zu, size: %s%s%s}%s\n", i, size,
+			   m->is_encrypted ? ", encrypted: true" : "", unpin ? ", nodes: []" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
 	buf_printf(ret, "networks:%s\n", m->n_nics ? "" : " []");
@@ -162,8 +164,9 @@ static void print_machine(const struct import *im, const struct machine *m, FILE
 		      m->has_secure_boot ? " with secure boot" : "");
 	for (size_t i = 0; i < m->n_disks; i++) {
 		size_format(m->disks[i].size, size, sizeof size);
-		(void)fprintf(to, "  disk%zu: %s, %s%s\n", i, m->disks[i].size ? size : "size unknown",
-			      m->disks[i].file[0] ? "from " : "empty", plain(m->disks[i].file, text));
+		(void)fprintf(to, "  disk%zu: %s%s, %s%s\n", i, m->disks[i].size ? size : "size unknown",
+			      m->is_encrypted ? ", encrypted" : "", m->disks[i].file[0] ? "from " : "empty",
+			      plain(m->disks[i].file, text));
 	}
 	for (size_t i = 0; i < m->n_nics; i++)
 		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s\n", i, im->networks[i],
@@ -204,6 +207,7 @@ static void pack_machine(const struct import *im, size_t index, struct pack *p)
 		pack_map(p);
 		pack_kv_str(p, "volume", im->disks[index][i].volume);
 		pack_kv_u64(p, "size", m->disks[i].size);
+		pack_kv_bool(p, "encrypted", m->is_encrypted);
 		pack_optional(p, "file", m->disks[i].file);
 		pack_end(p);
 	}

@@ -162,6 +162,8 @@ static int create(const struct import *im, struct import_disk *d, uint64_t size,
 
 	buf_printf(&text, "kind: volume\nname: \"%s\"\nsize: %llu\nnodes: [%s]\n", d->volume,
 		   (unsigned long long)import_volume_size(size), place->nodes);
+	if (d->is_encrypted)
+		buf_printf(&text, "encrypted: true\n");
 	rc = import_apply(im, &text, false, e);
 	buf_free(&text);
 	d->is_created = rc == 0;
@@ -263,6 +265,7 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
 		struct import_disk *d = &im->disks[machine][i];
 
+		d->is_encrypted = m->is_encrypted;
 		rc = import_open_disk(im, machine, i, e);
 		transfer_step("writing %s", d->volume);
 		if (rc == 0)

@@ -89,6 +89,8 @@ static const struct option_slot options[] = {
 	VALUE("--as", as),
 	VALUE("--console", console),
 	FLAG("--freeze", freeze),
+	FLAG("--encrypt", encrypt),
+	FLAG("--decrypt", decrypt),
 	VALUE("--configuration", configuration),
 	VALUE("--fingerprint", fingerprint),
 	VALUE("--certificate", certificate),
@@ -254,6 +256,8 @@ static int check(const struct command *c, const struct args *args, const struct 
 			       c->words);
 	if (args->project && !name_is_valid(args->project))
 		return err_set(e, PROTO_E_INVALID, "--project: invalid name '%.64s' (kedge project ls)", args->project);
+	if (args->encrypt && args->decrypt)
+		return err_set(e, PROTO_E_INVALID, "--encrypt and --decrypt exclude each other");
 	if (line->too_many)
 		return err_set(e, PROTO_E_INVALID, "too many arguments (see kedge %s --help)", c->words);
 	if (!line->help && !takes(c, args->n_words))

@@ -24,6 +24,7 @@ struct machine {
 	char name[NAME_BYTES_MAX]; /* valid */
 	uint64_t vcpus, memory;
 	bool is_uefi, has_secure_boot, has_tpm, is_windows;
+	bool is_encrypted; /* its volumes in Kedge, not its files */
 	size_t n_disks, n_nics;
 	struct machine_disk disks[VM_DISKS_MAX];
 	struct machine_nic nics[VM_CARDS_MAX];

@@ -290,6 +290,8 @@ static void read_platform(struct reader *r, const xmlNode *hardware)
 	m->has_secure_boot =
 		m->is_uefi && (strcmp(config_value(hardware, "bootOptions.efiSecureBootEnabled"), "true") == 0 ||
 			       strcmp(config_value(hardware, "uefi.secureBoot.enabled"), "true") == 0);
+	m->is_encrypted = strcmp(xml_attribute(xml_find(hardware, "ExtraConfig", "key", "kedge.encrypted"), "value"),
+				 "true") == 0;
 	m->is_windows = strncmp(xml_attribute(os, "osType"), "win", 3) == 0 ||
 			strcasestr(xml_text(xml_child(os, "Description")), "Windows") != NULL;
 }

@@ -103,5 +103,8 @@ void ovf_write(const struct machine *m, const uint64_t *file_bytes, struct buf *
 	write_config("firmware", m->is_uefi ? "efi" : "bios", ret);
 	if (m->has_secure_boot)
 		write_config("bootOptions.efiSecureBootEnabled", "true", ret);
+	if (m->is_encrypted)
+		buf_printf(ret, "      <vmw:ExtraConfig ovf:required=\"false\" vmw:key=\"kedge.encrypted\" "
+				"vmw:value=\"true\"/>\n");
 	buf_printf(ret, "    </VirtualHardwareSection>\n  </VirtualSystem>\n</Envelope>\n");
 }
