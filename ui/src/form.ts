@@ -153,7 +153,7 @@ function listItem(slot: Slot, form: Form, remove: VNode): VNode {
   if (slots.length <= 1) return h('div.row', {}, control(slots[0] ?? slot, form, label), remove);
   const inner = isDoc(slot.value) && addedItems.has(slot.value) ? { ...form, isNew: true } : form;
   const isMain = ({ isRequired, name }: Slot): boolean =>
-    slots.length <= 4 || isRequired || ['size', 'replicas', 'image', 'address'].includes(name);
+    slots.length <= 4 || isRequired || ['size', 'replicas', 'image', 'encrypted', 'address'].includes(name);
   return h('div.item', {}, h('div', {}, split(slots, inner, 'More', isMain)), remove);
 }
 

@@ -37,7 +37,7 @@ export interface Replica {
 
 export interface Volume {
   name: string; project?: string; size: number; grow_to: number | null; vm: string | null; exported: boolean; export_node?: string;
-  image: string | null; filling: boolean; replicas_wanted: number; replicas: Replica[]; problem: string | null;
+  image: string | null; encrypted?: boolean; filling: boolean; replicas_wanted: number; replicas: Replica[]; problem: string | null;
   scrub?: { running: boolean; at_bytes: number; bad_blocks: number; passes: number };
   description?: string | null; labels?: Labels;
 }

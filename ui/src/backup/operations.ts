@@ -14,10 +14,14 @@ import { addressOf, backups, Backups, BUILTIN, isOwn, Point, targets, vmNamed } 
 
 /** Neither is a valid name. */
 const SAME_NETWORKS = 'As before', NO_NICS = 'No NICs';
+const SAME_VOLUMES = 'Like their sources', ENCRYPTED = 'Encrypted', PLAIN = 'Not encrypted';
 const ORIGINAL = 'The original VM', COPY = 'A copy';
 
 const FREEZE: Schema = {
   type: 'boolean', description: 'flush and freeze the file systems first; requires the guest agent, and is skipped without it',
+};
+const VOLUMES: Schema = {
+  enum: [SAME_VOLUMES, ENCRYPTED, PLAIN], default: SAME_VOLUMES, description: 'encrypted volumes require an active encryption policy',
 };
 const COPY_TEXT = 'The copy is stopped. It has a new UUID, new MAC addresses and no static IP addresses. ' +
   'What is inside the guest, such as its host keys and its TPM, stays the same.';
@@ -50,6 +54,10 @@ function networkOf(choice: Json): Json {
   return choice === SAME_NETWORKS ? undefined : choice === NO_NICS ? 'none' : choice;
 }
 
+function encryptedOf(choice: Json): Json {
+  return choice === SAME_VOLUMES ? undefined : choice === ENCRYPTED;
+}
+
 function checkNewName(name: string): void {
   if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) throw new Error('A name has at most 63 letters, digits, ".", "_" and "-".');
   if (vmNamed(name)) throw new Error(`A VM named ${name} already exists.`);
@@ -77,9 +85,9 @@ export function clone(vm: string): void {
   askFor({
     title: `Clone ${vm}`, confirm: 'Clone', required: ['name'], initial: { name: `${vm}-clone` },
     text: () => [h('p', {}, `The disks of ${vm} are copied as they are now. The guest keeps running.`), h('p', {}, COPY_TEXT)],
-    fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), freeze: FREEZE }),
-    submit: ({ name, network, freeze }) =>
-      runJob(`Cloning ${vm} as ${name}`, 'backup.clone', { name: vm, as: name, network: networkOf(network), freeze }),
+    fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), volumes: VOLUMES, freeze: FREEZE }),
+    submit: ({ name, network, volumes, freeze }) => runJob(`Cloning ${vm} as ${name}`, 'backup.clone',
+      { name: vm, as: name, network: networkOf(network), encrypted: encryptedOf(volumes), freeze }),
   });
 }
 
@@ -97,15 +105,16 @@ export function restore(point: Point): void {
     restore: canRecreate && { enum: [ORIGINAL, COPY], default: ORIGINAL },
     name: isCopy(values) && { description: 'of the new VM' },
     network: networkField(),
+    volumes: VOLUMES,
   });
   askFor({
     title: `Restore ${point.vm}`, confirm: 'Restore', fields, required: ['name'], initial: { name: `${point.vm}-restored` },
     text: values => [h('p', {}, `From ${describe(point)}.`),
       isCopy(values) ? h('p', {}, !canRecreate && `${point.vm} is not changed. `, COPY_TEXT) : originalText(point)],
-    submit: async ({ name, network }) => {
+    submit: async ({ name, network, volumes }) => {
       if (name) checkNewName(String(name));
       await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
-        { ...addressOf(point), as: name, network: networkOf(network) });
+        { ...addressOf(point), as: name, network: networkOf(network), encrypted: encryptedOf(volumes) });
     },
   });
 }

@@ -16,6 +16,10 @@ function user(volume: Volume): Child {
   return link('vm', volume.vm) || (volume.exported ? ['export on ', link('node', volume.export_node)] : soft('unused'));
 }
 
+function encryption(volume: Volume): string {
+  return volume.encrypted ? 'Yes' : 'No';
+}
+
 function replicaNodes(volume: Volume): Child {
   return joined(volume.replicas.map(r => [link('node', r.node), r.state !== 'in-sync' && soft(` (${r.state})`)]));
 }
@@ -26,6 +30,7 @@ export function volumeTable(id: string, volumes: Volume[], status: Status, isFul
     ...isFull ? projectColumns(volumes) : [],
     { title: 'Replicas', cell: v => stateBadge(volumeState(v, status)), value: v => volumeState(v, status)[1] },
     { title: 'Size', cell: v => bytes(v.size), value: v => v.size, class: 'number' },
+    volumes.some(v => v.encrypted) && { title: 'Encrypted', cell: encryption, value: encryption },
     { title: 'Nodes', cell: replicaNodes, value: v => v.replicas.map(r => r.node).join(' '), class: 'wide' },
     isFull && { title: 'Used by', cell: user, value: v => v.vm ?? '', class: 'wide' },
     isFull && {
@@ -75,6 +80,7 @@ function details(volume: Volume): Child {
     h('div', {},
       card('Details', null, facts([
         ['Size', bytes(volume.size) + (volume.grow_to ? `, growing to ${bytes(volume.grow_to)}` : '')],
+        ['Encrypted', encryption(volume)],
         ['Used by', user(volume)], ['Image', link('image', volume.image)], ['Scrub', scrubText(volume)],
         ['Labels', labels(volume.labels)],
       ])),
