@@ -5,12 +5,14 @@ kedge_program(kedged SOURCES
   config.c
   consensus.c
   crash.c
+  encryption.c
   fallocate.c
   folder.c
   founding.c
   hung.c
   kedged.c
   level.c
+  locked.c
   memory.c
   metrics.c
   out.c

@@ -2,6 +2,7 @@
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
 #include "agent/crash.h"
+#include "agent/encryption.h"
 #include "agent/storage.h"
 #include "power/power.h"
 
@@ -203,6 +204,7 @@ static void check_cb(uv_check_t *check)
 	web_flush(agent->api.web);
 	founding_step(agent);
 	level_step(agent);
+	agent_encryption_step(agent);
 	alerts_step(agent->alerts);
 	notifier_step(agent->api.notifier);
 	providers_step(&agent->api);
@@ -239,6 +241,7 @@ static void close_rooms(struct agent *agent)
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
 	providers_close(&agent->api);
+	encryption_close(agent->api.encryption);
 	jobs_close(agent->api.jobs);
 	audit_close(agent->api.audit);
 	metrics_close(agent->api.metrics);
@@ -280,6 +283,7 @@ static void release(struct agent *agent)
 	providers_free(&agent->api);
 	agent->api.users = users_free(agent->api.users);
 	agent->api.backups = backups_free(agent->api.backups);
+	agent->api.encryption = encryption_free(agent->api.encryption);
 	agent->api.jobs = jobs_free(agent->api.jobs);
 	agent->api.migrations = migrations_free(agent->api.migrations);
 	agent->api.devices = devices_free(agent->api.devices);
@@ -369,10 +373,11 @@ static int start(struct agent *agent, struct err *e)
 
 	if (rc == 0)
 		rc = folder_lock(agent, e);
-	if (rc == 0)
+	if (rc == 0) {
 		reserve_open(agent);
-	if (rc == 0)
+		agent_wait_for_key(agent);
 		rc = agent_open_storage(agent, e);
+	}
 	if (rc == 0)
 		rc = agent_open_pki(agent, e);
 	if (rc == 0 && !agent->guard)
@@ -392,6 +397,7 @@ static int start(struct agent *agent, struct err *e)
 	agent->api.web = web_new(&agent->api, agent->ctl, agent->config.dir);
 	agent->alerts = alerts_new(&agent->api);
 	agent->api.notifier = notifier_new(&agent->api);
+	agent_encryption_open(agent);
 	agent_open_handles(agent, check_cb);
 	notify_say("READY=1");
 	log_info("kedged %s: node %s (%u) of cluster %s, listening on %s", version_own(), agent->config.name,

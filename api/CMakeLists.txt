@@ -36,6 +36,8 @@ kedge_library(api SOURCES ${kinds}
   ctl_submit.c
   ctl_work.c
   disk_stream.c
+  encryption.c
+  encryption_view.c
   firewall.c
   health_check.c
   hotplug.c
@@ -81,4 +83,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_migration kedge_auth kedge_backup kedge_identity kedge_image kedge_job kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_identity kedge_image kedge_job kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

@@ -351,6 +351,23 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "every node has one, the old CA key still encrypts the witness's log and encrypted networks.",
 		.remedy = "start the member or remove it; `kedge cert ls` shows the progress",
 	},
+	[ALERT_ENCRYPTION_PENDING] = {
+		.code = "encryption-pending", .severity = ALERT_WARNING,
+		.cause = "A node has not applied the [encryption policy](../guides/encryption.md): its files are not "
+			 "encrypted yet, or it keeps its previous key slots because the new ones do not work.",
+		.remedy = "start the node or repair its key providers; see `kedge encryption status`",
+	},
+	[ALERT_KEY_PROVIDER_FAILING] = {
+		.code = "key-provider-failing", .severity = ALERT_WARNING,
+		.cause = "A node cannot use one of the policy's key providers, but could still unlock after a reboot.",
+		.remedy = "repair the provider; after a rejected credential, also run `kedge encryption rewrap`",
+	},
+	[ALERT_UNLOCK_FAILING] = {
+		.code = "unlock-failing", .severity = ALERT_CRITICAL,
+		.cause = "No provider of a required group works for a node. It keeps running, but would stay "
+			 "[locked](../guides/encryption.md#locked-nodes) after a reboot.",
+		.remedy = "do not reboot NAME without the recovery key; see `kedge encryption status`",
+	},
 };
 /* clang-format on */
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Who came with a token: the leader logs the new node, this node signs its certificate. */
 #include "api/ctl_internal.h"
+#include "resource/resource.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -26,6 +27,7 @@ struct join {
 	char name[NAME_BYTES_MAX]; /* "": the leader runs an older release */
 	char role[16];
 	char cluster_name[NAME_BYTES_MAX];
+	char recovery_public_key[RECOVERY_PUBLIC_TEXT_BYTES]; /* "": the cluster is not encrypted */
 	uv_work_t work;
 	struct buf ca_cert, ca_key, cross; /* copies, because a rotation may replace them during the signing */
 	struct buf cert;
@@ -105,6 +107,7 @@ static void welcome(struct join *j)
 	if (strcmp(j->role, "witness") != 0) {
 		pack_key(&p, "ca_key");
 		pack_bin(&p, j->ca_key.data, j->ca_key.len);
+		pack_kv_str(&p, "recovery_public_key", j->recovery_public_key);
 	}
 	pack_end(&p);
 	pack_end(&p);
@@ -143,6 +146,8 @@ static void added(void *ctx, const uint8_t *response, size_t n)
 	    unpack_str(unpack_key(result, "role"), j->role, sizeof j->role) &&
 	    unpack_str(unpack_key(result, "cluster_name"), j->cluster_name, sizeof j->cluster_name)) {
 		(void)unpack_str(unpack_key(result, "name"), j->name, sizeof j->name);
+		(void)unpack_str(unpack_key(result, "recovery_public_key"), j->recovery_public_key,
+				 sizeof j->recovery_public_key);
 		j->state = JOIN_SIGNING;
 		j->work.data = j;
 		CHECK(uv_queue_work(j->ctl->api->loop, &j->work, sign_cb, signed_cb) == 0);

@@ -11,6 +11,7 @@
 #include "api/sites.h"
 #include "api/certs.h"
 #include "api/disk_stream.h"
+#include "api/encryption.h"
 #include "api/jobs.h"
 #include "api/members.h"
 #include "api/metrics.h"
@@ -544,6 +545,7 @@ static const struct method methods[] = {
 	DISK_STREAM_METHODS,
 	POWER_METHODS,
 	CERTS_METHODS,
+	ENCRYPTION_METHODS,
 	TIMING_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},

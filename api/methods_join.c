@@ -2,6 +2,8 @@
  * Adds the node that came with a token, possibly in the place of a dead one (docs/MEMBERS.md, M17 and M24). */
 #include "api/members.h"
 
+#include "api/encryption.h"
+
 #include <string.h>
 
 int method_token_add(struct api *api, const struct msgpack_object *params, const struct command_token_add *token,
@@ -59,6 +61,7 @@ static int replace_node(struct api *api, uint32_t number, const struct command_n
 	if (body.add.zone[0] == '\0')
 		memcpy(body.add.zone, old.zone, sizeof body.add.zone);
 	change_add(c, &command_node_replace_type, &body);
+	encryption_admit(api, &body.add, c);
 	change_require_level(c, FEATURE_MEMBERS);
 	return method_check_dead_node(api, &old, e);
 }
@@ -90,6 +93,7 @@ int method_node_add(struct api *api, const struct msgpack_object *params, struct
 		return replace_node(api, replaced, &body, c, e);
 	method_node_make_way(api, &body, c);
 	change_add(c, &command_node_add_type, &body);
+	encryption_admit(api, &body, c);
 	return 0;
 }
 
@@ -99,6 +103,7 @@ int method_node_added(struct api *api, const struct msgpack_object *params, stru
 	struct store_node nodes[NODES_MAX];
 	size_t n = store_nodes(api->store, nodes, NODES_MAX);
 	char address[ADDRESS_BYTES_MAX] = "";
+	struct encryption_policy_spec policy;
 	struct store_cluster cluster;
 
 	(void)unpack_str(unpack_key(params, "address"), address, sizeof address);
@@ -112,6 +117,8 @@ int method_node_added(struct api *api, const struct msgpack_object *params, stru
 		pack_kv_str(out, "role", nodes[i].role);
 		pack_kv_str(out, "cluster", cluster.cluster);
 		pack_kv_str(out, "cluster_name", cluster.name);
+		if (encryption_policy_load(api->store, &policy))
+			pack_kv_str(out, "recovery_public_key", policy.recovery_public_key);
 		pack_end(out);
 		return 0;
 	}

@@ -5,6 +5,7 @@
 #include "api/audit.h"
 #include "api/backups.h"
 #include "api/certs.h"
+#include "api/encryption.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
 #include "api/jobs.h"
@@ -464,6 +465,7 @@ static void find_all(struct trouble_list *l)
 	passthrough_find_alerts(l);
 	web_server_find_alerts(l);
 	certs_find_alerts(l);
+	encryption_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);
 	for (size_t i = 0; i < n_vms && !node_holds_vms(api->node); i++)

@@ -14,9 +14,10 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   backup_rm.c
   convert_image.c transfer.c
   cert_manage.c
+  encryption.c encryption_local.c
   ui.c ui_proxy.c ui_request.c
   metrics.c move.c local_peer.c notify.c power.c screen.c screenshot.c user.c
-  LINK kedge_cli_apply kedge_convert_disk kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
+  LINK kedge_cli_apply kedge_convert_disk kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
 

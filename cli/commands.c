@@ -10,6 +10,7 @@
 #include "cli/command.h"
 #include "cli/convert.h"
 #include "cli/devices.h"
+#include "cli/encryption.h"
 #include "cli/job.h"
 #include "cli/metrics.h"
 #include "cli/power.h"
@@ -466,6 +467,26 @@ const struct command fixed_commands[] = {
 	 "FILE is a copy of the member's pki/node.crt. Only a member that has not been connected since the\n"
 	 "upgrade to this release, or since it joined, needs this.",
 	 "-f", 1, command_cert_pin},
+	{"encryption enable", "PROVIDER[,PROVIDER...]... [-f FILE] [--no-wait] [--yes]",
+	 "encrypt the state and the keys on every node",
+	 "  kedge encryption enable tpm tang-site,vault-hq\n"
+	 "Each argument is a group of key providers. After a reboot, a node needs one provider of every\n"
+	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.",
+	 "-f --no-wait --yes", 1 | MAY_LACK_REST, command_encryption_enable},
+	{"encryption status", "[--stale]", "show whether each node is encrypted and could unlock", "", "--stale", 0,
+	 command_encryption_status},
+	{"encryption unlock", "[-f FILE]", "unlock this machine's node with the recovery key",
+	 "Reads the key from the terminal, standard input or FILE. On a node that is not locked, it only\n"
+	 "checks the key.",
+	 "-f", 0, command_encryption_unlock},
+	{"encryption rewrap", "[--no-wait]", "wrap every node's key with the providers' current keys",
+	 "Run it after rotating a provider's key, and retire the old key only after it has succeeded. It\n"
+	 "also makes the nodes try a rejected credential once more.",
+	 "--no-wait", 0, command_encryption_rewrap},
+	{"encryption recovery-key", "[-f FILE] [--no-wait] [--yes]", "replace the recovery key",
+	 "The new key is printed once, or written to FILE. A node that is down needs the old key until it\n"
+	 "has returned.",
+	 "-f --no-wait --yes", 0, command_encryption_recovery_key},
 	{"project ls", "[--label NAME[=VALUE]] [--stale]", "list the projects with their usage and quotas",
 	 "To define one, apply a document of the kind project (kedge explain project). To give somebody a\n"
 	 "role in it, add --project to kedge cert issue, kedge user password or kedge user token.",

@@ -36,6 +36,7 @@ static const struct {
 	{"Networks", " network "},
 	{"Nodes", " node site device "},
 	{"Resources", " apply diff list get edit delete explain schema secret project "},
+	{"Encryption", " encryption encryption-policy key-provider "},
 	{"Remote access", " ui web-server cert context user user-token "},
 	{"Other commands", ""},
 };

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge join: make an own key, show the token, get a certificate; trust the CA only by the token's fingerprint. */
+#include "cli/encryption.h"
 #include "cli/node_find.h"
 #include "cli/service.h"
+#include "resource/resource.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -116,6 +118,7 @@ struct joining {
 	char cluster[40];
 	char name[NAME_BYTES_MAX]; /* given by the cluster; "": the requested one */
 	uint64_t node;
+	char recovery_public_key[RECOVERY_PUBLIC_TEXT_BYTES]; /* "": the node is not encrypted */
 };
 
 static int take_result(struct joining *j, const struct msgpack_object *result, const struct token *token, struct err *e)
@@ -124,6 +127,7 @@ static int take_result(struct joining *j, const struct msgpack_object *result, c
 
 	j->node = number_of(result, "node");
 	(void)unpack_str(unpack_key(result, "name"), j->name, sizeof j->name);
+	(void)text_of(result, "recovery_public_key", j->recovery_public_key, sizeof j->recovery_public_key);
 	(void)take_pem(result, "ca_key", &j->ca_key);
 	if (!take_pem(result, "ca_cert", &j->ca_cert) || !take_pem(result, "cert", &j->cert) || j->node == 0 ||
 	    j->node > NODES_MAX || !unpack_str(unpack_key(result, "cluster"), j->cluster, sizeof j->cluster))
@@ -227,6 +231,8 @@ static int finish(const struct args *args, const struct joining *j, struct err *
 	else if (rc == 0)
 		(void)printf("node %s joined the cluster %s\n  start it:  %s\n", args->name, j->cluster,
 			     service_how(args->dir, how));
+	if (j->recovery_public_key[0])
+		encryption_confirm_join(args, is_service && rc == 0);
 	rpc_free(&status);
 	return rc;
 }
@@ -250,6 +256,8 @@ static int make_node(struct args *args, const struct token *token, struct joinin
 	files.id = (node_id_t)j->node;
 	if (name_is_valid(j->name))
 		files.name = args->name = j->name;
+	if (rc == 0 && j->recovery_public_key[0])
+		rc = encryption_prepare_join(args->dir, j->recovery_public_key, e);
 	if (rc == 0)
 		rc = node_files_write(&files, e);
 	if (rc < 0)

@@ -92,6 +92,23 @@ static bool is_repeated(const struct view_alert *first, const struct view_alert 
 	return false;
 }
 
+static void put_encryption(struct out *o, const struct view *v)
+{
+	if (v->n_encryption == 0 || v->is_narrow)
+		return;
+	put(o, M_encryption_active, NULL, v->is_encryption_active);
+	for (const struct view_encryption *n = v->encryption; n < v->encryption + v->n_encryption; n++) {
+		const struct encryption_report *r = &n->report;
+
+		put(o, M_node_encrypted, n->node, r->state == ENCRYPTION_ENCRYPTED);
+		if (r->state == ENCRYPTION_ENCRYPTED)
+			put(o, M_node_can_unlock, n->node, !r->cannot_unlock);
+		for (size_t i = 0; i < r->n_providers; i++)
+			put_series(o, M_key_provider_up, "", LABELS(n->node, r->providers[i].name),
+				   r->providers[i].state == PROVIDER_OK);
+	}
+}
+
 static void put_cluster(struct out *o, const struct view *v)
 {
 	static const char *const severities[] = {"warning", "critical"};
@@ -106,6 +123,7 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_site_shutdown, NULL, v->is_shut_down);
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
+	put_encryption(o, v);
 	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)
 		put_series(o, M_certificate_expiry_timestamp_seconds, "",
 			   LABELS(v->certificates[i].kind, v->certificates[i].name),

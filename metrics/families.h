@@ -16,6 +16,10 @@
 	X(rolling_reboot, gauge, "1 while the cluster is rebooting nodes.", NULL) \
 	X(certificate_expiry_timestamp_seconds, gauge, "When a certificate expires, in Unix time. The kind is ca, node, witness, admin (named by its node), user (the newest of each name) or acme.", "kind", "name") \
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
+	X(encryption_active, gauge, "1 once every node is encrypted. Absent without an encryption policy.", NULL) \
+	X(node_encrypted, gauge, "1 if the node's files are encrypted.", "node") \
+	X(node_can_unlock, gauge, "1 if an encrypted node could unlock at its last check.", "node") \
+	X(key_provider_up, gauge, "1 if the key provider worked at the node's last check.", "node", "provider") \
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \
 	X(node_up, gauge, "1 if the exporting node is connected to the node.", "node") \

@@ -211,6 +211,22 @@ static void take_certificates(struct metrics *m, struct view *v)
 	take_orders(m, v);
 }
 
+static void take_encryption(struct metrics *m, struct view *v)
+{
+	struct encryption_policy_spec policy;
+	struct store_node nodes[NODES_MAX];
+
+	if (!encryption_policy_load(m->config.store, &policy))
+		return;
+	v->is_encryption_active = store_encryption_is_active(m->config.store);
+	v->n_encryption = store_hosts(m->config.store, nodes, NODES_MAX);
+	v->encryption = xcalloc(v->n_encryption + 1, sizeof *v->encryption);
+	for (size_t i = 0; i < v->n_encryption; i++) {
+		memcpy(v->encryption[i].node, nodes[i].name, NAME_BYTES_MAX);
+		encryption_report_load(m->config.store, &nodes[i], &v->encryption[i].report);
+	}
+}
+
 void view_take_alerts(struct metrics *m, struct view *v)
 {
 	struct store_alert *rows = xrealloc(NULL, ALERTS_MAX * sizeof *rows); /* mostly untouched */
@@ -230,6 +246,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	take_devices(m, v);
 	view_take_projects(m, v);
 	take_certificates(m, v);
+	take_encryption(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -316,5 +333,6 @@ void view_free(struct view *v)
 	free(v->devices);
 	free(v->projects);
 	free(v->certificates);
+	free(v->encryption);
 	*v = (struct view){0};
 }

@@ -3,6 +3,7 @@
 #ifndef KEDGE_METRICS_VIEW_H
 #define KEDGE_METRICS_VIEW_H
 
+#include "encryption/encryption.h"
 #include "metrics/history.h"
 #include "metrics/messages.h"
 #include "worker/worker.h"
@@ -70,6 +71,11 @@ struct view_certificate {
 	usec_t expires;
 };
 
+struct view_encryption {
+	char node[NAME_BYTES_MAX];
+	struct encryption_report report;
+};
+
 struct view {
 	char cluster[NAME_BYTES_MAX];
 	node_id_t self, leader;
@@ -94,6 +100,9 @@ struct view {
 	bool is_rotating_ca;
 	size_t n_certificates;
 	struct view_certificate *certificates;
+	bool is_encryption_active;
+	size_t n_encryption; /* 0: there is no policy */
+	struct view_encryption *encryption;
 };
 
 /* ---- view.c ---- */

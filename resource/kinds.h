@@ -21,6 +21,7 @@
 	X(backup_policy)     \
 	X(recovery_plan)     \
 	X(device)            \
+	X(encryption_policy) \
 	X(key_provider)      \
 	X(audit_target)      \
 	X(metrics_target)

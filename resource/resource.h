@@ -13,6 +13,7 @@
 #include "resource/kinds/backup_policy.h"
 #include "resource/kinds/backup_target.h"
 #include "resource/kinds/device.h"
+#include "resource/kinds/encryption_policy.h"
 #include "resource/kinds/identity_provider.h"
 #include "resource/kinds/key_provider.h"
 #include "resource/kinds/metrics_target.h"

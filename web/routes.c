@@ -28,6 +28,8 @@ static const struct {
 	{HTTP_GET, ROUTE_CALL, "/v1/certificates", "cert.list", "List the CA and the certificates"},
 	{HTTP_POST, ROUTE_CALL, "/v1/certificates/revoke", "cert.revoke", "Revoke certificates by ID or by name"},
 	{HTTP_POST, ROUTE_CALL, "/v1/certificates/rotate-ca", "cert.rotate_ca", "Replace the cluster's CA"},
+	{HTTP_GET, ROUTE_CALL, "/v1/encryption", "encryption.status", "Read the state of encryption at rest"},
+	{HTTP_POST, ROUTE_CALL, "/v1/encryption/rewrap", "encryption.rewrap", "Wrap every node's key again"},
 	{HTTP_GET, ROUTE_EVENTS, "/v1/events", "events", "Read the event log, or follow it as server-sent events"},
 	{HTTP_GET, ROUTE_CALL, "/v1/audit", "audit.list", "Read the audit trail"},
 	{HTTP_GET, ROUTE_CALL, "/v1/audit/verify", "audit.verify", "Verify the audit trail"},

@@ -3,6 +3,7 @@
 import { auditPage } from './pages/audit';
 import { BACKUP_SECTIONS, backupsPage, policiesPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from './pages/backups';
 import { certificatesPage } from './pages/certificates';
+import { encryptionPage } from './pages/encryption';
 import { eventsPage, failoversPage } from './pages/events';
 import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
@@ -28,7 +29,7 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
 const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage],
   ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
-  ['audit', auditPage], ['certificates', certificatesPage],
+  ['audit', auditPage], ['certificates', certificatesPage], ['encryption', encryptionPage],
 ]);
 
 export type Entry = [segment: string, label: string];
@@ -38,13 +39,15 @@ export function navigation(): [heading: string, entries: Entry[]][] {
   const apply: Entry[] = hasRole('operator', true) ? [['apply', 'Apply YAML']] : [];
   const audit: Entry[] = hasRole('admin') ? [['audit', 'Audit trail']] : [];
   const certificates: Entry[] = hasRole('admin') ? [['certificates', 'Certificates']] : [];
+  const encryption: Entry[] = isMember() ? [] : [['encryption', 'Encryption']];
   const main: Entry[] = [
     ['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
     ['backups', 'Backups'], ['recovery-plans', 'Second site']];
   return [
     ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans'].includes(segment))],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ...audit]],
-    ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...certificates, ...apply]],
+    ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...certificates,
+      ...encryption, ...apply]],
   ];
 }
 

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * One round in which a node checks its slots and brings them up to date. The rules are in docs/internals/unlock.md. */
+#ifndef KEDGE_ENCRYPTION_WRAP_H
+#define KEDGE_ENCRYPTION_WRAP_H
+
+#include "encryption/plan.h"
+
+struct wrap_round {
+	const struct encryption_plan *plan;
+	const char *dir;
+	struct keys_options options;
+	/* The previous report. A provider that it shows as rejected with the current digest is not contacted. The
+	 * round replaces everything except the number and the state. */
+	struct encryption_report report;
+	struct unlock_content content; /* updated in place */
+	bool has_changed;              /* @content */
+};
+
+/* [worker] Contacts all providers at the same time, and waits for them. */
+void wrap_round_run(struct wrap_round *round);
+
+#endif

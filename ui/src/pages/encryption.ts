@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// The state of encryption at rest on each node.
+import { rpc } from '../api';
+import { Child, h } from '../dom';
+import { askFor } from '../prompt';
+import { query, read } from '../query';
+import { Page } from '../route';
+import { hasRole, invalidate } from '../state';
+import { table } from '../table';
+import { badge, card, changeButton, facts, heading, loaded, note, soft } from '../widgets';
+
+interface Provider { name: string; state: string; error: string }
+
+interface NodeState {
+  name: string; state: string; up: boolean; checked: boolean; follows_policy: boolean; can_unlock: boolean;
+  recovery_key_id: string; problem: string; providers: Provider[];
+}
+
+interface Status { state: string; require: { 'any-of': string[] }[]; recovery_key_id: string; nodes: NodeState[] }
+
+function rewrap(): void {
+  askFor({
+    title: 'Rewrap the storage keys', confirm: 'Rewrap',
+    text: () => h('p', {}, 'Every node wraps its key with the providers’ current keys. Retire an old key only after all nodes show ',
+      'the policy as applied and every provider as ok.'),
+    submit: () => rpc('encryption.rewrap', {}).then(invalidate),
+  });
+}
+
+function policyBadge(node: NodeState): Child {
+  return node.follows_policy ? badge('good', 'applied') : badge('warn', node.checked ? 'failed' : 'pending');
+}
+
+function providers(node: NodeState): Child {
+  return [
+    node.providers.map(({ name, state, error }) =>
+      h('div', {}, badge(state === 'ok' ? 'good' : 'warn', `${name}: ${state}`), error && soft(` ${error}`))),
+    node.problem && !node.providers.some(({ error }) => error && node.problem.includes(error)) && soft(node.problem),
+  ];
+}
+
+function nodeTable(rows: NodeState[]): Child {
+  return table({
+    id: 'encryption', rows, key: row => row.name, empty: 'No nodes.',
+    columns: [
+      { title: 'Node', cell: row => [h('b', {}, row.name), !row.up && soft(' (down)')], value: row => row.name, class: 'text' },
+      { title: 'Files', cell: row => badge(row.state === 'encrypted' ? 'good' : 'warn', row.state), value: row => row.state },
+      { title: 'Policy', cell: policyBadge },
+      { title: 'Can unlock', cell: row => row.state === 'encrypted' && (row.can_unlock ? badge('good', 'yes') : badge('bad', 'no')) },
+      { title: 'Recovery key', cell: row => h('code', {}, row.recovery_key_id), class: 'wide' },
+      { title: 'Providers', cell: providers, class: 'text' },
+    ],
+  });
+}
+
+function content(status: Status): Child {
+  if (status.state === 'off') {
+    return note('warn', 'Encryption at rest is off. Define key providers, then run kedge encryption enable, which shows the recovery key.');
+  }
+  const groups = status.require.map(group => group['any-of'].join(' or '));
+  return [
+    card('Policy', hasRole('admin') && changeButton('Rewrap', rewrap), facts([
+      ['State', badge(status.state === 'active' ? 'good' : 'warn', status.state)],
+      ['A node needs', groups.map(group => groups.length > 1 && group.includes(' ') ? `(${group})` : group).join(' and ')],
+      ['Recovery key', h('code', {}, status.recovery_key_id)],
+    ])),
+    h('section.card', {}, nodeTable(status.nodes)),
+  ];
+}
+
+export function encryptionPage(): Page {
+  return {
+    title: 'Encryption',
+    view: () => [
+      heading({ title: 'Encryption', lead: 'Whether each node is encrypted, and could unlock after a reboot.' }),
+      loaded(query('encryption.status', 5000, () => read<Status>('encryption.status')), content),
+    ],
+  };
+}
