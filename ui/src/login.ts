@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The login page, and one-time links.
-import { ApiError, messageOf } from './api';
+// The login page, one-time links, and logins with OpenID Connect.
+import { ApiError, call, messageOf, path } from './api';
 import { h, redraw, VNode } from './dom';
 import { capitalize } from './format';
 import { logIn, resume, state } from './state';
 import { note } from './widgets';
 
+interface Provider { name: string; display_name: string; type: string }
+
+/** The ticket binds a login to the tab that began it. */
+const PENDING_KEY = 'kedge-login';
+
 let error = '';
 let isBusy = false;
+let providers: Provider[] | undefined;
 
 async function submit(form: HTMLFormElement): Promise<void> {
   const data = new FormData(form);
@@ -34,10 +40,52 @@ export function redeemLink(): boolean {
   return true;
 }
 
+function loadProviders(): void {
+  providers = [];
+  call<{ providers: Provider[] }>('GET', path('session', 'providers')).then(result => {
+    providers = result.providers;
+    redraw();
+  }, () => {}); // the local proxy of `kedge ui` offers none
+}
+
+async function beginProviderLogin(provider: Provider): Promise<void> {
+  error = '';
+  try {
+    const json = { provider: provider.name, redirect_uri: location.origin + '/' };
+    const { url, ticket } = await call<{ url: string; ticket: string }>('POST', path('session', 'authorize'), { json, isUnrepeatable: true });
+    sessionStorage.setItem(PENDING_KEY, JSON.stringify({ ticket, state: new URL(url).searchParams.get('state'), hash: location.hash }));
+    location.assign(url);
+  } catch (failure) {
+    error = capitalize(messageOf(failure));
+  }
+}
+
+/** Removes the provider's response from the address and the history first. False if the address has none. */
+export function finishProviderLogin(): boolean {
+  const response = Object.fromEntries(new URLSearchParams(location.search));
+  if (!response.state) return false;
+  const pending = JSON.parse(sessionStorage.getItem(PENDING_KEY) ?? '{}') as Record<string, string>;
+  sessionStorage.removeItem(PENDING_KEY);
+  history.replaceState(null, '', location.pathname + (pending.hash || '#/'));
+  const finish = async (): Promise<void> => {
+    if (response.state !== pending.state) throw new Error('This login did not begin in this tab. Log in again.');
+    if (!response.code) throw new Error(`The provider refused the login: ${response.error_description ?? response.error}`);
+    await logIn({ ticket: pending.ticket!, state: response.state!, authorization_code: response.code, ...response.iss && { iss: response.iss } });
+  };
+  finish().catch(async (failure: unknown) => {
+    await resume(); // an earlier session may still be valid
+    if (!state.session) error = capitalize(messageOf(failure));
+  }).finally(redraw);
+  return true;
+}
+
 export function loginView(): VNode {
+  if (!providers) loadProviders();
   return h('main.login', {}, h('form.card', { onsubmit: event => submit(event.target) },
     h('h1', {}, h('img', { src: 'icon.svg', alt: '' }), 'Kedge'),
     error ? note('bad', error) : state.notice && note('warn', state.notice),
+    h('div.providers', {}, providers?.filter(provider => provider.type === 'oidc').map(provider =>
+      h('button', { type: 'button', onclick: () => beginProviderLogin(provider) }, `Log in with ${provider.display_name}`))),
     h('label.field', {}, 'User',
       h('input', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'off', mount: input => input.focus() })),
     h('label.field', {}, 'Password', h('input', { name: 'password', type: 'password', required: true, autocomplete: 'current-password' })),

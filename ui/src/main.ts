@@ -2,7 +2,7 @@
 // Starts the UI, and follows the address.
 import { closeDialog, overlays } from './dialog';
 import { Child, h, redraw, render } from './dom';
-import { loginView, redeemLink } from './login';
+import { finishProviderLogin, loginView, redeemLink } from './login';
 import { openPage } from './pages';
 import { uploads } from './pages/images';
 import { Page, segmentsOf } from './route';
@@ -63,6 +63,6 @@ addEventListener('keydown', event => {
 });
 
 setTheme();
-if (!redeemLink()) void resume();
+if (!redeemLink() && !finishProviderLogin()) void resume();
 address = location.hash;
 render(document.body, view);

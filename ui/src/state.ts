@@ -142,8 +142,8 @@ export async function resume(): Promise<void> {
   }
 }
 
-export async function logIn(credentials: { user: string; password: string } | { code: string }): Promise<void> {
-  await call('POST', path('session'), { json: credentials });
+export async function logIn(credentials: Record<string, string>): Promise<void> {
+  await call('POST', path('session'), { json: credentials, isUnrepeatable: true });
   await resume();
 }
 
