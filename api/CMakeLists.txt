@@ -61,6 +61,8 @@ kedge_library(api SOURCES ${kinds}
   nic_index.c
   notifier.c
   notifier_test.c
+  oidc.c
+  oidc_login.c
   params.c
   passthrough.c
   platform.c

@@ -6,6 +6,8 @@
 #include "api/methods.h"
 #include "identity/identity.h"
 
+struct trouble_list;
+
 /* ---- identity.c ---- */
 
 /* The rights of @id in a request from the IP address @source, by the current rules. Call it for every request.
@@ -19,5 +21,13 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 const struct identity_provider *providers_find(struct api *api, const char *name);
 /* The same for the @i-th, in the order of their names. */
 const struct identity_provider *providers_at(struct api *api, size_t i);
+
+/* identity_run() for a login; it is cancelled when kedged stops. PROTO_E_TOO_MANY: too many are in progress. */
+int providers_run(struct api *api, const char *kind, struct buf *input, identity_run_done done, void *ctx,
+		  struct err *e) KEDGE_MUST_CHECK;
+
+/* The status of an existing OpenID Connect provider, inside a map. */
+void providers_pack_oidc_status(struct api *api, const char *name, struct pack *out);
+void providers_find_alerts(struct trouble_list *l);
 
 #endif

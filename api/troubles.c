@@ -8,6 +8,7 @@
 #include "api/encryption.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
+#include "api/identity.h"
 #include "api/jobs.h"
 #include "api/metrics.h"
 #include "api/notifier.h"
@@ -456,6 +457,7 @@ static void find_all(struct trouble_list *l)
 	audit_find_alerts(l);
 	metrics_find_alerts(l);
 	notifier_find_alerts(l);
+	providers_find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);
 	backups_find_alerts(l);

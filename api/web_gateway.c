@@ -6,6 +6,7 @@
 #include "api/audit.h"
 #include "api/certs.h"
 #include "api/ctl_internal.h"
+#include "api/oidc.h"
 #include "api/users.h"
 
 #include <stdio.h>
@@ -267,7 +268,30 @@ static void login(struct web_gateway *g, const struct web_call *call)
 		return;
 	params = unpack_open(&u, call->params.p, call->params.n) == 0 ? u.root : NULL;
 	audit_login_user(g->api, params, p->user);
-	users_login(g->api, params, call->host, logged_in_cb, p);
+	(oidc_is_login(params) ? oidc_login : users_login)(g->api, params, call->host, logged_in_cb, p);
+	unpack_free(&u);
+}
+
+/* These steps keep no state and contact no server, so they need no rate limit. */
+static void prepare_login(struct web_gateway *g, const struct web_call *call)
+{
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+	struct unpack u = {0};
+	struct err e = {0};
+
+	begin_result(&p);
+	if (strcmp(call->method, "providers") == 0)
+		oidc_list_providers(g->api, &p);
+	else if (call->params.n > READ_BYTES_MAX || unpack_open(&u, call->params.p, call->params.n) < 0)
+		(void)err_set(&e, PROTO_E_INVALID, "the request is too large or too deeply nested");
+	else
+		e.code = oidc_authorize(g->api, u.root, &p, &e);
+	if (e.code == 0)
+		reply_result(g, call, &p);
+	else
+		reply_error(g, call, false, e.code, e.text);
+	buf_free(&response);
 	unpack_free(&u);
 }
 
@@ -296,7 +320,7 @@ void web_gateway_call(struct web_gateway *g, const struct web_call *call)
 	if (call->host[strspn(call->host, "0123456789abcdef.:")] != '\0')
 		reply_error(g, call, false, PROTO_E_INVALID, "invalid client address");
 	else if (call->operation == WEB_LOGIN)
-		login(g, call);
+		(call->method[0] ? prepare_login : login)(g, call);
 	else if (call->operation != WEB_INVOKE && call->operation != WEB_AUTHORIZE)
 		serve_anonymous(g, call);
 	else if (!authenticate(g, call, &who) || !is_authorized(g, call, &who))

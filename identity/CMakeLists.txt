@@ -1,3 +1,6 @@
 kedge_library(identity SOURCES
+  cache.c
   identity.c
-  LINK kedge_auth kedge_resource)
+  run.c
+  ticket.c
+  LINK kedge_auth kedge_job kedge_resource)

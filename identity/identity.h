@@ -4,6 +4,9 @@
 #ifndef KEDGE_IDENTITY_IDENTITY_H
 #define KEDGE_IDENTITY_IDENTITY_H
 
+#include "identity/cache.h"
+#include "identity/run.h"
+#include "identity/ticket.h"
 #include "resource/resource.h"
 
 /* A principal's name is "PROVIDER/USER". No other name contains a slash, so it cannot collide. */

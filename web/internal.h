@@ -11,7 +11,7 @@
 #define CONNECTIONS_SLACK 128 /* evicted, but not closed yet */
 #define HEADER_BYTES_MAX  8192
 #define BODY_BYTES_MAX    FRAME_BYTES_MAX
-#define LOGIN_BYTES_MAX   4096
+#define LOGIN_BYTES_MAX   (16u << 10)         /* an ID token with 200 groups fits */
 #define IDLE_TIME         (60 * USEC_PER_SEC) /* also for a body, a reply from kedged, and a client that does not read */
 
 #define TYPE_JSON "application/json"
@@ -153,6 +153,7 @@ void rest_call(struct request *r);
 void rest_document(struct request *r);
 void rest_session(struct request *r);
 void rest_login(struct request *r);
+void rest_login_step(struct request *r);
 void rest_logout(struct request *r);
 void rest_health(struct request *r);
 void upload_start(struct request *r);

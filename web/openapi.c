@@ -30,9 +30,13 @@ static const char fixed_schemas[] =
 	"  {'id': {'type': 'integer'}, 'time': {'type': 'string', 'format': 'date-time'}, 'kind': {'type': 'string'},"
 	"  'object': {'type': 'string'}, 'text': {'type': 'string'}, 'actor': {'type': ['string', 'null']},"
 	"  'project': {'type': ['string', 'null']}}}}}},"
-	" 'Login': {'type': 'object', 'description': 'Either user and password, or code', 'properties':"
-	"  {'user': {'type': 'string'}, 'password': {'type': 'string', 'writeOnly': true}, 'code': {'type': "
-	"'string'}}},"
+	" 'Login': {'type': 'object', 'description': 'User and password; code; provider and id_token; or ticket, state,"
+	" iss and authorization_code', 'properties':"
+	"  {'user': {'type': 'string'}, 'password': {'type': 'string', 'writeOnly': true}, 'code': {'type': 'string'},"
+	"  'provider': {'type': 'string'}, 'id_token': {'type': 'string'}, 'ticket': {'type': 'string'},"
+	"  'state': {'type': 'string'}, 'iss': {'type': 'string'}, 'authorization_code': {'type': 'string'}}},"
+	" 'Authorize': {'type': 'object', 'required': ['provider', 'redirect_uri'], 'properties':"
+	"  {'provider': {'type': 'string'}, 'redirect_uri': {'type': 'string'}}},"
 	" 'Session': {'type': 'object', 'required': ['user', 'role'], 'properties': {'user': {'type': 'string'},"
 	"  'role': {'type': 'string', 'enum': ['viewer', 'operator', 'admin']}, 'cluster': {'type': 'string'}, 'node': "
 	"{'type': "
@@ -257,6 +261,8 @@ static json_t *request_content(const struct route *r)
 		return content("application/octet-stream", json_pack("{ss ss}", "type", "string", "format", "binary"));
 	if (r->type == ROUTE_LOGIN)
 		return content(JSON, reference("Login", ""));
+	if (r->type == ROUTE_LOGIN_STEP)
+		return content(JSON, reference(strrchr(r->path, '/') + 1, ""));
 	if (r->kind)
 		return with_text(content(JSON, reference(r->kind->name, "Spec")), YAML);
 	return r->type == ROUTE_APPLY ? with_text(content(JSON, params_schema(r)), YAML)

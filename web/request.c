@@ -20,10 +20,11 @@ static void start_events(struct request *r)
 
 /* The others are rest_call(). */
 static void (*const handlers[ROUTE_TYPES])(struct request *r) = {
-	[ROUTE_EVENTS] = start_events,   [ROUTE_UPLOAD] = upload_start,  [ROUTE_WATCH] = feed_start,
-	[ROUTE_CONSOLE] = console_start, [ROUTE_SCREEN] = console_start, [ROUTE_SCHEMA] = rest_document,
-	[ROUTE_OPENAPI] = rest_document, [ROUTE_SESSION] = rest_session, [ROUTE_LOGOUT] = rest_logout,
-	[ROUTE_LOGIN] = rest_login,      [ROUTE_HEALTH] = rest_health,   [ROUTE_READY] = rest_health};
+	[ROUTE_EVENTS] = start_events,   [ROUTE_UPLOAD] = upload_start,        [ROUTE_WATCH] = feed_start,
+	[ROUTE_CONSOLE] = console_start, [ROUTE_SCREEN] = console_start,       [ROUTE_SCHEMA] = rest_document,
+	[ROUTE_OPENAPI] = rest_document, [ROUTE_SESSION] = rest_session,       [ROUTE_LOGOUT] = rest_logout,
+	[ROUTE_LOGIN] = rest_login,      [ROUTE_LOGIN_STEP] = rest_login_step, [ROUTE_HEALTH] = rest_health,
+	[ROUTE_READY] = rest_health};
 
 /* ---- responses ---- */
 
@@ -233,7 +234,7 @@ static bool check_body(struct request *r, struct lws *wsi)
 {
 	const char *type = header(wsi, WSI_TOKEN_HTTP_CONTENT_TYPE);
 	bool takes_yaml = r->route->kind || r->route->type == ROUTE_APPLY;
-	unsigned limit = r->route->type == ROUTE_LOGIN ? LOGIN_BYTES_MAX : BODY_BYTES_MAX;
+	unsigned limit = route_is_public(r->route) ? LOGIN_BYTES_MAX : BODY_BYTES_MAX;
 
 	if (r->route->type == ROUTE_UPLOAD)
 		return r->expected > 0 || refuse(r, 411, "send the file as the body, with Content-Length");

@@ -206,6 +206,20 @@ void rest_login(struct request *r)
 		link_call(&r->credential, &(struct call){WEB_LOGIN, .params = &r->packed}, login_cb, r);
 }
 
+static void login_step_cb(void *ctx, const struct reply *reply)
+{
+	if (!request_failed(ctx, reply))
+		request_succeed(ctx, 200, "", reply->result);
+}
+
+void rest_login_step(struct request *r)
+{
+	const char *step = strrchr(r->route->path, '/') + 1;
+
+	if (read_params(r))
+		link_call(&r->credential, &(struct call){WEB_LOGIN, step, .params = &r->packed}, login_step_cb, r);
+}
+
 static void logout_cb(void *ctx, const struct reply *reply)
 {
 	if (!request_failed(ctx, reply))

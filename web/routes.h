@@ -31,7 +31,8 @@ enum route_type {
 	ROUTE_OPENAPI,
 	ROUTE_SESSION,
 	ROUTE_LOGOUT,
-	ROUTE_LOGIN, /* this one and the following need no credential */
+	ROUTE_LOGIN,      /* this one and the following need no credential */
+	ROUTE_LOGIN_STEP, /* prepares a login; kedged gets the last segment of the path as the method */
 	ROUTE_HEALTH,
 	ROUTE_READY,
 	ROUTE_TYPES,

@@ -1,8 +1,10 @@
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.85)
 pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy>=1.1.9)
-kedge_library(worker SOURCES acme_protocol.c protocol.c push.c LINK kedge_proto)
-kedge_program(kedge-worker SOURCES acme.c download.c http.c main.c notify.c oauth2.c remote_write.c syslog.c
-  LINK kedge_worker PkgConfig::CURL PkgConfig::JSON PkgConfig::SNAPPY)
+pkg_check_modules(JOSE REQUIRED IMPORTED_TARGET jose>=11)
+kedge_library(id_token SOURCES id_token.c LINK kedge_proto PkgConfig::JOSE)
+kedge_library(worker SOURCES acme_protocol.c oidc_protocol.c protocol.c push.c LINK kedge_proto)
+kedge_program(kedge-worker SOURCES acme.c download.c http.c main.c notify.c oauth2.c oidc.c remote_write.c syslog.c
+  LINK kedge_id_token kedge_worker PkgConfig::CURL PkgConfig::JSON PkgConfig::SNAPPY)
 kedge_install_beside(kedge-worker)
 
 pkg_check_modules(LDAP REQUIRED IMPORTED_TARGET ldap>=2.5)

@@ -251,10 +251,12 @@ static void configure_post(struct transfer *t, const struct http_post *post, str
 {
 	SET(FOLLOWLOCATION, 0L);
 	SET(FAILONERROR, 0L);
-	SET(TIMEOUT, POST_SECONDS);
+	SET(TIMEOUT, post->seconds ? post->seconds : POST_SECONDS);
 	SET(HTTPHEADER, headers);
 	SET(POSTFIELDSIZE_LARGE, (curl_off_t)post->body_bytes);
 	SET(POSTFIELDS, post->body ? post->body : "");
+	if (post->is_get)
+		SET(HTTPGET, 1L);
 	SET(WRITEFUNCTION, response_cb);
 	SET(WRITEDATA, post->response);
 	if (post->user) {

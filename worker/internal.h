@@ -28,10 +28,12 @@ struct http_post {
 	const char *ca;              /* PEM that is trusted in addition; NULL or "": none */
 	const char *user, *password; /* for basic authentication; NULL: none */
 	struct buf *response; /* receives the body, also of an error, up to HTTP_RESPONSE_BYTES_MAX; may be NULL */
+	bool is_get;          /* send a GET without a body instead */
+	long seconds;         /* the time limit; 0: 30 s */
 	long status;          /* set by the call; 0: there was no response */
 };
 
-/* http.c: one POST, which takes at most 30 s. It succeeds with a 2xx status. Redirects are errors, because they would
+/* http.c: one request. It succeeds with a 2xx status. Redirects are errors, because they would
  * carry credentials to another server. */
 int http_post(const struct worker *w, struct http_post *post, struct err *e) KEDGE_MUST_CHECK;
 
@@ -44,6 +46,9 @@ int syslog_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 
 /* ldap.c */
 int ldap_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+/* oidc.c */
+int oidc_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 
 /* acme.c */
 int acme_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;

@@ -25,6 +25,7 @@ static const struct {
 } kinds[] = {
 	{WORKER_ACME, acme_run},
 	{WORKER_LDAP, ldap_run},
+	{WORKER_OIDC, oidc_run},
 	{WORKER_MAIL, mail_run},
 	{WORKER_WEBHOOK, webhook_run},
 	{WORKER_IMAGE_DOWNLOAD, download_run},

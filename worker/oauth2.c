@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The client credentials grant of OAuth 2.0 (RFC 6749, section 4.4). */
+#include "worker/oidc.h"
 #include "worker/remote_write.h"
 
 #include <ctype.h>
@@ -9,18 +10,6 @@
 #include <string.h>
 
 #define LIFETIME_SEC_UNKNOWN 300
-
-static void append_encoded(struct buf *ret, const char *text)
-{
-	for (const unsigned char *c = (const unsigned char *)text; *c; c++)
-		buf_printf(ret, isalnum(*c) || strchr("-._~", *c) ? "%c" : "%%%02X", *c);
-}
-
-static void append_field(struct buf *form, const char *name, const char *value)
-{
-	buf_printf(form, "&%s=", name);
-	append_encoded(form, value);
-}
 
 bool oauth2_is_token(const char *text)
 {
@@ -47,15 +36,13 @@ static int request_token(const struct worker *w, const struct push_input *in, co
 
 	buf_printf(&form, "grant_type=client_credentials");
 	if (in->scope[0])
-		append_field(&form, "scope", in->scope);
+		oidc_form_add(&form, "scope", in->scope);
 	if (uses_basic) {
-		append_encoded(&user, in->user);
-		append_encoded(&password, secret);
-		buf_append(&user, "", 1);
-		buf_append(&password, "", 1);
+		oidc_form_encode(&user, in->user);
+		oidc_form_encode(&password, secret);
 	} else {
-		append_field(&form, "client_id", in->user);
-		append_field(&form, "client_secret", secret);
+		oidc_form_add(&form, "client_id", in->user);
+		oidc_form_add(&form, "client_secret", secret);
 	}
 	post->user = (const char *)user.data;
 	post->password = (const char *)password.data;

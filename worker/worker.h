@@ -10,6 +10,7 @@
 #include "worker/acme.h"
 #include "worker/ldap.h"
 #include "worker/notify.h"
+#include "worker/oidc.h"
 #include "worker/push.h"
 #include "worker/syslog.h"
 

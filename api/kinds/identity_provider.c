@@ -3,4 +3,15 @@
 #include "api/identity.h"
 #include "api/kinds.h"
 
-const struct kind_ops identity_provider_ops = {.kind = &identity_provider_kind, .limit = IDENTITY_PROVIDERS_MAX};
+static void status(struct api *api, const char *name, struct pack *p)
+{
+	const struct identity_provider *provider = providers_find(api, name);
+
+	pack_map(p);
+	if (provider && identity_provider_is_oidc(provider))
+		providers_pack_oidc_status(api, name, p);
+	pack_end(p);
+}
+
+const struct kind_ops identity_provider_ops = {
+	.kind = &identity_provider_kind, .limit = IDENTITY_PROVIDERS_MAX, .status = status};

@@ -259,7 +259,8 @@ class Api(harness.ClusterCase):
                 public.append(path)
             elif (verb, path) != ("DELETE", "/v1/session"):
                 self.assertEqual(self.attempt(web.Client(self.c.node(1), "kedge.no.such"), verb, path, op), 401, path)
-        self.assertEqual(sorted(public), ["/healthz", "/readyz", "/v1/session"])
+        self.assertEqual(sorted(public), ["/healthz", "/readyz", "/v1/session", "/v1/session/authorize",
+                                          "/v1/session/providers"])
         response = self.expect(401, "GET", "/v1/status", client=web.Client(self.c.node(1)))
         self.assertEqual(response.headers["WWW-Authenticate"], "Bearer")
 

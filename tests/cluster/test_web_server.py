@@ -169,7 +169,7 @@ class BadRequests(harness.ClusterCase):
                             (data[:200], seen))
 
     def test_oversized(self):
-        for path, size in (("/v1/apply", (1 << 20) + 1), ("/v1/session", 4097)):
+        for path, size in (("/v1/apply", (1 << 20) + 1), ("/v1/session", (16 << 10) + 1)):
             response = self.admin.once("POST", path, b" " * size, {"Content-Type": "application/json"})
             self.assertEqual(response.status, 413)
         self.admin.ok("POST", "/v1/rpc/status", b"{}".ljust(1 << 20), {"Content-Type": "application/json"})
