@@ -6,7 +6,6 @@
         idp.approve(user_code, "anna")    # the user's part of the device flow
 """
 import html
-import http.cookiejar
 import json
 import os
 import re
@@ -44,7 +43,7 @@ class Visitor:
     def __init__(self, issuer, ca):
         self.issuer = issuer
         self.opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), KeepResponses, urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar()),
+            urllib.request.ProxyHandler({}), KeepResponses, urllib.request.HTTPCookieProcessor(),
             urllib.request.HTTPSHandler(context=ssl.create_default_context(cadata=ca)))
 
     def open(self, url, data=None):
