@@ -27,12 +27,12 @@ static bool is_redirect_uri(const char *uri)
 bool identity_ticket_new(const char *provider, const char *redirect_uri, usec_t now,
 			 char ret[IDENTITY_TICKET_BYTES_MAX])
 {
+	unsigned long long expires = now + IDENTITY_TICKET_LIFETIME;
 	char secret[AUTH_SECRET_BYTES];
 
 	auth_secret_new(secret);
-	return is_redirect_uri(redirect_uri) && snprintf(ret, IDENTITY_TICKET_BYTES_MAX, "%llu %s %s %s",
-							 (unsigned long long)(now + IDENTITY_TICKET_LIFETIME), secret,
-							 provider, redirect_uri) < IDENTITY_TICKET_BYTES_MAX;
+	return is_redirect_uri(redirect_uri) && snprintf(ret, IDENTITY_TICKET_BYTES_MAX, "%llu %s %s %s", expires,
+							 secret, provider, redirect_uri) < IDENTITY_TICKET_BYTES_MAX;
 }
 
 static void encode(const uint8_t hash[HASH_BYTES], char ret[IDENTITY_DERIVED_BYTES])

@@ -38,13 +38,12 @@ class Client(web.Client):
         return connection
 
 
+@unittest.skipUnless(oidc_servers.has_oidc_provider(), "oidc-provider is not installed: run tests/install-servers.sh")
 class OidcCase(harness.ClusterCase):
     step_needs = ("servers",)
 
     @classmethod
     def setUpClass(cls):
-        if not oidc_servers.has_oidc_provider():
-            raise unittest.SkipTest("oidc-provider is not installed: run tests/install-servers.sh")
         cls.cluster = c = harness.NoGuests(cls.nodes, name=cls.__name__)
         cls.redirect_uris = ["https://%s/" % node.listen for node in c.nodes]
         cls.idp = oidc_servers.OidcProvider(USERS, cls.redirect_uris)
