@@ -110,7 +110,7 @@ struct vol {
 	struct engine *g;
 	char name[NAME_BYTES_MAX];
 	uint8_t id[VOLUME_ID_BYTES];
-	struct volume_row row; /* version 0: none yet */
+	struct volume_row row;               /* version 0: none yet */
 	struct volume_encryption encryption; /* as in the row */
 	struct cipher *cipher;               /* NULL: the volume is plain, or its key is missing */
 	enum vol_step step;

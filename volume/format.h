@@ -138,8 +138,8 @@ struct volume_super {
 	uint8_t volume[VOLUME_ID_BYTES];
 	uint8_t replica[VOLUME_ID_BYTES]; /* random; a replica that was made anew has another one */
 	uint64_t size;
-	uint64_t compatible;   /* features that may be ignored */
-	uint64_t incompatible; /* features that must be known to whoever opens it */
+	uint64_t compatible;                 /* features that may be ignored */
+	uint64_t incompatible;               /* features that must be known to whoever opens it */
 	struct volume_encryption encryption; /* is_on is stored as VOLUME_INCOMPATIBLE_ENCRYPTED */
 };
 
