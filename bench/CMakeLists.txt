@@ -10,3 +10,9 @@ set_target_properties(bench_hypervisor PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIREC
 add_library(bench_machine MODULE many/machine.c)
 set_target_properties(bench_machine PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 kedge_program(bench_guest SOURCES many/guest.c)
+
+pkg_check_modules(NBD REQUIRED IMPORTED_TARGET libnbd>=1.14)
+add_library(bench_simple_replies MODULE simple_replies.c)
+target_link_libraries(bench_simple_replies PRIVATE PkgConfig::NBD ${CMAKE_DL_LIBS})
+target_compile_definitions(bench_simple_replies PRIVATE _GNU_SOURCE)
+set_target_properties(bench_simple_replies PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -25,35 +25,36 @@ measure = importlib.import_module("measure")
 engines = importlib.import_module("engines")
 servers = importlib.import_module("servers")
 
-LUKS_HEADER_MIB = 4
 SECRET = "secret,id=secret,data=benchmark"
 RATIOS = {"/plain": ("encrypted", "plain"),
           "/plain, QEMU": ("QEMU encrypted", "QEMU plain"),
           "/LUKS, QEMU": ("QEMU encrypted", "QEMU LUKS")}
 
 
+def luks_header(e: Any) -> bytes:
+    path = pathlib.Path(e.root, "luks.header")
+    subprocess.run(["qemu-img", "create", "-q", "-f", "luks", "--object", SECRET, "-o",
+                    "key-secret=secret,cipher-alg=aes-256,cipher-mode=xts,ivgen-alg=plain64,iter-time=10",
+                    str(path), "0"], capture_output=True, text=True, check=True)
+    return path.read_bytes()
+
+
 def start_engines(e: Any, size: int) -> None:
-    key = pathlib.Path(e.root, "encrypted")
+    """All volumes are written full. For LUKS, random data is as good as any ciphertext."""
+    key, header = pathlib.Path(e.root, "encrypted"), luks_header(e)
     key.write_bytes(os.urandom(64))
     nodes = list(range(1, e.n + 1))
     e.propose("create", "encrypted", "%dMiB" % size, ",".join(map(str, nodes)), str(key))
     e.create("plain", "%dMiB" % size, *nodes)
-    e.create("luks", "%dMiB" % (size + LUKS_HEADER_MIB), *nodes)
+    e.create("luks", str(size * measure.MIB + len(header)), *nodes)
     for node in nodes:
         e.start(node, options=["--keys", e.root])
-    for name, mib in (("plain", size), ("encrypted", size), ("luks", size + LUKS_HEADER_MIB)):
+    for name in ("plain", "encrypted", "luks"):
         e.wait_in_sync(name, nodes, 60)
-        measure.fill_volume(e, 1, name, mib)
-
-
-def format_luks(e: Any) -> None:
-    """The random data behind the header is as good as any ciphertext."""
-    header = pathlib.Path(e.root, "luks.header")
-    subprocess.run(["qemu-img", "create", "-q", "-f", "luks", "--object", SECRET, "-o",
-                    "key-secret=secret,cipher-alg=aes-256,cipher-mode=xts,ivgen-alg=plain64,iter-time=10",
-                    str(header), "0"], capture_output=True, text=True, check=True)
+        measure.fill_volume(e, 1, name, size)
     with e.client(1, "luks") as client:
-        client.write(0, header.read_bytes())
+        client.write(size * measure.MIB, os.urandom(len(header)))
+        client.write(0, header)
 
 
 def through_qemu(folder: Any, tools: Any, e: Any, name: str, driver: str) -> Any:
@@ -99,17 +100,21 @@ def main() -> Any:
     p.add_argument("--direct", action="store_true", help="bypass the page cache")
     p.set_defaults(seconds=1)
     args = measure.parse(p)
+    preload = engines.BUILD + "/libbench_simple_replies.so"
+    if not os.path.exists(preload):
+        p.error("%s is missing: build the target bench_simple_replies" % preload)
     tools = servers.Tools(args.qemu)
     print("the LUKS driver is that of", tools.words)
     with engines.Engines(args.replicas, name="bench", options=["--direct"] if args.direct else [],
                          linked=args.replicas > 1) as e, measure.Folder() as folder:
         start_engines(e, args.size)
-        format_luks(e)
-        report = table(args, {"plain": servers.nbd(e.uri(1, "plain")),
-                              "encrypted": servers.nbd(e.uri(1, "encrypted")),
-                              "QEMU plain": through_qemu(folder, tools, e, "plain", "raw"),
-                              "QEMU encrypted": through_qemu(folder, tools, e, "encrypted", "raw"),
-                              "QEMU LUKS": through_qemu(folder, tools, e, "luks", "luks,key-secret=secret")})
+        sides = {"plain": servers.nbd(e.uri(1, "plain")),
+                 "encrypted": servers.nbd(e.uri(1, "encrypted")),
+                 "QEMU plain": through_qemu(folder, tools, e, "plain", "raw"),
+                 "QEMU encrypted": through_qemu(folder, tools, e, "encrypted", "raw"),
+                 "QEMU LUKS": through_qemu(folder, tools, e, "luks", "luks,key-secret=secret")}
+        os.environ["LD_PRELOAD"] = preload
+        report = table(args, sides)
     return measure.keep(args, report)
 
 
