@@ -80,6 +80,10 @@ void value_add(const struct field *f, const void *spec, struct buf *ret)
 	case FIELD_LIST:
 		add_list(f, spec, ret);
 		break;
+	case FIELD_GROUP:
+		if (value_is_set(f, spec))
+			add_item(f->of, &MEMBER_AT(char, spec, f->offset), ret);
+		break;
 	default:
 		buf_printf(ret, "%s", &MEMBER_AT(char, spec, f->offset));
 	}

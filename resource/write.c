@@ -96,10 +96,13 @@ static void write_entries(const struct field *f, const void *spec, struct buf *r
 
 /* In an item of a list: [22, 53/udp]. */
 static void write_list(const struct field *f, const void *spec, struct buf *ret);
+static void write_item(const struct kind *k, size_t first, const void *spec, struct buf *ret);
 
 static void write_value(const struct field *f, const void *spec, struct buf *ret)
 {
-	if (f->type == FIELD_LIST)
+	if (f->type == FIELD_GROUP)
+		write_item(f->of, 0, &MEMBER_AT(char, spec, f->offset), ret);
+	else if (f->type == FIELD_LIST)
 		write_list(f, spec, ret);
 	else if (f->type == FIELD_NAMES)
 		write_names(f, spec, ret);

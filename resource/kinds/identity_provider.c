@@ -134,7 +134,8 @@ static const struct kind source_kind = {"source-network", "a network", "a source
 static const struct field condition_fields[] = {
 	{"networks", "the client's address must be in one of them; any address if omitted", LIST(networks, source_kind),
 	 .by_name = true, .example = "[10.0.0.0/8]"},
-	{"mfa", "the login must have used multi-factor authentication", BOOL(mfa), .preset = "false"},
+	{"mfa", "the login must have used multi-factor authentication", BOOL(mfa), .preset = "false",
+	 .level = FEATURE_IDENTITY},
 };
 static const struct kind conditions_kind = {"conditions", "conditions", "requirements for each request",
 					    FIELDS(condition_fields)};
