@@ -7,6 +7,7 @@ import hashlib
 import itertools
 import json
 import os
+import signal
 import time
 import unittest
 import uuid
@@ -15,6 +16,7 @@ import browser
 import harness
 import key_servers
 import oidc_servers
+import processes
 import web
 
 WAIT_S = 60
@@ -23,6 +25,11 @@ USERS = {"anna": {"groups": ["admins"], "amr": ["pwd", "mfa"]}, "otto": {"groups
          "tina": {"teams": ["admins"]}, "guest": {}}
 RULES = [{"group": "admins", "role": "admin"}, {"group": "shop", "role": "operator", "project": "shop"},
          {"app-role": "Kedge.Viewer", "role": "viewer"}]
+
+
+def has_worker(node):
+    stats = (processes.read(pid, "stat").split() for pid in processes.pids())
+    return any(stat[1:4:2] == [b"(kedge-worker)", b"%d" % node.kedged.pid] for stat in stats)
 
 
 class Client(web.Client):
@@ -55,9 +62,10 @@ class OidcCase(harness.ClusterCase):
         return self.c.wait_for(condition, WAIT_S, what, poll=0.2)
 
     def define(self, name, text=None, nodes=(1,), **fields):
-        """Returns when @nodes offer the provider. It is removed after the case."""
+        """Returns when @nodes offer the provider. On the shared single node, it is removed after the case."""
         self.change(name, text, **fields)
-        self.addCleanup(self.c.command, 1, "identity-provider", "rm", name)
+        if self.nodes == 1:
+            self.addCleanup(self.c.command, 1, "identity-provider", "rm", name)
         for i in nodes:
             self.wait(lambda i=i: self.listed(i).get(name, {}).get("token_endpoint"), "n%d has the keys" % i)
 
@@ -199,6 +207,13 @@ class Logins(OidcCase):
         self.assertEqual(self.caller(strong)[1], "viewer")
         strong.source = "127.3.0.1"
         self.assertEqual(strong.once("GET", "/v1/status").status, 401)
+
+        rules[0]["conditions"]["networks"] = ["127.2.2.0/24"]
+        changed = self.idp.provider("corp", rules=rules, conditions={"networks": ["::1/128", "127.2.0.0/16"]})
+        self.assertIn("127.2.2.0/24", self.c.command(1, "diff", "-f", "-", text=changed, check=False).stdout)
+        self.change("corp", changed)
+        strong.source = "127.2.2.1"
+        self.assertEqual(self.caller(strong)[1], "admin")
 
         self.change("corp", conditions={"mfa": True})
         self.assertIn("multi-factor", weak.once("GET", "/v1/status").error["text"])
@@ -368,6 +383,12 @@ class Outage(OidcCase):
         self.wait(lambda: self.status("corp", other)["state"] == "ready", "it is ready")
         self.wait(lambda: not self.alerts("identity-provider-failing", other), "the alert has ended")
         self.log_in(leader, **self.code_flow("corp", "anna", leader))
+
+        idp.process.send_signal(signal.SIGSTOP)
+        self.wait(lambda: self.status("corp", other)["state"] == "failing", "a request to the hung provider times out")
+        self.wait(lambda: has_worker(c.node(leader)), "another is in progress")
+        c.node(leader).kedged.terminate()
+        self.assertEqual(c.node(leader).kedged.wait(WAIT_S), 0)
 
 
 if __name__ == "__main__":
