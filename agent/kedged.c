@@ -207,6 +207,7 @@ static void check_cb(uv_check_t *check)
 	agent_encryption_step(agent);
 	alerts_step(agent->alerts);
 	notifier_step(agent->api.notifier);
+	key_providers_step(&agent->api);
 	providers_step(&agent->api);
 	jobs_step(agent->api.jobs);
 	power_step(agent->api.power);
@@ -240,6 +241,7 @@ static void close_rooms(struct agent *agent)
 	guests_close(agent->guests);
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
+	key_providers_close(&agent->api);
 	providers_close(&agent->api);
 	encryption_close(agent->api.encryption);
 	jobs_close(agent->api.jobs);
@@ -279,6 +281,7 @@ static void release(struct agent *agent)
 	agent->api.web = web_free(agent->api.web);
 	agent->alerts = alerts_free(agent->alerts);
 	agent->api.notifier = notifier_free(agent->api.notifier);
+	key_providers_free(&agent->api);
 	disk_streams_free(&agent->api);
 	providers_free(&agent->api);
 	agent->api.users = users_free(agent->api.users);

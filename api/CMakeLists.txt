@@ -46,6 +46,7 @@ kedge_library(api SOURCES ${kinds}
   job_alerts.c
   jobs.c
   join.c
+  key_test.c
   kinds.c
   list_cache.c
   method_check.c
@@ -79,10 +80,11 @@ kedge_library(api SOURCES ${kinds}
   troubles.c
   user_credentials.c
   users.c
+  vault_secrets.c
   views.c
   views_image.c
   views_volume.c
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_identity kedge_image kedge_job kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_identity kedge_image kedge_job kedge_keys kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

@@ -232,8 +232,8 @@ const struct alert_type alert_types[ALERT_CODES] = {
 	},
 	[ALERT_SECRET_FETCH_FAILING] = {
 		.code = "secret-fetch-failing", .severity = ALERT_WARNING,
-		.cause = "The leader failed three times in a row to read a secret from Vault, or Vault rejected the "
-			 "credential. The secret keeps its last value.",
+		.cause = "The leader failed three times in a row to read a secret from Vault. The secret keeps its "
+			 "last value. At most eight such alerts are shown.",
 		.remedy = "see the error in `kedge secret show NAME`, and check the remedy with `kedge key-provider test`",
 	},
 	[ALERT_LOGIN_FAILURES] = {

@@ -48,6 +48,22 @@ static int check_mounts(struct api *api, const struct applying *a, const char *v
 	return 0;
 }
 
+/* Otherwise the container could start with an empty password. */
+static bool has_value(struct api *api, const struct apply_places *places, const char *secret)
+{
+	for (size_t i = 0; i < unpack_count(places->documents); i++) {
+		const struct msgpack_object *doc = unpack_at(places->documents, i);
+		char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(doc, "kind"), kind, sizeof kind);
+		(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+		if (kind_named(kind) == &secret_kind && strcmp(name, secret) == 0 &&
+		    !unpack_is_map(unpack_key(doc, "vault")))
+			return true;
+	}
+	return store_resource_part(api->store, secret_kind.name, secret, RESOURCE_SECRET, NULL);
+}
+
 /* Whoever defines the container can read its secrets. */
 static int check_secrets(struct api *api, const struct apply_places *places, const struct vm_container *c,
 			 struct err *e)
@@ -63,6 +79,11 @@ static int check_secrets(struct api *api, const struct apply_places *places, con
 			return rc;
 		if (!exists && apply_count(places->documents, "secret", name) == 0)
 			return err_set(e, PROTO_E_NOT_FOUND, "secret '%s' not found (kedge secret ls)", name);
+		if (!has_value(api, places, name))
+			return err_set(e, PROTO_E_CONFLICT,
+				       "secret '%s' has not been read from Vault yet: apply it first, and check "
+				       "`kedge secret show %s`",
+				       name, name);
 	}
 	return 0;
 }

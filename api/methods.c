@@ -19,6 +19,7 @@
 #include "api/networks.h"
 #include "api/kinds.h"
 #include "api/notifier.h"
+#include "api/vault_secrets.h"
 #include "api/passthrough.h"
 #include "api/power.h"
 #include "api/scope.h"
@@ -551,6 +552,8 @@ static const struct method methods[] = {
 	 .applied = token_created},
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
 	 .local = method_notification_test},
+	{"key-provider.test", METHOD_LOCAL, VERB_OPERATE, KEY_PROVIDER_KIND, params_name, .is_strict = true,
+	 .local = method_key_provider_test},
 	{"user.link", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_link,
 	 .scope = SCOPE_FILTERED},
 	{"user.token", METHOD_LOCAL, VERB_WRITE, "user", params_user_token, .is_strict = true,

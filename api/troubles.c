@@ -12,6 +12,7 @@
 #include "api/jobs.h"
 #include "api/metrics.h"
 #include "api/notifier.h"
+#include "api/vault_secrets.h"
 #include "api/networks.h"
 #include "api/passthrough.h"
 #include "api/power.h"
@@ -458,6 +459,7 @@ static void find_all(struct trouble_list *l)
 	metrics_find_alerts(l);
 	notifier_find_alerts(l);
 	providers_find_alerts(l);
+	vault_secrets_find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);
 	backups_find_alerts(l);

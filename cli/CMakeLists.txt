@@ -16,7 +16,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   cert_manage.c
   encryption.c encryption_local.c
   ui.c ui_proxy.c ui_request.c
-  metrics.c move.c local_peer.c notify.c power.c screen.c screenshot.c user.c
+  metrics.c move.c local_peer.c key_provider.c notify.c power.c screen.c screenshot.c user.c
   LINK kedge_cli_apply kedge_convert_disk kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)

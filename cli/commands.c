@@ -12,6 +12,7 @@
 #include "cli/devices.h"
 #include "cli/encryption.h"
 #include "cli/job.h"
+#include "cli/key_provider.h"
 #include "cli/metrics.h"
 #include "cli/power.h"
 #include "cli/screen.h"
@@ -386,6 +387,10 @@ const struct command fixed_commands[] = {
 	 "The node that receives the command sends the message, and a heartbeat if one is configured. To\n"
 	 "define a notification, see kedge explain notification.",
 	 "", 1, command_notify_test},
+	{"key-provider test", "NAME", "wrap and unwrap a random key with a key provider",
+	 "The node that receives the command runs the test, with its own TPM, token or Vault role. A wrong\n"
+	 "PIN or secret ID counts as one failed login. A Vault provider without a key only logs in.",
+	 "", 1, command_key_provider_test},
 	{"job ls", "[--stale]", "list the background jobs", "", "--stale", 0, command_job_ls},
 	{"job show", "JOB [--wait] [--stale]", "show a job",
 	 "--wait waits for the job to finish, and fails unless it succeeds.", "--wait --stale", 1, command_job_show},

@@ -37,7 +37,7 @@ static int merge_field(const struct field *f, const struct msgpack_object *store
 		set_placeholder(f, spec, strcmp(value, old) == 0 ? VALUE_KEPT : "(new value)");
 	} else if (value == old) {
 		rc = mistake_set(m, NULL, "%s is " VALUE_KEPT ", but nothing is stored: specify the value", f->name);
-	} else if (f->required) {
+	} else if (f->required && !f->instead) {
 		rc = mistake_set(m, NULL, "%s must not be empty", f->name);
 	}
 	free(old);

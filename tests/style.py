@@ -51,7 +51,7 @@ LAYERS = {
     "metrics": ["encryption", "base", "proto", "resource", "lan", "worker", "job", "audit"],
     "notification": ["resource", "job"],
     "api": ["encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
-            "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
+            "keys", "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job", "storage"],
     "agent": ["encryption", "base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
               "image", "api", "worker", "job", "power", "pki", "storage"],
