@@ -87,15 +87,19 @@ static int spawn_tool(const struct tpm *tpm, const char *const *argv, struct err
 	return status == 0 ? 0 : explain(tpm, argv[0], e);
 }
 
-/* Without the kernel's resource manager, each tool leaves its objects in the TPM's few slots. */
-static int run_tool(const struct tpm *tpm, const char *const *argv, struct err *e)
+/* Without the kernel's resource manager, each tool leaves its objects and sessions in the TPM's few slots. */
+static void flush(const struct tpm *tpm, const char *what)
 {
 	const char *tcti = getenv("TPM2TOOLS_TCTI");
-	int rc = spawn_tool(tpm, argv, e);
 
 	if (!tcti || !strstr(tcti, "/dev/tpmrm"))
-		(void)spawn_tool(tpm, (const char *const[]){"tpm2_flushcontext", "-t", NULL}, NULL);
-	return rc;
+		(void)spawn_tool(tpm, (const char *const[]){"tpm2_flushcontext", what, NULL}, NULL);
+}
+
+static int run_tool(const struct tpm *tpm, const char *const *argv, struct err *e)
+{
+	flush(tpm, "--transient-object");
+	return spawn_tool(tpm, argv, e);
 }
 
 /* A TPM ignores the PCRs of an inactive bank, which would leave the key unbound. */
@@ -167,6 +171,7 @@ int tpm2_run(struct task *t, struct err *e)
 			return err_set(e, -EAGAIN, "create a file in memory: %s", strerror(errno));
 		(void)snprintf(tpm.path[i], sizeof tpm.path[i], "/proc/self/fd/%d", tpm.fd[i]);
 	}
+	flush(&tpm, "--loaded-session");
 	rc = RUN(&tpm, e, "tpm2_createprimary", "-C", "o", "-g", "sha256", "-G", "ecc256:null:aes128cfb", "-c",
 		 tpm.path[PARENT]);
 	if (rc < 0)

@@ -169,6 +169,8 @@ class Tpm(Case):
             self.fails(REFUSED, "PCRs have changed", UNWRAP, bound, pcrs="0,7")
         self.fails(REFUSED, "tpm2_unseal", UNWRAP, bound)
         self.fails(REFUSED, "PCRs have changed", UNWRAP, bound, pcrs="0")
+        for _ in range(4):
+            self.succeeds(WRAP, SHARE, pcrs="0,7")
         self.round_trip(pcrs="0,7")
         self.server.stop()
         self.server.start()
