@@ -88,8 +88,9 @@ class ExampleCluster(harness.Cluster):
 
 
 class Examples(harness.ClusterCase):
-    """Examples may use the nodes n1 to n3, the image and files below, and any other example that is not a VM or a
-    metrics or backup target. Those are only checked, so that they neither start nor contact anything."""
+    """Examples may use the nodes n1 to n3, the image and files below, and any other example that is not a VM, a
+    metrics or backup target, or a secret from Vault.
+    Those are only checked, so that they neither start nor contact anything."""
 
     @classmethod
     def setUpClass(cls):
@@ -103,7 +104,8 @@ class Examples(harness.ClusterCase):
         c.command(1, "image", "add", "debian-13", c.root + "/disk.qcow2", timeout=60)
 
     def test_yaml_examples_are_accepted(self):
-        examples = sorted((bool(re.search(r"^kind: (vm|metrics-target|backup-target)\b", text, re.M)), path, text)
+        examples = sorted((bool(re.search(r"^kind: (vm|metrics-target|backup-target)\b|^vault:", text, re.M)),
+                           path, text)
                           for path, text in resource_examples())
         self.assertGreaterEqual(len(examples), 8)
         for would_run, path, text in examples:
