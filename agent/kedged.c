@@ -284,6 +284,7 @@ static void release(struct agent *agent)
 	key_providers_free(&agent->api);
 	disk_streams_free(&agent->api);
 	providers_free(&agent->api);
+	logins_free(&agent->api);
 	agent->api.users = users_free(agent->api.users);
 	agent->api.backups = backups_free(agent->api.backups);
 	agent->api.encryption = encryption_free(agent->api.encryption);

@@ -68,6 +68,9 @@ kedge_library(api SOURCES ${kinds}
   passthrough.c
   platform.c
   power.c
+  directory.c
+  login_exchange.c
+  logins.c
   principal.c
   resource_change.c
   resource_read.c

@@ -245,7 +245,8 @@ const struct alert_type alert_types[ALERT_CODES] = {
 	[ALERT_IDENTITY_PROVIDER_FAILING] = {
 		.code = "identity-provider-failing", .severity = ALERT_WARNING,
 		.cause = "The leader failed twice in a row to fetch the configuration or the signing keys of an OpenID "
-			 "Connect provider. New logins with it may fail. Sessions, certificates and local users still work.",
+			 "Connect provider, or to reach any domain controller of a directory. New logins with it may fail. "
+			 "Sessions, certificates and local users still work.",
 		.remedy = "see the error in `kedge identity-provider show NAME`",
 	},
 	[ALERT_AUDIT_WRITE_FAILING] = {

@@ -58,8 +58,10 @@ struct api {
 	struct metrics *metrics;
 	struct migrations *migrations;
 	struct devices *devices;
-	struct users *users;         /* created on first use */
-	struct providers *providers; /* of identities; created on first use */
+	struct users *users;               /* created on first use */
+	struct providers *providers;       /* of identities; created on first use */
+	struct directories *directories;   /* likewise */
+	struct throttle *device_throttles; /* likewise: per address and per node */
 	struct audit *audit;
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
@@ -165,6 +167,11 @@ void providers_step(struct api *api);
 /* Cancel all calls to providers. Call providers_free() after the loop has ended. */
 void providers_close(struct api *api);
 void providers_free(struct api *api);
+
+/* ---- login_exchange.c ---- */
+
+/* After the loop has ended. */
+void logins_free(struct api *api);
 
 /* ---- users.c ---- */
 

@@ -3,6 +3,7 @@
 #include "api/authorize.h"
 
 #include "api/kinds.h"
+#include "identity/identity.h"
 
 #include <string.h>
 
@@ -72,9 +73,19 @@ enum net_role authorize_weakest_role(enum verb verb, const char *kind)
 	return role;
 }
 
+/* Such a credential would still work after the provider has withdrawn the user's access. */
+static bool outlives_login(const struct principal *who, enum verb verb, const char *kind)
+{
+	return verb == VERB_WRITE && kind && strchr(who->name, IDENTITY_SEPARATOR) &&
+	       (strcmp(kind, user_kind.name) == 0 || strcmp(kind, user_token_kind.name) == 0 ||
+		strcmp(kind, "token") == 0);
+}
+
 bool authorize(const struct principal *who, enum verb verb, const char *kind, const char *object)
 {
 	(void)object;
+	if (outlives_login(who, verb, kind))
+		return false;
 	if (who->role == NET_ROLE_NONE)
 		return who->is_relayed && verb == VERB_JOIN;
 	return who->role <= authorize_weakest_role(verb, kind);
@@ -107,6 +118,10 @@ int authorize_or_deny(const struct principal *who, enum verb verb, const char *k
 {
 	if (authorize(who, verb, kind, object))
 		return 0;
+	if (outlives_login(who, verb, kind))
+		return err_set(e, PROTO_E_DENIED,
+			       "users of an identity provider cannot create or change users, tokens or join tokens: "
+			       "run the command on a node, or with a certificate from kedge cert issue");
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s%s", proto_error_text(PROTO_E_DENIED),
 		       verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
 		       role_name(authorize_weakest_role(verb, kind)), who->n_grants ? " in the whole cluster" : "");

@@ -2,6 +2,8 @@
  * Connections of administrators: bytes come in, requests are cut out of them. */
 #include "api/ctl_internal.h"
 
+#include "api/logins.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,11 +34,14 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 	int rc;
 
 	text_fit(who.source, sizeof who.source, net_conn_host(conn));
-	ctl_name_actor(who.name, net_conn_host(conn), actor);
 	buf_append(&c->in, p, n);
 	while ((rc = unpack_scan_on(&c->seen, c->in.data + at, c->in.len - at, &used)) == 0) {
-		struct request *r = ctl_request_new(ctl, &who, actor);
+		struct request *r;
 
+		if (net_identity_is_login(net_conn_identity(conn)) && !logins_admit(ctl->api, conn, &who))
+			return;
+		ctl_name_actor(who.name, net_conn_host(conn), actor);
+		r = ctl_request_new(ctl, &who, actor);
 		r->conn = conn;
 		buf_append(&r->raw, c->in.data + at, used);
 		at += used;

@@ -3,6 +3,7 @@
  * because any node may have to verify a login while it is cut off. */
 #include "api/identity_provider.h"
 
+#include "api/directory.h"
 #include "api/kinds.h"
 #include "api/troubles.h"
 
@@ -204,6 +205,7 @@ void providers_step(struct api *api)
 		return;
 	all->next_look = now + LOOK_EVERY;
 	drop_removed(api);
+	directory_step(api);
 	for (size_t i = 0; (applied = providers_at(api, i)); i++) {
 		struct provider *p = providers_load(api, applied->spec.name);
 
@@ -220,6 +222,7 @@ void providers_close(struct api *api)
 
 void providers_free(struct api *api)
 {
+	directory_free(api);
 	if (!api->providers)
 		return;
 	while (api->providers->first)

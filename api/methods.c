@@ -13,6 +13,7 @@
 #include "api/disk_stream.h"
 #include "api/encryption.h"
 #include "api/jobs.h"
+#include "api/logins.h"
 #include "api/members.h"
 #include "api/metrics.h"
 #include "api/migration.h"
@@ -547,6 +548,7 @@ static const struct method methods[] = {
 	POWER_METHODS,
 	CERTS_METHODS,
 	ENCRYPTION_METHODS,
+	LOGIN_METHODS,
 	TIMING_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},

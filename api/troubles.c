@@ -6,6 +6,7 @@
 #include "api/backups.h"
 #include "api/certs.h"
 #include "api/encryption.h"
+#include "api/directory.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
 #include "api/identity.h"
@@ -460,6 +461,7 @@ static void find_all(struct trouble_list *l)
 	notifier_find_alerts(l);
 	providers_find_alerts(l);
 	vault_secrets_find_alerts(l);
+	directory_find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);
 	backups_find_alerts(l);

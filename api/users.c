@@ -4,6 +4,7 @@
 
 #include "api/certs.h"
 #include "api/ctl_internal.h"
+#include "api/directory.h"
 #include "api/identity.h"
 #include "api/kinds.h"
 #include "auth/auth.h"
@@ -364,6 +365,8 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 		redeem_code(api, unpack_key(params, "code"), done, ctx);
 		return;
 	}
+	if (directory_login(api, params, from, done, ctx))
+		return;
 	l = xcalloc(1, sizeof *l);
 	*l = (struct login){.work.data = l, .api = api, .done = done, .ctx = ctx};
 	(void)snprintf(l->from, sizeof l->from, "%s", from);
@@ -388,8 +391,8 @@ void method_user_link(struct api *api, struct request *r)
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 
-	if (!r->conn) {
-		ctl_answer(r, PROTO_E_DENIED, "only kedge ui can create a login link", NULL);
+	if (!r->conn || net_identity_is_login(net_conn_identity(r->conn))) {
+		ctl_answer(r, PROTO_E_DENIED, "only kedge ui can create a login link, and not with kedge login", NULL);
 		return;
 	}
 	code.grant = net_conn_identity(r->conn)->grant;

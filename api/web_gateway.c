@@ -6,6 +6,7 @@
 #include "api/audit.h"
 #include "api/certs.h"
 #include "api/ctl_internal.h"
+#include "api/logins.h"
 #include "api/oidc.h"
 #include "api/users.h"
 
@@ -134,15 +135,18 @@ static const struct known *verify(struct web_gateway *g, struct message_bin der)
 	return k;
 }
 
-static int authenticate_certificate(struct web_gateway *g, struct message_bin der, struct principal *ret, struct err *e)
+static int authenticate_certificate(struct web_gateway *g, const struct web_call *call, struct principal *ret,
+				    struct err *e)
 {
-	const struct known *k = der.n <= WEB_SECRET_BYTES_MAX ? verify(g, der) : NULL;
+	const struct known *k = call->secret.n <= WEB_SECRET_BYTES_MAX ? verify(g, call->secret) : NULL;
 
 	if (!k || k->identity.node != 0 || strcmp(k->identity.cluster, g->api->cluster) != 0 ||
 	    clock_wall() > k->expires || !certs_is_valid(g->api, k->identity.name, &k->identity.proof))
 		return err_set(e, PROTO_E_DENIED,
 			       "the client certificate has expired, is revoked, or is not a user's of this cluster "
 			       "(kedge cert issue)");
+	if (net_identity_is_login(&k->identity))
+		return logins_authenticate(g->api, &k->identity, call->host, ret, e);
 	*ret = principal_of(&k->identity);
 	return 0;
 }
@@ -161,12 +165,16 @@ static bool authenticate(struct web_gateway *g, const struct web_call *call, str
 	char secret[USERS_SECRET_BYTES_MAX];
 	struct err e = {0};
 	int rc = call->credential == WEB_CERTIFICATE
-			 ? authenticate_certificate(g, call->secret, ret, &e)
+			 ? authenticate_certificate(g, call, ret, &e)
 			 : users_authenticate(g->api, secret_of(call, secret), call->host, ret, &e);
 
 	memcpy(ret->source, call->host, sizeof ret->source);
 	if (rc == 0)
 		return true;
+	if (rc == PROTO_E_NO_LEADER) {
+		reply_error(g, call, false, rc, e.text);
+		return false;
+	}
 	g->api->refused(g->api->ctx, call->host, "invalid HTTP credentials");
 	audit_http_invalid(g->api, call);
 	reply_error(g, call, true, PROTO_E_DENIED, e.text);
@@ -272,6 +280,18 @@ static void login(struct web_gateway *g, const struct web_call *call)
 	unpack_free(&u);
 }
 
+static void exchange(struct web_gateway *g, const struct web_call *call)
+{
+	struct pending *p = admit(g, call);
+	struct unpack u;
+
+	if (!p)
+		return;
+	logins_exchange(g->api, g->ctl, unpack_open(&u, call->params.p, call->params.n) == 0 ? u.root : NULL,
+			call->host, done_cb, p);
+	unpack_free(&u);
+}
+
 /* These steps keep no state and contact no server, so they need no rate limit. */
 static void prepare_login(struct web_gateway *g, const struct web_call *call)
 {
@@ -319,6 +339,8 @@ void web_gateway_call(struct web_gateway *g, const struct web_call *call)
 
 	if (call->host[strspn(call->host, "0123456789abcdef.:")] != '\0')
 		reply_error(g, call, false, PROTO_E_INVALID, "invalid client address");
+	else if (call->operation == WEB_LOGIN && strcmp(call->method, "certificate") == 0)
+		exchange(g, call);
 	else if (call->operation == WEB_LOGIN)
 		(call->method[0] ? prepare_login : login)(g, call);
 	else if (call->operation != WEB_INVOKE && call->operation != WEB_AUTHORIZE)

@@ -15,6 +15,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   convert_image.c transfer.c
   cert_manage.c
   encryption.c encryption_local.c
+  login.c login_manage.c login_server.c
   ui.c ui_proxy.c ui_request.c
   metrics.c move.c local_peer.c key_provider.c notify.c power.c screen.c screenshot.c user.c
   LINK kedge_cli_apply kedge_convert_disk kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)

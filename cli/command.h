@@ -46,9 +46,10 @@ struct args {
 	bool pull; /* resolve the tag of a container, or of @image instead, again */
 	const char *source, *action, *object, *outcome, *since, *before; /* filters of the audit trail */
 	const char *configuration, *fingerprint;
-	char **argv;      /* as given to main() */
-	bool is_quiet;    /* apply_text() neither prints nor waits */
-	bool must_be_new; /* apply_text() refuses to change an existing resource */
+	const char *ca, *provider; /* of kedge login */
+	char **argv;               /* as given to main() */
+	bool is_quiet;             /* apply_text() neither prints nor waits */
+	bool must_be_new;          /* apply_text() refuses to change an existing resource */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */

@@ -13,6 +13,7 @@
 #include "cli/encryption.h"
 #include "cli/job.h"
 #include "cli/key_provider.h"
+#include "cli/login.h"
 #include "cli/metrics.h"
 #include "cli/power.h"
 #include "cli/screen.h"
@@ -509,6 +510,23 @@ const struct command fixed_commands[] = {
 	 "Creates the user if necessary, by default as a viewer. A token cannot exceed its user's role.\n"
 	 "To list and revoke tokens: kedge user-token ls, kedge user-token rm ID.",
 	 "--role --expires", 1, command_user_token},
+	{"login ls", "[--stale]", "list the active logins, and print the command that users log in with",
+	 "Sessions of the web UI are not listed.", "--stale", 0, command_login_ls},
+	{"login rm", "[ID] [--user NAME]", "revoke one login, or all logins of a user",
+	 "The user can log in again, unless the identity provider or its rules prevent that.", "--user",
+	 1 | MAY_LACK_LAST, command_login_rm},
+	/* After its subcommands, because the first match is used. */
+	{"login",
+	 "[ADDRESS] [--fingerprint SHA256 | --ca FILE] [--provider NAME] [--user NAME] [--expires 8h] "
+	 "[--name CONTEXT] [--force]",
+	 "log in with OpenID Connect or Active Directory",
+	 "  kedge login 10.0.0.11 --fingerprint 5d41...    # the first time\n"
+	 "  kedge login --context shop-12                  # afterwards\n"
+	 "OpenID Connect shows a code to enter in a browser. Active Directory prompts for the password, or\n"
+	 "reads one line from standard input. The login is saved as a context, named after the cluster\n"
+	 "unless you specify --name. --force replaces a context that is not a login to this cluster.",
+	 "--fingerprint --ca --provider --user --expires --name --force", 1 | MAY_LACK_LAST, command_login},
+	{"logout", "", "revoke the selected context's login, and delete its key", "", "", 0, command_logout},
 	{"context add", "NAME FILE [--force]", "save a context file under a name",
 	 "  kedge context add shop-12 otto.kedge\n"
 	 "  kedge status --context shop-12\n"

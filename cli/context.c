@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which agent a command asks: that of a node's folder, or one over the network by a context file. */
-#include "cli/command.h"
+#include "cli/login.h"
 #include "storage/storage.h"
 
 #include <errno.h>
@@ -93,8 +93,7 @@ const char *context_dir(const struct args *args)
 	return dir && (dir[0] || args->dir) ? dir : NODE_DIR; /* KEDGE_DIR= is none */
 }
 
-/* The selected context, or NULL for the local node. @saved is storage for the default context's name. */
-static const char *selected(const struct args *args, char saved[NAME_BYTES_MAX])
+const char *context_selected(const struct args *args, char saved[NAME_BYTES_MAX])
 {
 	const char *dir = getenv("KEDGE_DIR"), *name = args->context;
 
@@ -113,7 +112,7 @@ bool context_is_remote(const struct args *args)
 {
 	char saved[NAME_BYTES_MAX];
 
-	return selected(args, saved) != NULL;
+	return context_selected(args, saved) != NULL;
 }
 
 /* A saved name takes precedence over a file, so that the current directory cannot redirect a command. */
@@ -132,7 +131,7 @@ static int find_remote(const char *context, bool may_be_file, struct rpc_target 
 int context_find(const struct args *args, struct rpc_target *t, struct err *e)
 {
 	char saved[NAME_BYTES_MAX];
-	const char *dir = context_dir(args), *context = selected(args, saved);
+	const char *dir = context_dir(args), *context = context_selected(args, saved);
 
 	if (context)
 		return find_remote(context, context != saved, t, e);

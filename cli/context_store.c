@@ -2,7 +2,7 @@
  * Named contexts: self-contained context files in the user's configuration directory.
  *
  * contexts/NAME.kedge is a context. contexts/current contains the name of the default one. */
-#include "cli/command.h"
+#include "cli/login.h"
 #include "storage/storage.h"
 
 #include <dirent.h>
@@ -37,6 +37,21 @@ static int store_write(const char *name, const char *suffix, const void *data, s
 	    store_path(name, suffix, path, e) < 0 || file_replace(path, data, n, 0600, e) < 0)
 		return PROTO_E_INVALID;
 	return 0;
+}
+
+int context_store_save(const char *name, const struct buf *text, struct err *e)
+{
+	return store_write(name, SUFFIX, text->data, text->len, e);
+}
+
+int context_store_select(const char *name, struct err *e)
+{
+	const char *dir = getenv("KEDGE_DIR"), *context = getenv("KEDGE_CONTEXT");
+	int rc = store_write("current", "", name, strlen(name), e);
+
+	if (rc == 0 && ((dir && dir[0]) || (context && context[0])))
+		print_warning("KEDGE_DIR or KEDGE_CONTEXT is set and takes precedence over the default context");
+	return rc;
 }
 
 int context_store_find(const char *name, char ret[PATH_BYTES_MAX], struct err *e)
@@ -122,21 +137,19 @@ int command_context_add(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_EXISTS, "context '%s' already exists (--force replaces it)", name);
 	rc = bundle(args->words[1], &text, e);
 	if (rc == 0)
-		rc = store_write(name, SUFFIX, text.data, text.len, e);
+		rc = context_store_save(name, &text, e);
 	buf_free(&text);
 	return rc < 0 ? rc : report(args, "added (select it with --context or kedge context use)");
 }
 
 int command_context_use(const struct args *args, struct err *e)
 {
-	const char *name = args->words[0], *dir = getenv("KEDGE_DIR"), *context = getenv("KEDGE_CONTEXT");
+	const char *name = args->words[0];
 	char path[PATH_BYTES_MAX];
 	int rc = strcmp(name, CONTEXT_LOCAL) == 0 ? 0 : context_store_find(name, path, e);
 
 	if (rc == 0)
-		rc = store_write("current", "", name, strlen(name), e);
-	if (rc == 0 && ((dir && dir[0]) || (context && context[0])))
-		print_warning("KEDGE_DIR or KEDGE_CONTEXT is set and takes precedence over the default context");
+		rc = context_store_select(name, e);
 	return rc < 0 ? rc : report(args, "is now the default");
 }
 

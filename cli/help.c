@@ -37,7 +37,7 @@ static const struct {
 	{"Nodes", " node site device "},
 	{"Resources", " apply diff list get edit delete explain schema secret project "},
 	{"Encryption", " encryption encryption-policy key-provider "},
-	{"Remote access", " ui web-server cert context user user-token identity-provider "},
+	{"Remote access", " ui web-server cert context login logout user user-token identity-provider "},
 	{"Other commands", ""},
 };
 

@@ -93,6 +93,8 @@ static const struct option_slot options[] = {
 	FLAG("--decrypt", decrypt),
 	VALUE("--configuration", configuration),
 	VALUE("--fingerprint", fingerprint),
+	VALUE("--ca", ca),
+	VALUE("--provider", provider),
 	VALUE("--certificate", certificate),
 	VALUE("--key", key),
 	VALUE("--to", to),

@@ -2,6 +2,7 @@
  * Asking an agent. */
 #include "cli/rpc.h"
 
+#include "cli/login.h"
 #include "cli/service.h"
 
 #include <errno.h>
@@ -125,6 +126,7 @@ int rpc_exchange(struct net_client *client, const char *method, const struct buf
 static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)
 {
 	int rc = PROTO_E_UNREACHABLE;
+	bool was_refused = false;
 
 	for (size_t i = 0; i < to->n_addresses && rc < 0; i++) {
 		usec_t now = clock_boottime(), left = deadline > now ? deadline - now : 1;
@@ -135,10 +137,11 @@ static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_
 			rc = net_client_tls_bulk(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
 		else
 			rc = net_client_tls(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
+		was_refused |= rc == -EPROTO;
 		if (rc < 0)
 			(void)err_wrap(e, PROTO_E_UNREACHABLE, "cannot connect to kedged at %s", to->addresses[i]);
 	}
-	return rc < 0 ? PROTO_E_UNREACHABLE : 0;
+	return rc < 0 ? login_explain_failure(to, was_refused, e) : 0;
 }
 
 int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)
@@ -200,12 +203,10 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 		rpc_free(ret);
 		rc = rpc_connect(to, w.deadline, &client, e);
 		if (rc < 0 && !was_connected)
-			return PROTO_E_UNREACHABLE;
+			return rc;
 		if (rc == 0) {
 			was_connected = true;
 			rc = exchange(client, method, params, &w, ret, e);
-		} else {
-			rc = PROTO_E_UNREACHABLE;
 		}
 		client = net_client_close(client);
 		if (rc == PROTO_E_NO_LEADER)

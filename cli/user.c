@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge user token and kedge user password. */
-#include "cli/command.h"
+#include "cli/login.h"
 #include "cli/size.h"
 
 #include <signal.h>
@@ -9,8 +9,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-#define PASSWORD_LINE_BYTES 1100 /* more than the server accepts, so that it refuses a truncated line */
-#define BYTE_ORDER_MARK     "\xef\xbb\xbf"
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static struct termios saved_terminal;
 
@@ -67,22 +66,33 @@ static void restore_and_exit(int number)
 	_exit(128 + number);
 }
 
-static int prompt_twice(char ret[PASSWORD_LINE_BYTES], struct err *e)
+void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES])
 {
-	struct termios silent = saved_terminal;
-	char again[PASSWORD_LINE_BYTES];
+	struct termios mode;
 
-	silent.c_lflag = (silent.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
+	if (tcgetattr(STDIN_FILENO, &saved_terminal) < 0) {
+		read_line(ret);
+		return;
+	}
+	mode = saved_terminal;
+	if (is_secret)
+		mode.c_lflag = (mode.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
 	deadline_disarm();
 	(void)signal(SIGINT, restore_and_exit);
-	(void)tcsetattr(STDIN_FILENO, TCSANOW, &silent);
-	(void)fputs("New password: ", stderr);
+	(void)tcsetattr(STDIN_FILENO, TCSANOW, &mode);
+	(void)fputs(prompt, stderr);
 	read_line(ret);
-	(void)fputs("Repeat it: ", stderr);
-	read_line(again);
 	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
 	(void)signal(SIGINT, SIG_DFL);
 	deadline_restart();
+}
+
+static int prompt_twice(char ret[PASSWORD_LINE_BYTES], struct err *e)
+{
+	char again[PASSWORD_LINE_BYTES];
+
+	user_prompt("New password: ", true, ret);
+	user_prompt("Repeat it: ", true, again);
 	return strcmp(ret, again) == 0 ? 0 : err_set(e, PROTO_E_INVALID, "the passwords differ; nothing was changed");
 }
 
@@ -94,7 +104,7 @@ int command_user_password(const struct args *args, struct err *e)
 	struct pack p;
 	int rc;
 
-	if (tcgetattr(STDIN_FILENO, &saved_terminal) < 0)
+	if (!isatty(STDIN_FILENO))
 		read_line(password);
 	else if (prompt_twice(password, e) < 0)
 		return e->code;

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Checks a password with an Active Directory domain controller over LDAPS, and reads the user's groups.
  *
- * All searches run with the user's own bind, so Kedge needs no service account. kedged enforces the time limit, because
- * libldap's timeouts cover neither name resolution nor the TLS handshake. */
+ * All searches run with the user's own bind, so Kedge needs no service account. */
 #include "worker/internal.h"
 
 #include <ctype.h>
 #include <errno.h>
 #include <ldap.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,6 +21,8 @@
 #define TEXT_BYTES_MAX  1100
 #define SIDS_PER_SEARCH 100 /* a controller returns at most 1000 entries */
 #define SID_HEAD_BYTES  8
+#define CONNECT_SEC     5
+#define QUERY_SEC       8 /* with CONNECT_SEC, four controllers take less than kedge-web waits */
 #define ACCOUNT_DISABLE 2 /* in userAccountControl */
 
 struct query {
@@ -63,6 +66,30 @@ static int refuse(struct query *q, const char *reason)
 
 /* ---- the connection ---- */
 
+static struct buf timeout_report;
+
+static void on_alarm(int number KEDGE_UNUSED)
+{
+	(void)!send(STDIN_FILENO, timeout_report.data, timeout_report.len, MSG_NOSIGNAL);
+	_exit(1);
+}
+
+/* libldap's own timeouts cover neither name resolution nor the TLS handshake. */
+static void limit_time(unsigned seconds, const char *awaited)
+{
+	struct worker_report report = {.outcome = WORKER_RETRY};
+	sigset_t alarms;
+
+	(void)alarm(0);
+	(void)snprintf(report.error, sizeof report.error, "no %s within %u s", awaited, seconds);
+	timeout_report.len = 0;
+	message_encode(&worker_report_type, &report, &timeout_report);
+	(void)signal(SIGALRM, on_alarm);
+	CHECK(sigemptyset(&alarms) == 0 && sigaddset(&alarms, SIGALRM) == 0);
+	CHECK(sigprocmask(SIG_UNBLOCK, &alarms, NULL) == 0);
+	(void)alarm(seconds);
+}
+
 /* libldap reads CAs only from files. */
 static int store_ca(const char *pem, char ret_path[PATH_BYTES_MAX], struct err *e)
 {
@@ -104,11 +131,11 @@ static int connect_to_controller(struct query *q, struct err *e)
 {
 	char detail[TEXT_BYTES_MAX];
 
-	errno = 0;
-	if (ldap_connect(q->ldap) == LDAP_SUCCESS)
+	limit_time(CONNECT_SEC, "connection");
+	if (ldap_connect(q->ldap) == LDAP_SUCCESS) {
+		limit_time(QUERY_SEC, "response");
 		return 0;
-	if (errno == ECONNREFUSED || errno == EHOSTUNREACH || errno == ENETUNREACH || errno == ENOTCONN)
-		return err_set(e, -EAGAIN, "cannot connect");
+	}
 	diagnose(q, detail);
 	if (!detail[0])
 		return err_set(e, -EAGAIN, "cannot resolve the name or connect");
@@ -396,6 +423,7 @@ int ldap_run(const struct worker *w KEDGE_UNUSED, struct err *e)
 		rc = err_set(e, -EAGAIN, "write the result: %s", strerror(errno));
 	if (q->ldap)
 		(void)ldap_unbind_ext(q->ldap, NULL, NULL);
+	(void)alarm(0);
 	buf_free(&output);
 	buf_free(&q->principal_name);
 	buf_free(&q->root);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for identity providers, which only administrators can see. */
-#include "api/identity.h"
+#include "api/directory.h"
 #include "api/kinds.h"
 
 static void status(struct api *api, const char *name, struct pack *p)
@@ -10,6 +10,8 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_map(p);
 	if (provider && identity_provider_is_oidc(provider))
 		providers_pack_oidc_status(api, name, p);
+	else if (provider)
+		directory_pack_status(api, provider, p);
 	pack_end(p);
 }
 

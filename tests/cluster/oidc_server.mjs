@@ -43,12 +43,22 @@ const provider = new Provider(config.issuer, {
   jwks: { keys: [{ ...keyNamed('main').export({ format: 'jwk' }), kid: 'main' }] },
   cookies: { keys: ['test'] },
   claims: { openid: ['sub', 'amr'], profile: ['preferred_username', 'groups', 'roles'], teams: ['teams'] },
+  ttl: { DeviceCode: () => readConfig().device?.ttl ?? 600 },
   conformIdTokenClaims: false,
   pkce: { required: () => true },
   features: { devInteractions: { enabled: false }, deviceFlow: { enabled: true } },
   interactions: { url: (_, interaction) => `${prefix}/interaction/${interaction.uid}` },
   renderError: (ctx, out) => { ctx.body = page(out.error); },
   findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, preferred_username: id, ...readConfig().users[id] }) }),
+});
+// The package sends neither an interval nor slow_down, so config.device adds them.
+provider.use(async (ctx, next) => {
+  await next();
+  const { interval, slow_down } = readConfig().device ?? {};
+  if (ctx.body?.device_code) ctx.body.interval = interval;
+  if (ctx.body?.error !== 'authorization_pending') return;
+  if (slow_down) ctx.body = { error: 'slow_down' };
+  (counts.polls ??= []).push({ at: performance.now(), error: ctx.body.error });
 });
 const serve = provider.callback();
 

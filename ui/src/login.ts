@@ -89,6 +89,8 @@ export function loginView(): VNode {
     h('label.field', {}, 'User',
       h('input', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'off', mount: input => input.focus() })),
     h('label.field', {}, 'Password', h('input', { name: 'password', type: 'password', required: true, autocomplete: 'current-password' })),
+    providers?.filter(provider => provider.type === 'ldap').map(provider =>
+      h('p.help', {}, `For ${provider.display_name}, enter your user as name@domain.`)),
     h('button.primary', { disabled: isBusy }, 'Log in'),
     h('p.help', {}, 'No password? Run ', h('code', {}, 'kedge ui'), ' on a node for a one-time link.')));
 }

@@ -2,6 +2,7 @@
 // The cluster's CA and certificates, with revocation and CA rotation.
 import { rpc } from '../api';
 import { Child, h } from '../dom';
+import { moment } from '../format';
 import { askFor, checkConfirmation, confirmationField } from '../prompt';
 import { query, read } from '../query';
 import { Page } from '../route';
@@ -17,6 +18,10 @@ interface Listing {
   ca: { id: string | null; expires: string | null; rotations: number; rotation: string | null };
   certificates: Certificate[];
 }
+
+interface Login { id: string; user: string; source: string; expires: string }
+
+interface Logins { fingerprint: string; addresses: string[]; logins: Login[] }
 
 const TONES: Record<string, Tone> = { valid: 'good', revoked: 'off', expired: 'off' };
 const ROTATIONS: Record<string, string> = { replacing: 'in progress', waiting: 'waiting for members that are down' };
@@ -86,6 +91,31 @@ function content({ ca, certificates }: Listing): Child {
   ];
 }
 
+function revokeLogin({ id, user }: Login): void {
+  askFor({
+    title: `Revoke this login of ${user}`, confirm: 'Revoke', isDestructive: true,
+    text: () => h('p', {}, 'The user can log in again, unless the identity provider or its rules prevent that.'),
+    submit: () => rpc('login.revoke', { id }).then(invalidate),
+  });
+}
+
+function loginCard({ fingerprint, addresses, logins }: Logins): Child {
+  return card('CLI logins', null,
+    facts([['Command', h('code', {}, `kedge login ${addresses[0]} --fingerprint ${fingerprint}`)]]),
+    table({
+      id: 'logins', rows: logins, key: row => row.id, empty: 'No user of an identity provider is logged in with the CLI.',
+      columns: [
+        { title: 'User', cell: row => h('b', {}, row.user), value: row => row.user, class: 'text' },
+        { title: 'From', cell: row => row.source, value: row => row.source, class: 'wide' },
+        { title: 'Expires', cell: row => moment(row.expires), value: row => row.expires },
+        {
+          title: '', class: 'number',
+          cell: row => changeButton('Revoke', () => revokeLogin(row), { class: 'small', 'aria-label': `Revoke ${row.user}` }),
+        },
+      ],
+    }));
+}
+
 export function certificatesPage(): Page {
   return {
     title: 'Certificates',
@@ -96,6 +126,7 @@ export function certificatesPage(): Page {
       }),
       hasRole('admin') ? loaded(query('cert.list', 5000, () => read<Listing>('cert.list')), content)
         : note('warn', 'Only an admin can see the certificates.'),
+      hasRole('admin') && loaded(query('login.list', 5000, () => read<Logins>('login.list')), loginCard),
     ],
   };
 }

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge login and kedge logout (docs/guides/login.md). Everything is [worker]. */
+#ifndef KEDGE_CLI_LOGIN_H
+#define KEDGE_CLI_LOGIN_H
+
+#include "cli/command.h"
+
+struct json_t;
+
+/* login.c */
+int command_login(const struct args *args, struct err *e);
+
+/* ---- login_manage.c ---- */
+
+int command_logout(const struct args *args, struct err *e);
+int command_login_ls(const struct args *args, struct err *e);
+int command_login_rm(const struct args *args, struct err *e);
+
+/* False: the certificate of @target is not from kedge login. */
+bool login_describe(const struct rpc_target *target, struct net_identity *ret, usec_t *ret_expires);
+
+/* No node of @target could be reached. If the reason is that its login has ended, say so in @e and return
+ * PROTO_E_DENIED; otherwise return PROTO_E_UNREACHABLE. @was_refused: a TLS handshake failed. */
+int login_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e);
+
+/* ---- login_server.c ---- */
+
+struct login_server {
+	struct rpc_target target; /* only the addresses */
+	struct buf ca;            /* PEM */
+};
+
+/* Add the addresses in @list: HOST[:PORT], separated by commas. Host names are resolved now. */
+int login_server_resolve(struct login_server *s, const char *list, struct err *e) KEDGE_MUST_CHECK;
+/* Does nothing if @address is known, or if there is no room. */
+void login_server_add(struct login_server *s, const char *address);
+
+/* Download the cluster's CA into s->ca. PROTO_E_DENIED: it does not have the SHA-256 @fingerprint. */
+int login_server_fetch_ca(struct login_server *s, const char *fingerprint, struct err *e) KEDGE_MUST_CHECK;
+
+/* Post @request to the first node that proves itself by s->ca. The caller owns @ret. 0 or a PROTO_E_*. */
+int login_server_call(const struct login_server *s, const struct json_t *request, struct json_t **ret,
+		      struct err *e) KEDGE_MUST_CHECK;
+
+/* A string member, or "". */
+const char *login_text(const struct json_t *object, const char *key);
+
+/* ---- context_store.c ---- */
+
+int context_store_save(const char *name, const struct buf *text, struct err *e) KEDGE_MUST_CHECK;
+int context_store_select(const char *name, struct err *e) KEDGE_MUST_CHECK;
+
+/* context.c: the name or file of the selected context; NULL: the local node. @saved may hold the result. */
+const char *context_selected(const struct args *args, char saved[NAME_BYTES_MAX]);
+
+/* user.c: read one line from standard input. A terminal shows @prompt, and echoes the line unless @is_secret. */
+#define PASSWORD_LINE_BYTES 1100 /* more than the server accepts, so that it refuses a truncated line */
+void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES]);
+
+#endif
