@@ -98,7 +98,10 @@ static struct providers *providers_of(struct api *api)
 /* A changed definition may be the remedy, so it is checked immediately. */
 static void reload(struct provider *p, const char *name, const struct store_resource *row)
 {
-	CHECK(kind_load(p->api, &identity_provider_ops, name, &p->applied.spec));
+	char copy[NAME_BYTES_MAX]; /* @name may point into the spec that is replaced */
+
+	text_fit(copy, sizeof copy, name);
+	CHECK(kind_load(p->api, &identity_provider_ops, copy, &p->applied.spec));
 	p->applied.uid = row->uid;
 	p->applied.revision = row->revision;
 	identity_provider_bind(&p->applied);
