@@ -19,6 +19,10 @@
 #include <sys/un.h>
 
 #define OVERCOMMIT_MAX    10000
+#define GUEST_UID_FIRST   2100000000 /* above the ranges of subuid, systemd-nspawn and SSSD */
+#define GUEST_UIDS        65536
+#define GUEST_UID_MIN     1000
+#define NOBODY            65534
 #define REPLACE_AFTER_MIN (10 * USEC_PER_SEC)
 #define SOCKET_PATH_BYTES sizeof(((struct sockaddr_un *)0)->sun_path)
 
@@ -120,6 +124,28 @@ static int set_accel(struct reading *r, const struct key *k, const char *value)
 	if (strcmp(value, "auto") != 0 && strcmp(value, "kvm") != 0 && strcmp(value, "tcg") != 0)
 		return refuse(r, k, value, "expected auto, kvm or tcg");
 	return set_text(r, k, value);
+}
+
+/* 65534 is nobody, 65535 is -1 in 16 bits, and some programs mishandle IDs from 2^31. */
+static int set_guest_uids(struct reading *r, const struct key *k, const char *value)
+{
+	unsigned long long first, last = 0;
+	char *end;
+
+	r->config->n_guest_uids = 0;
+	if (strcmp(value, "shared") == 0)
+		return 1;
+	first = strtoull(value, &end, 10);
+	if (end[0] == '-' && isdigit((unsigned char)end[1]))
+		last = strtoull(end + 1, &end, 10);
+	if (*end || first < GUEST_UID_MIN || last > INT32_MAX || last < first || last - first < SLOTS_MAX - 1 ||
+	    (first <= NOBODY + 1 && last >= NOBODY))
+		return refuse(r, k, value,
+			      "expected shared, or FIRST-LAST with at least 256 user IDs between 1000 and 2147483647, "
+			      "without 65534 and 65535");
+	r->config->first_guest_uid = (uint32_t)first;
+	r->config->n_guest_uids = (uint32_t)(last - first + 1);
+	return 1;
 }
 
 static int set_id(struct reading *r, const struct key *k, const char *value)
@@ -321,6 +347,9 @@ static const struct key keys[] = {
 	 "libvirt URI: the embedded driver, `qemu:///system` for libvirtd, or `none` to run no VMs."},
 	{"hypervisor", "accel", set_accel, FIELD(accel), "auto",
 	 "`kvm`, `tcg` (emulation), or `auto` to probe KVM and fall back to `tcg`."},
+	{"hypervisor", "guest-uids", set_guest_uids, 0, 0, "2100000000-2100065535",
+	 "The user IDs from which [each guest's QEMU gets its own](../ACCESS.md#guest-isolation), or `shared` for one "
+	 "user. No account may be in this range."},
 	{"upgrade", "way-back", set_way_back, 0, 0, "1h",
 	 "Rollback window: the time between the upgrade of the last node and the rise of the cluster feature level. "
 	 "The leader's value applies."},
@@ -472,6 +501,8 @@ static void defaults(struct config *c)
 	c->level = LOG_LEVEL_INFO;
 	c->replace_after = c->way_back = 3600 * USEC_PER_SEC;
 	c->reconnect = 60;
+	c->first_guest_uid = GUEST_UID_FIRST;
+	c->n_guest_uids = GUEST_UIDS;
 	c->overcommit = 100;
 	c->keep_files = 600 * USEC_PER_SEC;
 	memcpy(c->accel, "auto", sizeof "auto");

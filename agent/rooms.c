@@ -280,6 +280,7 @@ static int open_node(struct agent *agent, struct err *e)
 					     .uri = agent->config.uri,
 					     .accel = agent->config.accel,
 					     .reconnect = agent->config.reconnect,
+					     .uids = {agent->config.first_guest_uid, agent->config.n_guest_uids},
 					     .page = agent->page,
 					     .guard = agent->guard,
 					     .listen = agent->config.listen,

@@ -154,6 +154,8 @@ static void make_config(const struct node_files *f, struct buf *ret)
 		   "; uri = qemu:///embed?root=DIR/libvirt\n"
 		   "# auto probes KVM by booting a kernel; kvm and tcg skip the probe.\n"
 		   "; accel = auto\n"
+		   "# Each guest's QEMU gets its own user ID from this range, unless it runs as root.\n"
+		   "; guest-uids = 2100000000-2100065535\n"
 		   "\n"
 		   "[upgrade]\n"
 		   "# The rollback window: this long after the last node is upgraded, new features are enabled\n"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge-firmware secure|insecure|incoming NBD-SOCKET VOLUME TEMPLATE LOCK VARIABLES-SOCKET [TPM-SOCKET]
+ * kedge-firmware [--uid=UID] secure|insecure|incoming NBD-SOCKET VOLUME TEMPLATE LOCK VARIABLES-SOCKET [TPM-SOCKET]
  *
+ * UID is the user of the guest's QEMU; without it, or with 0, guests share a user.
  * Exits with 0 once its detached child is ready for QEMU, or prints one line. The child exits with QEMU. */
 #include "firmware/firmware.h"
 
@@ -11,6 +12,7 @@
 #include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -18,6 +20,7 @@
 #include <unistd.h>
 
 #define QEMU_USER      "libvirt-qemu"
+#define UID_OPTION     "--uid="
 #define NOBODY         65534
 #define CONNECT_MS     600000 /* for QEMU */
 #define FLUSH_AFTER_MS 20     /* without a further write */
@@ -29,6 +32,7 @@ struct process {
 	struct state state;
 	struct tpm tpm;
 	size_t flash_bytes;
+	uid_t uid;
 	int lock, flash_listener, tpm_listener;
 };
 
@@ -44,7 +48,7 @@ static int take_lock(const char *path, int *ret, struct err *e)
 	return 0;
 }
 
-static int listen_at(const char *path, gid_t group, int *ret, struct err *e)
+static int listen_at(const char *path, uid_t uid, gid_t group, int *ret, struct err *e)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
@@ -55,20 +59,23 @@ static int listen_at(const char *path, gid_t group, int *ret, struct err *e)
 	(void)unlink(path);
 	*ret = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (*ret < 0 || bind(*ret, (struct sockaddr *)&address, sizeof address) < 0 ||
-	    chown(path, (uid_t)-1, group) < 0 || chmod(path, 0660) < 0 || listen(*ret, 1) < 0)
+	    chown(path, uid ? uid : (uid_t)-1, group) < 0 || chmod(path, uid ? 0600 : 0660) < 0 || listen(*ret, 1) < 0)
 		return err_set(e, -EIO, "listen on %s: %s", path, strerror(errno));
 	return 0;
 }
 
 /* swtpm parses the guest's commands, so it gets no more rights than QEMU. Where the engine's socket has no group of
  * its own, QEMU runs as root. */
-static int drop_privileges(gid_t group, struct err *e)
+static int drop_privileges(uid_t uid, gid_t group, struct err *e)
 {
-	const struct passwd *user = getpwnam(QEMU_USER);
-
 	if (geteuid() != 0 || group == 0)
 		return 0;
-	if (setgroups(0, NULL) < 0 || setgid(group) < 0 || setuid(user ? user->pw_uid : NOBODY) < 0)
+	if (uid == 0) {
+		const struct passwd *user = getpwnam(QEMU_USER);
+
+		uid = user ? user->pw_uid : NOBODY;
+	}
+	if (setgroups(0, NULL) < 0 || setgid(group) < 0 || setuid(uid) < 0)
 		return err_set(e, -EPERM, "drop privileges: %s", strerror(errno));
 	return 0;
 }
@@ -100,11 +107,11 @@ static int prepare(struct process *p, char **argv, struct err *e)
 		return err_set(e, -EIO, "the volume engine is not running: %s", strerror(errno));
 	rc = take_lock(argv[ARG_LOCK], &p->lock, e);
 	if (rc == 0)
-		rc = listen_at(argv[ARG_VARIABLES], engine.st_gid, &p->flash_listener, e);
+		rc = listen_at(argv[ARG_VARIABLES], p->uid, engine.st_gid, &p->flash_listener, e);
 	if (rc == 0 && argv[ARG_TPM])
-		rc = listen_at(argv[ARG_TPM], engine.st_gid, &p->tpm_listener, e);
+		rc = listen_at(argv[ARG_TPM], p->uid, engine.st_gid, &p->tpm_listener, e);
 	if (rc == 0)
-		rc = drop_privileges(engine.st_gid, e);
+		rc = drop_privileges(p->uid, engine.st_gid, e);
 	if (rc == 0)
 		rc = load(p, argv, e);
 	return rc == 0 && argv[ARG_TPM] ? tpm_start(&p->tpm, &p->state.tpm, e) : rc;
@@ -161,7 +168,7 @@ static int serve_once(struct process *p)
 	return flash_negotiate(s->qemu, p->flash_bytes);
 }
 
-static int run(char **argv, int ready)
+static int run(char **argv, uid_t uid, int ready)
 {
 	static struct process p = {.state.qemu = -1, .tpm.ends = {-1, -1, -1, -1}, .tpm_listener = -1};
 	int null = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -171,6 +178,7 @@ static int run(char **argv, int ready)
 	(void)setsid();
 	(void)sigemptyset(&none);
 	(void)sigprocmask(SIG_SETMASK, &none, NULL);
+	p.uid = uid;
 	p.state.socket = argv[ARG_NBD];
 	p.state.volume = argv[ARG_VOLUME];
 	if (prepare(&p, argv, &e) < 0) {
@@ -188,8 +196,14 @@ static int run(char **argv, int ready)
 int main(int argc, char **argv)
 {
 	int ready[2];
+	uid_t uid = 0;
 	char byte;
 
+	if (argc > 1 && strncmp(argv[1], UID_OPTION, strlen(UID_OPTION)) == 0) {
+		uid = (uid_t)strtoul(argv[1] + strlen(UID_OPTION), NULL, 10);
+		argv++;
+		argc--;
+	}
 	if (argc != ARG_TPM && argc != ARG_TPM + 1) {
 		(void)fprintf(stderr, "kedge-firmware is started by kedged\n");
 		return 2;
@@ -198,7 +212,7 @@ int main(int argc, char **argv)
 		return 1;
 	if (fork() == 0) {
 		(void)close(ready[0]);
-		return run(argv, ready[1]);
+		return run(argv, uid, ready[1]);
 	}
 	(void)close(ready[1]);
 	return read(ready[0], &byte, 1) == 1 ? 0 : 1;

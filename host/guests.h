@@ -35,6 +35,7 @@ struct guests_config {
 	const char *accel;     /* as struct hypervisor_config has it */
 	uint32_t reconnect;    /* likewise */
 	const char *listen;    /* likewise */
+	struct hypervisor_uids uids;
 	struct cards *cards;
 	struct guard_page *page;
 	struct guard_link *guard;

@@ -53,6 +53,7 @@ static int connect_hypervisor(struct guests *g, const struct guests_config *conf
 	(void)snprintf(hc.root, sizeof hc.root, "%.900s/libvirt", config->dir);
 	volumes_socket(config->dir, hc.nbd_socket);
 	hc.tables = lan_tables();
+	hc.uids = config->uids;
 	hc.reconnect = config->reconnect;
 	(void)snprintf(hc.listen, sizeof hc.listen, "%s", config->listen);
 	(void)snprintf(hc.console_dir, sizeof hc.console_dir, "%.900s/console", config->guest_dir);

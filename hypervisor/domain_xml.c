@@ -356,12 +356,16 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 
 /* libvirt would give QEMU's user the files, and so the right to write them. It still does that with those that are not
  * the node's: only VMs of the first release have such. */
-static void add_owner(xmlNodePtr domain)
+static void add_owner(xmlNodePtr domain, const struct domain_place *place)
 {
 	xmlNodePtr node = child(domain, "seclabel", NULL);
 
-	attribute(node, "type", "none");
+	attribute(node, "type", place->uid ? "static" : "none");
 	attribute(node, "model", "dac");
+	if (!place->uid)
+		return;
+	attribute(node, "relabel", "no");
+	(void)child(node, "label", "+%u:+%u", place->uid, place->gid);
 }
 
 /* libxml2 would write what is no text cut short, without saying so. */
@@ -398,7 +402,7 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 		add_hardware(domain, vm, strcmp(place->type, "kvm") == 0);
 		add_devices(domain, vm, place);
 		if (vm->own_files && strcmp(place->type, "test") != 0)
-			add_owner(domain);
+			add_owner(domain, place);
 		xmlDocDumpMemory(doc, &text, NULL);
 	}
 	if (text)

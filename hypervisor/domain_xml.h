@@ -19,6 +19,7 @@ struct domain_place {
 	const char *nbd_socket;                            /* where its disks are served */
 	char variables[PATH_BYTES_MAX + 48], tpm[PATH_BYTES_MAX + 48]; /* the sockets of kedge-firmware, or "" */
 	uint32_t reconnect;                                            /* seconds, 0: not at all */
+	uint32_t uid, gid;                                             /* of QEMU; uid 0: as libvirt is configured */
 };
 
 /* [any] The definition of @vm for libvirt, to be freed. NULL when it cannot be written, being no UTF-8, or with

@@ -79,8 +79,9 @@ bool firmware_start(struct hypervisor *h, const struct hypervisor_vm *vm, bool i
 		    struct hypervisor_event *ev)
 {
 	const char *cold = vm->platform.has_secure_boot ? "secure" : "insecure";
-	char lock[RUN_PATH_MAX];
+	char lock[RUN_PATH_MAX], uid[24];
 	const char *const argv[] = {h->config.firmware_program,
+				    uid,
 				    is_incoming ? "incoming" : cold,
 				    h->config.nbd_socket,
 				    vm->firmware_volume,
@@ -97,6 +98,7 @@ bool firmware_start(struct hypervisor *h, const struct hypervisor_vm *vm, bool i
 	firmware_stop(h, vm->name);
 	if (!vm->platform.is_uefi)
 		return true;
+	(void)snprintf(uid, sizeof uid, "--uid=%u", place->uid);
 	run_path(h, vm->name, "firmware", lock);
 	run_path(h, vm->uuid, "var", place->variables);
 	if (vm->platform.has_tpm)

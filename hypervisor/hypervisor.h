@@ -14,7 +14,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        12
+#define HYPERVISOR_VERSION        13
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -23,6 +23,11 @@
 #define HYPERVISOR_BOOT_DEVICES     3
 
 struct hypervisor;
+
+/* The user IDs from which each QEMU gets its own, unless it runs as root. */
+struct hypervisor_uids {
+	uint32_t first, count; /* count 0: all share one user */
+};
 
 struct hypervisor_config {
 	char uri[PATH_BYTES_MAX];         /* qemu:///embed?root=DIR/libvirt, qemu:///system, test:///default */
@@ -33,6 +38,7 @@ struct hypervisor_config {
 	char nbd_socket[PATH_BYTES_MAX];  /* of the volume engine */
 	uint32_t reconnect;               /* seconds that QEMU waits for it before it pauses the guest */
 	char firmware_program[PATH_BYTES_MAX];
+	struct hypervisor_uids uids;
 	struct lan_tables *tables; /* kedged's lan_tables() */
 };
 

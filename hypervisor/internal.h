@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+struct account;
 struct lane;
 struct event_entry;
 
@@ -32,6 +33,8 @@ struct hypervisor {
 	unsigned workers; /* threads that may be inside libvirt: lanes, probe, closing */
 	struct event_entry *events, **events_end;
 	struct lane *lanes;
+	pthread_mutex_t accounts_lock; /* of the following, and of the files that account.c changes */
+	struct account *starting;
 };
 
 /* threads.c */

@@ -2,6 +2,7 @@
  * What can be done with one VM through libvirt. */
 #include "hypervisor/jobs.h"
 
+#include "hypervisor/account.h"
 #include "hypervisor/cards.h"
 #include "hypervisor/connection.h"
 #include "hypervisor/domain_xml.h"
@@ -139,6 +140,7 @@ void job_forget(struct hypervisor *h, const char *vm, struct hypervisor_event *e
 	cards_remove(h, vm);
 	remove_domain(h, vm, ev);
 	firmware_stop(h, vm);
+	account_collect(h);
 }
 
 /* ---- the beginning ---- */
@@ -161,15 +163,26 @@ static bool let_read(const struct hypervisor *h, const char *path, struct hyperv
 	return false;
 }
 
-static bool let_read_files(const struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
+static bool give_seed(struct hypervisor *h, const struct account *account, const char *path,
+		      struct hypervisor_event *ev)
 {
-	if (!passthrough_prepare(h, &vm->hostdevs, ev))
+	int rc = path[0] ? account_give_seed(h, account, path) : 0;
+
+	if (rc < 0)
+		(void)snprintf(ev->text, sizeof ev->text, "grant QEMU read access to %.150s: %s", path, strerror(-rc));
+	return rc == 0;
+}
+
+static bool let_read_files(struct hypervisor *h, const struct hypervisor_vm *vm, const struct account *account,
+			   struct hypervisor_event *ev)
+{
+	if (!passthrough_prepare(h, &vm->hostdevs, account, ev))
 		return false;
 	for (size_t i = 0; i < vm->platform.n_drives; i++)
 		if (!let_read(h, vm->platform.media[i], ev))
 			return false;
 	return !vm->own_files ||
-	       (let_read(h, vm->kernel, ev) && let_read(h, vm->initrd, ev) && let_read(h, vm->seed, ev));
+	       (let_read(h, vm->kernel, ev) && let_read(h, vm->initrd, ev) && give_seed(h, account, vm->seed, ev));
 }
 
 /* From such a QEMU no file can be hidden. */
@@ -235,18 +248,20 @@ static virDomainPtr create_incoming(struct hypervisor *h, const struct hyperviso
 
 /* Paused from its first instruction on (L13); the test driver cannot. False: @ev says why not. */
 static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming,
-		   struct hypervisor_event *ev)
+		   const struct account *account, struct hypervisor_event *ev)
 {
 	struct domain_place place = {.type = h->is_test  ? "test"
 					     : h->is_kvm ? "kvm"
 							 : "qemu",
 				     .root = h->config.root,
 				     .nbd_socket = h->config.nbd_socket,
-				     .reconnect = h->config.reconnect};
+				     .reconnect = h->config.reconnect,
+				     .uid = account->uid,
+				     .gid = account->gid};
 	virDomainPtr dom;
 	char *xml;
 
-	if (!let_read_files(h, vm, ev) || !cards_make(h, vm, place.cards, ev))
+	if (!let_read_files(h, vm, account, ev) || !cards_make(h, vm, place.cards, ev))
 		return false;
 	make_title(h, place.title);
 	(void)snprintf(place.console, sizeof place.console, "%s/%s.log", h->config.console_dir, vm->name);
@@ -283,6 +298,8 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming, struct hypervisor_event *ev)
 {
 	struct hypervisor_event rest = {0};
+	struct account account;
+	bool is_created;
 
 	ev->kind = HYPERVISOR_START_FAILED;
 	if (!hypervisor_wait(h, is_probed, PROBE_PATIENCE) || h->stopping) {
@@ -293,7 +310,9 @@ void job_start(struct hypervisor *h, const struct hypervisor_vm *vm, const char 
 	remove_domain(h, vm->name, ev);
 	if (ev->code < 0)
 		return;
-	if (create(h, vm, incoming, ev)) {
+	is_created = account_claim(h, vm, &account, ev) && create(h, vm, incoming, &account, ev);
+	account_started(h, &account);
+	if (is_created) {
 		ev->kind = HYPERVISOR_STARTED;
 		return;
 	}

@@ -57,6 +57,7 @@ static struct hypervisor *hypervisor_new(const struct hypervisor_config *config)
 	h->is_test = begins(config->uri, "test:");
 	h->events_end = &h->events;
 	CHECK(pthread_mutex_init(&h->lock, NULL) == 0);
+	CHECK(pthread_mutex_init(&h->accounts_lock, NULL) == 0);
 	CHECK(pthread_condattr_init(&attr) == 0);
 	CHECK(pthread_condattr_setclock(&attr, CLOCK_MONOTONIC) == 0);
 	CHECK(pthread_cond_init(&h->changed, &attr) == 0);
@@ -72,6 +73,7 @@ static void hypervisor_delete(struct hypervisor *h)
 		;
 	CHECK(pthread_cond_destroy(&h->changed) == 0);
 	CHECK(pthread_mutex_destroy(&h->lock) == 0);
+	CHECK(pthread_mutex_destroy(&h->accounts_lock) == 0);
 	free(h);
 }
 

@@ -2,6 +2,7 @@
  * The host's USB and PCI devices in a domain. Kedge never takes a PCI device from a host driver. */
 #include "hypervisor/passthrough.h"
 
+#include "hypervisor/account.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/running.h"
 
@@ -9,8 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #define FIRST_SLOT 0x10 /* on the root bus, so that addresses do not depend on the number of disks */
 #define ALIAS      "ua-passthrough%zu"
@@ -56,28 +55,28 @@ xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs 
 	return node;
 }
 
-/* libvirt changes no owners for these domains. QEMU's group is the one that may open the disks' socket. */
-static bool grant(const struct hypervisor *h, const struct hypervisor_hostdev *d, struct hypervisor_event *ev)
+/* libvirt changes no owners for these domains. */
+static bool grant(struct hypervisor *h, const struct hypervisor_hostdev *d, const struct account *account,
+		  struct hypervisor_event *ev)
 {
-	struct stat sock;
-	gid_t group = stat(h->config.nbd_socket, &sock) == 0 ? sock.st_gid : getegid();
+	int rc = d->path[0] ? account_give(h, account, d->path, 0600) : -ENODEV;
 
-	if (d->path[0] && chown(d->path, (uid_t)-1, group) == 0 && chmod(d->path, 0660) == 0)
+	if (rc == 0)
 		return true;
 	ev->code = -ENODEV;
 	if (d->path[0])
 		(void)snprintf(ev->text, sizeof ev->text, "device '%s': grant QEMU access to %s: %s", d->name, d->path,
-			       strerror(errno));
+			       strerror(-rc));
 	else
 		(void)snprintf(ev->text, sizeof ev->text, "device '%s' is not available on this node", d->name);
 	return false;
 }
 
-bool passthrough_prepare(const struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
-			 struct hypervisor_event *ev)
+bool passthrough_prepare(struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
+			 const struct account *account, struct hypervisor_event *ev)
 {
 	for (size_t i = 0; i < hostdevs->n; i++)
-		if (!grant(h, &hostdevs->v[i], ev))
+		if (!grant(h, &hostdevs->v[i], account, ev))
 			return false;
 	return true;
 }
@@ -98,7 +97,7 @@ static void attach(virDomainPtr dom, const struct hypervisor_hostdevs *hostdevs,
 }
 
 /* The kernel gives a USB device another number each time it is plugged in. */
-static void reconnect(const struct hypervisor *h, virDomainPtr dom, xmlDocPtr definition,
+static void reconnect(struct hypervisor *h, virDomainPtr dom, xmlDocPtr definition,
 		      const struct hypervisor_hostdevs *hostdevs, size_t i, struct hypervisor_event *ev)
 {
 	const struct hypervisor_hostdev *d = &hostdevs->v[i];
@@ -109,7 +108,9 @@ static void reconnect(const struct hypervisor *h, virDomainPtr dom, xmlDocPtr de
 			 d->bus, d->device))
 		return;
 	if (!running_text(definition, NULL, "hostdev/alias[@name='%s']/@name", alias)) {
-		if (d->path[0] && grant(h, d, ev))
+		const struct account account = account_of(h, virDomainGetName(dom));
+
+		if (d->path[0] && grant(h, d, &account, ev))
 			attach(dom, hostdevs, i, ev);
 	} else if (running_unplug(dom, alias, ev) && ev->code == 0) {
 		ev->code = -EAGAIN;

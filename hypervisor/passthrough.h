@@ -6,6 +6,8 @@
 #include "hypervisor/hypervisor.h"
 #include "hypervisor/xml.h"
 
+struct account;
+
 /* [any] */
 bool passthrough_has_usb(const struct hypervisor_hostdevs *hostdevs);
 
@@ -13,7 +15,7 @@ bool passthrough_has_usb(const struct hypervisor_hostdevs *hostdevs);
 xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs, size_t i);
 
 /* [worker] Let QEMU open all of them. False: @ev says why not. */
-bool passthrough_prepare(const struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
-			 struct hypervisor_event *ev);
+bool passthrough_prepare(struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
+			 const struct account *account, struct hypervisor_event *ev);
 
 #endif

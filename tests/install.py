@@ -91,8 +91,18 @@ def start_guest(lab, *_):
         f.write("#cloud-config\npassword: secret\n")
     n1.sh("kedge apply -f vm.yaml --wait")
     wait_for(lambda: "wrote=" in lab.said(), 60, "the guest writes")
-    processes = "".join(m.sh("ps -eo user:20,cgroup:200,comm | grep qemu", check=False) for m in lab.machines.values())
-    assert processes.startswith("libvirt-qemu") and ".scope" in processes, processes
+    processes = "".join(m.sh("ps -eo uid:10,cgroup:200,comm | grep qemu", check=False) for m in lab.machines.values())
+    uid = int(processes.split()[0])
+    assert uid in range(2100000000, 2100065536) and ".scope" in processes, processes
+    m = lab.guest_at()
+    with open(m.root + "/srv/ask.pl", "w", encoding="utf-8") as f:
+        f.write(ASK_FOR_DISK)
+    run_as = "setpriv --regid=libvirt-qemu --clear-groups --reuid=%d "
+    m.sh("ln -s other /var/lib/kedge/run/uids/%d" % (uid ^ 1))
+    for user, answer in ((uid, "3"), (uid ^ 1, "80000006")):
+        assert m.sh(run_as % user + "perl /srv/ask.pl demo.root").strip() == answer, user
+    m.sh(run_as % uid + "sh -c 'kill -0 %s'" % m.qemu())
+    m.sh(run_as % (uid ^ 1) + "sh -c '! kill -0 %s'" % m.qemu())
 
 
 def paste(lab: Lab, *_: str) -> None:
@@ -113,7 +123,7 @@ def own_files(lab: Lab, *_: str) -> None:
     m = lab.guest_at()
     files = m.sh("tr '\\0' '\\n' </proc/%s/cmdline | grep -A1 -e ^-kernel$ -e ^-initrd$ | grep /images/" % m.qemu()).split()
     assert len(files) == 2, files
-    as_qemu = "setpriv --reuid=libvirt-qemu --regid=libvirt-qemu --init-groups sh -c "
+    as_qemu = "setpriv --reuid=$(stat -c %%u /proc/%s) --regid=libvirt-qemu --clear-groups sh -c " % m.qemu()
     for path in files:
         m.sh(as_qemu + "'test -r %s && ! test -w %s && ! chmod 0666 %s 2>/dev/null'" % (path, path, path))
     m.sh(as_qemu + "'! find /var/lib/kedge -mindepth 1 2>/dev/null | grep .'")
@@ -125,8 +135,6 @@ def own_files(lab: Lab, *_: str) -> None:
 def own_disks(lab, *_):
     """A process that has the rights of QEMU opens the disks of the guest in whose scope it is, and no others."""
     m = lab.guest_at()
-    with open(m.root + "/srv/ask.pl", "w", encoding="utf-8") as f:
-        f.write(ASK_FOR_DISK)
     for guest, answer in (("demo", "3"), ("other", "80000006")):
         said = m.sh("systemd-run -q --scope --slice=machine.slice --unit='machine-qemu\\x2d99\\x2d%s' --uid=libvirt-qemu "
                     "--gid=libvirt-qemu perl /srv/ask.pl demo.root" % guest)

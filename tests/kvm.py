@@ -124,7 +124,7 @@ class Kvm(harness.ClusterCase):
         descriptors = self.sh("ls -l %s/fd" % proc)
         self.assertIn("kvm-vcpu", descriptors)
         self.assertIn("/dev/vhost-net", descriptors)
-        self.assertEqual(self.sh("stat -c %U " + proc), "libvirt-qemu")
+        self.assertIn(int(self.sh("stat -c %u " + proc)), range(2100000000, 2100065536))
         self.assertRegex(self.sh("cat %s/cgroup" % proc), r"^0::/machine\.slice/.*demo\.scope")
         self.assertGreaterEqual(int(self.sh("cat %s/oom_score_adj" % proc)), 0)
 

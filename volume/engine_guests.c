@@ -34,12 +34,14 @@ static int guest_open(void *ctx, const char *name, bool is_asked, struct nbd_exp
 
 /* Each guest has its own disks alone, whatever its QEMU was made to do. A kedged of before does not say whose they are.
  */
-static bool guest_may_open(void *ctx, const void *volume, int32_t pid)
+static bool guest_may_open(void *ctx, const void *volume, int32_t pid, uint32_t uid)
 {
+	const struct engine *g = ctx;
 	const struct vol *v = volume;
+	bool is_reserved = v->agent.vm[0] || v->agent.serve == ENGINE_SERVE_EXPORT;
 
-	(void)ctx;
-	if ((v->agent.vm[0] == '\0' && v->agent.serve != ENGINE_SERVE_EXPORT) || !scope_holds_another(pid, v->agent.vm))
+	if (!scope_uid_is_of_another(g->dir, uid, v->agent.vm) &&
+	    !(is_reserved && scope_holds_another(pid, v->agent.vm)))
 		return true;
 	log_warning("volume %s: refused process %d, which belongs to a different VM", v->name, (int)pid);
 	return false;

@@ -57,8 +57,8 @@ struct nbd_callbacks {
 	int (*open)(void *ctx, const char *name, bool is_asked, struct nbd_export *ret);
 	/* The name of export number @i, from 0; false behind the last. */
 	bool (*list)(void *ctx, size_t i, char ret[NAME_BYTES_MAX]);
-	/* May the process @pid at the other end use @volume? Else it is told that there is none. NULL: all may. */
-	bool (*may_open)(void *ctx, const void *volume, int32_t pid);
+	/* May the process @pid of the user @uid use @volume? Else it is told that there is none. NULL: all may. */
+	bool (*may_open)(void *ctx, const void *volume, int32_t pid, uint32_t uid);
 	/* READ, WRITE, ZERO, TRIM or FLUSH, in the order in which the connection sent them (an unaligned write, and
 	 * what must wait for one, later). May come back at once, from inside. */
 	void (*submit)(void *ctx, struct nbd_request *r);

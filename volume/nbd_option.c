@@ -95,12 +95,17 @@ static bool text_is(const struct text *t, const char *s)
 
 /* ---- exports ---- */
 
-static int32_t pid_of(const struct nbd_conn *c)
+static struct ucred peer_of(const struct nbd_conn *c)
 {
 	struct ucred who = {0};
 	socklen_t n = sizeof who;
 
-	return getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &who, &n) == 0 ? who.pid : 0;
+	return getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &who, &n) == 0 ? who : (struct ucred){0};
+}
+
+static int32_t pid_of(const struct nbd_conn *c)
+{
+	return peer_of(c).pid;
 }
 
 /* Does the QEMU of a guest have @volume open, and is it another process than @c's? Two who write would destroy its file
@@ -145,7 +150,7 @@ static int open_export(struct nbd_conn *c, const struct text *name, bool is_aske
 	c->waits = rc == -EAGAIN;
 	if (rc < 0 && rc != -ENOENT && rc != -EAGAIN)
 		nbd_conn_end(c);
-	if (rc == 0 && s->cb.may_open && !s->cb.may_open(s->cb.ctx, ret->volume, pid_of(c)))
+	if (rc == 0 && s->cb.may_open && !s->cb.may_open(s->cb.ctx, ret->volume, pid_of(c), peer_of(c).uid))
 		return -ENOENT;
 	if (rc == 0 && !ret->read_only && is_a_guests(c, ret->volume)) {
 		ret->read_only = true;

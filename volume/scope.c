@@ -4,9 +4,11 @@
 #include "volume/scope.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define SCOPE        "/machine-qemu\\x2d"
 #define MACHINE_MAX  64
@@ -84,4 +86,17 @@ bool scope_holds_another(int32_t pid, const char *vm)
 	}
 	buf_free(&text);
 	return is;
+}
+
+/* hypervisor/account.c keeps the link for as long as a process has the ID. */
+bool scope_uid_is_of_another(const char *dir, uint32_t uid, const char *vm)
+{
+	char path[PATH_BYTES_MAX + 32], holder[NAME_BYTES_MAX] = "";
+
+	if (uid == geteuid() || uid == 0)
+		return false;
+	(void)snprintf(path, sizeof path, "%s/run/uids/%u", dir, uid);
+	if (readlink(path, holder, sizeof holder - 1) < 0)
+		return errno != ENOENT;
+	return strcmp(holder, vm) != 0;
 }

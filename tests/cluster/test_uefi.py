@@ -9,7 +9,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import time
 
@@ -21,31 +20,14 @@ import moves
 import processes
 import tpm_commands as tpm
 import uefi_guest
+import unprivileged
 
-VM, USER = "office", "libvirt-qemu"
+VM = "office"
 BOOT_S = 900
 VARIABLES = "/sys/firmware/efi/efivars/"
 VARIABLE = VARIABLES + "%s-6b1f0e0a-3c52-4f0b-9d0e-5a1c2e7d4b10"
 SECURE_BOOT = "xxd -p " + VARIABLES + "SecureBoot-*"
 LABEL = "dd if=/dev/sr%d bs=2048 skip=16 count=1 iflag=direct 2>/dev/null | head -c 49 | tail -c 9"
-
-
-class Unprivileged(harness.Cluster):
-    """With the package's qemu.conf, and the permissions that its units set up."""
-
-    def configure(self, i):
-        super().configure(i)
-        node = pathlib.Path(self.node(i).dir)
-        for name in ("..", ".", "images", "console", "run", "libvirt", "libvirt/etc"):
-            (node / name).mkdir(exist_ok=True)
-            (node / name).chmod(0o711)
-        stock = pathlib.Path(harness.ROOT, "debian/qemu.conf").read_text("utf-8")
-        (node / "libvirt/etc/qemu.conf").write_text(stock + "cgroup_controllers = []\n")
-
-    def share_disks(self):
-        for node in self.nodes:
-            shutil.chown(node.dir + "/run/nbd.sock", group=USER)
-            os.chmod(node.dir + "/run/nbd.sock", 0o660)
 
 
 class Windows(harness.ClusterCase):
@@ -55,7 +37,7 @@ class Windows(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         uefi_guest.build()
-        cls.cluster = c = Unprivileged(3, namespaces=True, name=cls.__name__)
+        cls.cluster = c = unprivileged.Cluster(3, namespaces=True, name=cls.__name__)
         c.wait_for(lambda: c.has_room() and c.status()["level"] >= 7, 60, "the cluster is ready")
         c.share_disks()
         for name in ("installer", "probe"):
@@ -140,8 +122,10 @@ class Windows(harness.ClusterCase):
         self.assertRegex(self.sh("cat /sys/block/sda/size /sys/class/misc/hw_random/rng_available;"
                                  "readlink /sys/class/net/eth0/device/driver"), r"(?s)^32768\s.*virtio_rng.*/e1000e$")
         self.assertIsNone(self.row()["next_start"])
+        uid = unprivileged.uid_of(self.c.qemu(VM, self.owner().number).pid)
+        self.assertIn(uid, unprivileged.GUEST_UIDS)
         for program in ("kedge-firmware", "swtpm"):
-            self.assertEqual([pathlib.Path("/proc", str(pid)).owner() for pid in self.pids(program)], [USER])
+            self.assertEqual([unprivileged.uid_of(pid) for pid in self.pids(program)], [uid])
         self.assertEqual(tpm.code(bytes.fromhex(self.sh("tpm " + tpm.DEFINE.hex()))), 0)
         self.store("source-1")
 

@@ -104,6 +104,7 @@ static void defaults(void **state)
 	assert_ptr_equal(c->timing, &timing_lan);
 	assert_string_equal(c->accel, "auto");
 	assert_int_equal(c->overcommit, 100);
+	assert_int_equal(c->first_guest_uid + c->n_guest_uids - 1, 2100065535);
 	assert_int_equal(c->level, LOG_LEVEL_INFO);
 	(void)snprintf(want, sizeof want, "qemu:///embed?root=%s/libvirt", f->dir);
 	assert_string_equal(c->uri, want);
@@ -138,8 +139,10 @@ static void every_key(void **state)
 	const struct config *c = &f->config;
 	char want[PATH_BYTES_MAX];
 
-	good(f, NODE "zone = rack-1\n[tls]\nca = my/ca.pem\ncert = /etc/c.pem\nkey = k.pem\n[timing]\nprofile = lan\n"
-		     "[hypervisor]\nuri = qemu:///system\naccel = tcg\n[volumes]\n[log]\nlevel = debug\n");
+	good(f, NODE
+	     "zone = rack-1\n[tls]\nca = my/ca.pem\ncert = /etc/c.pem\nkey = k.pem\n[timing]\nprofile = lan\n"
+	     "[hypervisor]\nuri = qemu:///system\naccel = tcg\nguest-uids = shared\n[volumes]\n[log]\nlevel = debug\n");
+	assert_int_equal(c->n_guest_uids, 0);
 	assert_string_equal(c->zone, "rack-1");
 	(void)snprintf(want, sizeof want, "%s/my/ca.pem", f->dir);
 	assert_string_equal(c->ca, want);
@@ -298,6 +301,14 @@ static void bad_values(void **state)
 		{"[volumes]\nvolume-memory = unlimited", "at least 33MiB"},
 		{"[hypervisor]\nuri =", "[hypervisor] uri"},
 		{"[hypervisor]\naccel = KVM", "expected auto, kvm or tcg"},
+		{"[hypervisor]\nguest-uids = ", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 70000", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 70000-70254", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 0-999", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 65000-66000", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 80000-70000", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 70000-2147483648", "at least 256 user IDs"},
+		{"[hypervisor]\nguest-uids = 70000-80000x", "at least 256 user IDs"},
 		{"[hypervisor]\naccel =", "expected auto, kvm or tcg"},
 		{"[log]\nlevel = 7", "expected error, warning, info or debug"},
 		{"[log]\nlevel =", "expected error, warning, info or debug"},

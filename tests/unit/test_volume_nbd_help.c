@@ -61,7 +61,7 @@ static int engine_open(void *ctx, const char *name, bool is_asked KEDGE_UNUSED, 
 	return -ENOENT;
 }
 
-static bool engine_may_open(void *ctx KEDGE_UNUSED, const void *volume, int32_t pid)
+static bool engine_may_open(void *ctx KEDGE_UNUSED, const void *volume, int32_t pid, uint32_t uid KEDGE_UNUSED)
 {
 	return pid > 0 && ((const struct disk *)volume)->shut_out != pid;
 }
