@@ -209,6 +209,7 @@ static void check_cb(uv_check_t *check)
 	notifier_step(agent->api.notifier);
 	key_providers_step(&agent->api);
 	providers_step(&agent->api);
+	role_grants_step(&agent->api, now);
 	jobs_step(agent->api.jobs);
 	power_step(agent->api.power);
 	port_step(agent);
@@ -286,6 +287,7 @@ static void release(struct agent *agent)
 	providers_free(&agent->api);
 	logins_free(&agent->api);
 	agent->api.users = users_free(agent->api.users);
+	agent->api.role_grants = role_grants_free(agent->api.role_grants);
 	agent->api.backups = backups_free(agent->api.backups);
 	agent->api.encryption = encryption_free(agent->api.encryption);
 	agent->api.jobs = jobs_free(agent->api.jobs);

@@ -75,6 +75,7 @@ kedge_library(api SOURCES ${kinds}
   resource_change.c
   resource_read.c
   restart.c
+  role_grants.c
   routine.c
   scope.c
   screen.c

@@ -62,6 +62,7 @@ struct api {
 	struct providers *providers;       /* of identities; created on first use */
 	struct directories *directories;   /* likewise */
 	struct throttle *device_throttles; /* likewise: per address and per node */
+	struct role_grants *role_grants;   /* created on first use */
 	struct audit *audit;
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
@@ -177,6 +178,10 @@ void logins_free(struct api *api);
 
 /* After the loop has ended. NULL is allowed; returns NULL. */
 struct users *users_free(struct users *users);
+
+/* [loop] role_grants.c: note the deadlines of new grants and, as leader, delete the expired ones. */
+void role_grants_step(struct api *api, usec_t now);
+struct role_grants *role_grants_free(struct role_grants *all);
 
 /* ---- web.c: HTTP, which kedge-web serves ---- */
 

@@ -7,6 +7,7 @@
 
 #include "api/ctl_internal.h"
 #include "api/kinds.h"
+#include "api/role_grants.h"
 #include "api/users.h"
 
 #include <stdio.h>
@@ -80,6 +81,8 @@ static bool is_shown(const char *key)
 
 static void describe_params(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
+	if (r->who.is_temporary)
+		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "by-grant", "", "");
 	if (r->who.project[0])
 		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "project", "=", r->who.project);
 	for (const struct param *p = r->method->params; p && p->name; p++) {
@@ -166,6 +169,8 @@ void audit_request(const struct request *r)
 	event = event_of(&r->who, via_of(r, via), r->method->name, code);
 	event.text[AUDIT_DETAIL] = detail;
 	record_objects(r, class, event);
+	if (code == 0 && class == AUDIT_CHANGE && r->change.n_bodies > 0)
+		role_grants_audit(r->ctl->api, &r->who, unpack_key(r->params, "documents"));
 }
 
 /* ---- HTTP ---- */

@@ -81,6 +81,17 @@ static bool outlives_login(const struct principal *who, enum verb verb, const ch
 		strcmp(kind, "token") == 0);
 }
 
+/* Each of these could keep a role beyond the grant. A join token gets its holder the CA key. */
+static bool would_outlast(const struct principal *who, enum verb verb, const char *kind)
+{
+	static const char *const kinds[] = {"identity-provider", "role-grant", "token", "user", "user-token"};
+
+	for (size_t i = 0; who->is_temporary && verb == VERB_WRITE && kind && i < ARRAY_LEN(kinds); i++)
+		if (strcmp(kinds[i], kind) == 0)
+			return true;
+	return false;
+}
+
 bool authorize(const struct principal *who, enum verb verb, const char *kind, const char *object)
 {
 	(void)object;
@@ -88,7 +99,7 @@ bool authorize(const struct principal *who, enum verb verb, const char *kind, co
 		return false;
 	if (who->role == NET_ROLE_NONE)
 		return who->is_relayed && verb == VERB_JOIN;
-	return who->role <= authorize_weakest_role(verb, kind);
+	return who->role <= authorize_weakest_role(verb, kind) && !would_outlast(who, verb, kind);
 }
 
 bool authorize_has_projects(const char *kind)
@@ -122,6 +133,10 @@ int authorize_or_deny(const struct principal *who, enum verb verb, const char *k
 		return err_set(e, PROTO_E_DENIED,
 			       "users of an identity provider cannot create or change users, tokens or join tokens: "
 			       "run the command on a node, or with a certificate from kedge cert issue");
+	if (who->role == NET_ROLE_ADMIN && would_outlast(who, verb, kind))
+		return err_set(e, PROTO_E_DENIED,
+			       "%s: 'write' on %s could outlast your role grant, and requires a permanent admin",
+			       proto_error_text(PROTO_E_DENIED), kind);
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s%s", proto_error_text(PROTO_E_DENIED),
 		       verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
 		       role_name(authorize_weakest_role(verb, kind)), who->n_grants ? " in the whole cluster" : "");

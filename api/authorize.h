@@ -14,8 +14,9 @@ struct principal {
 	char project[NAME_BYTES_MAX]; /* the request's parameter `project`, which limits it; "": there is none */
 	char name[PRINCIPAL_BYTES_MAX];
 	char source[ADDRESS_BYTES_MAX]; /* the client's IP address, or "local socket"; empty: unknown */
-	bool is_relayed; /* a node composed the request on the principal's behalf, after an upload or a join handshake
-			  */
+	bool is_temporary; /* a role grant has raised one of the roles, so it may create nothing that gives a role */
+	bool is_relayed;   /* a node composed the request on the principal's behalf, after an upload or a join handshake
+			    */
 };
 
 enum verb {
@@ -49,7 +50,7 @@ void principal_restrict(struct principal *who, const char *project, enum net_rol
 /* [any] The stronger of the cluster-wide role and the grant; MEMBER if there is neither. */
 enum net_role principal_role_in(const struct principal *who, const char *project);
 
-/* [any] The grants as struct peer_forward carries them. Reading skips what it does not understand. */
+/* [any] The grants and is_temporary as struct peer_forward carries them. Reading skips what it does not understand. */
 void principal_pack_grants(const struct principal *who, struct buf *ret);
 void principal_read_grants(struct principal *who, const struct message_bin *packed);
 

@@ -29,8 +29,8 @@ static int check(struct api *api, const struct msgpack_object *doc, struct err *
 		return 0;
 	return err_set(
 		e, PROTO_E_DENIED,
-		"%s%svm '%s': file %s not found on the client (only an administrator may refer to files on the nodes)",
-		where, where[0] ? ": " : "", name, path);
+		"%s%svm '%s': file %s not found on the client (only %s administrator may refer to files on the nodes)",
+		where, where[0] ? ": " : "", name, path, api->caller->is_temporary ? "a permanent" : "an");
 }
 
 int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e)

@@ -2,6 +2,7 @@
  * Turns an identity into a principal. */
 #include "api/identity.h"
 
+#include "api/role_grants.h"
 #include "api/users.h"
 
 int identity_principal(struct api *api, const struct identity *id, const char *source, struct principal *ret,
@@ -20,6 +21,7 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 		if (identity_rule_applies(p, rule, id, source))
 			(void)principal_grant(&who, rule->project[0] ? rule->project : NULL,
 					      users_role_named(rule->role));
+	role_grants_add_for_identity(api, p, id, &who);
 	if (who.role == NET_ROLE_MEMBER && who.n_grants == 0)
 		return identity_explain(p, id, source, e);
 	*ret = who;

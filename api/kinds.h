@@ -7,6 +7,8 @@
 
 #include "resource/resource.h"
 
+#define KIND_ANY "*" /* for kind_ops.deleted_with */
+
 struct apply_places;
 
 /* One document on its way into the log. Write-only fields hold placeholders. */

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#define TEMPORARY ":temporary" /* among the forwarded grants; not a valid project name */
+
 static bool is_user_role(uint64_t role)
 {
 	return role >= NET_ROLE_ADMIN && role <= NET_ROLE_VIEWER;
@@ -83,9 +85,11 @@ void principal_pack_grants(const struct principal *who, struct buf *ret)
 {
 	struct pack p = {.out = ret};
 
-	if (who->n_grants == 0)
+	if (who->n_grants == 0 && !who->is_temporary)
 		return;
 	pack_map(&p);
+	if (who->is_temporary)
+		pack_kv_bool(&p, TEMPORARY, true);
 	for (size_t i = 0; i < who->n_grants; i++)
 		pack_kv_u64(&p, who->grants[i].project, who->grants[i].role);
 	pack_end(&p);
@@ -98,6 +102,7 @@ void principal_read_grants(struct principal *who, const struct message_bin *pack
 
 	if (packed->n == 0 || unpack_open(&u, packed->p, packed->n) < 0)
 		return;
+	(void)unpack_bool(unpack_key(u.root, TEMPORARY), &who->is_temporary);
 	for (size_t i = 0; unpack_pair(u.root, i, &key, &value); i++) {
 		char project[NAME_BYTES_MAX];
 		uint64_t role;

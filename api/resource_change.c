@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DEPENDENTS_MAX 1024
+#define DEPENDENTS_MAX (USER_TOKENS_MAX + ROLE_GRANTS_MAX)
 
 bool plan_has(const struct plan *plan, const char *field)
 {
@@ -302,7 +302,8 @@ static void delete_dependents(struct api *api, const struct resource_key *key, s
 	for (size_t i = 0; i < n; i++) {
 		const struct kind_ops *ops = kind_ops_named(users[i].kind);
 
-		if (ops && ops->deleted_with && strcmp(ops->deleted_with, key->kind) == 0)
+		if (ops && ops->deleted_with &&
+		    (strcmp(ops->deleted_with, key->kind) == 0 || strcmp(ops->deleted_with, KIND_ANY) == 0))
 			change_add(c, &command_resource_delete_type, &(struct command_resource_delete){users[i]});
 	}
 	free(users);

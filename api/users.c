@@ -7,6 +7,7 @@
 #include "api/directory.h"
 #include "api/identity.h"
 #include "api/kinds.h"
+#include "api/role_grants.h"
 #include "auth/auth.h"
 
 #include <stdio.h>
@@ -106,6 +107,7 @@ static bool load_user(struct api *api, const char *name, struct principal *ret)
 	(void)principal_grant(ret, NULL, users_role_named(user.role));
 	for (size_t i = 0; i < user.n_projects; i++)
 		(void)principal_grant(ret, user.projects[i].name, users_role_named(user.projects[i].role));
+	role_grants_add_for_user(api, name, ret);
 	return true;
 }
 
@@ -393,6 +395,10 @@ void method_user_link(struct api *api, struct request *r)
 
 	if (!r->conn || net_identity_is_login(net_conn_identity(r->conn))) {
 		ctl_answer(r, PROTO_E_DENIED, "only kedge ui can create a login link, and not with kedge login", NULL);
+		return;
+	}
+	if (r->who.is_temporary) {
+		ctl_answer(r, PROTO_E_DENIED, "a login link would outlast your role grant: log in to the web UI", NULL);
 		return;
 	}
 	code.grant = net_conn_identity(r->conn)->grant;

@@ -7,6 +7,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   audit.c
   cdrom.c
   devices.c
+  grant.c
   project.c
   recover.c remove.c
   container.c container_commands.c container_image.c

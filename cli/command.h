@@ -29,6 +29,8 @@ struct args {
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
 	const char *project; /* sent with every request */
 	const char *certificate, *key;
+	const char *reason;
+	bool group;
 	const char *target, *as, *console;
 	bool freeze;
 	bool encrypt, decrypt;
@@ -255,6 +257,7 @@ int command_volume_rm(const struct args *args, struct err *e);
 int command_network_rm(const struct args *args, struct err *e);
 int command_node_reset(const struct args *args, struct err *e);
 int command_notify_test(const struct args *args, struct err *e);
+int command_grant(const struct args *args, struct err *e);
 int command_user_token(const struct args *args, struct err *e);
 int command_user_password(const struct args *args, struct err *e);
 int command_context_add(const struct args *args, struct err *e);

@@ -527,6 +527,13 @@ const struct command fixed_commands[] = {
 	 "unless you specify --name. --force replaces a context that is not a login to this cluster.",
 	 "--fingerprint --ca --provider --user --expires --name --force", 1 | MAY_LACK_LAST, command_login},
 	{"logout", "", "revoke the selected context's login, and delete its key", "", "", 0, command_logout},
+	{"grant", "[PROVIDER/]NAME [--group] --role viewer|operator|admin --expires 2h --reason TEXT",
+	 "give a user or a group a role for a limited time",
+	 "  kedge grant anna --role admin --expires 2h --reason 'ticket 4711'\n"
+	 "  kedge grant entra/on-call --group --role operator --project shop --expires 7d --reason holidays\n"
+	 "NAME is a local user, or a user or group of an identity provider. Open sessions get the role too.\n"
+	 "To list and end grants: kedge role-grant ls, kedge role-grant rm ID.",
+	 "--group --role --expires --reason", 1, command_grant},
 	{"context add", "NAME FILE [--force]", "save a context file under a name",
 	 "  kedge context add shop-12 otto.kedge\n"
 	 "  kedge status --context shop-12\n"

@@ -38,6 +38,8 @@ static const struct option_slot options[] = {
 	VALUE("-f", file),
 	VALUE("--expires", expires),
 	VALUE("--role", role),
+	VALUE("--reason", reason),
+	FLAG("--group", group),
 	VALUE("--replace", replace),
 	VALUE("--address", address),
 	VALUE("--limit", limit),

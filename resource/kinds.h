@@ -16,6 +16,7 @@
 	X(user)              \
 	X(identity_provider) \
 	X(user_token)        \
+	X(role_grant)        \
 	X(notification)      \
 	X(backup_target)     \
 	X(backup_policy)     \

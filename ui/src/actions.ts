@@ -100,6 +100,7 @@ const DELETE_TEXTS: Record<string, string> = {
   volume: 'All replicas and their data are erased. This cannot be undone.',
   'backup-target': 'Its key and the cluster’s records of its points are deleted. The data stays in the storage, but can then be read only with an exported key.',
   'backup-policy': 'Its backups and drills stop. The existing points are kept.',
+  'role-grant': 'The role ends immediately, also in open sessions.',
   'user-token': 'The token stops working immediately.',
 };
 

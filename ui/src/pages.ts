@@ -5,6 +5,7 @@ import { BACKUP_SECTIONS, backupsPage, policiesPage, repositoriesPage, repositor
 import { certificatesPage } from './pages/certificates';
 import { encryptionPage } from './pages/encryption';
 import { eventsPage, failoversPage } from './pages/events';
+import { grantsPage } from './pages/grants';
 import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
 import { nodePage, nodesPage } from './pages/nodes';
@@ -60,7 +61,7 @@ export function entryOf(section: string): string {
 }
 
 function pageOfKind(kind: Kind, name: string, tab: string): Page {
-  const [list, object] = SPECIAL.get(kind.kind) ?? [listPage, objectPage];
+  const [list, object] = SPECIAL.get(kind.kind) ?? [kind.kind === 'role-grant' ? grantsPage : listPage, objectPage];
   if (name === NEW) return createPage(kind);
   return name ? object(kind, name, tab) : list(kind);
 }

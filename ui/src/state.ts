@@ -8,6 +8,7 @@ const ROLES: Role[] = ['viewer', 'operator', 'admin'];
 const SILENCE_MS = 4000; // the server sends something every 2 s
 const GIVE_UP_MS = 12e3; // longer, so that a large status can still arrive over a slow link
 const RETRY_MS = 1000;
+const ROLES_MS = 30e3;
 export const EVENTS_MAX = 1000;
 
 export const state = {
@@ -27,6 +28,7 @@ export const state = {
   changedAt: 0,
 };
 
+let rolesReadAt = 0;
 let socket: WebSocket | undefined;
 let timers: number[] = [];
 let eventsWanted = 50;
@@ -108,10 +110,22 @@ function armWatchdog(): void {
   }, SILENCE_MS)];
 }
 
+/** Roles change when a grant begins or ends. Members of projects do not get those events. */
+function refreshRoles(events: ClusterEvent[] = []): void {
+  if (Date.now() < rolesReadAt + ROLES_MS && !events.some(event => event.kind === 'role-grant')) return;
+  rolesReadAt = Date.now();
+  call<Session>('GET', path('session')).then(session => {
+    if (!state.session || JSON.stringify(session) === JSON.stringify(state.session)) return;
+    state.session = session;
+    invalidate();
+  }, () => undefined); // the WebSocket notices a lost connection
+}
+
 function receive(message: MessageEvent<string>): void {
   const frame = JSON.parse(message.data) as { status?: Status; events?: ClusterEvent[] };
   if (frame.events || !state.isLive || (frame.status && frame.status.quorum !== state.status?.quorum)) state.version++;
   if (frame.events) addEvents(frame.events);
+  refreshRoles(frame.events);
   state.status = frame.status ?? state.status;
   state.isLive = true;
   state.heardAt = Date.now();
@@ -134,6 +148,7 @@ export async function resume(): Promise<void> {
     const [session, schema] = await Promise.all([
       call<Session>('GET', path('session')), call<{ kinds: Kind[] }>('GET', path('schema'))]);
     Object.assign(state, { session, kinds: schema.kinds, notice: '' });
+    rolesReadAt = Date.now();
     watch();
   } catch (error) {
     if (error instanceof ApiError && error.status === 401) return;

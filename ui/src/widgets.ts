@@ -25,6 +25,7 @@ const ICONS: Record<string, string> = {
   apply: 'M7 6l-4 4 4 4M13 6l4 4-4 4',
   users: 'M10 3a3.2 3.2 0 1 0 .01 0zM3.5 17c0-6 13-6 13 0',
   'user-tokens': 'M6 9a3.5 3.5 0 1 0 .01 0zM8.5 10L16 3M13.5 5.5l2.5 2.5',
+  'role-grants': 'M10 3a7 7 0 1 0 .01 0zM10 6v4l3 2',
   secrets: 'M4.5 9h11v8h-11zM7 9V6a3 3 0 0 1 6 0v3',
   notifications: 'M3.5 14h13L15 11.5V8A5 5 0 0 0 5 8v3.5zM8.5 17h3',
   terminal: 'M2.5 4h15v12h-15zM6 8l2.5 2L6 12M10.5 12.5H14',

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge grant: creates a role-grant resource. */
+#include "cli/command.h"
+#include "cli/size.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#define SECONDS_MAX (3650ULL * 86400)
+#define STEM_BYTES  40
+
+struct terms {
+	const char *subject; /* without the provider */
+	char provider[NAME_BYTES_MAX], name[NAME_BYTES_MAX], expires[32];
+};
+
+/* "anna-3f9a01c2" for anna@example.com. */
+static void choose_name(struct terms *t)
+{
+	int n = 0;
+
+	while (n < STEM_BYTES && (isalnum((unsigned char)t->subject[n]) || (n > 0 && t->subject[n] == '-')))
+		n++;
+	(void)snprintf(t->name, sizeof t->name, "%.*s%s%08x", n, t->subject, n ? "-" : "", (unsigned)random_u64());
+}
+
+static int read_terms(const struct args *args, struct terms *t, struct err *e)
+{
+	const char *word = args->words[0], *slash = strchr(word, '/');
+	uint64_t seconds = 0;
+	char time[32];
+
+	if (!args->role || !args->expires || !args->reason)
+		return err_set(e, PROTO_E_INVALID,
+			       "a grant requires a role, a duration and a reason, such as "
+			       "--role operator --expires 2h --reason 'ticket 4711'");
+	if (!duration_parse(args->expires, &seconds) || seconds == 0 || seconds > SECONDS_MAX)
+		return err_set(e, PROTO_E_INVALID, "--expires: invalid duration '%.40s': use a value such as 30m or 2d",
+			       args->expires);
+	if (slash ? slash == word || slash - word >= NAME_BYTES_MAX || !slash[1] : args->group)
+		return err_set(e, PROTO_E_INVALID, "invalid name '%.80s': expected %s", word,
+			       args->group ? "PROVIDER/GROUP" : "USER or PROVIDER/USER");
+	t->subject = slash ? slash + 1 : word;
+	(void)snprintf(t->provider, sizeof t->provider, "%.*s", slash ? (int)(slash - word) : 0, word);
+	clock_format(clock_wall() + (seconds + 1) * USEC_PER_SEC, time, sizeof time);
+	(void)snprintf(t->expires, sizeof t->expires, "%.19sZ", time);
+	choose_name(t);
+	return 0;
+}
+
+static void pack_document(const struct args *args, const struct terms *t, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "kind", "role-grant");
+	pack_kv_str(p, "name", t->name);
+	if (t->provider[0])
+		pack_kv_str(p, "provider", t->provider);
+	pack_kv_str(p, !t->provider[0] ? "user" : args->group ? "provider-group" : "provider-user", t->subject);
+	pack_kv_str(p, "role", args->role);
+	if (args->project)
+		pack_kv_str(p, "in-project", args->project);
+	pack_kv_str(p, "expires", t->expires);
+	pack_kv_str(p, "reason", args->reason);
+	pack_end(p);
+}
+
+static void print_grant(const struct args *args, const struct terms *t)
+{
+	struct buf packed = {0};
+	struct unpack u;
+
+	if (!args->json) {
+		(void)printf("%s: role %s in %s%s until %s\nTo end it earlier: kedge role-grant rm %s\n",
+			     args->words[0], args->role, args->project ? "project " : "the whole cluster",
+			     args->project ? args->project : "", t->expires, t->name);
+		return;
+	}
+	pack_document(args, t, &(struct pack){.out = &packed});
+	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	print_json(u.root, 0);
+	unpack_free(&u);
+	buf_free(&packed);
+}
+
+int command_grant(const struct args *args, struct err *e)
+{
+	struct args cluster_wide = *args;
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct terms terms = {.subject = ""};
+	struct pack p;
+	int rc = read_terms(args, &terms, e);
+
+	if (rc < 0)
+		return rc;
+	cluster_wide.project = NULL; /* no project owns a grant */
+	ask_begin(&p, &params);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	pack_document(args, &terms, &p);
+	pack_end(&p);
+	rc = ask_change(&cluster_wide, "resource.apply", &p, &answer, e);
+	if (rc == 0)
+		print_grant(args, &terms);
+	rpc_free(&answer);
+	return rc;
+}

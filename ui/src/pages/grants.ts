@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// Time-limited roles.
+import { canWrite, deleteButton } from '../actions';
+import { call, path } from '../api';
+import { withLocalTimes } from '../format';
+import { askFor } from '../prompt';
+import { namesOf } from '../query';
+import { Page } from '../route';
+import { invalidate } from '../state';
+import { Doc, Kind } from '../types';
+import { changeButton, heading, soft } from '../widgets';
+import { resourceTable } from './resources';
+
+const DURATIONS: Record<string, number> = {
+  '30 minutes': 30, '1 hour': 60, '4 hours': 240, '12 hours': 720, '1 day': 1440, '7 days': 10080, '30 days': 43200,
+};
+const HOLDERS: Record<string, string> = {
+  'local user': 'user', 'user of a provider': 'provider-user', 'group of a provider': 'provider-group',
+};
+
+function documentOf({ holder, duration, ...fields }: Doc): Doc {
+  const stem = /^[A-Za-z0-9][A-Za-z0-9-]{0,39}/.exec(String(fields[HOLDERS[String(holder)]]))?.[0] ?? 'grant';
+  const suffix = crypto.getRandomValues(new Uint32Array(1))[0].toString(16).padStart(8, '0');
+  const expires = new Date(Date.now() + DURATIONS[String(duration)] * 60e3).toISOString().slice(0, 19) + 'Z';
+  return { kind: 'role-grant', name: `${stem}-${suffix}`, expires, ...fields };
+}
+
+function grant(kind: Kind): void {
+  const fields = kind.schema.properties ?? {};
+  askFor({
+    title: 'Grant a role', confirm: 'Grant',
+    initial: { holder: 'local user', role: 'operator', duration: '1 hour' },
+    required: ['holder', 'provider', ...Object.values(HOLDERS), 'role', 'duration', 'reason'],
+    text: () => soft('The role also applies to open sessions, and ends automatically.'),
+    fields: values => {
+      const holder = HOLDERS[String(values.holder)] ?? 'user';
+      return {
+        holder: namesOf('identity-provider').length > 0 ? { enum: Object.keys(HOLDERS) } : { enum: ['local user'] },
+        provider: holder !== 'user' && fields.provider,
+        [holder]: fields[holder],
+        role: fields.role,
+        'in-project': fields['in-project'],
+        duration: { enum: Object.keys(DURATIONS) },
+        reason: fields.reason,
+      };
+    },
+    submit: values => call('POST', path(kind.path), { json: documentOf(values) }).then(invalidate),
+  });
+}
+
+function holderOf(spec: Doc): string {
+  if (spec.user) return String(spec.user);
+  return spec['provider-group'] ? `group ${spec.provider}/${spec['provider-group']}` : `${spec.provider}/${spec['provider-user']}`;
+}
+
+export function grantsPage(kind: Kind): Page {
+  return {
+    title: 'Role grants',
+    view: () => [
+      heading({
+        title: 'Role grants', lead: 'Roles for a limited time. Expired grants are in the audit trail.',
+        actions: canWrite(kind.kind) && changeButton('Grant role', () => grant(kind), { class: 'primary' }),
+      }),
+      resourceTable(kind, [
+        { title: 'Holder', cell: ({ spec }) => holderOf(spec), value: ({ spec }) => holderOf(spec), class: 'text' },
+        {
+          title: 'Role', value: ({ spec }) => String(spec.role),
+          cell: ({ spec }) => [String(spec.role), !!spec['in-project'] && soft(` in ${spec['in-project']}`)],
+        },
+        { title: 'Expires', cell: ({ spec }) => withLocalTimes(String(spec.expires)), value: ({ spec }) => String(spec.expires) },
+        { title: 'Reason', cell: ({ spec }) => String(spec.reason), value: ({ spec }) => String(spec.reason), class: 'wide text' },
+        { title: '', class: 'number wide', cell: ({ name }) => deleteButton(kind.kind, name, { class: 'small' }) },
+      ]),
+    ],
+  };
+}
