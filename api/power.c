@@ -2,6 +2,7 @@
  * Requests that start and end a site shutdown or a rolling reboot, and what is shown of them. */
 #include "api/power.h"
 
+#include "api/encryption.h"
 #include "api/migration.h"
 #include "api/troubles.h"
 #include "power/power.h"
@@ -43,6 +44,18 @@ static bool can_migrate_cb(void *ctx, const struct store_vm *vm, char ret_reason
 	return migration_can_evacuate(ctx, vm, ret_reason);
 }
 
+static bool would_stay_locked_cb(void *ctx, node_id_t node)
+{
+	const struct api *api = ctx;
+	struct encryption_report report;
+	struct store_node row;
+
+	if (!store_node(api->store, node, &row))
+		return false;
+	encryption_report_load(api->store, &row, &report);
+	return report.state >= ENCRYPTION_JOINED && report.cannot_unlock;
+}
+
 struct power *site_open_power(struct api *api)
 {
 	const struct power_config config = {.self = api->self,
@@ -50,6 +63,7 @@ struct power *site_open_power(struct api *api)
 					    .consensus = api->consensus,
 					    .node = api->node,
 					    .can_migrate = can_migrate_cb,
+					    .would_stay_locked = would_stay_locked_cb,
 					    .ctx = api};
 
 	return power_new(&config);

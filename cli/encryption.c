@@ -138,7 +138,8 @@ static enum progress progress_of_node(const struct msgpack_object *node, enum go
 		is_done &= has(unpack_at(providers, i), "state", "ok");
 	if (is_done)
 		return PROGRESS_DONE;
-	if (goal == GOAL_ACTIVE && (has(node, "state", "converting") || has(node, "state", "waiting")))
+	if (goal == GOAL_ACTIVE && (has(node, "state", "converting") ||
+				    (has(node, "state", "waiting") && has(node, "problem", "") && flag_of(node, "up"))))
 		return PROGRESS_MOVING;
 	return flag_of(node, "up") && !flag_of(node, "checked") ? PROGRESS_MOVING : PROGRESS_STUCK;
 }
@@ -166,7 +167,7 @@ static int wait_for(const struct args *args, enum goal goal, struct rpc_answer *
 		[GOAL_WRAPPED] =
 			"not every node has wrapped its key with every provider yet: keep the providers' old keys",
 		[GOAL_RECOVERY_KEY] = "not every node has the new recovery key yet: keep the old one too"};
-	const unsigned patience = goal == GOAL_ACTIVE ? 15 : 1;
+	const unsigned patience = goal == GOAL_ACTIVE ? 25 : 1;
 	usec_t end = wait_end(args, WAIT_USUAL);
 
 	for (unsigned stuck = 0; stuck < patience && clock_boottime() < end; (void)usleep(POLL_EVERY)) {

@@ -24,6 +24,8 @@ struct power_config {
 	struct node *node;
 	/* Leader only: would a drain move @vm live? */
 	bool (*can_migrate)(void *ctx, const struct store_vm *vm, char ret_reason[ANSWER_BYTES_MAX]);
+	/* Did @node fail its last check of the key providers? */
+	bool (*would_stay_locked)(void *ctx, node_id_t node);
 	void *ctx;
 };
 

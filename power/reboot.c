@@ -60,6 +60,8 @@ static void check_others(struct power *p, const struct power_view *view, node_id
 	for (node_id_t i = 1; i <= NODES_MAX; i++)
 		if (i != node && view->nodes[i].exists && !view->nodes[i].is_up)
 			add_problem(l, "node %s is not up", view->nodes[i].name);
+	if (p->config.would_stay_locked(p->config.ctx, node))
+		add_problem(l, "node %s would stay locked (kedge encryption status)", view->nodes[node].name);
 }
 
 struct blockers {

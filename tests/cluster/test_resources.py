@@ -92,7 +92,7 @@ class Resources(Requests):
         self.put({"kind": "user", "name": "holder"},
                  {"kind": "backup-target", "name": "holder", "type": "directory", "path": "/nonexistent"})
         for kind, schema in self.schemas().items():
-            if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption.py covers it
+            if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)

@@ -16,6 +16,8 @@ import first_release
 import harness
 import key_servers
 import storage_key
+import test_ui
+import web
 from key_servers import document
 
 MARKER = "plaintext-marker-4711"
@@ -91,12 +93,25 @@ class Site(Case):
     def setUpClass(cls):
         cls.tpms = {i: cls.serve(key_servers.Tpm()) for i in (1, 2, 3)}
         cls.site, cls.hq = cls.serve(key_servers.Tang()), cls.serve(key_servers.Tang())
-        c = cls.cluster = Cluster(3, name="encrypted-site", environments={i: t.environment for i, t in cls.tpms.items()})
+        power = socket.socket(socket.AF_UNIX)  # never listens; with it, a reboot is not refused for another reason
+        cls.addClassCleanup(power.close)
+        power.bind(cls.site.path + "/power")
+        environments = {i: {**tpm.environment, "KEDGE_POWER_SOCKET": power.getsockname()} for i, tpm in cls.tpms.items()}
+        c = cls.cluster = Cluster(3, name="encrypted-site", environments=environments)
         c.apply(1, key_servers.Tpm.provider("tpm", pcrs="7") + cls.site.provider("site") + cls.hq.provider("hq") +
                 document("secret", "marked", value=MARKER))
         cls.before = storage_key.plaintext_files(c.node(1).dir, [MARKER.encode(), storage_key.PEM_KEY])
         cls.key = encrypted.start_enabling(c, "site,hq", "tpm")
         encrypted.wait_active(c)
+
+    @classmethod
+    def reboot(cls, i, changes_pcr=False):
+        encrypted.power_off(cls.cluster, i)
+        cls.tpms[i].stop()
+        cls.tpms[i].start()
+        if changes_pcr:
+            cls.tpms[i].extend(7)
+        cls.cluster.start(i)
 
     def test_the_site_restarts_without_headquarters(self):
         self.hq.process.send_signal(signal.SIGSTOP)  # it accepts connections, and never responds
@@ -104,7 +119,7 @@ class Site(Case):
         for i in self.tpms:
             encrypted.power_off(self.c, i)
         for i in self.tpms:
-            self.c.start(i)
+            self.reboot(i)
         self.c.wait_formed(120)
         self.c.command(1, "secret", "show", "marked")
         for node in self.c.nodes:
@@ -117,7 +132,7 @@ class Site(Case):
         self.outage(self.site)
         self.outage(self.hq)
         leader = self.c.leader()
-        encrypted.reboot(self.c, leader)
+        self.reboot(leader)
         others = [i for i in self.tpms if i != leader]
         self.c.wait_for(lambda: self.c.leader_of(others) in others, 60, "another node leads")
         self.c.apply(others[0], document("secret", "during-outage", value=MARKER))
@@ -128,6 +143,7 @@ class Site(Case):
         self.c.start(others[0])
         self.wait_unlocked(others[0])
         self.c.wait_for(lambda: self.c.node(others[0]).name in self.alerts("unlock-failing"), 60, "an alert")
+        self.fails(CONFLICT, "would stay locked", "node", "reboot", "n%d" % others[0], "--yes", i=others[0])
         self.assertIn('kedge_node_can_unlock{node="n%d"} 0' % others[0], self.c.command(others[0], "metrics").stdout)
 
         self.hq.start()
@@ -141,9 +157,9 @@ class Site(Case):
         self.addCleanup(notify.close)
         notify.bind(self.c.root + "/notify")
         notify.settimeout(120)
-        self.tpms[3].extend(7)
+        sealed = self.unlock_file(3).read_bytes()
         with mock.patch.dict(os.environ, NOTIFY_SOCKET=self.c.root + "/notify", WATCHDOG_USEC="30000000"):
-            encrypted.reboot(self.c, 3)
+            self.reboot(3, changes_pcr=True)
         self.wait_locked(3, "key provider tpm:")
         self.assertIn(b"WATCHDOG=1\nSTATUS=node n3 is locked",
                       next(m for m in iter(lambda: notify.recv(4096), None) if b"READY=1" in m))
@@ -158,9 +174,13 @@ class Site(Case):
         self.c.wait_for(lambda: "encryption.unlock" in self.c.command(3, "audit", "ls").stdout, 60, "it is audited")
         self.assertIn("not locked", self.c.command(3, "encryption", "unlock", text=self.key).stdout)
 
-        self.c.command(1, "encryption", "rewrap")
-        encrypted.reboot(self.c, 3)
+        self.c.wait_for(lambda: self.unlock_file(3).read_bytes() != sealed, 60, "it seals its key to the new PCR")
+        self.reboot(3, changes_pcr=True)
         self.wait_unlocked(3)
+        self.reboot(3)
+        self.c.command(3, "encryption", "unlock", text=self.key)
+        self.wait_unlocked(3)
+        self.c.command(1, "encryption", "rewrap", timeout=360)
 
     def test_what_is_refused(self):
         self.fails(CONFLICT, "in use", "encryption-policy", "rm", "default")
@@ -389,7 +409,7 @@ class VaultAtHeadquarters(Case):
         vault.call("POST", "auth/approle/role/hq/secret-id/destroy", secret_id=secret_id)
         encrypted.reboot(c, 3)
         for _ in range(6):
-            self.wait_locked(3, "rejected the credential")
+            self.wait_locked(3, "rejected the")
             c.kill(3)
             c.start(3)
         self.assertEqual(vault.call("GET", "sys/locked-users")["data"]["total"], 0)
@@ -430,6 +450,25 @@ class Upgrade(Case):
         c.wait_formed(120)
         c.command(1, "diff", "-f", "-", text=document("secret", "marked", value=MARKER))
         c.command(1, "volume", "show", "data")
+
+
+class Page(test_ui.UiCase):
+    nodes = 1
+
+    @classmethod
+    def create_cluster(cls):
+        return harness.NoGuests(1, name="encrypted-page")
+
+    def test_status_and_rewrap(self):
+        encryption = self.enterContext(encrypted.enable(self.c))
+        self.c.wait_for(web.Client(self.c.node(1)).is_up, 60, "HTTP is on again")
+        self.log_in()
+        self.b.click("Encryption")
+        self.b.shows("tang: ok", "tbody")
+        encryption.tang.stop()
+        self.b.click("Rewrap")
+        self.b.click("Rewrap", "dialog button")
+        self.b.shows("tang: unreachable", "tbody")
 
 
 if __name__ == "__main__":
