@@ -151,7 +151,7 @@ int keys_unwrap(const uint8_t *blob, size_t n, const struct keys_options *o, uin
 	}
 	if (rc == 0 && share.len != KEYS_SHARE_BYTES)
 		rc = err_set(e, -EINVAL, "key provider %s: the unwrapped key has the wrong length", p.name);
-	if (rc == 0)
+	if (rc == 0 && share.data)
 		memcpy(ret, share.data, KEYS_SHARE_BYTES);
 	keys_buf_wipe(&share);
 	explicit_bzero(&p, sizeof p);

@@ -44,10 +44,21 @@ static const struct type {
 	{KEY_PROVIDER_AZURE, join_no_group, azure_run},
 };
 
+/* A change of user clears the parent-death signal, so this comes afterwards. */
+static bool confine(const struct passwd *user)
+{
+	sigset_t none;
+
+	return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 && prctl(PR_SET_DUMPABLE, 0) == 0 &&
+	       prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) == 0 &&
+	       sigemptyset(&none) == 0 && sigprocmask(SIG_SETMASK, &none, NULL) == 0 && chdir("/") == 0 &&
+	       setenv("HOME", user->pw_dir, 1) == 0 && setenv("PATH", "/usr/bin:/bin", 0) == 0 &&
+	       unsetenv("NOTIFY_SOCKET") == 0 && unsetenv("SSLKEYLOGFILE") == 0;
+}
+
 static int drop_privileges(const struct type *type, struct err *e)
 {
 	const struct passwd *user = getpwnam(KEYS_PROGRAM);
-	sigset_t none;
 
 	if (!user)
 		user = getpwnam("nobody");
@@ -55,12 +66,7 @@ static int drop_privileges(const struct type *type, struct err *e)
 		return err_set(e, -EINVAL, "create the unprivileged system user " KEYS_PROGRAM);
 	if (geteuid() == 0 && (type->join_groups(user) < 0 || setgid(user->pw_gid) < 0 || setuid(user->pw_uid) < 0))
 		return err_set(e, -EINVAL, "switch to user %s: %s", user->pw_name, strerror(errno));
-	/* A change of user clears the parent-death signal, so it is set afterwards. */
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || prctl(PR_SET_DUMPABLE, 0) < 0 ||
-	    prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) < 0 ||
-	    sigemptyset(&none) < 0 || sigprocmask(SIG_SETMASK, &none, NULL) < 0 || chdir("/") < 0 ||
-	    setenv("HOME", user->pw_dir, 1) < 0 || setenv("PATH", "/usr/bin:/bin", 0) < 0 ||
-	    unsetenv("NOTIFY_SOCKET") < 0 || unsetenv("SSLKEYLOGFILE") < 0)
+	if (!confine(user))
 		return err_set(e, -EINVAL, "confine " KEYS_PROGRAM ": %s", strerror(errno));
 	return 0;
 }

@@ -240,7 +240,7 @@ static int wrap(const struct token *k, const struct message_bin *share, struct b
 	rc = format == FORMAT_AES_GCM ? encrypt_aes(k, share, ret, e) : encrypt_rsa(k, share, ret, e);
 	if (rc == 0)
 		rc = unwrap(k, &(struct message_bin){ret->data, ret->len}, &check, e);
-	if (rc == 0 && (check.len != share->n || memcmp(check.data, share->p, share->n) != 0))
+	if (rc == 0 && (!check.data || check.len != share->n || memcmp(check.data, share->p, share->n) != 0))
 		rc = err_set(e, -EINVAL, "the token does not decrypt what its key has encrypted");
 	buf_free(&check);
 	return rc;

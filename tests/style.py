@@ -85,7 +85,7 @@ OWNED_LIBRARIES = {
     "ldap": ["worker"],
 }
 
-LOGGING_FOLDERS = ["encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
+LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
                    "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
