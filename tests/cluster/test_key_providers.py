@@ -189,7 +189,7 @@ class KeyProviders(harness.ClusterCase):
         self.assertTrue(value_is("manual-marker"))
         events = self.c.command(1, "events").stdout
         self.assertEqual(len(re.findall(r"\bdb\b.*changed by vault", events)), 2)
-        self.assertNotIn("marker", events + "".join(harness.tail(n.log, 10000) for n in self.c.nodes))
+        self.assertNotIn("marker", events + str([harness.tail(n.log, 10000) for n in self.c.nodes]))
 
     def test_a_rejected_secret_id_is_not_sent_again(self):
         self.needs_vault()
