@@ -181,7 +181,6 @@ static void vm_forget_cb(void *ctx, const char *vm, uint64_t gen)
 	struct agent *agent = ctx;
 
 	seed_file_remove(agent->guest_dir, vm);
-	guest_files_forget(agent->config.dir, agent->guest_dir, vm);
 	guests_forget(agent->guests, vm, gen);
 }
 

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -91,7 +92,8 @@ static void drain(const char *dir, const char *guest_dir, const char *name)
 	fd = open(from, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)
 		return;
-	move_tail(fd, to);
+	if (flock(fd, LOCK_EX | LOCK_NB) == 0) /* the loop and a worker may both be here */
+		move_tail(fd, to);
 	(void)close(fd);
 }
 
@@ -122,11 +124,13 @@ bool guest_files_drain(const char *dir, const char *guest_dir)
 
 void guest_files_forget(const char *dir, const char *guest_dir, const char *vm)
 {
-	char path[FILE_PATH_BYTES];
+	char name[NAME_BYTES_MAX + sizeof ".log"], path[FILE_PATH_BYTES];
 
 	if (strcmp(dir, guest_dir) == 0)
 		return;
-	(void)snprintf(path, sizeof path, "%.900s/console/%.63s.log", dir, vm);
+	(void)snprintf(name, sizeof name, "%.63s.log", vm);
+	drain(dir, guest_dir, name);
+	path_of(dir, "console", name, path);
 	(void)unlink(path);
 }
 

@@ -24,7 +24,7 @@ bool guest_files_move(const char *dir, const char *guest_dir, const struct guest
 /* [worker] Empty the old logs. Returns whether any remain. */
 bool guest_files_drain(const char *dir, const char *guest_dir);
 
-/* [loop] The guest of @vm has exited: delete its old log, if there is one. */
+/* [loop] The guest of @vm has exited: move the rest of its old log, if there is one, and delete that. */
 void guest_files_forget(const char *dir, const char *guest_dir, const char *vm);
 
 #endif

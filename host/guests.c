@@ -3,6 +3,7 @@
 #include "host/guests_internal.h"
 
 #include "host/cards.h"
+#include "host/guest_files.h"
 #include "host/spawn.h"
 #include "host/strays.h"
 #include "host/volumes.h"
@@ -72,6 +73,7 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 	if (guest->lingers) /* libvirt could not clean up then */
 		guests_forget(guest->all, guest->vm, guest->gen);
 	guest_release(guest);
+	guest_files_forget(guest->all->dir, guest->all->guest_dir, guest->vm);
 	guest_container_explain_exit(guest, reason);
 	node_vm_ended(guest->all->node, guest->vm, guest->gen,
 		      guest->health.verdict[0] ? guest->health.verdict : reason);

@@ -111,6 +111,7 @@ struct guests {
 	struct guest *list;
 	char root[PATH_BYTES_MAX + 16]; /* what every guest's command line holds; "": not known */
 	char console_dir[PATH_BYTES_MAX];
+	const char *dir, *guest_dir; /* as in struct guests_config */
 	struct peer_node_info info;
 	guests_answer answer;
 	struct guests_health_config health;

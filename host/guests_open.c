@@ -83,6 +83,8 @@ int guests_open(const struct guests_config *config, struct guests **ret, struct 
 	int rc = 0;
 
 	g->loop = config->loop;
+	g->dir = config->dir;
+	g->guest_dir = config->guest_dir;
 	g->page = config->page;
 	g->guard = config->guard;
 	g->cards = config->cards;

@@ -149,7 +149,9 @@ static void old_logs_are_moved_once(void **state KEDGE_UNUSED)
 		assert_int_equal(left.data[i], 0);
 	guest_files_forget(dir, dir, "here"); /* as on a node without encryption */
 	assert_true(guest_files_drain(dir, memory));
+	say("console/here.log", ".");
 	guest_files_forget(dir, memory, "here");
+	assert_int_equal(size_of("libvirt/console/here.log"), strlen("said twice."));
 	assert_false(guest_files_drain(dir, memory));
 	assert_int_equal(unlink(path_of("libvirt/console/here.log")), 0);
 	assert_int_equal(rmdir(path_of("libvirt/console")), 0);
