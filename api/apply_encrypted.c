@@ -27,15 +27,21 @@ static bool has_encrypted_container_root(struct api *api, const char *name)
 	return n > 0 && disks->encrypted && apply_is_container_root(api, disks);
 }
 
-/* A container gets a new root volume with each image. A firmware volume holds the secrets of a TPM. */
+static bool is_encrypted(struct api *api, const struct wanted *w)
+{
+	struct store_volume v;
+
+	return store_volume(api->store, w->name, &v) ? v.encrypted : w->encrypted;
+}
+
+/* A container gets a new root volume with each image. A firmware volume holds the secrets of a TPM, but that of a plain
+ * VM stays plain, so that the VM can be restored in a cluster without encryption. */
 void encrypted_imply(struct api *api, const char *vm, struct wanted *disks, size_t n, bool has_firmware)
 {
 	if (n > 0 && !disks[0].has_encrypted)
 		disks[0].encrypted = has_encrypted_container_root(api, vm);
-	if (has_firmware) {
-		disks[n - 1].has_encrypted = false;
-		disks[n - 1].encrypted = store_encryption_is_active(api->store);
-	}
+	for (size_t i = 0; has_firmware && !disks[n - 1].has_encrypted && i + 1 < n; i++)
+		disks[n - 1].encrypted |= is_encrypted(api, &disks[i]);
 }
 
 int encrypted_create(struct api *api, const struct wanted *w, const char *id, const char *where, struct change *c,

@@ -57,7 +57,8 @@ class Field(harness.ClusterCase):
         self.assertRegex(self.c.kedge(1, "vm", "show", "new", json=False), r"new\.a: .*encrypted")
         for name in ("new", "old"):
             self.assert_unchanged(self.c.kedge(1, "get", "vm", name, json=False))
-        self.assertFalse(self.is_encrypted("old.firmware"))
+        self.c.apply(1, VM % ("bare", "{name: a, size: 4MiB}"))
+        self.assertFalse(self.is_encrypted("old.firmware") or self.is_encrypted("bare.firmware"))
 
     def test_an_image_is_stored_as_ciphertext_and_read_on_another_node(self):
         c = self.c
