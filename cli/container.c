@@ -90,7 +90,8 @@ static int choose_digest(const struct args *args, const struct existing *old, st
 	return c->digest[0] ? 0 : container_resolve(c->image, c->digest, sizeof c->digest, e);
 }
 
-static int insert_root(struct vm_spec *vm, struct err *e)
+/* The root of an existing container is encrypted like its predecessor, which the cluster decides. */
+static int insert_root(struct vm_spec *vm, bool exists, struct err *e)
 {
 	if (vm->n_disks > 0 && strncmp(vm->disks[0].name, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0)
 		return 0;
@@ -101,14 +102,18 @@ static int insert_root(struct vm_spec *vm, struct err *e)
 	if (vm->n_disks == 1)
 		kind_defaults(&disk_kind, vm->disks);
 	vm->disks[0].volume[0] = '\0'; /* otherwise like the first data volume: it needs the same nodes */
+	if (exists) {
+		vm->disks[0].encrypted = false;
+		vm->disks[0].said &= ~(1u << (kind_field(&disk_kind, "encrypted") - disk_kind.fields));
+	}
 	return 0;
 }
 
-static int complete_root(const struct args *args, struct vm_spec *vm, bool is_update, struct err *e)
+static int complete_root(const struct args *args, struct vm_spec *vm, bool exists, bool is_update, struct err *e)
 {
 	struct volume_spec *root = vm->disks;
 	uint64_t size = 0, asked;
-	int rc = insert_root(vm, e);
+	int rc = insert_root(vm, exists, e);
 
 	if (rc < 0)
 		return rc;
@@ -200,11 +205,9 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 		rc = choose_digest(args, &old, &vm->container, e);
 	is_update = old.digest[0] && strcmp(old.digest, vm->container.digest) != 0;
 	if (rc == 0)
-		rc = complete_root(args, vm, is_update, e);
+		rc = complete_root(args, vm, old.digest[0] != '\0', is_update, e);
 	for (size_t i = 1; rc == 0 && i < vm->n_disks; i++)
 		rc = complete_volume(args, vm, &vm->disks[i], e);
-	for (size_t i = 0; args->encrypt && i < vm->n_disks; i++)
-		vm->disks[i].encrypted = true;
 	if (rc == 0)
 		rc = complete_boot(&vm->boot, old.digest[0] && !is_update, e);
 	if (rc < 0 || !is_update)

@@ -44,11 +44,13 @@ static void add_list(const char *key, const char *const *items, size_t n, struct
 	buf_printf(ret, "%s", n ? "]\n" : "");
 }
 
-/* Each is DISK:PATH or DISK:PATH:SIZE. */
-static void add_volumes(const struct repeated *volumes, struct buf *ret)
+/* Each is DISK:PATH or DISK:PATH:SIZE. The root disk gets its real name and size when the document is applied. */
+static void add_volumes(const struct repeated *volumes, bool encrypts, struct buf *ret)
 {
 	struct buf disks = {0};
 
+	if (encrypts)
+		buf_printf(&disks, "  - {name: " CONTAINER_ROOT_PREFIX "root, size: 4KiB, encrypted: true}\n");
 	for (size_t i = 0; i < volumes->n; i++) {
 		const char *text = volumes->v[i], *path = strchr(text, ':'),
 			   *size = path ? strchr(path + 1, ':') : NULL;
@@ -60,10 +62,12 @@ static void add_volumes(const struct repeated *volumes, struct buf *ret)
 		buf_printf(&disks, ", size: ");
 		add_quoted(size ? size + 1 : DEFAULT_VOLUME_SIZE, strlen(size ? size + 1 : DEFAULT_VOLUME_SIZE),
 			   &disks);
-		buf_printf(&disks, "}\n");
+		buf_printf(&disks, "%s}\n", encrypts ? ", encrypted: true" : "");
 	}
 	if (volumes->n > 0)
-		buf_printf(ret, "]\ndisks:\n%.*s", (int)disks.len, (const char *)disks.data);
+		buf_printf(ret, "]\n");
+	if (disks.len > 0)
+		buf_printf(ret, "disks:\n%.*s", (int)disks.len, (const char *)disks.data);
 	buf_free(&disks);
 }
 
@@ -81,7 +85,7 @@ static void write_document(const struct args *args, struct buf *ret)
 	add_list("  command", args->words + 2, args->n_words - 2, ret);
 	add_list("  env", args->env.v, args->env.n, ret);
 	add_list("  secrets", args->secrets.v, args->secrets.n, ret);
-	add_volumes(&args->volumes, ret);
+	add_volumes(&args->volumes, args->encrypt, ret);
 }
 
 static int refuse_existing(const struct args *args, struct err *e)

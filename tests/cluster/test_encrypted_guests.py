@@ -8,12 +8,14 @@ import os
 import pathlib
 import secrets
 import subprocess
+import unittest.mock
 
 import disks
 import encrypted
 import guest_log
 import harness
 import moves
+import registry
 import storage_key
 
 MIB = 1 << 20
@@ -254,6 +256,7 @@ class StolenNode(Case):
 
 class Copies(Case):
     """Stopped VMs in an encrypted cluster, and in a plain one that shares its backup target."""
+    step_needs = ("container-kernel",)
 
     @classmethod
     def setUpClass(cls):
@@ -352,6 +355,26 @@ class Copies(Case):
             run(source, "cert", "issue", "ada", "--role", "admin", "-f", source.root + "/ada.kedge")
             run(destination, "site", "failover", "shop", "--from", source.root + "/ada.kedge", "--no-start", "--yes")
             self.assert_copy(destination, "till", destination is c)
+
+    def test_a_container_keeps_the_setting_of_its_root(self):
+        c, server = self.c, registry.Registry(self.c.root + "/registry")
+        self.addCleanup(server.close)
+        self.enterContext(unittest.mock.patch.dict(os.environ, server.environment))
+        c.wait_for(server.listens, DEADLINE, "the registry is ready")
+        c.command(1, "registry", "login", server.host, "--user", registry.USER, text=registry.PASSWORD)
+        images = [server.push("app:%d" % i, [registry.layer({"a": b"%d" % i})], Cmd=["/a"]) for i in range(2)]
+        text = "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\nnetworks: []\ncontainer: {image: '%s'}\ndisks: [%s]\n"
+
+        def root_is_encrypted(vm):
+            return disks.volume(c, 1, "%s.image-%s" % (vm, c.vm(1, vm)["container"]["digest"][7:19]))["encrypted"]
+
+        c.apply(1, run(c, "run", "app", images[0], "--encrypt", "--dry-run") + "run: false\n")
+        self.assertTrue(root_is_encrypted("app"))
+        c.apply(1, text % ("app", images[1], "{name: data, size: 4MiB, encrypted: false}"))
+        self.assertTrue(root_is_encrypted("app"))
+        c.apply(1, text % ("open", images[0], ""))
+        c.apply(1, text % ("open", images[0], "{name: data, size: 4MiB, encrypted: true}"))
+        self.assertFalse(root_is_encrypted("open"))
 
     def test_vm_create(self):
         text = run(self.c, "vm", "create", "new", "--image", "base", "--encrypt", "--dry-run")
