@@ -49,6 +49,19 @@ class Projects(test_ui.UiCase):
         b.go("vms")
         b.shows("second", "main table")
 
+    def test_a_role_grant(self):
+        b, c = self.b, self.c
+        c.wait_for(lambda: c.apply(1, "{kind: user, name: temp}"), 60, "the user is defined")
+        self.log_in()
+        b.go("role-grants")
+        b.click("Grant role")
+        b.fill("user", "temp")
+        b.fill("reason", "<b>ticket</b> 4711")
+        b.click("Grant", "dialog button")
+        b.shows("<b>ticket</b> 4711", "main table")
+        spec = c.kedge(1, "role-grant", "ls")["resources"][0]["spec"]
+        self.assertEqual((spec["user"], spec["role"]), ("temp", "operator"))
+
 
 if __name__ == "__main__":
     harness.main()

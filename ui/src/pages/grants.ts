@@ -7,7 +7,7 @@ import { askFor } from '../prompt';
 import { namesOf } from '../query';
 import { Page } from '../route';
 import { invalidate } from '../state';
-import { Doc, Kind } from '../types';
+import { Doc, Kind, Schema } from '../types';
 import { changeButton, heading, soft } from '../widgets';
 import { resourceTable } from './resources';
 
@@ -18,30 +18,34 @@ const HOLDERS: Record<string, string> = {
   'local user': 'user', 'user of a provider': 'provider-user', 'group of a provider': 'provider-group',
 };
 
+function holderField(choice: unknown): string {
+  return HOLDERS[String(choice)] ?? 'user';
+}
+
 function documentOf({ holder, duration, ...fields }: Doc): Doc {
-  const stem = /^[A-Za-z0-9][A-Za-z0-9-]{0,39}/.exec(String(fields[HOLDERS[String(holder)]]))?.[0] ?? 'grant';
-  const suffix = crypto.getRandomValues(new Uint32Array(1))[0].toString(16).padStart(8, '0');
-  const expires = new Date(Date.now() + DURATIONS[String(duration)] * 60e3).toISOString().slice(0, 19) + 'Z';
+  const stem = /^[A-Za-z0-9][A-Za-z0-9-]{0,39}/.exec(String(fields[holderField(holder)]))?.[0] ?? 'grant';
+  const suffix = Math.floor(Math.random() * 2 ** 32).toString(16).padStart(8, '0');
+  const expires = new Date(Date.now() + (DURATIONS[String(duration)] ?? 0) * 60e3).toISOString().slice(0, 19) + 'Z';
   return { kind: 'role-grant', name: `${stem}-${suffix}`, expires, ...fields };
 }
 
 function grant(kind: Kind): void {
-  const fields = kind.schema.properties ?? {};
+  const field = (name: string): Schema | false => kind.schema.properties?.[name] ?? false;
   askFor({
     title: 'Grant a role', confirm: 'Grant',
     initial: { holder: 'local user', role: 'operator', duration: '1 hour' },
     required: ['holder', 'provider', ...Object.values(HOLDERS), 'role', 'duration', 'reason'],
     text: () => soft('The role also applies to open sessions, and ends automatically.'),
     fields: values => {
-      const holder = HOLDERS[String(values.holder)] ?? 'user';
+      const holder = holderField(values.holder);
       return {
         holder: namesOf('identity-provider').length > 0 ? { enum: Object.keys(HOLDERS) } : { enum: ['local user'] },
-        provider: holder !== 'user' && fields.provider,
-        [holder]: fields[holder],
-        role: fields.role,
-        'in-project': fields['in-project'],
+        provider: holder !== 'user' && field('provider'),
+        [holder]: field(holder),
+        role: field('role'),
+        'in-project': field('in-project'),
         duration: { enum: Object.keys(DURATIONS) },
-        reason: fields.reason,
+        reason: field('reason'),
       };
     },
     submit: values => call('POST', path(kind.path), { json: documentOf(values) }).then(invalidate),
