@@ -8,6 +8,7 @@ import grp
 import os
 import pathlib
 import pwd
+import re
 import subprocess
 import sys
 
@@ -21,6 +22,8 @@ import unprivileged
 from unprivileged import uid_of
 
 UIDS = range(2100100000, 2100100256)
+# A node that has just restarted has not reported its accelerator, and a busy machine can delay a switchover.
+PASSING = re.compile("uses another accelerator|the switchover took more than")
 # Tries each VERB:OBJECT, and prints those that succeed. Any error but a refusal ends it.
 PROBE = """
 import nbd, os, socket, sys
@@ -80,10 +83,12 @@ class Isolation(harness.ClusterCase):
 
     def move(self, name, node):
         self.c.wait_for(lambda: disks.is_whole(self.c, None, name + ".root"), 120, "the disk is in sync")
-        for _ in range(5):
+
+        def attempt():
             done = moves.request(self.c, None, name, "--to", "n%d" % node)
-            if "the switchover took more than" not in done.stderr:  # on a busy machine
-                break
+            return not PASSING.search(done.stderr) and done
+
+        done = self.c.wait_for(attempt, 120, name + " migrates")
         self.assertEqual(done.returncode, 0, done.stderr)
         return self.running(name, node)
 
