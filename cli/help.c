@@ -37,7 +37,8 @@ static const struct {
 	{"Nodes", " node site device "},
 	{"Resources", " apply diff list get edit delete explain schema secret project "},
 	{"Encryption", " encryption encryption-policy key-provider "},
-	{"Remote access", " ui web-server cert context login logout user user-token identity-provider "},
+	{"Remote access",
+	 " ui web-server cert context login logout user user-token grant role-grant identity-provider "},
 	{"Other commands", ""},
 };
 
