@@ -3,3 +3,4 @@ kedge_library(keys SOURCES call.c load.c protocol.c LINK kedge_resource kedge_st
 kedge_program(kedge-keys SOURCES azure.c http.c main.c pkcs11.c protocol.c tang.c tpm2.c vault.c
   LINK kedge_proto PkgConfig::KEYS PkgConfig::JSON)
 kedge_install_beside(kedge-keys)
+add_dependencies(kedge_keys kedge-keys)

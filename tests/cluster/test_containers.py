@@ -295,8 +295,6 @@ class Images(Containers):
         self.run_kedge("cert", "issue", "otto", "--role", "operator", "-f", context)
         text = self.document("guarded", self.plain, "  secrets: [token]\n")
         self.assertIn("secret 'token' not found", self.refused("apply", "-f", "-", text=text))
-        unread = "---\nkind: secret\nname: token\nvault: {provider: vault, path: a, key: a}\n"
-        self.assertIn("has not been read from Vault", self.refused("apply", "-f", "-", text=text + unread))
         c.apply(1, text + "---\nkind: secret\nname: token\nvalue: t\n")
         self.assertIn("requires the role admin", self.refused("vm", "set", "guarded", "container.entrypoint=/bin/cat",
                                                               "--context", context))

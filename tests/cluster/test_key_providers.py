@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Key providers as resources, `kedge key-provider test`, and secrets from Vault, in a cluster without guests."""
+import contextlib
 import json
 import os
 import re
@@ -11,6 +12,7 @@ import unittest.mock
 import harness
 import key_servers
 import key_vault
+import rpc
 from key_servers import document
 
 DEADLINE = 90
@@ -204,6 +206,19 @@ class KeyProviders(harness.ClusterCase):
         self.until(lambda: self.has_alert("one") and self.has_alert("two"), "six failures, which would lock the role")
         self.c.apply(1, document("secret", "strict-login", value=right))
         self.until(lambda: self.show("one")["status"].get("has_value"), "the corrected secret ID is used")
+
+    def test_a_container_needs_the_first_value(self):
+        context = os.path.join(self.c.root, "deployer.kedge")
+        self.c.command(1, "cert", "issue", "deployer", "-f", context, "--role", "admin")
+        self.c.apply(1, document("secret", "down-login", value="a") + self.secret("unread", "down") +
+                     document("key-provider", "down", type="vault", url="https://127.0.0.1:9", secret="down-login"))
+        self.remove_later("secret", "unread")
+        vm = {"kind": "vm", "name": "app", "memory": "64MiB", "run": False,
+              "disks": [{"name": "image-000000000000", "size": "1MiB"}],
+              "container": {"image": "docker://127.0.0.1:9/a", "digest": "sha256:" + "0" * 64, "secrets": ["unread"]}}
+        with contextlib.closing(rpc.Client(self.c.node(1).listen, context, timeout=DEADLINE)) as client:
+            error, _ = client.call("resource.apply", session=1, num=1, documents=[vm])
+        self.assertIn("has not been read from Vault", error["text"])
 
     def test_only_administrators_of_the_cluster_read_from_vault(self):
         self.c.apply(1, document("project", "shop") + document("secret", "closed-login", value="a") +
