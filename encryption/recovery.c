@@ -86,7 +86,7 @@ static const char *find_symbol(uint8_t c)
 		upper = '0';
 	else if (upper == 'I' || upper == 'L')
 		upper = '1';
-	return memchr(alphabet, upper, strlen(alphabet));
+	return upper ? strchr(alphabet, upper) : NULL;
 }
 
 bool recovery_find(const uint8_t *text, size_t n, size_t *at, struct recovery_key *ret)

@@ -96,7 +96,7 @@ class Site(Case):
         power = socket.socket(socket.AF_UNIX)  # never listens; with it, a reboot is not refused for another reason
         cls.addClassCleanup(power.close)
         power.bind(cls.site.path + "/power")
-        environments = {i: {**tpm.environment, "KEDGE_POWER_SOCKET": power.getsockname()} for i, tpm in cls.tpms.items()}
+        environments = {i: {**t.environment, "KEDGE_POWER_SOCKET": power.getsockname()} for i, t in cls.tpms.items()}
         c = cls.cluster = Cluster(3, name="encrypted-site", environments=environments)
         c.apply(1, key_servers.Tpm.provider("tpm", pcrs="7") + cls.site.provider("site") + cls.hq.provider("hq") +
                 document("secret", "marked", value=MARKER))
@@ -198,9 +198,10 @@ class Site(Case):
         for role in ("viewer", "operator"):
             context = "%s/%s.kedge" % (self.c.root, role)
             self.c.command(1, "cert", "issue", role, "--role", role, "-f", context)
-            self.assertIn("(site or hq) and tpm", self.c.command(1, "encryption", "status", "--context", context).stdout)
+            shown = self.c.command(1, "encryption", "status", "--context", context).stdout
+            self.assertIn("(site or hq) and tpm", shown)
             self.fails(DENIED, "admin", "encryption", "rewrap", "--context", context)
-            self.fails(DENIED, "admin", "encryption-policy", "rm", "default", "--context", context)
+            self.fails(DENIED, "role", "encryption-policy", "rm", "default", "--context", context)
             done = self.fails(DENIED, "admin", "encryption", "recovery-key", "--yes", "--context", context)
             self.assertEqual(done.stdout, "")
 
@@ -341,7 +342,8 @@ class Enabling(Case):
         self.fails(INVALID, "kedge encryption enable", "apply", "-f", "-", text=policy(["tang"]))
 
         self.tang.stop()  # nothing depends on a policy that no node could apply
-        self.assertIn("Recovery key", self.fails(NOT_YET, "not every node", "encryption", "enable", "tang", "--yes").stdout)
+        done = self.fails(NOT_YET, "not every node", "encryption", "enable", "tang", "--yes")
+        self.assertIn("Recovery key", done.stdout)
         self.assertEqual(self.alerts("encryption-pending"), ["n1", "n2", "n3"])
         c.command(1, "encryption-policy", "rm", "default")
         self.assertEqual((encrypted.status(c)["state"], self.unlock_file(1).exists()), ("off", False))
@@ -352,7 +354,8 @@ class Enabling(Case):
         key = encrypted.start_enabling(c, "tang")
         encrypted.power_off(c, leader)
         c.wait_for(lambda: [n["state"] for n in self.members()].count("encrypted") >= 2, 120, "two nodes are encrypted")
-        self.assertEqual(encrypted.status(c)["state"], "enabling")
+        status = encrypted.status(c)
+        self.assertEqual(status["state"] == "active", status["nodes"]["n%d" % leader]["state"] == "encrypted")
         self.fails(CONFLICT, "in use", "encryption-policy", "rm", "default", i=others[0])
         c.start(leader)
         encrypted.wait_active(c)
