@@ -194,6 +194,14 @@ static bool is_of_cluster(const struct session *s)
 	return strcmp(s->identity.cluster, s->net->config.cluster) == 0;
 }
 
+static bool is_welcome_user(const struct net *net, const struct net_identity *id)
+{
+	if (net_identity_is_login(id))
+		return !net->is_witness; /* it has no state to check the login against */
+	return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER ||
+	       id->role == NET_ROLE_MEMBER;
+}
+
 static bool is_welcome(const struct session *s)
 {
 	const struct net *net = s->net;
@@ -203,11 +211,10 @@ static bool is_welcome(const struct session *s)
 		return id->role == NET_ROLE_ADMIN;
 	if (s->protocol == TLS_JOIN)
 		return s->tls.psk_known;
-	if (!is_of_cluster(s) || (net->is_witness && net_identity_is_login(id))) /* a witness cannot check a login */
+	if (!is_of_cluster(s))
 		return false;
 	if (s->protocol == TLS_CTL)
-		return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER ||
-		       id->role == NET_ROLE_MEMBER;
+		return is_welcome_user(net, id);
 	if ((id->role != NET_ROLE_NODE && (id->role != NET_ROLE_WITNESS || net->is_witness)) ||
 	    id->node == net->config.self)
 		return false;

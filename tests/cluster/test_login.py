@@ -93,7 +93,7 @@ class Login(harness.ClusterCase):
         self.assertEqual({e["actor"] for e in events if e["object"].startswith("till-")}, {"corp/otto"})
         self.assertNotIn("login", {e["kind"] for e in events})
         self.assert_denied(self.laptop.run("login", "ls"), "admin")
-        self.c.wait_for(lambda: {"login", "resource.apply"} <= {
+        self.c.wait_for(lambda: {"login", "apply"} <= {
             e["action"] for e in workstation.audit_entries(self.c, 1, "--user", "corp/otto")}, 30, "it is audited")
         https = web.Client(self.c.node(2), certificate=self.laptop.context)
         self.assertEqual(https.ok("GET", "/v1/session")["projects"], login["projects"])
