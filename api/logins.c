@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The logins in the cluster state. A row's spec is {user, source, created, expires}, and its secret part {identity}. */
+ * The logins in the cluster state. A row's spec is {user, source, created, expires, ca}, and its secret part is
+ * {identity}. */
 #include "api/logins.h"
 
 #include "api/ctl_internal.h"
@@ -25,8 +26,10 @@ struct row {
 	usec_t created, expires; /* clock_cluster() */
 };
 
+/* A login from before a CA rotation counts as expired. */
 static bool load_row(struct api *api, const char *id, struct row *ret)
 {
+	char ca[NET_KEY_ID_BYTES];
 	struct buf stored = {0};
 	struct unpack u;
 	bool found = store_resource_part(api->store, LOGIN_KIND, id, RESOURCE_SPEC, &stored);
@@ -37,7 +40,8 @@ static bool load_row(struct api *api, const char *id, struct row *ret)
 	(void)unpack_str(unpack_key(spec, "user"), ret->user, sizeof ret->user);
 	(void)unpack_str(unpack_key(spec, "source"), ret->source, sizeof ret->source);
 	(void)unpack_u64(unpack_key(spec, "created"), &ret->created);
-	(void)unpack_u64(unpack_key(spec, "expires"), &ret->expires);
+	if (unpack_str(unpack_key(spec, "ca"), ca, sizeof ca) && strcmp(ca, pki_ca(api->pki)->id) == 0)
+		(void)unpack_u64(unpack_key(spec, "expires"), &ret->expires);
 	unpack_free(&u);
 	buf_free(&stored);
 	return found;
@@ -215,6 +219,7 @@ int method_login_add(struct api *api, const struct msgpack_object *params, struc
 	pack_kv_str(&p, "source", api->caller->source);
 	pack_kv_u64(&p, "created", now);
 	pack_kv_u64(&p, "expires", now + lifetime);
+	pack_kv_str(&p, "ca", pki_ca(api->pki)->id);
 	pack_end(&p);
 	unpack_copy(unpack_key(params, "secret"), &secret);
 	body.spec = (struct message_bin){spec.data, spec.len};

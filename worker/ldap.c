@@ -305,7 +305,7 @@ static int pack_groups(struct query *q, LDAPMessage *account, struct err *e)
 
 	pack_key(&q->out, "groups");
 	pack_array(&q->out);
-	for (size_t i = 0; rc == 0 && i < n; i += SIDS_PER_SEARCH)
+	for (size_t i = 0; rc == 0 && sids && i < n; i += SIDS_PER_SEARCH)
 		rc = pack_group_batch(q, sids + i, n - i < SIDS_PER_SEARCH ? n - i : SIDS_PER_SEARCH, e);
 	pack_end(&q->out);
 	ldap_value_free_len(sids);
