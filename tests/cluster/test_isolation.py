@@ -96,7 +96,8 @@ class Isolation(harness.ClusterCase):
         """The engine is replaced too, as the package does."""
         first_release.install(self.c.node(i), source)
         self.c.kill(i)
-        self.c.kill(i, "kedge-vol")
+        engine = self.c.kill(i, "kedge-vol")
+        self.c.wait_for(lambda: processes.has_ended(engine), 60, "the engine exits")
         self.c.start(i)
         self.c.wait_formed()
         self.c.wait_for(self.c.has_room, 60, "its engine is back")

@@ -3,6 +3,7 @@
 import os
 import pathlib
 import shutil
+import socket
 
 import harness
 
@@ -12,6 +13,11 @@ GUEST_UIDS = range(2100000000, 2100065536)
 
 def uid_of(pid):
     return os.stat("/proc/%d" % pid).st_uid
+
+
+def is_listening(path):
+    with socket.socket(socket.AF_UNIX) as client:
+        return client.connect_ex(path) == 0
 
 
 class Cluster(harness.Cluster):
@@ -27,6 +33,8 @@ class Cluster(harness.Cluster):
         (node / "libvirt/etc/qemu.conf").write_text(stock + "cgroup_controllers = []\n")
 
     def share_disks(self):
+        """A new engine replaces the socket, possibly after the leader has listed the node as ready."""
         for node in self.nodes:
+            self.wait_for(lambda path=node.dir + "/run/nbd.sock": is_listening(path), 60, "the engine listens")
             shutil.chown(node.dir + "/run/nbd.sock", group=GROUP)
             os.chmod(node.dir + "/run/nbd.sock", 0o660)
