@@ -4,18 +4,16 @@
  * The first byte of the ciphertext names its format: AES-GCM with the IV in front, or RSA-OAEP. OAEP uses SHA-1, the
  * only hash that all tokens support for it; it does not rely on collision resistance. */
 #include "keys/internal.h"
+#include "keys/pkcs11_login.h"
 
 #include <errno.h>
 #include <openssl/core_names.h>
 #include <openssl/evp.h>
 #include <openssl/param_build.h>
 #include <openssl/rsa.h>
-#include <p11-kit/p11-kit.h>
-#include <p11-kit/uri.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define SLOTS_MAX       256
 #define OBJECTS_MAX     64
 #define IV_BYTES        12
 #define TAG_BITS        128
@@ -33,63 +31,6 @@ struct token {
 		enum format format;
 	} keys[OBJECTS_MAX];
 };
-
-static int failure(const char *step, CK_RV rv, struct err *e)
-{
-	bool is_temporary = rv == CKR_DEVICE_ERROR || rv == CKR_DEVICE_REMOVED || rv == CKR_TOKEN_NOT_PRESENT ||
-			    rv == CKR_SESSION_CLOSED || rv == CKR_SESSION_HANDLE_INVALID || rv == CKR_SESSION_COUNT ||
-			    rv == CKR_HOST_MEMORY || rv == CKR_DEVICE_MEMORY;
-
-	return err_set(e, is_temporary ? -EAGAIN : -EINVAL, "%s: %s (0x%lx)", step, p11_kit_strerror(rv), rv);
-}
-
-/* The PIN goes to one token only: another would count it as a failed attempt. */
-static int find_slot(const struct token *k, CK_SLOT_ID *ret, CK_FLAGS *ret_flags, struct err *e)
-{
-	CK_SLOT_ID slots[SLOTS_MAX];
-	CK_ULONG n = SLOTS_MAX, matches = 0;
-	CK_RV rv = k->module->C_GetSlotList(CK_TRUE, slots, &n);
-
-	if (rv != CKR_OK)
-		return err_set(e, -EAGAIN, "list the tokens: %s", p11_kit_strerror(rv));
-	for (CK_ULONG i = 0; i < n; i++) {
-		CK_TOKEN_INFO info;
-
-		if (k->module->C_GetTokenInfo(slots[i], &info) != CKR_OK ||
-		    !p11_kit_uri_match_token_info(k->uri, &info))
-			continue;
-		*ret = slots[i];
-		*ret_flags = info.flags;
-		matches++;
-	}
-	if (matches == 0)
-		return err_set(e, -EAGAIN, "the token is not present, or the user " KEYS_PROGRAM " cannot access it");
-	return matches == 1 ? 0 : err_set(e, -EINVAL, "several tokens match key: add serial= to it");
-}
-
-static int log_in(struct token *k, char *pin, struct err *e)
-{
-	CK_SLOT_ID slot = 0;
-	CK_FLAGS flags = 0;
-	int rc = find_slot(k, &slot, &flags, e);
-	CK_RV rv;
-
-	if (rc < 0)
-		return rc;
-	if (flags & (CKF_USER_PIN_LOCKED | CKF_USER_PIN_FINAL_TRY))
-		return err_set(e, -EKEYREJECTED, "the token %s: reset its PIN counter with the vendor's tool",
-			       flags & CKF_USER_PIN_LOCKED ? "is locked" : "would lock after one more wrong PIN");
-	rv = k->module->C_OpenSession(slot, CKF_SERIAL_SESSION, NULL, NULL, &k->session);
-	if (rv != CKR_OK)
-		return failure("open a session", rv, e);
-	rv = k->module->C_Login(k->session, CKU_USER, (CK_UTF8CHAR *)pin, strlen(pin));
-	if (rv == CKR_OK || rv == CKR_USER_ALREADY_LOGGED_IN)
-		return 0;
-	if (failure("log in", rv, e) == -EAGAIN)
-		return -EAGAIN;
-	/* Any other failure may have counted as an attempt. */
-	return err_set(e, -EKEYREJECTED, "the token rejected the PIN (%s): update the secret", p11_kit_strerror(rv));
-}
 
 static CK_ULONG attribute(const struct token *k, CK_OBJECT_HANDLE object, CK_ATTRIBUTE_TYPE type, void *ret,
 			  size_t size)
@@ -111,7 +52,7 @@ static int find_keys(struct token *k, struct err *e)
 		(void)k->module->C_FindObjectsFinal(k->session);
 	}
 	if (rv != CKR_OK)
-		return failure("search for the key", rv, e);
+		return pkcs11_failure("search for the key", rv, e);
 	for (CK_ULONG i = 0; i < n; i++) {
 		CK_OBJECT_CLASS class = CKO_DATA;
 		CK_KEY_TYPE type = CKK_GENERIC_SECRET;
@@ -139,7 +80,7 @@ static int encrypt_aes(const struct token *k, const struct message_bin *share, s
 	if (rv == CKR_OK)
 		rv = k->module->C_Encrypt(k->session, (CK_BYTE *)(uintptr_t)share->p, share->n, block, &n);
 	if (rv != CKR_OK)
-		return failure("encrypt with AES-GCM", rv, e);
+		return pkcs11_failure("encrypt with AES-GCM", rv, e);
 	buf_append(ret, iv, sizeof iv);
 	buf_append(ret, block, n);
 	return 0;
@@ -224,7 +165,7 @@ static int unwrap(const struct token *k, const struct message_bin *in, struct bu
 	for (size_t i = 0; i < k->n_keys && rv != CKR_OK; i++)
 		if (k->keys[i].format == in->p[0])
 			rv = decrypt_with(k, &k->keys[i], in, ret);
-	return rv == CKR_OK ? 0 : failure("decrypt with the token's key", rv, e);
+	return rv == CKR_OK ? 0 : pkcs11_failure("decrypt with the token's key", rv, e);
 }
 
 /* A token may permit encryption only. */
@@ -254,7 +195,7 @@ static int use_module(struct task *t, struct token *k, struct err *e)
 	if (rv != CKR_OK)
 		return err_set(e, -EAGAIN, "initialize the module: %s (can the user " KEYS_PROGRAM " read its files?)",
 			       p11_kit_strerror(rv));
-	rc = log_in(k, t->provider.credential, e);
+	rc = pkcs11_log_in(k->module, k->uri, t->provider.credential, &k->session, e);
 	if (rc == 0)
 		rc = find_keys(k, e);
 	if (rc == 0)

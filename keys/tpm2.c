@@ -18,6 +18,8 @@
 #define TCTI_DEFAULT   "device:/dev/tpmrm0"
 #define FILE_BYTES_MAX 4096
 #define ATTRIBUTES     "fixedtpm|fixedparent|noda|adminwithpolicy"
+/* Without noda, the TPM counts every power cut as a failed authorization, and locks after a few. */
+#define PARENT_ATTRIBUTES "restricted|decrypt|fixedtpm|fixedparent|sensitivedataorigin|userwithauth|noda"
 
 enum file { MESSAGES, PARENT, PCRS, POLICY, SHARE, PUBLIC, PRIVATE, OBJECT, FILES };
 
@@ -172,8 +174,8 @@ int tpm2_run(struct task *t, struct err *e)
 		(void)snprintf(tpm.path[i], sizeof tpm.path[i], "/proc/self/fd/%d", tpm.fd[i]);
 	}
 	flush(&tpm, "--loaded-session");
-	rc = RUN(&tpm, e, "tpm2_createprimary", "-C", "o", "-g", "sha256", "-G", "ecc256:null:aes128cfb", "-c",
-		 tpm.path[PARENT]);
+	rc = RUN(&tpm, e, "tpm2_createprimary", "-C", "o", "-g", "sha256", "-G", "ecc256:null:aes128cfb", "-a",
+		 PARENT_ATTRIBUTES, "-c", tpm.path[PARENT]);
 	if (rc < 0)
 		return rc;
 	return t->request.operation == KEYS_WRAP ? wrap(t, &tpm, e) : unwrap(t, &tpm, e);

@@ -53,10 +53,12 @@ static int log_in(struct vault *v, struct err *e)
 	rc = send_to(v, &r, &response, e);
 	if (rc < 0)
 		return rc;
+	if (r.status / 100 == 4 && !reason_of(response)) /* a proxy's page: Vault has not seen the credential */
+		return err_set(e, -EAGAIN, "HTTP %ld is not from Vault's login: check url and the proxy", r.status);
 	if (r.status == 400)
 		return err_set(e, -EKEYREJECTED, "Vault rejected the role ID or the secret ID: update the secret");
-	if (r.status == 403)
-		return err_set(e, -EKEYREJECTED,
+	if (r.status == 403) /* a lockout expires, and attempts during it do not count */
+		return err_set(e, -EINVAL,
 			       "Vault denied the login: unlock the role (vault read sys/locked-users), or check "
 			       "auth-mount and namespace");
 	if (r.status != 200)

@@ -248,7 +248,8 @@ def rule_alone(tree):
 
 def pkg_config_flags():
     flags = []
-    for name in ("raft", "libuv", "sqlite3", "msgpack-c", "msgpack", "yaml-0.1", "inih", "libxml-2.0", "libvirt", "cmocka"):
+    for name in ("raft", "libuv", "sqlite3", "msgpack-c", "msgpack", "yaml-0.1", "inih", "libxml-2.0", "libvirt", "cmocka",
+                 "p11-kit-1"):
         done = subprocess.run(["pkg-config", "--cflags", name], capture_output=True, text=True, check=False)
         if done.returncode == 0:
             flags += done.stdout.split()

@@ -176,6 +176,13 @@ class Tpm(Case):
         self.server.start()
         self.opens(bound, pcrs="0,7")
 
+    def test_power_cuts_do_not_lock_the_tpm(self):
+        wrapped = self.round_trip(pcrs="7")
+        for _ in range(5):
+            self.server.stop()
+            self.server.start()
+            self.opens(wrapped, pcrs="7")
+
     def test_another_tpm_is_refused(self):
         other = self.use(key_servers.Tpm())
         self.fails(REFUSED, "another TPM", UNWRAP, self.round_trip(), environment=other.environment)
@@ -283,12 +290,19 @@ class Vault(Case):
 
     def test_a_wrong_secret_id_is_sent_once(self):
         role = {"role_id": "n2", "credential": self.server.role("n2")}
-        for attempts, outcome in ((4, SUCCEEDED), (5, REJECTED)):
+        for attempts, outcome in ((4, SUCCEEDED), (5, REFUSED)):
             for _ in range(attempts):
                 self.fails(REJECTED, "rejected the role ID or the secret ID", LOGIN, role_id="n2", credential="marker")
             self.assertEqual(self.call(LOGIN, **role)[0], outcome)
-        self.fails(REJECTED, "unlock the role", LOGIN, **role)
+        self.fails(REFUSED, "unlock the role", LOGIN, **role)
         self.round_trip()  # another node's role still works
+
+    def test_a_proxys_error_is_not_a_rejection(self):
+        proxy = self.use(key_vault.Https(None))
+        for response in ((400, b"<html>Bad Request"), (403, b"<html>Blocked"), (403, {"message": "blocked"})):
+            proxy.respond = lambda _, response=response: response
+            self.fails(UNREACHABLE, "not from Vault", WRAP, SHARE, url=proxy.url, ca=proxy.ca)
+            self.fails(REFUSED, "400|denied", WRAP, SHARE, url=proxy.url, ca=proxy.ca, role_id="")
 
     def test_token(self):
         token = self.server.call("POST", "auth/token/create", policies=["kedge"])["auth"]["client_token"]
