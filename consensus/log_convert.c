@@ -25,13 +25,14 @@
 #define MOVING   "convert.3"
 #define DAMAGED  "damaged." /* prefix of the files of a log that could not be loaded */
 
-#define BATCH_BYTES      (4u << 20)
-#define BATCH_ENTRIES    4096
-#define FILE_BYTES_MAX   ((size_t)2 << 30)
-#define CHECK_EVERY_MS   5000
-#define CHECKS_MAX       24
-#define FULL_DISK_BYTES  (32u << 20)
-#define STATUS_IN_FLIGHT (-1)
+#define BATCH_BYTES        (4u << 20)
+#define SEGMENT_BYTES_MIN  (64u << 10)
+#define SEGMENT_BYTES_MAX  (8u << 20)
+#define ENTRY_OVERHEAD_MAX 128
+#define BATCH_ENTRIES      4096
+#define FILE_BYTES_MAX     ((size_t)2 << 30)
+#define FULL_DISK_BYTES    (32u << 20)
+#define STATUS_IN_FLIGHT   (-1)
 
 struct path {
 	char text[PATH_BYTES_MAX + 600];
@@ -142,8 +143,6 @@ static int finish(const struct consensus_config *config, struct err *e)
 struct writer {
 	struct log_session session;
 	const char *dir;
-	uv_timer_t timer;
-	unsigned checks;
 	int status;
 	struct raft_io_snapshot_put put;
 	struct raft_io_append append;
@@ -159,29 +158,34 @@ static void append_cb(struct raft_io_append *req, int status)
 	CONTAINER_OF(req, struct writer, append)->status = status;
 }
 
-/* libraft retries forever when it cannot create a file. */
-static void check_cb(uv_timer_t *timer)
+static void find_timer_cb(uv_handle_t *handle, void *ret_found)
 {
-	struct writer *w = CONTAINER_OF(timer, struct writer, timer);
-	struct room_size room;
+	*(bool *)ret_found |= handle->type == UV_TIMER && uv_is_active(handle);
+}
 
-	if (room_look(w->dir, &room) && room.free < FULL_DISK_BYTES)
-		w->status = RAFT_NOSPACE;
-	else if (++w->checks >= CHECKS_MAX)
-		w->status = RAFT_IOERR;
+/* libraft does not report a failed write, but starts a timer and retries forever. It has no other timers before it is
+ * started. */
+static bool is_retrying(struct writer *w)
+{
+	bool found = false;
+
+	uv_walk(&w->session.loop, find_timer_cb, &found);
+	return found;
 }
 
 /* @rv is the result of submitting a request. */
 static int await(struct writer *w, int rv)
 {
+	struct room_size room;
+
 	if (rv != 0)
 		return rv;
 	w->status = STATUS_IN_FLIGHT;
-	w->checks = 0;
-	CHECK(uv_timer_start(&w->timer, check_cb, CHECK_EVERY_MS, CHECK_EVERY_MS) == 0);
-	while (w->status == STATUS_IN_FLIGHT)
+	while (w->status == STATUS_IN_FLIGHT && !is_retrying(w))
 		(void)uv_run(&w->session.loop, UV_RUN_ONCE);
-	return w->status;
+	if (w->status != STATUS_IN_FLIGHT)
+		return w->status;
+	return room_look(w->dir, &room) && room.free < FULL_DISK_BYTES ? RAFT_NOSPACE : RAFT_IOERR;
 }
 
 static unsigned batch_length(const struct raft_entry *entries, size_t n)
@@ -210,6 +214,18 @@ static int write_content(struct writer *w, const struct log_content *log)
 	return rv;
 }
 
+/* libraft allocates spare segments, which would be most of the work for a short log. */
+static size_t segment_bytes(const struct log_content *log)
+{
+	size_t needed = 0, bytes = SEGMENT_BYTES_MIN;
+
+	for (size_t i = 0; i < log->n; i++)
+		needed += log->entries[i].buf.len + ENTRY_OVERHEAD_MAX;
+	while (bytes < needed && bytes < SEGMENT_BYTES_MAX)
+		bytes *= 2;
+	return bytes;
+}
+
 static int write_log(const struct consensus_config *staged, const struct log_content *log, struct err *e)
 {
 	struct writer w = {.dir = staged->dir};
@@ -217,12 +233,11 @@ static int write_log(const struct consensus_config *staged, const struct log_con
 
 	if (rc < 0)
 		return rc;
-	CHECK(uv_timer_init(&w.session.loop, &w.timer) == 0);
+	raft_uv_set_segment_size(&w.session.disk.io, segment_bytes(log));
 	rv = write_content(&w, log);
 	if (rv != 0)
 		rc = err_set(e, rv == RAFT_NOSPACE ? -ENOSPC : -EIO, "write the Raft log in '%s': %s", staged->dir,
 			     raft_strerror(rv));
-	uv_close((uv_handle_t *)&w.timer, NULL);
 	log_session_close(&w.session);
 	return rc;
 }
