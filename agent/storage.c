@@ -7,8 +7,10 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <libgen.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -38,6 +40,26 @@ int agent_open_storage(const struct agent *agent, struct err *e)
 	return 0;
 }
 
+/* Logs that an administrator has set aside. */
+static int protect_old_logs(const char *dir, struct err *e)
+{
+	char path[PATH_BYTES_MAX + NAME_MAX + 2];
+	DIR *stream = opendir(dir);
+	const struct dirent *entry;
+	struct stat st;
+	int rc = 0;
+
+	if (!stream)
+		return err_set(e, -errno, "list '%s': %s", dir, strerror(errno));
+	while (rc == 0 && (entry = readdir(stream))) {
+		(void)snprintf(path, sizeof path, "%s/%s", dir, entry->d_name);
+		if (fnmatch("raft.*", entry->d_name, 0) == 0 && lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
+			rc = storage_directory_protect(key, path, e);
+	}
+	(void)closedir(stream);
+	return rc;
+}
+
 int agent_convert_storage(const struct agent *agent, struct err *e)
 {
 	char state[PATH_BYTES_MAX + 32], log[PATH_BYTES_MAX + 32], watermark[PATH_BYTES_MAX + 32];
@@ -61,6 +83,8 @@ int agent_convert_storage(const struct agent *agent, struct err *e)
 		rc = store_encrypt_files(state, e);
 	if (rc == 0)
 		rc = integrity_encrypt_log(&config, e);
+	if (rc == 0)
+		rc = protect_old_logs(dir, e);
 	if (rc == 0)
 		rc = storage_set_converted(dir, key, true, e);
 	if (rc < 0)

@@ -10,13 +10,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define MAGIC              "KDGFILE1"
-#define MAGIC_BYTES        (sizeof MAGIC - 1)
-#define HEADER_BYTES       (MAGIC_BYTES + KEY_ID_BYTES)
-#define OVERHEAD           (HEADER_BYTES + STORAGE_AEAD_OVERHEAD)
-#define LABEL              "kedge storage file 1"
-#define PEM_KEY            "PRIVATE KEY-----"
-#define KEY_FILE_BYTES_MAX (1u << 20)
+#define MAGIC                 "KDGFILE1"
+#define MAGIC_BYTES           (sizeof MAGIC - 1)
+#define HEADER_BYTES          (MAGIC_BYTES + KEY_ID_BYTES)
+#define OVERHEAD              (HEADER_BYTES + STORAGE_AEAD_OVERHEAD)
+#define LABEL                 "kedge storage file 1"
+#define PEM_KEY               "PRIVATE KEY-----"
+#define KEY_FILE_BYTES_MAX    (1u << 20)
+#define SECRET_FILE_BYTES_MAX ((size_t)2 << 30)
 
 static bool is_protected(const struct buf *file)
 {
@@ -114,9 +115,10 @@ static int verify(const uint8_t key[STORAGE_KEY_BYTES], const char *path, struct
 	return rc;
 }
 
-/* A symbolic link stays, and its target is replaced. */
-static int protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, bool is_key, struct err *e)
+/* A symbolic link stays, and its target is replaced. Without @is_secret, only a file with a PEM key is encrypted. */
+static int protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, bool is_secret, struct err *e)
 {
+	const size_t bytes_max = is_secret ? SECRET_FILE_BYTES_MAX : KEY_FILE_BYTES_MAX;
 	char target[PATH_MAX];
 	struct buf file = {0};
 	struct stat st;
@@ -124,10 +126,10 @@ static int protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, bool 
 
 	if (!realpath(path, target) || stat(target, &st) < 0)
 		return errno == ENOENT ? 0 : err_set(e, -errno, "read '%s': %s", path, strerror(errno));
-	if (!S_ISREG(st.st_mode) || st.st_size == 0 || st.st_size > KEY_FILE_BYTES_MAX)
+	if (!S_ISREG(st.st_mode) || st.st_size == 0 || (size_t)st.st_size > bytes_max)
 		return 0;
-	rc = file_read(target, KEY_FILE_BYTES_MAX, &file, e);
-	if (rc == 0 && !is_protected(&file) && (is_key || memmem(file.data, file.len, PEM_KEY, strlen(PEM_KEY))))
+	rc = file_read(target, bytes_max, &file, e);
+	if (rc == 0 && !is_protected(&file) && (is_secret || memmem(file.data, file.len, PEM_KEY, strlen(PEM_KEY))))
 		rc = storage_file_protect(key, target, file.data, file.len, e);
 	storage_wipe(&file);
 	return rc;
@@ -140,7 +142,7 @@ static bool is_temporary(const char *name)
 	return suffix && strcmp(suffix, ".new") == 0;
 }
 
-static int protect_directory(const uint8_t key[STORAGE_KEY_BYTES], const char *path, struct err *e)
+static int protect_directory(const uint8_t key[STORAGE_KEY_BYTES], const char *path, bool is_secret, struct err *e)
 {
 	struct dirent **names;
 	int n = scandir(path, &names, NULL, alphasort), rc = 0;
@@ -153,11 +155,16 @@ static int protect_directory(const uint8_t key[STORAGE_KEY_BYTES], const char *p
 		if (rc == 0 && is_temporary(names[i]->d_name) && unlink(file.text) == 0)
 			rc = storage_sync_directory(path, e);
 		if (rc == 0)
-			rc = protect(key, file.text, false, e);
+			rc = protect(key, file.text, is_secret, e);
 		free(names[i]);
 	}
 	free(names);
 	return rc;
+}
+
+int storage_directory_protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, struct err *e)
+{
+	return protect_directory(key, path, true, e);
 }
 
 /* The node's key is the first file to be encrypted, because earlier releases stop when they cannot read it. */
@@ -170,7 +177,7 @@ int storage_open(const char *dir, const char *node_key_path, uint8_t ret[STORAGE
 	if (rc == 0)
 		rc = protect(ret, node_key_path, true, e);
 	if (rc == 0)
-		rc = protect_directory(ret, storage_path_of(dir, "pki").text, e);
+		rc = protect_directory(ret, storage_path_of(dir, "pki").text, false, e);
 	if (rc == 0)
 		storage_key_hold(dir, ret);
 	else
