@@ -154,7 +154,7 @@ static int truncate_cb(sqlite3_file *file, sqlite3_int64 size)
 	const struct unit u = unit_at(((struct cipher_file *)file)->layout, (uint64_t)size);
 
 	if (u.start < (uint64_t)size)
-		size = (sqlite3_int64)(u.start + u.bytes);
+		size = (sqlite3_int64)u.start + (sqlite3_int64)u.bytes;
 	return inner_of(file)->pMethods->xTruncate(inner_of(file), size);
 }
 
@@ -362,19 +362,20 @@ static int convert_entry(const char *live, const char *suffix, struct err *e)
 
 int store_encrypt_files(const char *path, struct err *e)
 {
-	const char *slash = strrchr(path, '/');
+	const char *slash = strrchr(path, '/'), *name;
 	char dir[PATH_BYTES_MAX];
 	struct dirent **names;
 	int n, rc = 0;
 
 	CHECK(xts && slash);
-	(void)snprintf(dir, sizeof dir, "%.*s", (int)(slash - path + 1), path);
+	name = slash + 1;
+	(void)snprintf(dir, sizeof dir, "%.*s", (int)(name - path), path);
 	n = scandir(dir, &names, NULL, alphasort);
 	if (n < 0)
 		return err_set(e, -errno, "list '%s': %s", dir, strerror(errno));
 	for (int i = 0; i < n; i++) {
-		if (rc == 0 && strncmp(names[i]->d_name, slash + 1, strlen(slash + 1)) == 0)
-			rc = convert_entry(path, names[i]->d_name + strlen(slash + 1), e);
+		if (rc == 0 && strncmp(names[i]->d_name, name, strlen(name)) == 0)
+			rc = convert_entry(path, names[i]->d_name + strlen(name), e);
 		free(names[i]);
 	}
 	free(names);

@@ -294,7 +294,7 @@ def rule_banned(tree):
             for line, m in s.find(r"\bCLOCK_REALTIME\w*"):
                 yield s.path, line, "the wall clock is read in %s only" % WALL_CLOCK_FILE
         for line, m in s.find(r"(?<!PLANTED\()\bvolatile\b(?!\s+sig_atomic_t)"):
-            if not re.search(r"(asm|__asm__)\s+$", s.code[:m.start()]):
+            if not re.search(r"(asm|__asm__)\s+$|int shm_map_cb\([^)]*$", s.code[:m.start()]):  # SQLite's xShmMap
                 yield s.path, line, "volatile does not order threads: use <stdatomic.h>"
 
 

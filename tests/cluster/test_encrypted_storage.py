@@ -118,7 +118,7 @@ class ThreeNodes(Case):
         c.wait_for(lambda: all(any(c.path(i).glob("raft/snapshot-*")) for i in (1, 2)), DEADLINE, "both have snapshots")
         found = storage_key.plaintext_files(c.path(1), self.markers)
         self.assertEqual(set(found), self.markers)
-        self.assertLessEqual({"pki/%s.key" % name for name in ("admin", "ca", "node", "web")}, found[storage_key.PEM_KEY])
+        self.assertEqual(found[storage_key.PEM_KEY], {"pki/%s.key" % name for name in ("admin", "ca", "node", "web")})
         self.assertTrue(any(name.startswith("raft/snapshot-") for name in found[SECRET]))
         web_certificate = c.path(1, "pki/web.crt").read_bytes()
         keys += [c.encrypt(1), c.encrypt(2)]
@@ -201,7 +201,7 @@ class OneNode(Case):
 
     def refuse(self, c, key):
         before, waiting = c.contents(1), "requesting its key"
-        argv = [os.path.join(first_release.folder(first_release.LEVEL_7), "kedged"), "--config", c.path(1, "kedge.conf")]
+        argv = [first_release.folder(first_release.LEVEL_7) + "/kedged", "--config", c.path(1, "kedge.conf")]
         with open(c.node(1).log, "ab") as log:
             self.assertEqual(subprocess.run(argv, stderr=log, timeout=DEADLINE, check=False).returncode, 1)
         self.assertIn("read the private key", c.log_text(1))
