@@ -24,7 +24,7 @@ INIT = """#!/bin/busybox sh
 /bin/busybox mount -t devtmpfs devtmpfs /dev
 /bin/busybox --install -s /bin
 export PATH=/bin LD_LIBRARY_PATH=/lib
-mkdir -p /tmp /run /etc
+mkdir -p /tmp /run /etc /dev/shm
 echo root:x:0:0::/:/bin/sh >/etc/passwd
 echo root:x:0: >/etc/group
 echo nameserver 127.0.0.1 >/etc/resolv.conf
