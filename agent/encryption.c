@@ -41,6 +41,11 @@ static void report_cb(void *ctx, const struct buf *report)
 	buf_free(&params);
 }
 
+static bool is_up_cb(void *ctx, node_id_t node)
+{
+	return net_peer_is_up(((struct agent *)ctx)->net, node);
+}
+
 static int can_convert_cb(void *ctx, struct err *e)
 {
 	return agent_storage_can_convert(ctx, e);
@@ -78,6 +83,7 @@ void agent_encryption_open(struct agent *agent)
 						 .store = agent->store,
 						 .ctx = agent,
 						 .report = report_cb,
+						 .is_up = is_up_cb,
 						 .can_convert = can_convert_cb,
 						 .restart = restart_cb};
 

@@ -3,6 +3,9 @@
  * the policy. Every decision follows from the state, so a new leader continues where the last one stopped. */
 #include "api/encryption.h"
 
+#include "api/kinds.h"
+#include "api/spec.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -173,5 +176,70 @@ int method_encryption_rewrap(struct api *api, const struct msgpack_object *param
 		return err_set(e, PROTO_E_NOT_FOUND, "encryption is not enabled (kedge encryption enable)");
 	change_add(c, &command_resource_put_type, &put);
 	change_require_level(c, FEATURE_ENCRYPTION);
+	return 0;
+}
+
+/* ---- the recovery key ---- */
+
+const struct param params_recovery_key[] = {
+	{"public_key", PARAM_STRING, "the public half of the new recovery key", .required = true,
+	 .level = FEATURE_ENCRYPTION},
+	{"replaces", PARAM_STRING, "that of the current one", .required = true, .level = FEATURE_ENCRYPTION},
+	{"dry_run", PARAM_BOOLEAN, .help = "only check the request"},
+	{0},
+};
+
+static void put_recovery_key(struct api *api, const struct encryption_policy_spec *policy, struct change *c)
+{
+	struct command_resource_put put = row_put(ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME, false);
+	struct buf stored = {0}, update = {0}, spec = {0}, refs = {0};
+	struct pack p = {.out = &update};
+	struct mistake m;
+	struct unpack u;
+
+	pack_map(&p);
+	pack_kv_str(&p, "recovery-public-key", policy->recovery_public_key);
+	pack_end(&p);
+	CHECK(store_resource_part(api->store, put.key.kind, put.key.name, RESOURCE_SPEC, &stored));
+	CHECK(spec_note(&encryption_policy_kind, &stored, kind_open(&u, &update), &spec, &m) == 0);
+	p = (struct pack){.out = &refs};
+	pack_array(&p);
+	shape_pack_references(&encryption_policy_kind, policy, &p);
+	pack_end(&p);
+	put.spec = (struct message_bin){spec.data, spec.len};
+	put.refs = (struct message_bin){refs.data, refs.len};
+	change_add(c, &command_resource_put_type, &put);
+	change_require_level(c, FEATURE_ENCRYPTION);
+	unpack_free(&u);
+	buf_free(&stored);
+	buf_free(&update);
+	buf_free(&spec);
+	buf_free(&refs);
+}
+
+int method_encryption_recovery_key(struct api *api, const struct msgpack_object *params, struct change *c,
+				   struct err *e)
+{
+	char key[RECOVERY_PUBLIC_TEXT_BYTES] = "", replaces[RECOVERY_PUBLIC_TEXT_BYTES] = "";
+	struct encryption_policy_spec policy;
+	struct buf sealed = {0};
+	bool dry_run = false;
+
+	(void)unpack_str(unpack_key(params, "public_key"), key, sizeof key);
+	(void)unpack_str(unpack_key(params, "replaces"), replaces, sizeof replaces);
+	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
+	if (!encryption_policy_load(api->store, &policy))
+		return err_set(e, PROTO_E_NOT_FOUND, "encryption is not enabled (kedge encryption enable)");
+	if (!recovery_seal(key, (const uint8_t[UNLOCK_KEY_BYTES]){0}, &sealed))
+		return err_set(e, PROTO_E_INVALID, "public_key is not a usable public recovery key");
+	buf_free(&sealed);
+	if (strcmp(key, policy.recovery_public_key) == 0) /* a retry */
+		return 0;
+	if (strcmp(replaces, policy.recovery_public_key) != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the recovery key was replaced meanwhile (kedge encryption status)");
+	memcpy(policy.recovery_public_key, key, sizeof key);
+	if (!dry_run)
+		put_recovery_key(api, &policy, c);
 	return 0;
 }

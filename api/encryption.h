@@ -8,6 +8,10 @@
 
 struct trouble_list;
 
+extern const struct param params_recovery_key[];
+
+int method_encryption_recovery_key(struct api *api, const struct msgpack_object *params, struct change *c,
+				   struct err *e);
 int method_encryption_status(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_encryption_rewrap(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_encryption_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
@@ -19,6 +23,8 @@ int method_encryption_report(struct api *api, const struct msgpack_object *param
 	 .read = method_encryption_status}, \
 	{"encryption.rewrap", METHOD_DERIVED, VERB_ADMINISTER, ENCRYPTION_POLICY_KIND, .is_strict = true, \
 	 .change = method_encryption_rewrap}, \
+	{"encryption.recovery_key", METHOD_DERIVED, VERB_ADMINISTER, ENCRYPTION_POLICY_KIND, params_recovery_key, \
+	 .is_strict = true, .change = method_encryption_recovery_key}, \
 	{"encryption.report", METHOD_DERIVED, VERB_REPORT, ENCRYPTION_POLICY_KIND, .is_internal = true, \
 	 .change = method_encryption_report}
 /* clang-format on */

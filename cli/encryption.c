@@ -241,9 +241,24 @@ void encryption_confirm_join(const struct args *args, bool is_running)
 
 /* ---- changing the policy ---- */
 
-/* Creates the policy if @revision is 0. */
-static int apply_policy(const struct args *args, const struct encryption_policy_spec *policy, uint64_t revision,
-			bool dry_run, struct err *e)
+static int replace_key(const struct args *args, const char *key, const char *old, bool dry_run, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_bool(&p, "dry_run", dry_run);
+	pack_kv_str(&p, "public_key", key);
+	pack_kv_str(&p, "replaces", old);
+	rc = ask_change(args, "encryption.recovery_key", &p, &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+static int create_policy(const struct args *args, const struct encryption_policy_spec *policy, bool dry_run,
+			 struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
@@ -263,7 +278,7 @@ static int apply_policy(const struct args *args, const struct encryption_policy_
 	pack_map(&p);
 	pack_kv_str(&p, "kind", ENCRYPTION_POLICY_KIND);
 	pack_kv_str(&p, "name", ENCRYPTION_POLICY_NAME);
-	pack_kv_u64(&p, "revision", revision);
+	pack_kv_u64(&p, "revision", 0);
 	pack_end(&p);
 	pack_end(&p);
 	rc = ask_change(args, "resource.apply", &p, &answer, e);
@@ -314,8 +329,9 @@ static int show_key(const struct args *args, const struct recovery_key *key, con
 	return rc;
 }
 
-/* The key is handed out before the change is requested, so that no outcome of the request can lose it. */
-static int set_new_key(const struct args *args, struct encryption_policy_spec *policy, uint64_t revision, struct err *e)
+/* The key is handed out before the change is requested, so that no outcome of the request can lose it. With
+ * the public key @old, only the key of the existing policy is replaced. */
+static int set_new_key(const struct args *args, struct encryption_policy_spec *policy, const char *old, struct err *e)
 {
 	char id[RECOVERY_ID_DIGITS + 1];
 	struct recovery_key key;
@@ -324,20 +340,21 @@ static int set_new_key(const struct args *args, struct encryption_policy_spec *p
 	recovery_generate(&key);
 	recovery_public(&key, policy->recovery_public_key);
 	(void)snprintf(id, sizeof id, "%.*s", RECOVERY_ID_DIGITS, policy->recovery_public_key);
-	rc = apply_policy(args, policy, revision, true, e);
-	if (rc == 0 && !revision && !args->yes)
+	rc = old ? replace_key(args, policy->recovery_public_key, old, true, e) : create_policy(args, policy, true, e);
+	if (rc == 0 && !old && !args->yes)
 		(void)fputs("Encryption cannot be turned off. After a reboot, a node starts only with its key "
 			    "providers or\n"
 			    "the recovery key. kedged restarts on one node after the other; VMs keep running.\n",
 			    stderr);
-	if (rc == 0 && !confirmed(args, revision ? "replace" : "encrypt"))
+	if (rc == 0 && !confirmed(args, old ? "replace" : "encrypt"))
 		rc = err_set(e, PROTO_E_INVALID, "not confirmed, nothing was changed (use --yes to confirm)");
 	if (rc == 0)
 		rc = show_key(args, &key, id, e);
 	explicit_bzero(&key, sizeof key);
 	if (rc < 0)
 		return rc;
-	rc = apply_policy(args, policy, revision, false, e);
+	rc = old ? replace_key(args, policy->recovery_public_key, old, false, e)
+		 : create_policy(args, policy, false, e);
 	if (rc < 0)
 		print_warning("keep the recovery key %s until kedge encryption status shows whether it is in use", id);
 	return rc;
@@ -385,29 +402,19 @@ int command_encryption_enable(const struct args *args, struct err *e)
 			text_of(status.result, "recovery_key_id", id, sizeof id));
 	rpc_free(&status);
 	if (rc == 0)
-		rc = set_new_key(args, &policy, 0, e);
+		rc = set_new_key(args, &policy, NULL, e);
 	return rc < 0 ? rc : follow(args, GOAL_ACTIVE, e);
 }
 
 int command_encryption_recovery_key(const struct args *args, struct err *e)
 {
 	struct encryption_policy_spec policy = {0};
-	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct mistake m;
-	struct pack p;
-	int rc;
+	char old[RECOVERY_PUBLIC_TEXT_BYTES];
+	struct rpc_answer status = {0};
+	int rc = ask_status(args, &status, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", ENCRYPTION_POLICY_KIND);
-	pack_kv_str(&p, "name", ENCRYPTION_POLICY_NAME);
-	rc = ask_read(args, "resource.get", &p, &answer, e);
-	if (rc == PROTO_E_NOT_FOUND)
-		(void)err_set(e, rc, "encryption is not enabled (kedge encryption enable)");
-	if (rc == 0 && kind_read(&encryption_policy_kind, unpack_key(answer.result, "spec"), "", &policy, &m) < 0)
-		rc = err_set(e, PROTO_E_INVALID, "cannot read the policy: %s; use the cluster's release", m.text);
 	if (rc == 0)
-		rc = set_new_key(args, &policy, number_of(answer.result, "revision"), e);
-	rpc_free(&answer);
+		rc = set_new_key(args, &policy, text_of(status.result, "recovery_public_key", old, sizeof old), e);
+	rpc_free(&status);
 	return rc < 0 ? rc : follow(args, GOAL_RECOVERY_KEY, e);
 }

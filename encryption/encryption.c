@@ -18,7 +18,7 @@
 
 #define TICK_EVERY     (100 * USEC_PER_MS)
 #define REPORT_EVERY   (500 * USEC_PER_MS)
-#define STAGGER        (400 * USEC_PER_MS) /* per node, so that a rejection is known before the next node tries */
+#define DEFER_MAX      (90 * USEC_PER_SEC) /* the longest wait for other nodes to try a shared credential */
 #define RETRY_MIN      (2 * USEC_PER_SEC)
 #define RETRY_MAX      (300 * USEC_PER_SEC)
 #define REJECTIONS_MAX 2 /* by other nodes, of the same credential */
@@ -35,7 +35,7 @@ struct encryption {
 	bool is_working, is_reporting, is_committing;
 	uint32_t sent_state;
 	uint64_t changes; /* store_changes() when the store was last read */
-	usec_t next_tick, next_round, next_report, retry;
+	usec_t next_tick, next_round, next_report, retry, defer_until;
 	_Atomic bool is_closed;
 };
 
@@ -248,28 +248,65 @@ static void adopt_rejections(struct encryption *enc, struct wrap_round *round)
 	}
 }
 
-static void start_round(struct encryption *enc)
+static bool shares_settings(struct encryption *enc, const struct plan_provider *provider, const char *node)
 {
-	struct task *t = xcalloc(1, sizeof *t);
+	struct keys_provider *theirs = xcalloc(1, sizeof *theirs);
+	bool is_shared = keys_provider_load(enc->config.store, provider->name, node, theirs, &(struct err){0}) == 0 &&
+			 strcmp(theirs->credential, provider->settings.credential) == 0 &&
+			 strcmp(theirs->role_id, provider->settings.role_id) == 0;
 
-	t->plan = encryption_plan_load(enc->config.store, enc->self.name);
-	CHECK(t->plan != NULL);
-	t->round.plan = t->plan;
+	explicit_bzero(theirs, sizeof *theirs);
+	free(theirs);
+	return is_shared;
+}
+
+/* U4: nodes try a new shared credential in the order of their IDs, until it has worked for one. */
+static bool must_defer(struct encryption *enc, const struct plan_provider *provider)
+{
+	const struct provider_report *own = encryption_report_find(&enc->report, provider->name);
+	struct store_node nodes[NODES_MAX];
+	struct encryption_report report;
+	bool is_pending = false;
+	size_t n;
+
+	if (!provider->settings.credential[0] || provider->settings.is_on_node ||
+	    (own && strcmp(own->digest, provider->digest) == 0))
+		return false;
+	n = store_hosts(enc->config.store, nodes, NODES_MAX);
+	for (const struct store_node *node = nodes; node < nodes + n; node++) {
+		const struct provider_report *p;
+
+		encryption_report_load(enc->config.store, node, &report);
+		p = encryption_report_find(&report, provider->name);
+		if (p && strcmp(p->digest, provider->digest) == 0 && p->state == PROVIDER_OK)
+			return false;
+		is_pending |= !(p && strcmp(p->digest, provider->digest) == 0) && node->node < enc->config.self &&
+			      enc->config.is_up(enc->config.ctx, node->node) &&
+			      shares_settings(enc, provider, node->name);
+	}
+	return is_pending;
+}
+
+static void start_round(struct encryption *enc, usec_t now)
+{
+	struct encryption_plan *plan = encryption_plan_load(enc->config.store, enc->self.name);
+	struct task *t;
+
+	CHECK(plan != NULL);
+	for (size_t i = 0; i < plan->n_providers && now < enc->defer_until; i++) {
+		if (must_defer(enc, &plan->providers[i])) {
+			enc->next_round = now + 3 * TICK_EVERY;
+			(void)encryption_plan_free(plan);
+			return;
+		}
+	}
+	t = xcalloc(1, sizeof *t);
+	t->round.plan = t->plan = plan;
 	t->round.dir = enc->config.dir;
 	t->round.options = enc->config.options;
 	t->round.options.cancel = &enc->is_closed;
 	adopt_rejections(enc, &t->round);
 	start_task(enc, t, round_cb, round_done_cb);
-}
-
-static usec_t stagger(const struct encryption *enc)
-{
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_hosts(enc->config.store, nodes, NODES_MAX), rank = 0;
-
-	for (size_t i = 0; i < n; i++)
-		rank += nodes[i].node < enc->config.self;
-	return rank * STAGGER;
 }
 
 /* The logged report carries rejections across restarts. */
@@ -298,7 +335,8 @@ static void follow_store(struct encryption *enc, usec_t now)
 		resume_report(enc);
 	if (strcmp(enc->wanted, plan->digest) != 0) {
 		enc->retry = RETRY_MIN;
-		enc->next_round = now + stagger(enc);
+		enc->next_round = now;
+		enc->defer_until = now + DEFER_MAX;
 	}
 	memcpy(enc->wanted, plan->digest, sizeof enc->wanted);
 	enc->must_activate = !store_encryption_is_active(store) && encryption_is_complete(store, 0);
@@ -350,7 +388,7 @@ void encryption_step(struct encryption *enc)
 		enc->is_committing = true;
 		start_task(enc, xcalloc(1, sizeof(struct task)), commit_cb, commit_done_cb);
 	} else if (!enc->is_working && now >= enc->next_round) {
-		start_round(enc);
+		start_round(enc, now);
 	} else if (now >= enc->next_report) {
 		report(enc, now);
 	}

@@ -25,6 +25,7 @@ struct encryption_config {
 	void *ctx;
 	/* Send the encoded @report to the leader, and call encryption_reported() later. */
 	void (*report)(void *ctx, const struct buf *report);
+	bool (*is_up)(void *ctx, node_id_t node);
 	/* [worker] Could the next start convert this node's files? */
 	int (*can_convert)(void *ctx, struct err *e);
 	/* DIR/unlock is written; restart kedged to convert. */

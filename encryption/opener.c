@@ -55,11 +55,11 @@ static void *ask_cb(void *ctx)
 	     retry = retry < RETRY_MAX / 2 ? 2 * retry : RETRY_MAX) {
 		struct err e = {0};
 		int rc = slot_ask(a->opener->dir, a->slot, &a->opener->options, a->slot->key, &e);
-		usec_t next = clock_boottime() + (rc == -EAGAIN ? retry : RETRY_REFUSED);
+		usec_t next = clock_boottime() + (rc == -EINVAL ? RETRY_REFUSED : retry);
 
 		set_error(a, &e);
 		a->has_key = rc == 0;
-		if (rc == 0 || rc == -EKEYREJECTED)
+		if (rc == 0)
 			break;
 		while (!a->opener->is_cancelled && clock_boottime() < next)
 			(void)usleep(NAP);

@@ -45,17 +45,19 @@ static void load_provider(struct store *store, const char *name, const char *nod
 	digest(generation, &ret->settings, sizeof ret->settings, ret->digest);
 }
 
-/* The earlier groups protect the credentials of the later ones, and a TPM needs no credential. */
+/* Earlier groups protect the credentials of later ones. So groups without a credential come first, and among equals
+ * those that are entirely on the node. */
 static void order_groups(struct encryption_plan *plan)
 {
-	bool is_remote[ENCRYPTION_GROUPS_MAX] = {false};
-	size_t position[ENCRYPTION_GROUPS_MAX] = {0}, next = 0;
+	enum { IS_REMOTE = 1, HAS_CREDENTIAL = 2, RANKS = 4 };
+	size_t rank[ENCRYPTION_GROUPS_MAX] = {0}, position[ENCRYPTION_GROUPS_MAX] = {0}, next = 0;
 
-	for (size_t i = 0; i < plan->n_providers; i++)
-		is_remote[plan->providers[i].group] |= !plan->providers[i].settings.is_on_node;
-	for (int pass = 0; pass < 2; pass++)
+	for (const struct plan_provider *p = plan->providers; p < plan->providers + plan->n_providers; p++)
+		rank[p->group] |=
+			(p->settings.is_on_node ? 0 : IS_REMOTE) | (p->settings.credential[0] ? HAS_CREDENTIAL : 0);
+	for (size_t pass = 0; pass < RANKS; pass++)
 		for (size_t g = 0; g < plan->n_groups; g++)
-			if (is_remote[g] == (pass == 1))
+			if (rank[g] == pass)
 				position[g] = next++;
 	for (size_t i = 0; i < plan->n_providers; i++)
 		plan->providers[i].group = position[plan->providers[i].group];

@@ -18,7 +18,7 @@ struct encryption_plan {
 	char digest[UNLOCK_DIGEST_BYTES];
 	char recovery[RECOVERY_PUBLIC_TEXT_BYTES];
 	usec_t check_interval;
-	size_t n_groups; /* those that are entirely on the node come first */
+	size_t n_groups; /* in the order in which they are opened */
 	size_t n_providers;
 	struct plan_provider providers[];
 };

@@ -18,6 +18,7 @@ struct attempt {
 	const struct wrap_round *round;
 	struct unlock_slot *old;  /* NULL: there is none */
 	struct unlock_slot fresh; /* proven, unless its blob is empty */
+	bool may_wrap;            /* false: the current credential was rejected (U4) */
 	bool is_proven;           /* the provider has opened one of the two in this round */
 	struct provider_report report;
 	pthread_t thread;
@@ -35,10 +36,10 @@ static struct unlock_slot *find_slot(struct unlock_content *content, const char 
 
 /* ---- one provider ---- */
 
-static int prove(const struct attempt *a, const struct unlock_slot *slot, struct err *e)
+static int prove(const struct wrap_round *round, const struct unlock_slot *slot, struct err *e)
 {
 	uint8_t key[UNLOCK_KEY_BYTES];
-	int rc = slot_ask(a->round->dir, slot, &a->round->options, key, e);
+	int rc = slot_ask(round->dir, slot, &round->options, key, e);
 
 	if (rc == 0 && memcmp(key, slot->key, sizeof key) != 0)
 		rc = err_set(e, -EINVAL, "key provider %s returned a wrong key", slot->provider);
@@ -58,7 +59,7 @@ static int wrap(struct attempt *a, struct err *e)
 	if (rc == 0)
 		rc = keys_wrap(&a->provider->settings, a->fresh.key, &a->round->options, &a->fresh.blob, e);
 	if (rc == 0)
-		rc = prove(a, &a->fresh, e);
+		rc = prove(a->round, &a->fresh, e);
 	if (rc < 0)
 		unlock_slot_free(&a->fresh);
 	return rc;
@@ -73,22 +74,36 @@ static enum provider_state state_of(int rc)
 	return rc == -EAGAIN || rc == -ECANCELED ? PROVIDER_UNREACHABLE : PROVIDER_REFUSED;
 }
 
+static bool has_same_credential(const struct attempt *a)
+{
+	const struct keys_provider *now = &a->provider->settings;
+	struct keys_provider *old = xcalloc(1, sizeof *old);
+	bool is_same = keys_blob_provider(a->old->blob.data, a->old->blob.len, old) == 0 &&
+		       strcmp(old->credential, now->credential) == 0 && strcmp(old->role_id, now->role_id) == 0 &&
+		       strcmp(old->client_id, now->client_id) == 0 && strcmp(old->url, now->url) == 0;
+
+	explicit_bzero(old, sizeof *old);
+	free(old);
+	return is_same;
+}
+
 static void *attempt_cb(void *ctx)
 {
 	struct attempt *a = ctx;
 	bool is_current = a->old && strcmp(a->old->digest, a->provider->digest) == 0;
 	struct err e = {0};
-	int rc = is_current ? prove(a, a->old, &e) : wrap(a, &e);
+	int rc = is_current ? prove(a->round, a->old, &e) : -EKEYREJECTED;
 
-	if (is_current && rc == -EINVAL) /* its key is gone, or a PCR has changed */
+	if (a->may_wrap && (!is_current || rc == -EINVAL)) /* -EINVAL: its key is gone, or a PCR has changed */
 		rc = wrap(a, &e);
 	a->is_proven = rc == 0;
-	if (rc == 0 || !a->old || is_current)
-		a->report.opens = rc == 0;
-	else if (rc != -EKEYREJECTED) /* the earlier settings may still work; U4 forbids a second rejection */
-		a->report.opens = a->is_proven = prove(a, a->old, &(struct err){0}) == 0;
-	a->report.state = state_of(rc);
-	text_fit(a->report.error, sizeof a->report.error, rc < 0 ? e.text : "");
+	if (rc < 0 && a->old && !is_current && !(rc == -EKEYREJECTED && has_same_credential(a)))
+		a->is_proven = prove(a->round, a->old, &(struct err){0}) == 0; /* the earlier settings may still work */
+	a->report.opens = a->is_proven;
+	if (a->may_wrap || rc == 0) {
+		a->report.state = state_of(rc);
+		text_fit(a->report.error, sizeof a->report.error, rc < 0 ? e.text : "");
+	}
 	return NULL;
 }
 
@@ -101,9 +116,7 @@ static void begin(struct wrap_round *round, const struct plan_provider *provider
 	a->old = find_slot(&round->content, provider->name);
 	if (before)
 		a->report = *before;
-	a->report.opens &= a->old != NULL;
-	if (a->report.state == PROVIDER_REJECTED && strcmp(a->report.digest, provider->digest) == 0) /* U4 */
-		return;
+	a->may_wrap = a->report.state != PROVIDER_REJECTED || strcmp(a->report.digest, provider->digest) != 0;
 	memcpy(a->report.name, provider->name, sizeof a->report.name);
 	memcpy(a->report.digest, provider->digest, sizeof a->report.digest);
 	a->has_thread = pthread_create(&a->thread, NULL, attempt_cb, a) == 0;
@@ -144,10 +157,18 @@ static bool group_is_safe(const struct wrap_round *round, const struct attempt *
 	return false;
 }
 
-static bool group_opens(const struct wrap_round *round, const struct attempt *attempts, size_t group)
+/* A node that keeps its previous groups may have slots of providers that are no longer in the plan. */
+static bool group_opens(const struct wrap_round *round, const struct attempt *attempts, const struct unlock_group *g)
 {
-	for (size_t i = 0; i < round->plan->n_providers; i++)
-		if (attempts[i].provider->group == group && attempts[i].report.opens)
+	for (size_t i = 0; i < g->n; i++) {
+		const struct plan_provider *p = find_provider(round->plan, g->slots[i].provider);
+
+		if (p && attempts[p - round->plan->providers].is_proven)
+			return true;
+	}
+	for (size_t i = 0; i < g->n; i++)
+		if (!find_provider(round->plan, g->slots[i].provider) &&
+		    prove(round, &g->slots[i], &(struct err){0}) == 0)
 			return true;
 	return false;
 }
@@ -216,12 +237,10 @@ static void refresh_slots(struct wrap_round *round, struct attempt *attempts)
 static void decide(struct wrap_round *round, struct attempt *attempts)
 {
 	struct encryption_report *report = &round->report;
-	bool all_open = true;
 
 	report->follows_policy = true;
 	report->problem[0] = '\0';
 	for (size_t g = 0; g < round->plan->n_groups; g++) {
-		all_open &= group_opens(round, attempts, g);
 		if (report->follows_policy && !group_is_safe(round, attempts, g)) {
 			report->follows_policy = false;
 			describe_unsafe(round, attempts, g);
@@ -233,7 +252,9 @@ static void decide(struct wrap_round *round, struct attempt *attempts)
 		refresh_slots(round, attempts);
 	round->has_changed |= strcmp(round->content.recovery, round->plan->recovery) != 0;
 	memcpy(round->content.recovery, round->plan->recovery, sizeof round->content.recovery);
-	report->cannot_unlock = report->follows_policy ? !all_open : round->content.n_groups == 0;
+	report->cannot_unlock = round->content.n_groups == 0;
+	for (size_t g = 0; g < round->content.n_groups && !report->cannot_unlock; g++)
+		report->cannot_unlock = !group_opens(round, attempts, &round->content.groups[g]);
 }
 
 void wrap_round_run(struct wrap_round *round)

@@ -9,7 +9,7 @@ struct wrap_round {
 	const struct encryption_plan *plan;
 	const char *dir;
 	struct keys_options options;
-	/* The previous report. A provider that it shows as rejected with the current digest is not contacted. The
+	/* The previous report. A credential that it shows as rejected is not used to wrap. The
 	 * round replaces everything except the number and the state. */
 	struct encryption_report report;
 	struct unlock_content content; /* updated in place */

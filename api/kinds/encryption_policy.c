@@ -63,9 +63,12 @@ static int validate(struct plan *plan, struct mistake *m)
 	free(provider);
 	if (rc < 0 || (old && strcmp(old->recovery_public_key, policy->recovery_public_key) == 0))
 		return rc;
+	if (old) /* a saved document must not bring a retired key back */
+		return mistake_set(m, NULL,
+				   "recovery-public-key differs from the cluster's: omit it, or replace the key with "
+				   "kedge encryption recovery-key");
 	if (!recovery_seal(policy->recovery_public_key, (const uint8_t[UNLOCK_KEY_BYTES]){0}, &sealed))
-		rc = mistake_set(m, NULL, "recovery-public-key is missing or unusable: run kedge encryption %s",
-				 old ? "recovery-key" : "enable");
+		rc = mistake_set(m, NULL, "recovery-public-key is missing or unusable: run kedge encryption enable");
 	buf_free(&sealed);
 	return rc;
 }

@@ -281,9 +281,12 @@ class Changes(Case):
                 stdout=full, stderr=subprocess.DEVNULL, check=False, timeout=120).returncode)
         self.assertIn(encrypted.status(self.c)["recovery_key_id"], old)
 
+        saved = self.c.command(1, "get", "encryption-policy", "default").stdout
         self.outage(self.site)
         self.outage(self.hq)
         printed = self.c.command(1, "encryption", "recovery-key", "--yes", timeout=120).stdout
+        self.fails(INVALID, "differs from the cluster's", "apply", "-f", "-", text=saved)
+        self.fails(CONFLICT, "in use", "key-provider", "rm", "hq")
         encrypted.reboot(self.c, 2)
         self.fails(DENIED, "needs the recovery key " + encrypted.status(self.c, 1)["recovery_key_id"],
                    "encryption", "unlock", i=2, text=old)
@@ -402,6 +405,7 @@ class VaultAtHeadquarters(Case):
         # Five failed logins would lock the role, also for the secret ID that the slots still have.
         c.apply(1, document("secret", "hq-login", value="wrong") + policy(["hq"], check_interval="1s"))
         c.wait_for(lambda: all(n["providers"][0]["state"] == "rejected" for n in self.members()), 60, "it is rejected")
+        self.assertIn("not tried", self.members()[2]["providers"][0]["error"])
         for i in (1, 2, 3):
             self.reboots(i)
         self.assertEqual(vault.call("GET", "sys/locked-users")["data"]["total"], 0)
@@ -416,6 +420,10 @@ class VaultAtHeadquarters(Case):
             c.kill(3)
             c.start(3)
         self.assertEqual(vault.call("GET", "sys/locked-users")["data"]["total"], 0)
+        vault.call("POST", "auth/approle/role/hq/custom-secret-id", secret_id=secret_id)
+        self.wait_locked(3, "rejected the")
+        next(storage_key.private_dir(c.node(3).dir).glob("rejected-*")).write_bytes(bytes(8))  # the pause is over
+        self.wait_unlocked(3)
 
 
 class Upgrade(Case):

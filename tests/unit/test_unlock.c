@@ -21,7 +21,7 @@ static const struct recovery_key recovery = {{9, 8, 7}};
 static struct {
 	int wrap_rc, unwrap_rc;
 	bool returns_wrong_key;
-	unsigned calls;
+	unsigned wraps;
 } providers[128];
 
 int keys_wrap(const struct keys_provider *p, const uint8_t share[KEYS_SHARE_BYTES], const struct keys_options *o,
@@ -30,10 +30,17 @@ int keys_wrap(const struct keys_provider *p, const uint8_t share[KEYS_SHARE_BYTE
 	uint8_t id = (uint8_t)p->name[0];
 
 	(void)o;
-	providers[id].calls++;
+	providers[id].wraps++;
 	buf_append(ret, &id, 1);
 	buf_append(ret, share, KEYS_SHARE_BYTES);
+	buf_append(ret, p->credential, 1);
 	return providers[id].wrap_rc ? err_set(e, providers[id].wrap_rc, "failed") : 0;
+}
+
+int keys_blob_provider(const uint8_t *blob, size_t n, struct keys_provider *ret)
+{
+	ret->credential[0] = (char)blob[n - 1];
+	return 0;
 }
 
 int slot_ask(const char *dir, const struct unlock_slot *slot, const struct keys_options *o,
@@ -43,13 +50,13 @@ int slot_ask(const char *dir, const struct unlock_slot *slot, const struct keys_
 
 	(void)dir;
 	(void)o;
-	providers[id].calls++;
 	memcpy(ret, slot->blob.data + 1, UNLOCK_KEY_BYTES);
 	ret[0] ^= providers[id].returns_wrong_key;
 	return providers[id].unwrap_rc ? err_set(e, providers[id].unwrap_rc, "failed") : 0;
 }
 
-/* @policy has groups of letters, separated by spaces. The providers in @down are unreachable. */
+/* @policy has groups of letters, separated by spaces. @version is the digest, and begins with the credential. The
+ * providers in @down are unreachable. */
 static void run(struct wrap_round *round, const char *policy, const char *version, const char *down)
 {
 	struct encryption_plan *plan = xcalloc(1, sizeof *plan + strlen(policy) * sizeof *plan->providers);
@@ -62,6 +69,7 @@ static void run(struct wrap_round *round, const char *policy, const char *versio
 		plan->n_providers += *policy != ' ';
 		p->group = plan->n_groups - 1;
 		p->name[0] = p->settings.name[0] = *policy;
+		p->settings.credential[0] = version[0];
 		text_fit(p->digest, sizeof p->digest, version);
 	}
 	for (const char *c = down; *c; c++)
@@ -103,7 +111,8 @@ static void test_changes_never_lock_out(void **state)
 		{"t ab", "t ab", "2", "b", "T Ab", true, false},    {"t ab", "t ab", "2", "tab", "t ab", true, true},
 		{"t ab", "t abc", "1", "c", "t ab", true, false},   {"t ab", "t abc", "1", "t", "t abc", true, true},
 		{"t ab", "t b", "1", "", "t b", true, false},       {"t ab", "t b", "1", "b", "t ab", false, false},
-		{"t ab", "t c", "2", "c", "T ab", false, false},    {"t ab", "t a b", "1", "b", "t ab", false, false},
+		{"t ab", "t c", "2", "c", "T ab", false, false},    {"t ab", "t c", "1", "abc", "t ab", false, true},
+		{"t ab", "t b", "1", "ab", "t ab", false, true},    {"t ab", "t a b", "1", "b", "t ab", false, false},
 		{"t ab", "t ab c", "1", "c", "t ab", false, false}, {"t a b", "t ab", "1", "b", "t ab", true, false},
 		{"t ab", "c", "1", "tab", "c", true, false},
 	};
@@ -142,12 +151,20 @@ static void test_a_rejected_credential_is_tried_once(void **state)
 	(void)state;
 	run(&round, "a", "1", "");
 	providers['a'].wrap_rc = -EKEYREJECTED;
-	providers['a'].calls = 0;
+	providers['a'].wraps = 0;
 	for (int i = 0; i < 3; i++)
 		run(&round, "a", "2", "");
-	assert_int_equal(providers['a'].calls, 1);
+	assert_int_equal(providers['a'].wraps, 1);
 	assert_slots(&round.content, "a");
 	assert_false(round.report.cannot_unlock);
+
+	providers['a'].unwrap_rc = -EKEYREJECTED; /* the old credential is revoked too */
+	run(&round, "a", "2", "");
+	assert_true(round.report.cannot_unlock);
+	providers['a'].unwrap_rc = 0; /* a rewrap with the slot's credential must not try that twice */
+	run(&round, "a", "1 again", "");
+	assert_true(round.report.cannot_unlock);
+
 	providers['a'].wrap_rc = 0;
 	run(&round, "a", "3", "");
 	assert_slots(&round.content, "A");

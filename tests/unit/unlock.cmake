@@ -1,3 +1,3 @@
 # SPDX-License-Identifier: Apache-2.0
-# The test defines keys_wrap() and slot_ask(), so the linker does not take them from the libraries.
+# The test defines the calls that reach a provider, so the linker does not take them from the libraries.
 kedge_test(unit_unlock SOURCES unit/test_unlock.c LINK kedge_encryption)
