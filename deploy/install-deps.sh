@@ -42,11 +42,9 @@ test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd 
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
-	lego pebble clevis tang socat softhsm2 opensc gnutls-bin
+	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium)
-# These need udev, whose version must match the systemd that libvirt brings from backports.
-test_backports=(clevis-tpm2 tpm2-tools)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)
 lint_packages=(lintian man-db ansible-core python3-voluptuous python3-pycodestyle pylint yamllint)
@@ -56,7 +54,7 @@ for set in "${sets[@]}"; do
 	case "$set" in
 	build) want+=("${build_packages[@]}") want_backports+=("${build_backports[@]}") ;;
 	run) want+=("${run_packages[@]}") want_backports+=("${run_backports[@]}") ;;
-	test) want+=("${test_packages[@]}") want_backports+=("${test_backports[@]}") ;;
+	test) want+=("${test_packages[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;
