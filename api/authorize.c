@@ -2,8 +2,8 @@
  * The access policy. It depends on an object only through its project. */
 #include "api/authorize.h"
 
+#include "api/identity.h"
 #include "api/kinds.h"
-#include "identity/identity.h"
 
 #include <string.h>
 
@@ -76,7 +76,7 @@ enum net_role authorize_weakest_role(enum verb verb, const char *kind)
 /* Such a credential would still work after the provider has withdrawn the user's access. */
 static bool outlives_login(const struct principal *who, enum verb verb, const char *kind)
 {
-	return verb == VERB_WRITE && kind && strchr(who->name, IDENTITY_SEPARATOR) &&
+	return verb == VERB_WRITE && kind && identity_is_provider_user(who) &&
 	       (strcmp(kind, user_kind.name) == 0 || strcmp(kind, user_token_kind.name) == 0 ||
 		strcmp(kind, "token") == 0);
 }

@@ -3,6 +3,7 @@
 #include "api/certs.h"
 
 #include "api/ctl_internal.h"
+#include "api/logins.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -67,7 +68,7 @@ bool certs_admit(struct api *api, struct net_conn *conn)
 
 static bool is_revoked_cb(void *ctx, const struct net_identity *id)
 {
-	return !certs_is_valid(ctx, id->name, &id->proof);
+	return !certs_is_valid(ctx, id->name, &id->proof) || (net_identity_is_login(id) && logins_has_ended(ctx, id));
 }
 
 void certs_close_revoked(struct api *api, usec_t now)

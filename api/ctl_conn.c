@@ -38,9 +38,11 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 	while ((rc = unpack_scan_on(&c->seen, c->in.data + at, c->in.len - at, &used)) == 0) {
 		struct request *r;
 
-		if (net_identity_is_login(net_conn_identity(conn)) && !logins_admit(ctl->api, conn, &who))
+		/* Once per call: the data may hold thousands of values, and the state does not change meanwhile. */
+		if (at == 0 && net_identity_is_login(net_conn_identity(conn)) && !logins_admit(ctl->api, conn, &who))
 			return;
-		ctl_name_actor(who.name, net_conn_host(conn), actor);
+		if (at == 0)
+			ctl_name_actor(who.name, net_conn_host(conn), actor);
 		r = ctl_request_new(ctl, &who, actor);
 		r->conn = conn;
 		buf_append(&r->raw, c->in.data + at, used);

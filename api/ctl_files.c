@@ -3,6 +3,8 @@
  * that is for those who have these rights anyway. */
 #include "api/ctl_internal.h"
 
+#include "api/identity.h"
+
 #include <string.h>
 
 /* The command sends the digest of each file that it finds. What a VM has already is nobody's new wish. */
@@ -30,7 +32,10 @@ static int check(struct api *api, const struct msgpack_object *doc, struct err *
 	return err_set(
 		e, PROTO_E_DENIED,
 		"%s%svm '%s': file %s not found on the client (only %s administrator may refer to files on the nodes)",
-		where, where[0] ? ": " : "", name, path, api->caller->is_temporary ? "a permanent" : "an");
+		where, where[0] ? ": " : "", name, path,
+		api->caller->is_temporary                ? "a permanent"
+		: identity_is_provider_user(api->caller) ? "a local"
+							 : "an");
 }
 
 int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e)

@@ -5,6 +5,8 @@
 #include "api/role_grants.h"
 #include "api/users.h"
 
+#include <string.h>
+
 int identity_principal(struct api *api, const struct identity *id, const char *source, struct principal *ret,
 		       struct err *e)
 {
@@ -26,4 +28,9 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 		return identity_explain(p, id, source, e);
 	*ret = who;
 	return 0;
+}
+
+bool identity_is_provider_user(const struct principal *who)
+{
+	return strchr(who->name, IDENTITY_SEPARATOR) != NULL;
 }

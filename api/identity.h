@@ -15,6 +15,9 @@ struct trouble_list;
 int identity_principal(struct api *api, const struct identity *id, const char *source, struct principal *ret,
 		       struct err *e) KEDGE_MUST_CHECK;
 
+/* Is @who the user of a provider? */
+bool identity_is_provider_user(const struct principal *who);
+
 /* ---- identity_providers.c ---- */
 
 /* The provider as applied, even if it is disabled; NULL: there is none. Valid until the next entry is applied. */
@@ -22,7 +25,7 @@ const struct identity_provider *providers_find(struct api *api, const char *name
 /* The same for the @i-th, in the order of their names. */
 const struct identity_provider *providers_at(struct api *api, size_t i);
 
-/* identity_run() for a login; it is cancelled when kedged stops. PROTO_E_TOO_MANY: too many are in progress. */
+/* identity_run() for a login; it is cancelled when kedged stops. PROTO_E_UNREACHABLE: too many are in progress. */
 int providers_run(struct api *api, const char *kind, struct buf *input, identity_run_done done, void *ctx,
 		  struct err *e) KEDGE_MUST_CHECK;
 

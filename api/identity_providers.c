@@ -161,7 +161,7 @@ int providers_run(struct api *api, const char *kind, struct buf *input, identity
 	if (!all->is_closed && all->runs.n < RUNS_MAX + n_checks)
 		return identity_run(&all->runs, kind, input, done, ctx, e);
 	identity_wipe(input);
-	return err_set(e, PROTO_E_TOO_MANY, "this node is busy with other logins: try again");
+	return err_set(e, PROTO_E_UNREACHABLE, "this node is busy with other logins: try again");
 }
 
 /* ---- upkeep ---- */

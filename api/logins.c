@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The logins in the cluster state. A row's spec is {user, source, created, expires, ca}, and its secret part is
- * {identity}. */
+ * The logins in the cluster state. A row's spec is {user, source, created, expires, ca, bytes}, and its secret
+ * part is {identity}.
+ *
+ * Web sessions are not in the state. Revoking a user therefore also writes a row of REVOCATION_KIND, whose revision
+ * ends the sessions that began earlier. */
 #include "api/logins.h"
 
 #include "api/ctl_internal.h"
 #include "api/kinds.h"
+#include "auth/auth.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,11 +16,14 @@
 
 #define LOGINS_MAX      512
 #define LOGINS_PER_USER 8
+#define SPEC_BYTES      512 /* of a row, at most */
+#define REVOCATION_KIND "login-revocation"
+#define REVOCATION_TIME (USEC_PER_SEC * 25 * 3600) /* longer than any session */
 #define LOG_IN_AGAIN    "log in again (kedge login)"
 
 const struct param params_login_revoke[] = {
 	{"id", PARAM_STRING, "the ID of one login", .level = FEATURE_IDENTITY},
-	{"user", PARAM_STRING, "revoke all logins of this PROVIDER/USER", .level = FEATURE_IDENTITY},
+	{"user", PARAM_STRING, "revoke all logins and web sessions of this PROVIDER/USER", .level = FEATURE_IDENTITY},
 	{0},
 };
 
@@ -24,6 +31,7 @@ struct row {
 	char id[NAME_BYTES_MAX];
 	char user[PRINCIPAL_BYTES_MAX], source[ADDRESS_BYTES_MAX];
 	usec_t created, expires; /* clock_cluster() */
+	uint64_t bytes;          /* of the secret part */
 };
 
 /* A login from before a CA rotation counts as expired. */
@@ -40,6 +48,7 @@ static bool load_row(struct api *api, const char *id, struct row *ret)
 	(void)unpack_str(unpack_key(spec, "user"), ret->user, sizeof ret->user);
 	(void)unpack_str(unpack_key(spec, "source"), ret->source, sizeof ret->source);
 	(void)unpack_u64(unpack_key(spec, "created"), &ret->created);
+	(void)unpack_u64(unpack_key(spec, "bytes"), &ret->bytes);
 	if (unpack_str(unpack_key(spec, "ca"), ca, sizeof ca) && strcmp(ca, pki_ca(api->pki)->id) == 0)
 		(void)unpack_u64(unpack_key(spec, "expires"), &ret->expires);
 	unpack_free(&u);
@@ -96,10 +105,54 @@ static uint64_t parse_name(const struct net_identity *certificate, char ret_id[L
 	return *dot ? strtoull(dot + 1, NULL, 10) : 0;
 }
 
+static const struct identity_provider *provider_of(struct api *api, const char *user)
+{
+	char name[NAME_BYTES_MAX];
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)(strchrnul(user, IDENTITY_SEPARATOR) - user), user);
+	return providers_find(api, name);
+}
+
+/* The provider's lifetime may have been lowered since the login. */
+static bool is_too_old(const struct identity_provider *provider, usec_t created)
+{
+	return provider && clock_cluster() >= created + provider->spec.session_lifetime;
+}
+
+static struct resource_key revocation_key(const char *user)
+{
+	char digest[DIGEST_BYTES_MAX];
+
+	auth_digest(user, digest);
+	digest[32] = '\0';
+	return resource_key(REVOCATION_KIND, digest);
+}
+
+bool logins_session_has_ended(struct api *api, const char *user, usec_t created, uint64_t index)
+{
+	struct resource_key key = revocation_key(user);
+	struct store_resource row;
+
+	return is_too_old(provider_of(api, user), created) ||
+	       (store_resource(api->store, key.kind, key.name, &row) && row.revision > index);
+}
+
+bool logins_has_ended(struct api *api, const struct net_identity *certificate)
+{
+	const struct identity_provider *provider;
+	char id[LOGIN_ID_BYTES];
+	struct row row;
+
+	if (store_applied(api->store) < parse_name(certificate, id))
+		return false;
+	provider = load_row(api, id, &row) ? provider_of(api, row.user) : NULL;
+	return !provider || provider->spec.disabled || clock_cluster() >= row.expires ||
+	       is_too_old(provider, row.created);
+}
+
 int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
 			struct principal *ret, struct err *e)
 {
-	const struct identity_provider *provider;
 	char id[LOGIN_ID_BYTES];
 	uint64_t index = parse_name(certificate, id);
 	struct identity identity;
@@ -110,9 +163,7 @@ int logins_authenticate(struct api *api, const struct net_identity *certificate,
 			       api->name);
 	if (!load_row(api, id, &row) || !load_identity(api, id, &identity))
 		return err_set(e, PROTO_E_DENIED, "the login was revoked or has expired: " LOG_IN_AGAIN);
-	provider = providers_find(api, identity.provider);
-	if (clock_cluster() >= row.expires ||
-	    (provider && clock_cluster() >= row.created + provider->spec.session_lifetime))
+	if (clock_cluster() >= row.expires || is_too_old(provider_of(api, row.user), row.created))
 		return err_set(e, PROTO_E_DENIED, "the login has expired: " LOG_IN_AGAIN);
 	return identity_principal(api, &identity, source, ret, e);
 }
@@ -189,16 +240,22 @@ static void add_deletion(const struct row *row, struct change *c)
 	change_require_level(c, FEATURE_IDENTITY);
 }
 
-/* Delete what has expired, and the caller's oldest login if there is no room for another. */
-static void make_room(struct api *api, struct change *c)
+/* Delete what has expired, and the oldest logins that leave no room for one with @bytes in its secret part. */
+static void make_room(struct api *api, uint64_t bytes, struct change *c)
 {
-	size_t n, n_own = 0;
+	size_t n, n_kept = 1, n_own = 0;
 	struct row *rows = load_rows(api, &n);
 
-	for (size_t i = 0; i < n; i++)
-		if (rows[i].expires <= clock_cluster() ||
-		    (strcmp(rows[i].user, api->caller->name) == 0 && ++n_own >= LOGINS_PER_USER))
+	for (size_t i = 0; i < n; i++) {
+		if (rows[i].expires <= clock_cluster() || n_kept == LOGINS_MAX ||
+		    bytes + rows[i].bytes + (n_kept + 1) * SPEC_BYTES > RESOURCE_KIND_BYTES_MAX ||
+		    (strcmp(rows[i].user, api->caller->name) == 0 && ++n_own >= LOGINS_PER_USER)) {
 			add_deletion(&rows[i], c);
+		} else {
+			n_kept++;
+			bytes += rows[i].bytes;
+		}
+	}
 	free(rows);
 }
 
@@ -213,15 +270,16 @@ int method_login_add(struct api *api, const struct msgpack_object *params, struc
 	if (!unpack_str(unpack_key(params, "id"), body.key.name, LOGIN_ID_BYTES) ||
 	    !unpack_u64(unpack_key(params, "lifetime"), &lifetime) || !unpack_is_map(unpack_key(params, "secret")))
 		return err_set(e, PROTO_E_INVALID, "the request requires id, lifetime and secret");
-	make_room(api, c);
+	unpack_copy(unpack_key(params, "secret"), &secret);
+	make_room(api, secret.len, c);
 	pack_map(&p);
 	pack_kv_str(&p, "user", api->caller->name);
 	pack_kv_str(&p, "source", api->caller->source);
 	pack_kv_u64(&p, "created", now);
 	pack_kv_u64(&p, "expires", now + lifetime);
 	pack_kv_str(&p, "ca", pki_ca(api->pki)->id);
+	pack_kv_u64(&p, "bytes", secret.len);
 	pack_end(&p);
-	unpack_copy(unpack_key(params, "secret"), &secret);
 	body.spec = (struct message_bin){spec.data, spec.len};
 	body.secret = (struct message_bin){secret.data, secret.len};
 	change_add(c, &command_resource_put_type, &body);
@@ -297,6 +355,44 @@ int method_login_list(struct api *api, const struct msgpack_object *params KEDGE
 	return 0;
 }
 
+static void delete_old_revocations(struct api *api, struct change *c)
+{
+	char(*names)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX, sizeof *names);
+	size_t n = store_resource_names(api->store, REVOCATION_KIND, "", names, LOGINS_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		struct buf stored = {0};
+		usec_t expires = 0;
+		struct unpack u;
+
+		(void)store_resource_part(api->store, REVOCATION_KIND, names[i], RESOURCE_SPEC, &stored);
+		(void)unpack_u64(unpack_key(kind_open(&u, &stored), "expires"), &expires);
+		if (expires <= clock_cluster())
+			change_add(c, &command_resource_delete_type,
+				   &(struct command_resource_delete){resource_key(REVOCATION_KIND, names[i])});
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	free(names);
+}
+
+static void end_web_sessions(struct api *api, const char *user, struct change *c)
+{
+	struct command_resource_put body = {
+		.key = revocation_key(user), .project = PROJECT_DEFAULT, .limit = LOGINS_MAX};
+	struct buf spec = {0};
+	struct pack p = {.out = &spec};
+
+	delete_old_revocations(api, c);
+	pack_map(&p);
+	pack_kv_u64(&p, "expires", clock_cluster() + REVOCATION_TIME);
+	pack_end(&p);
+	body.spec = (struct message_bin){spec.data, spec.len};
+	change_add(c, &command_resource_put_type, &body);
+	change_require_level(c, FEATURE_IDENTITY);
+	buf_free(&spec);
+}
+
 int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct msgpack_object *id = unpack_key(params, "id"), *user = unpack_key(params, "user");
@@ -312,11 +408,14 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 		if (strcmp(id ? rows[i].id : rows[i].user, wanted) == 0)
 			add_deletion(&rows[i], c);
 	free(rows);
-	if (c->n_bodies == 0)
-		return err_set(e, PROTO_E_NOT_FOUND, "no login matches '%s' (kedge login ls)", wanted);
+	if (c->n_bodies == 0 && (id || !strchr(wanted, IDENTITY_SEPARATOR) || !provider_of(api, wanted)))
+		return err_set(e, PROTO_E_NOT_FOUND,
+			       "no login matches '%s': expected an ID or PROVIDER/USER (kedge login ls)", wanted);
 	pack_map(&out);
 	pack_kv_u64(&out, "revoked", c->n_bodies);
 	pack_end(&out);
+	if (user)
+		end_web_sessions(api, wanted, c);
 	return 0;
 }
 

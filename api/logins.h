@@ -21,6 +21,12 @@ int logins_authenticate(struct api *api, const struct net_identity *certificate,
 /* The same for a request on @conn. False: the client was told why, and the connection is closing. */
 bool logins_admit(struct api *api, struct net_conn *conn, struct principal *ret);
 
+/* Is the login revoked or expired, or its provider gone or disabled? Cheap enough for every open connection. */
+bool logins_has_ended(struct api *api, const struct net_identity *certificate);
+
+/* The same for a web session of @user that began at @created on the cluster's clock, and at the log index @index. */
+bool logins_session_has_ended(struct api *api, const char *user, usec_t created, uint64_t index);
+
 /* Log the row @id for @identity, whose principal is @who. The result is {index}. */
 void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
 		usec_t lifetime, submit_done done, void *ctx);

@@ -12,6 +12,7 @@
 
 #define REFETCH_EVERY    (60 * USEC_PER_SEC)
 #define RETRY_EVERY      (15 * USEC_PER_SEC)
+#define CALLS_MAX        4 /* a provider that hangs must leave workers for other logins */
 #define SECRET_BYTES_MAX 4096
 
 _Static_assert(OIDC_TEXT_BYTES_MAX == IDENTITY_TEXT_BYTES_MAX, "settings are copied whole");
@@ -219,6 +220,8 @@ int oidc_call(struct api *api, const char *provider, const struct oidc_request *
 {
 	struct provider *p = oidc_load(api, provider, e);
 
+	if (p && request->op != OIDC_VERIFY && p->n_users >= CALLS_MAX)
+		return err_set(e, PROTO_E_UNREACHABLE, "identity provider '%s' is slow or busy: try again", provider);
 	return p ? start(p, request, done, ctx, e) : PROTO_E_DENIED;
 }
 

@@ -24,7 +24,7 @@ struct oidc_result {
 typedef void (*oidc_done)(void *ctx, const struct oidc_result *result);
 
 /* @done is called once, later, unless this fails. The caller applies the login limits. PROTO_E_DENIED: no such provider
- * is enabled. PROTO_E_TOO_MANY: the node is busy. */
+ * is enabled. PROTO_E_UNREACHABLE: the node is busy. */
 int oidc_call(struct api *api, const char *provider, const struct oidc_request *request, oidc_done done, void *ctx,
 	      struct err *e) KEDGE_MUST_CHECK;
 

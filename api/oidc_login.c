@@ -114,15 +114,14 @@ static void refuse(const struct login *l, const struct err *e)
 	users_refuse(e, "", detail, l->done, l->ctx);
 }
 
-/* An outage is not the client's fault, and must not lock it out of the other ways to log in. */
+/* An outage is not refunded, or one address could use up the node's limit and block password logins. */
 static void verified_cb(void *ctx, const struct oidc_result *result)
 {
 	struct login *l = ctx;
 
 	if (!result->identity)
 		refuse(l, &result->error);
-	if (result->identity ? users_admit_identity(l->api, result->identity, l->from, l->done, l->ctx)
-			     : result->error.code == PROTO_E_UNREACHABLE)
+	else if (users_admit_identity(l->api, result->identity, l->from, l->done, l->ctx))
 		users_refund(l->api, l->from, NULL);
 	free(l);
 }

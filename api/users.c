@@ -7,6 +7,7 @@
 #include "api/directory.h"
 #include "api/identity.h"
 #include "api/kinds.h"
+#include "api/logins.h"
 #include "api/role_grants.h"
 #include "auth/auth.h"
 
@@ -177,6 +178,10 @@ int users_authenticate(struct api *api, const char *secret, const char *from, st
 	struct principal who = {0};
 	bool is_valid;
 
+	if (s && s->identity && logins_session_has_ended(api, s->user, s->created, s->index)) {
+		auth_sessions_remove(&api->users->sessions, s);
+		return err_set(e, PROTO_E_DENIED, "the session was revoked or has expired: log in again");
+	}
 	if (s && s->identity)
 		return identity_principal(api, s->identity, from, ret, e);
 	is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
@@ -264,7 +269,7 @@ static void admit(struct api *api, struct auth_session session, submit_done done
 
 bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx)
 {
-	struct auth_session session = {0};
+	struct auth_session session = {.created = clock_cluster(), .index = store_applied(api->store)};
 	struct principal who;
 	struct err e = {0};
 

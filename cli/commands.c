@@ -512,7 +512,7 @@ const struct command fixed_commands[] = {
 	 "--role --expires", 1, command_user_token},
 	{"login ls", "[--stale]", "list the active logins, and print the command that users log in with",
 	 "Sessions of the web UI are not listed.", "--stale", 0, command_login_ls},
-	{"login rm", "[ID] [--user NAME]", "revoke one login, or all logins of a user",
+	{"login rm", "[ID] [--user NAME]", "revoke one login, or all logins and web sessions of a user",
 	 "The user can log in again, unless the identity provider or its rules prevent that.", "--user",
 	 1 | MAY_LACK_LAST, command_login_rm},
 	/* After its subcommands, because the first match is used. */

@@ -135,7 +135,8 @@ int command_login_rm(const struct args *args, struct err *e)
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		(void)printf("logins revoked: %llu\n", (unsigned long long)number_of(answer.result, "revoked"));
+		(void)printf("CLI logins revoked: %llu%s\n", (unsigned long long)number_of(answer.result, "revoked"),
+			     args->user ? "; any web sessions with exactly this name have ended" : "");
 	rpc_free(&answer);
 	return rc;
 }

@@ -73,6 +73,14 @@ class Login(harness.ClusterCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return json.loads(done.stdout)
 
+    def web_session(self):
+        browser = web.Client(self.c.node(3))
+        token = self.idp.sign(groups=["admins"])
+        self.c.wait_for(lambda: browser.log_in(provider="corp", id_token=token).status == 200, 60, "anna logs in",
+                        poll=1)
+        browser.ok("GET", "/v1/session")
+        return browser
+
     def assert_denied(self, done, text):
         self.assertEqual(done.returncode, DENIED, done.stderr)
         self.assertIn(text, done.stderr)
@@ -113,6 +121,9 @@ class Login(harness.ClusterCase):
             self.c.wait_for(lambda t=text: t in self.laptop.run("vm", "ls").stderr, 10, text)
         self.define()
         self.laptop.ok("vm", "ls")
+        browser = self.web_session()
+        self.define(session_lifetime="1s")
+        self.c.wait_for(lambda: browser.once("GET", "/v1/session").status == 401, 30, "the web session ends")
         self.c.command(1, "identity-provider", "rm", "corp")
         self.define()
         self.assert_denied(self.laptop.run("vm", "ls"), "log in again")
@@ -130,6 +141,10 @@ class Login(harness.ClusterCase):
         for method in ("user.link", "login.add", "login.delete"):
             self.assertEqual(connection.call(method, session=1, num=1)[0]["symbol"], "denied", method)
         self.assertNotEqual(self.laptop.run("apply", "-f", "-", text="kind: login\nname: a\n").returncode, 0)
+        document = {"kind": "vm", "name": "thief", "memory": "64MiB", "run": False,
+                    "boot": {"kernel": self.c.node(1).dir + "/pki/ca.key"}}
+        error = connection.call("resource.apply", session=1, num=1, documents=[document])[0]
+        self.assertIn("a local administrator", error["text"])
         self.laptop.ok("apply", "-f", "-", text="kind: secret\nname: allowed\nvalue: x\n")
 
     def test_logout_revocation_and_expiry(self):
@@ -144,8 +159,14 @@ class Login(harness.ClusterCase):
         self.assertEqual(web.Client(self.c.node(2), certificate=copy).once("GET", "/v1/status").status, 401)
 
         self.log_in("anna", "login", "--context", "shop", "--json")
+        idle = rpc.Client(self.c.node(2).listen, self.laptop.context, timeout=harness.COMMAND_S)
+        self.addCleanup(idle.close)
+        browser = self.web_session()
         self.assertGreater(self.c.kedge(1, "login", "rm", "--user", "corp/anna")["revoked"], 0)
         workstation.wait_applied(self.c)
+        self.assertEqual(idle.file.read(1), b"", "an idle connection is closed")
+        self.assertEqual(browser.once("GET", "/v1/session").status, 401)
+        self.web_session()
         for i in (1, 2, 3):
             self.assert_denied(self.laptop.through(i, "status"), "log in again")
 

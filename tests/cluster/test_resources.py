@@ -231,7 +231,8 @@ class Resources(Requests):
         viewer = self.client("viewer")
         for name, method in methods.items():
             error, _ = viewer.call(name)
-            is_open = method["verb"] == "read" and method["kind"] not in ("audit", "certificate")
+            is_open = (method["verb"] == "read" and not method["internal"]
+                       and method["kind"] not in ("audit", "certificate", "login"))
             self.assertEqual(bool(error) and error["symbol"] == "denied", not is_open, name)
             if method["internal"]:
                 self.fails("denied", name)
