@@ -64,7 +64,7 @@ int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *co
 	/* Otherwise a damaged closed segment is silently renamed. For open segments see integrity.c. */
 	raft_uv_set_auto_recovery(&d->io, false);
 	if (config->storage_key)
-		log_cipher_attach(d, config->storage_key);
+		log_cipher_attach(d, loop, config->storage_key);
 	return 0;
 }
 

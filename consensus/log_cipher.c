@@ -144,59 +144,137 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 	return rv;
 }
 
+/* ---- snapshots, which are too large for the loop ---- */
+
+/* May free @d. */
+static void close_step(struct disk *d)
+{
+	if (d->cipher.is_closed && d->cipher.n_working == 0 && d->cipher.close_cb)
+		d->cipher.close_cb(&d->io);
+}
+
+static void closed_cb(struct raft_io *io)
+{
+	cipher_of(io)->is_closed = true;
+	close_step(CONTAINER_OF(io, struct disk, io));
+}
+
+static void close_log(struct raft_io *io, raft_io_close_cb cb)
+{
+	struct log_cipher *c = cipher_of(io);
+
+	c->is_closing = true;
+	c->close_cb = cb;
+	c->inner.close(io, closed_cb);
+}
+
+static void begin_work(struct raft_io *io, uv_work_t *work, uv_work_cb run, uv_after_work_cb done)
+{
+	cipher_of(io)->n_working++;
+	CHECK(uv_queue_work(cipher_of(io)->loop, work, run, done) == 0);
+}
+
+static void end_work(struct raft_io *io)
+{
+	cipher_of(io)->n_working--;
+	close_step(CONTAINER_OF(io, struct disk, io));
+}
+
 struct put {
 	struct raft_io_snapshot_put req, *outer;
 	raft_io_snapshot_put_cb cb;
+	struct raft_io *io;
+	uv_work_t work;
+	unsigned trailing;
 	struct raft_snapshot snapshot;
 	struct raft_buffer payload;
-	uint8_t bytes[];
 };
 
 static void put_cb(struct raft_io_snapshot_put *req, int status)
 {
-	struct put *p = req->data;
+	struct put *p = CONTAINER_OF(req, struct put, req);
 
 	p->cb(p->outer, status);
+	free(p->payload.base);
 	free(p);
+}
+
+/* [worker] */
+static void encrypt_cb(uv_work_t *work)
+{
+	struct put *p = CONTAINER_OF(work, struct put, work);
+	const struct raft_buffer plain = p->snapshot.bufs[0];
+
+	p->payload = encrypt(cipher_of(p->io), position_of(p->snapshot.term, p->snapshot.index), plain,
+			     xcalloc(1, plain.len + OVERHEAD));
+	p->snapshot.bufs = &p->payload;
+}
+
+/* libraft's own put also waits for a worker before it orders itself with appends. */
+static void encrypted_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct put *p = CONTAINER_OF(work, struct put, work);
+	struct raft_io *io = p->io;
+	const struct log_cipher *c = cipher_of(io);
+	int rv = c->is_closing ? RAFT_CANCELED : c->inner.snapshot_put(io, p->trailing, &p->req, &p->snapshot, put_cb);
+
+	if (rv != 0)
+		put_cb(&p->req, rv);
+	end_work(io);
 }
 
 static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 	       const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-	const struct log_cipher *c = cipher_of(io);
-	struct put *p = xcalloc(1, sizeof *p + snapshot->bufs[0].len + OVERHEAD);
-	int rv;
+	struct put *p;
 
 	CHECK(snapshot->n_bufs == 1);
-	p->req.data = p;
-	p->outer = req;
-	p->cb = cb;
-	p->payload = encrypt(c, position_of(snapshot->term, snapshot->index), snapshot->bufs[0], p->bytes);
-	p->snapshot = *snapshot;
-	p->snapshot.bufs = &p->payload;
-	rv = c->inner.snapshot_put(io, trailing, &p->req, &p->snapshot, put_cb);
-	if (rv != 0)
-		free(p);
-	return rv;
+	if (cipher_of(io)->is_closing)
+		return RAFT_CANCELED;
+	p = xcalloc(1, sizeof *p);
+	*p = (struct put){.outer = req, .cb = cb, .io = io, .trailing = trailing, .snapshot = *snapshot};
+	begin_work(io, &p->work, encrypt_cb, encrypted_cb);
+	return 0;
 }
 
 struct get {
 	struct raft_io_snapshot_get req, *outer;
 	raft_io_snapshot_get_cb cb;
-	const struct log_cipher *cipher;
+	struct raft_io *io;
+	uv_work_t work;
+	struct raft_snapshot *snapshot;
+	int status;
 };
+
+/* [worker] */
+static void decrypt_cb(uv_work_t *work)
+{
+	struct get *g = CONTAINER_OF(work, struct get, work);
+
+	if (g->status != 0 || decrypt_snapshot(cipher_of(g->io), g->snapshot))
+		return;
+	log_content_free(&(struct log_content){.snapshot = g->snapshot});
+	g->snapshot = NULL;
+	g->status = RAFT_CORRUPT;
+}
+
+static void decrypted_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct get *g = CONTAINER_OF(work, struct get, work);
+	struct raft_io *io = g->io;
+
+	g->cb(g->outer, g->snapshot, g->status);
+	free(g);
+	end_work(io);
+}
 
 static void get_cb(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot, int status)
 {
-	struct get *g = req->data;
+	struct get *g = CONTAINER_OF(req, struct get, req);
 
-	if (status == 0 && !decrypt_snapshot(g->cipher, snapshot)) {
-		log_content_free(&(struct log_content){.snapshot = snapshot});
-		snapshot = NULL;
-		status = RAFT_CORRUPT;
-	}
-	g->cb(g->outer, snapshot, status);
-	free(g);
+	g->snapshot = snapshot;
+	g->status = status;
+	begin_work(g->io, &g->work, decrypt_cb, decrypted_cb);
 }
 
 static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
@@ -204,17 +282,18 @@ static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_sna
 	struct get *g = xcalloc(1, sizeof *g);
 	int rv;
 
-	*g = (struct get){{.data = g}, req, cb, cipher_of(io)};
-	rv = g->cipher->inner.snapshot_get(io, &g->req, get_cb);
+	*g = (struct get){.outer = req, .cb = cb, .io = io};
+	rv = cipher_of(io)->inner.snapshot_get(io, &g->req, get_cb);
 	if (rv != 0)
 		free(g);
 	return rv;
 }
 
-void log_cipher_attach(struct disk *d, const uint8_t *storage_key)
+void log_cipher_attach(struct disk *d, uv_loop_t *loop, const uint8_t *storage_key)
 {
-	d->cipher = (struct log_cipher){.inner = d->io};
+	d->cipher = (struct log_cipher){.inner = d->io, .loop = loop};
 	storage_derive(storage_key, "kedge raft log 1", NULL, 0, d->cipher.key, sizeof d->cipher.key);
+	d->io.close = close_log;
 	d->io.load = load;
 	d->io.append = append;
 	d->io.snapshot_put = put;

@@ -32,6 +32,10 @@ struct log_cipher {
 	struct raft_io inner; /* the wrapped functions */
 	uint8_t key[32];
 	bool accepts_plaintext; /* only during the conversion */
+	uv_loop_t *loop;
+	unsigned n_working; /* snapshots on a worker, for which closing waits */
+	bool is_closing, is_closed;
+	raft_io_close_cb close_cb;
 };
 
 /* libraft's uv backend. */
@@ -53,7 +57,7 @@ int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *co
 void disk_release(struct disk *d);
 
 /* log_cipher.c: wrap d->io so that its files are encrypted. */
-void log_cipher_attach(struct disk *d, const uint8_t *storage_key);
+void log_cipher_attach(struct disk *d, uv_loop_t *loop, const uint8_t *storage_key);
 
 /* integrity.c. Loading discards a torn tail. -EUCLEAN: the log is damaged, and s->disk.io.errmsg says how. */
 int log_session_open(struct log_session *s, const struct consensus_config *config, struct err *e) KEDGE_MUST_CHECK;
