@@ -123,15 +123,46 @@ static int check_room(const char *dir, const char *prefix, struct err *e)
 	return 0;
 }
 
+static int check_replaceable(const char *dir, const char *path, struct err *e)
+{
+	char target[PATH_MAX];
+
+	if (realpath(path, target) && access(dirname(target), W_OK) == 0)
+		return 0;
+	return err_set(e, -EACCES, "kedged cannot replace the private key '%.200s': move the file itself to %.200s/pki",
+		       path, dir);
+}
+
+static int check_key_files(const char *dir, struct err *e)
+{
+	char path[PATH_BYTES_MAX + NAME_MAX + 8];
+	const struct dirent *entry;
+	DIR *stream;
+	int rc = 0;
+
+	(void)snprintf(path, sizeof path, "%s/pki", dir);
+	stream = opendir(path);
+	if (!stream)
+		return err_set(e, -errno, "list '%s': %s", path, strerror(errno));
+	while (rc == 0 && (entry = readdir(stream))) {
+		(void)snprintf(path, sizeof path, "%s/pki/%s", dir, entry->d_name);
+		if (storage_file_has_plain_key(path))
+			rc = check_replaceable(dir, path, e);
+	}
+	(void)closedir(stream);
+	return rc;
+}
+
 int agent_storage_can_convert(const struct agent *agent, struct err *e)
 {
-	char log[PATH_BYTES_MAX + 32], node_key[PATH_MAX];
-	int rc;
+	const char *dir = agent->config.dir;
+	char log[PATH_BYTES_MAX + 32];
+	int rc = check_replaceable(dir, agent->config.key, e);
 
-	if (!realpath(agent->config.key, node_key) || access(dirname(node_key), W_OK) < 0)
-		return err_set(e, -EACCES, "kedged cannot replace its private key '%.200s': move it to %.200s/pki",
-			       agent->config.key, agent->config.dir);
 	folder_path(agent, "raft", log);
-	rc = check_room(agent->config.dir, "state.db", e);
+	if (rc == 0)
+		rc = check_key_files(dir, e);
+	if (rc == 0)
+		rc = check_room(dir, "state.db", e);
 	return rc < 0 ? rc : check_room(log, "", e);
 }

@@ -61,6 +61,10 @@ static int read_optional(const struct pki_config *c, const char *file, struct bu
 	struct err failure = {0};
 	int rc = storage_file_read(c->dir, path_of(c, file).text, FILE_BYTES_MAX, ret, &failure);
 
+	if (rc == -EBADMSG || rc == -ENOKEY) { /* as a damaged plaintext key, which the peers replace */
+		log_warning("%s; ignoring it", failure.text);
+		return 0;
+	}
 	return rc == 0 || rc == -ENOENT ? 0 : err_set(e, rc, "%s", failure.text);
 }
 

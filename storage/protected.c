@@ -65,8 +65,7 @@ static int open_protected(const char *dir, const char *path, const struct buf *f
 		rc = err_set(e, -ENOKEY,
 			     "'%s' is encrypted, and can be read only on its own node while that is unlocked", path);
 	else if (decrypt(key, file, ret) < 0)
-		rc = err_set(e, -EBADMSG, "the encrypted file '%s' is damaged: restore it from a backup of this node",
-			     path);
+		rc = err_set(e, -EBADMSG, "the encrypted file '%s' is damaged", path);
 	explicit_bzero(key, sizeof key);
 	return rc;
 }
@@ -113,6 +112,18 @@ static int verify(const uint8_t key[STORAGE_KEY_BYTES], const char *path, struct
 			     path);
 	storage_wipe(&file);
 	return rc;
+}
+
+bool storage_file_has_plain_key(const char *path)
+{
+	struct buf file = {0};
+	struct stat st;
+	bool found = stat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+		     file_read(path, KEY_FILE_BYTES_MAX, &file, NULL) == 0 &&
+		     memmem(file.data, file.len, PEM_KEY, strlen(PEM_KEY));
+
+	storage_wipe(&file);
+	return found;
 }
 
 /* A symbolic link stays, and its target is replaced. Without @is_secret, only a file with a PEM key is encrypted. */

@@ -82,6 +82,9 @@ int storage_file_protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path,
 int storage_open(const char *dir, const char *node_key_path, uint8_t ret[STORAGE_KEY_BYTES],
 		 struct err *e) KEDGE_MUST_CHECK;
 
+/* Is @path a regular file that storage_open() would encrypt if it were in DIR/pki? */
+bool storage_file_has_plain_key(const char *path);
+
 /* Replace every plaintext file in the directory @path by a protected one. */
 int storage_directory_protect(const uint8_t key[STORAGE_KEY_BYTES], const char *path, struct err *e) KEDGE_MUST_CHECK;
 

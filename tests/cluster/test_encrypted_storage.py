@@ -145,6 +145,7 @@ class ThreeNodes(Case):
         c.shut_down(2)
         for file in c.path(2).glob("state.db*"):
             file.unlink()
+        c.path(2, "pki/ca.key").write_bytes(c.path(1, "pki/ca.key").read_bytes())  # under the key of n1
         c.start(2)
         c.wait_has((1, 2, 3), "encrypted")
         c.shut_down(3)
@@ -238,9 +239,10 @@ class OneNode(Case):
         self.assert_no_plaintext(c, (1,))
 
     def reset(self, c):
+        c.path(1, "unlock-notes.txt").touch()
         c.command(1, "node", "reset", "--yes")
         self.assertFalse(storage_key.private_dir(c.path(1)).exists())
-        self.assertEqual([file.name for file in c.path(1).iterdir()], ["kedge.conf.old"])
+        self.assertEqual({file.name for file in c.path(1).iterdir()}, {"kedge.conf.old", "unlock-notes.txt"})
 
 
 if __name__ == "__main__":

@@ -399,6 +399,58 @@ static void the_conversion_can_be_repeated(void **state KEDGE_UNUSED)
 	expect(INTEGRITY_OK, true);
 }
 
+static void a_read_only_key_is_refused_beforehand(void **state KEDGE_UNUSED)
+{
+	restore_plain_node();
+	if (!has_mounts)
+		skip();
+	assert_int_equal(agent_storage_can_convert(&agent, NULL), 0);
+	change("mkdir fixed; mv pki/ca.key fixed; ln -s ../fixed/ca.key pki; mount --bind -r fixed fixed");
+	assert_int_equal(agent_storage_can_convert(&agent, NULL), -EACCES);
+	change("umount fixed");
+}
+
+static unsigned callbacks;
+
+static void canceled_cb(struct raft_io_snapshot_put *req KEDGE_UNUSED, int status)
+{
+	CHECK(status == RAFT_CANCELED && callbacks++ < 2);
+}
+
+static void got_cb(struct raft_io_snapshot_get *req KEDGE_UNUSED, struct raft_snapshot *snapshot, int status)
+{
+	CHECK(status == 0 && memcmp(snapshot->bufs[0].base, "SQLite", 6) == 0 && callbacks++ < 2);
+}
+
+static void closed_cb(struct raft_io *io KEDGE_UNUSED)
+{
+	CHECK(callbacks++ == 2);
+}
+
+static void close_during_snapshots(void)
+{
+	struct raft_buffer image = {key, sizeof key};
+	const struct raft_snapshot snapshot = {.index = 9, .term = 2, .bufs = &image, .n_bufs = 1};
+	struct raft_io_snapshot_put put;
+	struct raft_io_snapshot_get get;
+	struct log_session s = {0};
+	struct raft_io *io = &s.disk.io;
+
+	start_node();
+	config.storage_key = key;
+	CHECK(log_session_open(&s, &config, NULL) == 0);
+	CHECK(io->snapshot_put(io, 100, &put, &snapshot, canceled_cb) == 0 && io->snapshot_get(io, &get, got_cb) == 0);
+	io->close(io, closed_cb);
+	(void)uv_run(&s.loop, UV_RUN_DEFAULT);
+	CHECK(callbacks == 3);
+}
+
+static void closing_waits_for_the_workers(void **state KEDGE_UNUSED)
+{
+	restore_plain_node();
+	assert_true(succeeds(close_during_snapshots));
+}
+
 static int set_up(void **state KEDGE_UNUSED)
 {
 	shell("mkdir -p " NODE "/raft " NODE "/pki");
@@ -414,6 +466,8 @@ static int set_up(void **state KEDGE_UNUSED)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(closing_waits_for_the_workers),
+		cmocka_unit_test(a_read_only_key_is_refused_beforehand),
 		cmocka_unit_test(the_conversion_can_be_repeated),
 		cmocka_unit_test(damage_is_detected_before_and_after),
 		cmocka_unit_test_setup(a_crash_at_any_step, close_saved_segments),
