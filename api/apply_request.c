@@ -131,9 +131,8 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	pack_end(&c->applying->p);
 	if (c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
 		return too_large(e);
-	/* The nodes' files include the CA key, which would outlast a role grant or a login at a provider. */
-	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && !api->caller->is_temporary &&
-			     !identity_is_provider_user(api->caller)
+	/* The nodes' files include the CA key, which would outlast a role grant or a login. */
+	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
 		     ? 0
 		     : ctl_files_check(api, c->parsed.root, e);
 	return rc == 0 && c->applying->dry_run ? end_dry_run(api, c, e) : rc;

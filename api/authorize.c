@@ -73,20 +73,20 @@ enum net_role authorize_weakest_role(enum verb verb, const char *kind)
 	return role;
 }
 
-/* Such a credential would still work after the provider has withdrawn the user's access. */
-static bool outlives_login(const struct principal *who, enum verb verb, const char *kind)
+bool authorize_is_permanent(const struct principal *who)
 {
-	return verb == VERB_WRITE && kind && identity_is_provider_user(who) &&
-	       (strcmp(kind, user_kind.name) == 0 || strcmp(kind, user_token_kind.name) == 0 ||
-		strcmp(kind, "token") == 0);
+	return !who->is_temporary && !identity_is_provider_user(who);
 }
 
-/* Each of these could keep a role beyond the grant. A join token gets its holder the CA key. */
+/* Each of these could keep a role after its grant has expired, or the provider has withdrawn it. A join token gets its
+ * holder the CA key. */
 static bool would_outlast(const struct principal *who, enum verb verb, const char *kind)
 {
 	static const char *const kinds[] = {"identity-provider", "role-grant", "token", "user", "user-token"};
 
-	for (size_t i = 0; who->is_temporary && verb == VERB_WRITE && kind && i < ARRAY_LEN(kinds); i++)
+	if (verb != VERB_WRITE || !kind || authorize_is_permanent(who))
+		return false;
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
 		if (strcmp(kinds[i], kind) == 0)
 			return true;
 	return false;
@@ -95,8 +95,6 @@ static bool would_outlast(const struct principal *who, enum verb verb, const cha
 bool authorize(const struct principal *who, enum verb verb, const char *kind, const char *object)
 {
 	(void)object;
-	if (outlives_login(who, verb, kind))
-		return false;
 	if (who->role == NET_ROLE_NONE)
 		return who->is_relayed && verb == VERB_JOIN;
 	return who->role <= authorize_weakest_role(verb, kind) && !would_outlast(who, verb, kind);
@@ -129,14 +127,12 @@ int authorize_or_deny(const struct principal *who, enum verb verb, const char *k
 {
 	if (authorize(who, verb, kind, object))
 		return 0;
-	if (outlives_login(who, verb, kind))
-		return err_set(e, PROTO_E_DENIED,
-			       "users of an identity provider cannot create or change users, tokens or join tokens: "
-			       "run the command on a node, or with a certificate from kedge cert issue");
 	if (who->role == NET_ROLE_ADMIN && would_outlast(who, verb, kind))
 		return err_set(e, PROTO_E_DENIED,
-			       "%s: 'write' on %s could outlast your role grant, and requires a permanent admin",
-			       proto_error_text(PROTO_E_DENIED), kind);
+			       "%s: 'write' on %s requires a permanent admin, not one by %s: run the command on a "
+			       "node, or with a certificate from kedge cert issue",
+			       proto_error_text(PROTO_E_DENIED), kind,
+			       who->is_temporary ? "a role grant" : "an identity provider");
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s%s", proto_error_text(PROTO_E_DENIED),
 		       verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
 		       role_name(authorize_weakest_role(verb, kind)), who->n_grants ? " in the whole cluster" : "");

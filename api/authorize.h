@@ -66,6 +66,9 @@ bool authorize(const struct principal *who, enum verb verb, const char *kind, co
 int authorize_or_deny(const struct principal *who, enum verb verb, const char *kind, const char *object,
 		      struct err *e) KEDGE_MUST_CHECK;
 
+/* [any] False if a role grant or an identity provider gives @who its roles. It may then create no lasting access. */
+bool authorize_is_permanent(const struct principal *who);
+
 /* [any] Does a project limit who sees the objects of @kind? */
 bool authorize_has_projects(const char *kind);
 /* [any] Can a role in a project allow this at all? */

@@ -32,10 +32,7 @@ static int check(struct api *api, const struct msgpack_object *doc, struct err *
 	return err_set(
 		e, PROTO_E_DENIED,
 		"%s%svm '%s': file %s not found on the client (only %s administrator may refer to files on the nodes)",
-		where, where[0] ? ": " : "", name, path,
-		api->caller->is_temporary                ? "a permanent"
-		: identity_is_provider_user(api->caller) ? "a local"
-							 : "an");
+		where, where[0] ? ": " : "", name, path, authorize_is_permanent(api->caller) ? "an" : "a permanent");
 }
 
 int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e)

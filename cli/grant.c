@@ -83,6 +83,34 @@ static void print_grant(const struct args *args, const struct terms *t)
 	buf_free(&packed);
 }
 
+/* The grant exists already, so a failure to read the provider is ignored. */
+static void warn_of_changeable_names(const struct args *args, const char *provider)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct err ignored = {0};
+	char claim[32];
+	struct pack p;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", "identity-provider");
+	pack_kv_str(&p, "name", provider);
+	if (ask_read(args, "resource.get", &p, &answer, &ignored) == 0) {
+		const struct msgpack_object *oidc = unpack_key(unpack_key(answer.result, "spec"), "oidc");
+
+		if (unpack_is_str(unpack_key(oidc, "issuer"))) {
+			(void)text_of(oidc, "user-claim", claim, sizeof claim);
+			if (!claim[0] || strcmp(claim, "preferred_username") == 0)
+				(void)fprintf(stderr,
+					      "kedge: warning: %s names users by preferred_username; if they can "
+					      "change it, anyone can take this grant. Grant the role to a group, or "
+					      "set oidc.user-claim to sub.\n",
+					      provider);
+		}
+	}
+	rpc_free(&answer);
+}
+
 int command_grant(const struct args *args, struct err *e)
 {
 	struct args cluster_wide = *args;
@@ -103,6 +131,8 @@ int command_grant(const struct args *args, struct err *e)
 	rc = ask_change(&cluster_wide, "resource.apply", &p, &answer, e);
 	if (rc == 0)
 		print_grant(args, &terms);
+	if (rc == 0 && terms.provider[0] && !args->group)
+		warn_of_changeable_names(&cluster_wide, terms.provider);
 	rpc_free(&answer);
 	return rc;
 }

@@ -129,7 +129,8 @@ class Grants(harness.ClusterCase):
         if not oidc_servers.has_oidc_provider():
             self.skipTest("oidc-provider is missing: run tests/install-servers.sh")
         with oidc_servers.OidcProvider(users={}) as idp:
-            self.c.apply(None, idp.provider("corp", rules=[{"group": "staff", "role": "viewer"}]))
+            self.c.apply(None, idp.provider("corp", rules=[{"group": "staff", "role": "viewer"},
+                                                           {"group": "admins", "role": "admin"}]))
             vera, paul = web.Client(self.node), web.Client(self.node)
 
             def log_in(client, user, *groups):
@@ -145,6 +146,11 @@ class Grants(harness.ClusterCase):
             self.wait_roles(vera, "admin")
             self.assertEqual(self.roles(paul), ("member", {"default": "operator"}))
             self.assertEqual(vera.request("POST", "/v1/rpc/token.create", {}).status, 403)
+            self.assertIn("preferred_username", self.kedge("grant", "corp/x", "--role", "viewer", "--expires", "1h",
+                                                           "--reason", "why").stderr)
+            self.c.wait_for(lambda: log_in(paul, "ada", "admins"), 90, "a rule admits an admin", poll=1)
+            own = {**grant, "name": "own", "provider-user": "ada"}
+            self.assertIn(b"permanent admin", paul.request("POST", "/v1/role-grants", own).body)
             self.kedge("delete", "identity-provider", "corp")
             self.assertNotIn(grant["name"], self.names())
 
