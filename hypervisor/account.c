@@ -8,6 +8,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 #include <unistd.h>
 
 #define CLAIMS         "/uids" /* volume/scope.c reads them */
+#define SHARED_USER    "libvirt-qemu"
 #define KVM            "/dev/kvm"
 #define USB_BUSES      "/dev/bus/usb"
 #define DIR_PATH_BYTES (PATH_BYTES_MAX + 32)
@@ -37,6 +39,16 @@ static void claim_path(const struct hypervisor *h, uid_t uid, char ret[DIR_PATH_
 static bool is_in_range(const struct hypervisor *h, uid_t uid)
 {
 	return uid - h->config.uids.first < h->config.uids.count;
+}
+
+/* Where the engine's socket has no group of its own, QEMU runs as root. */
+static int find_group(const struct hypervisor *h, gid_t *ret)
+{
+	struct stat sock;
+	int rc = stat(h->config.nbd_socket, &sock) == 0 ? 0 : -errno;
+
+	*ret = rc == 0 ? sock.st_gid : getegid();
+	return rc;
 }
 
 /* ---- IDs in use: an array of uid_t ---- */
@@ -91,19 +103,48 @@ static void take_back(const struct hypervisor *h, const char *path, const struct
 	(void)closedir(dir);
 }
 
+/* ID 0 is listed while a guest without an ID of its own is starting. */
+static bool has_shared_guest(const struct buf *used)
+{
+	struct passwd entry, *user = NULL;
+	char text[1024];
+
+	return contains(used, 0) ||
+	       (getpwnam_r(SHARED_USER, &entry, text, sizeof text, &user) == 0 && user && contains(used, user->pw_uid));
+}
+
+/* A guest of the shared user got its devices through the group, which all guests have. */
+static void take_back_from(const struct hypervisor *h, const char *path, const struct buf *used)
+{
+	const struct dirent *entry;
+	struct stat st;
+	gid_t group;
+	DIR *dir;
+
+	take_back(h, path, used);
+	dir = find_group(h, &group) == 0 && group != 0 ? opendir(path) : NULL;
+	if (!dir)
+		return;
+	while ((entry = readdir(dir)))
+		if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_gid == group &&
+		    (st.st_mode & 0777) == 0660 && !has_shared_guest(used))
+			(void)fchmodat(dirfd(dir), entry->d_name, 0600, 0);
+	(void)closedir(dir);
+}
+
 static void take_back_devices(const struct hypervisor *h, const struct buf *used)
 {
 	DIR *buses = opendir(USB_BUSES);
 	const struct dirent *entry;
 	char path[48];
 
-	take_back(h, "/dev/vfio", used);
+	take_back_from(h, "/dev/vfio", used);
 	if (!buses)
 		return;
 	while ((entry = readdir(buses))) {
 		(void)snprintf(path, sizeof path, USB_BUSES "/%.16s", entry->d_name);
 		if (entry->d_name[0] != '.')
-			take_back(h, path, used);
+			take_back_from(h, path, used);
 	}
 	(void)closedir(buses);
 }
@@ -202,9 +243,14 @@ static int assign(struct hypervisor *h, const char *vm, struct account *account)
 	if (symlink(vm, path) < 0 || lchown(path, uid, (gid_t)-1) < 0)
 		return -errno;
 	account->uid = uid;
+	return 0;
+}
+
+/* With accounts_lock. */
+static void add_starting(struct hypervisor *h, struct account *account)
+{
 	account->next = h->starting;
 	h->starting = account;
-	return 0;
 }
 
 /* libvirt gives an ID without an entry in /etc/passwd no further groups, so the guests' group needs an ACL entry. */
@@ -216,6 +262,7 @@ static int claim(struct hypervisor *h, const char *vm, struct account *account, 
 	acl = h->is_kvm ? group_acl_allow(KVM, account->gid) : 0;
 	if (acl == 0)
 		rc = assign(h, vm, account);
+	add_starting(h, account);
 	CHECK(pthread_mutex_unlock(&h->accounts_lock) == 0);
 	if (acl < 0)
 		(void)snprintf(ev->text, sizeof ev->text,
@@ -225,16 +272,6 @@ static int claim(struct hypervisor *h, const char *vm, struct account *account, 
 			       "QEMU is not isolated from other guests: guest-uids in kedge.conf is outside this "
 			       "container's user IDs");
 	return rc == -EINVAL ? 0 : rc;
-}
-
-/* Where the engine's socket has no group of its own, QEMU runs as root. */
-static int find_group(const struct hypervisor *h, gid_t *ret)
-{
-	struct stat sock;
-	int rc = stat(h->config.nbd_socket, &sock) == 0 ? 0 : -errno;
-
-	*ret = rc == 0 ? sock.st_gid : getegid();
-	return rc;
 }
 
 /* A kernel outside the data directory needs libvirt to change its owner, which only works for a shared user. */
@@ -248,8 +285,12 @@ bool account_claim(struct hypervisor *h, const struct hypervisor_vm *vm, struct 
 		(void)snprintf(ev->text, sizeof ev->text, "the volume engine has not started yet");
 		return false;
 	}
-	if (h->config.uids.count == 0 || !vm->own_files || geteuid() != 0 || ret->gid == 0 || ret->gid == getegid())
+	if (h->config.uids.count == 0 || !vm->own_files || geteuid() != 0 || ret->gid == 0 || ret->gid == getegid()) {
+		CHECK(pthread_mutex_lock(&h->accounts_lock) == 0);
+		add_starting(h, ret);
+		CHECK(pthread_mutex_unlock(&h->accounts_lock) == 0);
 		return true;
+	}
 	rc = claim(h, vm->name, ret, ev);
 	if (rc == -EUSERS)
 		(void)snprintf(ev->text, sizeof ev->text, "no user ID is free; enlarge guest-uids in kedge.conf");
@@ -262,12 +303,11 @@ void account_started(struct hypervisor *h, struct account *account)
 {
 	struct account **at = &h->starting;
 
-	if (account->uid == 0)
-		return;
 	CHECK(pthread_mutex_lock(&h->accounts_lock) == 0);
-	while (*at != account)
+	while (*at && *at != account)
 		at = &(*at)->next;
-	*at = account->next;
+	if (*at)
+		*at = account->next;
 	CHECK(pthread_mutex_unlock(&h->accounts_lock) == 0);
 }
 

@@ -150,7 +150,9 @@ static int open_export(struct nbd_conn *c, const struct text *name, bool is_aske
 	c->waits = rc == -EAGAIN;
 	if (rc < 0 && rc != -ENOENT && rc != -EAGAIN)
 		nbd_conn_end(c);
-	if (rc == 0 && s->cb.may_open && !s->cb.may_open(s->cb.ctx, ret->volume, pid_of(c), peer_of(c).uid))
+	/* QEMU negotiates metadata contexts before the engine may know the volume's VM, and they disclose nothing. */
+	if (rc == 0 && (!is_asked || c->hs.option == NBD_OPT_INFO) && s->cb.may_open &&
+	    !s->cb.may_open(s->cb.ctx, ret->volume, pid_of(c), peer_of(c).uid))
 		return -ENOENT;
 	if (rc == 0 && !ret->read_only && is_a_guests(c, ret->volume)) {
 		ret->read_only = true;

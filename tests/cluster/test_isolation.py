@@ -33,7 +33,7 @@ def volume(name):
     handle.connect_unix(name.split(",")[0])
     handle.set_export_name(name.split(",")[1])
     try:
-        handle.opt_info()
+        handle.opt_go()
     except nbd.Error as error:
         raise PermissionError from error
 verbs = {"signal": lambda pid: os.kill(int(pid), 0), "read": lambda path: os.open(path, os.O_RDONLY), "volume": volume,
@@ -174,7 +174,10 @@ class Isolation(harness.ClusterCase):
         self.kill("uefi")
 
     def migrate_and_roll_back(self):
+        os.chown(self.device, 0, grp.getgrnam(unprivileged.GROUP).gr_gid)  # as release 0.3 leaves a device
+        os.chmod(self.device, 0o660)
         moved = self.move("old", 2)
+        self.c.wait_for(lambda: os.stat(self.device).st_mode & 0o777 == 0o600, 60, "the group loses the device")
         self.assertIn(uid_of(moved), unprivileged.GUEST_UIDS)
         self.install(2, first_release.folder(first_release.LEVEL_7))
         self.assertEqual(self.running("old", 2), moved)
