@@ -144,7 +144,7 @@ class Login(harness.ClusterCase):
         document = {"kind": "vm", "name": "thief", "memory": "64MiB", "run": False,
                     "boot": {"kernel": self.c.node(1).dir + "/pki/ca.key"}}
         error = connection.call("resource.apply", session=1, num=1, documents=[document])[0]
-        self.assertIn("a local administrator", error["text"])
+        self.assertIn("a permanent administrator", error["text"])
         self.laptop.ok("apply", "-f", "-", text="kind: secret\nname: allowed\nvalue: x\n")
 
     def test_logout_revocation_and_expiry(self):
