@@ -17,6 +17,7 @@ import signal
 import sys
 
 from install_backup import back_up
+from install_encryption import encrypt
 from install_jobs import download
 from install_power import reboot_all, shut_down_site, watchdog_unit
 from install_web import serve_web
@@ -277,7 +278,7 @@ def libvirtd(lab: Lab, *_: str) -> None:
 
 
 SHORT = (form, download, serve_web, start_guest, back_up, restart_all, upgrade_all, reboot_all, switch_off,
-         pull_plug, shut_down_site)
+         pull_plug, shut_down_site, encrypt)
 ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, back_up, restart, upgrade,
        reboot_all, switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 
