@@ -32,7 +32,7 @@ static int check(struct api *api, const struct msgpack_object *doc, struct err *
 	return err_set(
 		e, PROTO_E_DENIED,
 		"%s%svm '%s': file %s not found on the client (only %s administrator may refer to files on the nodes)",
-		where, where[0] ? ": " : "", name, path, authorize_is_permanent(api->caller) ? "an" : "a permanent");
+		where, where[0] ? ": " : "", name, path, api->caller->role == NET_ROLE_ADMIN ? "a permanent" : "an");
 }
 
 int ctl_files_check(struct api *api, const struct msgpack_object *params, struct err *e)
