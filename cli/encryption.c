@@ -167,10 +167,10 @@ static int wait_for(const struct args *args, enum goal goal, struct rpc_answer *
 		[GOAL_WRAPPED] =
 			"not every node has wrapped its key with every provider yet: keep the providers' old keys",
 		[GOAL_RECOVERY_KEY] = "not every node has the new recovery key yet: keep the old one too"};
-	const unsigned patience = goal == GOAL_ACTIVE ? 25 : 1;
+	const unsigned stuck_polls_max = goal == GOAL_ACTIVE ? 25 : 1;
 	usec_t end = wait_end(args, WAIT_USUAL);
 
-	for (unsigned stuck = 0; stuck < patience && clock_boottime() < end; (void)usleep(POLL_EVERY)) {
+	for (unsigned stuck = 0; stuck < stuck_polls_max && clock_boottime() < end; (void)usleep(POLL_EVERY)) {
 		enum progress progress =
 			ask_status(args, status, e) == 0 ? progress_of(status->result, goal) : PROGRESS_MOVING;
 
@@ -195,6 +195,9 @@ static int follow(const struct args *args, enum goal goal, struct err *e)
 		print_status(status.result);
 	else if (!args->json && rc == 0)
 		(void)puts("started; kedge encryption status shows the progress");
+	if (!args->json && rc == 0 && goal == GOAL_ACTIVE)
+		(void)puts(
+			"\nExisting volumes and snapshots stay unencrypted: see kedge vm clone --help for --encrypt.");
 	rpc_free(&status);
 	return rc;
 }
