@@ -57,13 +57,13 @@ def start_engines(e: Any, size: int) -> None:
         client.write(0, header)
 
 
-def through_qemu(folder: Any, tools: Any, e: Any, name: str, driver: str) -> Any:
-    sock = "%s/%s.sock" % (folder.path, name)
+def through_qemu(directory: Any, tools: Any, e: Any, name: str, driver: str) -> Any:
+    sock = "%s/%s.sock" % (directory.path, name)
     image = "driver=%s,file.driver=nbd,file.export=%s,file.server.type=unix,file.server.path=%s" % (
         driver, name, e.sock(1))
-    process = folder.start([tools.nbd, "--persistent", "--shared=4", "--cache=none", "--socket=" + sock,
+    process = directory.start([tools.nbd, "--persistent", "--shared=4", "--cache=none", "--socket=" + sock,
                             "--object", SECRET, "--image-opts", image])
-    folder.listens(process, lambda: os.path.exists(sock))
+    directory.listens(process, lambda: os.path.exists(sock))
     return servers.nbd("nbd+unix:///?socket=" + sock)
 
 
@@ -106,13 +106,13 @@ def main() -> Any:
     tools = servers.Tools(args.qemu)
     print("the LUKS driver is that of", tools.words)
     with engines.Engines(args.replicas, name="bench", options=["--direct"] if args.direct else [],
-                         linked=args.replicas > 1) as e, measure.Folder() as folder:
+                         linked=args.replicas > 1) as e, measure.Folder() as directory:
         start_engines(e, args.size)
         sides = {"plain": servers.nbd(e.uri(1, "plain")),
                  "encrypted": servers.nbd(e.uri(1, "encrypted")),
-                 "QEMU plain": through_qemu(folder, tools, e, "plain", "raw"),
-                 "QEMU encrypted": through_qemu(folder, tools, e, "encrypted", "raw"),
-                 "QEMU LUKS": through_qemu(folder, tools, e, "luks", "luks,key-secret=secret")}
+                 "QEMU plain": through_qemu(directory, tools, e, "plain", "raw"),
+                 "QEMU encrypted": through_qemu(directory, tools, e, "encrypted", "raw"),
+                 "QEMU LUKS": through_qemu(directory, tools, e, "luks", "luks,key-secret=secret")}
         os.environ["LD_PRELOAD"] = preload
         report = table(args, sides)
     return measure.keep(args, report)

@@ -11,7 +11,7 @@ endforeach()
 target_sources(unit_engine_marks PRIVATE ${CMAKE_SOURCE_DIR}/host/marks.c ${CMAKE_SOURCE_DIR}/host/fsfreeze.c)
 
 # For tests/volume/test_encryption.py.
-kedge_program(kedge-vol-planted SOURCES ${CMAKE_SOURCE_DIR}/tests/volume/planted_encryption.c
+kedge_program(kedge-vol-injected SOURCES ${CMAKE_SOURCE_DIR}/tests/volume/injected_encryption.c
   ${CMAKE_SOURCE_DIR}/volume/ask.c ${CMAKE_SOURCE_DIR}/volume/main.c LINK kedge_volume_engine)
-target_link_options(kedge-vol-planted PRIVATE
+target_link_options(kedge-vol-injected PRIVATE
   LINKER:--wrap=cipher_new,--wrap=cipher_decrypt,--wrap=links_send,--wrap=scratch_begin)

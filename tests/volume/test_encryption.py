@@ -53,11 +53,11 @@ def check_equal(found, expected):
 class Case(unittest.TestCase):
     """The encrypted volume "disk", whose expected content is in self.content."""
 
-    def begin(self, nodes=1, keyed=(1,), size=2 * MIB, planted=None):
+    def begin(self, nodes=1, keyed=(1,), size=2 * MIB, injected=None):
         self.e = Engines(nodes, name="encryption", linked=nodes > 1)
         self.addCleanup(self.e.close)
         self.nodes = list(range(1, nodes + 1))
-        self.keyed, self.planted = keyed, planted
+        self.keyed, self.injected = keyed, injected
         self.random = random.Random(1)
         self.content = bytearray(size)
         self.key_file = pathlib.Path(self.e.root, "keys", "disk")
@@ -70,8 +70,8 @@ class Case(unittest.TestCase):
 
     def start(self, node):
         self.e.start(node, options=["--keys", str(self.key_file.parent)] if node in self.keyed else [],
-                     before=["env", "KEDGE_PLANTED=" + self.planted] if self.planted else [],
-                     program="kedge-vol-planted" if self.planted else "kedge-vol")
+                     before=["env", "KEDGE_INJECTED=" + self.injected] if self.injected else [],
+                     program="kedge-vol-injected" if self.injected else "kedge-vol")
 
     def client(self, node=1):
         return self.e.client(node, "disk", 60)
@@ -134,8 +134,8 @@ class OneReplica(Case):
         with open(self.e.data(1, "large"), "rb") as f:
             check_equal(decrypt(os.pread(f.fileno(), SECTOR, offset), offset // SECTOR), data)
 
-    def holes(self, planted=None):
-        self.begin(planted=planted)
+    def holes(self, injected=None):
+        self.begin(injected=injected)
         self.write(0, MIB)
         with self.client() as client:
             client.trim(BLOCK, 4 * BLOCK)
@@ -193,8 +193,8 @@ class OneReplica(Case):
         self.check_served()
         self.check_files()
 
-    def view(self, planted=None):
-        self.begin(planted=planted)
+    def view(self, injected=None):
+        self.begin(injected=injected)
         self.write(0, 4 * BLOCK)
         self.write(MIB + SECTOR, SECTOR)
         at_mark = bytes(self.content)
@@ -340,9 +340,9 @@ class ThreeReplicas(Case):
         self.check_files()
         self.assertRaises((Disconnected, OSError), Client, self.e.sock(3), "disk")
 
-    def resend(self, planted=None):
+    def resend(self, injected=None):
         """The write waits for node 3 until that is removed, and is then sent to node 2 again in the new epoch (V5)."""
-        self.begin(3, planted=planted)
+        self.begin(3, injected=injected)
         for _ in range(5):  # on a busy machine, the removal may precede the write
             self.settle()
             self.content[:SECTOR] = data = self.text(SECTOR)
@@ -352,7 +352,7 @@ class ThreeReplicas(Case):
             self.e.procs[3].send_signal(signal.SIGCONT)
             self.settle()
             self.check_files()
-            if not planted:
+            if not injected:
                 break
 
     def test_a_resent_write_is_encrypted_once(self):
