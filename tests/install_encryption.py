@@ -41,7 +41,8 @@ def replace_guest(lab: Lab) -> None:
     wait_for(lambda: not lab.guest_at(), 60, "the guest ends")
     n1.sh("sed 's/name: root,/name: safe, encrypted: true,/' vm.yaml >safe.yaml && kedge apply -f safe.yaml --wait")
     wait_for(lambda: "wrote=" in n1.sh("kedge vm logs demo", check=False), 60, "the guest writes")
-    assert json.loads(n1.sh("kedge volume show demo.safe --json"))["encrypted"]
+    volumes = json.loads(n1.sh("kedge volume ls --json"))["volumes"]
+    assert [v["name"] for v in volumes if v["encrypted"]] == ["demo.safe"], volumes
 
 
 def encrypt(lab: Lab, *_: str) -> None:
