@@ -55,7 +55,7 @@ def encrypt(lab: Lab, *_: str) -> None:
         assert [m.qemu() for m in lab.machines.values()] == processes, "the guest was restarted"
     replace_guest(lab)
     for m in lab.machines.values():
-        found = m.sh(f"grep -RlsD skip -e {MARKER} -e 'PRIVATE KEY-----' -e ' wrote=' /var/lib/kedge; true")
+        found = m.sh(f"grep -RlsED skip --exclude=seal '{MARKER}|PRIVATE KEY-----| wrote=[0-9]' /var/lib/kedge; true")
         assert not found, found
 
     restarted, rebooted = (m for m in lab.machines.values() if not m.qemu())

@@ -43,7 +43,7 @@ LAYERS = {
     "power": ["base", "node"],
     "pki": ["storage", "net", "node"],
     "backup": ["base", "proto", "storage", "resource", "net", "store", "node", "host", "image", "job", "repository"],
-    "keys": ["resource", "store"],
+    "keys": ["base", "resource", "store"],
     "encryption": ["resource", "storage", "store", "keys"],
     "auth": ["base", "net"],
     "identity": ["base", "proto", "resource", "net", "auth", "worker", "job"],
