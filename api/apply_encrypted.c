@@ -2,7 +2,6 @@
  * Decides whether a new volume is encrypted, and refuses to change that later. */
 #include "api/apply_encrypted.h"
 
-#include "api/apply_container.h"
 #include "api/apply_spec.h"
 
 #include <string.h>
@@ -15,7 +14,7 @@ const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret)
 	return ret->has_encrypted && !unpack_bool(value, &ret->encrypted) ? "encrypted must be true or false" : NULL;
 }
 
-static bool has_encrypted_container_root(struct api *api, const char *name)
+static bool has_encrypted_disk(struct api *api, const char *name)
 {
 	const struct store_volume *disks;
 	struct store_vm vm;
@@ -24,7 +23,10 @@ static bool has_encrypted_container_root(struct api *api, const char *name)
 	if (!store_vm(api->store, name, &vm))
 		return false;
 	disks = node_disks(api->node, &vm, &n);
-	return n > 0 && disks->encrypted && apply_is_container_root(api, disks);
+	for (size_t i = 0; i < n; i++)
+		if (disks[i].encrypted)
+			return true;
+	return false;
 }
 
 static bool is_encrypted(struct api *api, const struct wanted *w)
@@ -34,12 +36,16 @@ static bool is_encrypted(struct api *api, const struct wanted *w)
 	return store_volume(api->store, w->name, &v) ? v.encrypted : w->encrypted;
 }
 
-/* A container gets a new root volume with each image. A firmware volume holds the secrets of a TPM, but that of a plain
- * VM stays plain, so that the VM can be restored in a cluster without encryption. */
+/* A disk that is added to a VM with encrypted data, such as a container's next root volume, is encrypted by default. So
+ * is the firmware volume, which holds the secrets of a TPM. That of a plain VM stays plain, so that the VM can be
+ * restored in a cluster without encryption. */
 void encrypted_imply(struct api *api, const char *vm, struct wanted *disks, size_t n, bool has_firmware)
 {
-	if (n > 0 && !disks[0].has_encrypted)
-		disks[0].encrypted = has_encrypted_container_root(api, vm);
+	const bool by_default = has_encrypted_disk(api, vm);
+
+	for (size_t i = 0; i < n; i++)
+		if (!disks[i].has_encrypted)
+			disks[i].encrypted = by_default;
 	for (size_t i = 0; has_firmware && !disks[n - 1].has_encrypted && i + 1 < n; i++)
 		disks[n - 1].encrypted |= is_encrypted(api, &disks[i]);
 }

@@ -26,7 +26,9 @@ static void add_size_limits(const struct field *f, struct buf *ret)
 
 static void add_list_type(const struct field *f, struct buf *ret)
 {
-	if (f->by_key)
+	if (f->by_key && !f->of->fields->refers_to)
+		buf_printf(ret, "a mapping of at most %llu names to their settings", (unsigned long long)f->max);
+	else if (f->by_key)
 		buf_printf(ret, "a mapping of at most %llu %ss (kedge %s ls) to their settings",
 			   (unsigned long long)f->max, f->of->fields->refers_to, f->of->fields->refers_to);
 	else

@@ -137,6 +137,8 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 
 		pack_map(p);
 		definition_copy(disk, v ? " replicas size encrypted " : "", p);
+		if (!v && local->can_encrypt && !encrypted_disk(disk)) /* whatever the VM's other disks are */
+			pack_kv_bool(p, "encrypted", false);
 		if (v && unpack_u64(unpack_key(disk, "size"), &size) && size > v->size && size > v->grow_to)
 			pack_kv_u64(p, "size", size);
 		else if (v)

@@ -60,6 +60,14 @@ class Field(harness.ClusterCase):
         self.c.apply(1, VM % ("bare", "{name: a, size: 4MiB}"))
         self.assertFalse(self.is_encrypted("old.firmware") or self.is_encrypted("bare.firmware"))
 
+    def test_added_disks_follow_the_vm(self):
+        added = ", {name: b, size: 4MiB}, {name: c, size: 4MiB, encrypted: false}"
+        for name, field, expected in (("safe", ", encrypted: true", True), ("open", "", False)):
+            self.c.apply(1, VM % (name, "{name: a, size: 4MiB%s}" % field))
+            self.c.apply(1, VM % (name, "{name: a, size: 4MiB}" + added))
+            self.assertEqual([self.is_encrypted(name + "." + disk) for disk in "abc"], [expected, expected, False])
+            self.assert_unchanged(VM % (name, "{name: a, size: 4MiB}" + added))
+
     def test_an_image_is_stored_as_ciphertext_and_read_on_another_node(self):
         c = self.c
         image = pathlib.Path(c.root, "image.raw")
