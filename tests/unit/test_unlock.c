@@ -264,8 +264,7 @@ static bool finds(const char *text)
 static void test_the_text_of_a_key(void **state)
 {
 	static const char *const good[] = {"1440E-00000-00000-00000-00000-00000-007P3-DPKHA",
-					   "\xef\xbb\xbf"
-					   "1440E-00000-00000-00000-00000-00000-007P3-DPKHA\r\n",
+					   "\ufeff1440E-00000-00000-00000-00000-00000-007P3-DPKHA\r\n",
 					   "{\"recovery_key\": \"1440E-00000-00000-00000-00000-00000-007P3-DPKHA\"}",
 					   "l44oe \u2013 ooooo ooooo ooooo ooooo ooooo oo7p3 dpkha"};
 	char text[RECOVERY_PUBLIC_TEXT_BYTES];
