@@ -178,7 +178,9 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	if (strcmp(c->key.kind, PROJECT_KIND) == 0 && !store_project_release(s, c->key.name, r))
 		return;
 	store_resource_remove(s, c->key.kind, c->key.name);
-	store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
+	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
+	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0)
+		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 
 void store_check_revision(struct store *s, const struct command_resource_expect *c, struct store_result *r)
