@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -171,10 +172,19 @@ static int read_token(struct query *q, const char *dn, struct berval ***ret, str
 
 static int probe(struct query *q, struct err *e)
 {
-	static const char *const attributes[] = {"defaultNamingContext", NULL};
+	static const char *const attributes[] = {"namingContexts", NULL};
 	LDAPMessage *result = NULL;
 	int rc = search(q, "", LDAP_SCOPE_BASE, "(objectClass=*)", attributes, &result, e);
+	LDAPMessage *entry = rc == 0 ? ldap_first_entry(q->ldap, result) : NULL;
+	struct berval **held = entry ? ldap_get_values_len(q->ldap, entry, attributes[0]) : NULL;
+	const char *root = text_of(&q->root);
+	bool found = false;
 
+	for (size_t i = 0; held && held[i]; i++)
+		found |= held[i]->bv_len == strlen(root) && strncasecmp(held[i]->bv_val, root, strlen(root)) == 0;
+	if (held && !found)
+		rc = err_set(e, -EINVAL, "the controller does not hold '%.120s': set domain to the DNS name", root);
+	ldap_value_free_len(held);
 	(void)ldap_msgfree(result);
 	return rc;
 }
@@ -373,7 +383,6 @@ static int authenticate(struct query *q, struct err *e)
 	struct berval **token = NULL;
 	int rc;
 
-	derive_names(q);
 	rc = bind_as_user(q, e);
 	if (rc == 0)
 		rc = read_token(q, "", &token, e);
@@ -412,6 +421,7 @@ int ldap_run(const struct worker *w KEDGE_UNUSED, struct err *e)
 
 	q->out.out = &output;
 	pack_map(&q->out);
+	derive_names(q);
 	if (rc == 0)
 		rc = configure(q, e);
 	if (rc == 0)
