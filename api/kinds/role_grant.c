@@ -1,14 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for role grants, which only administrators can see. */
+#include "api/identity.h"
 #include "api/kinds.h"
 #include "api/role_grants.h"
+
+#include <string.h>
 
 static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct role_grant_spec *grant = plan->spec;
+	const struct identity_provider *provider = providers_find(plan->api, grant->provider);
 	usec_t now = role_grants_now(plan->api);
 	char text[32];
 
+	if (provider && !identity_provider_is_oidc(provider) && strpbrk(grant->provider_user, "@\\"))
+		return mistake_set(m, NULL, "name a user of %s by the sAMAccountName without a domain, as in %s/otto",
+				   grant->provider, grant->provider);
 	if (role_grant_expiry(grant) > now)
 		return 0;
 	clock_format(now, text, sizeof text);
