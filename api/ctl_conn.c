@@ -29,6 +29,7 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 {
 	struct client *c = net_conn_data(conn);
 	struct principal who = principal_of(net_conn_identity(conn));
+	enum login_admission admission = LOGIN_ADMITTED;
 	char actor[NAME_BYTES_MAX];
 	size_t at = 0, used;
 	int rc;
@@ -39,7 +40,9 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 		struct request *r;
 
 		/* Once per call: the data may hold thousands of values, and the state does not change meanwhile. */
-		if (at == 0 && net_identity_is_login(net_conn_identity(conn)) && !logins_admit(ctl->api, conn, &who))
+		if ((at == 0 || admission != LOGIN_ADMITTED) && net_identity_is_login(net_conn_identity(conn)))
+			admission = logins_admit(ctl->api, conn, c->in.data + at, used, &who);
+		if (admission == LOGIN_REFUSED)
 			return;
 		if (at == 0)
 			ctl_name_actor(who.name, net_conn_host(conn), actor);

@@ -10,13 +10,16 @@
 #include "api/kinds.h"
 #include "auth/auth.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define LOGINS_MAX      512
 #define LOGINS_PER_USER 8
 #define SPEC_BYTES      512 /* of a row, at most */
+#define LOGOUT_BYTES    256 /* of a login.end request, at most */
 #define REVOCATION_KIND "login-revocation"
 #define REVOCATION_TIME (USEC_PER_SEC * 25 * 3600) /* longer than any session */
 #define LOG_IN_AGAIN    "log in again (kedge login)"
@@ -185,20 +188,49 @@ static void audit_refusal(struct api *api, struct net_conn *conn, const char *re
 					    [AUDIT_OUTCOME] = proto_error_symbol(PROTO_E_DENIED)}});
 }
 
-bool logins_admit(struct api *api, struct net_conn *conn, struct principal *ret)
+static bool is_logout(const uint8_t *request, size_t n)
+{
+	char method[sizeof "login.end"];
+	struct unpack u = {0};
+	bool ret = n <= LOGOUT_BYTES && unpack_open(&u, request, n) == 0 &&
+		   unpack_str(unpack_at(u.root, 2), method, sizeof method) && strcmp(method, "login.end") == 0;
+
+	unpack_free(&u);
+	return ret;
+}
+
+/* A login that is refused now may be accepted again later, so it must be able to revoke itself. */
+static int authenticate_logout(struct api *api, struct net_conn *conn, struct principal *ret, struct err *e)
+{
+	char id[LOGIN_ID_BYTES];
+	struct row row;
+
+	(void)parse_name(net_conn_identity(conn), id);
+	if (!load_row(api, id, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "the login has already ended");
+	*ret = (struct principal){.role = NET_ROLE_VIEWER};
+	text_fit(ret->name, sizeof ret->name, row.user);
+	text_fit(ret->source, sizeof ret->source, net_conn_host(conn));
+	return 0;
+}
+
+enum login_admission logins_admit(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
+				  struct principal *ret)
 {
 	struct buf response = {0};
 	struct err e = {0};
 
 	if (logins_authenticate(api, net_conn_identity(conn), net_conn_host(conn), ret, &e) == 0)
-		return true;
+		return LOGIN_ADMITTED;
+	if (e.code == PROTO_E_DENIED && is_logout(request, n) && authenticate_logout(api, conn, ret, &e) == 0)
+		return LOGIN_LOGOUT_ONLY;
 	if (e.code == PROTO_E_DENIED)
 		audit_refusal(api, conn, e.text);
 	ctl_pack_error(&response, 1, e.code, e.text);
 	(void)!net_conn_send(conn, response.data, response.len); /* the close follows in any case */
 	net_conn_close(conn);
 	buf_free(&response);
-	return false;
+	return LOGIN_REFUSED;
 }
 
 /* ---- adding ---- */
@@ -393,6 +425,20 @@ static void end_web_sessions(struct api *api, const char *user, struct change *c
 	buf_free(&spec);
 }
 
+/* A directory's users are named by their sAMAccountName in lower case. */
+static void normalize_user(struct api *api, char *user)
+{
+	const struct identity_provider *provider = provider_of(api, user);
+	char *name = strchr(user, IDENTITY_SEPARATOR), *at = strrchr(user, '@');
+
+	if (!name || !provider || identity_provider_is_oidc(provider))
+		return;
+	if (at && strcasecmp(at + 1, provider->spec.ldap.domain) == 0)
+		*at = '\0';
+	for (; *name; name++)
+		*name = (char)tolower((unsigned char)*name);
+}
+
 int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct msgpack_object *id = unpack_key(params, "id"), *user = unpack_key(params, "user");
@@ -403,6 +449,8 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 
 	if (!id == !user || !unpack_str(id ? id : user, wanted, sizeof wanted))
 		return err_set(e, PROTO_E_INVALID, "login.revoke: specify either id or user");
+	if (user)
+		normalize_user(api, wanted);
 	rows = load_rows(api, &n);
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(id ? rows[i].id : rows[i].user, wanted) == 0)

@@ -18,8 +18,15 @@
 int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
 			struct principal *ret, struct err *e) KEDGE_MUST_CHECK;
 
-/* The same for a request on @conn. False: the client was told why, and the connection is closing. */
-bool logins_admit(struct api *api, struct net_conn *conn, struct principal *ret);
+enum login_admission {
+	LOGIN_REFUSED,     /* the client was told why, and the connection is closing */
+	LOGIN_LOGOUT_ONLY, /* the login gives no rights now, and the principal is only for this login.end request */
+	LOGIN_ADMITTED,
+};
+
+/* The same for the @n bytes of @request on @conn. */
+enum login_admission logins_admit(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
+				  struct principal *ret);
 
 /* Is the login revoked or expired, or its provider gone or disabled? Cheap enough for every open connection. */
 bool logins_has_ended(struct api *api, const struct net_identity *certificate);

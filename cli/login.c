@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #define SLOW_DOWN_SEC 5 /* RFC 8628, section 3.5 */
+#define REVOKE_TIME   (10 * USEC_PER_SEC)
 #define PEM_BEGIN     "-----BEGIN CERTIFICATE-----"
 
 struct login {
@@ -155,6 +156,8 @@ static int log_in_with_password(struct login *l, struct err *e)
 		user_prompt("User: ", false, user);
 	else
 		return err_set(e, PROTO_E_INVALID, "specify --user, and send the password on standard input");
+	if (strchr(user, '\\'))
+		return err_set(e, PROTO_E_INVALID, "DOMAIN\\NAME is not supported: use NAME or NAME@DNS-DOMAIN");
 	user_prompt("Password: ", true, password);
 	is_text = set_text(l->request, "user", user) && set_text(l->request, "password", password);
 	explicit_bzero(password, sizeof password);
@@ -227,6 +230,17 @@ static int log_in_with_device_code(struct login *l, struct err *e)
 
 /* ---- the context ---- */
 
+static void revoke_previous(const struct login *l)
+{
+	struct rpc_target old = {0};
+	char path[PATH_BYTES_MAX];
+	struct err e = {0};
+
+	if (context_store_find(l->name, path, NULL) == 0 && context_read(path, &old, NULL) == 0 &&
+	    login_revoke(&old, REVOKE_TIME, &e) < 0)
+		print_warning("previous login: %s", e.text);
+}
+
 static int save(struct login *l, struct err *e)
 {
 	const json_t *addresses = json_object_get(l->result, "addresses");
@@ -245,6 +259,7 @@ static int save(struct login *l, struct err *e)
 		buf_printf(&text, "%s%s", i > 0 ? "," : "", t->addresses[i]);
 	buf_printf(&text, "\n%s%s", certificate, login_text(l->result, "ca"));
 	buf_append(&text, l->key.data, l->key.len);
+	revoke_previous(l);
 	rc = context_store_save(l->name, &text, e);
 	explicit_bzero(text.data, text.len);
 	buf_free(&text);

@@ -19,6 +19,9 @@ int command_login_rm(const struct args *args, struct err *e);
 /* False: the certificate of @target is not from kedge login. */
 bool login_describe(const struct rpc_target *target, struct net_identity *ret, usec_t *ret_expires);
 
+/* Revoke the login of @target. 0 also if it has no login, or one that has ended. */
+int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e) KEDGE_MUST_CHECK;
+
 /* No node of @target could be reached. If the reason is that its login has ended, say so in @e and return
  * PROTO_E_DENIED; otherwise return PROTO_E_UNREACHABLE. @was_refused: a TLS handshake failed. */
 int login_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e);
@@ -30,7 +33,7 @@ struct login_server {
 	struct buf ca;            /* PEM */
 };
 
-/* Add the addresses in @list: HOST[:PORT], separated by commas. Host names are resolved now. */
+/* Add the addresses in @list: [https://]HOST[:PORT], separated by commas. Host names are resolved now. */
 int login_server_resolve(struct login_server *s, const char *list, struct err *e) KEDGE_MUST_CHECK;
 /* Does nothing if @address is known, or if there is no room. */
 void login_server_add(struct login_server *s, const char *address);

@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define KEY_BEGIN "-----BEGIN EC PRIVATE KEY-----"
+#define KEY_BEGIN   "-----BEGIN EC PRIVATE KEY-----"
+#define LOGOUT_TIME (30 * USEC_PER_SEC)
 
 bool login_describe(const struct rpc_target *target, struct net_identity *ret, usec_t *ret_expires)
 {
@@ -64,29 +65,47 @@ static int remove_key(const char *path, struct err *e)
 	return rc < 0 ? PROTO_E_INVALID : 0;
 }
 
-int command_logout(const struct args *args, struct err *e)
+int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e)
 {
+	struct buf params = {0}, text = {0};
 	struct rpc_answer answer = {0};
-	struct rpc_target target = {0};
-	struct buf params = {0};
 	struct net_identity id;
 	usec_t expires;
 	struct pack p;
+	int rc = 0;
+
+	if (login_describe(target, &id, &expires) && clock_wall() < expires && read_without_key(target->key, &text)) {
+		ask_begin(&p, &params);
+		pack_end(&p);
+		rc = rpc_call(target, "login.end", &params, deadline_request(timeout), &answer, e);
+	}
+	rpc_free(&answer);
+	buf_free(&params);
+	buf_free(&text);
+	if (rc == 0 || rc == PROTO_E_NOT_FOUND)
+		return 0;
+	return err_wrap(e, rc,
+			"the login was not revoked, so a copy of its key works until it expires or an administrator "
+			"runs kedge login rm %.*s",
+			(int)strcspn(id.name, "."), id.name);
+}
+
+int command_logout(const struct args *args, struct err *e)
+{
+	struct rpc_target target = {0};
+	struct net_identity id;
+	usec_t expires;
 	int rc;
 
 	if (!context_is_remote(args) || context_find(args, &target, NULL) < 0 ||
 	    !login_describe(&target, &id, &expires))
 		return err_set(e, PROTO_E_INVALID,
 			       "the selected context is not from kedge login: specify --context (kedge context ls)");
-	ask_begin(&p, &params);
-	rc = ask_read(args, "login.end", &p, &answer, e);
-	rpc_free(&answer);
+	rc = login_revoke(&target, LOGOUT_TIME, e);
 	if (remove_key(target.key, e) < 0)
 		return PROTO_E_INVALID;
-	if (rc < 0 && rc != PROTO_E_DENIED)
-		return err_wrap(e, rc,
-				"the key was deleted, but a copy of it works until the login expires or an "
-				"administrator runs kedge login rm");
+	if (rc < 0)
+		return err_wrap(e, rc, "the key was deleted");
 	(void)puts(args->json ? "{}" : "Logged out.");
 	return 0;
 }
@@ -120,6 +139,30 @@ int command_login_ls(const struct args *args, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
+static void warn_of_no_match(const struct args *args)
+{
+	struct buf params = {0}, users = {0};
+	const struct msgpack_object *logins;
+	struct rpc_answer answer = {0};
+	struct err ignored = {0};
+	struct pack p;
+
+	print_warning("no CLI login matches '%s'; only web sessions with this name, if any, have ended", args->user);
+	ask_begin(&p, &params);
+	logins = ask_read(args, "login.list", &p, &answer, &ignored) == 0 ? unpack_key(answer.result, "logins") : NULL;
+	for (size_t i = 0; i < unpack_count(logins); i++) {
+		char user[CELL_BYTES], line[CELL_BYTES + 4];
+
+		(void)snprintf(line, sizeof line, "  %s\n", text_of(unpack_at(logins, i), "user", user, sizeof user));
+		if (users.len == 0 || !memmem(users.data, users.len, line, strlen(line)))
+			buf_printf(&users, "%s", line);
+	}
+	if (users.len > 0)
+		(void)fprintf(stderr, "These users have CLI logins:\n%.*s", (int)users.len, (const char *)users.data);
+	rpc_free(&answer);
+	buf_free(&users);
+}
+
 int command_login_rm(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -136,7 +179,9 @@ int command_login_rm(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("CLI logins revoked: %llu%s\n", (unsigned long long)number_of(answer.result, "revoked"),
-			     args->user ? "; any web sessions with exactly this name have ended" : "");
+			     args->user ? "; any web sessions with this name have ended" : "");
+	if (rc == 0 && args->user && number_of(answer.result, "revoked") == 0)
+		warn_of_no_match(args);
 	rpc_free(&answer);
 	return rc;
 }

@@ -15,6 +15,7 @@
 #define RESPONSE_TIME      (70 * USEC_PER_SEC) /* longer than kedge-web waits for kedged */
 #define RESPONSE_BYTES_MAX (64U << 10)
 #define HOST_BYTES_MAX     272
+#define SCHEME             "https://"
 #define PEM_BEGIN          "-----BEGIN "
 
 const char *login_text(const json_t *object, const char *key)
@@ -72,8 +73,10 @@ int login_server_resolve(struct login_server *s, const char *list, struct err *e
 	for (size_t n; *list; list += n + (list[n] == ',')) {
 		char host[HOST_BYTES_MAX];
 
+		if (strncmp(list, SCHEME, strlen(SCHEME)) == 0)
+			list += strlen(SCHEME);
 		n = strcspn(list, ",");
-		(void)snprintf(host, sizeof host, "%.*s", (int)n, list);
+		(void)snprintf(host, sizeof host, "%.*s", (int)strcspn(list, ",/"), list);
 		if (resolve_one(s, host, e) < 0)
 			return PROTO_E_INVALID;
 	}

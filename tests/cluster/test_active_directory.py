@@ -189,6 +189,8 @@ class ActiveDirectory(harness.ClusterCase):
                     ("ready", None)]
         self.c.wait_for(lambda: self.controllers() == expected, 60, "the status lists the controllers", poll=1)
         self.assertNotIn("identity-provider-failing", self.alerts())
+        self.define(ldap={"domain": "KEDGE"})
+        self.c.wait_for(lambda: "DNS name" in str(self.controllers()), 60, "the status tells why", poll=0.5)
 
     def test_guessing_is_limited_and_raises_an_alert(self):
         relay = self.relay()
@@ -216,6 +218,12 @@ class ActiveDirectory(harness.ClusterCase):
         self.assertEqual(os.read(terminal, 4096)[:2], b"\r\n")
         self.assertEqual(json.loads(laptop.finish(process, None).stdout)["user"], "corp/otto")
         self.assertEqual(laptop.ok("vm", "ls")["vms"], [])
+        self.assertIn("NAME@", laptop.run("login", "--user", "KEDGE\\otto").stderr)
+        self.assertIn("  corp/otto\n", self.c.command(1, "login", "rm", "--user", "corp/oto").stderr)
+        self.assertGreater(self.c.kedge(1, "login", "rm", "--user", "corp/OTTO@Kedge.Test")["revoked"], 0)
+        done = self.c.command(1, "grant", "corp/otto@kedge.test", "--role", "admin", "--expires", "1h", "--reason", "x",
+                              check=False)
+        self.assertIn("sAMAccountName", done.stderr)
 
     def test_failover_and_outage(self):
         self.define(check_interval="2s")

@@ -158,7 +158,20 @@ class Login(harness.ClusterCase):
         self.assert_denied(self.c.command(1, "status", "--context", copy, check=False), "log in again")
         self.assertEqual(web.Client(self.c.node(2), certificate=copy).once("GET", "/v1/status").status, 401)
 
+        self.assertEqual(self.laptop.finish(self.laptop.start("logout", "--context", copy)).returncode, 0)
+
+        for fields in ({"conditions": {"networks": ["10.0.0.0/8"]}}, {"disabled": True}):
+            refused = self.log_in("anna")
+            self.define(**fields)
+            self.laptop.ok("logout")
+            self.define()
+            self.assertNotIn(refused["id"], self.c.command(1, "login", "ls").stdout)
+
+        replaced = self.log_in("anna")
         self.log_in("anna", "login", "--context", "shop", "--json")
+        self.assertNotIn(replaced["id"], self.c.command(1, "login", "ls").stdout)
+        self.assertEqual([e for e in self.c.kedge(1, "events")["events"]
+                          if e["kind"] == "login" and "deleted" in e["text"]], [])
         idle = rpc.Client(self.c.node(2).listen, self.laptop.context, timeout=harness.COMMAND_S)
         self.addCleanup(idle.close)
         browser = self.web_session()
@@ -185,7 +198,8 @@ class Login(harness.ClusterCase):
         self.laptop.ok("context", "add", "shop", self.laptop.home + "/other.kedge")
         self.assertIn("already exists", self.laptop.run(*self.laptop.login_arguments(1)).stderr)
         self.assertEqual(self.idp.call("/test/counts").get("/device/auth"), started)
-        self.log_in("anna", "login", address, "--fingerprint", fingerprint, "--name", "shop", "--force", "--json")
+        self.log_in("anna", "login", "https://%s/" % address, "--fingerprint", fingerprint, "--name", "shop", "--force",
+                    "--json")
         self.laptop.ok("login", "ls")
 
     def test_denial_expiry_and_no_role(self):
