@@ -57,10 +57,8 @@ static bool describe(struct locked *l)
 	bool has_failed = opener_describe(l->opener, &why);
 
 	buf_append(&why, "", 1);
-	(void)snprintf(l->reason, sizeof l->reason,
-		       "node %s is locked: %.270s. Restore a key provider, or enter the recovery key on this node: "
-		       "kedge encryption unlock",
-		       l->agent->config.name, (const char *)why.data);
+	(void)snprintf(l->reason, sizeof l->reason, "node %s is locked: %.270s. %s", l->agent->config.name,
+		       (const char *)why.data, opener_remedy(l->opener));
 	buf_free(&why);
 	return has_failed;
 }

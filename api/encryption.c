@@ -52,6 +52,43 @@ void encryption_admit(struct api *api, const struct command_node_add *add, struc
 			   c);
 }
 
+/* ---- deletion ---- */
+
+/* U8 */
+static int check_provider_is_unused(struct api *api, const char *provider, struct err *e)
+{
+	struct store_node nodes[NODES_MAX];
+	size_t n = store_hosts(api->store, nodes, NODES_MAX);
+	struct encryption_report report;
+	const char *name;
+
+	for (const struct store_node *node = nodes; node < nodes + n; node++) {
+		encryption_report_load(api->store, node, &report);
+		for (size_t i = 0; (name = encryption_report_dependency(&report, i)); i++)
+			if (strcmp(name, provider) == 0)
+				return err_set(
+					e, PROTO_E_CONFLICT,
+					"key-provider '%s' is in use by node %s, which depends on it until it has "
+					"applied an encryption policy without it (kedge encryption status)",
+					provider, node->name);
+	}
+	return 0;
+}
+
+int encryption_check_delete(struct api *api, const struct resource_key *key, struct err *e)
+{
+	struct resource_key user;
+
+	if (strcmp(key->kind, key_provider_kind.name) == 0 && has_policy(api))
+		return check_provider_is_unused(api, key->name, e);
+	if (strcmp(key->kind, ENCRYPTION_POLICY_KIND) == 0 &&
+	    store_resource_users(api->store, key->kind, key->name, &user, 1) > 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the encryption policy is in use, and encryption cannot be turned off; to change the "
+			       "providers: kedge edit encryption-policy default");
+	return 0;
+}
+
 /* ---- turns ---- */
 
 static bool runs_guests(struct api *api)

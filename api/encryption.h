@@ -37,4 +37,7 @@ bool encryption_must_wait(struct api *api, node_id_t node, char ret[REASON_BYTES
 
 void encryption_find_alerts(struct trouble_list *l);
 
+/* Refuse to delete the policy or a key provider on which a node depends. */
+int encryption_check_delete(struct api *api, const struct resource_key *key, struct err *e);
+
 #endif

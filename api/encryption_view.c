@@ -53,6 +53,11 @@ static void pack_node(struct api *api, const struct store_node *node, struct pac
 	pack_kv_bool(p, "can_unlock", report.state == ENCRYPTION_ENCRYPTED && !report.cannot_unlock);
 	pack_kv_str(p, "recovery_key_id", report.state >= ENCRYPTION_CONVERTING ? report.recovery_id : "");
 	pack_kv_str(p, "problem", reason[0] ? reason : report.problem);
+	pack_key(p, "depends_on");
+	pack_array(p);
+	for (size_t i = 0; encryption_report_dependency(&report, i); i++)
+		pack_str(p, encryption_report_dependency(&report, i));
+	pack_end(p);
 	pack_key(p, "providers");
 	pack_providers(&report, p);
 	pack_end(p);

@@ -2,6 +2,7 @@
  * Creating, updating and deleting objects of any kind. */
 #include "api/apply.h"
 #include "api/apply_spec.h"
+#include "api/encryption.h"
 #include "api/kinds.h"
 #include "api/scope.h"
 #include "api/spec.h"
@@ -320,6 +321,8 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 	if (ops->remove) {
 		ops->remove(body.key.name, c);
 	} else if (level >= FEATURE_RESOURCES) {
+		if (encryption_check_delete(api, &body.key, e) < 0)
+			return e->code;
 		delete_dependents(api, &body.key, c);
 		change_add(c, &command_resource_delete_type, &body);
 		change_require_level(c, FEATURE_RESOURCES);

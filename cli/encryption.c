@@ -84,6 +84,19 @@ static void print_problems(const struct msgpack_object *node)
 			(void)printf("%s: %s\n", name, error);
 }
 
+static void print_dependencies(const struct msgpack_object *node)
+{
+	const struct msgpack_object *providers = unpack_key(node, "depends_on");
+	char name[NAME_BYTES_MAX];
+
+	if (flag_of(node, "follows_policy") || unpack_count(providers) == 0)
+		return;
+	(void)printf("%s has not applied the policy, and still depends on: ", text_of(node, "name", name, sizeof name));
+	for (size_t i = 0; i < unpack_count(providers); i++)
+		(void)printf("%s%s", i ? ", " : "", text_copy(unpack_at(providers, i), name, sizeof name));
+	(void)putchar('\n');
+}
+
 static void print_status(const struct msgpack_object *status)
 {
 	static const char *const titles[] = {"NODE", "FILES", "POLICY", "CAN UNLOCK", "RECOVERY KEY", "PROVIDERS"};
@@ -95,16 +108,18 @@ static void print_status(const struct msgpack_object *status)
 		(void)puts("Encryption is off (kedge encryption enable --help).");
 		return;
 	}
-	(void)printf("Encryption is %s. A node unlocks with ",
+	(void)printf("Encryption is %s. The policy requires ",
 		     has(status, "state", "active") ? "active" : "being enabled");
 	print_groups(unpack_key(status, "require"));
-	(void)printf(", or with the recovery key %s.\n\n", text_of(status, "recovery_key_id", text, sizeof text));
+	(void)printf(". The recovery key is %s.\n\n", text_of(status, "recovery_key_id", text, sizeof text));
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		add_row(&t, unpack_at(nodes, i));
 	table_print(&t, "");
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		print_problems(unpack_at(nodes, i));
+	for (size_t i = 0; i < unpack_count(nodes); i++)
+		print_dependencies(unpack_at(nodes, i));
 }
 
 int command_encryption_status(const struct args *args, struct err *e)
@@ -116,6 +131,10 @@ int command_encryption_status(const struct args *args, struct err *e)
 		print_json(status.result, 0);
 	else if (rc == 0)
 		print_status(status.result);
+	if (rc == 0 && !args->json && !has(status.result, "state", "off"))
+		(void)puts("\nThis is each node's last periodic check (hourly by default), which kedge node reboot "
+			   "trusts.\n"
+			   "To check now: kedge encryption rewrap");
 	rpc_free(&status);
 	return rc;
 }
@@ -273,6 +292,7 @@ static int create_policy(const struct args *args, const struct encryption_policy
 	pack_key(&p, "documents");
 	pack_array(&p);
 	pack_map(&p);
+	pack_kv_str(&p, "where", "cannot enable encryption"); /* the prefix of errors */
 	shape_pack(&encryption_policy_kind, policy, false, &p);
 	pack_end(&p);
 	pack_end(&p);
@@ -382,11 +402,27 @@ static int parse_group(const char *word, struct encryption_group *ret, struct er
 	}
 }
 
+static int refuse_second_policy(const struct msgpack_object *status, struct err *e)
+{
+	const struct msgpack_object *nodes = unpack_key(status, "nodes");
+	bool can_undo = !has(status, "state", "active");
+	char id[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(nodes); i++)
+		can_undo &=
+			has(unpack_at(nodes, i), "state", "plaintext") || has(unpack_at(nodes, i), "state", "waiting");
+	return err_set(e, PROTO_E_EXISTS,
+		       "encryption is already enabled, with the recovery key %s; to change the providers: kedge edit "
+		       "encryption-policy default%s",
+		       text_of(status, "recovery_key_id", id, sizeof id),
+		       can_undo ? "; to start over, as no node has converted yet: kedge encryption-policy rm default"
+				: "");
+}
+
 int command_encryption_enable(const struct args *args, struct err *e)
 {
 	struct encryption_policy_spec policy = {0};
 	struct rpc_answer status = {0};
-	char id[NAME_BYTES_MAX];
 	int rc = 0;
 
 	kind_defaults(&encryption_policy_kind, &policy);
@@ -398,11 +434,7 @@ int command_encryption_enable(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = ask_status(args, &status, e);
 	if (rc == 0 && !has(status.result, "state", "off"))
-		rc = err_set(
-			e, PROTO_E_EXISTS,
-			"encryption is already enabled, with the recovery key %s; to change the providers: kedge edit "
-			"encryption-policy default",
-			text_of(status.result, "recovery_key_id", id, sizeof id));
+		rc = refuse_second_policy(status.result, e);
 	rpc_free(&status);
 	if (rc == 0)
 		rc = set_new_key(args, &policy, NULL, e);

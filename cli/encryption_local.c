@@ -145,6 +145,10 @@ int command_encryption_unlock(const struct args *args, struct err *e)
 	rc = unlock_read(dir, &file, e);
 	if (rc == -ENOENT && !storage_is_encrypted(dir))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s contains no encrypted node (see --dir)", dir);
+	if (rc == -ENOENT)
+		return err_set(e, PROTO_E_INVALID,
+			       "%s/unlock is missing, and the recovery key is useless without it. %s", dir,
+			       OPENER_FILE_REMEDY);
 	rc = rc < 0 || unlock_reader_open(&reader, &file, e) < 0 ? PROTO_E_INVALID : 0;
 	if (rc == 0)
 		rc = read_key_text(args, text_plain(reader.recovery), &text, e);

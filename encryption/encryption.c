@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <uv.h>
 
 #define TICK_EVERY     (100 * USEC_PER_MS)
@@ -27,7 +28,8 @@ struct encryption {
 	struct encryption_config config;
 	uint8_t key[STORAGE_KEY_BYTES];
 	bool is_encrypted;
-	struct buf file; /* the last content of DIR/unlock; on a plaintext node, the future one */
+	bool was_recovered; /* this start needed the recovery key */
+	struct buf file;    /* the last content of DIR/unlock; on a plaintext node, the future one */
 	struct store_node self;
 	char wanted[UNLOCK_DIGEST_BYTES]; /* the digest of the current plan; "": there is no policy */
 	struct encryption_report report, logged;
@@ -100,6 +102,8 @@ static void round_cb(uv_work_t *work)
 		memcpy(report->recovery_id, recovery_id, sizeof recovery_id);
 		text_fit(report->problem, sizeof report->problem, t->error.text);
 	}
+	if (report->follows_policy)
+		report->n_retained = 0;
 	unlock_content_free(&t->round.content);
 }
 
@@ -314,6 +318,7 @@ static void resume_report(struct encryption *enc)
 {
 	enc->report = enc->logged;
 	enc->report.state = enc->is_encrypted ? ENCRYPTION_ENCRYPTED : ENCRYPTION_PLAINTEXT;
+	enc->report.cannot_unlock |= enc->was_recovered; /* until the first round shows otherwise */
 	if (!enc->is_encrypted)
 		enc->report.digest[0] = '\0';
 }
@@ -397,6 +402,16 @@ void encryption_step(struct encryption *enc)
 
 /* ---- life ---- */
 
+static bool was_recovered(const char *dir)
+{
+	char private_dir[PATH_BYTES_MAX], path[PATH_BYTES_MAX + 32];
+
+	if (storage_private_dir(dir, private_dir, NULL) < 0)
+		return false;
+	(void)snprintf(path, sizeof path, "%s/" ENCRYPTION_RECOVERED_FILE, private_dir);
+	return access(path, F_OK) == 0;
+}
+
 struct encryption *encryption_open(const struct encryption_config *config)
 {
 	struct encryption *enc = xcalloc(1, sizeof *enc);
@@ -404,6 +419,7 @@ struct encryption *encryption_open(const struct encryption_config *config)
 	enc->config = *config;
 	enc->changes = UINT64_MAX;
 	enc->is_encrypted = storage_is_encrypted(config->dir);
+	enc->was_recovered = enc->is_encrypted && was_recovered(config->dir);
 	if (enc->is_encrypted)
 		CHECK(storage_key_cached(config->dir, enc->key));
 	else

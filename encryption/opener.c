@@ -154,6 +154,17 @@ bool opener_describe(struct opener *o, struct buf *ret)
 	return has_failed;
 }
 
+const char *opener_remedy(const struct opener *o)
+{
+	if (o->error.code == -ENOKEY)
+		return "Enter the recovery key on this node: kedge encryption unlock";
+	if (o->error.code == -EPROTONOSUPPORT)
+		return "Install the release that wrote the file";
+	if (o->error.code < 0)
+		return OPENER_FILE_REMEDY;
+	return "Restore a key provider, or enter the recovery key on this node: kedge encryption unlock";
+}
+
 struct opener *opener_new(const char *dir, const struct keys_options *options)
 {
 	struct opener *o = xcalloc(1, sizeof *o);

@@ -18,6 +18,11 @@ bool opener_poll(struct opener *o, uint8_t ret[UNLOCK_KEY_BYTES]);
 /* Append what the node is waiting for. False: no attempt has failed yet. */
 bool opener_describe(struct opener *o, struct buf *ret);
 
+#define OPENER_FILE_REMEDY "Restore the file 'unlock' from a copy of this node, or replace the node"
+
+/* What an administrator can do about it. */
+const char *opener_remedy(const struct opener *o);
+
 /* Cancels the attempts. Returns NULL. */
 struct opener *opener_free(struct opener *o);
 

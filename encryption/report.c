@@ -22,11 +22,37 @@ static const struct message_type provider_type = {2, "provider_report", sizeof(T
 						  provider_fields};
 #undef T
 
+#define T struct retained_provider
+static const struct message_field retained_fields[] = {F(STR, name)};
+static const struct message_type retained_type = {3, "retained_provider", sizeof(T), ARRAY_LEN(retained_fields),
+						  retained_fields};
+#undef T
+
 void encryption_report_encode(const struct encryption_report *report, struct buf *ret)
 {
 	message_encode(&head_type, report, ret);
 	for (size_t i = 0; i < report->n_providers; i++)
 		message_encode(&provider_type, &report->providers[i], ret);
+	for (size_t i = 0; i < report->n_retained; i++)
+		message_encode(&retained_type, &report->retained[i], ret);
+}
+
+static bool decode_item(const uint8_t *p, size_t n, struct encryption_report *report, size_t *ret_used)
+{
+	struct retained_provider retained;
+	struct provider_report provider;
+
+	if (message_decode(&provider_type, p, n, &provider, ret_used) >= 0) {
+		if (report->n_providers == ARRAY_LEN(report->providers) || provider.state >= PROVIDER_STATES)
+			return false;
+		report->providers[report->n_providers++] = provider;
+		return true;
+	}
+	if (report->n_retained == ARRAY_LEN(report->retained) ||
+	    message_decode(&retained_type, p, n, &retained, ret_used) < 0)
+		return false;
+	report->retained[report->n_retained++] = retained;
+	return true;
 }
 
 bool encryption_report_decode(const uint8_t *p, size_t n, struct encryption_report *ret)
@@ -35,10 +61,8 @@ bool encryption_report_decode(const uint8_t *p, size_t n, struct encryption_repo
 
 	if (message_decode(&head_type, p, n, ret, &at) < 0 || ret->state >= ENCRYPTION_STATES)
 		return false;
-	for (; at < n; at += used, ret->n_providers++)
-		if (ret->n_providers == ARRAY_LEN(ret->providers) ||
-		    message_decode(&provider_type, p + at, n - at, &ret->providers[ret->n_providers], &used) < 0 ||
-		    ret->providers[ret->n_providers].state >= PROVIDER_STATES)
+	for (; at < n; at += used)
+		if (!decode_item(p + at, n - at, ret, &used))
 			return false;
 	return true;
 }
@@ -49,6 +73,16 @@ const struct provider_report *encryption_report_find(const struct encryption_rep
 		if (strcmp(report->providers[i].name, provider) == 0)
 			return &report->providers[i];
 	return NULL;
+}
+
+const char *encryption_report_dependency(const struct encryption_report *report, size_t i)
+{
+	if (report->state < ENCRYPTION_CONVERTING)
+		return NULL;
+	for (const struct provider_report *p = report->providers; p < report->providers + report->n_providers; p++)
+		if (p->has_slot && i-- == 0)
+			return p->name;
+	return i < report->n_retained ? report->retained[i].name : NULL;
 }
 
 static void encode_without_texts(struct encryption_report report, struct buf *ret)

@@ -33,6 +33,11 @@ struct provider_report {
 	char error[ENCRYPTION_ERROR_BYTES];
 };
 
+/* A provider that has left the policy, but whose slot the node keeps because it cannot apply that policy. */
+struct retained_provider {
+	char name[NAME_BYTES_MAX];
+};
+
 struct encryption_report {
 	uint32_t number; /* of the node, whose name a replacement reuses */
 	uint32_t state;
@@ -43,6 +48,8 @@ struct encryption_report {
 	char problem[ENCRYPTION_ERROR_BYTES];
 	size_t n_providers;
 	struct provider_report providers[ENCRYPTION_PROVIDERS_MAX];
+	size_t n_retained;
+	struct retained_provider retained[ENCRYPTION_PROVIDERS_MAX];
 };
 
 /* [any] */
@@ -50,6 +57,8 @@ void encryption_report_encode(const struct encryption_report *report, struct buf
 bool encryption_report_decode(const uint8_t *p, size_t n, struct encryption_report *ret);
 /* [any] NULL: the report does not mention the provider. */
 const struct provider_report *encryption_report_find(const struct encryption_report *report, const char *provider);
+/* [any] The name of provider number @i among those that have a slot in the node's file. NULL: there are no more. */
+const char *encryption_report_dependency(const struct encryption_report *report, size_t i);
 /* [any] Error texts are ignored, because they may differ in every attempt. */
 bool encryption_report_differs(const struct encryption_report *a, const struct encryption_report *b);
 

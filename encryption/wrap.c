@@ -257,6 +257,19 @@ static void decide(struct wrap_round *round, struct attempt *attempts)
 		report->cannot_unlock = !group_opens(round, attempts, &round->content.groups[g]);
 }
 
+static void list_retained(struct wrap_round *round)
+{
+	const struct unlock_content *content = &round->content;
+	struct encryption_report *report = &round->report;
+
+	report->n_retained = 0;
+	for (const struct unlock_group *g = content->groups; g < content->groups + content->n_groups; g++)
+		for (size_t i = 0; i < g->n; i++)
+			if (!find_provider(round->plan, g->slots[i].provider))
+				memcpy(report->retained[report->n_retained++].name, g->slots[i].provider,
+				       NAME_BYTES_MAX);
+}
+
 void wrap_round_run(struct wrap_round *round)
 {
 	const struct encryption_plan *plan = round->plan;
@@ -268,6 +281,7 @@ void wrap_round_run(struct wrap_round *round)
 	for (size_t i = 0; i < plan->n_providers; i++)
 		if (attempts[i].has_thread)
 			CHECK(pthread_join(attempts[i].thread, NULL) == 0);
+	list_retained(round);
 	decide(round, attempts);
 	memcpy(report->digest, plan->digest, sizeof report->digest);
 	(void)snprintf(report->recovery_id, sizeof report->recovery_id, "%.*s", RECOVERY_ID_DIGITS, plan->recovery);

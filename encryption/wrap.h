@@ -10,7 +10,8 @@ struct wrap_round {
 	const char *dir;
 	struct keys_options options;
 	/* The previous report. A credential that it shows as rejected is not used to wrap. The
-	 * round replaces everything except the number and the state. */
+	 * round replaces everything except the number and the state. `retained` describes @content before the round,
+	 * so the caller clears it once it has saved slots that follow the policy. */
 	struct encryption_report report;
 	struct unlock_content content; /* updated in place */
 	bool has_changed;              /* @content */

@@ -183,7 +183,7 @@ class Site(Case):
         self.c.command(1, "encryption", "rewrap", timeout=360)
 
     def test_what_is_refused(self):
-        self.fails(CONFLICT, "in use", "encryption-policy", "rm", "default")
+        self.fails(CONFLICT, "cannot be turned off", "encryption-policy", "rm", "default")
         self.fails(CONFLICT, "in use", "key-provider", "rm", "hq")
         self.assertNotIn("Recovery key", self.fails(EXISTS, "already", "encryption", "enable", "site", "--yes").stdout)
         for text, words in ((policy(["tpm"]), "stolen"), (policy(["tpm", "site"]), "stolen"), (policy(), "at least"),
@@ -246,9 +246,15 @@ class Changes(Case):
             dead.stop()
             self.c.apply(1, dead.provider("dead") + policy(["dead"]))
             self.c.wait_for(lambda: self.alerts("encryption-pending") == ["n1", "n2", "n3"], 60, "alerts")
+            self.c.wait_for(lambda: all(node["checked"] for node in self.members()), 60, "every node has tried it")
+            shown = self.c.command(1, "encryption", "status").stdout
+            for words in ("requires dead.", "still depends on: site, hq", "check now"):
+                self.assertIn(words, shown)
+            self.fails(CONFLICT, "in use by node n1", "key-provider", "rm", "site")
             self.reboots(2)
             dead.start()
             self.wait_healthy()
+            self.assertEqual([node["depends_on"] for node in self.members()], [["dead"]] * 3)
             dead.stop()
             encrypted.reboot(self.c, 2)  # now the removed providers open nothing
             self.wait_locked(2, "key provider dead:")
@@ -313,8 +319,12 @@ class Changes(Case):
         token = self.c.wait_for(lambda: self.c.token(1, "--replace", "n4"), 90, "n4 counts as dead", poll=0.3)
         self.c.join(5, token)
         self.assertEqual(encrypted.status(self.c)["nodes"]["n4"]["state"], "joining")
+        saved = self.unlock_file(5).read_bytes()
+        self.unlock_file(5).write_bytes(b"damaged")
         encrypted.reboot(self.c, 5)
-        self.wait_locked(5, "no key provider has wrapped")
+        self.wait_locked(5, "from a copy of this node")
+        self.unlock_file(5).write_bytes(saved)
+        self.wait_locked(5, "no key provider has wrapped", "yet. Enter the recovery key")
         self.c.command(5, "encryption", "unlock", "-f", str(self.key_file))
         self.wait_healthy()
         self.assertEqual(self.plaintext(5), {})
@@ -342,12 +352,14 @@ class Enabling(Case):
         self.fails(3, "not found", "encryption", "enable", "missing", "--yes")
         self.fails(INVALID, "invalid group", "encryption", "enable", "tang,", "--yes")
         self.fails(INVALID, "not confirmed", "encryption", "enable", "tang")
+        self.fails(INVALID, "cannot enable encryption: ", "encryption", "enable", "tang,tang", "--yes")
         self.fails(INVALID, "kedge encryption enable", "apply", "-f", "-", text=policy(["tang"]))
 
         self.tang.stop()  # nothing depends on a policy that no node could apply
         done = self.fails(NOT_YET, "not every node", "encryption", "enable", "tang", "--yes")
         self.assertIn("Recovery key", done.stdout)
         self.assertEqual(self.alerts("encryption-pending"), ["n1", "n2", "n3"])
+        self.fails(EXISTS, "kedge encryption-policy rm default", "encryption", "enable", "tang", "--yes")
         c.command(1, "encryption-policy", "rm", "default")
         self.assertEqual((encrypted.status(c)["state"], self.unlock_file(1).exists()), ("off", False))
         self.tang.start()
@@ -367,7 +379,11 @@ class Enabling(Case):
         for i in (1, 2, 3):
             encrypted.power_off(c, i)
         self.tang.stop()
+        saved = self.unlock_file(1).rename(c.root + "/unlock")
         c.start(1)
+        self.wait_locked(1, "from a copy of this node")
+        self.fails(INVALID, "from a copy of this node", "encryption", "unlock", text=key)
+        saved.rename(self.unlock_file(1))
         c.command(1, "encryption", "unlock", text=key)
         c.wait_for(lambda: c.status(1, stale=True), 60, "n1 runs")
         c.command(1, "recover", "--yes", timeout=240)
