@@ -84,6 +84,7 @@ int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e)
 	buf_free(&text);
 	if (rc == 0 || rc == PROTO_E_NOT_FOUND)
 		return 0;
+	e->code = rc; /* instead of the errno of a failed connection */
 	return err_wrap(e, rc,
 			"the login was not revoked, so a copy of its key works until it expires or an administrator "
 			"runs kedge login rm %.*s",

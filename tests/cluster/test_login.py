@@ -167,6 +167,14 @@ class Login(harness.ClusterCase):
             self.define()
             self.assertNotIn(refused["id"], self.c.command(1, "login", "ls").stdout)
 
+        self.log_in("anna")
+        self.define(rules=RULES[1:])
+        pipeline = rpc.Client(self.c.node(1).listen, self.laptop.context, timeout=harness.COMMAND_S)
+        self.addCleanup(pipeline.close)
+        pipeline.socket.sendall(rpc.pack([0, 1, "login.end", [{}]]) + rpc.pack([0, 2, "status", [{}]]))
+        self.assertEqual(rpc.unpack(pipeline.file.read)[2]["symbol"], "denied", "a logout admits no other request")
+        self.define()
+
         replaced = self.log_in("anna")
         self.log_in("anna", "login", "--context", "shop", "--json")
         self.assertNotIn(replaced["id"], self.c.command(1, "login", "ls").stdout)
@@ -242,6 +250,9 @@ class Login(harness.ClusterCase):
         done = self.laptop.run("login")
         self.assertEqual(done.returncode, workstation.UNREACHABLE, done.stderr)
         self.laptop.ok("status")
+        done = self.laptop.through(leader, "logout")
+        self.assertEqual(done.returncode, workstation.UNREACHABLE, done.stderr)
+        self.assertIn("was not revoked", done.stderr)
 
 
 class EarlierRelease(harness.ClusterCase):
