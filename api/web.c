@@ -68,6 +68,19 @@ static void refresh_order(struct web *w)
 	w->next_renewal = 0;
 }
 
+static bool has_enabled_provider(struct api *api)
+{
+	char names[IDENTITY_PROVIDERS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(api->store, identity_provider_kind.name, "", names, ARRAY_LEN(names));
+	struct identity_provider_spec *spec = n > 0 ? xcalloc(1, sizeof *spec) : NULL;
+	bool is_found = false;
+
+	for (size_t i = 0; i < n && !is_found; i++)
+		is_found = kind_load(api, &identity_provider_ops, names[i], spec) && !spec->disabled;
+	free(spec);
+	return is_found;
+}
+
 static void refresh(struct web *w)
 {
 	const char *name = w->api->name;
@@ -88,7 +101,7 @@ static void refresh(struct web *w)
 		w->next_renewal = 0;
 	}
 	refresh_order(w);
-	w->is_enabled = w->spec ? w->spec->enabled : users_exist(w->api);
+	w->is_enabled = w->spec ? w->spec->enabled : users_exist(w->api) || has_enabled_provider(w->api);
 	if (was_enabled && !w->is_enabled)
 		users_end_sessions(w->api);
 	w->changes = store_changes(w->api->store);
