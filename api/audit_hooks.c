@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Turns requests and logins into entries of the audit trail. A method is recorded by its row in the method table.
  *
- * Only valid names, flags and the parameters in `shown` are copied from a request, and only the symbol from an error.
- * Everything else may hold a secret. */
+ * Only valid names, flags, the parameters in `shown` and the owner and ID of a credential are copied from a request,
+ * and only the symbol from an error. Everything else may hold a secret. */
 #include "api/audit.h"
 
 #include "api/ctl_internal.h"
@@ -97,6 +97,53 @@ static void describe_params(const struct request *r, char ret[AUDIT_DETAIL_BYTES
 	}
 }
 
+static void add_text(const struct msgpack_object *map, const char *key, char ret[AUDIT_DETAIL_BYTES_MAX])
+{
+	char text[PRINCIPAL_BYTES_MAX];
+
+	if (unpack_str(unpack_key(map, key), text, sizeof text) && text[0])
+		add_word(ret, AUDIT_DETAIL_BYTES_MAX, key, "=", text);
+}
+
+/* False: the request has no certificate. */
+static bool describe_certificate(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
+{
+	char pem[2 * NET_CERT_BYTES_MAX];
+	struct net_identity id = {0};
+	usec_t expires;
+
+	if (!unpack_str(unpack_key(r->params, "certificate"), pem, sizeof pem) ||
+	    net_pki_describe(&(struct buf){.data = (uint8_t *)pem, .len = strlen(pem)}, &id, &expires) < 0)
+		return false;
+	add_word(ret, AUDIT_DETAIL_BYTES_MAX, "name", "=", id.name);
+	add_word(ret, AUDIT_DETAIL_BYTES_MAX, "role", "=", role_name(id.grant.role ? id.grant.role : id.role));
+	if (id.grant.project[0])
+		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "project", "=", id.grant.project);
+	add_word(ret, AUDIT_DETAIL_BYTES_MAX, "id", "=", id.proof.key);
+	return true;
+}
+
+/* Says whose credential was issued or revoked. A value that was rejected may be a secret in the wrong field. */
+static void describe_credential(const struct request *r, int code, char ret[AUDIT_DETAIL_BYTES_MAX])
+{
+	static const char *const methods[] = {"cert.record", "cert.revoke", "login.revoke"};
+	const struct msgpack_object *result;
+	struct unpack opened = {0};
+	struct err e = {0};
+	bool is_credential = false;
+
+	for (size_t i = 0; i < ARRAY_LEN(methods); i++)
+		is_credential |= strcmp(methods[i], r->method->name) == 0;
+	if (!is_credential || code == PROTO_E_DENIED || code == PROTO_E_INVALID || code == PROTO_E_NOT_FOUND ||
+	    describe_certificate(r, ret))
+		return;
+	result = ctl_open_response(&opened, r->response.data, r->response.len, &e);
+	add_text(result, "name", ret);
+	add_text(r->params, "user", ret);
+	add_text(r->params, "id", ret);
+	unpack_free(&opened);
+}
+
 static const char *via_of(const struct request *r, char ret[VALUE_BYTES_MAX])
 {
 	struct store_node node = {0};
@@ -166,6 +213,7 @@ void audit_request(const struct request *r)
 	if (!classify(r, code, &class))
 		return;
 	describe_params(r, detail);
+	describe_credential(r, code, detail);
 	event = event_of(&r->who, via_of(r, via), r->method->name, code);
 	event.text[AUDIT_DETAIL] = detail;
 	record_objects(r, class, event);
