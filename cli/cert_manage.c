@@ -126,6 +126,30 @@ void cert_record(const struct args *args, const struct buf *cert, bool has_quoru
 	rpc_free(&answer);
 }
 
+/* The name may be mistyped. It is not an error, because certificates of earlier releases are not listed. */
+static void warn_if_unlisted(const struct args *args, const char *name)
+{
+	const struct msgpack_object *rows;
+	struct rpc_answer answer = {0};
+	struct err e = {0};
+	bool is_unlisted = ask_list(args, &answer, &e) == 0;
+
+	rows = unpack_key(answer.result, "certificates");
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+
+		if (has(row, "name", name) && !has(row, "id", "") &&
+		    (has(row, "kind", "user") || has(row, "kind", "admin")))
+			is_unlisted = false;
+	}
+	if (is_unlisted)
+		print_warning(
+			"no listed user certificate has the name %s, so only unlisted ones are affected: check the "
+			"name (kedge cert ls); for a user of an identity provider, use kedge login rm",
+			name);
+	rpc_free(&answer);
+}
+
 int command_cert_revoke(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
@@ -149,6 +173,8 @@ int command_cert_revoke(const struct args *args, struct err *e)
 		(void)printf("revoked certificate %.16s of %s\n", id, name);
 	else if (rc == 0)
 		(void)printf("revoked all existing certificates of %s\n", name);
+	if (rc == 0 && args->name)
+		warn_if_unlisted(args, name);
 	rpc_free(&answer);
 	return rc;
 }

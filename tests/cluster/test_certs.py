@@ -120,6 +120,8 @@ class Revocation(Case):
         key = next(row["id"] for row in self.rows("otto") if row["expires"].startswith(expires))
 
         admin.ok("POST", "/v1/certificates/revoke", {"id": key[:16]})
+        for detail in ("name=otto role=viewer id=" + key, "name=otto id=" + key[:16]):
+            c.wait_for(lambda detail=detail: detail in c.command(1, "audit", "ls", "--json").stdout, 30, "audited")
         self.wait_closed(idle)
         web.close_code(watch)
         self.wait_symbol(file, "denied")
@@ -135,7 +137,8 @@ class Revocation(Case):
         self.change(2, "cert", "revoke", "-f", by_file)
         self.wait_symbol(by_file, "denied")
         self.wait_symbol(by_name, None)
-        self.change(2, "cert", "revoke", "--name", "eve")
+        self.assertNotIn("no listed", self.change(2, "cert", "revoke", "--name", "eve").stderr)
+        self.assertIn("no listed user certificate", self.change(2, "cert", "revoke", "--name", "evee").stderr)
         self.wait_symbol(by_name, "denied")
         self.wait_symbol(listed, "denied")
         self.wait_symbol(self.issue("eve"), None)
