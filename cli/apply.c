@@ -277,6 +277,15 @@ static int wait_for_level(const struct args *args, uint32_t level, uint32_t *kno
 	return rc;
 }
 
+/* The level of a kind's name is that of the kind itself. */
+static bool is_introduced_at(const struct kind *k, uint32_t level)
+{
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
+		if (strcmp(f->name, "name") == 0)
+			return f->level == level;
+	return false;
+}
+
 /* An older release would silently ignore the fields that it does not support. */
 static int check_level(const struct args *args, const struct document *docs, size_t n, struct err *e)
 {
@@ -286,14 +295,15 @@ static int check_level(const struct args *args, const struct document *docs, siz
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		const char *field = "";
 		uint32_t level = kind_level(docs[i].kind, docs[i].spec, &field);
+		bool is_new_kind = is_introduced_at(docs[i].kind, level);
 
 		rc = wait_for_level(args, level, &known, e);
 		if (rc == 0 && known < level)
-			rc = err_set(
-				e, PROTO_E_CONFLICT,
-				"%s: %s cannot be set yet: it requires cluster feature level %u; upgrade all nodes "
-				"and wait for the rollback window to close (kedge status)",
-				docs[i].where, field, level);
+			rc = err_set(e, PROTO_E_CONFLICT,
+				     "%s: %s cannot be %s yet: it requires cluster feature level %u; upgrade all nodes "
+				     "and wait for the rollback window to close (kedge status)",
+				     docs[i].where, is_new_kind ? docs[i].kind->article : field,
+				     is_new_kind ? "defined" : "set", level);
 	}
 	return rc;
 }
