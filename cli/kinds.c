@@ -115,8 +115,13 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	const char *keys[TABLE_COLUMNS_MAX] = {"name"}, *titles[TABLE_COLUMNS_MAX];
 	char upper[TABLE_COLUMNS_MAX][NAME_BYTES_MAX] = {{0}};
 	struct table t;
-	size_t n = 1;
+	size_t n = 1, n_status;
 
+	if (k == &identity_provider_kind) {
+		keys[n++] = "type";
+		keys[n++] = "state";
+	}
+	n_status = n - 1; /* these columns follow the name */
 	for (const struct field *f = k->fields; f < k->fields + k->n && n < TABLE_COLUMNS_MAX; f++)
 		if (f->is_column)
 			keys[n++] = f->name;
@@ -129,8 +134,11 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	}
 	table_begin(&t, n, titles);
 	for (size_t i = 0; i < unpack_count(objects); i++)
-		for (size_t column = 0; column < n; column++)
-			add_cell(&t, unpack_key(unpack_key(unpack_at(objects, i), "spec"), keys[column]));
+		for (size_t column = 0; column < n; column++) {
+			const char *part = column > 0 && column <= n_status ? "status" : "spec";
+
+			add_cell(&t, unpack_key(unpack_key(unpack_at(objects, i), part), keys[column]));
+		}
 	table_add_projects(&t, objects);
 	table_print(&t, "");
 }

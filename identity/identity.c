@@ -8,6 +8,9 @@
 #include <string.h>
 #include <strings.h>
 
+#define SUMMARY_BYTES_MAX       128 /* three GUIDs; with the explanation, it fits an audit entry */
+#define SUMMARY_ENTRY_BYTES_MAX 96
+
 #define F(kind, field) MESSAGE_FIELD(struct identity, kind, field)
 static const struct message_field fields[] = {F(STR, provider),  F(STR, binding), F(STR, user),        F(STR, groups),
 					      F(STR, app_roles), F(STR, methods), F(U32, groups_state)};
@@ -155,17 +158,30 @@ bool identity_rule_applies(const struct identity_provider *p, const struct ident
 	return names_user(p, rule, id) && check_conditions(p, &rule->conditions, id, source, NULL) == 0;
 }
 
-static size_t count_entries(const char *list)
+/* Writes the number of entries and the first few of them, such as "8: staff, shop, ...". */
+static const char *summarize(const char *list, char ret[SUMMARY_BYTES_MAX])
 {
-	size_t n = 0;
+	char entry[IDENTITY_TEXT_BYTES_MAX], shown[SUMMARY_ENTRY_BYTES_MAX];
+	size_t n_entries = 0, n;
 
-	for (; *list; list++)
-		n += *list == '\n';
-	return n;
+	for (const char *c = list; *c; c++)
+		n_entries += *c == '\n';
+	n = (size_t)snprintf(ret, SUMMARY_BYTES_MAX, "%zu", n_entries);
+	for (const char *separator = ": "; next_entry(&list, entry); separator = ", ") {
+		text_fit(shown, sizeof shown, text_mistake(entry) || strpbrk(entry, "\t\r") ? "?" : entry);
+		if (n + strlen(separator) + strlen(shown) + sizeof ", ..." > SUMMARY_BYTES_MAX) {
+			memcpy(ret + n, ", ...", sizeof ", ...");
+			break;
+		}
+		n += (size_t)snprintf(ret + n, SUMMARY_BYTES_MAX - n, "%s%s", separator, shown);
+	}
+	return ret;
 }
 
 int identity_explain(const struct identity_provider *p, const struct identity *id, const char *source, struct err *e)
 {
+	char groups[SUMMARY_BYTES_MAX], app_roles[SUMMARY_BYTES_MAX];
+
 	for (const struct identity_rule *rule = p->spec.rules; rule < p->spec.rules + p->spec.n_rules; rule++)
 		if (names_user(p, rule, id) && check_conditions(p, &rule->conditions, id, source, e) < 0)
 			return PROTO_E_DENIED;
@@ -180,7 +196,7 @@ int identity_explain(const struct identity_provider *p, const struct identity *i
 			"the provider, or correct oidc.scopes, oidc.groups-claim or oidc.roles-claim",
 			p->spec.oidc.groups_claim, p->spec.oidc.roles_claim);
 	return err_set(e, PROTO_E_DENIED,
-		       "no role: no rule of identity provider '%s' matches the user's groups (%zu) or app roles (%zu); "
+		       "no role: no rule of identity provider '%s' matches the user's groups (%s) or app roles (%s); "
 		       "contact an administrator",
-		       p->spec.name, count_entries(id->groups), count_entries(id->app_roles));
+		       p->spec.name, summarize(id->groups, groups), summarize(id->app_roles, app_roles));
 }

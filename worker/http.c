@@ -29,6 +29,7 @@ struct transfer {
 	uint64_t delivered, total;
 	uint64_t offset, received; /* of the current request */
 	struct endpoint origin;    /* the server of the URL itself, or the proxy */
+	const char *ca_setting;    /* as in struct http_post */
 	bool refused_redirect;
 	int sink_rc;
 	struct err *e;
@@ -173,7 +174,8 @@ static int explain(const struct transfer *t, CURLcode code)
 		return err_set(t->e, status >= 500 || status == 408 || status == 429 ? -EAGAIN : -EINVAL,
 			       "the server returned HTTP status %ld", status);
 	case CURLE_PEER_FAILED_VERIFICATION:
-		return err_set(t->e, -EINVAL, "%s (for a private CA, set [jobs] ca-file in kedge.conf)", text);
+		return err_set(t->e, -EINVAL, "%s (for a private CA, set %s)", text,
+			       t->ca_setting ? t->ca_setting : "[jobs] ca-file in kedge.conf");
 	case CURLE_UNSUPPORTED_PROTOCOL:
 	case CURLE_URL_MALFORMAT:
 	case CURLE_TOO_MANY_REDIRECTS:
@@ -277,6 +279,7 @@ int http_post(const struct worker *w, struct http_post *post, struct err *e)
 		CHECK(curl_slist_append(headers, *header) != NULL);
 	configure(&t, w, post->url);
 	configure_post(&t, post, headers);
+	t.ca_setting = post->ca_setting;
 	if (post->ca && post->ca[0])
 		trust(&t, w, post->ca);
 	code = curl_easy_perform(t.curl);

@@ -26,6 +26,7 @@ struct http_post {
 	const void *body;
 	size_t body_bytes;
 	const char *ca;              /* PEM that is trusted in addition; NULL or "": none */
+	const char *ca_setting;      /* where the user sets @ca, for errors; NULL: [jobs] ca-file */
 	const char *user, *password; /* for basic authentication; NULL: none */
 	struct buf *response; /* receives the body, also of an error, up to HTTP_RESPONSE_BYTES_MAX; may be NULL */
 	bool is_get;          /* send a GET without a body instead */

@@ -46,6 +46,7 @@ static int send_request(struct exchange *x, struct http_post *request, json_t **
 
 	request->headers = headers;
 	request->ca = x->ca;
+	request->ca_setting = "the identity provider's field ca";
 	request->seconds = REQUEST_SECONDS;
 	request->response = &body;
 	rc = http_post(x->worker, request, e);

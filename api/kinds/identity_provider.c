@@ -8,6 +8,8 @@ static void status(struct api *api, const char *name, struct pack *p)
 	const struct identity_provider *provider = providers_find(api, name);
 
 	pack_map(p);
+	if (provider)
+		pack_kv_str(p, "type", identity_provider_is_oidc(provider) ? "oidc" : "ldap");
 	if (provider && identity_provider_is_oidc(provider))
 		providers_pack_oidc_status(api, name, p);
 	else if (provider)

@@ -114,6 +114,10 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return mistake_set(m, root, "an identity provider needs either oidc, or ldap with at least one url");
 	if (strstr(p->ca, "PRIVATE KEY"))
 		return mistake_set(m, unpack_key(root, "ca"), "ca contains a private key: specify only certificates");
+	if (p->ca[0] && !strstr(p->ca, "-----BEGIN CERTIFICATE-----"))
+		return mistake_set(
+			m, unpack_key(root, "ca"),
+			"ca must be PEM text, not a path: write `ca: |` and indent the file's lines below it");
 	if ((p->oidc.issuer[0] ? check_oidc(&p->oidc, unpack_key(root, "oidc"), m)
 			       : check_ldap(&p->ldap, unpack_key(root, "ldap"), m)) < 0)
 		return -EINVAL;

@@ -135,6 +135,8 @@ class Logins(OidcCase):
         self.wait(lambda: trail() >= {("login", "audited/anna", "ok", ""), ("resource.apply", "audited/anna", "ok", ""),
                                       ("login", "audited/anna", "denied", "no role: no rule"),
                                       ("login", "", "denied", "provider=audited")}, "all are recorded")
+        admin.ok("POST", "/v1/rpc/login.revoke", {"user": "audited/otto"})
+        self.wait(lambda: ("login.revoke", "audited/anna", "ok", "user=audited/ott") in trail(), "it names the user")
         self.assertIn("audited/anna", [e["actor"] for e in admin.ok("GET", "/v1/events?limit=100")["events"]])
         guesser = Client(self.c.node(1))
         self.wait(lambda: guesser.log_in(provider="audited", id_token="x").status == 429, "the address is limited")
@@ -158,6 +160,8 @@ class Logins(OidcCase):
             self.assertEqual(b.driver.current_url, url + "#/vms")
             b.driver.execute_cdp_cmd("Network.deleteCookies", {"name": "_session", "url": self.idp.issuer})
         self.assertEqual(b.script("return sessionStorage.length"), 0)
+        b.go("identity-providers")
+        b.shows("oidc")
 
         foreign = self.code_flow("corp", "anna")
         b.open(url + "?code=%(authorization_code)s&state=%(state)s" % foreign)
@@ -227,7 +231,9 @@ class Logins(OidcCase):
         self.define("corp")
         overage = {"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {"endpoint": "https://127.0.0.1:9"}}}
         for text, claims in (("no claim 'groups' or 'roles'", {}), ("too many", overage),
-                             ("too many", {"hasgroups": True}), ("no rule", {"groups": ["Admins", "admins2", 1]}),
+                             ("too many", {"hasgroups": True}),
+                             ("(2: Admins, admins2)", {"groups": ["Admins", "admins2", 1]}),
+                             ("ü, ...) or app roles (1: r)", {"groups": ["ü" * 30] * 9, "roles": ["r"]}),
                              ("no rule", {"groups": ["x\nadmins"]}), ("no rule", {"roles": ["admins"]})):
             self.refused(text, provider="corp", id_token=self.idp.sign(**claims))
         many = [str(uuid.uuid4()) for _ in range(230)]
@@ -277,20 +283,28 @@ class Logins(OidcCase):
         self.addCleanup(self.c.command, 1, "identity-provider", "rm", "wrong")
         valid = json.loads(self.idp.provider("wrong").removeprefix("---\n"))
         for text, fields in (("exactly the same", {"oidc": {**valid["oidc"], "issuer": self.idp.issuer + "/"}}),
-                             ("certificate", {"ca": ""})):
+                             ("provider's field ca", {"ca": ""})):
             self.change("", json.dumps({**valid, **fields}))
             self.wait(lambda text=text: text in (self.status("wrong")["error"] or ""), "the status explains it")
             self.refused("unreachable", status=503, provider="wrong", id_token=self.token())
+        self.assertRegex(self.c.command(1, "identity-provider", "ls").stdout, r"TYPE +STATE.*\nwrong +oidc +failing")
         ldap = {"urls": ["ldaps://127.0.0.1:9"], "domain": "kedge.test"}
         for text, fields in (("https", {"oidc": {**valid["oidc"], "issuer": "http://127.0.0.1:9"}}),
                              ("openid", {"oidc": {**valid["oidc"], "scopes": "groups"}}),
                              ("either oidc", {"ldap": ldap}), ("either group", {"rules": [{"role": "admin"}]}),
+                             ("not a path", {"ca": "./ca.pem"}),
                              ("CIDR", {"conditions": {"networks": ["10.0.0.0/33"]}}),
                              ("not found", {"rules": [{"group": "a", "role": "admin", "project": "absent"}]})):
             self.assertIn(text, self.c.apply(1, json.dumps({**valid, **fields}), False).stderr)
 
     def test_rules_apply_to_open_sessions(self):
         self.change("corp")
+        self.c.command(1, "web-server", "rm", "default")
+        web.link(self.c)
+        self.assertEqual(self.c.kedge(1, "web-server", "ls")["resources"], [], "HTTP was already on")
+        self.c.command(1, "ui", "--off")
+        self.wait(lambda: not web.Client(self.c.node(1)).is_up(), "HTTP is off")
+        web.link(self.c)
         self.wait(self.listed, "HTTP is on")
         anna = self.log_in(provider="corp", id_token=self.idp.device_token("anna"))
         self.assertEqual(self.caller(anna), ("corp/anna", "admin", {}))

@@ -16,6 +16,8 @@ import { Json, Kind, Resource, Schema } from '../types';
 import { card, copyButton, facts, heading, joined, link, loaded, note, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 
+const STATUS_COLUMNS: Record<string, string[]> = { 'identity-provider': ['type', 'state'] };
+
 export function pluralOf(kind: Kind): string {
   return title(kind.path);
 }
@@ -61,11 +63,14 @@ export function listPage(kind: Kind): Page {
     title: title(name), class: `text ${i > 0 ? 'wide' : ''}`, value: row => plainText(row.spec[name]),
     cell: row => valueView(row.spec[name], kind.schema.properties?.[name]),
   }));
+  const statusColumns = (STATUS_COLUMNS[kind.kind] ?? []).map((name): Column<Resource> => ({
+    title: title(name), value: row => plainText(row.status[name]), cell: row => plainText(row.status[name]),
+  }));
   return {
     title: pluralOf(kind),
     view: () => [
       heading({ title: pluralOf(kind), lead: `${capitalize(kind.description)}.`, actions: createButton(kind) }),
-      resourceTable(kind, columns),
+      resourceTable(kind, [...statusColumns, ...columns]),
     ],
   };
 }
