@@ -10,7 +10,8 @@
 #include <cmocka.h>
 
 static struct fixture f;
-static struct api api;
+static const struct principal caller = {.role = NET_ROLE_OPERATOR};
+static struct api api = {.caller = &caller};
 
 static int set_up(void **state KEDGE_UNUSED)
 {

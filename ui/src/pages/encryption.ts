@@ -13,7 +13,7 @@ interface Provider { name: string; state: string; error: string }
 
 interface NodeState {
   name: string; state: string; up: boolean; checked: boolean; follows_policy: boolean; can_unlock: boolean;
-  recovery_key_id: string; problem: string; providers: Provider[];
+  recovery_key_id: string; problem: string; providers: Provider[]; depends_on: string[];
 }
 
 interface Status { state: string; require: { 'any-of': string[] }[]; recovery_key_id: string; nodes: NodeState[] }
@@ -36,6 +36,7 @@ function providers(node: NodeState): Child {
     node.providers.map(({ name, state, error }) =>
       h('div', {}, badge(state === 'ok' ? 'good' : 'warn', `${name}: ${state}`), error && soft(` ${error}`))),
     node.problem && !node.providers.some(({ error }) => error && node.problem.includes(error)) && soft(node.problem),
+    !node.follows_policy && node.depends_on.length > 0 && h('div', {}, `Still depends on: ${node.depends_on.join(', ')}`),
   ];
 }
 
@@ -61,7 +62,7 @@ function content(status: Status): Child {
   return [
     card('Policy', hasRole('admin') && changeButton('Rewrap', rewrap), facts([
       ['State', badge(status.state === 'active' ? 'good' : 'warn', status.state)],
-      ['A node needs', groups.map(group => groups.length > 1 && group.includes(' ') ? `(${group})` : group).join(' and ')],
+      ['Requires', groups.map(group => groups.length > 1 && group.includes(' ') ? `(${group})` : group).join(' and ')],
       ['Recovery key', h('code', {}, status.recovery_key_id)],
     ])),
     h('section.card', {}, nodeTable(status.nodes)),
@@ -72,7 +73,7 @@ export function encryptionPage(): Page {
   return {
     title: 'Encryption',
     view: () => [
-      heading({ title: 'Encryption', lead: 'Whether each node is encrypted, and could unlock after a reboot.' }),
+      heading({ title: 'Encryption', lead: 'Whether each node is encrypted, and could unlock at its last periodic check.' }),
       loaded(query('encryption.status', 5000, () => read<Status>('encryption.status')), content),
     ],
   };
