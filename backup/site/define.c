@@ -125,6 +125,13 @@ static int check_encryption(struct pass *pass, const struct local *local)
 	return 0;
 }
 
+/* Such a disk follows its source, although by default it would follow the VM's other disks. */
+static bool is_new_plain_disk(const struct local *local, const struct store_volume *v,
+			      const struct msgpack_object *disk)
+{
+	return !v && local->can_encrypt && !encrypted_disk(disk);
+}
+
 /* An existing volume keeps its replicas and its encryption, and never shrinks. */
 static void pack_disks(const struct local *local, const struct msgpack_object *disks, struct pack *p)
 {
@@ -137,7 +144,7 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 
 		pack_map(p);
 		definition_copy(disk, v ? " replicas size encrypted " : "", p);
-		if (!v && local->can_encrypt && !encrypted_disk(disk)) /* whatever the VM's other disks are */
+		if (is_new_plain_disk(local, v, disk))
 			pack_kv_bool(p, "encrypted", false);
 		if (v && unpack_u64(unpack_key(disk, "size"), &size) && size > v->size && size > v->grow_to)
 			pack_kv_u64(p, "size", size);
