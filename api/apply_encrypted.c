@@ -14,7 +14,7 @@ const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret)
 	return ret->has_encrypted && !unpack_bool(value, &ret->encrypted) ? "encrypted must be true or false" : NULL;
 }
 
-static bool has_encrypted_disk(struct api *api, const char *name)
+bool encrypted_by_default(struct api *api, const char *name)
 {
 	const struct store_volume *disks;
 	struct store_vm vm;
@@ -41,7 +41,7 @@ static bool is_encrypted(struct api *api, const struct wanted *w)
  * restored in a cluster without encryption. */
 void encrypted_imply(struct api *api, const char *vm, struct wanted *disks, size_t n, bool has_firmware)
 {
-	const bool by_default = has_encrypted_disk(api, vm);
+	const bool by_default = encrypted_by_default(api, vm);
 
 	for (size_t i = 0; i < n; i++)
 		if (!disks[i].has_encrypted)

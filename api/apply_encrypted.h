@@ -8,6 +8,9 @@
 /* Read the field into @ret. Returns what is wrong with it, or NULL. */
 const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret);
 
+/* Whether a disk that is added to the VM @name without the field is encrypted. */
+bool encrypted_by_default(struct api *api, const char *name);
+
 /* Decide for the disks of @vm that do not depend on their document. With @has_firmware, the last one is the firmware
  * volume. */
 void encrypted_imply(struct api *api, const char *vm, struct wanted *disks, size_t n, bool has_firmware);

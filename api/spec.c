@@ -2,6 +2,7 @@
  * Rows of the store and documents of apply as the specs of resource/. */
 #include "api/spec.h"
 
+#include "api/apply_encrypted.h"
 #include "api/apply_volume.h"
 #include "api/hotplug.h"
 
@@ -194,6 +195,8 @@ static void of_disks(struct api *api, const struct msgpack_object *disks, struct
 			before = &taken;
 		}
 		of_document(api, disk, volume, before, &ret->disks[ret->n_disks]);
+		if (!before && !unpack_bool(unpack_key(disk, "encrypted"), &(bool){false}))
+			ret->disks[ret->n_disks].encrypted = encrypted_by_default(api, old->name);
 	}
 }
 

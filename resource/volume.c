@@ -15,8 +15,8 @@
 	 .example = "[n1, n2]"}, \
 	{"image", "image to initialize the volume from at creation", NAME(image), .refers_to = "image", \
 	 .counts = COUNTS_NEVER, .example = "debian-12"}, \
-	{"encrypted", "encrypt the data with AES-256-XTS; requires an active encryption-policy", BOOL(encrypted), \
-	 .preset = "false", .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"}, \
+	{"encrypted", "encrypt the data (requires an encryption-policy); the default for disks added to an encrypted VM", \
+	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"}, \
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"}, \
 	{"labels", "labels for filtering: kedge volume ls --label shop=12", MAP(labels), .in_specs = true, \
 	 .example = "{shop: 12, zone: north}"}

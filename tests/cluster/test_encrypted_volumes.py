@@ -64,6 +64,8 @@ class Field(harness.ClusterCase):
         added = ", {name: b, size: 4MiB}, {name: c, size: 4MiB, encrypted: false}"
         for name, field, expected in (("safe", ", encrypted: true", True), ("open", "", False)):
             self.c.apply(1, VM % (name, "{name: a, size: 4MiB%s}" % field))
+            diff = self.c.command(1, "diff", "-f", "-", text=VM % (name, "{name: a, size: 4MiB}" + added), check=False)
+            self.assertEqual("encrypted: true" in diff.stdout, expected, diff.stdout)
             self.c.apply(1, VM % (name, "{name: a, size: 4MiB}" + added))
             self.assertEqual([self.is_encrypted(name + "." + disk) for disk in "abc"], [expected, expected, False])
             self.assert_unchanged(VM % (name, "{name: a, size: 4MiB}" + added))
