@@ -230,14 +230,28 @@ static int log_in_with_device_code(struct login *l, struct err *e)
 
 /* ---- the context ---- */
 
+static bool has_same_ca(const struct login *l, const char *path)
+{
+	const char *ca = login_text(l->result, "ca");
+	struct buf text = {0};
+	bool ret = file_read(path, CONF_BYTES_MAX, &text, NULL) == 0 && text.len > 0 &&
+		   memmem(text.data, text.len, ca, strlen(ca));
+
+	if (text.data)
+		explicit_bzero(text.data, text.len);
+	buf_free(&text);
+	return ret;
+}
+
+/* A CA rotation has already ended the logins under the old CA. */
 static void revoke_previous(const struct login *l)
 {
 	struct rpc_target old = {0};
 	char path[PATH_BYTES_MAX];
 	struct err e = {0};
 
-	if (context_store_find(l->name, path, NULL) == 0 && context_read(path, &old, NULL) == 0 &&
-	    login_revoke(&old, REVOKE_TIME, &e) < 0)
+	if (context_store_find(l->name, path, NULL) == 0 && has_same_ca(l, path) &&
+	    context_read(path, &old, NULL) == 0 && login_revoke(&old, REVOKE_TIME, &e) < 0)
 		print_warning("previous login: %s", e.text);
 }
 
