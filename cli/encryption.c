@@ -10,10 +10,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#define POLL_EVERY (200 * USEC_PER_MS)
-#define WAIT_USUAL (300 * USEC_PER_SEC)
-#define JOIN_WAIT  (45 * USEC_PER_SEC)
-#define TEXT_BYTES 512
+#define STUCK_POLLS_MAX 25
+#define POLL_EVERY      (200 * USEC_PER_MS)
+#define WAIT_USUAL      (300 * USEC_PER_SEC)
+#define JOIN_WAIT       (45 * USEC_PER_SEC)
+#define TEXT_BYTES      512
 
 static int ask_status(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
@@ -186,10 +187,9 @@ static int wait_for(const struct args *args, enum goal goal, struct rpc_answer *
 		[GOAL_WRAPPED] =
 			"not every node has wrapped its key with every provider yet: keep the providers' old keys",
 		[GOAL_RECOVERY_KEY] = "not every node has the new recovery key yet: keep the old one too"};
-	const unsigned stuck_polls_max = goal == GOAL_ACTIVE ? 25 : 1;
 	usec_t end = wait_end(args, WAIT_USUAL);
 
-	for (unsigned stuck = 0; stuck < stuck_polls_max && clock_boottime() < end; (void)usleep(POLL_EVERY)) {
+	for (unsigned stuck = 0; stuck < STUCK_POLLS_MAX && clock_boottime() < end; (void)usleep(POLL_EVERY)) {
 		enum progress progress =
 			ask_status(args, status, e) == 0 ? progress_of(status->result, goal) : PROGRESS_MOVING;
 
