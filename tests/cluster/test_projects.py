@@ -142,6 +142,7 @@ class Isolation(Case):
     """The names of the victims' objects contain 'hidden', and their other texts 'CLASSIFIED'."""
 
     VICTIMS = ("hidden-team", "default")
+    CLOSED = ("user", "device", "identity-provider", "role-grant", "key-provider")  # each has an object hidden-KIND
     OWNED = ("vm", "volume", "network", "secret")
 
     clients = {}
@@ -185,7 +186,8 @@ class Isolation(Case):
         cls.own = cls.populate("ours", "our")
         cls.intruder = cls.issue("intruder", "admin", "ours")
         cls.token = c.kedge(1, "user", "token", "intruder", "--role", "admin", "--project", "ours")["token"]
-        cls.put(cls.admin, {"kind": "user", "name": "hidden-user", "description": "CLASSIFIED"})
+        cls.put(cls.admin, {"kind": "user", "name": "hidden-user", "description": "CLASSIFIED"},
+                *cls.cluster_wide("hidden", "hidden-user", "hidden-team"))
         cls.await_replication()
         cls.http = web.client(c, cls.via, bearer=cls.token)
         cls.http_admin = web.client(c, cls.via)
@@ -193,9 +195,19 @@ class Isolation(Case):
             r'code="network-unencrypted",severity="\w+",object="(.*?)"', cls.ok(cls.admin, "metrics")["text"])),
             "the networks have alerts")
 
+    @staticmethod
+    def cluster_wide(prefix, user, in_project):
+        return [{"kind": kind, "name": "%s-%s" % (prefix, kind), "description": "CLASSIFIED", **fields}
+                for kind, fields in (
+                    ("identity-provider", {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "a"},
+                                           "disabled": True}),
+                    ("role-grant", {"user": user, "role": "admin", "in-project": in_project, "reason": "CLASSIFIED",
+                                    "expires": "2099-01-01T00:00:00Z"}),
+                    ("key-provider", {"type": "tpm2"}))]
+
     def victims_state(self):
         """Everything that a change by the intruder would show in."""
-        rows = [(kind, r["name"], r["project"], r["revision"]) for kind in (*self.OWNED, "project", "user", "device")
+        rows = [(kind, r["name"], r["project"], r["revision"]) for kind in (*self.OWNED, "project", *self.CLOSED)
                 for r in self.ok(self.admin, "resource.list", kind=kind)["resources"] if r["project"] != "ours"]
         rows += [(i["name"], i["project"]) for i in self.ok(self.admin, "image.list")["images"]
                  if i["project"] != "ours"]
@@ -223,8 +235,8 @@ class Isolation(Case):
         elif "repository" in names or "vm" in names:
             yield base
 
-    @staticmethod
-    def documents(victim):
+    @classmethod
+    def documents(cls, victim):
         yield vm(victim["vm"])
         yield vm(victim["vm"], project="ours")
         yield vm("stolen", project=victim["project"])
@@ -246,6 +258,8 @@ class Isolation(Case):
         yield {"kind": "secret", "name": victim["secret"], "value": "x"}
         yield project("ours", networks=["lan"])
         yield {"kind": "user", "name": "intruder", "role": "admin"}
+        yield from cls.cluster_wide("stolen", "intruder", victim["project"])
+        yield cls.cluster_wide("stolen", "intruder", "ours")[1]
 
     def test_every_method(self):
         before, kinds = self.victims_state(), [k["kind"] for k in self.http_admin.ok("GET", "/v1/schema")["kinds"]]
@@ -307,7 +321,7 @@ class Isolation(Case):
             kind = path.split("/")[-2 if path.endswith("}") else -3 if "{" in path else -1][:-1]
             victims = self.victims if kind in self.own else self.victims[:1]
             for verb, victim in itertools.product(verbs if path != "/v1/session" else ["GET"], victims):
-                name = victim.get(kind, {"user": "hidden-user", "device": "hidden-device"}.get(kind, "n1"))
+                name = victim.get(kind, "hidden-" + kind if kind in self.CLOSED else "n1")
                 body = b"x" * 4096 if kind == "image" and verb == "PUT" else None
                 if kind in self.OWNED and (verb == "PUT" or (verb == "POST" and "{" not in path)):
                     body = next(doc for doc in self.documents(victim) if doc["name"] == victim[kind])
@@ -315,6 +329,8 @@ class Isolation(Case):
                 self.assert_discreet(name, response.body)
                 self.assertLess(response.status, 500, (verb, path, response.body))
                 self.assertFalse(response.status < 400 and ("{" in path or body), (verb, path, response.body))
+                if path.startswith(("/v1/encryption", "/v1/role-grants", "/v1/identity-", "/v1/key-providers")):
+                    self.assertGreaterEqual(response.status, 400, (verb, path, response.body))
                 count += 1
         self.assertGreater(count, 200)
         self.assertEqual(self.victims_state(), before)
