@@ -24,6 +24,7 @@ provide minio micromamba create --quiet --yes --prefix "$servers/minio" --overri
 # 3.35.0 is the last release for Node.js 20.
 provide azurite npm install --prefix "$servers/azurite" --ignore-scripts --no-audit --no-fund --no-update-notifier \
 	--loglevel=error azurite@3.35.0
-provide vault micromamba create --quiet --yes --prefix "$servers/vault" --override-channels --channel conda-forge vault
+provide vault micromamba create --quiet --yes --prefix "$servers/vault" --override-channels --channel conda-forge \
+	vault=2.0.1
 provide oidc-provider npm install --prefix "$servers/oidc-provider" --ignore-scripts --no-audit --no-fund \
-	--no-update-notifier --loglevel=error oidc-provider@9
+	--no-update-notifier --loglevel=error oidc-provider@9.16.1

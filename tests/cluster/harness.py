@@ -843,8 +843,9 @@ def list_classes(suite):
     for cases in map(list, suite):
         if cases and type(cases[0]).__module__ == "__main__":
             is_skipped = getattr(cases[0], "__unittest_skip__", False)
-            print(type(cases[0]).__name__, getattr(cases[0], "step_lane", "-"),
-                  *(() if is_skipped else getattr(cases[0], "step_needs", ())))
+            # A class that is skipped for lack of a server runs after all once the step `servers` has installed it.
+            needs = [name for name in getattr(cases[0], "step_needs", ()) if name == "servers" or not is_skipped]
+            print(type(cases[0]).__name__, getattr(cases[0], "step_lane", "-"), *needs)
 
 
 def filter_suite(suite, words):
