@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import subprocess
 from collections.abc import Iterator
 
@@ -33,14 +34,20 @@ def tang(lab: Lab, keys: pathlib.Path) -> Iterator[None]:
             server.kill()
 
 
+def writers(console: str) -> set[str]:
+    """The boot IDs of the guests that have written to their disk."""
+    return set(re.findall(r"boot=(\w+) wrote=", console))
+
+
 def replace_guest(lab: Lab) -> None:
     """The new guest has an encrypted disk, and its unprivileged QEMU opens its cloud-init disk in tmpfs."""
     n1 = lab.machines[1]
     pathlib.Path(n1.root, "root/user-data").write_text(f"#cloud-config\npassword: {MARKER}\n", encoding="utf-8")
+    earlier = writers(lab.said() + n1.sh("kedge vm logs demo"))
     n1.sh("kedge vm rm demo")
-    wait_for(lambda: not lab.guest_at(), 60, "the guest ends")
+    wait_for(lambda: not lab.guest_at() and '"demo"' not in n1.sh("kedge vm ls --json"), 60, "the VM is deleted")
     n1.sh("sed 's/name: root,/name: safe, encrypted: true,/' vm.yaml >safe.yaml && kedge apply -f safe.yaml --wait")
-    wait_for(lambda: "wrote=" in n1.sh("kedge vm logs demo", check=False), 60, "the guest writes")
+    wait_for(lambda: writers(n1.sh("kedge vm logs demo", check=False)) - earlier, 60, "the new guest writes")
     volumes = json.loads(n1.sh("kedge volume ls --json"))["volumes"]
     assert [v["name"] for v in volumes if v["encrypted"]] == ["demo.safe"], volumes
 

@@ -117,7 +117,10 @@ class Browser:
                 return False
             self.script(PREPARE_CLICK, element)
             element.click()
-            return self.script("return window.wasClicked !== false")
+            try:
+                return self.script("return window.wasClicked !== false")
+            except WebDriverException:  # the click has left the page
+                return True
         self.wait(attempt, "%s can be clicked" % (text or selector))
 
     def fill(self, name, text):

@@ -198,8 +198,9 @@ class ActiveDirectory(harness.ClusterCase):
             guesser = Visitor(self.c.node(2))
             self.c.wait_for(lambda v=guesser: v.log_in(user="guessed@kedge.test", password="wrong").status == 429, 60,
                             "guessing is limited")
-        if guesser.log_in(user="guessed@kedge.test", password="limited").status == 429:
-            self.assertFalse(relay.has_seen("limited"))
+        passwords = ("limited-%03d" % i for i in range(100))
+        self.assertFalse(relay.has_seen(next(
+            word for word in passwords if guesser.log_in(user="guessed@kedge.test", password=word).status == 429)))
         self.c.wait_for(lambda: "login-failures" in self.alerts(), 60, "there is an alert", poll=0.5)
 
     def test_kedge_login_prompts_without_echo(self):
@@ -227,7 +228,7 @@ class ActiveDirectory(harness.ClusterCase):
 
     def test_failover_and_outage(self):
         self.define(check_interval="2s")
-        laptop, leader = workstation.Workstation(self.c), self.c.leader()
+        laptop, leader = workstation.Workstation(self.c), self.c.wait_for(self.c.leader, 60, "there is a leader")
         laptop.ok(*laptop.login_arguments(leader), "--user", "otto", text=PASSWORD + "\n")
         self.c.command(leader, "cert", "issue", "spare", "-f", self.c.root + "/spare.kedge")
         self.c.kill(leader)

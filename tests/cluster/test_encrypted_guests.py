@@ -175,6 +175,7 @@ class StolenNode(Case):
         """Returns tang and the guest, which has a plain disk."""
         c = self.c
         c.wait_for(c.has_room, DEADLINE, "all nodes have reported their disks")
+        c.command(None, "timing", "set", "wan")  # on a busy machine, a conversion can outlast the usual lease
         old = Guest(c, "old", "replicas: 3")
         home, needles = c.node(old.node), {"console": old.on_console, "user-data": old.in_user_data}
         found = search(home, needles)
@@ -195,7 +196,7 @@ class StolenNode(Case):
     def move_and_fail_over(self, guest):
         c = self.c
         boot, target = guest.current_boot(), guest.others()[0]
-        self.assertEqual(guest.command("--to", "n%d" % target).returncode, 0)
+        c.wait_for(lambda: guest.command("--to", "n%d" % target).returncode == 0, DEADLINE, "the guest migrates")
         self.assertEqual((guest.settle(), guest.current_boot()), (target, boot))
         guest.mark_consoles()
         c.kill_node(target)

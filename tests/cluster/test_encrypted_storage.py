@@ -113,9 +113,9 @@ class ThreeNodes(Case):
         c.wait_has((1, 2, 3), "plain")
         keys = [c.encrypt(3)]
         c.shut_down(3)
-        c.wait_for(lambda: c.leader_of((1, 2)), DEADLINE, "there is a leader")
-        c.fill_log(c.leader_of((1, 2)))
-        c.wait_for(lambda: all(any(c.path(i).glob("raft/snapshot-*")) for i in (1, 2)), DEADLINE, "both have snapshots")
+        c.fill_log(c.wait_for(lambda: c.leader_of((1, 2)), DEADLINE, "there is a leader"))
+        c.wait_for(lambda: all(any(c.path(i).glob("raft/snapshot-*[0-9]")) for i in (1, 2)), DEADLINE,
+                   "both have snapshots")
         found = storage_key.plaintext_files(c.path(1), self.markers)
         self.assertEqual(set(found), self.markers)
         self.assertEqual(found[storage_key.PEM_KEY], {"pki/%s.key" % name for name in ("admin", "ca", "node", "web")})

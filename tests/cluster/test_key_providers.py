@@ -13,6 +13,7 @@ import harness
 import key_servers
 import key_vault
 import rpc
+import workstation
 from key_servers import document
 
 DEADLINE = 90
@@ -92,6 +93,7 @@ class KeyProviders(harness.ClusterCase):
                    "azure": self.enterContext(key_vault.KeyVault()), **({"vault": self.vault} if self.vault else {})}
         self.c.apply(1, "".join(server.provider(name) for name, server in servers.items()) +
                      self.hsm.provider("remote-hsm", network_hsm=True) + self.tpm.provider("bound", pcrs="7"))
+        workstation.wait_applied(self.c)
         for i, (name, server) in enumerate(servers.items()):
             node = self.c.node(i % 3 + 1)
             self.assertEqual(self.c.kedge(node.number, "key-provider", "test", name),
@@ -111,6 +113,7 @@ class KeyProviders(harness.ClusterCase):
         self.assertEqual({c["action"] for c in json.loads(self.c.apply(1, printed, True, "--json").stdout)["changes"]},
                          {"none"})
         self.c.apply(1, document("secret", "hsm-pin", value="wrong-marker"))
+        workstation.wait_applied(self.c)
         self.refused("rejected the PIN", "key-provider", "test", "hsm", node=2)
 
     def test_kedged_serves_and_stops_during_a_hung_call(self):
@@ -137,6 +140,7 @@ class KeyProviders(harness.ClusterCase):
                      document("secret", "role-n2", value="wrong-marker") +
                      document("key-provider", "roles", type="vault", url=self.vault.url, ca=self.vault.ca,
                               node_roles=roles))
+        workstation.wait_applied(self.c)
         self.assertEqual(self.c.kedge(1, "key-provider", "test", "roles"), {"node": "n1", "wrapped": False})
         self.refused("rejected the role ID", "key-provider", "test", "roles", node=2)
         self.refused("node n3 has no role", "key-provider", "test", "roles", node=3)
@@ -187,8 +191,8 @@ class KeyProviders(harness.ClusterCase):
         self.until(lambda: not self.has_alert("db"), "the alert ends")
 
         self.c.apply(1, document("secret", "db", value="manual-marker"))
-        self.assertEqual(self.show("db")["status"], {})
-        self.assertTrue(value_is("manual-marker"))
+        self.assertEqual(self.c.kedge(None, "secret", "show", "db")["status"], {})
+        self.until(lambda: value_is("manual-marker"), "the manual value")
         events = self.c.command(1, "events").stdout
         self.assertEqual(len(re.findall(r"\bdb\b.*changed by vault", events)), 2)
         self.assertNotIn("marker", events + str([harness.tail(n.log, 10000) for n in self.c.nodes]))

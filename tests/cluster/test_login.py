@@ -70,6 +70,8 @@ class Login(harness.ClusterCase):
 
     def log_in(self, user, *args):
         done = self.attempt(user, *args)
+        if "cannot record the login" in done.stderr:  # an election
+            done = self.attempt(user, *args)
         self.assertEqual(done.returncode, 0, done.stderr)
         return json.loads(done.stdout)
 
@@ -131,7 +133,7 @@ class Login(harness.ClusterCase):
     def test_an_administrator_cannot_outlive_the_login(self):
         self.log_in("anna")
         token = "kind: user-token\nname: t\nuser: u\nexpires: 2099-01-01T00:00:00Z\nsha256: %s\n" % ("0" * 64)
-        follower = self.c.leader() % 3 + 1
+        follower = self.c.wait_for(self.c.leader, 60, "there is a leader") % 3 + 1
         for args, text in ((["user", "token", "anna"], ""), (["user", "password", "anna"], "long enough"),
                            (["token"], ""), (["apply", "-f", "-"], "kind: user\nname: u\n"),
                            (["apply", "-f", "-"], token)):
@@ -140,7 +142,7 @@ class Login(harness.ClusterCase):
         self.addCleanup(connection.close)
         for method in ("user.link", "login.add", "login.delete"):
             self.assertEqual(connection.call(method, session=1, num=1)[0]["symbol"], "denied", method)
-        self.assertNotEqual(self.laptop.run("apply", "-f", "-", text="kind: login\nname: a\n").returncode, 0)
+        self.assertIn("unknown kind", self.laptop.run("apply", "-f", "-", text="kind: login\nname: a\n").stderr)
         document = {"kind": "vm", "name": "thief", "memory": "64MiB", "run": False,
                     "boot": {"kernel": self.c.node(1).dir + "/pki/ca.key"}}
         error = connection.call("resource.apply", session=1, num=1, documents=[document])[0]
@@ -235,7 +237,7 @@ class Login(harness.ClusterCase):
         self.assertEqual(self.laptop.finish(process).returncode, 0)
 
     def test_failover_and_provider_outage(self):
-        leader = self.c.leader()
+        leader = self.c.wait_for(self.c.leader, 60, "there is a leader")
         self.log_in("anna", *self.laptop.login_arguments(leader))
         process, code = self.begin("login", "--context", "shop", "--name", "second")
         self.c.kill(leader)

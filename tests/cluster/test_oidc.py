@@ -189,6 +189,9 @@ class Logins(OidcCase):
             self.assertEqual(web.Client(self.c.node(1)).once("POST", "/v1/session/authorize", body).status, status)
 
     def test_client_secret_scopes_and_claim_names(self):
+        self.define("plain")
+        self.assertEqual(oidc_servers.query_of(self.begin("plain")["url"])["scope"], "openid profile",
+                         "Entra ID refuses a scope named groups")
         self.change("", key_servers.document("secret", "client", value="wrong"))
         self.define("corp", oidc={"client-id": "confidential", "secret": "client", "scopes": "openid teams",
                                   "user-claim": "sub", "groups-claim": "teams"})

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Encrypted volumes on real engines (B17): the format as docs/DISK.md describes it, checked with another library, and
 no plaintext in any file."""
+import contextlib
 import errno
 import glob
 import hmac
@@ -205,9 +206,10 @@ class OneReplica(Case):
                 self.skipTest("a stalled disk broke the view")
 
             def scratch_files():
-                return [fd for fd in glob.glob("/proc/%d/fd/*" % self.e.procs[1].pid)
-                        if os.path.realpath(fd).startswith(self.e.dir(1) + "/volumes/#")
-                        and os.path.getsize(fd) >= 2 * BLOCK]
+                with contextlib.suppress(FileNotFoundError):  # the engine has just closed a descriptor
+                    return [fd for fd in glob.glob("/proc/%d/fd/*" % self.e.procs[1].pid)
+                            if os.path.realpath(fd).startswith(self.e.dir(1) + "/volumes/#")
+                            and os.path.getsize(fd) >= 2 * BLOCK]
 
             self.check_unreadable(*wait_for(scratch_files, 30, "the scratch file has both blocks"))
             self.assertEqual(mark.views[0].blocks(WANTED), [0, 1, 2, 3, 16])
