@@ -19,7 +19,8 @@ import test_ui
 import web
 from certs import DAY, YEAR
 
-MEMBER_PROTOCOLS = ("kedge-peer/7", "kedge-bulk/1", "kedge-snapshot/1")
+PEER = "kedge-peer/%d" % first_release.current_level()
+MEMBER_PROTOCOLS = (PEER, "kedge-bulk/1", "kedge-snapshot/1")
 WITNESS = 3
 
 
@@ -440,8 +441,8 @@ class WitnessRotation(Witnessed):
         certs.wait_rotated(c, (1, 2, WITNESS))
         self.assertEqual(certs.holders(c.node(WITNESS).dir, certs.path(c, 1, "ca.key")), set())
         for name in ("node:1", "node:9"):
-            self.assertFalse(certs.accepts(c.node(WITNESS), "kedge-peer/7", old.issue(name)))
-        self.assertTrue(certs.accepts(c.node(WITNESS), "kedge-peer/7", certs.Authority(c, 1).issue("node:9")))
+            self.assertFalse(certs.accepts(c.node(WITNESS), PEER, old.issue(name)))
+        self.assertTrue(certs.accepts(c.node(WITNESS), PEER, certs.Authority(c, 1).issue("node:9")))
 
         c.kill_node(2)
         self.put_secret(1, "after")

@@ -17,10 +17,14 @@ import time
 import unittest
 
 import disks
+import first_release
 import harness
 import processes
 import rpc
 from witnessed import WITNESS, Witnessed, nft
+
+LEVEL = first_release.current_level()
+PEER = "kedge-peer/%d" % LEVEL
 
 
 class Case(unittest.TestCase):
@@ -271,8 +275,8 @@ class Rights(unittest.TestCase):
     def verdict(self, server):
         """The first byte of the answer to the witness's greeting: 0 is a welcome."""
         start = struct.pack("<Q", 7)
-        frame = b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, server, 7, 0, False, False, 0, "", start])
-        with contextlib.suppress(OSError), self.connect(WITNESS, "kedge-peer/7") as s:
+        frame = b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, server, LEVEL, 0, False, False, 0, "", start])
+        with contextlib.suppress(OSError), self.connect(WITNESS, PEER) as s:
             s.sendall(struct.pack(">I", len(frame)) + frame)
             return s.makefile("rb").read(5)[4:]
         return b""
@@ -286,13 +290,13 @@ class Rights(unittest.TestCase):
         document = {"kind": "secret", "name": name, "value": "x"}
         request = rpc.pack([0, 1, "resource.apply", [{"session": i, "num": 1, "documents": [document]}]])
         start = struct.pack("<Q", 7)
-        frames = [b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, i, 7, 0, False, False, 0, "", start]),
+        frames = [b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, i, LEVEL, 0, False, False, 0, "", start]),
                   rpc.pack([1, self.FORWARD, 1, self.ADMIN, "root", request]),
                   rpc.pack([1, self.NODE_INFO, 1 << 40, 64, "kvm", "claimed", 0, 0, True, True])]
 
         def is_processed():
             row = {}
-            with contextlib.suppress(OSError), self.connect(i, "kedge-peer/7") as s:  # a silent link is closed
+            with contextlib.suppress(OSError), self.connect(i, PEER) as s:  # a silent link is closed
                 s.sendall(struct.pack(">I", len(frames[0])) + frames[0])
                 s.recv(1)
                 s.sendall(b"".join(struct.pack(">I", len(frame)) + frame for frame in frames[1:]))
