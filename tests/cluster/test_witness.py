@@ -23,8 +23,7 @@ import processes
 import rpc
 from witnessed import WITNESS, Witnessed, nft
 
-LEVEL = first_release.current_level()
-PEER = "kedge-peer/%d" % LEVEL
+PEER = "kedge-peer/%d" % first_release.current_level()
 
 
 class Case(unittest.TestCase):
@@ -275,7 +274,7 @@ class Rights(unittest.TestCase):
     def verdict(self, server):
         """The first byte of the answer to the witness's greeting: 0 is a welcome."""
         start = struct.pack("<Q", 7)
-        frame = b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, server, LEVEL, 0, False, False, 0, "", start])
+        frame = b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, server, 7, 0, False, False, 0, "", start])
         with contextlib.suppress(OSError), self.connect(WITNESS, PEER) as s:
             s.sendall(struct.pack(">I", len(frame)) + frame)
             return s.makefile("rb").read(5)[4:]
@@ -290,7 +289,7 @@ class Rights(unittest.TestCase):
         document = {"kind": "secret", "name": name, "value": "x"}
         request = rpc.pack([0, 1, "resource.apply", [{"session": i, "num": 1, "documents": [document]}]])
         start = struct.pack("<Q", 7)
-        frames = [b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, i, LEVEL, 0, False, False, 0, "", start]),
+        frames = [b"\0" + start + bytes(8) + rpc.pack([1, self.HELLO, i, 7, 0, False, False, 0, "", start]),
                   rpc.pack([1, self.FORWARD, 1, self.ADMIN, "root", request]),
                   rpc.pack([1, self.NODE_INFO, 1 << 40, 64, "kvm", "claimed", 0, 0, True, True])]
 
