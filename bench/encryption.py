@@ -62,7 +62,7 @@ def through_qemu(directory: Any, tools: Any, e: Any, name: str, driver: str) -> 
     image = "driver=%s,file.driver=nbd,file.export=%s,file.server.type=unix,file.server.path=%s" % (
         driver, name, e.sock(1))
     process = directory.start([tools.nbd, "--persistent", "--shared=4", "--cache=none", "--socket=" + sock,
-                            "--object", SECRET, "--image-opts", image])
+                               "--object", SECRET, "--image-opts", image])
     directory.listens(process, lambda: os.path.exists(sock))
     return servers.nbd("nbd+unix:///?socket=" + sock)
 
