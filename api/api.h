@@ -135,6 +135,9 @@ void ctl_answer(struct request *r, int code, const char *text, const struct buf 
 /* ctl_submit.c: the result of a response, or NULL with the error in @e. unpack_free() @opened afterwards. */
 const struct msgpack_object *ctl_open_response(struct unpack *opened, const uint8_t *response, size_t n, struct err *e);
 
+/* Open a successful response with the msgid 0, up to its result map. */
+void ctl_begin_result(struct pack *p);
+
 /* Pack [1, msgid, error, nil]. */
 void ctl_pack_error(struct buf *out, uint64_t msgid, int code, const char *text);
 

@@ -22,6 +22,15 @@ void ctl_move(struct request *r, enum request_state to)
 	CHECK(to != REQUEST_FORWARDED || r->asked != 0);
 }
 
+void ctl_begin_result(struct pack *p)
+{
+	pack_array(p);
+	pack_u64(p, 1);
+	pack_u64(p, 0);
+	pack_nil(p);
+	pack_map(p);
+}
+
 void ctl_pack_error(struct buf *out, uint64_t msgid, int code, const char *text)
 {
 	struct pack p = {.out = out};

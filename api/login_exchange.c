@@ -76,15 +76,6 @@ static void fail(struct exchange *x, const struct err *e)
 	buf_free(&response);
 }
 
-static void begin_result(struct pack *p)
-{
-	pack_array(p);
-	pack_u64(p, 1);
-	pack_u64(p, 0);
-	pack_nil(p);
-	pack_map(p);
-}
-
 static void send_result(struct exchange *x, struct pack *p, bool is_login)
 {
 	pack_end(p);
@@ -131,7 +122,7 @@ static void signed_cb(uv_work_t *work, int status KEDGE_UNUSED)
 	}
 	log_info("user %s logged in from %s", x->who.name, x->from);
 	users_format_time(x->lifetime, expires);
-	begin_result(&p);
+	ctl_begin_result(&p);
 	pack_kv_str(&p, "id", x->id);
 	pack_kv_str(&p, "user", x->who.name);
 	pack_kv_str(&p, "role", role_name(x->who.role));
@@ -233,7 +224,7 @@ static void started_cb(void *ctx, const struct oidc_result *result)
 		fail(ctx, &e);
 		return;
 	}
-	begin_result(&p);
+	ctl_begin_result(&p);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		copy_text(&p, result->response, texts[i]);
 	copy_seconds(&p, result->response, "interval", DEFAULT_INTERVAL_SEC);
@@ -246,7 +237,7 @@ static void send_pending(struct exchange *x, bool must_slow_down)
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 
-	begin_result(&p);
+	ctl_begin_result(&p);
 	pack_kv_bool(&p, "pending", true);
 	pack_kv_bool(&p, "slow_down", must_slow_down);
 	send_result(x, &p, false);
@@ -330,7 +321,7 @@ static void describe_cluster(struct exchange *x)
 	struct pack p = {.out = &response};
 
 	store_cluster(x->api->store, &cluster);
-	begin_result(&p);
+	ctl_begin_result(&p);
 	pack_kv_str(&p, "cluster", cluster.name);
 	pack_kv_str(&p, "id", x->api->cluster);
 	pack_pem(&p, "ca", x->api->ca_cert);

@@ -59,16 +59,6 @@ static void reply_error(struct web_gateway *g, const struct web_call *call, bool
 	buf_free(&response);
 }
 
-/* Open a successful response up to its result map. */
-static void begin_result(struct pack *p)
-{
-	pack_array(p);
-	pack_u64(p, 1);
-	pack_u64(p, 0);
-	pack_nil(p);
-	pack_map(p);
-}
-
 static void reply_result(struct web_gateway *g, const struct web_call *call, struct pack *p)
 {
 	pack_end(p);
@@ -245,7 +235,7 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	struct pack p = {.out = &response};
 
 	store_cluster(g->api->store, &cluster);
-	begin_result(&p);
+	ctl_begin_result(&p);
 	pack_kv_str(&p, "user", who->name);
 	pack_kv_str(&p, "role", role_name(who->role));
 	pack_key(&p, "projects");
@@ -300,7 +290,7 @@ static void prepare_login(struct web_gateway *g, const struct web_call *call)
 	struct unpack u = {0};
 	struct err e = {0};
 
-	begin_result(&p);
+	ctl_begin_result(&p);
 	if (strcmp(call->method, "providers") == 0)
 		oidc_list_providers(g->api, &p);
 	else if (call->params.n > READ_BYTES_MAX || unpack_open(&u, call->params.p, call->params.n) < 0)
@@ -321,7 +311,7 @@ static void serve_anonymous(struct web_gateway *g, const struct web_call *call)
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 
-	begin_result(&p);
+	ctl_begin_result(&p);
 	if (call->operation == WEB_LOGOUT)
 		audit_http_logout(g->api, secret_of(call, secret), call->host);
 	if (call->operation == WEB_LOGOUT)
