@@ -14,6 +14,8 @@ import subprocess
 import sys
 import tempfile
 
+import lint_cache
+
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BASELINE = "bd67d0c"
 
@@ -59,15 +61,30 @@ def rejects_sample(tool):
         return done.returncode != 0 and os.path.basename(sample.name) in done.stdout
 
 
+def complaint(done):
+    return done.stdout + "exit code %d\n" % done.returncode if done.returncode else ""
+
+
+def c_findings(tool, paths, headers):
+    keys, found = lint_cache.keys(ROOT, ROOT + "/build/dev", headers), ""
+    for path in paths:
+        if not lint_cache.has(keys.get(path)):
+            done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)
+            found += complaint(done)
+            if done.returncode == 0:
+                lint_cache.add(keys.get(path))
+    return found
+
+
 def findings(tool, paths, all_paths):
     """Empty if the tool accepts @paths."""
     if not shutil.which(tool.argv[0]):
         return "not installed: add it to deploy/install-deps.sh"
     if len(sys.argv) == 1 and not rejects_sample(tool):
         return "accepted a faulty sample"
-    headers = "|".join(path for path in all_paths if path.endswith(".h"))
-    done = run(*tool.argv, *["--header-filter=" + headers] * (tool.name == "clang-tidy"), *paths)
-    return done.stdout + "exit code %d" % done.returncode if done.returncode else ""
+    if tool.name == "clang-tidy":
+        return c_findings(tool, paths, {path for path in all_paths if path.endswith(".h")})
+    return complaint(run(*tool.argv, *paths))
 
 
 def main():

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Remembers the C files that clang-tidy has accepted, as ccache remembers objects.
+
+A key covers the tool's version and configuration, the compiler flags, and the file with everything that it includes."""
+import collections
+import functools
+import hashlib
+import json
+import os
+import pathlib
+import shlex
+import subprocess
+
+DIRECTORY = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "kedge", "clang-tidy")
+
+
+@functools.cache
+def digest_of(path):
+    try:
+        return hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest()
+    except FileNotFoundError:
+        return "missing"
+
+
+def includes_by_object(build):
+    """The dependencies that the compiler recorded in the last build."""
+    listed = subprocess.run(["ninja", "-C", build, "-t", "deps"], capture_output=True, text=True, check=False).stdout
+    return {lines[0].split(":")[0]: sorted({os.path.normpath(os.path.join(build, line.strip())) for line in lines[1:]})
+            for lines in (block.splitlines() for block in listed.split("\n\n")) if lines}
+
+
+def keys(root, build, checked_headers):
+    """By path relative to @root. A file that the build has not compiled has no key."""
+    settings = [subprocess.check_output(["clang-tidy", "--version"], text=True), digest_of(root + "/.clang-tidy")]
+    includes, inputs = includes_by_object(build), collections.defaultdict(list)
+    for entry in json.loads(pathlib.Path(build, "compile_commands.json").read_text("utf-8")):
+        argv = shlex.split(entry["command"])
+        files = includes.get(argv[argv.index("-o") + 1], ())
+        contents = [(path, digest_of(path), path.removeprefix(root + "/") in checked_headers) for path in files]
+        inputs[os.path.relpath(entry["file"], root)].append(contents and [argv, contents])
+    return {path: hashlib.sha256(repr([settings, builds]).replace(root, "").encode()).hexdigest()
+            for path, builds in inputs.items() if all(builds)}
+
+
+def has(key):
+    return key is not None and (DIRECTORY / key).exists()
+
+
+def add(key):
+    if key is not None:
+        DIRECTORY.mkdir(parents=True, exist_ok=True)
+        (DIRECTORY / key).touch()
