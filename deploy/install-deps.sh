@@ -44,7 +44,8 @@ test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd 
 	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
-	node-typescript chromium chromium-driver python3-selenium)
+	node-typescript chromium chromium-driver python3-selenium
+	bc bison flex libelf-dev lz4 nettle-dev)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)
 lint_packages=(lintian man-db ansible-core python3-voluptuous python3-pycodestyle pylint yamllint)

@@ -12,6 +12,7 @@ namespaces of their own at 10.77.0.N, where partition() and heal() work.
 usage: tests/cluster/harness.py --sweep RUN     removes what an interrupted test run left behind
 """
 import atexit
+import functools
 import glob
 import json as json_module
 import os
@@ -32,7 +33,10 @@ from witness import Witness
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "dev"))
-GUEST = os.path.join(ROOT, "build", "guest")
+DEMO_GUEST = os.path.join(ROOT, "build", "guest")  # with Debian's kernel
+LONG = bool(os.environ.get("KEDGE_TEST_LONG"))
+IS_BENCHMARK = os.path.abspath(sys.argv[0]).startswith(ROOT + "/bench/")
+GUEST = DEMO_GUEST if LONG or IS_BENCHMARK else os.path.join(ROOT, "build", "test-guest")  # with a minimal kernel
 LOGS = os.path.join(ROOT, "build", "test-logs")
 CAPABILITIES = os.path.join(ROOT, "build", "qemu-capabilities")
 RUN = os.environ.get("KEDGE_TEST_RUN", str(os.getpid()))
@@ -52,7 +56,6 @@ CMDLINE = ("console=ttyS0 no_timer_check quiet kedge.pause=0.1 cryptomgr.notests
 
 CONSOLE_LINE = re.compile(r"^kedge-guest boot=([0-9a-f]{8}) count=(\d+) uptime=([0-9.]+)\r?\n", re.MULTILINE)
 live_clusters = []
-LONG = bool(os.environ.get("KEDGE_TEST_LONG"))
 
 
 class KedgeError(AssertionError):
@@ -366,19 +369,19 @@ class Cluster:
             time.sleep(0.2)
 
     @staticmethod
-    def vm_yaml(name, run=True, cmdline=CMDLINE, memory="128MiB", extra=""):
+    def vm_yaml(name, run=True, cmdline=CMDLINE, memory="128MiB", extra="", guest=GUEST):
         return ("---\nkind: vm\nname: %s\nvcpus: 1\nmemory: %s\nrun: %s\n"
                 "boot: {kernel: %s/vmlinuz, initrd: %s/initrd.img, cmdline: \"%s\"}\n%s"
-                % (name, memory, "true" if run else "false", GUEST, GUEST, cmdline, extra))
+                % (name, memory, "true" if run else "false", guest, guest, cmdline, extra))
 
-    def with_agent(self, text):
+    def with_agent(self, text, guest=GUEST):
         """The same VM with QEMU's guest agent inside."""
         initrd = self.root + "/agent.img"
         with open(initrd, "wb") as f:
             for part in ("initrd.img", "agent.img"):
-                with open(os.path.join(GUEST, part), "rb") as g:
+                with open(os.path.join(guest, part), "rb") as g:
                     f.write(g.read())
-        return text.replace(GUEST + "/initrd.img", initrd)
+        return text.replace(guest + "/initrd.img", initrd)
 
     # --- processes ----------------------------------------------------------------------------------------------
 
@@ -590,8 +593,11 @@ class NoGuests(Cluster):
 
 # --- pieces ------------------------------------------------------------------------------------------------------
 
+@functools.cache
 def build_guest():
-    subprocess.run([os.path.join(ROOT, "deploy/guest/build.sh"), GUEST], stdout=subprocess.DEVNULL, check=True)
+    subprocess.run([os.path.join(ROOT, "deploy/guest/build.sh"), DEMO_GUEST], stdout=subprocess.DEVNULL, check=True)
+    if GUEST != DEMO_GUEST:
+        subprocess.run([os.path.join(ROOT, "tests/guest/build.sh"), DEMO_GUEST, GUEST], check=True)
 
 
 def prioritize(pid):

@@ -22,7 +22,8 @@ class Health(harness.ClusterCase):
         c.wait_for(lambda: c.apply(1, probe, False, "--dry-run").returncode == 0, 60, "the cluster is ready")
 
     def define(self, cmdline):
-        text = self.c.with_agent(self.c.vm_yaml("web", cmdline=harness.CMDLINE + " " + cmdline))
+        guest = harness.DEMO_GUEST  # its kernel allows access to I/O ports
+        text = self.c.with_agent(self.c.vm_yaml("web", cmdline=harness.CMDLINE + " " + cmdline, guest=guest), guest)
         with open(self.c.root + "/agent.img", "ab") as initrd:
             subprocess.run(["cpio", "--quiet", "-oH", "newc"], input=b"outb\n", stdout=initrd, cwd=harness.BUILD,
                            check=True)

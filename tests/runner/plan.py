@@ -30,6 +30,8 @@ def build(name, preset, **options):
 def basics(preset):
     return [build("build", preset, weight=FIRST + 2),
             setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2),
+            setup("test-guest", "tests/guest/build.sh", "build/guest", "build/test-guest", needs=("guest",),
+                  weight=FIRST + 1),
             setup("container-kernel", "sh", "-c", "XDG_CACHE_HOME=$PWD/build/cache container/kedge-container.sh kernel",
                   lane="disk", needs=("guest",))]
 
@@ -65,7 +67,7 @@ def simulations(preset, seeds, volume_seeds, **options):
 
 def classes(pattern, default_lane, timeout_s=2700):
     """One step per test class. harness.list_classes() describes what a class can ask for."""
-    steps = []
+    steps, guest = [], "test-guest" if pattern.startswith("tests/cluster/") else "guest"
     for path in sorted(glob.glob(pattern)):
         prefix = "%s-%s" % (path.split("/")[1], os.path.basename(path)[:-3].removeprefix("test_"))
         listed = subprocess.run([sys.executable, path, "--list"], capture_output=True, text=True, check=False)
@@ -76,7 +78,7 @@ def classes(pattern, default_lane, timeout_s=2700):
             lane = default_lane if lane == "-" else lane
             # Disk steps start first: they run one at a time, so the run would end with them.
             steps.append(python("%s.%s" % (prefix, name), path, "__main__.%s." % name, lane=lane,
-                                weight=int(lane == "disk"), needs=("build", "guest", *needs), timeout_s=timeout_s))
+                                weight=int(lane == "disk"), needs=("build", guest, *needs), timeout_s=timeout_s))
     return steps
 
 
