@@ -92,7 +92,7 @@ def functional(**options):
                  needs=("build",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", lane="disk"),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
-            setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk", **LATE_SETUP),
+            setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk"),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),
@@ -107,7 +107,7 @@ def on_host(name, *argv, timeout_s=3600, lane="alone", needs=("build", "guest"),
 
 def default():
     return [*functional(), *simulations("dev", 48, 600),
-            setup("packages", "tests/install.py", "--short", "--prepare", lane="disk", needs=("build",), **LATE_SETUP),
+            setup("packages", "tests/install.py", "--short", "--prepare", lane="disk", needs=("build",)),
             on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", "guest"),
                     timeout_s=2400)]
 
