@@ -11,7 +11,9 @@ import pathlib
 import shlex
 import subprocess
 
-DIRECTORY = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "kedge", "clang-tidy")
+import cache
+
+DIRECTORY = pathlib.Path(cache.DIRECTORY, "clang-tidy")
 
 
 @functools.cache

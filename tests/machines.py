@@ -15,6 +15,8 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+import cache
+
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 NODES = (1, 2, 3)
 CONTROLLER = "hugetlb"  # any one: libvirt takes a cgroup2 without controllers for none, and makes no scopes then
@@ -69,7 +71,7 @@ def build(release: str, built: str = "") -> list[str]:
 def find_tree(release: str, package: str, more: bool = True) -> str:
     """Debian and all that the package depends on; with @more also Python for Ansible, and libvirtd to be installed. Made from
     this machine's own mirror if it is not there, and kept while the package depends on the same."""
-    tree, depends = ROOT + "/build/machine-" + release, run("dpkg-deb", "-f", package, "Depends").strip()
+    tree, depends = cache.DIRECTORY + "/machine-" + release, run("dpkg-deb", "-f", package, "Depends").strip()
     tree += "-more" * more
     try:
         with open(tree + "/srv/depends", encoding="utf-8") as f:
@@ -91,6 +93,7 @@ def sources(release: str) -> str:
 
 
 def make_tree(release: str, tree: str, depends: str, more: bool) -> None:
+    os.makedirs(os.path.dirname(tree), exist_ok=True)
     shutil.rmtree(tree + ".new", ignore_errors=True)  # of an interrupted run
     with tempfile.TemporaryDirectory() as aside:
         for name, text in (("sources.list", sources(release)), ("pins", PINS if release == "bookworm" else "")):

@@ -4,12 +4,16 @@
 import os
 import pathlib
 import subprocess
+import sys
 
 import yaml
 
 import disks
 import harness
 from test_networks import ROUTER, Shop
+
+sys.path.append(os.path.join(harness.ROOT, "tests"))
+import cache  # noqa: E402
 
 STATIC = "10.77.0.60"
 BOOT_S = 1200
@@ -43,11 +47,12 @@ class Debian(Shop):
 
     def test_boots_accepts_ssh_and_fails_over(self):
         c = self.c
-        subprocess.run([os.path.join(harness.ROOT, "deploy/debian-image.sh"), "--release", "trixie"], check=True)
+        subprocess.run([os.path.join(harness.ROOT, "deploy/debian-image.sh"), "--release", "trixie", "--out",
+                        cache.DEBIAN_IMAGE], check=True)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", c.root + "/key"], check=True)
         pathlib.Path(c.root, "user-data").write_text(USER_DATA)
         self.wait(c.has_room, "all nodes have reported their disks")
-        c.command(1, "image", "add", "debian-13", harness.ROOT + "/build/debian-trixie.qcow2", timeout=300)
+        c.command(1, "image", "add", "debian-13", cache.DEBIAN_IMAGE, timeout=300)
         document = c.command(1, "vm", "create", "web", "--image", "debian-13", "--disk", "10GiB", "--ssh-key",
                              c.root + "/key.pub", "--dry-run").stdout
         c.apply(1, document + "cloud-init: {user-data: ./user-data}\n")

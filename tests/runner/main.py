@@ -34,7 +34,7 @@ def arguments():
     for mode, text in MODES.items():
         modes.add_argument("--" + mode, dest="mode", action="store_const", const=mode, help=text)
     modes.add_argument("--fuzz", nargs="?", const=60, type=int, metavar="SECONDS", help="run each fuzzer (60 s)")
-    parser.add_argument("--jobs", type=int, default=min(12, len(os.sched_getaffinity(0)) + 3),
+    parser.add_argument("--jobs", type=int, default=min(12, len(os.sched_getaffinity(0)) + 2),
                         help="clusters that run simultaneously (%(default)s)")
     parser.add_argument("--list", action="store_true", help="print the steps instead of running them")
     parser.add_argument("--no-install", action="store_true", help="do not check for missing packages")

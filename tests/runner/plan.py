@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The steps of each kind of test run."""
+import concurrent.futures
 import glob
 import os
 import subprocess
 import sys
 
+import cache
 import first_release
 import machines
 from step import Step
@@ -65,12 +67,18 @@ def simulations(preset, seeds, volume_seeds, **options):
             simulation("volume-simulation", preset, "--seeds", volume_seeds, **options)]
 
 
+def list_classes(path):
+    return subprocess.run([sys.executable, path, "--list"], capture_output=True, text=True, check=False)
+
+
 def classes(pattern, default_lane, timeout_s=2700):
     """One step per test class. harness.list_classes() describes what a class can ask for."""
     steps, guest = [], "test-guest" if pattern.startswith("tests/cluster/") else "guest"
-    for path in sorted(glob.glob(pattern)):
+    paths = sorted(glob.glob(pattern))
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        listings = list(pool.map(list_classes, paths))
+    for path, listed in zip(paths, listings):
         prefix = "%s-%s" % (path.split("/")[1], os.path.basename(path)[:-3].removeprefix("test_"))
-        listed = subprocess.run([sys.executable, path, "--list"], capture_output=True, text=True, check=False)
         if listed.returncode != 0 or not listed.stdout:
             steps.append(python(prefix, path, "--list"))  # fails, with the reason in its log
             continue
@@ -90,7 +98,8 @@ def functional(**options):
             # These measure memory, which the sanitizers distort.
             Step("unit-memory", ["tests/runner/unit.sh", "build/dev", "-R", "guard_process|volume_pages"],
                  needs=("build",)),
-            setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", lane="disk"),
+            setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE,
+                  lane="disk"),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
             setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk"),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
