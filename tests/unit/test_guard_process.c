@@ -209,13 +209,12 @@ static void the_last_words_of_a_dead_client_count(void **state)
 
 /* ---- garbage ---- */
 
-/* What was sent before is obeyed now, or was so bad that the guard hung up: then this is a new client. */
-static void settle(struct fixture *f)
+/* Reads the response to one HELLO, and reconnects if the guard has closed the connection. */
+static void read_response(struct fixture *f)
 {
-	const struct guard_msg hello = {GUARD_HELLO, 0};
 	struct wait w = wait_until("the guard answers or hangs up");
 	struct guard_msg msg = {0};
-	int fd, rc = fdpass_send(f->sock, &hello, sizeof hello, -1);
+	int fd, rc = 0;
 
 	while ((rc == 0 && msg.op != GUARD_END) || rc == -EAGAIN) {
 		rc = fdpass_recv(f->sock, &msg, sizeof msg, &fd);
@@ -225,6 +224,17 @@ static void settle(struct fixture *f)
 			wait_more(&w);
 	}
 	if (rc < 0)
+		connect_again(f);
+}
+
+/* What was sent before is obeyed now, or was so bad that the guard hung up: then this is a new client. */
+static void settle(struct fixture *f)
+{
+	const struct guard_msg hello = {GUARD_HELLO, 0};
+
+	if (fdpass_send(f->sock, &hello, sizeof hello, -1) == 0)
+		read_response(f);
+	else
 		connect_again(f);
 }
 
@@ -248,6 +258,9 @@ static void send_raw(struct fixture *f, const void *p, size_t n, const int *fds,
 		memcpy(CMSG_DATA(&room.align), fds, n_fds * sizeof *fds);
 	}
 	assert_int_equal(sendmsg(f->sock, &head, MSG_NOSIGNAL), n);
+	/* An unread response would later make a closed connection look open. */
+	if (n == sizeof(struct guard_msg) && *(const uint32_t *)p == GUARD_HELLO)
+		read_response(f);
 	settle(f);
 }
 
