@@ -428,7 +428,7 @@ class Failover(UiCase):
         with open(root + "/reader", "w", encoding="ascii") as f:
             f.write(READER)
         os.chmod(root + "/reader", 0o755)
-        with open(root + "/initrd.img", "wb") as f, open(harness.GUEST + "/initrd.img", "rb") as demo:
+        with open(root + "/initrd.img", "wb") as f, open(harness.DEMO_GUEST + "/initrd.img", "rb") as demo:
             f.write(demo.read() + subprocess.check_output(["cpio", "-o", "-H", "newc", "--quiet"], input=b"reader\n",
                                                           cwd=root))
         return root + "/initrd.img"
@@ -440,7 +440,7 @@ class Failover(UiCase):
             b.fill(name, text)
         b.click("Advanced settings")
         b.click(selector="summary:has(#help-boot)")
-        b.fill("boot.kernel", harness.GUEST + "/vmlinuz")
+        b.fill("boot.kernel", harness.DEMO_GUEST + "/vmlinuz")  # the minimal kernel has no screen or keyboard
         b.fill("boot.initrd", self.initrd())
         b.fill("boot.cmdline", harness.CMDLINE.replace("pause=0.1", "pause=5") + " no_timer_check rdinit=/reader")
         self.apply("Create VM till")
