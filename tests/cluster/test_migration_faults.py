@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A guest is moved while each process and link in turn fails at a random moment. After each attempt it runs on exactly one
+"""A guest is moved 50 times while processes and links fail at random moments. After each attempt it runs on exactly one
 node, has lost no write, and keeps its TCP connection unless a fault explains a restart (P1, P3, P6).
 
 KEDGE_TEST_SEED selects other faults and moments."""
@@ -18,8 +18,8 @@ import moves
 import processes
 
 SEED = int(os.environ.get("KEDGE_TEST_SEED", "1"))
-ROUNDS = 8 if harness.LONG else 1  # through all faults
-CALM_EVERY = 2 if harness.LONG else 4  # attempts; these measure how long the phases take
+MOVES = 200 if harness.LONG else 50
+CALM_EVERY = 2           # attempts; these measure how long the phases take
 REPEATS_MAX = 4          # of an outcome that only starvation explains
 ENGINE_KILLS_MAX = 2     # per node: after three crashes, Kedge avoids the node
 SHORT_OUTAGE_S = 0.8     # shorter than a lease
@@ -208,21 +208,18 @@ class Faults(harness.ClusterCase):
 
     def test_moves_under_faults(self):
         guest, outcomes = self.guest, collections.Counter()
-        faults_left = ROUNDS * len(FAULTS)
         for number in itertools.count():
             fault = self.next_fault() if number % CALM_EVERY else ()
-            faults_left -= bool(fault)
             for repeat in itertools.count():
                 self.assertLess(repeat, REPEATS_MAX, "a busy machine does not explain the same failure each time")
                 outcome = self.attempt(*fault)
                 outcomes[outcome] += 1
                 if outcome != "starved":
                     break
-            if faults_left == 0:
+            if outcomes["moved"] >= MOVES:
                 break
         print("    seed %d: %s" % (SEED, dict(outcomes)))
         self.assertGreater(outcomes["stayed"], 0, "no fault has interrupted a move")
-        self.assertGreater(outcomes["moved"], 0)
 
         guest.close()
         self.c.command(1, "vm", "stop", guest.name, timeout=120)
