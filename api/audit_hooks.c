@@ -9,6 +9,7 @@
 #include "api/kinds.h"
 #include "api/role_grants.h"
 #include "api/users.h"
+#include "backup/backup.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -16,8 +17,8 @@
 #define SYMBOL_BYTES_MAX 32
 #define VALUE_BYTES_MAX  (2 * NAME_BYTES_MAX)
 
-static const char *const shown[] = {"address", "as",     "at",       "network", "node", "profile", "replace",
-				    "role",    "serial", "snapshot", "target",  "to",   "vm",      "volume"};
+static const char *const shown[] = {"address", "as",     "at",       "network", "node", "point", "profile", "replace",
+				    "role",    "serial", "snapshot", "target",  "to",   "vm",    "volume"};
 
 /* Reads only the head of a response, because its result can be long. */
 static int outcome_of(const uint8_t *response, size_t n)
@@ -71,6 +72,32 @@ static void add_object(const struct msgpack_object *map, const char *kind, char 
 	add_word(list, AUDIT_OBJECT_BYTES_MAX, kind, "/", get_name(map, "name", name) ? name : "");
 }
 
+/* Older methods ignore unknown parameters, which must not change the entry. */
+static bool has_param(const struct method *m, const char *name)
+{
+	for (const struct param *p = m->params; p && p->name; p++)
+		if (strcmp(p->name, name) == 0)
+			return true;
+	return false;
+}
+
+/* Some methods name their VM only in the path of a repository, or in a parameter other than `name`. */
+static void add_target(const struct request *r, char list[AUDIT_OBJECT_BYTES_MAX])
+{
+	static const char *const kinds[] = {"vm", "volume"};
+	char path[BACKUP_PATH_BYTES], name[NAME_BYTES_MAX];
+	struct backup_source source;
+
+	if (has_param(r->method, "point") && unpack_str(unpack_key(r->params, "repository"), path, sizeof path) &&
+	    backup_path_parse(path, &source))
+		add_word(list, AUDIT_OBJECT_BYTES_MAX, "vm", "/", source.vm);
+	else
+		add_object(r->params, r->method->target, list);
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+		if (has_param(r->method, kinds[i]) && get_name(r->params, kinds[i], name))
+			add_word(list, AUDIT_OBJECT_BYTES_MAX, kinds[i], "/", name);
+}
+
 static bool is_shown(const char *key)
 {
 	for (size_t i = 0; i < ARRAY_LEN(shown); i++)
@@ -92,6 +119,8 @@ static void describe_params(const struct request *r, char ret[AUDIT_DETAIL_BYTES
 
 		if (unpack_bool(value, &flag) && flag)
 			add_word(ret, AUDIT_DETAIL_BYTES_MAX, p->name, "", "");
+		else if (unpack_bool(value, &flag) && strcmp(p->name, "encrypted") == 0)
+			add_word(ret, AUDIT_DETAIL_BYTES_MAX, "decrypted", "", "");
 		else if (is_shown(p->name) && unpack_str(value, text, sizeof text) && text[0])
 			add_word(ret, AUDIT_DETAIL_BYTES_MAX, p->name, "=", text);
 	}
@@ -193,7 +222,7 @@ static void record_objects(const struct request *r, enum audit_class class, stru
 	do {
 		objects[0] = '\0';
 		if (r->method->target || unpack_key(r->params, "kind"))
-			add_object(r->params, r->method->target, objects);
+			add_target(r, objects);
 		while (i < unpack_count(documents) && strlen(objects) + 2 * NAME_BYTES_MAX < sizeof objects)
 			add_object(unpack_at(documents, i++), NULL, objects);
 		audit_record(r->ctl->api->audit, class, &event);
