@@ -40,8 +40,13 @@ int login_explain_failure(const struct rpc_target *target, bool was_refused, str
 	char time[32];
 	bool has_key;
 
-	if (!login_describe(target, &id, &expires))
+	if (!login_describe(target, &id, &expires)) {
+		if (was_refused)
+			(void)err_wrap(e, PROTO_E_UNREACHABLE,
+				       "if the certificate has expired or the cluster's CA has changed, get a new one "
+				       "(kedge cert issue)");
 		return PROTO_E_UNREACHABLE;
+	}
 	has_key = read_without_key(target->key, &text);
 	buf_free(&text);
 	clock_format(expires, time, sizeof time);
@@ -86,7 +91,7 @@ int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e)
 		return 0;
 	e->code = rc; /* instead of the errno of a failed connection */
 	return err_wrap(e, rc,
-			"the login was not revoked, so a copy of its key works until it expires or an administrator "
+			"the login was not revoked, so a copy of its key may work until it expires or an administrator "
 			"runs kedge login rm %.*s",
 			(int)strcspn(id.name, "."), id.name);
 }

@@ -90,10 +90,14 @@ static int connect_any(const struct login_server *s, const struct buf *ca, struc
 	int rc = -EINVAL;
 
 	for (size_t i = 0; i < s->target.n_addresses; i++) {
-		rc = net_client_https_anonymous(s->target.addresses[i], ca, deadline_request(CONNECT_TIME), ret, e);
-		if (rc == 0)
+		const char *address = s->target.addresses[i];
+		struct err failure = {0};
+		int result = net_client_https_anonymous(address, ca, deadline_request(CONNECT_TIME), ret, &failure);
+
+		if (result == 0)
 			return 0;
-		(void)err_wrap(e, rc, "cannot log in at %s", s->target.addresses[i]);
+		if (rc != -EPROTO) /* a refusal explains more than the error of a node that is down */
+			rc = err_set(e, result, "cannot log in at %s: %s", address, failure.text);
 	}
 	if (rc == -EPROTO)
 		(void)err_wrap(e, rc, "%s",

@@ -126,7 +126,7 @@ int rpc_exchange(struct net_client *client, const char *method, const struct buf
 static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)
 {
 	int rc = PROTO_E_UNREACHABLE;
-	bool was_refused = false;
+	struct err refusal = {0}; /* explains more than the error of a node that is down */
 
 	for (size_t i = 0; i < to->n_addresses && rc < 0; i++) {
 		usec_t now = clock_boottime(), left = deadline > now ? deadline - now : 1;
@@ -137,11 +137,14 @@ static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_
 			rc = net_client_tls_bulk(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
 		else
 			rc = net_client_tls(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
-		was_refused |= rc == -EPROTO;
 		if (rc < 0)
 			(void)err_wrap(e, PROTO_E_UNREACHABLE, "cannot connect to kedged at %s", to->addresses[i]);
+		if (rc == -EPROTO && e)
+			refusal = *e;
 	}
-	return rc < 0 ? login_explain_failure(to, was_refused, e) : 0;
+	if (rc < 0 && refusal.code)
+		*e = refusal;
+	return rc < 0 ? login_explain_failure(to, refusal.code != 0, e) : 0;
 }
 
 int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)

@@ -266,6 +266,7 @@ class Rotation(Case):
         for protocol, file in doors:
             c.wait_for(lambda p=protocol, f=file: certs.accepts(c.node(1), p, f), 30, "the CA opens " + protocol)
         session, idle = self.log_in(user, 1), certs.connect(c.node(1), "kedge-ctl/1", user)
+        outdated = self.issue("otto", "--role", "viewer")
         c.kill_node(4)
         c.wait_for(lambda: "kedge node remove n4" in c.command(1, "cert", "rotate-ca", "--yes", check=False).stderr,
                    30, "a member that is down stops the rotation")
@@ -287,6 +288,9 @@ class Rotation(Case):
         for i in (1, 2, 3, 4):
             self.assertEqual(certs.holders(c.node(i).dir, certs.path(c, 1, "ca.key")),
                              set() if i == 4 else {"pki/ca.key", "pki/keyring"})
+
+        c.kill_node(4)  # the context's last address
+        self.assertRegex(c.command(1, "vm", "ls", "--context", outdated, check=False).stderr, "cert issue.*X509")
 
         fresh = self.issue("anna", "--role", "admin", i=3)
         self.change(1, "status", "--context", fresh)
