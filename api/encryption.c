@@ -7,6 +7,7 @@
 #include "api/spec.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define TURN_LOST (30 * USEC_PER_SEC) /* a converting node that is silent for this long no longer holds up others */
@@ -164,17 +165,37 @@ static void forget_removed_nodes(struct api *api, struct change *c)
 				&(struct command_resource_delete){resource_key(STORE_ENCRYPTED_NODE_KIND, names[i])});
 }
 
+/* The rows' own times, not the clock: a wrong clock must not make a readable repository look protected. */
+static void pack_key_spec(struct api *api, struct pack *p)
+{
+	struct store_repository *rows;
+	size_t n = store_repositories(api->store, &rows);
+	usec_t newest = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (store_target_is_builtin(rows[i].key.target) && rows[i].created > newest)
+			newest = rows[i].created;
+	free(rows);
+	pack_map(p);
+	pack_kv_u64(p, ENCRYPTION_READABLE_UNTIL, newest);
+	pack_end(p);
+}
+
 /* U7 */
-static void activate(struct change *c)
+static void activate(struct api *api, struct change *c)
 {
 	struct command_resource_put put = row_put(STORE_DATA_KEY_KIND, STORE_ENCRYPTION_NAME, true);
 	uint8_t key[STORE_DATA_KEY_BYTES];
+	struct buf spec = {0};
 
+	pack_key_spec(api, &(struct pack){.out = &spec});
+	put.spec = (struct message_bin){spec.data, spec.len};
 	random_bytes(key, sizeof key);
 	put.secret = (struct message_bin){key, sizeof key};
 	change_add(c, &command_resource_expect_type, &(struct command_resource_expect){.key = put.key});
 	change_add(c, &command_resource_put_type, &put);
 	explicit_bzero(key, sizeof key);
+	buf_free(&spec);
 }
 
 int method_encryption_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -200,7 +221,7 @@ int method_encryption_report(struct api *api, const struct msgpack_object *param
 	if (old.state != ENCRYPTION_ENCRYPTED)
 		add_event(node.name, "its files are encrypted", c);
 	if (!store_encryption_is_active(api->store) && encryption_is_complete(api->store, node.node))
-		activate(c);
+		activate(api, c);
 	return 0;
 }
 

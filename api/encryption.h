@@ -6,6 +6,9 @@
 #include "api/methods.h"
 #include "encryption/encryption.h"
 
+/* In the spec of the data key's row: when the last built-in repository with a public password was created. */
+#define ENCRYPTION_READABLE_UNTIL "readable_until"
+
 struct trouble_list;
 
 extern const struct param params_recovery_key[];
@@ -34,6 +37,9 @@ void encryption_admit(struct api *api, const struct command_node_add *add, struc
 
 /* On the leader: why must @node not restart to convert now? False: it may. */
 bool encryption_must_wait(struct api *api, node_id_t node, char ret[REASON_BYTES_MAX]);
+
+/* Whether @node needs its key providers to start. To the other nodes, a locked node looks down. */
+bool encryption_may_be_locked(struct api *api, const struct store_node *node);
 
 void encryption_find_alerts(struct trouble_list *l);
 

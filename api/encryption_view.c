@@ -5,6 +5,7 @@
 #include "api/troubles.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const char *const node_states[ENCRYPTION_STATES] = {[ENCRYPTION_PLAINTEXT] = "plaintext",
@@ -64,6 +65,42 @@ static void pack_node(struct api *api, const struct store_node *node, struct pac
 	(void)encryption_plan_free(plan);
 }
 
+static usec_t readable_until(struct api *api)
+{
+	uint64_t until = UINT64_MAX;
+	struct unpack opened = {0};
+	struct buf spec = {0};
+
+	if (store_resource_part(api->store, STORE_DATA_KEY_KIND, STORE_ENCRYPTION_NAME, RESOURCE_SPEC, &spec) &&
+	    unpack_open(&opened, spec.data, spec.len) == 0)
+		(void)unpack_u64(unpack_key(opened.root, ENCRYPTION_READABLE_UNTIL), &until);
+	unpack_free(&opened);
+	buf_free(&spec);
+	return until;
+}
+
+static void pack_unencrypted(struct api *api, struct pack *p)
+{
+	struct store_repository *rows;
+	size_t n_volumes, n_rows = store_repositories(api->store, &rows);
+	const struct store_volume *volumes = node_volumes(api->node, &n_volumes);
+	usec_t until = readable_until(api);
+
+	pack_key(p, "unencrypted_volumes");
+	pack_array(p);
+	for (size_t i = 0; i < n_volumes; i++)
+		if (!volumes[i].encrypted)
+			pack_str(p, volumes[i].name);
+	pack_end(p);
+	pack_key(p, "unencrypted_snapshots");
+	pack_array(p);
+	for (size_t i = 0; i < n_rows; i++)
+		if (store_target_is_builtin(rows[i].key.target) && rows[i].created <= until)
+			pack_str(p, rows[i].vm);
+	pack_end(p);
+	free(rows);
+}
+
 int method_encryption_status(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	struct encryption_policy_spec policy = {0};
@@ -81,6 +118,7 @@ int method_encryption_status(struct api *api, const struct msgpack_object *param
 	field_pack(kind_field(&encryption_policy_kind, "require"), &policy, out);
 	pack_kv_str(out, "recovery_key_id", id);
 	pack_kv_str(out, "recovery_public_key", policy.recovery_public_key);
+	pack_unencrypted(api, out);
 	pack_key(out, "nodes");
 	pack_array(out);
 	for (size_t i = 0; i < n; i++)
@@ -91,6 +129,14 @@ int method_encryption_status(struct api *api, const struct msgpack_object *param
 }
 
 /* ---- alerts ---- */
+
+bool encryption_may_be_locked(struct api *api, const struct store_node *node)
+{
+	struct encryption_report report;
+
+	encryption_report_load(api->store, node, &report);
+	return report.state >= ENCRYPTION_CONVERTING;
+}
 
 static const struct provider_report *first_failure(const struct encryption_report *report, bool must_be_closed)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Recovery from a lost majority, as this node sees it: what it would cost, and the order to begin (M19). */
+#include "api/encryption.h"
 #include "api/members.h"
 
 #include <stdio.h>
@@ -103,16 +104,18 @@ static void pack_nodes(struct api *api, struct pack *p, const char *key, uint64_
 
 static void pack_members(struct api *api, struct pack *p, uint64_t survivors)
 {
-	uint64_t all = other_members(api->membership), witnesses = 0;
+	uint64_t all = other_members(api->membership), witnesses = 0, encrypted = 0;
 	struct store_node rows[NODES_MAX];
 	size_t n = store_nodes(api->store, rows, NODES_MAX);
 
 	for (size_t i = 0; i < n; i++) {
 		all |= node_set_of(rows[i].node);
 		witnesses |= strcmp(rows[i].role, "witness") == 0 ? node_set_of(rows[i].node) : 0;
+		encrypted |= encryption_may_be_locked(api, &rows[i]) ? node_set_of(rows[i].node) : 0;
 	}
 	pack_nodes(api, p, "survivors", survivors);
 	pack_nodes(api, p, "lost", all & ~survivors & ~witnesses);
+	pack_nodes(api, p, "may_be_locked", encrypted & ~survivors);
 	pack_nodes(api, p, "witnesses", witnesses);
 	pack_key(p, "survivor_ids");
 	pack_array(p);

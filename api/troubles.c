@@ -96,6 +96,12 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	if (!l->quorum)                          /* removing a node needs a quorum */
 		text_fit(t->remedy, sizeof t->remedy,
 			 "power it on, or check the network and firewalls between the nodes");
+	if (encryption_may_be_locked(api, node)) {
+		size_t n = strlen(t->remedy);
+
+		text_fit(t->remedy + n, sizeof t->remedy - n,
+			 "; if it is on, it may be locked: run `kedge status` on it");
+	}
 }
 
 /* One whose configuration says `uri = none` tells of no memory: it votes, and that is all it shall do. */

@@ -98,6 +98,16 @@ static void print_dependencies(const struct msgpack_object *node)
 	(void)putchar('\n');
 }
 
+static void print_names(const char *title, const struct msgpack_object *names)
+{
+	char name[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(names); i++)
+		(void)printf("%s%s", i ? ", " : title, text_copy(unpack_at(names, i), name, sizeof name));
+	if (unpack_count(names) > 0)
+		(void)putchar('\n');
+}
+
 static void print_status(const struct msgpack_object *status)
 {
 	static const char *const titles[] = {"NODE", "FILES", "POLICY", "CAN UNLOCK", "RECOVERY KEY", "PROVIDERS"};
@@ -121,6 +131,9 @@ static void print_status(const struct msgpack_object *status)
 		print_problems(unpack_at(nodes, i));
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		print_dependencies(unpack_at(nodes, i));
+	print_names("\nVolumes that are readable on a stolen node: ", unpack_key(status, "unencrypted_volumes"));
+	print_names("\nVMs whose snapshots are readable on a stolen node, until you delete them all: ",
+		    unpack_key(status, "unencrypted_snapshots"));
 }
 
 int command_encryption_status(const struct args *args, struct err *e)

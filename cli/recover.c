@@ -70,6 +70,8 @@ static void print_plan(const struct msgpack_object *plan)
 
 	print_list("Survivors:  ", unpack_key(plan, "survivors"), "");
 	print_list("Lost nodes: ", unpack_key(plan, "lost"), "");
+	print_list("\nThese nodes are encrypted, and may only be LOCKED: ", unpack_key(plan, "may_be_locked"),
+		   ". Run kedge status on them first.\nTheir encrypted volumes cannot be salvaged after the recovery.");
 	(void)puts("\nThe lost nodes will be removed permanently. Make sure that they are powered off.");
 	if (text_of(plan, "last_change", time, sizeof time)[0])
 		(void)printf("  - This node has the changes up to %.19sZ. Later changes and disk writes that no "

@@ -293,6 +293,12 @@ class Copies(Case):
         self.assertTrue(pathlib.Path(export(c, vm)).read_bytes().startswith(self.text.encode()))
         self.assert_volume(c, vm + ".root", is_encrypted, self.text)
 
+    def assert_audited(self, vm, action, detail):
+        def is_recorded():
+            entries = self.c.kedge(1, "audit", "ls", "--object", "vm/" + vm, "--action", action)["entries"]
+            return any(detail in entry["detail"] for entry in entries)
+        self.c.wait_for(is_recorded, 30, "the audit trail has %s of %s" % (action, vm))
+
     def test_an_existing_vm_is_encrypted_and_its_old_snapshots_get_nothing_new(self):
         c = self.c
         uuid = c.vm(1, "legacy")["uuid"]
@@ -302,13 +308,18 @@ class Copies(Case):
         run(c, "restore", "legacy@before", "--encrypt")
         self.assert_copy(c, "legacy", True)
         self.assertEqual([done.returncode for done in open_with_uuid(c, uuid)], [0])
+        self.assertEqual(encrypted.status(c)["unencrypted_snapshots"], ["legacy"])
+        self.assertRegex(c.kedge(1, "encryption", "status", json=False), "snapshots are readable .*: legacy\n")
         for command in ("snapshot create legacy after", "vm clone legacy legacy3", "snapshot rollback legacy before"):
             self.assertIn("kedge snapshot rm legacy", self.refused(c, *command.split()))
         run(c, "snapshot", "rm", "legacy", "before")
         c.wait_for(lambda: not glob.glob("%s/volumes/snapshots/%s.*" % (c.node(1).dir, uuid)), DEADLINE, "the erasure")
         run(c, "snapshot", "create", "legacy", "after")
         self.assert_protected(c, uuid)
+        self.assertEqual(encrypted.status(c)["unencrypted_snapshots"], [])
         run(c, "snapshot", "rollback", "legacy", "after")
+        for action in ("backup.restore", "backup.forget", "backup.rollback"):
+            self.assert_audited("legacy", action, "point=")
         self.assert_copy(c, "legacy", True)
 
     def test_plain_volumes_get_the_data_only_on_request(self):
@@ -327,6 +338,8 @@ class Copies(Case):
         self.remove(c, "web")
         run(c, "restore", "web@secret", "--decrypt")
         self.assert_copy(c, "web", False)
+        self.assert_audited("web", "backup.restore", "decrypted")
+        self.assertIn("web.root", encrypted.status(c)["unencrypted_volumes"])
         self.assertIn("is not encrypted", self.refused(c, "snapshot", "rollback", "web", "secret"))
 
     def test_export_and_import(self):
@@ -335,6 +348,8 @@ class Copies(Case):
         self.assertIn("--decrypt", self.refused(c, "export", "office", "--to", path))
         self.assertEqual(glob.glob(path + "*"), [])
         run(c, "export", "office", "--to", path, "--decrypt")
+        self.assert_audited("office", "disk.open", "")
+        self.assertNotIn("office.root", encrypted.status(c)["unencrypted_volumes"])
         self.assertIn("--decrypt", self.refused(self.plain, "import", path, "--name", "in", "--yes"))
         for site, options in ((c, ()), (self.plain, ("--decrypt",))):
             run(site, "import", path, "--name", "in", "--yes", *options)

@@ -394,7 +394,8 @@ class Enabling(Case):
         saved.rename(self.unlock_file(1))
         c.command(1, "encryption", "unlock", text=key)
         c.wait_for(lambda: c.status(1, stale=True), 60, "n1 runs")
-        c.command(1, "recover", "--yes", timeout=240)
+        c.wait_for(lambda: "it may be locked" in c.command(1, "status", check=False).stdout, 60, "status has the hint")
+        self.assertIn("may only be LOCKED: n2, n3.", c.command(1, "recover", "--yes", timeout=240).stdout)
         encrypted.wait_active(c)
         self.assertEqual((len(self.members()), self.plaintext(1)), (1, {}))
 

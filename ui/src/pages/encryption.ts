@@ -16,7 +16,10 @@ interface NodeState {
   recovery_key_id: string; problem: string; providers: Provider[]; depends_on: string[];
 }
 
-interface Status { state: string; require: { 'any-of': string[] }[]; recovery_key_id: string; nodes: NodeState[] }
+interface Status {
+  state: string; require: { 'any-of': string[] }[]; recovery_key_id: string; nodes: NodeState[];
+  unencrypted_volumes: string[]; unencrypted_snapshots: string[];
+}
 
 function rewrap(): void {
   askFor({
@@ -64,6 +67,8 @@ function content(status: Status): Child {
       ['State', badge(status.state === 'active' ? 'good' : 'warn', status.state)],
       ['Requires', groups.map(group => groups.length > 1 && group.includes(' ') ? `(${group})` : group).join(' and ')],
       ['Recovery key', h('code', {}, status.recovery_key_id)],
+      ['Unencrypted volumes', status.unencrypted_volumes.join(', ') || 'None'],
+      ['VMs with unencrypted snapshots', status.unencrypted_snapshots.join(', ') || 'None'],
     ])),
     h('section.card', {}, nodeTable(status.nodes)),
   ];
