@@ -343,7 +343,7 @@ static int read_encryption(struct api *api, const struct msgpack_object *params,
 	if (encrypts && !store_encryption_is_active(api->store))
 		return err_set(
 			e, PROTO_E_CONFLICT,
-			"encrypted volumes require an active encryption-policy (kedge explain encryption-policy)");
+			"encrypted volumes require an active encryption-policy (kedge encryption enable --help)");
 	ret->encryption = encrypts ? BACKUP_ENCRYPT : BACKUP_DECRYPT;
 	return 0;
 }

@@ -28,6 +28,18 @@ static void pack_time(struct pack *p, const char *key, const char *given)
 	pack_kv_str(p, key, given);
 }
 
+/* Only a warning, because a later release may record other outcomes. */
+static void warn_of_unknown_outcome(const char *outcome)
+{
+#define SYMBOL(name, code, symbol, exit_code, text) symbol,
+	static const char *const outcomes[] = {"ok", PROTO_ERRORS(SYMBOL)};
+
+	for (size_t i = 0; i < ARRAY_LEN(outcomes); i++)
+		if (strcmp(outcomes[i], outcome) == 0)
+			return;
+	print_warning("unknown outcome '%.40s': use ok, or an error symbol such as denied", outcome);
+}
+
 static int ask_entries(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	const char *const filters[][2] = {{"node", args->node},     {"user", args->user},
@@ -96,6 +108,8 @@ int command_audit_ls(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	} else if (rc == 0 && unpack_count(entries) == 0) {
 		(void)printf("no entries\n");
+		if (args->outcome)
+			warn_of_unknown_outcome(args->outcome);
 	} else if (rc == 0) {
 		table_begin(&t, ARRAY_LEN(titles), titles);
 		for (size_t i = 0; i < unpack_count(entries); i++)

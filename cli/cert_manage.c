@@ -145,7 +145,8 @@ static void warn_if_unlisted(const struct args *args, const char *name)
 	if (is_unlisted)
 		print_warning(
 			"no listed user certificate has the name %s, so only unlisted ones are affected: check the "
-			"name (kedge cert ls); for a user of an identity provider, use kedge login rm",
+			"name (kedge cert ls); for a user of an identity provider, use kedge login rm; for a node, "
+			"kedge node remove",
 			name);
 	rpc_free(&answer);
 }

@@ -71,9 +71,10 @@ static void print_grant(const struct args *args, const struct terms *t)
 	struct unpack u;
 
 	if (!args->json) {
-		(void)printf("%s: role %s in %s%s until %s\nTo end it earlier: kedge role-grant rm %s\n",
-			     args->words[0], args->role, args->project ? "project " : "the whole cluster",
-			     args->project ? args->project : "", t->expires, t->name);
+		(void)printf("%s %s: role %s in %s%s until %s\nTo end it earlier: kedge role-grant rm %s\n",
+			     args->group ? "group" : "user", args->words[0], args->role,
+			     args->project ? "project " : "the whole cluster", args->project ? args->project : "",
+			     t->expires, t->name);
 		return;
 	}
 	pack_document(args, t, &(struct pack){.out = &packed});

@@ -156,6 +156,9 @@ class Recording(AuditCase):
                   "all are recorded")
         self.assertEqual(self.entries(action="vm.list"), [])
 
+    def test_a_mistyped_outcome_is_reported(self):
+        self.assertIn("unknown outcome 'deined'", self.c.command(1, "audit", "ls", "--outcome", "deined").stderr)
+
     def test_sensitive_reads(self):
         self.c.kedge(1, "user", "ls")
         self.find(action="resource.list", object="user", outcome="ok")
