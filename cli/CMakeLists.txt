@@ -23,9 +23,9 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
 
-# The same command line, with import and export.
+# The same command line, with import, export and support-bundle.
 kedge_program(kedge-convert SOURCES disk_stream.c export.c import.c import_plan.c import_source.c import_volume.c
-  LINK kedge_cli kedge_convert)
+  support.c LINK kedge_cli kedge_convert kedge_support)
 kedge_install_beside(kedge-convert)
 file(RELATIVE_PATH helper_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)
 target_compile_definitions(kedge PRIVATE KEDGE_HELPER_DIRECTORY="${helper_directory}")

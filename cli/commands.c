@@ -83,6 +83,12 @@ const struct command fixed_commands[] = {
 	{"failovers", "[VM]", "list recent failovers and the duration of their phases", "", "", 1 | MAY_LACK_LAST,
 	 command_failovers},
 	{"metrics", "", "print the cluster's metrics in the Prometheus text format", "", "", 0, command_metrics},
+	{"support-bundle", "[--to FILE|-] [--stale]",
+	 "collect logs and cluster state for a bug report, without secrets",
+	 "Writes a .tar.gz file, by default in the current directory. It needs neither a quorum nor kedged.\n"
+	 "The logs are those of this machine, so run it on each node that is involved.\n"
+	 "  ssh n2 kedge support-bundle --to - >n2.tar.gz",
+	 "--to --stale", 0, command_support_bundle},
 	{"node ls", "[--stale]", "list the nodes",
 	 "FREE MEM is the memory available for more VMs. PROVISIONED is the total size of the node's\n"
 	 "replicas relative to its capacity.",

@@ -6,9 +6,10 @@
 #include "cli/command.h"
 #include "cli/source.h"
 
-/* kedge-convert implements these in import.c and export.c. In kedge, convert_exec.c executes that program. */
+/* kedge-convert implements these in import.c, export.c and support.c. In kedge, convert_exec.c executes it. */
 int command_import(const struct args *args, struct err *e);
 int command_export(const struct args *args, struct err *e);
+int command_support_bundle(const struct args *args, struct err *e);
 
 /* convert_image.c: like source_open(), but a local VMDK, VHDX, VHD or VDI is converted to qcow2. */
 int convert_source_open(const char *from, const char *sha256, struct source *ret, struct err *e) KEDGE_MUST_CHECK;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Passes import and export on to kedge-convert, so that other commands do not wait for its libraries to load. */
+ * Passes some commands on to kedge-convert, so that the others do not wait for its libraries to load. */
 #include "cli/convert.h"
 
 #include <errno.h>
@@ -28,6 +28,11 @@ int command_import(const struct args *args, struct err *e)
 }
 
 int command_export(const struct args *args, struct err *e)
+{
+	return run_helper(args, e);
+}
+
+int command_support_bundle(const struct args *args, struct err *e)
 {
 	return run_helper(args, e);
 }

@@ -27,7 +27,7 @@ static const struct {
 	const char *title, *first_words;
 } sections[] = {
 	{"Cluster", " init token join recover timing status events job notify notification "},
-	{"Monitoring", " top history failovers metrics metrics-target audit audit-target "},
+	{"Monitoring", " top history failovers metrics metrics-target audit audit-target support-bundle "},
 	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
 	{"Containers", " run registry "},

@@ -58,7 +58,8 @@ LAYERS = {
     "web": ["base", "proto", "resource", "net"],
     "container": [],
     "convert": ["base", "proto"],
-    "cli": ["encryption", "base", "proto", "resource", "net", "convert", "storage"],
+    "support": ["proto", "resource"],
+    "cli": ["encryption", "base", "proto", "resource", "net", "convert", "storage", "support"],
     "tests": None,
     "bench": None,
 }
@@ -78,7 +79,7 @@ OWNED_LIBRARIES = {
     "libnbd": ["firmware", "repository"],
     "openssl": ["keys", "web", "repository", "convert"],
     "curl": ["keys", "worker", "repository", "convert"],
-    "archive": ["convert"],
+    "archive": ["convert", "support"],
     "seccomp": ["convert", "firmware"],
     "zstd": ["repository"],
     "argon2": ["auth"],

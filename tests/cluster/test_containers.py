@@ -121,6 +121,9 @@ class Running(Containers):
                                r"network 10\.91\.0\.\d+/24 nameserver 10\.91\.0\.1\nfound 0")
         self.assertNotIn("s3cret", self.run_kedge("get", "vm", "app") + self.run_kedge("vm", "show", "app", "--json"))
         self.assertIn("in use by VM 'app'", self.refused("secret", "rm", "pin"))
+        self.run_kedge("support-bundle", "--to", c.root + "/bundle.tar.gz")
+        self.assertNotRegex(subprocess.check_output(["tar", "-xOf", c.root + "/bundle.tar.gz"]),
+                            b"GREETING|two words|s3cret")
 
         self.fail_over()
         self.update(image)
