@@ -350,6 +350,19 @@ static void pack_keyed(struct pack *p, const struct field *f)
 	pack_end(p);
 }
 
+/* Strings with a syntax of their own, which a client must interpret to compare or to send them. */
+static void pack_format(struct pack *p, const struct field *f)
+{
+	if (f->type == FIELD_SIZE)
+		pack_kv_str(p, "x-kedge-format", "size");
+	else if (f->type == FIELD_DURATION)
+		pack_kv_str(p, "x-kedge-format", "duration");
+	else if (f->type == FIELD_PATH)
+		pack_kv_str(p, "x-kedge-format", "path");
+	if (f->step)
+		pack_kv_u64(p, "x-kedge-step", f->step);
+}
+
 /* What generators of forms and of other schemas need beyond the type. */
 static void pack_annotations(struct pack *p, const struct kind *k, const struct field *f)
 {
@@ -383,6 +396,7 @@ static void pack_property(struct pack *p, const struct kind *k, const struct fie
 	pack_map(p);
 	pack_kv_str(p, "description", f->help);
 	pack_annotations(p, k, f);
+	pack_format(p, f);
 	if (f->type == FIELD_GROUP)
 		pack_object(p, f->of);
 	else if (f->type == FIELD_LIST && f->by_key)
