@@ -8,6 +8,7 @@
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   lint      what the longer tests look at package and Ansible's role with
+#   terraform Go and the libraries of the Terraform provider; test includes it
 #   vcsim     Go and the sources of VMware's simulator, for the import tests; only if it is named
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
@@ -46,6 +47,8 @@ test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd 
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium
 	bc bison flex libelf-dev lz4 nettle-dev)
+terraform_packages=(golang-go golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev
+	golang-github-vmihailenco-msgpack.v5-dev)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)
 lint_packages=(lintian man-db ansible-core python3-voluptuous python3-pycodestyle pylint yamllint)
@@ -55,13 +58,14 @@ for set in "${sets[@]}"; do
 	case "$set" in
 	build) want+=("${build_packages[@]}") want_backports+=("${build_backports[@]}") ;;
 	run) want+=("${run_packages[@]}") want_backports+=("${run_backports[@]}") ;;
-	test) want+=("${test_packages[@]}") ;;
+	test) want+=("${test_packages[@]}" "${terraform_packages[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;
+	terraform) want+=("${terraform_packages[@]}") ;;
 	vcsim) want+=(golang-go golang-github-vmware-govmomi-dev) ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test package machines lint vcsim)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test package machines lint terraform vcsim)" >&2
 		exit 2
 		;;
 	esac

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The REST routes for resources.
+
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+type resource struct {
+	Name, Project string
+	UID           float64
+	Revision      json.Number
+	Spec, Status  object
+}
+
+// isObjectOf reports whether r exists and is not a later object of the same name. An import has no uid yet.
+func (r *resource) isObjectOf(state object) bool {
+	return r != nil && (state["uid"] == nil || state["uid"] == r.UID)
+}
+
+// isDeleting reports whether r only waits for its guest to stop, or for its replicas to be erased.
+func (r *resource) isDeleting() bool {
+	if r == nil {
+		return false
+	}
+	replicas := as[[]any](r.Status["replicas"])
+	for _, replica := range replicas {
+		if as[object](replica)["state"] != "leaving" {
+			return false
+		}
+	}
+	return len(replicas) > 0 || r.Status["deleting"] == true
+}
+
+type applyResult struct {
+	Restart bool
+	Fields  []struct{ Field string }
+	Taken   []struct{ Volume string }
+}
+
+func resourcePath(plural, name string) string { return "/v1/" + plural + "/" + url.PathEscape(name) }
+
+func (c *client) read(path string, result any) error {
+	return c.do(request{method: http.MethodGet, path: path}, result)
+}
+
+// get returns nil and no error if the object does not exist.
+func (c *client) get(plural, name string) (*resource, error) {
+	var r resource
+	if err := c.read(resourcePath(plural, name), &r); statusOf(err) == http.StatusNotFound {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return &r, nil
+}
+
+func (c *client) list(plural string) ([]*resource, error) {
+	var all []*resource
+	for query := ""; ; {
+		var page struct {
+			Resources []*resource
+			Next      string
+		}
+		err := c.read("/v1/"+plural+query, &page)
+		if all = append(all, page.Resources...); err != nil || page.Next == "" {
+			return all, err
+		}
+		query = "?after=" + url.QueryEscape(page.Next)
+	}
+}
+
+func (c *client) apply(p *applyParams) (applyResult, error) {
+	var response struct{ Changes []applyResult }
+	err := c.do(request{method: http.MethodPost, path: "/v1/apply", body: must(json.Marshal(p))}, &response)
+	if err != nil || len(response.Changes) == 0 {
+		return applyResult{}, err
+	}
+	return response.Changes[0], nil
+}
+
+func (c *client) dryRun(p *applyParams) (applyResult, error) {
+	dry := *p
+	dry.DryRun = true
+	return c.apply(&dry)
+}
+
+// delete returns once the object is gone, except for replicas on nodes that are down.
+func (c *client) delete(plural string, r *resource) error {
+	err := c.do(request{method: http.MethodDelete, path: resourcePath(plural, r.Name), revision: r.Revision}, nil)
+	if err != nil && statusOf(err) != http.StatusNotFound {
+		return err
+	}
+	return c.await(plural, r.Name, func(current *resource) string {
+		if current == nil || current.UID != r.UID || c.hasOnlyOfflineReplicas(current) {
+			return ""
+		}
+		return "still being deleted (kedge status)"
+	})
+}
+
+func (c *client) hasOnlyOfflineReplicas(r *resource) bool {
+	var response struct {
+		Nodes []struct{ Name, State string }
+	}
+	replicas := as[[]any](r.Status["replicas"])
+	if len(replicas) == 0 || c.read("/v1/nodes", &response) != nil {
+		return false
+	}
+	for _, node := range response.Nodes {
+		for _, replica := range replicas {
+			if node.State != "down" && as[object](replica)["node"] == node.Name {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// await polls an object until obstacle, which receives nil if it does not exist, returns "".
+func (c *client) await(plural, name string, obstacle func(*resource) string) error {
+	deadline := time.Now().Add(c.waitTimeout)
+	for {
+		current, err := c.get(plural, name)
+		if err != nil {
+			return err
+		}
+		reason := obstacle(current)
+		if reason == "" {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("the change is committed, but after %v (wait_timeout), '%s' is %s", c.waitTimeout, name,
+				reason)
+		}
+		if !c.pause() {
+			return errors.New("interrupted while waiting; the change is committed")
+		}
+	}
+}

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The provider block.
+
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"reflect"
+	"strings"
+	"time"
+)
+
+var providerSchema = &field{typ: typeObject, fields: []*field{
+	{name: "endpoints", typ: typeList, item: &field{typ: typeString},
+		description: "the nodes, each as https://HOST:PORT; or KEDGE_ENDPOINTS, separated by commas"},
+	{name: "token", typ: typeString, sensitive: true, description: "from kedge user token; or KEDGE_TOKEN"},
+	{name: "ca_certificate", typ: typeString,
+		description: "PEM certificates to trust instead of the system's; or KEDGE_CA_CERTIFICATE"},
+	{name: "client_certificate", typ: typeString, sensitive: true,
+		description: "a PEM certificate and its key, such as a file from kedge cert issue; or KEDGE_CLIENT_CERTIFICATE"},
+	{name: "tls_server_name", typ: typeString,
+		description: "the name to verify instead of each endpoint's host; or KEDGE_TLS_SERVER_NAME"},
+	{name: "project", typ: typeString, description: "the default project of new objects; or KEDGE_PROJECT"},
+	{name: "retry_timeout", typ: typeString,
+		description: "how long to retry while no node or leader responds; or KEDGE_RETRY_TIMEOUT; default 1m"},
+	{name: "wait_timeout", typ: typeString,
+		description: "how long to wait for a start, stop or deletion; or KEDGE_WAIT_TIMEOUT; default 10m"},
+}}
+
+type settings object
+
+func (s settings) text(name string) string {
+	if value, ok := s[name].(string); ok {
+		return value
+	}
+	return os.Getenv("KEDGE_" + strings.ToUpper(name))
+}
+
+func (s settings) duration(name string, preset time.Duration) (time.Duration, error) {
+	if s.text(name) == "" {
+		return preset, nil
+	} else if duration, ok := parseDuration(s.text(name)); ok {
+		return duration, nil
+	}
+	return 0, fmt.Errorf("%s must be a duration such as 30s or 1h30m", name)
+}
+
+func (s settings) endpoints() ([]string, error) {
+	var endpoints []string
+	if s["endpoints"] == nil {
+		endpoints = strings.Fields(strings.ReplaceAll(s.text("endpoints"), ",", " "))
+	}
+	for _, item := range as[[]any](s["endpoints"]) {
+		endpoints = append(endpoints, as[string](item))
+	}
+	if len(endpoints) == 0 {
+		return nil, errors.New(`set endpoints or KEDGE_ENDPOINTS to the nodes, such as "https://10.0.0.1:7443"`)
+	}
+	for i, endpoint := range endpoints {
+		endpoints[i] = strings.TrimSuffix(endpoint, "/")
+		if u, err := url.Parse(endpoint); err != nil || u.Host == "" || endpoints[i] != "https://"+u.Host {
+			return nil, fmt.Errorf("endpoint %d must have the form https://HOST:PORT", i+1)
+		}
+	}
+	return endpoints, nil
+}
+
+func (s settings) tlsConfig() (*tls.Config, error) {
+	config := &tls.Config{ServerName: s.text("tls_server_name"), NextProtos: []string{"http/1.1"}}
+	if ca := s.text("ca_certificate"); ca != "" {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM([]byte(ca)) {
+			return nil, errors.New(`ca_certificate contains no PEM certificate; use file("ca.crt"), not a path`)
+		}
+	}
+	if pem := []byte(s.text("client_certificate")); len(pem) > 0 {
+		certificate, err := tls.X509KeyPair(pem, pem)
+		if err != nil {
+			return nil, fmt.Errorf("client_certificate must contain a PEM certificate and its key: %w", err)
+		}
+		config.Certificates = []tls.Certificate{certificate}
+	}
+	return config, nil
+}
+
+var errUnknownSettings = errors.New("the provider block depends on values that are known only after apply; " +
+	"apply their resources first, with -target")
+
+func newClient(ctx context.Context, config object) (c *client, err error) {
+	if !reflect.DeepEqual(resolve(config, nil), config) {
+		return nil, errUnknownSettings
+	}
+	s := settings(config)
+	c = &client{ctx: ctx, token: strings.TrimSpace(s.text("token")), project: s.text("project")}
+	c.transport = &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSHandshakeTimeout: connectTimeout,
+		MaxIdleConnsPerHost: 10, // Terraform's default parallelism
+	}
+	if c.endpoints, err = s.endpoints(); err != nil {
+		return nil, err
+	}
+	if (c.token == "") == (s.text("client_certificate") == "") {
+		return nil, errors.New("set exactly one of token (KEDGE_TOKEN) and client_certificate (KEDGE_CLIENT_CERTIFICATE)")
+	}
+	if c.transport.TLSClientConfig, err = s.tlsConfig(); err != nil {
+		return nil, err
+	}
+	if c.retryTimeout, err = s.duration("retry_timeout", time.Minute); err != nil {
+		return nil, err
+	}
+	c.waitTimeout, err = s.duration("wait_timeout", 10*time.Minute)
+	return c, err
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// VMs. vm_disks.go and vm_boot.go have the parts about disks and kernels.
+
+package main
+
+import (
+	"fmt"
+	"strings"
+)
+
+type vmHooks struct{}
+
+func (vmHooks) amendSchema(vm *field) {
+	vm.find("run").computed = true
+	vm.find("networks.mac").format = formatMAC
+	vm.find("networks.address").format = formatIP
+	vm.find("container.digest").computed = true
+	amendDiskSchema(vm)
+	amendBootSchema(vm)
+}
+
+func (vmHooks) amendPlan(ch *change) {
+	if ch.planned != nil {
+		ch.planDisks()
+		ch.planBootDigests()
+	}
+	ch.announceDiskFate()
+}
+
+func (vmHooks) amendActual(actual, state object, current *resource) {
+	reduceAttachedDisks(actual, state)
+	actual["boot_digests"] = bootDigests(current)
+	// The cluster splits "192.168.1.50/24" into address and prefix.
+	for i, item := range as[[]any](actual["networks"]) {
+		nic, known := as[object](item), as[object](itemAt(state["networks"], i))
+		if strings.Contains(as[string](known["address"]), "/") && as[float64](nic["prefix"]) != 0 {
+			nic["address"], nic["prefix"] = fmt.Sprintf("%v/%v", nic["address"], nic["prefix"]), known["prefix"]
+		}
+	}
+}
+
+func (vmHooks) amendDocument(p *applyParams, state object, current *resource) {
+	disks := as[[]any](p.Documents[0]["disks"])
+	for i, item := range disks {
+		if disk := as[object](item); disk["volume"] != nil {
+			disks[i] = object{"name": disk["name"], "volume": disk["volume"]}
+		}
+	}
+	p.addBootDigests(as[object](state["boot_digests"]), bootDigests(current))
+}
+
+func (vmHooks) beforeApply(c *client, ch *change, p *applyParams) error {
+	if err := uploadBootFiles(c, p, as[object](ch.planned["boot"])); err != nil {
+		return err
+	}
+	return ch.refuseLeftoverDisks(c, p)
+}
+
+func (vmHooks) awaitReady(c *client, ch *change) error {
+	if err := ch.awaitDetached(c); err != nil || ch.planned["run"] == ch.prior["run"] {
+		return err
+	}
+	return c.await("vms", ch.name(), func(vm *resource) string {
+		if vm == nil || vm.Status["state"] == vm.Status["want"] {
+			return ""
+		}
+		return fmt.Sprintf("still %s: %s", vm.Status["state"], as[string](vm.Status["reason"]))
+	})
+}
+
+func (vmHooks) delete(c *client, ch *change, current *resource) error {
+	volumes, err := ch.volumesToErase(c)
+	if err == nil {
+		err = c.delete("vms", current)
+	}
+	if err != nil {
+		return err
+	}
+	return eraseVolumes(c, volumes)
+}
