@@ -37,6 +37,10 @@ TOOLS = [
                                 "--cache-dir=build/mypy"], "x: int = ''\n"),
     # Only --strict rejects this sample.
     Tool("tsc", ".ts", False, ["tsc", *tsc_flags()], "const x: number = null;\n"),
+    # gofmt exits with 0 even if it prints differences.
+    Tool("gofmt", ".go", True, ["sh", "-c", '! gofmt -d "$@" 2>&1 | grep ""', "gofmt"], "package  main\n"),
+    Tool("go vet", ".go", False, [ROOT + "/deploy/terraform/go.sh", "vet"],
+         "package main\n\nfunc main() {\n\tx := 1\n\tx = x\n}\n"),
 ]
 
 
@@ -84,6 +88,8 @@ def findings(tool, paths, all_paths):
         return "accepted a faulty sample"
     if tool.name == "clang-tidy":
         return c_findings(tool, paths, {path for path in all_paths if path.endswith(".h")})
+    if tool.name == "go vet":  # checks whole packages
+        paths = sorted({"./" + os.path.relpath(os.path.dirname(os.path.join(ROOT, path)), ROOT) for path in paths})
     return complaint(run(*tool.argv, *paths))
 
 
