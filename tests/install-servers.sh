@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Installs the test servers that Debian lacks into build/servers: MinIO and Vault with micromamba, and Azurite and
-# oidc-provider with npm. If one cannot be installed, its tests are reported as skipped.
+# Installs the test programs that Debian lacks into build/servers: MinIO, Vault and OpenTofu with micromamba, and Azurite
+# and oidc-provider with npm. If one cannot be installed, its tests are reported as skipped.
 set -u
 cd "$(dirname "$0")/.." || exit
 servers=$PWD/build/servers
@@ -26,5 +26,7 @@ provide azurite npm install --prefix "$servers/azurite" --ignore-scripts --no-au
 	--loglevel=error azurite@3.35.0
 provide vault micromamba create --quiet --yes --prefix "$servers/vault" --override-channels --channel conda-forge \
 	vault=2.0.1
+provide opentofu micromamba create --quiet --yes --prefix "$servers/opentofu" --override-channels \
+	--channel conda-forge opentofu=1.11.5
 provide oidc-provider npm install --prefix "$servers/oidc-provider" --ignore-scripts --no-audit --no-fund \
 	--no-update-notifier --loglevel=error oidc-provider@9.16.1

@@ -102,6 +102,8 @@ def functional(**options):
                   lane="disk"),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
             setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk"),
+            setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/dev/kedge", "--mirror",
+                  "build/terraform", needs=("build",), **LATE_SETUP),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),
