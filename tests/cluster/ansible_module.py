@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The Ansible collection with a real cluster: the module for VMs and volumes, and the inventory of VMs."""
+"""The Ansible collection with a real cluster: the module for resources, and the inventory of VMs."""
 import json
 import os
 import re
 import subprocess
 
 import harness
+import kind_samples
 
 COLLECTION = harness.ROOT + "/deploy/ansible"
 MODULE = COLLECTION + "/plugins/modules/resource.py"
@@ -72,6 +73,25 @@ class Ansible(harness.ClusterCase):
         self.assertTrue(answer["changed"])
         self.assertIn("size: 8MiB", answer["diff"][0]["before"])
         self.assertFalse(self.resource(gone, state="absent")["changed"])
+
+    def test_every_kind(self):
+        self.assertTrue(self.resource(kind_samples.HOLDERS)["changed"])
+        for document in kind_samples.documents(self.c, "sample"):
+            with self.subTest(document["kind"]):
+                updated = {**document, "description": "updated"}
+                answers = [self.resource(document, check=True), self.resource(document), self.resource(document),
+                           self.resource(updated), self.resource(updated, state="absent"),
+                           self.resource(updated, state="absent")]
+                self.assertEqual([a.get("msg") or a["changes"][0]["action"] for a in answers],
+                                 ["create", "create", "none", "update", "delete", "none"])
+
+    def test_secrets_stay_out_of_the_result(self):
+        secret = {"kind": "secret", "name": "pin", "value": "marker-1"}
+        for definition, outcome in ((secret, "changed"), ("kind: secret\nname: pin\nvalue: marker-2\n", "changed"),
+                                    ("{kind: secret, name: pin, value: marker-3, typo: 1}", "failed")):
+            answer = self.resource(definition)
+            self.assertTrue(answer[outcome])
+            self.assertNotIn("marker", json.dumps(answer))
 
     def test_a_vm_runs_when_it_is_there(self):
         path = self.folder + "/vm.yaml"

@@ -1,14 +1,15 @@
 #!/usr/bin/python
 # SPDX-License-Identifier: Apache-2.0
-"""VMs and volumes of a cluster, as documents for `kedge apply`."""
+"""Resources of any kind, as documents for `kedge apply`."""
 
 DOCUMENTATION = r"""
 module: resource
-short_description: VMs and volumes of a Kedge cluster
+short_description: Manage the resources of a Kedge cluster
 version_added: 0.1.0
 author: Kedge developers (!UNKNOWN) <kedge@example.org>
 description:
   - Applies resource documents atomically, like C(kedge apply).
+  - Supports every kind that C(kedge explain) lists, such as VMs, networks, secrets, projects and backup policies.
   - Runs C(kedge) where the task runs. On a node it requires root. Any other machine needs I(context).
 options:
   definition:
@@ -16,6 +17,8 @@ options:
       - A document, a list of documents, or a YAML string in the format of C(kedge apply).
       - C(kedge explain) lists the fields.
       - Paths refer to the machine where the task runs, and should be absolute.
+      - A definition with write-only fields, such as the value of a secret, is omitted from the result.
+        Ansible itself prints loop items, so set C(no_log) on a task that loops over secrets.
     type: raw
   src:
     description:
@@ -62,6 +65,12 @@ EXAMPLES = r"""
     context: ~/shop-12.kedge
   delegate_to: localhost
 
+- name: A webhook and its token, in one change
+  kedge.kedge.resource:
+    definition:
+      - {kind: secret, name: pager, value: "{{ pager_token }}"}
+      - {kind: notification, name: pager, url: "https://pager.example.org/hook", secret: pager}
+
 - name: A volume is deleted with its data
   kedge.kedge.resource:
     definition: {kind: volume, name: scratch}
@@ -76,7 +85,7 @@ changes:
   elements: dict
   contains:
     kind:
-      description: C(vm) or C(volume).
+      description: The kind, such as C(vm) or C(network).
       type: str
     name:
       description: Resource name.
@@ -123,11 +132,19 @@ def without_none(value: Any) -> Any:
     return "" if value is None else value
 
 
+class UnloggedModule(AnsibleModule):
+    """AnsibleModule's constructor writes the parameters to the system log, and a definition can contain secrets."""
+
+    def log(self, msg: str, log_args: Any = None) -> None:
+        pass
+
+
 class Kedge:
     """Runs kedge. A failure ends the module with kedge's own message."""
 
     def __init__(self, module: AnsibleModule) -> None:
         self.module = module
+        self.has_secrets = False
         self.command = [module.get_bin_path("kedge", required=True), "--json"]
         if module.params["context"]:
             self.command += ["--context", module.params["context"]]
@@ -138,10 +155,19 @@ class Kedge:
         if code == NOT_FOUND and missing_ok:
             return None
         if code != 0:
-            self.module.fail_json(msg=explain(err.strip(), text), rc=code)
+            self.module.fail_json(msg=explain(err.strip(), "" if self.has_secrets else text), rc=code)
         for line in err.splitlines():
             self.module.warn(line)
         return json.loads(out)
+
+    def hide_secrets(self) -> None:
+        """Keeps a definition that may have write-only fields out of the result and of error messages."""
+        words = set(re.findall(r"[\w-]+", str(self.module.params["definition"]).lower()))
+        for schema in self.run("schema")["oneOf"]:
+            fields = schema["properties"]
+            if fields["kind"]["const"] in words and any(fields[key].get("writeOnly") for key in words & set(fields)):
+                self.has_secrets = True
+                self.module.params["definition"] = "NOT_LOGGING_PARAMETER"
 
 
 def explain(error: str, text: str) -> str:
@@ -217,7 +243,7 @@ def difference(change: dict[str, Any]) -> dict[str, str]:
 
 
 def main() -> None:
-    module = AnsibleModule(
+    module = UnloggedModule(
         argument_spec={
             "definition": {"type": "raw"},
             "src": {"type": "path"},
@@ -231,6 +257,7 @@ def main() -> None:
     )
     documents = documents_of(module)
     kedge = Kedge(module)
+    kedge.hide_secrets()
     if module.params["state"] == "absent":
         changes = delete(kedge, documents)
     else:
