@@ -26,5 +26,6 @@
 
 #define FEATURE_IDENTITY   8 /* identity providers and time-limited role grants */
 #define FEATURE_ENCRYPTION 8 /* key providers, encryption at rest and secrets from Vault */
+#define FEATURE_PLACEMENT  8 /* placement rules, node profiles and the placement policy */
 
 #endif

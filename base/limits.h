@@ -30,6 +30,8 @@
 #define DEVICES_MAX       64  /* in a cluster */
 #define NETWORKS_MAX      127 /* in the cluster, besides lan */
 #define REPLICAS_MAX      3
+#define VM_AFTER_MAX      4  /* VMs that one VM starts after */
+#define GROUP_VMS_MAX     64 /* in one affinity or anti-affinity group */
 
 #define IMAGES_MAX         256         /* in the cluster */
 #define FILES_MAX          4096        /* contents of images, kernels, initrds in the cluster, times their copies */

@@ -20,10 +20,10 @@ static inline node_id_t number_node(uint32_t number)
 	return (number - 1) % NODES_MAX + 1;
 }
 
-/* Sets of nodes have one bit for each ID. */
+/* Sets of nodes have one bit for each ID. The set of node 0 is empty. */
 static inline uint64_t node_set_of(node_id_t node)
 {
-	return 1ULL << (node - 1);
+	return node ? 1ULL << (node - 1) : 0;
 }
 
 /* The first server of a node has the node's number. */

@@ -88,14 +88,15 @@ bool scheduler_other_could_run(const struct scheduler_view *v, const struct sche
 		return false;
 	for (size_t i = 0; i < v->n_nodes; i++) {
 		bool could = v->nodes[i].node != vm->owner && !(vm->networks & v->nodes[i].lacks) &&
-			     scheduler_is_mapped(&vm->devices, v->nodes[i].node);
+			     scheduler_is_mapped(&vm->devices, v->nodes[i].node) &&
+			     !(vm->rules.excluded & node_bit(v->nodes[i].node));
 
 		for (size_t d = 0; d < vm->n_disks && could; d++)
 			could = is_in_sync(&vm->disks[d], v->nodes[i].node);
 		if (could)
 			return true;
 	}
-	return vm->n_disks == 0 && !vm->devices.all; /* also while there is but one node */
+	return vm->n_disks == 0 && !vm->devices.all && !vm->rules.excluded; /* also while there is but one node */
 }
 
 /* ---- how many replicas, and where ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The target of a live migration. Other migrations reserve room here, but never against a failover. */
-#include "scheduler/scheduler.h"
+#include "scheduler/internal.h"
 
 static const struct scheduler_node *find_node(const struct scheduler_view *v, node_id_t node)
 {
@@ -75,6 +75,16 @@ static const char *cpu_refusal(const struct scheduler_node *source, const struct
 	return NULL;
 }
 
+static const char *rule_refusal(const struct scheduler_view *v, const struct scheduler_vm *vm, node_id_t to)
+{
+	struct layout l;
+	struct choice c;
+
+	layout_init(v, &l);
+	rules_choice(&l, vm, FOR_MIGRATION, &c);
+	return scheduler_obstacle_text(rules_obstacle(&c, vm, to));
+}
+
 const char *scheduler_migration_refusal(const struct scheduler_view *v, const struct scheduler_migration *m,
 					node_id_t to)
 {
@@ -90,6 +100,9 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 		return "is drained";
 	if (!target->can_run)
 		return "cannot run VMs";
+	refusal = rule_refusal(v, vm, to);
+	if (refusal)
+		return refusal;
 	if (vm->networks & target->lacks)
 		return "lacks one of its networks (see kedge status)";
 	if (room_left(v, vm, target) < 0)
@@ -101,26 +114,37 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 }
 
 /* Higher is better. */
-static unsigned rank_of(const struct scheduler_view *v, const struct scheduler_migration *m,
-			const struct scheduler_node *node)
+static uint64_t rank_of(const struct scheduler_vm *vm, const struct scheduler_migration *m, const struct choice *c,
+			node_set_t for_group, const struct scheduler_node *node)
 {
-	const struct scheduler_vm *vm = &v->vms[m->vm];
+	uint64_t rank = 16U * !(vm->networks & (node->doubts | node->unplugged)) +
+			8U * !(vm->n_disks && node->unsound) + 4U * ((for_group & node_set_of(node->node)) != 0) +
+			2U * scheduler_has_disks(vm, node->node) + (node->node != m->failed_on);
 
-	return 8U * !(vm->networks & (node->doubts | node->unplugged)) + 4U * !(vm->n_disks && node->unsound) +
-	       2U * scheduler_has_disks(vm, node->node) + (node->node != m->failed_on);
+	return rank << 32 | (UINT32_MAX - rules_penalty(c, vm, node));
 }
 
 node_id_t scheduler_migration_target(const struct scheduler_view *v, const struct scheduler_migration *m)
 {
 	const struct scheduler_vm *vm = &v->vms[m->vm];
 	const struct scheduler_node *best = NULL;
+	uint64_t highest = 0;
+	node_set_t for_group;
+	struct layout l;
+	struct choice c;
 
+	layout_init(v, &l);
+	rules_choice(&l, vm, FOR_MIGRATION, &c);
+	for_group = rules_group_nodes(&l, &c, vm);
 	for (const struct scheduler_node *node = v->nodes; node < v->nodes + v->n_nodes; node++) {
+		uint64_t rank = rank_of(vm, m, &c, for_group, node);
+
 		if (scheduler_migration_refusal(v, m, node->node))
 			continue;
-		if (!best || rank_of(v, m, node) > rank_of(v, m, best) ||
-		    (rank_of(v, m, node) == rank_of(v, m, best) && room_left(v, vm, node) > room_left(v, vm, best)))
+		if (!best || rank > highest || (rank == highest && room_left(v, vm, node) > room_left(v, vm, best))) {
 			best = node;
+			highest = rank;
+		}
 	}
 	return best ? best->node : 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Where VMs run. */
-#include "scheduler/scheduler.h"
+#include "scheduler/internal.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -27,75 +27,12 @@ static const struct scheduler_node *node_of(const struct scheduler_view *v, node
 	return NULL;
 }
 
-struct use {
-	uint64_t memory_bytes;
-	uint64_t vcpus;
-	size_t guests;
-};
-
-/* What is placed on each node of the view, by its place there. Counted once, then moved with each decision. */
-struct uses {
-	struct use v[NODES_MAX];
-};
-
-static void count(const struct scheduler_view *v, struct uses *u, const struct scheduler_vm *vm, node_id_t node,
-		  bool comes)
-{
-	uint64_t memory_bytes = vm->memory_bytes + vm->excess_memory_bytes, vcpus = vm->vcpus + vm->excess_vcpus;
-
-	for (size_t i = 0; node && i < v->n_nodes; i++) {
-		if (v->nodes[i].node != node)
-			continue;
-		u->v[i].memory_bytes += comes ? memory_bytes : -memory_bytes;
-		u->v[i].vcpus += comes ? vcpus : -vcpus;
-		u->v[i].guests += comes ? !vm->is_export : -(size_t)!vm->is_export;
-		return;
-	}
-}
-
-static struct uses uses_of(const struct scheduler_view *v)
-{
-	struct uses u = {0};
-
-	CHECK(v->n_nodes <= NODES_MAX);
-	for (size_t i = 0; i < v->n_vms; i++)
-		count(v, &u, &v->vms[i], v->vms[i].owner, true);
-	return u;
-}
-
-static bool is_within_budget(const struct scheduler_node *node, const struct use *u, const struct scheduler_vm *vm)
-{
-	bool adds = vm->owner != node->node;
-
-	return scheduler_memory_needed(u->memory_bytes + (adds ? vm->memory_bytes : 0), u->guests + adds) <=
-	       scheduler_memory_budget(node->memory_bytes);
-}
-
-static bool fits(const struct scheduler_view *v, const struct scheduler_node *node, const struct use *u,
-		 const struct scheduler_vm *vm)
-{
-	if (vm->owner == node->node) /* it is counted there already */
-		return true;
-	return u->guests < v->guests_max && (!vm->is_new || is_within_budget(node, u, vm)) &&
-	       u->memory_bytes + vm->memory_bytes <= node->memory_bytes / 100 * SCHEDULER_MEMORY_PERCENT &&
-	       u->vcpus + vm->vcpus <= (uint64_t)node->cpus * SCHEDULER_VCPUS_PER_CPU;
-}
-
-static bool can_hold(const struct scheduler_view *v, const struct scheduler_node *node, const struct use *u,
-		     const struct scheduler_vm *vm)
+static bool can_hold(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,
+		     const struct scheduler_node *node)
 {
 	if (vm->is_export)
-		return node->is_up && node->node == vm->node;
-	return node->can_run && !(vm->networks & node->lacks) && scheduler_is_equipped(node, &vm->devices) &&
-	       fits(v, node, u, vm);
-}
-
-static bool can_lead_disks(const struct scheduler_vm *vm, node_id_t node)
-{
-	for (size_t i = 0; i < vm->n_disks; i++)
-		if (vm->disks[i].filling || scheduler_lead(&vm->disks[i], node) == MEMBER_NEVER)
-			return false;
-	return true;
+		return node->is_up && node->node == vm->node && can_lead_disks(l->view, vm, node->node);
+	return layout_obstacle(l, c, vm, node) == OBSTACLE_NONE;
 }
 
 /* Where its first disk is led already it need not be moved for memory, unless that is wanted elsewhere. */
@@ -119,7 +56,7 @@ enum wish {
 static bool is_wished(const struct scheduler_node *node, const struct use *u, const struct scheduler_vm *vm,
 		      unsigned wishes)
 {
-	if (wishes & WISH_BUDGET && !is_within_budget(node, u, vm))
+	if (wishes & WISH_BUDGET && !use_is_within_budget(node, u, vm))
 		return false;
 	if (wishes & WISH_KVM && node->host != SCHEDULER_KVM)
 		return false;
@@ -132,54 +69,70 @@ static bool is_wished(const struct scheduler_node *node, const struct use *u, co
 	return node->node != vm->owner || !(vm->out == SCHEDULER_LAPSED || wishes & WISH_ELSEWHERE);
 }
 
-/* The node with the most free memory after taking @vm; the lower number on a tie; one that its first disk is wanted on
- * before others. A lapsed owner is left out. */
-static node_id_t best_of(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct uses *uses,
-			 unsigned wishes)
+/* Of the nodes in @among, the one that the soft rules favour; then one where it may stay, one that its first disk is
+ * wanted on, the one with the most free memory, and the lower number. A lapsed owner is left out. */
+static node_id_t best_of(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,
+			 node_set_t among, unsigned wishes)
 {
 	node_id_t found = 0;
 	uint64_t most_free = 0;
-	bool found_named = false;
+	uint32_t least_cost = 0;
 
-	for (size_t i = 0; i < v->n_nodes; i++) {
-		const struct scheduler_node *node = &v->nodes[i];
-		bool named = vm->n_disks && scheduler_is_named(vm->disks, node->node);
-		const struct use *u = &uses->v[i];
+	for (size_t i = 0; i < l->view->n_nodes; i++) {
+		const struct scheduler_node *node = &l->view->nodes[i];
+		const struct use *u = &l->uses[node->node];
 		uint64_t free_bytes;
+		uint32_t cost;
 
-		if (!can_hold(v, node, u, vm) || !can_lead_disks(vm, node->node) || !is_wished(node, u, vm, wishes))
+		if (!(among & node_set_of(node->node)) || !is_wished(node, u, vm, wishes))
 			continue;
-		if (may_stay(vm, node->node))
-			return node->node;
+		cost = 4 * rules_penalty(c, vm, node) + 2U * !may_stay(vm, node->node) +
+		       !(vm->n_disks && scheduler_is_named(vm->disks, node->node));
 		free_bytes = node->memory_bytes > u->memory_bytes ? node->memory_bytes - u->memory_bytes : 0;
-		if (found == 0 || named > found_named || (named == found_named && free_bytes > most_free)) {
+		if (found == 0 || cost < least_cost || (cost == least_cost && free_bytes > most_free)) {
 			found = node->node;
-			found_named = named;
+			least_cost = cost;
 			most_free = free_bytes;
 		}
 	}
 	return found;
 }
 
+static node_set_t candidates(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm)
+{
+	node_set_t able = 0, for_group;
+
+	for (size_t i = 0; i < l->view->n_nodes; i++)
+		if (can_hold(l, c, vm, &l->view->nodes[i]))
+			able |= node_set_of(l->view->nodes[i].node);
+	if (vm->out == SCHEDULER_LAPSED)
+		able &= ~node_set_of(vm->owner);
+	for_group = able && !vm->elsewhere ? able & rules_group_nodes(l, c, vm) : 0;
+	return for_group ? for_group : able;
+}
+
 /* A wish that cannot be met is given up, the least first: an engine that dies now and then is better than none (P6). */
-static node_id_t best(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct uses *uses)
+static node_id_t best(const struct layout *l, const struct scheduler_vm *vm, node_set_t barred)
 {
 	unsigned all = WISH_BUDGET | WISH_KVM | (vm->n_disks ? WISH_SOUND : 0) | WISH_HEARD | WISH_CARRIER |
 		       (vm->elsewhere ? WISH_ELSEWHERE : 0);
 	node_id_t found = 0;
+	node_set_t among;
+	struct choice c;
 
-	if (best_of(v, vm, uses, 0) == 0) /* a waiting VM is looked at in every turn */
-		return 0;
-	for (unsigned wishes = WISHES; wishes-- && found == 0;)
+	rules_choice(l, vm, FOR_START, &c);
+	c.barred = barred;
+	among = candidates(l, &c, vm);
+	for (unsigned wishes = WISHES; among && wishes-- && found == 0;)
 		if ((wishes & ~all) == 0)
-			found = best_of(v, vm, uses, wishes);
+			found = best_of(l, &c, vm, among, wishes);
 	return found;
 }
 
 /* Is there something to decide about @vm at all? */
 static bool is_due(const struct scheduler_view *v, const struct scheduler_vm *vm)
 {
-	if (vm->busy)
+	if (vm->busy || (vm->rules.n_after && vm->run && scheduler_awaited(v, vm)))
 		return false;
 	if (vm->owner == 0)
 		return vm->run && v->now >= vm->not_before;
@@ -213,45 +166,55 @@ static bool is_given_up(const struct scheduler_view *v, const struct scheduler_v
 	return owner && owner->is_away && vm->out == SCHEDULER_LAPSED;
 }
 
-static bool decide(const struct scheduler_view *v, size_t i, const struct uses *uses, struct scheduler_move *ret)
+/* A victim is shut down, and then loses its node, so that the next plan sees the free capacity. */
+static bool preempt(const struct scheduler_vm *vm, size_t i, const struct scheduler_vm *claimant,
+		    struct scheduler_move *ret)
 {
+	*ret = (struct scheduler_move){.vm = i, .is_preemption = vm->out == SCHEDULER_IN};
+	(void)snprintf(ret->reason, sizeof ret->reason, "preempted by VM '%s'", claimant->name);
+	return vm->run && !vm->busy && (vm->out != SCHEDULER_IN || !vm->ending);
+}
+
+static bool decide(const struct layout *l, struct claims *claims, size_t i, struct scheduler_move *ret)
+{
+	const struct scheduler_view *v = l->view;
 	const struct scheduler_vm *vm = &v->vms[i];
 
-	if (!is_due(v, vm))
-		return false;
 	*ret = (struct scheduler_move){.vm = i, .failed = vm->run && vm->out == SCHEDULER_STOPPED && vm->failed};
+	if (claims->claimants[i] && vm->run)
+		return false;
 	(void)snprintf(ret->reason, sizeof ret->reason, "%s", why(v, vm));
 	if (!vm->run)
 		return true;
-	ret->to = best(v, vm, uses);
+	ret->to = best(l, vm, claims->barred[i]);
+	if (ret->to == 0 && claims_are_due(v, vm))
+		(void)claims_add(claims, l, vm);
 	/* Without an owner its disks can be led by who has them, and get in sync where it may run. */
 	return ret->to != 0 || (vm->out == SCHEDULER_STOPPED && vm->n_disks > 0) || is_given_up(v, vm);
 }
 
 size_t scheduler_plan(const struct scheduler_view *v, struct scheduler_move *ret, size_t max)
 {
+	struct vm_order order;
+	struct claims claims;
+	struct layout l;
 	size_t n = 0;
-	uint64_t below = (uint64_t)UINT32_MAX + 1;
-	struct uses uses = uses_of(v);
 
-	while (n < max) { /* one round per priority, highest first */
-		uint64_t level = 0;
-		bool any = false;
-
-		for (size_t i = 0; i < v->n_vms; i++)
-			if (v->vms[i].priority < below && (!any || v->vms[i].priority > level)) {
-				level = v->vms[i].priority;
-				any = true;
-			}
-		if (!any)
-			break;
-		for (size_t i = 0; i < v->n_vms && n < max; i++)
-			if (v->vms[i].priority == level && decide(v, i, &uses, &ret[n])) {
-				count(v, &uses, &v->vms[i], v->vms[i].owner, false);
-				count(v, &uses, &v->vms[i], ret[n++].to, true);
-			}
-		below = level;
-	}
+	order.n = 0;
+	CHECK(v->n_vms <= VMS_MAX);
+	for (size_t i = 0; i < v->n_vms; i++)
+		if (is_due(v, &v->vms[i]))
+			order_add(&order, i, UINT32_MAX - v->vms[i].priority);
+	if (order.n == 0)
+		return 0;
+	order_sort(&order);
+	layout_init(v, &l);
+	claims_init(v, &claims);
+	for (size_t i = 0; i < order.n && n < max; i++)
+		if (decide(&l, &claims, order_at(&order, i), &ret[n]))
+			layout_move(&l, &v->vms[order_at(&order, i)], ret[n++].to);
+	for (size_t i = 0; i < v->n_vms && n < max; i++)
+		n += claims.claimants[i] && preempt(&v->vms[i], i, claims.claimants[i], &ret[n]);
 	return n;
 }
 
@@ -285,13 +248,14 @@ static bool is_leaving(const struct scheduler_view *v, const struct scheduler_vm
 
 bool scheduler_leave(const struct scheduler_view *v, struct scheduler_move *ret)
 {
-	struct uses uses = uses_of(v);
+	struct layout l;
 
+	layout_init(v, &l);
 	for (size_t i = 0; i < v->n_vms; i++)
 		if (is_leaving(v, &v->vms[i]))
 			return false;
 	for (size_t i = 0; i < v->n_vms; i++) {
-		node_id_t to = may_leave(v, &v->vms[i]) ? best(v, &v->vms[i], &uses) : 0;
+		node_id_t to = may_leave(v, &v->vms[i]) ? best(&l, &v->vms[i], 0) : 0;
 
 		if (to == 0 || node_of(v, to)->unsound || !all_in_sync_on(&v->vms[i], to))
 			continue;
@@ -312,9 +276,9 @@ static bool is_unplugged(const struct scheduler_view *v, const struct scheduler_
 }
 
 /* Where @vm would be placed once it has stopped, if that reconnects it; otherwise 0. */
-static node_id_t connected_node(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct uses *uses)
+static node_id_t connected_node(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct layout *l)
 {
-	node_id_t to = best(v, vm, uses);
+	node_id_t to = best(l, vm, 0);
 
 	return to && !is_unplugged(v, vm, to) && all_in_sync_on(vm, to) ? to : 0;
 }
@@ -322,12 +286,13 @@ static node_id_t connected_node(const struct scheduler_view *v, const struct sch
 enum scheduler_carrier scheduler_carrier(const struct scheduler_view *v, struct scheduler_move *ret)
 {
 	const struct scheduler_vm *first = NULL;
-	struct uses uses = uses_of(v);
 	bool any_moving = false;
+	struct layout l;
 
+	layout_init(v, &l);
 	for (size_t i = 0; i < v->n_vms; i++) {
 		const struct scheduler_vm *vm = &v->vms[i];
-		node_id_t to = vm->run && is_unplugged(v, vm, vm->owner) ? connected_node(v, vm, &uses) : 0;
+		node_id_t to = vm->run && is_unplugged(v, vm, vm->owner) ? connected_node(v, vm, &l) : 0;
 
 		if (to == 0)
 			continue;
@@ -404,7 +369,7 @@ static bool explain_devices(const struct scheduler_view *v, const struct schedul
 	for (size_t i = 0; i < v->n_nodes; i++) {
 		if (!v->nodes[i].can_run || !scheduler_is_equipped(&v->nodes[i], &vm->devices))
 			continue;
-		if (can_lead_disks(vm, v->nodes[i].node))
+		if (can_lead_disks(v, vm, v->nodes[i].node))
 			return false;
 		any = true;
 	}
@@ -416,6 +381,31 @@ static bool explain_devices(const struct scheduler_view *v, const struct schedul
 static bool explain_needs(const struct scheduler_view *v, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
 {
 	return explain_disks(v, vm, ret) || (vm->devices.all && explain_devices(v, vm, ret));
+}
+
+static bool explain_rules(const struct layout *l, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
+{
+	enum scheduler_obstacle rule = rules_blame(l, vm);
+	struct claims claims;
+
+	claims_init(l->view, &claims);
+	if (claims_add(&claims, l, vm))
+		(void)snprintf(ret, REASON_BYTES_MAX, "preemptible VMs must shut down first");
+	else if (rule != OBSTACLE_NONE)
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "no node that its %s rule allows can run it (see kedge vm explain)",
+			       scheduler_obstacle_code(rule));
+	return ret[0] != '\0';
+}
+
+/* True also if nothing keeps it waiting. */
+static bool explain_choice(const struct layout *l, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
+{
+	const struct scheduler_vm *awaited = scheduler_awaited(l->view, vm);
+
+	if (awaited)
+		(void)snprintf(ret, REASON_BYTES_MAX, "it starts after VM '%s'", awaited->name);
+	return awaited || best(l, vm, 0) != 0 || explain_needs(l->view, vm, ret) || explain_rules(l, vm, ret);
 }
 
 static void explain_pause(const struct scheduler_view *v, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
@@ -439,15 +429,17 @@ static bool any_has_networks(const struct scheduler_view *v, network_set_t netwo
 static bool any_has_disks(const struct scheduler_view *v, const struct scheduler_vm *vm)
 {
 	for (size_t i = 0; i < v->n_nodes; i++)
-		if (v->nodes[i].can_run && !(v->nodes[i].lacks & vm->networks) && can_lead_disks(vm, v->nodes[i].node))
+		if (v->nodes[i].can_run && !(v->nodes[i].lacks & vm->networks) &&
+		    can_lead_disks(v, vm, v->nodes[i].node))
 			return true;
 	return vm->is_export;
 }
 
-static bool are_full(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct uses *uses)
+static bool are_full(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct layout *l)
 {
 	for (size_t i = 0; i < v->n_nodes; i++)
-		if (v->nodes[i].can_run && can_lead_disks(vm, v->nodes[i].node) && uses->v[i].guests < v->guests_max)
+		if (v->nodes[i].can_run && can_lead_disks(v, vm, v->nodes[i].node) &&
+		    l->uses[v->nodes[i].node].guests < v->guests_max)
 			return false;
 	return !vm->is_export;
 }
@@ -455,17 +447,17 @@ static bool are_full(const struct scheduler_view *v, const struct scheduler_vm *
 void scheduler_explain(const struct scheduler_view *v, size_t i, char ret[REASON_BYTES_MAX])
 {
 	const struct scheduler_vm *vm = &v->vms[i];
-	struct uses uses;
+	struct layout l;
 
 	ret[0] = '\0';
 	if (!vm->run || vm->busy || (vm->owner && vm->out == SCHEDULER_IN))
 		return;
-	uses = uses_of(v);
+	layout_init(v, &l);
 	if (v->now < vm->not_before)
 		explain_pause(v, vm, ret);
 	else if (!any_can_run(v) && !vm->is_export)
 		(void)snprintf(ret, REASON_BYTES_MAX, "no node is able to run VMs");
-	else if (best(v, vm, &uses) != 0 || explain_needs(v, vm, ret))
+	else if (explain_choice(&l, vm, ret))
 		return;
 	else if (!any_has_networks(v, vm->networks))
 		(void)snprintf(ret, REASON_BYTES_MAX,
@@ -474,7 +466,7 @@ void scheduler_explain(const struct scheduler_view *v, size_t i, char ret[REASON
 		(void)snprintf(
 			ret, REASON_BYTES_MAX,
 			"no available node has all of its disks (replica nodes are down, drained or out of sync)");
-	else if (are_full(v, vm, &uses))
+	else if (are_full(v, vm, &l))
 		(void)snprintf(ret, REASON_BYTES_MAX,
 			       "every eligible node has reached the limit of %zu VMs; add a node", v->guests_max);
 	else if (vm->is_export)

@@ -7,6 +7,7 @@
 
 #include "base/base.h"
 #include "proto/proto.h"
+#include "scheduler/rules.h"
 
 /* How a node runs guests, best first. */
 enum scheduler_host { SCHEDULER_KVM, SCHEDULER_EMULATED, SCHEDULER_VOTE_ONLY };
@@ -37,6 +38,8 @@ struct scheduler_node {
 	uint32_t cpus;
 	uint64_t cpu_model;
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
+	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */
+	bool is_flapping;
 };
 
 /* Why the owner of a VM is known unable to run it any more (P2). */
@@ -109,6 +112,11 @@ struct scheduler_vm {
 	node_id_t node;
 	node_id_t target; /* of its pending live migration, or 0 */
 	struct scheduler_devices devices;
+	struct scheduler_rules rules;
+	node_id_t bound_for; /* the target of its MOVE in flight, or 0 */
+	bool is_immovable;   /* an expired lease permits no failover (L21) */
+	/* Since when its guest runs, and since when it needs a start. 0: it does not. */
+	usec_t running_since, waiting_since;
 };
 
 struct scheduler_view {
@@ -118,6 +126,7 @@ struct scheduler_view {
 	const struct scheduler_node *nodes;
 	size_t n_vms;
 	const struct scheduler_vm *vms;
+	bool is_forecast; /* disks that are being initialized count as ready */
 };
 
 /* Move @vm (index) from its generation to @to (0: to nobody). */
@@ -125,6 +134,7 @@ struct scheduler_move {
 	size_t vm;
 	node_id_t to;
 	bool failed;
+	bool is_preemption; /* no move yet: shut its guest down */
 	char reason[REASON_BYTES_MAX];
 };
 
@@ -244,10 +254,67 @@ enum scheduler_fate {
 	SCHEDULER_NO_PLACE,  /* no other node that is up has its disks and networks */
 	SCHEDULER_NO_DEVICE, /* or those and its passthrough devices */
 	SCHEDULER_TIED,      /* a device prevents its automatic failover */
+	SCHEDULER_FORBIDDEN, /* its placement rules exclude the nodes that could run it */
 };
 
-/* [any] If @dead died now. @ret_vm: the first VM (index) that would not go on. */
+/* [any] If @dead died now. @ret_vm: the first VM (index) that would not go on. Ignores placement rules. */
 enum scheduler_fate scheduler_fate(const struct scheduler_view *view, node_id_t dead, size_t *ret_vm);
+
+/* ---- placement rules ---- */
+
+/* [any] Judge every node of the view for @vm (index). @ret is in the order of the view's nodes. */
+void scheduler_judge(const struct scheduler_view *view, size_t vm, struct scheduler_verdict ret[NODES_MAX]);
+
+/* [any] For each VM, the hard rule that it violates where it runs, or OBSTACLE_NONE. */
+void scheduler_violations(const struct scheduler_view *view, enum scheduler_obstacle ret[VMS_MAX]);
+
+/* [any] The VM that must run before @vm may start; NULL: none. A failover never waits. */
+const struct scheduler_vm *scheduler_awaited(const struct scheduler_view *view, const struct scheduler_vm *vm);
+
+/* [any] Name the nodes for the first disk of each VM with rules, unless an administrator has named any. @disks is the
+ * array that the VMs of @view point into. Call it before scheduler_follow_devices(). */
+void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_disk *disks);
+
+/* ---- forecasts ---- */
+
+/* A copy of a view, to which the moves of scheduler_plan() are applied. Too large for the stack. */
+struct scheduler_forecast {
+	struct scheduler_view view;
+	struct scheduler_node nodes[NODES_MAX];
+	struct scheduler_vm vms[VMS_MAX];
+	bool is_preempted[VMS_MAX];
+	struct scheduler_move moves[VMS_MAX]; /* private */
+};
+
+/* [any] The state after all pending starts, stops and failovers. */
+void scheduler_forecast(const struct scheduler_view *view, struct scheduler_forecast *ret);
+
+/* [any] The state that follows @before if the nodes in @failed fail simultaneously, and a quorum remains. */
+void scheduler_forecast_failure(const struct scheduler_forecast *before, node_set_t failed,
+				struct scheduler_forecast *ret);
+
+/* [any] Bound the cost of trying many failures: all but a few of the VMs that already wait are not planned again. */
+void scheduler_forecast_limit(struct scheduler_forecast *f);
+
+/* [any] Where @vm (index) runs; 0: nowhere. */
+node_id_t scheduler_forecast_node(const struct scheduler_forecast *f, size_t vm);
+
+/* [any] Why @vm (index) should run but does not; otherwise SCHEDULER_ALL_GO_ON. */
+enum scheduler_fate scheduler_forecast_fate(const struct scheduler_forecast *f, size_t vm);
+
+/* [any] That reason in words; NULL for SCHEDULER_ALL_GO_ON. */
+const char *scheduler_fate_text(enum scheduler_fate fate);
+
+/* What a failure costs. Preemptible VMs are not counted. */
+struct scheduler_loss {
+	size_t vms;               /* that stop */
+	size_t first;             /* the index of one of them */
+	enum scheduler_fate fate; /* of that one */
+	uint64_t shortfall_bytes; /* the memory of those that only lack capacity */
+};
+
+/* [any] Without @before, all VMs that wait in @after are counted. */
+struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, const struct scheduler_forecast *after);
 
 /* [any] How long to wait before a guest that ended by itself @fails times in a row is started again: at once the first
  * time, then 1 s doubling to a minute. It never gives up. */

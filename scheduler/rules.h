@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Placement rules, with all names resolved to node sets and VM indexes. Zero means no rule throughout. */
+#ifndef KEDGE_SCHEDULER_RULES_H
+#define KEDGE_SCHEDULER_RULES_H
+
+#include "proto/proto.h"
+
+typedef uint64_t node_set_t;
+#define NODE_SET_ALL UINT64_MAX
+
+/* A VM's membership in a group. All members belong to one project, and have the same mode and scope. */
+struct scheduler_group {
+	uint16_t id;
+	uint16_t next; /* the index of the next member; the members form a ring */
+	bool is_hard;
+	bool by_zone;
+};
+
+struct scheduler_rules {
+	node_set_t excluded; /* by its selector */
+	node_set_t avoided;  /* they lack its preferred labels */
+	struct scheduler_group affinity, anti_affinity;
+	uint16_t project;
+	bool is_preemptible;
+	bool spreads_replicas; /* over zones */
+	uint16_t n_after;
+	uint16_t after[VM_AFTER_MAX];
+	usec_t after_delay, after_timeout;
+};
+
+/* Why a node cannot run a VM, in the order in which it is checked. */
+enum scheduler_obstacle {
+	OBSTACLE_NONE,
+	OBSTACLE_DOWN,
+	OBSTACLE_DRAINED,
+	OBSTACLE_HYPERVISOR,
+	OBSTACLE_SELECTOR,
+	OBSTACLE_ANTI_AFFINITY,
+	OBSTACLE_AFFINITY,
+	OBSTACLE_NETWORK,
+	OBSTACLE_DEVICE,
+	OBSTACLE_DISKS,
+	OBSTACLE_CAPACITY,
+};
+
+/* [any] A stable name for JSON, and words that follow the node's name. Both are NULL for OBSTACLE_NONE. */
+const char *scheduler_obstacle_code(enum scheduler_obstacle obstacle);
+const char *scheduler_obstacle_text(enum scheduler_obstacle obstacle);
+
+struct scheduler_verdict {
+	enum scheduler_obstacle obstacle;
+	const char
+		*drawback; /* the most important soft rule against the node, in words that follow its name; or NULL */
+};
+
+/* The recent failures of one node. */
+struct scheduler_flaps {
+	bool is_down;
+	uint32_t count;
+	usec_t last;
+};
+
+/* [any] Record whether the node has failed. True: it has failed @limit times, each within @period of the previous
+ * failure, and the last time less than @period ago. */
+bool scheduler_is_flapping(struct scheduler_flaps *flaps, bool is_down, usec_t now, uint32_t limit, usec_t period);
+
+#endif
