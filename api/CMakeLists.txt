@@ -66,6 +66,7 @@ kedge_library(api SOURCES ${kinds}
   oidc_login.c
   params.c
   passthrough.c
+  placement.c placement_admission.c placement_alerts.c
   platform.c
   power.c
   directory.c

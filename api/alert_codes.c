@@ -154,6 +154,23 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "No other node has both in-sync replicas of all the VM's disks and enough free memory.",
 		.remedy = "wait for its volumes to resync, add memory, or stop another VM",
 	},
+	[ALERT_PLACEMENT_VIOLATED] = {
+		.code = "placement-violated", .severity = ALERT_WARNING,
+		.cause = "A VM runs where a hard [placement rule](../guides/placement.md) excludes it, usually because "
+			 "the rule or the node's profile was changed later.",
+		.remedy = "run `kedge vm move NAME`, or restart the VM",
+	},
+	[ALERT_FAILOVER_CAPACITY_LOW] = {
+		.code = "failover-capacity-low", .severity = ALERT_WARNING,
+		.cause = "The other nodes lack the [capacity](../guides/placement.md#admission) for this node's VMs. "
+			 "Raised only with a placement rule or policy, and while no node is down or drained.",
+		.remedy = "see `kedge simulate fail NAME`; stop or shrink a VM, make one preemptible, or add a node",
+	},
+	[ALERT_NODE_FLAPPING] = {
+		.code = "node-flapping", .severity = ALERT_WARNING,
+		.cause = "The node has reached the placement policy's [`flap-limit`](../guides/placement.md#flapping-nodes).",
+		.remedy = "check the power supply and the network of NAME",
+	},
 	[ALERT_VM_ADDRESS_MISMATCH] = {
 		.code = "vm-address-mismatch", .legacy_key = "address", .severity = ALERT_WARNING,
 		.cause = "The guest uses an IP address other than the `address` of its NIC, so the anti-spoofing "

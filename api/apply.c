@@ -181,6 +181,25 @@ static void add_vm(const struct command_vm_put *v, struct change *c)
 	c->n_bodies++;
 }
 
+/* For the admission check at the end of the request. A VM that only changes its project joins other groups. */
+static void propose(struct api *api, const struct command_vm_put *v, bool is_changed, struct applying *a)
+{
+	struct vm_proposal *p = &a->places.vm;
+
+	(void)store_project_of(api->store, "vm", v->name, p->rules.project);
+	if (!is_changed && strcmp(p->rules.project, a->places.project) == 0)
+		return;
+	memcpy(p->rules.name, v->name, sizeof p->rules.name);
+	memcpy(p->rules.project, a->places.project, sizeof p->rules.project);
+	p->run = v->run;
+	p->memory_bytes = v->memory_bytes;
+	p->vcpus = v->vcpus;
+	p->priority = v->priority;
+	if (!a->proposals)
+		a->proposals = xcalloc(unpack_count(a->places.documents), sizeof *a->proposals);
+	a->proposals[a->n_proposals++] = *p;
+}
+
 static void append(struct change *to, struct change *from)
 {
 	buf_append(&to->bodies, from->bodies.data, from->bodies.len);
@@ -236,6 +255,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 		pack_end(p);
 		if (changed)
 			add_vm(&v, c);
+		propose(api, &v, changed, a);
 		append(c, &rest);
 	}
 	buf_free(&rest.bodies);

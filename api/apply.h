@@ -12,6 +12,8 @@ struct applying {
 	struct pack converted; /* into change.input */
 	struct pack p;         /* the list of changes */
 	struct apply_places places;
+	struct vm_proposal *proposals; /* the VMs that it changes */
+	size_t n_proposals;
 	bool dry_run;
 	bool has_lan;
 	bool has_entered; /* a body has left the default project */

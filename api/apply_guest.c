@@ -37,7 +37,7 @@ static int check_network_config(const struct vm_spec *spec, struct err *e)
 	return 0;
 }
 
-int apply_guest(struct api *api, const struct applying *a, const struct msgpack_object *doc, const char *where,
+int apply_guest(struct api *api, struct applying *a, const struct msgpack_object *doc, const char *where,
 		const char *vm, struct err *e)
 {
 	struct vm_spec *spec = xcalloc(1, sizeof *spec);
@@ -45,6 +45,7 @@ int apply_guest(struct api *api, const struct applying *a, const struct msgpack_
 	int rc;
 
 	read_result(api->store, doc, vm, spec);
+	node_resolve_rules(api->node, &spec->placement, &a->places.vm.rules);
 	error = health_check_validate(spec);
 	rc = error ? err_set(e, -EINVAL, "ha.check: %s", error) : check_network_config(spec, e);
 	if (rc == 0)

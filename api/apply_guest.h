@@ -6,7 +6,7 @@
 #include "api/apply.h"
 
 /* [loop] @doc, a document of @a, has its NICs completed. Returns 0 or a PROTO_E_*. */
-int apply_guest(struct api *api, const struct applying *a, const struct msgpack_object *doc, const char *where,
+int apply_guest(struct api *api, struct applying *a, const struct msgpack_object *doc, const char *where,
 		const char *vm, struct err *e);
 
 #endif

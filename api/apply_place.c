@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 int wanted_refuse(struct err *e, const char *where, const char *name, const char *what)
 {
@@ -75,6 +76,8 @@ static size_t rank(struct api *api, const struct apply_places *places, uint64_t 
 			continue;
 		node_peer_status(api->node, node, &status);
 		w += (uint64_t)scheduler_host_of(&status.info) << 32; /* a VM can only run where its disks are */
+		w += (uint64_t)((places->vm.rules.own.avoided & node_set_of(node)) != 0) << 31;
+		w += (uint64_t)((places->vm.rules.own.excluded & node_set_of(node)) != 0) << 40;
 		for (size_t k = 0; k < REPLICAS_MAX; k++)
 			if (beside[k] == node)
 				w = k;
@@ -88,6 +91,23 @@ static size_t rank(struct api *api, const struct apply_places *places, uint64_t 
 	}
 	free(nodes);
 	return count;
+}
+
+/* Bring forward the best allowed node of each further zone. scheduler_follow_rules() would otherwise copy the data. */
+static void spread_over_zones(struct api *api, const struct scheduler_rules *rules, node_id_t *nodes, size_t n)
+{
+	node_set_t taken = rules->excluded;
+	size_t front = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		node_id_t node = nodes[i];
+
+		if (taken & node_set_of(node))
+			continue;
+		taken |= node_zone(api->node, node);
+		memmove(nodes + front + 1, nodes + front, (i - front) * sizeof *nodes);
+		nodes[front++] = node;
+	}
 }
 
 /* Named nodes come first, regardless of their load. False: @ret_why names one that cannot accept the replica. */
@@ -139,6 +159,8 @@ int place_replicas(struct api *api, const struct wanted *w, const char *where, c
 			       full ? FULL : "; reduce replicas or add a node");
 		return refuse_place(api, places, w, where, why, e);
 	}
+	if (places->vm.rules.own.spreads_replicas && !beside[0])
+		spread_over_zones(api, &places->vm.rules.own, nodes, n);
 	if (!put_named_first(api, places, w, nodes, &n, why))
 		return refuse_place(api, places, w, where, why, e);
 	for (size_t i = 0; i < w->replicas && i < n; i++) {
@@ -146,6 +168,8 @@ int place_replicas(struct api *api, const struct wanted *w, const char *where, c
 		places->replicas[nodes[i]]++;
 		places->bytes[nodes[i]] += w->size;
 	}
+	if (!places->vm.replicas[0] || place_count_named(ret) < place_count_named(places->vm.replicas))
+		memcpy(places->vm.replicas, ret, sizeof places->vm.replicas);
 	return 0;
 }
 

@@ -5,6 +5,7 @@
 #include "api/ctl_internal.h"
 #include "api/kinds.h"
 #include "api/identity.h"
+#include "api/placement.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -60,8 +61,10 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 
 struct applying *applying_free(struct applying *a)
 {
-	if (a)
-		nic_index_free(&a->places.existing);
+	if (!a)
+		return NULL;
+	nic_index_free(&a->places.existing);
+	free(a->proposals);
 	free(a);
 	return NULL;
 }
@@ -98,6 +101,7 @@ static int plan_document(struct api *api, size_t i, bool is_last_pass, struct ch
 		return authorize_or_deny(api->caller, VERB_WRITE, ops->kind->name, name, e);
 	if (apply_count(documents, ops->kind->name, name) > 1)
 		return err_set(e, PROTO_E_INVALID, "%s '%s' is defined twice in this request", ops->kind->name, name);
+	c->applying->places.vm = (struct vm_proposal){0};
 	return apply_in_project(api, ops, doc, where, c, e);
 }
 
@@ -128,6 +132,9 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	int rc;
 
 	pack_end(&c->applying->p);
+	rc = placement_admit(api, c->applying->proposals, c->applying->n_proposals, &c->applying->p, e);
+	if (rc < 0)
+		return rc;
 	pack_end(&c->applying->p);
 	if (c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
 		return too_large(e);

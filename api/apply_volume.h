@@ -29,7 +29,8 @@ struct apply_places {
 	} managed[NETWORKS_MAX];
 	size_t n_managed;
 	struct nic_index existing;
-	bool awaits_node; /* the request was refused while a node was unavailable */
+	struct vm_proposal vm; /* that is being planned; zero for other kinds */
+	bool awaits_node;      /* the request was refused while a node was unavailable */
 };
 
 /* [loop] What is there now. */

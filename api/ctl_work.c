@@ -244,7 +244,8 @@ void ctl_change(struct request *r)
 
 	if (ctl->api->is_founding(ctl->api->ctx))
 		return;
-	if (r->method->kind == METHOD_CHANGE && r->who.n_grants == 0 && !r->who.project[0]) {
+	if (r->method->kind == METHOD_CHANGE && r->who.n_grants == 0 && !r->who.project[0] &&
+	    !(r->method->is_derived && r->method->is_derived(ctl->api))) {
 		if (ctl->waits_since == 0 || now < ctl->waits_since + PATIENCE)
 			(void)change(r);
 	} else if (node_is_settled(ctl->api->node) && change(r)) {

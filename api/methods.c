@@ -22,6 +22,7 @@
 #include "api/notifier.h"
 #include "api/vault_secrets.h"
 #include "api/passthrough.h"
+#include "api/placement.h"
 #include "api/power.h"
 #include "api/scope.h"
 #include "api/screen.h"
@@ -130,8 +131,7 @@ static int vm_want(const struct msgpack_object *params, struct change *c, bool r
 
 static int vm_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	(void)api;
-	return vm_want(params, c, true, false, e);
+	return placement_admit_start(api, params, c, e) < 0 ? e->code : vm_want(params, c, true, false, e);
 }
 
 static int vm_stop(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -545,6 +545,7 @@ static const struct method methods[] = {
 	SITE_METHODS,
 	MEMBERS_METHODS,
 	DISK_STREAM_METHODS,
+	PLACEMENT_METHODS,
 	POWER_METHODS,
 	CERTS_METHODS,
 	ENCRYPTION_METHODS,
@@ -570,7 +571,8 @@ static const struct method methods[] = {
 	{"vm.screen", METHOD_GUEST, VERB_OPERATE, "vm", params_screen, .is_strict = true, .local = method_vm_screen,
 	 .scope = SCOPE_NAMED},
 	{"vm.answers", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = vm_answers},
-	{"vm.start", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_start, .scope = SCOPE_NAMED},
+	{"vm.start", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_start,
+	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED},
 	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_stop, .scope = SCOPE_NAMED},
 	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED},
 	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED},

@@ -82,6 +82,8 @@ struct method {
 	enum method_scope scope;
 	method_read read;
 	method_change change;
+	/* METHOD_CHANGE: must it wait like METHOD_DERIVED at present? May be NULL. */
+	bool (*is_derived)(struct api *api);
 	method_read applied; /* after a change was applied: its result. NULL: change->result */
 	method_list list;    /* in place of @read, where the answer can be long */
 	/* METHOD_LOCAL, METHOD_GUEST or METHOD_NODE: runs on the node that answers, and calls ctl_answer() now or later

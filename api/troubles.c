@@ -16,6 +16,7 @@
 #include "api/vault_secrets.h"
 #include "api/networks.h"
 #include "api/passthrough.h"
+#include "api/placement.h"
 #include "api/power.h"
 #include "api/routine.h"
 #include "api/scope.h"
@@ -361,11 +362,12 @@ static void find_of_state(struct trouble_list *l, const struct store_node *node)
 /* ---- VMs and volumes ---- */
 
 /* A start passes, and so does a restart; not the next one of many. */
-static enum alert_severity severity_of(const struct store_vm *vm, const char *state, const char *waits)
+static enum alert_severity severity_of(struct api *api, const struct store_vm *vm, const char *state, const char *waits)
 {
 	bool passes = strcmp(state, "starting") == 0 || (strcmp(state, "stopping") == 0 && !waits[0]);
 
-	return passes && vm->fails < 2 ? ALERT_WARNING : ALERT_CRITICAL;
+	return (passes || node_waits_by_rule(api->node, vm->spec.name)) && vm->fails < 2 ? ALERT_WARNING
+											 : ALERT_CRITICAL;
 }
 
 static bool keeps_restarting(const struct store_vm *vm, const char *state)
@@ -390,7 +392,7 @@ static void find_of_vm(struct trouble_list *l, const struct store_vm *vm)
 						name, "%s %s should be running but is %s%s%s",
 						vm->is_export ? "export" : "vm", name, state, why[0] ? ": " : "", why);
 
-		t->severity = severity_of(vm, state, waits);
+		t->severity = severity_of(l->api, vm, state, waits);
 		return;
 	}
 	node_disks_apart(l->api->node, vm, waits);
@@ -475,6 +477,7 @@ static void find_all(struct trouble_list *l)
 	snapshots_find_alerts(l);
 	hotplug_find_alerts(l);
 	passthrough_find_alerts(l);
+	placement_find_alerts(l);
 	web_server_find_alerts(l);
 	certs_find_alerts(l);
 	encryption_find_alerts(l);
@@ -523,11 +526,6 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 /* What may fail now, in a sentence; only the leader knows. */
 static void pack_tolerance(struct api *api, struct pack *p)
 {
-	static const char *const reasons[] = {
-		[SCHEDULER_NO_ROOM] = "no other node has enough capacity",
-		[SCHEDULER_NO_PLACE] = "no other available node has its disks and networks",
-		[SCHEDULER_NO_DEVICE] = "no other available node with its disks has its passthrough devices",
-		[SCHEDULER_TIED] = "a PCI device prevents automatic failover"};
 	struct node_tolerance t;
 	struct store_node node = {0};
 	char text[400];
@@ -547,7 +545,7 @@ static void pack_tolerance(struct api *api, struct pack *p)
 					: " now");
 	else if (store_node(api->store, t.not, &node))
 		(void)snprintf(text, sizeof text, "If node %s fails, vm %s stops: %s.", node.name, t.vm,
-			       reasons[t.fate]);
+			       scheduler_fate_text(t.fate));
 	pack_kv_str(p, "may_fail", text);
 }
 

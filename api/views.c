@@ -7,6 +7,7 @@
 #include "api/migration.h"
 #include "api/power.h"
 #include "api/routine.h"
+#include "api/placement.h"
 #include "api/scope.h"
 #include "api/spec.h"
 #include "api/troubles.h"
@@ -116,7 +117,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_str(p, "state", v.state);
 	pack_kv_str(p, "role", v.role);
 	pack_kv_str(p, "address", node->address);
-	pack_kv_str(p, "zone", node->zone);
+	placement_pack_profile(api, node, p);
 	pack_kv_bool(p, "leaving", node->leaving);
 	pack_kv_bool(p, "leader", raft->leader == node->node);
 	if (scope_is_member(api->caller)) { /* the load is that of all projects */

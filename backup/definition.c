@@ -190,18 +190,32 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 	pack_end(p);
 }
 
+/* A copy must not join the groups of its original. The names of nodes and zones belong to one cluster. */
+static void restore_placement(const struct msgpack_object *placement, const struct definition_changes *changes,
+			      struct pack *p)
+{
+	if (!placement)
+		return;
+	pack_key(p, "placement");
+	pack_map(p);
+	definition_copy(placement, changes->name[0] ? " nodes zones affinity anti-affinity after " : " nodes zones ",
+			p);
+	pack_end(p);
+}
+
 /* meta-data holds the instance ID, and network-config may hold addresses. A guest without NICs fails health checks.
  * The images in CD-ROM drives are not part of a point, and a device belongs to one VM of one cluster. */
 static void restore_fields(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
 {
 	char skip[160];
 
-	(void)snprintf(skip, sizeof skip, " kind name run disks networks cdrom passthrough %s%s%s%s",
+	(void)snprintf(skip, sizeof skip, " kind name run disks networks cdrom passthrough placement %s%s%s%s",
 		       changes->name[0] ? "meta_data " : "",
 		       changes->name[0] || changes->network[0] ? "network-config " : "",
 		       strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
 		       changes->is_drill ? "labels priority " : "");
 	definition_copy(vm, skip, p);
+	restore_placement(unpack_key(vm, "placement"), changes, p);
 	if (!unpack_key(vm, "hardware"))
 		pack_kv_u64(p, "hardware", 1);
 	if (!changes->is_drill)

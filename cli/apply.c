@@ -4,6 +4,7 @@
 #include "cli/apply_files.h"
 #include "cli/container.h"
 #include "cli/command.h"
+#include "cli/placement.h"
 #include "cli/size.h"
 
 #include <errno.h>
@@ -251,6 +252,7 @@ static int send_documents(const struct args *args, const struct document *docs, 
 	pack_kv_bool(&p, "dry_run", args->dry_run);
 	rc = ask_change(args, "apply", &p, &answer, e);
 	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
+	print_admission_warning(args, answer.result);
 	if (rc == 0 && !args->is_quiet)
 		rc = report(args, answer.result, e);
 	rpc_free(&answer);

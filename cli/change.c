@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that change something: delete, a VM's life, tokens. */
 #include "cli/command.h"
+#include "cli/placement.h"
 #include "cli/size.h"
 #include "resource/resource.h"
 
@@ -23,6 +24,7 @@ static int change_named(const struct args *args, const char *method, const char 
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("vm %s: %s\n", args->words[0], done);
+	print_admission_warning(args, answer.result);
 	rpc_free(&answer);
 	return rc;
 }

@@ -15,6 +15,7 @@
 #include "cli/key_provider.h"
 #include "cli/login.h"
 #include "cli/metrics.h"
+#include "cli/placement.h"
 #include "cli/power.h"
 #include "cli/screen.h"
 #include "cli/ui.h"
@@ -247,6 +248,8 @@ const struct command fixed_commands[] = {
 	 "one first. If the memory cannot be copied within --deadline, or anything fails, the guest stays\n"
 	 "where it is and kedge exits with 1. Ctrl-C only stops waiting; --cancel ends the move.",
 	 "--to --deadline --no-wait --cancel", 1, command_vm_move},
+	{"vm explain", "NAME", "show which nodes can run a VM, and where it would fail over", "", "", 1,
+	 command_vm_explain},
 	{"vm rm", "NAME", "delete a VM; its disks remain as volumes",
 	 "To erase a disk afterwards: kedge volume rm VM.DISK. Snapshots remain too: kedge snapshot rm.", "", 1,
 	 command_vm_rm},
@@ -407,6 +410,12 @@ const struct command fixed_commands[] = {
 	 "kedge explain network.",
 	 "--stale", 0, command_network_ls},
 	{"network rm", "NAME", "delete a network", "", "", 1, command_network_rm},
+	{"capacity", "", "show free capacity, and what the failure of each node or zone would cost", "", "", 0,
+	 command_capacity},
+	{"simulate fail", "NODE|ZONE...", "predict what happens to the VMs if nodes or zones fail",
+	 "  kedge simulate fail n1 n2\n"
+	 "Changes nothing. Write zone:NAME for a zone that has the name of a node.",
+	 "", MAY_LACK_REST, command_simulate_fail},
 	{"apply", "-f FILE|- [--dry-run] [--wait]", "create or update resources from a YAML file, atomically",
 	 "  kind: vm\n"
 	 "  name: till-7\n"

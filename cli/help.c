@@ -35,6 +35,7 @@ static const struct {
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network "},
 	{"Nodes", " node site device "},
+	{"Placement", " capacity simulate node-profile placement-policy "},
 	{"Resources", " apply diff list get edit delete explain schema secret project "},
 	{"Encryption", " encryption encryption-policy key-provider "},
 	{"Remote access",

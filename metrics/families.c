@@ -162,6 +162,8 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 	put(o, M_node_leader, name, is_leader);
 	put(o, M_node_witness, name, node->is_witness);
 	put(o, M_node_voter, name, node->is_voter);
+	if (node->has_shortfall)
+		put(o, M_node_failover_shortfall_bytes, name, (double)node->shortfall_bytes);
 	if (!r->measured)
 		return;
 	put_series(o, M_node_info, "", LABELS(name, r->version), 1);

@@ -32,6 +32,19 @@ static void take_nodes(struct metrics *m, const struct consensus_view *raft, str
 	free(rows);
 }
 
+static void take_shortfalls(struct metrics *m, struct view *v)
+{
+	const struct node_losses *losses;
+
+	if (!node_leads(m->config.node) || !node_has_rules(m->config.node))
+		return;
+	losses = node_losses(m->config.node);
+	for (node_id_t id = 1; id <= v->n_nodes; id++) {
+		v->nodes[id].has_shortfall = !v->nodes[id].is_witness;
+		v->nodes[id].shortfall_bytes = losses->of[id].shortfall_bytes;
+	}
+}
+
 static void take_migration(const struct store_vm *row, usec_t wall, struct view_vm *ret)
 {
 	const struct store_migration *m = &row->migration;
@@ -104,6 +117,7 @@ void view_take(struct metrics *m, struct view *ret)
 	ret->leader = ret->has_quorum ? raft.leader : 0;
 	memcpy(ret->cluster, cluster.name, sizeof ret->cluster);
 	take_nodes(m, &raft, ret);
+	take_shortfalls(m, ret);
 	take_vms(m, ret);
 	take_volumes(m, ret);
 	failovers_add_to_view(m, ret);

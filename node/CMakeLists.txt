@@ -1,9 +1,11 @@
 # What decides is compiled into the simulator too, which plants bugs in it.
 kedge_library(node SOURCES
   node.c
+  node_admission.c
   node_devices.c
   node_drain.c
   node_export.c
+  node_forecast.c
   node_instance.c
   node_leader.c node_status.c
   node_lease.c
@@ -12,6 +14,7 @@ kedge_library(node SOURCES
   node_networks.c
   node_own.c
   node_power_off.c
+  node_rules.c node_rules_link.c
   node_started.c
   node_timing.c
   node_told.c
@@ -19,4 +22,4 @@ kedge_library(node SOURCES
   node_volume.c
   node_volume_ask.c
   node_voters.c
-  LINK kedge_consensus kedge_scheduler)
+  LINK kedge_consensus kedge_resource kedge_scheduler)

@@ -23,6 +23,7 @@ struct node *node_new(const struct node_config *config, const struct node_env *e
 	n->vm_networks = xcalloc(VMS_MAX, sizeof *n->vm_networks);
 	lease_voter_init(&n->voter, env->now(env->ctx));
 	node_timing_init(n);
+	node_rules_init(n);
 	lease_leader_init(&n->leader, n->config.timing);
 	lease_node_init(&n->lease, n->config.timing, config->session);
 	return n;
@@ -41,6 +42,7 @@ struct node *node_free(struct node *n)
 		node_told_changed(n, (node_id_t)i);
 	}
 	node_explained(n);
+	node_rules_free(n);
 	buf_free(&n->volumes_told);
 	buf_free(&n->waits_told);
 	buf_free(&n->networks_told);
@@ -210,6 +212,7 @@ static void refresh(struct node *n)
 	node_volumes_refresh(n, is_first, vms_are_new);
 	node_networks_refresh(n);
 	node_devices_refresh(n);
+	node_rules_refresh(n, is_first, vms_are_new);
 }
 
 /* Has the state of an instance changed since it was told? */

@@ -9,6 +9,7 @@
 #define KEDGE_NODE_NODE_H
 
 #include "consensus/consensus.h"
+#include "node/placement.h"
 #include "scheduler/scheduler.h"
 
 struct node;

@@ -93,12 +93,15 @@ void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker foun
 		if (runs_on(&vms[i], node)) {
 			vms[i].out = SCHEDULER_STOPPED;
 			vms[i].busy = false;
-			vms[i].not_before = 0;
+			vms[i].bound_for = 0;
+			vms[i].not_before = vms[i].waiting_since = 0;
 		}
 	n_moves = scheduler_plan(&view, moves, view.n_vms);
 	for (size_t i = 0; i < n_moves; i++)
-		if (moves[i].to)
+		if (moves[i].to) {
 			vms[moves[i].vm].owner = moves[i].to;
+			vms[moves[i].vm].out = SCHEDULER_IN;
+		}
 	for (size_t i = 0; i < view.n_vms; i++)
 		if (runs_on(&vms[i], node)) {
 			scheduler_explain(&view, i, reason);

@@ -79,6 +79,8 @@ struct leader_vm {
 	uint64_t told_gen;
 	char told[16];
 	struct leader_migration migration;
+	node_id_t bound_for; /* while @busy with a MOVE */
+	usec_t running_since, waiting_since;
 };
 
 /* And about a volume. */
@@ -115,6 +117,7 @@ struct leader_node {
 	usec_t asked_at;             /* when that came */
 	usec_t before_at;            /* when the last one of the session before came; 0: none */
 	bool was_sound, was_unsound; /* its engine, as this leader heard it last; neither: not heard yet */
+	struct scheduler_flaps flaps;
 };
 
 /* Disks of one VM among the volumes. */
@@ -127,6 +130,19 @@ struct explaining {
 	struct scheduler_view view;
 	struct scheduler_node *nodes;
 	struct scheduler_vm *vms; /* NULL: it is not made yet */
+};
+
+/* The applied placement rules. */
+struct node_rules {
+	bool has_policy, is_used;
+	struct placement_policy_spec *policy;
+	struct node_profile_spec *profiles[NODES_MAX + 1];
+	node_set_t zones[NODES_MAX + 1];
+	size_t n_vms;
+	struct vm_rules *vms;           /* in the order of the node's VMs */
+	struct scheduler_rules *linked; /* likewise */
+	struct node_losses losses;
+	usec_t losses_until;
 };
 
 struct node {
@@ -167,6 +183,7 @@ struct node {
 	struct scheduler_devices vm_devices[VMS_MAX]; /* in the order of vms */
 
 	struct scheduler_disk *disk_views;
+	struct node_rules rules;
 
 	struct instance *instances;
 	size_t n_instances, cap_instances;
@@ -245,6 +262,8 @@ void node_volumes_heard(struct node *n, node_id_t from);
 bool node_disk_is_lost(const struct node *n, const struct store_vm *row);
 /* Fill n->disk_views; @view needs now and nodes only. */
 void node_disks_view(struct node *n, const struct scheduler_view *view);
+/* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
+void node_disks_gather(struct node *n, const struct scheduler_view *view);
 void node_disks_of(const struct node *n, const struct store_vm *row, struct scheduler_vm *ret);
 /* [loop] Which disk keeps @row from starting on its node, and why; "": none. */
 void node_explain_disks(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX]);
@@ -285,9 +304,14 @@ void node_migrations_step(struct node *n, const struct scheduler_view *view);
 /* As leader: a draining node passes the leadership on. */
 void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
 
-/* node_status.c */
-/* Valid until the next node_step(). */
-const struct scheduler_view *node_view_to_explain(struct node *n);
+/* node_rules.c */
+void node_rules_init(struct node *n);
+void node_rules_free(struct node *n);
+void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new);
+
+/* node_rules_link.c */
+/* [any] Resolve the groups and dependencies among @n VMs, separately for each project. */
+void node_rules_link(const struct vm_rules *vms, size_t n, struct scheduler_rules *ret);
 
 /* node_networks.c */
 void node_networks_refresh(struct node *n);
@@ -298,6 +322,8 @@ network_set_t node_doubts(const struct node *n, node_id_t node);
 network_set_t node_unplugged(const struct node *n, node_id_t node);
 /* As leader: shut down a VM whose uplink has no carrier, so that it starts on a node that has one. */
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved);
+/* As leader: end the current instance of @row by ACPI shutdown. */
+void node_shut_down(struct node *n, const struct store_vm *row, const char *reason);
 /* Make n->vm_networks right for @lacking. */
 void node_networks_know(struct node *n, network_set_t lacking);
 

@@ -2,6 +2,8 @@
  * The node as leader: rounds and grants, what other nodes tell, and the moves of VMs. */
 #include "node/node_internal.h"
 
+#include "resource/resource.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -275,6 +277,7 @@ void node_leader_propose(struct node *n, const struct store_vm *row, struct buf 
 	m->node = n;
 	m->number = ++n->busy_count;
 	v->busy = m->number;
+	v->bound_for = 0;
 	if (consensus_propose(n->config.consensus, entry->data, entry->len, move_done, m) != 0) {
 		v->busy = 0; /* never queued, forwarded or repeated (L8) */
 		free(m);
@@ -304,6 +307,7 @@ static void submit(struct node *n, const struct store_vm *row, const struct sche
 	message_encode(&command_move_type, &c, &entry);
 	buf_free(&bodies);
 	node_leader_propose(n, row, &entry);
+	v->bound_for = move->to;
 	if (n->env.vm_fails_over && row->owner && !c.confirmed && move->to)
 		n->env.vm_fails_over(n->env.ctx, row, move->to, head.wall,
 				     now_of(n) - n->leader.holders[row->owner].wait_from);
@@ -329,7 +333,18 @@ static bool is_away(struct node *n, node_id_t node, bool is_up)
 	return l->silent_since && n->config.replace_after && now_of(n) - l->silent_since >= n->config.replace_after;
 }
 
-static size_t view_nodes(struct node *n, struct scheduler_node *ret)
+/* A failure is an expired lease. A drained node goes down on purpose, and so do all nodes in a site shutdown. */
+static bool is_flapping(struct node *n, const struct consensus_view *raft, node_id_t node, bool is_up)
+{
+	const struct placement_policy_spec *policy = n->rules.policy;
+	struct leader_node *l = &n->leader_nodes[node];
+	bool is_down = !is_up && (l->flaps.is_down || (!l->info.draining && !node_holds_vms(n) &&
+						       lease_leader_may_take(&n->leader, raft, node, now_of(n))));
+
+	return scheduler_is_flapping(&l->flaps, is_down, now_of(n), policy->flap_limit, policy->flap_period);
+}
+
+static size_t view_nodes(struct node *n, const struct consensus_view *raft, struct scheduler_node *ret)
 {
 	network_set_t lacking = 0;
 
@@ -357,6 +372,8 @@ static size_t view_nodes(struct node *n, struct scheduler_node *ret)
 			.cpus = l->info.cpus,
 			.cpu_model = l->info.cpu_model,
 			.devices = node_ready_devices(n, n->nodes[i].node),
+			.zone = node_zone(n, n->nodes[i].node),
+			.is_flapping = is_flapping(n, raft, n->nodes[i].node, is_up),
 		};
 		lacking |= ret[i].lacks | ret[i].doubts;
 	}
@@ -376,6 +393,26 @@ static enum scheduler_out out_of(const struct node *n, const struct consensus_vi
 	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now_of(n))) /* L8 */
 		return SCHEDULER_LAPSED;
 	return SCHEDULER_IN;
+}
+
+static usec_t since_when(usec_t since, bool holds, usec_t now)
+{
+	if (!holds)
+		return 0;
+	return since ? since : now;
+}
+
+/* The times are this leader's own, so an election restarts the delay and the timeout of a start order. */
+static void view_rules(struct node *n, const struct store_vm *row, usec_t now, struct scheduler_vm *vm)
+{
+	struct leader_vm *v = node_leader_vm(n, row);
+	bool is_placed = vm->owner && vm->out == SCHEDULER_IN;
+	bool runs = is_placed && v->told_by == vm->owner && v->told_gen == vm->gen && strcmp(v->told, "running") == 0;
+
+	vm->rules = n->rules.linked[row - n->vms];
+	vm->bound_for = v->busy ? v->bound_for : 0;
+	vm->running_since = v->running_since = since_when(v->running_since, runs, now);
+	vm->waiting_since = v->waiting_since = since_when(v->waiting_since, vm->run && !is_placed, now);
 }
 
 static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *raft, const struct store_vm *row)
@@ -399,6 +436,7 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		.elsewhere = v->elsewhere,
 		.not_before = v->not_before_gen == row->gen ? v->not_before : 0,
 		.is_export = row->is_export,
+		.is_immovable = !row->movable,
 		.node = row->node,
 		.devices = n->vm_devices[row - n->vms],
 		.target = migration_is_pending(&row->migration) ? row->migration.target : 0,
@@ -418,14 +456,17 @@ void node_view(struct node *n, const struct consensus_view *raft, struct schedul
 	*ret_nodes = xcalloc(n->n_nodes + 1, sizeof **ret_nodes);
 	*ret_vms = xcalloc(n->n_vms + 1, sizeof **ret_vms);
 	*ret = (struct scheduler_view){.now = now_of(n),
-				       .n_nodes = view_nodes(n, *ret_nodes),
+				       .n_nodes = view_nodes(n, raft, *ret_nodes),
 				       .nodes = *ret_nodes,
 				       .guests_max = node_slots(n)};
 	node_disks_view(n, ret);
 	for (size_t i = 0; i < n->n_vms; i++)
 		(*ret_vms)[i] = view_vm(n, raft, &n->vms[i]);
+	for (size_t i = 0; i < n->n_vms && n->rules.is_used; i++)
+		view_rules(n, &n->vms[i], ret->now, &(*ret_vms)[i]);
 	ret->n_vms = n->n_vms;
 	ret->vms = *ret_vms;
+	node_disks_gather(n, ret);
 }
 
 /* Is a lease about to end, so that each moment counts? All else that is to be decided on comes with a message or a
@@ -448,8 +489,14 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 
 	node_view(n, raft, &view, &nodes, &vms);
 	count = scheduler_plan(&view, moves, MOVES_PER_STEP);
-	for (size_t i = 0; i < count; i++) /* L8: in the very turn of the decision */
-		submit(n, &n->vms[moves[i].vm], &moves[i]);
+	for (size_t i = 0; i < count; i++) { /* L8: in the very turn of the decision */
+		if (moves[i].is_preemption)
+			node_shut_down(n, &n->vms[moves[i].vm], moves[i].reason);
+		else
+			submit(n, &n->vms[moves[i].vm], &moves[i]);
+		if (n->rules.is_used) /* a migration must not switch over against this move */
+			vms[moves[i].vm].bound_for = moves[i].to;
+	}
 	node_migrations_step(n, &view);
 	node_unsound_step(n, &view, count > 0);
 	node_carrier_step(n, &view, count > 0);

@@ -144,7 +144,7 @@ network_set_t node_unplugged(const struct node *n, node_id_t node)
 }
 
 /* The first command checks the generation and records the reason; the second makes the stop an ACPI shutdown. */
-static void shut_down(struct node *n, const struct store_vm *row, const char *reason)
+void node_shut_down(struct node *n, const struct store_vm *row, const char *reason)
 {
 	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 2};
 	struct command_vm_end end = {.gen = row->gen};
@@ -173,5 +173,5 @@ void node_carrier_step(struct node *n, const struct scheduler_view *view, bool h
 	n->carrier_seen = view->now;
 	if (verdict == SCHEDULER_CARRIER_MOVE && !has_moved && view->now >= n->carrier_since + CARRIER_DELAY &&
 	    !node_leader_vm(n, &n->vms[move.vm])->busy)
-		shut_down(n, &n->vms[move.vm], move.reason);
+		node_shut_down(n, &n->vms[move.vm], move.reason);
 }

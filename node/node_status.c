@@ -33,7 +33,7 @@ void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *r
 
 /* ---- what may fail ---- */
 
-static bool keeps_majority(struct node *n, const struct consensus_view *raft, node_id_t dead)
+static bool keeps_majority(struct node *n, const struct consensus_view *raft, node_set_t failed)
 {
 	size_t voters = 0, left = 0;
 
@@ -43,9 +43,17 @@ static bool keeps_majority(struct node *n, const struct consensus_view *raft, no
 		if (raft->members[i].role != CONSENSUS_VOTER)
 			continue;
 		voters++;
-		left += node != dead && (node == n->config.self || node_lease_is_fresh(n, node));
+		left += !(failed & node_set_of(node)) && (node == n->config.self || node_lease_is_fresh(n, node));
 	}
 	return left > voters / 2;
+}
+
+bool node_keeps_quorum(struct node *n, node_set_t failed)
+{
+	struct consensus_view raft;
+
+	consensus_view(n->config.consensus, &raft);
+	return keeps_majority(n, &raft, failed);
 }
 
 void node_tolerance(struct node *n, struct node_tolerance *ret)
@@ -54,17 +62,22 @@ void node_tolerance(struct node *n, struct node_tolerance *ret)
 	struct scheduler_node *nodes;
 	struct scheduler_vm *vms;
 	struct scheduler_view view;
-	size_t vm = 0;
+	struct node_losses losses = {0};
 
 	consensus_view(n->config.consensus, &raft);
 	node_view(n, &raft, &view, &nodes, &vms);
 	*ret = (struct node_tolerance){.any_one = true};
+	if (n->rules.is_used)
+		losses = *node_losses(n);
 	for (size_t i = 0; i < view.n_nodes && ret->any_one; i++) {
 		node_id_t node = view.nodes[i].node;
-		enum scheduler_fate fate = view.nodes[i].is_up ? scheduler_fate(&view, node, &vm) : SCHEDULER_ALL_GO_ON;
+		enum scheduler_fate fate = losses.of[node].fate;
+		size_t vm = losses.of[node].first;
 
+		if (!n->rules.is_used && view.nodes[i].is_up)
+			fate = scheduler_fate(&view, node, &vm);
 		ret->any_one = false;
-		if (!keeps_majority(n, &raft, node))
+		if (!keeps_majority(n, &raft, node_set_of(node)))
 			continue; /* worse than a VM that has one replica */
 		ret->not = node;
 		ret->fate = fate;
@@ -111,6 +124,15 @@ void node_explained(struct node *n)
 	n->explaining = (struct explaining){0};
 }
 
+bool node_waits_by_rule(struct node *n, const char *vm)
+{
+	const struct store_vm *row = n->rules.is_used ? node_find_vm(n, vm) : NULL;
+	const struct scheduler_view *view = row ? node_view_to_explain(n) : NULL;
+	const struct scheduler_vm *seen = row ? &view->vms[row - n->vms] : NULL;
+
+	return seen && (scheduler_awaited(view, seen) || (seen->rules.is_preemptible && !seen->owner));
+}
+
 static void explain(struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
 {
 	const struct store_vm *own = node_find_vm(n, row->spec.name);
@@ -148,6 +170,9 @@ static void explain_silence(struct node *n, const struct store_vm *row, char ret
 			 "kedge node fence-ack");
 	else if (row->movable)
 		text_fit(ret, REASON_BYTES_MAX, "its node is unreachable; failover starts when the lease expires");
+	else if (own && n->rules.vms[own - n->vms].own.excluded)
+		text_fit(ret, REASON_BYTES_MAX,
+			 "its node is unreachable, and no other node has its disks and matches its placement");
 	else
 		(void)snprintf(ret, REASON_BYTES_MAX, "its node is unreachable, and no other node has its disks%s",
 			       devices && devices->all ? " and passthrough devices" : "");

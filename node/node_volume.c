@@ -287,6 +287,11 @@ void node_disks_view(struct node *n, const struct scheduler_view *view)
 			   !can_wait(n, view, &n->volumes[i]);
 		n->disk_views[i] = d;
 	}
+}
+
+void node_disks_gather(struct node *n, const struct scheduler_view *view)
+{
+	scheduler_follow_rules(view, n->disk_views);
 	for (size_t i = 0; i < n->n_vms; i++) {
 		struct scheduler_disk *disks = &n->disk_views[n->disks[i].first];
 		const struct scheduler_vm vm = {

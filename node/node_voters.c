@@ -18,8 +18,10 @@ void node_members_refresh(struct node *n)
 	for (size_t i = 0; i < n->n_nodes; i++) {
 		struct leader_node *l = &n->leader_nodes[n->nodes[i].node];
 
-		if (l->number && l->number != n->nodes[i].number) /* the ID was reused */
+		if (l->number && l->number != n->nodes[i].number) { /* the ID was reused */
 			l->info_at = l->silent_since = 0;
+			l->flaps.count = 0;
+		}
 		l->number = n->nodes[i].number;
 	}
 }

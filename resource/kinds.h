@@ -22,6 +22,8 @@
 	X(backup_policy)     \
 	X(recovery_plan)     \
 	X(device)            \
+	X(node_profile)      \
+	X(placement_policy)  \
 	X(encryption_policy) \
 	X(key_provider)      \
 	X(audit_target)      \

@@ -6,6 +6,7 @@
 
 #include "resource/container.h"
 #include "resource/kinds.h"
+#include "resource/placement.h"
 
 /* The first member of every spec says which fields were said: kind_said(). The others have their defaults. */
 
@@ -143,6 +144,7 @@ struct vm_spec {
 	struct boot_device boot_order[BOOT_DEVICES_MAX];
 	struct vm_boot boot;
 	struct vm_ha ha;
+	struct vm_placement placement;
 	struct vm_cloud_init cloud_init;
 	uint32_t n_disks;
 	struct volume_spec disks[VM_DISKS_MAX];

@@ -38,7 +38,6 @@ static const struct field ha_fields[] = {
 	{"check", "a health check that restarts the VM when it fails", GROUP(check, check_kind), .in_specs = true,
 	 .level = FEATURE_GUEST_CONFIG},
 	{"on-quorum-loss", .type = FIELD_LATER},
-	{"after", .type = FIELD_LATER},
 };
 static const struct kind ha_kind = {"ha", "ha", "failover settings", FIELDS(ha_fields)};
 #undef S
@@ -197,7 +196,8 @@ static const struct field vm_fields[] = {
 	 "USB and PCI devices from kedge device ls; the VM runs only where all of them are. Stop it to change them",
 	 NAMES(passthrough), .refers_to = "device", .in_specs = true, .counts = COUNTS_NEXT_START,
 	 .level = FEATURE_DEVICES, .example = "[dongle]"},
-	{"placement", .type = FIELD_LATER},
+	{"placement", "rules for starts, failovers and migrations; changing them does not move a running VM",
+	 GROUP(placement, placement_kind), .in_specs = true, .level = FEATURE_PLACEMENT},
 	{"cloud-init", "cloud-init data for the first boot", GROUP(cloud_init, cloud_init_kind)},
 	{"login", "login account that cloud-init creates at the first boot; users in user-data take precedence",
 	 GROUP(login, login_kind), .in_specs = true, .stays = true},

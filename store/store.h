@@ -253,8 +253,9 @@ uint64_t store_applied(const struct store *s);
 uint64_t store_changes(const struct store *s);
 
 /* What may have changed, for one that keeps a copy of a list: rows with these names (volumes: ids), or any and the list
- * itself. STORE_SPECS: networks, and what is said of VMs; a VM that comes or goes counts. */
-enum store_list { STORE_VMS, STORE_VOLUMES, STORE_SPECS, STORE_LISTS };
+ * itself. STORE_SPECS: networks, and what is said of VMs; a VM that comes or goes counts. STORE_RULES: the spec or the
+ * project of a VM; all after a change of the nodes, their profiles or the placement policy. */
+enum store_list { STORE_VMS, STORE_VOLUMES, STORE_SPECS, STORE_RULES, STORE_LISTS };
 #define STORE_TOUCHED_MAX 64
 struct store_touched {
 	bool all;

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define RULE_KINDS "('vm', 'node-profile', 'placement-policy')"
+
 /* A change that may alter the list itself, or its order, names nobody. */
 static const char triggers[] =
 	"CREATE TEMP TRIGGER vms_i AFTER INSERT ON main.vms BEGIN SELECT touch(0, NULL), touch(2, NULL); END;"
@@ -15,6 +17,13 @@ static const char triggers[] =
 	"CREATE TEMP TRIGGER specs_u AFTER UPDATE ON main.specs BEGIN SELECT touch(2, NEW.name); END;"
 	"CREATE TEMP TRIGGER resources_d AFTER DELETE ON main.resources BEGIN SELECT touch(2, OLD.name); END;"
 	"CREATE TEMP TRIGGER resources_u AFTER UPDATE OF spec ON main.resources BEGIN SELECT touch(2, NEW.name); END;"
+	"CREATE TEMP TRIGGER rules_u AFTER UPDATE OF spec, project ON main.resources WHEN NEW.kind IN " RULE_KINDS
+	" BEGIN SELECT touch(3, CASE NEW.kind WHEN 'vm' THEN NEW.name END); END;"
+	"CREATE TEMP TRIGGER rules_d AFTER DELETE ON main.resources WHEN OLD.kind IN " RULE_KINDS
+	" BEGIN SELECT touch(3, CASE OLD.kind WHEN 'vm' THEN OLD.name END); END;"
+	"CREATE TEMP TRIGGER nodes_i AFTER INSERT ON main.nodes BEGIN SELECT touch(3, NULL); END;"
+	"CREATE TEMP TRIGGER nodes_d AFTER DELETE ON main.nodes BEGIN SELECT touch(3, NULL); END;"
+	"CREATE TEMP TRIGGER nodes_u AFTER UPDATE OF name, zone ON main.nodes BEGIN SELECT touch(3, NULL); END;"
 	"CREATE TEMP TRIGGER vms_u AFTER UPDATE ON main.vms BEGIN SELECT touch(0, NEW.name); END;"
 	"CREATE TEMP TRIGGER placements_i AFTER INSERT ON main.placements BEGIN SELECT touch(0, NEW.vm); END;"
 	"CREATE TEMP TRIGGER placements_d AFTER DELETE ON main.placements BEGIN SELECT touch(0, OLD.vm); END;"

@@ -33,7 +33,7 @@ LAYERS = {
     "repository": ["base", "proto", "volume"],
     "firmware": ["base"],
     "guard": ["base"],
-    "node": ["base", "proto", "store", "scheduler", "consensus"],
+    "node": ["base", "proto", "resource", "store", "scheduler", "consensus"],
     "host": ["base", "proto", "storage", "net", "store", "lan", "health", "hypervisor", "node"],
     "devices": ["base", "proto", "resource", "store", "hypervisor", "node"],
     "migration": ["base", "proto", "net", "store", "volume", "hypervisor", "node", "host"],

@@ -94,6 +94,8 @@ class Resources(Requests):
         for kind, schema in self.schemas().items():
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
+            if kind == "placement-policy":  # a singleton; test_placement.py covers it
+                continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)
 

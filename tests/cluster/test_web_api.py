@@ -92,7 +92,8 @@ class Api(harness.ClusterCase):
             {"kind": "network", "name": "read", "bridge": "br9"}, secret("read")])
         for verb, path, op in self.operations():
             if verb == "GET" and "application/json" in op["responses"].get("200", {}).get("content", {}):
-                response = self.admin.request(verb, path.replace("{name}", "n1" if "nodes" in path else "read"))
+                query = "?fail=n1" if path.endswith("/simulate") else ""
+                response = self.admin.request(verb, path.replace("{name}", "n1" if "nodes" in path else "read") + query)
                 self.assertIn(response.status, (200, 404) if "{" in path else (200,), path)
                 self.conforms(response, verb, path)
         kinds = self.admin.ok("GET", "/v1/schema")["kinds"]

@@ -138,6 +138,7 @@ static void turn(void)
 	}
 	node_volumes_refresh(n, n->n_volumes == 0, true);
 	node_disks_view(n, &view);
+	node_disks_gather(n, &view);
 	node_volumes_step(n, &raft, &view);
 	if (!done)
 		return;

@@ -208,7 +208,7 @@ static void explain(void **state KEDGE_UNUSED)
 	not_explained("pod", "unknown kind 'pod'");
 	not_explained("vm.disks.siz", "'vm.disks' has: name size replicas");
 	explained("vm.networks.mac", "52:54");
-	not_explained("vm.placement", "'vm' has");
+	not_explained("vm.ha.on-quorum-loss", "'vm.ha' has");
 	not_explained("vm.memory.x", "'vm.memory' has no subfields");
 	(void)snprintf(path, sizeof path, "vm.disks.%0300d", 0);
 	not_explained(path, "unknown field");
@@ -221,7 +221,7 @@ static void schema(void **state KEDGE_UNUSED)
 	explain_schema(&b);
 	buf_append(&b, "", 1);
 	assert_non_null(strstr((char *)b.data, "\"maximum\": 255"));
-	assert_null(strstr((char *)b.data, "placement"));
+	assert_null(strstr((char *)b.data, "on-quorum-loss"));
 	buf_free(&b);
 }
 

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * N+1 admission: warns of or refuses a change that leaves too little capacity for the failure of one node. */
+#include "api/placement.h"
+
+#include "api/scope.h"
+#include "resource/resource.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool placement_is_enforced(struct api *api)
+{
+	return strcmp(node_policy(api->node)->admission, "enforce") == 0;
+}
+
+/* The amount includes the VMs of other projects, so members do not get it. */
+static void describe(struct api *api, const struct admission *a, char ret[ANSWER_BYTES_MAX])
+{
+	char size[32];
+
+	size_format(a->shortfall_bytes, size, sizeof size);
+	if (scope_is_member(api->caller))
+		text_fit(ret, ANSWER_BYTES_MAX,
+			 "this change leaves too little capacity for the failure of a node; stop or shrink a VM, or "
+			 "contact an administrator");
+	else
+		(void)snprintf(ret, ANSWER_BYTES_MAX,
+			       "this change leaves no capacity for %s of VMs%s%s; stop or shrink a VM, make one "
+			       "preemptible, or add a node (kedge capacity)",
+			       size, a->failed ? " after a failure of node " : "",
+			       a->failed ? node_profile(api->node, a->failed)->name : "");
+}
+
+int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, struct pack *result, struct err *e)
+{
+	char text[ANSWER_BYTES_MAX];
+	struct admission a;
+	int rc = node_admit(api->node, proposals, n, &a, e);
+
+	if (rc < 0 || a.shortfall_bytes == 0)
+		return rc;
+	describe(api, &a, text);
+	if (placement_is_enforced(api))
+		return err_set(e, PROTO_E_CONFLICT, "refused by the placement policy: %s", text);
+	pack_kv_str(result, "warning", text);
+	return 0;
+}
+
+int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct pack result = {.out = &c->result};
+	char name[NAME_BYTES_MAX] = "";
+	struct vm_proposal proposal;
+	int rc;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	if (!node_propose_start(api->node, name, &proposal))
+		return 0;
+	pack_map(&result);
+	rc = placement_admit(api, &proposal, 1, &result, e);
+	pack_end(&result);
+	return rc;
+}

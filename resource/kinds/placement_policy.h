@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The spec of the cluster's placement policy. */
+#ifndef KEDGE_RESOURCE_KINDS_PLACEMENT_POLICY_H
+#define KEDGE_RESOURCE_KINDS_PLACEMENT_POLICY_H
+
+#include "resource/spec.h"
+
+#define PLACEMENT_POLICY_NAME "default"
+
+struct placement_policy_spec {
+	uint32_t said;
+	char name[NAME_BYTES_MAX];
+	char admission[8];
+	bool spread_replicas;
+	uint32_t flap_limit;
+	usec_t flap_period;
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+#endif
