@@ -8,12 +8,13 @@ import { Child, h } from '../dom';
 import { bytes, moment, percent } from '../format';
 import { alertsAbout, nodeState, stateBadge } from '../health';
 import { removalProgress, removeButton, timingCard } from '../members';
+import { capacityCard, failureCard } from '../placement';
 import { cpuUsage } from '../query';
 import { listOf, Page } from '../route';
 import { hasRole, isMember } from '../state';
 import { table } from '../table';
 import { ClusterNode, Status } from '../types';
-import { card, changeButton, facts, heading, link, meter, notFound, soft } from '../widgets';
+import { card, changeButton, facts, heading, labels, link, meter, notFound, soft } from '../widgets';
 import { eventsAbout } from './events';
 import { vmTable } from './vms';
 import { volumeTable } from './volumes';
@@ -69,15 +70,16 @@ export function nodesPage(): Page {
     view: status => [
       heading({ title: 'Nodes', lead: status.may_fail, actions: hasRole('admin') && changeButton('Add node', addNode, { class: 'primary' }) }),
       h('section.card', {}, nodeTable(status)),
+      !isMember() && capacityCard(),
       !isMember() && timingCard(),
     ],
   };
 }
 
 function details(node: ClusterNode): Child {
-  if (isMember()) return facts([['Address', node.address], ['Role', roleOf(node)], ['Zone', node.zone]]);
+  if (isMember()) return facts([['Address', node.address], ['Role', roleOf(node)], ['Zone', node.zone], ['Labels', labels(node.labels)]]);
   return facts([
-    ['Address', node.address], ['Role', roleOf(node)], ['Zone', node.zone], ['CPUs', node.cpus || null],
+    ['Address', node.address], ['Role', roleOf(node)], ['Zone', node.zone], ['Labels', labels(node.labels)], ['CPUs', node.cpus || null],
     ['Memory', memoryUsage(node)], ['Disk', diskUsage(node)], ['Provisioned', bytes(node.disk_promised_bytes)],
     ['Acceleration', node.accel === 'tcg' ? 'none (emulated)' : node.accel.toUpperCase()], ['Version', node.agent_version],
     ['Problems', node.problems.length > 0 && node.problems.map(problem => h('div', {}, problem))],
@@ -100,6 +102,7 @@ export function nodePage(name: string): Page {
         !isMember() && removalProgress(node),
         card('Details', null, h('div.spread', {}, details(node))),
         card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)),
+        !isMember() && failureCard(name),
         !isMember() && charts('node', name),
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status)),
         card('Events', null, eventsAbout('node', name)),

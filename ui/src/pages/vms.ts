@@ -10,6 +10,7 @@ import { hardwareCard } from '../hardware';
 import { alertsAbout, byUrgency, stateBadge, vmReason, vmState } from '../health';
 import { Log } from '../log';
 import { isMoving, migrationProgress, migrationResult } from '../migration';
+import { placementCard } from '../placement';
 import { cpuUsage, failovers } from '../query';
 import { listOf, Page, pageOf } from '../route';
 import { projectColumns, table } from '../table';
@@ -81,6 +82,7 @@ function overview(vm: Vm, status: Status): Child {
         ['NICs', nics.length > 0 ? nics : soft('none')], ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
       ])),
       hardwareCard(vm),
+      placementCard(vm.name),
       migrationResult(vm),
       card('Events', null, eventsAbout('vm', vm.name))));
 }
