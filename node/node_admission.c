@@ -182,11 +182,13 @@ int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count
 	int rc;
 
 	*ret = (struct admission){0};
+	if (count == 0)
+		return 0;
 	for (const struct vm_proposal *p = proposals; p < proposals + count; p++) {
 		any_runs |= p->run;
 		any_links |= p->rules.affinity[0] || p->rules.anti_affinity[0] || p->rules.own.n_after;
 	}
-	if (count == 0 || !(any_runs || any_links))
+	if (!any_runs && !any_links)
 		return 0;
 	draft_init(n, proposals, count, &d);
 	rc = check_rules(&d, e);
