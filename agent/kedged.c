@@ -199,7 +199,8 @@ static void check_cb(uv_check_t *check)
 	address_step(agent);
 	cards_step(agent->cards);
 	has_more = web_step(agent->api.web);
-	if (ctl_step(agent->ctl) || has_more)
+	has_more |= ctl_step(agent->ctl);
+	if (sources_step(&agent->api) || has_more)
 		CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
 	web_flush(agent->api.web);
 	founding_step(agent);
@@ -243,6 +244,7 @@ static void close_rooms(struct agent *agent)
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
 	key_providers_close(&agent->api);
+	sources_close(&agent->api);
 	providers_close(&agent->api);
 	encryption_close(agent->api.encryption);
 	jobs_close(agent->api.jobs);
@@ -283,6 +285,7 @@ static void release(struct agent *agent)
 	agent->alerts = alerts_free(agent->alerts);
 	agent->api.notifier = notifier_free(agent->api.notifier);
 	key_providers_free(&agent->api);
+	sources_free(&agent->api);
 	disk_streams_free(&agent->api);
 	providers_free(&agent->api);
 	logins_free(&agent->api);

@@ -80,6 +80,9 @@ kedge_library(api SOURCES ${kinds}
   routine.c
   scope.c
   screen.c
+  source_inventory.c
+  source_plan.c
+  sources.c
   spec.c
   static_address.c
   troubles.c
@@ -92,4 +95,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_identity kedge_image kedge_job kedge_keys kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

@@ -253,6 +253,17 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "last value. At most eight such alerts are shown.",
 		.remedy = "see the error in `kedge secret show NAME`, and check the remedy with `kedge key-provider test`",
 	},
+	[ALERT_SOURCE_FAILING] = {
+		.code = "source-failing", .severity = ALERT_WARNING,
+		.cause = "The repository of a source is unreachable, or its newest commit is unsigned, rewrites the "
+			 "branch, is invalid or was refused. The last good commit stays in effect.",
+		.remedy = "see the error in `kedge source show NAME`, and check the remedy with `kedge source sync`",
+	},
+	[ALERT_SOURCE_DRIFT] = {
+		.code = "source-drift", .severity = ALERT_WARNING,
+		.cause = "Objects of a source were changed or deleted outside its repository, or await pruning.",
+		.remedy = "see `kedge source show NAME`; commit the change, or undo it with `kedge source sync --force`",
+	},
 	[ALERT_LOGIN_FAILURES] = {
 		.code = "login-failures", .severity = ALERT_WARNING,
 		.cause = "At least 10 logins or bearer tokens were refused within 10 minutes, on all nodes together. A "

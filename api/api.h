@@ -67,6 +67,8 @@ struct api {
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
 	struct vault_secrets *vault_secrets;
+	struct sources *sources;   /* created on first use */
+	uint64_t sources_sought;   /* store_changes() when there was none */
 	struct key_test *key_test; /* in progress, or NULL */
 
 	const struct principal *caller; /* while a method's handler runs; NULL otherwise */
@@ -154,6 +156,14 @@ void key_providers_step(struct api *api);
 /* Cancel all calls. Call key_providers_free() after the loop has ended. */
 void key_providers_close(struct api *api);
 void key_providers_free(struct api *api);
+
+/* ---- sources.c: applies resource files from git ---- */
+
+/* Once per turn. True: there is more to do immediately. */
+bool sources_step(struct api *api);
+/* Cancel the fetch. Call sources_free() after the loop has ended. */
+void sources_close(struct api *api);
+void sources_free(struct api *api);
 
 /* ---- notifier.c: sends alerts and heartbeats to the outside ---- */
 

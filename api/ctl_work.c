@@ -118,14 +118,19 @@ void ctl_answer_locally(struct request *r)
 	ctl_succeed(r, &r->listed);
 }
 
+void change_free(struct change *c)
+{
+	buf_free(&c->bodies);
+	buf_free(&c->result);
+	unpack_free(&c->parsed);
+	buf_free(&c->input);
+	c->applying = applying_free(c->applying);
+	*c = (struct change){0};
+}
+
 void ctl_forget_change(struct request *r)
 {
-	buf_free(&r->change.bodies);
-	buf_free(&r->change.result);
-	unpack_free(&r->change.parsed);
-	buf_free(&r->change.input);
-	r->change.applying = applying_free(r->change.applying);
-	r->change = (struct change){0};
+	change_free(&r->change);
 }
 
 static void request_applied(void *ctx, int status, const struct store_result *result)

@@ -20,6 +20,7 @@
 #include "api/networks.h"
 #include "api/kinds.h"
 #include "api/notifier.h"
+#include "api/sources.h"
 #include "api/vault_secrets.h"
 #include "api/passthrough.h"
 #include "api/placement.h"
@@ -555,6 +556,8 @@ static const struct method methods[] = {
 	 .applied = token_created},
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
 	 .local = method_notification_test},
+	{"source.sync", METHOD_READ, VERB_OPERATE, SOURCE_KIND, params_source_sync, .is_strict = true,
+	 .read = method_source_sync},
 	{"key-provider.test", METHOD_LOCAL, VERB_OPERATE, KEY_PROVIDER_KIND, params_name, .is_strict = true,
 	 .local = method_key_provider_test},
 	{"user.link", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_link,

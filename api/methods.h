@@ -45,6 +45,9 @@ static inline void change_add(struct change *c, const struct message_type *type,
 	c->n_bodies++;
 }
 
+/* Free all that @c holds, and zero it. */
+void change_free(struct change *c);
+
 /* A long answer, and how far it is: zero-initialised, with @p.out set. */
 struct listing {
 	struct pack p;

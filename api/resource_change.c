@@ -5,6 +5,7 @@
 #include "api/encryption.h"
 #include "api/kinds.h"
 #include "api/scope.h"
+#include "api/source_inventory.h"
 #include "api/spec.h"
 
 #include <stdio.h>
@@ -324,6 +325,7 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 		if (encryption_check_delete(api, &body.key, e) < 0)
 			return e->code;
 		delete_dependents(api, &body.key, c);
+		inventory_delete(api, &body.key, c);
 		change_add(c, &command_resource_delete_type, &body);
 		change_require_level(c, FEATURE_RESOURCES);
 	} else if (ops->legacy_level && level >= ops->legacy_level) {

@@ -13,6 +13,7 @@
 #include "api/jobs.h"
 #include "api/metrics.h"
 #include "api/notifier.h"
+#include "api/sources.h"
 #include "api/vault_secrets.h"
 #include "api/networks.h"
 #include "api/passthrough.h"
@@ -469,6 +470,7 @@ static void find_all(struct trouble_list *l)
 	notifier_find_alerts(l);
 	providers_find_alerts(l);
 	vault_secrets_find_alerts(l);
+	sources_find_alerts(l);
 	directory_find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);

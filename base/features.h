@@ -26,6 +26,7 @@
 
 #define FEATURE_IDENTITY   8 /* identity providers and time-limited role grants */
 #define FEATURE_ENCRYPTION 8 /* key providers, encryption at rest and secrets from Vault */
+#define FEATURE_GITOPS     8 /* sources: resource files from git */
 #define FEATURE_PLACEMENT  8 /* placement rules, node profiles and the placement policy */
 
 #endif

@@ -6,6 +6,7 @@
 #include "cli/command.h"
 #include "cli/placement.h"
 #include "cli/size.h"
+#include "gitops/gitops.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -13,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define LEVEL_TRIES    5
@@ -231,10 +233,24 @@ static int report(const struct args *args, const struct msgpack_object *result, 
 	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
 }
 
+static int send_request(const struct args *args, struct pack *p, bool *ret_changed, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc;
+
+	pack_kv_bool(p, "dry_run", args->dry_run);
+	rc = ask_change(args, "apply", p, &answer, e);
+	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
+	print_admission_warning(args, answer.result);
+	if (rc == 0 && !args->is_quiet)
+		rc = report(args, answer.result, e);
+	rpc_free(&answer);
+	return rc;
+}
+
 static int send_documents(const struct args *args, const struct document *docs, size_t n,
 			  const struct apply_file *files, bool *ret_changed, struct err *e)
 {
-	struct rpc_answer answer = {0};
 	struct buf params = {0};
 	struct pack p;
 	int rc;
@@ -249,14 +265,7 @@ static int send_documents(const struct args *args, const struct document *docs, 
 		pack_precondition(&p, docs, 1, args->revision);
 	else if (args->must_be_new)
 		pack_precondition(&p, docs, n, 0);
-	pack_kv_bool(&p, "dry_run", args->dry_run);
-	rc = ask_change(args, "apply", &p, &answer, e);
-	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
-	print_admission_warning(args, answer.result);
-	if (rc == 0 && !args->is_quiet)
-		rc = report(args, answer.result, e);
-	rpc_free(&answer);
-	return rc;
+	return send_request(args, &p, ret_changed, e);
 }
 
 /* A new cluster reaches its feature level a moment after it has a leader. */
@@ -362,6 +371,35 @@ int apply_text(const struct args *given, const char *file, const char *folder, c
 	return rc;
 }
 
+static bool is_directory(const char *path)
+{
+	struct stat st;
+
+	return strcmp(path, "-") != 0 && stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+static int apply_directory(const struct args *args, bool *ret_changed, struct err *e)
+{
+	struct buf bundle = {0}, params = {0};
+	uint32_t level = 0;
+	struct pack p;
+	int rc = wait_for_level(args, FEATURE_GITOPS, &level, e);
+
+	if (rc < 0)
+		return rc;
+	if (level < FEATURE_GITOPS)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "a directory requires cluster feature level %d: name a file, or upgrade all nodes",
+			       FEATURE_GITOPS);
+	if (gitops_bundle_directory(args->file, &bundle, e) < 0)
+		return PROTO_E_INVALID;
+	ask_begin(&p, &params);
+	pack_key(&p, "documents");
+	pack_raw(&p, bundle.data, bundle.len);
+	buf_free(&bundle);
+	return send_request(args, &p, ret_changed, e);
+}
+
 static int apply(const struct args *args, bool *ret_changed, struct err *e)
 {
 	char folder[PATH_MAX];
@@ -370,6 +408,8 @@ static int apply(const struct args *args, bool *ret_changed, struct err *e)
 
 	if (!args->file)
 		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
+	if (is_directory(args->file))
+		return apply_directory(args, ret_changed, e);
 	rc = read_file(args->file, &text, folder, e);
 	if (rc == 0)
 		rc = apply_text(args, strcmp(args->file, "-") == 0 ? "<stdin>" : args->file, folder, &text, ret_changed,
@@ -394,4 +434,42 @@ int command_diff(const struct args *args, struct err *e)
 	dry.dry_run = true;
 	rc = apply(&dry, &changed, e);
 	return rc < 0 ? rc : changed ? EXIT_DIFFERS : 0;
+}
+
+/* Returns the number of documents. */
+static int validate_file(const char *path, struct buf *ret, struct err *e)
+{
+	struct document *docs = NULL;
+	char directory[PATH_MAX];
+	struct buf text = {0};
+	size_t n = 0;
+	int rc = read_file(path, &text, directory, e);
+
+	if (rc == 0)
+		rc = documents_read(strcmp(path, "-") == 0 ? "<stdin>" : path, directory, &text, apply_check_files,
+				    &docs, &n, e);
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		rc = pack_document(&(struct pack){.out = ret}, &docs[i], &(struct apply_file){0}, e);
+	free(docs);
+	buf_free(&text);
+	return rc < 0 ? rc : (int)n;
+}
+
+int command_validate(const struct args *args, struct err *e)
+{
+	struct buf packed = {0};
+	int n;
+
+	if (!args->file)
+		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
+	n = is_directory(args->file) ? gitops_bundle_directory(args->file, &packed, e)
+				     : validate_file(args->file, &packed, e);
+	buf_free(&packed);
+	if (n < 0)
+		return PROTO_E_INVALID;
+	if (args->json)
+		(void)printf("{\"documents\": %d}\n", n);
+	else
+		(void)printf("%d valid document%s\n", n, n == 1 ? "" : "s");
+	return 0;
 }

@@ -215,6 +215,8 @@ int command_node_ls(const struct args *args, struct err *e);
 int command_node_show(const struct args *args, struct err *e);
 int command_apply(const struct args *args, struct err *e);
 int command_diff(const struct args *args, struct err *e);
+int command_validate(const struct args *args, struct err *e);
+int command_source_sync(const struct args *args, struct err *e);
 int command_get(const struct args *args, struct err *e);
 int command_delete(const struct args *args, struct err *e);
 int command_network_ls(const struct args *args, struct err *e);

@@ -416,7 +416,7 @@ const struct command fixed_commands[] = {
 	 "  kedge simulate fail n1 n2\n"
 	 "Changes nothing. Write zone:NAME for a zone that has the name of a node.",
 	 "", MAY_LACK_REST, command_simulate_fail},
-	{"apply", "-f FILE|- [--dry-run] [--wait]", "create or update resources from a YAML file, atomically",
+	{"apply", "-f FILE|DIRECTORY|- [--dry-run] [--wait]", "create or update resources from a YAML file, atomically",
 	 "  kind: vm\n"
 	 "  name: till-7\n"
 	 "  vcpus: 2\n"
@@ -431,8 +431,15 @@ const struct command fixed_commands[] = {
 	 "longer listed is detached and remains as a volume. On a terminal, or with --wait, the command\n"
 	 "returns when the VMs are running. Ctrl-C stops waiting but does not undo the change.",
 	 "-f --dry-run --wait", 0, command_apply},
-	{"diff", "-f FILE|-", "show what apply would change", "Exits with 0 (no changes), 2 (changes) or 1 (error).",
-	 "-f", 0, command_diff},
+	{"validate", "-f FILE|DIRECTORY|-", "check resource files without a cluster",
+	 "A directory is read by the rules of a source. References, roles and capacity are checked\n"
+	 "only by kedge diff.",
+	 "-f", 0, command_validate},
+	{"source sync", "NAME [--force]", "check the repository of a source now",
+	 "Waits for the result, and fails if the branch is not applied. --force also corrects drift.", "--force", 1,
+	 command_source_sync},
+	{"diff", "-f FILE|DIRECTORY|-", "show what apply would change",
+	 "Exits with 0 (no changes), 2 (changes) or 1 (error).", "-f", 0, command_diff},
 	{"list", "[KIND]", "list the resources of one kind (default: vm)", "Same as kedge KIND ls.", "--stale --label",
 	 1 | MAY_LACK_LAST, command_list},
 	{"get", "KIND [NAME]", "print resources as YAML",

@@ -36,7 +36,7 @@ static const struct {
 	{"Networks", " network "},
 	{"Nodes", " node site device "},
 	{"Placement", " capacity simulate node-profile placement-policy "},
-	{"Resources", " apply diff list get edit delete explain schema secret project "},
+	{"Resources", " apply diff validate source list get edit delete explain schema secret project "},
 	{"Encryption", " encryption encryption-policy key-provider "},
 	{"Remote access",
 	 " ui web-server cert context login logout user user-token grant role-grant identity-provider "},

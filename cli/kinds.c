@@ -121,6 +121,8 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 		keys[n++] = "type";
 		keys[n++] = "state";
 	}
+	if (k == &source_kind)
+		keys[n++] = "state";
 	n_status = n - 1; /* these columns follow the name */
 	for (const struct field *f = k->fields; f < k->fields + k->n && n < TABLE_COLUMNS_MAX; f++)
 		if (f->is_column)

@@ -26,6 +26,7 @@
 	X(placement_policy)  \
 	X(encryption_policy) \
 	X(key_provider)      \
+	X(source)            \
 	X(audit_target)      \
 	X(metrics_target)
 

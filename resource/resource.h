@@ -24,6 +24,7 @@
 #include "resource/kinds/recovery_plan.h"
 #include "resource/kinds/secret.h"
 #include "resource/kinds/role_grant.h"
+#include "resource/kinds/source.h"
 #include "resource/kinds/user.h"
 #include "resource/kinds/web_server.h"
 #include "resource/note.h"

@@ -140,7 +140,9 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		defer_total(s, c, r);
 	if (strcmp(kind, PROJECT_KIND) == 0)
 		store_project_refer_to_images(s, c);
-	if (!store_encryption_event(s, kind))
+	if (strcmp(kind, INVENTORY_KIND) == 0)
+		store_event_add(s, "source", name, "commit applied by %s", s->actor);
+	else if (!store_encryption_event(s, kind))
 		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
@@ -179,7 +181,8 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 		return;
 	store_resource_remove(s, c->key.kind, c->key.name);
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
-	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0)
+	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
+	    strcmp(c->key.kind, INVENTORY_KIND) != 0)
 		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 

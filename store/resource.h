@@ -9,6 +9,7 @@
 #include "proto/proto.h"
 
 #define PROJECT_DEFAULT "default"
+#define INVENTORY_KIND  "source-inventory" /* internal: what the source of the same name has applied */
 
 struct store;
 struct store_result;

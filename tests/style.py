@@ -44,13 +44,14 @@ LAYERS = {
     "pki": ["storage", "net", "node"],
     "backup": ["base", "proto", "storage", "resource", "net", "store", "node", "host", "image", "job", "repository"],
     "keys": ["base", "resource", "store"],
+    "gitops": ["resource", "store", "host"],
     "encryption": ["resource", "storage", "store", "keys"],
     "auth": ["base", "net"],
     "identity": ["base", "proto", "resource", "net", "auth", "worker", "job"],
     "audit": ["base", "proto", "resource", "net", "job", "auth"],
-    "metrics": ["encryption", "base", "proto", "resource", "lan", "worker", "job", "audit"],
+    "metrics": ["gitops", "encryption", "base", "proto", "resource", "lan", "worker", "job", "audit"],
     "notification": ["resource", "job"],
-    "api": ["encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
+    "api": ["gitops", "encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
             "keys", "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job", "storage"],
     "agent": ["encryption", "base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
@@ -59,7 +60,7 @@ LAYERS = {
     "container": [],
     "convert": ["base", "proto"],
     "support": ["proto", "resource"],
-    "cli": ["encryption", "base", "proto", "resource", "net", "convert", "storage", "support"],
+    "cli": ["gitops", "encryption", "base", "proto", "resource", "net", "convert", "storage", "support"],
     "tests": None,
     "bench": None,
 }
@@ -87,7 +88,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki"]
+                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

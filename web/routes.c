@@ -97,6 +97,7 @@ static const char *const summaries[][2] = {
 	{"job.list", "List the background jobs"},
 	{"job.show", "Read a job"},
 	{"job.cancel", "Cancel the job"},
+	{"source.sync", "Check the repository now"},
 	{"user.token", "Create a bearer token"},
 	{"user.password", "Set the password"},
 };

@@ -131,13 +131,14 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 static const struct field network_fields[] = {
 	{"cidr", "an IPv4 or IPv6 network", TEXT(cidr), .required = true, .example = "10.0.0.0/8"},
 };
-static const struct kind source_kind = {"source-network", "a network", "a source network", FIELDS(network_fields)};
+static const struct kind source_network_kind = {"source-network", "a network", "a source network",
+						FIELDS(network_fields)};
 #undef S
 
 #define S struct identity_conditions
 static const struct field condition_fields[] = {
-	{"networks", "the client's address must be in one of them; any address if omitted", LIST(networks, source_kind),
-	 .by_name = true, .example = "[10.0.0.0/8]"},
+	{"networks", "the client's address must be in one of them; any address if omitted",
+	 LIST(networks, source_network_kind), .by_name = true, .example = "[10.0.0.0/8]"},
 	{"mfa", "the login must have used multi-factor authentication", BOOL(mfa), .preset = "false",
 	 .level = FEATURE_IDENTITY},
 };

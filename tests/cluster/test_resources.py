@@ -16,7 +16,7 @@ import rpc
 ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
 EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
-         "role-grant": {"user": "holder"},
+         "role-grant": {"user": "holder"}, "source": {"url": "http://127.0.0.1:9", "paused": True},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
          "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
          "identity-provider": {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge"}, "disabled": True},
