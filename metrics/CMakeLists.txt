@@ -13,4 +13,4 @@ kedge_library(metrics SOURCES
   sample.c
   series.c
   view.c
-  LINK kedge_metrics_history kedge_encryption kedge_job kedge_resource)
+  LINK kedge_metrics_history kedge_encryption kedge_gitops kedge_job kedge_resource)

@@ -109,6 +109,14 @@ static void put_encryption(struct out *o, const struct view *v)
 	}
 }
 
+static void put_sources(struct out *o, const struct view *v)
+{
+	for (const struct view_source *s = v->sources; !v->is_narrow && s < v->sources + v->n_sources; s++) {
+		put(o, M_source_failing, s->name, s->state >= GITOPS_UNREACHABLE);
+		put(o, M_source_drifted_objects, s->name, (double)s->drifted);
+	}
+}
+
 static void put_cluster(struct out *o, const struct view *v)
 {
 	static const char *const severities[] = {"warning", "critical"};
@@ -124,6 +132,7 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
 	put_encryption(o, v);
+	put_sources(o, v);
 	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)
 		put_series(o, M_certificate_expiry_timestamp_seconds, "",
 			   LABELS(v->certificates[i].kind, v->certificates[i].name),

@@ -16,6 +16,8 @@
 	X(rolling_reboot, gauge, "1 while the cluster is rebooting nodes.", NULL) \
 	X(certificate_expiry_timestamp_seconds, gauge, "When a certificate expires, in Unix time. The kind is ca, node, witness, admin (named by its node), user (the newest of each name) or acme.", "kind", "name") \
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
+	X(source_failing, gauge, "1 if the branch of the source could not be fetched or applied.", "source") \
+	X(source_drifted_objects, gauge, "Objects that differ from the applied commit.", "source") \
 	X(encryption_active, gauge, "1 once every node is encrypted. Absent without an encryption policy.", NULL) \
 	X(node_encrypted, gauge, "1 if the node's files are encrypted.", "node") \
 	X(node_can_unlock, gauge, "1 if an encrypted node could unlock at its last check.", "node") \

@@ -225,6 +225,20 @@ static void take_certificates(struct metrics *m, struct view *v)
 	take_orders(m, v);
 }
 
+static void take_sources(struct metrics *m, struct view *v)
+{
+	char names[SOURCES_MAX][NAME_BYTES_MAX];
+
+	v->n_sources = store_resource_names(m->config.store, SOURCE_KIND, "", names, SOURCES_MAX);
+	for (size_t i = 0; i < v->n_sources; i++) {
+		struct gitops_status status;
+
+		gitops_status_load(m->config.store, names[i], &status);
+		v->sources[i] = (struct view_source){.state = status.state, .drifted = status.drifted};
+		memcpy(v->sources[i].name, names[i], NAME_BYTES_MAX);
+	}
+}
+
 static void take_encryption(struct metrics *m, struct view *v)
 {
 	struct encryption_policy_spec policy;
@@ -261,6 +275,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	view_take_projects(m, v);
 	take_certificates(m, v);
 	take_encryption(m, v);
+	take_sources(m, v);
 }
 
 /* VMs begin with their name, and volumes with their ID. */

@@ -4,6 +4,7 @@
 #define KEDGE_METRICS_VIEW_H
 
 #include "encryption/encryption.h"
+#include "gitops/gitops.h"
 #include "metrics/history.h"
 #include "metrics/messages.h"
 #include "worker/worker.h"
@@ -73,6 +74,12 @@ struct view_certificate {
 	usec_t expires;
 };
 
+struct view_source {
+	char name[NAME_BYTES_MAX];
+	enum gitops_state state;
+	uint64_t drifted;
+};
+
 struct view_encryption {
 	char node[NAME_BYTES_MAX];
 	struct encryption_report report;
@@ -105,6 +112,8 @@ struct view {
 	bool is_encryption_active;
 	size_t n_encryption; /* 0: there is no policy */
 	struct view_encryption *encryption;
+	size_t n_sources;
+	struct view_source sources[SOURCES_MAX];
 };
 
 /* ---- view.c ---- */
