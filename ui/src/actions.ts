@@ -82,6 +82,7 @@ const WORDINGS: Record<string, Wording> = {
   },
   'user.token': { label: 'Create token', isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
   'user.password': { label: 'Set password' },
+  'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
   'key-provider.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'notification.test': { label: 'Send test', isUnrepeatable: true, isImmediate: true },
 };
@@ -100,6 +101,7 @@ const DELETE_TEXTS: Record<string, string> = {
   volume: 'All replicas and their data are erased. This cannot be undone.',
   'backup-target': 'Its key and the cluster’s records of its points are deleted. The data stays in the storage, but can then be read only with an exported key.',
   'backup-policy': 'Its backups and drills stop. The existing points are kept.',
+  source: 'The cluster stops following the repository. The objects that it defined are kept.',
   'role-grant': 'The role ends immediately, also in open sessions.',
   'user-token': 'The token stops working immediately.',
 };

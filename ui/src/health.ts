@@ -67,7 +67,7 @@ export function clusterState(status: Status): State {
 export function kindOf({ code, object }: Alert, status: Status): string | undefined {
   const prefixes: Record<string, string> = {
     vm: 'vm', volume: 'volume', replica: 'volume', export: 'volume', network: 'network', job: 'job', notification: 'notification',
-    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm', secret: 'secret',
+    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm', secret: 'secret', source: 'source',
   };
   if (PLAN_ALERTS.includes(code)) return 'vm';
   return prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);

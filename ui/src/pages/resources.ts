@@ -16,7 +16,7 @@ import { Json, Kind, Resource, Schema } from '../types';
 import { card, copyButton, facts, heading, joined, link, loaded, note, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 
-const STATUS_COLUMNS: Record<string, string[]> = { 'identity-provider': ['type', 'state'] };
+const STATUS_COLUMNS: Record<string, string[]> = { 'identity-provider': ['type', 'state'], source: ['state'] };
 
 export function pluralOf(kind: Kind): string {
   return title(kind.path);
