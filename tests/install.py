@@ -18,6 +18,7 @@ import sys
 
 from install_backup import back_up
 from install_encryption import encrypt
+from install_gitops import follow_git
 from install_jobs import download
 from install_power import reboot_all, shut_down_site, watchdog_unit
 from install_support import support_bundle
@@ -278,8 +279,8 @@ def libvirtd(lab: Lab, *_: str) -> None:
     wait_for(m.qemu, 40, "it runs anew")
 
 
-SHORT = (form, download, serve_web, start_guest, back_up, support_bundle, restart_all, upgrade_all, reboot_all,
-         switch_off, pull_plug, shut_down_site, encrypt)
+SHORT = (form, download, follow_git, serve_web, start_guest, back_up, support_bundle, restart_all, upgrade_all,
+         reboot_all, switch_off, pull_plug, shut_down_site, encrypt)
 ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, back_up, restart, upgrade,
        reboot_all, switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 
