@@ -89,7 +89,7 @@ class ExampleCluster(harness.Cluster):
 
 class Examples(harness.ClusterCase):
     """Examples may use the nodes n1 to n3, the image and files below, and any other example that is not a VM, a
-    metrics or backup target, or a secret from Vault.
+    source, a metrics or backup target, or a secret from Vault.
     Those are only checked, so that they neither start nor contact anything."""
 
     @classmethod
@@ -104,7 +104,7 @@ class Examples(harness.ClusterCase):
         c.command(1, "image", "add", "debian-13", c.root + "/disk.qcow2", timeout=60)
 
     def test_yaml_examples_are_accepted(self):
-        examples = sorted((bool(re.search(r"^kind: (vm|metrics-target|backup-target)\b|^vault:", text, re.M)),
+        examples = sorted((bool(re.search(r"^kind: (vm|source|metrics-target|backup-target)\b|^vault:", text, re.M)),
                            path, text)
                           for path, text in resource_examples())
         self.assertGreaterEqual(len(examples), 8)

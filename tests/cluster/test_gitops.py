@@ -1,0 +1,282 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Sources against real git, HTTPS and SSH signatures, in a cluster without guests."""
+import contextlib
+import json
+import os
+import subprocess
+from pathlib import Path
+
+import git_server
+import harness
+import processes
+import web
+import workstation
+from key_servers import document
+
+DEADLINE = 120
+
+
+def vm(name, memory="64MiB", **fields):
+    return document("vm", name, memory=memory, run=False, **fields)
+
+
+def validate(path):
+    return subprocess.run([harness.BUILD + "/kedge", "validate", "-f", path, "--json"], text=True, check=False,
+                          env={"KEDGE_DIR": "/nonexistent"}, capture_output=True, timeout=DEADLINE)
+
+
+class GitOps(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = harness.NoGuests(3, name=cls.__name__)
+        c.wait_for(lambda: all(c.status(n.number, stale=True)["level"] >= 8 for n in c.nodes), DEADLINE, "level 8")
+
+    def setUp(self):
+        super().setUp()
+        self.c.wait_formed()
+        self.repo = self.enterContext(contextlib.closing(git_server.Repository()))
+        self.node = 1
+
+    def tearDown(self):
+        for source in self.kedge("source", "ls")["resources"]:
+            self.kedge("source", "rm", source["name"])
+        super().tearDown()
+
+    def kedge(self, *args):
+        return self.c.kedge(self.node, *args)
+
+    def until(self, condition, what):
+        return self.c.wait_for(condition, DEADLINE, what, poll=0.2)
+
+    def source(self, name="site", **fields):
+        return document("source", name, **{"url": self.repo.url, "ca": self.repo.ca, "signers": self.repo.signers,
+                                           "directory": name, "interval": "24h", **fields})
+
+    def define(self, name="site", **fields):
+        self.c.apply(self.node, self.source(name, **fields))
+        self.until(lambda: not self.status(name)["syncing"], "the first check")
+
+    def status(self, name="site"):
+        return self.kedge("source", "show", name)["status"]
+
+    def sync(self, *options, name="site"):
+        return self.kedge("source", "sync", name, *options)
+
+    def get(self, kind, *name):
+        return self.c.command(self.node, "get", kind, *name, check=False).stdout
+
+    def alerts(self):
+        return {a["code"] for a in self.c.status(self.node)["alerts"] if a["code"].startswith("source-")}
+
+    def fails(self, state, pattern, name="site"):
+        before = self.status(name)["commit"], self.get("vm")
+        done = self.c.command(self.node, "source", "sync", name, check=False)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertRegex(done.stderr, pattern)
+        status = self.status(name)
+        self.assertEqual((status["state"], status["commit"], self.get("vm")), (state, *before))
+        self.assertIn("source-failing", self.alerts())
+
+    def test_bad_commits_change_nothing(self):
+        self.repo.commit({"site/a.yaml": vm("steady")})
+        self.define(prune=True)
+        for key in (None, "stranger"):
+            self.repo.commit({"site/a.yaml": vm("steady", "96MiB")}, key=key)
+            self.fails("unsigned", "no valid signature")
+        for state, pattern, text in (("invalid", r"site/b.yaml:3:\d+: .*memroy", "kind: vm\nname: b\nmemroy: 1GiB\n"),
+                                     ("invalid", "also defined in site/a.yaml", vm("steady")),
+                                     ("invalid", "exceeds 1 MiB", "#" * (2 << 20)),
+                                     ("refused", "nowhere", vm("b", networks=["nowhere"]))):
+            self.repo.commit({"site/b.yaml": text})
+            self.fails(state, pattern)
+        self.repo.commit({"site/a.yaml": None, "site/b.yaml": None})
+        self.fails("invalid", "has no resource files")
+        self.assertIn('kedge_source_failing{source="site"} 1', self.c.command(None, "metrics").stdout)
+        good = self.repo.commit({"site/a.yaml": vm("steady", "96MiB")})
+        self.assertEqual((self.sync()["commit"], self.alerts()), (good, set()))
+        self.assertIn("96MiB", self.get("vm", "steady"))
+        self.repo.commit({"large": os.urandom(33 << 20)})
+        self.fails("invalid", "exceeds 32 MiB")
+        self.define(branch="other")
+        self.fails("unreachable", "no branch 'other'")
+
+    def test_a_rewritten_branch_is_accepted_once(self):
+        self.repo.commit({"site/a.yaml": vm("rewritten")})
+        self.define()
+        amended = self.repo.commit({"site/a.yaml": vm("rewritten", "96MiB")}, "--amend")
+        self.fails("rewritten", "accept-rewrite: " + amended)
+        self.define(accept_rewrite=amended)
+        self.assertEqual(self.status()["commit"], amended)
+        for _ in range(20):
+            self.repo.commit({}, key=None)
+        self.assertEqual(self.repo.commit({"site/a.yaml": vm("rewritten", "128MiB")}), self.sync()["commit"])
+        self.repo.git("reset", "--hard", amended)
+        self.fails("rewritten", "does not descend")
+
+    def test_drift_is_shown_and_corrected_even_offline(self):
+        self.repo.commit({"site/a.yaml": vm("edited") + vm("removed")})
+        self.define()
+        self.c.apply(1, vm("edited", "96MiB"))
+        self.kedge("delete", "vm", "removed")
+        self.assertEqual(self.sync()["drift"], ["vm edited: differs in memory", "vm removed: missing"])
+        self.assertEqual(self.alerts(), {"source-drift"})
+        self.assertIn("96MiB", self.get("vm", "edited"))
+        self.assertEqual(self.sync("--force")["state"], "synced")
+        self.assertIn("64MiB", self.get("vm", "removed"))
+        self.repo.is_down = True
+        self.fails("unreachable", "cannot read the repository")
+        self.c.apply(1, vm("edited", "96MiB"))
+        self.define(correct_drift=True, paused=True)
+        self.assertIn("96MiB", self.get("vm", "edited"))
+        self.define(correct_drift=True)
+        self.assertIn("64MiB", self.get("vm", "edited"))
+
+    def test_pruning_is_opt_in_and_keeps_volumes(self):
+        self.c.apply(1, vm("manual", disks=[{"name": "root", "size": "1MiB"}]))
+        self.repo.commit({"site/a.yaml": vm("stays"), "site/b.yaml": vm("released"), "site/c/d.yml":
+                          vm("pruned", disks=[{"name": "root", "size": "1MiB"}], networks=["back"]) +
+                          document("volume", "data", size="1MiB") + document("network", "back", bridge="br9")})
+        self.define()
+        self.repo.commit({"site/b.yaml": None})
+        self.assertEqual(self.sync()["objects"], 4)
+        self.define(prune=True)
+        self.assertEqual(self.status()["state"], "synced")
+        self.repo.commit({"site/c/d.yml": None})
+        self.assertEqual(self.sync()["drift"], ["network back: will be pruned once it is unused"])
+        self.assertEqual(self.sync()["objects"], 1)
+        self.kedge("source", "rm", "site")
+        self.assertEqual(self.get("vm", "pruned") + self.get("network", "back"), "")
+        for kept in ("vm stays", "vm released", "vm manual", "volume data", "volume pruned.root"):
+            self.assertTrue(self.get(*kept.split()), kept)
+
+    def test_files_come_only_from_the_repository(self):
+        site, outside = str(self.repo.work / "site"), self.repo.root / "outside"
+        outside.write_text("#cloud-config\n")
+        self.repo.commit({"site/a.yaml": "\ufeffkind: vm\r\nname: seeded\r\nmemory: 64MiB\r\nrun: false\r\n"
+                                         "cloud-init:\r\n  user-data: ../common/boot\r\n",
+                          "common/boot": "\ufeff#!/bin/sh\r\necho hello\r\n", "site/.ci/job.yml": "jobs: []",
+                          "site/seed.yaml": "#cloud-config\nhostname: a\n", "site/link": outside,
+                          "site/up": self.repo.root})
+        self.assertEqual(json.loads(validate(site).stdout), {"documents": 1})
+        self.assertEqual(self.c.command(1, "diff", "-f", site, check=False).returncode, 2)
+        self.define()
+        self.c.command(1, "diff", "-f", site)
+        (self.repo.work / "common/boot").write_text("#!/bin/sh\necho hello\n")
+        self.c.command(1, "diff", "-f", site + "/a.yaml")  # a single file sends its user-data byte for byte
+        self.assertEqual(validate(site + "/a.yaml").returncode, 0)
+        self.assertIn("seed.yaml:", validate(site + "/seed.yaml").stderr)
+        paths = {str(outside): "outside the repository", "../../outside": "outside the repository",
+                 "link": "not a regular file", "up/outside": "not a regular file"}
+        for content, pattern in (*((vm("b", cloud_init={"user-data": path}), why) for path, why in paths.items()),
+                                 (outside, "not a regular file"),
+                                 (vm("b", boot={"kernel": str(outside)}), "cannot upload a kernel"),
+                                 (document("backup-target", "b", type="directory", path=site), "on the nodes")):
+            self.repo.commit({"site/b.yaml": content})
+            self.fails("invalid", pattern)
+            self.assertRegex(validate(site).stderr, pattern)
+
+    def test_role_and_project_limit_a_source(self):
+        self.c.apply(1, document("project", "shop", quota={"vms": 2}) + vm("foreign"))
+        self.repo.commit({"site/a.yaml": vm("till")})
+        self.define(in_project="shop")
+        self.assertIn("project: shop", self.get("vm", "till"))
+        for text, pattern in ((vm("foreign"), "another project"), (vm("b", project="default"), "differs"),
+                              (vm("b") + vm("c"), "quota"), (document("secret", "b", value="b"), "role admin")):
+            self.repo.commit({"site/b.yaml": text})
+            self.fails("refused", pattern)
+        self.define(role="admin")
+        self.assertEqual(self.sync()["state"], "synced")
+        for text in (self.source(role="admin"), document("user", "mallory", role="admin")):
+            self.repo.commit({"site/b.yaml": text})
+            self.fails("invalid", "a source cannot define")
+
+    def test_only_permanent_admins_define_sources(self):
+        head = self.repo.commit({"site/a.yaml": vm("rest")})
+        body = json.loads(self.source().removeprefix("---"))
+        temporary, admin, password = web.Client(self.c.node(1)), web.client(self.c), "correct horse battery staple"
+        self.c.apply(1, document("user", "anna", role="viewer"))
+        self.c.command(1, "user", "password", "anna", text=password)
+        self.kedge("grant", "anna", "--role", "admin", "--expires", "1h", "--reason", "test")
+        workstation.wait_applied(self.c)
+        self.until(lambda: temporary.log_in(user="anna", password=password).status == 200, "the login")
+        self.assertIn(b"permanent admin", temporary.request("PUT", "/v1/sources/site", body).body)
+        admin.ok("PUT", "/v1/sources/site", body)
+        temporary.ok("POST", "/v1/sources/site/sync", {})
+        self.until(lambda: self.status()["commit"] == head, "the commit is applied")
+        for field, value in (("signers", "otto"), ("branch", "a:b"), ("directory", "../a"), ("url", "file:///a"),
+                             ("accept_rewrite", "abc")):
+            self.assertRegex(self.c.apply(1, self.source(**{field: value}), False).stderr, field.replace("_", "-"))
+        self.assertIn("must be https", self.c.apply(1, self.source(url="http://127.0.0.1:9", secret="a"), False).stderr)
+
+    def test_an_object_has_one_source(self):
+        self.repo.commit({"site/a.yaml": vm("contested"), "rival/a.yaml": vm("contested", "96MiB")})
+        self.define()
+        self.define("rival", correct_drift=True)
+        self.fails("refused", "belongs to source 'site'", "rival")
+        self.kedge("source", "rm", "site")
+        self.sync(name="rival")
+        self.assertIn("96MiB", self.get("vm", "contested"))
+
+    def test_unchanged_polls_write_nothing(self):
+        def is_quiet():
+            before, polls = (self.c.status(1)["applied"], self.repo.downloads), self.repo.polls
+            self.until(lambda: self.repo.polls >= polls + 2, "two polls")
+            return (self.c.status(1)["applied"], self.repo.downloads) == before
+
+        head = self.repo.commit({"a.yaml": "".join(vm(f"quiet{i}") for i in range(3))})
+        self.define("quiet", directory=".", interval="1s", correct_drift=True, prune=True)
+        self.until(is_quiet, "polls neither download nor write")
+        self.repo.commit({}, key=None)
+        self.until(lambda: self.status("quiet")["state"] == "unsigned", "the commit is noticed")
+        self.until(is_quiet, "polls of a bad commit neither download nor write")
+        entries = self.until(lambda: workstation.audit_entries(self.c, None, "--user", "source:quiet"), "the entry")
+        self.assertEqual([(e["object"], e["detail"]) for e in entries],
+                         [("vm/quiet0 vm/quiet1 vm/quiet2", "commit=" + head)])
+
+    def stall_download(self, trigger):
+        """Returns the directory in /proc of the git process that waits for the pack."""
+        self.repo.stalls_once = True
+        trigger()
+        self.until(lambda: not self.repo.stalls_once, "the download has begun")
+        return next(Path(f"/proc/{p.pid}") for p in map(processes.look_at, processes.pids())
+                    if p and self.repo.url in p.argv and "fetch" in p.argv)
+
+    def test_private_repository(self):
+        self.repo.token = "token-" + os.urandom(8).hex()
+        self.repo.commit({"site/a.yaml": vm("private")})
+        self.c.apply(1, document("secret", "token", value="wrong"))
+        self.define(secret="token", ca=None)
+        self.fails("unreachable", "certificate")
+        self.define(secret="token", interval="1s")
+        self.fails("unreachable", "Authentication failed")
+        git = self.stall_download(lambda: self.c.apply(1, document("secret", "token", value=self.repo.token + "\n")))
+        scratch = (git / "cwd").readlink()
+        self.assertEqual(scratch.parent, Path("/dev/shm"))
+        self.assertNotIn("Uid:\t0\t", (git / "status").read_text())
+        for path in (git / "cmdline", git / "environ", *(Path(node.log) for node in self.c.nodes)):
+            self.assertNotIn(self.repo.token.encode(), path.read_bytes())
+        self.define(secret="token")  # cancels the download
+        self.assertEqual((self.status()["state"], scratch.exists()), ("synced", False))
+
+    def test_a_deposed_leader_applies_nothing(self):
+        self.c.apply(1, self.source(interval="1s"))
+        git = self.stall_download(lambda: self.repo.commit({"site/a.yaml": vm("outdated")}))
+        scratch, old = (git / "cwd").readlink(), self.until(self.c.leader, "a leader")
+        newer = self.repo.commit({"site/a.yaml": vm("current")})
+        self.node = old % 3 + 1
+        self.c.stop(old)
+        try:
+            self.repo.resume.set()
+            self.until(lambda: self.c.leader_of([self.node]) not in (None, old), "another leader")
+            self.until(lambda: self.status()["commit"] == newer, "the new leader applies the newer commit")
+            self.until(lambda: not scratch.exists(), "the old leader's fetch has finished")
+        finally:
+            self.c.cont(old)
+        self.c.wait_formed()
+        workstation.wait_applied(self.c)
+        self.assertEqual((self.sync()["commit"], self.get("vm", "outdated")), (newer, ""))
+
+
+if __name__ == "__main__":
+    harness.main()
