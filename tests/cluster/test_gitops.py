@@ -87,12 +87,13 @@ class GitOps(harness.ClusterCase):
         for state, pattern, text in (("invalid", r"site/b.yaml:3:\d+: .*memroy", "kind: vm\nname: b\nmemroy: 1GiB\n"),
                                      ("invalid", "also defined in site/a.yaml", vm("steady")),
                                      ("invalid", "exceeds 1 MiB", "#" * (2 << 20)),
-                                     ("refused", "nowhere", vm("b", networks=["nowhere"]))):
+                                     ("refused", "network not found", vm("b", networks=["nowhere"]))):
             self.repo.commit({"site/b.yaml": text})
             self.fails(state, pattern)
         self.repo.commit({"site/a.yaml": None, "site/b.yaml": None})
         self.fails("invalid", "has no resource files")
-        self.assertIn('kedge_source_failing{source="site"} 1', self.c.command(None, "metrics").stdout)
+        series = 'kedge_source_failing{source="site"} 1'
+        self.until(lambda: series in self.c.command(None, "metrics").stdout, "the metric")
         good = self.repo.commit({"site/a.yaml": vm("steady", "96MiB")})
         self.assertEqual((self.sync()["commit"], self.alerts()), (good, set()))
         self.assertIn("96MiB", self.get("vm", "steady"))
