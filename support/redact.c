@@ -11,9 +11,10 @@
 #define PRIVATE_KEYS_MAX 512
 
 /* Free-text fields that hold names, addresses or times. All others are private, so a new field is private too. */
-static const char *const public_fields[] = {"address", "bridge", "cidr",   "digest", "expires", "from", "gateway",
-					    "id",      "image",  "mac",    "mount",  "pcrs",    "port", "reason",
-					    "secret",  "server", "subnet", "to",     "uplink",  "user", "window"};
+static const char *const public_fields[] = {"address", "branch",  "bridge", "cidr",  "digest", "directory", "expires",
+					    "from",    "gateway", "group",  "id",    "image",  "mac",       "mount",
+					    "pcrs",    "port",    "reason", "scope", "secret", "server",    "subnet",
+					    "to",      "uplink",  "user",   "window"};
 
 struct redaction {
 	const char *private_keys[PRIVATE_KEYS_MAX];

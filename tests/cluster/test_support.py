@@ -28,6 +28,7 @@ heartbeat: http://127.0.0.1:1/?key=MARKER-query
 {kind: key-provider, name: vault, type: vault, url: "https://127.0.0.1:1", role-id: MARKER-role, secret: password}
 """
 VM = """disks: [{name: root, size: 4MiB, description: MARKER-disk}]
+placement: {anti-affinity: {group: tills}}
 cloud-init: {user-data: ./user-data, network-config: "{version: 2, wifis: {w: {password: MARKER-wifi}}}"}
 """
 SETTINGS = "[jobs]\n# MARKER-comment\nproxy = http://MARKER-user:a #MARKER-proxy@127.0.0.1:1\nno-proxy = localhost\n"
@@ -72,6 +73,7 @@ class Bundle(harness.ClusterCase):
         self.assertEqual([node["name"] for node in files["cluster/status.json"]["nodes"]], ["n1", "n2", "n3"])
         vm = files["cluster/resources/vm.json"]["resources"][0]
         self.assertEqual((vm["name"], vm["spec"]["boot"]["cmdline"]), ("till", "[redacted]"))
+        self.assertEqual(vm["spec"]["placement"]["anti-affinity"]["group"], "tills")
         self.assertEqual(files["cluster/resources/notification.json"]["resources"][0]["spec"]["url"],
                          "http://127.0.0.1:1/[redacted]")
         self.assertIn("till", json.dumps(files["cluster/events.json"]))
