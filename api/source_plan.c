@@ -182,14 +182,16 @@ static int check_quotas(const struct source_plan *plan, struct err *e)
 static int complete(struct source_plan *plan, const struct inventory *old, struct inventory *next, struct err *e)
 {
 	const struct source_commit *commit = plan->commit;
-	bool is_new = strcmp(old->commit, commit->id) != 0 || strcmp(old->directory, commit->directory) != 0;
+	bool is_same_directory = strcmp(old->directory, commit->directory) == 0;
+	bool is_new = strcmp(old->commit, commit->id) != 0 || !is_same_directory;
+	bool prunes = plan->spec->prune && is_same_directory; /* only a signed commit may delete objects */
 	struct change *c = &plan->change;
 
 	*next = *old;
 	if (list_objects(plan, next, e) < 0 || (is_new && check_other_sources(plan, next, e) < 0))
 		return e->code;
 	sort_changes(plan, is_new || plan->corrects_drift);
-	if ((plan->spec->prune && prune(plan, old, next, e) < 0) || check_quotas(plan, e) < 0)
+	if ((prunes && prune(plan, old, next, e) < 0) || check_quotas(plan, e) < 0)
 		return e->code;
 	memcpy(next->commit, commit->id, sizeof next->commit);
 	memcpy(next->directory, commit->directory, sizeof next->directory);

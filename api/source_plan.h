@@ -11,7 +11,8 @@ struct source_commit {
 	char directory[SOURCE_TEXT_BYTES_MAX];
 	struct buf params;  /* for apply; empty: there is no commit */
 	struct err refusal; /* by the store; a retry costs a log entry, */
-	usec_t retry_at;    /* so it waits until then */
+	usec_t retry_at;    /* so it waits until then, */
+	usec_t backoff;     /* and twice as long each time */
 };
 
 /* Zero-initialize, and set the first four members. */

@@ -16,7 +16,7 @@
 #define SCAN_EVERY    (100 * USEC_PER_MS)
 #define RETRY_FIRST   (5 * USEC_PER_SEC)
 #define DOUBLINGS_MAX 15
-#define REFUSED_PAUSE (3600 * USEC_PER_SEC)
+#define BACKOFF_MAX   (3600 * USEC_PER_SEC)
 #define PLAN_SLICE    (2 * USEC_PER_MS) /* per event loop iteration */
 #define RESTARTS_MAX  20
 #define DRIFT_SHOWN   32
@@ -195,6 +195,16 @@ static void plan_succeeded(struct check *k)
 	k->phase = CHECK_REPORTING;
 }
 
+/* The cause is often temporary, such as a VM that is still being deleted. */
+static void back_off(struct source_commit *commit, const struct store_result *refusal)
+{
+	usec_t backoff = commit->backoff ? 2 * commit->backoff : RETRY_FIRST;
+
+	(void)err_set(&commit->refusal, refusal->code, "%s", refusal->text);
+	commit->backoff = backoff < BACKOFF_MAX ? backoff : BACKOFF_MAX;
+	commit->retry_at = clock_boottime() + commit->backoff;
+}
+
 static void applied_cb(void *ctx, int status, const struct store_result *result)
 {
 	struct check *k = ctx;
@@ -205,10 +215,10 @@ static void applied_cb(void *ctx, int status, const struct store_result *result)
 		k->cancel = true;
 		k->phase = CHECK_DONE;
 	} else if (result->code != 0) {
-		(void)err_set(&k->plan.commit->refusal, result->code, "%s", result->text);
-		k->plan.commit->retry_at = clock_boottime() + REFUSED_PAUSE;
+		back_off(k->plan.commit, result);
 		plan_failed(k, result->text);
 	} else {
+		k->plan.commit->backoff = k->plan.commit->retry_at = 0;
 		plan_succeeded(k);
 	}
 }

@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define POLL_MS   100
 #define SYNC_TIME (330 * USEC_PER_SEC)
@@ -74,6 +75,8 @@ int command_source_sync(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	int rc = request_sync(args, e);
 
+	if (rc == 0 && isatty(STDERR_FILENO))
+		(void)fprintf(stderr, "the leader is fetching the branch; kedge events lists the changes\n");
 	if (rc == 0)
 		rc = await_check(args, &answer, e);
 	if (rc == 0)

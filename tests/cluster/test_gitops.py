@@ -151,6 +151,22 @@ class GitOps(harness.ClusterCase):
         for kept in ("vm stays", "vm released", "vm manual", "volume data", "volume pruned.root"):
             self.assertTrue(self.get(*kept.split()), kept)
 
+    def test_another_directory_prunes_nothing(self):
+        self.repo.commit({"site/a.yaml": vm("former"), "other/a.yaml": vm("latter")})
+        self.define(prune=True)
+        self.define(prune=True, directory="other")
+        self.assertEqual(self.sync()["objects"], 1)
+        self.assertTrue(self.get("vm", "former") and self.get("vm", "latter"))
+
+    def test_a_refusal_by_the_store_is_retried(self):
+        self.c.apply(1, document("project", "small", quota={"vms": 1}))
+        self.repo.commit({"site/a.yaml": vm("small1")})
+        self.define(in_project="small", prune=True)
+        head = self.repo.commit({"site/a.yaml": vm("small2") + vm("small3")})
+        self.fails("refused", "quota")  # only the store checks the quota of a commit that prunes
+        self.c.apply(1, document("project", "small", quota={"vms": 3}))
+        self.c.wait_for(lambda: self.status()["commit"] == head, 60, "the commit is applied", poll=0.5)
+
     def test_files_come_only_from_the_repository(self):
         site, outside = str(self.repo.work / "site"), self.repo.root / "outside"
         outside.write_text("#cloud-config\n")
