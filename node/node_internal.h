@@ -80,7 +80,8 @@ struct leader_vm {
 	char told[16];
 	struct leader_migration migration;
 	node_id_t bound_for; /* while @busy with a MOVE */
-	usec_t running_since, waiting_since;
+	usec_t running_since, waiting_since, first_start_since;
+	bool was_stopped;
 };
 
 /* And about a volume. */

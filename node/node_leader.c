@@ -415,6 +415,23 @@ static void view_rules(struct node *n, const struct store_vm *row, usec_t now, s
 	vm->waiting_since = v->waiting_since = since_when(v->waiting_since, vm->run && !is_placed, now);
 }
 
+/* A VM that was created stopped may be a standby, whose first start is a site failover and must not wait. */
+static void view_first_start(struct node *n, const struct scheduler_view *view, size_t i, struct scheduler_vm *vm)
+{
+	struct leader_vm *v = &n->leader_vms[i];
+	bool is_due;
+
+	v->was_stopped |= !n->vms[i].spec.run;
+	is_due = vm->is_new && vm->run && !v->was_stopped && !scheduler_awaited(view, vm);
+	for (size_t k = 0; k < vm->n_disks && is_due; k++) {
+		is_due = !vm->disks[k].filling;
+		vm->has_pinned_disks |= vm->disks[k].nodes[0] != 0;
+	}
+	if (is_due && !v->first_start_since)
+		v->first_start_since = view->now;
+	vm->first_start_since = is_due ? v->first_start_since : 0;
+}
+
 static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *raft, const struct store_vm *row)
 {
 	const struct leader_vm *v = node_leader_vm(n, row);
@@ -466,6 +483,8 @@ void node_view(struct node *n, const struct consensus_view *raft, struct schedul
 		view_rules(n, &n->vms[i], ret->now, &(*ret_vms)[i]);
 	ret->n_vms = n->n_vms;
 	ret->vms = *ret_vms;
+	for (size_t i = 0; i < n->n_vms && n->rules.is_used; i++)
+		view_first_start(n, ret, i, &(*ret_vms)[i]);
 	node_disks_gather(n, ret);
 }
 

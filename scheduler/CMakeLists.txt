@@ -1,2 +1,2 @@
-kedge_library(scheduler SOURCES devices.c disks.c flapping.c forecast.c layout.c memory.c migration.c order.c preempt.c rules.c
-  rules_disks.c scheduler.c tolerance.c LINK kedge_proto)
+kedge_library(scheduler SOURCES devices.c disks.c first_start.c flapping.c forecast.c layout.c memory.c migration.c order.c
+  preempt.c rules.c rules_disks.c scheduler.c tolerance.c LINK kedge_proto)

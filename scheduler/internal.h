@@ -24,9 +24,16 @@ struct choice {
 	node_set_t repelled;                /* by hard anti-affinity */
 	node_set_t anchored;                /* where its affinity group runs; empty: nowhere */
 	node_set_t barred;                  /* it has no claim to their capacity */
+	node_set_t reserved;                /* for waiting anti-affinity members */
+	node_set_t awaitable;               /* it may wait for its disks there */
 	uint8_t rivals[NODES_MAX + 1];      /* by node ID: anti-affinity members there, */
 	uint8_t zone_rivals[NODES_MAX + 1]; /* and in its zone */
 };
+
+/* ---- scheduler.c ---- */
+
+/* Where @vm should start, or 0. For a first start, that node may still lack its disks. */
+node_id_t best_node(const struct layout *l, const struct scheduler_vm *vm, node_set_t barred);
 
 /* ---- layout.c ---- */
 
@@ -58,9 +65,26 @@ uint32_t rules_penalty(const struct choice *c, const struct scheduler_vm *vm, co
 node_set_t rules_group_nodes(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm);
 /* The hard rule that keeps @vm from a node which could otherwise run it. */
 enum scheduler_obstacle rules_blame(const struct layout *l, const struct scheduler_vm *vm);
+/* A member of a group of @vm that causes the obstacle @rule, or NULL. */
+const struct scheduler_vm *rules_blocker(const struct layout *l, const struct scheduler_vm *vm,
+					 enum scheduler_obstacle rule);
+/* The nodes that the waiting members of the anti-affinity group of @vm need, because of their selectors. */
+node_set_t rules_reserved(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm);
 /* The member of the affinity group of @vm that follows @member; NULL after the last. Begin with @vm itself. */
 const struct scheduler_vm *rules_next_partner(const struct scheduler_view *view, const struct scheduler_vm *vm,
 					      const struct scheduler_vm *member);
+
+/* ---- rules_disks.c ---- */
+
+/* Does @node have a replica of each disk of @vm, in sync or not? With @may_copy: or can it get one? */
+bool rules_can_store(const struct scheduler_node *node, const struct scheduler_vm *vm, bool may_copy);
+
+/* ---- first_start.c ---- */
+
+/* The nodes on which @vm may wait for its disks. */
+node_set_t first_start_nodes(const struct scheduler_view *view, const struct scheduler_vm *vm);
+/* The node that needs the disks of @vm for its first start, or 0. */
+node_id_t first_start_target(const struct layout *l, const struct scheduler_vm *vm);
 
 /* ---- order.c ---- */
 

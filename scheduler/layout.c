@@ -84,7 +84,7 @@ enum scheduler_obstacle layout_obstacle(const struct layout *l, const struct cho
 		return OBSTACLE_NETWORK;
 	if (!scheduler_is_equipped(node, &vm->devices))
 		return OBSTACLE_DEVICE;
-	if (!can_lead_disks(l->view, vm, node->node))
+	if (!(c->awaitable & node_set_of(node->node)) && !can_lead_disks(l->view, vm, node->node))
 		return OBSTACLE_DISKS;
 	if (c->barred & node_set_of(node->node) || !use_fits(l->view, node, &l->uses[node->node], vm))
 		return OBSTACLE_CAPACITY;

@@ -70,6 +70,53 @@ void rules_choice(const struct layout *l, const struct scheduler_vm *vm, enum pu
 		ret->anchored |= layout_domain(l, anchor_of(l, m), vm->rules.affinity.by_zone);
 }
 
+static size_t count_domains(const struct layout *l, node_set_t nodes, bool by_zone)
+{
+	size_t n = 0;
+
+	for (; nodes; n++)
+		nodes &= ~layout_domain(l, (node_id_t)__builtin_ctzll(nodes) + 1, by_zone);
+	return n;
+}
+
+/* The nodes, or whole zones, that are left for @member if it waits and has a selector. */
+static node_set_t options_of(const struct layout *l, const struct choice *c, const struct scheduler_vm *member)
+{
+	node_set_t found = 0;
+
+	if (!member->rules.excluded || !member->run || l->bound_for[member - l->view->vms] ||
+	    (member->owner && member->out == SCHEDULER_IN))
+		return 0;
+	for (const struct scheduler_node *node = l->view->nodes; node < l->view->nodes + l->view->n_nodes; node++)
+		if (node->can_run && !((member->rules.excluded | c->repelled) & node_set_of(node->node)))
+			found |= layout_domain(l, node->node, member->rules.anti_affinity.by_zone);
+	return found;
+}
+
+/* The options of a member are reserved if at least as many members are confined to them. */
+node_set_t rules_reserved(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm)
+{
+	const struct scheduler_group *group = &vm->rules.anti_affinity;
+	const struct scheduler_vm *vms = l->view->vms;
+	node_set_t options[GROUP_VMS_MAX], reserved = 0;
+	size_t n = 0;
+
+	for (size_t i = group->next; group->id && &vms[i] != vm && n < GROUP_VMS_MAX;
+	     i = vms[i].rules.anti_affinity.next) {
+		options[n] = options_of(l, c, &vms[i]);
+		n += options[n] != 0;
+	}
+	for (size_t i = 0; i < n; i++) {
+		size_t confined = 0;
+
+		for (size_t k = 0; k < n; k++)
+			confined += (options[k] & ~options[i]) == 0;
+		if (confined >= count_domains(l, options[i], group->by_zone))
+			reserved |= options[i];
+	}
+	return reserved;
+}
+
 static bool is_apart(const struct choice *c, node_id_t node)
 {
 	return c->anchored && !(c->anchored & node_set_of(node));
@@ -86,7 +133,9 @@ enum scheduler_obstacle rules_obstacle(const struct choice *c, const struct sche
 
 uint32_t rules_penalty(const struct choice *c, const struct scheduler_vm *vm, const struct scheduler_node *node)
 {
-	return (uint32_t)(PENALTY_FLAPPING * node->is_flapping + PENALTY_ZONE_RIVAL * c->zone_rivals[node->node] +
+	int zone_rivals = c->zone_rivals[node->node] + ((c->reserved & node_set_of(node->node)) != 0);
+
+	return (uint32_t)(PENALTY_FLAPPING * node->is_flapping + PENALTY_ZONE_RIVAL * zone_rivals +
 			  PENALTY_RIVAL * c->rivals[node->node] + PENALTY_AFFINITY * is_apart(c, node->node) +
 			  PENALTY_LABELS * ((vm->rules.avoided & node_set_of(node->node)) != 0));
 }
@@ -100,6 +149,7 @@ static node_set_t nodes_for(const struct layout *l, const struct scheduler_vm *m
 
 	rules_choice(l, member, FOR_START, &c);
 	c.anchored = 0;
+	c.awaitable = first_start_nodes(l->view, member);
 	for (size_t i = 0; i < l->view->n_nodes; i++) {
 		const struct scheduler_node *node = &l->view->nodes[i];
 
@@ -145,6 +195,23 @@ enum scheduler_obstacle rules_blame(const struct layout *l, const struct schedul
 			blamed = rule;
 	}
 	return blamed;
+}
+
+const struct scheduler_vm *rules_blocker(const struct layout *l, const struct scheduler_vm *vm,
+					 enum scheduler_obstacle rule)
+{
+	const struct scheduler_group *group = &vm->rules.anti_affinity;
+	const struct scheduler_vm *vms = l->view->vms;
+
+	for (const struct scheduler_vm *m = vm; rule == OBSTACLE_AFFINITY && (m = rules_next_partner(l->view, vm, m));)
+		if (anchor_of(l, m))
+			return m;
+	for (size_t i = group->next; rule == OBSTACLE_ANTI_AFFINITY && &vms[i] != vm;
+	     i = vms[i].rules.anti_affinity.next)
+		if (vms[i].out != SCHEDULER_STOPPED &&
+		    layout_domain(l, vms[i].owner, group->by_zone) & ~vm->rules.excluded)
+			return &vms[i];
+	return NULL;
 }
 
 static const char *drawback_of(uint32_t penalty)

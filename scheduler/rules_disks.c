@@ -32,6 +32,14 @@ static unsigned rank_as_holder(const struct scheduler_node *node, const struct s
 	return RANK_VOTE_ONLY + SCHEDULER_VOTE_ONLY - node->host;
 }
 
+bool rules_can_store(const struct scheduler_node *node, const struct scheduler_vm *vm, bool may_copy)
+{
+	for (size_t i = 0; i < vm->n_disks; i++)
+		if (rank_as_holder(node, &vm->disks[i]) < (may_copy ? RANK_VOTE_ONLY : RANK_HAS_DATA))
+			return false;
+	return !node->is_away;
+}
+
 static node_id_t best_holder(const struct scheduler_view *view, const struct scheduler_disk *d, const struct wishes *w)
 {
 	const node_set_t sets[] = {w->selected, w->permitted, w->owner, w->shared, w->new_zones, w->preferred};
@@ -70,7 +78,7 @@ static node_set_t shared_nodes(const struct layout *l, const struct scheduler_vm
 	return followed ? followed : selected;
 }
 
-static void follow(const struct layout *l, const struct scheduler_vm *vm, struct scheduler_disk *d)
+static void follow(const struct layout *l, const struct scheduler_vm *vm, node_id_t target, struct scheduler_disk *d)
 {
 	struct wishes w = {.selected = ~vm->rules.excluded & (vm->devices.all ? vm->devices.nodes : NODE_SET_ALL),
 			   .owner = node_set_of(vm->owner),
@@ -84,13 +92,13 @@ static void follow(const struct layout *l, const struct scheduler_vm *vm, struct
 		w.permitted = ~c.repelled;
 		if (i == 0 && c.anchored && vm->rules.affinity.is_hard) /* the others serve the group's failover */
 			w.permitted &= c.anchored;
-		d->nodes[i] = best_holder(l->view, d, &w);
+		d->nodes[i] = i == 0 && target ? target : best_holder(l->view, d, &w);
 		if (vm->rules.spreads_replicas)
 			w.new_zones &= ~layout_domain(l, d->nodes[i], true);
 	}
 }
 
-static bool should_follow(const struct scheduler_vm *vm)
+static bool should_follow(const struct scheduler_vm *vm, node_id_t target)
 {
 	const struct scheduler_rules *r = &vm->rules;
 
@@ -98,7 +106,8 @@ static bool should_follow(const struct scheduler_vm *vm)
 		if (vm->disks[i].nodes[0])
 			return false;
 	return vm->n_disks > 0 && !vm->is_export &&
-	       (r->excluded || r->avoided || r->affinity.id || r->anti_affinity.is_hard || r->spreads_replicas);
+	       (target || r->excluded || r->avoided || r->affinity.id || r->anti_affinity.is_hard ||
+		r->spreads_replicas);
 }
 
 void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_disk *disks)
@@ -106,7 +115,11 @@ void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_
 	struct layout l;
 
 	layout_init(view, &l);
-	for (size_t i = 0; i < view->n_vms; i++)
-		if (should_follow(&view->vms[i]))
-			follow(&l, &view->vms[i], &disks[view->vms[i].disks - disks]);
+	for (size_t i = 0; i < view->n_vms; i++) {
+		const struct scheduler_vm *vm = &view->vms[i];
+		node_id_t target = first_start_target(&l, vm);
+
+		if (should_follow(vm, target))
+			follow(&l, vm, target, &disks[vm->disks - disks]);
+	}
 }

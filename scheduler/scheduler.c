@@ -69,8 +69,17 @@ static bool is_wished(const struct scheduler_node *node, const struct use *u, co
 	return node->node != vm->owner || !(vm->out == SCHEDULER_LAPSED || wishes & WISH_ELSEWHERE);
 }
 
-/* Of the nodes in @among, the one that the soft rules favour; then one where it may stay, one that its first disk is
- * wanted on, the one with the most free memory, and the lower number. A lapsed owner is left out. */
+/* 0: @node has the disks; 1: they are being copied there; 2: they would have to be. */
+static uint32_t disk_distance(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,
+			      const struct scheduler_node *node)
+{
+	if (!c->awaitable || can_lead_disks(l->view, vm, node->node))
+		return 0;
+	return rules_can_store(node, vm, false) ? 1 : 2;
+}
+
+/* Of the nodes in @among, the one that the soft rules favour; then one with its disks, one where it may stay, one that
+ * its first disk is wanted on, the one with the most free memory, and the lower number. A lapsed owner is left out. */
 static node_id_t best_of(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,
 			 node_set_t among, unsigned wishes)
 {
@@ -86,8 +95,8 @@ static node_id_t best_of(const struct layout *l, const struct choice *c, const s
 
 		if (!(among & node_set_of(node->node)) || !is_wished(node, u, vm, wishes))
 			continue;
-		cost = 4 * rules_penalty(c, vm, node) + 2U * !may_stay(vm, node->node) +
-		       !(vm->n_disks && scheduler_is_named(vm->disks, node->node));
+		cost = 16 * rules_penalty(c, vm, node) + 4 * disk_distance(l, c, vm, node) +
+		       2U * !may_stay(vm, node->node) + !(vm->n_disks && scheduler_is_named(vm->disks, node->node));
 		free_bytes = node->memory_bytes > u->memory_bytes ? node->memory_bytes - u->memory_bytes : 0;
 		if (found == 0 || cost < least_cost || (cost == least_cost && free_bytes > most_free)) {
 			found = node->node;
@@ -108,11 +117,15 @@ static node_set_t candidates(const struct layout *l, const struct choice *c, con
 	if (vm->out == SCHEDULER_LAPSED)
 		able &= ~node_set_of(vm->owner);
 	for_group = able && !vm->elsewhere ? able & rules_group_nodes(l, c, vm) : 0;
-	return for_group ? for_group : able;
+	if (for_group)
+		able = for_group;
+	if (vm->rules.anti_affinity.is_hard && !vm->elsewhere && able & ~c->reserved)
+		able &= ~c->reserved;
+	return able;
 }
 
 /* A wish that cannot be met is given up, the least first: an engine that dies now and then is better than none (P6). */
-static node_id_t best(const struct layout *l, const struct scheduler_vm *vm, node_set_t barred)
+node_id_t best_node(const struct layout *l, const struct scheduler_vm *vm, node_set_t barred)
 {
 	unsigned all = WISH_BUDGET | WISH_KVM | (vm->n_disks ? WISH_SOUND : 0) | WISH_HEARD | WISH_CARRIER |
 		       (vm->elsewhere ? WISH_ELSEWHERE : 0);
@@ -122,6 +135,9 @@ static node_id_t best(const struct layout *l, const struct scheduler_vm *vm, nod
 
 	rules_choice(l, vm, FOR_START, &c);
 	c.barred = barred;
+	c.awaitable = first_start_nodes(l->view, vm);
+	if (vm->out != SCHEDULER_LAPSED)
+		c.reserved = rules_reserved(l, &c, vm);
 	among = candidates(l, &c, vm);
 	for (unsigned wishes = WISHES; among && wishes-- && found == 0;)
 		if ((wishes & ~all) == 0)
@@ -186,7 +202,9 @@ static bool decide(const struct layout *l, struct claims *claims, size_t i, stru
 	(void)snprintf(ret->reason, sizeof ret->reason, "%s", why(v, vm));
 	if (!vm->run)
 		return true;
-	ret->to = best(l, vm, claims->barred[i]);
+	ret->to = best_node(l, vm, claims->barred[i]);
+	if (ret->to && !can_lead_disks(v, vm, ret->to)) /* a first start */
+		return false;
 	if (ret->to == 0 && claims_are_due(v, vm))
 		(void)claims_add(claims, l, vm);
 	/* Without an owner its disks can be led by who has them, and get in sync where it may run. */
@@ -255,7 +273,7 @@ bool scheduler_leave(const struct scheduler_view *v, struct scheduler_move *ret)
 		if (is_leaving(v, &v->vms[i]))
 			return false;
 	for (size_t i = 0; i < v->n_vms; i++) {
-		node_id_t to = may_leave(v, &v->vms[i]) ? best(&l, &v->vms[i], 0) : 0;
+		node_id_t to = may_leave(v, &v->vms[i]) ? best_node(&l, &v->vms[i], 0) : 0;
 
 		if (to == 0 || node_of(v, to)->unsound || !all_in_sync_on(&v->vms[i], to))
 			continue;
@@ -278,7 +296,7 @@ static bool is_unplugged(const struct scheduler_view *v, const struct scheduler_
 /* Where @vm would be placed once it has stopped, if that reconnects it; otherwise 0. */
 static node_id_t connected_node(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct layout *l)
 {
-	node_id_t to = best(l, vm, 0);
+	node_id_t to = best_node(l, vm, 0);
 
 	return to && !is_unplugged(v, vm, to) && all_in_sync_on(vm, to) ? to : 0;
 }
@@ -386,14 +404,18 @@ static bool explain_needs(const struct scheduler_view *v, const struct scheduler
 static bool explain_rules(const struct layout *l, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])
 {
 	enum scheduler_obstacle rule = rules_blame(l, vm);
+	const struct scheduler_vm *blocker = rules_blocker(l, vm, rule);
 	struct claims claims;
 
 	claims_init(l->view, &claims);
 	if (claims_add(&claims, l, vm))
 		(void)snprintf(ret, REASON_BYTES_MAX, "preemptible VMs must shut down first");
-	else if (rule != OBSTACLE_NONE)
+	else if (blocker)
 		(void)snprintf(ret, REASON_BYTES_MAX,
-			       "no node that its %s rule allows can run it (see kedge vm explain)",
+			       "its %s with VM '%s' leaves no usable node; move or stop that VM, or relax the rule",
+			       scheduler_obstacle_code(rule), blocker->name);
+	else if (rule != OBSTACLE_NONE)
+		(void)snprintf(ret, REASON_BYTES_MAX, "no node that its %s rule allows can run it; check its placement",
 			       scheduler_obstacle_code(rule));
 	return ret[0] != '\0';
 }
@@ -405,7 +427,9 @@ static bool explain_choice(const struct layout *l, const struct scheduler_vm *vm
 
 	if (awaited)
 		(void)snprintf(ret, REASON_BYTES_MAX, "it starts after VM '%s'", awaited->name);
-	return awaited || best(l, vm, 0) != 0 || explain_needs(l->view, vm, ret) || explain_rules(l, vm, ret);
+	else if (scheduler_awaits_replica(l->view, vm) && !explain_disks(l->view, vm, ret))
+		(void)snprintf(ret, REASON_BYTES_MAX, "a replica is being prepared on a more suitable node");
+	return ret[0] || best_node(l, vm, 0) != 0 || explain_needs(l->view, vm, ret) || explain_rules(l, vm, ret);
 }
 
 static void explain_pause(const struct scheduler_view *v, const struct scheduler_vm *vm, char ret[REASON_BYTES_MAX])

@@ -117,6 +117,8 @@ struct scheduler_vm {
 	bool is_immovable;   /* an expired lease permits no failover (L21) */
 	/* Since when its guest runs, and since when it needs a start. 0: it does not. */
 	usec_t running_since, waiting_since;
+	usec_t first_start_since; /* since when its first start is due; 0: it may not wait for a better node */
+	bool has_pinned_disks;    /* an administrator has named nodes for one */
 };
 
 struct scheduler_view {
@@ -270,6 +272,9 @@ void scheduler_violations(const struct scheduler_view *view, enum scheduler_obst
 
 /* [any] The VM that must run before @vm may start; NULL: none. A failover never waits. */
 const struct scheduler_vm *scheduler_awaited(const struct scheduler_view *view, const struct scheduler_vm *vm);
+
+/* [any] Does the first start of @vm wait for a replica on the node that its rules favour? */
+bool scheduler_awaits_replica(const struct scheduler_view *view, const struct scheduler_vm *vm);
 
 /* [any] Name the nodes for the first disk of each VM with rules, unless an administrator has named any. @disks is the
  * array that the VMs of @view point into. Call it before scheduler_follow_devices(). */

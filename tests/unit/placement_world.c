@@ -94,6 +94,8 @@ static bool parse_state(const struct word *w, struct scheduler_vm *vm, struct sc
 		vm->running_since = NOW - w->number * USEC_PER_SEC;
 	else if (is(w, "waited"))
 		vm->waiting_since = NOW - w->number * USEC_PER_SEC;
+	else if (is(w, "new"))
+		vm->first_start_since = NOW - w->number * USEC_PER_SEC;
 	else if (is(w, "disk"))
 		for (const char *digit = w->value; *digit; digit++)
 			add_replica(disk, (node_id_t)(*digit - '0'));

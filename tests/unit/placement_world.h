@@ -26,6 +26,7 @@ struct world {
  *   nodes=NODES  zone=NAME  label=VALUE  prefer=VALUE  spread  preemptible
  *   with=GROUP  apart=GROUP, and after either: soft  zones
  *   after=VM (delay 10 s, timeout 60 s)  ran=SECONDS  waited=SECONDS (default 5)
+ *   new, or new=SECONDS since its first start was due
  * NODES has one digit for each node. */
 /* clang-format on */
 void world_parse(const char *nodes, const char *vms, struct world *ret);

@@ -106,6 +106,38 @@ static const struct situation starts[] = {
 	{"and keeps its VMs", "- flapping,-", "a on=1", "1"},
 };
 
+/* The same for new VMs, which are planned before any replica has moved. */
+static const struct situation first_starts[] = {
+	{"affinity heeds a selector", "x,x,y,y", "a new disk=12 with=g, b new disk=34 with=g zone=y", "3 3"},
+	{"in either order", "x,x,y,y", "a new disk=34 with=g zone=y, b new disk=12 with=g", "3 3"},
+	{"anti-affinity heeds a selector", "-,-", "a new disk=1 apart=g, b new disk=1 apart=g nodes=1", "2 1"},
+	{"in either order", "-,-", "a new disk=1 apart=g nodes=1, b new disk=1 apart=g", "1 2"},
+	{"two members need two nodes", "-,-,-", "a apart=g, b apart=g nodes=12, c apart=g nodes=12", "3 1 2"},
+	{"a member needs the zone", "x,x,y", "a new disk=12 apart=g zones, b apart=g nodes=2", "3 2"},
+	{"both need the same node", "-,-", "a new disk=1 apart=g nodes=1, b apart=g nodes=1", "1 -"},
+	{"soft: heeds a selector", "-,-", "a apart=g soft, b apart=g soft nodes=1", "2 1"},
+	{"soft: nodes", "-,-,-", "a new disk=1 apart=g soft, b new disk=1 apart=g soft, c new disk=1 apart=g soft",
+	 "1 2 3"},
+	{"soft: zones", "x,x,y,y", "a new disk=21 apart=g soft zones, b new disk=21 apart=g soft", "2 3"},
+	{"soft: affinity", "-,-", "a new disk=1 with=g soft, b new disk=2 with=g soft", "1 1"},
+	{"a flapping node", "- flapping,-", "a new disk=1", "2"},
+	{"no copy for free memory", "-,-", "a on=1, b new disk=1 apart=g soft", "1 1"},
+	{"nor without a rule", "- emulated,-", "a new disk=1", "1"},
+	{"no wait for a full node", "- flapping,- full", "a new disk=1", "1"},
+	{"nor beyond the timeout", "- flapping,-", "a new=120 disk=1", "1"},
+	{"nor for a later start", "- flapping,-", "a disk=1", "1"},
+	{"nor for a failover", "- down,- flapping,-", "a new on=1 disk=12", "2"},
+};
+
+/* Why the first VM waits. */
+static const struct situation reasons[] = {
+	{"replica", "- flapping,-", "a new disk=1", "a replica is being prepared on a more suitable node"},
+	{"affinity", "-,-", "a with=g nodes=2, b with=g stopped, c on=1 with=g",
+	 "its affinity with VM 'c' leaves no usable node; move or stop that VM, or relax the rule"},
+	{"anti-affinity", "-,-,-", "a apart=g nodes=2, b on=1 apart=g, c on=2 apart=g, d on=3 apart=g",
+	 "its anti-affinity with VM 'c' leaves no usable node; move or stop that VM, or relax the rule"},
+};
+
 /* The nodes that store each VM's disk. */
 static const struct situation replicas[] = {
 	{"no rule: nothing moves", "x,x,y", "a on=1 disk=12", "12"},
@@ -177,6 +209,26 @@ static void run_starts(struct world *w, struct buf *text)
 	}
 }
 
+static void run_first_starts(struct world *w, struct buf *text)
+{
+	for (size_t i = 0; i < w->view.n_vms; i++) {
+		world_settle(w);
+		world_settle_replicas(w);
+	}
+	run_starts(w, text);
+	world_settle_replicas(w);
+	for (size_t i = 0; i < w->view.n_vms; i++)
+		assert_int_equal(w->disks[i].n_replicas, w->disks[i].wanted);
+}
+
+static void run_reasons(struct world *w, struct buf *text)
+{
+	char reason[REASON_BYTES_MAX];
+
+	scheduler_explain(&w->view, 0, reason);
+	buf_printf(text, " %s", reason);
+}
+
 static void run_replicas(struct world *w, struct buf *text)
 {
 	world_settle_replicas(w);
@@ -236,6 +288,8 @@ static void check(const struct situation *table, size_t n, void (*run)(struct wo
 static void test_starts(void **state KEDGE_UNUSED)
 {
 	check(starts, ARRAY_LEN(starts), run_starts);
+	check(first_starts, ARRAY_LEN(first_starts), run_first_starts);
+	check(reasons, ARRAY_LEN(reasons), run_reasons);
 }
 
 static void test_replicas(void **state KEDGE_UNUSED)

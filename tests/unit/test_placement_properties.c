@@ -210,6 +210,25 @@ static void replicas_settle_and_are_never_reduced(void **state KEDGE_UNUSED)
 	}
 }
 
+static void first_starts_need_no_timeout(void **state KEDGE_UNUSED)
+{
+	struct scheduler_move move;
+
+	for (unsigned seed = 0; seed < SEEDS; seed++) {
+		generate(seed);
+		for (size_t i = 0; i < w.view.n_vms; i++)
+			w.vms[i].first_start_since = w.view.now;
+		do {
+			world_settle(&w);
+			world_settle_replicas(&w);
+		} while (scheduler_plan(&w.view, &move, 1));
+		assert_true(all_are_legal());
+		w.view.now += 3600 * USEC_PER_SEC;
+		if (scheduler_plan(&w.view, &move, 1))
+			fail_msg("seed %u: vm%zu waited for the timeout", seed, move.vm);
+	}
+}
+
 static void a_forecast_matches_the_failure(void **state KEDGE_UNUSED)
 {
 	static struct scheduler_forecast before, after;
@@ -235,6 +254,7 @@ int main(void)
 		cmocka_unit_test(hard_rules_always_hold),
 		cmocka_unit_test(only_hard_rules_keep_a_vm_waiting),
 		cmocka_unit_test(replicas_settle_and_are_never_reduced),
+		cmocka_unit_test(first_starts_need_no_timeout),
 		cmocka_unit_test(a_forecast_matches_the_failure),
 	};
 
