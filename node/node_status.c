@@ -130,7 +130,8 @@ bool node_waits_by_rule(struct node *n, const char *vm)
 	const struct scheduler_view *view = row ? node_view_to_explain(n) : NULL;
 	const struct scheduler_vm *seen = row ? &view->vms[row - n->vms] : NULL;
 
-	return seen && (scheduler_awaited(view, seen) || (seen->rules.is_preemptible && !seen->owner));
+	return seen && (scheduler_awaited(view, seen) || scheduler_awaits_replica(view, seen) ||
+			(seen->rules.is_preemptible && !seen->owner));
 }
 
 static void explain(struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
@@ -154,6 +155,13 @@ static void own_state(struct node *n, const struct store_vm *row, char ret_state
 	(void)snprintf(ret_reason, REASON_BYTES_MAX, "last known placement; only the leader has the current state");
 }
 
+static bool could_run_elsewhere(struct node *n, const struct store_vm *own)
+{
+	const struct scheduler_view *view = node_view_to_explain(n);
+
+	return !own->is_export && scheduler_other_could_run(view, &view->vms[own - n->vms]);
+}
+
 /* The owner is silent: its lease is over, and something else is waited for, or that itself. */
 static void explain_silence(struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
 {
@@ -170,6 +178,10 @@ static void explain_silence(struct node *n, const struct store_vm *row, char ret
 			 "kedge node fence-ack");
 	else if (row->movable)
 		text_fit(ret, REASON_BYTES_MAX, "its node is unreachable; failover starts when the lease expires");
+	else if (own && could_run_elsewhere(n, own))
+		text_fit(ret, REASON_BYTES_MAX,
+			 "its node became unreachable while no other node could run the VM; if the node is off, run "
+			 "kedge node fence-ack");
 	else if (own && n->rules.vms[own - n->vms].own.excluded)
 		text_fit(ret, REASON_BYTES_MAX,
 			 "its node is unreachable, and no other node has its disks and matches its placement");
