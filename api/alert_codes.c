@@ -158,7 +158,7 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.code = "placement-violated", .severity = ALERT_WARNING,
 		.cause = "A VM runs where a hard [placement rule](../guides/placement.md) excludes it, usually because "
 			 "the rule or the node's profile was changed later.",
-		.remedy = "run `kedge vm move NAME`, or restart the VM",
+		.remedy = "run `kedge vm move NAME`; if the rule allows no node, correct it",
 	},
 	[ALERT_FAILOVER_CAPACITY_LOW] = {
 		.code = "failover-capacity-low", .severity = ALERT_WARNING,

@@ -29,9 +29,10 @@ void placement_pack_profile(struct api *api, const struct store_node *node, stru
 
 /* ---- placement_admission.c ---- */
 
-/* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result. */
-int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, struct pack *result,
-		    struct err *e) KEDGE_MUST_CHECK;
+/* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result.
+ * @has_profiles: the request contains node profiles, which the selectors do not reflect yet. */
+int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
+		    struct pack *result, struct err *e) KEDGE_MUST_CHECK;
 int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
 			  struct err *e) KEDGE_MUST_CHECK;
 /* Then starts are serialized, so that two are not admitted to the same capacity. */

@@ -31,18 +31,40 @@ static void describe(struct api *api, const struct admission *a, char ret[ANSWER
 			       a->failed ? node_profile(api->node, a->failed)->name : "");
 }
 
-int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, struct pack *result, struct err *e)
+static void warn_of_selectors(struct api *api, const struct vm_proposal *proposals, size_t n, struct buf *warning)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (node_matches_none(api->node, &proposals[i].rules) && ++count == 1)
+			buf_printf(warning, "no node matches the placement of vm '%s'", proposals[i].rules.name);
+	if (count > 1)
+		buf_printf(warning, " and %zu more", count - 1);
+	if (count > 0)
+		buf_printf(warning, "; check nodes, zones and node-labels");
+}
+
+int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
+		    struct pack *result, struct err *e)
 {
 	char text[ANSWER_BYTES_MAX];
+	struct buf warning = {0};
 	struct admission a;
 	int rc = node_admit(api->node, proposals, n, &a, e);
 
-	if (rc < 0 || a.shortfall_bytes == 0)
+	if (rc < 0)
 		return rc;
 	describe(api, &a, text);
-	if (placement_is_enforced(api))
+	if (a.shortfall_bytes > 0 && placement_is_enforced(api))
 		return err_set(e, PROTO_E_CONFLICT, "refused by the placement policy: %s", text);
-	pack_kv_str(result, "warning", text);
+	if (!has_profiles)
+		warn_of_selectors(api, proposals, n, &warning);
+	if (a.shortfall_bytes > 0)
+		buf_printf(&warning, "%s%s", warning.len ? ". Also, " : "", text);
+	buf_append(&warning, "", 1);
+	if (warning.len > 1)
+		pack_kv_str(result, "warning", (const char *)warning.data);
+	buf_free(&warning);
 	return 0;
 }
 
@@ -57,7 +79,7 @@ int placement_admit_start(struct api *api, const struct msgpack_object *params, 
 	if (!node_propose_start(api->node, name, &proposal))
 		return 0;
 	pack_map(&result);
-	rc = placement_admit(api, &proposal, 1, &result, e);
+	rc = placement_admit(api, &proposal, 1, false, &result, e);
 	pack_end(&result);
 	return rc;
 }

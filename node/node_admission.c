@@ -84,6 +84,23 @@ static bool starts_after_itself(const struct draft *d, size_t vm)
 	return is_reached[vm];
 }
 
+bool node_matches_none(const struct node *n, const struct vm_rules *rules)
+{
+	for (size_t i = 0; i < n->n_nodes; i++)
+		if (!(rules->own.excluded & node_set_of(n->nodes[i].node)))
+			return false;
+	return true;
+}
+
+/* One zone with different nodes is the only combination that two members can satisfy. */
+static bool is_contradictory(const struct vm_rules *vm)
+{
+	const struct scheduler_group *with = &vm->own.affinity, *apart = &vm->own.anti_affinity;
+
+	return with->is_hard && apart->is_hard && strcmp(vm->affinity, vm->anti_affinity) == 0 &&
+	       (!with->by_zone || apart->by_zone);
+}
+
 static int check_rules(const struct draft *d, struct err *e)
 {
 	for (size_t i = 0; i < d->n_vms; i++) {
@@ -93,6 +110,11 @@ static int check_rules(const struct draft *d, struct err *e)
 			return err_set(e, PROTO_E_INVALID,
 				       "vm '%s': a placement group can have at most %d VMs; split the group",
 				       d->named[i].name, GROUP_VMS_MAX);
+		if (is_contradictory(&d->named[i]))
+			return err_set(
+				e, PROTO_E_INVALID,
+				"vm '%s': affinity and anti-affinity for group '%s' contradict each other; remove one",
+				d->named[i].name, d->named[i].affinity);
 		if (starts_after_itself(d, i))
 			return err_set(e, PROTO_E_INVALID,
 				       "vm '%s': placement.after forms a cycle; remove one of its dependencies",
@@ -175,6 +197,23 @@ static struct admission check_capacity(struct node *n, const struct draft *d)
 	return (struct admission){after.of[node].shortfall_bytes, node};
 }
 
+/* Is a VM that can fail over still on a node whose lease is overdue or has expired? */
+static bool is_failover_pending(const struct node *n)
+{
+	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++)
+		if (vm->owner && vm->spec.run && vm->movable && !vm->is_export && !node_lease_is_fresh(n, vm->owner))
+			return true;
+	return false;
+}
+
+/* The check blocks the event loop, and a mere warning must not delay a failover. */
+static bool should_check_capacity(const struct node *n)
+{
+	const char *mode = n->rules.policy->admission;
+
+	return strcmp(mode, "enforce") == 0 || (strcmp(mode, "ignore") != 0 && !is_failover_pending(n));
+}
+
 int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count, struct admission *ret, struct err *e)
 {
 	bool any_runs = false, any_links = n->rules.is_used;
@@ -192,7 +231,7 @@ int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count
 		return 0;
 	draft_init(n, proposals, count, &d);
 	rc = check_rules(&d, e);
-	if (rc == 0 && any_runs && strcmp(n->rules.policy->admission, "ignore") != 0)
+	if (rc == 0 && any_runs && should_check_capacity(n))
 		*ret = check_capacity(n, &d);
 	free(d.named);
 	free(d.rules);

@@ -67,7 +67,10 @@ struct admission {
 	node_id_t failed;         /* whose failure causes it; 0: it exists without a failure */
 };
 
-/* PROTO_E_INVALID: a group is too large, or the start order has a cycle. */
+/* Does the selector in @rules exclude every node? */
+bool node_matches_none(const struct node *n, const struct vm_rules *rules);
+
+/* PROTO_E_INVALID: a group is too large or contradictory, or the start order has a cycle. */
 int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count, struct admission *ret,
 	       struct err *e) KEDGE_MUST_CHECK;
 
