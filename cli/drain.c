@@ -82,7 +82,7 @@ static void show_migrated(const struct args *args, const struct msgpack_object *
 }
 
 /* Ask the leader which VMs would have nowhere to run. */
-static int check_placement(const struct args *args, const char *name, struct err *e)
+static int check_placement(const struct args *args, const char *name, bool can_force, struct err *e)
 {
 	const struct msgpack_object *blockers;
 	struct buf params = {0}, names = {0};
@@ -99,16 +99,16 @@ static int check_placement(const struct args *args, const char *name, struct err
 		buf_printf(&names, "%s%s", i ? ", " : "", text_of(unpack_at(blockers, i), "vm", text, sizeof text));
 	buf_append(&names, "", 1);
 	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
-		(void)err_wrap(e, rc, "node %s not drained: cannot check where its VMs would run (--force skips this)",
-			       name);
+		(void)err_wrap(e, rc, "node %s not drained: cannot check where its VMs would run%s", name,
+			       can_force ? " (--force skips this)" : "");
 	else if (rc == 0 && !blockers)
 		print_warning("the leader runs an older release and cannot check whether all VMs can run elsewhere");
 	else if (unpack_count(blockers) > 0)
 		rc = err_set(e, PROTO_E_CONFLICT,
-			     "node %s not drained: no other node can run %.150s%s: %s. Move or stop these VMs first, "
-			     "or use --force",
+			     "node %s not drained: no other node can run %.150s%s: %s. Move or stop these VMs first%s",
 			     name, (char *)names.data, names.len > 151 ? "..." : "",
-			     text_of(unpack_at(blockers, 0), "reason", text, sizeof text));
+			     text_of(unpack_at(blockers, 0), "reason", text, sizeof text),
+			     can_force ? ", or use --force" : "");
 	buf_free(&names);
 	rpc_free(&answer);
 	return rc;
@@ -121,12 +121,12 @@ static int check(const struct args *args, struct err *e)
 	int rc;
 
 	if (args->n_words > 0)
-		return check_placement(args, args->words[0], e);
+		return check_placement(args, args->words[0], true, e);
 	if (context_is_remote(args))
 		return 0; /* ask() reports the missing name */
 	rc = ask_local_status(args, &status, e);
 	if (rc == 0)
-		rc = check_placement(args, text_of(status.result, "node", name, sizeof name), e);
+		rc = check_placement(args, text_of(status.result, "node", name, sizeof name), true, e);
 	rpc_free(&status);
 	return rc;
 }
@@ -186,14 +186,12 @@ static int drain(const struct args *args, struct rpc_answer *answer, struct told
 	}
 }
 
-int command_node_drain(const struct args *args, struct err *e)
+static int drain_and_show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct told told = {0};
-	int rc = args->force ? 0 : check(args, e);
+	int rc = drain(args, &answer, &told, e);
 
-	if (rc == 0)
-		rc = drain(args, &answer, &told, e);
 	buf_free(&told.restarted);
 	if (rc == 0) {
 		show_migrated(args, unpack_key(answer.result, "migrated"));
@@ -202,6 +200,20 @@ int command_node_drain(const struct args *args, struct err *e)
 	}
 	rpc_free(&answer);
 	return rc;
+}
+
+int command_node_drain(const struct args *args, struct err *e)
+{
+	int rc = args->force ? 0 : check(args, e);
+
+	return rc < 0 ? rc : drain_and_show(args, e);
+}
+
+int drain_for_removal(const struct args *args, struct err *e)
+{
+	int rc = check_placement(args, args->words[0], false, e);
+
+	return rc < 0 ? rc : drain_and_show(args, e);
 }
 
 int command_node_undrain(const struct args *args, struct err *e)

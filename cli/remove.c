@@ -161,7 +161,7 @@ static int remove_emptied(const struct args *args, struct err *e)
 /* A drain is also refused while the only possible target of a VM misses a lease renewal. */
 static int drain(const struct args *args, struct progress *p, struct err *e)
 {
-	if (run_aside(command_node_drain, args, e) == 0)
+	if (run_aside(drain_for_removal, args, e) == 0)
 		return 0;
 	if (p->refused_at == 0)
 		p->refused_at = clock_boottime();
