@@ -103,6 +103,9 @@ class Placement(harness.ClusterCase):
             self.assertEqual(c.snapshot("db2", second)[0], untouched)
             self.assertIn("preempted by VM 'db1'", c.command(second, "events").stdout)
             c.wait_for(lambda: "node-flapping" in str(c.status(second)["alerts"]), 30, "the node counts as flapping")
+            c.apply(second, self.vm("pinned"))
+            c.wait_for(lambda: "kedge node fence-ack" in c.vm(second, "pinned")["reason"], 30, "the remedy is shown")
+            c.command(second, "vm", "set", "pinned", "placement.nodes=[n%d]" % first)
         finally:
             c.start(first)
         self.assertEqual(self.wait_running("pinned"), first)
@@ -121,6 +124,22 @@ class Placement(harness.ClusterCase):
         self.assertEqual(self.wait_running("app", but=(source,)), self.wait_running("store", but=(source,)))
         c.command(1, "vm", "set", "app", "placement.nodes=[n%d]" % source)
         self.wait_alert("placement-violated", "app")
+
+    def test_first_starts_do_not_depend_on_the_first_replicas(self):
+        """In an empty cluster, the first disk of a file is created on n1 and n2."""
+        for group, selector, expected in (("affinity: {group: g}", "zones: [back]", "n3 n3"),
+                                          ("anti-affinity: {group: g}", "nodes: [n1]", "n[23] n1"),
+                                          ("anti-affinity: {group: g, mode: soft, scope: zone}", "zones: [front]",
+                                           "n3 n[12]")):
+            with self.subTest(group):
+                self.clear()
+                for volume in self.c.kedge(1, "volume", "ls")["volumes"]:
+                    self.c.command(1, "volume", "rm", volume["name"])
+                self.c.wait_for(lambda: not self.c.kedge(1, "volume", "ls")["volumes"], 60, "the volumes are deleted")
+                self.wait_available()
+                self.c.apply(1, self.vm("a", group, DISK) + self.vm("b", group + ", " + selector, DISK))
+                for vm, node in zip("ab", expected.split()):
+                    self.assertRegex(self.c.wait_for(lambda: self.c.vm(1, vm)["node"], 60, vm + " is placed"), node)
 
     def test_replicas_follow_zones_and_labels(self):
         c = self.c
@@ -183,6 +202,17 @@ class Placement(harness.ClusterCase):
         self.c.apply(1, "".join(group[1:]), True, "--dry-run")
         self.refused(self.c.apply(1, "{kind: placement-policy, name: other}", check=False), "name it default")
         self.refused(self.c.command(1, "simulate", "fail", "zone:n1", check=False), "not found", NOT_FOUND)
+
+    def test_rules_that_cannot_be_met(self):
+        c = self.c
+        both = STOPPED % ("a", "affinity: {group: g, scope: %s}, anti-affinity: {group: g}")
+        self.refused(c.apply(1, both % "node", check=False), "contradict each other")
+        c.apply(1, both % "zone")
+        self.assertIn("no node matches", c.command(1, "vm", "set", "a", "placement.nodes=[n9]").stderr)
+        typo = STOPPED % ("b", "zones: [side]")
+        for text, warns in ((typo, True), (PROFILES.replace("back", "side") + typo, False)):
+            done = c.command(1, "apply", "-f", "-", "--dry-run", text=text)
+            self.assertEqual("no node matches the placement of vm 'b'" in done.stderr, warns)
 
     def test_rest(self):
         self.c.apply(1, STOPPED % ("a", "zones: [back]") + "---\n{kind: web-server, name: default}")
