@@ -4,6 +4,7 @@
 #include "api/ctl_internal.h"
 
 #include "api/apply.h"
+#include "api/placement.h"
 #include "api/views.h"
 
 #include <stdlib.h>
@@ -249,6 +250,10 @@ void ctl_change(struct request *r)
 
 	if (ctl->api->is_founding(ctl->api->ctx))
 		return;
+	if (placement_defers(ctl->api, r->method)) {
+		r->not_before = now + RESEND_EVERY;
+		return;
+	}
 	if (r->method->kind == METHOD_CHANGE && r->who.n_grants == 0 && !r->who.project[0] &&
 	    !(r->method->is_derived && r->method->is_derived(ctl->api))) {
 		if (ctl->waits_since == 0 || now < ctl->waits_since + PATIENCE)

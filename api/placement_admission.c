@@ -13,6 +13,13 @@ bool placement_is_enforced(struct api *api)
 	return strcmp(node_policy(api->node)->admission, "enforce") == 0;
 }
 
+bool placement_defers(struct api *api, const struct method *m)
+{
+	bool checks_capacity = m->is_derived == placement_is_enforced || m->params == params_apply;
+
+	return checks_capacity && placement_is_enforced(api) && node_failover_is_near(api->node);
+}
+
 /* The amount includes the VMs of other projects, so members do not get it. */
 static void describe(struct api *api, const struct admission *a, char ret[ANSWER_BYTES_MAX])
 {

@@ -368,7 +368,7 @@ static bool continue_check(struct check *k)
 		end_check(k->api->sources);
 	else if (k->phase == CHECK_REPORTING)
 		report(k);
-	else if (node_is_settled(k->api->node))
+	else if (node_is_settled(k->api->node) && !node_failover_is_near(k->api->node))
 		continue_plan(k);
 	else
 		return false;

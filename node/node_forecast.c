@@ -6,6 +6,8 @@
 
 /* For each pair of a node and a VM, in proportion to the cost: at most 1% of the event loop's time. */
 #define LOSSES_VALID (USEC_PER_MS / 10)
+#define QUIET_BEFORE (500 * USEC_PER_MS) /* longer than any forecast */
+#define QUIET_AFTER  USEC_PER_SEC
 
 void node_forecast_losses(const struct scheduler_view *view, struct node_losses *ret)
 {
@@ -21,11 +23,24 @@ void node_forecast_losses(const struct scheduler_view *view, struct node_losses 
 	free(before);
 }
 
+bool node_failover_is_near(const struct node *n)
+{
+	usec_t now = n->env.now(n->env.ctx);
+
+	for (size_t i = 0; i < n->n_nodes; i++) {
+		usec_t expiry = n->leader.holders[n->nodes[i].node].wait_from + n->config.timing->takeover;
+
+		if (now + QUIET_BEFORE >= expiry && now < expiry + QUIET_AFTER)
+			return true;
+	}
+	return false;
+}
+
 const struct node_losses *node_losses(struct node *n)
 {
 	usec_t now = n->env.now(n->env.ctx);
 
-	if (now >= n->rules.losses_until) {
+	if (n->rules.losses_until == 0 || (now >= n->rules.losses_until && !node_failover_is_near(n))) {
 		node_forecast_losses(node_view_to_explain(n), &n->rules.losses);
 		n->rules.losses_until = now + LOSSES_VALID * n->n_nodes * n->n_vms;
 	}

@@ -50,6 +50,9 @@ void node_forecast_losses(const struct scheduler_view *view, struct node_losses 
 /* The same for the current state. The result is cached, in the largest cluster for 7 s. */
 const struct node_losses *node_losses(struct node *n);
 
+/* Is a lease about to expire, or has one just expired? A forecast would then delay the failover. */
+bool node_failover_is_near(const struct node *n);
+
 /* A VM as a request would leave it. */
 struct vm_proposal {
 	struct vm_rules rules;

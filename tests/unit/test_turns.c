@@ -5,6 +5,7 @@
 #include "api/audit.h"
 #include "api/ctl_internal.h"
 #include "api/list_cache.h"
+#include "api/placement.h"
 #include "api/views.h"
 #include "api/witness.h"
 
@@ -22,7 +23,7 @@
 
 static usec_t now;
 static uint64_t changes;
-static bool is_follower;
+static bool is_follower, is_failover_near;
 static size_t queued, n_frames; /* on the link to node 2 */
 static unsigned n_documents;
 static unsigned n_answers, n_of_nodes, n_errors, n_proposed, n_begun, rows_told;
@@ -57,6 +58,11 @@ bool node_leads(const struct node *n KEDGE_UNUSED)
 bool node_is_settled(const struct node *n KEDGE_UNUSED)
 {
 	return true;
+}
+
+bool placement_defers(struct api *a KEDGE_UNUSED, const struct method *m KEDGE_UNUSED)
+{
+	return is_failover_near;
 }
 
 bool node_read_begin(struct node *n KEDGE_UNUSED, struct node_read *ret KEDGE_UNUSED)
@@ -405,6 +411,19 @@ static void a_long_change_becomes_one_entry(void **state KEDGE_UNUSED)
 	assert_int_equal(n_begun, 1);
 }
 
+static void a_deferred_change_is_planned_after_the_failover(void **state KEDGE_UNUSED)
+{
+	is_failover_near = true;
+	ask(NET_ROLE_OPERATOR, "change");
+	(void)finish();
+	is_failover_near = false;
+	assert_int_equal(n_begun, 0);
+	now += USEC_PER_SEC;
+	(void)finish();
+	assert_int_equal(n_proposed, 1);
+	assert_int_equal(n_errors, 0);
+}
+
 /* In the end it takes one long turn, or it would never be done. */
 static void a_new_state_is_told_from_its_beginning(void **state KEDGE_UNUSED)
 {
@@ -507,6 +526,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_long_list_takes_several_turns),
 		TEST(a_long_change_becomes_one_entry),
+		TEST(a_deferred_change_is_planned_after_the_failover),
 		TEST(a_new_state_is_told_from_its_beginning),
 		TEST(a_change_that_cannot_finish_is_refused),
 		TEST(many_requests_share_a_turn),
