@@ -29,4 +29,12 @@
 #define FEATURE_GITOPS     8 /* sources: resource files from git */
 #define FEATURE_PLACEMENT  8 /* placement rules, node profiles and the placement policy */
 
+#define FEATURE_BALANCING     9 /* balancing in the placement policy */
+#define FEATURE_QOS           9 /* CPU, disk and network limits, live resizing and named sizes */
+#define FEATURE_PLANNING      9 /* price lists and budgets */
+#define FEATURE_VM_SETS       9 /* VM sets */
+#define FEATURE_LOAD_BALANCER 9 /* load balancers and WireGuard peers */
+#define FEATURE_POLICY        9 /* policies */
+#define FEATURE_FLEET         9 /* hubs, sites and rollouts */
+
 #endif
