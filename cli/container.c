@@ -104,7 +104,7 @@ static int insert_root(struct vm_spec *vm, bool exists, struct err *e)
 	vm->disks[0].volume[0] = '\0'; /* otherwise like the first data volume: it needs the same nodes */
 	if (exists) {
 		vm->disks[0].encrypted = false;
-		vm->disks[0].said &= ~(1u << (kind_field(&disk_kind, "encrypted") - disk_kind.fields));
+		vm->disks[0].said &= ~(1ull << (kind_field(&disk_kind, "encrypted") - disk_kind.fields));
 	}
 	return 0;
 }
@@ -218,7 +218,7 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	ret->was_running = old.is_wanted;
 	if (!kind_said(&vm_kind, vm, "run"))
 		vm->run = old.is_wanted;
-	vm->said |= 1u << (kind_field(&vm_kind, "run") - vm_kind.fields);
+	vm->said |= 1ull << (kind_field(&vm_kind, "run") - vm_kind.fields);
 	return 0;
 }
 

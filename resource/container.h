@@ -12,17 +12,17 @@
 #define CONTAINER_SERIAL_BYTES  20 /* of a disk's name, the guest sees this much */
 
 struct container_word {
-	uint32_t said;
+	uint64_t said;
 	char text[512];
 };
 
 struct container_pair {
-	uint32_t said;
+	uint64_t said;
 	char text[192];
 };
 
 struct vm_container {
-	uint32_t said;
+	uint64_t said;
 	char image[256]; /* "": the VM is not a container */
 	char digest[72];
 	char entrypoint[256], user[NAME_BYTES_MAX], workdir[256];

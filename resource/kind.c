@@ -60,7 +60,7 @@ bool kind_said(const struct kind *k, const void *spec, const char *field)
 	const struct field *f = kind_field(k, field);
 
 	CHECK(f != NULL);
-	return MEMBER_AT(uint32_t, spec, 0) & 1u << (f - k->fields);
+	return MEMBER_AT(uint64_t, spec, 0) & 1ull << (f - k->fields);
 }
 
 /* ---- values ---- */
@@ -295,7 +295,7 @@ static int read_item(const struct reader *r, const struct field *f, const struct
 	set_defaults(f->of, ret);
 	if (!f->by_name || unpack_is_map(o))
 		return read_fields(r, f->of, o, ret);
-	MEMBER_AT(uint32_t, ret, 0) = 1;
+	MEMBER_AT(uint64_t, ret, 0) = 1;
 	return read_value(r, f->of->fields, o, ret);
 }
 
@@ -312,7 +312,7 @@ static int read_keyed(const struct reader *r, const struct field *f, const struc
 					   f->name);
 		item = ITEM_AT(f, spec, i);
 		set_defaults(f->of, item);
-		MEMBER_AT(uint32_t, item, 0) = 1;
+		MEMBER_AT(uint64_t, item, 0) = 1;
 		if (read_value(r, f->of->fields, key, item) < 0 || read_fields(r, f->of, value, item) < 0)
 			return -EINVAL;
 		MEMBER_AT(uint32_t, spec, f->count) = (uint32_t)i + 1;
@@ -454,7 +454,7 @@ static int unknown_key(const struct reader *r, const struct kind *k, const struc
 static int read_pair(const struct reader *r, const struct kind *k, const struct msgpack_object *key,
 		     const struct msgpack_object *value, void *ret)
 {
-	uint32_t *said = &MEMBER_AT(uint32_t, ret, 0);
+	uint64_t *said = &MEMBER_AT(uint64_t, ret, 0);
 	char text[TEXT_BYTES_MAX + 1];
 	size_t i = 0;
 
@@ -464,9 +464,9 @@ static int read_pair(const struct reader *r, const struct kind *k, const struct 
 		i++;
 	if (i == k->n)
 		return r->is_stored ? 0 : unknown_key(r, k, key, text);
-	if (*said & 1u << i)
+	if (*said & 1ull << i)
 		return mistake_set(r->m, key, "duplicate key '%s'", text);
-	*said |= 1u << i;
+	*said |= 1ull << i;
 	return read_value(r, &k->fields[i], value, ret);
 }
 

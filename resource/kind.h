@@ -5,7 +5,7 @@
 
 #include "proto/proto.h"
 
-#define KIND_FIELDS_MAX       32 /* per table: a spec's first member has a bit for each. Groups have their own tables. */
+#define KIND_FIELDS_MAX       64 /* per table: a spec's first member has a bit for each. Groups have their own tables. */
 #define FIELD_LINES_BYTES_MAX (32u << 10)
 
 enum field_type {

@@ -38,7 +38,7 @@ const struct kind placement_kind = {"placement", "placement", "placement rules",
 #undef S
 
 struct placed {
-	uint32_t said;
+	uint64_t said;
 	struct vm_placement placement;
 };
 

@@ -9,13 +9,13 @@
 #define PLACEMENT_LABELS_MAX 4
 
 struct vm_group {
-	uint32_t said;
+	uint64_t said;
 	char group[NAME_BYTES_MAX]; /* "": none */
 	char mode[8], scope[8];
 };
 
 struct vm_placement {
-	uint32_t said;
+	uint64_t said;
 	uint32_t n_nodes, n_zones, n_node_labels, n_prefer_labels, n_after;
 	char nodes[PLACEMENT_NAMES_MAX][NAME_BYTES_MAX], zones[PLACEMENT_NAMES_MAX][NAME_BYTES_MAX];
 	struct named_text node_labels[PLACEMENT_LABELS_MAX], prefer_labels[PLACEMENT_LABELS_MAX];

@@ -15,7 +15,7 @@
 
 /* A volume, or a disk of a VM. */
 struct volume_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint64_t size;
 	uint32_t replicas;
@@ -30,7 +30,7 @@ struct volume_spec {
 };
 
 struct vm_boot {
-	uint32_t said;
+	uint64_t said;
 	char kernel[PATH_BYTES_MAX];
 	char initrd[PATH_BYTES_MAX];
 	char cmdline[CMDLINE_BYTES_MAX];
@@ -39,7 +39,7 @@ struct vm_boot {
 #define CHECK_PATH_BYTES_MAX 256
 
 struct vm_check {
-	uint32_t said;
+	uint64_t said;
 	char type[8]; /* "": the VM has no check */
 	uint32_t port;
 	char path[CHECK_PATH_BYTES_MAX];
@@ -48,7 +48,7 @@ struct vm_check {
 };
 
 struct vm_ha {
-	uint32_t said;
+	uint64_t said;
 	uint32_t priority;
 	struct vm_check check;
 };
@@ -56,7 +56,7 @@ struct vm_ha {
 #define NETWORK_CONFIG_BYTES_MAX 4096
 
 struct vm_cloud_init {
-	uint32_t said;
+	uint64_t said;
 	char user_data[PATH_BYTES_MAX];
 	char meta_data[PATH_BYTES_MAX];
 	char network_config[NETWORK_CONFIG_BYTES_MAX];
@@ -67,13 +67,13 @@ struct vm_cloud_init {
 
 /* A line as in authorized_keys. */
 struct ssh_key {
-	uint32_t said;
+	uint64_t said;
 	char key[SSH_KEY_BYTES_MAX];
 };
 
 /* Who can log in to a guest that has cloud-init. */
 struct vm_login {
-	uint32_t said;
+	uint64_t said;
 	char user[NAME_BYTES_MAX];
 	uint32_t n_ssh_keys;
 	struct ssh_key ssh_keys[SSH_KEYS_MAX];
@@ -85,12 +85,12 @@ struct vm_login {
 
 /* "443", "8000-8100", "53/udp" */
 struct firewall_port {
-	uint32_t said;
+	uint64_t said;
 	char port[20];
 };
 
 struct firewall_rule {
-	uint32_t said;
+	uint64_t said;
 	char from[NET_BYTES_MAX], to[NET_BYTES_MAX]; /* one of them: "any", an address, or a network */
 	uint32_t n_ports;
 	struct firewall_port ports[FIREWALL_PORTS_MAX];
@@ -100,13 +100,13 @@ struct firewall_rule {
 
 /* A DNS server or a search domain. */
 struct dns_entry {
-	uint32_t said;
+	uint64_t said;
 	char text[NAME_BYTES_MAX];
 };
 
 /* A network card. */
 struct vm_card {
-	uint32_t said;
+	uint64_t said;
 	char network[NAME_BYTES_MAX];
 	char mac[18];  /* "": made of the VM's own */
 	uint32_t slot; /* from 1 on; 0: not chosen yet */
@@ -121,7 +121,7 @@ struct vm_card {
 #define CDROM_EMPTY      "none"
 
 struct boot_device {
-	uint32_t said;
+	uint64_t said;
 	char device[8];
 };
 
@@ -129,7 +129,7 @@ struct boot_device {
 #define VM_HARDWARE_LATEST       2
 
 struct vm_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint32_t vcpus;
 	char cpu[16];
@@ -166,7 +166,7 @@ struct vm_spec {
 
 /* What a network is on one node. */
 struct network_node {
-	uint32_t said;
+	uint64_t said;
 	char node[NAME_BYTES_MAX];
 	char bridge[DEVICE_BYTES_MAX];
 	char uplink[DEVICE_BYTES_MAX];
@@ -174,7 +174,7 @@ struct network_node {
 };
 
 struct network_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char bridge[DEVICE_BYTES_MAX];
 	char uplink[DEVICE_BYTES_MAX];

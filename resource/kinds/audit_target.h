@@ -9,7 +9,7 @@
 #define AUDIT_TARGETS_MAX 4
 
 struct audit_target_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char url[320];
 	char ca[FIELD_LINES_BYTES_MAX + 1];

@@ -12,19 +12,19 @@
 #define MINUTES_PER_DAY          1440u
 
 struct backup_keep {
-	uint32_t said;
+	uint64_t said;
 	uint32_t last, hourly, daily, weekly, monthly, yearly;
 };
 
 struct backup_drill {
-	uint32_t said;
+	uint64_t said;
 	usec_t interval; /* 0: no drills */
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	usec_t timeout;
 };
 
 struct backup_policy_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char target[NAME_BYTES_MAX];
 	uint32_t n_vms;

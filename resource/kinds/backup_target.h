@@ -11,7 +11,7 @@
 #define BACKUP_KEY_BYTES_MAX  256
 
 struct backup_target_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char type[16];
 	char path[PATH_BYTES_MAX];

@@ -10,7 +10,7 @@
 #define DEVICE_LOCATION_BYTES 32 /* a USB port or a PCI address */
 
 struct device_node {
-	uint32_t said;
+	uint64_t said;
 	char node[NAME_BYTES_MAX];
 	char id[DEVICE_ID_BYTES];
 	char serial[DEVICE_SERIAL_BYTES];
@@ -18,7 +18,7 @@ struct device_node {
 };
 
 struct device_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char type[4];
 	bool auto_failover;

@@ -16,13 +16,13 @@
 #define RECOVERY_ID_DIGITS         8  /* the first ones identify a key to people */
 
 struct encryption_group {
-	uint32_t said;
+	uint64_t said;
 	uint32_t n_any_of;
 	char any_of[ENCRYPTION_CHOICES_MAX][NAME_BYTES_MAX];
 };
 
 struct encryption_policy_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	uint32_t n_require;
 	struct encryption_group require[ENCRYPTION_GROUPS_MAX];

@@ -14,19 +14,19 @@
 #define IDENTITY_CA_BYTES_MAX   (16u << 10)
 
 struct identity_network {
-	uint32_t said;
+	uint64_t said;
 	char cidr[52];
 };
 
 struct identity_conditions {
-	uint32_t said;
+	uint64_t said;
 	uint32_t n_networks;
 	struct identity_network networks[IDENTITY_NETWORKS_MAX];
 	bool mfa;
 };
 
 struct identity_rule {
-	uint32_t said;
+	uint64_t said;
 	char group[IDENTITY_TEXT_BYTES_MAX];
 	char app_role[IDENTITY_TEXT_BYTES_MAX];
 	char role[16];
@@ -35,7 +35,7 @@ struct identity_rule {
 };
 
 struct identity_oidc {
-	uint32_t said;
+	uint64_t said;
 	char issuer[IDENTITY_TEXT_BYTES_MAX]; /* "": the provider has another type */
 	char client_id[IDENTITY_TEXT_BYTES_MAX];
 	char secret[NAME_BYTES_MAX];
@@ -48,12 +48,12 @@ struct identity_oidc {
 };
 
 struct identity_ldap_url {
-	uint32_t said;
+	uint64_t said;
 	char url[IDENTITY_TEXT_BYTES_MAX];
 };
 
 struct identity_ldap {
-	uint32_t said;
+	uint64_t said;
 	uint32_t n_urls; /* 0: the provider has another type */
 	struct identity_ldap_url urls[IDENTITY_LDAP_URLS_MAX];
 	char domain[IDENTITY_TEXT_BYTES_MAX];
@@ -61,7 +61,7 @@ struct identity_ldap {
 };
 
 struct identity_provider_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char display_name[NAME_BYTES_MAX];
 	struct identity_oidc oidc;

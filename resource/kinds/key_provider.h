@@ -18,14 +18,14 @@
 #define KEY_PROVIDER_AZURE  "azure-key-vault"
 
 struct key_provider_role {
-	uint32_t said;
+	uint64_t said;
 	char node[NAME_BYTES_MAX];
 	char role_id[2 * NAME_BYTES_MAX];
 	char secret[NAME_BYTES_MAX];
 };
 
 struct key_provider_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX], type[NAME_BYTES_MAX];
 	char url[KEY_PROVIDER_TEXT_BYTES_MAX], key[KEY_PROVIDER_TEXT_BYTES_MAX];
 	char secret[NAME_BYTES_MAX];

@@ -10,14 +10,14 @@
 #define METRICS_TARGET_TEXT_BYTES_MAX 1024
 
 struct metrics_target_oauth2 {
-	uint32_t said;
+	uint64_t said;
 	char token_url[METRICS_TARGET_TEXT_BYTES_MAX];
 	char client_id[METRICS_TARGET_TEXT_BYTES_MAX];
 	char scope[METRICS_TARGET_TEXT_BYTES_MAX];
 };
 
 struct metrics_target_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char url[METRICS_TARGET_TEXT_BYTES_MAX];
 	usec_t interval;

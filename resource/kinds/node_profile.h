@@ -6,7 +6,7 @@
 #include "resource/spec.h"
 
 struct node_profile_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char zone[NAME_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];

@@ -8,7 +8,7 @@
 #define NOTIFICATIONS_MAX 8
 
 struct notification_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char url[1024];
 	char from[256], to[1024];

@@ -8,7 +8,7 @@
 #define PLACEMENT_POLICY_NAME "default"
 
 struct placement_policy_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char admission[8];
 	bool spread_replicas;

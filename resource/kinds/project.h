@@ -10,13 +10,13 @@
 
 /* 0 is no limit. */
 struct project_quota {
-	uint32_t said;
+	uint64_t said;
 	uint32_t vms, vcpus;
 	uint64_t memory, disk;
 };
 
 struct project_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	struct project_quota quota;
 	uint32_t n_networks, n_devices, n_images;

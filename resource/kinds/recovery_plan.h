@@ -12,13 +12,13 @@
 #define CLUSTER_ID_BYTES      40
 
 struct network_mapping {
-	uint32_t said;
+	uint64_t said;
 	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX], test[NAME_BYTES_MAX];
 	bool keep_addresses;
 };
 
 struct recovery_plan_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char target[NAME_BYTES_MAX];
 	char peer[CLUSTER_ID_BYTES];

@@ -10,7 +10,7 @@
 #define ROLE_GRANT_REASON_BYTES_MAX  201 /* fits into an audit entry */
 
 struct role_grant_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char user[NAME_BYTES_MAX]; /* either this, or the provider with one of the next two */
 	char provider[NAME_BYTES_MAX];

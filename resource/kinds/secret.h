@@ -9,14 +9,14 @@
 #define SECRETS_MAX 1024
 
 struct secret_vault {
-	uint32_t said;
+	uint64_t said;
 	char provider[NAME_BYTES_MAX]; /* empty: the value does not come from Vault */
 	char mount[2 * NAME_BYTES_MAX], path[4 * NAME_BYTES_MAX], key[2 * NAME_BYTES_MAX];
 	usec_t refresh;
 };
 
 struct secret_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char value[FIELD_LINES_BYTES_MAX + 1];
 	struct secret_vault vault;

@@ -13,7 +13,7 @@
 #define SOURCE_KEYS_BYTES_MAX (16u << 10)
 
 struct source_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char url[PATH_BYTES_MAX];
 	char branch[SOURCE_TEXT_BYTES_MAX];

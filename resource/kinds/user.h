@@ -11,13 +11,13 @@
 #define USER_ROLE_NONE "none"
 
 struct user_grant {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX]; /* of the project */
 	char role[16];
 };
 
 struct user_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char role[16];
 	uint32_t n_projects;
@@ -30,7 +30,7 @@ struct user_spec {
 };
 
 struct user_token_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char user[NAME_BYTES_MAX];
 	char role[16];

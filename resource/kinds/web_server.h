@@ -14,7 +14,7 @@
 #define WEB_SERVER_TEXT_BYTES_MAX 512
 
 struct web_server_acme {
-	uint32_t said;
+	uint64_t said;
 	char directory[WEB_SERVER_TEXT_BYTES_MAX]; /* "": ACME is not used */
 	char email[WEB_SERVER_TEXT_BYTES_MAX];
 	char dns_provider[NAME_BYTES_MAX];
@@ -23,7 +23,7 @@ struct web_server_acme {
 };
 
 struct web_server_spec {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	bool enabled;
 	uint32_t n_names;

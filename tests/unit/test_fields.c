@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 struct probe {
-	uint32_t said;
+	uint64_t said;
 	char mode[8], url[64], text[FIELD_LINES_BYTES_MAX + 1];
 	usec_t every;
 };

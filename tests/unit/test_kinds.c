@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 struct target {
-	uint32_t said;
+	uint64_t said;
 	char name[NAME_BYTES_MAX], url[64], password[NAME_BYTES_MAX];
 };
 

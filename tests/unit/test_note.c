@@ -15,14 +15,14 @@
 
 /* A kind with a list of groups, of which the first field is not called "name". */
 struct port {
-	uint32_t said;
+	uint64_t said;
 	char network[NAME_BYTES_MAX];
 	char address[64];
 	uint32_t speed;
 };
 
 struct machine {
-	uint32_t said;
+	uint64_t said;
 	uint32_t vcpus;
 	char text[16];
 	uint32_t n_ports;
