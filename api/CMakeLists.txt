@@ -50,6 +50,7 @@ kedge_library(api SOURCES ${kinds}
   kinds.c
   list_cache.c
   method_check.c
+  method_table.c
   methods.c
   methods_force.c
   methods_join.c

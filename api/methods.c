@@ -1,30 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The table of methods, and the small ones. Those that apply documents are in apply.c. */
+ * The table of core methods, and the small ones. Those that apply documents are in apply.c. */
 #include "api/methods.h"
 
 #include "api/apply.h"
 #include "api/apply_files.h"
 #include "api/apply_platform.h"
-#include "api/audit.h"
-#include "api/backups.h"
 #include "api/hotplug.h"
-#include "api/sites.h"
-#include "api/certs.h"
-#include "api/disk_stream.h"
-#include "api/encryption.h"
 #include "api/jobs.h"
-#include "api/logins.h"
 #include "api/members.h"
-#include "api/metrics.h"
 #include "api/migration.h"
 #include "api/networks.h"
 #include "api/kinds.h"
 #include "api/notifier.h"
-#include "api/sources.h"
 #include "api/vault_secrets.h"
 #include "api/passthrough.h"
 #include "api/placement.h"
-#include "api/power.h"
 #include "api/scope.h"
 #include "api/screen.h"
 #include "api/users.h"
@@ -481,7 +471,7 @@ static int vm_answers(struct api *api, const struct msgpack_object *params, stru
 
 /* ---- the table ---- */
 
-static const struct method methods[] = {
+const struct method core_methods[] = {
 	{"status", METHOD_STATUS, VERB_READ, "cluster", .list = status, .scope = SCOPE_FILTERED},
 	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
 	 .scope = SCOPE_FILTERED},
@@ -540,23 +530,10 @@ static const struct method methods[] = {
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED},
 	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events, .scope = SCOPE_FILTERED},
-	AUDIT_METHODS,
-	METRICS_METHODS,
-	BACKUP_METHODS,
-	SITE_METHODS,
-	MEMBERS_METHODS,
-	DISK_STREAM_METHODS,
-	PLACEMENT_METHODS,
-	POWER_METHODS,
-	CERTS_METHODS,
-	ENCRYPTION_METHODS,
-	LOGIN_METHODS,
-	TIMING_METHODS,
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
 	 .local = method_notification_test},
-	SOURCE_METHODS,
 	{"key-provider.test", METHOD_LOCAL, VERB_OPERATE, KEY_PROVIDER_KIND, params_name, .is_strict = true,
 	 .local = method_key_provider_test},
 	{"user.link", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_link,
@@ -578,23 +555,10 @@ static const struct method methods[] = {
 	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_stop, .scope = SCOPE_NAMED},
 	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED},
 	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED},
-	MIGRATION_METHODS,
 	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address},
 	{"node.event", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_event},
 	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved},
 	{"node.add", METHOD_DERIVED, VERB_JOIN, "node", .is_internal = true, .change = method_node_add,
 	 .applied = method_node_added},
 };
-
-const struct method *method_find(const char *name)
-{
-	for (size_t i = 0; i < ARRAY_LEN(methods); i++)
-		if (strcmp(methods[i].name, name) == 0)
-			return &methods[i];
-	return NULL;
-}
-
-const struct method *method_at(size_t i)
-{
-	return i < ARRAY_LEN(methods) ? &methods[i] : NULL;
-}
+const size_t n_core_methods = ARRAY_LEN(core_methods);

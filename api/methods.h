@@ -94,6 +94,9 @@ struct method {
 	void (*local)(struct api *api, struct request *r);
 };
 
+extern const struct method core_methods[];
+extern const size_t n_core_methods;
+
 /* NULL when there is none. */
 const struct method *method_find(const char *name);
 

@@ -6,6 +6,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   audit.c
   cdrom.c
+  commands_access.c
   devices.c
   gitops.c
   grant.c

@@ -69,8 +69,15 @@ struct command {
 	int (*run)(const struct args *args, struct err *e);
 };
 
-extern const struct command fixed_commands[];
-extern const size_t n_fixed_commands;
+/* X(NAME) registers the table NAME_commands, which ends with an empty row. Help, the manual page,
+ * docs/reference/cli.md and shell completion are generated from the tables, in this order. */
+/* clang-format off */
+#define COMMAND_TABLES(X) \
+	X(core) \
+	X(access)
+/* clang-format on */
+#define COMMAND_TABLE_DECLARE(name) extern const struct command name##_commands[];
+COMMAND_TABLES(COMMAND_TABLE_DECLARE)
 
 /* kinds.c: the fixed commands and those generated for each kind. Call commands_init() first. */
 extern const struct command *commands;

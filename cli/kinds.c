@@ -250,16 +250,24 @@ static void add_command(struct command *table, const struct kind *k, struct comm
 	table[at] = c;
 }
 
+#define COMMAND_TABLE_ENTRY(name) name##_commands,
+
 void commands_init(void)
 {
+	static const struct command *const fixed[] = {COMMAND_TABLES(COMMAND_TABLE_ENTRY)};
 	struct command *table;
-	size_t n_kinds = 0;
+	size_t n_kinds = 0, n_fixed = 0;
 
 	while (kind_at(n_kinds))
 		n_kinds++;
-	table = xcalloc(n_fixed_commands + n_kinds * ARRAY_LEN(templates), sizeof *table);
-	commands = memcpy(table, fixed_commands, n_fixed_commands * sizeof *table);
-	n_commands = n_fixed_commands;
+	for (size_t t = 0; t < ARRAY_LEN(fixed); t++)
+		for (const struct command *c = fixed[t]; c->words; c++)
+			n_fixed++;
+	commands = table = xcalloc(n_fixed + n_kinds * ARRAY_LEN(templates), sizeof *table);
+	n_commands = 0;
+	for (size_t t = 0; t < ARRAY_LEN(fixed); t++)
+		for (const struct command *c = fixed[t]; c->words; c++)
+			table[n_commands++] = *c;
 	for (size_t k = 0; k < n_kinds; k++)
 		for (size_t i = 0; i < ARRAY_LEN(templates); i++)
 			add_command(table, kind_at(k), templates[i]);
