@@ -17,7 +17,9 @@ void agent_metrics_open(struct agent *agent)
 					      .page = agent->page,
 					      .audit = audit_status(agent->api.audit),
 					      .answer = ctl_answer,
-					      .alert_code = alert_code_name};
+					      .alert_code = alert_code_name,
+					      .ctl = &agent->ctl,
+					      .move_vm = planning_move_vm};
 
 	agent->api.metrics = metrics_open(&config);
 }

@@ -68,6 +68,7 @@ kedge_library(api SOURCES ${kinds}
   params.c
   passthrough.c
   placement.c placement_admission.c placement_alerts.c
+  planning.c
   platform.c
   power.c
   directory.c

@@ -171,6 +171,21 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "The node has reached the placement policy's [`flap-limit`](../guides/placement.md#flapping-nodes).",
 		.remedy = "check the power supply and the network of NAME",
 	},
+	[ALERT_NODE_OVERHEATING] = {
+		.code = "node-overheating", .severity = ALERT_WARNING,
+		.cause = "The node's CPU has reached the placement policy's [`max-temperature`](../guides/balancing.md#overheating-nodes).",
+		.remedy = "check the fans and the ventilation of NAME; `kedge balance` shows which VMs to move",
+	},
+	[ALERT_BUDGET_WARNING] = {
+		.code = "budget-warning", .severity = ALERT_WARNING,
+		.cause = "This month's cost has reached the [budget's](../guides/planning.md#budgets) `warn-at`, or there is no price list.",
+		.remedy = "see `kedge usage` and `kedge advise`",
+	},
+	[ALERT_BUDGET_EXCEEDED] = {
+		.code = "budget-exceeded", .severity = ALERT_WARNING,
+		.cause = "This month's cost is above the budget's amount. Nothing is stopped.",
+		.remedy = "see `kedge usage`, or raise the amount with `kedge edit budget NAME`",
+	},
 	[ALERT_VM_ADDRESS_MISMATCH] = {
 		.code = "vm-address-mismatch", .legacy_key = "address", .severity = ALERT_WARNING,
 		.cause = "The guest uses an IP address other than the `address` of its NIC, so the anti-spoofing "

@@ -219,6 +219,10 @@ struct power *site_open_power(struct api *api);
 /* The public code of the alert that is stored under @key. */
 const char *alert_code_name(const char *key);
 
+/* ---- planning.c: as struct metrics_config has them ---- */
+
+void planning_move_vm(struct ctl *ctl, const char *vm, const char *to, const char *reason);
+
 /* ---- spec.c ---- */
 
 struct vm_spec;

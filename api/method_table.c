@@ -10,6 +10,7 @@
 #include "api/metrics.h"
 #include "api/migration.h"
 #include "api/placement.h"
+#include "api/planning.h"
 #include "api/power.h"
 #include "api/sites.h"
 #include "api/sources.h"
@@ -29,6 +30,7 @@ static const struct method feature_methods[] = {
 	METRICS_METHODS,
 	MIGRATION_METHODS,
 	PLACEMENT_METHODS,
+	PLANNING_METHODS,
 	POWER_METHODS,
 	SITE_METHODS,
 	SOURCE_METHODS,

@@ -18,6 +18,7 @@
 #include "api/networks.h"
 #include "api/passthrough.h"
 #include "api/placement.h"
+#include "api/planning.h"
 #include "api/power.h"
 #include "api/routine.h"
 #include "api/scope.h"
@@ -480,6 +481,7 @@ static void find_all(struct trouble_list *l)
 	hotplug_find_alerts(l);
 	passthrough_find_alerts(l);
 	placement_find_alerts(l);
+	planning_find_alerts(l);
 	web_server_find_alerts(l);
 	certs_find_alerts(l);
 	encryption_find_alerts(l);

@@ -10,6 +10,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   devices.c
   gitops.c
   grant.c
+  planning.c csv.c
   project.c
   recover.c remove.c
   container.c container_commands.c container_image.c

@@ -41,6 +41,8 @@ struct args {
 	bool all, keep_on;
 	const char *address; /* of a witness */
 	bool windows;
+	bool forecast, csv;
+	const char *by;
 	const char *cdroms[VM_CDROMS_MAX];
 	size_t n_cdroms; /* as given; may exceed VM_CDROMS_MAX */
 	const char *entrypoint;
@@ -74,6 +76,7 @@ struct command {
 /* clang-format off */
 #define COMMAND_TABLES(X) \
 	X(core) \
+	X(planning) \
 	X(access)
 /* clang-format on */
 #define COMMAND_TABLE_DECLARE(name) extern const struct command name##_commands[];

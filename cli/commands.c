@@ -406,7 +406,8 @@ const struct command core_commands[] = {
 	 "kedge explain network.",
 	 "--stale", 0, command_network_ls},
 	{"network rm", "NAME", "delete a network", "", "", 1, command_network_rm},
-	{"capacity", "", "show free capacity, and what the failure of each node or zone would cost", "", "", 0,
+	{"capacity", "[--forecast]", "show free capacity, and what the failure of each node or zone would cost",
+	 "--forecast predicts the use of CPUs, memory and disks for up to 30 days instead.", "--forecast", 0,
 	 command_capacity},
 	{"simulate fail", "NODE|ZONE...", "predict what happens to the VMs if nodes or zones fail",
 	 "  kedge simulate fail n1 n2\n"

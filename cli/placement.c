@@ -15,9 +15,8 @@ void print_admission_warning(const struct args *args, const struct msgpack_objec
 		print_warning("%s", text);
 }
 
-/* Call @method, with the parameter @key unless that is NULL. */
-static int show(const struct args *args, const char *method, const char *key, const char *value,
-		void (*print)(const struct msgpack_object *result), struct err *e)
+int ask_and_print(const struct args *args, const char *method, const char *key, const char *value,
+		  void (*print)(const struct msgpack_object *result), struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
@@ -36,7 +35,7 @@ static int show(const struct args *args, const char *method, const char *key, co
 	return rc;
 }
 
-static void text_cell(struct table *t, const struct msgpack_object *row, const char *key)
+void table_text_cell(struct table *t, const struct msgpack_object *row, const char *key)
 {
 	char text[CELL_BYTES];
 
@@ -75,17 +74,17 @@ static void print_explanation(const struct msgpack_object *result)
 	(void)printf(".\n\n");
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
-		text_cell(&t, node, "name");
-		text_cell(&t, node, "zone");
+		table_text_cell(&t, node, "name");
+		table_text_cell(&t, node, "zone");
 		table_cell(&t, "%s", flag_of(node, "eligible") ? "yes" : "no");
-		text_cell(&t, node, "reason");
+		table_text_cell(&t, node, "reason");
 	}
 	table_print(&t, "");
 }
 
 int command_vm_explain(const struct args *args, struct err *e)
 {
-	return show(args, "vm.explain", "name", args->words[0], print_explanation, e);
+	return ask_and_print(args, "vm.explain", "name", args->words[0], print_explanation, e);
 }
 
 static void failure_cell(struct table *t, const struct msgpack_object *row)
@@ -111,7 +110,7 @@ static void print_zones(const struct msgpack_object *zones)
 	(void)printf("\n");
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(zones); i++) {
-		text_cell(&t, unpack_at(zones, i), "name");
+		table_text_cell(&t, unpack_at(zones, i), "name");
 		failure_cell(&t, unpack_at(zones, i));
 	}
 	table_print(&t, "");
@@ -128,8 +127,8 @@ static void print_capacity(const struct msgpack_object *result)
 	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
 		const char *state = flag_of(node, "flapping") ? "flapping" : "available";
 
-		text_cell(&t, node, "name");
-		text_cell(&t, node, "zone");
+		table_text_cell(&t, node, "name");
+		table_text_cell(&t, node, "zone");
 		table_cell(&t, "%s", flag_of(node, "available") ? state : "unavailable");
 		table_cell(&t, "%" PRIu64, number_of(node, "vms"));
 		table_cell(&t, "%" PRIu64 "/%" PRIu64, number_of(node, "vcpus"), number_of(node, "vcpus_max"));
@@ -147,7 +146,9 @@ static void print_capacity(const struct msgpack_object *result)
 
 int command_capacity(const struct args *args, struct err *e)
 {
-	return show(args, "capacity.show", NULL, NULL, print_capacity, e);
+	if (args->forecast)
+		return command_capacity_forecast(args, e);
+	return ask_and_print(args, "capacity.show", NULL, NULL, print_capacity, e);
 }
 
 static void print_simulation(const struct msgpack_object *result)
@@ -168,7 +169,7 @@ static void print_simulation(const struct msgpack_object *result)
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(vms); i++)
 		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			text_cell(&t, unpack_at(vms, i), keys[k]);
+			table_text_cell(&t, unpack_at(vms, i), keys[k]);
 	table_print(&t, "");
 }
 
@@ -180,7 +181,7 @@ int command_simulate_fail(const struct args *args, struct err *e)
 	for (size_t i = 0; i < args->n_words; i++)
 		buf_printf(&list, "%s%s", i ? "," : "", args->words[i]);
 	buf_append(&list, "", 1);
-	rc = show(args, "capacity.simulate", "fail", (const char *)list.data, print_simulation, e);
+	rc = ask_and_print(args, "capacity.simulate", "fail", (const char *)list.data, print_simulation, e);
 	buf_free(&list);
 	return rc;
 }

@@ -7,6 +7,15 @@ kedge_library(metrics SOURCES
   lane.c
   messages.c
   metrics.c
+  planning/advice.c
+  planning/balancer.c
+  planning/forecast.c
+  planning/ledger.c
+  planning/load.c
+  planning/planning.c
+  planning/study.c
+  planning/subjects.c
+  planning/usage.c
   projects.c
   push.c
   query.c

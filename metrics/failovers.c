@@ -320,18 +320,10 @@ void failovers_load(struct metrics *m)
 static void save_run(struct task *t)
 {
 	struct file_task *f = CONTAINER_OF(t, struct file_task, task);
-	char temporary[sizeof f->path + 8];
-	bool is_written;
-	FILE *file;
 
 	f->rc = metrics_prepare_write(t->m, &f->error);
-	if (f->rc < 0)
-		return;
-	(void)snprintf(temporary, sizeof temporary, "%s.new", f->path);
-	file = fopen(temporary, "we");
-	is_written = file && fwrite(f->content.data, f->content.len, 1, file) == 1;
-	if (!file || fclose(file) != 0 || !is_written || rename(temporary, f->path) < 0)
-		f->rc = err_set(&f->error, -EIO, "write %s: %s", f->path, strerror(errno));
+	if (f->rc == 0)
+		f->rc = history_replace_file(f->path, &f->content, &f->error);
 }
 
 static void save_done(struct task *t)

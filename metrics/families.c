@@ -181,6 +181,7 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 		put(o, M_node_lease_margin_seconds, name, seconds(r->lease_margin_us));
 	put(o, M_node_lease_expirations_total, name, (double)r->lease_expirations);
 	put(o, M_node_cpus, name, r->cpus);
+	put(o, M_node_temperature_celsius, name, r->temperature ? (double)r->temperature : NAN);
 	put(o, M_node_cpu_seconds_total, name, seconds(r->cpu_us));
 	put(o, M_node_memory_bytes, name, (double)r->memory_bytes);
 	put(o, M_node_memory_used_bytes, name, (double)r->memory_used_bytes);
@@ -298,8 +299,19 @@ static void put_project(struct out *o, const struct store_project *project)
 	}
 }
 
+static void put_budgets(struct out *o, const struct view *v)
+{
+	const struct budget_status *all = (struct budget_status *)v->budgets.data;
+
+	for (size_t i = 0; i < v->budgets.len / sizeof *all && !v->is_narrow; i++) {
+		put(o, M_budget_amount, all[i].name, all[i].amount);
+		put(o, M_budget_spent, all[i].name, all[i].spent);
+	}
+}
+
 static void put_all(struct out *o, const struct view *v)
 {
+	put_budgets(o, v);
 	put_cluster(o, v);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
 		if (v->nodes[id].name[0] && !v->is_narrow)

@@ -35,6 +35,7 @@
 	X(node_lease_expirations_total, counter, "How often the node's lease has expired.", "node") \
 	X(node_cpus, gauge, "The number of logical CPUs.", "node") \
 	X(node_cpu_seconds_total, counter, "Time that all CPUs together were busy.", "node") \
+	X(node_temperature_celsius, gauge, "The temperature of the hottest CPU. Absent without a supported sensor.", "node") \
 	X(node_memory_bytes, gauge, "Total memory.", "node") \
 	X(node_memory_used_bytes, gauge, "Memory in use, excluding reclaimable caches.", "node") \
 	X(node_disk_bytes, gauge, "Capacity for volumes.", "node") \
@@ -45,6 +46,8 @@
 	X(node_failed_logins_total, counter, "Refused logins and bearer tokens.", "node") \
 	X(project_used, gauge, "What the project uses of vms, vcpus, memory or disk; the last two in bytes. Absent until a project is defined.", "project", "resource") \
 	X(project_quota, gauge, "The project's quota for the resource, if it has one.", "project", "resource") \
+	X(budget_amount, gauge, "The budget's monthly amount.", "budget") \
+	X(budget_spent, gauge, "The cost that counts against the budget this month.", "budget") \
 	X(vm_project_info, gauge, "Always 1. Gives the VM's project. Absent until a project is defined.", "vm", "project") \
 	X(vm_info, gauge, "Always 1. Gives the node on which the VM is placed, if any.", "vm", "node") \
 	X(vm_wanted, gauge, "1 if the VM should run.", "vm") \

@@ -283,6 +283,20 @@ int history_append(const struct history *h, uint64_t start_sec, const struct his
 	return append(h, &fine, start_sec, t, e);
 }
 
+int history_replace_file(const char *path, const struct buf *content, struct err *e)
+{
+	char temporary[FILE_BYTES];
+	bool is_written;
+	FILE *file;
+
+	(void)snprintf(temporary, sizeof temporary, "%s.new", path);
+	file = fopen(temporary, "we");
+	is_written = file && fwrite(content->data, content->len, 1, file) == 1;
+	if (!file || fclose(file) != 0 || !is_written || rename(temporary, path) < 0)
+		return err_set(e, -EIO, "write %s: %s", path, strerror(errno));
+	return 0;
+}
+
 /* ---- maintenance ---- */
 
 static bool has_hour(const struct history *h, uint64_t hour_sec)

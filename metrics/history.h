@@ -70,4 +70,7 @@ int history_maintain(const struct history *h, uint64_t now_sec, struct err *e) K
 /* [worker] Add what is stored of @key to @means, one for each point of @range. */
 void history_read(const struct history *h, uint64_t key, const struct history_range *range, struct history_mean *means);
 
+/* [worker] Replace the file @path atomically, without a sync. */
+int history_replace_file(const char *path, const struct buf *content, struct err *e) KEDGE_MUST_CHECK;
+
 #endif

@@ -4,6 +4,7 @@
 
 #include "lan/lan.h"
 
+#include <glob.h>
 #include <linux/ethtool.h>
 #include <linux/sockios.h>
 #include <stdio.h>
@@ -48,6 +49,33 @@ static bool numbers_after(const char *text, const char *label, uint64_t *ret, si
 	return true;
 }
 
+/* Other sensors are not read, because that would wake disks. The first input of these drivers covers the package. */
+static uint32_t cpu_temperature(void)
+{
+	static const char *const drivers[] = {"coretemp\n", "k10temp\n"};
+	uint32_t highest = 0;
+	glob_t found = {0};
+
+	(void)glob("/sys/class/hwmon/hwmon*", 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		struct buf name = {0}, input = {0};
+		char path[PATH_BYTES_MAX];
+		long degrees = 0;
+
+		(void)snprintf(path, sizeof path, "%s/name", found.gl_pathv[i]);
+		(void)read_text(path, &name);
+		(void)snprintf(path, sizeof path, "%s/temp1_input", found.gl_pathv[i]);
+		for (size_t k = 0; k < ARRAY_LEN(drivers); k++)
+			if (strcmp((char *)name.data, drivers[k]) == 0)
+				degrees = strtol(read_text(path, &input), NULL, 10) / 1000;
+		highest = degrees > highest ? (uint32_t)degrees : highest;
+		buf_free(&name);
+		buf_free(&input);
+	}
+	globfree(&found);
+	return highest;
+}
+
 void host_measure_node(struct report *ret)
 {
 	struct buf stat = {0}, memory = {0};
@@ -59,6 +87,7 @@ void host_measure_node(struct report *ret)
 	(void)numbers_after(meminfo, "MemAvailable:", &available_kib, 1);
 	ticks = cpu[CPU_USER] + cpu[CPU_NICE] + cpu[CPU_SYSTEM] + cpu[CPU_IRQ] + cpu[CPU_SOFTIRQ];
 	ret->cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+	ret->temperature = cpu_temperature();
 	ret->cpu_us = ticks * (USEC_PER_SEC / (uint64_t)sysconf(_SC_CLK_TCK));
 	ret->memory_bytes = total_kib << 10;
 	ret->memory_used_bytes = total_kib > available_kib ? (total_kib - available_kib) << 10 : 0;

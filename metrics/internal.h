@@ -56,6 +56,7 @@ struct sampler {
 	size_t slot;
 	uint64_t minute_sec;
 	struct history_table minute; /* its means so far */
+	struct buf extra_rows;       /* struct history_row each, from planning */
 	uint64_t maintained_hour;
 	bool is_failing; /* the last write of the history failed */
 };
@@ -90,6 +91,7 @@ struct metrics {
 	struct targets targets;
 	struct query *queries; /* that wait for other nodes */
 	size_t n_queries;
+	struct planning *planning;
 };
 
 /* ---- metrics.c ---- */
@@ -98,6 +100,7 @@ struct metrics {
 bool metrics_reaches(const struct metrics *m, node_id_t node);
 /* May be lost. */
 void metrics_send(struct metrics *m, node_id_t to, const struct message_type *type, const void *msg);
+void metrics_send_frame(struct metrics *m, node_id_t to, const struct buf *frame);
 /* Is the leader known, and does a majority confirm it? */
 bool metrics_has_quorum(const struct metrics *m);
 /* [worker] Create the directory, and check that its disk has free space to spare. */
@@ -110,6 +113,10 @@ void sampler_save_minute(struct metrics *m);
 
 /* ---- query.c ---- */
 
+/* Read the history of @key, with gaps filled from other nodes. @then must answer @r, unless an error has. */
+typedef void (*query_then)(struct metrics *m, struct request *r, const struct history_range *range,
+			   const struct history_point *points);
+void queries_read(struct metrics *m, struct request *r, uint64_t key, uint64_t range_sec, query_then then);
 void queries_step(struct metrics *m, usec_t now);
 void queries_receive_query(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
 void queries_receive_values(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
@@ -128,5 +135,13 @@ void failovers_add_to_view(const struct metrics *m, struct view *v);
 
 void targets_step(struct metrics *m, usec_t now);
 void targets_close(struct metrics *m);
+
+/* ---- planning/planning.c ---- */
+
+struct planning *planning_new(void);
+void planning_step(struct metrics *m, usec_t now);
+void planning_receive(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
+void planning_close(struct metrics *m);
+void planning_free(struct planning *p);
 
 #endif

@@ -31,6 +31,7 @@ struct report {
 	struct message_bin vms;                  /* struct report_vm each */
 	struct message_bin volumes;              /* struct report_volume each: those that it leads */
 	struct audit_status audit;
+	uint32_t temperature; /* of the hottest CPU, in degrees Celsius; 0: unknown */
 };
 
 struct report_vm {

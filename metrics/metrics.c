@@ -13,6 +13,7 @@ struct metrics *metrics_open(const struct metrics_config *config)
 	struct metrics *m = xcalloc(1, sizeof *m);
 
 	m->config = *config;
+	m->planning = planning_new();
 	(void)snprintf(m->history.dir, sizeof m->history.dir, "%s/metrics", config->dir);
 	for (size_t i = 0; i < MARGIN_SLOTS; i++)
 		m->sampler.margins[i] = USEC_INFINITY;
@@ -28,7 +29,7 @@ bool metrics_reaches(const struct metrics *m, node_id_t node)
 	       net_peer_level(m->config.net, node) >= FEATURE_METRICS;
 }
 
-static void send_frame(struct metrics *m, node_id_t to, const struct buf *frame)
+void metrics_send_frame(struct metrics *m, node_id_t to, const struct buf *frame)
 {
 	if (metrics_reaches(m, to) && net_peer_send(m->config.net, to, frame->data, frame->len) < 0)
 		log_debug("dropped metrics for node %u", to);
@@ -39,7 +40,7 @@ void metrics_send(struct metrics *m, node_id_t to, const struct message_type *ty
 	struct buf frame = {0};
 
 	message_encode(type, msg, &frame);
-	send_frame(m, to, &frame);
+	metrics_send_frame(m, to, &frame);
 	buf_free(&frame);
 }
 
@@ -74,7 +75,7 @@ static void peers_step(struct metrics *m)
 		peer->needs_report = false;
 		if (!metrics_reaches(m, node))
 			continue;
-		send_frame(m, node, &m->peers[m->config.self].report);
+		metrics_send_frame(m, node, &m->peers[m->config.self].report);
 		if (!peer->has_failovers && m->failovers.is_loaded) {
 			failovers_send_all(m, node);
 			peer->has_failovers = true;
@@ -101,13 +102,14 @@ void metrics_step(struct metrics *m)
 	peers_step(m);
 	queries_step(m, now);
 	targets_step(m, now);
+	planning_step(m, now);
 }
 
 bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n)
 {
 	uint32_t id;
 
-	if (message_id(p, n, &id) < 0 || id < PEER_METRICS || id > PEER_FAILOVER)
+	if (message_id(p, n, &id) < 0 || id < PEER_USAGE_REQUEST || id > PEER_FAILOVER)
 		return false;
 	if (m->is_closed || from > NODES_MAX || from == m->config.self)
 		return true;
@@ -121,6 +123,8 @@ bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n
 		queries_receive_values(m, from, p, n);
 	} else if (id == PEER_FAILOVERS) {
 		failovers_receive(m, p, n);
+	} else if (id == PEER_USAGE_REQUEST || id == PEER_USAGE_DAY) {
+		planning_receive(m, from, p, n);
 	}
 	return true;
 }
@@ -142,6 +146,7 @@ void metrics_close(struct metrics *m)
 	m->history.is_stopping = true;
 	sampler_save_minute(m);
 	failovers_save(m);
+	planning_close(m);
 	queries_step(m, USEC_INFINITY);
 	targets_close(m);
 }
@@ -154,6 +159,8 @@ struct metrics *metrics_free(struct metrics *m)
 		buf_free(&m->peers[i].report);
 	free(m->sampler.minute.rows);
 	failovers_free(&m->failovers);
+	buf_free(&m->sampler.extra_rows);
+	planning_free(m->planning);
 	free(m);
 	return NULL;
 }

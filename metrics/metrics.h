@@ -9,10 +9,12 @@
 
 #include "audit/audit.h"
 #include "job/job.h"
+#include "metrics/planning/planning.h"
 
 #define METRICS_RANGE_SEC_MAX (400u * 86400)
 #define METRICS_TARGET_KIND   "metrics-target"
 
+struct ctl;
 struct metrics;
 
 /* All pointers must outlive the metrics. */
@@ -31,6 +33,8 @@ struct metrics_config {
 	const struct audit_status *audit; /* NULL: none */
 	guests_answer answer;
 	const char *(*alert_code)(const char *key); /* of a stored alert */
+	struct ctl *const *ctl;                     /* is set before the first step */
+	void (*move_vm)(struct ctl *ctl, const char *vm, const char *to, const char *reason);
 };
 
 struct metrics *metrics_open(const struct metrics_config *config);

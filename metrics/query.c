@@ -18,6 +18,7 @@ struct query {
 	node_id_t from;
 	uint64_t id, key;
 	const struct series *series;
+	query_then then; /* instead of the usual response */
 	struct history_range range;
 	uint64_t minute_sec; /* of @minute, which is not in the files yet */
 	struct history_point minute;
@@ -42,12 +43,17 @@ static void answer(struct metrics *m, struct query *q)
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 
+	if (q->then && !m->is_closed) {
+		q->then(m, q->request, &q->range, q->points);
+		query_free(q);
+		return;
+	}
 	pack_map(&p);
 	pack_kv_u64(&p, "start", q->range.start_sec);
 	pack_kv_u64(&p, "step_sec", q->range.step_sec);
 	pack_key(&p, "series");
 	pack_array(&p);
-	for (size_t i = 0; q->series[i].name; i++) {
+	for (size_t i = 0; q->series && q->series[i].name; i++) {
 		pack_map(&p);
 		pack_kv_str(&p, "name", q->series[i].name);
 		pack_kv_str(&p, "unit", q->series[i].unit);
@@ -177,11 +183,22 @@ static int check_request(const struct metrics *m, const char *kind, const char *
 			       METRICS_RANGE_SEC_MAX / 86400);
 	if (!find_key(m, kind, name, &q->key))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", kind, name, kind);
-	if (lane_is_congested(&m->disk))
-		return err_set(e, PROTO_E_TOO_MANY,
-			       "this node's metrics history is busy or its disk hangs: use another node");
-	q->range = history_range_until(clock_cluster() / USEC_PER_SEC, range_sec);
 	return 0;
+}
+
+static void start_request(struct metrics *m, struct query *q, uint64_t range_sec)
+{
+	q->range = history_range_until(clock_cluster() / USEC_PER_SEC, range_sec);
+	if (lane_is_congested(&m->disk))
+		m->config.answer(q->request, PROTO_E_TOO_MANY,
+				 "this node's metrics history is busy or its disk hangs: use another node", NULL);
+	else
+		query_start(m, q);
+}
+
+void queries_read(struct metrics *m, struct request *r, uint64_t key, uint64_t range_sec, query_then then)
+{
+	start_request(m, &(struct query){.request = r, .id = random_u64(), .key = key, .then = then}, range_sec);
 }
 
 void metrics_history(struct metrics *m, struct request *r, const char *kind, const char *name, uint64_t range_sec)
@@ -192,7 +209,7 @@ void metrics_history(struct metrics *m, struct request *r, const char *kind, con
 	if (check_request(m, kind, name, range_sec, &q, &e) < 0)
 		m->config.answer(r, e.code, e.text, NULL);
 	else
-		query_start(m, &q);
+		start_request(m, &q, range_sec);
 }
 
 /* An empty response spares the other node its wait. */

@@ -19,7 +19,7 @@ struct sample {
 	size_t n_guests;
 	struct buf statuses;  /* struct engine_status each */
 	struct report report; /* what the loop knows of it */
-	struct buf frame;
+	struct buf frame, extra_rows;
 	struct history_table minute;
 };
 
@@ -152,6 +152,8 @@ static void sample_run(struct task *t)
 	buf_append(own, s->frame.data, s->frame.len);
 	view_decode(&s->view);
 	view_add_points(&s->view, &s->minute);
+	history_table_add(&s->minute, (struct history_row *)s->extra_rows.data,
+			  s->extra_rows.len / sizeof(struct history_row));
 }
 
 /* ---- the history ---- */
@@ -243,6 +245,8 @@ static void begin_regular(struct metrics *m, struct sample *s)
 	sampler->slot = (sampler->slot + 1) % MARGIN_SLOTS;
 	sampler->margins[sampler->slot] = USEC_INFINITY;
 	buf_append(&s->statuses, statuses->data, statuses->len);
+	s->extra_rows = sampler->extra_rows;
+	sampler->extra_rows = (struct buf){0};
 	if (minute_sec != sampler->minute_sec)
 		sampler_save_minute(m);
 	sampler->minute_sec = minute_sec;
@@ -282,6 +286,7 @@ static void sample_done(struct task *t)
 	}
 	view_free(&s->view);
 	buf_free(&s->statuses);
+	buf_free(&s->extra_rows);
 	free(s->guests);
 	free(s);
 }

@@ -9,7 +9,6 @@
 #define THROUGHPUT "bytes_per_second"
 
 /* The order is part of the file format. */
-enum { SERIES_CPU, SERIES_MEMORY, SERIES_FIRST_RATE };
 static const struct series vm_series[HISTORY_VALUES + 1] = {{"cpu", "ratio"},
 							    {"memory", "bytes"},
 							    {"disk_read", THROUGHPUT},

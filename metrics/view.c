@@ -90,6 +90,7 @@ static void take_volumes(struct metrics *m, struct view *v)
 		*volume = (struct view_volume){
 			.size = rows[i].size, .primary = rows[i].primary, .wanted = rows[i].replicas};
 		volume->degraded_wall = rows[i].degraded;
+		volume->is_deleted = rows[i].deleting;
 		memcpy(volume->id, rows[i].id, sizeof volume->id);
 		memcpy(volume->name, rows[i].name, sizeof volume->name);
 		memcpy(volume->vm, rows[i].vm, sizeof volume->vm);
@@ -276,6 +277,8 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	take_certificates(m, v);
 	take_encryption(m, v);
 	take_sources(m, v);
+	for (size_t i = 0; planning_budget(m, i); i++)
+		buf_append(&v->budgets, planning_budget(m, i), sizeof(struct budget_status));
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -363,5 +366,6 @@ void view_free(struct view *v)
 	free(v->projects);
 	free(v->certificates);
 	free(v->encryption);
+	buf_free(&v->budgets);
 	*v = (struct view){0};
 }

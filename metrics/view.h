@@ -46,6 +46,7 @@ struct view_volume {
 	uint64_t size;
 	node_id_t primary;
 	uint32_t wanted, in_sync;
+	bool is_deleted;
 	usec_t degraded_wall;        /* 0: all are in sync */
 	struct report_volume report; /* zero if its primary has not reported it */
 };
@@ -114,6 +115,7 @@ struct view {
 	struct view_encryption *encryption;
 	size_t n_sources;
 	struct view_source sources[SOURCES_MAX];
+	struct buf budgets; /* struct budget_status each */
 };
 
 /* ---- view.c ---- */
@@ -152,6 +154,9 @@ void view_write_samples(const struct view *v, struct buf *ret);
 extern const usec_t view_commit_bounds[COMMIT_BUCKETS];
 
 /* ---- series.c ---- */
+
+/* Positions among the values of a VM. */
+enum { SERIES_CPU, SERIES_MEMORY, SERIES_FIRST_RATE, SERIES_NET_RECEIVE = 4, SERIES_NET_TRANSMIT };
 
 struct series {
 	const char *name, *unit; /* NULL behind the last */

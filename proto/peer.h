@@ -31,8 +31,11 @@ enum peer_id {
 	PEER_PKI_CERTIFICATE,
 	PEER_FILE_ASK = 40,
 	PEER_FILE_DATA,
-	PEER_FILE_BAD,       /* struct peer_file_ask: what you sent is not what its name says */
-	PEER_WAIT,           /* only inside PEER_NODE_INFO */
+	PEER_FILE_BAD,           /* struct peer_file_ask: what you sent is not what its name says */
+	PEER_WAIT,               /* only inside PEER_NODE_INFO */
+	PEER_USAGE_REQUEST = 53, /* these are defined in metrics/planning/ledger.c */
+	PEER_USAGE_DAY,
+	PEER_USAGE_ROW,      /* only inside PEER_USAGE_DAY */
 	PEER_METRICS = 56,   /* these are defined in metrics/messages.h */
 	PEER_METRICS_VM,     /* only inside PEER_METRICS */
 	PEER_METRICS_VOLUME, /* likewise */

@@ -24,6 +24,8 @@
 	X(device)            \
 	X(node_profile)      \
 	X(placement_policy)  \
+	X(price_list)        \
+	X(budget)            \
 	X(encryption_policy) \
 	X(key_provider)      \
 	X(source)            \

@@ -27,6 +27,8 @@ static const struct field fields[] = {
 	 .preset = "false", .level = FEATURE_PLACEMENT},
 	{"preemptible", "shut this VM down when a VM of its project with a higher ha.priority needs the capacity",
 	 BOOL(preemptible), .preset = "false", .level = FEATURE_PLACEMENT},
+	{"skip-balancing", "never move this VM to balance the load", BOOL(skip_balancing), .preset = "false",
+	 .level = FEATURE_BALANCING},
 	{"after", "start after these VMs of the same project; a failover does not wait", NAMES(after),
 	 .example = "[db]"},
 	{"after-delay", "how long those VMs must have been running", DURATION(after_delay), .min = USEC_PER_SEC,

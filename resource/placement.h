@@ -20,7 +20,7 @@ struct vm_placement {
 	char nodes[PLACEMENT_NAMES_MAX][NAME_BYTES_MAX], zones[PLACEMENT_NAMES_MAX][NAME_BYTES_MAX];
 	struct named_text node_labels[PLACEMENT_LABELS_MAX], prefer_labels[PLACEMENT_LABELS_MAX];
 	struct vm_group affinity, anti_affinity;
-	bool spread_replicas, preemptible;
+	bool spread_replicas, preemptible, skip_balancing;
 	char after[VM_AFTER_MAX][NAME_BYTES_MAX];
 	usec_t after_delay, after_timeout;
 };

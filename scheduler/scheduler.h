@@ -8,6 +8,8 @@
 #include "base/base.h"
 #include "proto/proto.h"
 #include "scheduler/rules.h"
+#include "scheduler/sizing.h"
+#include "scheduler/trend.h"
 
 /* How a node runs guests, best first. */
 enum scheduler_host { SCHEDULER_KVM, SCHEDULER_EMULATED, SCHEDULER_VOTE_ONLY };
@@ -324,5 +326,61 @@ struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, co
 /* [any] How long to wait before a guest that ended by itself @fails times in a row is started again: at once the first
  * time, then 1 s doubling to a minute. It never gives up. */
 usec_t scheduler_backoff(uint32_t fails);
+
+/* ---- balancing ----
+ *
+ * A node's load is the larger of two shares: of its CPUs that its VMs use, and of its memory that they are assigned. */
+
+#define BALANCE_MOVES_MAX 256
+
+struct balance_vm {
+	float cpus;    /* that it keeps busy */
+	bool is_fixed; /* it must not be moved */
+	bool is_baseline;
+};
+
+struct balance_volume {
+	uint64_t size;
+	uint32_t wanted;
+	node_set_t holders, in_sync, pinned;
+};
+
+struct balance_input {
+	const struct scheduler_view *view;
+	const struct balance_vm *vms; /* in the order of the view */
+	size_t n_volumes;
+	const struct balance_volume *volumes;
+	bool packs;
+	float threshold;    /* the load above which a node gives up VMs */
+	float tolerance;    /* the difference between two nodes that is left alone */
+	node_set_t hot;     /* they give up their busy VMs */
+	node_set_t shunned; /* they receive none */
+	node_set_t voters;
+};
+
+enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_PACK };
+
+struct balance_move {
+	size_t vm;
+	node_id_t from, to;
+	enum balance_cause cause;
+	float from_load, to_load; /* before this move */
+};
+
+/* Too large for the stack. The arrays of nodes are indexed by ID. */
+struct balance_plan {
+	size_t n_moves;
+	struct balance_move moves[BALANCE_MOVES_MAX];
+	float before[NODES_MAX + 1], after[NODES_MAX + 1];
+	node_set_t spare;                      /* pack: after the moves, all of these can be switched off */
+	const char *needed_for[NODES_MAX + 1]; /* pack: why another available node cannot */
+	bool is_partial;                       /* the search reached its work limit */
+
+	struct scheduler_forecast state, trial, failed; /* private */
+};
+
+/* [any] Choose live migrations that spread the load or free nodes. Under constant load, repeatedly making the first
+ * move ends with an empty plan. */
+void scheduler_balance(const struct balance_input *in, struct balance_plan *ret);
 
 #endif

@@ -107,6 +107,29 @@ size_t store_resource_names(struct store *s, const char *kind, const char *after
 	return read_names(s, sql_query(&s->q, names_query(s, kind), "ssu", kind, after, (uint64_t)max), ret);
 }
 
+void store_resources_since(struct store *s, const char *kind, uint64_t revision, store_resource_visit visit, void *ctx)
+{
+	struct resource_key key = resource_key(kind, "");
+	sqlite3_stmt *st;
+
+	if (store_level(s) < FEATURE_RESOURCES)
+		return;
+	st = sql_query(&s->q,
+		       "SELECT project, owner_kind, owner_name, uid, revision, name, spec FROM resources"
+		       " WHERE kind=? AND revision>?",
+		       "su", kind, revision);
+	while (sql_row(&s->q, st)) {
+		struct store_resource row = {.uid = sql_u64(st, 3), .revision = sql_u64(st, 4)};
+		const uint8_t *spec = sqlite3_column_blob(st, 6);
+
+		sql_str(st, 0, row.project, sizeof row.project);
+		sql_str(st, 1, row.owner.kind, sizeof row.owner.kind);
+		sql_str(st, 2, row.owner.name, sizeof row.owner.name);
+		sql_str(st, 5, key.name, sizeof key.name);
+		visit(ctx, &key, &row, (struct message_bin){spec, (size_t)sqlite3_column_bytes(st, 6)});
+	}
+}
+
 size_t store_resource_vms(struct store *s, const char *kind, const char *name, char (*ret)[NAME_BYTES_MAX], size_t max)
 {
 	sqlite3_stmt *st = sql_query(&s->q,

@@ -82,6 +82,11 @@ bool store_resource_part(struct store *s, const char *kind, const char *name, en
 size_t store_resource_names(struct store *s, const char *kind, const char *after, char (*ret)[NAME_BYTES_MAX],
 			    size_t max);
 
+/* [loop] Visit the objects of @kind with a revision above @revision. @visit must not use the store. */
+typedef void (*store_resource_visit)(void *ctx, const struct resource_key *key, const struct store_resource *row,
+				     struct message_bin spec);
+void store_resources_since(struct store *s, const char *kind, uint64_t revision, store_resource_visit visit, void *ctx);
+
 /* [loop] The first @max objects that refer to this one or are owned by it. */
 size_t store_resource_users(struct store *s, const char *kind, const char *name, struct resource_key *ret, size_t max);
 

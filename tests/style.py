@@ -49,7 +49,7 @@ LAYERS = {
     "auth": ["base", "net"],
     "identity": ["base", "proto", "resource", "net", "auth", "worker", "job"],
     "audit": ["base", "proto", "resource", "net", "job", "auth"],
-    "metrics": ["gitops", "encryption", "base", "proto", "resource", "lan", "worker", "job", "audit"],
+    "metrics": ["gitops", "encryption", "base", "proto", "resource", "lan", "store", "worker", "job", "audit"],
     "notification": ["resource", "job"],
     "api": ["gitops", "encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
             "keys", "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",

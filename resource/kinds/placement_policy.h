@@ -14,6 +14,9 @@ struct placement_policy_spec {
 	bool spread_replicas;
 	uint32_t flap_limit;
 	usec_t flap_period;
+	char balancing[12], balance_strategy[8];
+	uint32_t balance_threshold, balance_tolerance, max_temperature;
+	usec_t balance_period, balance_cooldown;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];

@@ -19,6 +19,7 @@ import types
 
 import first_release
 import harness
+import history_files
 import membership
 import rpc
 import web
@@ -39,15 +40,6 @@ def disk(size="1MiB", **fields):
 
 def project(name, **fields):
     return {"kind": "project", "name": name, **fields}
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-    return crc ^ 0xffffffff
 
 
 class Persistent(web.Client):
@@ -568,7 +560,7 @@ class Quotas(Case):
         content, path = rpc.pack([1, 61, 2, items]), pathlib.Path(self.c.node(1).dir, "metrics", "failovers")
         self.c.kill(1)
         path.parent.mkdir(exist_ok=True)
-        path.write_bytes(content + crc32c(content).to_bytes(4, sys.byteorder))
+        path.write_bytes(content + history_files.crc32c(content).to_bytes(4, sys.byteorder))
         self.c.start(1)
         self.c.wait_formed()
         self.await_replication()

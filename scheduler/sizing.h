@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Judges the size of a VM by its load. Everything is [any]. */
+#ifndef KEDGE_SCHEDULER_SIZING_H
+#define KEDGE_SCHEDULER_SIZING_H
+
+#include "base/base.h"
+
+#define SIZING_HOURS_MIN 24
+
+/* The averages of one hour. @cpus is NaN if the VM did not run. */
+struct sizing_hour {
+	float cpus, memory_bytes, network_rate;
+};
+
+enum sizing_verdict { SIZING_UNKNOWN, SIZING_FITS, SIZING_IDLE, SIZING_OVERSIZED, SIZING_STARVED };
+
+struct vm_size {
+	uint32_t vcpus;
+	uint64_t memory_bytes;
+};
+
+struct sizing_advice {
+	enum sizing_verdict verdict;
+	struct vm_size size; /* that it should have */
+	char reason[REASON_BYTES_MAX];
+};
+
+/* Nothing is called idle or oversized with less than a week of history, because a weekend would suffice otherwise. */
+void sizing_advise(struct vm_size size, const struct sizing_hour *hours, size_t n, struct sizing_advice *ret);
+
+#endif
