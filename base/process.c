@@ -9,6 +9,7 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,6 +30,53 @@ int process_open(int32_t pid)
 int process_signal(int pidfd, int number)
 {
 	return syscall(SYS_pidfd_send_signal, pidfd, number, NULL, 0) == 0 ? 0 : -errno;
+}
+
+/* Not positive once the process is gone. */
+static long pid_of(int pidfd)
+{
+	char path[64], text[512] = "";
+	const char *field;
+	int fd;
+
+	(void)snprintf(path, sizeof path, "/proc/self/fdinfo/%d", pidfd);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return 0;
+	field = read(fd, text, sizeof text - 1) > 0 ? strstr(text, "\nPid:") : NULL;
+	(void)close(fd);
+	return field ? strtol(field + strlen("\nPid:"), NULL, 10) : 0;
+}
+
+void process_stop_threads(int pidfd)
+{
+	struct dirent64 entries[8];
+	long pid = pid_of(pidfd);
+	char path[64];
+	ssize_t n;
+	int dir;
+
+	(void)snprintf(path, sizeof path, "/proc/%ld/task", pid);
+	dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (dir < 0)
+		return;
+	while ((n = getdents64(dir, entries, sizeof entries)) > 0 && process_signal(pidfd, 0) == 0)
+		for (ssize_t at = 0; at < n;) {
+			const struct dirent64 *entry = (const struct dirent64 *)((const char *)entries + at);
+
+			if (entry->d_name[0] != '.')
+				(void)tgkill((pid_t)pid, (pid_t)strtol(entry->d_name, NULL, 10), SIGSTOP);
+			at += entry->d_reclen;
+		}
+	(void)close(dir);
+}
+
+void process_freeze(int pidfd)
+{
+	if (process_signal(pidfd, SIGSTOP) < 0)
+		(void)process_signal(pidfd, SIGKILL);
+	else
+		process_stop_threads(pidfd);
 }
 
 static bool read_proc(int32_t pid, const char *file, struct buf *ret)

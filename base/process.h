@@ -23,6 +23,13 @@ int process_open_program(int32_t pid, const char *program) KEDGE_MUST_CHECK;
 /* [any] Send @number. 0 or a negative errno. */
 int process_signal(int pidfd, int number);
 
+/* [any] Send SIGSTOP to each thread. The kernel hands a process's signal to one thread, and the others keep running for
+ * as long as that one is blocked or gets no CPU. Allocates nothing. */
+void process_stop_threads(int pidfd);
+
+/* [any] Stop the process and each of its threads, or else kill it. */
+void process_freeze(int pidfd);
+
 /* [any] Field 22 of /proc/PID/stat; 0 when it is gone, or only a zombie is left. With the pid it names a process for
  * good. */
 uint64_t process_start_time(int32_t pid);

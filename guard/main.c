@@ -41,9 +41,10 @@ struct guard {
 	struct guard_core core;
 	int lock;
 	int memfd;
-	bool is_found;         /* the page: we found it ourselves, and no client has it yet */
-	int pidfds[SLOTS_MAX]; /* -1: not watched */
-	bool found[SLOTS_MAX]; /* in the page: no client has told us of it yet */
+	bool is_found;               /* the page: we found it ourselves, and no client has it yet */
+	int pidfds[SLOTS_MAX];       /* -1: not watched */
+	bool found[SLOTS_MAX];       /* in the page: no client has told us of it yet */
+	bool is_stopping[SLOTS_MAX]; /* its last signal was SIGSTOP, which its threads have not been sent yet */
 	char *arg0;
 	pid_t spare; /* 0: there is none */
 	usec_t spared_at;
@@ -52,11 +53,22 @@ struct guard {
 
 /* ---- signals ---- */
 
-static int send_signal(const struct guard *g, size_t slot, int number)
+static int send_signal(struct guard *g, size_t slot, int number)
 {
+	g->is_stopping[slot] = number == SIGSTOP;
 	if (g->pidfds[slot] < 0)
 		return -ESRCH;
 	return syscall(SYS_pidfd_send_signal, g->pidfds[slot], number, NULL, 0) == 0 ? 0 : -errno;
+}
+
+/* After every process has its signal, because reading /proc may have to wait for memory. */
+static void stop_threads(struct guard *g)
+{
+	for (size_t i = 0; i < SLOTS_MAX; i++) {
+		if (g->is_stopping[i] && g->pidfds[i] >= 0)
+			process_stop_threads(g->pidfds[i]);
+		g->is_stopping[i] = false;
+	}
 }
 
 static usec_t now_cb(void *ctx)
@@ -154,7 +166,7 @@ static void give_up_page(struct guard *g)
 	end_spare(g);
 	for (size_t i = 0; i < SLOTS_MAX; i++)
 		if (g->pidfds[i] >= 0) {
-			(void)send_signal(g, i, SIGSTOP);
+			process_freeze(g->pidfds[i]);
 			unwatch(g, i);
 			g->core.watched[i] = false;
 		}
@@ -315,6 +327,7 @@ static void arm_timer(const struct guard *g, usec_t at)
 static _Noreturn void leave(struct guard *g)
 {
 	guard_core_leave(&g->core);
+	stop_threads(g);
 	(void)close(g->lock);
 	exit(0);
 }
@@ -328,6 +341,7 @@ static void turn(struct guard *g)
 		atomic_store(&g->core.page->release, GUARD_RELEASE);
 	guard_core_hold_again(&g->core);
 	arm_timer(g, guard_core_step(&g->core));
+	stop_threads(g);
 	if (poll(g->polls, ARRAY_LEN(g->polls), -1) < 0) {
 		CHECK(errno == EINTR);
 		return;
@@ -342,6 +356,7 @@ static void turn(struct guard *g)
 	if (g->polls[POLL_SIGNAL].revents)
 		leave(g);
 	(void)guard_core_step(&g->core); /* what the deadline demands comes before any talk */
+	stop_threads(g);
 	if (g->polls[POLL_LISTENER].revents)
 		client_accept(g);
 	else if (g->polls[POLL_CLIENT].revents)

@@ -28,8 +28,7 @@ static bool stop(const struct guard_slot *s)
 
 	if (fd < 0)
 		return false;
-	if (process_signal(fd, SIGSTOP) < 0)
-		(void)process_signal(fd, SIGKILL);
+	process_freeze(fd);
 	(void)close(fd);
 	return true;
 }

@@ -529,8 +529,7 @@ void guests_freeze(struct guests *g, size_t slot)
 	if (!guest)
 		return;
 	log_warning("vm %s: frozen by kedged because the guard is not running", guest->vm);
-	if (process_signal(guest->pidfd, SIGSTOP) < 0)
-		(void)process_signal(guest->pidfd, SIGKILL);
+	process_freeze(guest->pidfd);
 }
 
 void guests_close(struct guests *g)

@@ -63,8 +63,7 @@ static bool stop_unwatched(const char *dir, struct guard_page *page)
 		if (pidfd < 0)
 			continue;
 		log_warning("froze process %d, which runs a guest that no guard watches", (int)pids[i]);
-		if (process_signal(pidfd, SIGSTOP) < 0)
-			(void)process_signal(pidfd, SIGKILL);
+		process_freeze(pidfd);
 		(void)close(pidfd);
 		stopped = true;
 	}

@@ -4,6 +4,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -11,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -60,6 +63,51 @@ static void the_deadline_freezes_without_any_client(void **state)
 	wait_for_state(pid, 'T');
 	assert_true(clock_boottime() >= deadline);
 	wait_for_slot(f, SLOT, GUARD_HELD);
+}
+
+static _Atomic pid_t *vcpu; /* in shared memory */
+
+static void *run_vcpu(void *arg)
+{
+	*vcpu = gettid();
+	while (pause() < 0)
+		;
+	return arg;
+}
+
+static int block_parent(void *parent)
+{
+	return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == *(pid_t *)parent && pause();
+}
+
+/* The main thread then sleeps as it would on a hung disk. */
+static void hang_main_thread(int number KEDGE_UNUSED)
+{
+	static _Alignas(16) char stack[1 << 16];
+	pid_t self = getpid();
+	pthread_t thread;
+
+	if (pthread_create(&thread, NULL, run_vcpu, NULL) == 0)
+		(void)clone(block_parent, stack + sizeof stack, CLONE_VFORK, &self);
+}
+
+static void a_blocked_main_thread_does_not_delay_the_freeze(void **state)
+{
+	struct fixture *f = *state;
+	pid_t pid;
+
+	vcpu = mmap(NULL, sizeof *vcpu, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	assert_int_equal(sigaction(SIGUSR1, &(struct sigaction){.sa_handler = hang_main_thread}, NULL), 0);
+	pid = run_new_child(f, SLOT);
+	assert_int_equal(kill(pid, SIGUSR1), 0);
+	for (struct wait w = wait_until("the second thread runs"); *vcpu == 0;)
+		wait_more(&w);
+	wait_for_state(pid, 'D');
+	atomic_store(&f->page->deadline, clock_boottime());
+	wait_for_state(*vcpu, 'T');
+	wait_for_slot(f, SLOT, GUARD_HELD);
+	thaw(f, SLOT, clock_boottime() + FAR);
+	wait_for_state(*vcpu, 'S');
 }
 
 static void an_unguarded_one_goes_on(void **state)
@@ -461,6 +509,7 @@ int main(void)
 		TEST(a_watched_one_is_stopped_at_once),
 		TEST(an_order_thaws_and_its_end_holds),
 		TEST(the_deadline_freezes_without_any_client),
+		TEST(a_blocked_main_thread_does_not_delay_the_freeze),
 		TEST(an_unguarded_one_goes_on),
 		TEST(one_that_died_is_gone),
 		TEST(a_second_guard_ends_at_once),
