@@ -75,6 +75,7 @@ kedge_library(api SOURCES ${kinds}
   login_exchange.c
   logins.c
   principal.c
+  qos.c
   resource_change.c
   resource_read.c
   restart.c

@@ -186,6 +186,11 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "This month's cost is above the budget's amount. Nothing is stopped.",
 		.remedy = "see `kedge usage`, or raise the amount with `kedge edit budget NAME`",
 	},
+	[ALERT_QOS_NOT_APPLIED] = {
+		.code = "qos-not-applied", .severity = ALERT_WARNING,
+		.cause = "The VM runs without one of its [limits or its new size](../guides/sizing.md). Its node keeps trying.",
+		.remedy = "change the field with `kedge edit vm NAME`, or move the VM to a suitable node",
+	},
 	[ALERT_VM_ADDRESS_MISMATCH] = {
 		.code = "vm-address-mismatch", .legacy_key = "address", .severity = ALERT_WARNING,
 		.cause = "The guest uses an IP address other than the `address` of its NIC, so the anti-spoofing "

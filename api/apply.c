@@ -93,8 +93,8 @@ static const char *read_boot(const struct msgpack_object *doc, const struct comm
 }
 
 /* Whether it shall run is left as it is where the document does not say it. @old: NULL for a new VM, which runs. */
-static int read_document(const struct msgpack_object *doc, const char *where, const struct command_vm_put *old,
-			 struct command_vm_put *ret, struct err *e)
+static int read_document(struct api *api, const struct msgpack_object *doc, const char *where,
+			 const struct command_vm_put *old, struct command_vm_put *ret, struct err *e)
 {
 	struct command_vm_put v = {.vcpus = 1, .run = !old || old->run, .priority = PRIORITY_USUAL};
 	const char *wrong = NULL;
@@ -112,7 +112,7 @@ static int read_document(const struct msgpack_object *doc, const char *where, co
 	if (wrong)
 		return refuse(e, where, wrong);
 	*ret = v;
-	return 0;
+	return apply_guest_size(api, doc, ret, e);
 }
 
 /* Could any single node hold this VM? While one that may run VMs has not told what it has, nothing is refused. */
@@ -236,7 +236,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 
 	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
 	exists = store_vm(api->store, name, &old);
-	rc = read_document(doc, where, exists ? &old.spec : NULL, &v, e);
+	rc = read_document(api, doc, where, exists ? &old.spec : NULL, &v, e);
 	if (rc < 0)
 		return rc;
 	changed = !exists || !is_same(&v, &old.spec) || old.deleting;

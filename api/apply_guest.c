@@ -6,6 +6,7 @@
 #include "api/apply_container.h"
 #include "api/health_check.h"
 #include "api/passthrough.h"
+#include "api/qos.h"
 #include "api/spec.h"
 #include "image/image.h"
 
@@ -55,4 +56,15 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 	rc = rc < 0 ? PROTO_E_INVALID : apply_check_container(api, a, doc, spec, e);
 	free(spec);
 	return rc < 0 ? err_wrap(e, rc, "%s%svm '%s'", where, where[0] ? ": " : "", vm) : 0;
+}
+
+int apply_guest_size(struct api *api, const struct msgpack_object *doc, struct command_vm_put *v, struct err *e)
+{
+	struct vm_spec *spec = xcalloc(1, sizeof *spec);
+	int rc;
+
+	read_result(api->store, doc, v->name, spec);
+	rc = qos_plan_size(api, spec, v, e);
+	free(spec);
+	return rc;
 }

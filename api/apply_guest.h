@@ -9,4 +9,7 @@
 int apply_guest(struct api *api, struct applying *a, const struct msgpack_object *doc, const char *where,
 		const char *vm, struct err *e);
 
+/* [loop] qos_plan_size() for the flat document @doc. */
+int apply_guest_size(struct api *api, const struct msgpack_object *doc, struct command_vm_put *v, struct err *e);
+
 #endif

@@ -12,6 +12,7 @@
 #include "api/placement.h"
 #include "api/planning.h"
 #include "api/power.h"
+#include "api/qos.h"
 #include "api/sites.h"
 #include "api/sources.h"
 #include "api/witness.h"
@@ -32,6 +33,7 @@ static const struct method feature_methods[] = {
 	PLACEMENT_METHODS,
 	PLANNING_METHODS,
 	POWER_METHODS,
+	QOS_METHODS,
 	SITE_METHODS,
 	SOURCE_METHODS,
 	TIMING_METHODS,

@@ -2,6 +2,7 @@
  * The networks of the cluster. */
 #include "api/networks.h"
 
+#include "api/qos.h"
 #include "api/kinds.h"
 #include "api/firewall.h"
 #include "api/scope.h"
@@ -428,6 +429,9 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 	for (size_t i = 0; i < ret->n; i++)
 		card_on(store, &spec.networks[i], row.mac, node, &ret->v[i]);
 	ret->n_rules = firewall_rules(&spec, ret->rules, NULL);
+	ret->bandwidth = spec.qos.network_bandwidth;
+	for (size_t i = 0; i < ret->n; i++)
+		ret->v[i].queues = qos_nic_queues(&spec, row.spec.vcpus);
 }
 
 struct lan_given *networks_given(struct store *store, size_t *ret_n)

@@ -2,6 +2,7 @@
  * Converts the hardware fields of a VM for the node that runs it. */
 #include "api/platform.h"
 
+#include "api/qos.h"
 #include "api/spec.h"
 #include "resource/resource.h"
 
@@ -29,6 +30,7 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 					    .has_local_clock = strcmp(spec->clock, "local") == 0,
 					    .has_hyperv = spec->hyperv,
 					    .has_rng = spec->rng,
+					    .qos = qos_of(spec),
 					    .stays_off = strcmp(spec->on_shutdown, "stop") == 0,
 					    .n_boot = spec->n_boot_order,
 					    .n_drives = spec->n_cdrom};

@@ -39,17 +39,22 @@ static uint64_t mib_of(uint64_t kib)
 	return (kib + 1023) >> 10;
 }
 
-static void compare_size(const struct buf *args, const struct store_vm *vm, char ret[REASON_BYTES_MAX])
+static void compare_size(const struct buf *args, const struct store_vm *vm, struct vm_size live,
+			 char ret[REASON_BYTES_MAX])
 {
 	const char *memory = value_of(args, "-m"), *vcpus = value_of(args, "-smp");
 	uint64_t wanted = mib_of((vm->spec.memory_bytes + 1023) >> 10), has = wanted;
 	char text[80];
 
-	if (vcpus && strtoul(vcpus, NULL, 10) != vm->spec.vcpus) {
-		(void)snprintf(text, sizeof text, "vcpus %lu -> %u", strtoul(vcpus, NULL, 10), vm->spec.vcpus);
+	if (vcpus && !live.vcpus)
+		live.vcpus = (uint32_t)strtoul(vcpus, NULL, 10);
+	if (live.vcpus && live.vcpus != vm->spec.vcpus) {
+		(void)snprintf(text, sizeof text, "vcpus %u -> %u", live.vcpus, vm->spec.vcpus);
 		add(ret, text);
 	}
-	if (memory && strncmp(memory, "size=", 5) == 0)
+	if (live.memory_bytes)
+		has = mib_of(live.memory_bytes >> 10);
+	else if (memory && strncmp(memory, "size=", 5) == 0)
 		has = mib_of(strtoull(memory + 5, NULL, 10));
 	if (has != wanted) {
 		(void)snprintf(text, sizeof text, "memory %llu -> %llu MiB", (unsigned long long)has,
@@ -97,8 +102,8 @@ static bool has_value(const struct buf *args, const char *key, const char *value
 	return count(args, part) > 0;
 }
 
-void restart_explain(const struct buf *args, const struct store_vm *vm, const struct store_volume *disks,
-		     size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX])
+void restart_explain(const struct buf *args, const struct store_vm *vm, struct vm_size live,
+		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX])
 {
 	size_t known = 0;
 
@@ -107,7 +112,7 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, const st
 		return;
 	if (n_disks > 0 && disks[n_disks - 1].disk == VM_FIRMWARE_DISK) /* QEMU does not open it */
 		n_disks--;
-	compare_size(args, vm, ret);
+	compare_size(args, vm, live, ret);
 	if (!is_file(value_of(args, "-kernel"), vm->spec.kernel, vm->kernel_digest))
 		add(ret, "kernel");
 	if (!is_file(value_of(args, "-initrd"), vm->spec.initrd, vm->initrd_digest))
@@ -135,6 +140,8 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 		{"clock", "base=localtime", platform->has_local_clock},
 		{"hyperv", ",hv-relaxed", platform->has_hyperv},
 		{"rng", "\"driver\":\"virtio-rng-pci\"", platform->has_rng},
+		{"qos.free-page-reporting", "\"free-page-reporting\":true", platform->qos.reports_free_pages},
+		{"qos.parallel-io", "\"qom-type\":\"iothread\"", platform->qos.has_parallel_io},
 	};
 	bool has_compatible, has_virtio;
 

@@ -5,13 +5,15 @@
 
 #include "hypervisor/hypervisor.h"
 #include "resource/resource.h"
+#include "scheduler/scheduler.h"
 #include "store/store.h"
 
 /* [any] In words, what of its definition a running VM does not have; "" when it has all. @args: the arguments of its
  * QEMU, each with a zero behind it. They say what it has whoever started it, and after an upgrade too. @lacks_cards:
- * its network cards could not be changed. Without @disks, they are not compared. */
-void restart_explain(const struct buf *args, const struct store_vm *vm, const struct store_volume *disks,
-		     size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX]);
+ * its network cards could not be changed. Without @disks, they are not compared. @live replaces the size in @args
+ * unless it is zero. */
+void restart_explain(const struct buf *args, const struct store_vm *vm, struct vm_size live,
+		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX]);
 
 /* [any] Add @what to such a @text, unless it is NULL or empty. */
 void restart_add(char text[REASON_BYTES_MAX], const char *what);

@@ -14,7 +14,7 @@ static const char *const alert_kinds[ALERT_CODES] = {
 	[ALERT_REPLICA_KEPT] = "volume",         [ALERT_JOB_FAILED] = "job",
 	[ALERT_BACKUP_OVERDUE] = "vm",           [ALERT_BACKUP_PRUNE_FAILING] = "vm",
 	[ALERT_BACKUP_THAW_FAILING] = "vm",      [ALERT_SECRET_FETCH_FAILING] = "secret",
-	[ALERT_PLACEMENT_VIOLATED] = "vm",
+	[ALERT_PLACEMENT_VIOLATED] = "vm",       [ALERT_QOS_NOT_APPLIED] = "vm",
 };
 
 /* ---- seeing ---- */

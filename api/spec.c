@@ -266,6 +266,10 @@ static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool c
 		fields[kind_field(&vm_kind, "disks") - vm_kind.fields].counts = COUNTS_AT_ONCE;
 	if (to->n_cdrom > from->n_cdrom)
 		fields[kind_field(&vm_kind, "cdrom") - vm_kind.fields].counts = COUNTS_NEXT_START;
+	if (from->scaling.max_vcpus)
+		fields[kind_field(&vm_kind, "vcpus") - vm_kind.fields].counts = COUNTS_AT_ONCE;
+	if (from->scaling.max_memory)
+		fields[kind_field(&vm_kind, "memory") - vm_kind.fields].counts = COUNTS_AT_ONCE;
 	k.fields = fields;
 	return tell(&k, from, to, p);
 }

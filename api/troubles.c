@@ -19,6 +19,7 @@
 #include "api/passthrough.h"
 #include "api/placement.h"
 #include "api/planning.h"
+#include "api/qos.h"
 #include "api/power.h"
 #include "api/routine.h"
 #include "api/scope.h"
@@ -482,6 +483,7 @@ static void find_all(struct trouble_list *l)
 	passthrough_find_alerts(l);
 	placement_find_alerts(l);
 	planning_find_alerts(l);
+	qos_find_alerts(l);
 	web_server_find_alerts(l);
 	certs_find_alerts(l);
 	encryption_find_alerts(l);

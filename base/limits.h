@@ -49,9 +49,10 @@
 #define RESOURCE_STATUS_BYTES_MAX 1024u
 #define RESOURCE_KIND_BYTES_MAX   (2u << 20) /* all objects of one kind: the state is hashed and sent as a whole */
 
-#define VCPUS_MAX        255 /* more would require an IOMMU in the guest */
-#define MEMORY_BYTES_MIN (32ULL << 20)
-#define MEMORY_BYTES_MAX (4ULL << 40)
+#define VCPUS_MAX         255 /* more would require an IOMMU in the guest */
+#define MEMORY_BYTES_MIN  (32ULL << 20)
+#define MEMORY_BYTES_MAX  (4ULL << 40)
+#define MEMORY_STEP_BYTES (128ULL << 20) /* of live resizing: a memory block of Linux */
 
 #define FRAME_BYTES_MAX       (1u << 20)  /* a message on a peer link or the control port */
 #define REQUEST_VALUES_MAX    (96u << 10) /* numbers, texts, lists and maps in a request: each takes its time */

@@ -42,7 +42,7 @@ struct args {
 	const char *address; /* of a witness */
 	bool windows;
 	bool forecast, csv;
-	const char *by;
+	const char *by, *size;
 	const char *cdroms[VM_CDROMS_MAX];
 	size_t n_cdroms; /* as given; may exceed VM_CDROMS_MAX */
 	const char *entrypoint;

@@ -194,8 +194,8 @@ const struct command core_commands[] = {
 	 "--user", 1, command_registry_login},
 	{"vm show", "NAME", "show the details of a VM, with its disks and NICs", "", "--stale", 1, command_vm_show},
 	{"vm create",
-	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--memory 1GiB] [--vcpus N] [--network lan] "
-	 "[--ssh-key FILE] [--user NAME] [--encrypt] [--dry-run] [--wait]",
+	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--size small] [--memory 1GiB] [--vcpus N] "
+	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [--dry-run] [--wait]",
 	 "create a VM from an image or an installer ISO",
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
@@ -205,8 +205,9 @@ const struct command core_commands[] = {
 	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
 	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
 	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".",
-	 "--image --cdrom --windows --disk --memory --vcpus --network --ssh-key --user --encrypt --dry-run --wait", 1,
-	 command_vm_create},
+	 "--image --cdrom --windows --disk --size --memory --vcpus --network --ssh-key --user --encrypt --dry-run "
+	 "--wait",
+	 1, command_vm_create},
 	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"

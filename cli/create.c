@@ -125,22 +125,29 @@ static void write_platform(const struct args *args, struct buf *ret)
 		buf_printf(ret, "]\n");
 }
 
+static void write_size(const struct args *args, struct buf *ret)
+{
+	const char *const fields[][3] = {{"size", args->size, NULL},
+					 {"memory", args->memory, args->windows ? WINDOWS_MEMORY : MEMORY_USUAL},
+					 {"vcpus", args->vcpus, args->windows ? WINDOWS_VCPUS : NULL}};
+
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
+		const char *value = fields[i][1] || args->size ? fields[i][1] : fields[i][2];
+
+		if (value) {
+			buf_printf(ret, "\n%s: ", fields[i][0]);
+			add_text(value, strlen(value), ret);
+		}
+	}
+}
+
 static int write_document(const struct args *args, uint64_t size, struct buf *ret, struct err *e)
 {
-	const char *memory = args->windows ? WINDOWS_MEMORY : MEMORY_USUAL;
-	const char *vcpus = args->windows && !args->vcpus ? WINDOWS_VCPUS : args->vcpus;
 	int rc = 0;
 
-	if (args->memory)
-		memory = args->memory;
 	buf_printf(ret, "kind: vm\nname: ");
 	add_text(args->words[0], strlen(args->words[0]), ret);
-	buf_printf(ret, "\nmemory: ");
-	add_text(memory, strlen(memory), ret);
-	if (vcpus) {
-		buf_printf(ret, "\nvcpus: ");
-		add_text(vcpus, strlen(vcpus), ret);
-	}
+	write_size(args, ret);
 	buf_printf(ret, "\ndisks: [{name: root, size: ");
 	if (args->disk)
 		add_text(args->disk, strlen(args->disk), ret);

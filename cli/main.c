@@ -67,6 +67,7 @@ static const struct option_slot options[] = {
 	FLAG("--forecast", forecast),
 	FLAG("--csv", csv),
 	VALUE("--by", by),
+	VALUE("--size", size),
 	VALUE("--disk", disk),
 	VALUE("--memory", memory),
 	VALUE("--vcpus", vcpus),

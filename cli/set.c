@@ -128,6 +128,29 @@ static int assign(json_t *object, char *path, const char *value, struct err *e)
 	return err_set(e, PROTO_E_INVALID, "no such field or list item (see kedge get vm; example: disks.root.size)");
 }
 
+/* A named size and explicit values replace each other. */
+static int prepare_size(json_t *doc, const char *field, bool has_value, struct err *e)
+{
+	const json_t *scaling = json_object_get(doc, "scaling");
+	const char *automatic = json_string_value(json_object_get(scaling, "automatic"));
+	bool is_named = has_value && strcmp(field, "size") == 0;
+	bool sets_vcpus = is_named || strcmp(field, "vcpus") == 0,
+	     sets_memory = is_named || strcmp(field, "memory") == 0;
+
+	if (automatic && strcmp(automatic, "true") == 0 &&
+	    ((sets_vcpus && json_object_get(scaling, "max-vcpus")) ||
+	     (sets_memory && json_object_get(scaling, "max-memory"))))
+		return err_set(e, PROTO_E_INVALID,
+			       "the VM resizes itself; put scaling.automatic=false before this field");
+	if (is_named) {
+		(void)json_object_del(doc, "vcpus");
+		(void)json_object_del(doc, "memory");
+	} else if (sets_vcpus || sets_memory) {
+		(void)json_object_del(doc, "size");
+	}
+	return 0;
+}
+
 static int assign_all(const struct args *args, json_t *doc, struct err *e)
 {
 	const char *run = json_string_value(json_object_get(doc, "run"));
@@ -144,7 +167,7 @@ static int assign_all(const struct args *args, json_t *doc, struct err *e)
 		(void)snprintf(path, sizeof path, "%.*s", n, word);
 		if (invalid)
 			return err_set(e, PROTO_E_INVALID, "vm set: %s %s", path, invalid);
-		if (assign(doc, path, word + n + 1, e) < 0) {
+		if (prepare_size(doc, path, word[n + 1], e) < 0 || assign(doc, path, word + n + 1, e) < 0) {
 			(void)err_wrap(e, PROTO_E_INVALID, "vm set: %.*s", n, word);
 			return PROTO_E_INVALID;
 		}

@@ -16,7 +16,7 @@ PATH=$PATH:/usr/sbin:/sbin
 self=$(readlink -f "$0")
 config=$HOME/.config/containers
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kedge/container
-modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng)
+modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon)
 work=
 
 die() {

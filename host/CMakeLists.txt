@@ -14,6 +14,7 @@ kedge_library(host SOURCES
   guest_health.c
   guest_migration.c
   guest_platform.c
+  guest_qos.c
   guest_usb.c
   guests.c
   guests_open.c

@@ -138,6 +138,7 @@ void guest_disks_event(struct guests *g, const struct hypervisor_event *ev)
 		return;
 	d = &guest->disks;
 	d->is_busy = false;
+	guest->qos.is_due |= guest->qos.wanted.is_used; /* a new disk needs its limits */
 	note_missing(guest, ev);
 	if (d->has_moved) /* they are kept by position */
 		memset(guest->sizes, 0, sizeof guest->sizes);

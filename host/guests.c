@@ -121,6 +121,7 @@ static void started(struct guests *g, const struct hypervisor_event *ev)
 	}
 	if (!guest_is_incoming(g, guest)) /* the source may not have told the guest of a growth yet */
 		memcpy(guest->sizes, ev->sizes, sizeof guest->sizes);
+	guest->qos.has_booted_here = !guest_is_incoming(g, guest);
 	cards_told(g->cards, ev);
 	if (ev->text[0])
 		log_warning("vm %s: %s", ev->vm, ev->text);
@@ -281,6 +282,10 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 		break;
 	case HYPERVISOR_USB:
 		guest_usb_event(g, ev);
+		break;
+	case HYPERVISOR_TUNED:
+	case HYPERVISOR_ONLINE:
+		guest_qos_event(g, ev);
 		break;
 	case HYPERVISOR_FORGOTTEN:
 		break;
@@ -470,6 +475,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 		resume_step(g, i, volumes, now);
 		guest_disks_step(g, i, volumes, now);
 		guest_usb_step(g, i, now);
+		guest_qos_step(g, i, volumes, now);
 		resize_step(g, i, volumes, now);
 		guest_health_step(g, i, volumes, now);
 		guest_media_step(g, i, volumes, now);

@@ -63,6 +63,11 @@ void guests_step(struct guests *g, const struct volumes *volumes);
 const char *guests_missing_disks(struct guests *g, const char *vm, uint64_t gen);
 /* [loop] Why a USB device that is plugged in cannot be reconnected; "" or NULL if there is none. */
 const char *guests_missing_usb(struct guests *g, const char *vm, uint64_t gen);
+/* [loop] Likewise, why a size or a limit is not in effect. The text begins with GUEST_QOS_FAILED. */
+#define GUEST_QOS_FAILED "cannot apply "
+const char *guests_qos_problem(struct guests *g, const char *vm, uint64_t gen);
+/* [loop] What a resizable guest has now; zero for other guests. */
+struct vm_size guests_live_size(struct guests *g, const char *vm, uint64_t gen);
 
 /* What a start needs besides the VM's row. */
 struct guests_start {

@@ -61,6 +61,17 @@ struct guest_usb {
 	char problem[REASON_BYTES_MAX];
 };
 
+struct guest_qos {
+	struct hypervisor_qos wanted;
+	uint64_t changes, revision; /* of the store and of the VM, when that was loaded */
+	bool has_booted_here;       /* so it has no limits from a previous kedged or another node */
+	bool is_due, is_busy;
+	usec_t next_look, next_tune, next_measure;
+	struct hypervisor_use use, period_start;
+	struct sizing_quiet quiet;
+	char problem[REASON_BYTES_MAX];
+};
+
 struct guest_container {
 	bool is_one;
 	uint64_t log_start; /* what its console log has before this offset is from earlier runs */
@@ -82,6 +93,7 @@ struct guest {
 	struct guest_media media;
 	struct guest_disks disks;
 	struct guest_usb usb;
+	struct guest_qos qos;
 	struct guest_container container;
 	/* QEMU paused it, since its disk was not served: it is resumed until this time, again and again, because
 	 * libvirt can take a resume for done that the next error has undone. 0: it was not paused */
@@ -167,6 +179,10 @@ void guest_container_explain_exit(const struct guest *guest, char reason[REASON_
 /* guest_usb.c */
 void guest_usb_step(struct guests *g, struct guest *guest, usec_t now);
 void guest_usb_event(struct guests *g, const struct hypervisor_event *ev);
+
+/* guest_qos.c */
+void guest_qos_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);
+void guest_qos_event(struct guests *g, const struct hypervisor_event *ev);
 
 /* guest_health.c */
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

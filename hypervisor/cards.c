@@ -29,6 +29,7 @@ static int make_device(const struct hypervisor *h, const char *vm, const struct 
 	if (rc < 0 || !lan_device_is_own(ret))
 		return rc;
 	lan_device(h->config.root, vm, card->slot, device);
+	ret->is_multiqueue = card->queues > 0;
 	return lan_device_make(device, ret, card->mac, vm, e);
 }
 
@@ -49,7 +50,7 @@ bool cards_make(const struct hypervisor *h, const struct hypervisor_vm *vm, stru
 static int guard_device(const struct hypervisor *h, const struct hypervisor_vm *vm, const struct hypervisor_card *card,
 			struct err *e)
 {
-	struct lan_limits limits = {.n = vm->cards.n_rules};
+	struct lan_limits limits = {.n = vm->cards.n_rules, .bandwidth = vm->cards.bandwidth};
 	char device[IFNAMSIZ];
 
 	memcpy(limits.address, card->address, sizeof limits.address);

@@ -6,6 +6,7 @@
 
 #include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
+#include "hypervisor/qos_xml.h"
 
 #include <libxml/parser.h>
 #include <stdio.h>
@@ -33,7 +34,6 @@ static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, cons
 	(void)child(domain, "title", "%s", place->title);
 	memory = child(domain, "memory", "%llu", (unsigned long long)vm->memory_bytes);
 	attribute(memory, "unit", "bytes");
-	(void)child(domain, "vcpu", "%u", vm->vcpus);
 }
 
 static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)
@@ -216,6 +216,8 @@ static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hype
 	if (is_own)
 		attribute(target, "managed", "no");
 	attribute(child(node, "model", NULL), "type", platform->is_compatible ? "e1000e" : "virtio");
+	if (card->queues && !platform->is_compatible)
+		number_attribute(child(node, "driver", NULL), "queues", card->queues);
 	if (!platform_boots_from_network(platform))
 		attribute(child(node, "rom", NULL), "enabled", "no");
 	return node;
@@ -401,6 +403,7 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 		add_boot(domain, vm, place);
 		add_hardware(domain, vm, strcmp(place->type, "kvm") == 0);
 		add_devices(domain, vm, place);
+		qos_add(domain, vm);
 		if (vm->own_files && strcmp(place->type, "test") != 0)
 			add_owner(domain, place);
 		xmlDocDumpMemory(doc, &text, NULL);

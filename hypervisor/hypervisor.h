@@ -12,9 +12,11 @@
 #include "health/health.h"
 #include "lan/lan.h"
 
+#include <sched.h>
+
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        13
+#define HYPERVISOR_VERSION        14
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -53,7 +55,8 @@ struct hypervisor_disk {
 struct hypervisor_card {
 	struct lan_network network;
 	char mac[18];
-	uint32_t slot; /* where the guest finds it, below VM_CARDS_MAX */
+	uint32_t slot;   /* where the guest finds it, below VM_CARDS_MAX */
+	uint32_t queues; /* 0: one */
 	char address[LAN_ADDRESS_BYTES_MAX];
 };
 
@@ -63,9 +66,31 @@ struct hypervisor_cards {
 	struct hypervisor_card v[VM_CARDS_MAX];
 	size_t n_rules;
 	struct lan_rule rules[LAN_RULES_MAX];
+	uint64_t bandwidth; /* as in struct lan_limits */
 };
 
 enum hypervisor_boot { HYPERVISOR_BOOT_DISK, HYPERVISOR_BOOT_CDROM, HYPERVISOR_BOOT_NETWORK };
+
+/* The groups qos and scaling of a VM. All zero is no limit and a fixed size. */
+struct hypervisor_qos {
+	bool is_used; /* tune() has something to do */
+	bool reports_free_pages, has_parallel_io;
+	bool is_node_full; /* for tune(): nothing may be added */
+	uint32_t cpu_weight, cpu_limit, disk_iops;
+	uint64_t disk_bandwidth;
+	cpu_set_t pins;
+	uint32_t min_vcpus, max_vcpus;
+	uint64_t min_memory, max_memory;
+	usec_t period; /* of automatic resizing; 0: it is off */
+};
+
+/* What a resizable guest has and uses. */
+struct hypervisor_use {
+	usec_t at, cpu_time;
+	uint32_t vcpus;
+	uint64_t memory_bytes, available_bytes;
+	bool has_available;
+};
 
 /* The hardware options. All zero is the hardware of earlier releases. */
 struct hypervisor_platform {
@@ -76,6 +101,7 @@ struct hypervisor_platform {
 	enum hypervisor_boot boot[HYPERVISOR_BOOT_DEVICES];
 	size_t n_drives;
 	char media[VM_CDROMS_MAX][PATH_BYTES_MAX]; /* "": the drive is empty */
+	struct hypervisor_qos qos;
 };
 
 /* A USB or PCI device of this node. */
@@ -165,6 +191,8 @@ enum hypervisor_event_kind {
 			   */
 	HYPERVISOR_USB,   /* it has the available USB devices; or code and text. -EAGAIN: repeat the request */
 	HYPERVISOR_POWERED_OFF, /* by the guest, not by a signal; without gen */
+	HYPERVISOR_TUNED,       /* code and text for the first field that could not be applied */
+	HYPERVISOR_ONLINE,      /* see use */
 };
 
 struct hypervisor_event {
@@ -187,6 +215,7 @@ struct hypervisor_event {
 	enum hypervisor_step step; /* MIGRATION */
 	uint64_t migration;
 	struct hypervisor_progress progress;
+	struct hypervisor_use use; /* ONLINE */
 };
 
 /* A QEMU that libvirt lists at opening; its pid may be gone already. */
@@ -233,6 +262,10 @@ struct hypervisor_ops {
 	void (*disks)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] Replace its USB devices by those of @vm -> USB. Harmless when it has them. */
 	void (*usb)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
+	/* [loop] Give it the size and the limits of @vm -> TUNED. Harmless when it has them. */
+	void (*tune)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
+	/* [loop] Have its agent, if any, use the vCPUs and the memory of @vm -> ONLINE. */
+	void (*online)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] Hand @command (JSON) to the agent inside the guest -> AGENT, with @ticket. It has some seconds. */
 	void (*agent)(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket);
 	/* [loop] Connect a socket to the VNC server of its QEMU -> SCREEN, with @ticket. */

@@ -202,6 +202,7 @@ static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm
 	take(domain, local, "title");
 	take(domain, local, "seclabel");
 	remove_all(domain, "resource");
+	remove_all(domain, "cputune"); /* it may not suit this node, and is set again once the guest runs */
 	take(devices, own, "serial");
 	remove_all(devices, "console");
 	remove_all(devices, "emulator");

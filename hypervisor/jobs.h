@@ -14,6 +14,8 @@ void job_cards(struct hypervisor *h, const struct hypervisor_vm *vm, struct hype
 void job_media(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_disks(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_usb(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
+void job_tune(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
+void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);
 void job_screen(struct hypervisor *h, const char *vm, struct hypervisor_event *ev);
 void job_agent(struct hypervisor *h, const char *vm, const char *command, struct hypervisor_event *ev);
 void job_examine(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev);

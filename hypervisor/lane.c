@@ -64,6 +64,12 @@ static void run(struct hypervisor *h, const char *vm, const struct job *job)
 	case LANE_USB:
 		job_usb(h, &job->spec, &ev);
 		break;
+	case LANE_TUNE:
+		job_tune(h, &job->spec, &ev);
+		break;
+	case LANE_ONLINE:
+		job_online(h, &job->spec, &ev);
+		break;
 	case LANE_AGENT:
 		job_agent(h, vm, job->command, &ev);
 		break;
@@ -145,9 +151,10 @@ static struct lane *lane_new(struct hypervisor *h, const char *vm, enum lane_rol
 
 static void add(struct hypervisor *h, const char *vm, struct job *job)
 {
-	enum lane_role role = job->kind == LANE_AGENT || job->kind == LANE_SCREEN ? ROLE_AGENT
-			      : job->kind == LANE_EXAMINE                         ? ROLE_HEALTH
-										  : ROLE_CONTROL;
+	enum lane_role role = job->kind == LANE_AGENT || job->kind == LANE_SCREEN || job->kind == LANE_ONLINE
+				      ? ROLE_AGENT
+			      : job->kind == LANE_EXAMINE ? ROLE_HEALTH
+							  : ROLE_CONTROL;
 	bool is_new;
 	struct lane *l;
 

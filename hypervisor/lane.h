@@ -14,6 +14,8 @@ enum lane_job {
 	LANE_MEDIA,
 	LANE_DISKS,
 	LANE_USB,
+	LANE_TUNE,
+	LANE_ONLINE,
 	LANE_FORGET,
 	LANE_AGENT,
 	LANE_SCREEN,
@@ -22,7 +24,7 @@ enum lane_job {
 };
 
 /* [loop] Queue @job on the lane of @vm; its result comes as an event. @spec: of LANE_START, LANE_RESIZE, LANE_CARDS,
- * LANE_MEDIA, LANE_DISKS, LANE_USB and LANE_EXAMINE, else NULL.
+ * LANE_MEDIA, LANE_DISKS, LANE_USB, LANE_TUNE, LANE_ONLINE and LANE_EXAMINE, else NULL.
  */
 void lane_add(struct hypervisor *h, enum lane_job job, const char *vm, uint64_t gen, const struct hypervisor_vm *spec);
 

@@ -180,6 +180,16 @@ static void op_usb(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_
 	lane_add(h, LANE_USB, vm->name, gen, vm);
 }
 
+static void op_tune(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
+{
+	lane_add(h, LANE_TUNE, vm->name, gen, vm);
+}
+
+static void op_online(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
+{
+	lane_add(h, LANE_ONLINE, vm->name, gen, vm);
+}
+
 static void op_agent(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket)
 {
 	lane_ask(h, vm, command, ticket);
@@ -244,6 +254,8 @@ __attribute__((visibility("default"))) const struct hypervisor_ops kedge_hypervi
 	.media = op_media,
 	.disks = op_disks,
 	.usb = op_usb,
+	.tune = op_tune,
+	.online = op_online,
 	.agent = op_agent,
 	.screen = op_screen,
 	.examine = op_examine,

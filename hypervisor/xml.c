@@ -26,6 +26,14 @@ void attribute(xmlNodePtr node, const char *name, const char *value)
 	(void)xmlNewProp(node, BAD_CAST name, BAD_CAST value);
 }
 
+void number_attribute(xmlNodePtr node, const char *name, uint64_t value)
+{
+	char text[24];
+
+	(void)snprintf(text, sizeof text, "%llu", (unsigned long long)value);
+	attribute(node, name, text);
+}
+
 char *dump(xmlNodePtr node)
 {
 	xmlBufferPtr text = xmlBufferCreate();

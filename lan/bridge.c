@@ -187,9 +187,10 @@ bool bridge_is_in(const char *bridge, uint32_t vlan)
 
 /* ---- guests' ports ---- */
 
-int bridge_tap_open(const char *name, struct err *e)
+static int open_tap(const char *name, bool is_multiqueue, struct err *e)
 {
-	struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR};
+	struct ifreq request = {.ifr_flags =
+					IFF_TAP | IFF_NO_PI | IFF_VNET_HDR | (is_multiqueue ? IFF_MULTI_QUEUE : 0)};
 	int fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC | O_NONBLOCK), rc;
 
 	(void)snprintf(request.ifr_name, sizeof request.ifr_name, "%s", name);
@@ -201,12 +202,17 @@ int bridge_tap_open(const char *name, struct err *e)
 	return rc;
 }
 
+int bridge_tap_open(const char *name, struct err *e)
+{
+	return open_tap(name, false, e);
+}
+
 /* As libvirt does it: the first byte keeps the bridge from taking the address of the port for its own. */
-static int make_tap(const char *name, const char *mac, struct err *e)
+static int make_tap(const char *name, const char *mac, bool is_multiqueue, struct err *e)
 {
 	struct ifreq request = {.ifr_hwaddr.sa_family = ARPHRD_ETHER};
 	uint8_t *a = (uint8_t *)request.ifr_hwaddr.sa_data;
-	int fd = bridge_tap_open(name, e), rc = 0;
+	int fd = open_tap(name, is_multiqueue, e), rc = 0;
 
 	if (fd < 0)
 		return fd;
@@ -272,9 +278,10 @@ int bridge_attach(const char *name, const char *bridge, uint32_t vlan, const cha
 	return rc == 0 ? 0 : err_set(e, -EIO, "cannot join VLAN %u of bridge '%s': %s", vlan, bridge, nl_geterror(rc));
 }
 
-int bridge_tap(const char *name, const char *bridge, uint32_t vlan, const char *mac, const char *alias, struct err *e)
+int bridge_tap(const char *name, const char *bridge, uint32_t vlan, const char *mac, const char *alias,
+	       bool is_multiqueue, struct err *e)
 {
-	int rc = make_tap(name, mac, e);
+	int rc = make_tap(name, mac, is_multiqueue, e);
 
 	return rc < 0 ? rc : bridge_attach(name, bridge, vlan, alias, e);
 }

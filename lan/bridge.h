@@ -24,7 +24,7 @@ bool bridge_is_in(const char *bridge, uint32_t vlan);
 /* [any] A tap with the address of the guest @mac as a port of the bridge, down. It is in @vlan alone, and sees no tags;
  * 0: wherever the bridge has its ports. */
 int bridge_tap(const char *name, const char *bridge, uint32_t vlan, const char *mac, const char *alias,
-	       struct err *e) KEDGE_MUST_CHECK;
+	       bool is_multiqueue, struct err *e) KEDGE_MUST_CHECK;
 /* [any] Make an existing tap such a port. With @alias NULL it keeps its alias. */
 int bridge_attach(const char *name, const char *bridge, uint32_t vlan, const char *alias,
 		  struct err *e) KEDGE_MUST_CHECK;

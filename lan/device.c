@@ -72,7 +72,7 @@ int lan_device_make(const char *device, const struct lan_place *place, const cha
 
 	(void)snprintf(alias, sizeof alias, "kedge %s", vm);
 	lan_device_remove(device);
-	rc = place->is_bridge ? bridge_tap(device, place->card, place->vlan, mac, alias, e)
+	rc = place->is_bridge ? bridge_tap(device, place->card, place->vlan, mac, alias, place->is_multiqueue, e)
 			      : links_add(device, "macvtap", place->card, mac, alias, e);
 	if (rc == 0)
 		rc = links_set(device, IFF_NOARP, 0, e);

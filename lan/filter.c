@@ -92,6 +92,12 @@ static void add_sender(struct buf *text, const char *mac, const char *address)
 			   address);
 }
 
+static void add_bandwidth(struct buf *text, const struct lan_limits *limits)
+{
+	if (limits->bandwidth)
+		buf_printf(text, "limit rate over %llu bytes/second drop\n", (unsigned long long)limits->bandwidth);
+}
+
 int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits, struct err *e)
 {
 	bool in = has_rules(limits, true), out = has_rules(limits, false);
@@ -102,12 +108,14 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "ingress" : "egress", device);
 	add_sender(&text, mac, limits->address);
+	add_bandwidth(&text, limits);
 	if (in)
 		remember(&text, false, "asked");
 	if (out)
 		add_rules(&text, limits, false, "heard");
 	buf_printf(&text, "}\nchain to {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "egress" : "ingress", device);
+	add_bandwidth(&text, limits);
 	if (out)
 		remember(&text, true, "heard");
 	if (in)

@@ -16,6 +16,7 @@ struct lan_place {
 	char card[IFNAMSIZ];
 	bool is_bridge;
 	uint32_t vlan; /* of a bridge that keeps them apart: a guest's port is in this one; 0: as the bridge has it */
+	bool is_multiqueue; /* for lan_device_make() */
 };
 
 /* [any] The card that has the node's own address, @listen: "HOST:PORT". -ENODEV: none that guests could use; @e says
@@ -65,6 +66,7 @@ struct lan_limits {
 	char address[LAN_ADDRESS_BYTES_MAX]; /* it speaks as no other; "": as it likes */
 	size_t n;
 	struct lan_rule rules[LAN_RULES_MAX]; /* where none is for a direction, all passes */
+	uint64_t bandwidth;                   /* bytes per second in each direction; 0: any */
 };
 
 /* An address that a VM was given: no other guest can speak as it. */

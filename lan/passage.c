@@ -138,7 +138,7 @@ static int plug(const struct passage *p, size_t i, const char *bridge, uint32_t 
 	int rc = links_remove(p->devices[i], NULL), fd;
 
 	if (rc == 0)
-		rc = bridge_tap(p->devices[i], bridge, vlan, macs[i], "kedge firewall probe", NULL);
+		rc = bridge_tap(p->devices[i], bridge, vlan, macs[i], "kedge firewall probe", false, NULL);
 	fd = rc < 0 ? rc : bridge_tap_open(p->devices[i], NULL);
 	if (fd >= 0 && links_set(p->devices[i], IFF_UP, 0, NULL) == 0)
 		return fd;

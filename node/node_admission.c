@@ -15,17 +15,22 @@ struct draft {
 	const struct vm_proposal *proposals[VMS_MAX]; /* NULL: unchanged */
 };
 
+struct vm_proposal node_proposal_of(const struct node *n, const struct store_vm *row)
+{
+	return (struct vm_proposal){.rules = n->rules.vms[row - n->vms],
+				    .run = true,
+				    .memory_bytes = row->spec.memory_bytes,
+				    .vcpus = row->spec.vcpus,
+				    .priority = row->spec.priority};
+}
+
 bool node_propose_start(const struct node *n, const char *vm, struct vm_proposal *ret)
 {
 	const struct store_vm *row = node_find_vm(n, vm);
 
 	if (!row || row->spec.run)
 		return false;
-	*ret = (struct vm_proposal){.rules = n->rules.vms[row - n->vms],
-				    .run = true,
-				    .memory_bytes = row->spec.memory_bytes,
-				    .vcpus = row->spec.vcpus,
-				    .priority = row->spec.priority};
+	*ret = node_proposal_of(n, row);
 	return true;
 }
 

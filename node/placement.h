@@ -8,6 +8,7 @@
 struct node;
 struct node_profile_spec;
 struct placement_policy_spec;
+struct store_vm;
 struct vm_placement;
 
 /* The rules of one VM, with nodes resolved and other VMs still named. */
@@ -62,6 +63,8 @@ struct vm_proposal {
 	node_id_t replicas[REPLICAS_MAX]; /* of the new disk with the fewest; 0 after the last */
 };
 
+/* A row of node_vms(), running. */
+struct vm_proposal node_proposal_of(const struct node *n, const struct store_vm *row);
 /* The proposal to start @vm. False: it does not exist, or should already run. */
 bool node_propose_start(const struct node *n, const char *vm, struct vm_proposal *ret);
 

@@ -7,6 +7,7 @@
 #include "resource/container.h"
 #include "resource/kinds.h"
 #include "resource/placement.h"
+#include "resource/qos.h"
 
 /* The first member of every spec says which fields were said: kind_said(). The others have their defaults. */
 
@@ -145,6 +146,9 @@ struct vm_spec {
 	struct vm_boot boot;
 	struct vm_ha ha;
 	struct vm_placement placement;
+	char size[12];
+	struct vm_qos qos;
+	struct vm_scaling scaling;
 	struct vm_cloud_init cloud_init;
 	uint32_t n_disks;
 	struct volume_spec disks[VM_DISKS_MAX];

@@ -50,6 +50,8 @@ int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mi
 		rc = check_ssh_keys(&vm->login, unpack_key(root, "login"), m);
 	if (rc == 0)
 		rc = container_check(&vm->container, unpack_key(root, "container"), m);
+	if (rc == 0)
+		rc = qos_check(vm, vm_spec_vcpus(vm), vm_spec_memory(vm), root, m);
 	if (rc < 0 || vm->container.image[0])
 		return rc;
 	if (vm->run && vm->boot.kernel[0] == '\0' && vm->n_disks + vm->n_cdrom == 0)

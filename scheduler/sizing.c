@@ -10,6 +10,8 @@
 #define SATURATED         0.9f
 #define TARGET_LOAD       0.6f
 #define MEMORY_STEP       (256ull << 20)
+#define GROW_LOAD         0.85f /* of the vCPUs or the memory */
+#define QUIET_PERIODS     5
 
 static struct vm_size size_for(float cpus, float memory_bytes)
 {
@@ -60,4 +62,41 @@ void sizing_advise(struct vm_size size, const struct sizing_hour *hours, size_t 
 		ret->verdict = SIZING_FITS;
 		advise_smaller(&peak, known / TREND_DAY, ret);
 	}
+}
+
+/* All in units of one resource. It grows by half, and shrinks by a quarter if the load then stays within the target. */
+static uint64_t scale(uint64_t has, float used, uint64_t min, uint64_t max, uint32_t *quiet)
+{
+	uint64_t more = has + (has + 1) / 2, less = has - (has + 3) / 4;
+
+	less = less > min ? less : min;
+	*quiet = used <= TARGET_LOAD * (float)less ? *quiet + 1 : 0;
+	if (used > GROW_LOAD * (float)has)
+		return more < max ? more : max;
+	if (*quiet < QUIET_PERIODS)
+		return has;
+	*quiet = 0;
+	return less;
+}
+
+void sizing_scale(const struct sizing_input *in, struct sizing_quiet *quiet, struct sizing_advice *ret)
+{
+	const uint64_t step = MEMORY_STEP_BYTES;
+	float used = (float)in->size.memory_bytes - in->available_bytes;
+
+	*ret = (struct sizing_advice){.verdict = SIZING_FITS, .size = in->size};
+	ret->size.vcpus = (uint32_t)scale(in->size.vcpus, in->cpus, in->min.vcpus, in->max.vcpus, &quiet->cpu);
+	if (in->min.memory_bytes < in->max.memory_bytes)
+		ret->size.memory_bytes =
+			step * scale(in->size.memory_bytes / step, used / (float)step, in->min.memory_bytes / step,
+				     in->max.memory_bytes / step, &quiet->memory);
+	if (ret->size.vcpus > in->size.vcpus || ret->size.memory_bytes > in->size.memory_bytes)
+		ret->verdict = SIZING_STARVED;
+	else if (ret->size.vcpus < in->size.vcpus || ret->size.memory_bytes < in->size.memory_bytes)
+		ret->verdict = SIZING_OVERSIZED;
+	if (isnan(used))
+		(void)snprintf(ret->reason, sizeof ret->reason, "it uses %.1f CPUs", in->cpus);
+	else
+		(void)snprintf(ret->reason, sizeof ret->reason, "it uses %.1f CPUs and %.0f MiB", in->cpus,
+			       used / (1 << 20));
 }

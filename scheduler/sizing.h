@@ -28,4 +28,19 @@ struct sizing_advice {
 /* Nothing is called idle or oversized with less than a week of history, because a weekend would suffice otherwise. */
 void sizing_advise(struct vm_size size, const struct sizing_hour *hours, size_t n, struct sizing_advice *ret);
 
+/* One period of a VM that resizes itself. */
+struct sizing_input {
+	struct vm_size size, min, max;
+	float cpus;
+	float available_bytes; /* inside the guest; NaN: unknown */
+};
+
+/* The consecutive periods in which less would have sufficed. Zero-initialize. */
+struct sizing_quiet {
+	uint32_t cpu, memory;
+};
+
+/* The verdict is STARVED if anything grows, OVERSIZED if something only shrinks, and otherwise FITS. */
+void sizing_scale(const struct sizing_input *in, struct sizing_quiet *quiet, struct sizing_advice *ret);
+
 #endif

@@ -127,6 +127,9 @@ class Kvm(harness.ClusterCase):
         self.assertIn(int(self.sh("stat -c %u " + proc)), range(2100000000, 2100065536))
         self.assertRegex(self.sh("cat %s/cgroup" % proc), r"^0::/machine\.slice/.*demo\.scope")
         self.assertGreaterEqual(int(self.sh("cat %s/oom_score_adj" % proc)), 0)
+        self.c.command(1, "vm", "set", "demo", "qos.cpu-weight=200", "qos.cpu-limit=90")
+        limits = "cd /sys/fs/cgroup/machine.slice/*demo.scope && cat cpu.weight libvirt/vcpu0/cpu.max"
+        self.wait(lambda: self.sh(limits).split() == ["200", "18000", "20000"], "the CPU limits are set")
 
     def test_3_freeze_and_thaw(self):
         """Without a quorum the guest is frozen, and afterwards the same boot continues (P5)."""

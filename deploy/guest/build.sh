@@ -15,7 +15,7 @@ if [ $# -ne 1 ]; then
 fi
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
-modules=(virtio virtio_ring virtio_pci virtio_blk virtio_net af_packet virtio_rng button evdev)
+modules=(virtio virtio_ring virtio_pci virtio_blk virtio_net af_packet virtio_rng virtio_balloon button evdev)
 
 # Two builds of one directory wait for each other instead of mixing their files.
 exec 9>"$out/.lock"

@@ -106,7 +106,8 @@ static void advice_run(struct study *s)
 	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms && !s->m->history.is_stopping; vm++) {
 		const struct subject *subject = subject_of(s, false, vm->name);
 
-		if (vm->is_wanted && !subject->owner_key && project_set_has(&a->projects, subject->project))
+		if (vm->is_wanted && !subject->owner_key && !subject->resizes_itself &&
+		    project_set_has(&a->projects, subject->project))
 			unknown += !advise_vm(s, vm);
 	}
 	for (const struct view_volume *volume = v->volumes; volume < v->volumes + v->n_volumes; volume++)

@@ -24,7 +24,7 @@ struct average {
 /* A VM or a volume: what its stored spec says, and what has been observed. */
 struct subject {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
-	bool is_volume, is_baseline, is_balanced, is_seen;
+	bool is_volume, is_baseline, is_balanced, resizes_itself, is_seen;
 	uint64_t owner_key; /* in the history; 0: it has no owner */
 	size_t n_labels;
 	struct named_text *labels;

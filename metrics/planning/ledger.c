@@ -240,9 +240,10 @@ void ledger_advance(struct ledger *l, uint64_t now_sec, const struct ledger_tabl
 static bool improves(const struct ledger_index *index, uint32_t day, uint32_t measured_sec, uint64_t now_sec)
 {
 	uint32_t slot = day % USAGE_DAYS_MAX;
+	uint32_t lead_sec = day == now_sec / DAY_SEC ? LEDGER_GAP_SEC / 2 : 0; /* nodes sample at different times */
 
 	return day && now_sec / DAY_SEC - day < USAGE_DAYS_MAX &&
-	       (index->slots[slot].day != day || measured_sec > index->slots[slot].measured_sec + LEDGER_GAP_SEC / 2);
+	       (index->slots[slot].day != day || measured_sec > index->slots[slot].measured_sec + lead_sec);
 }
 
 void ledger_request(const struct ledger *l, struct buf *ret)
@@ -283,6 +284,8 @@ void ledger_receive(struct ledger *l, const struct buf *frame, uint64_t now_sec,
 	    write_day(l, &day, false, &(struct err){0}) == 0) {
 		note(l, day.day % USAGE_DAYS_MAX, &day);
 		ledger_request(l, ret);
+		if (day.day > l->open.day)
+			open_day(l, day.day);
 		if (day.day == l->open.day) {
 			free(l->open.table.rows);
 			l->open = day;

@@ -96,6 +96,7 @@ static void read_spec(struct subject *subject, const struct changed *c, const ui
 	subject->owner_key = c->row.owner.kind[0] ? history_key(c->row.owner.kind, c->row.owner.name) : 0;
 	subject->is_baseline = strcmp(spec->cpu, "baseline") == 0;
 	subject->is_balanced = !spec->placement.skip_balancing;
+	subject->resizes_itself = spec->scaling.automatic;
 	subject->n_labels = spec->n_labels;
 	subject->labels = xrealloc(subject->labels, spec->n_labels * sizeof *spec->labels + 1);
 	memcpy(subject->labels, spec->labels, spec->n_labels * sizeof *spec->labels);

@@ -46,7 +46,7 @@ class Sensors(harness.Cluster):
             (sensor / "new").rename(sensor / name)
 
     def start(self, i):
-        node, script = self.node(i), 'mount -t overlay -o "lowerdir=$0:/sys/class" none /sys/class && exec "$@"'
+        node, script = self.node(i), 'mount --bind "$0" /sys/class && exec "$@"'
         self.set_temperature(i, 50)
         node.inside = lambda argv: ["unshare", "--mount", "sh", "-c", script, "%s/class%d" % (self.root, i), *argv]
         super().start(i)

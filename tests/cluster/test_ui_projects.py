@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Projects in the web UI, for an admin and for a member. One node; no guest runs."""
 import harness
+import history_files
 import test_ui
 
 DOCUMENTS = """kind: project
@@ -35,12 +36,21 @@ class Projects(test_ui.UiCase):
                               ("vms/till", "cannot run VMs")):  # the placement cards
             b.go(address)
             b.shows(text, "main")
+        c.apply(1, "{kind: price-list, name: default, currency: <b>EUR, disk-gib-month: 50000000}")
+        c.wait_for(lambda: c.kedge(1, "usage")["total"]["cost"], 60, "there is usage")
+        history_files.write_hours(c.node(1), 400, lambda h: {
+            history_files.key_of("cluster/"): (1 + h % 24 / 50, 2, 2 ** 32, 2 ** 33, 0.7 + h / 1000, 0.9)})
+        b.go("planning")
+        for text in ("reaches its limit in", "No move is recommended", "Cost (<b>EUR)"):
+            b.shows(text, "main")
+        self.assertEqual(len(b.texts("figure.chart")), 7)
+        b.driver.save_screenshot("/tmp/shot.png")
 
         self.log_in("otto")
         for address, text in (("", "1 of 2"), ("vms", "till"), ("vms/till/backups", "Create snapshot"),
                               ("vms/till", "Disks"), ("volumes", "till.root"), ("networks", "Networks"),
                               ("images", "Upload image"), ("backups", "till"), ("events", "till"), ("nodes/n1", "Role"),
-                              ("projects", "shop")):
+                              ("projects", "shop"), ("planning", "shop")):
             b.go(address)
             b.shows(text, "main")
             self.assertNotRegex(b.text(), "hidden|denied|NaN|undefined|Users", address)

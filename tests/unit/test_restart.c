@@ -39,7 +39,7 @@ static void due(size_t n_disks, const char *text)
 	char said[REASON_BYTES_MAX];
 
 	buf_append(&args, ARGS, sizeof ARGS);
-	restart_explain(&args, &vm, disks, n_disks, lacks_cards, said);
+	restart_explain(&args, &vm, (struct vm_size){0}, disks, n_disks, lacks_cards, said);
 	assert_string_equal(said, text);
 	buf_free(&args);
 }
@@ -87,7 +87,7 @@ static void nothing_is_known(void **state KEDGE_UNUSED)
 	struct buf args = {0};
 	char said[REASON_BYTES_MAX];
 
-	restart_explain(&args, &vm, disks, 1, false, said); /* a process that has ended */
+	restart_explain(&args, &vm, (struct vm_size){0}, disks, 1, false, said); /* a process that has ended */
 	assert_string_equal(said, "");
 }
 

@@ -96,6 +96,32 @@ static void advises_by_the_busiest_hour(void **state KEDGE_UNUSED)
 	}
 }
 
+/* Under any constant load, the size comes to rest within its bounds, and is large enough if they allow that. */
+static void automatic_resizing_settles(void **state KEDGE_UNUSED)
+{
+	unsigned short random[3] = {1, 2, 3};
+
+	for (size_t seed = 0; seed < 500; seed++) {
+		struct sizing_input in = {
+			.size = {2 + seed % 15, (1 + seed % 8) * GIB}, .min = {2, GIB}, .max = {16, 8 * GIB}};
+		float cpus = (float)(20 * erand48(random)), memory = (float)(10 * erand48(random)) * GIB;
+		struct sizing_quiet quiet = {0};
+		struct sizing_advice advice;
+
+		for (size_t period = 0; period < 100; period++) {
+			in.cpus = fminf(cpus, (float)in.size.vcpus);
+			in.available_bytes = fmaxf(0, (float)in.size.memory_bytes - memory);
+			sizing_scale(&in, &quiet, &advice);
+			assert_true(period >= 4 || advice.verdict != SIZING_OVERSIZED);
+			assert_true(period < 60 || advice.verdict == SIZING_FITS);
+			in.size = advice.size;
+		}
+		assert_in_range(in.size.vcpus, fminf(16, fmaxf(2, cpus)), fminf(16, 2 + 2.3f * cpus));
+		assert_in_range(in.size.memory_bytes, fminf(8 * GIB, fmaxf(GIB, memory)),
+				fminf(8 * GIB, GIB + 2.3f * memory));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -103,6 +129,7 @@ int main(void)
 		cmocka_unit_test(a_step_is_no_trend),
 		cmocka_unit_test(needs_three_days_of_values),
 		cmocka_unit_test(advises_by_the_busiest_hour),
+		cmocka_unit_test(automatic_resizing_settles),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,8 +21,12 @@ let range = 3600;
 /** The position of the pointer from 0 to 1, shared by all charts. */
 let pointer: number | undefined;
 
+export function formatOf(unit: string): (value: number) => string {
+  return FORMATS[unit] ?? (value => String(Number(value.toFixed(2))));
+}
+
 /** The next round number. */
-function scaleOf(peak: number, unit: string): number {
+export function scaleOf(peak: number, unit: string): number {
   const value = Math.max(peak, SCALES_MIN[unit] ?? 1);
   const binary = unit.startsWith('bytes');
   if (binary) return 2 ** Math.ceil(Math.log2(value));
@@ -31,7 +35,7 @@ function scaleOf(peak: number, unit: string): number {
 }
 
 /** A missing sample interrupts the line. */
-function outlines(values: Series['values'], scale: number): { line: string; area: string } {
+export function outlines(values: Series['values'], scale: number): { line: string; area: string } {
   let line = '', area = '', run: string[] = [];
   [...values, null].forEach((value, i) => {
     if (value !== null) {
@@ -47,7 +51,7 @@ function outlines(values: Series['values'], scale: number): { line: string; area
 
 function chart(name: string, series: Series[], history: History, marks: number[]): VNode {
   const unit = series[0]?.unit ?? '', last = Math.max(1, (series[0]?.values.length ?? 0) - 1);
-  const format = FORMATS[unit] ?? ((value: number) => String(Number(value.toFixed(2))));
+  const format = formatOf(unit);
   const peak = Math.max(0, ...series.flatMap(s => s.values.map(value => value ?? 0))), scale = scaleOf(peak, unit);
   const at = pointer === undefined ? undefined : Math.round(pointer * last);
   const timeAt = (i: number): string => moment((history.start + i * history.step_sec) * 1000);

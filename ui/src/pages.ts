@@ -10,6 +10,7 @@ import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
 import { nodePage, nodesPage } from './pages/nodes';
 import { overviewPage } from './pages/overview';
+import { planningPage } from './pages/planning';
 import { projectPage, projectsPage } from './pages/projects';
 import { applyPage, createPage, listPage, objectPage, pluralOf } from './pages/resources';
 import { sitePage } from './pages/site';
@@ -28,7 +29,7 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
 ]);
 
 const FIXED = new Map<string, () => Page>([
-  ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage],
+  ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage], ['planning', planningPage],
   ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
   ['audit', auditPage], ['certificates', certificatesPage], ['encryption', encryptionPage],
 ]);
@@ -46,7 +47,7 @@ export function navigation(): [heading: string, entries: Entry[]][] {
     ['backups', 'Backups'], ['recovery-plans', 'Second site']];
   return [
     ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans'].includes(segment))],
-    ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ...audit]],
+    ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ['planning', 'Planning'], ...audit]],
     ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...certificates,
       ...encryption, ...apply]],
   ];

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+// Forecasts, balancing, advice and usage.
+import { rpc } from '../api';
+import { formatOf, outlines, scaleOf } from '../charts';
+import { Child, h } from '../dom';
+import { count, moment, percent } from '../format';
+import { query } from '../query';
+import { Page } from '../route';
+import { isMember, state } from '../state';
+import { table } from '../table';
+import { badge, card, copyButton, empty, facts, heading, link, loaded, segmented, soft } from '../widgets';
+
+interface Outlook { expected: number[]; low: number[]; high: number[]; limit_in_hours: number | null }
+interface Resource { name: string; unit: string; limit: number | null; history: (number | null)[]; history_hours: number; forecast: Outlook | null }
+interface Forecast { start: number; step_sec: number; history_hours_min: number; resources: Resource[] }
+interface NodeLoad { name: string; load: number; overheating: boolean; spare: boolean; replicas: number }
+interface Balance { mode: string; strategy: string; nodes: NodeLoad[]; moves: { vm: string; reason: string; command: string }[] }
+interface Finding { kind: string; name: string; finding: string; reason: string; command: string }
+interface Figures {
+  vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number; cost: number | null; availability: number | null; meets_target: boolean | null;
+}
+type Group = Figures & { name: string | null };
+interface Usage { currency: string | null; availability_target: number; days: (Figures & { date: string })[]; groups: Group[] }
+
+const TITLES: Record<string, string> = { cpu: 'CPUs in use', memory: 'Assigned memory', disk: 'Fullest disk' };
+
+let monthsAgo = 0;
+let label = '';
+
+/** These reports read weeks of history, so events do not refresh them. */
+function report<T>(method: string, parameters = {}): ReturnType<typeof query<T>> {
+  return query(method + JSON.stringify(parameters), 30e3, () => rpc<T>(method, parameters), null);
+}
+
+function figure(title: string, remark: string, width: number, top: string, ends: [string, string], ...shapes: Child[]): Child {
+  return h('figure.chart', { key: title }, h('figcaption', {}, h('b', {}, title), h('span', {}, remark)),
+    h('div.plot', {},
+      h('svg', { viewBox: `0 0 ${width} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': `${title}: ${remark}` },
+        h('path.grid', { d: `M0 0H${width}M0 50H${width}M0 100H${width}` }), shapes),
+      h('span.scale', {}, top)),
+    h('div.axis', {}, ends.map(text => h('span', {}, text))));
+}
+
+function forecastChart({ start, step_sec }: Forecast, { name, unit, limit, history, forecast }: Resource): Child {
+  if (!forecast) return null;
+  const scale = scaleOf(Math.max(limit ?? 0, ...forecast.high, ...history.map(value => value ?? 0)), unit);
+  const y = (value: number): string => (100 - value / scale * 100).toFixed(1);
+  const points = (values: number[]): string[] => values.map((value, i) => `${history.length + i} ${y(value)}`);
+  const width = history.length + forecast.expected.length - 1, hours = forecast.limit_in_hours;
+  const remark = hours === null ? 'stays below its limit' : `reaches its limit in ${count(Math.round(hours / 24), 'day')}`;
+  return figure(TITLES[name] ?? name, remark, width, formatOf(unit)(scale), [moment(start * 1000), moment((start + width * step_sec) * 1000)],
+    h('path.line', { d: outlines(history, scale).line }),
+    h('g.series1', {}, h('path.area', { d: `M${[...points(forecast.high), ...points(forecast.low).reverse()].join('L')}z` }),
+      h('path.line', { d: `M${points(forecast.expected).join('L')}` })),
+    limit !== null && h('path.mark', { d: `M0 ${y(limit)}H${width}` }));
+}
+
+function forecastCard(): Child {
+  return card('Forecast', soft('with its range; the limit is dashed'), loaded(report<Forecast>('capacity.forecast'), data =>
+    data.resources.some(resource => resource.forecast)
+      ? h('div.charts', {}, data.resources.map(resource => forecastChart(data, resource)))
+      : empty(`The history is too short for a forecast: it has ${data.resources[0]?.history_hours} of ${data.history_hours_min} hours.`)));
+}
+
+function command(row: { command: string }): Child {
+  return [h('code', {}, row.command), ' ', copyButton(row.command)];
+}
+
+function nodeLoad({ name, load, overheating, spare, replicas }: NodeLoad): [string, Child] {
+  return [name, [percent(load), ' ', overheating && badge('warn', 'overheating'),
+    spare && soft(`can be switched off once its VMs${replicas ? ' and replicas' : ''} have moved`)]];
+}
+
+function balanceCard(): Child {
+  return card('Balancing', null, loaded(report<Balance>('balance.show'), ({ mode, strategy, nodes, moves }) => [
+    h('div.spread', {}, facts([['Mode', `${mode}, ${strategy}`], ...nodes.map(nodeLoad)])),
+    table({
+      id: 'moves', rows: moves, key: move => move.vm, empty: 'No move is recommended.',
+      columns: [
+        { title: 'VM', cell: move => link('vm', move.vm) }, { title: 'Reason', cell: move => move.reason, class: 'text' },
+        { title: 'Command', cell: command, class: 'text' },
+      ],
+    })]));
+}
+
+function adviceCard(): Child {
+  const result = report<{ advice: Finding[]; vms_with_short_history: number }>('advice.list'), unknown = result.data?.vms_with_short_history;
+  return card('Advice', !!unknown && soft(`too little history for ${count(unknown, 'VM')}`), loaded(result, ({ advice }) => table({
+    id: 'advice', rows: advice, key: row => `${row.kind} ${row.name}`, empty: 'No findings.',
+    columns: [
+      { title: 'Name', cell: row => row.kind === 'image' ? row.name : link(row.kind, row.name), value: row => row.name },
+      { title: 'Finding', cell: row => row.finding, value: row => row.finding },
+      { title: 'Reason', cell: row => row.reason, class: 'text' }, { title: 'Command', cell: command, class: 'text' },
+    ],
+  })));
+}
+
+const AMOUNTS = [['cost', 'Cost'], ['vcpu_hours', 'vCPU hours'], ['memory_gib_hours', 'Memory GiB hours'], ['disk_gib_hours', 'Disk GiB hours']] as const;
+
+function usageView({ currency, availability_target, days, groups }: Usage): Child {
+  const amounts = AMOUNTS.filter(([key]) => key !== 'cost' || currency !== null)
+    .map(([key, title]) => ({ key, title: key === 'cost' && currency ? `Cost (${currency})` : title }));
+  return [
+    h('div.charts', {}, amounts.map(({ key, title }) => {
+      const values = days.map(day => day[key] ?? 0), scale = scaleOf(Math.max(...values), 'count');
+      return figure(title, 'per day', days.length, String(scale), [days[0]?.date ?? '', days[days.length - 1]?.date ?? ''],
+        h('path.bars', { d: values.map((value, i) => `M${i + 0.1} 100v${-value / scale * 100}h0.8V100z`).join('') }));
+    })),
+    table<Group>({
+      id: 'usage', rows: groups, key: row => JSON.stringify(row.name), empty: 'No usage in this month.',
+      columns: [
+        { title: label || 'Project', cell: row => row.name ?? soft('other'), value: row => row.name ?? '' },
+        ...amounts.map(({ key, title }) => ({ title, cell: (row: Group) => row[key]?.toFixed(2), value: (row: Group) => row[key] ?? 0 })),
+        {
+          title: `Availability (target ${availability_target}%)`,
+          cell: row => row.availability !== null && badge(row.meets_target ? 'good' : 'warn', `${row.availability}%${row.meets_target ? '' : ', missed'}`),
+        },
+      ],
+    }),
+  ];
+}
+
+function usageCard(): Child {
+  const now = new Date(), month = (ago: number): string => new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() - ago)).toISOString().slice(0, 7);
+  const names = [...new Set(state.status?.vms.flatMap(vm => Object.keys(vm.labels ?? {})))].sort();
+  return card('Usage', [
+    h('select', { 'aria-label': 'Group by', onchange: event => label = (event.target as HTMLSelectElement).value },
+      ['', ...names].map(name => h('option', { value: name, selected: name === label }, name ? `By label ${name}` : 'By project'))),
+    segmented('Month', [2, 1, 0].map((ago): [number, string] => [ago, month(ago)]), monthsAgo, ago => monthsAgo = ago),
+  ], loaded(report<Usage>('usage.report', { month: month(monthsAgo), by: label ? `label:${label}` : 'project' }), usageView));
+}
+
+export function planningPage(): Page {
+  return {
+    title: 'Planning',
+    view: () => [
+      heading({ title: 'Planning' }), !isMember() && [forecastCard(), state.status?.quorum && balanceCard()], adviceCard(), usageCard(),
+    ],
+  };
+}
