@@ -7,7 +7,6 @@
 #include <jansson.h>
 #include <libvirt/libvirt-qemu.h>
 #include <stdlib.h>
-#include <time.h>
 
 #define AGENT_SECONDS   5
 #define STATS_VALID_SEC 30
@@ -64,7 +63,7 @@ static void read_balloon(virDomainPtr dom, struct hypervisor_use *use)
 		use->memory_bytes = values[VIR_DOMAIN_MEMORY_STAT_ACTUAL_BALLOON] << 10;
 	use->available_bytes = values[VIR_DOMAIN_MEMORY_STAT_USABLE] << 10;
 	use->has_available = values[VIR_DOMAIN_MEMORY_STAT_AVAILABLE] &&
-			     values[VIR_DOMAIN_MEMORY_STAT_LAST_UPDATE] + STATS_VALID_SEC > (uint64_t)time(NULL);
+			     values[VIR_DOMAIN_MEMORY_STAT_LAST_UPDATE] + STATS_VALID_SEC > clock_wall() / USEC_PER_SEC;
 }
 
 void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)

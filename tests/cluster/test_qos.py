@@ -113,7 +113,7 @@ class Guest(harness.ClusterCase):
         text = self.text.replace("256MiB", "384MiB")
         text = text.replace("max-vcpus: 2,", "automatic: true, period: 2s, min-memory: 384MiB,")
         self.c.apply(1, text)
-        self.until(lambda: self.mib("MemAvailable") > 170 and self.row()["next_start"] is None, "it has that size")
+        self.until(lambda: self.mib("MemAvailable") > 200, "it has that size")
         self.shell("dd if=/dev/zero of=/ram/a bs=1M count=%d" % (self.mib("MemAvailable") - 25))
         self.until(lambda: self.row()["memory_bytes"] == 512 << 20, "it grows")
         self.assertIn("resizes VM db to 1 vCPUs and 512 MiB: it uses", self.c.kedge(1, "events", json=False))

@@ -44,7 +44,6 @@ class Projects(test_ui.UiCase):
         for text in ("reaches its limit in", "No move is recommended", "Cost (<b>EUR)"):
             b.shows(text, "main")
         self.assertEqual(len(b.texts("figure.chart")), 7)
-        b.driver.save_screenshot("/tmp/shot.png")
 
         self.log_in("otto")
         for address, text in (("", "1 of 2"), ("vms", "till"), ("vms/till/backups", "Create snapshot"),
