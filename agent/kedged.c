@@ -200,6 +200,7 @@ static void check_cb(uv_check_t *check)
 	cards_step(agent->cards);
 	has_more = web_step(agent->api.web);
 	has_more |= ctl_step(agent->ctl);
+	has_more |= fleet_step(&agent->api, agent->ctl);
 	if (sources_step(&agent->api) || has_more)
 		CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
 	web_flush(agent->api.web);
@@ -286,6 +287,7 @@ static void release(struct agent *agent)
 	agent->api.notifier = notifier_free(agent->api.notifier);
 	key_providers_free(&agent->api);
 	sources_free(&agent->api);
+	fleet_free(&agent->api);
 	disk_streams_free(&agent->api);
 	providers_free(&agent->api);
 	logins_free(&agent->api);

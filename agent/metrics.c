@@ -16,6 +16,7 @@ void agent_metrics_open(struct agent *agent)
 					      .net = agent->net,
 					      .page = agent->page,
 					      .audit = audit_status(agent->api.audit),
+					      .fleet = &agent->api.fleet_metrics,
 					      .answer = ctl_answer,
 					      .alert_code = alert_code_name,
 					      .ctl = &agent->ctl,

@@ -258,6 +258,11 @@ static void snapshot_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 	backups_accept(((struct agent *)ctx)->api.backups, fd, first, n);
 }
 
+static void fleet_cb(void *ctx, int fd, const uint8_t *first, size_t n)
+{
+	fleet_accept(&((struct agent *)ctx)->api, fd, first, n);
+}
+
 static bool http_cb(void *ctx, int fd, const char *host, const uint8_t *first, size_t n)
 {
 	return web_accept(((struct agent *)ctx)->api.web, fd, host, first, n);
@@ -298,6 +303,7 @@ int port_open(struct agent *agent, struct err *e)
 					 .bulk = bulk_cb,
 					 .migration = migration_cb,
 					 .snapshot = snapshot_cb,
+					 .fleet = fleet_cb,
 					 .http = http_cb};
 
 	return port_open_with(agent, cb, e);

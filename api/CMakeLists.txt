@@ -39,6 +39,7 @@ kedge_library(api SOURCES ${kinds}
   encryption.c
   encryption_view.c
   firewall.c
+  fleet.c fleet_methods.c fleet_requests.c
   health_check.c
   hotplug.c
   identity.c
@@ -98,4 +99,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_fleet kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

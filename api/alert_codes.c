@@ -284,6 +284,26 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "Objects of a source were changed or deleted outside its repository, or await pruning.",
 		.remedy = "see `kedge source show NAME`; commit the change, or undo it with `kedge source sync --force`",
 	},
+	[ALERT_FLEET_ROLLOUT_STOPPED] = {
+		.code = "fleet-rollout-stopped", .severity = ALERT_WARNING,
+		.cause = "A site has refused a [rollout](../guides/fleet.md#rollouts), or has a new alert.",
+		.remedy = "correct the documents, or repair the site and raise `attempt`: `kedge edit fleet-rollout NAME`",
+	},
+	[ALERT_FLEET_SITES_OFFLINE] = {
+		.code = "fleet-sites-offline", .severity = ALERT_WARNING,
+		.cause = "An enrolled site has not been connected to this hub for two minutes.",
+		.remedy = "check the power, quorum and uplink of the sites in `kedge fleet status`",
+	},
+	[ALERT_FLEET_SITES_CRITICAL] = {
+		.code = "fleet-sites-critical", .severity = ALERT_WARNING,
+		.cause = "A site of this hub reports a critical alert.",
+		.remedy = "find the sites with `kedge fleet status`",
+	},
+	[ALERT_FLEET_HUB_UNREACHABLE] = {
+		.code = "fleet-hub-unreachable", .severity = ALERT_WARNING,
+		.cause = "This site has not been connected to its hub for five minutes. VMs are unaffected.",
+		.remedy = "check the uplink, and that the hub still lists this site; see `kedge fleet-link show hub`",
+	},
 	[ALERT_LOGIN_FAILURES] = {
 		.code = "login-failures", .severity = ALERT_WARNING,
 		.cause = "At least 10 logins or bearer tokens were refused within 10 minutes, on all nodes together. A "

@@ -71,6 +71,10 @@ struct api {
 	uint64_t sources_sought;   /* store_changes() when there was none */
 	struct key_test *key_test; /* in progress, or NULL */
 
+	struct fleet *fleet;   /* created on first use */
+	uint64_t fleet_sought; /* store_changes() + 1 when its objects were last looked for */
+	struct metrics_fleet fleet_metrics;
+
 	const struct principal *caller; /* while a method's handler runs; NULL otherwise */
 
 	void *ctx;
@@ -164,6 +168,15 @@ bool sources_step(struct api *api);
 /* Cancel the fetch. Call sources_free() after the loop has ended. */
 void sources_close(struct api *api);
 void sources_free(struct api *api);
+
+/* ---- fleet.c: this cluster as a hub or a site ---- */
+
+/* Once per turn. True: there is more to do immediately. */
+bool fleet_step(struct api *api, struct ctl *ctl);
+/* As struct net_callbacks has it. */
+void fleet_accept(struct api *api, int fd, const uint8_t *hello, size_t n);
+/* After ctl_free(). */
+void fleet_free(struct api *api);
 
 /* ---- notifier.c: sends alerts and heartbeats to the outside ---- */
 

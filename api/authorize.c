@@ -82,7 +82,8 @@ bool authorize_is_permanent(const struct principal *who)
  * holder the CA key. */
 static bool would_outlast(const struct principal *who, enum verb verb, const char *kind)
 {
-	static const char *const kinds[] = {"identity-provider", "role-grant", "source", "token", "user", "user-token"};
+	static const char *const kinds[] = {"fleet-link", "identity-provider", "role-grant", "source", "token",
+					    "user",       "user-token"};
 
 	if (verb != VERB_WRITE || !kind || authorize_is_permanent(who))
 		return false;

@@ -135,9 +135,12 @@ static bool is_stale(const struct request *r)
 /* Somebody tries what his role does not allow: that is for the log too. */
 static void deny(struct request *r, const char *text)
 {
-	char from[16], what[160];
+	char from[ADDRESS_BYTES_MAX], what[160];
 
-	(void)snprintf(from, sizeof from, "node %u", r->from);
+	if (r->from)
+		(void)snprintf(from, sizeof from, "node %u", r->from);
+	else
+		text_fit(from, sizeof from, r->who.source);
 	(void)snprintf(what, sizeof what, "%s:%s requested %s", role_name(r->who.role), r->actor, r->method->name);
 	r->ctl->api->refused(r->ctl->api->ctx, r->conn ? net_conn_host(r->conn) : r->host ? r->host : from, what);
 	ctl_fail(r, PROTO_E_DENIED, text);

@@ -211,7 +211,7 @@ static void take_request(struct join *j, size_t n)
 	    !unpack_bin(unpack_key(asked, "request"), &pem, &pem_n)) {
 		refuse(j, PROTO_E_INVALID, "a join token only permits the join request");
 	} else if (!unpack_str(unpack_key(asked, "ca"), ca, sizeof ca) ||
-		   strcmp(ca, j->ctl->api->ca_fingerprint) != 0) {
+		   (strcmp(ca, j->ctl->api->ca_fingerprint) != 0 && !net_token_is_seed(j->token))) {
 		refuse(j, PROTO_E_DENIED, "the token was issued for a different cluster CA");
 	} else if (!knows_level(j, asked)) {
 		refuse(j, PROTO_E_CONFLICT,

@@ -5,6 +5,7 @@
 #include "api/certs.h"
 #include "api/disk_stream.h"
 #include "api/encryption.h"
+#include "api/fleet.h"
 #include "api/logins.h"
 #include "api/members.h"
 #include "api/metrics.h"
@@ -26,6 +27,7 @@ static const struct method feature_methods[] = {
 	CERTS_METHODS,
 	DISK_STREAM_METHODS,
 	ENCRYPTION_METHODS,
+	FLEET_METHODS,
 	LOGIN_METHODS,
 	MEMBERS_METHODS,
 	METRICS_METHODS,

@@ -6,6 +6,7 @@
 #include "api/backups.h"
 #include "api/certs.h"
 #include "api/encryption.h"
+#include "api/fleet.h"
 #include "api/directory.h"
 #include "api/hotplug.h"
 #include "api/sites.h"
@@ -473,6 +474,7 @@ static void find_all(struct trouble_list *l)
 	providers_find_alerts(l);
 	vault_secrets_find_alerts(l);
 	sources_find_alerts(l);
+	fleet_find_alerts(l);
 	directory_find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);

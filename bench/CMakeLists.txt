@@ -1,5 +1,6 @@
 kedge_program(bench_record SOURCES record.c LINK kedge_volume_record)
 kedge_program(bench_card SOURCES card.c LINK kedge_lan)
+kedge_program(bench_fleet SOURCES fleet.c LINK kedge_fleet_channel)
 kedge_program(bench_placement SOURCES placement.c LINK kedge_node)
 kedge_program(bench_forecast SOURCES forecast.c LINK kedge_scheduler)
 kedge_program(bench_changes SOURCES changes.c LINK kedge_net kedge_proto Threads::Threads)

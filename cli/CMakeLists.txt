@@ -8,6 +8,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   cdrom.c
   commands_access.c
   devices.c
+  fleet.c fleet_status.c seed.c
   gitops.c
   grant.c
   planning.c csv.c

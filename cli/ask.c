@@ -47,6 +47,10 @@ int ask_connect(const struct args *args, struct net_client **ret, struct err *e)
 
 int ask_connect_bulk(const struct args *args, struct net_client **ret, struct err *e)
 {
+	if (args->site)
+		return err_set(e, PROTO_E_INVALID,
+			       "uploads do not pass through a hub: connect to the site, or use kedge image add NAME "
+			       "URL --sha256 SUM");
 	return connect_to(args, true, ret, e);
 }
 

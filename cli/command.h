@@ -28,6 +28,7 @@ struct args {
 	const char *dir, *context, *name, *listen, *zone, *cluster, *file, *expires, *role, *timeout, *limit, *node,
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
 	const char *project; /* sent with every request */
+	const char *site;    /* the hub relays every request to it */
 	const char *certificate, *key;
 	const char *reason;
 	bool group;
@@ -77,6 +78,7 @@ struct command {
 #define COMMAND_TABLES(X) \
 	X(core) \
 	X(planning) \
+	X(fleet) \
 	X(access)
 /* clang-format on */
 #define COMMAND_TABLE_DECLARE(name) extern const struct command name##_commands[];

@@ -112,7 +112,7 @@ bool context_is_remote(const struct args *args)
 {
 	char saved[NAME_BYTES_MAX];
 
-	return context_selected(args, saved) != NULL;
+	return args->site || context_selected(args, saved) != NULL;
 }
 
 /* A saved name takes precedence over a file, so that the current directory cannot redirect a command. */

@@ -14,6 +14,29 @@
 
 #define SUFFIX ".yaml"
 
+static int refuse_paths(const struct document *doc, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct vm_spec *vm = &doc->vm;
+	const char *const paths[] = {vm->boot.kernel, vm->boot.initrd, vm->cloud_init.user_data,
+				     vm->cloud_init.meta_data};
+
+	for (size_t i = 0; doc->kind == &vm_kind && i < ARRAY_LEN(paths); i++)
+		if (paths[i][0] && strcmp(paths[i], VALUE_KEPT) != 0)
+			return mistake_set(m, root, "the site's definition names a file: use kedge apply -f FILE");
+	return 0;
+}
+
+/* Applying the text reads the files that it names, so a site of a fleet could otherwise obtain those of the hub. */
+static int check_text_of_site(const char *site, const struct buf *text, struct err *e)
+{
+	struct document *docs = NULL;
+	size_t n;
+	int rc = documents_read(site, "/", text, refuse_paths, &docs, &n, e);
+
+	free(docs);
+	return rc < 0 ? PROTO_E_INVALID : 0;
+}
+
 /* Sets args->revision, which makes a following edit_apply() conditional. */
 int edit_fetch(struct args *args, const char *kind, const char *name, struct buf *ret, struct err *e)
 {
@@ -37,7 +60,7 @@ int edit_fetch(struct args *args, const char *kind, const char *name, struct buf
 	else if (rc == 0)
 		rc = err_set(e, PROTO_E_NOT_FOUND, "%.40s '%s' not found", kind, name);
 	rpc_free(&answer);
-	return rc;
+	return rc == 0 && args->site ? check_text_of_site(args->site, ret, e) : rc;
 }
 
 int edit_apply(const struct args *args, const char *label, const struct buf *text, struct err *e)

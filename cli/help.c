@@ -12,6 +12,7 @@ const char help_options[] =
 	"  --dir DIR            the local node's data directory (default: KEDGE_DIR, then /var/lib/kedge)\n"
 	"  --context NAME|FILE  connect to a remote cluster (see kedge context --help)\n"
 	"  --project NAME       show and change only this project, and create objects in it\n"
+	"  --site NAME          run the command at this site of the fleet, through its hub\n"
 	"  --timeout DURATION   time limit for the whole command, such as 30s or 5m\n"
 	"  --help               show help for a command or group: kedge vm --help\n";
 
@@ -39,6 +40,7 @@ static const struct {
 	{"Planning", " advise usage price-list budget "},
 	{"Resources", " apply diff validate source list get edit delete explain schema secret project "},
 	{"Encryption", " encryption encryption-policy key-provider "},
+	{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "},
 	{"Remote access",
 	 " ui web-server cert context login logout user user-token grant role-grant identity-provider "},
 	{"Other commands", ""},

@@ -3,6 +3,7 @@
 #include "base/base.h"
 #include "cli/aliases.h"
 #include "cli/command.h"
+#include "cli/fleet.h"
 #include "resource/resource.h"
 
 #include <signal.h>
@@ -31,6 +32,7 @@ static const struct option_slot options[] = {
 	VALUE("--context", context),
 	VALUE("--timeout", timeout),
 	VALUE("--project", project),
+	VALUE("--site", site),
 	VALUE("--name", name),
 	VALUE("--listen", listen),
 	VALUE("--zone", zone),
@@ -110,7 +112,7 @@ static const struct option_slot options[] = {
 	SLOT("--label", labels, OPTION_LABEL),
 };
 
-#define COMMON_OPTIONS 5 /* the first ones */
+#define COMMON_OPTIONS 6 /* the first ones */
 
 const char *option_at(size_t i, bool *ret_has_value)
 {
@@ -332,6 +334,8 @@ int main(int argc, char **argv)
 	if (!c)
 		return no_command(&args, &line);
 	rc = check(c, &args, &line, &e);
+	if (rc == 0 && args.site && !line.help)
+		rc = fleet_select_site(c, &args, &e);
 	if (rc == 0)
 		rc = deadline_start(args.timeout, exit_of(c, &args, PROTO_E_TIMED_OUT), &e);
 	if (rc == 0 && line.help)

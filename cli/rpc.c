@@ -79,6 +79,29 @@ static bool is_too_large(const struct buf *request)
 	return request->len > FRAME_BYTES_MAX || unpack_scan_on(&seen, request->data, request->len, &used) == -EMSGSIZE;
 }
 
+static const char *relay_site;
+
+void rpc_relay_to(const char *site)
+{
+	relay_site = site;
+}
+
+static void pack_call(struct pack *p, const char *method, const struct buf *params)
+{
+	pack_str(p, relay_site ? "fleet-site.call" : method);
+	pack_array(p);
+	if (relay_site) {
+		pack_map(p);
+		pack_kv_str(p, "name", relay_site);
+		pack_kv_str(p, "method", method);
+		pack_key(p, "params");
+	}
+	pack_raw(p, params->data, params->len);
+	if (relay_site)
+		pack_end(p);
+	pack_end(p);
+}
+
 static int exchange(struct net_client *client, const char *method, const struct buf *params, struct waiting *w,
 		    struct rpc_answer *ret, struct err *e)
 {
@@ -89,10 +112,7 @@ static int exchange(struct net_client *client, const char *method, const struct 
 	pack_array(&p);
 	pack_u64(&p, 0);
 	pack_u64(&p, 1);
-	pack_str(&p, method);
-	pack_array(&p);
-	pack_raw(&p, params->data, params->len);
-	pack_end(&p);
+	pack_call(&p, method, params);
 	pack_end(&p);
 	if (is_too_large(&request)) {
 		buf_free(&request);
@@ -212,12 +232,12 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 			rc = exchange(client, method, params, &w, ret, e);
 		}
 		client = net_client_close(client);
-		if (rc == PROTO_E_NO_LEADER)
+		if (rc == PROTO_E_NO_LEADER || (rc == PROTO_E_UNREACHABLE && relay_site))
 			no_leader = *e;
 		if (rc == PROTO_E_TIMED_OUT && no_leader.code)
 			*e = no_leader;
 		if (!passes(rc) || clock_boottime() + AGAIN_AFTER >= w.deadline)
-			return rc == PROTO_E_TIMED_OUT && no_leader.code ? PROTO_E_NO_LEADER : rc;
+			return rc == PROTO_E_TIMED_OUT && no_leader.code ? no_leader.code : rc;
 		(void)nanosleep(&pause, NULL);
 	}
 }

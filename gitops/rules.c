@@ -8,7 +8,8 @@ bool gitops_may_define(const char *kind)
 	const struct kind *k = kind_named(kind);
 
 	return k && k != &source_kind && k != &user_kind && k != &user_token_kind && k != &role_grant_kind &&
-	       k != &identity_provider_kind && k != &key_provider_kind && k != &encryption_policy_kind;
+	       k != &identity_provider_kind && k != &key_provider_kind && k != &encryption_policy_kind &&
+	       k != &fleet_link_kind;
 }
 
 /* Reverting the commit would not bring back the data of a volume, the key of a target or the grants of a project. */

@@ -109,6 +109,14 @@ static void put_encryption(struct out *o, const struct view *v)
 	}
 }
 
+static void put_fleet(struct out *o, const struct view *v)
+{
+	if (v->is_narrow || !v->fleet.is_hub)
+		return;
+	put(o, M_fleet_sites, "online", v->fleet.online);
+	put(o, M_fleet_sites, "offline", v->fleet.offline);
+}
+
 static void put_sources(struct out *o, const struct view *v)
 {
 	for (const struct view_source *s = v->sources; !v->is_narrow && s < v->sources + v->n_sources; s++) {
@@ -133,6 +141,7 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
 	put_encryption(o, v);
 	put_sources(o, v);
+	put_fleet(o, v);
 	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)
 		put_series(o, M_certificate_expiry_timestamp_seconds, "",
 			   LABELS(v->certificates[i].kind, v->certificates[i].name),

@@ -18,6 +18,7 @@
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
 	X(source_failing, gauge, "1 if the branch of the source could not be fetched or applied.", "source") \
 	X(source_drifted_objects, gauge, "Objects that differ from the applied commit.", "source") \
+	X(fleet_sites, gauge, "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.", "state") \
 	X(encryption_active, gauge, "1 once every node is encrypted. Absent without an encryption policy.", NULL) \
 	X(node_encrypted, gauge, "1 if the node's files are encrypted.", "node") \
 	X(node_can_unlock, gauge, "1 if an encrypted node could unlock at its last check.", "node") \

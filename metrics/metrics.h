@@ -17,6 +17,11 @@
 struct ctl;
 struct metrics;
 
+struct metrics_fleet {
+	bool is_hub; /* and its leader */
+	uint32_t online, offline;
+};
+
 /* All pointers must outlive the metrics. */
 struct metrics_config {
 	struct uv_loop_s *loop;
@@ -30,7 +35,8 @@ struct metrics_config {
 	struct node *node;
 	struct net *net;
 	const struct guard_page *page;
-	const struct audit_status *audit; /* NULL: none */
+	const struct audit_status *audit;  /* NULL: none */
+	const struct metrics_fleet *fleet; /* NULL: none */
 	guests_answer answer;
 	const char *(*alert_code)(const char *key); /* of a stored alert */
 	struct ctl *const *ctl;                     /* is set before the first step */

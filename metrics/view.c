@@ -279,6 +279,8 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	take_sources(m, v);
 	for (size_t i = 0; planning_budget(m, i); i++)
 		buf_append(&v->budgets, planning_budget(m, i), sizeof(struct budget_status));
+	if (m->config.fleet)
+		v->fleet = *m->config.fleet;
 }
 
 /* VMs begin with their name, and volumes with their ID. */

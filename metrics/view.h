@@ -3,6 +3,7 @@
 #ifndef KEDGE_METRICS_VIEW_H
 #define KEDGE_METRICS_VIEW_H
 
+#include "metrics/metrics.h"
 #include "encryption/encryption.h"
 #include "gitops/gitops.h"
 #include "metrics/history.h"
@@ -116,6 +117,7 @@ struct view {
 	size_t n_sources;
 	struct view_source sources[SOURCES_MAX];
 	struct buf budgets; /* struct budget_status each */
+	struct metrics_fleet fleet;
 };
 
 /* ---- view.c ---- */

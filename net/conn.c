@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 void conn_session_open(struct session *s, bool is_surplus)
 {
@@ -75,4 +76,9 @@ const char *net_conn_token(const struct net_conn *conn)
 {
 	CHECK(conn->protocol == NET_JOIN);
 	return conn->session->tls.psk_id;
+}
+
+bool net_token_is_seed(const char *id)
+{
+	return strncmp(id, NET_SEED_PREFIX, strlen(NET_SEED_PREFIX)) == 0;
 }

@@ -152,6 +152,12 @@ int session_send(struct session *s, const void *p, size_t n, size_t queue_max);
 void session_drain(struct session *s);
 /* Count that @s is not let in, and tell the agent why. The caller closes it. */
 void session_refused(struct session *s, const char *why);
+enum { ALERT_HANDSHAKE_FAILURE = 40, ALERT_NO_PROTOCOL = 120 };
+void session_refuse(struct session *s, uint8_t alert, const char *why);
+/* handover.c: each closes the session. */
+void session_hand_on(struct session *s);
+void session_hand_to_web(struct session *s);
+void session_hand_to_fleet(struct session *s);
 void session_close(struct session *s, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 void session_tick(struct session *s, usec_t now);
 

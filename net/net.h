@@ -159,6 +159,8 @@ struct net_callbacks {
 	/* The same for a ClientHello that asks for none of Kedge's protocols, but @fd is only borrowed. False, or NULL:
 	 * the client is refused. */
 	bool (*http)(void *ctx, int fd, const char *host, const uint8_t *first, size_t n);
+	/* The same for kedge-fleet/1; @fd is only borrowed. May be NULL. */
+	void (*fleet)(void *ctx, int fd, const uint8_t *first, size_t n);
 };
 
 struct net_config {
@@ -259,6 +261,10 @@ const struct net_identity *net_conn_identity(const struct net_conn *conn);
 const char *net_conn_host(const struct net_conn *conn);
 /* NET_JOIN: the token id that the PSK identity named. */
 const char *net_conn_token(const struct net_conn *conn);
+
+/* [any] The join token of a seed file predates the cluster's CA, so its secret alone authenticates the cluster. */
+#define NET_SEED_PREFIX "seed-"
+bool net_token_is_seed(const char *id);
 
 /* [loop] */
 void net_counters(const struct net *net, struct net_counters *ret);

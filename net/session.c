@@ -4,7 +4,6 @@
 #include "net/internal.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,8 +12,6 @@
 #include <unistd.h>
 
 #define PLAIN_BYTES 16384 /* a TLS record */
-
-enum { ALERT_HANDSHAKE_FAILURE = 40, ALERT_NO_PROTOCOL = 120 };
 
 static void handshake_continue(struct session *s);
 static void flush(struct session *s);
@@ -177,7 +174,7 @@ void session_refused(struct session *s, const char *why)
 }
 
 /* Say why in TLS's own words, then close. */
-static void refuse(struct session *s, uint8_t alert, const char *why)
+void session_refuse(struct session *s, uint8_t alert, const char *why)
 {
 	const uint8_t record[] = {21, 3, 3, 0, 2, 2, alert};
 
@@ -365,39 +362,6 @@ static void begin_tls(struct session *s)
 	handshake_continue(s);
 }
 
-/* A bulk link is no stream of ours: its socket goes on by a descriptor of its own, which closing ours does not end. */
-static void hand_on(struct session *s)
-{
-	const struct net_callbacks *cb = &s->net->cb;
-	void (*take)(void *, int, const uint8_t *, size_t) = s->protocol == TLS_BULK      ? cb->bulk
-							     : s->protocol == TLS_MIGRATE ? cb->migration
-											  : cb->snapshot;
-	uv_os_fd_t fd;
-	int own;
-
-	if (!take) {
-		refuse(s, ALERT_NO_PROTOCOL, "no supported ALPN protocol was offered");
-		return;
-	}
-	own = uv_fileno(&s->handle, &fd) < 0 ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
-	session_close(s, own < 0 ? -EMFILE : -ESHUTDOWN, own < 0 ? "out of file descriptors" : "handed over");
-	if (own >= 0)
-		take(cb->ctx, own, s->tls.in.data, s->tls.in.len);
-}
-
-/* HTTP clients may offer no ALPN at all. The callee passes on a duplicate of the socket. */
-static void hand_to_web(struct session *s)
-{
-	const struct net_callbacks *cb = &s->net->cb;
-	uv_os_fd_t fd;
-
-	if (cb->http && uv_fileno(&s->handle, &fd) == 0 &&
-	    cb->http(cb->ctx, fd, s->host, s->tls.in.data, s->tls.in.len))
-		session_close(s, -ESHUTDOWN, "handed over");
-	else
-		refuse(s, ALERT_NO_PROTOCOL, "no supported ALPN protocol was offered, or HTTP is off or busy");
-}
-
 static void hello_continue(struct session *s)
 {
 	int rc = hello_protocol(s->tls.in.data, s->tls.in.len, &s->protocol);
@@ -405,13 +369,15 @@ static void hello_continue(struct session *s)
 	if (rc == -EAGAIN)
 		return;
 	if (rc == -ENOPROTOOPT || (rc == 0 && s->protocol == TLS_HTTP)) {
-		hand_to_web(s);
+		session_hand_to_web(s);
 		return;
 	}
 	if (rc == 0 && tls_is_bulk(s->protocol))
-		hand_on(s);
+		session_hand_on(s);
+	else if (rc == 0 && s->protocol == TLS_FLEET)
+		session_hand_to_fleet(s);
 	else if (rc < 0)
-		refuse(s, ALERT_HANDSHAKE_FAILURE, "no TLS ClientHello");
+		session_refuse(s, ALERT_HANDSHAKE_FAILURE, "no TLS ClientHello");
 	else
 		begin_tls(s);
 }

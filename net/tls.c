@@ -29,7 +29,8 @@ static const char *alpn_lists[TLS_PROTOCOLS][CLUSTER_LEVEL + 1] = {{"kedge-peer/
 								   {"kedge-bulk/1"},
 								   {"http/1.1"},
 								   {"kedge-migrate/1"},
-								   {"kedge-snapshot/1"}};
+								   {"kedge-snapshot/1"},
+								   {"kedge-fleet/1"}};
 
 _Static_assert(CLUSTER_LEVEL == 9, "each level has its name above");
 

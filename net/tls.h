@@ -11,7 +11,17 @@
 #include <mbedtls/x509_crt.h>
 
 /* What a session speaks; each has its own rule about who is let in. */
-enum tls_protocol { TLS_PEER, TLS_CTL, TLS_JOIN, TLS_BULK, TLS_HTTP, TLS_MIGRATE, TLS_SNAPSHOT, TLS_PROTOCOLS };
+enum tls_protocol {
+	TLS_PEER,
+	TLS_CTL,
+	TLS_JOIN,
+	TLS_BULK,
+	TLS_HTTP,
+	TLS_MIGRATE,
+	TLS_SNAPSHOT,
+	TLS_FLEET,
+	TLS_PROTOCOLS
+};
 
 /* Another process does the records of these, with the keys of the handshake. */
 static inline bool tls_is_bulk(enum tls_protocol protocol)

@@ -29,6 +29,9 @@
 	X(encryption_policy) \
 	X(key_provider)      \
 	X(source)            \
+	X(fleet_site)        \
+	X(fleet_rollout)     \
+	X(fleet_link)        \
 	X(audit_target)      \
 	X(metrics_target)
 

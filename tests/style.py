@@ -45,13 +45,14 @@ LAYERS = {
     "backup": ["base", "proto", "storage", "resource", "net", "store", "node", "host", "image", "job", "repository"],
     "keys": ["base", "resource", "store"],
     "gitops": ["resource", "store", "host"],
+    "fleet": ["proto", "resource", "net", "host"],
     "encryption": ["resource", "storage", "store", "keys"],
     "auth": ["base", "net"],
     "identity": ["base", "proto", "resource", "net", "auth", "worker", "job"],
     "audit": ["base", "proto", "resource", "net", "job", "auth"],
     "metrics": ["gitops", "encryption", "base", "proto", "resource", "lan", "store", "worker", "job", "audit"],
     "notification": ["resource", "job"],
-    "api": ["gitops", "encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
+    "api": ["fleet", "gitops", "encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
             "keys", "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
             "health", "host", "image", "job", "storage"],
     "agent": ["encryption", "base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
@@ -78,7 +79,7 @@ OWNED_LIBRARIES = {
     "png": ["cli"],
     "libwebsockets": ["web"],
     "libnbd": ["firmware", "repository"],
-    "openssl": ["keys", "web", "repository", "convert"],
+    "openssl": ["fleet", "keys", "web", "repository", "convert"],
     "curl": ["keys", "worker", "repository", "convert"],
     "archive": ["convert", "support"],
     "seccomp": ["convert", "firmware"],
@@ -88,7 +89,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops"]
+                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

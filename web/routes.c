@@ -40,6 +40,7 @@ static const struct {
 	{HTTP_POST, ROUTE_CALL, "/v1/certificates/rotate-ca", "cert.rotate_ca", "Replace the cluster's CA"},
 	{HTTP_GET, ROUTE_CALL, "/v1/encryption", "encryption.status", "Read the state of encryption at rest"},
 	{HTTP_POST, ROUTE_CALL, "/v1/encryption/rewrap", "encryption.rewrap", "Wrap every node's key again"},
+	{HTTP_GET, ROUTE_CALL, "/v1/fleet", "fleet.status", "Read the reports of the sites and the state of rollouts"},
 	{HTTP_GET, ROUTE_EVENTS, "/v1/events", "events", "Read the event log, or follow it as server-sent events"},
 	{HTTP_GET, ROUTE_CALL, "/v1/audit", "audit.list", "Read the audit trail"},
 	{HTTP_GET, ROUTE_CALL, "/v1/audit/verify", "audit.verify", "Verify the audit trail"},
@@ -103,6 +104,8 @@ static const char *const summaries[][2] = {
 	{"job.show", "Read a job"},
 	{"job.cancel", "Cancel the job"},
 	{"source.sync", "Check the repository now"},
+	{"fleet-site.call", "Call a method at the site"},
+	{"fleet-site.token", "Create an enrolment token"},
 	{"user.token", "Create a bearer token"},
 	{"user.password", "Set the password"},
 };

@@ -17,6 +17,7 @@ ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
 EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "role-grant": {"user": "holder"}, "source": {"url": "http://127.0.0.1:9", "paused": True},
+         "fleet-link": {"addresses": "127.0.0.1:9"}, "fleet-rollout": {"documents": "kind: vm"},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
          "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
          "identity-provider": {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge"}, "disabled": True},
@@ -92,6 +93,8 @@ class Resources(Requests):
         self.put({"kind": "user", "name": "holder"},
                  {"kind": "backup-target", "name": "holder", "type": "directory", "path": "/nonexistent"})
         for kind, schema in self.schemas().items():
+            if kind == "fleet-link":  # a singleton; test_fleet.py covers it
+                continue
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
             if kind == "placement-policy":  # a singleton; test_placement.py covers it
@@ -235,6 +238,7 @@ class Resources(Requests):
             error, _ = viewer.call(name)
             is_open = (method["verb"] == "read" and not method["internal"]
                        and method["kind"] not in ("audit", "certificate", "login"))
+            is_open |= name == "fleet-site.call"  # the site authorizes the method that it carries
             self.assertEqual(bool(error) and error["symbol"] == "denied", not is_open, name)
             if method["internal"]:
                 self.fails("denied", name)

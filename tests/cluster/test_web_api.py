@@ -242,7 +242,8 @@ class Api(harness.ClusterCase):
             if "x-kedge-method" not in op or path == "/v1/watch":
                 continue
             is_read = verbs[op["x-kedge-method"]] == "read"
-            self.assertTrue(is_read or op["x-kedge-role"] != "viewer", path)
+            is_relay = op["x-kedge-method"] == "fleet-site.call"  # the site authorizes the method that it carries
+            self.assertTrue(is_read or is_relay or op["x-kedge-role"] != "viewer", path)
             self.assertTrue(is_read or verb != "GET" or "101" in op["responses"], path)
             for viewer in viewers:
                 status = self.attempt(viewer, verb, path, op)

@@ -11,6 +11,7 @@ kedge_fuzz(control LINK kedge_base) # has a mistake, which must be found
 kedge_fuzz(audit LINK kedge_audit_files)
 kedge_fuzz(firmware LINK kedge_firmware_parts kedge_image)
 kedge_fuzz(descriptor LINK kedge_convert)
+kedge_fuzz(fleet LINK kedge_fleet_rules)
 kedge_fuzz(gitops LINK kedge_gitops_files)
 kedge_fuzz(health LINK kedge_health)
 kedge_fuzz(hello LINK kedge_net)

@@ -91,7 +91,7 @@ const WORDINGS: Record<string, Wording> = {
 const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'reboot', 'fence_ack', 'remove'], job: ['cancel'] };
 
 /** Guest streams have their own views. */
-const HIDDEN = ['show', 'console', 'screen', 'agent'];
+const HIDDEN = ['show', 'console', 'screen', 'agent', 'call'];
 
 /** Parameters that the address or the server supplies. */
 const IMPLICIT = ['name', 'stale', 'session', 'num'];

@@ -5,6 +5,7 @@ import { BACKUP_SECTIONS, backupsPage, policiesPage, repositoriesPage, repositor
 import { certificatesPage } from './pages/certificates';
 import { encryptionPage } from './pages/encryption';
 import { eventsPage, failoversPage } from './pages/events';
+import { fleetPage } from './pages/fleet';
 import { grantsPage } from './pages/grants';
 import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
@@ -32,6 +33,7 @@ const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage], ['planning', planningPage],
   ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
   ['audit', auditPage], ['certificates', certificatesPage], ['encryption', encryptionPage],
+  ['fleet', fleetPage],
 ]);
 
 export type Entry = [segment: string, label: string];
@@ -44,9 +46,9 @@ export function navigation(): [heading: string, entries: Entry[]][] {
   const encryption: Entry[] = isMember() ? [] : [['encryption', 'Encryption']];
   const main: Entry[] = [
     ['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
-    ['backups', 'Backups'], ['recovery-plans', 'Second site']];
+    ['backups', 'Backups'], ['recovery-plans', 'Second site'], ['fleet', 'Fleet']];
   return [
-    ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans'].includes(segment))],
+    ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans', 'fleet'].includes(segment))],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ['planning', 'Planning'], ...audit]],
     ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...certificates,
       ...encryption, ...apply]],

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Seeded properties of rings and templates. */
+#include "fleet/rules.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define ROUNDS 5000
+
+static void no_ring_opens_behind_an_unproven_one(void **state KEDGE_UNUSED)
+{
+	unsigned seed = 1, seen = 0;
+
+	for (unsigned round = 0; round < ROUNDS; round++) {
+		struct fleet_ring rings[FLEET_RINGS_MAX + 1] = {0};
+		uint32_t reached = (uint32_t)rand_r(&seed) % 4, failed = 0;
+		struct fleet_decision d;
+
+		for (unsigned i = 1; i <= 4; i++) {
+			rings[i].passed = (uint32_t)rand_r(&seed) % 3;
+			rings[i].offline = (uint32_t)rand_r(&seed) % 3;
+			rings[i].busy = rand_r(&seed) % 4 == 0;
+			failed += rings[i].failed = rand_r(&seed) % 20 == 0;
+		}
+		d = fleet_decide(rings, reached);
+		seen |= 1u << d.state;
+		assert_int_equal(d.state == FLEET_STOPPED, failed > 0);
+		assert_true(failed ? d.ring == reached : d.ring >= reached);
+		for (uint32_t i = reached; i < d.ring; i++)
+			assert_true(rings[i].busy == 0 && rings[i].passed >= rings[i].offline);
+	}
+	assert_int_equal(seen, 7);
+}
+
+static void a_value_stays_one_string(void **state KEDGE_UNUSED)
+{
+	static const char *const parts[] = {"\n", "---", ": ", "\"", "'",           "}",
+					    "[",  "#",   "*a", "&a", "${values.a}", "\\"};
+	static const char yaml[] = "kind: vm\ndescription: ${values.a}\ncmdline: ${HOME}\n";
+	unsigned seed = 1;
+
+	for (unsigned round = 0; round < ROUNDS; round++) {
+		struct buf value = {0}, values = {0}, out = {0};
+		struct pack v = {.out = &values}, p = {.out = &out};
+		const struct msgpack_object *documents;
+		struct unpack given, rendered;
+		char text[NAME_BYTES_MAX];
+
+		for (unsigned i = 0; i < 5; i++)
+			buf_printf(&value, "%s", parts[(size_t)rand_r(&seed) % ARRAY_LEN(parts)]);
+		buf_append(&value, "", 1);
+		pack_map(&v);
+		pack_kv_str(&v, "values.a", (char *)value.data);
+		pack_end(&v);
+		pack_map(&p);
+		assert_int_equal(fleet_render((struct message_bin){(const uint8_t *)yaml, strlen(yaml)},
+					      fleet_open(&given, fleet_view(&values)), &p, &(struct err){0}),
+				 0);
+		pack_end(&p);
+		documents = unpack_key(fleet_open(&rendered, fleet_view(&out)), "documents");
+		assert_true(unpack_count(documents) == 1 && unpack_count(unpack_at(documents, 0)) == 3);
+		assert_true(unpack_str(unpack_key(unpack_at(documents, 0), "description"), text, sizeof text));
+		assert_string_equal(text, (char *)value.data);
+		assert_true(unpack_str(unpack_key(unpack_at(documents, 0), "cmdline"), text, sizeof text));
+		assert_string_equal(text, "${HOME}");
+		unpack_free(&given);
+		unpack_free(&rendered);
+		buf_free(&value);
+		buf_free(&values);
+		buf_free(&out);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {cmocka_unit_test(no_ring_opens_behind_an_unproven_one),
+					   cmocka_unit_test(a_value_stays_one_string)};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

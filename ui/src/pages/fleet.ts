@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// The sites and rollouts of a hub. Everything in a report is untrusted text.
+import { createButton } from '../actions';
+import { rpc } from '../api';
+import { Child, h } from '../dom';
+import { count, groupBy, moment } from '../format';
+import { query } from '../query';
+import { Page } from '../route';
+import { hasRole, kindNamed } from '../state';
+import { Column, table } from '../table';
+import { badge, card, heading, link, loaded, soft, Tone } from '../widgets';
+
+interface Report {
+  versions: string; nodes: number; nodes_up: number; vms: number; vms_running: number; alert: string | null; backups: string;
+  compliance: { violations: number } | null;
+}
+interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null }
+interface Rollout { name: string; state: string; ring: number | null; sites: number; passed: number; reason: string | null }
+interface Fleet { sites: Site[]; rollouts: Rollout[]; next: string | null }
+
+const TONES: Record<string, Tone> = {
+  ok: 'good', complete: 'good', warning: 'warn', critical: 'bad', offline: 'bad', stopped: 'bad', running: 'busy',
+};
+
+async function load(after = ''): Promise<Fleet> {
+  const page = await rpc<Fleet>('fleet.status', { after });
+  return page.next ? { ...page, sites: [...page.sites, ...(await load(page.next)).sites] } : page;
+}
+
+function reported(title: string, text: (report: Report) => string): Column<Site> {
+  const value = (site: Site): string => site.report ? text(site.report) : '-';
+  return { title, value, cell: site => site.health === 'offline' ? soft(value(site)) : value(site), class: 'wide' };
+}
+
+function noteOf({ health, seen, report }: Site): string {
+  return health === 'offline' && seen ? `Last seen ${moment(seen)}` : report?.alert ?? '';
+}
+
+function siteTable(rows: Site[]): Child {
+  return table({
+    id: 'fleet', rows, key: row => row.name, hasFilter: true,
+    empty: ['No sites. To make this cluster a hub, run ', h('code', {}, 'kedge fleet token SITE'), '.'],
+    columns: [
+      { title: 'Site', cell: row => link('fleet-site', row.name), value: row => row.name },
+      { title: 'Ring', cell: row => String(row.ring), value: row => row.ring, class: 'wide' },
+      { title: 'Health', cell: row => badge(TONES[row.health] ?? 'off', row.health), value: row => row.health },
+      reported('Nodes', report => `${report.nodes_up}/${report.nodes}`),
+      reported('VMs', report => `${report.vms_running}/${report.vms}`),
+      reported('Version', report => report.versions),
+      reported('Backups', report => report.backups),
+      reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
+      { title: 'Note', cell: noteOf, value: noteOf, class: 'text long' },
+    ],
+  });
+}
+
+function rolloutTable(rows: Rollout[]): Child {
+  return table({
+    id: 'rollouts', rows, key: row => row.name, empty: 'No rollouts.',
+    columns: [
+      { title: 'Rollout', cell: row => hasRole('admin') ? link('fleet-rollout', row.name) : row.name, value: row => row.name },
+      { title: 'State', cell: row => badge(TONES[row.state] ?? 'off', row.state), value: row => row.state },
+      { title: 'Ring', cell: row => String(row.ring ?? '-') },
+      { title: 'Passed', cell: row => `${row.passed} of ${row.sites}` },
+      { title: 'Reason', cell: row => row.reason, class: 'text long' },
+    ],
+  });
+}
+
+function content({ sites, rollouts }: Fleet): Child {
+  const totals = [...groupBy(sites, site => site.health)].map(([health, group]) => `${group.length} ${health}`);
+  return [rollouts.length > 0 && card('Rollouts', null, rolloutTable(rollouts)), card('Sites', soft(totals.join(', ')), siteTable(sites))];
+}
+
+export function fleetPage(): Page {
+  return {
+    title: 'Fleet',
+    view: () => [
+      heading({ title: 'Fleet', actions: [createButton(kindNamed('fleet-site')), createButton(kindNamed('fleet-rollout'))] }),
+      loaded(query('fleet.status', 5000, load), content),
+    ],
+  };
+}
