@@ -204,6 +204,7 @@ static void check_cb(uv_check_t *check)
 	if (sources_step(&agent->api) || has_more)
 		CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
 	web_flush(agent->api.web);
+	controllers_step(&agent->api);
 	founding_step(agent);
 	level_step(agent);
 	agent_encryption_step(agent);
@@ -281,6 +282,7 @@ static void release(struct agent *agent)
 {
 	CHECK(agent->closing == 0);
 	CHECK(uv_loop_close(&agent->loop) == 0);
+	controllers_free(&agent->api);
 	agent->ctl = ctl_free(agent->ctl);
 	agent->api.web = web_free(agent->api.web);
 	agent->alerts = alerts_free(agent->alerts);

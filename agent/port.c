@@ -20,7 +20,7 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 			net_peer_drop(agent->net, from, "invalid Raft message");
 	} else if (!pki_frame(agent->pki, from, p, n) && !ctl_frame(agent->ctl, from, p, n) &&
 		   !volumes_frame(agent->volumes, p, n) && !images_frame(agent->images, from, p, n) &&
-		   !metrics_frame(agent->api.metrics, from, p, n) &&
+		   !metrics_frame(agent->api.metrics, from, p, n) && !controllers_frame(&agent->api, from, p, n) &&
 		   !migrations_frame(agent->api.migrations, from, p, n)) {
 		(void)node_receive(agent->node, from, p, n); /* a newer release may know more kinds */
 	}

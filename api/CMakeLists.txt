@@ -29,6 +29,7 @@ kedge_library(api SOURCES ${kinds}
   snapshots.c
   certs.c
   certs_view.c
+  controller.c
   ctl.c
   ctl_conn.c
   ctl_files.c
@@ -96,6 +97,7 @@ kedge_library(api SOURCES ${kinds}
   views.c
   views_image.c
   views_volume.c
+  vm_set_demand.c vm_set_members.c vm_set_template.c vm_sets.c
   web.c
   web_gateway.c
   witness.c

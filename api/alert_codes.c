@@ -267,6 +267,21 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "least every five minutes.",
 		.remedy = "see the error in `kedge notification show NAME`, and check the remedy with `kedge notify test`",
 	},
+	[ALERT_VM_SET_REFUSED] = {
+		.code = "vm-set-refused", .severity = ALERT_WARNING,
+		.cause = "A VM set cannot create or remove a member, for example because of a quota. It keeps trying.",
+		.remedy = "see the error in `kedge vm-set show NAME`",
+	},
+	[ALERT_VM_SET_HALTED] = {
+		.code = "vm-set-halted", .severity = ALERT_WARNING,
+		.cause = "A member with the new template failed. The others keep running, but the set creates no more.",
+		.remedy = "correct the template, or retry by deleting the failed member in `kedge vm-set show NAME`",
+	},
+	[ALERT_VM_SET_DEGRADED] = {
+		.code = "vm-set-degraded", .severity = ALERT_WARNING,
+		.cause = "Members of a VM set are stopped, failing over or unhealthy.",
+		.remedy = "see the members in `kedge vm-set show NAME`",
+	},
 	[ALERT_SECRET_FETCH_FAILING] = {
 		.code = "secret-fetch-failing", .severity = ALERT_WARNING,
 		.cause = "The leader failed three times in a row to read a secret from Vault. The secret keeps its "

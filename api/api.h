@@ -58,6 +58,7 @@ struct api {
 	struct metrics *metrics;
 	struct migrations *migrations;
 	struct devices *devices;
+	struct controllers *controllers;
 	struct users *users;               /* created on first use */
 	struct providers *providers;       /* of identities; created on first use */
 	struct directories *directories;   /* likewise */
@@ -105,6 +106,15 @@ bool certs_admit(struct api *api, struct net_conn *conn);
 void certs_close_revoked(struct api *api, usec_t now);
 /* C6: the CA has changed. Fail the remote requests that are still on their way to another node. */
 void certs_abort_requests(struct ctl *ctl);
+
+/* ---- controller.c: VM sets, load balancers and VPNs ---- */
+
+/* Once per turn, after node_step(). */
+void controllers_step(struct api *api);
+/* PEER_READINESS; true if it was one. */
+bool controllers_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n);
+/* After the loop has ended. */
+void controllers_free(struct api *api);
 
 /* ---- disk_stream.c ---- */
 

@@ -16,6 +16,8 @@ struct plan {
 	struct api *api;
 	const struct kind *kind;
 	const char *name;
+	const struct msgpack_object *doc; /* in the flat shape */
+	const struct applying *request;
 	const void *old;             /* the current spec; NULL: the object is new */
 	void *spec;                  /* the spec that will be stored */
 	struct apply_places *places; /* what earlier documents of the request have allocated */
@@ -34,6 +36,10 @@ struct kind_ops {
 	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
 	/* Check what the field table cannot express, and choose computed values. 0 or mistake_set(). */
 	int (*validate)(struct plan *plan, struct mistake *m);
+	/* Pack the references, which @validate has authorized, instead of those in the field table. */
+	void (*references)(const struct plan *plan, struct pack *p);
+	/* Add the commands that must precede the deletion of an object. */
+	void (*release)(struct api *api, const char *name, struct change *c);
 	/* Pack the live status as one map. NULL: the stored status is shown. */
 	void (*status)(struct api *api, const char *name, struct pack *p);
 	/* Append every input of @status that is not in the store, or nothing if unknown. Lets lists use a cache. */
@@ -83,6 +89,8 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 bool plan_has(const struct plan *plan, const char *field);
 /* Store the value that a validator has put into the top-level @field of plan->spec. */
 void plan_set(struct plan *plan, const char *field);
+/* For kind_ops.references. An empty @name is skipped. A "file" is named by the first 63 digits of its digest. */
+void plan_pack_reference(struct pack *p, const char *kind, const char *name);
 
 /* Make @c conditional on @condition, which is {kind, name, revision}. */
 int resource_expect(struct api *api, const struct msgpack_object *condition, bool dry_run, struct change *c,

@@ -19,6 +19,7 @@
 #include "api/screen.h"
 #include "api/users.h"
 #include "api/views.h"
+#include "api/vm_sets.h"
 #include "api/web.h"
 #include "api/witness.h"
 
@@ -543,7 +544,8 @@ const struct method core_methods[] = {
 	{"user.password", METHOD_LOCAL, VERB_WRITE, "user", params_user_password, .is_strict = true,
 	 .local = method_user_password},
 	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED},
-	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete, .scope = SCOPE_FILTERED},
+	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete,
+	 .is_derived = vm_sets_exist, .scope = SCOPE_FILTERED},
 	{"vm.console", METHOD_GUEST, VERB_OPERATE, "vm", params_console, .local = method_vm_console,
 	 .scope = SCOPE_NAMED},
 	{"vm.agent", METHOD_GUEST, VERB_OPERATE, "vm", .params = params_agent, .scope = SCOPE_NAMED},

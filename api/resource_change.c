@@ -41,6 +41,18 @@ void plan_set(struct plan *plan, const char *field)
 	plan->packed = merged;
 }
 
+void plan_pack_reference(struct pack *p, const char *kind, const char *name)
+{
+	const struct resource_key key = resource_key(kind, name);
+
+	if (!name[0])
+		return;
+	pack_array(p);
+	pack_str(p, key.kind);
+	pack_str(p, key.name);
+	pack_end(p);
+}
+
 static bool is_equal(const struct buf *a, const struct buf *b)
 {
 	return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
@@ -130,7 +142,7 @@ static int check_reference(const struct plan *plan, const struct msgpack_object 
 	return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", to.kind, to.name, to.kind);
 }
 
-static int collect_references(struct plan *plan, struct err *e)
+static int collect_references(const struct kind_ops *ops, struct plan *plan, struct err *e)
 {
 	struct pack p = {.out = &plan->refs};
 	const struct msgpack_object *refs;
@@ -138,10 +150,13 @@ static int collect_references(struct plan *plan, struct err *e)
 	int rc = 0;
 
 	pack_array(&p);
-	shape_pack_references(plan->kind, plan->spec, &p);
+	if (ops->references)
+		ops->references(plan, &p);
+	else
+		shape_pack_references(plan->kind, plan->spec, &p);
 	pack_end(&p);
 	refs = kind_open(&u, &plan->refs);
-	for (size_t i = 0; rc == 0 && i < unpack_count(refs); i++)
+	for (size_t i = 0; rc == 0 && !ops->references && i < unpack_count(refs); i++)
 		rc = check_reference(plan, unpack_at(refs, i), e);
 	unpack_free(&u);
 	return rc;
@@ -154,16 +169,16 @@ static int prepare(const struct kind_ops *ops, struct plan *plan, const struct m
 	struct mistake m;
 	uint32_t level;
 
-	/* Networks allow such changes while they are unused, and check that themselves. */
+	/* Networks allow such changes while they are unused, and check that themselves. A set replaces its members. */
 	if (merge(ops, plan, doc, ret_changed, &m) < 0 ||
-	    (plan->old && !ops->legacy_level && check_immutable(plan, &m) < 0))
+	    (plan->old && !ops->legacy_level && ops != &vm_set_ops && check_immutable(plan, &m) < 0))
 		return err_set(e, PROTO_E_INVALID, "%s", m.text);
 	level = kind_level(plan->kind, plan->spec, &field);
 	if (level > plan->level) {
 		plan->level = level;
 		plan->feature = field;
 	}
-	return collect_references(plan, e);
+	return collect_references(ops, plan, e);
 }
 
 /* An empty @spec deletes the object. */
@@ -220,6 +235,8 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 	struct plan plan = {.api = api,
 			    .kind = k,
 			    .name = name,
+			    .doc = doc,
+			    .request = c->applying,
 			    .spec = spec,
 			    .places = &c->applying->places,
 			    .level = ops->legacy_level ? ops->legacy_level : FEATURE_RESOURCES,
@@ -324,6 +341,8 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 	} else if (level >= FEATURE_RESOURCES) {
 		if (encryption_check_delete(api, &body.key, e) < 0)
 			return e->code;
+		if (ops->release)
+			ops->release(api, body.key.name, c);
 		delete_dependents(api, &body.key, c);
 		inventory_delete(api, &body.key, c);
 		change_add(c, &command_resource_delete_type, &body);

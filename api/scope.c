@@ -15,6 +15,8 @@ static const char *const alert_kinds[ALERT_CODES] = {
 	[ALERT_BACKUP_OVERDUE] = "vm",           [ALERT_BACKUP_PRUNE_FAILING] = "vm",
 	[ALERT_BACKUP_THAW_FAILING] = "vm",      [ALERT_SECRET_FETCH_FAILING] = "secret",
 	[ALERT_PLACEMENT_VIOLATED] = "vm",       [ALERT_QOS_NOT_APPLIED] = "vm",
+	[ALERT_VM_SET_REFUSED] = "vm-set",       [ALERT_VM_SET_HALTED] = "vm-set",
+	[ALERT_VM_SET_DEGRADED] = "vm-set",
 };
 
 /* ---- seeing ---- */

@@ -15,6 +15,7 @@
 #include "api/metrics.h"
 #include "api/notifier.h"
 #include "api/sources.h"
+#include "api/vm_sets.h"
 #include "api/vault_secrets.h"
 #include "api/networks.h"
 #include "api/passthrough.h"
@@ -473,6 +474,7 @@ static void find_all(struct trouble_list *l)
 	notifier_find_alerts(l);
 	providers_find_alerts(l);
 	vault_secrets_find_alerts(l);
+	vm_sets_find_alerts(l);
 	sources_find_alerts(l);
 	fleet_find_alerts(l);
 	directory_find_alerts(l);

@@ -13,6 +13,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   grant.c
   planning.c csv.c
   project.c
+  vm_set.c
   recover.c remove.c
   container.c container_commands.c container_image.c
   backup.c backup_show.c site.c volume_unlock.c

@@ -6,6 +6,7 @@
 #include "cli/command.h"
 #include "cli/placement.h"
 #include "cli/size.h"
+#include "cli/vm_set.h"
 #include "gitops/gitops.h"
 
 #include <errno.h>
@@ -94,7 +95,7 @@ static int pack_document(struct pack *p, const struct document *doc, const struc
 	else
 		shape_pack(doc->kind, doc->spec, true, p);
 	pack_end(p);
-	if (rc == 0 && doc->kind == &vm_kind && cloud_init_check_network(doc->vm.cloud_init.network_config, e) < 0)
+	if (rc == 0 && document_vm(doc) && cloud_init_check_network(document_vm(doc)->cloud_init.network_config, e) < 0)
 		rc = err_wrap(e, PROTO_E_INVALID, "%s", doc->where);
 	return rc;
 }
@@ -196,6 +197,8 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 
 		if (strcmp(text_of(c, "kind", kind, sizeof kind), "vm") == 0 || strcmp(kind, "volume") == 0)
 			rc = wait_until_so(args, kind, text_of(c, "name", name, sizeof name), e);
+		else if (strcmp(kind, VM_SET_KIND) == 0)
+			rc = vm_set_wait(args, text_of(c, "name", name, sizeof name), e);
 	}
 	return rc;
 }

@@ -44,16 +44,18 @@ static int check_seed(const struct vm_cloud_init *c, const struct msgpack_object
 
 int apply_check_files(const struct document *doc, const struct msgpack_object *root, struct mistake *m)
 {
-	const struct msgpack_object *boot = unpack_key(root, "boot");
+	const struct msgpack_object *at = doc->kind == &vm_set_kind ? unpack_key(root, "template") : root;
+	const struct msgpack_object *boot = unpack_key(at, "boot");
+	const struct vm_spec *vm = document_vm(doc);
 	int rc;
 
-	if (doc->kind != &vm_kind)
+	if (!vm)
 		return 0;
-	rc = check_seed(&doc->vm.cloud_init, unpack_key(root, "cloud-init"), m);
-	if (rc == 0 && doc->vm.run)
-		rc = check_file(boot, "kernel", doc->vm.boot.kernel, m);
-	if (rc == 0 && doc->vm.run)
-		rc = check_file(boot, "initrd", doc->vm.boot.initrd, m);
+	rc = check_seed(&vm->cloud_init, unpack_key(at, "cloud-init"), m);
+	if (rc == 0 && vm->run)
+		rc = check_file(boot, "kernel", vm->boot.kernel, m);
+	if (rc == 0 && vm->run)
+		rc = check_file(boot, "initrd", vm->boot.initrd, m);
 	return rc;
 }
 

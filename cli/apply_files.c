@@ -101,10 +101,10 @@ int apply_files_send(const struct args *args, const struct document *docs, size_
 
 	*ret = files;
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		if (docs[i].kind == &vm_kind)
-			rc = add(files, &count, docs[i].vm.boot.kernel, e);
-		if (rc == 0 && docs[i].kind == &vm_kind)
-			rc = add(files, &count, docs[i].vm.boot.initrd, e);
+		if (document_vm(&docs[i]))
+			rc = add(files, &count, document_vm(&docs[i])->boot.kernel, e);
+		if (rc == 0 && document_vm(&docs[i]))
+			rc = add(files, &count, document_vm(&docs[i])->boot.initrd, e);
 	}
 	if (rc == 0 && count > 0 && !args->dry_run)
 		rc = send_missing(args, files, count, e);

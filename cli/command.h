@@ -77,6 +77,7 @@ struct command {
 /* clang-format off */
 #define COMMAND_TABLES(X) \
 	X(core) \
+	X(vm_set) \
 	X(planning) \
 	X(fleet) \
 	X(access)

@@ -57,6 +57,26 @@ static int find_existing(const struct args *args, const char *name, struct exist
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
 }
 
+static int find_template(const struct args *args, const char *set, struct existing *ret, struct err *e)
+{
+	const struct msgpack_object *container;
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", VM_SET_KIND);
+	pack_kv_str(&p, "name", set);
+	rc = ask_read(args, "resource.get", &p, &answer, e);
+	container = unpack_key(unpack_key(unpack_key(answer.result, "spec"), "template"), "container");
+	(void)text_of(container, "image", ret->image, sizeof ret->image);
+	(void)text_of(container, "digest", ret->digest, sizeof ret->digest);
+	(void)text_of(answer.result, "project", ret->project, sizeof ret->project);
+	rpc_free(&answer);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
 /* @ret_size is 0 if it does not exist. */
 static int find_volume(const struct args *args, const char *vm, const char *disk, uint64_t *ret_size, struct err *e)
 {
@@ -179,12 +199,12 @@ static int complete_boot(struct vm_boot *boot, bool keeps_image, struct err *e)
 }
 
 /* The container's images go to its project. Below FEATURE_PROJECTS, a request must not even name the default one. */
-static int enter_project(struct args *args, const struct vm_spec *vm, char project[NAME_BYTES_MAX], struct err *e)
+static int enter_project(struct args *args, const char *named, char project[NAME_BYTES_MAX], struct err *e)
 {
 	int rc = 0;
 
 	if (!project[0])
-		memcpy(project, vm->project, NAME_BYTES_MAX);
+		memcpy(project, named, NAME_BYTES_MAX);
 	if (!project[0])
 		rc = container_find_project(args, project, e);
 	if (!args->project && project[0] && strcmp(project, "default") != 0)
@@ -200,7 +220,7 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	int rc = find_existing(args, vm->name, &old, e);
 
 	if (rc == 0)
-		rc = enter_project(args, vm, old.project, e);
+		rc = enter_project(args, vm->project, old.project, e);
 	if (rc == 0)
 		rc = choose_digest(args, &old, &vm->container, e);
 	is_update = old.digest[0] && strcmp(old.digest, vm->container.digest) != 0;
@@ -222,6 +242,27 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	return 0;
 }
 
+/* A template has no name, so none of its volumes exists. */
+static int complete_template(const struct args *given, struct vm_set_spec *set, struct err *e)
+{
+	struct args args = *given;
+	struct vm_spec *vm = &set->template;
+	struct existing old;
+	bool keeps_image;
+	int rc = find_template(&args, set->name, &old, e);
+
+	if (rc == 0)
+		rc = enter_project(&args, set->project, old.project, e);
+	if (rc == 0)
+		rc = choose_digest(&args, &old, &vm->container, e);
+	keeps_image = strcmp(old.digest, vm->container.digest) == 0;
+	if (rc == 0)
+		rc = complete_root(&args, vm, false, old.digest[0] && !keeps_image, e);
+	for (size_t i = 1; rc == 0 && i < vm->n_disks; i++)
+		rc = complete_volume(&args, vm, &vm->disks[i], e);
+	return rc < 0 ? rc : complete_boot(&vm->boot, keeps_image, e);
+}
+
 int containers_complete(const struct args *args, struct document *docs, size_t n, struct container_update **ret,
 			struct err *e)
 {
@@ -231,6 +272,8 @@ int containers_complete(const struct args *args, struct document *docs, size_t n
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (docs[i].kind == &vm_kind && docs[i].vm.container.image[0])
 			rc = complete(args, &docs[i].vm, update, e);
+		else if (docs[i].kind == &vm_set_kind && docs[i].vm_set.template.container.image[0])
+			rc = complete_template(args, &docs[i].vm_set, e);
 		update += update->vm[0] != '\0';
 	}
 	return rc;

@@ -29,7 +29,7 @@ static const struct {
 } sections[] = {
 	{"Cluster", " init token join recover timing status events job notify notification "},
 	{"Monitoring", " top history failovers metrics metrics-target audit audit-target support-bundle "},
-	{"Virtual machines", " vm "},
+	{"Virtual machines", " vm vm-set "},
 	{"Storage", " volume image "},
 	{"Containers", " run registry "},
 	{"Import and export", " import export "},

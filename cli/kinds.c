@@ -123,6 +123,12 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	}
 	if (k == &source_kind)
 		keys[n++] = "state";
+	if (k == &vm_set_kind) {
+		keys[n++] = "state";
+		keys[n++] = "desired";
+		keys[n++] = "ready";
+		keys[n++] = "updated";
+	}
 	n_status = n - 1; /* these columns follow the name */
 	for (const struct field *f = k->fields; f < k->fields + k->n && n < TABLE_COLUMNS_MAX; f++)
 		if (f->is_column)

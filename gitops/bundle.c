@@ -92,6 +92,7 @@ static bool is_path(const char *value)
 
 static int check_document(const struct document *doc, const struct msgpack_object *root, struct mistake *m)
 {
+	const struct vm_spec *vm = document_vm(doc);
 	char type[NAME_BYTES_MAX] = "";
 
 	(void)unpack_str(unpack_key(root, "type"), type, sizeof type);
@@ -99,13 +100,15 @@ static int check_document(const struct document *doc, const struct msgpack_objec
 		return mistake_set(m, root, "a source cannot define %s: use kedge apply -f FILE", doc->kind->article);
 	if (doc->kind == &backup_target_kind && strcasecmp(type, "directory") == 0)
 		return mistake_set(m, root, "a source cannot name a directory on the nodes: use kedge apply -f FILE");
-	if (doc->kind != &vm_kind)
+	if (!vm)
 		return 0;
-	if (is_path(doc->vm.boot.kernel) || is_path(doc->vm.boot.initrd))
+	if (doc->kind == &vm_set_kind)
+		root = unpack_key(root, "template");
+	if (is_path(vm->boot.kernel) || is_path(vm->boot.initrd))
 		return mistake_set(
 			m, unpack_key(root, "boot"),
 			"a source cannot upload a kernel or initrd: boot from an image, or write " VALUE_KEPT);
-	if (doc->vm.container.image[0] && !doc->vm.container.digest[0])
+	if (vm->container.image[0] && !vm->container.digest[0])
 		return mistake_set(m, unpack_key(root, "container"),
 				   "a source cannot install a container image: use kedge apply -f FILE");
 	return 0;
@@ -132,8 +135,8 @@ static int add_document(struct bundle *b, const char *file, const struct documen
 	else
 		shape_pack(doc->kind, doc->spec, true, &b->pack);
 	pack_end(&b->pack);
-	if (rc == 0 && doc->kind == &vm_kind)
-		rc = cloud_init_check_network(doc->vm.cloud_init.network_config, e);
+	if (rc == 0 && document_vm(doc))
+		rc = cloud_init_check_network(document_vm(doc)->cloud_init.network_config, e);
 	if (rc == 0 && b->pack.out->len > GITOPS_BUNDLE_BYTES_MAX)
 		rc = err_set(e, -EINVAL, "the documents exceed %u KiB: split the directory",
 			     GITOPS_BUNDLE_BYTES_MAX >> 10);

@@ -95,9 +95,34 @@ void guest_health_step(struct guests *g, struct guest *guest, const struct volum
 	if (h->next_examine == 0) /* spread out guests that were adopted together */
 		h->next_examine = now + random_u64() % EXAMINE_EVERY;
 	can_run = has_lease(g) && guest_can_run(g, guest, volumes);
+	h->can_run = can_run;
 	health_tick(&h->state, can_run, now);
 	if (can_run && !h->is_busy && now >= h->next_examine)
 		examine(g, guest, now);
+}
+
+static enum health_result result_of(const struct guest_health *h)
+{
+	if (h->check.type == HEALTH_NONE || (h->state.has_passed && h->state.failures == 0))
+		return HEALTH_PASSED;
+	return h->unavailable ? HEALTH_UNAVAILABLE : HEALTH_FAILED;
+}
+
+void guests_pack_health(struct guests *g, struct pack *p)
+{
+	pack_map(p);
+	for (struct guest *guest = g->list; guest; guest = guest->next) {
+		if (guest->gone || !guest->health.can_run)
+			continue;
+		if (!guest->health.is_loaded)
+			load_check(g, guest);
+		pack_key(p, guest->vm);
+		pack_array(p);
+		pack_u64(p, guest->gen);
+		pack_u64(p, result_of(&guest->health));
+		pack_end(p);
+	}
+	pack_end(p);
 }
 
 void guest_health_stopping(struct guest *guest)

@@ -123,4 +123,8 @@ void guests_close(struct guests *g);
 /* [loop] After the loop has ended. NULL is allowed; returns NULL. */
 struct guests *guests_free(struct guests *g);
 
+/* [loop] Pack a map from each guest that can run to its generation and its enum health_result. Without ha.check, a
+ * guest passes. */
+void guests_pack_health(struct guests *g, struct pack *p);
+
 #endif

@@ -13,6 +13,7 @@ struct guest_health {
 	struct health_check check;
 	bool is_loaded;
 	uint64_t changes;     /* of the store, when the check was loaded */
+	bool can_run;         /* at the last tick */
 	bool is_busy;         /* an examination is in progress */
 	bool is_checking;     /* and includes the check */
 	uint32_t unavailable; /* consecutive results */

@@ -21,5 +21,6 @@ kedge_library(metrics SOURCES
   query.c
   sample.c
   series.c
+  sets.c
   view.c
   LINK kedge_metrics_history kedge_encryption kedge_gitops kedge_job kedge_resource)

@@ -117,6 +117,17 @@ static void put_fleet(struct out *o, const struct view *v)
 	put(o, M_fleet_sites, "offline", v->fleet.offline);
 }
 
+static void put_sets(struct out *o, const struct view *v)
+{
+	for (size_t i = 0; i < v->n_sets; i++) {
+		const struct view_set *s = &v->sets[i];
+
+		put(o, M_vm_set_desired_members, s->name, (double)s->status.desired);
+		put(o, M_vm_set_ready_members, s->name, (double)s->status.ready);
+		put(o, M_vm_set_updated_members, s->name, (double)s->status.updated);
+	}
+}
+
 static void put_sources(struct out *o, const struct view *v)
 {
 	for (const struct view_source *s = v->sources; !v->is_narrow && s < v->sources + v->n_sources; s++) {
@@ -140,6 +151,7 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
 	put_encryption(o, v);
+	put_sets(o, v);
 	put_sources(o, v);
 	put_fleet(o, v);
 	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)

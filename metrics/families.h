@@ -16,6 +16,9 @@
 	X(rolling_reboot, gauge, "1 while the cluster is rebooting nodes.", NULL) \
 	X(certificate_expiry_timestamp_seconds, gauge, "When a certificate expires, in Unix time. The kind is ca, node, witness, admin (named by its node), user (the newest of each name) or acme.", "kind", "name") \
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
+	X(vm_set_desired_members, gauge, "Members that the VM set should have.", "vm_set") \
+	X(vm_set_ready_members, gauge, "Members that run and pass their checks.", "vm_set") \
+	X(vm_set_updated_members, gauge, "Members with the current template.", "vm_set") \
 	X(source_failing, gauge, "1 if the branch of the source could not be fetched or applied.", "source") \
 	X(source_drifted_objects, gauge, "Objects that differ from the applied commit.", "source") \
 	X(fleet_sites, gauge, "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.", "state") \

@@ -80,6 +80,11 @@ void metrics_pack_failovers(const struct metrics *m, const char *vm, struct requ
 /* As @node last reported it. False: unknown. @m may be NULL. */
 bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret);
 
+/* ---- sets.c ---- */
+
+/* The current CPU load of @vm, from 0 to 1. False: unknown. */
+bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, double *ret);
+
 /* ---- remote write ---- */
 
 /* What this node has observed since it became the leader. */

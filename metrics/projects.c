@@ -37,6 +37,8 @@ void view_narrow(struct view *v, const struct metrics_filter *filter, struct req
 				  offsetof(struct view_volume, name));
 	v->n_backups = keep_shown(filter, r, "vm", v->backups, v->n_backups, sizeof *v->backups,
 				  offsetof(struct store_repository, vm));
+	v->n_sets = keep_shown(filter, r, VM_SET_KIND, v->sets, v->n_sets, sizeof *v->sets,
+			       offsetof(struct view_set, name));
 	v->n_standbys = keep_shown(filter, r, "vm", v->standbys, v->n_standbys, sizeof *v->standbys,
 				   offsetof(struct view_standby, vm));
 	v->n_projects = keep_shown(filter, r, PROJECT_KIND, v->projects, v->n_projects, sizeof *v->projects,

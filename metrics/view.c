@@ -276,6 +276,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	view_take_projects(m, v);
 	take_certificates(m, v);
 	take_encryption(m, v);
+	view_take_sets(m, v);
 	take_sources(m, v);
 	for (size_t i = 0; planning_budget(m, i); i++)
 		buf_append(&v->budgets, planning_budget(m, i), sizeof(struct budget_status));
@@ -365,6 +366,7 @@ void view_free(struct view *v)
 	free(v->backups);
 	free(v->standbys);
 	free(v->devices);
+	free(v->sets);
 	free(v->projects);
 	free(v->certificates);
 	free(v->encryption);

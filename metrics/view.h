@@ -76,6 +76,11 @@ struct view_certificate {
 	usec_t expires;
 };
 
+struct view_set {
+	char name[NAME_BYTES_MAX];
+	struct vm_set_status status;
+};
+
 struct view_source {
 	char name[NAME_BYTES_MAX];
 	enum gitops_state state;
@@ -105,6 +110,8 @@ struct view {
 	struct view_standby *standbys;
 	size_t n_devices;
 	struct view_device *devices;
+	size_t n_sets;
+	struct view_set *sets;
 	size_t n_projects; /* 0 until one is defined */
 	struct store_project *projects;
 	bool is_narrow; /* it has only what some projects may see */
@@ -138,6 +145,11 @@ struct view_volume *view_find_volume(const struct view *v, const char *id);
 const struct view_node *view_node_by_id(const struct view *v, node_id_t id);
 /* [any] 1, 0, or NaN if this node cannot tell. */
 float view_vm_up(const struct view *v, const struct view_vm *vm);
+
+/* ---- sets.c ---- */
+
+/* [loop] */
+void view_take_sets(struct metrics *m, struct view *v);
 
 /* ---- projects.c ---- */
 

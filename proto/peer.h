@@ -33,6 +33,7 @@ enum peer_id {
 	PEER_FILE_DATA,
 	PEER_FILE_BAD,           /* struct peer_file_ask: what you sent is not what its name says */
 	PEER_WAIT,               /* only inside PEER_NODE_INFO */
+	PEER_READINESS = 52,     /* defined in api/controller.c */
 	PEER_USAGE_REQUEST = 53, /* these are defined in metrics/planning/ledger.c */
 	PEER_USAGE_DAY,
 	PEER_USAGE_ROW,      /* only inside PEER_USAGE_DAY */

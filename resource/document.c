@@ -21,6 +21,11 @@ const char *document_name(const struct document *doc)
 	return kind_spec_name(doc->kind, doc->spec);
 }
 
+const struct vm_spec *document_vm(const struct document *doc)
+{
+	return doc->kind == &vm_kind ? &doc->vm : doc->kind == &vm_set_kind ? &doc->vm_set.template : NULL;
+}
+
 /* The value at @key of @o, or @o itself. */
 static const struct msgpack_object *value_at(const struct msgpack_object *o, const char *key)
 {

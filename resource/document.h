@@ -4,6 +4,7 @@
 #define KEDGE_RESOURCE_DOCUMENT_H
 
 #include "resource/kind.h"
+#include "resource/kinds/vm_set.h"
 #include "resource/spec.h"
 
 #define DOCUMENTS_MAX 1024
@@ -13,6 +14,7 @@ struct document {
 	const struct kind *kind;
 	union {
 		struct vm_spec vm;
+		struct vm_set_spec vm_set;
 		struct volume_spec volume;
 		struct network_spec network;
 		char spec[sizeof(struct vm_spec) + FIELD_LINES_BYTES_MAX]; /* of any kind */
@@ -31,5 +33,8 @@ int documents_read(const char *file, const char *folder, const struct buf *text,
 
 /* [any] The name that a document gives its resource. */
 const char *document_name(const struct document *doc);
+
+/* [any] The spec of a VM, the template of a VM set, or NULL. */
+const struct vm_spec *document_vm(const struct document *doc);
 
 #endif

@@ -3,6 +3,7 @@
 #include "resource/explain.h"
 
 #include "resource/internal.h"
+#include "resource/kinds/vm_set.h"
 #include "resource/size.h"
 
 #include <errno.h>
@@ -207,7 +208,7 @@ static void add_rows(const struct kind *k, const char *path, struct buf *ret)
 		buf_printf(ret, " | %s | %s |\n", when_it_counts(f) ? when_it_counts(f) : "",
 			   f->type == FIELD_KIND ? "" : f->help);
 		(void)snprintf(inner, sizeof inner, "%s%s%s.", path, f->name, f->type == FIELD_LIST ? "[]" : "");
-		if (f->of)
+		if (f->of && f->of != &vm_template_kind) /* that would repeat the table of the VM */
 			add_rows(f->of, inner, ret);
 	}
 }

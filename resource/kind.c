@@ -160,7 +160,7 @@ static int set_text(const struct reader *r, const char *what, size_t size, const
 static int set_path(const struct reader *r, const struct field *f, const struct msgpack_object *o, const char *text,
 		    char *ret)
 {
-	bool is_whole = text[0] == '/' || strcmp(text, VALUE_KEPT) == 0;
+	bool is_whole = !r->folder || text[0] == '/' || strcmp(text, VALUE_KEPT) == 0;
 
 	if (check_text(r, f->name, f->size, o, text) < 0)
 		return -EINVAL;

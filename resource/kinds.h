@@ -10,6 +10,7 @@
 	X(vm)                \
 	X(volume)            \
 	X(network)           \
+	X(vm_set)            \
 	X(secret)            \
 	X(project)           \
 	X(web_server)        \

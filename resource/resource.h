@@ -28,6 +28,7 @@
 #include "resource/kinds/role_grant.h"
 #include "resource/kinds/source.h"
 #include "resource/kinds/user.h"
+#include "resource/kinds/vm_set.h"
 #include "resource/kinds/web_server.h"
 #include "resource/note.h"
 #include "resource/seed.h"

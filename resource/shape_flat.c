@@ -2,16 +2,18 @@
  * Specs in the flat shape. */
 #include "resource/internal.h"
 #include "resource/kinds.h"
+#include "resource/kinds/vm_set.h"
 #include "resource/note.h"
 #include "resource/shape.h"
 #include "resource/spec.h"
 #include "resource/write.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 bool shape_has_flat(const struct kind *k)
 {
-	return k == &vm_kind || k == &volume_kind || k == &network_kind;
+	return k == &vm_kind || k == &volume_kind || k == &network_kind || k == &vm_set_kind;
 }
 
 /* Does @o have a group, a size with a unit or an unknown key? */
@@ -41,6 +43,8 @@ bool shape_is_flat(const struct kind *k, const struct msgpack_object *doc)
 	static const char *const flat_keys[] = {"where",   "kernel",   "kernel_digest", "initrd",   "initrd_digest",
 						"cmdline", "priority", "user_data",     "meta_data"};
 
+	if (k == &vm_set_kind)
+		return unpack_key(doc, "member") != NULL;
 	if (!shape_has_flat(k))
 		return false;
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
@@ -124,6 +128,20 @@ static int pack_seed(struct pack *p, const char *key, const char *path, const st
 	return rc;
 }
 
+/* A sample member carries the template's files, and shows which of its fields were omitted. */
+static int pack_member(const struct vm_set_spec *set, const struct shape_files *files, struct pack *p, struct err *e)
+{
+	struct vm_spec *vm = vm_set_member(set, 0);
+	int rc;
+
+	pack_key(p, "member");
+	pack_map(p);
+	rc = shape_pack_flat(&vm_kind, vm, files, p, e);
+	pack_end(p);
+	free(vm);
+	return rc;
+}
+
 int shape_pack_flat(const struct kind *k, const void *spec, const struct shape_files *files, struct pack *p,
 		    struct err *e)
 {
@@ -148,5 +166,5 @@ int shape_pack_flat(const struct kind *k, const void *spec, const struct shape_f
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
 		if (f->is_secret)
 			pack_kv_str(p, f->name, &MEMBER_AT(char, spec, f->offset));
-	return 0;
+	return k == &vm_set_kind ? pack_member(spec, files, p, e) : 0;
 }

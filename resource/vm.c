@@ -2,6 +2,8 @@
  * The fields of a VM. */
 #include "resource/table.h"
 
+#include "resource/kinds/vm_set.h"
+
 #define S struct vm_boot
 static const struct field boot_fields[] = {
 	{"kernel", "path of the kernel, relative to the resource file", PATH(kernel), .required = true,
@@ -213,3 +215,10 @@ static const struct field vm_fields[] = {
 	 .example = "{shop: 12, zone: north}"},
 };
 const struct kind vm_kind = {"vm", "a VM", "a virtual machine", FIELDS(vm_fields), .check = vm_spec_check};
+
+const struct kind vm_template_kind = {"template",
+				      "a template",
+				      "the definition of each member",
+				      .size = sizeof(S),
+				      .fields = vm_fields + VM_TEMPLATE_SKIPS,
+				      .n = ARRAY_LEN(vm_fields) - VM_TEMPLATE_SKIPS};

@@ -8,6 +8,7 @@
 #include "base/base.h"
 #include "proto/proto.h"
 #include "scheduler/rules.h"
+#include "scheduler/sets.h"
 #include "scheduler/sizing.h"
 #include "scheduler/trend.h"
 

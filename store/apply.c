@@ -119,6 +119,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(resource_delete)  \
 	X(resource_expect)  \
 	X(resource_status)  \
+	X(resource_own)     \
+	X(resource_event)   \
 	X(project_enter)    \
 	X(project_move)     \
 	X(token_replace)    \

@@ -92,6 +92,12 @@ void store_apply_image_rm(struct store *s, const struct command_image_rm *c, str
 			"image '%s' is in use: volume '%s' is initializing from it; try again when that is complete",
 			c->name, volume);
 	}
+	st = sql_query(&s->q,
+		       "SELECT name FROM refs WHERE to_kind='image' AND to_name=? AND kind='vm-set' ORDER BY 1 LIMIT 1",
+		       "s", c->name);
+	while (sql_row(&s->q, st))
+		store_refuse(r, PROTO_E_CONFLICT, "image '%s' is in use by vm-set '%s'; change its template first",
+			     c->name, sqlite3_column_text(st, 0));
 	if (r->code == 0)
 		store_image_release(s, c->name, r);
 	if (r->code)
@@ -106,6 +112,7 @@ bool store_file_is_used(struct store *s, const char *digest)
 	return count(s, sql_query(&s->q,
 				  "SELECT (SELECT count(*) FROM images WHERE digest=?)"
 				  " + (SELECT count(*) FROM vm_files WHERE kernel_digest=? OR initrd_digest=?)"
+				  " + (SELECT count(*) FROM refs WHERE to_kind='file' AND to_name=substr(?1, 1, 63))"
 				  " + (SELECT count(*) FROM sources WHERE digest=? AND filled=0)",
 				  "ssss", digest, digest, digest, digest)) > 0;
 }

@@ -38,6 +38,9 @@ void store_apply_project_move(struct store *s, const struct command_project_move
 
 	if (is_enabled(s, c->project, r) && !store_resource(s, kind, name, &old))
 		store_refuse(r, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", kind, name, kind);
+	if (r->code == 0 && old.owner.kind[0])
+		store_refuse(r, PROTO_E_CONFLICT, "%s '%s' cannot leave the project of %s '%s'", kind, name,
+			     old.owner.kind, old.owner.name);
 	if (r->code)
 		return;
 	CHECK(sql_run(&s->q,

@@ -62,7 +62,7 @@ static bool set_references(struct store *s, const struct command_resource_put *c
 	return valid;
 }
 
-/* The network `lan` and the project `default` are built in and need no row; images have none. */
+/* The network `lan` and the project `default` are built in and need no row; images and files have none. */
 void store_resource_check_references(struct store *s, struct store_result *r)
 {
 	sqlite3_stmt *st;
@@ -72,6 +72,7 @@ void store_resource_check_references(struct store *s, struct store_result *r)
 	st = sql_query(&s->q,
 		       "SELECT kind, name, to_kind, to_name FROM refs JOIN resources USING(kind, name)"
 		       " WHERE revision=? AND NOT (to_kind='network' AND to_name='lan') AND to_kind<>'image'"
+		       " AND to_kind<>'file'"
 		       " AND NOT (to_kind='project' AND to_name='default')"
 		       " AND NOT EXISTS(SELECT 1 FROM resources t WHERE t.kind=to_kind AND t.name=to_name)"
 		       " ORDER BY 1, 2, 3, 4 LIMIT 1",

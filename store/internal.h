@@ -117,6 +117,8 @@ void store_apply_level(struct store *s, const struct command_level *c, struct st
 void store_apply_resource_put(struct store *s, const struct command_resource_put *c, struct store_result *r);
 void store_apply_resource_delete(struct store *s, const struct command_resource_delete *c, struct store_result *r);
 void store_apply_resource_expect(struct store *s, const struct command_resource_expect *c, struct store_result *r);
+void store_apply_resource_own(struct store *s, const struct command_resource_own *c, struct store_result *r);
+void store_apply_resource_event(struct store *s, const struct command_resource_event *c, struct store_result *r);
 void store_apply_resource_status(struct store *s, const struct command_resource_status *c, struct store_result *r);
 void store_apply_principal(struct store *s, const struct command_principal *c, struct store_result *r);
 

@@ -144,6 +144,8 @@ static bool has_file(struct store *s, const char *project, const char *digest)
 				 "SELECT 1 FROM project_objects WHERE kind='file' AND name=?1 || '/' || ?2"
 				 " UNION ALL SELECT 1 FROM vm_files f JOIN resources r ON r.kind='vm' AND r.name=f.vm"
 				 " WHERE ?1 IN (kernel_digest, initrd_digest) AND r.project=?2"
+				 " UNION ALL SELECT 1 FROM refs JOIN resources USING(kind, name)"
+				 " WHERE to_kind='file' AND to_name=substr(?1, 1, 63) AND project=?2"
 				 " UNION ALL SELECT 1 FROM images i LEFT JOIN project_objects o ON o.kind='image'"
 				 " AND o.name=i.name WHERE digest=?1 AND ifnull(o.project, 'default')=?2 LIMIT 1",
 				 "ss", digest, project));
@@ -167,16 +169,19 @@ bool store_project_may_use(struct store *s, const char *project, const char *kin
 
 bool store_is_used_by_cluster(struct store *s, const char *kind, const char *name)
 {
-	return has_row(s, sql_query(&s->q, "SELECT 1 FROM refs WHERE to_kind=? AND to_name=? AND kind<>'vm' LIMIT 1",
+	return has_row(s, sql_query(&s->q,
+				    "SELECT 1 FROM refs WHERE to_kind=? AND to_name=? "
+				    "AND kind NOT IN ('vm', 'vm-set', 'load-balancer') LIMIT 1",
 				    "ss", kind, name));
 }
 
 /* ---- events ---- */
 
 /* Resources that no project owns have the project "default" in their events, so the kind decides too. */
-#define OWNED_EVENTS                                                                                  \
-	"SELECT id, wall, kind, object, text, actor, project FROM events WHERE id>?1 AND project<>''" \
-	" AND instr(?2, ' ' || project || ' ') AND kind IN ('vm', 'volume', 'image', 'network', 'secret', 'job')"
+#define OWNED_EVENTS                                                                                              \
+	"SELECT id, wall, kind, object, text, actor, project FROM events WHERE id>?1 AND project<>''"             \
+	" AND instr(?2, ' ' || project || ' ') AND kind IN ('vm', 'volume', 'image', 'network', 'secret', 'job'," \
+	" 'vm-set', 'load-balancer')"
 
 size_t store_project_events(struct store *s, const struct project_set *projects, uint64_t after,
 			    struct store_event *ret, size_t max)

@@ -57,17 +57,20 @@ static size_t read_files(struct store *s, sqlite3_stmt *st, struct store_file *r
 size_t store_files(struct store *s, struct store_file *ret, size_t max)
 {
 	_Static_assert(NODES_MAX == 64, "it stands in the query");
-	return read_files(s,
-			  sql_query(&s->q,
-				    "SELECT digest, max(copies) FROM (SELECT digest, copies FROM images"
-				    " UNION ALL SELECT kernel_digest, 64 FROM vm_files"
-				    " UNION ALL SELECT initrd_digest, 64 FROM vm_files"
-				    " UNION ALL SELECT digest, 64 FROM refs JOIN images ON images.name = to_name"
-				    " WHERE to_kind = 'image' AND kind = 'vm'"
-				    " UNION ALL SELECT digest, 1 FROM sources WHERE filled = 0)"
-				    " WHERE digest <> '' GROUP BY digest ORDER BY digest",
-				    ""),
-			  ret, max);
+	return read_files(
+		s,
+		sql_query(&s->q,
+			  "SELECT digest, max(copies) FROM (SELECT digest, copies FROM images"
+			  " UNION ALL SELECT kernel_digest, 64 FROM vm_files"
+			  " UNION ALL SELECT initrd_digest, 64 FROM vm_files"
+			  " UNION ALL SELECT digest, 64 FROM refs JOIN images ON images.name = to_name"
+			  " WHERE to_kind = 'image' AND kind = 'vm'"
+			  " UNION ALL SELECT digest, 64 FROM refs JOIN holders ON substr(digest, 1, 63) = to_name"
+			  " WHERE to_kind = 'file'"
+			  " UNION ALL SELECT digest, 1 FROM sources WHERE filled = 0)"
+			  " WHERE digest <> '' GROUP BY digest ORDER BY digest",
+			  ""),
+		ret, max);
 }
 
 uint64_t store_holders(struct store *s, const char *digest)

@@ -13,6 +13,7 @@
 #include "store/job.h"
 #include "store/members.h"
 #include "store/migration.h"
+#include "store/owners.h"
 #include "store/pki.h"
 #include "store/power.h"
 #include "store/project.h"

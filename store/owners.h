@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Objects that a controller manages for another object, and the events of controllers (FEATURE_VM_SETS). */
+#ifndef KEDGE_STORE_OWNERS_H
+#define KEDGE_STORE_OWNERS_H
+
+#include "store/resource.h"
+
+enum { COMMAND_RESOURCE_OWN = 210, COMMAND_RESOURCE_EVENT };
+
+/* Replace the owner, which may be empty, and the status of an object. This adds no reference. */
+struct command_resource_own {
+	struct resource_key key, owner;
+	struct message_bin status;
+};
+
+struct command_resource_event {
+	struct resource_key key;
+	char text[EVENT_BYTES_MAX];
+};
+
+extern const struct message_type command_resource_own_type, command_resource_event_type;
+
+/* [loop] The first @max objects of @kind that @owner owns. Their names must begin with its name and a hyphen. */
+size_t store_resource_owned(struct store *s, const struct resource_key *owner, const char *kind,
+			    char (*ret)[NAME_BYTES_MAX], size_t max);
+
+/* [loop] A status is a map with the fields of @type, which are strings and 64-bit numbers. Missing ones are zero. */
+void store_status_load(struct store *s, const char *kind, const char *name, const struct message_type *type, void *ret);
+void store_status_pack(const struct message_type *type, const void *status, struct buf *ret);
+
+struct vm_set_status {
+	uint64_t revision; /* of the definition that it describes */
+	uint64_t desired, ready, updated;
+	uint64_t last_number;
+	char state[16], error[ANSWER_BYTES_MAX], scaled[REASON_BYTES_MAX];
+};
+
+extern const struct message_type vm_set_status_type;
+
+#endif

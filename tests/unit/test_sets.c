@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The decisions of VM sets: tables, and properties of random histories. */
+#include "scheduler/scheduler.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define SECOND USEC_PER_SEC
+#define HOUR   (3600 * SECOND)
+#define MONDAY (4 * 24 * HOUR)
+
+static void test_a_period_wraps_around_the_week(void **state KEDGE_UNUSED)
+{
+	const struct set_period sunday_night = {1 << 6, 22 * 60, 4 * 60};
+
+	for (unsigned hour = 0; hour < 168; hour++)
+		assert_int_equal(set_period_contains(&sunday_night, MONDAY + hour * HOUR), hour < 2 || hour >= 166);
+}
+
+static void test_scaling(void **state KEDGE_UNUSED)
+{
+	static const struct {
+		uint32_t current, measured, scheduled;
+		double load, forecast;
+		uint32_t count, seconds;
+		const char *reason;
+	} cases[] = {
+		{0, 0, 0, 0, 0, 2, 0, "definition"},
+		{9, 9, 0, 9, 0, 8, 0, "maximum"},
+		{2, 2, 5, 0, 0, 5, 0, "schedule"},
+		{2, 2, 3, 0, 1.9, 4, 0, "forecast"},
+		{2, 2, 0, 0, 99, 8, 0, "forecast"},
+		{2, 2, 0, 1.8, 0, 4, 60, "load is 90%"},
+		{2, 2, 0, 1.05, 0, 2, 999, ""},
+		{4, 2, 0, 2, 0, 4, 999, ""}, /* two are still booting */
+		{6, 6, 0, 1.2, 0, 3, 300, "load is 20%"},
+		{6, 6, 4, 0, 0, 4, 300, "load is 0%"},
+		{6, 5, 0, 0, 0, 6, 999, ""},
+		{6, 6, 0, 0, 3, 6, 999, ""},
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct set_demand d = {cases[i].current,
+				       2,
+				       8,
+				       cases[i].scheduled,
+				       50,
+				       cases[i].measured,
+				       cases[i].load,
+				       cases[i].forecast,
+				       60 * SECOND,
+				       300 * SECOND,
+				       0};
+		struct set_pressure pressure = {0};
+		char reason[REASON_BYTES_MAX] = "";
+		uint32_t count;
+
+		while ((count = set_scale(&d, &pressure, reason)) == d.current && d.now < 999 * SECOND)
+			d.now += SECOND;
+		assert_int_equal(count, cases[i].count);
+		assert_int_equal(d.now, cases[i].seconds * SECOND);
+		assert_non_null(strstr(reason, cases[i].reason));
+	}
+}
+
+static void test_a_failover_is_not_held_against_a_member(void **state KEDGE_UNUSED)
+{
+	struct set_health h = {0};
+
+	for (unsigned i = 1; i <= 11; i++) /* it passes, but never for long enough */
+		set_observe(&h, i % 2 ? SET_FAILING : SET_PASSING, 2 * SECOND, i * SECOND);
+	assert_int_equal(h.unready_for, 10 * SECOND);
+	set_observe(&h, SET_FAILING, 0, HOUR);
+	assert_int_equal(h.unready_for, 10 * SECOND);
+	set_observe(&h, SET_EXCUSED, 0, HOUR + SECOND);
+	assert_int_equal(h.unready_for, 0);
+}
+
+struct world {
+	struct set_member m[GROUP_VMS_MAX];
+	uint32_t n, desired, surge, created, seed;
+	bool is_broken; /* new members fail */
+};
+
+static uint32_t draw(struct world *w, uint32_t below)
+{
+	return (uint32_t)rand_r(&w->seed) % below;
+}
+
+static void let_time_pass(struct world *w)
+{
+	struct set_member *m = &w->m[draw(w, w->n)];
+
+	m->crowding = draw(w, 4);
+	m->is_drained = m->phase == SET_DRAINING;
+	if (m->is_deleted) {
+		*m = w->m[--w->n];
+	} else if (m->phase == SET_NEW) {
+		m->is_ready = !w->is_broken;
+		m->is_unhealthy = w->is_broken;
+	}
+}
+
+/* Checks in every step that capacity and availability stay within their bounds. */
+static struct set_step run(struct world *w)
+{
+	static const enum set_phase phases[] = {
+		[SET_PROVE] = SET_PROVEN, [SET_HALT] = SET_HALTED, [SET_DRAIN] = SET_DRAINING};
+	struct set_step step;
+
+	for (unsigned i = 0; i < 1000; i++) {
+		step = set_next_step(w->m, w->n, w->desired, w->surge);
+		if (step.action == SET_DRAIN && w->m[step.member].phase == SET_PROVEN && w->m[step.member].is_ready)
+			assert_true(step.ready + (w->surge == 0) > w->desired);
+		if (step.action == SET_CREATE) {
+			w->m[w->n++] = (struct set_member){.number = ++w->created, .is_current = true};
+			assert_true(w->n <= w->desired + w->surge);
+		} else if (step.action == SET_DELETE) {
+			assert_true(w->m[step.member].is_drained);
+			w->m[step.member].is_deleted = true;
+		} else if (step.action != SET_WAIT) {
+			w->m[step.member].phase = phases[step.action];
+		}
+		if (w->n > 0)
+			let_time_pass(w);
+	}
+	return step;
+}
+
+static void disturb(struct world *w)
+{
+	w->desired = 2 + draw(w, 6);
+	for (struct set_member *m = w->m; m < w->m + w->n; m++) {
+		m->is_current = m->phase == SET_PROVEN && draw(w, 2);
+		m->is_unhealthy = !m->is_current && draw(w, 2);
+		m->is_ready = !m->is_unhealthy;
+	}
+}
+
+static void test_updates_converge_or_halt(void **state KEDGE_UNUSED)
+{
+	for (uint32_t seed = 0; seed < 300; seed++) {
+		struct world w = {.seed = seed, .surge = seed % 3};
+
+		for (int round = 0; round < 3; round++) {
+			w.is_broken = false;
+			disturb(&w);
+			assert_string_equal(run(&w).state, "ready");
+			assert_int_equal(w.n, w.desired);
+			for (size_t i = 0; i < w.n; i++)
+				w.m[i].is_current = false;
+			w.is_broken = true;
+			assert_string_equal(run(&w).state, "halted");
+			assert_int_equal(run(&w).ready, w.desired - (w.surge == 0));
+		}
+	}
+}
+
+static void test_a_common_outage_removes_no_proven_member(void **state KEDGE_UNUSED)
+{
+	struct world w = {.n = 3, .desired = 3, .surge = 1, .is_broken = true};
+
+	for (size_t i = 0; i < 3; i++)
+		w.m[i] = (struct set_member){.phase = SET_PROVEN, .is_current = true, .is_unhealthy = true};
+	assert_string_equal(run(&w).state, "degraded");
+	for (size_t i = 0; i < 3; i++)
+		assert_true(w.m[i].number == 0 && w.m[i].phase == SET_PROVEN);
+	w.is_broken = false;
+	assert_string_equal(run(&w).state, "ready");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_period_wraps_around_the_week),
+		cmocka_unit_test(test_scaling),
+		cmocka_unit_test(test_a_failover_is_not_held_against_a_member),
+		cmocka_unit_test(test_updates_converge_or_halt),
+		cmocka_unit_test(test_a_common_outage_removes_no_proven_member),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
