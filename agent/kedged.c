@@ -243,6 +243,7 @@ static void close_rooms(struct agent *agent)
 	migrations_close(agent->api.migrations);
 	agent->marks = marks_close(agent->marks);
 	guests_close(agent->guests);
+	controllers_close(&agent->api);
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
 	key_providers_close(&agent->api);

@@ -196,6 +196,7 @@ static void tell_networks(struct agent *agent)
 	struct lan_given *given;
 	size_t n;
 
+	cards_set_balancing(agent->cards, balancers_exist(agent->store));
 	store_take_touched(agent->store, STORE_SPECS, &touched);
 	if (!touched.all && touched.n == 0)
 		return;

@@ -85,6 +85,7 @@ kedge_library(api SOURCES ${kinds}
   routine.c
   scope.c
   screen.c
+  service_backends.c service_holders.c service_view.c services.c
   source_inventory.c
   source_plan.c
   sources.c
@@ -101,4 +102,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_fleet kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_fleet kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_lan_services kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)

@@ -282,6 +282,21 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "Members of a VM set are stopped, failing over or unhealthy.",
 		.remedy = "see the members in `kedge vm-set show NAME`",
 	},
+	[ALERT_BALANCER_DOWN] = {
+		.code = "load-balancer-down", .severity = ALERT_CRITICAL,
+		.cause = "No node can hold the address of a load balancer, or all of its backends fail their checks.",
+		.remedy = "see `kedge load-balancer show NAME`",
+	},
+	[ALERT_BALANCER_DEGRADED] = {
+		.code = "load-balancer-degraded", .severity = ALERT_WARNING,
+		.cause = "Some backends of a load balancer fail their checks, or it selects no VM or too many.",
+		.remedy = "see `kedge load-balancer show NAME`",
+	},
+	[ALERT_VPN_DOWN] = {
+		.code = "vpn-down", .severity = ALERT_WARNING,
+		.cause = "No node can run a VPN, or a peer has completed no handshake for three minutes.",
+		.remedy = "see `kedge vpn show NAME`, and check the peer's endpoint and keys",
+	},
 	[ALERT_SECRET_FETCH_FAILING] = {
 		.code = "secret-fetch-failing", .severity = ALERT_WARNING,
 		.cause = "The leader failed three times in a row to read a secret from Vault. The secret keeps its "

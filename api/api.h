@@ -113,8 +113,12 @@ void certs_abort_requests(struct ctl *ctl);
 void controllers_step(struct api *api);
 /* PEER_READINESS; true if it was one. */
 bool controllers_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n);
+/* Before cards_close(). */
+void controllers_close(struct api *api);
 /* After the loop has ended. */
 void controllers_free(struct api *api);
+/* kinds/load_balancer.c */
+bool balancers_exist(struct store *store);
 
 /* ---- disk_stream.c ---- */
 

@@ -5,6 +5,7 @@
 #include "api/firewall.h"
 #include "api/networks.h"
 #include "api/scope.h"
+#include "api/services.h"
 #include "api/spec.h"
 #include "api/static_address.h"
 #include "resource/resource.h"
@@ -128,7 +129,7 @@ static const char *check(struct api *api, const struct msgpack_object *documents
 	return NULL;
 }
 
-static bool is_managed(struct api *api, const struct apply_places *places, const char *name)
+bool apply_network_is_managed(struct api *api, const struct apply_places *places, const char *name)
 {
 	struct lan_network network;
 
@@ -143,7 +144,8 @@ static const char *check_static(struct api *api, const struct apply_places *plac
 	const char *wrong = NULL;
 
 	for (size_t i = 0; i < new->n_networks && !wrong; i++)
-		wrong = static_address_check(&new->networks[i], is_managed(api, places, new->networks[i].network));
+		wrong = static_address_check(&new->networks[i],
+					     apply_network_is_managed(api, places, new->networks[i].network));
 	return wrong;
 }
 
@@ -209,6 +211,12 @@ static bool find_taken(struct api *api, struct apply_places *places, const char 
 	for (size_t k = 0; k < new->n_networks; k++) {
 		if (new->networks[k].address[0] == '\0')
 			continue;
+		if (service_value_is_taken(api, places->documents, &(struct resource_key){.kind = BALANCER_KIND},
+					   "address", new->networks[k].address)) {
+			(void)snprintf(ret, REASON_BYTES_MAX, "a load balancer already has the address %s",
+				       new->networks[k].address);
+			return true;
+		}
 		nic_index_load_assigned(index, api);
 		for (size_t i = 0; i < index->n_assigned; i++) {
 			const struct lan_given *g = &index->assigned[i];

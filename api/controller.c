@@ -2,6 +2,7 @@
  * Runs the controllers, and carries the nodes' observations to the leader. */
 #include "api/controller.h"
 
+#include "api/services.h"
 #include "api/vm_sets.h"
 
 #include <stdarg.h>
@@ -68,8 +69,12 @@ static void send_report(struct api *api, node_id_t leader)
 	struct pack p = {.out = &report};
 
 	pack_map(&p);
-	pack_key(&p, "vm");
-	guests_pack_health(api->guests, &p);
+	if (api->controllers->has_sets) {
+		pack_key(&p, "vm");
+		guests_pack_health(api->guests, &p);
+	}
+	if (api->controllers->services)
+		services_pack_report(api, &p);
 	pack_end(&p);
 	message_encode(&readiness_type, &(struct peer_readiness){{report.data, report.len}}, &frame);
 	if (leader == api->self)
@@ -131,6 +136,15 @@ bool controller_propose(struct api *api, const struct resource_key *key, struct 
 
 /* ---- the step ---- */
 
+static void find_objects(struct api *api, struct controllers *all)
+{
+	all->has_services = services_exist(api) || (!all->changes && lan_services_remain(api->dir));
+	if (all->has_services && !all->services)
+		all->services = services_open(api);
+	all->changes = store_changes(api->store);
+	all->has_sets = vm_sets_exist(api);
+}
+
 void controllers_step(struct api *api)
 {
 	struct controllers *all = api->controllers ? api->controllers : xcalloc(1, sizeof *all);
@@ -143,16 +157,22 @@ void controllers_step(struct api *api)
 		all->term = node_leads(api->node) ? raft.term : 0;
 		all->term_since = now;
 	}
-	if (all->changes != store_changes(api->store)) {
-		all->changes = store_changes(api->store);
-		all->has_sets = vm_sets_exist(api);
-	}
-	if (all->has_sets && raft.leader && now >= all->next_report) {
+	if (all->changes != store_changes(api->store))
+		find_objects(api, all);
+	if (all->services)
+		services_step(api);
+	if ((all->has_sets || all->has_services) && raft.leader && now >= all->next_report) {
 		all->next_report = now + REPORT_EVERY;
 		send_report(api, raft.leader);
 	}
 	if (all->has_sets && controller_is_informed(api))
 		vm_sets_step(api);
+}
+
+void controllers_close(struct api *api)
+{
+	if (api->controllers && api->controllers->services)
+		api->controllers->services->lan = lan_services_close(api->controllers->services->lan);
 }
 
 void controllers_free(struct api *api)
@@ -164,6 +184,7 @@ void controllers_free(struct api *api)
 	for (size_t i = 0; i < ARRAY_LEN(all->reports); i++)
 		forget_report(&all->reports[i]);
 	free(all->sets);
+	free(all->services);
 	free(all);
 	api->controllers = NULL;
 }

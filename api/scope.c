@@ -7,16 +7,27 @@
 
 /* The alerts that a project sees, with the kind of their object. */
 static const char *const alert_kinds[ALERT_CODES] = {
-	[ALERT_NETWORK_UNAVAILABLE] = "network", [ALERT_NETWORK_UNENCRYPTED] = "network",
-	[ALERT_VM_NOT_RUNNING] = "vm",           [ALERT_VM_RESTARTING] = "vm",
-	[ALERT_VM_NO_FAILOVER] = "vm",           [ALERT_VM_ADDRESS_MISMATCH] = "vm",
-	[ALERT_DISK_NOT_RELEASED] = "vm",        [ALERT_VOLUME_DEGRADED] = "volume",
-	[ALERT_REPLICA_KEPT] = "volume",         [ALERT_JOB_FAILED] = "job",
-	[ALERT_BACKUP_OVERDUE] = "vm",           [ALERT_BACKUP_PRUNE_FAILING] = "vm",
-	[ALERT_BACKUP_THAW_FAILING] = "vm",      [ALERT_SECRET_FETCH_FAILING] = "secret",
-	[ALERT_PLACEMENT_VIOLATED] = "vm",       [ALERT_QOS_NOT_APPLIED] = "vm",
-	[ALERT_VM_SET_REFUSED] = "vm-set",       [ALERT_VM_SET_HALTED] = "vm-set",
+	[ALERT_NETWORK_UNAVAILABLE] = "network",
+	[ALERT_NETWORK_UNENCRYPTED] = "network",
+	[ALERT_VM_NOT_RUNNING] = "vm",
+	[ALERT_VM_RESTARTING] = "vm",
+	[ALERT_VM_NO_FAILOVER] = "vm",
+	[ALERT_VM_ADDRESS_MISMATCH] = "vm",
+	[ALERT_DISK_NOT_RELEASED] = "vm",
+	[ALERT_VOLUME_DEGRADED] = "volume",
+	[ALERT_REPLICA_KEPT] = "volume",
+	[ALERT_JOB_FAILED] = "job",
+	[ALERT_BACKUP_OVERDUE] = "vm",
+	[ALERT_BACKUP_PRUNE_FAILING] = "vm",
+	[ALERT_BACKUP_THAW_FAILING] = "vm",
+	[ALERT_SECRET_FETCH_FAILING] = "secret",
+	[ALERT_PLACEMENT_VIOLATED] = "vm",
+	[ALERT_QOS_NOT_APPLIED] = "vm",
+	[ALERT_VM_SET_REFUSED] = "vm-set",
+	[ALERT_VM_SET_HALTED] = "vm-set",
 	[ALERT_VM_SET_DEGRADED] = "vm-set",
+	[ALERT_BALANCER_DOWN] = "load-balancer",
+	[ALERT_BALANCER_DEGRADED] = "load-balancer",
 };
 
 /* ---- seeing ---- */

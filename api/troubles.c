@@ -14,6 +14,7 @@
 #include "api/jobs.h"
 #include "api/metrics.h"
 #include "api/notifier.h"
+#include "api/services.h"
 #include "api/sources.h"
 #include "api/vm_sets.h"
 #include "api/vault_secrets.h"
@@ -475,6 +476,7 @@ static void find_all(struct trouble_list *l)
 	providers_find_alerts(l);
 	vault_secrets_find_alerts(l);
 	vm_sets_find_alerts(l);
+	services_find_alerts(l);
 	sources_find_alerts(l);
 	fleet_find_alerts(l);
 	directory_find_alerts(l);

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The members of a VM set and their disks. A set owns a volume only from the deletion of its member until it is erased.
  */
+#include "api/services.h"
 #include "api/vm_sets.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define DISKS_MAX ((size_t)GROUP_VMS_MAX * VM_DISKS_MAX)
+#define CRASH_RECENT (120 * USEC_PER_SEC) /* twice the longest pause before a restart */
+#define DISKS_MAX    ((size_t)GROUP_VMS_MAX * VM_DISKS_MAX)
 
 #define F(field) MESSAGE_FIELD(struct member_status, U64, field)
 static const struct message_field status_fields[] = {F(number), F(version), F(phase)};
@@ -33,6 +35,22 @@ void member_add_status(struct change *c, const struct resource_key *set, const c
 	buf_free(&packed);
 }
 
+static bool is_restarting(const struct store_vm *vm)
+{
+	return vm->spec.run && vm->fails > 0 && clock_cluster() < vm->since + CRASH_RECENT;
+}
+
+/* A balancer that is moving says nothing against a member, but a new one waits for its verdict. */
+static enum set_condition judge_backend(struct api *api, struct member_vm *m)
+{
+	struct backend_verdict verdict = backend_verdict(api, m->vm->spec.name);
+
+	if (!verdict.is_down && !(verdict.is_unknown && m->status.phase == SET_NEW))
+		return SET_PASSING;
+	text_fit(m->reason, sizeof m->reason, "a load balancer's check has not passed");
+	return verdict.is_down ? SET_FAILING : SET_EXCUSED;
+}
+
 static enum set_condition judge_guest(struct api *api, struct member_vm *m)
 {
 	const struct msgpack_object *report = controller_report(api, m->vm->owner, "vm", m->vm->spec.name);
@@ -41,12 +59,13 @@ static enum set_condition judge_guest(struct api *api, struct member_vm *m)
 	if (unpack_u64(unpack_at(report, 0), &gen) && gen == m->vm->gen)
 		(void)unpack_u64(unpack_at(report, 1), &result);
 	if (result == HEALTH_PASSED)
-		return SET_PASSING;
+		return judge_backend(api, m);
 	text_fit(m->reason, sizeof m->reason,
 		 result == HEALTH_UNAVAILABLE ? "ha.check cannot run" : "ha.check has not passed");
 	if (result == HEALTH_SKIPPED)
 		text_fit(m->reason, sizeof m->reason, "waiting for its node's report");
-	return result == HEALTH_FAILED || m->status.phase == SET_NEW || (result == HEALTH_SKIPPED && m->vm->fails > 0)
+	return result == HEALTH_FAILED || m->status.phase == SET_NEW ||
+			       (result == HEALTH_SKIPPED && is_restarting(m->vm))
 		       ? SET_FAILING
 		       : SET_EXCUSED;
 }
@@ -62,7 +81,7 @@ static void judge(struct api *api, struct member_vm *m)
 	if (strcmp(state, "running") == 0 && m->vm->spec.run && !m->is_lost)
 		m->condition = judge_guest(api, m);
 	else /* the pauses of a crash loop are the guest's fault */
-		m->condition = m->vm->spec.run && m->vm->fails > 0 && !m->is_lost ? SET_FAILING : SET_EXCUSED;
+		m->condition = is_restarting(m->vm) && !m->is_lost ? SET_FAILING : SET_EXCUSED;
 	if (m->condition != SET_PASSING && !m->reason[0])
 		text_fit(m->reason, sizeof m->reason, state);
 }

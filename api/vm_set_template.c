@@ -3,9 +3,9 @@
 #include "api/apply.h"
 #include "api/networks.h"
 #include "api/vm_sets.h"
+#include "auth/auth.h"
 
 #include <errno.h>
-#include <mbedtls/md.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,17 +63,16 @@ void vm_set_load_private(struct api *api, const char *name, struct vm_set_privat
 static uint64_t version_of(const struct vm_spec *template, const struct vm_set_private *private)
 {
 	struct buf text = {0};
-	uint8_t digest[32];
-	uint64_t version = 0;
+	char digest[DIGEST_BYTES_MAX];
 
 	kind_write(&vm_template_kind, template, &text);
 	buf_printf(&text, "%s %s ", private->kernel, private->initrd);
 	buf_append(&text, private->user_data.data, private->user_data.len);
-	CHECK(mbedtls_md(mbedtls_md_info_from_type(MBEDTLS_MD_SHA256), text.data, text.len, digest) == 0);
+	buf_append(&text, "", 1);
+	auth_digest((const char *)text.data, digest);
 	buf_free(&text);
-	for (size_t i = 0; i < sizeof version; i++)
-		version = version << 8 | digest[i];
-	return version;
+	digest[2 * sizeof(uint64_t)] = '\0';
+	return strtoull(digest, NULL, 16);
 }
 
 /* ---- members ---- */
@@ -208,7 +207,7 @@ static int take_text(const struct msgpack_object *sent, char path[PATH_BYTES_MAX
 
 	if (strcmp(path, VALUE_KEPT) == 0)
 		return text->len > 0 ? 0 : -ENOENT;
-	if (path[0] && !unpack_bin(sent, &given.p, &given.n))
+	if (path[0] && (!unpack_bin(sent, &given.p, &given.n) || (given.n > 0 && memchr(given.p, 0, given.n))))
 		return -ENOENT;
 	is_new = given.n > 0 && (given.n != text->len || memcmp(given.p, text->data, given.n) != 0);
 	text->len = 0;

@@ -2,6 +2,8 @@
  * The controller of VM sets. It visits at most one set per event loop iteration, and takes one step per visit. */
 #include "api/vm_sets.h"
 
+#include "api/services.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -92,6 +94,16 @@ static uint32_t crowding_at(const struct visit *v, node_id_t node)
 	return crowding;
 }
 
+/* The time runs once no balancer sends it new connections. */
+static bool is_drained(struct api *api, const struct member_vm *m, struct member_timers *t)
+{
+	struct backend_verdict verdict = backend_verdict(api, m->vm->spec.name);
+
+	if (verdict.is_used || !t->drained_since)
+		t->drained_since = clock_boottime();
+	return !verdict.is_used && clock_boottime() - t->drained_since >= verdict.drain;
+}
+
 static struct set_member observe_member(const struct visit *v, const struct member_vm *m, struct member_timers *t)
 {
 	bool passes = m->condition == SET_PASSING;
@@ -104,7 +116,7 @@ static struct set_member observe_member(const struct visit *v, const struct memb
 		.is_ready = passes && (m->status.phase != SET_NEW || t->health.passing_for >= v->spec.min_ready),
 		.is_unhealthy = t->health.unready_for >= v->spec.ready_timeout,
 		.is_crashing = m->vm->fails >= CRASHES,
-		.is_drained = m->status.phase == SET_DRAINING,
+		.is_drained = m->status.phase == SET_DRAINING && is_drained(v->api, m, t),
 		.is_deleted = m->vm->deleting,
 		.is_lost = m->is_lost,
 		.crowding = crowding_at(v, m->vm->owner),

@@ -33,6 +33,14 @@
 #define VM_AFTER_MAX      4  /* VMs that one VM starts after */
 #define GROUP_VMS_MAX     64 /* in one affinity or anti-affinity group */
 
+#define BALANCERS_MAX      16
+#define BALANCER_PORTS_MAX 16
+#define BACKENDS_MAX       64 /* of one load balancer */
+#define VPNS_MAX           8
+#define VPN_PEERS_MAX      16
+#define VPN_SUBNETS_MAX    8 /* of one peer */
+#define SERVICES_MAX       (BALANCERS_MAX + VPNS_MAX)
+
 #define IMAGES_MAX         256         /* in the cluster */
 #define FILES_MAX          4096        /* contents of images, kernels, initrds in the cluster, times their copies */
 #define SEED_BYTES_MAX     (64u << 10) /* user-data and meta-data of one VM */

@@ -34,7 +34,7 @@ static const struct {
 	{"Containers", " run registry "},
 	{"Import and export", " import export "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
-	{"Networks", " network "},
+	{"Networks", " network load-balancer vpn "},
 	{"Nodes", " node site device "},
 	{"Placement", " capacity simulate balance node-profile placement-policy "},
 	{"Planning", " advise usage price-list budget "},

@@ -110,6 +110,17 @@ static void add_cell(struct table *t, const struct msgpack_object *value)
 	buf_free(&text);
 }
 
+static const struct {
+	const struct kind *kind;
+	const char *keys[5];
+} status_columns[] = {
+	{&identity_provider_kind, {"type", "state"}},
+	{&source_kind, {"state"}},
+	{&vm_set_kind, {"state", "desired", "ready", "updated"}},
+	{&load_balancer_kind, {"state", "node", "up", "down"}},
+	{&vpn_kind, {"state", "node", "up", "down"}},
+};
+
 static void print_table(const struct kind *k, const struct msgpack_object *objects)
 {
 	const char *keys[TABLE_COLUMNS_MAX] = {"name"}, *titles[TABLE_COLUMNS_MAX];
@@ -117,18 +128,9 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	struct table t;
 	size_t n = 1, n_status;
 
-	if (k == &identity_provider_kind) {
-		keys[n++] = "type";
-		keys[n++] = "state";
-	}
-	if (k == &source_kind)
-		keys[n++] = "state";
-	if (k == &vm_set_kind) {
-		keys[n++] = "state";
-		keys[n++] = "desired";
-		keys[n++] = "ready";
-		keys[n++] = "updated";
-	}
+	for (size_t i = 0; i < ARRAY_LEN(status_columns); i++)
+		for (const char *const *key = status_columns[i].keys; status_columns[i].kind == k && *key; key++)
+			keys[n++] = *key;
 	n_status = n - 1; /* these columns follow the name */
 	for (const struct field *f = k->fields; f < k->fields + k->n && n < TABLE_COLUMNS_MAX; f++)
 		if (f->is_column)

@@ -34,12 +34,12 @@ build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
 build_backports=(libraft-dev libvirt-dev)
-run_packages=(busybox-static cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
+run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
 	ovmf swtpm swtpm-tools)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
 	restic python3-cryptography python3-websocket python3-jsonschema openapi-specification
-	fio libnbd-bin python3-libnbd nbdkit wireguard-tools e2fsprogs xfsprogs btrfs-progs mount fdisk
+	fio libnbd-bin python3-libnbd nbdkit wireguard-tools wireguard-go e2fsprogs xfsprogs btrfs-progs mount fdisk
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls

@@ -236,6 +236,11 @@ void cards_problems(struct cards *c, struct buf *ret)
 	}
 }
 
+void cards_set_balancing(struct cards *c, bool is_balancing)
+{
+	lan_set_balancing(c->lan, is_balancing);
+}
+
 void cards_set_unused(struct cards *c, bool lan_is_unused)
 {
 	lan_set_unused(c->lan, lan_is_unused);

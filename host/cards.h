@@ -59,6 +59,8 @@ void cards_step(struct cards *c);
 void cards_set_networks(struct cards *c, const struct lan_network *networks, size_t n);
 /* VMs have other networks, but none `lan`. */
 void cards_set_unused(struct cards *c, bool lan_is_unused);
+/* The cluster has load balancers. */
+void cards_set_balancing(struct cards *c, bool is_balancing);
 /* The addresses that VMs of the cluster were given. */
 void cards_set_given(struct cards *c, const struct lan_given *given, size_t n);
 /* Why guests cannot use them: struct peer_wait, one after the other, for node_set_networks(). */

@@ -5,3 +5,5 @@ kedge_library(lan SOURCES bridge.c calls.c cipher.c device.c doubts.c filter.c f
 kedge_program(kedge-firewall SOURCES holder.c holder_main.c LINK kedge_base)
 kedge_install_beside(kedge-firewall)
 add_dependencies(kedge_lan kedge-firewall)
+kedge_library(lan_services SOURCES services/arp.c services/balancer.c services/gate.c services/probe.c services/services.c
+  services/vpn.c LINK kedge_lan kedge_health)

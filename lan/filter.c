@@ -260,9 +260,10 @@ int filter_gateway(const char *bridge, const char *subnet, struct err *e)
 		   subnet, bridge, bridge);
 	buf_printf(&text,
 		   "chain through {\ntype filter hook forward priority 0\npolicy accept\n"
+		   "ct status dnat accept\niifname \"kp*\" accept\n" /* a VPN's own rules restrict its device */
 		   "iifname \"%s\" oifname \"kn*\" oifname != \"%s\" drop\n"
 		   "oifname != \"%s\" accept\niifname \"%s\" accept\n"
-		   "ct state { established, related } accept\nct status dnat accept\ndrop\n}\n",
+		   "ct state { established, related } accept\ndrop\n}\n",
 		   bridge, bridge, bridge, bridge);
 	return set_table("ip", bridge, &text, e);
 }

@@ -32,7 +32,7 @@ static void add(struct forward *f, unsigned index)
 /* A reply can arrive on any interface with an IPv4 address. One that has lost its address still forwards. */
 static struct forward find_interfaces(const struct forward *known)
 {
-	struct forward found = {0};
+	struct forward found = {.admits_dnat = known->admits_dnat};
 	struct ifaddrs *all = NULL;
 	char name[IFNAMSIZ];
 
@@ -61,6 +61,8 @@ static int restrict_forwarding(const struct forward *f, struct err *e)
 
 	buf_printf(&text, "chain through {\ntype filter hook forward priority 0\npolicy accept\n"
 			  "iifname \"kn*\" accept\noifname \"kn*\" accept\n");
+	if (f->admits_dnat)
+		buf_printf(&text, "ct status dnat accept\n");
 	for (size_t i = 0; i < f->n; i++) {
 		char name[IFNAMSIZ], type[16] = "";
 

@@ -12,6 +12,7 @@
 struct forward {
 	unsigned *v;
 	size_t n;
+	bool admits_dnat; /* for load balancers */
 };
 
 /* Returns 1 if forwarding had been turned off since the last call, else 0 or a negative errno. */

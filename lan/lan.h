@@ -181,4 +181,79 @@ bool lan_poll(struct lan *lan, struct lan_event *ret);
 /* [loop] End the thread; what runs keeps its devices. NULL is allowed; returns NULL. */
 struct lan *lan_close(struct lan *lan);
 
+/* ---- services/: load balancers and VPNs (L50 to L54). The kernel carries their traffic, and a thread configures it.
+ * ---- */
+
+struct lan_balancer {
+	char address[16];
+	struct lan_network backend_network;
+	bool hashes_source;
+	size_t n_ports, n_backends;
+	struct lan_port {
+		uint16_t port, target;
+		bool is_udp;
+	} ports[BALANCER_PORTS_MAX];
+	struct lan_check {
+		uint16_t port;  /* 0: every backend passes */
+		char path[256]; /* "": TCP only */
+		usec_t interval, timeout;
+		uint32_t failures;
+	} check;
+	struct lan_backend {
+		char vm[NAME_BYTES_MAX];
+		uint32_t addresses[4]; /* host byte order, or 0; the first one in the backend network is used */
+		bool is_withheld;      /* it is probed, but gets no new connections */
+	} backends[BACKENDS_MAX];
+};
+
+struct lan_vpn {
+	char key[48]; /* private; "": the secret has no valid one */
+	uint16_t port;
+	size_t n_peers;
+	struct lan_peer {
+		char name[NAME_BYTES_MAX], key[48], endpoint[64];
+		char subnets[VPN_SUBNETS_MAX + 1][20]; /* the last one is empty */
+	} peers[VPN_PEERS_MAX];
+};
+
+struct lan_service {
+	char name[NAME_BYTES_MAX];
+	bool is_vpn;
+	node_id_t holder;
+	uint64_t epoch; /* of that assignment */
+	struct lan_network network;
+	union {
+		struct lan_balancer balancer;
+		struct lan_vpn vpn;
+	};
+};
+
+struct lan_service_state {
+	char name[NAME_BYTES_MAX];
+	bool is_vpn;
+	uint64_t epoch;               /* that the kernel enforces */
+	char error[REASON_BYTES_MAX]; /* why this node cannot hold it */
+	char public_key[48];
+	size_t n;
+	struct lan_target {
+		char name[NAME_BYTES_MAX];
+		const char *state, *reason; /* static: checking, up, withheld or down; the reason may be NULL */
+	} targets[BACKENDS_MAX];            /* backends or peers, on the holder */
+};
+
+struct lan_services;
+
+/* [loop] Whether load balancers exist, which need IPv4 forwarding. */
+void lan_set_balancing(struct lan *lan, bool is_balancing);
+/* [loop] May an earlier kedged with the data directory @dir have left services in the kernel? */
+bool lan_services_remain(const char *dir);
+/* [loop] Start the thread. */
+struct lan_services *lan_services_open(const char *dir, const char *listen, node_id_t self);
+/* [loop] L50: @services are those of the applied state, or NULL if unchanged; @deadline is that of the guard page. */
+void lan_services_set(struct lan_services *all, const struct lan_service *services, size_t n, usec_t deadline);
+/* [loop] False past the last. */
+bool lan_services_state(struct lan_services *all, size_t i, struct lan_service_state *ret);
+/* [loop] Before lan_close(). Traffic flows until the deadline. NULL is allowed; returns NULL. */
+struct lan_services *lan_services_close(struct lan_services *all);
+
 #endif

@@ -76,6 +76,7 @@ struct lan {
 	bool knows_guests;    /* @has_guests, read before this iteration's cards */
 	pthread_mutex_t lock; /* of what follows */
 	_Atomic bool stopping;
+	_Atomic bool is_balancing;
 	bool has_guests, has_networks; /* the agent has reported them since it started */
 	bool unplugged[NETWORKS_MAX + 1];
 	struct card *cards; /* the thread alone takes one out */

@@ -118,7 +118,9 @@ static void keep_all_managed(struct lan *lan, const struct lan_network *networks
 	drop_managed(lan, networks, n);
 	if (!any_encrypted && (any || lan->cipher.plan.len > 0))
 		cipher_remove(&lan->cipher);
-	if (!any) {
+	/* Nodes on the loopback interface share a machine, whose settings they must leave alone. */
+	lan->forward.admits_dnat = lan->is_balancing && strncmp(lan->listen, "127.", 4) != 0;
+	if (!any && !lan->forward.admits_dnat) {
 		forward_disable(&lan->forward);
 		return;
 	}
@@ -202,6 +204,14 @@ void lan_look_at_networks(struct lan *lan)
 		keep_found(lan, i, rc < 0 ? e->text : "", doubt[0] ? doubt : lan->tables_problem, is_unplugged);
 	}
 	calls_set(lan->calls, calls, n_calls);
+}
+
+void lan_set_balancing(struct lan *lan, bool is_balancing)
+{
+	lan_lock(lan);
+	lan->look_now |= lan->is_balancing != is_balancing;
+	lan->is_balancing = is_balancing;
+	lan_unlock(lan);
 }
 
 void lan_close_networks(struct lan *lan)

@@ -242,6 +242,23 @@ bool tables_has(const char *family, const char *name)
 	return found;
 }
 
+int tables_run(const char *commands, char **ret_output, struct err *e)
+{
+	const char *output = NULL;
+
+	lock();
+	if (all->nft.ctx)
+		output = nft_execute(&all->nft, commands, e);
+	else
+		(void)err_set(e, -EIO, "this kernel does not support nftables");
+	if (output && ret_output)
+		*ret_output = xstrdup(output);
+	else if (output && all->generation && nft_generation(&all->nft) == all->generation + 1)
+		all->generation++;
+	unlock();
+	return output ? 0 : -EIO;
+}
+
 /* ---- reconciling ---- */
 
 /* The locked copy is the reference. Returns 1 if the table was restored. */

@@ -21,6 +21,8 @@ int tables_set(const char *family, const char *name, const char *body, struct er
 void tables_remove(const char *family, const char *name);
 /* [any] Whether the table was set by this process or inherited from the previous one. */
 bool tables_has(const char *family, const char *name);
+/* [worker] Run @commands for a table that is not tracked. @ret_output may be NULL; otherwise free() it. */
+int tables_run(const char *commands, char **ret_output, struct err *e);
 
 /* [worker] Restore the tables that were changed. Returns their number, or a negative errno if any failed. */
 int tables_reconcile(struct err *e) KEDGE_MUST_CHECK;

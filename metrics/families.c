@@ -128,6 +128,18 @@ static void put_sets(struct out *o, const struct view *v)
 	}
 }
 
+static void put_services(struct out *o, const struct view *v)
+{
+	for (const struct view_service *s = v->balancers; s < v->balancers + v->n_balancers; s++) {
+		put(o, M_load_balancer_backends_up, s->name, (double)s->status.up);
+		put(o, M_load_balancer_backends_down, s->name, (double)s->status.down);
+	}
+	for (const struct view_service *s = v->vpns; s < v->vpns + v->n_vpns; s++) {
+		put(o, M_vpn_peers_up, s->name, (double)s->status.up);
+		put(o, M_vpn_peers_down, s->name, (double)s->status.down);
+	}
+}
+
 static void put_sources(struct out *o, const struct view *v)
 {
 	for (const struct view_source *s = v->sources; !v->is_narrow && s < v->sources + v->n_sources; s++) {
@@ -152,6 +164,7 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
 	put_encryption(o, v);
 	put_sets(o, v);
+	put_services(o, v);
 	put_sources(o, v);
 	put_fleet(o, v);
 	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)

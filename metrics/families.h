@@ -19,6 +19,10 @@
 	X(vm_set_desired_members, gauge, "Members that the VM set should have.", "vm_set") \
 	X(vm_set_ready_members, gauge, "Members that run and pass their checks.", "vm_set") \
 	X(vm_set_updated_members, gauge, "Members with the current template.", "vm_set") \
+	X(load_balancer_backends_up, gauge, "Backends that get new connections.", "load_balancer") \
+	X(load_balancer_backends_down, gauge, "Backends that fail their check.", "load_balancer") \
+	X(vpn_peers_up, gauge, "Peers with a handshake in the last three minutes.", "vpn") \
+	X(vpn_peers_down, gauge, "Peers without one.", "vpn") \
 	X(source_failing, gauge, "1 if the branch of the source could not be fetched or applied.", "source") \
 	X(source_drifted_objects, gauge, "Objects that differ from the applied commit.", "source") \
 	X(fleet_sites, gauge, "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.", "state") \

@@ -37,6 +37,9 @@ void view_narrow(struct view *v, const struct metrics_filter *filter, struct req
 				  offsetof(struct view_volume, name));
 	v->n_backups = keep_shown(filter, r, "vm", v->backups, v->n_backups, sizeof *v->backups,
 				  offsetof(struct store_repository, vm));
+	v->n_vpns = 0;
+	v->n_balancers = keep_shown(filter, r, BALANCER_KIND, v->balancers, v->n_balancers, sizeof *v->balancers,
+				    offsetof(struct view_service, name));
 	v->n_sets = keep_shown(filter, r, VM_SET_KIND, v->sets, v->n_sets, sizeof *v->sets,
 			       offsetof(struct view_set, name));
 	v->n_standbys = keep_shown(filter, r, "vm", v->standbys, v->n_standbys, sizeof *v->standbys,

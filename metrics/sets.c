@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The measurements of VM sets. */
+ * The measurements of VM sets, load balancers and VPNs. */
 #include "metrics/internal.h"
 
 #include <string.h>
@@ -25,10 +25,24 @@ bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, dou
 	return false;
 }
 
+static size_t take_services(struct store *store, const char *kind, struct view_service *ret, size_t max)
+{
+	char names[SERVICES_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(store, kind, "", names, max);
+
+	for (size_t i = 0; i < n; i++) {
+		memcpy(ret[i].name, names[i], NAME_BYTES_MAX);
+		store_status_load(store, kind, names[i], &service_status_type, &ret[i].status);
+	}
+	return n;
+}
+
 void view_take_sets(struct metrics *m, struct view *v)
 {
 	char names[VM_SETS_MAX][NAME_BYTES_MAX];
 
+	v->n_balancers = take_services(m->config.store, BALANCER_KIND, v->balancers, BALANCERS_MAX);
+	v->n_vpns = take_services(m->config.store, VPN_KIND, v->vpns, VPNS_MAX);
 	v->n_sets = store_resource_names(m->config.store, VM_SET_KIND, "", names, VM_SETS_MAX);
 	v->sets = xcalloc(v->n_sets + 1, sizeof *v->sets);
 	for (size_t i = 0; i < v->n_sets; i++) {

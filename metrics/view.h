@@ -81,6 +81,11 @@ struct view_set {
 	struct vm_set_status status;
 };
 
+struct view_service {
+	char name[NAME_BYTES_MAX];
+	struct service_status status;
+};
+
 struct view_source {
 	char name[NAME_BYTES_MAX];
 	enum gitops_state state;
@@ -112,6 +117,8 @@ struct view {
 	struct view_device *devices;
 	size_t n_sets;
 	struct view_set *sets;
+	size_t n_balancers, n_vpns;
+	struct view_service balancers[BALANCERS_MAX], vpns[VPNS_MAX];
 	size_t n_projects; /* 0 until one is defined */
 	struct store_project *projects;
 	bool is_narrow; /* it has only what some projects may see */

@@ -42,6 +42,7 @@ build rotation_model
 build site_model
 build migration_model
 build timing_model
+build holder_model
 build view_model
 build volume_model -DMEV=6 # above the bound E: a state has room for so many epochs
 
@@ -73,6 +74,10 @@ run 1 kept_model 3 4 0 noforce
 run 0 migration_model
 for switch in nohanded nocas nosync samegen early stray noindex oldstate timeout; do
 	run 1 migration_model $switch
+done
+run 0 holder_model
+for switch in noindex renewfirst oneset nocheck nowait novacancy noepoch earlyreport; do
+	run 1 holder_model $switch
 done
 run 0 timing_model
 for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do

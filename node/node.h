@@ -252,6 +252,7 @@ void node_vm_status(struct node *n, const struct store_vm *vm, char ret_state[16
 
 /* Of this node itself. */
 bool node_lease_valid(const struct node *n);
+usec_t node_lease_deadline(const struct node *n); /* in the guard page */
 usec_t node_lease_length(const struct node *n);
 /* L6: is the applied state no older than the last grant that this process got? */
 bool node_knows(const struct node *n);

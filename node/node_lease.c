@@ -19,6 +19,11 @@ bool node_lease_valid(const struct node *n)
 	return node_page_now(n) < atomic_load(&n->config.page->deadline);
 }
 
+usec_t node_lease_deadline(const struct node *n)
+{
+	return atomic_load(&n->config.page->deadline);
+}
+
 usec_t node_lease_length(const struct node *n)
 {
 	return n->config.timing->lease;

@@ -11,6 +11,8 @@
 	X(volume)            \
 	X(network)           \
 	X(vm_set)            \
+	X(load_balancer)     \
+	X(vpn)               \
 	X(secret)            \
 	X(project)           \
 	X(web_server)        \

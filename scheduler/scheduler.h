@@ -7,6 +7,7 @@
 
 #include "base/base.h"
 #include "proto/proto.h"
+#include "scheduler/holder.h"
 #include "scheduler/rules.h"
 #include "scheduler/sets.h"
 #include "scheduler/sizing.h"

@@ -215,7 +215,8 @@ static void check_references(struct store *s, struct store_result *r)
 		" FROM refs x JOIN resources f ON f.kind=x.kind AND f.name=x.name"
 		" LEFT JOIN resources t ON t.kind=to_kind AND t.name=to_name"
 		" LEFT JOIN project_objects o ON o.kind=to_kind AND o.name=to_name"
-		" WHERE (x.kind='vm' OR to_kind='secret' OR (x.kind='project' AND to_kind<>'image'))"
+		" WHERE (x.kind IN ('vm', 'load-balancer') OR to_kind='secret'"
+		" OR (x.kind='project' AND to_kind<>'image'))"
 		" AND owner<>f.project AND NOT (owner='default' AND EXISTS(SELECT 1 FROM refs p WHERE p.kind='project'"
 		" AND p.name=f.project AND p.to_kind=x.to_kind AND p.to_name=x.to_name)) ORDER BY 1, 2, 4, 5 LIMIT 1",
 		"");
@@ -225,6 +226,10 @@ static void check_references(struct store *s, struct store_result *r)
 			store_refuse(r, PROTO_E_DENIED, "VM '%s' would use %s '%s', which its project '%s' may not use",
 				     sqlite3_column_text(st, 1), sqlite3_column_text(st, 3), sqlite3_column_text(st, 4),
 				     sqlite3_column_text(st, 2));
+		else if (strcmp((const char *)sqlite3_column_text(st, 0), "load-balancer") == 0)
+			store_refuse(r, PROTO_E_DENIED,
+				     "load balancer '%s' would use network '%s', which its project may not use",
+				     sqlite3_column_text(st, 1), sqlite3_column_text(st, 4));
 		else
 			store_refuse(r, PROTO_E_DENIED,
 				     "%s '%s' can refer to %s '%s' only if that belongs to project 'default'",

@@ -35,6 +35,15 @@ struct vm_set_status {
 	char state[16], error[ANSWER_BYTES_MAX], scaled[REASON_BYTES_MAX];
 };
 
-extern const struct message_type vm_set_status_type;
+/* Of a load balancer or a VPN. */
+struct service_status {
+	uint64_t holder;   /* a node, or 0 */
+	uint64_t previous; /* the holder that it was withdrawn from */
+	uint64_t epoch;    /* the applied index when the holder was last changed */
+	uint64_t up, down; /* backends or peers */
+	char error[NAME_BYTES_MAX + REASON_BYTES_MAX + 8];
+};
+
+extern const struct message_type vm_set_status_type, service_status_type;
 
 #endif

@@ -8,6 +8,7 @@ import random
 import re
 import signal
 import subprocess
+import zlib
 
 import first_release
 import harness
@@ -17,6 +18,7 @@ ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
 EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "vm-set": {"count": 0, "template": {"memory": "64MiB", "cdrom": ["none"]}},
+         "load-balancer": {"ports": ["80"], "match-labels": {"app": "none"}},
          "role-grant": {"user": "holder"}, "source": {"url": "http://127.0.0.1:9", "paused": True},
          "fleet-link": {"addresses": "127.0.0.1:9"}, "fleet-rollout": {"documents": "kind: vm"},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
@@ -28,7 +30,9 @@ EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge":
 
 
 def named(doc, name):
-    """A VM can be in one recovery plan only."""
+    """A VM can be in one recovery plan only, and an address in one load balancer."""
+    if doc["kind"] == "load-balancer":
+        doc = {**doc, "address": "198.18.%d.%d" % divmod(zlib.crc32(name.encode()) & 0xffff, 256)}
     return {**doc, "name": name, **({"vms": ["missing-" + name]} if doc["kind"] == "recovery-plan" else {})}
 
 
@@ -95,6 +99,8 @@ class Resources(Requests):
                  {"kind": "backup-target", "name": "holder", "type": "directory", "path": "/nonexistent"})
         for kind, schema in self.schemas().items():
             if kind == "fleet-link":  # a singleton; test_fleet.py covers it
+                continue
+            if kind == "vpn":  # it changes the host's network; test_load_balancers.py covers it in namespaces
                 continue
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue

@@ -4,10 +4,13 @@
 import json
 import pathlib
 
+import first_release
 import harness
+import history_files
+import registry
 import test_containers
 import test_networks
-import registry
+import test_previous_release
 from vm_sets import Sets, template, vm_set
 
 DISKS = [{"name": "root", "size": "4MiB"}]
@@ -49,15 +52,30 @@ class Members(Sets, test_networks.Shop):
         self.assertEqual(self.members("web").keys(), members.keys())
         self.assertIn('kedge_vm_set_ready_members{vm_set="web"} 3', c.command(c.leader(), "metrics").stdout)
 
+    def test_a_member_on_a_lost_node_is_not_unhealthy(self):
+        c = self.c
+        node = self.until(c.leader, "there is a leader") % 3 + 1
+        pinned = template(placement={"nodes": ["n%d" % node]})
+        self.apply(vm_set("pinned", pinned))
+        self.addCleanup(self.remove, "pinned")
+        self.reach("pinned")
+        c.kill_node(node)
+        self.addCleanup(c.wait_formed)
+        self.addCleanup(c.start, node)
+        self.reach("pinned", "degraded")
+        self.apply(vm_set("pinned", pinned, ready_timeout="2s"))
+        c.holds_for(lambda: len(self.status("pinned")["members"]) == 1, 7, "no replacement is created")
+
     def test_replacement_and_disks(self):
-        member = template(ha=CHECK, disks=DISKS)
+        member = template(disks=DISKS)
         self.apply({"kind": "volume", "name": "db-1.root", "size": "1MiB"})
         self.apply(vm_set("db", member))
         self.assertEqual(list(self.members("db")), ["db-2"], "an existing volume is never attached")
-        self.kedge("vm", "set", "db-2", "ha.check.port=81", "disks=[{name: root, size: 4MiB}, {name: own, size: 1MiB}]")
+        self.kedge("vm", "set", "db-2", "ha.check={type: tcp, port: 81}",
+                   "disks=[{name: root, size: 4MiB}, {name: own, size: 1MiB}]")
         self.reach("db", "degraded")
         self.assertIn("vm-set-degraded", self.alerts("db"))
-        self.apply(vm_set("db", member, ready_timeout="10s"))
+        self.apply(vm_set("db", member, ready_timeout="5s"))
         self.until(lambda: "removing db-2: unhealthy" in self.events("db"), "it is replaced")
         (second,) = self.members("db")
         self.until(lambda: self.volumes() == {"db-1.root", "db-2.own", second + ".root"}, "only its own disk is erased")
@@ -86,6 +104,13 @@ class Scaling(Sets):
         self.assertIn("CPU load", self.reach("busy", desired=1)["scaled"])
         self.apply(vm_set("busy", template(), scale={"max": 3, "schedule": [{"min": 2}]}))
         self.assertEqual(self.reach("busy", desired=2)["scaled"], "the schedule requires 2")
+
+    def test_by_forecast(self):
+        history_files.write_hours(self.c.node(1), 200, lambda _: {history_files.key_of("vm-set/shop"): (1.4,)})
+        self.apply(vm_set("shop", template(), scale={"max": 4, "cpu": 80, "out-after": "1h", "forecast": True}))
+        self.addCleanup(self.remove, "shop")
+        status = self.reach("shop", desired=2, scaled="the forecast requires 2")
+        self.assertAlmostEqual(status["forecast_percent"], 140, delta=2)
 
     def test_a_project_member_and_its_quota(self):
         c = self.c
@@ -138,6 +163,29 @@ class Containers(Sets, test_containers.Containers):
         self.assertIn("unchanged", self.run_kedge("vm-set", "scale", "app", "1"))
         image = self.kedge("vm-set", "show", "app")["spec"]["template"]["disks"][0]["image"]
         self.assertIn("in use by vm-set", self.refused("image", "rm", image))
+
+
+class Upgrade(test_previous_release.Upgrade):
+    step_needs = ("release-80d4067",)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(3, "sets-upgrade", first_release.LEVEL_8)
+
+    def test_the_new_kinds_wait_for_the_feature_level(self):
+        c = self.c
+        documents = (json.dumps(vm_set("web", template(), count=0)),
+                     "{kind: load-balancer, name: web, address: 198.18.0.1, ports: [80], match-labels: {a: b}}")
+        self.install(1, harness.BUILD)
+        for document in (*documents, "{kind: vpn, name: a, network: b, secret: c}"):
+            self.assertIn("feature level 9", c.apply(1, document, check=False).stderr)
+        for node in c.nodes:
+            harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "1s")
+            self.install(node.number, harness.BUILD)
+        c.wait_for(lambda: c.status()["level"] >= 9, 60, "the feature level rises")
+        for document in documents:
+            c.apply(1, document, True, "--wait")
+        c.wait_for(self.states_agree, 30, "all nodes have the same state")
 
 
 if __name__ == "__main__":

@@ -4,3 +4,4 @@ kedge_test(unit_lan_places SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_places.c $
 kedge_test(unit_managed SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_managed.c LINK kedge_lan)
 kedge_test(unit_lan_vhost SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_vhost.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_reconcile SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_reconcile.c ${lan_help} LINK kedge_lan)
+kedge_test(unit_lan_services SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_services.c ${lan_help} LINK kedge_lan_services)

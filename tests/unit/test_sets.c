@@ -173,11 +173,38 @@ static void test_a_common_outage_removes_no_proven_member(void **state KEDGE_UNU
 	assert_string_equal(run(&w).state, "ready");
 }
 
+static void test_a_service_moves_only_if_it_must(void **state KEDGE_UNUSED)
+{
+	const struct holder_node down = {0}, idle = {.is_up = true}, busy = {.is_up = true, .held = 9};
+	const struct holder_node draining = {.is_up = true, .is_draining = true},
+				 broken = {.is_up = true, .has_error = true};
+	const struct {
+		node_id_t holder;
+		bool is_free;
+		struct holder_node first, second;
+		node_id_t next;
+	} cases[] = {
+		{0, false, idle, idle, 0},   {0, true, busy, idle, 2},      {0, true, draining, busy, 2},
+		{0, true, broken, down, 0},  {1, false, busy, idle, 1},     {1, false, down, idle, 1},
+		{1, true, down, idle, 2},    {1, false, draining, idle, 0}, {1, false, draining, draining, 1},
+		{1, false, broken, idle, 0}, {1, false, broken, broken, 1},
+	};
+	const char *reason;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const struct holder_view view = {
+			cases[i].holder, cases[i].is_free, {down, cases[i].first, cases[i].second}};
+
+		assert_int_equal(holder_choose(&view, &reason), cases[i].next);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_period_wraps_around_the_week),
 		cmocka_unit_test(test_scaling),
+		cmocka_unit_test(test_a_service_moves_only_if_it_must),
 		cmocka_unit_test(test_a_failover_is_not_held_against_a_member),
 		cmocka_unit_test(test_updates_converge_or_halt),
 		cmocka_unit_test(test_a_common_outage_removes_no_proven_member),

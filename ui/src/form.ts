@@ -151,7 +151,8 @@ function listItem(slot: Slot, form: Form, remove: VNode): VNode {
   const slots = slotsOf(slot);
   const label = { 'aria-label': `${title(slot.name)} ${slot.path.split('.').pop()}`, 'aria-describedby': undefined };
   if (slots.length <= 1) return h('div.row', {}, control(slots[0] ?? slot, form, label), remove);
-  const inner = isDoc(slot.value) && addedItems.has(slot.value) ? { ...form, isNew: true } : form;
+  // A template describes VMs that do not exist yet.
+  const inner = slot.path === 'template' || (isDoc(slot.value) && addedItems.has(slot.value)) ? { ...form, isNew: true } : form;
   const isMain = ({ isRequired, name }: Slot): boolean =>
     slots.length <= 4 || isRequired || ['size', 'replicas', 'image', 'encrypted', 'address'].includes(name);
   return h('div.item', {}, h('div', {}, split(slots, inner, 'More', isMain)), remove);

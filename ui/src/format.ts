@@ -2,7 +2,7 @@
 // Numbers, times and identifiers as the UI prints them.
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-const ACRONYMS = /\b(vm|cpu|vcpu|ha|dns|mac|vlan|ssh|url|id|ip|iops|smtp|starttls|tls|ca|http|sha256)(s?)\b/g;
+const ACRONYMS = /\b(vm|vpn|cpu|vcpu|ha|dns|mac|vlan|ssh|url|id|ip|iops|smtp|starttls|tls|ca|http|sha256)(s?)\b/g;
 const clockFormat = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
 const dateFormat = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
 const yearFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' });

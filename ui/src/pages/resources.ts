@@ -12,11 +12,21 @@ import { query, resource, resources } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
 import { state } from '../state';
 import { Column, projectColumns, table } from '../table';
-import { Json, Kind, Resource, Schema } from '../types';
+import { Doc, Json, Kind, Resource, Schema } from '../types';
 import { card, copyButton, facts, heading, joined, link, loaded, note, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 
-const STATUS_COLUMNS: Record<string, string[]> = { 'identity-provider': ['type', 'state'], source: ['state'] };
+const STATUS_COLUMNS: Record<string, string[]> = {
+  'identity-provider': ['type', 'state'], source: ['state'], 'vm-set': ['state', 'desired', 'ready', 'updated'],
+  'load-balancer': ['state', 'node', 'up', 'down'], vpn: ['state', 'node', 'up', 'down'],
+};
+
+/** A list in the status that is shown as a table: its key, the kind that its rows name, and its other columns. */
+const STATUS_TABLES: Record<string, [key: string, kind: string, columns: string[]]> = {
+  'vm-set': ['members', 'vm', ['state', 'node', 'updated', 'reason']],
+  'load-balancer': ['backends', 'vm', ['state', 'reason']],
+  vpn: ['tunnels', '', ['state', 'reason']],
+};
 
 export function pluralOf(kind: Kind): string {
   return title(kind.path);
@@ -75,8 +85,21 @@ export function listPage(kind: Kind): Page {
   };
 }
 
+function statusTable(kind: Kind, object: Resource): Child {
+  const layout = STATUS_TABLES[kind.kind];
+  if (!layout) return null;
+  const [key, target, columns] = layout;
+  return card(title(key), null, table({
+    id: key, rows: object.status[key] as Doc[], key: row => plainText(row.name), empty: `There are no ${key}.`,
+    columns: ['name', ...columns].map((name): Column<Doc> => ({
+      title: title(name), value: row => plainText(row[name]),
+      cell: row => name === 'name' && target ? link(target, plainText(row.name)) : plainText(row[name]),
+    })),
+  }));
+}
+
 function details(kind: Kind, object: Resource): Child {
-  const status = Object.entries(object.status);
+  const status = Object.entries(object.status).filter(([name]) => name !== STATUS_TABLES[kind.kind]?.[0]);
   return h('div.columns', {},
     card('Details', null, facts([
       ...fieldsOf(kind.schema).map(([name, schema]): [string, Child] => [title(name), valueView(object.spec[name], schema)]),
@@ -100,7 +123,7 @@ export function objectPage(kind: Kind, name: string, tab: string, moreActions?: 
         }),
         alertsAbout(kind.kind, name, status),
         tabs(pageOf(kind.kind, name), tab, [['', 'Overview'], definition.label]),
-        tab === 'edit' ? definition.view() : loaded(object, data => details(kind, data)),
+        tab === 'edit' ? definition.view() : loaded(object, data => [statusTable(kind, data), details(kind, data)]),
       ];
     },
   };
