@@ -435,31 +435,36 @@ static void pack_object(struct pack *p, const struct kind *k)
 	pack_object_from(p, k, 0);
 }
 
-void explain_schema(struct buf *ret)
+/* Each kind is converted separately, because the whole schema is nested deeper than UNPACK_DEPTH_MAX. */
+static void add_schema(const struct kind *k, struct buf *ret)
 {
-	struct buf packed = {0};
+	struct buf packed = {0}, json = {0};
 	struct pack p = {.out = &packed};
-	const struct kind *k;
 	struct unpack u;
-	int rc;
 
 	pack_map(&p);
-	pack_kv_str(&p, "$schema", "http://json-schema.org/draft-07/schema#");
-	pack_kv_str(&p, "title", "Kedge resource");
-	pack_key(&p, "oneOf");
-	pack_array(&p);
-	for (size_t i = 0; (k = kind_at(i)); i++) {
-		pack_map(&p);
-		pack_kv_str(&p, "title", k->help);
-		pack_object(&p, k);
-		pack_end(&p);
+	pack_kv_str(&p, "title", k->help);
+	pack_object(&p, k);
+	pack_end(&p);
+	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	unpack_json(u.root, 2, &json);
+	for (size_t i = 0; i < json.len; i++) {
+		if (i == 0 || json.data[i - 1] == '\n')
+			buf_printf(ret, "    ");
+		buf_append(ret, json.data + i, 1);
 	}
-	pack_end(&p);
-	pack_end(&p);
-	rc = unpack_open(&u, packed.data, packed.len);
-	CHECK(rc == 0);
-	unpack_json(u.root, 2, ret);
-	buf_printf(ret, "\n");
 	unpack_free(&u);
 	buf_free(&packed);
+	buf_free(&json);
+}
+
+void explain_schema(struct buf *ret)
+{
+	buf_printf(ret, "{\n  \"$schema\": \"http://json-schema.org/draft-07/schema#\",\n"
+			"  \"title\": \"Kedge resource\",\n  \"oneOf\": [\n");
+	for (size_t i = 0; kind_at(i); i++) {
+		add_schema(kind_at(i), ret);
+		buf_printf(ret, "%s\n", kind_at(i + 1) ? "," : "");
+	}
+	buf_printf(ret, "  ]\n}\n");
 }
