@@ -16,7 +16,7 @@ import rpc
 
 ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
-EXTRA = {"vm": {"run": False}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
+EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "vm-set": {"count": 0, "template": {"memory": "64MiB", "cdrom": ["none"]}},
          "load-balancer": {"ports": ["80"], "match-labels": {"app": "none"}},
          "role-grant": {"user": "holder"}, "source": {"url": "http://127.0.0.1:9", "paused": True},
@@ -104,7 +104,7 @@ class Resources(Requests):
                 continue
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
-            if kind == "placement-policy":  # a singleton; test_placement.py covers it
+            if kind in ("placement-policy", "price-list"):  # singletons with their own tests
                 continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)
