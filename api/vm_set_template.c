@@ -98,6 +98,7 @@ static void pack_member(const struct vm_set_spec *set, const struct vm_set_priva
 {
 	struct vm_spec *vm = vm_set_member(set, number);
 
+	vm->run = set->count > 0; /* the trial for an empty set needs no capacity */
 	text_fit(vm->boot.kernel, PATH_BYTES_MAX, private->kernel[0] ? KERNEL : "");
 	text_fit(vm->boot.initrd, PATH_BYTES_MAX, private->initrd[0] ? INITRD : "");
 	text_fit(vm->cloud_init.user_data, PATH_BYTES_MAX, private->user_data.len > 0 ? "/user-data" : "");

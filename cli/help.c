@@ -29,9 +29,10 @@ static const struct {
 } sections[] = {
 	{"Cluster", " init token join recover timing status events job notify notification "},
 	{"Monitoring", " top history failovers metrics metrics-target audit audit-target support-bundle "},
-	{"Virtual machines", " vm vm-set "},
+	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
 	{"Containers", " run registry "},
+	{"VM sets", " vm-set "},
 	{"Import and export", " import export "},
 	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
 	{"Networks", " network load-balancer vpn "},

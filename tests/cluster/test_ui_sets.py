@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""VM sets and load balancers in the web UI. One node; no guest runs."""
+"""VM sets and load balancers in the web UI."""
 import harness
 import test_ui
 
-DOCUMENTS = """{kind: vm-set, name: web, template: {memory: 64MiB, disks: [{name: root, size: 1MiB, replicas: 1}]}}
+DOCUMENTS = """{kind: vm-set, name: web, min-ready: 9m,
+  template: {memory: 64MiB, disks: [{name: root, size: 1MiB, replicas: 1}]}}
 ---
 {kind: load-balancer, name: front, address: 198.18.0.1, ports: [80], match-labels: {vm-set: web}}
 """
@@ -13,7 +14,7 @@ DOCUMENTS = """{kind: vm-set, name: web, template: {memory: 64MiB, disks: [{name
 class Sets(test_ui.UiCase):
     @classmethod
     def create_cluster(cls):
-        return harness.NoGuests(1, name=cls.__name__)
+        return harness.Cluster(1, name=cls.__name__)
 
     def test_pages_and_scaling(self):
         b, c = self.b, self.c

@@ -60,11 +60,10 @@ class Members(Sets, test_networks.Shop):
         self.addCleanup(self.remove, "pinned")
         self.reach("pinned")
         c.kill_node(node)
-        self.addCleanup(c.wait_formed)
-        self.addCleanup(c.start, node)
         self.reach("pinned", "degraded")
         self.apply(vm_set("pinned", pinned, ready_timeout="2s"))
         c.holds_for(lambda: len(self.status("pinned")["members"]) == 1, 7, "no replacement is created")
+        c.start(node)
 
     def test_replacement_and_disks(self):
         member = template(disks=DISKS)
