@@ -82,8 +82,6 @@ struct command {
 	X(fleet) \
 	X(access)
 /* clang-format on */
-#define COMMAND_TABLE_DECLARE(name) extern const struct command name##_commands[];
-COMMAND_TABLES(COMMAND_TABLE_DECLARE)
 
 /* kinds.c: the fixed commands and those generated for each kind. Call commands_init() first. */
 extern const struct command *commands;

@@ -258,10 +258,12 @@ static void add_command(struct command *table, const struct kind *k, struct comm
 	table[at] = c;
 }
 
-#define COMMAND_TABLE_ENTRY(name) name##_commands,
+#define COMMAND_TABLE_DECLARE(name) extern const struct command name##_commands[];
+#define COMMAND_TABLE_ENTRY(name)   name##_commands,
 
 void commands_init(void)
 {
+	COMMAND_TABLES(COMMAND_TABLE_DECLARE)
 	static const struct command *const fixed[] = {COMMAND_TABLES(COMMAND_TABLE_ENTRY)};
 	struct command *table;
 	size_t n_kinds = 0, n_fixed = 0;

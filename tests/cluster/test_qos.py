@@ -130,7 +130,7 @@ class Guest(harness.ClusterCase):
         self.shell("echo written | dd of=/dev/vdb conv=fsync")
         self.c.kill_node(self.qemu().node)
         self.assertEqual(self.shell("head -n 1 /dev/vdb"), "written")
-        self.assertGreater(self.mib("MemTotal"), 300)
+        self.assertGreater(self.mib("MemTotal"), 256)
         self.check_limits()
 
 

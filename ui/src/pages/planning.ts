@@ -124,7 +124,7 @@ function usageCard(): Child {
   const now = new Date(), month = (ago: number): string => new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() - ago)).toISOString().slice(0, 7);
   const names = [...new Set(state.status?.vms.flatMap(vm => Object.keys(vm.labels ?? {})))].sort();
   return card('Usage', [
-    h('select', { 'aria-label': 'Group by', onchange: event => label = (event.target as HTMLSelectElement).value },
+    h('select', { 'aria-label': 'Group by', onchange: event => label = event.target.value },
       ['', ...names].map(name => h('option', { value: name, selected: name === label }, name ? `By label ${name}` : 'By project'))),
     segmented('Month', [2, 1, 0].map((ago): [number, string] => [ago, month(ago)]), monthsAgo, ago => monthsAgo = ago),
   ], loaded(report<Usage>('usage.report', { month: month(monthsAgo), by: label ? `label:${label}` : 'project' }), usageView));
