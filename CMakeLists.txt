@@ -14,7 +14,7 @@ include(cmake/dependencies.cmake)
 include(cmake/targets.cmake)
 
 enable_testing()
-foreach(folder base proto resource storage net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power pki keys gitops fleet encryption auth identity audit metrics notification api agent web container convert support cli tests bench)
+foreach(folder base proto resource policy storage net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power pki keys gitops fleet encryption auth identity audit metrics notification api agent web container convert support cli tests bench)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -213,6 +213,7 @@ static void check_cb(uv_check_t *check)
 	key_providers_step(&agent->api);
 	providers_step(&agent->api);
 	role_grants_step(&agent->api, now);
+	compliance_step(&agent->api, now);
 	jobs_step(agent->api.jobs);
 	power_step(agent->api.power);
 	port_step(agent);
@@ -289,6 +290,7 @@ static void release(struct agent *agent)
 	agent->alerts = alerts_free(agent->alerts);
 	agent->api.notifier = notifier_free(agent->api.notifier);
 	key_providers_free(&agent->api);
+	policies_free(&agent->api);
 	sources_free(&agent->api);
 	fleet_free(&agent->api);
 	disk_streams_free(&agent->api);

@@ -17,6 +17,7 @@ void agent_metrics_open(struct agent *agent)
 					      .page = agent->page,
 					      .audit = audit_status(agent->api.audit),
 					      .fleet = &agent->api.fleet_metrics,
+					      .policies = &agent->api.policy_metrics,
 					      .answer = ctl_answer,
 					      .alert_code = alert_code_name,
 					      .ctl = &agent->ctl,

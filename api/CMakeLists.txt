@@ -72,6 +72,7 @@ kedge_library(api SOURCES ${kinds}
   placement.c placement_admission.c placement_alerts.c
   planning.c
   platform.c
+  policies.c compliance.c packages.c
   power.c
   directory.c
   login_exchange.c
@@ -102,4 +103,4 @@ kedge_library(api SOURCES ${kinds}
   web.c
   web_gateway.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_fleet kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_lan_services kedge_metrics kedge_notification kedge_pki kedge_power kedge_resource)
+  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_fleet kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_lan_services kedge_metrics kedge_notification kedge_pki kedge_policy kedge_power kedge_resource)

@@ -186,6 +186,11 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.cause = "This month's cost is above the budget's amount. Nothing is stopped.",
 		.remedy = "see `kedge usage`, or raise the amount with `kedge edit budget NAME`",
 	},
+	[ALERT_POLICY_VIOLATED] = {
+		.code = "policy-violated", .severity = ALERT_WARNING,
+		.cause = "An object without an exemption does not meet the [policy](../guides/policies.md).",
+		.remedy = "see `kedge compliance report`",
+	},
 	[ALERT_QOS_NOT_APPLIED] = {
 		.code = "qos-not-applied", .severity = ALERT_WARNING,
 		.cause = "The VM runs without one of its [limits or its new size](../guides/sizing.md). Its node keeps trying.",

@@ -64,6 +64,8 @@ struct api {
 	struct directories *directories;   /* likewise */
 	struct throttle *device_throttles; /* likewise: per address and per node */
 	struct role_grants *role_grants;   /* created on first use */
+	struct policies *policies;         /* created on first use */
+	struct buf policy_metrics;         /* struct metrics_policy each */
 	struct audit *audit;
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
@@ -245,6 +247,13 @@ struct power *site_open_power(struct api *api);
 
 /* The public code of the alert that is stored under @key. */
 const char *alert_code_name(const char *key);
+
+/* ---- compliance.c and policies.c ---- */
+
+/* Once per turn. */
+void compliance_step(struct api *api, usec_t now);
+/* After the loop has ended. */
+void policies_free(struct api *api);
 
 /* ---- planning.c: as struct metrics_config has them ---- */
 

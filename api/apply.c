@@ -10,6 +10,7 @@
 #include "api/apply_volume.h"
 #include "api/kinds.h"
 #include "api/networks.h"
+#include "api/policies.h"
 #include "api/spec.h"
 
 #include "hypervisor/hypervisor.h"
@@ -141,6 +142,14 @@ static int check_room(struct api *api, const struct command_vm_put *v, const cha
 		       where[0] ? ": " : "", v->name, (unsigned long long)(v->memory_bytes >> 20), v->vcpus);
 }
 
+static int admit(struct api *api, const struct msgpack_object *doc, const char *where, const struct command_vm_put *v,
+		 bool is_changed, const struct change *c, struct err *e)
+{
+	int rc = policies_admit_vm(api, c, doc, v, e);
+
+	return rc == 0 && is_changed ? check_room(api, v, where, e) : rc;
+}
+
 static bool is_same(const struct command_vm_put *a, const struct command_vm_put *b)
 {
 	return a->vcpus == b->vcpus && a->memory_bytes == b->memory_bytes && a->run == b->run &&
@@ -240,7 +249,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 	if (rc < 0)
 		return rc;
 	changed = !exists || !is_same(&v, &old.spec) || old.deleting;
-	rc = changed ? check_room(api, &v, where, e) : 0;
+	rc = admit(api, doc, where, &v, changed, c, e);
 	if (rc == 0)
 		rc = add_parts(api, doc, where, &v, exists ? &old : NULL, &a->places, &rest, &parts_changed,
 			       &disks_changed, e);
@@ -309,5 +318,5 @@ int apply_volume_document(struct api *api, const struct msgpack_object *doc, con
 	if (store_volume(api->store, name, &old))
 		spec_tell_volume(api, doc, &old, &a->p);
 	pack_end(&a->p);
-	return 0;
+	return policies_admit_volume(api, c, doc, name, e);
 }

@@ -8,6 +8,7 @@
 #include "api/apply_files.h"
 #include "api/kinds.h"
 #include "api/networks.h"
+#include "api/policies.h"
 #include "api/scope.h"
 
 #include <stdlib.h>
@@ -280,6 +281,8 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 {
 	struct apply_places *places = &c->applying->places;
 	struct subject s = {.ops = ops, .doc = doc, .kind = ops->kind->name};
+	struct buf filled = {0};
+	struct unpack u = {0};
 	int rc = 0;
 
 	(void)unpack_str(unpack_key(doc, "name"), s.name, sizeof s.name);
@@ -287,12 +290,20 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 	if (ops->access.grants == ACCESS_OWNED)
 		rc = find_owner(api, &s, c, e);
 	if (rc == 0)
+		policies_fill_defaults(api, c, ops, doc, s.name, &filled);
+	if (filled.len > 0)
+		s.doc = kind_open(&u, &filled);
+	if (rc == 0)
 		rc = check_document(api, &s, places, e);
 	if (rc == 0 && ops == &vm_ops && !c->applying->dry_run) /* a dry run uploads nothing */
 		rc = check_files(api, &s, e);
 	if (rc < 0)
-		return err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", s.kind, s.name);
-	if (s.from[0] && strcmp(s.from, places->project) != 0)
-		return move_and_plan(api, &s, where, c, e);
-	return plan(api, &s, where, c, e);
+		(void)err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", s.kind, s.name);
+	else if (s.from[0] && strcmp(s.from, places->project) != 0)
+		rc = move_and_plan(api, &s, where, c, e);
+	else
+		rc = plan(api, &s, where, c, e);
+	unpack_free(&u);
+	buf_free(&filled);
+	return rc;
 }

@@ -87,6 +87,7 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 	struct store_restoring rows[VM_DISKS_MAX];
 	struct command_restore_begin begin;
 	struct message_bin encoded;
+	struct store_job job;
 	int rc = 0;
 
 	if (!unpack_bin(unpack_key(params, "begin"), &encoded.p, &encoded.n) ||
@@ -95,6 +96,7 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 	if (store_restoring(api->store, begin.job, rows) > 0) /* the request was repeated */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
 	(void)store_project_of(api->store, "job", begin.job, c->project);
+	c->skips_policies = store_job(api->store, begin.job, &job) && strcmp(job.kind, BACKUP_JOB_DRILL) == 0;
 	if (!c->applying)
 		rc = backup_begin_definition(api, params, begin.vm, true, c, e);
 	if (rc == 0)

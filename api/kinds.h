@@ -100,6 +100,7 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 
 /* ---- resource_read.c: the methods resource.get, resource.list and get ---- */
 
+void resource_pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p);
 int resource_get(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int resource_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e);
 int resource_get_yaml(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e);

@@ -12,6 +12,7 @@
 #include "api/migration.h"
 #include "api/placement.h"
 #include "api/planning.h"
+#include "api/policies.h"
 #include "api/power.h"
 #include "api/qos.h"
 #include "api/sites.h"
@@ -34,6 +35,7 @@ static const struct method feature_methods[] = {
 	MIGRATION_METHODS,
 	PLACEMENT_METHODS,
 	PLANNING_METHODS,
+	POLICY_METHODS,
 	POWER_METHODS,
 	QOS_METHODS,
 	SITE_METHODS,

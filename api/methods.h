@@ -30,6 +30,8 @@ struct change {
 	struct buf input;             /* the documents of apply, converted */
 	struct unpack parsed;         /* @input */
 	usec_t until;                 /* a method may return METHOD_GOES_ON from then on */
+	const char *owner;            /* the name of the VM set whose member it creates; may be NULL */
+	bool skips_policies;          /* it defines a standby or the VM of a drill */
 };
 
 /* The entry requires at least the cluster feature level @level. Use this instead of assigning to c->level. */

@@ -2,6 +2,7 @@
  * The limits and the automatic resizing of VMs. */
 #include "api/qos.h"
 
+#include "api/policies.h"
 #include "api/troubles.h"
 #include "resource/resource.h"
 
@@ -91,6 +92,7 @@ int method_vm_resize(struct api *api, const struct msgpack_object *params, struc
 	struct store_resource resource;
 	const struct store_vm *vm;
 	struct command_vm_put v;
+	struct vm_spec spec;
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	(void)unpack_str(unpack_key(params, "reason"), reason, sizeof reason);
@@ -110,7 +112,10 @@ int method_vm_resize(struct api *api, const struct msgpack_object *params, struc
 	change_add(c, &command_node_event_type, &event);
 	change_add(c, &command_vm_put_type, &v);
 	change_require_level(c, FEATURE_QOS);
-	return admit(api, vm, &v, e);
+	(void)kind_load(api, &vm_ops, name, &spec);
+	spec.vcpus = v.vcpus;
+	spec.memory = v.memory_bytes;
+	return policies_admit(api, c, &vm_ops, &spec, NULL, e) < 0 ? e->code : admit(api, vm, &v, e);
 }
 
 void qos_find_alerts(struct trouble_list *l)

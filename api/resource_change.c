@@ -4,6 +4,7 @@
 #include "api/apply_spec.h"
 #include "api/encryption.h"
 #include "api/kinds.h"
+#include "api/policies.h"
 #include "api/scope.h"
 #include "api/source_inventory.h"
 #include "api/spec.h"
@@ -254,6 +255,8 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 		(void)err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", k->name, name);
 	else
 		rc = apply_check_level(api, plan.level, k->name, name, plan.feature, where, e);
+	if (rc == 0)
+		rc = policies_admit(api, c, ops, spec, plan.places->project, e);
 	if (rc == 0)
 		report(&plan, changed, &c->applying->p);
 	if (rc == 0 && changed)

@@ -68,7 +68,7 @@ static void pack_users(struct api *api, const char *kind, const char *name, stru
 	pack_end(p);
 }
 
-static void pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p)
+void resource_pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p)
 {
 	struct buf stored = {0};
 
@@ -92,7 +92,7 @@ static void pack_object(struct api *api, const struct kind_ops *ops, const char 
 	shape_pack(ops->kind, spec, false, p);
 	pack_end(p);
 	pack_key(p, "status");
-	pack_status(api, ops, name, p);
+	resource_pack_status(api, ops, name, p);
 }
 
 static void pack_yaml(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p)

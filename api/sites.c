@@ -257,6 +257,7 @@ int method_site_define(struct api *api, const struct msgpack_object *params, str
 	store_site_vm(api->store, put.row.vm, &row);
 	if (row.version == put.row.version) /* the request was repeated */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
+	c->skips_policies = true;
 	if (!c->applying)
 		rc = backup_begin_definition(api, params, put.row.vm, put.mac[0] != '\0', c, e);
 	if (rc == 0)

@@ -312,6 +312,59 @@ void spec_tell(const struct kind *k, const void *from, const void *to, struct pa
 		(void)tell(k, from, to, p);
 }
 
+/* ---- results ---- */
+
+/* @value is a digest or a content, or true to keep the file @old. */
+static void mark_file(const struct msgpack_object *value, const char *old, char path[PATH_BYTES_MAX])
+{
+	bool keeps;
+
+	if (unpack_bool(value, &keeps))
+		text_fit(path, PATH_BYTES_MAX, old);
+	else if (value && !unpack_is_nil(value))
+		text_fit(path, PATH_BYTES_MAX, VALUE_KEPT);
+}
+
+void spec_result_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
+		    struct vm_spec *ret)
+{
+	struct vm_spec old;
+
+	if (!spec_load_vm(api, v->name, &old))
+		of_definition(v, &old);
+	of_definition(v, ret);
+	of_disks(api, unpack_key(doc, "disks"), &old, ret);
+	read_note(api->store, &vm_kind, v->name, doc, ret);
+	mark_file(unpack_key(doc, unpack_key(doc, "kernel_digest") ? "kernel_digest" : "kernel"), old.boot.kernel,
+		  ret->boot.kernel);
+	mark_file(unpack_key(doc, unpack_key(doc, "initrd_digest") ? "initrd_digest" : "initrd"), old.boot.initrd,
+		  ret->boot.initrd);
+	mark_file(unpack_key(doc, "user_data"), old.cloud_init.user_data, ret->cloud_init.user_data);
+	mark_file(unpack_key(doc, "meta_data"), old.cloud_init.meta_data, ret->cloud_init.meta_data);
+}
+
+bool spec_result_volume(struct api *api, const struct msgpack_object *doc, const char *name, struct volume_spec *ret,
+			struct vm_spec *ret_vm)
+{
+	const struct store_volume *disks;
+	struct volume_spec old;
+	struct store_volume v;
+	struct store_vm vm;
+	size_t n;
+
+	of_document(api, doc, name, spec_load_volume(api, name, &old) ? &old : NULL, ret);
+	if (!store_volume(api->store, name, &v) || !store_vm(api->store, v.vm, &vm) || !spec_load_vm(api, v.vm, ret_vm))
+		return false;
+	disks = node_disks(api->node, &vm, &n);
+	for (size_t i = 0; i < ret_vm->n_disks; i++)
+		if (strcmp(disks[i].name, name) == 0) {
+			memcpy(ret->name, ret_vm->disks[i].name, sizeof ret->name);
+			memcpy(ret->volume, ret_vm->disks[i].volume, sizeof ret->volume);
+			ret_vm->disks[i] = *ret;
+		}
+	return true;
+}
+
 /* ---- existing objects ---- */
 
 bool spec_load_vm(struct api *api, const char *name, void *ret)

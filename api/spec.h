@@ -8,6 +8,7 @@
 struct kind;
 struct listing;
 struct vm_spec;
+struct volume_spec;
 struct mistake;
 struct msgpack_object;
 
@@ -27,7 +28,14 @@ void spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struc
 void spec_tell_volume(struct api *api, const struct msgpack_object *doc, const struct store_volume *old,
 		      struct pack *p);
 
-/* [any] The same for two specs of any kind. */
+/* [loop] What spec_load_vm() will return once the flat document @doc is applied. */
+void spec_result_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
+		    struct vm_spec *ret);
+/* [loop] The same for a volume. True: it is a disk, and the result is its VM instead. */
+bool spec_result_volume(struct api *api, const struct msgpack_object *doc, const char *name, struct volume_spec *ret,
+			struct vm_spec *ret_vm);
+
+/* [any] `fields` for two specs of any kind. */
 void spec_tell(const struct kind *k, const void *from, const void *to, struct pack *p);
 
 /* [loop] The `load`, `amend_yaml` and `is_embedded` operations of VMs and volumes (api/kinds.h). */

@@ -22,6 +22,7 @@
 #include "api/passthrough.h"
 #include "api/placement.h"
 #include "api/planning.h"
+#include "api/policies.h"
 #include "api/qos.h"
 #include "api/power.h"
 #include "api/routine.h"
@@ -489,6 +490,7 @@ static void find_all(struct trouble_list *l)
 	passthrough_find_alerts(l);
 	placement_find_alerts(l);
 	planning_find_alerts(l);
+	compliance_find_alerts(l);
 	qos_find_alerts(l);
 	web_server_find_alerts(l);
 	certs_find_alerts(l);

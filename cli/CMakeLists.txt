@@ -12,6 +12,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   gitops.c
   grant.c
   planning.c csv.c
+  compliance.c compliance_print.c vulnerabilities.c
   project.c
   vm_set.c
   recover.c remove.c
@@ -24,7 +25,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   login.c login_manage.c login_server.c
   ui.c ui_proxy.c ui_request.c
   metrics.c move.c local_peer.c key_provider.c notify.c power.c screen.c screenshot.c user.c
-  LINK kedge_cli_apply kedge_convert_disk kedge_gitops_files kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
+  LINK kedge_cli_apply kedge_convert_disk kedge_gitops_files kedge_policy kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
 

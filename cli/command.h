@@ -42,7 +42,7 @@ struct args {
 	bool all, keep_on;
 	const char *address; /* of a witness */
 	bool windows;
-	bool forecast, csv;
+	bool forecast, csv, html, vulnerabilities;
 	const char *by, *size;
 	const char *cdroms[VM_CDROMS_MAX];
 	size_t n_cdroms; /* as given; may exceed VM_CDROMS_MAX */
@@ -79,6 +79,7 @@ struct command {
 	X(core) \
 	X(vm_set) \
 	X(planning) \
+	X(compliance) \
 	X(fleet) \
 	X(access)
 /* clang-format on */

@@ -3,6 +3,7 @@
  * JSON, which nodes only hand on. */
 #include "cli/command.h"
 
+#include "cli/compliance.h"
 #include "cli/size.h"
 
 #include <jansson.h>
@@ -15,6 +16,7 @@
 #define EXCHANGE      (15 * USEC_PER_SEC)
 #define LOOK_FIRST_MS 20
 #define LOOK_LAST_MS  500
+#define READ_BYTES    49152
 #define SIGNALLED     128 /* added to the signal's number, as shells do */
 
 struct guest {
@@ -58,6 +60,49 @@ static json_t *ask_guest(const struct guest *g, const char *command, json_t *arg
 	free(text);
 	json_decref(question);
 	return ret;
+}
+
+/* ---- a file ---- */
+
+/* Returns whether more may follow, or a negative error. */
+static int read_part(const struct guest *g, json_t *handle, struct buf *ret, struct err *e)
+{
+	json_t *part =
+		ask_guest(g, "guest-file-read", json_pack("{s:O, s:i}", "handle", handle, "count", READ_BYTES), e);
+	const char *text = json_string_value(json_object_get(part, "buf-b64"));
+	size_t n = 0;
+	int rc;
+
+	if (!part)
+		return e->code ? e->code : PROTO_E_INVALID;
+	rc = text ? mbedtls_base64_decode(buf_reserve(ret, READ_BYTES), READ_BYTES, &n, (const uint8_t *)text,
+					  strlen(text))
+		  : 0;
+	json_decref(part);
+	if (rc != 0)
+		return err_set(e, PROTO_E_INVALID, "vm %s: the guest agent sent invalid data", g->vm);
+	ret->len += n;
+	return n == READ_BYTES;
+}
+
+int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
+		    struct err *e)
+{
+	struct guest g = {.vm = vm};
+	int rc = ask_connect(args, &g.client, e);
+	json_t *handle;
+
+	if (rc < 0)
+		return rc;
+	handle = ask_guest(&g, "guest-file-open", json_pack("{s:s}", "path", path), e);
+	for (rc = handle ? 1 : PROTO_E_NOT_FOUND; rc > 0;)
+		rc = ret->len < bytes_max ? read_part(&g, handle, ret, e)
+					  : err_set(e, PROTO_E_TOO_MANY, "%s is too large", path);
+	if (handle)
+		json_decref(ask_guest(&g, "guest-file-close", json_pack("{s:o}", "handle", handle), &(struct err){0}));
+	buf_append(ret, "", 1);
+	(void)net_client_close(g.client);
+	return rc;
 }
 
 /* ---- a command ---- */

@@ -39,6 +39,7 @@ static const struct {
 	{"Nodes", " node site device "},
 	{"Placement", " capacity simulate balance node-profile placement-policy "},
 	{"Planning", " advise usage price-list budget "},
+	{"Policies", " compliance policy "},
 	{"Resources", " apply diff validate source list get edit delete explain schema secret project "},
 	{"Encryption", " encryption encryption-policy key-provider "},
 	{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "},

@@ -68,6 +68,8 @@ static const struct option_slot options[] = {
 	FLAG("--windows", windows),
 	FLAG("--forecast", forecast),
 	FLAG("--csv", csv),
+	FLAG("--html", html),
+	FLAG("--vulnerabilities", vulnerabilities),
 	VALUE("--by", by),
 	VALUE("--size", size),
 	VALUE("--disk", disk),

@@ -43,7 +43,7 @@ test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd 
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
-	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
+	debsecan lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium
 	bc bison flex libelf-dev lz4 nettle-dev)
@@ -120,6 +120,8 @@ add_backports() {
 [ -z "$backports" ] || add_backports
 export DEBIAN_FRONTEND=noninteractive
 echo "install-deps: installing ${missing[*]} ${missing_backports[*]}"
+# Without its daily download and mail.
+[[ " ${missing[*]} " != *" debsecan "* ]] || debconf-set-selections <<<'debsecan debsecan/report boolean false'
 apt-get update -qq
 # Services of the packages (libvirtd and the like) are not wanted here: Kedge starts what it needs itself.
 policy=/usr/sbin/policy-rc.d made_policy=''

@@ -333,6 +333,14 @@ static void put_project(struct out *o, const struct store_project *project)
 	}
 }
 
+static void put_policies(struct out *o, const struct view *v)
+{
+	const struct metrics_policy *all = (struct metrics_policy *)v->policies.data;
+
+	for (size_t i = 0; i < v->policies.len / sizeof *all && !v->is_narrow; i++)
+		put(o, M_policy_violations, all[i].name, all[i].violations);
+}
+
 static void put_budgets(struct out *o, const struct view *v)
 {
 	const struct budget_status *all = (struct budget_status *)v->budgets.data;
@@ -346,6 +354,7 @@ static void put_budgets(struct out *o, const struct view *v)
 static void put_all(struct out *o, const struct view *v)
 {
 	put_budgets(o, v);
+	put_policies(o, v);
 	put_cluster(o, v);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
 		if (v->nodes[id].name[0] && !v->is_narrow)

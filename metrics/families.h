@@ -54,6 +54,7 @@
 	X(node_failed_logins_total, counter, "Refused logins and bearer tokens.", "node") \
 	X(project_used, gauge, "What the project uses of vms, vcpus, memory or disk; the last two in bytes. Absent until a project is defined.", "project", "resource") \
 	X(project_quota, gauge, "The project's quota for the resource, if it has one.", "project", "resource") \
+	X(policy_violations, gauge, "Objects that violate the policy without an exemption. Only the leader exports it.", "policy") \
 	X(budget_amount, gauge, "The budget's monthly amount.", "budget") \
 	X(budget_spent, gauge, "The cost that counts against the budget this month.", "budget") \
 	X(vm_project_info, gauge, "Always 1. Gives the VM's project. Absent until a project is defined.", "vm", "project") \

@@ -22,6 +22,11 @@ struct metrics_fleet {
 	uint32_t online, offline;
 };
 
+struct metrics_policy {
+	char name[NAME_BYTES_MAX];
+	uint32_t violations;
+};
+
 /* All pointers must outlive the metrics. */
 struct metrics_config {
 	struct uv_loop_s *loop;
@@ -37,6 +42,7 @@ struct metrics_config {
 	const struct guard_page *page;
 	const struct audit_status *audit;  /* NULL: none */
 	const struct metrics_fleet *fleet; /* NULL: none */
+	const struct buf *policies;        /* struct metrics_policy each; NULL: none */
 	guests_answer answer;
 	const char *(*alert_code)(const char *key); /* of a stored alert */
 	struct ctl *const *ctl;                     /* is set before the first step */

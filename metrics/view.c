@@ -278,6 +278,8 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	take_encryption(m, v);
 	view_take_sets(m, v);
 	take_sources(m, v);
+	if (m->config.policies)
+		buf_append(&v->policies, m->config.policies->data, m->config.policies->len);
 	for (size_t i = 0; planning_budget(m, i); i++)
 		buf_append(&v->budgets, planning_budget(m, i), sizeof(struct budget_status));
 	if (m->config.fleet)
@@ -371,5 +373,6 @@ void view_free(struct view *v)
 	free(v->certificates);
 	free(v->encryption);
 	buf_free(&v->budgets);
+	buf_free(&v->policies);
 	*v = (struct view){0};
 }

@@ -130,7 +130,8 @@ struct view {
 	struct view_encryption *encryption;
 	size_t n_sources;
 	struct view_source sources[SOURCES_MAX];
-	struct buf budgets; /* struct budget_status each */
+	struct buf policies; /* struct metrics_policy each */
+	struct buf budgets;  /* struct budget_status each */
 	struct metrics_fleet fleet;
 };
 

@@ -38,6 +38,12 @@ const struct kind *kind_flatten(const struct kind *k, struct flat_kind *storage)
 /* write.c: is it neither empty nor the default? */
 bool value_is_set(const struct field *f, const void *spec);
 
+/* level.c: does it differ from the default? */
+bool value_is_used(const struct field *f, const void *spec);
+
+/* kind.c: read the scalar @f from @text into @spec. */
+int field_read_text(const struct field *f, const char *text, void *spec, struct mistake *m);
+
 /* diff.c: the first field of the @i-th item of a list, by which it is known. */
 const char *item_name(const struct field *f, const void *spec, uint32_t i);
 

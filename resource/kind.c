@@ -253,6 +253,11 @@ static int set_scalar(const struct reader *r, const struct field *f, const struc
 static int read_fields(const struct reader *r, const struct kind *k, const struct msgpack_object *o, void *ret);
 static int read_value(const struct reader *r, const struct field *f, const struct msgpack_object *o, void *spec);
 
+int field_read_text(const struct field *f, const char *text, void *spec, struct mistake *m)
+{
+	return set_scalar(&(struct reader){.m = m}, f, NULL, text, spec);
+}
+
 /* Also of groups that are not said. */
 static void set_defaults(const struct kind *k, void *spec)
 {

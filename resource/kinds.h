@@ -29,6 +29,7 @@
 	X(placement_policy)  \
 	X(price_list)        \
 	X(budget)            \
+	X(policy)            \
 	X(encryption_policy) \
 	X(key_provider)      \
 	X(source)            \

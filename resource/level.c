@@ -4,14 +4,14 @@
 
 #include <string.h>
 
-static bool is_used(const struct field *f, const void *spec)
+bool value_is_used(const struct field *f, const void *spec)
 {
 	if (f->type == FIELD_BOOL)
 		return MEMBER_AT(bool, spec, f->offset) != (f->preset && strcmp(f->preset, "true") == 0);
 	if (f->type != FIELD_GROUP)
 		return value_is_set(f, spec);
 	for (size_t i = 0; i < f->of->n; i++)
-		if (is_used(&f->of->fields[i], &MEMBER_AT(char, spec, f->offset)))
+		if (value_is_used(&f->of->fields[i], &MEMBER_AT(char, spec, f->offset)))
 			return true;
 	return false;
 }
@@ -19,7 +19,7 @@ static bool is_used(const struct field *f, const void *spec)
 static void find_highest(const struct kind *k, const void *spec, const struct field **highest)
 {
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
-		if (f->level > (*highest ? (*highest)->level : 0) && is_used(f, spec))
+		if (f->level > (*highest ? (*highest)->level : 0) && value_is_used(f, spec))
 			*highest = f;
 		if (f->type == FIELD_GROUP)
 			find_highest(f->of, &MEMBER_AT(char, spec, f->offset), highest);

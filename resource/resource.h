@@ -22,6 +22,7 @@
 #include "resource/kinds/node_profile.h"
 #include "resource/kinds/notification.h"
 #include "resource/kinds/placement_policy.h"
+#include "resource/kinds/policy.h"
 #include "resource/kinds/price_list.h"
 #include "resource/kinds/project.h"
 #include "resource/kinds/recovery_plan.h"

@@ -156,6 +156,17 @@ size_t store_repositories(struct store *s, struct store_repository **ret)
 	return n;
 }
 
+void store_last_backup(struct store *s, const char *uuid, usec_t *ret_point, usec_t *ret_drill)
+{
+	sqlite3_stmt *st =
+		sql_query(&s->q, "SELECT max(newest), max(drill_passed) FROM repositories WHERE uuid=?", "s", uuid);
+
+	while (sql_row(&s->q, st)) {
+		*ret_point = sql_u64(st, 0);
+		*ret_drill = sql_u64(st, 1);
+	}
+}
+
 bool store_target_is_used(struct store *s, const char *target)
 {
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT count(*), 0 FROM repositories WHERE target=?", "s", target);

@@ -175,6 +175,8 @@ void store_repository_state(struct store *s, const struct repository_key *key, s
 /* All of them, ordered by key. The caller frees @ret. */
 size_t store_repositories(struct store *s, struct store_repository **ret);
 struct store_stamp store_repositories_stamp(struct store *s);
+/* The times of a VM's newest point and last passed drill on any target; 0: there is none. */
+void store_last_backup(struct store *s, const char *uuid, usec_t *ret_point, usec_t *ret_drill);
 /* Of the definitions of VMs and backup policies. */
 struct store_stamp store_policies_stamp(struct store *s);
 

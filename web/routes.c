@@ -31,6 +31,8 @@ static const struct {
 	{HTTP_GET, ROUTE_CALL, "/v1/capacity/forecast", "capacity.forecast",
 	 "Forecast the use of CPUs, memory and disks"},
 	{HTTP_GET, ROUTE_CALL, "/v1/balance", "balance.show", "List the migrations that would balance the load"},
+	{HTTP_GET, ROUTE_CALL, "/v1/compliance", "compliance.summary", "Count the violations of policies"},
+	{HTTP_GET, ROUTE_CALL, "/v1/compliance/results", "compliance.results", "Check objects against a policy"},
 	{HTTP_GET, ROUTE_CALL, "/v1/advice", "advice.list", "List wrongly sized VMs and unused storage"},
 	{HTTP_GET, ROUTE_CALL, "/v1/usage", "usage.report", "Report resource hours, cost and availability"},
 	{HTTP_GET, ROUTE_CALL, "/v1/timing", "timing.show", "Read the timing profile"},

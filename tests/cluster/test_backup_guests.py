@@ -267,12 +267,18 @@ class WithGuests(test_backups.Backups):
         self.run_kedge("backup", "run", "shop")
         c.delete("shop")
         c.command(None, "volume", "rm", "shop.root")
+        c.apply(1, "{kind: policy, name: rule, effect: deny, conditions: [{field: spec.rng, equals: true}]}")
         self.run_kedge("backup", "drill", "shop")
         first = self.summary("shop")["drill"]
         self.assertGreater(min(first["restore_ms"], first["boot_ms"]), 0)
 
         c.wait_for(lambda: disks.volume(c, None, "shop.root") is None, 60, "the volume is deleted")
+        self.assertIn("policy 'rule' denies", self.refused("restore", "shop"))
+        c.apply(1, "{kind: policy, name: rule, conditions: [{field: status.backup_age_sec, at-most: 1h},"
+                   " {field: status.drill_age_sec, at-most: 1h}]}")
         self.run_kedge("restore", "shop")
+        self.assertIn('"shop","default","passed"', self.run_kedge("compliance", "report", "--csv"))
+        c.command(None, "policy", "rm", "rule")
         self.assertIn("run: true", self.run_kedge("get", "vm", "shop"))
         c.command(None, "vm", "kill", "shop")
         policy = "kind: backup-policy\nname: drills\ntarget: nas\nvms: [shop]\ndrill: {interval: 30d, console: %s}\n"

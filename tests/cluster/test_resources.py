@@ -24,6 +24,7 @@ EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "n
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
          "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
          "identity-provider": {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge"}, "disabled": True},
+         "policy": {"conditions": [{"field": "spec.name", "is": "set"}]},
          "audit-target": {"url": "tcp://127.0.0.1:9"}, "secret": {"value": "a"},
          "backup-target": {"path": "/nonexistent"}, "backup-policy": {"target": "holder", "vms": ["none"]},
          "recovery-plan": {"target": "holder", "interval": "24h"}}

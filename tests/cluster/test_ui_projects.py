@@ -44,6 +44,9 @@ class Projects(test_ui.UiCase):
         for text in ("reaches its limit in", "No move is recommended", "Cost (<b>EUR)"):
             b.shows(text, "main")
         self.assertEqual(len(b.texts("figure.chart")), 7)
+        c.command(1, "apply", "-f", harness.ROOT + "/deploy/policies/baseline.yaml")
+        b.go("compliance")
+        b.shows("spec.disks[root].replicas is 1", "main")
 
         self.log_in("otto")
         for address, text in (("", "1 of 2"), ("vms", "till"), ("vms/till/backups", "Create snapshot"),

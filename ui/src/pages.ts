@@ -3,6 +3,7 @@
 import { auditPage } from './pages/audit';
 import { BACKUP_SECTIONS, backupsPage, policiesPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from './pages/backups';
 import { certificatesPage } from './pages/certificates';
+import { compliancePage } from './pages/compliance';
 import { encryptionPage } from './pages/encryption';
 import { eventsPage, failoversPage } from './pages/events';
 import { fleetPage } from './pages/fleet';
@@ -32,7 +33,7 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
 const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage], ['planning', planningPage],
   ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
-  ['audit', auditPage], ['certificates', certificatesPage], ['encryption', encryptionPage],
+  ['audit', auditPage], ['compliance', compliancePage], ['certificates', certificatesPage], ['encryption', encryptionPage],
   ['fleet', fleetPage],
 ]);
 
@@ -43,7 +44,7 @@ export function navigation(): [heading: string, entries: Entry[]][] {
   const apply: Entry[] = hasRole('operator', true) ? [['apply', 'Apply YAML']] : [];
   const audit: Entry[] = hasRole('admin') ? [['audit', 'Audit trail']] : [];
   const certificates: Entry[] = hasRole('admin') ? [['certificates', 'Certificates']] : [];
-  const encryption: Entry[] = isMember() ? [] : [['encryption', 'Encryption']];
+  const security: Entry[] = isMember() ? [] : [['encryption', 'Encryption'], ['compliance', 'Compliance']];
   const main: Entry[] = [
     ['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
     ['backups', 'Backups'], ['recovery-plans', 'Second site'], ['fleet', 'Fleet']];
@@ -51,7 +52,7 @@ export function navigation(): [heading: string, entries: Entry[]][] {
     ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans', 'fleet'].includes(segment))],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ['planning', 'Planning'], ...audit]],
     ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...certificates,
-      ...encryption, ...apply]],
+      ...security, ...apply]],
   ];
 }
 

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The parts of `kedge compliance report`. */
+#ifndef KEDGE_CLI_COMPLIANCE_H
+#define KEDGE_CLI_COMPLIANCE_H
+
+#include "cli/command.h"
+
+/* vulnerabilities.c: pack the results of all nodes and VMs into an open array. */
+int vulnerabilities_scan(const struct args *args, const struct msgpack_object *status, struct pack *p, struct err *e);
+
+/* compliance_print.c */
+void compliance_print_table(const struct msgpack_object *report);
+void compliance_print_csv(const struct msgpack_object *report);
+void compliance_print_html(const struct msgpack_object *report);
+
+/* exec.c: append a file of a guest to @ret as a string, through its agent. */
+int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
+		    struct err *e);
+
+#endif

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// The objects that violate each policy.
+import { Child } from '../dom';
+import { query, read } from '../query';
+import { Page } from '../route';
+import { table } from '../table';
+import { Resource } from '../types';
+import { badge, card, empty, heading, link, loaded, soft } from '../widgets';
+
+interface Result { kind: string; name: string; result: string; evidence: string; exempt_until: string | null; exemption_reason: string | null }
+
+async function resultsOf(policy: string, after = ''): Promise<Result[]> {
+  const { results, next } = await read<{ results: Result[]; next: string | null }>('compliance.results', { policy, after });
+  return next ? [...results, ...await resultsOf(policy, next)] : results;
+}
+
+function policyCard({ name, spec }: Resource): Child {
+  const results = query(`compliance ${name}`, 30e3, () => resultsOf(name), JSON.stringify(spec));
+  const passed = results.data?.filter(row => row.result === 'passed').length;
+  return card(name, results.data && soft(`${String(spec.effect)}; ${passed} passed`), loaded(results, rows => table({
+    id: `compliance-${name}`, rows: rows.filter(row => row.result !== 'passed'), key: row => row.name, empty: 'No violations.',
+    columns: [
+      { title: 'Name', cell: row => link(row.kind, row.name), value: row => row.name },
+      { title: 'Result', cell: row => badge(row.result === 'violated' ? 'warn' : 'off', row.result), value: row => row.result },
+      { title: 'Evidence', cell: row => row.evidence, class: 'text' },
+      { title: 'Exemption', cell: row => row.exempt_until && `until ${row.exempt_until}: ${row.exemption_reason}`, class: 'text' },
+    ],
+  })));
+}
+
+export function compliancePage(): Page {
+  return {
+    title: 'Compliance',
+    view: () => [
+      heading({ title: 'Compliance', lead: 'For a report with control numbers and vulnerabilities, run kedge compliance report.' }),
+      loaded(query('compliance', 30e3, () => read<{ resources: Resource[] }>('resource.list', { kind: 'policy' })), ({ resources }) => {
+        const checks = resources.filter(policy => policy.spec.effect !== 'default');
+        return checks.length > 0 ? checks.map(policyCard) : empty('No policy audits or denies anything.');
+      }),
+    ],
+  };
+}
