@@ -132,6 +132,7 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 	pack_end(&p);
 	pack_end(&p);
 	c->until = USEC_INFINITY;
+	c->owner = set->name;
 	api->caller = &author;
 	rc = apply_documents(api, kind_open(&u, &params), c, e);
 	api->caller = NULL;
@@ -148,7 +149,7 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 /* Plans a member within a copy of the request, so that a template that can never work is refused immediately. */
 static int try_member(const struct plan *plan, const struct vm_set_private *private, struct mistake *m)
 {
-	struct change c = {.applying = xcalloc(1, sizeof *c.applying)};
+	struct change c = {.applying = xcalloc(1, sizeof *c.applying), .owner = plan->name};
 	struct buf doc = {0};
 	struct err e = {0};
 	struct unpack u;

@@ -57,6 +57,8 @@ class Documents(Case):
         c, bad = self.c, vm("bad-1", disks=SINGLE)
         refusal = "policy 'rule' denies vm 'bad-1': spec.disks[root].replicas is 1 (at-least: 2)"
         c.apply(1, vm("earlier", disks=SINGLE) + document("web-server", "default"))
+        template = {"memory": "64MiB", "disks": SINGLE}
+        c.apply(1, document("vm-set", "older", count=0, template=template))
         self.define(REPLICAS)
         self.assertIn(refusal, c.apply(2, vm("good") + bad, check=False).stderr)
         response = web.client(c, role="admin").request("PUT", "/v1/vms/bad-1", {"memory": "64MiB", "disks": SINGLE})
@@ -77,8 +79,10 @@ class Documents(Case):
         self.until(lambda: refusal in str(hub.kedge(1, "fleet", "status")["rollouts"]), "its rollout is refused")
         self.until(lambda: (fleets.sites(hub)["shop"]["compliance"] or {}).get("violations"), "the hub sees violations")
 
-        c.apply(1, document("vm-set", "bad", count=1, template={"memory": "64MiB", "disks": SINGLE}))
-        self.until(lambda: refusal in str(c.kedge(1, "vm-set", "show", "bad")), "the set's member is refused")
+        self.assertIn(refusal, c.apply(1, document("vm-set", "bad", template=template), check=False).stderr)
+        c.command(1, "vm-set", "scale", "older", "1")
+        self.until(lambda: refusal.replace("bad", "older") in str(c.kedge(1, "vm-set", "show", "older")),
+                   "the member of an existing set is refused")
         self.assertEqual((c.vm(1, "bad-1"), c.vm(1, "good")), (None, None))
 
     def test_conditions(self):
