@@ -115,7 +115,8 @@ def main() -> int:
         client, server = add_host(c, "client", "10.77.0.100"), add_host(c, "server", *BACKENDS)
         subprocess.run(["nsenter", "--net=/run/netns/" + add_host(c, "hand", SIDES["by hand"]), "sh", "-ec",
                         "sysctl -qw net.ipv4.ip_forward=1; nft -f -"], input=BY_HAND, text=True, check=True)
-        network.wait_ready(folder, ["nsenter", "--net=/run/netns/" + server, sys.executable, network.__file__, "--receive"])
+        network.wait_ready(folder, ["nsenter", "--net=/run/netns/" + server,
+                                    sys.executable, network.__file__, "--receive"])
         for i, address in enumerate(BACKENDS):
             c.create("vm%d" % i, extra="labels: {app: bench}\nnetworks: [{network: lan, address: %s}]\n" % address)
             c.wait_for(lambda i=i: c.runs_on("vm%d" % i), 60, "it has booted")

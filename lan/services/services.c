@@ -90,6 +90,7 @@ static struct service *adopt(struct lan_services *all, const struct lan_service 
 		}
 	}
 	s = s ? s : xcalloc(1, sizeof *s);
+	/* NOLINTNEXTLINE: different padding would only repeat the configuration */
 	if (memcmp(&s->plan, plan, sizeof *plan) == 0)
 		return s;
 	s->is_held = plan->holder == all->self;

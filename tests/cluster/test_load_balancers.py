@@ -71,11 +71,13 @@ class Address(Case):
         c = self.c
         self.start_vm("web", self.with_agent(labels={"app": "web"}))
         self.publish(match_labels={"app": "web"})
-        links = {n.number: json.loads(self.run_in(n.namespace, "ip", "-j", "link", "show", "eth0").stdout) for n in c.nodes}
+        links = {n.number: json.loads(self.run_in(n.namespace, "ip", "-j", "link", "show", "eth0").stdout)
+                 for n in c.nodes}
         hosts = {bytes.fromhex(link[0]["address"].replace(":", "")): i for i, link in links.items()}
         faults = {"stopped kedged": (c.stop, c.cont), "partition": (lambda i: traffic.isolate(c, i), c.heal),
                   "killed kedged": (c.kill, c.start), "dead node": (c.kill_node, c.start),
-                  "drain": (lambda i: self.kedge("node", "drain", "n%d" % i), lambda i: self.kedge("node", "undrain", "n%d" % i))}
+                  "drain": (lambda i: self.kedge("node", "drain", "n%d" % i),
+                            lambda i: self.kedge("node", "undrain", "n%d" % i))}
         for name, (fail, repair) in faults.items():
             old = self.holder()
             with traffic.witness(self.pc, PC, ADDRESS, hosts) as senders:
@@ -84,7 +86,8 @@ class Address(Case):
                 self.until(lambda: len(senders()) > 1 and traffic.attempt(self.pc, ADDRESS), "it moves: " + name)
                 repair(old)
                 c.wait_formed()
-                self.until(lambda i=old: i not in self.shows(ADDRESS, "nft", "list", "ruleset"), "the old rules are gone")
+                self.until(lambda i=old: i not in self.shows(ADDRESS, "nft", "list", "ruleset"),
+                           "the old rules are gone")
                 self.assertEqual(senders(), [old, self.holder()], name)
             self.until(lambda: "boot=" in self.inside("web", "timeout 5 wget -qO- " + ADDRESS), "a guest reaches it")
 
@@ -109,7 +112,8 @@ class Address(Case):
 class Managed(Case):
     def test_tcp_and_udp_ports_are_published(self):
         root = self.c.root
-        subprocess.run(["cc", "-static", "-s", "-o", root + "/echo", harness.ROOT + "/tests/guest/udp_echo.c"], check=True)
+        subprocess.run(["cc", "-static", "-s", "-o", root + "/echo", harness.ROOT + "/tests/guest/udp_echo.c"],
+                       check=True)
         archive = subprocess.check_output(["cpio", "-o", "-H", "newc", "--quiet"], input=b"echo", cwd=root)
         pathlib.Path(root, "echo.img").write_bytes(pathlib.Path(harness.GUEST, "initrd.img").read_bytes() + archive)
         self.apply(BACK)
@@ -168,7 +172,8 @@ class Managed(Case):
             self.add_device(node.namespace, "kp%dn%d" % (number, node.number), True)
         self.add_device(self.pc, device, False)
         pathlib.Path(c.root, "key").write_text(keys[1], encoding="ascii")
-        done = self.run_in(self.pc, "sh", "-ec", f"wg set {device} listen-port 5000 private-key {c.root}/key peer {ours} "
+        done = self.run_in(self.pc, "sh", "-ec",
+                           f"wg set {device} listen-port 5000 private-key {c.root}/key peer {ours} "
                            f"allowed-ips 10.8.0.0/24; ip addr add 172.20.0.1/16 dev {device}; ip link set {device} up; "
                            f"ip route add 10.8.0.0/24 dev {device}")
         self.assertEqual(done.returncode, 0, done.stderr)
@@ -203,7 +208,8 @@ class Managed(Case):
         finally:
             c.cont(holder)
         self.kedge("vpn", "rm", "company")
-        self.until(lambda: not self.shows("7443", "ip", "rule") and not self.shows(": kp", "ip", "link"), "nothing is left")
+        self.until(lambda: not self.shows("7443", "ip", "rule") and not self.shows(": kp", "ip", "link"),
+                   "nothing is left")
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
 EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "vm-set": {"count": 0, "template": {"memory": "64MiB", "cdrom": ["none"]}},
-         "load-balancer": {"ports": ["80"], "match-labels": {"app": "none"}},
+         "load-balancer": {"ports": [{"port": "80"}], "match-labels": {"app": "none"}},
          "role-grant": {"user": "holder"}, "source": {"url": "http://127.0.0.1:9", "paused": True},
          "fleet-link": {"addresses": "127.0.0.1:9"}, "fleet-rollout": {"documents": "kind: vm"},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},

@@ -21,7 +21,8 @@ STOPPED = {"memory": "64MiB", "run": False}
 
 def attributes(value):
     if isinstance(value, dict):
-        return {key.replace("-", "_"): attributes(item) for key, item in value.items()}
+        return {"kedge_count" if key == "count" else key.replace("-", "_"): attributes(item)
+                for key, item in value.items()}
     return [attributes(item) for item in value] if isinstance(value, list) else value
 
 
