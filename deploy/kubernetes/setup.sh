@@ -38,6 +38,8 @@ cat >/etc/containerd/config.toml <<TOML
 version = 2
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "$pause"
+# Debian defaults to /usr/lib/cni, but Kubernetes and its add-ons install their plugins here.
+cni = {bin_dir = "/opt/cni/bin"}
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
 options = {SystemdCgroup = true}
