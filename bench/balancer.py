@@ -7,6 +7,7 @@ usage: bench/balancer.py [--rounds N] [--seconds S] [--build DIR] [--json FILE]
 Emulated guests are too slow to show a difference, so a namespace serves at the addresses of the selected VMs.
 Sides take turns; a ratio is the median of the rounds' ratios."""
 import argparse
+import importlib
 import json
 import os
 import socket
@@ -17,11 +18,11 @@ import time
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-import measure  # noqa: E402
-import engines  # noqa: E402
-import network  # noqa: E402
-import harness  # noqa: E402
-import traffic  # noqa: E402
+measure = importlib.import_module("measure")
+engines = importlib.import_module("engines")
+network = importlib.import_module("network")
+harness = importlib.import_module("harness")
+traffic = importlib.import_module("traffic")
 
 GOAL, GOAL_S, FAULTS = 0.9, 4, 5
 SIDES = {"kedge": "10.77.0.80", "by hand": "10.77.0.81"}

@@ -170,10 +170,10 @@ int vulnerabilities_scan(const struct args *args, const struct msgpack_object *s
 {
 	struct scan s = {args, "/tmp/kedge-debsecan-XXXXXX", p};
 	const struct msgpack_object *object;
-	struct buf version = {0};
-	int rc = run((const char *const[]){"debsecan", "--version", NULL}, &version, e);
+	struct buf help = {0};
+	int rc = run((const char *const[]){"debsecan", "--help", NULL}, &help, e);
 
-	buf_free(&version);
+	buf_free(&help);
 	if (rc < 0)
 		return rc;
 	if (!mkdtemp(s.dir))

@@ -26,13 +26,16 @@ char *kind_spec_project(const struct kind *k, const void *spec)
 	return f ? &MEMBER_AT(char, spec, f->offset) : NULL;
 }
 
+#define KINDS_NAMED 5 /* all of them would not fit into a message */
+
 int kind_unknown(const char *name, const struct msgpack_object *at, struct mistake *m)
 {
 	struct buf names = {0};
 
-	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		buf_printf(&names, "%s%s", i == 0 ? "" : kind_at(i + 1) ? ", " : " or ", kinds[i]->name);
-	(void)mistake_set(m, at, "unknown kind '%.40s': expected %.*s", name, (int)names.len, (const char *)names.data);
+	for (size_t i = 0; i < KINDS_NAMED; i++)
+		buf_printf(&names, "%s, ", kinds[i]->name);
+	(void)mistake_set(m, at, "unknown kind '%.40s': expected %.*sor another kind from kedge explain", name,
+			  (int)names.len, (const char *)names.data);
 	buf_free(&names);
 	return -EINVAL;
 }

@@ -190,7 +190,9 @@ void note_say(const struct kind *k, const void *spec, bool all, struct pack *p)
 		if (!f->in_specs || ((!all || f->stays) && !kind_said(k, spec, f->name)))
 			continue;
 		pack_key(p, f->name);
-		if (value_is_set(f, spec))
+		/* A policy's default must not replace a built-in default that the document states. */
+		if (value_is_set(f, spec) ||
+		    (f->preset && (f->type == FIELD_BOOL || f->type == FIELD_ENUM) && kind_said(k, spec, f->name)))
 			pack_value(p, f, spec, NULL);
 		else
 			pack_nil(p);

@@ -77,7 +77,8 @@ class Documents(Case):
                    "the hub is refused")
         hub.apply(1, document("fleet-rollout", "bad", documents=bad))
         self.until(lambda: refusal in str(hub.kedge(1, "fleet", "status")["rollouts"]), "its rollout is refused")
-        self.until(lambda: (fleets.sites(hub)["shop"]["compliance"] or {}).get("violations"), "the hub sees violations")
+        self.until(lambda: (fleets.sites(hub)["shop"]["report"]["compliance"] or {}).get("violations"),
+                   "the hub sees violations")
 
         self.assertIn(refusal, c.apply(1, document("vm-set", "bad", template=template), check=False).stderr)
         c.command(1, "vm-set", "scale", "older", "1")
