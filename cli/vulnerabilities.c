@@ -87,7 +87,7 @@ static int scan_node(const struct scan *s, const char *name, struct buf *ret, st
 	int rc;
 
 	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", name);
+	pack_kv_str(&p, "node", name);
 	rc = ask_read(s->args, "node.packages", &p, &answer, e);
 	(void)unpack_str(unpack_key(answer.result, "release"), release, FRAME_BYTES_MAX);
 	(void)unpack_str(unpack_key(answer.result, "packages"), packages, FRAME_BYTES_MAX);

@@ -34,6 +34,7 @@ static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, cons
 	(void)child(domain, "title", "%s", place->title);
 	memory = child(domain, "memory", "%llu", (unsigned long long)vm->memory_bytes);
 	attribute(memory, "unit", "bytes");
+	(void)child(domain, "vcpu", "%u", qos_all_vcpus(vm));
 }
 
 static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)

@@ -47,14 +47,18 @@ static void add_io_threads(xmlNodePtr domain, const struct hypervisor_vm *vm)
 			number_attribute(find_child(node, "driver"), "iothread", i++ % threads + 1);
 }
 
+uint32_t qos_all_vcpus(const struct hypervisor_vm *vm)
+{
+	return vm->platform.qos.max_vcpus > vm->vcpus ? vm->platform.qos.max_vcpus : vm->vcpus;
+}
+
 void qos_add(xmlNodePtr domain, const struct hypervisor_vm *vm)
 {
 	const struct hypervisor_qos *qos = &vm->platform.qos;
-	uint32_t all_vcpus = qos->max_vcpus > vm->vcpus ? qos->max_vcpus : vm->vcpus;
-	xmlNodePtr vcpu = child(domain, "vcpu", "%u", all_vcpus);
+	uint32_t all_vcpus = qos_all_vcpus(vm);
 
 	if (all_vcpus > vm->vcpus)
-		number_attribute(vcpu, "current", vm->vcpus);
+		number_attribute(find_child(domain, "vcpu"), "current", vm->vcpus);
 	if (qos->max_memory > vm->memory_bytes)
 		add_memory_slots(domain, vm, all_vcpus);
 	if (qos->max_memory || qos->reports_free_pages)

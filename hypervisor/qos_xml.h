@@ -6,6 +6,9 @@
 #include "hypervisor/hypervisor.h"
 #include "hypervisor/xml.h"
 
+/* Including those that can be hot-plugged. */
+uint32_t qos_all_vcpus(const struct hypervisor_vm *vm);
+
 /* Complete a definition that has its CPUs and all other devices. */
 void qos_add(xmlNodePtr domain, const struct hypervisor_vm *vm);
 

@@ -173,7 +173,7 @@ class Guests(Case):
                  "'Status: install ok installed\\nSource: openssl\\nVersion: 3.0.1-1\\n\\n'; } >/var/lib/dpkg/status")
         self.until(lambda: c.command(1, "vm", "exec", "till", "--", "sh", "-c", files), "the guest has packages")
         scan = ("--vulnerabilities", "--source", str(feed))
-        self.assertEqual(self.results(*scan)["(vulnerabilities)", "n2"]["result"], "unchecked")
+        self.assertIn("no feed for", self.results(*scan)["(vulnerabilities)", "n2"]["evidence"])
         for suite in ("sid", platform.freedesktop_os_release()["VERSION_CODENAME"]):
             (feed / suite).write_bytes(zlib.compress(
                 b"VERSION 1\nCVE-2030-0001,,a\nCVE-2030-0002,,b\n\nopenssl,0,SHRF,3.0.2-1,\nbash,1,SL  ,,\n\n\n"))

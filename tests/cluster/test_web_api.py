@@ -89,10 +89,11 @@ class Api(harness.ClusterCase):
         self.admin.ok("POST", "/v1/apply", [
             {"kind": "vm", "name": "read", "memory": "64MiB", "run": False, "labels": {"a": "b"},
              "disks": [{"name": "root", "size": "1MiB", "replicas": 1}], "networks": ["read"]},
+            {"kind": "policy", "name": "read", "conditions": [{"field": "spec.name", "is": "set"}]},
             {"kind": "network", "name": "read", "bridge": "br9"}, secret("read")])
         for verb, path, op in self.operations():
             if verb == "GET" and "application/json" in op["responses"].get("200", {}).get("content", {}):
-                query = "?fail=n1" if path.endswith("/simulate") else ""
+                query = {"/v1/capacity/simulate": "?fail=n1", "/v1/compliance/results": "?policy=read"}.get(path, "")
                 response = self.admin.request(verb, path.replace("{name}", "n1" if "nodes" in path else "read") + query)
                 self.assertIn(response.status, (200, 404) if "{" in path else (200,), path)
                 self.conforms(response, verb, path)

@@ -144,7 +144,9 @@ static void every_kind_verb_and_role(void **state KEDGE_UNUSED)
 			assert_false(authorize(&who, verb, "unregistered", "a"));
 			assert_true(!authorize(&who, verb, kind, "a") || (is_public && verb != VERB_ADMINISTER));
 			who.role = NET_ROLE_VIEWER;
-			assert_true(!authorize(&who, verb, kind, "a") || verb == VERB_READ);
+			/* Using a site relays a request, which has the viewer's role there. */
+			assert_true(!authorize(&who, verb, kind, "a") || verb == VERB_READ ||
+				    (verb == VERB_USE && kind_at(i) == &fleet_site_kind));
 		}
 	}
 }
