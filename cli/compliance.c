@@ -87,11 +87,11 @@ static int collect(const struct args *args, const struct msgpack_object *status,
 	const struct msgpack_object *policy;
 	struct rpc_answer policies = {0};
 	int rc = ask_all_pages(args, "resource.list", policy_kind.name, "resources", &policies, e);
-	char now[40];
+	char now[40], name[NAME_BYTES_MAX];
 
 	clock_format(clock_wall(), now, sizeof now);
 	pack_map(p);
-	copy_text(p, status, "cluster");
+	pack_kv_str(p, "cluster", args->site ? args->site : text_of(status, "cluster", name, sizeof name));
 	pack_kv_str(p, "time", now);
 	pack_kv_str(p, "notice", NOTICE);
 	pack_key(p, "policies");

@@ -8,16 +8,23 @@
 
 #define MARK_BYTES 10
 
+struct alert_id {
+	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
+};
+
+static void write_mark(const struct alert_id *key, char ret[MARK_BYTES])
+{
+	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, key, sizeof *key));
+}
+
 /* False: the alert is about the fleet itself. */
 static bool mark_of(const struct msgpack_object *alert, char ret[MARK_BYTES])
 {
-	struct {
-		char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
-	} key = {0};
+	struct alert_id key = {0};
 
 	(void)unpack_str(unpack_key(alert, "code"), key.code, sizeof key.code);
 	(void)unpack_str(unpack_key(alert, "object"), key.object, sizeof key.object);
-	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, &key, sizeof key));
+	write_mark(&key, ret);
 	return strncmp(key.code, "fleet-", strlen("fleet-")) != 0;
 }
 
@@ -84,8 +91,24 @@ static struct fleet_record *find_record(struct uplink *u, uint64_t uid, const st
 	return found;
 }
 
-static int apply(struct uplink *u, const struct fleet_offer *offer, const struct msgpack_object *values, struct err *e)
+/* A policy of the rollout only reveals violations, so its alert is no fault. */
+static void accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES])
 {
+	for (size_t i = 0; i < unpack_count(changes) && strlen(marks) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++) {
+		struct alert_id key = {.code = "policy-violated"};
+		char kind[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "kind"), kind, sizeof kind);
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "name"), key.object, sizeof key.object);
+		if (strcmp(kind, policy_kind.name) == 0)
+			write_mark(&key, marks + strlen(marks));
+	}
+}
+
+static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
+		 const struct msgpack_object *values, struct err *e)
+{
+	const struct msgpack_object *changes;
 	char user[2 * NAME_BYTES_MAX];
 	struct uplink_answer answer;
 	struct buf params = {0};
@@ -99,7 +122,9 @@ static int apply(struct uplink *u, const struct fleet_offer *offer, const struct
 	pack_kv_u64(&p, "session", random_u64());
 	pack_kv_u64(&p, "num", 1);
 	(void)snprintf(user, sizeof user, "rollout:%s", offer->rollout);
-	(void)uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, &answer);
+	changes = unpack_key(uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, &answer), "changes");
+	accept_policies(changes, r->before);
+	accept_policies(changes, r->tolerated);
 	*e = answer.error;
 	uplink_answer_free(&answer);
 	return e->code;
@@ -123,7 +148,7 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 			note_alerts(alerts, r->tolerated);
 		uplink_save(u);
 	}
-	rc = apply(u, offer, unpack_key(context, "values"), &e);
+	rc = apply(u, r, offer, unpack_key(context, "values"), &e);
 	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
 		return false;
 	u->soak_began[r - u->records] = clock_boottime();

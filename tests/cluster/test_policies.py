@@ -79,6 +79,13 @@ class Documents(Case):
         self.until(lambda: refusal in str(hub.kedge(1, "fleet", "status")["rollouts"]), "its rollout is refused")
         self.until(lambda: (fleets.sites(hub)["shop"]["report"]["compliance"] or {}).get("violations"),
                    "the hub sees violations")
+        hub.command(1, "fleet-rollout", "rm", "bad")
+        hub.apply(1, document("fleet-rollout", "audit", soak="8s",
+                              documents=document("policy", "audit", conditions=[REPLICAS])))
+        self.until(lambda: [r["state"] for r in hub.kedge(1, "fleet", "status")["rollouts"]] == ["complete"],
+                   "old violations do not stop the rollout of a policy")
+        self.assertEqual(hub.kedge(1, "--site", "shop", "compliance", "report")["cluster"], "shop")
+        c.command(1, "policy", "rm", "audit")
 
         self.assertIn(refusal, c.apply(1, document("vm-set", "bad", template=template), check=False).stderr)
         c.command(1, "vm-set", "scale", "older", "1")
