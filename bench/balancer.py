@@ -21,7 +21,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 measure = importlib.import_module("measure")
 engines = importlib.import_module("engines")
 network = importlib.import_module("network")
-harness = importlib.import_module("harness")
+harness: Any = importlib.import_module("harness")
 traffic = importlib.import_module("traffic")
 
 GOAL, GOAL_S, FAULTS = 0.9, 4, 5
@@ -34,7 +34,7 @@ chain out { type nat hook postrouting priority 100; ct status dnat masquerade; }
 """ % (network.PORT, *BACKENDS)
 
 
-def add_host(c: harness.Cluster, name: str, *addresses: str) -> str:
+def add_host(c: Any, name: str, *addresses: str) -> str:
     namespace = c.tag + "-" + name
     harness.ip("netns", "add", namespace)
     harness.ip("-n", c.hub, "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", namespace)
@@ -42,7 +42,7 @@ def add_host(c: harness.Cluster, name: str, *addresses: str) -> str:
     for address in addresses:
         harness.ip("-n", namespace, "addr", "add", address + "/24", "dev", "eth0")
     harness.ip("-n", namespace, "link", "set", "eth0", "up")
-    return namespace
+    return str(namespace)
 
 
 def exchange(client: str, address: str, seconds: float = 0, timeout: float = 10) -> int:
@@ -66,15 +66,15 @@ def connections(client: str, address: str) -> float:
     return 300 / (time.monotonic() - began)
 
 
-def find_holder(c: harness.Cluster) -> int:
+def find_holder(c: Any) -> int:
     def holder() -> int:
         status = c.kedge(None, "load-balancer", "show", "front")["status"]
         return [b["state"] for b in status["backends"]] == ["up", "up"] and c.node(status["node"]).number
 
-    return c.wait_for(holder, 60, "both backends are up")
+    return int(c.wait_for(holder, 60, "both backends are up"))
 
 
-def outage(c: harness.Cluster, client: str) -> float:
+def outage(c: Any, client: str) -> float:
     """The node's kernel would keep forwarding, so its cable is pulled too."""
     holder = find_holder(c)
     began = time.monotonic()
@@ -93,7 +93,7 @@ def outage(c: harness.Cluster, client: str) -> float:
     return seconds
 
 
-def compare(c: harness.Cluster, client: str, args: argparse.Namespace) -> dict[str, Any]:
+def compare(c: Any, client: str, args: argparse.Namespace) -> dict[str, Any]:
     report: dict[str, Any] = {}
     for title, run in (("MB/s", lambda a: exchange(client, a, args.seconds) / args.seconds / 1e6),
                        ("connections/s", lambda a: connections(client, a))):
@@ -124,7 +124,7 @@ def main() -> int:
         c.apply(None, json.dumps({"kind": "load-balancer", "name": "front", "address": SIDES["kedge"],
                                   "ports": [network.PORT], "match-labels": {"app": "bench"}}))
         find_holder(c)
-        return measure.keep(args, compare(c, client, args))
+        return int(measure.keep(args, compare(c, client, args)))
 
 
 if __name__ == "__main__":

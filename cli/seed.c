@@ -170,7 +170,7 @@ int command_seed(const struct args *given, struct err *e)
 	struct args args = {.json = given->json, .dir = context_dir(given)};
 	struct fleet_link_spec link = {0};
 	const struct seed_node *self;
-	struct seed_file s;
+	struct seed_file s = {0};
 
 	if (read_seed(given->words[0], &s, &link, e) < 0)
 		return PROTO_E_INVALID;

@@ -104,7 +104,8 @@ class Examples(harness.ClusterCase):
         c.command(1, "image", "add", "debian-13", c.root + "/disk.qcow2", timeout=60)
 
     def test_yaml_examples_are_accepted(self):
-        examples = sorted((bool(re.search(r"^kind: (vm|vpn|source|metrics-target|backup-target)\b|^vault:", text, re.M)),
+        examples = sorted((bool(re.search(r"^kind: (vm|vpn|source|metrics-target|backup-target)\b|^vault:", text,
+                                          re.M)),
                            path, text)
                           for path, text in resource_examples())
         self.assertGreaterEqual(len(examples), 8)

@@ -118,7 +118,8 @@ class History(Case):
     def test_the_advised_commands_resolve_the_findings(self):
         c = self.c
         for vm in ("idle", "busy", "large"):
-            c.apply(1, c.vm_yaml(vm, extra="networks: []\nplacement: {nodes: [%s]}\n" % ("n1" if vm == "busy" else "n9")))
+            c.apply(1,
+                    c.vm_yaml(vm, extra="networks: []\nplacement: {nodes: [%s]}\n" % ("n1" if vm == "busy" else "n9")))
         self.addCleanup(self.remove, "idle", "busy", "large")
         c.command(1, "vm", "set", "large", "vcpus=8", "memory=2GiB")
         image = pathlib.Path(c.root, "image.raw")
@@ -155,7 +156,8 @@ class Usage(Case):
                    "{kind: budget, name: early, amount: 900, warn-at: 1, selector: {team: %s}}\n---\n"
                    "{kind: budget, name: other, amount: 1, selector: {team: db}}\n---\n"
                    "{kind: web-server, name: default}" % json.dumps(formula))
-        c.create("till", extra=DISK + "project: shop\nlabels: {team: %s}\nplacement: {nodes: [n3]}\n" % json.dumps(formula))
+        c.create("till", extra=DISK +
+                 "project: shop\nlabels: {team: %s}\nplacement: {nodes: [n3]}\n" % json.dumps(formula))
         c.wait_for(lambda: {a for a in self.alerts() if "budget" in a[0]} ==
                    {("budget-exceeded", "tight"), ("budget-warning", "early")}, 90, "two budgets raise alerts")
         shop = self.groups()["shop"]

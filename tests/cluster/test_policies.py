@@ -36,7 +36,8 @@ class Case(harness.ClusterCase):
         self.c.apply(1, document("policy", "rule", effect=effect, conditions=conditions, **fields))
 
     def results(self, *args):
-        return {(policy["name"], row["name"]): row for policy in self.c.kedge(None, "compliance", "report", *args)["policies"]
+        return {(policy["name"], row["name"]): row
+                for policy in self.c.kedge(None, "compliance", "report", *args)["policies"]
                 for row in policy["results"]}
 
 
@@ -73,7 +74,8 @@ class Documents(Case):
 
         hub = self.enterContext(harness.NoGuests(1, name="policy-hub"))
         c.command(1, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(hub, "shop"), timeout=90)
-        self.until(lambda: refusal in hub.command(1, "--site", "shop", "apply", "-f", "-", text=bad, check=False).stderr,
+        self.until(lambda: refusal in hub.command(1, "--site", "shop", "apply", "-f", "-", text=bad,
+                                                  check=False).stderr,
                    "the hub is refused")
         hub.apply(1, document("fleet-rollout", "bad", documents=bad))
         self.until(lambda: refusal in str(hub.kedge(1, "fleet", "status")["rollouts"]), "its rollout is refused")
@@ -137,7 +139,8 @@ class Documents(Case):
     def test_an_exemption_expires(self):
         def exempt(seconds):
             expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + seconds))
-            self.define(REPLICAS, selector={"lab": "a"}, exemptions=[{"name": "lab", "expires": expires, "reason": text}])
+            self.define(REPLICAS, selector={"lab": "a"},
+                        exemptions=[{"name": "lab", "expires": expires, "reason": text}])
 
         c, text = self.c, '=<script>"a",b'
         exempt(3600)
@@ -170,7 +173,8 @@ class Documents(Case):
 class Guests(Case):
     def test_the_baseline_vulnerabilities_and_a_failover_against_a_policy(self):
         c, feed = self.c, pathlib.Path(self.c.root)
-        c.apply(1, c.with_agent(c.vm_yaml("till", extra="networks: []\ndisks: [{name: root, size: 4MiB}]\n")) + vm("off"))
+        c.apply(1, c.with_agent(c.vm_yaml("till", extra="networks: []\ndisks: [{name: root, size: 4MiB}]\n")) +
+                vm("off"))
         c.command(1, "apply", "-f", harness.ROOT + "/deploy/policies/baseline.yaml")
         self.assertEqual([policy for (policy, name), row in self.results().items()
                           if name == "till" and row["result"] == "passed"], ["baseline-replicas"])
@@ -184,9 +188,10 @@ class Guests(Case):
         for suite in ("sid", platform.freedesktop_os_release()["VERSION_CODENAME"]):
             (feed / suite).write_bytes(zlib.compress(
                 b"VERSION 1\nCVE-2030-0001,,a\nCVE-2030-0002,,b\n\nopenssl,0,SHRF,3.0.2-1,\nbash,1,SL  ,,\n\n\n"))
-        found = {name: (row["result"], row.get("vulnerabilities")) for (policy, name), row in self.results(*scan).items()
-                 if policy == "(vulnerabilities)"}
-        self.assertEqual(found["till"], ("violated", ["CVE-2030-0001 libssl3 (fix available, remotely exploitable, high urgency)"]))
+        found = {name: (row["result"], row.get("vulnerabilities"))
+                 for (policy, name), row in self.results(*scan).items() if policy == "(vulnerabilities)"}
+        self.assertEqual(found["till"],
+                         ("violated", ["CVE-2030-0001 libssl3 (fix available, remotely exploitable, high urgency)"]))
         self.assertEqual(found["n2"], ("passed", ["CVE-2030-0002 bash (low urgency)"]))
         self.assertEqual(found["off"], ("unchecked", None))
 

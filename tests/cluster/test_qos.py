@@ -78,7 +78,8 @@ class Guest(harness.ClusterCase):
         self.assertGreater(time.monotonic() - began, 2.5)
         self.shell("dd if=/dev/zero of=/www/large bs=256k count=4")
         client, began = next(n for n in self.c.nodes if n.name != self.qemu().node), time.monotonic()
-        body = subprocess.check_output(client.inside(["curl", "-sS", "--noproxy", "*", ADDRESS + "/large"]), timeout=180)
+        body = subprocess.check_output(client.inside(["curl", "-sS", "--noproxy", "*", ADDRESS + "/large"]),
+                                       timeout=180)
         self.assertEqual(len(body), 1 << 20)
         self.assertGreater(time.monotonic() - began, 2.5)
 
@@ -151,7 +152,8 @@ class Cgroups(harness.ClusterCase):
         config.write_text(config.read_text("ascii").replace("controllers = []", 'controllers = ["cpu"]'), "ascii")
         c.node(1).inside = lambda argv: [
             "sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(cls.group), "unshare", "--cgroup", "--mount",
-            "sh", "-c", 'umount -R /sys/fs/cgroup && mount -t cgroup -o cpu cpu /sys/fs/cgroup && exec "$@"', "-", *argv]
+            "sh", "-c", 'umount -R /sys/fs/cgroup && mount -t cgroup -o cpu cpu /sys/fs/cgroup && exec "$@"', "-",
+            *argv]
         c.start(1)
         del c.node(1).inside
 
