@@ -77,7 +77,8 @@ class Guest(harness.ClusterCase):
         self.shell("dd if=/dev/vdb of=/dev/null bs=4k count=60 iflag=direct")
         self.assertGreater(time.monotonic() - began, 2.5)
         self.shell("dd if=/dev/zero of=/www/large bs=256k count=4")
-        client, began = next(n for n in self.c.nodes if n.name != self.qemu().node), time.monotonic()
+        client = next(n for n in self.c.nodes if n.is_running and n.name != self.qemu().node)
+        began = time.monotonic()
         body = subprocess.check_output(client.inside(["curl", "-sS", "--noproxy", "*", ADDRESS + "/large"]),
                                        timeout=180)
         self.assertEqual(len(body), 1 << 20)
