@@ -47,6 +47,7 @@ static int plan_and_commit(void *arg KEDGE_UNUSED, const struct yaml_value *v)
 	c.applying->p.out = &c.result;
 	text_fit(c.applying->places.project, NAME_BYTES_MAX, PROJECT_DEFAULT);
 	result.code = resource_plan(&api, planned, v->root, "", &c, v->source->e);
+	policies_free(&api);
 	if (result.code == 0) {
 		command_begin(&(struct command_head){.level = c.level, .bodies = c.n_bodies}, &entry);
 		buf_append(&entry, c.bodies.data, c.bodies.len);
