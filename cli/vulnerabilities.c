@@ -11,8 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FEED     "https://security-tracker.debian.org/tracker/debsecan/release/1"
-#define PATIENCE (300 * USEC_PER_SEC)
+#define FEED    "https://security-tracker.debian.org/tracker/debsecan/release/1"
+#define TIMEOUT (300 * USEC_PER_SEC)
 
 struct scan {
 	const struct args *args;
@@ -29,7 +29,7 @@ static void output_cb(void *ctx, const char *part, size_t n)
 static int run(const char *const *argv, struct buf *ret, struct err *e)
 {
 	struct buf start = {0};
-	int rc = child_run(&(struct child){.argv = argv, .patience = PATIENCE, .told = output_cb, .ctx = ret}, &start);
+	int rc = child_run(&(struct child){.argv = argv, .patience = TIMEOUT, .told = output_cb, .ctx = ret}, &start);
 
 	buf_free(&start);
 	buf_append(ret, "", 1);
