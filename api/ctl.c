@@ -154,6 +154,14 @@ void ctl_reject(struct request *r, int code, const char *text)
 		ctl_fail(r, code, text);
 }
 
+/* A new cluster rises through all feature levels, and a node that has just joined replays that. */
+static bool is_level_pending(const struct api *api)
+{
+	struct store_node self;
+
+	return api->is_founding(api->ctx) || !store_node(api->store, api->self, &self);
+}
+
 /* [0, msgid, method, [params]]. False: an answer that says why is there. */
 static bool parse(struct request *r)
 {
@@ -187,6 +195,9 @@ static bool parse(struct request *r)
 		(void)snprintf(text, sizeof text, "this node does not support the method '%s'", name);
 		ctl_fail(r, PROTO_E_UNKNOWN_METHOD, text);
 	} else if (method_check(r->ctl->api, r->method, &r->who, r->params, &e) < 0) {
+		if (e.code == PROTO_E_CONFLICT && is_level_pending(r->ctl->api))
+			(void)err_set(&e, PROTO_E_NO_LEADER,
+				      "this node is still creating or joining its cluster; retry");
 		ctl_reject(r, e.code, e.text);
 	} else if (is_change(r) && !method_session(r->params, &session, &num)) {
 		ctl_fail(r, PROTO_E_INVALID, "a write request requires session and num");

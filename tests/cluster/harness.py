@@ -214,6 +214,7 @@ class Cluster:
         self.init(1)
         self.start(1)
         self.wait_for(lambda: self.status(1)["quorum"], 30, "the first node has a quorum")
+        self.wait_for(lambda: not os.path.exists(self.node(1).dir + "/bootstrap"), 30, "it has its feature level")
         for i in range(2, self.size + 1):
             self.tokens.append(self.token(1))
             self.join(i, self.tokens[-1])

@@ -13,6 +13,7 @@ import web
 
 VM = "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\ndescription: ${site.name} ${values.text}\n"
 TRICKY = "a\", labels: {b: c} # ${site.name}"
+UNREACHABLE = 13
 
 
 def documents(*docs):
@@ -248,6 +249,18 @@ class Isolation(HubCase):
 
 class Seed(HubCase):
     nodes = 1
+
+    def test_a_new_cluster_accepts_its_first_command(self):
+        hub = self.enterContext(harness.NoGuests(1, form=False, name="new"))
+        hub.init(1)
+        hub.start(1)
+
+        def first_response():
+            done = hub.command(1, "fleet", "token", "shop", check=False)
+            return done.returncode != UNREACHABLE and done
+
+        done = hub.wait_for(first_response, 30, "kedged responds", poll=0.001)
+        self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_three_machines_form_a_site(self):
         site = self.enterContext(harness.NoGuests(3, form=False, name="seeded"))
