@@ -328,10 +328,11 @@ static int find_losses(struct volume_replica *r, struct volume_origin *ret, stru
 	if (rc < 0)
 		return err_wrap(e, rc, "open replica '%s'", r->label);
 	r->losses |= compare_origins(&r->state.origin, ret);
+	if (r->state.closed && !r->state.lost && !is_older(r))
+		r->closed_as_found = r->state;
 	if (r->state.lost || (r->losses & VOLUME_LOSS_FILES))
 		return 0;
-	if (r->state.closed && !is_older(r))
-		r->closed = r->state;
+	r->closed = r->closed_as_found;
 	r->state.closed = 0; /* whatever is written next says so */
 	if (r->state.promised.epoch == 0)
 		r->state.history = r->history; /* it was just made */
@@ -362,7 +363,11 @@ int volume_replica_accept_moved(struct volume_replica *r, uint64_t name, struct 
 	if (name == 0 || r->state.closed != name || !r->state.lost || is_older(r))
 		return -ESTALE;
 	rc = replica_check_sizes(r, e);
-	return rc < 0 ? rc : volume_replica_accept(r, e);
+	if (rc == 0)
+		rc = volume_replica_accept(r, e);
+	if (rc == 0)
+		r->closed = r->closed_as_found;
+	return rc;
 }
 
 /* Copies from snapshots of different times differ where no intent says so. */

@@ -86,7 +86,8 @@ int volume_replica_leave(struct volume_replica *r, uint64_t name, struct err *e)
 /* [any] What was read or written last; valid until the next call that writes. Its size is the volume's by now. */
 const struct volume_super *volume_replica_super(const struct volume_replica *r);
 const struct volume_state *volume_replica_state(const struct volume_replica *r);
-/* [any] The state in which the previous engine closed these very files in order; all zero if it did not. */
+/* [any] The state in which the previous engine closed these files in order; all zero if it did not, or if they are
+ * a copy that volume_replica_accept_moved() has not accepted. */
 const struct volume_state *volume_replica_closed(const struct volume_replica *r);
 /* [any] A bit per extent, volume_bits_bytes() of them, as they are on the disk. */
 const uint8_t *volume_replica_intents(const struct volume_replica *r);

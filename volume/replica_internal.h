@@ -30,7 +30,8 @@ struct volume_replica {
 	bool suspect; /* the page cache may show what the disk does not have */
 	struct volume_super super;
 	struct volume_state state;
-	struct volume_state closed; /* see volume_replica_closed() */
+	struct volume_state closed;          /* see volume_replica_closed() */
+	struct volume_state closed_as_found; /* for a copy, this counts only with its close ID */
 	uint32_t extents;
 	uint32_t pages; /* of intents */
 	uint8_t *intents;

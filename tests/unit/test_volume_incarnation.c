@@ -253,6 +253,30 @@ static void test_a_copy_is_accepted_by_its_name(void **arg)
 	r = volume_replica_close(r);
 }
 
+/* V36: otherwise a cold start would keep replicas that cannot be newer. */
+static void test_only_a_moved_copy_proves_its_shutdown(void **arg)
+{
+	struct volume_replica *r;
+	uint64_t incarnation;
+
+	(void)arg;
+	create();
+	r = open_in(7);
+	promise(r, 4, 1);
+	for (int is_listed = 0; is_listed < 2; is_listed++) {
+		incarnation = volume_replica_state(r)->incarnation;
+		assert_int_equal(volume_replica_leave(r, 99, NULL), 0);
+		r = volume_replica_close(r);
+		where.inodes[1]++;
+		r = open_in(7);
+		assert_int_equal(volume_replica_accept_moved(r, 98, NULL), -ESTALE);
+		assert_int_equal(is_listed ? volume_replica_accept_moved(r, 99, NULL) : volume_replica_accept(r, NULL),
+				 0);
+		assert_int_equal(volume_replica_closed(r)->incarnation, is_listed ? incarnation : 0);
+	}
+	r = volume_replica_close(r);
+}
+
 /* Blanking is cut short at each call in turn: it stays lost, and is done the next time. */
 static void test_blanking_is_all_or_again(void **arg)
 {
@@ -360,6 +384,7 @@ int main(void)
 		TEST(test_a_real_mount),
 		TEST(test_all_is_compared_once_the_node_went_back),
 		TEST(test_a_copy_is_accepted_by_its_name),
+		TEST(test_only_a_moved_copy_proves_its_shutdown),
 		TEST(test_the_kernels_own_answers),
 	};
 
