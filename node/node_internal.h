@@ -252,7 +252,7 @@ uint64_t node_started_gen(const struct node *n, const char *vm);
 /* Saves what is not durable yet, without what cannot matter any more. */
 void node_started_step(struct node *n);
 
-/* node_volume.c */
+/* node_volume.c, node_volume_doubt.c */
 /* Reads what was changed. @is_first: nothing is known yet. @vms_are_new: their list is another one. */
 void node_volumes_refresh(struct node *n, bool is_first, bool vms_are_new);
 void node_volumes_gained(struct node *n);
@@ -263,6 +263,8 @@ void node_volumes_heard(struct node *n, node_id_t from);
 bool node_disk_is_lost(const struct node *n, const struct store_vm *row);
 /* Fill n->disk_views; @view needs now and nodes only. */
 void node_disks_view(struct node *n, const struct scheduler_view *view);
+/* Mark the replicas of @d that must not take over yet as broken. */
+void node_doubt_replicas(const struct node *n, const struct store_volume *v, struct scheduler_disk *d);
 /* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
 void node_disks_gather(struct node *n, const struct scheduler_view *view);
 void node_disks_of(const struct node *n, const struct store_vm *row, struct scheduler_vm *ret);

@@ -220,44 +220,12 @@ static struct scheduler_disk view_of(const struct store_volume *v, const struct 
 	return d;
 }
 
-/* The row may call a replica good whose node has just come back with other files. To let it lead would put the absent
- * primary out of sync, which may have the only data (P6). */
-static void doubt_unopened(struct scheduler_disk *d)
-{
-	for (size_t i = 0; i < d->n_replicas; i++)
-		d->replicas[i].broken |= d->replicas[i].closed && d->replicas[i].node != d->primary;
-}
-
-static bool keeps_replicas(const struct node *n)
-{
-	return store_level(n->config.store) >= FEATURE_KEPT_REPLICAS;
-}
-
-/* V36: a replica whose REPORT of a power loss is still in flight must not take over. The cold start that follows would
- * keep the old primary, and an ordinary power cut would need an administrator. */
-static void doubt_unreported(const struct node *n, const struct store_volume *v, struct scheduler_disk *d)
-{
-	const struct store_replica *primary = store_volume_on(v, v->primary);
-
-	if (!keeps_replicas(n) || (primary && store_replica_is_good(primary) && node_lease_is_fresh(n, v->primary)))
-		return;
-	for (size_t i = 0; i < v->n_members; i++) {
-		struct scheduler_replica *r = &d->replicas[i];
-		struct engine_status s = {0};
-
-		if (!r->good || r->node == v->primary || !node_lease_is_fresh(n, r->node))
-			continue;
-		(void)node_told_find(n, r->node, v->id, &s);
-		r->broken |= r->closed || (s.incarnation && s.incarnation != v->members[i].incarnation);
-	}
-}
-
 /* V36: a cold start without the silent replicas keeps them, so it is put off while nothing needs the volume. */
 static bool can_wait(const struct node *n, const struct scheduler_view *view, const struct store_volume *v)
 {
 	const struct store_vm *row = v->vm[0] ? node_find_vm(n, v->vm) : NULL;
 
-	if (!keeps_replicas(n) || v->filling || (row && row->spec.run))
+	if (store_level(n->config.store) < FEATURE_KEPT_REPLICAS || v->filling || (row && row->spec.run))
 		return false;
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		const struct store_replica *r = store_volume_on(v, view->nodes[i].node);
@@ -276,9 +244,7 @@ void node_disks_view(struct node *n, const struct scheduler_view *view)
 		struct leader_volume *m = memory_of(n, &n->volumes[i]);
 		struct scheduler_disk d = view_of(&n->volumes[i], m);
 
-		if (!node_lease_is_fresh(n, d.primary))
-			doubt_unopened(&d);
-		doubt_unreported(n, &n->volumes[i], &d);
+		node_doubt_replicas(n, &n->volumes[i], &d);
 		if (!scheduler_waits_for_silent(view, &d))
 			m->silent_since = 0;
 		else if (m->silent_since == 0)

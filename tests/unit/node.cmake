@@ -10,7 +10,8 @@ kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURC
   ${CMAKE_SOURCE_DIR}/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
 kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c ${CMAKE_SOURCE_DIR}/host/notify.c LINK kedge_base)
 kedge_test(unit_node_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_volume.c ${store_help}
-  ${CMAKE_SOURCE_DIR}/node/node_volume.c ${CMAKE_SOURCE_DIR}/node/node_told.c LINK kedge_store kedge_scheduler)
+  ${CMAKE_SOURCE_DIR}/node/node_volume.c ${CMAKE_SOURCE_DIR}/node/node_volume_doubt.c
+  ${CMAKE_SOURCE_DIR}/node/node_told.c LINK kedge_store kedge_scheduler)
 kedge_test(unit_ctl_files SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_ctl_files.c ${store_help}
   ${CMAKE_SOURCE_DIR}/api/ctl_files.c LINK kedge_store)
 kedge_test(unit_store_hold SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_hold.c ${store_help} LINK kedge_store)

@@ -344,12 +344,26 @@ static void unused_volume_resumes_after_replace_after(void **state KEDGE_UNUSED)
 	assert_true(is_good_on(1));
 }
 
+/* To start a VM on 2 would put 1 out of sync, and the cold start after their reports would keep it. */
+static void no_takeover_before_any_report(void **state KEDGE_UNUSED)
+{
+	for (struct command_level l = {2}; l.level <= FEATURE_KEPT_REPLICAS; l.level++)
+		assert_int_equal(apply(&f, &command_level_type, &l), 0);
+	rebooted[1] = true;
+	turn();
+	assert_int_equal(scheduler_lead(&n->disk_views[0], 2), MEMBER_TAKEOVER);
+	rebooted[2] = true;
+	turn();
+	assert_int_equal(scheduler_lead(&n->disk_views[0], 2), MEMBER_NEVER);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		T(unused_volume_waits_for_the_report_of_a_late_node),
+		T(no_takeover_before_any_report),
 		T(unused_volume_resumes_after_replace_after),
 		T(fewer_are_wanted_as_the_primary_dies),
 		T(the_same_with_long_leases),
