@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores L50-L54: the gate of one node is closed whenever a service is assigned to any other node.
+// Explores L50-L55: the gate of one node is closed whenever a service is assigned to any other node.
 // lease_model.cpp covers the lease protocol itself; this model assumes L1, L4, L5 and L9. Its thread may stall
 // anywhere.
 //
@@ -34,6 +34,8 @@ enum Field {
 	PLAN,     // in the thread
 	RULES,    // in the kernel
 	REPORTED, // to the leader
+	TRACKED,  // a connection, which needs no rule
+	GATELESS, // the tables ended with their processes
 	PHASE,
 	TIMEOUT,
 	LOG,
@@ -74,8 +76,18 @@ void lead(const State &s)
 		step(s, "assign to another node", {{LAST, next}, {LOG + next, OTHER}, {VACANCY, 0}});
 }
 
+bool answers(const State &s)
+{
+	if (s[LOG + s[RULES]] == THIS && !s[GATELESS])
+		return s[GATE] > 0;
+	return s[TRACKED] && option == "nomark";
+}
+
 void serve(const State &s)
 {
+	step(s, "a client connects", {{TRACKED, s[TRACKED] || answers(s)}});
+	if (s[PHASE] == IDLE)
+		step(s, "all processes end", {{GATELESS, 1}, {GATE, 0}});
 	if (s[APPLIED] < s[LAST])
 		step(s, "apply", {{APPLIED, s[APPLIED] + 1}});
 	step(s, "report", {{REPORTED, s[option == "earlyreport" ? APPLIED : RULES]}});
@@ -83,7 +95,7 @@ void serve(const State &s)
 	if (s[PHASE] == IDLE && (s[APPLIED] >= s[GRANT_INDEX] || option == "noindex"))
 		step(s, "take plan and deadline", {{PHASE, TAKEN}, {PLAN, s[APPLIED]}, {DEADLINE, s[GRANTED]}});
 	if (s[PHASE] == TAKEN)
-		step(s, "install", {{PHASE, INSTALLED}, {RULES, s[PLAN]}});
+		step(s, "install", {{PHASE, INSTALLED}, {RULES, s[PLAN]}, {GATELESS, 0}});
 	if (s[PHASE] == INSTALLED || (s[PHASE] == TAKEN && option == "renewfirst"))
 		step(s, "read the clock", {{PHASE, COMPUTED}, {TIMEOUT, s[DEADLINE]}});
 	if (s[PHASE] == COMPUTED)
@@ -107,8 +119,8 @@ void print_trace(const State *s)
 
 int main(int argc, char **argv)
 {
-	const std::set<std::string> options = {"",       "noindex",   "renewfirst", "oneset",     "nocheck",
-					       "nowait", "novacancy", "noepoch",    "earlyreport"};
+	const std::set<std::string> options = {"",       "noindex",   "renewfirst", "oneset",      "nocheck",
+					       "nowait", "novacancy", "noepoch",    "earlyreport", "nomark"};
 
 	option = argc > 1 ? argv[1] : "";
 	if (!options.count(option))
@@ -116,7 +128,7 @@ int main(int argc, char **argv)
 	for (step({}, "start", {}); !queue.empty(); queue.pop_front()) {
 		State s = *(current = queue.front());
 
-		if (s[GATE] > 0 && s[LOG + s[RULES]] == THIS && s[LOG + s[LAST]] == OTHER) {
+		if (answers(s) && s[LOG + s[LAST]] == OTHER) {
 			print_trace(current);
 			std::puts("broken: two nodes may answer");
 			return 1;

@@ -76,7 +76,7 @@ for switch in nohanded nocas nosync samegen early stray noindex oldstate timeout
 	run 1 migration_model $switch
 done
 run 0 holder_model
-for switch in noindex renewfirst oneset nocheck nowait novacancy noepoch earlyreport; do
+for switch in noindex renewfirst oneset nocheck nowait novacancy noepoch earlyreport nomark; do
 	run 1 holder_model $switch
 done
 run 0 timing_model

@@ -3,11 +3,17 @@
 #include "lan/inspect.h"
 #include "lan/links.h"
 #include "lan/services/internal.h"
+#include "lan/tables.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
 #include <string.h>
+
+#define BALANCED       "0x6b700001" /* the mark of a connection to a load balancer */
+#define BALANCED_TABLE "kedge_balanced"
+#define TO_GATE        "ct original ip daddr %s ct mark set " BALANCED " meta mark set " PASSED " jump gate\n"
+#define UNLESS_PASSED  "ct mark " BALANCED " meta mark != " PASSED " drop\n"
 
 /* ---- interfaces ---- */
 
@@ -139,6 +145,20 @@ bool balancer_forget_flows(struct service *s)
 
 /* ---- rules ---- */
 
+int balancer_require_gate(struct err *e)
+{
+	return tables_set("ip", BALANCED_TABLE,
+			  "chain in {\ntype filter hook prerouting priority -140\n" UNLESS_PASSED "}\n"
+			  "chain out {\ntype filter hook output priority -140\n" UNLESS_PASSED "}\n",
+			  e);
+}
+
+void balancer_release_gate(void)
+{
+	(void)service_run((const char *const[]){"conntrack", "-D", "--mark", BALANCED, NULL}, NULL, NULL);
+	tables_remove("ip", BALANCED_TABLE);
+}
+
 static void write_port(const struct lan_balancer *b, const struct lan_port *port, const uint32_t *backends, size_t n,
 		       struct buf *ret)
 {
@@ -173,8 +193,8 @@ void balancer_write_rules(struct service *s, struct buf *ret)
 		   "add rule netdev " SERVICES_TABLE " out%u meta protocol arp jump claims\n"
 		   "add rule netdev " SERVICES_TABLE " claims arp saddr ip %s jump gate\n",
 		   s->front.index, s->front.interface, s->front.index, s->front.index, b->address);
-	buf_printf(ret, IP_RULE "arrive ct original ip daddr %s jump gate\n", b->address);
-	buf_printf(ret, IP_RULE "leave ct original ip daddr %s jump gate\n", b->address);
+	buf_printf(ret, IP_RULE "arrive " TO_GATE, b->address);
+	buf_printf(ret, IP_RULE "leave " TO_GATE, b->address);
 	buf_printf(ret, IP_RULE "source ct original ip daddr %s masquerade\n", b->address);
 	for (size_t i = 0; i < b->n_ports && n > 0; i++)
 		write_port(b, &b->ports[i], backends, n, ret);

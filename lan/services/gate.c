@@ -21,8 +21,8 @@ static const struct {
 } chains[] = {
 	{"netdev", "claims", NULL, NULL},
 	{"ip", "publish", NULL, NULL},
-	{"ip", "arrive", "filter hook prerouting priority -150", NULL},
-	{"ip", "leave", "filter hook output priority -150", NULL},
+	{"ip", "arrive", "filter hook prerouting priority -141", NULL},
+	{"ip", "leave", "filter hook output priority -141", NULL},
 	{"ip", "local", "filter hook input priority 0", NULL},
 	{"ip", "through", "filter hook forward priority 0", NULL},
 	{"ip", "from_others", "nat hook prerouting priority -110", "jump publish"},

@@ -9,6 +9,7 @@
 
 #define SERVICES_TABLE "kedge_services"
 #define IP_RULE        "add rule ip " SERVICES_TABLE " "
+#define PASSED         "0x6b700000" /* the mark of a packet that has passed the gate */
 
 /* The node's interface and IPv4 subnet in a network; host byte order. */
 struct attachment {
@@ -80,6 +81,9 @@ void probe_cancel(struct probe *p);
 void balancer_adopt(struct service *s, const struct lan_balancer *plan);
 void balancer_look(struct service *s, const char *listen);
 void balancer_write_rules(struct service *s, struct buf *ret);
+/* L55: drop the packets of balanced connections that have not passed the gate; or forget them all, and stop that. */
+int balancer_require_gate(struct err *e);
+void balancer_release_gate(void);
 /* After the rules are installed. Handles one backend; false if there was none. */
 bool balancer_forget_flows(struct service *s);
 void balancer_describe(const struct service *s, struct lan_service_state *ret);

@@ -28,6 +28,7 @@ struct lan_services {
 	struct service *v[SERVICES_MAX];
 	size_t n;
 	bool has_plan;
+	bool may_have_connections; /* of load balancers, also from the previous kedged */
 	struct gate gate;
 
 	pthread_mutex_t lock;     /* of the rest */
@@ -108,6 +109,9 @@ static struct service *adopt(struct lan_services *all, const struct lan_service 
 
 static void find_lost(const struct lan_services *all, const struct lan_service *plans, size_t n, struct buf *ret)
 {
+	for (size_t k = 0; k < n && !all->has_plan && all->may_have_connections; k++)
+		if (!plans[k].is_vpn && plans[k].holder != all->self)
+			buf_append(ret, plans[k].balancer.address, sizeof(struct ip_text));
 	for (size_t i = 0; i < all->n; i++) {
 		bool is_lost = all->v[i]->is_held && !all->v[i]->plan.is_vpn;
 
@@ -164,17 +168,25 @@ static size_t probe_all(struct service *s, struct pollfd *ret)
 static int install(struct lan_services *all, usec_t deadline, struct err *e)
 {
 	struct buf rules = {0};
-	bool holds = false;
+	bool holds = false, balances = false;
 	int rc;
 
 	for (size_t i = 0; i < all->n; i++) {
 		holds |= all->v[i]->is_held;
+		balances |= all->v[i]->is_held && !all->v[i]->plan.is_vpn;
 		if (all->v[i]->plan.is_vpn)
 			vpn_write_rules(all->v[i], &rules);
 		else
 			balancer_write_rules(all->v[i], &rules);
 	}
-	rc = gate_install(&all->gate, &rules, e);
+	all->may_have_connections |= balances;
+	rc = balances ? balancer_require_gate(e) : 0;
+	if (rc == 0)
+		rc = gate_install(&all->gate, &rules, e);
+	if (rc == 0 && !balances && all->may_have_connections) {
+		balancer_release_gate();
+		all->may_have_connections = false;
+	}
 	if (rc == 0 && holds && rules.len > 0)
 		rc = gate_renew(&all->gate, deadline, e);
 	if (rc == 0 && all->n == 0)
@@ -244,7 +256,7 @@ static void publish(struct lan_services *all, const struct err *failure)
 	CHECK(pthread_mutex_unlock(&all->lock) == 0);
 }
 
-/* Open connections outlive their rules, and would pass without the gate. */
+/* Their packets are dropped (L55), so a UDP flow that starts on this node would never reach the new holder. */
 static void forget_connections(const struct buf *addresses)
 {
 	for (size_t at = 0; at < addresses->len; at += sizeof(struct ip_text))
@@ -266,10 +278,9 @@ static void *run(void *ctx)
 
 		for (size_t i = 0; i < all->n; i++)
 			n += probe_all(all->v[i], fds + n);
-		forget_connections(&lost);
 		if (all->has_plan)
 			(void)install(all, deadline, &failure);
-		forget_connections(&lost); /* those that began meanwhile */
+		forget_connections(&lost);
 		buf_free(&lost);
 		speak(all, &failure);
 		publish(all, &failure);
@@ -300,6 +311,7 @@ struct lan_services *lan_services_open(const char *dir, const char *listen, node
 	text_fit(all->listen, sizeof all->listen, listen);
 	(void)snprintf(all->marker, sizeof all->marker, MARKER, dir);
 	all->self = self;
+	all->may_have_connections = lan_services_remain(dir);
 	all->arp = -1;
 	all->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	CHECK(all->wake >= 0 && pthread_mutex_init(&all->lock, NULL) == 0);

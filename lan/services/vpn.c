@@ -14,7 +14,6 @@
 
 #define TABLE_BASE    7443000u /* plus the network's number */
 #define RULE          "pref 7443 iif kn%u lookup %u\n"
-#define PASSED        "0x6b700000" /* the mark of a packet that has passed the gate */
 #define KEEPALIVE_SEC 25
 #define SESSION_SEC   180 /* WireGuard's limit; it renews a session after 120 s */
 

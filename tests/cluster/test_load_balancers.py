@@ -37,6 +37,11 @@ class Case(Sets, Shop):
     def shows(self, text, *command):
         return [n.number for n in self.c.nodes if text in self.run_in(n.namespace, *command).stdout]
 
+    def mac_addresses(self):
+        links = {n.number: json.loads(self.run_in(n.namespace, "ip", "-j", "link", "show", "eth0").stdout)
+                 for n in self.c.nodes}
+        return {bytes.fromhex(link[0]["address"].replace(":", "")): i for i, link in links.items()}
+
     def inside(self, vm, command):
         return self.c.command(None, "vm", "exec", vm, "--", "/bin/sh", "-c", command).stdout
 
@@ -71,9 +76,7 @@ class Address(Case):
         c = self.c
         self.start_vm("web", self.with_agent(labels={"app": "web"}))
         self.publish(match_labels={"app": "web"})
-        links = {n.number: json.loads(self.run_in(n.namespace, "ip", "-j", "link", "show", "eth0").stdout)
-                 for n in c.nodes}
-        hosts = {bytes.fromhex(link[0]["address"].replace(":", "")): i for i, link in links.items()}
+        hosts = self.mac_addresses()
         faults = {"stopped kedged": (c.stop, c.cont), "partition": (lambda i: traffic.isolate(c, i), c.heal),
                   "killed kedged": (c.kill, c.start), "dead node": (c.kill_node, c.start),
                   "drain": (lambda i: self.kedge("node", "drain", "n%d" % i),
@@ -145,7 +148,27 @@ class Managed(Case):
         self.until(lambda: ask() not in (None, first), "the flow leaves the backend that fails its check")
         self.until(lambda: "1 of 2 backends" in self.alerts("front")["load-balancer-degraded"], "an alert")
         self.kedge(KIND, "rm", "front")
-        self.until(lambda: not ask() and not self.shows("kedge_services", "nft", "list", "tables"), "nothing is left")
+        for table in "kedge_services", "kedge_balanced":
+            self.until(lambda t=table: not ask() and not self.shows(t, "nft", "list", "tables"), "nothing is left")
+
+    def test_open_connections_end_with_the_gate(self):
+        """The managed network's NAT rules keep translating tracked connections, such as the witness's pings."""
+        c = self.c
+        self.apply(BACK)
+        self.until(lambda: len(self.shows("masquerade", "nft", "list", "ruleset")) == 3, "all nodes have NAT rules")
+        self.publish()
+        for programs in ["kedged"], ["kedged", "kedge-firewall"]:
+            old = c.node(self.until(lambda: self.kedge(KIND, "show", "front")["status"]["node"], "it is held")).number
+            with traffic.witness(self.pc, PC, ADDRESS, self.mac_addresses()) as senders:
+                self.until(lambda i=old: i in self.shows(ADDRESS, "conntrack", "-L", "-p", "icmp"), "pings are tracked")
+                self.until(senders, "the holder answers")
+                for program in programs:
+                    c.kill(old, program)
+                self.until(lambda: len(senders()) > 1, "it moves")
+                c.start(old)
+                c.wait_formed()
+                self.until(lambda i=old: i not in self.shows(ADDRESS, "nft", "list", "ruleset"), "the rules are gone")
+                c.holds_for(lambda: len(senders()) == 2, 1, "only the new holder answers after killing %s" % programs)
 
     def add_device(self, namespace, name, is_kedges):
         """On a kernel without WireGuard, wireguard-go provides the device."""
