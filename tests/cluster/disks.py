@@ -35,9 +35,21 @@ def in_sync(cluster, i, name):
     return row and [r["node"] for r in row["replicas"] if r["state"] == "in-sync"]
 
 
+class Degraded(str):
+    """False, with a reason that wait_for() reports."""
+
+    def __bool__(self):
+        return False
+
+
 def is_whole(cluster, i, name):
     row = volume(cluster, i, name)
-    return row and len(in_sync(cluster, i, name)) == row["replicas_wanted"] and row["problem"] is None
+    if not row:
+        return None
+    states = {r["node"]: r["state"] for r in row["replicas"]}
+    if list(states.values()).count("in-sync") == row["replicas_wanted"] and row["problem"] is None:
+        return True
+    return Degraded("primary %s, %s: %s" % (row["primary"], states, row["problem"]))
 
 
 def data(cluster, i, name, number=None):

@@ -121,18 +121,18 @@ class Full(harness.ClusterCase):
         for name in "ab":
             c.command(1, "volume", "export", name, "--node", "n1")
             c.wait_for(lambda name=name: disks.volume(c, 1, name)["served"], 20, "it is served")
-        first, second = self.fill(1, "a"), self.fill(1, "b")
+        # One at a time: otherwise n1 can fill while another replica is still in sync, which ends the export (V13).
+        self.assertEqual(self.fill(1, "a").wait(180), 0)
+        writer = self.fill(1, "b")
         c.wait_for(lambda: any("nearly full" in p for p in c.status(1)["problems"]), 30, "it is said")
-        c.wait_for(lambda: any(disks.in_sync(c, 1, name) == ["n1"] for name in "ab"), 60, "full replicas leave")
-        self.assertTrue(first.poll() is None or second.poll() is None, "the last one waits")
+        c.wait_for(lambda: disks.in_sync(c, 1, "b") == ["n1"], 60, "full replicas leave")
+        c.holds_for(lambda: writer.poll() is None, 2, "the last one waits")
         for i in (1, 2, 3):
             self.assertGreater(self.room(i), 8 * MIB, "volumes leave room to log and state")
-        lasting, gone = ("a", "b") if first.poll() is not None else ("b", "a")
-        c.command(1, "volume", "unexport", gone)
-        c.wait_for(lambda: c.command(1, "delete", "volume", gone, check=False).returncode == 0, 20, "it can be deleted")
-        writer = first if lasting == "a" else second
+        c.command(1, "volume", "unexport", "a")
+        c.wait_for(lambda: c.command(1, "delete", "volume", "a", check=False).returncode == 0, 20, "it can be deleted")
         self.assertEqual(writer.wait(180), 0)
-        c.wait_for(lambda: disks.is_whole(c, 1, lasting), 90, "with room all replicas are in sync again")
+        c.wait_for(lambda: disks.is_whole(c, 1, "b"), 90, "with room all replicas are in sync again")
         self.assertEqual([c.agent(i) for i in (1, 2, 3)], agents, "nothing was restarted")
 
 

@@ -290,7 +290,13 @@ class Repository:
     def restic(self, *args):
         done = subprocess.run(self.restic_argv(*args), capture_output=True, check=False, timeout=DEADLINE_S)
         assert done.returncode == 0, "restic %s: %s" % (" ".join(args), (done.stdout + done.stderr).decode()[-2000:])
+        if args[0] in ("init", "forget", "prune", "tag"):
+            self.reclaim_files()
         return done.stdout
+
+    def reclaim_files(self):
+        """restic runs as root, and kedge-backup does not."""
+        subprocess.run(["chown", "-R", "65534", self.directory], check=True)
 
     def dump(self, point, disk):
         """`restic dump ID /disks/NAME | tar -xO`"""

@@ -413,7 +413,6 @@ class StockRestic(Case):
         disk.write(0, noise(1, MIB))
         r.backup({"vda": disk})
         r.restic("forget", "--prune", "--max-unused", "0", first)
-        subprocess.run(["chown", "-R", "65534", r.directory], check=True)
         disk.write(0, noise(0, MIB))
         result = r.backup({"vda": disk})
         self.assertTrue(result.seen["ready"][0].has_base)
@@ -441,7 +440,7 @@ class StockRestic(Case):
             wait_for(lambda: is_drained(restic.stdin) or restic.poll() is not None, "restic has its lock")
             self.assertIn("locked by restic", r.run("collect", "locked").error)
             r.backup({"vda": disk})
-        subprocess.run(["chown", "-R", "65534", r.directory], check=True)
+        r.reclaim_files()
         self.assertEqual(r.run("collect", last=1).forgotten, 1)
         self.assertEqual(r.restic("dump", "--path", "/stdin", "latest", "stdin"), b"not Kedge's")
 
@@ -460,10 +459,8 @@ class StockRestic(Case):
     def test_repository_that_restic_created(self):
         r = self.repository
         r.restic("init", "--repository-version", "2")
-        subprocess.run(["chown", "-R", "65534", r.directory], check=True)
         r.backup({"vda": self.disk()}, start={"name": "kept"})
         r.restic("tag", "--add", "extra")
-        subprocess.run(["chown", "-R", "65534", r.directory], check=True)
         r.run("collect", last=1)
         self.assertEqual([p.name for p in r.points()], ["kept"])
 
