@@ -127,6 +127,15 @@ static bool has_valid_values(const struct condition *c, const struct field *type
 	return can_read(type, c->equals, m) && can_read(type, c->at_least, m) && can_read(type, c->at_most, m);
 }
 
+static bool is_empty_range(const struct condition *c, const struct field *type)
+{
+	struct scalar least, most;
+	struct mistake ignored;
+
+	return c->at_least[0] && c->at_most[0] && read_scalar(type, c->at_least, &least, &ignored) &&
+	       read_scalar(type, c->at_most, &most, &ignored) && least.number > most.number;
+}
+
 static bool needs_value(const struct condition *c)
 {
 	return c->equals[0] || c->at_least[0] || c->at_most[0] || c->n_one_of;
@@ -149,6 +158,8 @@ int condition_check(const struct condition *c, const struct kind *k, const struc
 				   f->of->fields->name);
 	if ((c->at_least[0] || c->at_most[0]) && !is_numeric(&type))
 		return mistake_set(m, at, "%s is not a number, a size or a duration", c->field);
+	if (is_empty_range(c, &type))
+		return mistake_set(m, at, "at-least is greater than at-most, so no value of %s can pass", c->field);
 	return has_valid_values(c, &type, &inner) ? 0 : mistake_set(m, at, "%s", inner.text);
 }
 

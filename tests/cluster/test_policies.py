@@ -117,6 +117,7 @@ class Documents(Case):
         for text, effect, condition in (
                 ("unknown field", "audit", {"field": "spec.disks.copies", "equals": 2}),
                 ("needs equals", "audit", {"field": "spec.memory"}),
+                ("no value of", "deny", {"field": "spec.memory", "at-least": "2GiB", "at-most": "512MiB"}),
                 ("not a number", "audit", {"field": "spec.firmware", "at-least": 2}),
                 ("uefi", "audit", {"field": "spec.firmware", "equals": "efi"}),
                 ("only the effect audit", "deny", {"field": "status.state", "equals": "running"}),
