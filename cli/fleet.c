@@ -6,7 +6,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_MS    200
 #define ENROL_TIME (60 * USEC_PER_SEC)
@@ -136,7 +135,7 @@ static int await_hub(const struct args *args, struct err *e)
 		rpc_free(&answer);
 		if (rc < 0 || strcmp(state, "connected") == 0)
 			return rc;
-		if (text[0] && strcmp(text, problem) != 0 && isatty(STDERR_FILENO))
+		if (text[0] && strcmp(text, problem) != 0 && !args->json)
 			print_warning("%s; retrying", text);
 		memcpy(problem, text, sizeof problem);
 	} while (clock_boottime() < end);

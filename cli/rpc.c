@@ -238,6 +238,10 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 			*e = no_leader;
 		if (!passes(rc) || clock_boottime() + AGAIN_AFTER >= w.deadline)
 			return rc == PROTO_E_TIMED_OUT && no_leader.code ? no_leader.code : rc;
+		if (rc == PROTO_E_UNREACHABLE && relay_site && w.tell_at && clock_boottime() >= w.tell_at) {
+			w.tell_at = 0;
+			(void)fprintf(stderr, "kedge: site %s is not connected to the hub, retrying\n", relay_site);
+		}
 		(void)nanosleep(&pause, NULL);
 	}
 }
