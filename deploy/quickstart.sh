@@ -121,7 +121,7 @@ wait_until() { # SECONDS WHAT COMMAND...
 build() {
 	say "checking required packages"
 	"$source_dir/deploy/install-deps.sh" build run
-	say "building (a minute or two the first time)"
+	say "building (several minutes the first time)"
 	quiet configure cmake -S "$source_dir" --preset release
 	if [ -t 1 ]; then
 		cmake --build "$bin"
