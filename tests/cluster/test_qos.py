@@ -142,7 +142,11 @@ class Cgroups(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         own = re.search(r"^\d+:cpu:(.*)", pathlib.Path("/proc/self/cgroup").read_text("utf-8"), re.M)
-        if not own or not os.access("/sys/fs/cgroup/cpu" + own[1], os.W_OK):
+        if own and not os.path.ismount("/sys/fs/cgroup"):  # the runner's namespace has a new sysfs
+            subprocess.run("mount -t tmpfs none /sys/fs/cgroup", shell=True, check=True)
+            cls.addClassCleanup(subprocess.check_call, ["umount", "-R", "/sys/fs/cgroup"])
+            subprocess.run("mount --mkdir -t cgroup -o cpu cpu /sys/fs/cgroup/cpu", shell=True, check=False)
+        if not own or not os.access("/sys/fs/cgroup/cpu" + own[1] + "/cgroup.procs", os.W_OK):
             raise unittest.SkipTest("there is no writable cpu controller of cgroup v1")
         cls.group = pathlib.Path("/sys/fs/cgroup/cpu" + own[1], "%s%d" % (harness.PREFIX, os.getpid()))
         cls.group.mkdir()

@@ -277,6 +277,11 @@ const char *role_name(enum net_role role KEDGE_UNUSED)
 
 const struct message_type command_principal_type;
 
+bool store_node(struct store *s KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, struct store_node *ret KEDGE_UNUSED)
+{
+	return true;
+}
+
 uint32_t store_level(const struct store *s KEDGE_UNUSED)
 {
 	return 1;
