@@ -266,28 +266,30 @@ void cards_of(const struct cards *c, const char *vm, struct hypervisor_cards *re
 	c->config.of_vm(c->config.ctx, vm, ret);
 }
 
-static void watch_slot(struct cards *c, const char *vm, const struct hypervisor_card *card)
+static void watch_slot(struct cards *c, const char *vm, const struct hypervisor_card *card, const char *expected)
 {
 	char device[IFNAMSIZ];
 
 	lan_device(c->config.root, vm, card->slot, device);
 	if (if_nametoindex(device))
-		lan_watch(c->lan, vm, device, card->mac);
+		lan_watch(c->lan, vm, device, card->mac, expected);
 }
 
 void cards_watch(struct cards *c, const char *vm, uint64_t gen)
 {
 	struct hypervisor_cards cards;
 	struct watched *w = xcalloc(1, sizeof *w);
+	char known[REASON_BYTES_MAX];
 
 	(void)snprintf(w->vm, sizeof w->vm, "%s", vm);
 	w->gen = gen;
 	w->next = c->list;
 	c->list = w;
 	recall_addresses(c, w);
+	c->config.addresses(c->config.ctx, vm, gen, known);
 	cards_of(c, vm, &cards);
 	for (size_t i = 0; i < cards.n; i++)
-		watch_slot(c, vm, &cards.v[i]);
+		watch_slot(c, vm, &cards.v[i], known);
 }
 
 void cards_unwatch(struct cards *c, const char *vm, uint64_t gen)
@@ -330,7 +332,7 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 			forget_addresses(w, device);
 		for (size_t i = 0; i < ev->cards.n; i++)
 			if (ev->cards.v[i].slot == slot)
-				watch_slot(c, w->vm, &ev->cards.v[i]);
+				watch_slot(c, w->vm, &ev->cards.v[i], "");
 	}
 	lan_set_changing(c->lan, w->vm, false);
 	w->failed = ev->code < 0;

@@ -52,12 +52,13 @@ static void poll_closed_cb(uv_handle_t *handle)
 	free(guest);
 }
 
-static void guest_release(struct guest *guest)
+static void guest_release(struct guest *guest, bool keeps_running)
 {
 	if (guest->gone)
 		return;
 	guest->gone = true;
-	cards_unwatch(guest->all->cards, guest->vm, guest->gen);
+	if (!keeps_running) /* otherwise its routes stay for the next kedged */
+		cards_unwatch(guest->all->cards, guest->vm, guest->gen);
 	uv_close((uv_handle_t *)&guest->poll, poll_closed_cb);
 }
 
@@ -72,7 +73,7 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 		 (unsigned long long)guest->gen);
 	if (guest->lingers) /* libvirt could not clean up then */
 		guests_forget(guest->all, guest->vm, guest->gen);
-	guest_release(guest);
+	guest_release(guest, false);
 	guest_files_forget(guest->all->dir, guest->all->guest_dir, guest->vm);
 	guest_container_explain_exit(guest, reason);
 	node_vm_ended(guest->all->node, guest->vm, guest->gen,
@@ -115,7 +116,7 @@ static void started(struct guests *g, const struct hypervisor_event *ev)
 
 	if (!guest || start_time == 0) {
 		if (guest)
-			guest_release(guest);
+			guest_release(guest, false);
 		node_vm_ended(g->node, ev->vm, ev->gen, "QEMU exited immediately");
 		return;
 	}
@@ -547,7 +548,7 @@ void guests_close(struct guests *g)
 	g->hypervisor = NULL;
 	g->ops = NULL;
 	for (struct guest *i = g->list; i; i = i->next)
-		guest_release(i);
+		guest_release(i, true);
 	uv_close((uv_handle_t *)&g->wake, NULL);
 }
 

@@ -92,6 +92,8 @@ static void reach(struct lan *lan, struct card *card, const char *address)
 
 	if (own && links_reach(own, address, card->mac, &e) < 0)
 		log_warning("vm %s: unreachable from this node: %s", card->vm, e.text);
+	else if (own)
+		lan_solicit(card, own, address);
 }
 
 static void leave(struct lan *lan, const struct card *card, char *address)
@@ -208,8 +210,11 @@ static void open_card(struct lan *lan, struct card *card)
 
 static void close_card(struct lan *lan, struct card *card)
 {
-	for (size_t i = 0; i < CARD_ADDRESSES; i++)
+	for (size_t i = 0; i < CARD_ADDRESSES; i++) {
+		if (lan_own_at(lan, card->at)) /* it may have migrated */
+			lan_solicit(card, card->at, card->addresses[i]);
 		leave(lan, card, card->addresses[i]);
+	}
 	lan_unlisten(card);
 	free(card);
 }
@@ -304,6 +309,7 @@ static void turn(struct lan *lan)
 	struct pollfd *fds;
 	uint64_t count;
 	size_t n, at = 1;
+	bool solicits = false;
 
 	while ((card = take_ended(lan)))
 		close_card(lan, card);
@@ -320,7 +326,9 @@ static void turn(struct lan *lan)
 			keep_given(lan, card);
 		fds[at++] = (struct pollfd){.fd = card->fd, .events = POLLIN};
 	}
-	if (poll(fds, n + 1, until_next_look_ms(lan)) > 0) {
+	for (card = cards; card; card = card->next)
+		solicits |= lan_solicit_expected(lan, cards, card);
+	if (poll(fds, n + 1, solicits ? SOLICIT_EVERY_MS : until_next_look_ms(lan)) > 0) {
 		at = 1;
 		for (card = cards; card; card = card->next)
 			if (fds[at++].revents) /* an error is over when it is read */
@@ -365,13 +373,14 @@ struct lan *lan_open(const char *root, const char *listen, void (*notify)(void *
 	return lan;
 }
 
-void lan_watch(struct lan *lan, const char *vm, const char *device, const char *mac)
+void lan_watch(struct lan *lan, const char *vm, const char *device, const char *mac, const char *expected)
 {
 	struct card *card = xcalloc(1, sizeof *card);
 
 	(void)snprintf(card->vm, sizeof card->vm, "%s", vm);
 	(void)snprintf(card->device, sizeof card->device, "%s", device);
 	(void)snprintf(card->mac, sizeof card->mac, "%s", mac);
+	text_fit(card->expected, sizeof card->expected, expected);
 	card->fd = -1;
 	lan_lock(lan);
 	card->next = lan->cards;

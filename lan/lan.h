@@ -147,8 +147,9 @@ bool lan_subnet(const char *text, uint32_t *ret_first, uint32_t *ret_last);
 /* The name of the bridge of the network @number that the cluster makes. */
 void lan_bridge(uint32_t number, char ret[IFNAMSIZ]);
 
-/* [loop] The guest @vm runs with a card @mac, whose device is @device. */
-void lan_watch(struct lan *lan, const char *vm, const char *device, const char *mac);
+/* [loop] The guest @vm runs with a card @mac, whose device is @device. @expected: the addresses that it is known
+ * to have on any NIC, separated by commas. */
+void lan_watch(struct lan *lan, const char *vm, const char *device, const char *mac, const char *expected);
 /* [loop] All guests that outlived the previous kedged are watched now; routes to any others can be removed. */
 void lan_guests_adopted(struct lan *lan);
 /* [loop] While the hypervisor changes the NICs of @vm, their devices are not restored. */

@@ -31,7 +31,10 @@ struct card {
 	unsigned index;     /* of the device; 0 until lan_locate() */
 	uint32_t vlan;      /* of a bridge port */
 	bool is_port, is_ours, was_up, was_missing;
-	bool is_changing; /* under the lock */
+	bool is_changing;                /* under the lock */
+	char expected[REASON_BYTES_MAX]; /* addresses that its VM had before */
+	unsigned solicitations;
+	usec_t next_solicitation;
 };
 
 /* Whether the firewall lets guests through there. */
@@ -113,6 +116,12 @@ void lan_keep_tables(struct lan *lan);
 void lan_keep_own(struct lan *lan, struct card *cards);
 /* The device that reaches guests at @card; NULL: they are reached as all others are. */
 const char *lan_own_at(const struct lan *lan, const char *card);
+
+/* solicit.c: send the guest an ARP request for @address through the interface @from, if they share an IPv4 subnet. */
+void lan_solicit(const struct card *card, const char *from, const char *address);
+/* Ask for the expected addresses that none of @cards has. True: call it again after SOLICIT_EVERY_MS. */
+bool lan_solicit_expected(const struct lan *lan, const struct card *cards, struct card *card);
+#define SOLICIT_EVERY_MS 200
 
 /* networks.c: keep what the cluster makes, and say what is wrong with the others. */
 void lan_look_at_networks(struct lan *lan);

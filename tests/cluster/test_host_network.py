@@ -4,6 +4,7 @@
 import json
 import os
 import shutil
+import signal
 
 import first_release
 import harness
@@ -68,6 +69,17 @@ class SingleNode(Case):
         self.assertEqual(self.on(1, "ip route show " + address), route)
         self.wait_ping(c.node(1).namespace, address)
         c.wait_for(lambda: self.answers("till") == address, 30, "the new kedged reports the address")
+
+        for damage in "true", "ip route del {0}; ip neigh flush to {0} nud permanent":  # the latter as release 0.4 does
+            c.signal(1, "kedged", signal.SIGTERM)
+            c.node(1).kedged.wait()
+            self.assertEqual(self.on(1, "ip route show " + address), route)
+            harness.ip("-n", self.pc, "link", "set", "eth0", "down")  # the guest must have no reason to send ARP
+            self.on(1, damage.format(address))
+            c.start(1)
+            c.wait_formed()
+            self.wait_ping(c.node(1).namespace, address)
+        harness.ip("-n", self.pc, "link", "set", "eth0", "up")
 
         change("networks: [{network: lan, slot: 2}]\n")
         c.wait_for(lambda: not self.answers("till"), 60, "the address of the removed NIC is gone")

@@ -68,7 +68,7 @@ static void a_guest_is_heard_and_reached(void **state KEDGE_UNUSED)
 	assert_true(tap >= 0);
 	assert_int_equal(lan_device_up(device, &e), 0);
 	lan_protect(lan, 2, "10.7.0.2");
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	await("nft list ruleset", "elements = { " MAC " }", true);
 
 	ev = heard(lan, tap, MAC, "10.7.0.57");
@@ -111,7 +111,7 @@ static void the_network_learns_one_place(void **state KEDGE_UNUSED)
 	tap = open_tap(device);
 	assert_int_equal(lan_device_up(device, &e), 0);
 	assert_int_equal(lan_device_up(left, &e), 0);
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	(void)heard(lan, tap, MAC, "10.7.0.57");
 	links_address("eth0", card);
 	assert_int_equal(others_that_have("other0", "0e:00:00:00:00:01", "10.7.0.1", card), 0);
@@ -174,7 +174,7 @@ static void a_card_that_changes(void **state KEDGE_UNUSED)
 	assert_int_equal(lan_device_make(device, &eth0, MAC, "web", &e), 0);
 	tap = open_tap(device);
 	assert_int_equal(lan_device_up(device, &e), 0);
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	(void)heard(lan, tap, MAC, "10.7.0.57");
 
 	run("ip addr add fd07::1/64 dev eth0 nodad && ip addr add 10.7.0.5/24 dev eth0");
@@ -230,14 +230,14 @@ static void a_guest_has_limits(void **state KEDGE_UNUSED)
 	tap = open_tap(device);
 	assert_int_equal(lan_device_up(device, &e), 0);
 	lan_set_given(lan, given, 2);
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	await("nft list ruleset", "elements = { " MAC " }", true);
 	(void)heard(lan, tap, MAC, "10.7.0.57");
 	unheard(lan, tap, MAC, "10.7.0.58");
 	lan_unwatch(lan, "web");
 
 	assert_int_equal(lan_device_guard(device, MAC, &no_limits, &e), 0);
-	lan_watch(lan, "other", device, MAC);
+	lan_watch(lan, "other", device, MAC, "");
 	await("nft list ruleset", "elements = { 10.7.0.57 }", true);
 	(void)heard(lan, tap, MAC, "10.7.0.59");
 	unheard(lan, tap, MAC, "10.7.0.57");
@@ -264,7 +264,7 @@ static void an_address_changes_hands(void **state KEDGE_UNUSED)
 	taps[1] = open_tap(two);
 	assert_int_equal(lan_device_up(one, &e), 0);
 	assert_int_equal(lan_device_up(two, &e), 0);
-	lan_watch(lan, "one", one, MAC);
+	lan_watch(lan, "one", one, MAC, "");
 	await("nft list ruleset", "elements = { " MAC " }", true);
 	assert_string_equal(heard(lan, taps[0], MAC, "10.7.0.57").vm, "one");
 	ask(taps[1], OTHER, "10.7.0.57"); /* no guest that is watched: as any machine of the network */

@@ -211,7 +211,7 @@ static void a_guest_gets_no_address(void **state KEDGE_UNUSED)
 	assert_int_equal(lan_device_guard(device, MAC, &no_limits, &e), 0);
 	tap = open_tap(device);
 	assert_int_equal(lan_device_up(device, &e), 0);
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	(void)heard(lan, tap, MAC, "10.7.0.57");
 	await_network_doubt(lan, "");
 	for (int i = 0; i < 4; i++)

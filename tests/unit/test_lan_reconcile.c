@@ -123,7 +123,7 @@ static void add_guest(const struct lan_place *place)
 	assert_int_equal(lan_device_guard(device, MAC, &limits, NULL), 0);
 	tap = place->is_bridge ? bridge_tap_open(device, NULL) : open_tap(device);
 	assert_int_equal(lan_device_up(device, NULL), 0);
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	(void)heard(lan, tap, MAC, "10.7.0.57");
 	hurry();
 	EVENTUALLY(holder());
@@ -211,7 +211,7 @@ static void the_route_to_a_guest(void **state KEDGE_UNUSED)
 	lan = lan_close(lan);
 	run("ip route add 10.7.0.58 dev $OWN proto static && ip neigh add 10.7.0.58 dev $OWN lladdr " OTHER);
 	start();
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	lan_guests_adopted(lan);
 	EVENTUALLY(!says("ip route", "10.7.0.58")); /* of a guest that exited meanwhile */
 	is_restored("ip route del 10.7.0.57", "route", "ip route", "10.7.0.57");

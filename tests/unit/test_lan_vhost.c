@@ -114,7 +114,7 @@ static void the_kernel_carries_a_guests_frames(void **state KEDGE_UNUSED)
 	give_memory(vhost);
 	connect_card(vhost, kick, tap);
 	assert_int_equal(lan_device_up(device, &e), 0);
-	lan_watch(lan, "web", device, MAC);
+	lan_watch(lan, "web", device, MAC, "");
 	for (int i = 0; i < 1500 && !lan_poll(lan, &ev); i++) {
 		send_question(kick, MAC, "10.7.0.57");
 		(void)usleep(20000);
