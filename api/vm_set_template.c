@@ -96,7 +96,7 @@ static int user_data_cb(const void *ctx, const char *key KEDGE_UNUSED, const cha
 static void pack_member(const struct vm_set_spec *set, const struct vm_set_private *private, uint32_t number,
 			struct pack *p)
 {
-	struct vm_spec *vm = vm_set_member(set, number);
+	struct vm_spec *vm = vm_set_member(set, number, private->version);
 
 	vm->run = set->count > 0; /* the trial for an empty set needs no capacity */
 	text_fit(vm->boot.kernel, PATH_BYTES_MAX, private->kernel[0] ? KERNEL : "");

@@ -4,6 +4,7 @@
 
 #include "resource/resource.h"
 
+#include <ctype.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -78,8 +79,9 @@ static int command_scale(const struct args *args, struct err *e)
 	size_t n;
 	int rc;
 
-	if (*end || end == args->words[1] || count > VM_SET_COUNT_MAX)
-		return err_set(e, PROTO_E_INVALID, "COUNT must be a number from 0 to %d", VM_SET_COUNT_MAX);
+	if (*end || !isdigit((unsigned char)args->words[1][0]) || count > VM_SET_COUNT_MAX)
+		return err_set(e, PROTO_E_INVALID, "COUNT must be the total number of members, from 0 to %d",
+			       VM_SET_COUNT_MAX);
 	rc = edit_fetch(&conditional, VM_SET_KIND, args->words[0], &text, e);
 	if (rc == 0 && documents_read("<vm-set>", "/", &text, NULL, &doc, &n, e) < 0)
 		rc = PROTO_E_INVALID;

@@ -131,7 +131,7 @@ static int pack_seed(struct pack *p, const char *key, const char *path, const st
 /* A sample member carries the template's files, and shows which of its fields were omitted. */
 static int pack_member(const struct vm_set_spec *set, const struct shape_files *files, struct pack *p, struct err *e)
 {
-	struct vm_spec *vm = vm_set_member(set, 0);
+	struct vm_spec *vm = vm_set_member(set, 0, 0);
 	int rc;
 
 	pack_key(p, "member");

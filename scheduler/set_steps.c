@@ -59,7 +59,7 @@ static const char *state_of(const struct census *c, uint32_t desired)
 {
 	if (c->halted)
 		return "halted";
-	if (c->outdated)
+	if (c->outdated && (c->ready == c->proven || c->ready >= desired))
 		return "updating";
 	if (c->ready < c->proven || c->wanted < c->active)
 		return "degraded";

@@ -28,7 +28,7 @@ unsigned vm_set_period_days(const struct vm_set_period *period)
 	return days ? days : (1u << ARRAY_LEN(names)) - 1;
 }
 
-struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number)
+struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version)
 {
 	struct vm_spec *vm = xcalloc(1, sizeof *vm);
 	struct vm_group *apart = &vm->placement.anti_affinity;
@@ -42,7 +42,9 @@ struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number)
 	}
 	if (!apart->group[0] && !vm->placement.affinity.group[0]) {
 		*apart = (struct vm_group){.mode = "soft", .scope = "zone"};
-		(void)snprintf(apart->group, sizeof apart->group, VM_SET_KIND ".%.*s", VM_SET_NAME_MAX, set->name);
+		/* An update must spread the new members, wherever the old ones are. */
+		(void)snprintf(apart->group, sizeof apart->group, VM_SET_KIND ".%.*s.%08x", VM_SET_NAME_MAX, set->name,
+			       (unsigned)version);
 	}
 	return vm;
 }
@@ -76,7 +78,7 @@ static int check_template(const struct vm_set_spec *set, const struct msgpack_ob
 			return mistake_set(m, at,
 					   "template.labels: the set adds " VM_SET_KIND "; use at most %d others",
 					   LABELS_MAX - 1);
-	member = vm_set_member(set, VM_SET_NUMBER_MAX);
+	member = vm_set_member(set, VM_SET_NUMBER_MAX, 0);
 	rc = vm_spec_check(member, at, m);
 	free(member);
 	return rc;

@@ -47,7 +47,7 @@ struct vm_set_spec {
 extern const struct kind vm_template_kind;
 
 /* The spec of the member with this @number. free() it. */
-struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number);
+struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version);
 
 /* One bit for each day, from Monday; 0 if a name is invalid. */
 unsigned vm_set_period_days(const struct vm_set_period *period);
