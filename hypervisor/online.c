@@ -30,11 +30,11 @@ struct unit {
 	const char *get, *set, *list, *id;
 };
 
-/* Those with an ID below @limit shall be online. Returns how many were, or 0 if the guest does not say. */
-static uint32_t set_online(virDomainPtr dom, const struct unit *u, json_int_t limit)
+/* Those with an ID below @limit shall be online. Returns how many were, or -1 if the guest does not say. */
+static int set_online(virDomainPtr dom, const struct unit *u, json_int_t limit)
 {
 	json_t *all = call_agent(dom, json_pack("{ss}", "execute", u->get)), *changes = json_array();
-	uint32_t online = 0;
+	int online = all ? 0 : -1;
 
 	for (size_t i = 0; i < json_array_size(all); i++) {
 		json_int_t id = json_integer_value(json_object_get(json_array_get(all, i), u->id));
@@ -66,6 +66,23 @@ static void read_balloon(virDomainPtr dom, struct hypervisor_use *use)
 			     values[VIR_DOMAIN_MEMORY_STAT_LAST_UPDATE] + STATS_VALID_SEC > clock_wall() / USEC_PER_SEC;
 }
 
+/* A kernel without memory hot-plug lists no blocks, and ignores the modules that QEMU has added. */
+static void limit_to_boot_memory(virDomainPtr dom, struct hypervisor_use *use)
+{
+	json_int_t bytes = 0;
+	json_t *response;
+	char *text = NULL;
+
+	if (virDomainQemuMonitorCommand(dom, "{\"execute\": \"query-memory-size-summary\"}", &text, 0) < 0)
+		return;
+	response = json_loads(text, 0, NULL);
+	if (json_unpack(response, "{s{sI}}", "return", "base-memory", &bytes) == 0 &&
+	    (uint64_t)bytes < use->memory_bytes)
+		use->memory_bytes = (uint64_t)bytes;
+	json_decref(response);
+	free(text);
+}
+
 void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
 {
 	static const struct unit vcpus = {"guest-get-vcpus", "guest-set-vcpus", "vcpus", "logical-id"};
@@ -73,7 +90,7 @@ void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 					   "phys-index"};
 	virDomainPtr dom = job_find(h, vm->name, ev);
 	virDomainInfo info = {0};
-	uint32_t online;
+	int online;
 
 	ev->kind = HYPERVISOR_ONLINE;
 	if (!dom)
@@ -83,10 +100,12 @@ void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 	ev->use = (struct hypervisor_use){
 		.at = clock_boottime(), .cpu_time = info.cpuTime / 1000, .memory_bytes = (uint64_t)info.memory << 10};
 	online = vm->platform.qos.max_vcpus ? set_online(dom, &vcpus, vm->vcpus) : 0;
-	ev->use.vcpus = online ? online : info.nrVirtCpu;
+	ev->use.vcpus = online > 0 ? (uint32_t)online : info.nrVirtCpu;
 	if (vm->platform.qos.max_memory) {
-		(void)set_online(dom, &blocks, INT64_MAX);
+		online = set_online(dom, &blocks, INT64_MAX);
 		read_balloon(dom, &ev->use);
+		if (online == 0)
+			limit_to_boot_memory(dom, &ev->use);
 	}
 	(void)virDomainFree(dom);
 }

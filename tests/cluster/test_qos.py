@@ -136,6 +136,21 @@ class Guest(harness.ClusterCase):
         self.check_limits()
 
 
+class WithoutHotPlug(harness.ClusterCase):
+    nodes = 1
+
+    def test_ignored_memory_is_pending(self):
+        c = self.c
+        c.apply(1, c.with_agent(c.vm_yaml("old", extra="networks: []\nscaling: {max-memory: 256MiB}\n")))
+        c.wait_for(lambda: c.command(1, "vm", "exec", "old", "--", "true"), 120, "its agent runs")
+        if c.command(1, "vm", "exec", "old", "--", "ls", "/sys/devices/system/memory", check=False).returncode == 0:
+            self.skipTest("the guest's kernel supports memory hot-plug")
+        c.command(1, "vm", "set", "old", "memory=256MiB")
+        state = pathlib.Path(c.node(1).dir, "libvirt/run/qemu/old.xml")
+        c.wait_for(lambda: "model='dimm'" in state.read_text("utf-8"), 60, "QEMU has the memory")
+        c.holds_for(lambda: "memory" in str(c.vm(1, "old")["next_start"]), 5, "it waits for the next start")
+
+
 class Cgroups(harness.ClusterCase):
     """libvirt sees only a cgroup that this process creates for itself. tests/kvm.py covers cgroup v2."""
 
