@@ -300,7 +300,7 @@ const struct alert_type alert_types[ALERT_CODES] = {
 	[ALERT_VPN_DOWN] = {
 		.code = "vpn-down", .severity = ALERT_WARNING,
 		.cause = "No node can run a VPN, or a peer has completed no handshake for three minutes.",
-		.remedy = "see `kedge vpn show NAME`, and check the peer's endpoint and keys",
+		.remedy = "see `kedge vpn show NAME`; without a handshake, check the peer's endpoint and keys",
 	},
 	[ALERT_SECRET_FETCH_FAILING] = {
 		.code = "secret-fetch-failing", .severity = ALERT_WARNING,

@@ -104,6 +104,8 @@ void method_usage_report(struct api *api, struct request *r)
 	struct err e = {0};
 
 	scope_projects(&r->who, &q.projects);
+	if (r->who.project[0] && !store_project_exists(api->store, r->who.project))
+		text_fit(q.missing_project, sizeof q.missing_project, r->who.project);
 	if (read_query(r->params, &q, &e) < 0)
 		ctl_answer(r, e.code, e.text, NULL);
 	else
@@ -124,7 +126,7 @@ void planning_find_alerts(struct trouble_list *l)
 					  "budget %s: this month's cost exceeds %.2f", b->name, b->amount);
 		else if (b->spent >= b->warn_at)
 			(void)trouble_add(l, ALERT_BUDGET_WARNING, b->name,
-					  "budget %s: this month's cost has reached %.2f of %.2f", b->name, b->warn_at,
+					  "budget %s: this month's cost is at least %.2f of %.2f", b->name, b->warn_at,
 					  b->amount);
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		const struct node_profile_spec *node =

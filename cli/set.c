@@ -146,6 +146,8 @@ static int prepare_size(json_t *doc, const char *field, bool has_value, struct e
 		(void)json_object_del(doc, "vcpus");
 		(void)json_object_del(doc, "memory");
 	} else if (sets_vcpus || sets_memory) {
+		if (json_object_get(doc, "size") && !json_object_get(doc, "memory"))
+			return err_set(e, PROTO_E_INVALID, "it cannot be combined with size; set vcpus and memory");
 		(void)json_object_del(doc, "size");
 	}
 	return 0;

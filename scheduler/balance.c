@@ -244,7 +244,7 @@ static const char *try_to_free(struct search *s, const struct vm_order *order, s
 		if (s->view->vms[vm].owner != id)
 			continue;
 		if (!is_movable(s, vm) || s->plan->n_moves == BALANCE_MOVES_MAX)
-			return "one of its VMs cannot be moved now";
+			return "one of its VMs has just started or moved, or is excluded from balancing";
 		to = pack_target(s, order, at, vm);
 		if (!to)
 			return "no other node can take one of its VMs";

@@ -17,10 +17,11 @@ struct forecast {
 
 static double latest(const struct forecast *f, size_t series)
 {
-	for (size_t i = f->n + 1; i-- > 0;)
-		if (!isnan(f->points[i].values[series]))
-			return f->points[i].values[series];
-	return NAN;
+	float value = load_of_cluster(&f->study.view).values[series];
+
+	for (size_t i = f->n + 1; isnan(value) && i-- > 0;)
+		value = f->points[i].values[series];
+	return value;
 }
 
 enum curve { EXPECTED, LOW, HIGH };

@@ -30,6 +30,8 @@ struct subject {
 	struct named_text *labels;
 	struct average cpus;
 	struct prediction prediction;
+	bool is_accounted;
+	usec_t starts_by; /* a requested start is no downtime until then; 0: it has run since */
 };
 
 struct planning {
@@ -98,6 +100,8 @@ void load_observe(struct study *s, struct history_table *ret);
 void load_read_hours(const struct study *s, const struct view_vm *vm, size_t n, struct sizing_hour *ret);
 /* The higher of the measured and the predicted load. */
 float load_of_vm(const struct study *s, const struct view_vm *vm);
+/* The limits keep the largest node in reserve. They are NaN while a node is missing. */
+struct history_point load_of_cluster(const struct view *v);
 
 /* ---- usage.c ---- */
 

@@ -105,8 +105,7 @@ static void add_rows(struct history_table *t, struct buf *rows)
 	buf_free(rows);
 }
 
-/* The limits keep the largest node in reserve. They are unknown while a node is missing. */
-static struct history_point cluster_point(const struct view *v)
+struct history_point load_of_cluster(const struct view *v)
 {
 	struct history_point point = {{0, 0, 0, 0, NAN, DISK_LIMIT, NAN}};
 	float *values = point.values, most_cpus = 0, most_memory = 0;
@@ -185,7 +184,7 @@ void load_observe(struct study *s, struct history_table *ret)
 	struct planning *p = s->m->planning;
 	usec_t now = clock_boottime(), elapsed = p->observed_at ? now - p->observed_at : 0;
 	struct history_row cluster = {.key = history_key("cluster", "")};
-	struct history_point point = cluster_point(&s->view);
+	struct history_point point = load_of_cluster(&s->view);
 	struct buf owners = {0}, others = {0};
 
 	p->observed_at = now;

@@ -16,6 +16,7 @@ struct usage_query {
 	char label[NAME_BYTES_MAX];  /* to group by; "": by project */
 	double target;               /* of availability, in percent; 0: that of the price list */
 	struct project_set projects;
+	char missing_project[NAME_BYTES_MAX]; /* the selected one if it does not exist; a deleted one has usage */
 };
 
 /* Each @r is answered once. */

@@ -12,6 +12,7 @@
 #define MONTH_HOURS     730
 #define DEFAULT_TARGET  99.9
 #define BUDGETS_EVERY   (15 * USEC_PER_SEC)
+#define START_TIME      (30 * USEC_PER_SEC)
 #define REPORT_ROWS_MAX 2048
 
 /* ---- accounting ---- */
@@ -27,6 +28,18 @@ static void add_rate(struct ledger_table *rates, const struct subject *subject, 
 	}
 }
 
+static bool should_run(const struct view *v, const struct view_vm *vm, bool runs, struct subject *subject)
+{
+	bool is_wanted = vm->is_wanted && vm->gen > 0 && !v->is_shut_down;
+
+	if (!is_wanted || (!subject->is_accounted && vm->gen == 1))
+		subject->starts_by = clock_boottime() + START_TIME;
+	if (is_wanted && runs)
+		subject->starts_by = 0;
+	subject->is_accounted = true;
+	return is_wanted && clock_boottime() >= subject->starts_by;
+}
+
 void usage_account(struct study *s)
 {
 	const struct view *v = &s->view;
@@ -34,7 +47,7 @@ void usage_account(struct study *s)
 
 	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++) {
 		uint64_t runs = vm->owner && view_vm_up(v, vm) != 0;
-		uint64_t is_wanted = vm->is_wanted && vm->gen > 0 && !v->is_shut_down;
+		uint64_t is_wanted = should_run(v, vm, runs, subject_of(s, false, vm->name));
 		const struct ledger_row row = {.counters = {runs, runs * vm->vcpus, runs * (vm->memory_bytes >> 20), 0,
 							    is_wanted, is_wanted && !runs}};
 
@@ -97,6 +110,7 @@ struct usage_report {
 	struct ledger_table groups; /* named by their @value */
 	struct ledger_row total;
 	uint64_t measured_sec;
+	bool has_rows;
 };
 
 static void pack_date(struct pack *p, const char *key, uint32_t day)
@@ -142,6 +156,7 @@ static void report_day(struct usage_report *r, uint32_t number)
 
 		if (!project_set_has(&r->query.projects, row.project))
 			continue;
+		r->has_rows = true;
 		if (!row.label[0]) {
 			add_counters(&sum, &row);
 			memcpy(row.value, row.project, sizeof row.value);
@@ -203,6 +218,9 @@ static void report_run(struct study *s)
 	pack_map(p);
 	pack_figures(r, &r->total);
 	pack_end(p);
+	if (r->query.missing_project[0] && !r->has_rows)
+		(void)err_set(&s->error, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)",
+			      r->query.missing_project);
 	free(r->groups.rows);
 }
 

@@ -122,6 +122,9 @@ class History(Case):
                     c.vm_yaml(vm, extra="networks: []\nplacement: {nodes: [%s]}\n" % ("n1" if vm == "busy" else "n9")))
         self.addCleanup(self.remove, "idle", "busy", "large")
         c.command(1, "vm", "set", "large", "vcpus=8", "memory=2GiB")
+        self.assertGreater(c.kedge(c.leader(), "capacity", "--forecast")["resources"][1]["current"], 2 * GIB)
+        self.assertIn("cannot be combined",
+                      c.command(1, "vm", "set", "large", "size=small", "vcpus=2", check=False).stderr)
         image = pathlib.Path(c.root, "image.raw")
         image.write_bytes(os.urandom(1 << 20))
         c.command(1, "image", "add", "old", str(image))
@@ -187,6 +190,7 @@ class Usage(Case):
         for args in (["2026-13"], ["--since", "2026-02-30"], ["1999-01"], ["2999-01"], ["--by", "vm"],
                      ["--by", "label:"], ["--target", "101"], ["--csv", "--json"]):
             self.assertEqual(self.c.command(1, "usage", *args, check=False).returncode, 2, args)
+        self.assertIn("not found", self.c.command(1, "usage", "--project", "typo", check=False).stderr)
         for price in ("-1", "1e3", "nan", "'0,5'", "1.2.3", "."):
             done = self.c.apply(1, "{kind: price-list, name: default, vcpu-hour: %s}" % price, check=False)
             self.assertIn("must be a number", done.stderr)
