@@ -137,7 +137,7 @@ static int make_card(struct lan *lan, const char *listen, bool is_managed, const
 	fd = open_device(device);
 	if (lan_device_up(device, &e) < 0)
 		fail(device, e.text);
-	lan_watch(lan, "guest", device, mac);
+	lan_watch(lan, "guest", device, mac, "");
 	return fd;
 }
 

@@ -7,6 +7,7 @@
 #include "cli/placement.h"
 #include "cli/size.h"
 #include "cli/vm_set.h"
+#include "cli/wait_held.h"
 #include "gitops/gitops.h"
 
 #include <errno.h>
@@ -199,6 +200,8 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 			rc = wait_until_so(args, kind, text_of(c, "name", name, sizeof name), e);
 		else if (strcmp(kind, VM_SET_KIND) == 0)
 			rc = vm_set_wait(args, text_of(c, "name", name, sizeof name), e);
+		else if (strcmp(kind, BALANCER_KIND) == 0 || strcmp(kind, VPN_KIND) == 0)
+			rc = wait_until_held(args, kind, text_of(c, "name", name, sizeof name), e);
 	}
 	return rc;
 }

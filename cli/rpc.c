@@ -211,6 +211,14 @@ static bool passes(int rc)
 	       rc == PROTO_E_UNREACHABLE;
 }
 
+static void tell_site(struct waiting *w, int rc)
+{
+	if (rc != PROTO_E_UNREACHABLE || !relay_site || !w->tell_at || clock_boottime() < w->tell_at)
+		return;
+	w->tell_at = 0;
+	(void)fprintf(stderr, "kedge: cannot reach site %s, retrying\n", relay_site);
+}
+
 int rpc_call(const struct rpc_target *to, const char *method, const struct buf *params, usec_t timeout,
 	     struct rpc_answer *ret, struct err *e)
 {
@@ -238,10 +246,7 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 			*e = no_leader;
 		if (!passes(rc) || clock_boottime() + AGAIN_AFTER >= w.deadline)
 			return rc == PROTO_E_TIMED_OUT && no_leader.code ? no_leader.code : rc;
-		if (rc == PROTO_E_UNREACHABLE && relay_site && w.tell_at && clock_boottime() >= w.tell_at) {
-			w.tell_at = 0;
-			(void)fprintf(stderr, "kedge: site %s is not connected to the hub, retrying\n", relay_site);
-		}
+		tell_site(&w, rc);
 		(void)nanosleep(&pause, NULL);
 	}
 }

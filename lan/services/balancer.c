@@ -79,7 +79,7 @@ void balancer_look(struct service *s, const char *listen)
 	    attach(&b->backend_network, listen, s->address, &s->back, &s->error) == 0 &&
 	    (!is_neighbour(&s->front, s->address) || links_is_gateway(b->address)))
 		(void)err_set(&s->error, -EADDRNOTAVAIL,
-			      "%s is not a free address in the subnet of '%s'; recreate the load balancer with another",
+			      "%s is outside the subnet of '%s', or reserved; recreate it with another address",
 			      b->address, s->front.interface);
 	if (s->error.code)
 		s->front.index = 0;

@@ -111,6 +111,7 @@ class ThreeSites(HubCase):
         late.kill_node(1)
         self.wait_health("c", "offline")
         self.refused("site 'c' is offline", "--site", "c", "--timeout", "2s", "status")
+        self.refused("cannot reach site c, retrying", "--site", "c", "--timeout", "6s", "status")
         self.c.apply(None, documents(*({"kind": "fleet-rollout", "name": name, "soak": "1s", "documents": VM % name}
                                        for name in ("one", "two"))))
         self.wait_rollout(name="one", state="complete", passed=2, sites=3)

@@ -94,6 +94,23 @@ class Address(Case):
                 self.assertEqual(senders(), [old, self.holder()], name)
             self.until(lambda: "boot=" in self.inside("web", "timeout 5 wget -qO- " + ADDRESS), "a guest reaches it")
 
+    def test_a_backend_migrates_to_and_from_the_holder(self):
+        """Neither side's ARP entries expire here, so only Kedge can correct them."""
+        self.start_vm("web", self.with_agent(labels={"app": "web"}))
+        self.publish(match_labels={"app": "web"})
+        holder = self.holder(up=1)
+        setting = "cd /proc/sys/net/ipv4/neigh/eth0 && echo %d >delay_first_probe_time && echo ok"
+        self.until(lambda: self.inside("web", setting % 1000), "the guest agent runs")
+        self.run_in(self.c.node(holder).namespace, "sh", "-c", setting % 1000)
+        self.addCleanup(self.run_in, self.c.node(holder).namespace, "sh", "-c", setting % 5)
+        for node in holder % 3 + 1, holder, holder % 3 + 1:
+            if self.c.runs_on("web") != node:
+                self.kedge("vm", "move", "web", "--to", "n%d" % node)
+            self.until(lambda: traffic.attempt(self.pc, ADDRESS), "it serves from n%d" % node)
+
+    def apply_and_wait(self, document):
+        return self.c.command(None, "apply", "--wait", "-f", "-", text=json.dumps(document), check=False, timeout=150)
+
     def test_invalid_ones_are_refused(self):
         self.publish(address=ADDRESS)
         self.apply({"kind": "project", "name": "shop"})
@@ -107,9 +124,11 @@ class Address(Case):
             self.assertIn(error, self.apply(document, check=False).stderr)
         vm = {"kind": "vm", "name": "x", **template(networks=[{"network": "lan", "address": ADDRESS}])}
         self.assertIn("a load balancer already has", self.apply(vm, check=False).stderr)
-        self.apply(balancer(name="far", address="10.78.0.1"))
+        self.assertEqual(self.apply_and_wait(balancer()).returncode, 0)
+        done = self.apply_and_wait(balancer(name="far", address="10.78.0.1"))
         self.addCleanup(self.kedge, KIND, "rm", "far")
-        self.until(lambda: "not a free address in the subnet" in self.alerts("far")["load-balancer-down"], "an alert")
+        self.assertIn("outside the subnet", done.stderr)
+        self.until(lambda: "outside the subnet" in self.alerts("far")["load-balancer-down"], "an alert")
 
 
 class Managed(Case):
