@@ -70,7 +70,7 @@ class SingleNode(Case):
         self.wait_ping(c.node(1).namespace, address)
         c.wait_for(lambda: self.answers("till") == address, 30, "the new kedged reports the address")
 
-        for damage in "true", "ip route del {0}; ip neigh flush to {0} nud permanent":  # the latter as release 0.4 does
+        for damage in "true", "ip route del {0}; ip neigh flush to {0} nud permanent":  # release 0.4 may do the latter
             c.signal(1, "kedged", signal.SIGTERM)
             c.node(1).kedged.wait()
             self.assertEqual(self.on(1, "ip route show " + address), route)
