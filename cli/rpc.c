@@ -211,11 +211,11 @@ static bool passes(int rc)
 	       rc == PROTO_E_UNREACHABLE;
 }
 
-static void tell_site(struct waiting *w, int rc)
+static void tell_site(usec_t *at, int rc)
 {
-	if (rc != PROTO_E_UNREACHABLE || !relay_site || !w->tell_at || clock_boottime() < w->tell_at)
+	if (rc != PROTO_E_UNREACHABLE || !relay_site || clock_boottime() < *at)
 		return;
-	w->tell_at = 0;
+	*at = USEC_INFINITY;
 	(void)fprintf(stderr, "kedge: cannot reach site %s, retrying\n", relay_site);
 }
 
@@ -225,6 +225,7 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 	const struct timespec pause = {0, (long)(AGAIN_AFTER * 1000)};
 	struct waiting w = {to, clock_boottime() + timeout, clock_boottime() + PATIENCE};
 	struct err no_leader = {0}; /* what the agent said before it had no time left to say so again */
+	usec_t tell_site_at = w.tell_at;
 	bool was_connected = false;
 	int rc;
 
@@ -246,7 +247,7 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 			*e = no_leader;
 		if (!passes(rc) || clock_boottime() + AGAIN_AFTER >= w.deadline)
 			return rc == PROTO_E_TIMED_OUT && no_leader.code ? no_leader.code : rc;
-		tell_site(&w, rc);
+		tell_site(&tell_site_at, rc);
 		(void)nanosleep(&pause, NULL);
 	}
 }
