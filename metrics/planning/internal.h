@@ -53,6 +53,7 @@ struct planning {
 	struct ledger ledger;
 	usec_t observed_at, next_save, next_repair;
 	uint64_t sized_hour;
+	bool has_accounted; /* so that a subject without is_accounted is a new VM */
 };
 
 /* ---- study.c ---- */

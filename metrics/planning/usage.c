@@ -28,11 +28,12 @@ static void add_rate(struct ledger_table *rates, const struct subject *subject, 
 	}
 }
 
-static bool should_run(const struct view *v, const struct view_vm *vm, bool runs, struct subject *subject)
+static bool should_run(const struct study *s, const struct view_vm *vm, bool runs)
 {
-	bool is_wanted = vm->is_wanted && vm->gen > 0 && !v->is_shut_down;
+	bool is_wanted = vm->is_wanted && vm->gen > 0 && !s->view.is_shut_down;
+	struct subject *subject = subject_of(s, false, vm->name);
 
-	if (!is_wanted || (!subject->is_accounted && vm->gen == 1))
+	if (!is_wanted || (!subject->is_accounted && s->m->planning->has_accounted))
 		subject->starts_by = clock_boottime() + START_TIME;
 	if (is_wanted && runs)
 		subject->starts_by = 0;
@@ -47,7 +48,7 @@ void usage_account(struct study *s)
 
 	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++) {
 		uint64_t runs = vm->owner && view_vm_up(v, vm) != 0;
-		uint64_t is_wanted = should_run(v, vm, runs, subject_of(s, false, vm->name));
+		uint64_t is_wanted = should_run(s, vm, runs);
 		const struct ledger_row row = {.counters = {runs, runs * vm->vcpus, runs * (vm->memory_bytes >> 20), 0,
 							    is_wanted, is_wanted && !runs}};
 
@@ -61,6 +62,7 @@ void usage_account(struct study *s)
 			add_rate(&rates, vm ? vm : subject_of(s, true, volume->name),
 				 (struct ledger_row){.counters[USAGE_DISK] = (volume->size >> 20) * volume->wanted});
 	}
+	s->m->planning->has_accounted = true;
 	ledger_advance(&s->m->planning->ledger, s->now_sec, &rates, v->is_shut_down);
 	free(rates.rows);
 }

@@ -186,6 +186,25 @@ class Usage(Case):
         report = web.client(c, role="viewer").ok("GET", "/v1/usage?by=label:team")
         self.assertEqual([group["name"] for group in report["groups"]], [formula, None])
 
+    def test_only_a_slow_start_is_downtime(self):
+        """A stopped VM that no node can start stands for one that is still starting."""
+        c = self.c
+
+        def figures():
+            return self.groups(1, "--by", "label:start").get("slow", {})
+
+        c.create("slow", extra=DISK + "labels: {start: slow}\n")
+        self.addCleanup(c.delete, "slow")
+        c.wait_for(lambda: figures().get("vm_hours"), 60, "it has run")
+        c.command(1, "vm", "kill", "slow")
+        c.command(1, "vm", "set", "slow", "placement.nodes=[n9]")
+        hours = c.kedge(1, "usage")["measured_hours"]
+        c.wait_for(lambda: c.kedge(1, "usage")["measured_hours"] > hours + 8 / 3600, 60, "its stop is sampled")
+        before = figures()["downtime_sec"]
+        c.command(1, "vm", "start", "slow")
+        c.holds_for(lambda: figures()["downtime_sec"] == before, 12, "the start is no downtime")
+        c.wait_for(lambda: figures()["downtime_sec"] > before, 60, "it becomes downtime")
+
     def test_refuses_bad_input(self):
         for args in (["2026-13"], ["--since", "2026-02-30"], ["1999-01"], ["2999-01"], ["--by", "vm"],
                      ["--by", "label:"], ["--target", "101"], ["--csv", "--json"]):

@@ -53,11 +53,12 @@ class Members(Sets, test_networks.Shop):
         self.assertIn('kedge_vm_set_ready_members{vm_set="web"} 3', c.command(c.leader(), "metrics").stdout)
 
     def test_an_update_keeps_the_spread(self):
-        self.apply(vm_set("wide", template(memory="128MiB"), count=3))
+        """No NICs, because a node whose guests wait for DHCP is avoided. Smaller members free their nodes' memory."""
+        self.apply(vm_set("wide", template(memory="128MiB", networks=[]), count=3))
         self.addCleanup(self.remove, "wide")
         self.reach("wide")
         self.assertIn("total number", self.c.command(None, "vm-set", "scale", "wide", "+1", check=False).stderr)
-        self.apply(vm_set("wide", template(), count=3))  # smaller, so that an updated node has the most free memory
+        self.apply(vm_set("wide", template(networks=[]), count=3))
         self.assertEqual(sorted(m["node"] for m in self.members("wide").values()), ["n1", "n2", "n3"])
 
     def test_a_member_on_a_lost_node_is_not_unhealthy(self):
