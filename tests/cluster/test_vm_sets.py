@@ -192,7 +192,8 @@ class Upgrade(test_previous_release.Upgrade):
             self.install(node.number, harness.BUILD)
         c.wait_for(lambda: c.status()["level"] >= 9, 60, "the feature level rises")
         for document in documents:
-            c.apply(1, document, True, "--wait")
+            c.apply(1, document)  # no node can hold an address on loopback, so --wait would fail
+        c.command(1, "vm-set", "wait", "web")
         c.wait_for(self.states_agree, 30, "all nodes have the same state")
 
 
