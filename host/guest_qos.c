@@ -150,11 +150,15 @@ static void measured(struct guests *g, struct guest *guest, const struct hypervi
 	struct guest_qos *q = &guest->qos;
 	usec_t period = q->wanted.period, now = clock_boottime();
 	bool is_urgent = now < q->next_tune || (period && period < MEASURE_EVERY);
+	uint64_t usable = ev->use.usable_bytes ? ev->use.usable_bytes : q->use.usable_bytes;
 
 	q->next_measure = now + (is_urgent ? MEASURE_SOON : MEASURE_EVERY);
 	if (ev->code < 0 || !row)
 		return;
 	q->use = ev->use;
+	q->use.usable_bytes = usable;
+	if (usable && usable < q->use.memory_bytes)
+		q->use.memory_bytes = usable;
 	if (period && q->period_start.at) {
 		if (q->use.at - q->period_start.at < period)
 			return;

@@ -89,6 +89,7 @@ struct hypervisor_use {
 	usec_t at, cpu_time;
 	uint32_t vcpus;
 	uint64_t memory_bytes, available_bytes;
+	uint64_t usable_bytes; /* the most memory that its kernel can use; 0: its agent did not respond */
 	bool has_available;
 };
 

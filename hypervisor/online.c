@@ -67,20 +67,19 @@ static void read_balloon(virDomainPtr dom, struct hypervisor_use *use)
 }
 
 /* A kernel without memory hot-plug lists no blocks, and ignores the modules that QEMU has added. */
-static void limit_to_boot_memory(virDomainPtr dom, struct hypervisor_use *use)
+static uint64_t read_boot_memory(virDomainPtr dom)
 {
 	json_int_t bytes = 0;
 	json_t *response;
 	char *text = NULL;
 
 	if (virDomainQemuMonitorCommand(dom, "{\"execute\": \"query-memory-size-summary\"}", &text, 0) < 0)
-		return;
+		return 0;
 	response = json_loads(text, 0, NULL);
-	if (json_unpack(response, "{s{sI}}", "return", "base-memory", &bytes) == 0 &&
-	    (uint64_t)bytes < use->memory_bytes)
-		use->memory_bytes = (uint64_t)bytes;
+	(void)json_unpack(response, "{s{sI}}", "return", "base-memory", &bytes);
 	json_decref(response);
 	free(text);
+	return (uint64_t)bytes;
 }
 
 void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
@@ -104,8 +103,8 @@ void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 	if (vm->platform.qos.max_memory) {
 		online = set_online(dom, &blocks, INT64_MAX);
 		read_balloon(dom, &ev->use);
-		if (online == 0)
-			limit_to_boot_memory(dom, &ev->use);
+		if (online >= 0)
+			ev->use.usable_bytes = online > 0 ? UINT64_MAX : read_boot_memory(dom);
 	}
 	(void)virDomainFree(dom);
 }

@@ -148,7 +148,14 @@ class WithoutHotPlug(harness.ClusterCase):
         c.command(1, "vm", "set", "old", "memory=256MiB")
         state = pathlib.Path(c.node(1).dir, "libvirt/run/qemu/old.xml")
         c.wait_for(lambda: "model='dimm'" in state.read_text("utf-8"), 60, "QEMU has the memory")
-        c.holds_for(lambda: "memory" in str(c.vm(1, "old")["next_start"]), 5, "it waits for the next start")
+
+        def is_pending():
+            return "memory" in str(c.vm(1, "old")["next_start"])
+
+        c.wait_for(is_pending, 60, "the node has reported the change")
+        c.holds_for(is_pending, 4, "it waits for the next start")
+        c.command(1, "vm", "exec", "old", "--timeout", "3", "--", "sh", "-c", "kill -STOP $PPID", check=False)
+        c.holds_for(is_pending, 15, "it still waits while the agent does not respond")
 
 
 class Cgroups(harness.ClusterCase):
