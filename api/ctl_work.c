@@ -97,7 +97,7 @@ static void run_list(struct request *r)
 
 void ctl_answer_now(struct request *r)
 {
-	if (!ctl_admit(r))
+	if (placement_defers(r->ctl->api, r->method) || !ctl_admit(r))
 		return;
 	if (r->method->local) {
 		ctl_move(r, REQUEST_LOCAL);

@@ -429,6 +429,19 @@ static void a_deferred_change_is_planned_after_the_failover(void **state KEDGE_U
 	assert_int_equal(n_errors, 0);
 }
 
+static void a_deferred_read_is_answered_after_the_failover(void **state KEDGE_UNUSED)
+{
+	is_failover_near = true;
+	ask(NET_ROLE_OPERATOR, "list");
+	(void)finish();
+	is_failover_near = false;
+	assert_int_equal(n_begun, 0);
+	now += USEC_PER_SEC;
+	(void)finish();
+	assert_int_equal(rows_told, ROWS);
+	assert_int_equal(n_errors, 0);
+}
+
 /* In the end it takes one long turn, or it would never be done. */
 static void a_new_state_is_told_from_its_beginning(void **state KEDGE_UNUSED)
 {
@@ -532,6 +545,7 @@ int main(void)
 		TEST(a_long_list_takes_several_turns),
 		TEST(a_long_change_becomes_one_entry),
 		TEST(a_deferred_change_is_planned_after_the_failover),
+		TEST(a_deferred_read_is_answered_after_the_failover),
 		TEST(a_new_state_is_told_from_its_beginning),
 		TEST(a_change_that_cannot_finish_is_refused),
 		TEST(many_requests_share_a_turn),
