@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The gateway of a managed network has the same IP address on every node, but another MAC address. A guest that has
  * migrated would keep routing through its previous node, which may be about to power off. */
+#include "lan/arp_packet.h"
 #include "lan/inspect.h"
 #include "lan/lan.h"
 
@@ -46,8 +47,7 @@ void lan_announce_gateway(const char *device)
 	struct {
 		struct ether_header header;
 		struct ether_arp arp;
-	} frame = {.header.ether_type = htons(ETHERTYPE_ARP),
-		   .arp.ea_hdr = {htons(ARPHRD_ETHER), htons(ETHERTYPE_IP), ETH_ALEN, 4, htons(ARPOP_REQUEST)}};
+	} frame = {.header.ether_type = htons(ETHERTYPE_ARP)};
 	char bridge[IFNAMSIZ];
 	struct inspect_link link;
 	struct ether_addr mac;
@@ -62,9 +62,7 @@ void lan_announce_gateway(const char *device)
 		return;
 	memset(frame.header.ether_dhost, 0xff, ETH_ALEN);
 	memcpy(frame.header.ether_shost, &mac, ETH_ALEN);
-	memcpy(frame.arp.arp_sha, &mac, ETH_ALEN);
-	memcpy(frame.arp.arp_spa, &gateway, sizeof gateway);
-	memcpy(frame.arp.arp_tpa, &gateway, sizeof gateway);
+	frame.arp = arp_request(&mac, gateway, gateway);
 	fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return;

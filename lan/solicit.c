@@ -2,6 +2,7 @@
  * ARP requests to guests. A node has one MAC address for its own guests and another for all other hosts (own.c), so a
  * migration invalidates the guest's entries for two nodes. A request corrects the entry for its sender. The reply
  * confirms an address that the guest had before a migration or a restart of kedged. */
+#include "lan/arp_packet.h"
 #include "lan/inspect.h"
 #include "lan/lan_internal.h"
 
@@ -37,7 +38,7 @@ static in_addr_t source_for(const char *interface, in_addr_t target)
 
 void lan_solicit(const struct card *card, const char *from, const char *address)
 {
-	struct ether_arp arp = {.ea_hdr = {htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN, 4, htons(ARPOP_REQUEST)}};
+	struct ether_arp arp;
 	struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ARP), .sll_halen = ETH_ALEN};
 	in_addr_t target, source = inet_pton(AF_INET, address, &target) == 1 ? source_for(card->at, target) : 0;
 	struct ether_addr own, guest;
@@ -51,9 +52,7 @@ void lan_solicit(const struct card *card, const char *from, const char *address)
 		return;
 	to.sll_ifindex = (int)link.index;
 	memcpy(to.sll_addr, &guest, ETH_ALEN);
-	memcpy(arp.arp_sha, &own, ETH_ALEN);
-	memcpy(arp.arp_spa, &source, sizeof source);
-	memcpy(arp.arp_tpa, &target, sizeof target);
+	arp = arp_request(&own, source, target);
 	fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * ARP for the addresses of load balancers. No interface has them, so a node without its rules does not answer at all.
  * Guests behind macvtap devices reach their own node only through its macvlan device (lan/own.c). */
+#include "lan/arp_packet.h"
 #include "lan/inspect.h"
 #include "lan/links.h"
 #include "lan/services/internal.h"
@@ -26,19 +27,18 @@ static void claim(int fd, const char *interface, uint32_t address, const void *t
 				 .sll_protocol = htons(ETH_P_ARP),
 				 .sll_ifindex = (int)link.index,
 				 .sll_halen = ETH_ALEN};
-	struct ether_arp arp = {.ea_hdr = {htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN, sizeof address,
-					   htons(request ? ARPOP_REPLY : ARPOP_REQUEST)}};
+	struct ether_arp arp;
 	struct ether_addr own;
 
 	if (!ether_aton_r(link.mac, &own))
 		return;
-	address = htonl(address);
 	memcpy(to.sll_addr, to_mac, ETH_ALEN);
-	memcpy(arp.arp_sha, &own, ETH_ALEN);
-	memcpy(arp.arp_spa, &address, sizeof address);
-	memcpy(arp.arp_tpa, request ? request->arp_spa : arp.arp_spa, sizeof address);
-	if (request)
+	arp = arp_request(&own, htonl(address), htonl(address));
+	if (request) {
+		arp.arp_op = htons(ARPOP_REPLY);
 		memcpy(arp.arp_tha, request->arp_sha, ETH_ALEN);
+		memcpy(arp.arp_tpa, request->arp_spa, sizeof address);
+	}
 	(void)sendto(fd, &arp, sizeof arp, 0, (const struct sockaddr *)&to, sizeof to);
 }
 
