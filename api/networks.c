@@ -234,9 +234,8 @@ static int validate(struct plan *plan, struct mistake *m)
 
 /* ---- addresses in managed ones ---- */
 
-/* Of the network @name, as the store or this request has it; false: it is not managed. */
-static bool find_subnet(struct api *api, const struct apply_places *places, const char *name, uint32_t *first,
-			uint32_t *last)
+bool network_find_subnet(struct api *api, const struct apply_places *places, const char *name, uint32_t *first,
+			 uint32_t *last)
 {
 	struct network_spec *s;
 	bool found;
@@ -307,7 +306,7 @@ bool network_choose(struct api *api, struct apply_places *places, const struct v
 	for (size_t i = 0; i < new->n_networks; i++) {
 		struct vm_card *card = &new->networks[i];
 		uint32_t first = 0, last = 0, address;
-		bool is_managed = find_subnet(api, places, card->network, &first, &last);
+		bool is_managed = network_find_subnet(api, places, card->network, &first, &last);
 		const char *wrong = card->address[0] ? check_address(places, card->address, first, last) : NULL;
 		struct in_addr in;
 

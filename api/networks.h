@@ -23,4 +23,8 @@ int network_list(struct api *api, const struct msgpack_object *params, struct pa
 /* @network as it is on the node called @node. False: there is none of that name. */
 bool network_on(struct store *store, const char *network, const char *node, struct lan_network *ret);
 
+/* [loop] The addresses of a managed network, in the store or in an earlier document of the request. */
+bool network_find_subnet(struct api *api, const struct apply_places *places, const char *name, uint32_t *first,
+			 uint32_t *last);
+
 #endif

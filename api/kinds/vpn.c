@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for VPNs. */
 #include "api/apply.h"
-#include "api/apply_networks.h"
+#include "api/networks.h"
 #include "api/services.h"
 
 #include <stdio.h>
@@ -15,11 +15,18 @@ static int validate(struct plan *plan, struct mistake *m)
 	const struct resource_key key = resource_key(VPN_KIND, plan->name);
 	unsigned long listen = strtoul(strrchr(plan->api->listen, ':') + 1, NULL, 10);
 	const struct vpn_spec *vpn = plan->spec;
+	uint32_t first, last;
+	const char *hidden;
 	char port[12];
 
 	(void)snprintf(port, sizeof port, "%u", vpn->port);
-	if (!apply_network_is_managed(plan->api, plan->places, vpn->network))
+	if (!network_find_subnet(plan->api, plan->places, vpn->network, &first, &last))
 		return mistake_set(m, NULL, "'%s' is not a managed network (kedge network ls)", vpn->network);
+	hidden = vpn_subnet_within(vpn, first, last);
+	if (hidden)
+		return mistake_set(m, NULL,
+				   "subnets must be the networks behind the peer, but %s is part of network '%s'",
+				   hidden, vpn->network);
 	if (service_value_is_taken(plan->api, plan->places->documents, &key, "network", vpn->network))
 		return mistake_set(m, NULL, "network '%s' already has a VPN: add the peers there", vpn->network);
 	if (vpn->port == listen || vpn->port == listen + 1 || vpn->port == VXLAN_PORT ||

@@ -34,6 +34,19 @@ static bool parse(const char *text, char separator, uint32_t *ret_address, unsig
 	return true;
 }
 
+const char *vpn_subnet_within(const struct vpn_spec *vpn, uint32_t first, uint32_t last)
+{
+	unsigned long prefix;
+	uint32_t address;
+
+	for (const struct vpn_peer *p = vpn->peers; p < vpn->peers + vpn->n_peers; p++)
+		for (size_t i = 0; i < p->n_subnets; i++)
+			if (parse(p->subnets[i].subnet, '/', &address, &prefix) && prefix <= 32 && address >= first &&
+			    (address | (uint64_t)UINT32_MAX >> prefix) <= last)
+				return p->subnets[i].subnet;
+	return NULL;
+}
+
 static const char *find_error(const struct vpn_peer *p)
 {
 	unsigned long number;

@@ -221,7 +221,8 @@ class Managed(Case):
         self.assertEqual(done.returncode, 0, done.stderr)
         peer = {"name": "hq", "public-key": theirs, "endpoint": PC + ":5000", "subnets": ["172.20.0.0/16"]}
         vpn = {"kind": "vpn", "name": "company", "network": "site", "secret": "key", "peers": [peer]}
-        for field, value in (("public-key", "x"), ("endpoint", PC + ":1 x"), ("subnets", ["172.20.0.1/16"])):
+        for field, value in (("public-key", "x"), ("endpoint", PC + ":1 x"), ("subnets", ["172.20.0.1/16"]),
+                             ("subnets", ["10.8.0.0/24"])):
             self.assertIn(field + " must", self.apply({**vpn, "peers": [{**peer, field: value}]}, check=False).stderr)
         self.apply(vpn)
         server = self.enterContext(traffic.open_socket(self.pc))
