@@ -74,6 +74,7 @@ int command_delete(const struct args *args, struct err *e)
 	else if (rc == 0)
 		(void)printf("%s %s: deleted%s\n", kind, args->words[1],
 			     strcmp(kind, "vm") == 0 ? " (a running VM is shut down first; its disks remain as volumes)"
+			     : named == &vm_set_kind ? " with its members (their disks remain as volumes)"
 			     : strcmp(kind, "volume") == 0 ? " with its data"
 							   : "");
 	rpc_free(&answer);

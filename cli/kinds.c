@@ -116,6 +116,7 @@ static const struct {
 } status_columns[] = {
 	{&identity_provider_kind, {"type", "state"}},
 	{&source_kind, {"state"}},
+	{&budget_kind, {"spent"}},
 	{&vm_set_kind, {"state", "desired", "ready", "updated"}},
 	{&load_balancer_kind, {"state", "node", "up", "down"}},
 	{&vpn_kind, {"state", "node", "up", "down"}},

@@ -166,6 +166,7 @@ class Usage(Case):
         shop = self.groups()["shop"]
         self.assertAlmostEqual(shop["cost"], shop["vcpu_hours"] * 3600, delta=0.5)
         self.assertAlmostEqual(shop["memory_gib_hours"], shop["vcpu_hours"] / 8, delta=0.0002)
+        self.assertRegex(c.kedge(1, "budget", "ls", json=False), r"tight +\d+(\.\d\d?)? +9.5")
         self.assertIn('kedge_budget_amount{budget="tight"} 9.5', c.kedge(1, "metrics", json=False))
 
         c.kill_node(3)
