@@ -136,6 +136,8 @@ static void note_cell(struct table *t, const struct msgpack_object *node)
 		table_cell(t, "can be switched off%s", value_of(node, "load") > 0 ? " after the moves" : "");
 	else if (flag_of(node, "overheating"))
 		table_cell(t, "overheating");
+	else if (text_of(node, "overloaded_because", text, sizeof text)[0])
+		table_cell(t, "stays above the threshold: %s", text);
 	else if (text_of(node, "needed_because", text, sizeof text)[0])
 		table_cell(t, "needed: %s", text);
 	else
@@ -151,8 +153,8 @@ static void print_balance(const struct msgpack_object *result)
 	char mode[16], strategy[16];
 	struct table t;
 
-	(void)printf("Balancing: %s, %s\n\n", text_of(result, "mode", mode, sizeof mode),
-		     text_of(result, "strategy", strategy, sizeof strategy));
+	(void)printf("Balancing: %s, %s; the load threshold is %.0f%%\n\n", text_of(result, "mode", mode, sizeof mode),
+		     text_of(result, "strategy", strategy, sizeof strategy), value_of(result, "threshold") * 100);
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
 		table_text_cell(&t, node, "name");

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Plans the moves of balancing on a copy of the view.
  *
- * Balancing settles because every move lowers the first of these that it changes: the VMs on hot nodes; the loads above
- * the threshold, highest first; the distance of the VMs from the end of the packing order. */
+ * Balancing settles because every move lowers the first of these that it changes: the VMs on flapping nodes; the pairs
+ * of a soft anti-affinity group that share a zone or a node; the VMs on hot nodes; the loads above the threshold,
+ * highest first; the distance of the VMs from the end of the packing order. */
 #include "scheduler/internal.h"
 
 #include <math.h>
@@ -122,6 +123,14 @@ static bool keeps_tolerance(struct search *s, const struct scheduler_forecast *s
 	return true;
 }
 
+static void try_move(struct search *s, size_t vm, node_id_t to, enum balance_cause cause)
+{
+	s->is_done[vm] = true;
+	make_move(s, vm, to, cause);
+	if (!keeps_tolerance(s, &s->plan->state, 0))
+		undo_moves(s, s->plan->n_moves - 1);
+}
+
 /* ---- spreading ---- */
 
 /* How urgent and useful the move is; 0: not at all. Half the tolerance remains as a margin against moving back. */
@@ -155,12 +164,55 @@ static bool spread_one(struct search *s)
 		}
 	if (!best.to || !spend(s, s->view->n_nodes))
 		return false;
-	s->is_done[best.vm] = true;
-	make_move(s, best.vm, best.to,
-		  s->in->hot & node_set_of(s->view->vms[best.vm].owner) ? BALANCE_HEAT : BALANCE_LOAD);
-	if (!keeps_tolerance(s, &s->plan->state, 0))
-		undo_moves(s, s->plan->n_moves - 1);
+	try_move(s, best.vm, best.to,
+		 s->in->hot & node_set_of(s->view->vms[best.vm].owner) ? BALANCE_HEAT : BALANCE_LOAD);
 	return true;
+}
+
+/* The reason of the VM that came closest to a move. */
+static const char *explain_load(const struct search *s, node_id_t id)
+{
+	static const char *const reasons[] = {
+		"its VMs have just started or moved, or are excluded from balancing",
+		"no other node has a load that is low enough",
+		"the less loaded nodes lack the VMs' disks, or are unsuitable (kedge vm explain)",
+		"a move would use up the reserve for a failover"};
+	size_t furthest = 0;
+
+	for (size_t vm = 0; vm < s->view->n_vms; vm++) {
+		if (s->view->vms[vm].owner != id || s->in->view->vms[vm].owner != id)
+			continue;
+		if (s->is_done[vm])
+			return reasons[3];
+		for (size_t i = 0; i < s->view->n_nodes && furthest < 2 && is_movable(s, vm); i++)
+			furthest = merit_of(s, vm, s->view->nodes[i].node) > 0 ? 2 : 1;
+	}
+	return reasons[furthest];
+}
+
+/* ---- separating ---- */
+
+static int crowding_at(const struct choice *c, node_id_t id)
+{
+	return c->zone_rivals[id] << 8 | c->rivals[id];
+}
+
+/* Failovers and replacements can leave the members of a soft anti-affinity group together. */
+static void separate(struct search *s, size_t i)
+{
+	const struct scheduler_vm *vm = &s->view->vms[i];
+	node_id_t best = vm->owner;
+	struct choice c;
+
+	if (!vm->rules.anti_affinity.id || !is_movable(s, i))
+		return;
+	rules_choice(&s->layout, vm, FOR_MIGRATION, &c);
+	for (const struct scheduler_node *to = s->view->nodes; to < s->view->nodes + s->view->n_nodes; to++)
+		if (crowding_at(&c, to->node) < crowding_at(&c, best) &&
+		    load_with(s, to->node, i, 1) <= s->in->threshold && may_move(s, i, to, false))
+			best = to->node;
+	if (best != vm->owner)
+		try_move(s, i, best, BALANCE_SEPARATE);
 }
 
 /* ---- packing ---- */
@@ -301,8 +353,13 @@ void scheduler_balance(const struct balance_input *in, struct balance_plan *ret)
 	}
 	while (ret->n_moves < BALANCE_MOVES_MAX && spread_one(&s))
 		;
+	for (size_t vm = 0; vm < in->view->n_vms && ret->n_moves < BALANCE_MOVES_MAX; vm++)
+		separate(&s, vm);
 	if (in->packs)
 		pack(&s);
-	for (node_id_t id = 1; id <= NODES_MAX; id++)
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		ret->after[id] = load_of(&s, id);
+		if (ret->after[id] > in->threshold && !ret->is_partial && ret->n_moves < BALANCE_MOVES_MAX)
+			ret->stays_loaded[id] = explain_load(&s, id);
+	}
 }

@@ -360,7 +360,7 @@ struct balance_input {
 	node_set_t voters;
 };
 
-enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_PACK };
+enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_SEPARATE, BALANCE_PACK };
 
 struct balance_move {
 	size_t vm;
@@ -374,9 +374,10 @@ struct balance_plan {
 	size_t n_moves;
 	struct balance_move moves[BALANCE_MOVES_MAX];
 	float before[NODES_MAX + 1], after[NODES_MAX + 1];
-	node_set_t spare;                      /* pack: after the moves, all of these can be switched off */
-	const char *needed_for[NODES_MAX + 1]; /* pack: why another available node cannot */
-	bool is_partial;                       /* the search reached its work limit */
+	node_set_t spare;                        /* pack: after the moves, all of these can be switched off */
+	const char *needed_for[NODES_MAX + 1];   /* pack: why another available node cannot */
+	const char *stays_loaded[NODES_MAX + 1]; /* why a node stays above the threshold */
+	bool is_partial;                         /* the search reached its work limit */
 
 	struct scheduler_forecast state, trial, failed; /* private */
 };

@@ -136,6 +136,9 @@ static void describe(const struct balancing *b, const struct balance_move *move,
 		(void)snprintf(ret, COMMAND_BYTES, "the load of %s is %.0f%%, and that of %s is %.0f%%",
 			       name_of(b, move->from), move->from_load * 100, name_of(b, move->to),
 			       move->to_load * 100);
+	else if (move->cause == BALANCE_SEPARATE)
+		(void)snprintf(ret, COMMAND_BYTES, "%s or its zone runs fewer VMs of the anti-affinity group",
+			       name_of(b, move->to));
 	else
 		(void)snprintf(ret, COMMAND_BYTES, "%s %s", name_of(b, move->from),
 			       move->cause == BALANCE_HEAT ? "is overheating" : "can be freed");
@@ -175,6 +178,7 @@ static void pack_node(struct balancing *b, const struct scheduler_node *node)
 	pack_kv_u64(&s->out, "replicas", replicas);
 	pack_kv_bool(&s->out, "spare", b->plan.spare & node_set_of(id));
 	pack_kv_str(&s->out, "needed_because", b->plan.needed_for[id]);
+	pack_kv_str(&s->out, "overloaded_because", b->plan.stays_loaded[id]);
 	pack_end(&s->out);
 }
 
@@ -189,6 +193,7 @@ static void balancing_run(struct study *s)
 	pack_map(&s->out);
 	pack_kv_str(&s->out, "mode", s->policy.balancing);
 	pack_kv_str(&s->out, "strategy", s->policy.balance_strategy);
+	study_pack(s, "threshold", b->input.threshold, 2);
 	pack_kv_bool(&s->out, "partial", b->plan.is_partial);
 	pack_key(&s->out, "nodes");
 	pack_array(&s->out);

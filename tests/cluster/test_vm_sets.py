@@ -45,6 +45,7 @@ class Members(Sets, test_networks.Shop):
         c.kill_node(leader)
         self.assertEqual(self.members("web", "halted", ready=3)["web-4"]["state"], "failed")
         self.assertIn("vm-set-halted", self.alerts("web"))
+        self.assertRegex(c.command(None, "vm-set", "show", "web").stdout, r"(?s)is halted.*web-1 .*outdated.*web-4 ")
         self.assertIn("halted", c.command(None, "vm-set", "wait", "web", check=False).stderr)
         c.start(leader)
         c.wait_formed()
@@ -59,7 +60,11 @@ class Members(Sets, test_networks.Shop):
         self.reach("wide")
         self.assertIn("total number", self.c.command(None, "vm-set", "scale", "wide", "+1", check=False).stderr)
         self.apply(vm_set("wide", template(networks=[]), count=3))
-        self.assertEqual(sorted(m["node"] for m in self.members("wide").values()), ["n1", "n2", "n3"])
+        members = {m["node"]: name for name, m in self.members("wide").items()}
+        self.assertEqual(sorted(members), ["n1", "n2", "n3"])
+        self.kedge("vm", "move", members["n3"], "--to", "n1")
+        self.until(lambda: [(m["vm"], m["to"]) for m in self.kedge("balance")["moves"]
+                            if "anti-affinity" in m["reason"]] == [(members["n1"], "n3")], "balancing restores it")
 
     def test_a_member_on_a_lost_node_is_not_unhealthy(self):
         c = self.c

@@ -18,18 +18,22 @@ static const struct situation {
 	const char *title, *nodes, *vms, *expected;
 	bool packs;
 	node_set_t hot, shunned;
+	const char *cause; /* a part of the reason why node 1 stays overloaded */
 } situations[] = {
 	{"below the threshold", "-,-,-", "a2 on=1, b3 on=1", .expected = ""},
 	{"CPU above the threshold", "-,-,-", "a3 on=1, b4 on=1, c1 on=2", .expected = "a3>3"},
 	{"memory above the threshold", "-,-,-", "a0 on=1, b0 on=1, c0 on=1, d0 on=2", .expected = "a0>3"},
 	{"within the tolerance", "-,-", "a5 on=1, b1 on=1, c5 on=2", .expected = ""},
-	{"a move would only shift the load", "-,-,-", "a8 on=1", .expected = ""},
+	{"a move would only shift the load", "-,-,-", "a8 on=1", .expected = "", .cause = "low enough"},
 	{"only to a replica", "-,-,-", "a3 on=1 disk=13, b4 on=1 disk=1, c1 on=3", .expected = "a3>3"},
 	{"hard anti-affinity", "-,-", "a3 on=1 apart=g, b4 on=1, c0 on=2 apart=g", .expected = "b4>2"},
 	{"soft anti-affinity", "-,-", "a3 on=1 apart=g soft, b4 on=1, c0 on=2 apart=g soft", .expected = "b4>2"},
-	{"affinity", "-,-", "a3 on=1 with=g, b4 on=1 with=g", .expected = ""},
+	{"a soft group is spread again", "-,-,-", "a0 on=1 apart=g soft, b0 on=1 apart=g soft, c0 on=2 apart=g soft", .expected = "a0>3"},
+	{"but not beyond the threshold", "-,-", "a1 on=1 apart=g soft, b1 on=1 apart=g soft, c5 on=2", .expected = ""},
+	{"nor to an equally crowded node", "-,-", "a0 on=1 apart=g soft, b0 on=1 apart=g soft, c0 on=2 apart=g soft", .expected = ""},
+	{"affinity", "-,-", "a3 on=1 with=g, b4 on=1 with=g", .expected = "", .cause = "unsuitable"},
 	{"unsuitable targets", "-,- drained,- down,- flapping,- emulated", "a3 on=1, b4 on=1", .expected = ""},
-	{"N+1 needs the free node", "-,-,-", "a4 on=1, b4 on=1, c0 on=2 size=4", .expected = ""},
+	{"N+1 needs the free node", "-,-,-", "a4 on=1, b4 on=1, c0 on=2 size=4", .expected = "", .cause = "reserve"},
 	{"a hot node sheds busy VMs", "-,-,-", "a0 on=1, b1 on=1", "b1>3", .hot = 1, .shunned = 2},
 	{"but overloads no other", "-,-", "a2 on=1, b5 on=2", "", .hot = 1},
 	{"spread frees nothing", "-,-,-,-", "a1 on=4", .expected = ""},
@@ -83,6 +87,8 @@ static void table(void **state KEDGE_UNUSED)
 		buf_append(&text, "\0", 2);
 		if (strcmp((char *)text.data + 1, s->expected) != 0)
 			fail_msg("%s: expected '%s', got '%s'", s->title, s->expected, (char *)text.data + 1);
+		if (s->cause)
+			assert_non_null(strstr(plan.stays_loaded[1], s->cause));
 		buf_free(&text);
 	}
 }

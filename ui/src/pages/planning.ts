@@ -13,7 +13,7 @@ import { badge, card, copyButton, empty, facts, heading, link, loaded, segmented
 interface Outlook { expected: number[]; low: number[]; high: number[]; limit_in_hours: number | null }
 interface Resource { name: string; unit: string; limit: number | null; history: (number | null)[]; history_hours: number; forecast: Outlook | null }
 interface Forecast { start: number; step_sec: number; history_hours_min: number; resources: Resource[] }
-interface NodeLoad { name: string; load: number; overheating: boolean; spare: boolean; replicas: number }
+interface NodeLoad { name: string; load: number; overheating: boolean; spare: boolean; replicas: number; overloaded_because: string | null }
 interface Balance { mode: string; strategy: string; nodes: NodeLoad[]; moves: { vm: string; reason: string; command: string }[] }
 interface Finding { kind: string; name: string; finding: string; reason: string; command: string }
 interface Figures {
@@ -66,8 +66,9 @@ function command(row: { command: string }): Child {
   return [h('code', {}, row.command), ' ', copyButton(row.command)];
 }
 
-function nodeLoad({ name, load, overheating, spare, replicas }: NodeLoad): [string, Child] {
+function nodeLoad({ name, load, overheating, spare, replicas, overloaded_because }: NodeLoad): [string, Child] {
   return [name, [percent(load), ' ', overheating && badge('warn', 'overheating'),
+    overloaded_because && soft(`stays above the threshold: ${overloaded_because}`),
     spare && soft(`can be switched off once its VMs${replicas ? ' and replicas' : ''} have moved`)]];
 }
 
