@@ -8,8 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define VALUE_BYTES 120
-#define PATH_BYTES  200
+#define VALUE_BYTES   120
+#define PATH_BYTES    200
+#define CONTEXT_BYTES 30
 
 struct diff {
 	struct pack *p;
@@ -107,12 +108,28 @@ static void add_item(const struct kind *k, const void *spec, struct buf *ret)
 	buf_printf(ret, "}");
 }
 
-static void pack_value(struct pack *p, const char *key, const struct buf *value)
+/* Long values are truncated, so their common beginning is skipped if it could hide the first difference. */
+static size_t bytes_to_skip(const struct buf *from, const struct buf *to)
 {
-	char text[VALUE_BYTES];
+	size_t n = 0;
+
+	while (n < from->len && n < to->len && from->data[n] == to->data[n])
+		n++;
+	if (n < VALUE_BYTES / 2 || (from->len <= VALUE_BYTES && to->len <= VALUE_BYTES))
+		return 0;
+	n -= CONTEXT_BYTES;
+	while ((to->data[n] & 0xc0) == 0x80 && n > 0)
+		n--;
+	return n;
+}
+
+static void pack_value(struct pack *p, const char *key, const struct buf *value, size_t skipped)
+{
+	char text[VALUE_BYTES] = "...";
+	size_t at = skipped ? strlen(text) : 0;
 
 	if (value->len > 0)
-		text_fit(text, sizeof text, (const char *)value->data);
+		text_fit(text + at, sizeof text - at, (const char *)value->data + skipped);
 	pack_kv_str(p, key, value->len > 0 ? text : NULL);
 }
 
@@ -127,8 +144,8 @@ static void tell(struct diff *d, const char *path, enum field_counts counts, str
 		buf_append(to, "", to->len > 0);
 		pack_map(d->p);
 		pack_kv_str(d->p, "field", path);
-		pack_value(d->p, "from", from);
-		pack_value(d->p, "to", to);
+		pack_value(d->p, "from", from, bytes_to_skip(from, to));
+		pack_value(d->p, "to", to, bytes_to_skip(from, to));
 		pack_kv_str(d->p, "counts", words[counts]);
 		pack_end(d->p);
 		d->n++;

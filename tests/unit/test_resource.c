@@ -281,6 +281,9 @@ static void differs(const char *from, const char *to, const char *wanted, bool n
 	buf_free(&packed);
 }
 
+#define TEN_TIMES(s) s s s s s s s s s s
+#define LONG_TEXT    STOPPED "description: " TEN_TIMES("one two three ")
+
 static void differences(void **state KEDGE_UNUSED)
 {
 	differs(STOPPED, STOPPED "vcpus: 1\ndisks: []\n", "[]", false);
@@ -293,6 +296,10 @@ static void differences(void **state KEDGE_UNUSED)
 		true);
 	differs(STOPPED "labels: {a: 1, c: 3}\n", STOPPED "labels: {a: 2, c: 3}\n",
 		DIFF("labels.a", "\"1\"", "\"2\"", "at once"), false);
+	differs(LONG_TEXT "four\n", LONG_TEXT "five\n",
+		DIFF("description", "\"... one two three one two three four\"",
+		     "\"... one two three one two three five\"", "at once"),
+		false);
 	differs(STOPPED "labels: {a: 1}\n", STOPPED, DIFF("labels.a", "\"1\"", "null", "at once"), false);
 	differs(STOPPED, STOPPED "labels: {a: }\n", DIFF("labels.a", "null", "\"\\\"\\\"\"", "at once"), false);
 	differs(STOPPED "disks: [{name: a, size: 1GiB, nodes: [n1, n2]}]\n", STOPPED,
