@@ -254,6 +254,12 @@ static int serve(const struct wish *w)
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)mallopt(M_MMAP_THRESHOLD, LARGE); /* left alone it grows, and what opening takes is never given back */
 	CHECK(uv_loop_init(&p.loop) == 0);
+	/* First, so that a signal during the start still closes the replicas in order. */
+	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+		CHECK(uv_signal_init(&p.loop, &p.signals[i]) == 0);
+		p.signals[i].data = &p;
+		CHECK(uv_signal_start(&p.signals[i], signal_cb, numbers[i]) == 0);
+	}
 	rc = engine_new(&p.loop, &config, &p.engine, &e);
 	if (rc == -EWOULDBLOCK && !config.static_file) { /* kedged starts one whenever it sees none */
 		(void)fprintf(stderr, "kedge-vol: %s; exiting\n", e.text);
@@ -262,11 +268,6 @@ static int serve(const struct wish *w)
 	if (rc < 0) {
 		(void)fprintf(stderr, "kedge-vol: %s\n", e.text);
 		return EXIT_FAILED;
-	}
-	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
-		CHECK(uv_signal_init(&p.loop, &p.signals[i]) == 0);
-		p.signals[i].data = &p;
-		CHECK(uv_signal_start(&p.signals[i], signal_cb, numbers[i]) == 0);
 	}
 	(void)uv_run(&p.loop, UV_RUN_DEFAULT);
 	CHECK(uv_loop_close(&p.loop) == 0);

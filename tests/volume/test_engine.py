@@ -301,6 +301,14 @@ class Crashes(Case):
         with self.e.client(1, "disk") as c:
             self.assertEqual(c.read(0, 65536), b"y" * 65536)
 
+    def test_sigterm_during_the_start_is_an_orderly_stop(self):
+        self.served().close()
+        for _ in range(10):
+            self.e.stop(1)
+            self.e.start(1, wait=False)
+            while self.e.procs[1].poll() is None and not self.e.can_connect(1):
+                pass
+
     def test_stopped_process_goes_on(self):
         with self.served() as c:
             os.kill(self.e.procs[1].pid, signal.SIGSTOP)
