@@ -31,6 +31,7 @@ struct search {
 	struct err warnings[WARNINGS_MAX];
 	size_t n_targets, n_sources, n_points, n_warnings;
 	bool is_incomplete; /* a failure may hide points */
+	bool has_own;       /* the sources are from the store */
 };
 
 /* ---- finding ---- */
@@ -127,13 +128,27 @@ static bool is_safety_snapshot(const struct repository_point *point)
 	return strncmp(point->name, SAFETY_PREFIX, strlen(SAFETY_PREFIX)) == 0;
 }
 
+static int read_row_cb(struct task *t, void *row)
+{
+	(void)store_repository(t->backups->config.store, &t->spec.source.key, row);
+	return 0;
+}
+
+/* A repository can be removed with its last point, while it is being listed. */
+static bool has_become_empty(const struct search *s)
+{
+	struct store_repository row;
+
+	return s->has_own && task_call(s->task, read_row_cb, &row) == 0 && row.points == 0;
+}
+
 static void list_source(struct search *s, size_t source)
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_LIST};
 	bool has_later = false;
 
 	s->task->spec.source = s->sources[source];
-	if (operation_run(&op) < 0)
+	if (operation_run(&op) < 0 && !has_become_empty(s))
 		warn(s, &op);
 	s->points = xrealloc(s->points, (s->n_points + op.n_points + 1) * sizeof *s->points);
 	for (size_t i = op.n_points; i-- > 0;) {
@@ -159,9 +174,9 @@ static int compare_points(const void *a, const void *b)
 static void find(struct search *s)
 {
 	const struct backup_query *q = &s->task->query;
-	bool has_own = s->n_sources > 0;
 
-	for (size_t i = 0; !has_own && i < s->n_targets; i++)
+	s->has_own = s->n_sources > 0;
+	for (size_t i = 0; !s->has_own && i < s->n_targets; i++)
 		if (is_wanted(q->target, s->targets[i]))
 			browse_target(s, s->targets[i]);
 	for (size_t i = 0; q->vm[0] && i < s->n_sources; i++)

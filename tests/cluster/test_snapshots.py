@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Snapshots and clones on the storage inside the cluster. Stock restic checks each copy by itself."""
+import concurrent.futures
 import contextlib
 import glob
 import os
@@ -172,6 +173,21 @@ class OneNode(Snapshots):
         os.rename(nas, nas + ".gone")
         self.run_kedge("vm", "clone", "db@inside", "db-copy")
         self.assert_content("db-copy", noise(3))
+
+    def test_listing_while_the_snapshot_of_a_clone_is_removed(self):
+        def clone(vm):
+            self.run_kedge("vm", "clone", vm, vm + "x")
+            self.until(lambda: not self.copies(self.uuid(vm), 1), "its snapshot is gone")
+
+        def watch(vm, work):
+            while not work.done():
+                self.assertEqual(self.c.kedge(1, "backup", "ls", vm)["points"], [])
+            work.result()
+
+        self.define("x", noise(1, MIB))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for vm in "x", "xx", "xxx", "xxxx":
+                list(pool.map(watch, [vm] * 3, [pool.submit(clone, vm)] * 3))
 
     def test_full_storage(self):
         c = self.c
