@@ -210,11 +210,9 @@ static void open_card(struct lan *lan, struct card *card)
 
 static void close_card(struct lan *lan, struct card *card)
 {
-	for (size_t i = 0; i < CARD_ADDRESSES; i++) {
-		if (lan_own_at(lan, card->at)) /* it may have migrated */
-			lan_solicit(card, card->at, card->addresses[i]);
+	lan_note_departure(lan, card);
+	for (size_t i = 0; i < CARD_ADDRESSES; i++)
 		leave(lan, card, card->addresses[i]);
-	}
 	lan_unlisten(card);
 	free(card);
 }
@@ -309,11 +307,12 @@ static void turn(struct lan *lan)
 	struct pollfd *fds;
 	uint64_t count;
 	size_t n, at = 1;
-	bool solicits = false;
+	bool solicits;
 
 	while ((card = take_ended(lan)))
 		close_card(lan, card);
 	cards = first(lan, &n);
+	solicits = lan_solicit_departed(lan, cards);
 	if (locate_new(cards))
 		lan_keep_own(lan, cards);
 	look_around(lan, cards);
@@ -555,6 +554,10 @@ struct lan *lan_close(struct lan *lan)
 	while ((card = lan->cards)) {
 		lan->cards = card->next;
 		lan_unlisten(card);
+		free(card);
+	}
+	while ((card = lan->departed)) {
+		lan->departed = card->next;
 		free(card);
 	}
 	while (lan_poll(lan, &event))

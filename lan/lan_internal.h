@@ -76,8 +76,9 @@ struct lan {
 	char vlans[NETWORKS_MAX + 1][IFNAMSIZ]; /* the VLAN device that each network last had */
 	char tables_problem[REASON_BYTES_MAX];
 	bool holder_failed;
-	bool knows_guests;    /* @has_guests, read before this iteration's cards */
-	pthread_mutex_t lock; /* of what follows */
+	struct card *departed; /* the NICs of guests that may just have migrated away */
+	bool knows_guests;     /* @has_guests, read before this iteration's cards */
+	pthread_mutex_t lock;  /* of what follows */
 	_Atomic bool stopping;
 	_Atomic bool is_balancing;
 	bool has_guests, has_networks; /* the agent has reported them since it started */
@@ -121,6 +122,9 @@ const char *lan_own_at(const struct lan *lan, const char *card);
 void lan_solicit(const struct card *card, const char *from, const char *address);
 /* Ask for the expected addresses that none of @cards has. True: call it again after SOLICIT_EVERY_MS. */
 bool lan_solicit_expected(const struct lan *lan, const struct card *cards, struct card *card);
+/* The same for a guest that has left, which must learn the MAC address that other hosts use for this node. */
+void lan_note_departure(struct lan *lan, const struct card *card);
+bool lan_solicit_departed(struct lan *lan, const struct card *cards);
 #define SOLICIT_EVERY_MS 200
 
 /* networks.c: keep what the cluster makes, and say what is wrong with the others. */

@@ -10,10 +10,12 @@
 #include <ifaddrs.h>
 #include <netinet/ether.h>
 #include <netpacket/packet.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define ATTEMPTS 50
+#define ATTEMPTS           50
+#define DEPARTURE_ATTEMPTS 7 /* at doubling intervals, over 13 s */
 
 static in_addr_t address_in(const struct sockaddr *a)
 {
@@ -89,4 +91,40 @@ bool lan_solicit_expected(const struct lan *lan, const struct card *cards, struc
 	if (!is_pending || ++card->solicitations == ATTEMPTS)
 		card->expected[0] = '\0';
 	return is_pending;
+}
+
+void lan_note_departure(struct lan *lan, const struct card *card)
+{
+	struct card *copy;
+
+	if (!lan_own_at(lan, card->at))
+		return;
+	copy = xcalloc(1, sizeof *copy);
+	*copy = *card;
+	copy->solicitations = 0;
+	copy->next_solicitation = 0;
+	copy->next = lan->departed;
+	lan->departed = copy;
+}
+
+/* The first requests are lost if the guest has not resumed yet, or a switch has not learned its new port. */
+bool lan_solicit_departed(struct lan *lan, const struct card *cards)
+{
+	usec_t now = clock_boottime();
+
+	for (struct card **at = &lan->departed, *card; (card = *at);) {
+		if (now >= card->next_solicitation) {
+			for (size_t i = 0; i < CARD_ADDRESSES; i++)
+				if (!is_known(cards, card->addresses[i]))
+					lan_solicit(card, card->at, card->addresses[i]);
+			card->next_solicitation = now + (SOLICIT_EVERY_MS * USEC_PER_MS << card->solicitations++);
+		}
+		if (card->solicitations < DEPARTURE_ATTEMPTS) {
+			at = &card->next;
+		} else {
+			*at = card->next;
+			free(card);
+		}
+	}
+	return lan->departed != NULL;
 }

@@ -94,6 +94,14 @@ class Address(Case):
                 self.assertEqual(senders(), [old, self.holder()], name)
             self.until(lambda: "boot=" in self.inside("web", "timeout 5 wget -qO- " + ADDRESS), "a guest reaches it")
 
+    def lose_next_arp_request(self, node):
+        """As a switch does that has not yet learned the guest's new port. The frame has 28 bytes of payload."""
+        rules = ("add table bridge lossy; add chain bridge lossy path { type filter hook prerouting priority 0; }; "
+                 "add rule bridge lossy path arp operation request arp saddr ip %s ether daddr != ff:ff:ff:ff:ff:ff "
+                 "quota until 50 bytes drop" % self.c.node(node).host)
+        self.assertEqual(self.run_in(self.c.hub, "nft", rules).stderr, "")
+        self.addCleanup(self.run_in, self.c.hub, "nft", "flush table bridge lossy")
+
     def test_a_backend_migrates_to_and_from_the_holder(self):
         """Neither side's ARP entries expire here, so only Kedge can correct them."""
         self.start_vm("web", self.with_agent(labels={"app": "web"}))
@@ -105,6 +113,8 @@ class Address(Case):
         self.addCleanup(self.run_in, self.c.node(holder).namespace, "sh", "-c", setting % 5)
         for node in holder % 3 + 1, holder, holder % 3 + 1:
             if self.c.runs_on("web") != node:
+                if self.c.runs_on("web") == holder:
+                    self.lose_next_arp_request(holder)
                 self.kedge("vm", "move", "web", "--to", "n%d" % node)
             self.until(lambda: traffic.attempt(self.pc, ADDRESS), "it serves from n%d" % node)
 
