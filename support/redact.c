@@ -69,6 +69,8 @@ static bool is_private(const struct field *f)
 {
 	if (f->of && f->by_name) /* an item can appear without its key */
 		f = f->of->fields;
+	if (f->type == FIELD_MAP)
+		return !strstr(f->name, "labels") && strcmp(f->name, "selector") != 0;
 	return (f->type == FIELD_TEXT || f->type == FIELD_LINES) &&
 	       !contains(public_fields, ARRAY_LEN(public_fields), f->name);
 }

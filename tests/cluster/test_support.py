@@ -16,6 +16,8 @@ RESOURCES = """
 ---
 {kind: project, name: shop}
 ---
+{kind: fleet-site, name: branch, values: {password: MARKER-site}}
+---
 {kind: secret, name: password, value: MARKER-value, description: the old one was MARKER-description}
 ---
 kind: notification
