@@ -23,6 +23,7 @@ struct plan {
 	struct apply_places *places; /* what earlier documents of the request have allocated */
 	uint32_t level;              /* that the document requires; a validator may raise it, */
 	const char *feature;         /* and names the reason here */
+	bool is_denied;              /* set by a validator that refuses it for rights or a policy */
 
 	struct buf packed, secret, refs; /* private */
 };

@@ -147,7 +147,7 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 /* ---- defining a set ---- */
 
 /* Plans a member within a copy of the request, so that a template that can never work is refused immediately. */
-static int try_member(const struct plan *plan, const struct vm_set_private *private, struct mistake *m)
+static int try_member(struct plan *plan, const struct vm_set_private *private, struct mistake *m)
 {
 	struct change c = {.applying = xcalloc(1, sizeof *c.applying), .owner = plan->name};
 	struct buf doc = {0};
@@ -165,6 +165,7 @@ static int try_member(const struct plan *plan, const struct vm_set_private *priv
 	unpack_free(&u);
 	buf_free(&doc);
 	change_free(&c);
+	plan->is_denied = rc == PROTO_E_DENIED;
 	return rc < 0 ? mistake_set(m, NULL, "%s", e.text) : 0;
 }
 

@@ -90,6 +90,7 @@ class Documents(Case):
         c.command(1, "policy", "rm", "audit")
 
         self.assertIn(refusal, c.apply(1, document("vm-set", "bad", template=template), check=False).stderr)
+        self.assertTrue(self.is_denied(document("vm-set", "bad", template=template)))
         c.command(1, "vm-set", "scale", "older", "1")
         self.until(lambda: refusal.replace("bad", "older") in str(c.kedge(1, "vm-set", "show", "older")),
                    "the member of an existing set is refused")
