@@ -68,7 +68,7 @@ static bool is_movable(const struct search *s, size_t i)
 	       vm->owner && vm->owner == s->in->view->vms[i].owner && s->layout.nodes[vm->owner]->can_run;
 }
 
-/* Only packing copies disks: a load peak would be over before the copy. */
+/* Spreading copies no disks: a load peak would be over before the copy. */
 static bool may_move(struct search *s, size_t i, const struct scheduler_node *to, bool may_copy)
 {
 	const struct scheduler_vm *vm = &s->view->vms[i];
@@ -198,7 +198,7 @@ static int crowding_at(const struct choice *c, node_id_t id)
 }
 
 /* Failovers and replacements can leave the members of a soft anti-affinity group together. */
-static void separate(struct search *s, size_t i)
+static void separate(struct search *s, size_t i, bool may_copy)
 {
 	const struct scheduler_vm *vm = &s->view->vms[i];
 	node_id_t best = vm->owner;
@@ -209,7 +209,7 @@ static void separate(struct search *s, size_t i)
 	rules_choice(&s->layout, vm, FOR_MIGRATION, &c);
 	for (const struct scheduler_node *to = s->view->nodes; to < s->view->nodes + s->view->n_nodes; to++)
 		if (crowding_at(&c, to->node) < crowding_at(&c, best) &&
-		    load_with(s, to->node, i, 1) <= s->in->threshold && may_move(s, i, to, false))
+		    load_with(s, to->node, i, 1) <= s->in->threshold && may_move(s, i, to, may_copy))
 			best = to->node;
 	if (best != vm->owner)
 		try_move(s, i, best, BALANCE_SEPARATE);
@@ -353,8 +353,9 @@ void scheduler_balance(const struct balance_input *in, struct balance_plan *ret)
 	}
 	while (ret->n_moves < BALANCE_MOVES_MAX && spread_one(&s))
 		;
-	for (size_t vm = 0; vm < in->view->n_vms && ret->n_moves < BALANCE_MOVES_MAX; vm++)
-		separate(&s, vm);
+	for (int may_copy = 0; may_copy <= 1; may_copy++)
+		for (size_t vm = 0; vm < in->view->n_vms && ret->n_moves < BALANCE_MOVES_MAX; vm++)
+			separate(&s, vm, may_copy);
 	if (in->packs)
 		pack(&s);
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {

@@ -29,6 +29,7 @@ static const struct situation {
 	{"hard anti-affinity", "-,-", "a3 on=1 apart=g, b4 on=1, c0 on=2 apart=g", .expected = "b4>2"},
 	{"soft anti-affinity", "-,-", "a3 on=1 apart=g soft, b4 on=1, c0 on=2 apart=g soft", .expected = "b4>2"},
 	{"a soft group is spread again", "-,-,-", "a0 on=1 apart=g soft, b0 on=1 apart=g soft, c0 on=2 apart=g soft", .expected = "a0>3"},
+	{"with its disks if necessary", "-,-,-", "a0 on=1 disk=12 apart=g soft, b0 on=1 disk=12 apart=g soft, c0 on=2 apart=g soft", .expected = "a0>3"},
 	{"but not beyond the threshold", "-,-", "a1 on=1 apart=g soft, b1 on=1 apart=g soft, c5 on=2", .expected = ""},
 	{"nor to an equally crowded node", "-,-", "a0 on=1 apart=g soft, b0 on=1 apart=g soft, c0 on=2 apart=g soft", .expected = ""},
 	{"affinity", "-,-", "a3 on=1 with=g, b4 on=1 with=g", .expected = "", .cause = "unsuitable"},
