@@ -114,8 +114,12 @@ void guests_pack_health(struct guests *g, struct pack *p)
 	for (struct guest *guest = g->list; guest; guest = guest->next) {
 		if (guest->gone || !guest->health.can_run)
 			continue;
-		if (!guest->health.is_loaded)
+		if (!guest->health.is_loaded) {
 			load_check(g, guest);
+			/* An adopted member counts as unready until its first check. */
+			if (guest->health.check.type != HEALTH_NONE && !guest->qos.has_booted_here)
+				guest->health.next_examine = clock_boottime();
+		}
 		pack_key(p, guest->vm);
 		pack_array(p);
 		pack_u64(p, guest->gen);
