@@ -15,7 +15,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   compliance.c compliance_print.c vulnerabilities.c
   project.c
   vm_set.c
-  wait_held.c
+  wait_held.c wait_rollout.c
   recover.c remove.c
   container.c container_commands.c container_image.c
   backup.c backup_show.c site.c volume_unlock.c

@@ -4,6 +4,7 @@
 #include "cli/apply_files.h"
 #include "cli/container.h"
 #include "cli/command.h"
+#include "cli/fleet.h"
 #include "cli/placement.h"
 #include "cli/size.h"
 #include "cli/vm_set.h"
@@ -114,6 +115,15 @@ static int pack_documents(struct pack *p, const struct document *docs, size_t n,
 	return rc;
 }
 
+static void read_as_line(const struct msgpack_object *value, char *ret, size_t size)
+{
+	if (!unpack_str(value, ret, size))
+		ret[0] = '\0';
+	for (char *at = ret; (at = strchr(at, '\n'));)
+		*at = ' ';
+	(void)text_plain(ret);
+}
+
 /* "  memory: 96MiB -> 160MiB (when it starts next)" */
 static void print_fields_of(const struct msgpack_object *change)
 {
@@ -123,8 +133,8 @@ static void print_fields_of(const struct msgpack_object *change)
 		const struct msgpack_object *f = unpack_at(fields, i);
 		char field[200], from[200], to[200], counts[16];
 
-		(void)text_of(f, "from", from, sizeof from);
-		(void)text_of(f, "to", to, sizeof to);
+		read_as_line(unpack_key(f, "from"), from, sizeof from);
+		read_as_line(unpack_key(f, "to"), to, sizeof to);
 		(void)printf("  %s: %s -> %s%s\n", text_of(f, "field", field, sizeof field), from[0] ? from : "(unset)",
 			     to[0] ? to : "(unset)",
 			     strcmp(text_of(f, "counts", counts, sizeof counts), "next start") == 0 &&
@@ -200,6 +210,8 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 			rc = wait_until_so(args, kind, text_of(c, "name", name, sizeof name), e);
 		else if (strcmp(kind, VM_SET_KIND) == 0)
 			rc = vm_set_wait(args, text_of(c, "name", name, sizeof name), e);
+		else if (strcmp(kind, FLEET_ROLLOUT_KIND) == 0)
+			rc = wait_for_rollout(args, text_of(c, "name", name, sizeof name), e);
 		else if (strcmp(kind, BALANCER_KIND) == 0 || strcmp(kind, VPN_KIND) == 0)
 			rc = wait_until_held(args, kind, text_of(c, "name", name, sizeof name), e);
 	}

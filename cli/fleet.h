@@ -12,6 +12,9 @@ int fleet_parse_token(const char *token, struct fleet_link_spec *ret, struct err
 /* PROTO_E_EXISTS: the cluster has a link. */
 int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e);
 
+/* Until it is complete or paused. Fails if it stops. */
+int wait_for_rollout(const struct args *args, const char *name, struct err *e);
+
 int command_fleet_status(const struct args *args, struct err *e);
 int command_seed(const struct args *args, struct err *e);
 

@@ -217,5 +217,8 @@ void hub_relay(struct hub *h, const struct fleet_call *call)
 		}
 	(void)snprintf(refusal.text, sizeof refusal.text, "site '%s' %s", call->site,
 		       c ? "has too many requests in progress: retry later" : "is offline (kedge fleet status)");
+	if (s && !s->credential.key[0])
+		refusal = fleet_failure(call->id, PROTO_E_CONFLICT,
+					"the site is not enrolled: run kedge fleet enrol there");
 	web_pipe_put(&h->kedged, &fleet_reply_type, &refusal);
 }

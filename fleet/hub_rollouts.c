@@ -36,8 +36,7 @@ static struct message_bin documents_of(const struct rollout *r)
 
 static void read_spec(struct rollout *r, const struct fleet_row *row)
 {
-	struct buf input = {0}, rendered = {0};
-	struct pack p = {.out = &rendered};
+	struct buf input = {0};
 	struct unpack u;
 
 	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
@@ -50,9 +49,7 @@ static void read_spec(struct rollout *r, const struct fleet_row *row)
 		buf_printf(&input, "%s=%s\n", r->spec.site_labels[i].name, r->spec.site_labels[i].text);
 	buf_append(&input, r->spec.documents, strlen(r->spec.documents));
 	r->version = digest_of(&input);
-	pack_map(&p);
-	(void)fleet_render(documents_of(r), NULL, &p, &r->mistake);
-	buf_free(&rendered);
+	(void)fleet_check_documents(r->spec.documents, &r->mistake);
 }
 
 static void read_status(struct rollout *r, const struct msgpack_object *status)

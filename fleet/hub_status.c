@@ -92,6 +92,7 @@ static void pack_rollout(const struct rollout *r, struct pack *p)
 	}
 	pack_map(p);
 	pack_kv_str(p, "name", r->spec.name);
+	pack_kv_u64(p, "revision", r->revision);
 	pack_kv_str(p, "state", r->spec.paused && r->state != FLEET_STOPPED ? "paused" : hub_state_name(r->state));
 	if (r->ring > 0 && r->ring <= FLEET_RINGS_MAX)
 		pack_kv_u64(p, "ring", r->ring);

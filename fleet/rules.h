@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The parts of a fleet without I/O: templates, untrusted results and the order of rings. [any] */
+ * The parts of a fleet without I/O: untrusted results and the order of rings. [any] */
 #ifndef KEDGE_FLEET_RULES_H
 #define KEDGE_FLEET_RULES_H
 
 #include "fleet/protocol.h"
-
-/* Pack `documents` and `files` for resource.apply into an open map. Placeholders are replaced in the parsed strings,
- * once, so a value cannot change the structure. With NULL for @values, the template is only checked. */
-int fleet_render(struct message_bin yaml, const struct msgpack_object *values, struct pack *p, struct err *e);
 
 /* Append a site's result without control characters. False: it is not a map that JSON can represent. */
 bool fleet_sanitize(struct message_bin result, struct buf *ret);

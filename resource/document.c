@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Documents of resource files: each by its kind's table, then as a whole, and beside the others. */
 #include "resource/document.h"
+#include "resource/kinds/fleet.h"
+#include "resource/rollout.h"
 
 #include "resource/yaml.h"
 
@@ -35,6 +37,8 @@ static const struct msgpack_object *value_at(const struct msgpack_object *o, con
 static int check_whole(const struct reader *r, const struct document *doc, const struct msgpack_object *root,
 		       struct mistake *m)
 {
+	const struct fleet_rollout_spec *rollout = (const void *)doc->spec;
+	struct err e = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < r->n; i++)
@@ -43,6 +47,9 @@ static int check_whole(const struct reader *r, const struct document *doc, const
 					   doc->kind->name, document_name(doc));
 	if (r->n == DOCUMENTS_MAX)
 		return mistake_set(m, root, "more than %d documents: split the file", DOCUMENTS_MAX);
+	if (doc->kind == &fleet_rollout_kind &&
+	    fleet_check_documents(rollout->documents, &e) < 0) /* needs YAML, unlike check() */
+		return mistake_set(m, value_at(root, "documents"), "%s", e.text);
 	if (doc->kind->check)
 		rc = doc->kind->check(doc->spec, root, m);
 	return rc == 0 && r->check ? r->check(doc, root, m) : rc;

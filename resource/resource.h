@@ -34,6 +34,7 @@
 #include "resource/kinds/vpn.h"
 #include "resource/kinds/web_server.h"
 #include "resource/note.h"
+#include "resource/rollout.h"
 #include "resource/seed.h"
 #include "resource/shape.h"
 #include "resource/size.h"

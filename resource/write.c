@@ -3,6 +3,7 @@
 #include "resource/write.h"
 
 #include "resource/internal.h"
+#include "resource/kinds/fleet.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -188,6 +189,26 @@ static void write_items(const struct field *f, const void *spec, const char *ind
 	}
 }
 
+/* Is a literal block read as exactly @text? */
+static bool fits_block(const char *text)
+{
+	size_t n = strlen(text);
+
+	for (const char *c = text; *c; c++)
+		if (*c != '\n' && special(c))
+			return false;
+	return n >= 2 && !strchr(" \n", text[0]) && text[n - 1] == '\n' && text[n - 2] != '\n';
+}
+
+static void write_block(const char *text, struct buf *ret)
+{
+	buf_printf(ret, " |\n");
+	for (int n; *text; text += n + 1) {
+		n = (int)strcspn(text, "\n");
+		buf_printf(ret, "%s%.*s\n", n ? "  " : "", n, text);
+	}
+}
+
 static void write_fields(const struct kind *k, const void *spec, const char *indent, struct buf *ret)
 {
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
@@ -203,6 +224,10 @@ static void write_fields(const struct kind *k, const void *spec, const char *ind
 		} else if (f->type == FIELD_LIST) {
 			buf_printf(ret, "\n");
 			write_items(f, spec, indent, ret);
+		} else if (k == &fleet_rollout_kind && f->type == FIELD_LINES &&
+			   fits_block(&MEMBER_AT(char, spec, f->offset))) {
+			write_block(&MEMBER_AT(char, spec, f->offset),
+				    ret); /* other kinds keep their released format */
 		} else {
 			buf_printf(ret, " ");
 			write_value(f, spec, ret);

@@ -57,7 +57,7 @@ static const struct field rollout_fields[] = {
 	{"name", "unique among the rollouts of the hub", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .level = FEATURE_FLEET, .example = "tills"},
 	{"documents", "the YAML that each site applies; a change starts again at the first ring", LINES(documents),
-	 .required = true, .in_specs = true, .example = "..."},
+	 .required = true, .in_specs = true, .example = "'{kind: project, name: shop}'"},
 	{"site-labels", "only sites with all of these labels; if omitted, every site", MAP(site_labels),
 	 .in_specs = true, .example = "{region: north}"},
 	{"soak", "how long each site must stay free of new alerts", DURATION(soak), .min = USEC_PER_SEC,

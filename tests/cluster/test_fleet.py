@@ -120,12 +120,26 @@ class ThreeSites(HubCase):
             self.wait_rollout(name=name, state="complete", passed=3)
             self.assertIn(json.dumps("c " + TRICKY), json.dumps(late.kedge(1, "vm", "show", name)))
 
+    def try_rollout(self, name, text, **fields):
+        rollout = {"kind": "fleet-rollout", "name": name, "documents": text, "soak": "1s", **fields}
+        return self.c.command(None, "apply", "--wait", "-f", "-", text=documents(rollout), check=False, timeout=180)
+
+    def test_apply_checks_the_documents_and_waits_for_their_version(self):
+        for text, error in (("kind: [", "documents:"), ("kind: vn", "unknown kind 'vn'"),
+                            ("kind: vm\ndisks: [{sise: '${values.a}'}]", "documents:2:10: unknown key 'sise'")):
+            self.assertIn(error, self.try_rollout("awaited", text).stderr)
+        self.refused("not found", "fleet-rollout", "show", "awaited")
+        for vm in ("first", "second"):
+            self.assertEqual(self.try_rollout("awaited", VM % vm).returncode, 0)
+            self.assertEqual(self.having("vm", vm), ["a", "b", "c"])
+        self.c.command(None, "fleet-rollout", "rm", "awaited")
+
     def test_refusals_are_reported(self):
         for name, text, reason in (("role", "kind: project\nname: p\n", "refused: .*requires the role admin"),
                                    ("value", "kind: vm\nname: ${values.none}\n",
-                                    r"documents:2:7: \$.values.none. is not set"),
-                                   ("syntax", "kind: [", "^documents:")):
-            self.roll_out(name, text, **{"site-labels": {"role": "operator"}})
+                                    r"documents:2:7: \$.values.none. is not set")):
+            done = self.try_rollout(name, text, **{"site-labels": {"role": "operator"}})
+            self.assertRegex(done.stderr, "has stopped: .*" + reason)
             self.assertRegex(self.wait_rollout(name=name, state="stopped")["reason"], reason)
             self.c.command(None, "fleet-rollout", "rm", name)
         self.assertEqual(self.having("project", "p"), [])
@@ -173,6 +187,11 @@ class Isolation(HubCase):
     def connects(self, name, key):
         with fleets.Peer(self.c, "site:" + name, key) as peer:
             return peer.ping()
+
+    def test_a_command_for_an_unenrolled_site_fails(self):
+        fleets.token(self.c, "planned")
+        self.assertIn("is not enrolled", self.c.command(1, "--site", "planned", "status", check=False).stderr)
+        self.c.command(1, "fleet-site", "rm", "planned")
 
     def peer(self, name):
         peer = self.enterContext(fleets.Peer(self.c, "site:" + name, fleets.enrol(self.c, name)))

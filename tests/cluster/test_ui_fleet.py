@@ -4,6 +4,7 @@
 import fleets
 import harness
 import test_ui
+import web
 
 
 class Fleet(test_ui.UiCase):
@@ -17,7 +18,7 @@ class Fleet(test_ui.UiCase):
         self.b.shows("No sites", "main")
         with fleets.Peer(self.c, "site:shop", fleets.enrol(self.c, "shop")) as peer:
             peer.report("<b>markup</b>", (3, 2, 0))
-            self.c.apply(1, "{kind: fleet-rollout, name: tills, documents: 'kind: ['}")
+            web.client(self.c, role="admin").request("PUT", "/v1/fleet-rollouts/tills", {"documents": "kind: ["})
             for text in ("<b>markup</b>", "2 violations", "0.5.0", "stopped"):
                 self.b.shows(text, "main")
         self.b.shows("Last seen", "main")

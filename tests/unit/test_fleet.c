@@ -40,7 +40,7 @@ static void a_value_stays_one_string(void **state KEDGE_UNUSED)
 {
 	static const char *const parts[] = {"\n", "---", ": ", "\"", "'",           "}",
 					    "[",  "#",   "*a", "&a", "${values.a}", "\\"};
-	static const char yaml[] = "kind: vm\ndescription: ${values.a}\ncmdline: ${HOME}\n";
+	static const char yaml[] = "kind: vm\ndescription: ${values.a}\nname: ${HOME}\n";
 	unsigned seed = 1;
 
 	for (unsigned round = 0; round < ROUNDS; round++) {
@@ -65,7 +65,7 @@ static void a_value_stays_one_string(void **state KEDGE_UNUSED)
 		assert_true(unpack_count(documents) == 1 && unpack_count(unpack_at(documents, 0)) == 3);
 		assert_true(unpack_str(unpack_key(unpack_at(documents, 0), "description"), text, sizeof text));
 		assert_string_equal(text, (char *)value.data);
-		assert_true(unpack_str(unpack_key(unpack_at(documents, 0), "cmdline"), text, sizeof text));
+		assert_true(unpack_str(unpack_key(unpack_at(documents, 0), "name"), text, sizeof text));
 		assert_string_equal(text, "${HOME}");
 		unpack_free(&given);
 		unpack_free(&rendered);

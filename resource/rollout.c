@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Fills the documents of a rollout with the values of one site. */
-#include "fleet/rules.h"
+#include "resource/resource.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -86,6 +86,26 @@ static int add_file(struct renderer *r, const struct msgpack_object *root)
 	return 0;
 }
 
+static int check_keys(const struct kind *k, const struct msgpack_object *o, struct mistake *m)
+{
+	const struct msgpack_object *key, *value;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && unpack_at(o, i); i++)
+		rc = check_keys(k, unpack_at(o, i), m);
+	for (size_t i = 0; rc == 0 && unpack_pair(o, i, &key, &value); i++) {
+		char name[NAME_BYTES_MAX] = "";
+		const struct field *f = unpack_str(key, name, sizeof name) ? kind_field(k, name) : NULL;
+
+		if (!f)
+			return mistake_set(m, key, "unknown key '%s' in %s (kedge explain)", text_line(name),
+					   k->article);
+		if (f->of && !f->by_key)
+			rc = check_keys(f->of, value, m);
+	}
+	return rc;
+}
+
 static int take(void *arg, const struct yaml_value *v)
 {
 	char kind[NAME_BYTES_MAX] = "";
@@ -97,9 +117,13 @@ static int take(void *arg, const struct yaml_value *v)
 		rc = add_file(r, v->root);
 	} else if (!name_is_valid(kind) || strncasecmp(kind, "fleet-", strlen("fleet-")) == 0) {
 		rc = mistake_set(&r->mistake, v->root, "each document requires a literal kind other than fleet-*");
+	} else if (!kind_named(kind)) {
+		rc = kind_unknown(kind, v->root, &r->mistake);
 	} else {
 		r->n_documents++;
-		rc = render_value(r, v->root);
+		rc = check_keys(kind_named(kind), v->root, &r->mistake);
+		if (rc == 0)
+			rc = render_value(r, v->root);
 	}
 	return rc < 0 ? yaml_say(v->source, yaml_find(v, r->mistake.at), r->mistake.text) : 0;
 }
@@ -128,5 +152,17 @@ int fleet_render(struct message_bin yaml, const struct msgpack_object *values, s
 	}
 	buf_free(&files);
 	free(r);
+	return rc;
+}
+
+int fleet_check_documents(const char *yaml, struct err *e)
+{
+	struct buf rendered = {0};
+	struct pack p = {.out = &rendered};
+	int rc;
+
+	pack_map(&p);
+	rc = fleet_render((struct message_bin){(const uint8_t *)yaml, strlen(yaml)}, NULL, &p, e);
+	buf_free(&rendered);
 	return rc;
 }

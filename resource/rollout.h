@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The documents of a fleet rollout. [any] */
+#ifndef KEDGE_RESOURCE_ROLLOUT_H
+#define KEDGE_RESOURCE_ROLLOUT_H
+
+#include "proto/proto.h"
+
+/* Pack `documents` and `files` for resource.apply into an open map. Placeholders are replaced in the parsed strings,
+ * once, so a value cannot change the structure. @values can be NULL, as in fleet_check_documents(). */
+int fleet_render(struct message_bin yaml, const struct msgpack_object *values, struct pack *p, struct err *e);
+
+/* Check what does not depend on a site: the syntax, the kinds and the names of fields. */
+int fleet_check_documents(const char *yaml, struct err *e);
+
+#endif
