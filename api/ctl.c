@@ -309,9 +309,11 @@ static void look_for_leader(struct request *r)
 		return;
 	}
 	consensus_view(api->consensus, &raft);
-	if (raft.leader && apply_check_leader(api, raft.leader, r->params, &e) < 0) {
+	if (!raft.leader || raft.leader == api->self) /* a new leader first commits its barrier */
+		return;
+	if (apply_check_leader(api, raft.leader, r->params, &e) < 0) {
 		ctl_fail(r, e.code, e.text);
-	} else if (raft.leader && raft.leader != api->self && forward(r, raft.leader)) {
+	} else if (forward(r, raft.leader)) {
 		r->asked = raft.leader;
 		ctl_move(r, REQUEST_FORWARDED);
 	}

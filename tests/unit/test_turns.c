@@ -89,10 +89,10 @@ int consensus_propose(struct consensus *c KEDGE_UNUSED, const void *entry KEDGE_
 	return 0;
 }
 
-int apply_check_leader(struct api *a KEDGE_UNUSED, node_id_t leader KEDGE_UNUSED,
-		       const struct msgpack_object *params KEDGE_UNUSED, struct err *e KEDGE_UNUSED)
+int apply_check_leader(struct api *a KEDGE_UNUSED, node_id_t leader, const struct msgpack_object *params KEDGE_UNUSED,
+		       struct err *e)
 {
-	return 0;
+	return leader == api.self ? err_set(e, PROTO_E_CONFLICT, "a node has no link to itself, and so no level") : 0;
 }
 
 int ctl_files_check(struct api *a KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
@@ -442,6 +442,19 @@ static void a_deferred_read_is_answered_after_the_failover(void **state KEDGE_UN
 	assert_int_equal(n_errors, 0);
 }
 
+static void a_change_waits_for_the_barrier_of_a_new_leader(void **state KEDGE_UNUSED)
+{
+	is_follower = true;
+	api.self = 2;
+	ask(NET_ROLE_OPERATOR, "change");
+	(void)finish();
+	is_follower = false;
+	api.self = 0;
+	(void)finish();
+	assert_int_equal(n_errors, 0);
+	assert_int_equal(n_proposed, 1);
+}
+
 /* In the end it takes one long turn, or it would never be done. */
 static void a_new_state_is_told_from_its_beginning(void **state KEDGE_UNUSED)
 {
@@ -545,6 +558,7 @@ int main(void)
 		TEST(a_long_list_takes_several_turns),
 		TEST(a_long_change_becomes_one_entry),
 		TEST(a_deferred_change_is_planned_after_the_failover),
+		TEST(a_change_waits_for_the_barrier_of_a_new_leader),
 		TEST(a_deferred_read_is_answered_after_the_failover),
 		TEST(a_new_state_is_told_from_its_beginning),
 		TEST(a_change_that_cannot_finish_is_refused),
