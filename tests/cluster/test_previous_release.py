@@ -8,6 +8,7 @@ import disks
 import first_release
 import harness
 import moves
+import processes
 
 PREVIOUS_LEVEL = 5
 NETWORK = "kind: network\nname: back\nmanaged: true\n"
@@ -19,9 +20,11 @@ class Upgrade(harness.ClusterCase):
 
     def install(self, i, programs):
         first_release.install(self.c.node(i), programs)
-        for program in ("kedged", "kedge-guard", "kedge-vol"):
-            self.c.signal(i, program, signal.SIGTERM)
+        # The order of `systemctl stop`. Releases before 0.5 wait 5 s for a QEMU that has lost its engine.
+        self.c.signal(i, "kedged", signal.SIGTERM)
         self.c.node(i).kedged.wait()
+        others = [self.c.signal(i, program, signal.SIGTERM) for program in ("kedge-guard", "kedge-vol")]
+        self.c.wait_for(lambda: all(map(processes.has_ended, others)), 60, "the guard and the engine exit", poll=0.005)
         self.c.start(i)
         self.c.wait_for(lambda: self.c.is_formed(i), 60, "the restarted node serves requests")
 
