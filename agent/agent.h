@@ -89,6 +89,7 @@ struct agent {
 	bool is_witness;       /* by its certificate; then only the parts that witness.c opens exist */
 	bool is_locked;        /* this process is the folder's agent */
 	bool stopping;
+	bool is_libvirt_busy; /* a thread was left inside it at the stop */
 	unsigned closing;
 };
 

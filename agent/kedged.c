@@ -243,7 +243,7 @@ static void close_rooms(struct agent *agent)
 	devices_close(agent->api.devices);
 	migrations_close(agent->api.migrations);
 	agent->marks = marks_close(agent->marks);
-	guests_close(agent->guests);
+	agent->is_libvirt_busy = !guests_close(agent->guests);
 	controllers_close(&agent->api);
 	cards_close(agent->cards);
 	notifier_close(agent->api.notifier);
@@ -520,6 +520,8 @@ static int run(char **argv, const char *path, bool only_check)
 	}
 	(void)uv_run(&agent.loop, UV_RUN_DEFAULT);
 	release(&agent);
+	if (agent.is_libvirt_busy)
+		_exit(0); /* the libraries' destructors would free what that thread uses */
 	return 0;
 }
 

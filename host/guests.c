@@ -24,6 +24,9 @@
 #define LINGER_AFTER (5 * USEC_PER_SEC) /* a large one takes a while to give its memory back */
 #define LOOK_EVERY   (USEC_PER_SEC)
 
+#define CLOSE_TIMEOUT             (5 * USEC_PER_SEC)
+#define CLOSE_TIMEOUT_WITH_GUESTS (250 * USEC_PER_MS) /* the next kedged must renew their lease in time */
+
 /* ---- guests ---- */
 
 struct guest *guest_find(struct guests *g, const char *vm, uint64_t gen)
@@ -95,6 +98,7 @@ struct guest *guest_add(struct guests *g, const char *vm, uint64_t gen, int32_t 
 	guest->poll.data = guest;
 	CHECK(uv_poll_start(&guest->poll, UV_READABLE, gone_cb) == 0);
 	guest_container_added(guest);
+	guest->must_announce_sizes = guest_is_incoming(g, guest);
 	guest->has_cards = !guest_is_incoming(g, guest);
 	if (guest->has_cards)
 		cards_watch(g->cards, vm, gen);
@@ -120,7 +124,7 @@ static void started(struct guests *g, const struct hypervisor_event *ev)
 		node_vm_ended(g->node, ev->vm, ev->gen, "QEMU exited immediately");
 		return;
 	}
-	if (!guest_is_incoming(g, guest)) /* the source may not have told the guest of a growth yet */
+	if (!guest->must_announce_sizes)
 		memcpy(guest->sizes, ev->sizes, sizeof guest->sizes);
 	guest->qos.has_booted_here = !guest_is_incoming(g, guest);
 	cards_told(g->cards, ev);
@@ -185,6 +189,7 @@ static void resized(struct guests *g, const struct hypervisor_event *ev)
 	if (!guest)
 		return;
 	guest->resizing = false;
+	guest->must_announce_sizes &= ev->code != 0;
 	if (ev->code == 0)
 		memcpy(guest->sizes, ev->sizes, sizeof guest->sizes);
 	else
@@ -435,6 +440,7 @@ static void resize_step(struct guests *g, struct guest *i, const struct volumes 
 	if (!guest_can_run(g, i, volumes) || !has_grown(g, i, volumes, &vm))
 		return;
 	i->resizing = true;
+	vm.announces_sizes = i->must_announce_sizes;
 	g->ops->resize(g->hypervisor, &vm, i->gen);
 }
 
@@ -539,17 +545,21 @@ void guests_freeze(struct guests *g, size_t slot)
 	process_freeze(guest->pidfd);
 }
 
-void guests_close(struct guests *g)
+bool guests_close(struct guests *g)
 {
+	usec_t timeout = g->list && !g->has_last_command ? CLOSE_TIMEOUT_WITH_GUESTS : CLOSE_TIMEOUT;
+	bool is_closed = true;
+
 	guests_agent_close(g);
 	guests_screens_close(g);
 	if (g->ops && g->hypervisor)
-		g->ops->close(g->hypervisor);
+		is_closed = g->ops->close(g->hypervisor, timeout);
 	g->hypervisor = NULL;
 	g->ops = NULL;
 	for (struct guest *i = g->list; i; i = i->next)
 		guest_release(i, true);
 	uv_close((uv_handle_t *)&g->wake, NULL);
+	return is_closed;
 }
 
 struct guests *guests_free(struct guests *g)

@@ -118,8 +118,9 @@ bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen);
 void guests_ask_screen(struct guests *g, struct request *r, const struct store_vm *vm,
 		       const struct msgpack_object *params);
 
-/* [loop] Leave the guests as they are and close every handle; the memory goes with the loop's last turn. */
-void guests_close(struct guests *g);
+/* [loop] Leave the guests as they are and close every handle; the memory goes with the loop's last turn.
+ * False: a thread is still inside libvirt. */
+bool guests_close(struct guests *g);
 /* [loop] After the loop has ended. NULL is allowed; returns NULL. */
 struct guests *guests_free(struct guests *g);
 

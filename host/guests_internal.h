@@ -103,7 +103,8 @@ struct guest {
 	bool resumed;                 /* it ran: logged once */
 	uint64_t sizes[VM_DISKS_MAX]; /* of its disks, as its QEMU knows them; 0: not known (adopted) */
 	bool resizing;
-	bool is_pinned; /* its file systems may be frozen, and only this node knows it */
+	bool must_announce_sizes; /* it has migrated, and the source may not have told it of a growth */
+	bool is_pinned;           /* its file systems may be frozen, and only this node knows it */
 	usec_t next_resize;
 	usec_t next_look;  /* it was killed: when it is looked at again; 0: it was not */
 	bool lingers;      /* it can execute nothing any more, but is there */
@@ -134,6 +135,7 @@ struct guests {
 	struct question *questions; /* to agents inside guests */
 	struct screen *screens;
 	uint64_t tickets;
+	bool has_last_command; /* for a guest agent; guests_close() waits for it */
 	guests_migration_cb migration_cb;
 	void *migration_ctx;
 };

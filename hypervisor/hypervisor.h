@@ -16,7 +16,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        14
+#define HYPERVISOR_VERSION        15
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -135,7 +135,8 @@ struct hypervisor_vm {
 	char cmdline[CMDLINE_BYTES_MAX];
 	size_t n_disks; /* in their order: vda, vdb, ... Without a kernel it boots from the first */
 	struct hypervisor_disk disks[VM_DISKS_MAX];
-	size_t n_detaching; /* for disks(): the volumes to unplug */
+	bool announces_sizes; /* resize() notifies the guest even of sizes that QEMU already has */
+	size_t n_detaching;   /* for disks(): the volumes to unplug */
 	char detaching[VM_DISKS_MAX][NAME_BYTES_MAX];
 	struct hypervisor_platform platform;
 	struct hypervisor_hostdevs hostdevs;
@@ -276,9 +277,8 @@ struct hypervisor_ops {
 	/* [loop] Its process is gone: clean up -> FORGOTTEN. Nobody needs to wait for it, but a new start of the same
 	 * name queues behind it. */
 	void (*forget)(struct hypervisor *h, const char *vm, uint64_t gen);
-	/* [loop] Stop the threads without touching the guests. Lanes inside libvirt get a few seconds, then are left.
-	 */
-	void (*close)(struct hypervisor *h);
+	/* [loop] Stop the threads without touching the guests. False: one is still inside libvirt after @timeout. */
+	bool (*close)(struct hypervisor *h, usec_t timeout);
 };
 
 /* The module exports: const struct hypervisor_ops kedge_hypervisor; */

@@ -392,7 +392,7 @@ static void touch(virDomainPtr dom, size_t disk)
 	free(said);
 }
 
-/* Reading blocks QEMU's monitor while the volume stalls, so it is avoided where the size is already right. */
+/* Reading and resizing block QEMU while the volume stalls, so both are avoided where the size is already right. */
 static bool is_resized(virDomainPtr dom, const char *target, uint64_t size)
 {
 	virDomainBlockInfo info;
@@ -415,6 +415,8 @@ void job_resize(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 			continue; /* a SATA disk, or one that is not plugged in */
 		if (!is_resized(dom, target, vm->disks[i].size))
 			touch(dom, (size_t)(target[2] - 'a'));
+		else if (!vm->announces_sizes)
+			continue;
 		if (virDomainBlockResize(dom, target, vm->disks[i].size, VIR_DOMAIN_BLOCK_RESIZE_BYTES) < 0)
 			running_failed(ev);
 	}

@@ -6,8 +6,7 @@
 #include <libvirt/virterror.h>
 #include <stdlib.h>
 
-#define TIMER_MS      1000
-#define LOOP_PATIENCE (2 * USEC_PER_SEC)
+#define TIMER_MS 1000
 
 static void silence_cb(void *ctx, virErrorPtr error)
 {
@@ -54,11 +53,11 @@ static bool loop_ended(const struct hypervisor *h)
 	return !h->is_looping;
 }
 
-bool loop_stop(struct hypervisor *h)
+bool loop_stop(struct hypervisor *h, usec_t timeout)
 {
 	h->loop_stopping = true;
 	virEventUpdateTimeout(h->timer, 0);
-	if (!hypervisor_wait(h, loop_ended, LOOP_PATIENCE))
+	if (!hypervisor_wait(h, loop_ended, timeout))
 		return false;
 	(void)virEventRemoveTimeout(h->timer);
 	return true;

@@ -9,6 +9,6 @@
 int loop_start(struct hypervisor *h);
 
 /* [loop] End the thread. False: it still runs, and uses @h. */
-bool loop_stop(struct hypervisor *h);
+bool loop_stop(struct hypervisor *h, usec_t timeout);
 
 #endif

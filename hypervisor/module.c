@@ -6,6 +6,7 @@
 #include "hypervisor/jobs.h"
 #include "hypervisor/lane.h"
 #include "hypervisor/loop.h"
+#include "hypervisor/monitor_drain.h"
 
 #include <errno.h>
 #include <libxml/parser.h>
@@ -14,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define CLOSE_PATIENCE (5 * USEC_PER_SEC)
+#define LOOP_STOP_TIMEOUT (2 * USEC_PER_SEC)
 
 /* For one-machine clusters and tests: no cgroups, no security driver, no virtlogd. */
 static const char qemu_conf[] = "stdio_handler = \"file\"\n"
@@ -82,6 +83,8 @@ static int connect_now(struct hypervisor *h, struct err *e)
 	char why[256];
 
 	xmlInitParser(); /* before there are threads */
+	if (h->is_embedded)
+		monitor_drain_all(h->config.root);
 	if (loop_start(h) < 0) {
 		hypervisor_error(why, sizeof why);
 		return err_set(e, -EIO, "start libvirt: %s", why);
@@ -89,7 +92,7 @@ static int connect_now(struct hypervisor *h, struct err *e)
 	if (connection_open(h))
 		return 0;
 	hypervisor_error(why, sizeof why);
-	(void)loop_stop(h);
+	(void)loop_stop(h, LOOP_STOP_TIMEOUT);
 	return err_set(e, -EIO, "connect to '%s': %s", h->config.uri, why);
 }
 
@@ -224,17 +227,19 @@ static void disconnect(struct hypervisor *h, void *unused)
 }
 
 /* Threads that hang in libvirt, and then all that they use, are left to the end of the process. */
-static void op_close(struct hypervisor *h)
+static bool op_close(struct hypervisor *h, usec_t timeout)
 {
 	hypervisor_lock(h);
 	h->stopping = true;
 	CHECK(pthread_cond_broadcast(&h->changed) == 0);
 	hypervisor_unlock(h);
-	if (!hypervisor_wait(h, is_idle, CLOSE_PATIENCE))
-		return;
+	if (!hypervisor_wait(h, is_idle, timeout))
+		return false;
 	hypervisor_work(h, disconnect, NULL);
-	if (hypervisor_wait(h, is_idle, CLOSE_PATIENCE) && loop_stop(h))
-		hypervisor_delete(h);
+	if (!hypervisor_wait(h, is_idle, timeout) || !loop_stop(h, timeout))
+		return false;
+	hypervisor_delete(h);
+	return true;
 }
 
 extern const struct hypervisor_ops kedge_hypervisor;

@@ -55,7 +55,9 @@ bool hypervisor_wait(struct hypervisor *h, bool (*done)(const struct hypervisor 
 	bool ok;
 
 	CHECK(clock_gettime(CLOCK_MONOTONIC, &until) == 0); /* the clock of h->changed */
+	max += (usec_t)until.tv_nsec / 1000;
 	until.tv_sec += (time_t)(max / USEC_PER_SEC);
+	until.tv_nsec = (long)(max % USEC_PER_SEC) * 1000;
 	hypervisor_lock(h);
 	while (!(ok = done(h)) && pthread_cond_timedwait(&h->changed, &h->lock, &until) != ETIMEDOUT)
 		;

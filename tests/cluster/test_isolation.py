@@ -129,10 +129,6 @@ class Isolation(harness.ClusterCase):
         self.install(1, harness.BUILD)
         self.install(2, harness.BUILD)
         self.assertEqual(self.running("old", 1), self.old)
-        # The next step kills kedged, which a QEMU that waits for its disk may not survive.
-        clients = ["ss", "-xH", "state", "established", "src", self.c.node(1).dir + "/run/nbd.sock"]
-        self.c.wait_for(lambda: disks.is_whole(self.c, None, "old.root") and subprocess.check_output(clients), 120,
-                        "the guest has reconnected to its disk")
 
     def separate_guests(self):
         self.device = usb.plug("1-1", "A1")
