@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Removes the caches of kedge-backup that are no longer used: DIR/backup/TARGET.CLUSTER.UUID/COPY/FILE. An unprivileged
  * user owns them, so no link is followed. A process holds the file `lock` of its copy, and touches it when it starts.
- */
+ * It also holds a shared lock on the whole cache, because it chooses a copy only after it has opened the repository. */
 #include "backup/internal.h"
 
 #include <dirent.h>
@@ -92,16 +92,17 @@ static bool sweep_copy(int cache, const char *name, bool is_orphan)
 static void sweep_cache(int parent, const char *name, bool is_orphan)
 {
 	DIR *cache = open_directory(parent, name);
-	bool has_shrunk = false;
+	bool has_shrunk = false, is_unused;
 
 	if (!cache)
 		return;
-	for (const struct dirent *entry; (entry = readdir(cache));)
+	is_unused = flock(dirfd(cache), LOCK_EX | LOCK_NB) == 0;
+	for (const struct dirent *entry; is_unused && (entry = readdir(cache));)
 		if (entry->d_name[strspn(entry->d_name, "0123456789")] == '\0')
 			has_shrunk |= sweep_copy(dirfd(cache), entry->d_name, is_orphan);
-	(void)closedir(cache);
 	if (has_shrunk)
 		(void)unlinkat(parent, name, AT_REMOVEDIR);
+	(void)closedir(cache);
 }
 
 static void sweep(struct task *t)

@@ -4,10 +4,12 @@
 #include "repository/internal.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <grp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -16,6 +18,7 @@
 
 #define NICENESS     10
 #define PATIENCE_SEC 60
+#define CACHE_TRIES  3
 
 static const struct operation {
 	enum repository_operation id;
@@ -43,15 +46,37 @@ static void lower_priority(void)
 	(void)setpriority(PRIO_PROCESS, 0, NICENESS);
 }
 
-static int enter_cache(const char *path, struct err *e)
+/* The lock lasts until the process exits, and keeps kedged from removing the directory.
+ * -ENOENT: kedged has just removed it. */
+static int enter_directory(const char *path, bool locks)
 {
+	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), rc;
+	struct stat st;
+
+	if (fd < 0)
+		return -errno;
+	if ((locks && flock(fd, LOCK_SH) < 0) || fstat(fd, &st) < 0 || fchdir(fd) < 0 ||
+	    (geteuid() == 0 && fchown(fd, TARGET_USER, TARGET_USER) < 0))
+		rc = -errno;
+	else
+		rc = st.st_nlink == 0 ? -ENOENT : 0;
+	if (rc < 0 || !locks)
+		(void)close(fd);
+	return rc;
+}
+
+static int enter_cache(const char *path, bool locks, struct err *e)
+{
+	int rc = -ENOENT;
+
 	if (path[0] != '/')
 		return err_set(e, -EINVAL, "the cache directory '%s' is not an absolute path", path);
-	if (file_make_folder(path, 0700, e) < 0)
-		return e->code == -ENOSPC ? -ENOSPC : -EIO;
-	if (chdir(path) < 0 || (geteuid() == 0 && chown(".", TARGET_USER, TARGET_USER) < 0))
-		return err_set(e, -EIO, "cannot use the cache directory %s: %s", path, strerror(errno));
-	return 0;
+	for (int i = 0; i < CACHE_TRIES && rc == -ENOENT; i++) {
+		if (file_make_folder(path, 0700, e) < 0)
+			return e->code == -ENOSPC ? -ENOSPC : -EIO;
+		rc = enter_directory(path, locks);
+	}
+	return rc < 0 ? err_set(e, -EIO, "cannot use the cache directory %s: %s", path, strerror(-rc)) : 0;
 }
 
 static int drop_privileges(struct err *e)
@@ -92,7 +117,7 @@ static int run(struct repository *r, struct err *e)
 	r->result.is_untouched = op->id == REPOSITORY_RESTORE;
 	rc = state_decode(&r->request.state, &r->state, e);
 	if (rc == 0 && (op->opens || op->is_owner))
-		rc = enter_cache(r->request.cache, e);
+		rc = enter_cache(r->request.cache, op->id != REPOSITORY_DESTROY, e);
 	if (rc == 0)
 		rc = open_target(r, e);
 	/* Only root can read the directories above repositories. */

@@ -153,6 +153,29 @@ class Upkeep(test_backups.StoppedVms):
             self.assertEqual([os.path.exists(path + "/0/same") for path in (own, recent, busy)], [True] * 3)
         self.check_repository("used")
 
+    def test_a_cache_stays_while_its_repository_is_being_opened(self):
+        c = self.c
+        server, is_holding, is_released = self.add_scripted_target("slow"), threading.Event(), threading.Event()
+        self.addCleanup(is_released.set)
+        for vm, target in (("opened", "slow"), ("deleted", "nas")):
+            self.define(vm)
+            self.run_kedge("backup", "run", vm, "--target", target)
+        (cache,), (orphan,) = self.caches("opened"), self.caches("deleted")
+
+        def hold(_method, _name):
+            is_holding.set()
+            is_released.wait()
+        server.hook = hold
+        job = c.kedge(1, "backup", "verify", "opened", "--detach")["id"]
+        self.assertTrue(is_holding.wait(60))
+        os.utime(cache + "/0/lock", (time.time() - 8 * 86400,) * 2)
+        c.delete("deleted")
+        self.run_kedge("backup", "rm", "deleted", "--yes")
+        c.wait_for(lambda: not os.path.exists(orphan), 60, "the caches are swept")
+        c.holds_for(lambda: os.path.exists(cache), 0.5, "the cache stays")
+        is_released.set()
+        c.wait_for(lambda: c.kedge(1, "job", "show", job)["job"]["state"] == "succeeded", 60, "the job succeeds")
+
     def context(self, role):
         path = "%s/%s.kedge" % (self.c.root, role)
         if not os.path.exists(path):
