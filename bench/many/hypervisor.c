@@ -222,7 +222,7 @@ static void agent(struct hypervisor *h, const char *vm, const char *command, uin
 	tell(h, &e);
 }
 
-static void end(struct hypervisor *h)
+static bool end(struct hypervisor *h, usec_t timeout KEDGE_UNUSED)
 {
 	struct hypervisor_event e;
 
@@ -233,6 +233,7 @@ static void end(struct hypervisor *h)
 	while (take(&h->starts, &e) || take(&h->events, &e))
 		;
 	free(h);
+	return true;
 }
 
 extern const struct hypervisor_ops kedge_hypervisor;
