@@ -212,6 +212,11 @@ static void cards(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t
 	know(h, vm, gen, HYPERVISOR_CARDS);
 }
 
+static void examine(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
+{
+	tell_kind(h, HYPERVISOR_EXAMINED, vm->name, gen);
+}
+
 static void agent(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket)
 {
 	struct hypervisor_event e = {
@@ -247,5 +252,6 @@ const struct hypervisor_ops kedge_hypervisor = {.version = HYPERVISOR_VERSION,
 						.resize = resize,
 						.cards = cards,
 						.agent = agent,
+						.examine = examine,
 						.forget = forget,
 						.close = end};
