@@ -16,6 +16,8 @@ KEDGE = harness.BUILD + "/kedge"
 ONE = "ip link add e1 type veth peer name x1 && ip addr add 10.0.0.3/24 dev e1 && ip link set e1 up && ip link set x1 up"
 TWO = ONE + (" && ip link add e2 type veth peer name x2 && ip addr add 192.168.1.13/24 dev e2 && ip link set e2 up"
              " && ip link set x2 up && ip route add default via 192.168.1.1")
+# The kernel marks a link as operational up to a second after it has a carrier.
+AWAIT_LINKS = "while ip -o link show type veth | grep LOWER_UP | grep -qv 'state UP'; do sleep 0.02; done"
 
 
 class FirstSteps(unittest.TestCase):
@@ -26,7 +28,7 @@ class FirstSteps(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.dir)
 
     def argv(self, cards, *args):
-        script = "hostname till-7.shop.example && %s && exec \"$@\"" % cards
+        script = "hostname till-7.shop.example && %s && %s && exec \"$@\"" % (cards, AWAIT_LINKS)
         return ["unshare", "--net", "--uts", "sh", "-c", script, "sh", KEDGE, "init", "--dir", self.dir + "/n", *args]
 
     def run_init(self, cards, *args):
