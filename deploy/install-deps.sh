@@ -12,6 +12,7 @@
 #   vcsim     Go and the sources of VMware's simulator, for the import tests; only if it is named
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
+# The services of the packages that it installs are neither started nor enabled.
 set -euo pipefail
 
 sets=("$@")
@@ -33,11 +34,12 @@ build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates
 	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev libp11-kit-dev libjose-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
+backported_sources='src:libvirt src:qemu src:raft src:ipxe src:seabios'
 build_backports=(libraft-dev libvirt-dev)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
 	ovmf swtpm swtpm-tools)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
-test_packages=(clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
+test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
 	restic python3-cryptography python3-websocket python3-jsonschema openapi-specification
 	fio libnbd-bin python3-libnbd nbdkit wireguard-tools wireguard-go e2fsprogs xfsprogs btrfs-progs mount fdisk
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
@@ -117,28 +119,70 @@ add_backports() {
 	} >"$list"
 }
 
-[ -z "$backports" ] || add_backports
+# Only these source packages come from backports, and those that this machine already has from there: the binary
+# packages of one source, such as udev and libudev1, must have the same version.
+pin_backports() {
+	local present
+	present=$(dpkg-query -W -f '${db:Status-Status} ${source:Package} ${Version}\n' |
+		awk '$1 == "installed" && $3 ~ /~bpo12/ && !seen[$2]++ { printf " src:%s", $2 }')
+	[ ! -e /etc/apt/preferences ] || cat /etc/apt/preferences
+	printf '\nPackage: %s\nPin: release n=%s\nPin-Priority: 500\n' "$backported_sources$present" "$backports"
+}
+
+run_apt() { # ARGUMENT...
+	apt-get -q -y -o DPkg::Lock::Timeout=300 "${apt_options[@]}" "$@" >"$work/apt.log" 2>&1 </dev/null && return
+	tail -n 40 "$work/apt.log" >&2
+	echo "install-deps: apt-get $1 failed; resolve the problem that APT reports above, and run this again" >&2
+	exit 1
+}
+
+boot_links() {
+	find /etc/systemd/system/*.{wants,requires} /etc/rc2.d/S* -type l 2>/dev/null | sort || true
+}
+
+# Debian enables every server that it installs. Kedge and its tests start the ones they need, with their own settings.
+disable_new_services() {
+	local link name
+	boot_links | comm -13 "$work/boot-links" - | while read -r link; do
+		name=${link##*/}
+		case "$name" in
+		systemd-* | getty@* | machines.target | remote-fs.target | S??dbus) ;; # parts of the base system
+		S[0-9][0-9]*) update-rc.d "${name#S??}" disable >/dev/null 2>&1 || rm -f "$link" ;;
+		*) rm -f "$link" ;;
+		esac
+	done
+}
+
+clean_up() {
+	disable_new_services
+	[ -z "$made_policy" ] || rm -f "$policy"
+	rm -rf "$work"
+}
+
+work=$(mktemp -d)
+apt_options=() policy=/usr/sbin/policy-rc.d made_policy=''
+boot_links >"$work/boot-links"
+trap clean_up EXIT
+trap 'exit 130' INT TERM HUP
+if [ -n "$backports" ]; then
+	add_backports
+	pin_backports >"$work/preferences"
+	apt_options=(-o "Dir::Etc::Preferences=$work/preferences")
+fi
 export DEBIAN_FRONTEND=noninteractive
 echo "install-deps: installing ${missing[*]} ${missing_backports[*]}"
 # Without its daily download and mail.
 [[ " ${missing[*]} " != *" debsecan "* ]] || debconf-set-selections <<<'debsecan debsecan/report boolean false'
-apt-get update -qq
-# Services of the packages (libvirtd and the like) are not wanted here: Kedge starts what it needs itself.
-policy=/usr/sbin/policy-rc.d made_policy=''
+run_apt update
+if [ -n "$backports" ] && [ ${#missing_backports[@]} -gt 0 ] && [[ "$(apt-cache policy libraft-dev)" != *"$backports"* ]]; then
+	cat "$work/apt.log" >&2
+	echo "install-deps: the configured mirror does not offer $backports, which has libraft >= 0.22, libvirt 11 and QEMU 10" >&2
+	exit 1
+fi
+# Keeps the packages from starting their services now.
 if [ ! -e "$policy" ]; then
+	made_policy=1
 	printf '#!/bin/sh\nexit 101\n' >"$policy"
 	chmod +x "$policy"
-	made_policy=1
 fi
-trap '[ -z "$made_policy" ] || rm -f "$policy"' EXIT
-if [ ${#missing[@]} -gt 0 ]; then
-	apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-fi
-if [ ${#missing_backports[@]} -gt 0 ]; then
-	offers=$(apt-cache policy libraft-dev)
-	if [ -n "$backports" ] && [[ "$offers" != *"$backports"* ]]; then
-		echo "install-deps: the configured mirror does not offer $backports, which has libraft >= 0.22, libvirt 11 and QEMU 10" >&2
-		exit 1
-	fi
-	apt-get install -y -qq --no-install-recommends ${backports:+-t "$backports"} "${missing_backports[@]}" >/dev/null
-fi
+run_apt install --no-install-recommends "${missing[@]}" "${missing_backports[@]}"
