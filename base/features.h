@@ -37,4 +37,8 @@
 #define FEATURE_POLICY        9 /* policies */
 #define FEATURE_FLEET         9 /* hubs, sites and rollouts */
 
+#define FEATURE_BOUNDED_STATE 10 /* every table of the cluster state has a limit */
+#define FEATURE_DISK_HEALTH   10 /* nodes report damaged blocks and slow disks */
+#define FEATURE_CPU_TOPOLOGY  10 /* the hardware version whose vCPUs are cores of one socket */
+
 #endif

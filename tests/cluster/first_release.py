@@ -17,7 +17,8 @@ PREVIOUS = "bd67d0c8e8a3993a466842415b85db53284f861f"
 LEVEL_6 = "4469fb91e50b039bd745ace00751b5b5c62bb75a"
 LEVEL_7 = "335206d8240573b5ba106e65a338e888dad57f61"
 LEVEL_8 = "80d4067c495667f29153c767c3691144878ca4bd"
-RELEASES = (COMMIT, PREVIOUS, LEVEL_6, LEVEL_7, LEVEL_8)
+LEVEL_9 = "c24a2758d8911827b452b00e992d633d759ccb21"
+RELEASES = (COMMIT, PREVIOUS, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
 LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
 LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup", "kedge-firmware")
@@ -41,7 +42,7 @@ def folder(commit=COMMIT):
 
 
 def _build(commit, built):
-    programs = PROGRAMS + {LEVEL_6: LEVEL_6_PROGRAMS, LEVEL_7: LATER_PROGRAMS, LEVEL_8: LATER_PROGRAMS}.get(commit, ())
+    programs = PROGRAMS + {COMMIT: (), PREVIOUS: (), LEVEL_6: LEVEL_6_PROGRAMS}.get(commit, LATER_PROGRAMS)
     if all(os.path.exists(os.path.join(built, name)) for name in programs):
         return built
     if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit], capture_output=True, check=False).returncode != 0:
