@@ -6,6 +6,7 @@ set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON) # GNU C11: cleanup attribute, getrandom, pidfd
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 option(KEDGE_SANITIZE "comma-separated sanitizers (address,undefined or thread)" "")
+option(KEDGE_WERROR "treat warnings as errors; off for users, whose compiler may be newer" OFF)
 option(KEDGE_FUZZ "build the fuzzers of tests/fuzz, which needs clang" OFF)
 set(KEDGE_SIM_OPTIMIZATION -O2 CACHE STRING "optimization flag of the simulators")
 

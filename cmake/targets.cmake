@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # kedge_library(NAME SOURCES... LINK...) and kedge_test(NAME SOURCES... LINK...): every target gets the same flags.
+if(KEDGE_WERROR)
+  add_compile_options(-Werror)
+endif()
 add_library(kedge_flags INTERFACE)
 target_include_directories(kedge_flags INTERFACE ${CMAKE_SOURCE_DIR})
 target_compile_definitions(kedge_flags INTERFACE _GNU_SOURCE)
-target_compile_options(kedge_flags INTERFACE -Wall -Wextra -Werror -Wvla -Wshadow -Wstrict-prototypes
+target_compile_options(kedge_flags INTERFACE -Wall -Wextra -Wvla -Wshadow -Wstrict-prototypes
   -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wformat=2 -Wno-format-nonliteral -fno-common
   -fstack-protector-strong -fPIC)
 if(KEDGE_SANITIZE)

@@ -1,7 +1,7 @@
 # The init runs in a guest without libraries, so it is static, and cannot have the sanitizers of kedge_flags.
 add_executable(kedge-init init/devices.c init/main.c init/network.c init/program.c init/records.c init/root.c)
 target_compile_definitions(kedge-init PRIVATE _GNU_SOURCE)
-target_compile_options(kedge-init PRIVATE -Os -Wall -Wextra -Werror)
+target_compile_options(kedge-init PRIVATE -Os -Wall -Wextra)
 target_include_directories(kedge-init PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_options(kedge-init PRIVATE -static-pie -s)
 set_target_properties(kedge-init PROPERTIES POSITION_INDEPENDENT_CODE ON)

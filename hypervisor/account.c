@@ -128,7 +128,7 @@ static void take_back_from(const struct hypervisor *h, const char *path, const s
 	while ((entry = readdir(dir)))
 		if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_gid == group &&
 		    (st.st_mode & 0777) == 0660 && !has_shared_guest(used))
-			(void)fchmodat(dirfd(dir), entry->d_name, 0600, 0);
+			(void)!fchmodat(dirfd(dir), entry->d_name, 0600, 0);
 	(void)closedir(dir);
 }
 
