@@ -1,6 +1,9 @@
 kedge_library(base SOURCES buf.c check.c child.c clock.c compression.c crc32c.c err.c fdpass.c fdpass_queue.c file.c guard_file.c log.c name.c process.c random.c room.c text.c timing.c version.c)
 # Only this file: another version builds nothing else anew.
-set_property(SOURCE version.c APPEND PROPERTY COMPILE_DEFINITIONS KEDGE_VERSION="${PROJECT_VERSION}")
+if(NOT KEDGE_VERSION) # debian/rules passes the version of the package
+  set(KEDGE_VERSION ${PROJECT_VERSION})
+endif()
+set_property(SOURCE version.c APPEND PROPERTY COMPILE_DEFINITIONS KEDGE_VERSION="${KEDGE_VERSION}")
 if(KEDGE_SANITIZE) # unoptimized, the checksum takes most of the volume tests' time
   set_source_files_properties(crc32c.c PROPERTIES COMPILE_OPTIONS -O2)
 endif()

@@ -3,15 +3,19 @@
 # Builds the Debian package for the release that it runs on, and prints the path of the package.
 # The packages kedge-client and kedge-witness are written to the same directory.
 #
-# usage: deploy/package.sh [--out DIR] [--next] [--built BUILD]      DIR defaults to build/packages
+# usage: deploy/package.sh [--out DIR] [--next] [--werror] [--build-dir BUILD | --built BUILD]
 #
-# The version comes from CMakeLists.txt. --next also packages the same sources under the next version number, for
-# upgrade tests. --built packages the programs in BUILD instead of compiling them, for quick
-# tests. Needs `deploy/install-deps.sh build package`, and no root.
+#   --out DIR          where the packages go; build/packages by default
+#   --next             also package the same sources under the next version number, for upgrade tests
+#   --werror           fail on compiler warnings
+#   --build-dir BUILD  compile in BUILD and keep it, so that the next run compiles only what has changed
+#   --built BUILD      package the programs in BUILD instead of compiling them
+#
+# The version comes from CMakeLists.txt. As root, it installs the build dependencies that are missing.
 set -euo pipefail
 
 source_dir=$(cd "$(dirname "$0")/.." && pwd)
-out=$source_dir/build/packages following=''
+out=$source_dir/build/packages following='' build_dir='' werror=OFF
 die() {
 	echo "package: $*" >&2
 	exit 1
@@ -24,13 +28,18 @@ while [ $# -gt 0 ]; do
 		shift
 		;;
 	--next) following=1 ;;
+	--werror) werror=ON ;;
+	--build-dir)
+		build_dir=$(realpath -m "${2:?--build-dir needs a directory}")
+		shift
+		;;
 	--built)
 		KEDGE_BUILT=$(cd "${2:?--built needs a directory}" && pwd)
 		export KEDGE_BUILT
 		shift
 		;;
 	-h | --help)
-		sed -n '3,10s/^# \{0,1\}//p' "$0"
+		sed -n '3,14s/^# \{0,1\}//p' "$0"
 		exit 0
 		;;
 	*)
@@ -40,7 +49,10 @@ while [ $# -gt 0 ]; do
 	esac
 	shift
 done
-command -v dh >/dev/null || die "debhelper is missing: deploy/install-deps.sh build package"
+if ! (cd "$source_dir" && dpkg-checkbuilddeps) 2>/dev/null; then
+	"$source_dir/deploy/install-deps.sh" build package >&2 ||
+		die "build dependencies are missing; run as root: deploy/install-deps.sh build package"
+fi
 version=$(sed -n 's/^project(kedge VERSION \([0-9.]*\) .*/\1/p' "$source_dir/CMakeLists.txt")
 [ -n "$version" ] || die "CMakeLists.txt specifies no version"
 mkdir -p "$out"
@@ -48,6 +60,8 @@ out=$(cd "$out" && pwd)
 
 work=$out/.build # the same each time, so that ccache knows it; debhelper gives it another HOME
 export CCACHE_DIR=${CCACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/ccache}
+# For debian/rules. It compiles the checkout itself; the copy takes the files that debhelper writes.
+export KEDGE_SOURCE=$source_dir KEDGE_BUILD_DIR=${build_dir:-$work/build} KEDGE_WERROR=$werror DEB_BUILD_PATH=$source_dir
 rm -rf "$work"
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
@@ -81,10 +95,10 @@ package() { # VERSION: one that is built here already gives its objects to the n
 		echo "$out/$(basename "$package")"
 	done
 }
+[ ! -t 2 ] || echo "package: building, which takes several minutes (log: $out/build.log)" >&2
 package "$version"
 if [ -n "$following" ]; then
 	next=${version%.*}.$((${version##*.} + 1))
-	sed -i "s/^project(kedge VERSION $version /project(kedge VERSION $next /" CMakeLists.txt
 	rm -r debian/debhelper-build-stamp debian/.debhelper
 	package "$next"
 fi

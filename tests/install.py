@@ -3,7 +3,7 @@
 """The package on three machines with systemd: installed, made a cluster, restarted, upgraded, purged, installed again.
 
 usage: tests/install.py [--release trixie]      this machine's own release of Debian unless said otherwise
-       tests/install.py --short                 what every run tries: packages of the programs that are in KEDGE_BUILD
+       tests/install.py --short                 what every run tries: the newest package in build/packages
 
 --prepare only builds the packages and the machines' files, and --prepared then tests those.
 The machines are those of tests/machines.py; the guest is emulated. Ends with `N passed, N failed`.
@@ -23,7 +23,7 @@ from install_jobs import download
 from install_power import reboot_all, shut_down_site, watchdog_unit
 from install_support import support_bundle
 from install_web import serve_web
-from machines import ROOT, Lab, Machine, build, find_tree, is_well, own_release, run, wait_for
+from machines import ROOT, Lab, Machine, build, find_tree, is_well, newest_package, own_release, relabel, run, wait_for
 
 # A command in a message, and what is typed to see such messages.
 COMMAND = r"\b(?:kedge|systemctl|journalctl) [a-z](?:[\w./ -]*\w)?"
@@ -292,8 +292,12 @@ def main() -> int:
     parser.add_argument("--prepare", action="store_true")
     parser.add_argument("--prepared", action="store_true")
     args = parser.parse_args()
-    built = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev") if args.short else ""
-    packages = PREPARED.read_text("utf-8").splitlines() if args.prepared else build(args.release, built)
+    if args.prepared:
+        packages = PREPARED.read_text("utf-8").splitlines()
+    elif args.short:
+        packages = [newest_package(), relabel(newest_package())]
+    else:
+        packages = build(args.release)
     tree = find_tree(args.release, packages[0], more=not args.short)
     if args.prepare:
         PREPARED.write_text("\n".join(packages), "utf-8")

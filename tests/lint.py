@@ -4,7 +4,8 @@
 
 usage: tests/lint.py [FILE...]
 
-clang-tidy reads the compiler flags from build/dev. Without arguments, each tool must first reject a faulty sample.
+clang-tidy reads the compiler flags from KEDGE_BUILD, by default build/dev.
+Without arguments, each tool must first reject a faulty sample.
 """
 import collections
 import json
@@ -17,6 +18,7 @@ import tempfile
 import lint_cache
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
 BASELINE = "bd67d0c"
 
 
@@ -29,7 +31,9 @@ def tsc_flags():
 
 Tool = collections.namedtuple("Tool", "name suffix covers_tests argv faulty")
 TOOLS = [
-    Tool("clang-tidy", ".c", True, ["clang-tidy", "--quiet", "--config-file=.clang-tidy", "-p", "build/dev"],
+    # The package's _FORTIFY_SOURCE would hide calls of the C library behind macros.
+    Tool("clang-tidy", ".c", True, ["clang-tidy", "--quiet", "--config-file=.clang-tidy", "-p", BUILD,
+                                    "--extra-arg=-U_FORTIFY_SOURCE"],
          "int main(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
     Tool("flake8", ".py", True, ["/usr/bin/python3", "-m", "flake8", "--max-line-length=120"], "import os\n"),
@@ -70,7 +74,7 @@ def complaint(done):
 
 
 def c_findings(tool, paths, headers):
-    keys, found = lint_cache.keys(ROOT, ROOT + "/build/dev", headers), ""
+    keys, found = lint_cache.keys(ROOT, BUILD, headers), ""
     for path in paths:
         if not lint_cache.has(keys.get(path)):
             done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)

@@ -60,12 +60,30 @@ def own_release() -> str:
 def build(release: str, built: str = "") -> list[str]:
     """The package of this tree, and that of the next release. @built has programs that can be taken for both."""
     if release == own_release():
-        out = ["--out", ROOT + "/build/packages/quick", "--built", built] if built else []
+        out = ["--out", ROOT + "/build/packages/quick", "--built", built] if built else [
+            "--out", ROOT + "/build/packages/next", "--build-dir", ROOT + "/build/package-next"]
         return run(ROOT + "/deploy/package.sh", "--next", *out).split()
     assert release == "trixie", "packages are built for this machine's own release, or for trixie"
     said = run(ROOT + "/tests/debian13.sh", "--dir", ROOT + "/build/debian13", "--sets", "build package",
                "deploy/package.sh --next")
     return [ROOT + "/build/debian13/tree" + path for path in re.findall(r"^/\S+\.deb$", said, re.MULTILINE)]
+
+
+def newest_package() -> str:
+    found = glob.glob(ROOT + "/build/packages/kedge_*.deb")
+    assert found, "there is no package in build/packages: run deploy/package.sh"
+    return max(found, key=os.path.getmtime)
+
+
+def relabel(package: str) -> str:
+    """The same files as a package with a higher version."""
+    following = os.path.dirname(package) + "/relabelled/kedge_next.deb"
+    os.makedirs(os.path.dirname(following), exist_ok=True)
+    with tempfile.TemporaryDirectory() as aside:
+        run("dpkg-deb", "-R", package, aside + "/files")
+        run("sed", "-i", "s/^Version: .*/&+next/", aside + "/files/DEBIAN/control")
+        run("dpkg-deb", "-Znone", "-b", aside + "/files", following)
+    return following
 
 
 def find_tree(release: str, package: str, more: bool = True) -> str:

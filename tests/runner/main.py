@@ -111,8 +111,8 @@ def main():
     if not (args.no_install or args.list) and subprocess.call(["deploy/install-deps.sh", *sets]) != 0:
         print("0 passed, 1 failed")
         return 1
-    os.environ["KEDGE_BUILD"] = os.path.abspath("build/" + (args.mode if args.mode in ("asan", "tsan", "coverage")
-                                                            else "dev"))
+    preset = {None: plan.PACKAGE, "long": plan.PACKAGE, "quick": "dev"}.get(args.mode, args.mode)
+    os.environ["KEDGE_BUILD"] = os.path.abspath("build/" + preset)
     if shutil.which("ccache"):
         os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(), CCACHE_NOHASHDIR="1")
     if args.mode == "long":

@@ -11,6 +11,7 @@ import first_release
 import machines
 from step import Step
 
+PACKAGE = "package"  # stands in for a preset
 FIRST = 1000  # the weight of steps that others wait for
 LATE_SETUP = {"nice": 10}  # for results that are not needed at once
 FILLER = {"lane": "cpu", "nice": 15}  # nothing waits for these
@@ -26,6 +27,10 @@ def setup(name, *argv, lane="build", weight=FIRST, **options):
 
 
 def build(name, preset, **options):
+    """The package is built as users build it, and the test programs are then added to its build directory."""
+    if preset == PACKAGE:
+        return setup(name, "sh", "-c", 'deploy/package.sh --werror --build-dir "$0" && cmake --build "$0"',
+                     "build/" + PACKAGE, **options)
     return setup(name, "sh", "-c", 'cmake --preset "$0" && cmake --build --preset "$0"', preset, **options)
 
 
@@ -93,16 +98,16 @@ def classes(pattern, default_lane, timeout_s=2700):
 def functional(**options):
     releases = [setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, **LATE_SETUP)
                 for commit in first_release.RELEASES]
-    return [*basics("dev"), build("build-asan", "unit", **LATE_SETUP), unit("unit", "build-asan"), *static_checks(),
+    return [*basics(PACKAGE), build("build-asan", "unit", **LATE_SETUP), unit("unit", "build-asan"), *static_checks(),
             *releases,
             # These measure memory, which the sanitizers distort.
-            Step("unit-memory", ["tests/runner/unit.sh", "build/dev", "-R", "guard_process|volume_pages"],
+            Step("unit-memory", ["tests/runner/unit.sh", "build/package", "-R", "guard_process|volume_pages"],
                  needs=("build",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE,
                   lane="disk"),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
             setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk"),
-            setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/dev/kedge", "--mirror",
+            setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/package/kedge", "--mirror",
                   "build/terraform", needs=("build",), **LATE_SETUP),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
@@ -117,7 +122,7 @@ def on_host(name, *argv, timeout_s=3600, lane="alone", needs=("build", "guest"),
 
 
 def default():
-    return [*functional(), *simulations("dev", 48, 600),
+    return [*functional(), *simulations(PACKAGE, 48, 600),
             setup("packages", "tests/install.py", "--short", "--prepare", lane="disk", needs=("build",)),
             on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", "guest"),
                     timeout_s=2400)]
@@ -130,8 +135,8 @@ def quick():
 
 def long():
     quickstart = 'q="deploy/quickstart.sh --dir /tmp/kt-$KEDGE_TEST_RUN-quickstart"; $q && $q && $q --stop'
-    steps = [*functional(timeout_s=5400), *simulations("dev", 2000, 5000, timeout_s=14400),
-             simulation("simulation-disks", "dev", "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
+    steps = [*functional(timeout_s=5400), *simulations(PACKAGE, 2000, 5000, timeout_s=14400),
+             simulation("simulation-disks", PACKAGE, "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
              *classes("tests/cluster/day.py", "cluster", timeout_s=5400),
              *classes("tests/cluster/ansible_module.py", "cluster"),
              setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
