@@ -146,7 +146,7 @@ disable_new_services() {
 	boot_links | comm -13 "$work/boot-links" - | while read -r link; do
 		name=${link##*/}
 		case "$name" in
-		systemd-* | getty@* | machines.target | remote-fs.target | S??dbus) ;; # parts of the base system
+		systemd-* | getty@* | machines.target | remote-fs.target | S??dbus | S??udev) ;; # parts of the base system
 		S[0-9][0-9]*) update-rc.d "${name#S??}" disable >/dev/null 2>&1 || rm -f "$link" ;;
 		*) rm -f "$link" ;;
 		esac
