@@ -3,6 +3,7 @@
 import fcntl
 import os
 import pathlib
+import platform
 import re
 import shutil
 import subprocess
@@ -11,6 +12,9 @@ import unittest
 from unittest import mock
 
 import harness
+
+sys.path.insert(0, os.path.join(harness.ROOT, "tests"))
+import cache  # noqa: E402
 
 COMMIT = "e93ec8afb14597df5abebd30b6957b7fb82ac7e9"
 PREVIOUS = "bd67d0c8e8a3993a466842415b85db53284f861f"
@@ -43,11 +47,21 @@ def folder(commit=COMMIT):
 
 def _build(commit, built):
     programs = PROGRAMS + {COMMIT: (), PREVIOUS: (), LEVEL_6: LEVEL_6_PROGRAMS}.get(commit, LATER_PROGRAMS)
-    if all(os.path.exists(os.path.join(built, name)) for name in programs):
-        return built
+    cached = "%s/releases/%s-%s" % (cache.DIRECTORY, platform.freedesktop_os_release()["VERSION_CODENAME"], commit)
+    if not _has(built, programs):
+        if not _has(cached, programs):
+            _compile(commit, programs, built + ".source", cached)
+        shutil.copytree(cached, built, dirs_exist_ok=True)
+    return built
+
+
+def _has(directory, programs):
+    return all(os.path.exists(os.path.join(directory, name)) for name in programs)
+
+
+def _compile(commit, programs, source, built):
     if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit], capture_output=True, check=False).returncode != 0:
         raise unittest.SkipTest("this copy of the repository has no history: clone it whole")
-    source = built + ".source"
     shutil.rmtree(source, ignore_errors=True)
     os.makedirs(source)
     archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, check=True).stdout
@@ -56,9 +70,9 @@ def _build(commit, built):
     _run("cmake", "--build", source + "/build", "--target", *[name.replace(".so", "") for name in programs])
     os.makedirs(built, exist_ok=True)
     for name in programs:
-        shutil.copy2(os.path.join(source, "build", name), os.path.join(built, name))
+        shutil.copy2(os.path.join(source, "build", name), "%s/.%d" % (built, os.getpid()))
+        os.rename("%s/.%d" % (built, os.getpid()), os.path.join(built, name))
     shutil.rmtree(source)
-    return built
 
 
 class Cluster(harness.Cluster):
