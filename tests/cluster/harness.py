@@ -44,9 +44,10 @@ PREFIX = "kt-"
 PORT = 7443
 POLL_S = 0.05
 COMMAND_S = 60
-# Added to deadlines, because other steps share the machine. A deadline of 60 s must still expire before the cold wait.
-LOAD_MARGIN_S = 45
-BOOT_S = 240
+# Added to deadlines, because other steps share the machine. The long run's guests also boot more slowly.
+LOAD_MARGIN_S = 45 if GUEST == DEMO_GUEST else 20
+BOOT_S = 240  # only for a guest's own output
+FAILOVER_S = 15  # until QEMU exists: 3.7 s by the timing table, and 5 s more if a busy machine loses its quorum
 # Emulated guests share few cores: skip the kernel's self-tests, hardening and tracing setup, avoid its bytewise string
 # instructions, and pause between disk writes. The timer check makes a guest panic if it gets no CPU at that moment.
 CMDLINE = ("console=ttyS0 no_timer_check quiet kedge.pause=0.1 cryptomgr.notests noreplace-smp mitigations=off "
@@ -120,7 +121,7 @@ class Node:
 
     def wait_listening(self):
         """After a start: returns when kedged accepts local connections, or has exited."""
-        deadline = time.monotonic() + LOAD_MARGIN_S
+        deadline = time.monotonic() + COMMAND_S
         while self.is_starting and self.is_running and time.monotonic() < deadline:
             with socket.socket(socket.AF_UNIX) as s:
                 s.setblocking(False)
@@ -544,25 +545,36 @@ class Cluster:
     # --- waiting ------------------------------------------------------------------------------------------------
 
     def wait_for(self, condition, timeout, what, poll=POLL_S):
-        """Poll @condition until it is true and return its value; at the deadline fail with everything known."""
-        deadline = time.monotonic() + timeout + min(4 * timeout, LOAD_MARGIN_S)
+        """Poll @condition until it is true and return its value; at the deadline fail with everything known. This allows
+        for a busy machine, so use wait_within() for a deadline that a guarantee sets."""
+        began = time.monotonic()
+        value = self.wait_within(condition, timeout + min(4 * timeout, LOAD_MARGIN_S), what, poll)
+        if time.monotonic() - began > timeout:
+            print("    late: %.1f s instead of %g s: %s" % (time.monotonic() - began, timeout, what), flush=True)
+        return value
+
+    def wait_within(self, condition, seconds, what, poll=POLL_S):
+        deadline = time.monotonic() + seconds
         last, pause = None, poll
         while True:
+            is_last_try = time.monotonic() > deadline
             try:
                 last = condition()
                 if last:
                     return last
             except NOT_YET as e:
+                if isinstance(e, (TypeError, AttributeError)) and "NoneType" not in str(e):
+                    raise  # a bug in the test
                 last = e
-            if time.monotonic() > max(deadline, self._booted_by(deadline)):
-                raise AssertionError("not within %g s: %s (last: %s)\n%s" % (timeout, what, last, self.describe()))
+            if is_last_try:
+                raise AssertionError("not within %g s: %s (last: %s)\n%s" % (seconds, what, last, self.describe()))
             time.sleep(pause)
             pause = min(pause * 1.1, poll * 5)  # a long wait leaves the CPU to what it waits for
 
-    def _booted_by(self, deadline):
-        """A guest that was started in time may finish booting: how long that takes depends on the machine alone."""
-        return max((at + BOOT_S for at, _, _, _, state in list(self.witness.history)
-                    if state == "running" and at < deadline), default=0)
+    def wait_started(self, vm, seconds, but=()):
+        """Kedge's part of a failover ends when QEMU exists. The guest's boot depends on the machine alone."""
+        self.wait_within(lambda: any(self.node(q.node).number not in but for q in self.qemus(vm)), seconds,
+                         "a QEMU is started for %s" % vm)
 
     def holds_for(self, condition, seconds, what):
         """Fail as soon as @condition is not true within @seconds."""

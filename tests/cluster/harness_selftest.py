@@ -237,6 +237,24 @@ class Pieces(Bare):
         with self.assertRaisesRegex(AssertionError, "the moon"):
             self.c.wait_for(lambda: False, 0.1, "the moon")
 
+    def test_a_running_guest_extends_no_deadline(self):
+        self.run_fake(1)
+        self.sampled()
+        too_late = time.monotonic() + 30
+        with self.assertRaisesRegex(AssertionError, "not within"):
+            self.c.wait_for(lambda: time.monotonic() > too_late, 0.1, "half a minute passes")
+
+    def test_a_failover_needs_a_qemu_on_another_node(self):
+        self.run_fake(1)
+        with self.assertRaisesRegex(AssertionError, "a QEMU is started"):
+            self.c.wait_started("x", 0.1, but=(1,))
+        self.run_fake(2)
+        self.c.wait_started("x", 5, but=(1,))
+
+    def test_a_bug_in_a_condition_is_not_waited_out(self):
+        with self.assertRaises(TypeError):
+            self.c.wait_for(lambda: len(1), 0.1, "a number has a length")
+
 
 class Found(unittest.TestCase):
     """What a guest with its log in a file told, and found when it booted again."""

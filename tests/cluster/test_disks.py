@@ -96,6 +96,7 @@ class Disks(DiskCase):
         self.c.kill_node(owner)
         killed = time.monotonic()
         last = disks.last_written(self.c, "till", owner)
+        self.c.wait_started("till", harness.FAILOVER_S, but=(owner,))
         to = self.writes("till", but=(owner,), timeout=FAILOVER_S)
         found = next(t for t in disks.told(self.c, "till", to) if t.what == "found")
         print("    till: n%d -> n%d, writing again after %.1f s; told %d, found %d"
@@ -147,6 +148,7 @@ class Disks(DiskCase):
         owner = self.create("held")
         self.c.witness.excused.add("held")
         stopped = self.stop_node(owner)
+        self.c.wait_started("held", harness.FAILOVER_S, but=(owner,))
         to = self.writes("held", but=(owner,), timeout=FAILOVER_S)
         self.cont_node(stopped)
         self.c.wait_for(lambda: self.c.qemu("held", owner) is None, 20, "the old guest is ended")
@@ -168,6 +170,7 @@ class Cut(DiskCase):
         """Taken over on the majority's side; the old guest stands still, then ends, and lost nothing it was told of."""
         owner = self.create("cut")
         self.c.partition(owner)
+        self.c.wait_started("cut", harness.FAILOVER_S, but=(owner,))
         to = self.writes("cut", but=(owner,), timeout=FAILOVER_S)
         told = [t for t in disks.told(self.c, "cut", owner) if t.what == "wrote"]
         found = next(t for t in disks.told(self.c, "cut", to) if t.what == "found")
@@ -244,6 +247,7 @@ class Power(DiskCase):
         for i in [n for n in (1, 2, 3) if n != owner] + [owner]:
             self.c.start(i)
             time.sleep(1)
+        self.c.wait_started("dark", FAILOVER_S)  # P6: without COLD_WAIT
         to = self.writes("dark")
         found = [t for t in disks.told(self.c, "dark", to) if t.what == "found"][-1]
         self.assertGreaterEqual(found.n, told)

@@ -5,8 +5,6 @@ import time
 
 import harness
 
-FAILOVER_S = 15  # 3.7 s by the timing table and 2 s of booting, on a busy machine
-
 
 class Failover(harness.ClusterCase):
     def setUp(self):
@@ -30,7 +28,8 @@ class Failover(harness.ClusterCase):
     def elsewhere(self, vm, dead):
         """Wait until @vm runs on another node than @dead, and compare what Kedge says with what there is."""
         killed = time.monotonic()
-        to = self.c.wait_for(lambda: self.c.runs_on(vm, but=(dead,)), FAILOVER_S, "%s runs elsewhere" % vm)
+        self.c.wait_started(vm, harness.FAILOVER_S, but=(dead,))
+        to = self.c.wait_for(lambda: self.c.runs_on(vm, but=(dead,)), 30, "%s runs elsewhere" % vm)
         print("    %s: n%d -> n%d, counting again after %.1f s" % (vm, dead, to, time.monotonic() - killed))
         self.assertEqual(len(self.c.qemus(vm)), 1)
         self.c.wait_for(lambda: self.row(to, vm) == ("running", "n%d" % to), 5, "vm ls agrees")
