@@ -194,6 +194,7 @@ static void report_step(struct agent *agent, usec_t now)
 	agent->next_info = now + REPORT_EVERY;
 	consensus_view(agent->consensus, &raft);
 	info.applied = raft.applied;
+	info.slow_sync_ms = consensus_slow_sync_ms(agent->consensus);
 	text_fit(info.version, sizeof info.version, version_own());
 	text_fit(info.agent_version, sizeof info.agent_version, version_own());
 	node_set_info(agent->node, &info);

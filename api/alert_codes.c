@@ -224,6 +224,14 @@ const struct alert_type alert_types[ALERT_CODES] = {
 			 "out of sync.",
 		.remedy = "free up space on NAME or enlarge its file system",
 	},
+	[ALERT_DISK_SLOW] = {
+		.code = "disk-slow", .severity = ALERT_WARNING,
+		.cause = "For 15 s, syncs in the data directory have taken more than 100 ms, or 1 s with the profile "
+			 "`wan`. If the leader fails, [the election](../LEASES.md#slow-disks) can outlast the leases: "
+			 "all VMs then freeze until it ends, and failover takes longer.",
+		.remedy = "reduce the disk load on NAME or replace its disk; `kedge timing set wan` tolerates slower "
+			  "disks, but delays failover",
+	},
 	[ALERT_DISK_UNRESPONSIVE] = {
 		.code = "disk-unresponsive", .legacy_key = "hung", .severity = ALERT_CRITICAL,
 		.cause = "The disk with the data directory has not responded for 20 s, or its file system is "

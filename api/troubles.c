@@ -194,6 +194,10 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 	if (told.info.disk_hangs)
 		trouble_add(l, ALERT_DISK_UNRESPONSIVE, node->name, "node %s: disk is unresponsive; its VMs may stall",
 			    node->name);
+	if (told.info.slow_sync_ms)
+		trouble_add(l, ALERT_DISK_SLOW, node->name,
+			    "node %s: disk is slow (%u ms per sync); VMs may freeze during a leader election",
+			    node->name, told.info.slow_sync_ms);
 	backups_find_unthawed(l, &told.info);
 	if (told.info.other_name[0])
 		trouble_add(l, ALERT_NODE_NAME_MISMATCH, node->name,

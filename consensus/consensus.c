@@ -10,42 +10,25 @@
 
 #define SNAPSHOT_THRESHOLD   8192
 #define SNAPSHOT_TRAILING    4096
-#define SLOW_LEADER_FACTOR   3
 #define SILENT_LEADER_FACTOR 10 /* election timeouts */
 #define WITNESS_THRESHOLD    2048
 #define WITNESS_TRAILING     16
 #define CAPACITY_MIN_KIB     512 /* of empty log files at most voters. libraft wants more than a cramped node has */
 #define INFLIGHT_ENTRIES     512
 
-static struct consensus *of_io(struct raft_io *io)
-{
-	struct raft *raft = io->data;
-
-	return raft->data;
-}
-
-/* The term and the vote are promises: a failure to keep them ends the process (libraft drops the error). */
-static int set_term(struct raft_io *io, raft_term term)
-{
-	CHECK(of_io(io)->io_set_term(io, term) == 0);
-	return 0;
-}
-
-static int set_vote(struct raft_io *io, raft_id id)
-{
-	CHECK(of_io(io)->io_set_vote(io, id) == 0);
-	return 0;
-}
-
 /* The state is what the log makes of it. One that is ahead of its log, since an older log was put beside it, would skip
  * the next entries and call them applied. */
 static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot, raft_index *start,
 		struct raft_entry *entries[], size_t *n)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_of_io(io);
 	int rv = c->io_load(io, term, vote, snapshot, start, entries, n);
 	raft_index last = rv == 0 && *snapshot ? (*snapshot)->index : 0;
 
+	if (rv == 0) {
+		c->election.term = *term;
+		c->election.vote = *vote;
+	}
 	if (rv == 0 && *n > 0)
 		last = *start + *n - 1;
 	if (rv == 0 && store_applied(c->store) > last)
@@ -77,7 +60,7 @@ static int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, ra
 	struct get *g = xcalloc(1, sizeof *g);
 	int rv;
 
-	*g = (struct get){.req = {.data = g}, .c = of_io(io), .asked = req, .cb = cb};
+	*g = (struct get){.req = {.data = g}, .c = consensus_of_io(io), .asked = req, .cb = cb};
 	rv = g->c->io_snapshot_get(io, &g->req, snapshot_got);
 	if (rv != 0)
 		free(g);
@@ -86,7 +69,7 @@ static int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, ra
 
 static int start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
-	struct consensus *c = of_io(io);
+	struct consensus *c = consensus_of_io(io);
 
 	c->recv = recv;
 	return c->io_start(io, msecs, tick, recv);
@@ -108,8 +91,6 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	c->io_closed = closed;
 	c->io_load = io->load;
 	c->io_start = io->start;
-	c->io_set_term = io->set_term;
-	c->io_set_vote = io->set_vote;
 	c->io_snapshot_get = io->snapshot_get;
 	fsm_init(c);
 	c->raft.data = c;
@@ -123,11 +104,10 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	c->raft.data = c;
 	io->load = load;
 	io->start = start;
-	io->set_term = set_term;
-	io->set_vote = set_vote;
 	io->snapshot_get = snapshot_get;
 	io->send = links_send;
 	watch_writes(c);
+	election_attach(c);
 	raft_set_pre_vote(&c->raft, true);
 	consensus_set_timing(c, config->timing);
 	raft_set_max_inflight_entries(&c->raft, INFLIGHT_ENTRIES);
@@ -136,14 +116,6 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	raft_set_capacity_threshold(&c->raft, CAPACITY_MIN_KIB);
 	*ret = c;
 	return 0;
-}
-
-void consensus_set_timing(struct consensus *c, const struct timing *timing)
-{
-	c->election_ms = timing->election_ms;
-	c->leader_ms = timing->election_ms * (timing->rounds_overlap ? SLOW_LEADER_FACTOR : 1);
-	raft_set_election_timeout(&c->raft, timing->election_ms);
-	raft_set_heartbeat_timeout(&c->raft, timing->heartbeat_ms);
 }
 
 void consensus_set_snapshot_threshold(struct consensus *c, unsigned entries, unsigned trailing)
@@ -318,19 +290,9 @@ static void proposals_step(struct consensus *c)
 	}
 }
 
-/* libraft's leader steps down after the election timeout without a majority. On a link that stalls, that would add an
- * election to the stall. Leases do not depend on it (L4). */
-static void timeout_step(struct consensus *c)
-{
-	unsigned ms = c->started && raft_state(&c->raft) == RAFT_LEADER ? c->leader_ms : c->election_ms;
-
-	if (c->started && c->raft.election_timeout != ms)
-		raft_set_election_timeout(&c->raft, ms);
-}
-
 void consensus_step(struct consensus *c)
 {
-	timeout_step(c);
+	election_step(c);
 	links_step(c);
 	store_commit(c->store);
 	proposals_step(c);
@@ -383,7 +345,7 @@ static void view_members(struct consensus *c, struct consensus_view *v)
 static bool is_silent_leader(struct consensus *c, node_id_t leader)
 {
 	return leader != c->self &&
-	       c->io->time(c->io) > c->heard_at[leader] + (raft_time)SILENT_LEADER_FACTOR * c->election_ms;
+	       c->io->time(c->io) > c->heard_at[leader] + (raft_time)SILENT_LEADER_FACTOR * c->election.timeout_ms;
 }
 
 void consensus_view(struct consensus *c, struct consensus_view *ret)

@@ -129,6 +129,12 @@ bool consensus_set_voter(struct consensus *c, node_id_t node, bool votes);
 /* Use the election and heartbeat timeouts of @timing from now on. */
 void consensus_set_timing(struct consensus *c, const struct timing *timing);
 
+/* The median time of the last three syncs on the log's disk. */
+unsigned consensus_sync_ms(const struct consensus *c);
+
+/* The same if it has stayed so long that an election would outlast the leases; otherwise 0. */
+unsigned consensus_slow_sync_ms(const struct consensus *c);
+
 /* After a CA rotation: encrypt for a witness with the CA key @current, and also decrypt with the @n @others. */
 void consensus_set_keys(struct consensus *c, const struct buf *current, const struct buf *const *others, size_t n);
 

@@ -41,6 +41,17 @@ static void transport_close(struct raft_uv_transport *t, raft_uv_transport_close
 	cb(t);
 }
 
+/* The loop's cached time, which libraft would use, does not advance during a sync. */
+static raft_time current_time(struct raft_io *io KEDGE_UNUSED)
+{
+	return uv_hrtime() / 1000 / USEC_PER_MS;
+}
+
+static bool synced(struct disk *d, unsigned ms)
+{
+	return election_note_sync(consensus_of_io(&d->io), ms);
+}
+
 static void disk_closed(struct raft_io *io)
 {
 	struct disk *d = CONTAINER_OF(io, struct disk, io);
@@ -61,6 +72,7 @@ int disk_init(struct disk *d, uv_loop_t *loop, const struct consensus_config *co
 	};
 	if (raft_uv_init(&d->io, loop, config->dir, &d->transport) != 0)
 		return err_set(e, -EIO, "open the Raft log in '%s': %s", config->dir, d->io.errmsg);
+	d->io.time = current_time;
 	/* Otherwise a damaged closed segment is silently renamed. For open segments see integrity.c. */
 	raft_uv_set_auto_recovery(&d->io, false);
 	if (config->storage_key)
@@ -84,6 +96,7 @@ int consensus_open(const struct consensus_config *config, const struct consensus
 		free(d);
 		return rv;
 	}
+	d->synced = synced;
 	if (config->watermark)
 		watermark_attach(d, config, cb);
 	if (config->is_cramped || config->is_witness) /* a segment is read into memory as a whole */

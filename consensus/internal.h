@@ -53,6 +53,21 @@ struct compaction {
 	uint64_t ask_at;         /* libraft's time in ms */
 };
 
+struct election {
+	unsigned timeout_ms, leader_ms; /* of the timing profile */
+	raft_term term;                 /* and the vote, as stored */
+	raft_id vote;
+	unsigned syncs_ms[3]; /* the latest first */
+	raft_time slow_from;  /* when the disk counts as slow unless it recovers; 0: it is fast */
+	bool is_slow;
+	unsigned backoff_ms;
+	bool is_unanswered; /* no voter has responded in the latest campaign */
+	bool yields;        /* that campaign has a rival with a lower ID */
+	struct raft_request_vote request;
+	raft_time repeat_at;
+	bool is_lost[NODES_MAX + 1]; /* by node: the request or its response may be lost */
+};
+
 struct consensus {
 	struct raft raft;
 	struct raft_fsm fsm;
@@ -90,7 +105,7 @@ struct consensus {
 		struct buf frame;
 	} held; /* an InstallSnapshot that came meanwhile */
 
-	unsigned election_ms, leader_ms;
+	struct election election;
 	raft_time heard_at[NODES_MAX + 1]; /* by node: its last frame */
 	bool is_witness, has_cipher;
 	struct net_cipher cipher;
@@ -109,6 +124,19 @@ struct consensus {
 	void *close_ctx;
 };
 
+static inline struct consensus *consensus_of_io(struct raft_io *io)
+{
+	return ((struct raft *)io->data)->data;
+}
+
+/* election.c */
+void election_attach(struct consensus *c);
+void election_step(struct consensus *c);
+void election_sent(struct consensus *c, node_id_t to, const struct raft_message *m, bool is_queued);
+void election_received(struct consensus *c, const struct raft_message *m);
+/* A sync on the log's disk took @ms. True: the disk may be slow, so measure it again soon. */
+bool election_note_sync(struct consensus *c, unsigned ms);
+
 /* wire.c: @ret gets the frames of @message: one, or several appends. Returns the number of frames; ret_ends their ends
  * in @ret (at most @max). */
 size_t wire_encode(const struct raft_message *message, struct buf *ret, size_t *ret_ends, size_t max);
@@ -120,7 +148,7 @@ int wire_decode(uint64_t from, const char *address, const uint8_t *p, size_t n,
 /* wire.c: is it an InstallSnapshot? */
 bool wire_is_snapshot(const uint8_t *p, size_t n);
 
-/* links.c */
+/* links.c: @cb may be NULL. */
 int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message, raft_io_send_cb cb);
 void links_step(struct consensus *c);
 void links_free(struct consensus *c);

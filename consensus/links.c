@@ -133,6 +133,7 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 
 	CHECK(to >= 1 && to <= NODES_MAX);
 	if (is_withheld(c, to, message)) {
+		election_sent(c, to, message, false);
 		sent_add(c, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
@@ -148,6 +149,7 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 	for (size_t i = 0; i < n && rc == 0; from = ends[i++])
 		rc = c->cb.send(c->cb.ctx, to, frames.data + from, ends[i] - from);
 	buf_free(&frames);
+	election_sent(c, to, message, rc == 0);
 	if (c->is_witness)
 		witness_sent(c, to, message);
 	/* A failed send makes raft probe the peer anew: back-pressure, and the way after a lost link. */
@@ -197,6 +199,7 @@ static void deliver(void *ctx, struct raft_message *m)
 {
 	struct consensus *c = ctx;
 
+	election_received(c, m);
 	if (c->is_witness)
 		witness_received(c, m);
 	if (!is_late_vote(c, m) && (!witness_at(c, server_node(m->server_id)) || encrypted_open(c, m)))
@@ -279,6 +282,7 @@ void consensus_link_down(struct consensus *c, node_id_t node)
 	if (c->out[node].bytes.len)
 		bulk_end(c, &c->out[node], RAFT_NOCONNECTION);
 	buf_free(&c->in[node].bytes);
+	c->election.is_lost[node] = true;
 	if (witness_at(c, node))
 		buf_free(&c->offer.image);
 }
@@ -308,7 +312,8 @@ void links_step(struct consensus *c)
 	c->sent.v = NULL; /* callbacks may send again */
 	c->sent.n = c->sent.cap = 0;
 	for (size_t i = 0; i < n; i++)
-		v[i].cb(v[i].req, v[i].status);
+		if (v[i].cb)
+			v[i].cb(v[i].req, v[i].status);
 	free(v);
 }
 

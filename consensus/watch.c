@@ -22,13 +22,6 @@ struct watched {
 	} cb;
 };
 
-static struct consensus *of_io(struct raft_io *io)
-{
-	struct raft *raft = io->data;
-
-	return raft->data;
-}
-
 /* Canceled: it is closing. Busy: the snapshot is taken later. */
 static int check(struct consensus *c, const char *what, int status)
 {
@@ -57,7 +50,8 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 	struct watched *w = xcalloc(1, sizeof *w);
 	int rv;
 
-	*w = (struct watched){.c = of_io(io), .req.append = {.data = w}, .asked.append = req, .cb.append = cb};
+	*w = (struct watched){
+		.c = consensus_of_io(io), .req.append = {.data = w}, .asked.append = req, .cb.append = cb};
 	rv = check(w->c, "the Raft log", w->c->io_append(io, &w->req.append, entries, n, append_cb));
 	if (rv != 0)
 		free(w);
@@ -79,7 +73,7 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 	struct watched *w = xcalloc(1, sizeof *w);
 	int rv;
 
-	*w = (struct watched){.c = of_io(io), .req.put = {.data = w}, .asked.put = req, .cb.put = cb};
+	*w = (struct watched){.c = consensus_of_io(io), .req.put = {.data = w}, .asked.put = req, .cb.put = cb};
 	rv = check(w->c, "a state snapshot", w->c->io_snapshot_put(io, trailing, &w->req.put, snapshot, put_cb));
 	if (rv != 0)
 		free(w);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Keeps the watermark file in step with the log. It is written before an append is acknowledged, but synced by a
- * worker, so that a commit still waits for only one sync. */
+ * worker, so that a commit still waits for only one sync. Those syncs also measure the disk. */
 #include "consensus/watermark.h"
 
 #include <endian.h>
@@ -9,11 +9,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define MAGIC         0x314b52414d474c4bULL /* "KLGMARK1" */
 #define FIELDS        (sizeof(struct watermark) / sizeof(uint64_t))
 #define SYNC_PAUSE_MS 100
+#define PROBE_MS      30000 /* without a write for this long, a sync is made only to measure it */
+#define SLOW_PROBE_MS 2000
 
 /* Little-endian. It fits in one sector, so it is overwritten in place. */
 struct record {
@@ -22,6 +25,7 @@ struct record {
 
 struct watermark_writer {
 	struct raft_io inner; /* the wrapped functions */
+	struct disk *disk;    /* until it is detached */
 	struct consensus_callbacks cb;
 	char path[PATH_BYTES_MAX + 32];
 	int fd;
@@ -31,7 +35,8 @@ struct watermark_writer {
 	uv_work_t work;
 	uv_timer_t pause;
 	int sync_error;
-	bool is_dirty, is_syncing, is_detached;
+	unsigned sync_ms, probe_ms;
+	bool is_dirty, is_syncing, is_pausing, is_probing, is_detached;
 };
 
 /* ---- the file ---- */
@@ -131,15 +136,23 @@ static void sync_step(struct watermark_writer *w);
 
 static void pause_cb(uv_timer_t *timer)
 {
-	sync_step(timer->data);
+	struct watermark_writer *w = timer->data;
+
+	w->is_probing = !w->is_pausing;
+	w->is_pausing = false;
+	sync_step(w);
 }
 
-/* [worker] */
+/* [worker] A probe changes only the file's times: with nothing to write, a sync need not reach the device. */
 static void sync_cb(uv_work_t *work)
 {
 	struct watermark_writer *w = work->data;
+	usec_t began = clock_boottime();
 
-	w->sync_error = fdatasync(w->fd) < 0 ? errno : 0;
+	if (w->is_probing)
+		(void)futimens(w->fd, NULL);
+	w->sync_error = (w->is_probing ? fsync(w->fd) : fdatasync(w->fd)) < 0 ? errno : 0;
+	w->sync_ms = (unsigned)((clock_boottime() - began) / USEC_PER_MS);
 }
 
 static void synced_cb(uv_work_t *work, int status KEDGE_UNUSED)
@@ -148,20 +161,26 @@ static void synced_cb(uv_work_t *work, int status KEDGE_UNUSED)
 
 	if (w->sync_error)
 		fail(w, w->sync_error);
-	w->is_syncing = false;
+	w->is_syncing = w->is_probing = false;
+	w->is_pausing = true;
+	if (!w->is_detached && w->disk->synced)
+		w->probe_ms = w->disk->synced(w->disk, w->sync_ms) ? SLOW_PROBE_MS : PROBE_MS;
 	CHECK(uv_timer_start(&w->pause, pause_cb, w->is_detached ? 0 : SYNC_PAUSE_MS, 0) == 0);
 }
 
 static void sync_step(struct watermark_writer *w)
 {
-	if (w->is_syncing || uv_is_active((uv_handle_t *)&w->pause))
+	if (w->is_syncing || w->is_pausing)
 		return;
-	if (w->is_dirty) {
+	if (w->is_dirty || w->is_probing) {
+		CHECK(uv_timer_stop(&w->pause) == 0);
 		w->is_dirty = false;
 		w->is_syncing = true;
 		CHECK(uv_queue_work(w->pause.loop, &w->work, sync_cb, synced_cb) == 0);
 	} else if (w->is_detached) {
 		uv_close((uv_handle_t *)&w->pause, closed_cb);
+	} else if (w->probe_ms) {
+		CHECK(uv_timer_start(&w->pause, pause_cb, w->probe_ms, 0) == 0);
 	}
 }
 
@@ -404,7 +423,7 @@ void watermark_attach(struct disk *d, const struct consensus_config *config, con
 {
 	struct watermark_writer *w = xcalloc(1, sizeof *w);
 
-	*w = (struct watermark_writer){.inner = d->io, .cb = *cb, .fd = -1, .mark.server = config->server};
+	*w = (struct watermark_writer){.inner = d->io, .disk = d, .cb = *cb, .fd = -1, .mark.server = config->server};
 	(void)snprintf(w->path, sizeof w->path, "%s", config->watermark);
 	CHECK(config->server != 0 && uv_timer_init(config->loop, &w->pause) == 0);
 	w->work.data = w->pause.data = w;
@@ -423,6 +442,7 @@ void watermark_detach(struct disk *d)
 	if (!d->writer)
 		return;
 	d->writer->is_detached = true;
+	d->writer->is_pausing = false;
 	CHECK(uv_timer_stop(&d->writer->pause) == 0);
 	sync_step(d->writer);
 	d->writer = NULL;

@@ -44,6 +44,7 @@ struct disk {
 	struct raft_uv_transport transport;
 	struct watermark_writer *writer;
 	struct log_cipher cipher;
+	bool (*synced)(struct disk *d, unsigned ms); /* see election_note_sync(); NULL: the disk is not measured */
 };
 
 /* The log on a private loop, before Raft runs. */

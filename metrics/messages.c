@@ -16,8 +16,8 @@ TYPE(report, PEER_METRICS, F(U32, measured), F(STR, version), F(U32, cpus), F(U6
      BUCKET(1), BUCKET(2), BUCKET(3), BUCKET(4), BUCKET(5), BUCKET(6), BUCKET(7), BUCKET(8), BUCKET(9),
      F(U64, commit_mean_us), F(BIN, vms), F(BIN, volumes), F(BOOL, audit.is_known), F(U64, audit.entries),
      F(U64, audit.refusals), F(U64, audit.lost), F(U64, audit.failed_logins), F(U32, audit.recent_failed_logins),
-     F(STR, audit.failed_login_source), F(STR, audit.write_problem), F(STR, audit.forward_problem),
-     F(U32, temperature));
+     F(STR, audit.failed_login_source), F(STR, audit.write_problem), F(STR, audit.forward_problem), F(U32, temperature),
+     F(U32, sync_ms));
 #undef T
 
 #define T struct report_vm

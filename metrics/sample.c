@@ -241,6 +241,7 @@ static void begin_regular(struct metrics *m, struct sample *s)
 	s->report.disk_bytes = info->disk_room;
 	s->report.disk_free_bytes = info->disk_free < info->disk_room ? info->disk_free : info->disk_room;
 	s->report.applied = store_applied(m->config.store);
+	s->report.sync_ms = consensus_sync_ms(m->config.consensus) + 1;
 	s->report.lease_margin_us = lowest_margin(sampler);
 	sampler->slot = (sampler->slot + 1) % MARGIN_SLOTS;
 	sampler->margins[sampler->slot] = USEC_INFINITY;

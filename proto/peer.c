@@ -74,7 +74,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U64, boot),
 							     F(BOOL, can_power),
 							     F(STR, unthawed),
-							     F(BIN, devices)};
+							     F(BIN, devices),
+							     F(U32, slow_sync_ms)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

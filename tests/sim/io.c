@@ -183,6 +183,7 @@ static int io_recover(struct raft_io *io, const struct raft_configuration *conf)
 
 static int io_set_term(struct raft_io *io, raft_term term)
 {
+	sim_sync(of(io)->w, of(io)->node);
 	disk(of(io))->term = term;
 	disk(of(io))->vote = 0;
 	return 0;
@@ -190,6 +191,7 @@ static int io_set_term(struct raft_io *io, raft_term term)
 
 static int io_set_vote(struct raft_io *io, raft_id id)
 {
+	sim_sync(of(io)->w, of(io)->node);
 	disk(of(io))->vote = id;
 	return 0;
 }
@@ -383,7 +385,7 @@ static int io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 
 static raft_time io_time(struct raft_io *io)
 {
-	return sim_local(of(io)->w, of(io)->node) / USEC_PER_MS;
+	return (sim_local(of(io)->w, of(io)->node) + sim_blocked_for(of(io)->w, of(io)->node)) / USEC_PER_MS;
 }
 
 static int io_random(struct raft_io *io, int min, int max)

@@ -55,7 +55,7 @@ int sim_raft_send(void *ctx, node_id_t to, const void *p, size_t n)
 {
 	unsigned from;
 	struct world *w = world_of(ctx, &from);
-	usec_t at = w->now + delay_of(w) + w->raft_lag[to];
+	usec_t at = w->now + sim_blocked_for(w, from) + delay_of(w) + w->raft_lag[to];
 	struct event *e;
 
 	if (!w->link[from][to] || !sim_acts_can_link(w, from, to))
@@ -103,7 +103,7 @@ void sim_lease_send(void *ctx, node_id_t to, const void *p, size_t n)
 	    sim_chance(w, 300)) /* L20 bears it, however late it comes again */
 		post(w, USEC_PER_SEC + sim_random(w, 8 * USEC_PER_SEC), from, to, p, n)->outlives = true;
 	while (copies-- > 0)
-		post(w, lease_delay(w) + w->lease_lag[to], from, to, p, n)->outlives =
+		post(w, sim_blocked_for(w, from) + lease_delay(w) + w->lease_lag[to], from, to, p, n)->outlives =
 			w->faults.behind || w->faults.stories;
 }
 

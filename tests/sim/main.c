@@ -70,6 +70,7 @@ static const char *const bugs[] = {
 	"migrate_early",
 	"onestep",
 	"nosettle",
+	"fixed_timeout",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -92,8 +93,10 @@ static void set_timing(struct world *w)
 static void connect_all(struct world *w)
 {
 	for (unsigned a = 1; a <= SIM_NODES; a++)
-		for (unsigned b = 1; b <= SIM_NODES; b++)
+		for (unsigned b = 1; b <= SIM_NODES; b++) {
 			w->link[a][b] = a != b;
+			w->link_life[a][b] = w->seed >= SIM_SLOW_SYNC_SEEDS; /* at 0, frames outlive the first break */
+		}
 }
 
 static void end(struct world *w)
@@ -113,6 +116,10 @@ static void end(struct world *w)
 static void choose_kind(struct world *w, uint64_t seed)
 {
 	w->faults.behind = seed % 5 == 0;
+	if (seed >= SIM_SLOW_SYNC_SEEDS) {
+		w->witness = seed % 7 == 0 ? 3 : 0;
+		return;
+	}
 	if (seed >= SIM_WITNESS_SEEDS) {
 		w->witness = 3;
 		w->dead = seed % 4 < 3 ? (unsigned)(seed % 4) : 0;
@@ -180,10 +187,8 @@ static int run_wan(struct world *w, uint64_t first, uint64_t count, bool verbose
 	return failed ? 1 : 0;
 }
 
-/* One run. Returns true when nothing was violated. */
-static bool run(uint64_t seed, bool verbose, struct world *w)
+static void run_faults(struct world *w)
 {
-	begin(w, seed, verbose);
 	sim_witness_start(w);
 	sim_faults_start(w);
 	sim_acts_start(w);
@@ -204,6 +209,16 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 		sim_check_end(w);
 	if (!w->violation && w->late)
 		sim_jobs_run(w);
+}
+
+/* One run. Returns true when nothing was violated. */
+static bool run(uint64_t seed, bool verbose, struct world *w)
+{
+	begin(w, seed, verbose);
+	if (seed >= SIM_SLOW_SYNC_SEEDS)
+		sim_slow_syncs_run(w);
+	else
+		run_faults(w);
 	end(w);
 	if (w->migrates && verbose)
 		printf("%llu guests continued on a target\n", (unsigned long long)w->migrated);
@@ -308,6 +323,7 @@ static int usage(FILE *to)
 		"       kedge-sim --planted FILE      replay the recorded seeds of all planted bugs\n"
 		"       kedge-sim --wan [--seed N] [--seeds COUNT]   an hour at 500 ms and 5 %% loss per seed\n"
 		"From seed 2000000 on, one node is a witness, and the timing profile changes at random.\n"
+		"From seed 3000000 on, the leader fails while syncs take up to 1 s.\n"
 		"Each seed is a cluster of three nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SECONDS, HEAL);

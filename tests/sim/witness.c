@@ -23,7 +23,7 @@ bool sim_is_witness(void *ctx, node_id_t node)
 	return node == CONTAINER_OF(h - h->id, struct world, hosts[0])->witness;
 }
 
-static struct host *leader(struct world *w)
+struct host *sim_leader(struct world *w)
 {
 	for (unsigned n = 1; n <= SIM_NODES; n++)
 		if (w->hosts[n].agent_up && !w->hosts[n].hung && node_leads(w->hosts[n].node))
@@ -34,7 +34,7 @@ static struct host *leader(struct world *w)
 static void set_profile(struct world *w, enum timing_state state)
 {
 	const struct command_head head = {.level = FEATURE_WITNESS, .actor = "client", .bodies = 1};
-	struct host *h = leader(w);
+	struct host *h = sim_leader(w);
 	struct buf entry = {0};
 
 	if (!h)

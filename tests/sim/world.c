@@ -140,6 +140,11 @@ static void do_next(struct world *w)
 		push(w, e);
 		return;
 	}
+	if (e->owner == OWNER_AGENT && h->blocked_until > w->now) {
+		e->at = h->blocked_until;
+		push(w, e);
+		return;
+	}
 	if (is_alive(h, e)) {
 		e->fn(w, e);
 		if (e->owner == OWNER_AGENT && is_alive(h, e))

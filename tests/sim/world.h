@@ -13,7 +13,8 @@
 #define SIM_VMS   4
 #define SIM_OPS   4096
 
-#define SIM_WITNESS_SEEDS 2000000 /* from here on, node 3 is a witness and the timing profile changes */
+#define SIM_WITNESS_SEEDS   2000000 /* from here on, node 3 is a witness and the timing profile changes */
+#define SIM_SLOW_SYNC_SEEDS 3000000 /* from here on, slow_syncs.c */
 
 struct world;
 struct event;
@@ -105,7 +106,8 @@ struct host {
 	int64_t slew_ppm; /* of the clock by which its guard judges, beside that */
 	usec_t offset;
 	struct sim_disk disk;
-	usec_t disk_delay; /* mean of a write */
+	usec_t disk_delay;               /* mean of a write */
+	usec_t sync_time, blocked_until; /* of the term or the vote, for which the agent waits */
 
 	bool agent_up;
 	bool hung;
@@ -342,6 +344,8 @@ void sim_acts_engines(struct world *w, unsigned node);
 /* ---- witness.c ---- */
 extern const struct buf sim_ca_key;
 bool sim_is_witness(void *ctx, node_id_t node);
+/* The node that grants leases, or NULL. */
+struct host *sim_leader(struct world *w);
 /* Change the timing profile at random times. */
 void sim_witness_start(struct world *w);
 void sim_witness_check_end(struct world *w);
@@ -349,6 +353,12 @@ void sim_witness_check_end(struct world *w);
 usec_t sim_wan_delay(struct world *w);
 /* Run @seconds with the profile wan, and node @w->dead without power. No lease may expire. */
 void sim_wan_run(struct world *w, unsigned seconds);
+
+/* ---- slow_syncs.c ---- */
+/* The agent of @node syncs on its loop. Until that is over, its frames do not leave and its events wait. */
+void sim_sync(struct world *w, unsigned node);
+usec_t sim_blocked_for(const struct world *w, unsigned node);
+void sim_slow_syncs_run(struct world *w);
 
 /* ---- stories.c ---- */
 void sim_stories_start(struct world *w);
