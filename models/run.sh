@@ -34,6 +34,7 @@ run() { # WANTED-EXIT PROGRAM OPTIONS: 0 the protocol holds, 1 the mistake is fo
 build lease_model
 build members_model -pthread
 build recover_model
+build repair_model
 build seal_model
 build snapshot_model
 build kept_model
@@ -86,6 +87,10 @@ done
 run 0 snapshot_model
 for switch in nofence oneput listfirst onlynew nocas eraseearly; do
 	run 1 snapshot_model $switch
+done
+run 0 repair_model
+for switch in nolock anypeer halfsettled nojoiner; do
+	run 1 repair_model $switch
 done
 run 0 seal_model
 for switch in nolease nowatch nostore nowait snapshot through spans instant; do
