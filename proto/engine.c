@@ -17,7 +17,7 @@ static const struct message_field engine_row_fields[] = {
 	F(U32, primary),    F(U32, primary_since), F(U32, fork),       F(U32, cold),     F(U32, vm_epoch),
 	F(U32, serve),      F(U64, gen),           F(BIN, members),    F(U64, grow_to),  F(STR, vm),
 	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state), F(BOOL, standby), F(BOOL, encrypted),
-	F(BIN, key)};
+	F(BIN, key),        F(BOOL, disputed)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -40,7 +40,7 @@ TYPE(engine_proposed, ENGINE_PROPOSED);
 #undef T
 
 #define T struct engine_verify
-static const struct message_field engine_verify_fields[] = {F(STR, id), F(BOOL, primary_wins)};
+static const struct message_field engine_verify_fields[] = {F(STR, id), F(BOOL, primary_wins), F(BOOL, zero_lost)};
 TYPE(engine_verify, ENGINE_VERIFY);
 #undef T
 
@@ -98,7 +98,8 @@ static const struct message_field engine_status_fields[] = {F(STR, id),
 							    F(U64, traffic.written_bytes),
 							    F(U64, traffic.reads),
 							    F(U64, traffic.writes),
-							    F(BOOL, standby)};
+							    F(BOOL, standby),
+							    ENGINE_FINDINGS_FIELDS};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 

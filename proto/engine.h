@@ -89,6 +89,7 @@ struct engine_row {
 	bool standby;               /* the VM is migrating to this node (V38) */
 	bool encrypted;
 	struct message_bin key; /* ENGINE_KEY_BYTES if @encrypted */
+	bool disputed;          /* it has undecided blocks (V42) */
 };
 
 struct engine_member {
@@ -125,6 +126,7 @@ struct engine_proposed {
 struct engine_verify {
 	char id[VOLUME_NAME_ID];
 	bool primary_wins;
+	bool zero_lost; /* overwrite the unreadable sectors of lost blocks with zeroes */
 };
 
 /* With the socket where guests connect. kedged keeps it open while there is no engine, so that a QEMU that connects
@@ -181,6 +183,26 @@ struct engine_traffic {
 	uint64_t read_bytes, written_bytes, reads, writes;
 };
 
+/* Blocks that could not be repaired (V42). */
+struct engine_damage {
+	uint64_t undecided, unreadable;
+	uint64_t nodes; /* whose replicas have the unreadable ones: 1 << (node - 1) each */
+};
+
+/* What a primary has found. */
+struct engine_findings {
+	struct engine_damage damage;
+	bool is_complete;       /* it has scrubbed the entire volume, so there is no other damage */
+	uint64_t counter;       /* random; changes when @repaired restarts from 0 */
+	uint64_t repaired;      /* blocks */
+	uint32_t repaired_node; /* of the last one */
+};
+
+#define ENGINE_FINDINGS_FIELDS                                                                                \
+	F(U64, findings.damage.undecided), F(U64, findings.damage.unreadable), F(U64, findings.damage.nodes), \
+		F(BOOL, findings.is_complete), F(U64, findings.counter), F(U64, findings.repaired),           \
+		F(U32, findings.repaired_node)
+
 /* A volume that is open here; once a second, and at once when @serves, @problem or the seal changes. */
 struct engine_status {
 	char id[VOLUME_NAME_ID];
@@ -207,6 +229,7 @@ struct engine_status {
 	uint64_t copy_wall;             /* and the modification time of its data */
 	struct engine_traffic traffic;
 	bool standby; /* as in the last row */
+	struct engine_findings findings;
 };
 
 struct engine_peer {
@@ -220,7 +243,7 @@ struct engine_peer {
 /* A scrub's finding. */
 struct engine_finding {
 	char id[VOLUME_NAME_ID];
-	uint32_t verdict; /* enum volume_verdict: 0 wrong, 1 undecided, 2 lost */
+	uint32_t verdict; /* enum volume_verdict: 0 wrong, 1 undecided, 2 lost, 3 unrepaired */
 	uint32_t node;
 	bool unreadable;
 	uint64_t offset, length;

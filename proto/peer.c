@@ -129,7 +129,7 @@ TYPE(peer_migration_report, PEER_MIGRATION_REPORT);
 #undef T
 
 #define T struct engine_verify
-static const struct message_field peer_volume_verify_fields[] = {F(STR, id), F(BOOL, primary_wins)};
+static const struct message_field peer_volume_verify_fields[] = {F(STR, id), F(BOOL, primary_wins), F(BOOL, zero_lost)};
 TYPE(peer_volume_verify, PEER_VOLUME_VERIFY);
 #undef T
 

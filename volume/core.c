@@ -128,6 +128,7 @@ void core_step_down(struct volume_core *c)
 	c->flush.with = NULL;
 	c->flush_wanted = c->flush_early = false;
 	volume_core_scrub_stop(c);
+	repair_forget(c);
 	peers_forget(c);
 	free(c->cold_set);
 	c->cold_set = NULL;
@@ -456,6 +457,7 @@ struct volume_core *volume_core_free(struct volume_core *c)
 		return NULL;
 	guest_free(c);
 	replica_free(c);
+	repair_forget(c);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		need_free(&c->peers[i].need);
 		free(c->peers[i].seen);
@@ -526,6 +528,10 @@ void volume_core_status(const struct volume_core *c, struct volume_core_status *
 		status_peer(c, i, ret);
 	ret->n_blocks = core_blocks(c);
 	ret->scrub = c->scrub.status;
+	ret->damage = (struct volume_damage){.undecided = c->repair.sets[BLOCKS_UNDECIDED].n,
+					     .unreadable = c->repair.sets[BLOCKS_UNREADABLE].n,
+					     .nodes = c->repair.nodes,
+					     .is_complete = c->repair.is_complete};
 	for (const struct volume_request *r = c->waiting; r; r = r->next)
 		ret->waiting++;
 }

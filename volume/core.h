@@ -36,6 +36,7 @@ struct volume_row {
 	uint32_t fork;     /* epoch of the last FORCE, else 0 */
 	uint32_t cold;     /* epoch of the last COLD, else 0 */
 	uint32_t vm_epoch; /* in which the VM got its present node */
+	bool disputed;     /* the store has undecided blocks (V42) */
 	size_t n_members;
 	struct volume_member members[VOLUME_MEMBERS_MAX];
 };
@@ -129,17 +130,18 @@ struct volume_request {
 	struct volume_request *next;
 };
 
-/* ---- what a scrub found ---- */
+/* ---- what a scrub or a failed read found ---- */
 
 enum volume_verdict {
-	VOLUME_WRONG,     /* the copy at @node is not what the others have: it gets their data */
-	VOLUME_UNDECIDED, /* the copies differ, and nobody can tell whose is right: nothing is done */
-	VOLUME_LOST,      /* no copy can be read */
+	VOLUME_WRONG,      /* the copy at @node is not what the others have: it gets their data */
+	VOLUME_UNDECIDED,  /* the copies differ, and nobody can tell whose is right: nothing is done */
+	VOLUME_LOST,       /* no copy can be read */
+	VOLUME_UNREPAIRED, /* the copy at @node is still bad after it was rewritten */
 };
 
 struct volume_finding {
 	enum volume_verdict verdict;
-	node_id_t node;  /* WRONG */
+	node_id_t node;  /* WRONG, UNREPAIRED */
 	bool unreadable; /* WRONG: an I/O error, not other data */
 	uint64_t offset, length;
 };
@@ -183,7 +185,7 @@ struct volume_effects {
 	bool (*is_zero)(void *ctx, const void *data, uint64_t at, uint64_t length);
 	/* The data of a received frame, and back. */
 	void (*data_free)(void *ctx, void *p);
-	/* A scrub found this. */
+	/* A scrub or a repair found this. */
 	void (*found)(void *ctx, const struct volume_finding *f);
 };
 
@@ -200,6 +202,7 @@ struct volume_config {
 	unsigned flush_habit; /* so many flushes after a single write, or little: the next is prepared for; not 0 */
 	usec_t clear_after;   /* an extent that was idle for so long is flushed and cleared */
 	uint64_t copy_rate;   /* bytes per second of copies that no guest waits for, while guests write; 0: no bound */
+	unsigned data_shift;  /* n bytes of data take n >> data_shift in a buffer; 0 except in the simulator */
 };
 
 /* Begin. The replica is open and its data is locked (V28). Waits for a row. */
@@ -239,11 +242,17 @@ void volume_core_client_gone(struct volume_core *c, uint64_t client);
 int volume_core_may_mark(const struct volume_core *c);
 /* Mark it. Whatever changes from now on gets a stamp of at least the ballot that is returned. */
 struct volume_ballot volume_core_mark(struct volume_core *c);
-/* Compare all copies from the first block to the last, beside the guest, at most @rate bytes per second (0: no bound).
- * Findings come by found(); a copy that is known to be wrong is repaired. @primary_wins: where nobody can tell, the
- * primary's copy is the right one, which is an administrator's decision. -EPERM: not leading; -EALREADY: a pass is
- * under way. It ends with the leadership. */
-int volume_core_scrub(struct volume_core *c, uint64_t rate, bool primary_wins);
+
+struct volume_scrub {
+	uint64_t rate;     /* bytes per second; 0: no bound */
+	uint64_t first;    /* the block at which an interrupted pass resumes */
+	bool primary_wins; /* the administrator chooses the primary's copy of undecided blocks */
+	bool zero_lost;    /* the administrator gives up the unreadable sectors of lost blocks */
+};
+
+/* Compare all copies up to the last block, while the guest runs. Findings come by found(); a copy that is known to be
+ * wrong is repaired. -EPERM: not leading; -EALREADY: a pass is under way. It ends with the leadership. */
+int volume_core_scrub(struct volume_core *c, struct volume_scrub options);
 void volume_core_scrub_stop(struct volume_core *c);
 /* At least every 50 ms. */
 void volume_core_tick(struct volume_core *c, usec_t now);
@@ -267,6 +276,13 @@ struct volume_scrub_status {
 	uint64_t passes;                 /* ended since the start */
 };
 
+/* What this primary knows and could not repair (V42). */
+struct volume_damage {
+	uint64_t undecided, unreadable; /* blocks */
+	uint64_t nodes;                 /* that have the unreadable ones: 1 << (node - 1) each */
+	bool is_complete;               /* a scrub has covered the entire volume */
+};
+
 struct volume_core_status {
 	enum volume_role role;
 	struct volume_ballot lead, promised, active;
@@ -281,6 +297,7 @@ struct volume_core_status {
 	size_t n_peers; /* at the primary */
 	struct volume_peer_status peers[VOLUME_MEMBERS_MAX - 1];
 	struct volume_scrub_status scrub;
+	struct volume_damage damage;
 };
 
 void volume_core_status(const struct volume_core *c, struct volume_core_status *ret);

@@ -95,6 +95,17 @@ void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind)
 	core_io(c, &op->io);
 }
 
+void copy_read_sector(struct volume_core *c, struct op *op)
+{
+	op->step = OP_IO;
+	op->io = (struct volume_io){.kind = VOLUME_IO_READ,
+				    .offset = op->offset + op->done,
+				    .length = VOLUME_SECTOR_BYTES,
+				    .data = (uint8_t *)op->buffer + data_bytes(c, op->done),
+				    .done = read_done};
+	core_io(c, &op->io);
+}
+
 static void send_copies(struct volume_core *c, struct op *op)
 {
 	struct volume_ballot stamp =
@@ -124,6 +135,7 @@ void copy_restamp(struct volume_core *c, struct op *op)
 	disk_stamp(c, op->offset, op->length, c->lead);
 	op->same = op->targets;
 	send_copies(c, op);
+	finish_for_the_others(c, op); /* there may be none */
 }
 
 /* Both hashes are here. */
@@ -133,6 +145,10 @@ static void compare(struct volume_core *c, struct op *op)
 
 	if (!op->has_hash || (op->targets & ~op->hashed))
 		return;
+	if (op->repair) {
+		repair_judge(c, op);
+		return;
+	}
 	if (op->scrub) {
 		scrub_judge(c, op);
 		return;
@@ -189,6 +205,15 @@ static bool begins_with_zeroes(struct volume_core *c, struct op *op)
 	return first;
 }
 
+/* V39. A run does not show which block has failed, so the rest of its extent is compared block by block. */
+static void source_failed(struct volume_core *c, struct op *op)
+{
+	bit_set(c->restamped, op->offset / VOLUME_EXTENT_BYTES);
+	if (run_blocks(op->length) == 1)
+		repair_want(c, op->offset / VOLUME_BLOCK_BYTES);
+	copy_end(c, op);
+}
+
 static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 {
 	struct op *op = CONTAINER_OF(io, struct op, io);
@@ -197,7 +222,15 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		guest_op_free(c, op);
 		return;
 	}
-	if (rc < 0 && !(op->scrub && io->kind == VOLUME_IO_HASH)) {
+	if (op->scrub && io->kind == VOLUME_IO_READ) {
+		scrub_sector_read(c, op, rc);
+		return;
+	}
+	if (rc < 0 && !op->scrub) {
+		source_failed(c, op);
+		return;
+	}
+	if (rc < 0 && io->kind == VOLUME_IO_WRITE) {
 		core_break(c, rc); /* V13 */
 		return;
 	}
@@ -327,7 +360,8 @@ struct op *copy_begin(struct volume_core *c, uint64_t block, unsigned max, uint8
 	struct op *op;
 
 	like.length = run_length(c, block, 1);
-	if (guest_busy(c, block * VOLUME_BLOCK_BYTES, like.length, OP_COPY))
+	if (guest_busy(c, block * VOLUME_BLOCK_BYTES, like.length, OP_COPY) ||
+	    (!scrub && repair_has(c, BLOCKS_FAILED, block)))
 		return NULL;
 	if (like.direct)
 		like.length = run_length(c, block, run_of(c, block, targets, max));

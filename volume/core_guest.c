@@ -30,7 +30,8 @@ static bool exclude(enum op_kind a, enum op_kind b)
 bool guest_busy(const struct volume_core *c, uint64_t offset, uint64_t length, enum op_kind kind)
 {
 	for (const struct op *op = c->ops; op; op = op->next)
-		if (!op->cancelled && overlap(offset, length, op->offset, op->length) && exclude(kind, op->kind))
+		if (!op->cancelled && overlap(offset, length, op->offset, op->length) && exclude(kind, op->kind) &&
+		    !(PLANTED(repair_unlocked) && op->repair))
 			return true;
 	return false;
 }
@@ -63,6 +64,9 @@ static bool servable(const struct volume_core *c, const struct volume_request *r
 {
 	if (PLANTED(serve_before_hello) || (PLANTED(read_before_settle) && r->kind == VOLUME_READ))
 		return true;
+	if (c->repair.held && r->kind != VOLUME_READ &&
+	    overlap(r->offset, r->length, (c->repair.held - 1) * VOLUME_BLOCK_BYTES, VOLUME_BLOCK_BYTES))
+		return false;
 	return core_all_known(c) && !needed(c, r->offset, r->length) && !is_cold(c, r);
 }
 
@@ -118,6 +122,12 @@ static void io_done(struct volume_core *c, struct volume_io *io, int rc)
 		c->fx.drop(c->fx.ctx, r);
 		return;
 	}
+	if (op->kind == OP_READ && (rc < 0 || op->piecewise)) { /* V39 */
+		op->step = rc < 0 && op->piecewise ? OP_FETCH : OP_PIECE;
+		op->done += rc < 0 ? 0 : io->length;
+		op->piecewise = true;
+		return;
+	}
 	if (rc < 0 && op->kind == OP_WRITE && core_in_sync(c) == 0) { /* V13: the last one waits */
 		op->step = OP_INTENT;
 		c->retry_at = c->now + WRITE_AGAIN;
@@ -151,6 +161,58 @@ static void op_io(struct volume_core *c, struct op *op)
 				    .done = io_done};
 	core_io(c, &op->io);
 }
+
+/* ---- reads that have failed (V39) ---- */
+
+static void read_piece(struct volume_core *c, struct op *op)
+{
+	uint64_t at = op->offset + op->done, left = op->length - op->done;
+	uint64_t in_block = VOLUME_BLOCK_BYTES - at % VOLUME_BLOCK_BYTES;
+
+	op->step = OP_IO;
+	op->io.offset = at;
+	op->io.length = left < in_block ? left : in_block;
+	op->io.data = (uint8_t *)op->req->data + data_bytes(c, op->done);
+	core_io(c, &op->io);
+}
+
+static void read_step(struct volume_core *c, struct op *op)
+{
+	if (op->step == OP_ACKS || op->done == op->length)
+		op_over(c, op, 0);
+	else if (op->step == OP_LOST)
+		op_over(c, op, -EIO);
+	else if (op->step == OP_PIECE)
+		read_piece(c, op);
+}
+
+bool guest_awaited_block(const struct volume_core *c, uint64_t *ret)
+{
+	bool found = false;
+
+	for (const struct op *op = c->ops; op; op = op->next) /* the oldest is the last */
+		if (op->kind == OP_READ && op->step == OP_FETCH) {
+			*ret = op->io.offset / VOLUME_BLOCK_BYTES;
+			found = true;
+		}
+	return found;
+}
+
+void guest_deliver(struct volume_core *c, uint64_t block, const void *data)
+{
+	for (struct op *op = c->ops; op; op = op->next) {
+		if (op->kind != OP_READ || op->step != OP_FETCH || op->io.offset / VOLUME_BLOCK_BYTES != block)
+			continue;
+		op->step = data ? OP_PIECE : OP_LOST;
+		if (!data)
+			continue;
+		memcpy(op->io.data, (const uint8_t *)data + data_bytes(c, op->io.offset % VOLUME_BLOCK_BYTES),
+		       data_bytes(c, op->io.length));
+		op->done += op->io.length;
+	}
+}
+
+/* ---- writes ---- */
 
 /* V8: not to a joiner that needs a block of it; V18: what is unacknowledged is sent again. */
 static uint8_t recipients(const struct volume_core *c, const struct op *op)
@@ -302,8 +364,7 @@ static void op_step(struct volume_core *c, struct op *op)
 	if (op->kind == OP_COPY || op->cancelled)
 		return;
 	if (op->kind == OP_READ) {
-		if (op->step == OP_ACKS)
-			op_over(c, op, 0);
+		read_step(c, op);
 		return;
 	}
 	guest_send(c, op);
@@ -311,6 +372,7 @@ static void op_step(struct volume_core *c, struct op *op)
 		op_io(c, op);
 	if (write_is_over(c, op)) { /* V7 */
 		note_missed(c, op);
+		repair_retry(c, op->offset, op->length);
 		op_over(c, op, 0);
 	}
 }

@@ -7,6 +7,7 @@
 #include "volume/core.h"
 
 #define PEERS_MAX     (VOLUME_MEMBERS_MAX - 1)
+#define SELF          PEERS_MAX /* our own copy in a mask of copies */
 #define REPLICA_PING  (100 * USEC_PER_MS)
 #define REPLICA_LOST  (400 * USEC_PER_MS)
 #define REPLICA_SLOW  (5 * USEC_PER_SEC)
@@ -18,7 +19,7 @@
 /* ---- what is under way ---- */
 
 enum op_kind { OP_READ, OP_WRITE, OP_COPY };
-enum op_step { OP_INTENT, OP_IO, OP_HASH, OP_ACKS, OP_FETCH };
+enum op_step { OP_INTENT, OP_IO, OP_HASH, OP_ACKS, OP_FETCH, OP_PIECE, OP_LOST };
 
 /* A request that has begun, or a copy: it holds its range until it ends. */
 struct op {
@@ -41,6 +42,9 @@ struct op {
 	bool has_hash;   /* OP_COPY: ours is here; zeroes: it cannot be read */
 	bool direct;     /* OP_COPY: it is known to differ, and goes without a comparison */
 	bool scrub;      /* OP_COPY: nobody needs the block, the copies are only compared */
+	bool repair;     /* with @scrub: begun because a read failed, not by a pass */
+	bool piecewise;  /* OP_READ: it has failed, and is repeated block by block */
+	uint64_t done;   /* bytes that were read piece by piece */
 	uint8_t hash[VOLUME_HASH_BYTES], peer_hash[PEERS_MAX][VOLUME_HASH_BYTES];
 	void *buffer; /* OP_COPY */
 	uint64_t buffer_bytes;
@@ -84,7 +88,8 @@ struct peer {
 	uint64_t hinted; /* extents below were announced, as far as copies come there */
 	bool lost_power; /* it told another incarnation than the store's: to be removed (V26) */
 	bool active_sent;
-	bool in_order; /* its FLUSHes wait for the writes that they name; an older release's do not */
+	bool is_corrupt; /* a scrub has found what it needs to be wrong */
+	bool in_order;   /* its FLUSHes wait for the writes that they name; an older release's do not */
 	usec_t heard_at, away_since, pinged_at;
 	usec_t hello_pinged_at;
 	usec_t hello_until;  /* V37: the deadline of its HELLO; 0: it was answered */
@@ -127,11 +132,29 @@ struct fence {
 
 /* The blocks one by one, from the first to the last. */
 struct scrub {
-	uint64_t rate; /* bytes per second; 0: no bound */
-	bool primary_wins;
+	struct volume_scrub options;
+	bool is_partial;   /* this pass cannot rule out damage */
+	uint8_t rewritten; /* the copies of the next block that were repaired */
 	struct op *op;     /* the block that is being compared, or whose copy here is being repaired */
 	usec_t busy_since; /* the next block is not free; 0: it is */
 	struct volume_scrub_status status;
+};
+
+enum block_set {
+	BLOCKS_FAILED,     /* unreadable here, so they are not copied */
+	BLOCKS_DUE,        /* of these: a repair is to be tried */
+	BLOCKS_UNREADABLE, /* on some in-sync replica, and the repair has failed */
+	BLOCKS_UNDECIDED,
+	BLOCK_SETS,
+};
+
+struct repair {
+	struct need sets[BLOCK_SETS];
+	uint32_t extents; /* for which the sets have room; 0 while nothing was found */
+	uint64_t nodes;
+	bool is_complete;
+	uint64_t held;      /* 1 + the block whose repair waits for writes, so that no more begin; 0: none */
+	uint64_t rewritten; /* 1 + the block that is to be read back; 0: none */
 };
 
 struct volume_core {
@@ -202,6 +225,7 @@ struct volume_core {
 	usec_t copy_at, scrub_at; /* when the next may begin, by its rate */
 	usec_t guest_at;          /* when a guest's operation began last */
 	struct scrub scrub;
+	struct repair repair;
 	uint64_t *cold_set; /* V27: extents whose blocks are read only after settling and a flush; NULL: none */
 	bool flush_early;   /* a guest's flush will come */
 	bool flush_wanted;  /* by ourselves, for clearing or after COLD */
@@ -212,6 +236,12 @@ struct volume_core {
 	uint32_t clear_at;
 	usec_t retry_at; /* V13: a write on the last replica failed */
 };
+
+/* The bytes of a buffer that hold @length bytes of the volume. */
+static inline size_t data_bytes(const struct volume_core *c, uint64_t length)
+{
+	return (size_t)(length >> c->config.data_shift);
+}
 
 /* ---- bits ---- */
 
@@ -294,6 +324,9 @@ void disk_step(struct volume_core *c);
 /* ---- core_guest.c ---- */
 bool guest_busy(const struct volume_core *c, uint64_t offset, uint64_t length, enum op_kind kind);
 void guest_step(struct volume_core *c);
+/* V39: the first block that a failed read waits for, and the end of the wait. @data: the block; NULL: it is lost. */
+bool guest_awaited_block(const struct volume_core *c, uint64_t *ret);
+void guest_deliver(struct volume_core *c, uint64_t block, const void *data);
 void guest_reballot(struct volume_core *c);
 void guest_drop_all(struct volume_core *c);
 void guest_free(struct volume_core *c);
@@ -342,15 +375,33 @@ void copy_cancel_peer(struct volume_core *c, unsigned slot);
 void copy_cancel_all(struct volume_core *c);
 void copy_end(struct volume_core *c, struct op *op);
 struct op *copy_begin(struct volume_core *c, uint64_t block, unsigned max, uint8_t targets, bool scrub);
+void copy_read_sector(struct volume_core *c, struct op *op); /* at op->done */
 void copy_restamp(struct volume_core *c, struct op *op);
 void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind);
 
 /* ---- core_scrub.c ---- */
+uint8_t scrub_readable(const struct op *op); /* masks of the copies that @op has compared */
+uint8_t scrub_right(const struct volume_core *c, const struct op *op, bool primary_wins);
+void scrub_report(struct volume_core *c, const struct op *op, enum volume_verdict verdict, unsigned copy);
+void scrub_fetch(struct volume_core *c, struct op *op, uint8_t from);
+void scrub_op_over(struct volume_core *c, struct op *op);
+void scrub_sector_read(struct volume_core *c, struct op *op, int rc);
 void scrub_step(struct volume_core *c);
 void scrub_judge(struct volume_core *c, struct op *op);
 void scrub_cancelled(struct volume_core *c);
 void scrub_repaired(struct volume_core *c);
 void scrub_fetched(struct volume_core *c, const struct volume_frame *f);
+
+/* ---- core_repair.c ---- */
+bool repair_has(const struct volume_core *c, enum block_set set, uint64_t block);
+void repair_set(struct volume_core *c, enum block_set set, uint64_t block, bool on);
+void repair_want(struct volume_core *c, uint64_t block);
+void repair_retry(struct volume_core *c, uint64_t offset, uint64_t length);
+void repair_record(struct volume_core *c, uint64_t block, uint8_t bad_copies);
+uint8_t repair_joiner(const struct volume_core *c, uint64_t block); /* its bit, if it has the block */
+bool repair_begin(struct volume_core *c);                           /* false: there is nothing to repair */
+void repair_judge(struct volume_core *c, struct op *op);
+void repair_forget(struct volume_core *c);
 
 /* ---- core_clear.c ---- */
 void clear_step(struct volume_core *c);

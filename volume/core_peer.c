@@ -49,6 +49,7 @@ void peer_got(struct volume_core *c, struct peer *p, uint64_t block)
 {
 	CHECK(block < c->n_blocks);
 	need_drop(&p->need, block);
+	p->is_corrupt &= p->need.n > 0;
 }
 
 bool peer_needs(const struct volume_core *c, const struct peer *p, uint64_t offset, uint64_t length)
@@ -66,7 +67,7 @@ bool peer_needs_extent(const struct volume_core *c, const struct peer *p, uint64
 
 static void forget(struct volume_core *c, struct peer *p)
 {
-	p->known = false;
+	p->known = p->is_corrupt = false;
 	p->cursor = p->hinted = 0;
 	need_none(&p->need, c->n_extents);
 }
@@ -382,6 +383,7 @@ static void welcome(struct volume_core *c, unsigned slot, const struct volume_fr
 	else if (may_join(c, slot))
 		welcome_joiner(c, slot, f, theirs);
 	free(theirs);
+	repair_retry(c, 0, volume_core_size(c));
 }
 
 /* ---- the join (V23) ---- */

@@ -8,85 +8,90 @@
 #include <string.h>
 
 #define SKIP_AFTER (2 * USEC_PER_SEC)
-#define SELF       PEERS_MAX /* our own copy among the copies */
 
 static const uint8_t unreadable[VOLUME_HASH_BYTES];
 
 /* ---- judging ---- */
 
 /* The copies of a block: those of the peers, and SELF. */
-struct copies {
-	uint8_t mask;
-	const uint8_t *hash[PEERS_MAX + 1];
-};
-
-static bool is_readable(const struct copies *s, unsigned i)
+static uint8_t copies_of(const struct op *op)
 {
-	return memcmp(s->hash[i], unreadable, sizeof unreadable) != 0;
+	return (uint8_t)(op->targets | 1u << SELF);
 }
 
-static uint8_t equals_of(const struct copies *s, unsigned i)
+static const uint8_t *hash_of(const struct op *op, unsigned i)
 {
-	uint8_t mask = 0;
-
-	for (unsigned k = 0; k <= SELF; k++)
-		if ((s->mask >> k & 1) && memcmp(s->hash[i], s->hash[k], VOLUME_HASH_BYTES) == 0)
-			mask |= (uint8_t)(1u << k);
-	return mask;
+	return i == SELF ? op->hash : op->peer_hash[i];
 }
 
-static uint8_t readables_of(const struct copies *s)
+static uint8_t copies_with(const struct op *op, const uint8_t *hash)
 {
 	uint8_t mask = 0;
 
 	for (unsigned i = 0; i <= SELF; i++)
-		if ((s->mask >> i & 1) && is_readable(s, i))
+		if (memcmp(hash_of(op, i), hash, VOLUME_HASH_BYTES) == 0)
 			mask |= (uint8_t)(1u << i);
-	return mask;
+	return mask & copies_of(op);
 }
 
-/* Those who are right; 0: nobody can tell. */
-static uint8_t right_ones(const struct copies *s, bool primary_wins)
+uint8_t scrub_readable(const struct op *op)
 {
-	uint8_t readable = readables_of(s);
+	return copies_of(op) & (uint8_t)~copies_with(op, unreadable);
+}
+
+/* Those who are right; 0: nobody can tell. V42: in a disputed volume, a majority may be copies of one side. */
+uint8_t scrub_right(const struct volume_core *c, const struct op *op, bool primary_wins)
+{
+	uint8_t readable = scrub_readable(op);
 
 	for (unsigned i = 0; i <= SELF; i++) {
-		uint8_t equal = equals_of(s, i);
+		uint8_t equal = copies_with(op, hash_of(op, i));
+		bool is_majority = 2 * __builtin_popcount(equal) > __builtin_popcount(copies_of(op));
 
-		if (!(readable >> i & 1))
-			continue;
-		if (equal == readable || 2 * __builtin_popcount(equal) > __builtin_popcount(s->mask))
+		if ((readable >> i & 1) && (equal == readable || (is_majority && !c->row.disputed)))
 			return equal;
 	}
-	return primary_wins && (readable >> SELF & 1) ? equals_of(s, SELF) : 0;
+	return primary_wins && (readable >> SELF & 1) ? copies_with(op, op->hash) : 0;
 }
 
 /* ---- what follows ---- */
 
-static void report(struct volume_core *c, const struct op *op, enum volume_verdict verdict, node_id_t node,
-		   bool is_lost)
+void scrub_report(struct volume_core *c, const struct op *op, enum volume_verdict verdict, unsigned copy)
 {
-	struct volume_finding f = {
-		.verdict = verdict, .node = node, .unreadable = is_lost, .offset = op->offset, .length = op->length};
+	struct volume_finding f = {.verdict = verdict, .offset = op->offset, .length = op->length};
 
-	c->scrub.status.wrong += verdict == VOLUME_WRONG;
-	c->scrub.status.undecided += verdict == VOLUME_UNDECIDED;
-	c->scrub.status.lost += verdict == VOLUME_LOST;
+	if (verdict == VOLUME_WRONG || verdict == VOLUME_UNREPAIRED) {
+		f.node = copy == SELF ? c->config.self : c->peers[copy].node;
+		f.unreadable = !(scrub_readable(op) >> copy & 1);
+	}
+	if (!op->repair) {
+		c->scrub.status.wrong += verdict == VOLUME_WRONG;
+		c->scrub.status.undecided += verdict == VOLUME_UNDECIDED;
+		c->scrub.status.lost += verdict == VOLUME_LOST;
+	}
 	c->fx.found(c->fx.ctx, &f);
 }
 
-/* Our own copy is wrong. The block is compared again afterwards, so that the others' turn comes too. */
-static void repair_self(struct volume_core *c, struct op *op, const struct copies *s, uint8_t right)
+static void prepare_rewrite(struct volume_core *c, const struct op *op)
 {
-	unsigned from = (unsigned)__builtin_ctz(right);
-	struct volume_frame f = {.kind = VOLUME_F_FETCH, .seq = op->seq, .offset = op->offset, .length = op->length};
-
-	report(c, op, VOLUME_WRONG, c->config.self, !is_readable(s, SELF));
-	op->targets = (uint8_t)(1u << from);
-	op->step = OP_FETCH;
 	flush_touch(c, op->offset, op->length);
 	disk_want_intents(c, op->offset, op->length); /* V14 */
-	peer_send(c, from, &f);
+}
+
+/* Our own copy is wrong. The block is compared again afterwards, so that the others' turn comes too. */
+void scrub_fetch(struct volume_core *c, struct op *op, uint8_t from)
+{
+	unsigned slot = (unsigned)__builtin_ctz(from);
+	struct volume_frame f = {.kind = VOLUME_F_FETCH, .seq = op->seq, .offset = op->offset, .length = op->length};
+
+	scrub_report(c, op, VOLUME_WRONG, SELF);
+	if (op->repair)
+		repair_want(c, op->offset / VOLUME_BLOCK_BYTES); /* in case it is cancelled */
+	op->targets = (uint8_t)(1u << slot);
+	op->step = OP_FETCH;
+	op->since = c->now;
+	prepare_rewrite(c, op);
+	peer_send(c, slot, &f);
 }
 
 /* B7: a joiner gets the new stamp too, once the data here is right. */
@@ -96,18 +101,21 @@ static void update_joiner(struct volume_core *c, const struct op *op)
 		peer_need(c, &c->peers[c->joiner], op->offset / VOLUME_BLOCK_BYTES);
 }
 
-static void repair_peers(struct volume_core *c, const struct op *op, const struct copies *s, uint8_t right)
+static void repair_peers(struct volume_core *c, const struct op *op, uint8_t wrong)
 {
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
-		if (!(s->mask >> i & 1) || (right >> i & 1))
+		if (!(wrong >> i & 1))
 			continue;
-		report(c, op, VOLUME_WRONG, c->peers[i].node, !is_readable(s, i));
+		scrub_report(c, op, VOLUME_WRONG, i);
 		peer_need(c, &c->peers[i], op->offset / VOLUME_BLOCK_BYTES);
+		c->peers[i].is_corrupt = true;
 		update_joiner(c, op);
 	}
+	repair_set(c, BLOCKS_FAILED, op->offset / VOLUME_BLOCK_BYTES, false);
+	c->scrub.rewritten |= wrong;
 }
 
-static void op_over(struct volume_core *c, struct op *op)
+void scrub_op_over(struct volume_core *c, struct op *op)
 {
 	c->scrub.op = NULL;
 	copy_end(c, op);
@@ -122,33 +130,69 @@ static bool is_restamped(const struct volume_core *c, const struct op *op)
 	       op->stamped == op->targets && (!bit_get(c->intents, extent) || bit_get(c->durable, extent));
 }
 
-/* All hashes are here. */
+static void advance(struct scrub *s)
+{
+	s->status.block++;
+	s->rewritten = 0;
+}
+
+/* Nothing more can be done for the block. V42: a dispute does not end just because one side is absent. */
+static void conclude(struct volume_core *c, const struct op *op, uint8_t right)
+{
+	uint64_t block = op->offset / VOLUME_BLOCK_BYTES;
+	uint8_t readable = scrub_readable(op), bad = copies_of(op) & (uint8_t) ~(right ? right : readable);
+	bool decides = c->scrub.options.primary_wins || (size_t)__builtin_popcount(copies_of(op)) == c->row.n_members;
+
+	if (!right)
+		scrub_report(c, op, readable ? VOLUME_UNDECIDED : VOLUME_LOST, SELF);
+	else if (bad)
+		scrub_report(c, op, VOLUME_UNREPAIRED, (unsigned)__builtin_ctz(bad));
+	if (readable && (!right || decides))
+		repair_set(c, BLOCKS_UNDECIDED, block, !right);
+	c->scrub.is_partial |= c->row.disputed && !decides;
+	repair_record(c, block, bad);
+	if (!readable && repair_joiner(c, block))
+		repair_want(c, block);
+	advance(&c->scrub);
+}
+
+static bool may_zero(const struct volume_core *c, const struct op *op)
+{
+	return c->scrub.options.zero_lost && !scrub_readable(op) && !(c->scrub.rewritten >> SELF & 1) &&
+	       (c->join == JOIN_NONE || need_has(&c->peers[c->joiner].need, op->offset / VOLUME_BLOCK_BYTES));
+}
+
+/* All hashes are here. After each repair, the block is compared again. */
 void scrub_judge(struct volume_core *c, struct op *op)
 {
-	struct copies s = {.mask = (uint8_t)(op->targets | 1u << SELF)};
-	uint8_t right;
+	uint8_t right = scrub_right(c, op, c->scrub.options.primary_wins);
+	uint8_t wrong = right ? copies_of(op) & (uint8_t) ~(right | c->scrub.rewritten) : 0;
 
-	for (unsigned i = 0; i < PEERS_MAX; i++)
-		s.hash[i] = op->peer_hash[i];
-	s.hash[SELF] = op->hash;
-	right = right_ones(&s, c->scrub.primary_wins);
-	if (right && right != s.mask && !is_restamped(c, op)) {
-		copy_restamp(c, op); /* the block is compared again afterwards */
-		return;
+	if (op->offset / VOLUME_BLOCK_BYTES != c->scrub.status.block) { /* of a pass that was stopped */
+		scrub_op_over(c, op);
+	} else if ((wrong || may_zero(c, op)) && !is_restamped(c, op)) {
+		copy_restamp(c, op);
+	} else if (may_zero(c, op)) {
+		scrub_report(c, op, VOLUME_LOST, SELF);
+		copy_read_sector(c, op);
+	} else if (wrong >> SELF & 1) {
+		scrub_fetch(c, op, right);
+	} else if (wrong && (right >> SELF & 1)) {
+		repair_peers(c, op, wrong);
+		scrub_op_over(c, op);
+	} else {
+		conclude(c, op, right);
+		scrub_op_over(c, op);
 	}
-	if (right && !(right >> SELF & 1)) {
-		repair_self(c, op, &s, right);
-		return;
-	}
-	if (right)
-		repair_peers(c, op, &s, right);
-	else
-		report(c, op, readables_of(&s) ? VOLUME_UNDECIDED : VOLUME_LOST, 0, false);
-	c->scrub.status.block++;
-	op_over(c, op);
 }
 
 /* ---- our own copy ---- */
+
+static void has_content(struct volume_core *c, struct op *op)
+{
+	op->step = OP_INTENT;
+	guest_deliver(c, op->offset / VOLUME_BLOCK_BYTES, op->buffer);
+}
 
 void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 {
@@ -156,14 +200,35 @@ void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 
 	if (!op || op->step != OP_FETCH || f->seq != op->seq || f->length != op->length || !f->data)
 		return;
-	memcpy(op->buffer, f->data, op->length);
-	op->step = OP_INTENT;
+	memcpy(op->buffer, f->data, data_bytes(c, op->length));
+	has_content(c, op);
+}
+
+/* Of a lost block, whose readable sectors are preserved. */
+void scrub_sector_read(struct volume_core *c, struct op *op, int rc)
+{
+	if (rc < 0)
+		memset(op->io.data, 0, data_bytes(c, op->io.length));
+	op->done += op->io.length;
+	if (op->done < op->length) {
+		copy_read_sector(c, op);
+		return;
+	}
+	prepare_rewrite(c, op);
+	has_content(c, op);
 }
 
 void scrub_repaired(struct volume_core *c)
 {
-	update_joiner(c, c->scrub.op);
-	op_over(c, c->scrub.op);
+	struct op *op = c->scrub.op;
+
+	if (!op->repair) {
+		update_joiner(c, op);
+		c->scrub.rewritten |= 1u << SELF;
+	} else if (volume_core_role(c) == VOLUME_LEADING) {
+		c->repair.rewritten = op->offset / VOLUME_BLOCK_BYTES + 1;
+	}
+	scrub_op_over(c, op);
 }
 
 /* Its peer is gone, or another ballot began: the block's turn comes again. */
@@ -174,7 +239,7 @@ void scrub_cancelled(struct volume_core *c)
 
 /* ---- the pass ---- */
 
-int volume_core_scrub(struct volume_core *c, uint64_t rate, bool primary_wins)
+int volume_core_scrub(struct volume_core *c, struct volume_scrub options)
 {
 	struct scrub *s = &c->scrub;
 
@@ -182,9 +247,10 @@ int volume_core_scrub(struct volume_core *c, uint64_t rate, bool primary_wins)
 		return -EPERM;
 	if (s->status.on)
 		return -EALREADY;
-	s->status = (struct volume_scrub_status){.on = true, .passes = s->status.passes};
-	s->rate = rate;
-	s->primary_wins = primary_wins;
+	s->status = (struct volume_scrub_status){.on = true, .block = options.first, .passes = s->status.passes};
+	s->options = options;
+	s->is_partial = options.first > 0;
+	s->rewritten = 0;
 	core_step(c);
 	return 0;
 }
@@ -216,7 +282,7 @@ static void skip(struct volume_core *c)
 		return;
 	s->busy_since = 0;
 	s->status.skipped++;
-	s->status.block++;
+	advance(s);
 }
 
 static void next(struct volume_core *c)
@@ -229,7 +295,7 @@ static void next(struct volume_core *c)
 	s->op = copy_begin(c, s->status.block, 1, who, true);
 	if (s->op) {
 		s->busy_since = 0;
-		(void)core_pace(c, &c->scrub_at, s->rate, VOLUME_BLOCK_BYTES);
+		(void)core_pace(c, &c->scrub_at, s->options.rate, VOLUME_BLOCK_BYTES);
 	} else {
 		skip(c);
 	}
@@ -241,12 +307,15 @@ void scrub_step(struct volume_core *c)
 
 	if (s->op && s->op->step == OP_INTENT && disk_has_intents(c, s->op->offset, s->op->length))
 		copy_io(c, s->op, VOLUME_IO_WRITE);
-	if (!s->status.on || s->op)
+	if (s->op && s->op->step == OP_FETCH && c->now - s->op->since > REPLICA_SLOW)
+		scrub_op_over(c, s->op); /* a peer does not answer a FETCH that fails */
+	if (s->op || repair_begin(c) || !s->status.on)
 		return;
 	if (s->status.block < core_blocks(c)) {
 		next(c);
 	} else {
 		s->status.on = false;
 		s->status.passes++;
+		c->repair.is_complete |= !s->is_partial;
 	}
 }

@@ -118,6 +118,7 @@ static bool read_row(const struct engine_row *r, uint8_t ret_id[VOLUME_ID_BYTES]
 				   .primary_since = r->primary_since,
 				   .fork = r->fork,
 				   .cold = r->cold,
+				   .disputed = r->disputed,
 				   .vm_epoch = r->vm_epoch};
 	_Static_assert(ENGINE_KEY_BYTES == CIPHER_KEY_BYTES, "the row has the cipher's key");
 	return r->key.n == (r->encrypted ? ENGINE_KEY_BYTES : 0) && volume_id_parse(r->id, ret_id) &&
@@ -320,7 +321,8 @@ static bool verify(struct engine *g, const void *msg, int fd)
 	if (!volume_id_parse(m->id, id))
 		return false;
 	v = find(g, id);
-	rc = v ? scrub_begin(v, m->primary_wins) : -ENOENT;
+	rc = v ? scrub_begin(v, (struct volume_scrub){.primary_wins = m->primary_wins, .zero_lost = m->zero_lost})
+	       : -ENOENT;
 	if (rc < 0 && rc != -EALREADY)
 		log_warning("%s: cannot verify on this node: %s", v ? v->name : m->id, strerror(-rc));
 	if (v)

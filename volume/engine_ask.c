@@ -67,12 +67,14 @@ static void peer_json(const struct volume_peer_status *p, usec_t now, struct buf
 
 static void finding_json(const struct volume_finding *f, struct buf *ret)
 {
-	static const char *const names[] = {
-		[VOLUME_WRONG] = "wrong", [VOLUME_UNDECIDED] = "undecided", [VOLUME_LOST] = "lost"};
+	static const char *const names[] = {[VOLUME_WRONG] = "wrong",
+					    [VOLUME_UNDECIDED] = "undecided",
+					    [VOLUME_LOST] = "lost",
+					    [VOLUME_UNREPAIRED] = "unrepaired"};
 
 	buf_printf(ret, "{\"offset\": %llu, \"length\": %llu, \"verdict\": \"%s\"", (unsigned long long)f->offset,
 		   (unsigned long long)f->length, names[f->verdict]);
-	if (f->verdict == VOLUME_WRONG)
+	if (f->node)
 		buf_printf(ret, ", \"node\": %u, \"unreadable\": %s", f->node, f->unreadable ? "true" : "false");
 	buf_printf(ret, "}");
 }
@@ -138,7 +140,7 @@ static void status(const struct engine *g, struct buf *ret)
 
 static void verify(struct vol *v, bool primary_wins, struct buf *ret)
 {
-	int rc = scrub_begin(v, primary_wins);
+	int rc = scrub_begin(v, (struct volume_scrub){.primary_wins = primary_wins});
 
 	if (rc == -EALREADY)
 		buf_printf(ret, "error: %s is already being scrubbed\n", v->name);

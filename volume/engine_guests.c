@@ -87,6 +87,32 @@ void guest_pass(struct nbd_request *r)
 	volume_core_submit(v->core, &r->req);
 }
 
+void guest_drop(void *ctx, struct volume_request *r)
+{
+	struct vol *v = ctx;
+
+	if (view_takes_reply(r, -ECANCELED))
+		return;
+	v->g->spin.requests--;
+	nbd_request_dropped(CONTAINER_OF(r, struct nbd_request, req));
+}
+
+void guest_reply(void *ctx, struct volume_request *r, int rc)
+{
+	struct vol *v = ctx;
+
+	if (view_takes_reply(r, rc))
+		return;
+	if (!v->g->store->allows(v)) {
+		guest_drop(v, r);
+		return;
+	}
+	v->g->spin.requests--;
+	if (v->cipher && r->kind == VOLUME_READ && rc == 0)
+		cipher_decrypt(v->cipher, r->offset, r->data, r->length);
+	nbd_request_done(CONTAINER_OF(r, struct nbd_request, req), rc);
+}
+
 static void guest_submit(void *ctx, struct nbd_request *r)
 {
 	(void)ctx;

@@ -105,6 +105,15 @@ struct vol_peer {
 	usec_t relink;    /* when the core may greet it again; 0: it knows of the link */
 };
 
+struct vol_scrub {
+	uint64_t since; /* the time of `scrubbed` when the scheduled pass began */
+	bool is_scheduled, is_noting;
+	uint64_t noted; /* the position in the file */
+	usec_t next_note;
+	uint64_t counter, repaired; /* as in struct engine_findings */
+	node_id_t repaired_node;
+};
+
 struct vol {
 	struct vol *next;
 	struct engine *g;
@@ -147,6 +156,7 @@ struct vol {
 	size_t n_findings;
 	uint64_t passes; /* of the scrub, as seen last */
 	usec_t next_passes_look, next_scrub_look;
+	struct vol_scrub scrub;
 };
 
 struct engine {
@@ -329,10 +339,13 @@ void links_introduce(struct links *s, struct vol *v); /* a core that is new, to 
 
 /* engine_guests.c */
 extern const struct nbd_callbacks engine_guest_callbacks; /* but for the context */
-void guest_pass(struct nbd_request *r);                   /* to the core */
+void guest_pass(struct nbd_request *r);
+void guest_reply(void *ctx, struct volume_request *r, int rc); /* effects of the core */
+void guest_drop(void *ctx, struct volume_request *r);          /* to the core */
 
 /* engine_scrub.c */
-int scrub_begin(struct vol *v, bool primary_wins);
+void scrub_prepare(const struct vol *v); /* [worker] before the replica is sealed */
+int scrub_begin(struct vol *v, struct volume_scrub options);
 void scrub_found(struct vol *v, const struct volume_finding *f);
 void scrub_turn(struct vol *v, usec_t now);
 

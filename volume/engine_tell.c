@@ -93,6 +93,11 @@ static void add_core(const struct vol *v, usec_t now, struct engine_status *ret,
 	ret->scrub_at = st.scrub.block * VOLUME_BLOCK_BYTES;
 	ret->scrub_bad = st.scrub.wrong + st.scrub.undecided + st.scrub.lost;
 	ret->scrub_passes = st.scrub.passes;
+	ret->findings = (struct engine_findings){.damage = {st.damage.undecided, st.damage.unreadable, st.damage.nodes},
+						 .is_complete = st.damage.is_complete,
+						 .counter = v->scrub.counter,
+						 .repaired = v->scrub.repaired,
+						 .repaired_node = v->scrub.repaired_node};
 	for (size_t i = 0; ret->leads && i < st.n_peers; i++)
 		add_peer(&st.peers[i], now, peers);
 }

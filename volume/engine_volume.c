@@ -92,29 +92,6 @@ static void fx_look(void *ctx)
 	g->store->look(g);
 }
 
-static void fx_reply(void *ctx, struct volume_request *r, int rc)
-{
-	struct vol *v = ctx;
-	struct nbd_request *request = CONTAINER_OF(r, struct nbd_request, req);
-
-	v->g->spin.requests--;
-	if (!v->g->store->allows(v)) {
-		nbd_request_dropped(request);
-		return;
-	}
-	if (v->cipher && r->kind == VOLUME_READ && rc == 0)
-		cipher_decrypt(v->cipher, r->offset, r->data, r->length);
-	nbd_request_done(request, rc);
-}
-
-static void fx_drop(void *ctx, struct volume_request *r)
-{
-	struct vol *v = ctx;
-
-	v->g->spin.requests--;
-	nbd_request_dropped(CONTAINER_OF(r, struct nbd_request, req));
-}
-
 void vol_drop_clients(struct vol *v)
 {
 	if (v->g->nbd)
@@ -123,6 +100,7 @@ void vol_drop_clients(struct vol *v)
 
 static void fx_drop_clients(void *ctx)
 {
+	((struct vol *)ctx)->scrub.repaired = 0; /* the store may get another primary's counter now */
 	views_step_down(ctx);
 	vol_drop_clients(ctx);
 }
@@ -219,8 +197,8 @@ static const struct volume_effects effects = {
 	.unlink = fx_unlink,
 	.propose = fx_propose,
 	.look = fx_look,
-	.reply = fx_reply,
-	.drop = fx_drop,
+	.reply = guest_reply,
+	.drop = guest_drop,
 	.drop_clients = fx_drop_clients,
 	.broken = fx_broken,
 	.buffer = fx_buffer,
@@ -408,6 +386,8 @@ static void open_run(struct job *j)
 		o->rc = load_stamps(o);
 	if (o->rc == 0)
 		o->rc = v->g->store->report(v, o->replica, &o->e);
+	if (o->rc == 0)
+		scrub_prepare(v);
 	if (o->rc == 0)
 		o->rc = seal_make(v, o->replica, &o->seal, &o->e);
 	if (o->rc == 0)

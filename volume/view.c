@@ -65,12 +65,69 @@ void view_set(struct view *w, uint64_t block, enum view_block state)
 
 /* ---- the volume's data ---- */
 
+#define VIEW_CLIENT UINT64_MAX
+
+/* It bypasses the core. If it fails, the core repeats it and repairs the block (V39). */
+struct data_read {
+	struct vol *v;
+	struct volume_io *io;
+	disk_io_done done;
+	struct volume_request request;
+	struct job job;
+	int rc;
+};
+
+static void read_end(struct job *j)
+{
+	struct data_read *r = CONTAINER_OF(j, struct data_read, job);
+
+	r->done(r->v, r->io, r->rc);
+	free(r);
+}
+
+static void do_nothing(struct job *j)
+{
+	(void)j;
+}
+
+/* The end of a read lets writes into the core, which an effect must not do. So it is deferred. */
+bool view_takes_reply(struct volume_request *r, int rc)
+{
+	struct data_read *x;
+
+	if (r->client != VIEW_CLIENT)
+		return false;
+	x = CONTAINER_OF(r, struct data_read, request);
+	x->rc = rc;
+	x->job = (struct job){.run = do_nothing, .done = read_end};
+	job_begin(x->v->g, &x->job);
+	return true;
+}
+
+static void read_cb(void *ctx, struct volume_io *io, int rc)
+{
+	struct data_read *r = ctx;
+
+	if (rc >= 0) {
+		read_end(&r->job);
+		return;
+	}
+	r->request = (struct volume_request){.kind = VOLUME_READ,
+					     .offset = io->offset,
+					     .length = io->length,
+					     .data = io->data,
+					     .client = VIEW_CLIENT};
+	volume_core_submit(r->v->core, &r->request);
+}
+
 void view_read_data(struct view *w, struct volume_io *io, disk_io_done done)
 {
+	struct data_read *r = xcalloc(1, sizeof *r);
 	struct vol *v = w->v;
 
+	*r = (struct data_read){.v = v, .io = io, .done = done};
 	v->ios++; /* the replica stays open */
-	disk_io_begin(w->g->disk, volume_replica_data(v->replica), v->is_direct, io, done, v);
+	disk_io_begin(w->g->disk, volume_replica_data(v->replica), v->is_direct, io, read_cb, r);
 }
 
 void view_read_ended(struct vol *v)

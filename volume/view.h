@@ -64,6 +64,8 @@ enum view_block view_state(struct view *w, uint64_t block);
 void view_set(struct view *w, uint64_t block, enum view_block state);
 /* Read the volume's data. @done must call view_read_ended(). */
 void view_read_data(struct view *w, struct volume_io *io, disk_io_done done);
+/* False: the request that the core gives back is a guest's. */
+bool view_takes_reply(struct volume_request *r, int rc);
 void view_read_ended(struct vol *v);
 void views_step_down(struct vol *v);
 /* B5: break the views that have scratch space. True: some of it is not free yet. */

@@ -75,7 +75,7 @@ static void a_row_makes_a_replica(void **state)
 	assert_int_equal(h->n_opened, 1);
 	assert_string_equal(h->opened.replica, lab->members[0].replica);
 	assert_true(strlen(h->opened.replica) == 32 && h->opened.incarnation != 0);
-	assert_int_equal(files_below(h, FOLDER), 4);
+	assert_int_equal(files_below(h, FOLDER), 5);
 	assert_int_equal(h->status.epoch, 1);
 	assert_string_equal(h->status.problem, "");
 }

@@ -65,11 +65,11 @@ static void a_scrub_of_the_only_copy_finds_what_cannot_be_read(void **state)
 	struct volume_core_status st;
 
 	open_core(f, 1);
-	assert_int_equal(volume_core_scrub(f->c, 0, false), -EPERM);
+	assert_int_equal(volume_core_scrub(f->c, (struct volume_scrub){0}), -EPERM);
 	row(f, 1);
 	settle(f);
-	assert_int_equal(volume_core_scrub(f->c, 0, false), 0);
-	assert_int_equal(volume_core_scrub(f->c, 0, false), -EALREADY);
+	assert_int_equal(volume_core_scrub(f->c, (struct volume_scrub){0}), 0);
+	assert_int_equal(volume_core_scrub(f->c, (struct volume_scrub){0}), -EALREADY);
 	for (uint64_t block = 0; block < BLOCKS; block++) {
 		assert_int_equal(f->n_ios, 1);
 		memset(f->ios[0]->hash, 7, sizeof f->ios[0]->hash);
@@ -106,8 +106,8 @@ static void a_block_that_cannot_be_read_only_differs(void **state)
 	assert_int_equal(f->rc, 0); /* it goes on */
 }
 
-/* Whoever asked hears nothing, and is let go: the connection could not end otherwise, nor could the engine. */
-static void a_failed_read_ends_the_replica(void **state)
+/* V41: the read, its repetition and the hash of its block fail. */
+static void a_lost_block_fails_only_its_read(void **state)
 {
 	struct fixture *f = *state;
 	char data[VOLUME_SECTOR_BYTES];
@@ -117,11 +117,17 @@ static void a_failed_read_ends_the_replica(void **state)
 	row(f, 1);
 	settle(f);
 	volume_core_submit(f->c, &r);
-	assert_int_equal(f->n_ios, 1);
-	volume_core_io_done(f->c, f->ios[--f->n_ios], -EIO);
+	for (int i = 0; i < 3; i++) {
+		assert_int_equal(f->n_ios, 1);
+		volume_core_io_done(f->c, f->ios[--f->n_ios], -EIO);
+	}
 	assert_int_equal(f->rc, -EIO);
-	assert_int_equal(f->n_replies, 0);
-	assert_int_equal(f->n_dropped, 1);
+	assert_int_equal(f->n_replies, 1);
+	assert_int_equal(f->finding.verdict, VOLUME_LOST);
+	volume_core_submit(f->c, &r);
+	settle(f);
+	assert_int_equal(f->n_replies, 2);
+	assert_int_equal(f->rc, 0);
 }
 
 static void a_vm_placed_later_is_not_served(void **state)
@@ -233,7 +239,7 @@ int main(void)
 		TEST(steady_writes_make_nothing_else_durable),
 		TEST(a_scrub_of_the_only_copy_finds_what_cannot_be_read),
 		TEST(a_block_that_cannot_be_read_only_differs),
-		TEST(a_failed_read_ends_the_replica),
+		TEST(a_lost_block_fails_only_its_read),
 		TEST(a_vm_placed_later_is_not_served),
 		TEST(a_hello_that_was_overtaken_is_not_obeyed),
 		TEST(frames_of_a_liar_do_no_harm),

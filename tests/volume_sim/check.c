@@ -151,6 +151,8 @@ void vs_check_end(struct vsim *s)
 			continue;
 		if (!m->in_sync)
 			vs_violate(s, "P6", "after healing node %u is not in sync", m->node);
+		if (!vs_disk_can_read(&s->nodes[m->node], 0, SIZE))
+			vs_violate(s, "U", "after healing node %u has an unreadable sector", m->node);
 		for (unsigned h = 0; h < HOT; h++)
 			if (s->nodes[m->node].disk.cached[h] != p->disk.cached[h])
 				vs_violate(s, "D", "after healing sector %llu differs on %u",

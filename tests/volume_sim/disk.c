@@ -44,12 +44,18 @@ static void put_cached(struct vsim *s, struct vs_node *n, unsigned hot, uint32_t
 		d->durable_seq[hot] = d->cached_seq[hot];
 	}
 	d->cached[hot] = v;
+	d->unreadable[hot] = false;
 	d->cached_seq[hot] = ++s->write_seq;
 }
 
 static bool is_write(enum volume_io_kind kind)
 {
 	return kind == VOLUME_IO_WRITE || kind == VOLUME_IO_ZERO || kind == VOLUME_IO_TRIM;
+}
+
+static bool is_read(const struct vs_pending *p)
+{
+	return p->kind == W_DATA && (p->io_kind == VOLUME_IO_READ || p->io_kind == VOLUME_IO_HASH);
 }
 
 static void apply_write(struct vsim *s, struct vs_node *n, const struct vs_pending *p, bool torn)
@@ -131,11 +137,13 @@ static void done_event(struct vsim *s, struct vs_event *e)
 
 	if (!p->used || p->id != e->b)
 		return;
+	if (is_read(p) && !vs_disk_can_read(n, p->offset, p->length))
+		rc = -EIO;
 	if (rc == 0)
 		apply(s, n, p, false);
-	if (rc == 0 && p->kind == W_DATA && p->io_kind == VOLUME_IO_READ)
+	if (rc == 0 && is_read(p) && p->io_kind == VOLUME_IO_READ)
 		read_into(n, p);
-	if (rc == 0 && p->kind == W_DATA && p->io_kind == VOLUME_IO_HASH)
+	else if (rc == 0 && is_read(p))
 		hash_of(n, p, p->io->hash);
 	was = *p;
 	p->used = false;

@@ -234,7 +234,8 @@ void scrub_event(struct vsim *s, struct vs_event *e)
 	(void)e;
 	if (p->up) {
 		volume_core_status(p->core, &st);
-		if (!st.scrub.on && volume_core_scrub(p->core, 0, vs_chance(s, 500)) == 0)
+		if (!st.scrub.on &&
+		    volume_core_scrub(p->core, (struct volume_scrub){.primary_wins = vs_chance(s, 500)}) == 0)
 			s->scrubs++;
 	}
 	vs_after(s, 1500 * USEC_PER_MS, scrub_event, 0);

@@ -278,12 +278,13 @@ static void answered(struct vsim *s, struct vs_ticket *t)
 	struct vs_op *op = t->op;
 
 	if (g->client == r->client && op->used && g->numbers[i] == t->op_number) {
-		if (t->rc < 0)
+		if (t->rc < 0 && !vs_decay_excuses(s, op))
 			vs_violate(s, "error", "the guest saw the error %d", t->rc);
 		op->used = false;
 		s->touched = true;
 		if (r->kind == VOLUME_READ) {
-			read_ends(s, op, r->data);
+			if (t->rc == 0)
+				read_ends(s, op, r->data);
 		} else if (r->kind == VOLUME_FLUSH) {
 			memcpy(s->flushed, s->flush_snap, sizeof s->flushed);
 			s->flush_running = false;

@@ -69,6 +69,8 @@ static const char *const bugs[] = {
 	"early_reballot",
 	"grow_in_epoch",
 	"grow_without_room",
+	"repair_unlocked",
+	"repair_from_stale",
 };
 
 static void end(struct vsim *s)
@@ -87,6 +89,7 @@ static bool run(uint64_t seed, bool verbose, struct vsim *s)
 	s->renews = seed % 16 == 14 || (!planted_bug && seed % 4 == 1); /* other histories are kept as they are */
 	s->mixes = seed % 8 == 5 && (!planted_bug || strcmp(planted_bug, "trust_older_release") == 0);
 	s->grows = seed % 16 == 10 && (!planted_bug || strncmp(planted_bug, "grow", 4) == 0);
+	s->decays = seed % 8 == 4 && (!planted_bug || strncmp(planted_bug, "repair", 6) == 0);
 	for (unsigned n = 1; n <= NODES; n++)
 		vs_add_replica(s, n);
 	faults_choose(s);
@@ -97,8 +100,10 @@ static bool run(uint64_t seed, bool verbose, struct vsim *s)
 	vs_after(s, USEC_PER_MS, vs_guest_event, 0);
 	vs_after(s, 50 * USEC_PER_MS, store_leader, 0);
 	vs_after(s, 500 * USEC_PER_MS, faults_event, 0);
-	if (!planted_bug && s->seed % 4 == 0) /* those histories are kept as they are */
+	if (s->decays || (!planted_bug && s->seed % 4 == 0)) /* those histories are kept as they are */
 		vs_after(s, 500 * USEC_PER_MS, scrub_event, 0);
+	if (s->decays)
+		vs_after(s, 500 * USEC_PER_MS, vs_decay_event, 0);
 	if (s->grows)
 		vs_after(s, vs_random(s, 4 * USEC_PER_SEC), grow_event, 0);
 	if (s->renews)

@@ -330,11 +330,14 @@ static bool fx_is_zero(void *ctx, const void *data, uint64_t at, uint64_t length
 	return true;
 }
 
-/* Replicas that are in sync are equal (D): there is nothing to find. */
+/* Replicas that are in sync are equal (D): only unreadable blocks can be found. */
 static void fx_found(void *ctx, const struct volume_finding *f)
 {
-	vs_violate(sim_of(ctx), "D", "a scrub by %u finds the block at %llu wrong at %u", id_of(ctx),
-		   (unsigned long long)f->offset, f->node);
+	if (sim_of(ctx)->decays && (f->unreadable || f->verdict == VOLUME_LOST))
+		vs_decay_found(sim_of(ctx), ctx, f);
+	else
+		vs_violate(sim_of(ctx), "D", "a scrub by %u finds the block at %llu wrong at %u", id_of(ctx),
+			   (unsigned long long)f->offset, f->node);
 }
 
 static const struct volume_effects effects = {
@@ -395,6 +398,7 @@ void vs_node_start(struct vsim *s, unsigned node)
 				       .state = n->disk.state,
 				       .intents = n->disk.intents,
 				       .copies_max = s->copies_max,
+				       .data_shift = 10, /* four bytes for each sector */
 				       .intents_cap = s->intents_cap,
 				       .flush_habit = s->seed % 2 ? 1 : 8,
 				       .clear_after = s->clear_after};

@@ -41,7 +41,8 @@ struct vs_set {
 struct vs_disk {
 	uint32_t cached[HOT], durable[HOT];
 	uint64_t cached_seq[HOT], durable_seq[HOT];
-	uint64_t size; /* for which there is room */
+	bool unreadable[HOT]; /* until it is written */
+	uint64_t size;        /* for which there is room */
 	struct volume_state state;
 	uint8_t intents[8 * ((EXTENTS + 63) / 64)];
 	struct volume_ballot stamps[EXTENTS * VOLUME_EXTENT_BLOCKS];
@@ -190,6 +191,8 @@ struct vsim {
 	bool lossy[NODES + 1][NODES + 1]; /* a stream with a gap: nothing more of it arrives, and it breaks soon */
 	/* a link that is made anew: the older one stands beside it, by its life; 0: none */
 	bool renews;
+	bool decays;          /* sectors become unreadable */
+	bool lost[HOT];       /* a primary has rightly found no copy of its block */
 	bool grows;           /* the volume begins small */
 	bool mixes;           /* each start of a process may be one of an older release */
 	bool quiet_handshake; /* all primaries are of a release that sends no PING before WELCOME */
@@ -241,6 +244,10 @@ void vs_log(struct vsim *s, const char *fmt, ...) KEDGE_PRINTF(2, 3);
 void vs_violate(struct vsim *s, const char *what, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 
 /* ---- disk.c ---- */
+bool vs_disk_can_read(const struct vs_node *n, uint64_t offset, uint64_t length);
+void vs_decay_event(struct vsim *s, struct vs_event *e);
+void vs_decay_found(struct vsim *s, const struct vs_node *n, const struct volume_finding *f);
+bool vs_decay_excuses(const struct vsim *s, const struct vs_op *op);
 int vs_disk_hot(uint64_t sector); /* -1: never written */
 uint64_t vs_disk_sector(unsigned hot);
 void vs_disk_begin(struct vsim *s, struct vs_node *n, struct vs_pending *p);
