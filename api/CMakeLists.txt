@@ -96,6 +96,7 @@ kedge_library(api SOURCES ${kinds}
   user_credentials.c
   users.c
   vault_secrets.c
+  findings.c
   views.c
   views_image.c
   views_volume.c

@@ -261,6 +261,27 @@ const struct alert_type alert_types[ALERT_CODES] = {
 		.remedy = "choose the data to continue with: `kedge volume force NAME --node NODE --accept-data-loss`",
 		.resolved = "no longer has a kept replica",
 	},
+	[ALERT_REPLICAS_DIFFER] = {
+		.code = "replicas-differ", .severity = ALERT_CRITICAL,
+		.cause = "A scrub found blocks that differ between the replicas, and no majority identifies the "
+			 "correct copy. The guest may read corrupt data. No replica is removed until you "
+			 "[decide](../guides/volumes.md#damaged-blocks).",
+		.remedy = "check the data in the guest; to keep it, run `kedge volume verify NAME --primary-wins`",
+	},
+	[ALERT_VOLUME_UNREADABLE] = {
+		.code = "volume-unreadable", .severity = ALERT_CRITICAL,
+		.cause = "Blocks are unreadable on every in-sync replica, or stay unreadable on one replica after "
+			 "they were rewritten. See [damaged blocks](../guides/volumes.md#damaged-blocks). The "
+			 "alert ends when a complete scrub can read all blocks.",
+		.remedy = "start any offline replica or restore a backup, then run `kedge volume verify NAME`; "
+			  "with --accept-data-loss, it overwrites lost sectors with zeroes",
+	},
+	[ALERT_STATE_NEARLY_FULL] = {
+		.code = "state-nearly-full", .severity = ALERT_WARNING,
+		.cause = "The cluster state has reached 80% of one of its [limits](limits.md#cluster-state). At the "
+			 "limit, new and larger definitions are refused. Deletions and failovers keep working.",
+		.remedy = "delete unused objects; join tokens are deleted when they expire",
+	},
 	[ALERT_EXPORT_UNAVAILABLE] = {
 		.code = "export-unavailable", .legacy_key = "export", .severity = ALERT_CRITICAL,
 		.cause = "The node that should export the volume is down or has no in-sync replica. The severity "

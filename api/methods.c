@@ -5,6 +5,7 @@
 #include "api/apply.h"
 #include "api/apply_files.h"
 #include "api/apply_platform.h"
+#include "api/findings.h"
 #include "api/hotplug.h"
 #include "api/jobs.h"
 #include "api/members.h"
@@ -227,7 +228,7 @@ static int volume_verify(struct api *api, const struct msgpack_object *params, s
 		return rc;
 	if (!store_volume(api->store, name, &v))
 		return err_set(e, PROTO_E_NOT_FOUND, "volume '%s' not found", name);
-	volumes_verify(api->volumes, &v, get_flag(params, "primary_wins"));
+	volumes_verify(api->volumes, &v, get_flag(params, "primary_wins"), get_flag(params, "accept_data_loss"));
 	return view_volume(api, out, name) ? 0 : PROTO_E_NOT_FOUND;
 }
 
@@ -502,6 +503,8 @@ const struct method core_methods[] = {
 	{"volume.change", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_change},
 	{"volume.report", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_report},
 	{"volume.seal", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_seal},
+	{"volume.findings", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true,
+	 .change = method_volume_findings},
 	{"volume.erased", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_erased},
 	{"volume.released", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true,
 	 .change = method_volume_released},

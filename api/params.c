@@ -39,6 +39,7 @@ const struct param params_agent[] = {
 const struct param params_verify[] = {
 	{NAME},
 	{"primary_wins", PARAM_BOOLEAN, .help = "repair differences from the primary"},
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "overwrite lost sectors with zeroes"},
 	{0},
 };
 

@@ -6,6 +6,7 @@
 #include "api/backups.h"
 #include "api/certs.h"
 #include "api/encryption.h"
+#include "api/findings.h"
 #include "api/fleet.h"
 #include "api/directory.h"
 #include "api/hotplug.h"
@@ -442,6 +443,7 @@ static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 {
 	char problem[REASON_BYTES_MAX], since[32];
 
+	findings_find_alerts(l, v);
 	if (find_kept(l, v) && !v->degraded)
 		return;
 	node_volume_problem(l->api->node, v, problem);
@@ -463,6 +465,7 @@ static void find_all(struct trouble_list *l)
 	char networks[NETWORKS_MAX][NAME_BYTES_MAX];
 	size_t n_networks = store_networks(api->store, networks, NETWORKS_MAX);
 	const struct store_volume *volumes = node_volumes(api->node, &n_volumes);
+	const char *quota = store_nearly_full(api->store, 80);
 	struct consensus_view raft;
 
 	consensus_view(api->consensus, &raft);
@@ -474,6 +477,8 @@ static void find_all(struct trouble_list *l)
 		find_of_network(l, networks[i], nodes, n_nodes);
 		find_of_cipher(l, networks[i], api->name);
 	}
+	if (quota)
+		trouble_add(l, ALERT_STATE_NEARLY_FULL, "", "the cluster state is near its limit of %s", quota);
 	find_of_addresses(l);
 	audit_find_alerts(l);
 	metrics_find_alerts(l);

@@ -2,6 +2,7 @@
  * What is shown of volumes, in the words of docs/WIRE.md. How far copies are is known to the leader only. */
 #include "api/views.h"
 
+#include "api/findings.h"
 #include "api/methods.h"
 #include "api/scope.h"
 #include "api/spec.h"
@@ -54,7 +55,7 @@ static void pack_own_words(struct api *api, struct pack *p, const struct store_v
 }
 
 static void pack_replica(struct api *api, struct pack *p, const struct store_volume *v, const struct store_replica *r,
-			 const struct engine_status *s)
+			 const struct engine_status *s, const struct store_findings *findings)
 {
 	struct engine_peer peer = {0};
 	struct store_node room;
@@ -64,7 +65,7 @@ static void pack_replica(struct api *api, struct pack *p, const struct store_vol
 	if (r->leaving)
 		state = "leaving";
 	else if (store_replica_is_good(r))
-		state = "in-sync";
+		state = store_findings_blame(findings, r->node) ? "damaged" : "in-sync";
 	else if (told && peer.connected)
 		state = "syncing";
 	pack_map(p);
@@ -111,6 +112,7 @@ static void pack_use(struct api *api, struct pack *p, const struct store_volume 
 
 static void pack_volume(struct api *api, struct pack *p, const struct store_volume *v)
 {
+	const struct store_findings findings = findings_of(api, v);
 	char problem[REASON_BYTES_MAX], since[32];
 	struct engine_status s = {0};
 	bool told = node_volume_status(api->node, v, &s);
@@ -141,14 +143,19 @@ static void pack_volume(struct api *api, struct pack *p, const struct store_volu
 	pack_key(p, "replicas");
 	pack_array(p);
 	for (size_t i = 0; i < v->n_members; i++)
-		pack_replica(api, p, v, &v->members[i], told ? &s : NULL);
+		pack_replica(api, p, v, &v->members[i], told ? &s : NULL, &findings);
 	pack_end(p);
 	pack_kv_bool(p, "led", told && s.leads && s.epoch == v->epoch);
 	pack_kv_bool(p, "served", told && s.serves);
 	clock_format(v->degraded, since, sizeof since);
 	pack_kv_str(p, "degraded_since", v->degraded ? since : NULL);
 	node_volume_problem(api->node, v, problem);
+	if (!problem[0])
+		findings_describe(&findings.damage, problem);
 	pack_kv_str(p, "problem", problem[0] ? problem : NULL);
+	pack_kv_u64(p, "undecided_blocks", findings.damage.undecided);
+	pack_kv_u64(p, "unreadable_blocks", findings.damage.unreadable);
+	pack_kv_u64(p, "repaired_blocks", findings.repaired);
 	if (told)
 		pack_scrub(p, &s);
 	spec_show(api, &volume_kind, v->name, p);

@@ -306,10 +306,12 @@ const struct command core_commands[] = {
 	 command_volume_unexport},
 	{"volume resync", "NAME", "wait until all replicas of a volume are in sync",
 	 "Replicas resync automatically. This command only shows the progress.", "", 1, command_volume_resync},
-	{"volume verify", "NAME [--primary-wins]", "scrub a volume: compare its replicas and repair them",
+	{"volume verify", "NAME [--primary-wins] [--accept-data-loss]",
+	 "scrub a volume: compare its replicas and repair them",
 	 "Differing blocks are repaired from the majority of replicas. Without a majority, --primary-wins\n"
-	 "selects the primary's data.",
-	 "--primary-wins", 1, command_volume_verify},
+	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
+	 "unreadable sectors with zeroes.",
+	 "--primary-wins --accept-data-loss", 1, command_volume_verify},
 	{"volume unlock", "NAME --accept-data-loss", "use a volume whose rollback cannot be completed",
 	 "The volume may hold parts of two points, so check its file systems. Prefer another rollback.",
 	 "--accept-data-loss", 1, command_volume_unlock},

@@ -73,7 +73,8 @@ static void describe_loss(const struct msgpack_object *v, const char *node, stru
 			   "The replica on %s will become the primary, but is currently unusable: %s.\nCopied files "
 			   "are used as they are. Damaged files are set aside, and ALL DATA IS LOST.\n",
 			   node, text);
-	} else if (r && strcmp(text_of(r, "state", text, sizeof text), "in-sync") == 0) {
+	} else if (r &&
+		   (strcmp(text_of(r, "state", text, sizeof text), "in-sync") == 0 || strcmp(text, "damaged") == 0)) {
 		buf_printf(ret, "The replica on %s remains the primary. The data in the kept replicas IS LOST.\n",
 			   node);
 		buf_printf(ret_done, "the kept replicas are discarded");

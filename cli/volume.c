@@ -196,6 +196,9 @@ int command_volume_resync(const struct args *args, struct err *e)
 		rc = ask_read(args, "volume.show", &p, &answer, e);
 		if (rc == 0)
 			done = show_resync(args, unpack_key(answer.result, "volume"));
+		if (rc == 0 && !done && number_of(unpack_key(answer.result, "volume"), "unreadable_blocks"))
+			rc = err_set(e, PROTO_E_CONFLICT, "volume %s has unreadable blocks; see kedge status",
+				     args->words[0]);
 		if (done && args->json)
 			print_json(answer.result, 0);
 		rpc_free(&answer);
@@ -215,6 +218,7 @@ struct scrub {
 	bool running;
 	bool whole; /* no replica is out of sync, which would not be compared */
 	uint64_t passes, bad, at, size;
+	uint64_t unrepaired;
 };
 
 static int look(const struct args *args, const char *method, struct scrub *ret, struct err *e)
@@ -228,6 +232,7 @@ static int look(const struct args *args, const char *method, struct scrub *ret, 
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "name", args->words[0]);
 	pack_kv_bool(&p, "primary_wins", args->primary_wins);
+	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
 	rc = ask_read(args, method, &p, &answer, e);
 	volume = rc < 0 ? NULL : unpack_key(answer.result, "volume");
 	scrub = volume ? unpack_key(volume, "scrub") : NULL;
@@ -240,6 +245,8 @@ static int look(const struct args *args, const char *method, struct scrub *ret, 
 					       unpack_count(unpack_key(volume, "replicas")),
 				      .passes = number_of(scrub, "passes"),
 				      .bad = number_of(scrub, "bad_blocks"),
+				      .unrepaired = number_of(volume, "undecided_blocks") +
+						    number_of(volume, "unreadable_blocks"),
 				      .at = number_of(scrub, "at_bytes"),
 				      .size = number_of(volume, "size")};
 	rpc_free(&answer);
@@ -291,14 +298,19 @@ int command_volume_verify(const struct args *args, struct err *e)
 	struct scrub s;
 	int rc = look(args, "volume.show", &s, e);
 
-	if (rc == 0 && s.running && args->primary_wins) /* the one under way decides nothing */
+	if (rc == 0 && s.running &&
+	    (args->primary_wins || args->accept_data_loss || s.unrepaired)) /* the one under way decides nothing */
 		rc = wait_for_pass(args, &s, e);
 	if (rc == 0)
 		rc = wait_for_pass(args, &s, e);
 	if (rc < 0)
 		return rc;
 	if (args->json)
-		(void)printf("{\"bad_blocks\": %llu}\n", (unsigned long long)s.bad);
+		(void)printf("{\"bad_blocks\": %llu, \"unrepaired_blocks\": %llu}\n", (unsigned long long)s.bad,
+			     (unsigned long long)s.unrepaired);
+	else if (s.unrepaired)
+		(void)printf("volume %s: %llu blocks are unreadable or in conflict: see kedge status\n", args->words[0],
+			     (unsigned long long)s.unrepaired);
 	else if (s.bad == 0)
 		(void)printf(s.whole ? "volume %s: all replicas are identical\n"
 				     : "volume %s: no differences found, but out-of-sync replicas were not compared "

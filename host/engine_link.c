@@ -474,9 +474,9 @@ bool engine_link_drop(struct engine_link *l, const char *id)
 	return say(l, &engine_drop_type, &msg, ORDERS_BYTES_MAX);
 }
 
-bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins)
+bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins, bool zero_lost)
 {
-	struct engine_verify msg = {.primary_wins = primary_wins};
+	struct engine_verify msg = {.primary_wins = primary_wins, .zero_lost = zero_lost};
 
 	(void)snprintf(msg.id, sizeof msg.id, "%s", id);
 	return say(l, &engine_verify_type, &msg, ORDERS_BYTES_MAX);

@@ -68,17 +68,18 @@ static void status_cb(void *ctx, const struct engine_status *m)
 	buf_append(&l->peers, m->peers.p, m->peers.n);
 	l->status.peers = (struct message_bin){l->peers.data, l->peers.len};
 	volumes_submit_seal(v, l);
+	volumes_submit_findings(v, l);
 }
 
 static void finding_cb(void *ctx, const struct engine_finding *m)
 {
-	static const char *const verdicts[] = {"corrupt, repaired", "undecidable", "lost"};
+	static const char *const verdicts[] = {"corrupt, repaired", "undecidable", "lost", "not repairable"};
 	struct store_volume row;
 	struct volumes *v = ctx;
 
 	if (m->verdict < ARRAY_LEN(verdicts) && store_volume_by_id(v->config.store, m->id, &row))
-		log_warning("volume %s: scrub: %llu bytes at %llu are %s (node %u%s)", row.name,
-			    (unsigned long long)m->length, (unsigned long long)m->offset, verdicts[m->verdict], m->node,
+		log_warning("volume %s: %llu bytes at %llu are %s (node %u%s)", row.name, (unsigned long long)m->length,
+			    (unsigned long long)m->offset, verdicts[m->verdict], m->node,
 			    m->unreadable ? ", unreadable" : "");
 }
 
@@ -175,6 +176,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .seal = seal->name,
 			       .seal_state = seal->state,
 			       .standby = is_standby(v, row),
+			       .disputed = row->findings.damage.undecided > 0,
 			       .encrypted = row->encrypted};
 	uint8_t key[ENGINE_KEY_BYTES];
 	struct buf members = {0};
@@ -223,6 +225,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 
 	l->wanted = true;
 	l->seal = mine->seal;
+	l->findings = row->findings;
 	l->reported = mine->reported;
 	l->is_apart = mine->leaving || node_replica_is_kept(mine);
 	if (mine->leaving && !drop)
@@ -425,15 +428,15 @@ void volumes_socket(const char *dir, char ret[PATH_BYTES_MAX])
 	(void)snprintf(ret, PATH_BYTES_MAX, "%.1000s/run/nbd.sock", dir);
 }
 
-void volumes_verify(struct volumes *v, const struct store_volume *row, bool primary_wins)
+void volumes_verify(struct volumes *v, const struct store_volume *row, bool primary_wins, bool zero_lost)
 {
-	struct engine_verify m = {.primary_wins = primary_wins};
+	struct engine_verify m = {.primary_wins = primary_wins, .zero_lost = zero_lost};
 	struct buf frame = {0};
 	int rc;
 
 	memcpy(m.id, row->id, sizeof m.id);
 	if (row->primary == v->config.self && v->link) {
-		(void)engine_link_verify(v->link, m.id, m.primary_wins);
+		(void)engine_link_verify(v->link, m.id, m.primary_wins, m.zero_lost);
 		return;
 	}
 	message_encode(&peer_volume_verify_type, &m, &frame);
@@ -450,7 +453,7 @@ bool volumes_frame(struct volumes *v, const uint8_t *p, size_t n)
 	if (message_id(p, n, &id) < 0 || id != PEER_VOLUME_VERIFY)
 		return false;
 	if (v->link && message_decode(&peer_volume_verify_type, p, n, &m, NULL) == 0)
-		(void)engine_link_verify(v->link, m.id, m.primary_wins);
+		(void)engine_link_verify(v->link, m.id, m.primary_wins, m.zero_lost);
 	return true;
 }
 

@@ -64,7 +64,7 @@ struct engine_link *volumes_engine(const struct volumes *v);
 void volumes_socket(const char *dir, char ret[PATH_BYTES_MAX]);
 
 /* Let the node that leads @row compare all replicas. It may be lost: whoever asked sees by the volume's status. */
-void volumes_verify(struct volumes *v, const struct store_volume *row, bool primary_wins);
+void volumes_verify(struct volumes *v, const struct store_volume *row, bool primary_wins, bool zero_lost);
 
 /* A frame of another node that asks for that; true when it was one. */
 bool volumes_frame(struct volumes *v, const uint8_t *p, size_t n);

@@ -24,12 +24,14 @@ struct local {
 	struct buf peers;
 	struct engine_opened opened; /* reported last */
 	usec_t reported_at;
-	unsigned refusals;      /* of that report, since the row changed last: it is repeated ever later */
-	bool erasing;           /* that its files are gone is being told */
-	usec_t spared_since;    /* given up, and another replica is there all the time; 0: not so */
-	struct store_seal seal; /* as the state has it */
-	uint64_t reported;      /* the incarnation, likewise */
-	bool sealing;           /* a SEAL is on its way */
+	unsigned refusals;              /* of that report, since the row changed last: it is repeated ever later */
+	bool erasing;                   /* that its files are gone is being told */
+	usec_t spared_since;            /* given up, and another replica is there all the time; 0: not so */
+	struct store_seal seal;         /* as the state has it */
+	uint64_t reported;              /* the incarnation, likewise */
+	bool sealing;                   /* a SEAL is on its way */
+	struct store_findings findings; /* as the state has them */
+	usec_t findings_at;             /* of the last report */
 };
 
 struct volumes {
@@ -49,6 +51,7 @@ struct local *volumes_local(const struct volumes *v, const char *id);
 void volumes_opened_cb(void *ctx, const struct engine_opened *m);
 void volumes_propose_cb(void *ctx, const struct engine_propose *m);
 void volumes_dropped_cb(void *ctx, const struct engine_drop *m);
-void volumes_submit_seal(struct volumes *v, struct local *l); /* after each status */
+void volumes_submit_seal(struct volumes *v, struct local *l);     /* after each status */
+void volumes_submit_findings(struct volumes *v, struct local *l); /* likewise */
 
 #endif

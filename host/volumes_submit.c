@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REFUSALS_MAX 6 /* twice as late after each, up to a minute */
+#define REFUSALS_MAX  6                   /* twice as late after each, up to a minute */
+#define REPAIRS_EVERY (10 * USEC_PER_SEC) /* each report of repairs is an event */
 
 struct asked {
 	struct volumes *v;
@@ -139,6 +140,32 @@ void volumes_submit_seal(struct volumes *v, struct local *l)
 	pack_kv_u64(&p, "copy_epoch", s->copy_epoch);
 	pack_kv_u64(&p, "copy_wall", s->copy_wall);
 	submit(v, "volume.seal", &p, l->id, 0)->seal = true;
+}
+
+/* V42. Repeated until the state has them. */
+void volumes_submit_findings(struct volumes *v, struct local *l)
+{
+	struct command_volume_findings c = {.epoch = l->status.epoch, .findings = l->status.findings};
+	struct store_findings merged = l->findings;
+	struct buf params = {0}, command = {0};
+	usec_t now = clock_boottime();
+	bool is_urgent;
+	struct pack p;
+
+	if (!l->status.leads || store_level(v->config.store) < FEATURE_DISK_HEALTH ||
+	    !store_findings_merge(&merged, &c.findings))
+		return;
+	is_urgent = memcmp(&merged.damage, &l->findings.damage, sizeof merged.damage) != 0;
+	if (!is_urgent && now - l->findings_at < REPAIRS_EVERY)
+		return;
+	l->findings_at = now;
+	memcpy(c.id, l->id, sizeof c.id);
+	message_encode(&command_volume_findings_type, &c, &command);
+	begin(&p, &params, l->id);
+	pack_key(&p, "command");
+	pack_bin(&p, command.data, command.len);
+	buf_free(&command);
+	submit(v, "volume.findings", &p, l->id, 0);
 }
 
 void volumes_propose_cb(void *ctx, const struct engine_propose *m)

@@ -159,6 +159,8 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_raft_term, NULL, (double)v->term);
 	if (!v->is_narrow)
 		put(o, M_failovers_total, NULL, (double)v->failovers);
+	if (!v->is_narrow)
+		put(o, M_state_bytes, NULL, (double)v->state_bytes);
 	put(o, M_site_shutdown, NULL, v->is_shut_down);
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
@@ -276,6 +278,9 @@ static void put_volume(struct out *o, const struct view *v, const struct view_vo
 	put(o, M_volume_size_bytes, name, (double)volume->size);
 	put(o, M_volume_replicas_wanted, name, volume->wanted);
 	put(o, M_volume_replicas_in_sync, name, volume->in_sync);
+	put(o, M_volume_undecided_blocks, name, (double)volume->findings.damage.undecided);
+	put(o, M_volume_unreadable_blocks, name, (double)volume->findings.damage.unreadable);
+	put(o, M_volume_repaired_blocks_total, name, (double)volume->findings.repaired);
 	put(o, M_volume_degraded_seconds, name,
 	    volume->degraded_wall && v->wall > volume->degraded_wall ? seconds(v->wall - volume->degraded_wall) : 0);
 	if (!r->measured)

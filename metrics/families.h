@@ -10,6 +10,7 @@
 	X(cluster_feature_level, gauge, "The cluster feature level.", NULL) \
 	X(quorum, gauge, "1 if the exporting node is in contact with a leader that has a majority.", NULL) \
 	X(raft_term, gauge, "The current Raft term. It rises with each election.", NULL) \
+	X(state_bytes, gauge, "The size of the cluster state on the exporting node.", NULL) \
 	X(raft_commit_duration_seconds, histogram, "Time to commit and apply a log entry while the node was the leader.", "node", "le") \
 	X(failovers_total, counter, "VMs that were moved because the lease of their node expired.", NULL) \
 	X(site_shutdown, gauge, "1 while a site shutdown keeps the VMs stopped.", NULL) \
@@ -93,6 +94,9 @@
 	X(volume_replicas_wanted, gauge, "The configured number of replicas.", "volume") \
 	X(volume_replicas_in_sync, gauge, "The number of replicas that are in sync.", "volume") \
 	X(volume_degraded_seconds, gauge, "For how long fewer replicas than configured have been in sync.", "volume") \
+	X(volume_undecided_blocks, gauge, "Blocks that differ between replicas, with no majority for one copy.", "volume") \
+	X(volume_unreadable_blocks, gauge, "Unreadable blocks that could not be repaired.", "volume") \
+	X(volume_repaired_blocks_total, counter, "Corrupt or unreadable blocks that were rewritten from another replica.", "volume") \
 	X(volume_replica_lag_bytes, gauge, "Data that the primary still has to copy to the replica. Absent while the replica is unreachable.", "volume", "node") \
 	X(volume_read_bytes_total, counter, "Data read by clients.", "volume") \
 	X(volume_written_bytes_total, counter, "Data written by clients.", "volume") \

@@ -90,6 +90,7 @@ static void take_volumes(struct metrics *m, struct view *v)
 		*volume = (struct view_volume){
 			.size = rows[i].size, .primary = rows[i].primary, .wanted = rows[i].replicas};
 		volume->degraded_wall = rows[i].degraded;
+		volume->findings = rows[i].findings;
 		volume->is_deleted = rows[i].deleting;
 		memcpy(volume->id, rows[i].id, sizeof volume->id);
 		memcpy(volume->name, rows[i].name, sizeof volume->name);
@@ -113,6 +114,7 @@ void view_take(struct metrics *m, struct view *ret)
 			     .is_rebooting = store_power_is_active(&power) && power.is_reboot,
 			     .has_quorum = metrics_has_quorum(m),
 			     .term = raft.term,
+			     .state_bytes = store_bytes(m->config.store),
 			     .level = store_level(m->config.store),
 			     .wall = clock_cluster()};
 	ret->leader = ret->has_quorum ? raft.leader : 0;

@@ -47,6 +47,7 @@ struct view_volume {
 	uint64_t size;
 	node_id_t primary;
 	uint32_t wanted, in_sync;
+	struct store_findings findings;
 	bool is_deleted;
 	usec_t degraded_wall;        /* 0: all are in sync */
 	struct report_volume report; /* zero if its primary has not reported it */
@@ -101,7 +102,7 @@ struct view {
 	char cluster[NAME_BYTES_MAX];
 	node_id_t self, leader;
 	bool has_quorum, is_shut_down, is_rebooting;
-	uint64_t term, failovers;
+	uint64_t term, failovers, state_bytes;
 	uint32_t level;
 	usec_t wall;
 	size_t n_nodes, n_vms, n_volumes, n_alerts;

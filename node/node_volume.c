@@ -204,6 +204,8 @@ static struct scheduler_disk view_of(const struct store_volume *v, const struct 
 				   .n_replicas = v->n_members,
 				   .size = v->grow_to ? v->grow_to : v->size,
 				   .wanted = v->replicas,
+				   .disputed = v->findings.damage.undecided > 0,
+				   .damaged = v->findings.damage.nodes,
 				   .filling = v->filling};
 
 	_Static_assert(SCHEDULER_REPLICAS_MAX == ENGINE_REPLICAS_MAX, "each has its place");

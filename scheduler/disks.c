@@ -209,8 +209,14 @@ bool scheduler_spares(const struct scheduler_view *v, const struct scheduler_dis
 	return false;
 }
 
-/* Which one goes first: away, out of sync, silent, the last one. Of those that were named only one that is away: where
- * the primary is the one too many, it goes when it leads no more. */
+/* V42: may it stand in for a replica that is removed? */
+static bool is_intact(const struct scheduler_view *v, const struct scheduler_disk *d, const struct scheduler_replica *r)
+{
+	return is_lasting(v, r) && !d->disputed && !(d->damaged & node_bit(r->node));
+}
+
+/* Which one goes first: away, out of sync, silent or damaged, the last one. Of those that were named only one that is
+ * away: where the primary is the one too many, it goes when it leads no more. */
 static const struct scheduler_replica *superfluous(const struct scheduler_view *v, const struct scheduler_disk *d)
 {
 	const struct scheduler_replica *found = NULL;
@@ -218,7 +224,8 @@ static const struct scheduler_replica *superfluous(const struct scheduler_view *
 
 	for (size_t i = 0; i < d->n_replicas; i++) {
 		const struct scheduler_replica *r = &d->replicas[i];
-		unsigned weight = 1 + 2U * !is_whole(v, r) + 4U * !r->in_sync + 8U * is_away(v, r->node);
+		bool is_suspect = !is_whole(v, r) || (d->damaged & node_bit(r->node));
+		unsigned weight = 1 + 2U * is_suspect + 4U * !r->in_sync + 8U * is_away(v, r->node);
 
 		if (scheduler_is_named(d, r->node) && !is_away(v, r->node))
 			continue;
@@ -252,7 +259,7 @@ enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const
 		members++;
 		whole += is_whole(v, r);
 		present += !is_away(v, r->node);
-		lasting += is_lasting(v, r);
+		lasting += is_intact(v, d, r);
 	}
 	*ret_node = 0;
 	if (d->n_replicas < SCHEDULER_REPLICAS_MAX && whole > 0) /* else there is nothing to copy */
@@ -260,7 +267,7 @@ enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const
 	if (*ret_node)
 		return SCHEDULER_ADD;
 	r = members > d->wanted ? superfluous(v, d) : NULL;
-	if (!r || lasting - is_lasting(v, r) < d->wanted)
+	if (!r || lasting - is_intact(v, d, r) < d->wanted)
 		return SCHEDULER_KEEP;
 	*ret_node = r->node;
 	return SCHEDULER_DROP;

@@ -76,9 +76,11 @@ struct scheduler_disk {
 	uint32_t wanted;                         /* replicas */
 	node_id_t nodes[SCHEDULER_REPLICAS_MAX]; /* that shall have one, as an administrator named them, or the other
 						    disks of its VM do; 0 behind the last */
-	uint64_t beside; /* nodes where other disks of its VM have a replica: 1 << (node - 1) each */
-	bool waited;     /* COLD_WAIT has passed for those that did not report */
-	bool filling;    /* from an image: nobody uses it yet */
+	uint64_t beside;  /* nodes where other disks of its VM have a replica: 1 << (node - 1) each */
+	bool waited;      /* COLD_WAIT has passed for those that did not report */
+	bool filling;     /* from an image: nobody uses it yet */
+	bool disputed;    /* it has undecided blocks (V42) */
+	uint64_t damaged; /* nodes whose replicas have unreadable blocks, as in @beside */
 };
 
 /* The passthrough devices of a VM. All zero: it has none. */

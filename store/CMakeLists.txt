@@ -2,6 +2,8 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   backup.c restore.c site.c
   snapshots.c
   owners.c
+  bounds.c
+  findings.c
   pki.c
   cipher.c
   encryption.c

@@ -93,6 +93,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(clock)            \
 	X(clock_step)       \
 	X(volume_seal)      \
+	X(volume_findings)  \
 	X(power)            \
 	X(pki)              \
 	X(cert_record)      \
@@ -184,6 +185,7 @@ static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size
 		n -= used;
 		if (s->entry.is_dry_run && !store_affects_quotas(id))
 			continue;
+		store_bounds_watch(s, id, &body);
 		store_resource_prepare(s, id, &body, r);
 		store_site_watch(s, id, &body, r);
 		store_project_watch(s, id, &body, r);
@@ -227,10 +229,12 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 	store_resource_check_references(s, r);
 	store_site_check(s, r);
 	store_project_check(s, r);
+	store_bounds_check(s, r);
 	if (r->code)
 		CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
 	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
 	store_session_answer(s, &head, r);
+	store_sessions_trim(s);
 	s->actor = NULL;
 	return 0;
 }

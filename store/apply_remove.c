@@ -59,6 +59,8 @@ static void check_volume(const struct store_volume *v, const struct store_replic
 		store_refuse(r, PROTO_E_CONFLICT,
 			     "node '%s' is the primary of volume '%s'; wait until another node takes over", node->name,
 			     v->name);
+	else if (is_spared(v, m)) /* otherwise there is no primary that could decide */
+		(void)store_volume_is_decided(v, r);
 }
 
 /* REMOVE where it is in sync, which nobody leads by, then MEMBER -x, and nobody waits for its files. */

@@ -383,6 +383,8 @@ void store_apply_volume_member(struct store *s, const struct command_volume_memb
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s', node %u: %s", v.name, c->node, why);
 		return;
 	}
+	if (!c->add && !store_replica_is_kept(member(&v, c->node)) && !store_volume_is_decided(&v, r))
+		return;
 	if (c->add)
 		v.members[v.n_members++] = (struct store_replica){.node = c->node};
 	else
@@ -400,6 +402,7 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	CHECK(sql_run(&s->q, "DELETE FROM wanted WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM seals WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM openings WHERE volume=?", "s", v->id) == 0);
+	CHECK(sql_run(&s->q, "DELETE FROM findings WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM encrypted_volumes WHERE volume=?", "s", v->id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id) == 0);
@@ -464,6 +467,8 @@ void store_apply_volume_set(struct store *s, const struct command_volume_set *c,
 		store_refuse(r, PROTO_E_INVALID, "volume '%s': %s", c->name, why);
 		return;
 	}
+	if (c->replicas < v.replicas && !store_volume_is_decided(&v, r))
+		return;
 	v.replicas = c->replicas;
 	if (c->has_nodes)
 		memcpy(v.nodes, c->nodes, sizeof v.nodes);

@@ -23,7 +23,9 @@ struct store_entry {
 	size_t n_usage_before;
 	bool defines, ignores_quotas;
 	bool is_dry_run;
-	char held_vm[NAME_BYTES_MAX]; /* a standby that the entry has changed (store/site.h) */
+	bool may_grow;
+	uint64_t allowed[STORE_QUOTAS]; /* if @may_grow: the limit, or a higher usage before the entry */
+	char held_vm[NAME_BYTES_MAX];   /* a standby that the entry has changed (store/site.h) */
 };
 
 struct store {
@@ -53,6 +55,7 @@ extern const char *const store_hashed[];   /* queries over all that store_hash()
 extern const char *const store_hashed_6[]; /* the same, added by level 6 */
 extern const char *const store_hashed_7[];
 extern const char *const store_hashed_8[];
+extern const char *const store_hashed_10[];
 
 /* Bodies of commands: change the tables and fill @r. Everything is undone when r->code is set. */
 void store_apply_genesis(struct store *s, const struct command_genesis *c, struct store_result *r);
@@ -239,6 +242,19 @@ uint64_t store_next_gen(struct store *s);
 bool store_session_known(struct store *s, const struct command_head *head, struct store_result *r);
 uint64_t store_count_sessions(struct store *s);
 void store_session_answer(struct store *s, const struct command_head *head, const struct store_result *r);
+
+/* Once, when the level reaches FEATURE_BOUNDED_STATE; and after each entry. */
+void store_sessions_migrate(struct store *s);
+void store_sessions_trim(struct store *s);
+
+/* bounds.c. The watch comes before each body, and the check after the last. */
+void store_bounds_watch(struct store *s, uint32_t command, const void *body);
+void store_bounds_check(struct store *s, struct store_result *r);
+
+/* findings.c */
+void store_apply_volume_findings(struct store *s, const struct command_volume_findings *c, struct store_result *r);
+/* False: any replica of @v may have the only correct copy of a block, and @r refuses to remove one. */
+bool store_volume_is_decided(const struct store_volume *v, struct store_result *r);
 
 /* Append to the ring of events. */
 void store_event_add(struct store *s, const char *kind, const char *object, const char *fmt, ...) KEDGE_PRINTF(4, 5);

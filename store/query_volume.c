@@ -49,7 +49,9 @@ bool store_replica_lost_power(const struct store_replica *r)
 #define COLUMNS                                                                                                        \
 	"SELECT id, name, volumes.size, replicas, vm, disk, version, epoch, primary_node, primary_since, fork, cold, " \
 	"vm_epoch, deleting, degraded, coalesce(image, ''), coalesce(digest, ''), coalesce(format, ''), filled, "      \
-	"growing.size, created, idle.since, id IN encrypted_volumes FROM volumes "                                     \
+	"growing.size, created, idle.since, id IN encrypted_volumes, "                                                 \
+	"undecided, unreadable, findings.nodes, repaired, counter, counted FROM volumes "                              \
+	"LEFT JOIN findings ON findings.volume = volumes.id "                                                          \
 	"LEFT JOIN sources ON sources.volume = volumes.id "                                                            \
 	"LEFT JOIN growing ON growing.volume = volumes.id LEFT JOIN idle ON idle.volume = volumes.id "
 
@@ -123,6 +125,10 @@ static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 	ret->grow_to = sql_u64(st, 19);
 	ret->created = sql_u64(st, 20);
 	ret->used = sql_u64(st, 21); /* NULL: 0 */
+	ret->findings = (struct store_findings){.damage = {sql_u64(st, 23), sql_u64(st, 24), sql_u64(st, 25)},
+						.repaired = sql_u64(st, 26),
+						.counter = sql_u64(st, 27),
+						.counted = sql_u64(st, 28)};
 	ret->encrypted = sql_u64(st, 22);
 }
 

@@ -104,6 +104,10 @@ const char store_schema[] =
 	" active_epoch INTEGER NOT NULL, promised_epoch INTEGER NOT NULL, complete INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS encrypted_volumes(volume TEXT PRIMARY KEY) WITHOUT ROWID;" /* level 8 */
+	/* store/findings.h (level 10). */
+	"CREATE TABLE IF NOT EXISTS findings(volume TEXT PRIMARY KEY, undecided INTEGER NOT NULL,"
+	" unreadable INTEGER NOT NULL, nodes INTEGER NOT NULL, repaired INTEGER NOT NULL, counter INTEGER NOT NULL,"
+	" counted INTEGER NOT NULL) WITHOUT ROWID;"
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -128,6 +132,8 @@ const char store_schema[] =
 	" object TEXT NOT NULL, text TEXT NOT NULL);"
 	"CREATE TABLE IF NOT EXISTS sessions(id INTEGER PRIMARY KEY, last INTEGER NOT NULL, num_max INTEGER NOT NULL);"
 	"CREATE INDEX IF NOT EXISTS sessions_last ON sessions(last, id);"
+	/* Sessions that have more than one answer, in the order of their last use (level 10). */
+	"CREATE TABLE IF NOT EXISTS windows(position INTEGER PRIMARY KEY, session INTEGER NOT NULL UNIQUE);"
 	"CREATE TABLE IF NOT EXISTS answers(session INTEGER NOT NULL, num INTEGER NOT NULL, code INTEGER NOT NULL,"
 	" text TEXT NOT NULL, PRIMARY KEY(session, num)) WITHOUT ROWID;";
 
@@ -188,5 +194,10 @@ const char *const store_hashed_7[] = {
 
 const char *const store_hashed_8[] = {
 	"SELECT volume FROM encrypted_volumes ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_10[] = {
+	"SELECT volume, undecided, unreadable, nodes, repaired, counter, counted FROM findings ORDER BY 1",
 	NULL,
 };

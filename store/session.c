@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#define TRIMS_MAX 4 /* per entry, so that what an older release has accumulated does not stall the loop */
+
 /* Only the one that is idle for longest, and only when its room is needed: to a leader whose clock is hours ahead all
  * seem idle, and what is forgotten is a new request when it is retried. Each command of an administrator is a session,
  * so from level 2 on there are more of them, and an hour is not waited for: nobody retries for longer than a minute. */
@@ -19,6 +21,7 @@ static void expire_one(struct store *s)
 		s->n_sessions--;
 	}
 	CHECK(sql_run(&s->q, "DELETE FROM answers WHERE session = ?", "u", id) == 0);
+	CHECK(sql_run(&s->q, "DELETE FROM windows WHERE session = ?", "u", id) == 0);
 	CHECK(sql_run(&s->q, "DELETE FROM sessions WHERE id = ?", "u", id) == 0);
 }
 
@@ -105,4 +108,36 @@ void store_session_answer(struct store *s, const struct command_head *head, cons
 	if (head->num > SESSION_ANSWERS_MAX)
 		CHECK(sql_run(&s->q, "DELETE FROM answers WHERE session = ? AND num <= ?", "uu", head->session,
 			      head->num - SESSION_ANSWERS_MAX) == 0);
+	if (head->num > 1 && s->level >= FEATURE_BOUNDED_STATE)
+		CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO windows(session) VALUES(?)", "u", head->session) == 0);
+}
+
+void store_sessions_migrate(struct store *s)
+{
+	CHECK(sql_run(&s->q,
+		      "INSERT INTO windows(session) SELECT id FROM sessions WHERE num_max NOT IN (0, 1) ORDER BY last, "
+		      "id",
+		      "") == 0);
+}
+
+/* P4: the session and its num_max stay, so the retry of a request whose answer is gone is refused, not applied. */
+void store_sessions_trim(struct store *s)
+{
+	for (unsigned i = 0; i < TRIMS_MAX && s->level >= FEATURE_BOUNDED_STATE; i++) {
+		sqlite3_stmt *st = sql_query(&s->q,
+					     "SELECT (SELECT session FROM windows ORDER BY position LIMIT 1)"
+					     " WHERE (SELECT count(*) FROM windows) > ?",
+					     "u", (uint64_t)SESSION_WINDOWS_MAX);
+		uint64_t id = 0;
+
+		while (sql_row(&s->q, st))
+			id = sql_u64(st, 0);
+		if (id == 0)
+			return;
+		CHECK(sql_run(&s->q,
+			      "DELETE FROM answers WHERE session = ?1"
+			      " AND num <> (SELECT num_max FROM sessions WHERE id = ?1)",
+			      "u", id) == 0);
+		CHECK(sql_run(&s->q, "DELETE FROM windows WHERE session = ?", "u", id) == 0);
+	}
 }

@@ -15,6 +15,7 @@
 #define PAGE_BYTES     4096
 #define WAL_KEPT_BYTES 4194304 /* of a log that was emptied */
 #define WAL_BYTES_MAX  (48u << 20)
+#define COMPACT_BYTES  (8 << 20) /* a larger snapshot is compacted if most of its pages are free */
 #define BUSY_MS        10000
 
 #define STR_(x) #x
@@ -226,7 +227,8 @@ static uint64_t hash_all(struct store *s)
 	hash = fold_tables(s, hash, store_hashed);
 	hash = s->level >= FEATURE_RESOURCES ? fold_tables(s, hash, store_hashed_6) : hash;
 	hash = s->level >= FEATURE_MIGRATION ? fold_tables(s, hash, store_hashed_7) : hash;
-	return s->level >= FEATURE_ENCRYPTION ? fold_tables(s, hash, store_hashed_8) : hash;
+	hash = s->level >= FEATURE_ENCRYPTION ? fold_tables(s, hash, store_hashed_8) : hash;
+	return s->level >= FEATURE_DISK_HEALTH ? fold_tables(s, hash, store_hashed_10) : hash;
 }
 
 uint64_t store_hash(struct store *s)
@@ -272,23 +274,6 @@ int store_hash_file(const char *path, uint64_t *ret_applied, uint64_t *ret_hash)
 	return rc == SQLITE_OK ? 0 : -EIO;
 }
 
-void store_snapshot(struct store *s, void **ret, size_t *ret_n)
-{
-	sqlite3_int64 n = 0;
-	unsigned char *image;
-	void *copy;
-
-	store_commit(s);
-	image = sqlite3_serialize(s->q.db, "main", &n, 0);
-	CHECK(image != NULL && n > 0);
-	copy = malloc((size_t)n);
-	CHECK(copy != NULL);
-	memcpy(copy, image, (size_t)n);
-	sqlite3_free(image);
-	*ret = copy;
-	*ret_n = (size_t)n;
-}
-
 /* Open @p as a read-only database in memory; the caller closes it. The image says WAL in bytes 18 and 19 of its header,
  * which a database in memory cannot be: 1 means the rollback journal (SQLite file format, 1.3.3). */
 static sqlite3 *open_image(const void *p, size_t n)
@@ -309,6 +294,44 @@ static sqlite3 *open_image(const void *p, size_t n)
 		return NULL;
 	}
 	return db;
+}
+
+/* Replace @image by one without free pages, if there is memory for that. */
+static void compact(unsigned char **image, sqlite3_int64 *n)
+{
+	sqlite3 *db = open_image(*image, (size_t)*n);
+	unsigned char *smaller = NULL;
+	sqlite3_int64 bytes = 0;
+
+	if (db && sqlite3_exec(db, "PRAGMA temp_store=MEMORY; PRAGMA journal_mode=OFF; VACUUM", NULL, NULL, NULL) ==
+			  SQLITE_OK)
+		smaller = sqlite3_serialize(db, "main", &bytes, 0);
+	(void)sqlite3_close(db);
+	if (!smaller)
+		return;
+	memcpy(smaller + 18, *image + 18, 2); /* the journal mode */
+	sqlite3_free(*image);
+	*image = smaller;
+	*n = bytes;
+}
+
+void store_snapshot(struct store *s, void **ret, size_t *ret_n)
+{
+	sqlite3_int64 n = 0;
+	unsigned char *image;
+	void *copy;
+
+	store_commit(s);
+	image = sqlite3_serialize(s->q.db, "main", &n, 0);
+	CHECK(image != NULL && n > 0);
+	if (n > COMPACT_BYTES && (uint64_t)n > 2 * store_bytes(s))
+		compact(&image, &n);
+	copy = malloc((size_t)n);
+	CHECK(copy != NULL);
+	memcpy(copy, image, (size_t)n);
+	sqlite3_free(image);
+	*ret = copy;
+	*ret_n = (size_t)n;
 }
 
 static int image_meta(sqlite3 *db, char ret_cluster[40], uint64_t *ret_index)

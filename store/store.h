@@ -7,9 +7,11 @@
 #define KEDGE_STORE_STORE_H
 
 #include "store/backup.h"
+#include "store/bounds.h"
 #include "store/command.h"
 #include "store/devices.h"
 #include "store/encryption.h"
+#include "store/findings.h"
 #include "store/job.h"
 #include "store/members.h"
 #include "store/migration.h"
@@ -138,6 +140,7 @@ struct store_volume {
 	bool filling;     /* nobody may use it yet */
 	uint64_t created; /* wall */
 	uint64_t used;    /* wall time of its last use; 0: it is in use, or that is not known */
+	struct store_findings findings;
 };
 
 struct store_image {

@@ -33,6 +33,13 @@ groups:
           summary: "{{ $labels.cluster }}: VM {{ $labels.vm }} has failed over"
           description: Run `kedge failovers` for the timeline.
 
+      - alert: KedgeBlocksRepaired
+        expr: max by (cluster, volume) (delta(kedge_volume_repaired_blocks_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: blocks of volume {{ $labels.volume }} were repaired"
+          description: A disk may be failing. Run `kedge events` to find its node.
+
       - alert: KedgeLeaseMarginLow
         expr: min by (cluster, node) (kedge_node_lease_margin_seconds) < 1
         for: 5m

@@ -38,6 +38,8 @@ tests:
       - {series: 'kedge_raft_commit_duration_seconds_bucket{cluster="bad", le="0.25"}', values: 0+5x35}
       - {series: 'kedge_raft_commit_duration_seconds_bucket{cluster="bad", le="1"}', values: 0+10x35}
       - {series: 'kedge_raft_commit_duration_seconds_bucket{cluster="bad", le="+Inf"}', values: 0+10x35}
+      - {series: 'kedge_volume_repaired_blocks_total{cluster="good"}', values: 3x60}
+      - {series: 'kedge_volume_repaired_blocks_total{cluster="bad"}', values: 0x25 1x9}
       - {series: 'kedge_node_memory_bytes{cluster="good"}', values: 100x60}
       - {series: 'kedge_node_memory_used_bytes{cluster="good"}', values: 90x60}
       - {series: 'kedge_node_memory_bytes{cluster="bad"}', values: 100x35}
@@ -48,6 +50,7 @@ tests:
         exp_samples:
           - {labels: '{cluster="bad", alertname="KedgeNoQuorum"}', value: 1}
           - {labels: '{cluster="bad", alertname="KedgeVMFailedOver"}', value: 1}
+          - {labels: '{cluster="bad", alertname="KedgeBlocksRepaired"}', value: 1}
           - {labels: '{cluster="bad", alertname="KedgeLeaseMarginLow"}', value: 1}
           - {labels: '{cluster="bad", alertname="KedgeCommitsSlow"}', value: 1}
           - {labels: '{cluster="bad", alertname="KedgeNodeMemoryLow"}', value: 1}

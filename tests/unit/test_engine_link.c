@@ -56,7 +56,7 @@ static void next_status(struct host *h)
 {
 	lab_run(h->lab, 60 * USEC_PER_MS);
 	h->n_statuses = 0;
-	assert_true(engine_link_verify(h->link, ID, false)); /* whatever comes of it, it is told at once */
+	assert_true(engine_link_verify(h->link, ID, false, false)); /* whatever comes of it, it is told at once */
 	UNTIL(h->lab, h->n_statuses >= 1);
 }
 

@@ -273,16 +273,16 @@ static void a_scrub_tells_what_it_finds(void **state)
 	assert_true(guest_writes(a, fd, 0, 'a'));
 	guest_close(fd);
 	damage(&lab->hosts[1], 100);
-	assert_true(engine_link_verify(a->link, ID, false));
+	assert_true(engine_link_verify(a->link, ID, false, false));
 	UNTIL(lab, a->n_findings == 1 && a->status.scrub_passes == 1);
 	assert_string_equal(a->finding.id, ID);
 	assert_int_equal(a->finding.verdict, 1); /* of two nobody can tell who is right */
 	assert_true(a->finding.offset == 0 && a->finding.length > 0);
 	assert_int_equal(a->status.scrub_bad, 1);
-	assert_true(engine_link_verify(a->link, ID, true));
+	assert_true(engine_link_verify(a->link, ID, true, false));
 	UNTIL(lab, a->n_findings == 2 && a->status.scrub_passes == 2);
 	assert_true(a->finding.verdict == 0 && a->finding.node == 2);
-	assert_true(engine_link_verify(a->link, ID, false));
+	assert_true(engine_link_verify(a->link, ID, false, false));
 	UNTIL(lab, a->status.scrub_passes == 3);
 	assert_int_equal(a->n_findings, 2);
 }

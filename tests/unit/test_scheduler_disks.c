@@ -222,6 +222,13 @@ static void fewer_are_wanted(void **state KEDGE_UNUSED)
 	disk.wanted = 1;
 	assert_int_equal(scheduler_replicas(&view, &disk, &node), SCHEDULER_DROP);
 	assert_int_equal(node, 2); /* never the primary */
+	disk.damaged = 1;          /* V42: the primary cannot stand in for it */
+	assert_int_equal(scheduler_replicas(&view, &disk, &node), SCHEDULER_KEEP);
+	disk.damaged = 2;
+	assert_int_equal(scheduler_replicas(&view, &disk, &node), SCHEDULER_DROP);
+	disk.disputed = true;
+	assert_int_equal(scheduler_replicas(&view, &disk, &node), SCHEDULER_KEEP);
+	disk.disputed = false;
 	lose(0);
 	assert_int_equal(scheduler_replicas(&view, &disk, &node), SCHEDULER_KEEP); /* it is the last good one */
 }

@@ -80,7 +80,8 @@ bool engine_link_drop(struct engine_link *l KEDGE_UNUSED, const char *id)
 	return true;
 }
 
-bool engine_link_verify(struct engine_link *l KEDGE_UNUSED, const char *id KEDGE_UNUSED, bool primary_wins KEDGE_UNUSED)
+bool engine_link_verify(struct engine_link *l KEDGE_UNUSED, const char *id KEDGE_UNUSED, bool primary_wins KEDGE_UNUSED,
+			bool zero_lost KEDGE_UNUSED)
 {
 	return true;
 }

@@ -48,7 +48,7 @@ export function volumeState(volume: Volume, status: Status): State {
   if (!status.quorum) return ['off', 'unknown'];
   if (volume.filling) return ['busy', 'initializing'];
   if (inSync >= volume.replicas_wanted && !volume.problem) return ['good', text];
-  const alert = status.alerts.find(a => a.object === volume.name && /^(volume|replica|export)-/.test(a.code));
+  const alert = status.alerts.find(a => a.object === volume.name && /^(volume|replicas?|export)-/.test(a.code));
   return [!alert ? 'busy' : alert.severity === 'critical' ? 'bad' : 'warn', text];
 }
 

@@ -72,7 +72,7 @@ function details(volume: Volume): Child {
         id: 'replicas', rows: volume.replicas, key: r => r.node, empty: 'No replicas.',
         columns: [
           { title: 'Node', cell: r => [link('node', r.node), r.primary && soft(' primary')] },
-          { title: 'State', cell: r => badge(r.state === 'in-sync' ? 'good' : r.state === 'stale' ? 'warn' : 'busy', r.kept ? 'kept' : r.state) },
+          { title: 'State', cell: r => badge(r.state === 'in-sync' ? 'good' : r.state === 'damaged' ? 'bad' : r.state === 'stale' ? 'warn' : 'busy', r.kept ? 'kept' : r.state) },
           { title: 'Behind', cell: r => [lag(r), r.problem && soft(` · ${r.problem}`)], class: 'text' },
         ],
       })),

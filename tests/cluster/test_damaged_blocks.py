@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Blocks that cannot be repaired are recorded and raise alerts, whose remedies work (V42)."""
+import subprocess
+import unittest
+
+import bad_sectors
+import disks
+import harness
+
+
+class Findings(unittest.TestCase):
+    def setUp(self):
+        self.c = self.enterContext(harness.NoGuests(3, name="findings"))
+        self.c.wait_formed()
+
+    def define(self, *nodes):
+        text = "kind: volume\nname: books\nsize: 1MiB\nreplicas: %d\nnodes: [%s]\n" % (len(nodes), ", ".join(nodes))
+        return self.c.command(1, "apply", "-f", "-", text=text, check=False)
+
+    def create(self):
+        self.c.wait_for(lambda: self.define("n1", "n2").returncode == 0, 30, "the volume is defined")
+        self.wait_in_sync(2)
+        self.c.command(1, "volume", "export", "books", "--node", "n1", "--wait")
+        self.assertTrue(self.io("write -P 65 0 1M", "write -P 66 68k 4k"))
+
+    def wait_in_sync(self, n):
+        self.c.wait_for(lambda: len(disks.in_sync(self.c, 1, "books")) == n, 60, "all replicas are in sync")
+
+    def io(self, *commands):
+        uri = "nbd+unix:///books?socket=%s/run/nbd.sock" % self.c.node(1).dir
+        argv = ["qemu-io", "-f", "raw", *(word for command in commands for word in ("-c", command)), uri]
+        return subprocess.run(argv, capture_output=True, timeout=60, check=False).returncode == 0
+
+    def alerts(self):
+        return {a["code"] for a in self.c.status(1)["alerts"]}
+
+    def wait_metric(self, name, value):
+        line = 'kedge_volume_%s{volume="books"} %d\n' % (name, value)
+        self.c.wait_for(lambda: line in self.c.command(1, "metrics").stdout, 30, line, poll=0.5)
+
+    def wait_event(self, text):
+        self.c.wait_for(lambda: text in self.c.command(1, "events").stdout, 30, text, poll=0.5)
+
+    def verify(self, *options):
+        return self.c.kedge(1, "volume", "verify", "books", *options)["unrepaired_blocks"]
+
+    def test_replicas_differ(self):
+        self.create()
+        with open(disks.data(self.c, 1, "books"), "r+b") as f:
+            f.write(b"rotten")
+        self.assertEqual(self.verify(), 1)
+        self.wait_metric("undecided_blocks", 1)
+        self.wait_event("1 block is not the same")
+        self.assertIn("--primary-wins", self.define("n1").stderr)
+        self.assertEqual(self.define("n1", "n2", "n3").returncode, 0)
+        self.wait_in_sync(3)
+        self.assertEqual(self.verify(), 1, "a copy of the corrupt block must not outvote the correct one")
+        self.c.command(1, "volume", "export", "books", "--node", "n2", "--wait")
+        self.assertIn("replicas-differ", self.alerts(), "a new primary does not end the alert")
+        self.assertEqual(self.verify("--primary-wins"), 0)
+        self.wait_metric("undecided_blocks", 0)
+        self.assertNotIn("replicas-differ", self.alerts())
+        self.assertEqual({bad_sectors.read(disks.data(self.c, i, "books"), 0) for i in (1, 2, 3)}, {b"A" * 4096})
+
+    def test_unreadable_sectors(self):
+        for i in (1, 2):
+            bad_sectors.mount(self, self.c.node(i).dir)
+        self.create()
+        files = [disks.data(self.c, i, "books") for i in (1, 2)]
+        bad_sectors.spoil(files[0], 68 << 10)
+        self.assertTrue(self.io("read -P 66 68k 4k"))
+        self.wait_metric("repaired_blocks_total", 1)
+        self.wait_event("blocks rewritten: 1, the last on n1")
+        for data in files:
+            bad_sectors.spoil(data, 68 << 10)
+        self.assertFalse(self.io("read 68k 4k"))
+        self.wait_metric("unreadable_blocks", 1)
+        self.assertIn("volume-unreadable", self.alerts())
+        self.assertEqual({r["state"] for r in disks.volume(self.c, 1, "books")["replicas"]}, {"damaged"})
+        self.assertEqual(self.verify("--primary-wins"), 1)
+        self.assertEqual(self.verify("--accept-data-loss"), 0)
+        self.wait_metric("unreadable_blocks", 0)
+        self.assertNotIn("volume-unreadable", self.alerts())
+        self.assertTrue(self.io("read -P 65 0 68k", "read -P 0 68k 4k", "read -P 65 72k 952k"))
+        self.assertTrue(disks.same(files))
+
+
+if __name__ == "__main__":
+    harness.main()
