@@ -15,7 +15,7 @@
 #define PAGE_BYTES     4096
 #define WAL_KEPT_BYTES 4194304 /* of a log that was emptied */
 #define WAL_BYTES_MAX  (48u << 20)
-#define COMPACT_BYTES  (8 << 20) /* a larger snapshot is compacted if most of its pages are free */
+#define COMPACT_BYTES  (8 << 20) /* a larger database is compacted if most of its pages are free */
 #define BUSY_MS        10000
 
 #define STR_(x) #x
@@ -296,23 +296,17 @@ static sqlite3 *open_image(const void *p, size_t n)
 	return db;
 }
 
-/* Replace @image by one without free pages, if there is memory for that. */
-static void compact(unsigned char **image, sqlite3_int64 *n)
+/* A snapshot includes free pages. If this fails, as on a full disk, the database stays as it is. */
+static void compact(struct store *s)
 {
-	sqlite3 *db = open_image(*image, (size_t)*n);
-	unsigned char *smaller = NULL;
 	sqlite3_int64 bytes = 0;
 
-	if (db && sqlite3_exec(db, "PRAGMA temp_store=MEMORY; PRAGMA journal_mode=OFF; VACUUM", NULL, NULL, NULL) ==
-			  SQLITE_OK)
-		smaller = sqlite3_serialize(db, "main", &bytes, 0);
-	(void)sqlite3_close(db);
-	if (!smaller)
+	(void)sqlite3_serialize(s->q.db, "main", &bytes, SQLITE_SERIALIZE_NOCOPY);
+	if (bytes <= COMPACT_BYTES || (uint64_t)bytes <= 2 * store_bytes(s))
 		return;
-	memcpy(smaller + 18, *image + 18, 2); /* the journal mode */
-	sqlite3_free(*image);
-	*image = smaller;
-	*n = bytes;
+	store_reads_end(s);
+	(void)sqlite3_exec(s->q.db, "VACUUM", NULL, NULL, NULL);
+	store_reads_begin(s);
 }
 
 void store_snapshot(struct store *s, void **ret, size_t *ret_n)
@@ -322,10 +316,9 @@ void store_snapshot(struct store *s, void **ret, size_t *ret_n)
 	void *copy;
 
 	store_commit(s);
+	compact(s);
 	image = sqlite3_serialize(s->q.db, "main", &n, 0);
 	CHECK(image != NULL && n > 0);
-	if (n > COMPACT_BYTES && (uint64_t)n > 2 * store_bytes(s))
-		compact(&image, &n);
 	copy = malloc((size_t)n);
 	CHECK(copy != NULL);
 	memcpy(copy, image, (size_t)n);

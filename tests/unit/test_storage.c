@@ -245,6 +245,24 @@ static void a_restored_image_is_encrypted(void **state KEDGE_UNUSED)
 	(void)store_close(memory);
 }
 
+static void an_encrypted_state_is_compacted(void **state KEDGE_UNUSED)
+{
+	struct store *s = NULL;
+	void *image = NULL;
+	size_t n = 0;
+
+	(void)sqlite3_close(run("node/state.db", FILL "CREATE TABLE big AS SELECT zeroblob(12 << 20); DROP TABLE big"));
+	assert_int_equal(store_open("node/state.db", &s, NULL), 0);
+	shell("test $(stat -c %s node/state.db) -gt 12000000");
+	store_hold(s);
+	store_snapshot(s, &image, &n);
+	store_let_go(s);
+	free(image);
+	(void)store_close(s);
+	shell("test $(stat -c %s node/state.db) -lt 2000000 && ! grep -rq MARKER node");
+	expect_rows("node/state.db", 300);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -255,7 +273,7 @@ int main(void)
 		TEST(opening_encrypts_every_private_key),     TEST(a_wrong_key_changes_nothing),
 		TEST(the_wal_is_recovered_and_may_be_torn),   TEST(a_hot_journal_is_rolled_back),
 		TEST(temporary_files_are_encrypted),          TEST(a_damaged_state_is_set_aside),
-		TEST(a_restored_image_is_encrypted),
+		TEST(a_restored_image_is_encrypted),          TEST(an_encrypted_state_is_compacted),
 	};
 	int failed;
 

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+static const struct command_vm_put put_vm = {.name = "vm", .run = true, .uuid = "00000000-0000-4000-8000-000000000001"};
 static struct fixture f;
 
 static void rise_to(uint32_t level)
@@ -117,6 +118,7 @@ static void answers_expire_but_nothing_applies_twice(void **state KEDGE_UNUSED)
 
 static void the_answers_of_an_older_release_leave_the_snapshot(void **state KEDGE_UNUSED)
 {
+	struct store_touched touched;
 	uint64_t before, hash;
 	void *image;
 	size_t n;
@@ -130,9 +132,13 @@ static void the_answers_of_an_older_release_leave_the_snapshot(void **state KEDG
 	rise_to(FEATURE_BOUNDED_STATE);
 	for (int i = 0; i < 250; i++)
 		assert_int_equal(request(0, 0), 0);
+	hash = store_hash(f.s);
 	store_snapshot(f.s, &image, &n);
 	assert_in_range(n, 0, before / 4);
-	hash = store_hash(f.s);
+	store_take_touched(f.s, STORE_VMS, &touched);
+	assert_int_equal(apply(&f, &command_vm_put_type, &put_vm), 0);
+	store_take_touched(f.s, STORE_VMS, &touched);
+	assert_true(touched.all); /* the triggers have survived */
 	assert_int_equal(store_restore(f.s, image, n), 0);
 	assert_int_equal(store_hash(f.s), hash);
 	free(image);
@@ -150,8 +156,6 @@ static int put(const char *kind, const char *name, size_t bytes)
 static void a_full_state_refuses_only_growth(void **state KEDGE_UNUSED)
 {
 	const struct command_node_add node = {.node = 1, .name = "n1", .address = "127.0.0.1:1"};
-	const struct command_vm_put put_vm = {
-		.name = "vm", .run = true, .uuid = "00000000-0000-4000-8000-000000000001"};
 	const struct command_resource_delete deletion = {resource_key("large", "1")};
 	struct store_vm vm;
 
