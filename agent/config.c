@@ -6,6 +6,8 @@
  */
 #include "agent/config.h"
 
+#include "hypervisor/hypervisor.h"
+
 #include "net/net.h"
 
 #include <ctype.h>
@@ -224,10 +226,13 @@ static int set_reconnect(struct reading *r, const struct key *k, const char *val
 {
 	usec_t delay = time_of(value);
 
+	r->config->reconnect = HYPERVISOR_RECONNECT_ALWAYS;
+	if (strcmp(value, "always") == 0)
+		return 1;
 	r->config->reconnect = (uint32_t)(delay / USEC_PER_SEC);
 	if (delay <= 3600 * USEC_PER_SEC && (delay || strcmp(value, "never") == 0))
 		return 1;
-	return refuse(r, k, value, "expected a duration of at most 1h, such as 60s or 5m, or never");
+	return refuse(r, k, value, "expected a duration of at most 1h, such as 60s or 5m, always, or never");
 }
 
 /* ---- what kedge-vol is started with: its options have the keys' names ---- */
@@ -356,9 +361,10 @@ static const struct key keys[] = {
 	{"volumes", "replace-after", set_replace, FIELD(replace_after), "1h",
 	 "How long a node may be down before its replicas are rebuilt on other nodes: at least `10s`, or `never`. The "
 	 "leader's value applies."},
-	{"volumes", "reconnect", set_reconnect, FIELD(reconnect), "60s",
-	 "How long guest I/O waits for kedge-vol to restart before the VM is paused: at most `1h`, or `never` to pause "
-	 "immediately. The VM resumes automatically."},
+	{"volumes", "reconnect", set_reconnect, FIELD(reconnect), "always",
+	 "How long guest I/O waits for kedge-vol to restart. After a duration of at most `1h`, or immediately with "
+	 "`never`, the VM is paused and later resumes automatically; it then also pauses at a block that no replica "
+	 "can read, instead of getting an I/O error. Applies from the VM's next start."},
 	{"volumes", "overcommit", set_overcommit, 0, 0, "100%",
 	 "Limit on provisioned volume size relative to this node's capacity, from `100%` to `10000%`. Above 100%, "
 	 "sparse volumes can fill the disk and stall guests."},
@@ -500,7 +506,7 @@ static void defaults(struct config *c)
 	c->timing = &timing_lan;
 	c->level = LOG_LEVEL_INFO;
 	c->replace_after = c->way_back = 3600 * USEC_PER_SEC;
-	c->reconnect = 60;
+	c->reconnect = HYPERVISOR_RECONNECT_ALWAYS;
 	c->first_guest_uid = GUEST_UID_FIRST;
 	c->n_guest_uids = GUEST_UIDS;
 	c->overcommit = 100;

@@ -106,8 +106,8 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	(void)child(domain, "on_crash", vm->has_fixed_layout ? "preserve" : "destroy");
 }
 
-/* An error, and there is one only where the engine is gone, pauses the guest, which never hears of it. libvirt from 9.2
- * on lets QEMU's client connect anew by itself, an older one takes no notice of that. */
+/* QEMU cannot distinguish a lost block (V41) from an engine that it has stopped waiting for. So read errors reach the
+ * guest only if QEMU always waits. Any other error pauses the guest, which does not see it. */
 static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *disk, size_t i, bool is_sata,
 			   const struct domain_place *place)
 {
@@ -122,7 +122,7 @@ static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *dis
 	attribute(driver, "type", "raw");
 	attribute(driver, "cache", "none");
 	attribute(driver, "error_policy", "stop");
-	attribute(driver, "rerror_policy", "stop");
+	attribute(driver, "rerror_policy", place->reconnect == HYPERVISOR_RECONNECT_ALWAYS ? "report" : "stop");
 	attribute(driver, "discard", "unmap");
 	source = child(node, "source", NULL);
 	attribute(source, "protocol", "nbd");

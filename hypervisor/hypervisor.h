@@ -31,6 +31,8 @@ struct hypervisor_uids {
 	uint32_t first, count; /* count 0: all share one user */
 };
 
+#define HYPERVISOR_RECONNECT_ALWAYS (30U * 24 * 3600) /* seconds */
+
 struct hypervisor_config {
 	char uri[PATH_BYTES_MAX];         /* qemu:///embed?root=DIR/libvirt, qemu:///system, test:///default */
 	char root[PATH_BYTES_MAX];        /* DIR/libvirt; made and furnished with etc/qemu.conf for embed */

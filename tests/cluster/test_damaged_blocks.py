@@ -86,5 +86,22 @@ class Findings(unittest.TestCase):
         self.assertTrue(disks.same(files))
 
 
+class Guest(unittest.TestCase):
+    def test_it_keeps_running_after_reading_a_lost_block(self):
+        c = self.enterContext(harness.Cluster(1, name="lost-block"))
+        c.wait_for(c.has_room, 60, "the node has reported its disk")
+        bad_sectors.mount(self, c.node(1).dir)
+        c.apply(1, "kind: volume\nname: books\nsize: 8MiB\nreplicas: 1\n")
+        c.wait_for(lambda: disks.volume(c, 1, "books")["led"], 30, "the replica is open")
+        data = disks.data(c, 1, "books")
+        with open(data, "r+b") as f:
+            f.seek(3 << 20)  # the guest reads the first 4 MiB before it writes
+            f.write(b" " * 4096)
+        bad_sectors.spoil(data, 3 << 20)
+        c.apply(1, c.vm_yaml("till", extra="disks: [{name: root, volume: books}]\n"))
+        c.wait_for(lambda: disks.last_written(c, "till", 1) > 0, 120, "the guest writes")
+        c.wait_for(lambda: disks.volume(c, 1, "books")["unreadable_blocks"] == 1, 30, "it has read the block")
+
+
 if __name__ == "__main__":
     harness.main()
