@@ -116,6 +116,9 @@ static uint64_t server_at(const struct consensus *c, node_id_t node)
 
 static bool is_withheld(struct consensus *c, node_id_t to, const struct raft_message *m)
 {
+	/* libraft repeats a snapshot while the first is still being sent. Encoding each would stall the loop. */
+	if (m->type == RAFT_INSTALL_SNAPSHOT && c->out[to].bytes.len)
+		return true;
 	if (c->is_witness ? witness_holds_back(c, m) : is_too_new(c, to, m))
 		return true;
 	return server_at(c, to) != m->server_id || (witness_at(c, to) && !c->has_cipher);
