@@ -14,8 +14,8 @@ from typing import Any
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
 os.environ.setdefault("KEDGE_BUILD", os.path.join(ROOT, "build", "release"))
-import browser  # type: ignore[import]  # noqa: E402
-import harness  # type: ignore[import]  # noqa: E402
+import browser  # type: ignore  # noqa: E402
+import harness  # type: ignore  # noqa: E402
 
 PASSWORD = "correct horse"
 BATCH = 250

@@ -19,6 +19,7 @@ import lint_cache
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
+CLANG_TIDY_MAJOR = 14  # later releases add checks to the groups that .clang-tidy enables
 BASELINE = "bd67d0c"
 
 
@@ -97,6 +98,11 @@ def findings(tool, paths, all_paths):
     return complaint(run(*tool.argv, *paths))
 
 
+def is_foreign(tool):
+    return (tool.name == "clang-tidy" and shutil.which(tool.name)
+            and "version %d." % CLANG_TIDY_MAJOR not in run(tool.name, "--version").stdout)
+
+
 def main():
     paths = sys.argv[1:] or added_files()
     if paths is None:
@@ -105,7 +111,9 @@ def main():
     passed = failed = 0
     for tool in TOOLS:
         mine = [p for p in paths if p.endswith(tool.suffix) and (tool.covers_tests or not p.startswith("tests/"))]
-        if mine:
+        if mine and is_foreign(tool):
+            print("SKIPPED clang-tidy: the checks are those of release %d, which Debian 12 has" % CLANG_TIDY_MAJOR)
+        elif mine:
             found = findings(tool, mine, paths)
             print("%-6s %s: %d files\n%s" % ("FAILED" if found else "ok", tool.name, len(mine), found), flush=True)
             passed, failed = passed + (not found), failed + bool(found)
