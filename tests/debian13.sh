@@ -131,7 +131,7 @@ if [ $# -gt 0 ]; then
 	check "$*" "$*"
 else
 	check "tests, built by gcc" 'tests/run.sh --quick --no-install'
-	check "volume engine" 'KEDGE_BUILD=$PWD/build/dev python3 tests/volume/test_engine.py'
+	check "volume engine" 'KEDGE_BUILD=$PWD/build/package python3 tests/volume/test_engine.py'
 	check "built by clang" 'cmake -B build/clang -G Ninja -DCMAKE_BUILD_TYPE=Debug -DKEDGE_WERROR=ON -DCMAKE_C_COMPILER=clang >build/clang.log &&
 		cmake --build build/clang >>build/clang.log || { tail -n 40 build/clang.log; exit 1; }'
 	check "unit tests, built by clang" 'ctest --test-dir build/clang -j 2 --no-tests=error --output-on-failure | tail -n 40'

@@ -36,7 +36,8 @@ BUILD = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "dev"))
 DEMO_GUEST = os.path.join(ROOT, "build", "guest")  # with Debian's kernel
 LONG = bool(os.environ.get("KEDGE_TEST_LONG"))
 IS_BENCHMARK = os.path.abspath(sys.argv[0]).startswith(ROOT + "/bench/")
-GUEST = DEMO_GUEST if LONG or IS_BENCHMARK else os.path.join(ROOT, "build", "test-guest")  # with a minimal kernel
+USES_DEMO_GUEST = LONG or IS_BENCHMARK or bool(os.environ.get("KEDGE_TEST_DEMO_GUEST"))
+GUEST = DEMO_GUEST if USES_DEMO_GUEST else os.path.join(ROOT, "build", "test-guest")  # with a minimal kernel
 LOGS = os.path.join(ROOT, "build", "test-logs")
 CAPABILITIES = os.path.join(ROOT, "build", "qemu-capabilities")
 RUN = os.environ.get("KEDGE_TEST_RUN", str(os.getpid()))
@@ -45,7 +46,7 @@ PORT = 7443
 POLL_S = 0.05
 COMMAND_S = 60
 # Added to deadlines, because other steps share the machine. The long run's guests also boot more slowly.
-LOAD_MARGIN_S = 45 if GUEST == DEMO_GUEST else 20
+LOAD_MARGIN_S = 45 if USES_DEMO_GUEST else 20
 BOOT_S = 240  # only for a guest's own output
 FAILOVER_S = 15  # until QEMU exists: 3.7 s by the timing table, and 5 s more if a busy machine loses its quorum
 # Emulated guests share few cores: skip the kernel's self-tests, hardening and tracing setup, avoid its bytewise string

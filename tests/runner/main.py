@@ -34,7 +34,7 @@ def arguments():
     for mode, text in MODES.items():
         modes.add_argument("--" + mode, dest="mode", action="store_const", const=mode, help=text)
     modes.add_argument("--fuzz", nargs="?", const=60, type=int, metavar="SECONDS", help="run each fuzzer (60 s)")
-    parser.add_argument("--jobs", type=int, default=min(12, len(os.sched_getaffinity(0)) + 2),
+    parser.add_argument("--jobs", type=int, default=min(12, len(os.sched_getaffinity(0)) + 4),
                         help="clusters that run simultaneously (%(default)s)")
     parser.add_argument("--list", action="store_true", help="print the steps instead of running them")
     parser.add_argument("--no-install", action="store_true", help="do not check for missing packages")
@@ -106,12 +106,11 @@ def main():
     args = arguments()
     if os.geteuid() != 0 and not args.list:
         sys.exit("run.sh: the tests create namespaces and start QEMU: run them as root")
-    sets = ["build", "run", "test"] + {None: ["package", "machines"],
-                                       "long": ["package", "machines", "lint"]}.get(args.mode, [])
+    sets = ["build", "run", "test", "package", "machines"] + ["lint"] * (args.mode == "long")
     if not (args.no_install or args.list) and subprocess.call(["deploy/install-deps.sh", *sets]) != 0:
         print("0 passed, 1 failed")
         return 1
-    preset = {None: plan.PACKAGE, "long": plan.PACKAGE, "quick": "dev"}.get(args.mode, args.mode)
+    preset = plan.PACKAGE if args.mode in (None, "quick", "long") else args.mode
     os.environ["KEDGE_BUILD"] = os.path.abspath("build/" + preset)
     if shutil.which("ccache"):
         os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(), CCACHE_NOHASHDIR="1")

@@ -130,8 +130,10 @@ def default():
 
 
 def quick():
-    return [*basics("dev"), unit("dev", "build"), *static_checks(), *simulations("dev", 32, 500),
-            *classes("tests/cluster/test_join.py", "cluster")]
+    joins = classes("tests/cluster/test_join.py", "cluster")
+    for step in joins:  # they boot no guest, so the test kernel is not worth compiling
+        step.needs, step.env = ("build", "guest"), {"KEDGE_TEST_DEMO_GUEST": "1"}
+    return [*basics(PACKAGE), unit(PACKAGE, "build"), *static_checks(), *simulations(PACKAGE, 32, 500), *joins]
 
 
 def long():
