@@ -136,13 +136,29 @@ static void advance(struct scrub *s)
 	s->rewritten = 0;
 }
 
+static bool has_all_members(const struct volume_core *c, const struct op *op)
+{
+	return (size_t)__builtin_popcount(copies_of(op)) == c->row.n_members;
+}
+
+/* V42: an absent member may differ in any block. A new stamp makes it need the block when it returns. */
+static bool overrules_absent(const struct volume_core *c, const struct op *op)
+{
+	return c->row.disputed && c->scrub.options.primary_wins && !has_all_members(c, op) &&
+	       (scrub_readable(op) >> SELF & 1);
+}
+
 /* Nothing more can be done for the block. V42: a dispute does not end just because one side is absent. */
 static void conclude(struct volume_core *c, const struct op *op, uint8_t right)
 {
 	uint64_t block = op->offset / VOLUME_BLOCK_BYTES;
 	uint8_t readable = scrub_readable(op), bad = copies_of(op) & (uint8_t) ~(right ? right : readable);
-	bool decides = c->scrub.options.primary_wins || (size_t)__builtin_popcount(copies_of(op)) == c->row.n_members;
+	bool decides = c->scrub.options.primary_wins || has_all_members(c, op);
 
+	if (overrules_absent(c, op)) {
+		bit_set(c->restamped, op->offset / VOLUME_EXTENT_BYTES);
+		update_joiner(c, op);
+	}
 	if (!right)
 		scrub_report(c, op, readable ? VOLUME_UNDECIDED : VOLUME_LOST, SELF);
 	else if (bad)
@@ -170,7 +186,7 @@ void scrub_judge(struct volume_core *c, struct op *op)
 
 	if (op->offset / VOLUME_BLOCK_BYTES != c->scrub.status.block) { /* of a pass that was stopped */
 		scrub_op_over(c, op);
-	} else if ((wrong || may_zero(c, op)) && !is_restamped(c, op)) {
+	} else if ((wrong || may_zero(c, op) || overrules_absent(c, op)) && !is_restamped(c, op)) {
 		copy_restamp(c, op);
 	} else if (may_zero(c, op)) {
 		scrub_report(c, op, VOLUME_LOST, SELF);
@@ -282,6 +298,7 @@ static void skip(struct volume_core *c)
 		return;
 	s->busy_since = 0;
 	s->status.skipped++;
+	s->is_partial |= c->row.disputed; /* V42: this may be the undecided block */
 	advance(s);
 }
 

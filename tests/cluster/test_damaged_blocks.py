@@ -18,11 +18,12 @@ class Findings(unittest.TestCase):
         text = "kind: volume\nname: books\nsize: 1MiB\nreplicas: %d\nnodes: [%s]\n" % (len(nodes), ", ".join(nodes))
         return self.c.command(1, "apply", "-f", "-", text=text, check=False)
 
-    def create(self):
+    def create(self, is_written=True):
         self.c.wait_for(lambda: self.define("n1", "n2").returncode == 0, 30, "the volume is defined")
         self.wait_in_sync(2)
         self.c.command(1, "volume", "export", "books", "--node", "n1", "--wait")
-        self.assertTrue(self.io("write -P 65 0 1M", "write -P 66 68k 4k"))
+        if is_written:
+            self.assertTrue(self.io("write -P 65 0 1M", "write -P 66 68k 4k"))
 
     def wait_in_sync(self, n):
         self.c.wait_for(lambda: len(disks.in_sync(self.c, 1, "books")) == n, 60, "all replicas are in sync")
@@ -62,6 +63,21 @@ class Findings(unittest.TestCase):
         self.wait_metric("undecided_blocks", 0)
         self.assertNotIn("replicas-differ", self.alerts())
         self.assertEqual({bad_sectors.read(disks.data(self.c, i, "books"), 0) for i in (1, 2, 3)}, {b"A" * 4096})
+
+    def test_a_decision_reaches_an_offline_replica(self):
+        self.create(is_written=False)  # a resync compares recently written extents anyway
+        files = [disks.data(self.c, i, "books") for i in (1, 2)]
+        with open(files[1], "r+b") as f:
+            f.write(b"rotten")
+        self.assertEqual(self.verify(), 1)
+        self.wait_metric("undecided_blocks", 1)
+        self.c.kill_node(2)
+        self.wait_in_sync(1)
+        self.c.wait_for(lambda: self.verify("--primary-wins") == 0, 60, "the decision is accepted")
+        self.wait_metric("undecided_blocks", 0)
+        self.c.start(2)
+        self.wait_in_sync(2)
+        self.assertTrue(disks.same(files))
 
     def test_unreadable_sectors(self):
         for i in (1, 2):

@@ -84,6 +84,52 @@ static void a_scrub_of_the_only_copy_finds_what_cannot_be_read(void **state)
 	assert_int_equal(st.role, VOLUME_LEADING); /* the rest of it is still good */
 }
 
+static struct volume_core_status finish_scrub(struct fixture *f)
+{
+	struct volume_core_status st;
+
+	while (f->n_ios > 0) {
+		struct volume_io *io = f->ios[--f->n_ios];
+
+		memset(io->hash, 7, sizeof io->hash);
+		volume_core_io_done(f->c, io, 0);
+	}
+	volume_core_status(f->c, &st);
+	assert_false(st.scrub.on);
+	return st;
+}
+
+/* V42: a new primary does not know which block is undecided. */
+static void a_scrub_that_skips_a_block_ends_no_dispute(void **state)
+{
+	const struct volume_row disputed = {
+		.version = 1,
+		.epoch = 1,
+		.primary = 1,
+		.primary_since = 1,
+		.disputed = true,
+		.n_members = 1,
+		.members = {{.node = 1, .in_sync = true, .incarnation = 77, .reported = 77}}};
+	struct fixture *f = *state;
+	char data[VOLUME_SECTOR_BYTES];
+	struct volume_request r = {.kind = VOLUME_WRITE, .length = sizeof data, .data = data, .client = 1, .epoch = 1};
+	struct volume_core_status st;
+
+	open_core(f, 1);
+	volume_core_row(f->c, &disputed);
+	settle(f);
+	volume_core_submit(f->c, &r);
+	assert_int_equal(volume_core_scrub(f->c, (struct volume_scrub){0}), 0);
+	for (usec_t seconds = 1; seconds < 10; seconds++)
+		volume_core_tick(f->c, seconds * USEC_PER_SEC);
+	st = finish_scrub(f);
+	assert_int_equal(st.scrub.skipped, 1);
+	assert_false(st.damage.is_complete);
+	settle(f);
+	assert_int_equal(volume_core_scrub(f->c, (struct volume_scrub){0}), 0);
+	assert_true(finish_scrub(f).damage.is_complete);
+}
+
 /* Else a joiner with a bad sector would fail at it for ever. */
 static void a_block_that_cannot_be_read_only_differs(void **state)
 {
@@ -238,6 +284,7 @@ int main(void)
 		TEST(a_write_waits_for_its_intent),
 		TEST(steady_writes_make_nothing_else_durable),
 		TEST(a_scrub_of_the_only_copy_finds_what_cannot_be_read),
+		TEST(a_scrub_that_skips_a_block_ends_no_dispute),
 		TEST(a_block_that_cannot_be_read_only_differs),
 		TEST(a_lost_block_fails_only_its_read),
 		TEST(a_vm_placed_later_is_not_served),
