@@ -80,10 +80,13 @@ is_installed() {
 missing=() missing_backports=()
 for p in "${want[@]}"; do is_installed "$p" || missing+=("$p"); done
 for p in "${want_backports[@]}"; do is_installed "$p" || missing_backports+=("$p"); done
-# A libraft from before the backport counts as missing: the build would refuse it anyway.
-if is_installed libraft-dev && dpkg --compare-versions "$(dpkg-query -W -f '${Version}' libraft-dev)" lt 0.22; then
-	missing_backports+=(libraft-dev)
-fi
+# Debian 12's own versions count as missing, because Kedge cannot use them.
+declare -A oldest=([libraft-dev]=0.22 [libvirt-dev]=9.2 [libvirt-daemon-driver-qemu]=9.2 [qemu-system-x86]=1:8)
+for p in "${want_backports[@]}"; do
+	if is_installed "$p" && dpkg --compare-versions "$(dpkg-query -W -f '${Version}' "$p")" lt "${oldest[$p]:-0}"; then
+		missing_backports+=("$p")
+	fi
+done
 if [ ${#missing[@]} -eq 0 ] && [ ${#missing_backports[@]} -eq 0 ]; then
 	exit 0
 fi
@@ -154,14 +157,13 @@ disable_new_services() {
 }
 
 clean_up() {
-	disable_new_services
+	[ ! -e "$work/boot-links" ] || disable_new_services
 	[ -z "$made_policy" ] || rm -f "$policy"
 	rm -rf "$work"
 }
 
 work=$(mktemp -d)
 apt_options=() policy=/usr/sbin/policy-rc.d made_policy=''
-boot_links >"$work/boot-links"
 trap clean_up EXIT
 trap 'exit 130' INT TERM HUP
 if [ -n "$backports" ]; then
@@ -179,6 +181,8 @@ if [ -n "$backports" ] && [ ${#missing_backports[@]} -gt 0 ] && [[ "$(apt-cache 
 	echo "install-deps: the configured mirror does not offer $backports, which has libraft >= 0.22, libvirt 11 and QEMU 10" >&2
 	exit 1
 fi
+run_apt check # waits for another APT, whose services must stay as they are
+boot_links >"$work/boot-links"
 # Keeps the packages from starting their services now.
 if [ ! -e "$policy" ]; then
 	made_policy=1

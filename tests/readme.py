@@ -117,8 +117,10 @@ class SystemdFromBackports(System):
 
     def test_2_packages_install_in_the_other_order(self):
         self.sh("apt-get install -y --no-install-recommends -t bookworm-backports systemd libudev1")
+        self.sh("apt-get install -y --no-install-recommends libvirt-dev")  # too old
         self.show("deploy/install-deps.sh test machines && deploy/install-deps.sh run build")
-        self.assertIn("~bpo12", self.sh("dpkg-query -W udev"))
+        for package in ("udev", "libvirt-dev"):
+            self.assertIn("~bpo12", self.sh("dpkg-query -W " + package))
 
 
 if __name__ == "__main__":
