@@ -177,6 +177,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .seal_state = seal->state,
 			       .standby = is_standby(v, row),
 			       .disputed = row->findings.damage.undecided > 0,
+			       .damaged = row->findings.damage.nodes,
 			       .encrypted = row->encrypted};
 	uint8_t key[ENGINE_KEY_BYTES];
 	struct buf members = {0};

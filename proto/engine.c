@@ -17,7 +17,7 @@ static const struct message_field engine_row_fields[] = {
 	F(U32, primary),    F(U32, primary_since), F(U32, fork),       F(U32, cold),     F(U32, vm_epoch),
 	F(U32, serve),      F(U64, gen),           F(BIN, members),    F(U64, grow_to),  F(STR, vm),
 	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state), F(BOOL, standby), F(BOOL, encrypted),
-	F(BIN, key),        F(BOOL, disputed)};
+	F(BIN, key),        F(BOOL, disputed),     F(U64, damaged)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 

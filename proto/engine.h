@@ -90,6 +90,7 @@ struct engine_row {
 	bool encrypted;
 	struct message_bin key; /* ENGINE_KEY_BYTES if @encrypted */
 	bool disputed;          /* it has undecided blocks (V42) */
+	uint64_t damaged;       /* the recorded engine_damage.nodes */
 };
 
 struct engine_member {

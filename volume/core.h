@@ -37,6 +37,7 @@ struct volume_row {
 	uint32_t cold;     /* epoch of the last COLD, else 0 */
 	uint32_t vm_epoch; /* in which the VM got its present node */
 	bool disputed;     /* the store has undecided blocks (V42) */
+	uint64_t damaged;  /* nodes for which it has unreadable ones: 1 << (node - 1) each */
 	size_t n_members;
 	struct volume_member members[VOLUME_MEMBERS_MAX];
 };

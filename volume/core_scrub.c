@@ -148,6 +148,15 @@ static bool overrules_absent(const struct volume_core *c, const struct op *op)
 	       (scrub_readable(op) >> SELF & 1);
 }
 
+/* V42: a scrub says nothing about a damaged replica that takes no part in it. */
+static bool lacks_damaged(const struct volume_core *c, const struct op *op)
+{
+	for (unsigned i = 0; i < PEERS_MAX; i++)
+		if (c->peers[i].node && (c->row.damaged >> (c->peers[i].node - 1) & 1) && !(op->targets >> i & 1))
+			return true;
+	return false;
+}
+
 /* Nothing more can be done for the block. V42: a dispute does not end just because one side is absent. */
 static void conclude(struct volume_core *c, const struct op *op, uint8_t right)
 {
@@ -166,6 +175,10 @@ static void conclude(struct volume_core *c, const struct op *op, uint8_t right)
 	if (readable && (!right || decides))
 		repair_set(c, BLOCKS_UNDECIDED, block, !right);
 	c->scrub.is_partial |= c->row.disputed && !decides;
+	if (lacks_damaged(c, op)) {
+		c->scrub.is_partial = true;
+		c->repair.is_complete = false;
+	}
 	repair_record(c, block, bad);
 	if (!readable && repair_joiner(c, block))
 		repair_want(c, block);

@@ -119,6 +119,7 @@ static bool read_row(const struct engine_row *r, uint8_t ret_id[VOLUME_ID_BYTES]
 				   .fork = r->fork,
 				   .cold = r->cold,
 				   .disputed = r->disputed,
+				   .damaged = r->damaged,
 				   .vm_epoch = r->vm_epoch};
 	_Static_assert(ENGINE_KEY_BYTES == CIPHER_KEY_BYTES, "the row has the cipher's key");
 	return r->key.n == (r->encrypted ? ENGINE_KEY_BYTES : 0) && volume_id_parse(r->id, ret_id) &&

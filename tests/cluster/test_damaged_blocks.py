@@ -101,6 +101,21 @@ class Findings(unittest.TestCase):
         self.assertTrue(self.io("read -P 65 0 68k", "read -P 0 68k 4k", "read -P 65 72k 952k"))
         self.assertTrue(disks.same(files))
 
+    def test_a_scrub_does_not_vouch_for_an_offline_replica(self):
+        for i in (1, 2):
+            bad_sectors.mount(self, self.c.node(i).dir)
+        self.create()
+        for i in (1, 2):
+            bad_sectors.spoil(disks.data(self.c, i, "books"), 68 << 10)
+        self.assertEqual(self.verify(), 1)
+        self.wait_metric("unreadable_blocks", 1)
+        self.c.kill_node(2)
+        self.c.wait_for(lambda: "stale" in str(disks.volume(self.c, 1, "books")), 60, "the replica is out of sync")
+        self.verify("--accept-data-loss")
+        self.c.holds_for(lambda: "volume-unreadable" in self.alerts(), 2, "the alert stays")
+        self.c.start(2)
+        self.c.wait_for(lambda: self.verify() == 0 and "volume-unreadable" not in self.alerts(), 60, "it ends")
+
 
 class Guest(unittest.TestCase):
     def test_it_keeps_running_after_reading_a_lost_block(self):
