@@ -235,6 +235,8 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));
 		platform_cb(ctx, vm->spec.name, &platform);
 		restart_explain_platform(&args, &platform, ret);
+		if (guests_use_kvm(agent->guests))
+			restart_explain_emulation(&args, ret);
 		spec_of_vm(agent->store, vm->spec.name, &spec);
 		restart_explain_container(&args, &spec.container, ret);
 	}

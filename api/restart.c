@@ -158,6 +158,14 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 		add(ret, "cdrom");
 }
 
+void restart_explain_emulation(const struct buf *args, char ret[REASON_BYTES_MAX])
+{
+	const char *accel = args->len > 0 && args->data[args->len - 1] == '\0' ? value_of(args, "-accel") : NULL;
+
+	if (accel && strncmp(accel, "tcg", 3) == 0)
+		add(ret, "emulation -> KVM");
+}
+
 /* It covers the names of secrets, and not their values. */
 static void stamp_of(const struct vm_container *c, char ret[STAMP_BYTES])
 {

@@ -22,6 +22,9 @@ void restart_add(char text[REASON_BYTES_MAX], const char *what);
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
 			      char ret[REASON_BYTES_MAX]);
 
+/* [any] For a node with KVM: add to @ret if the same @args are those of an emulated guest. */
+void restart_explain_emulation(const struct buf *args, char ret[REASON_BYTES_MAX]);
+
 /* [any] A container's settings are on a disk, so a checksum of them is added to its kernel's command line. */
 void restart_stamp_container(const struct vm_container *c, char cmdline[CMDLINE_BYTES_MAX]);
 

@@ -145,8 +145,8 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 	const struct store_vm *vms = node_vms(l->api->node, &n);
 
 	if (info->no_kvm[0])
-		trouble_add(l, ALERT_KVM_UNAVAILABLE, node->name, "node %s emulates its guests (%s)", node->name,
-			    info->no_kvm);
+		trouble_add(l, ALERT_KVM_UNAVAILABLE, node->name, "node %s %s (%s)", node->name,
+			    info->runs_vms ? "emulates its guests" : "cannot run VMs", info->no_kvm);
 	for (size_t i = 0; i < n; i++)
 		if (vms[i].owner == node->node && !vms[i].is_export) {
 			bytes += vms[i].spec.memory_bytes + vms[i].excess_memory_bytes;

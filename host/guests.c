@@ -159,17 +159,17 @@ static void resumed(struct guests *g, const struct hypervisor_event *ev)
 
 static void ready(struct guests *g, const struct hypervisor_event *ev)
 {
+	text_fit(g->info.no_kvm, sizeof g->info.no_kvm, ev->text);
 	if (ev->code < 0) {
-		log_error("hypervisor: this node cannot run VMs: %s", ev->text);
+		log_error("hypervisor: this node cannot run VMs: %s; will retry", ev->text);
 		return;
 	}
 	g->info.runs_vms = true;
 	memcpy(g->info.accel, ev->accel, sizeof g->info.accel);
 	memcpy(g->info.version, ev->version, sizeof g->info.version);
 	log_info("hypervisor: %s, accelerator %s", ev->version, ev->accel);
-	text_fit(g->info.no_kvm, sizeof g->info.no_kvm, ev->text);
 	if (ev->text[0])
-		log_warning("hypervisor: falling back to emulation: %s", ev->text);
+		log_warning("hypervisor: falling back to emulation: %s; will retry", ev->text);
 }
 
 static bool has_disks(const struct guests *g, const char *vm)
@@ -305,6 +305,11 @@ void guests_wake_cb(uv_async_t *wake)
 
 	while (g->ops->poll(g->hypervisor, &ev))
 		handle(g, &ev);
+}
+
+bool guests_use_kvm(const struct guests *g)
+{
+	return strcmp(g->info.accel, "kvm") == 0;
 }
 
 void guests_info(const struct guests *g, struct peer_node_info *ret)

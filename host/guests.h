@@ -55,6 +55,8 @@ void guests_adopt(struct guests *g, struct node *node);
 
 /* [loop] What the node has, for node_set_info(). */
 void guests_info(const struct guests *g, struct peer_node_info *ret);
+/* [loop] Would a guest that starts now use KVM? */
+bool guests_use_kvm(const struct guests *g);
 
 /* [loop] Once per turn: guests that were paused by a lost disk go on when it is served again, and learn what grew. */
 void guests_step(struct guests *g, const struct volumes *volumes);

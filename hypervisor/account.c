@@ -259,7 +259,7 @@ static int claim(struct hypervisor *h, const char *vm, struct account *account, 
 	int acl, rc = 0;
 
 	CHECK(pthread_mutex_lock(&h->accounts_lock) == 0);
-	acl = h->is_kvm ? group_acl_allow(KVM, account->gid) : 0;
+	acl = account->uses_kvm ? group_acl_allow(KVM, account->gid) : 0;
 	if (acl == 0)
 		rc = assign(h, vm, account);
 	add_starting(h, account);
@@ -280,7 +280,7 @@ bool account_claim(struct hypervisor *h, const struct hypervisor_vm *vm, struct 
 {
 	int rc;
 
-	*ret = (struct account){0};
+	*ret = (struct account){.uses_kvm = h->is_kvm};
 	if (find_group(h, &ret->gid) < 0 && getenv("KEDGE_MANAGED")) {
 		(void)snprintf(ev->text, sizeof ev->text, "the volume engine has not started yet");
 		return false;

@@ -14,6 +14,7 @@ struct account {
 	uid_t uid;            /* 0: QEMU runs as the user in libvirt's configuration */
 	gid_t gid;            /* of all guests: the group that may open the engine's socket */
 	struct account *next; /* private */
+	bool uses_kvm;        /* decided once for each start */
 };
 
 /* Choose the account for a start of @vm. False: @ev says why there is none. On success, a text in @ev is a warning.

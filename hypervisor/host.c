@@ -1,47 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What this machine can: asked once, on a thread of its own, before READY. */
+ * Probes KVM and QEMU on a thread of its own, and repeats that until the configured accelerator works. */
 #include "hypervisor/internal.h"
 
 #include "hypervisor/probe.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
-#define PROBE_MAX   (20 * USEC_PER_SEC)
-#define VERSION_MAX (5 * USEC_PER_SEC)
+#define PROBE_MAX        (20 * USEC_PER_SEC)
+#define VERSION_MAX      (5 * USEC_PER_SEC)
+#define RETRY_MIN        (2 * USEC_PER_SEC)
+#define RETRY_FACTOR_MAX 128 /* pause per duration of the last attempt: a host without KVM spends under 1% on them */
 
-static bool choose_kvm(struct hypervisor *h, char *why, size_t size)
+/* libvirt's first query of QEMU takes seconds: better now than in a failover. Returns the XML, or NULL and @why. */
+static char *capabilities_of(struct hypervisor *h, const char *type, char *why, size_t size)
+{
+	char *xml = virConnectGetDomainCapabilities(h->conn, NULL, "x86_64", HYPERVISOR_MACHINE_LATEST, type, 0);
+
+	if (!xml)
+		hypervisor_error(why, size);
+	return xml;
+}
+
+static char *try_kvm(struct hypervisor *h, char *why, size_t size)
 {
 	struct probe p = {
 		.accel = "kvm", .machine = HYPERVISOR_MACHINE_LATEST, .patience = PROBE_MAX, .cancel = &h->stopping};
-	char reason[200], cache[PATH_BYTES_MAX + 16];
+	char reason[200], cache[PATH_BYTES_MAX + 16], *xml = NULL;
 
-	if (strcmp(h->config.accel, "auto") != 0 || h->is_test)
-		return strcmp(h->config.accel, "kvm") == 0;
 	(void)snprintf(cache, sizeof cache, "%s/kvm-probed", h->config.root);
 	p.cache = file_make_folder(h->config.root, 0711, NULL) == 0 ? cache : NULL;
-	if (probe_kvm(&p, reason, sizeof reason))
-		return true;
-	(void)snprintf(why, size, "no KVM: %s", reason);
-	return false;
-}
-
-/* libvirt asks QEMU what it can at the first time, for seconds: better now than in a failover. Returns the XML that
- * tells it, or NULL. */
-static char *warm_capabilities(struct hypervisor *h, bool is_kvm, struct hypervisor_event *ev)
-{
-	const char *type = is_kvm ? "kvm" : "qemu";
-	char *xml = virConnectGetDomainCapabilities(h->conn, NULL, "x86_64", HYPERVISOR_MACHINE_LATEST, type, 0);
-	char reason[200];
-
-	if (xml)
-		return xml;
-	ev->code = -ENOTSUP;
-	hypervisor_error(reason, sizeof reason);
-	(void)snprintf(ev->text, sizeof ev->text, "cannot run VMs: %s", reason);
-	return NULL;
+	if (strcmp(h->config.accel, "auto") == 0 ? probe_kvm(&p, reason, sizeof reason)
+						 : probe_device(reason, sizeof reason)) {
+		xml = capabilities_of(h, "kvm", reason, sizeof reason);
+		/* libvirt caches a denied access until the ctime is in another second, and so can miss udev's chgrp. */
+		if (!xml)
+			(void)utimensat(AT_FDCWD, "/dev/kvm", NULL, 0);
+	}
+	if (!xml)
+		(void)snprintf(why, size, "no KVM: %s", reason);
+	return xml;
 }
 
 /* "10.0.2". virConnectGetVersion() would probe the QEMUs of other architectures too, for seconds. */
@@ -78,20 +80,57 @@ static void describe(const char *capabilities, struct hypervisor_event *ev)
 		       libvirt / 1000 % 1000, libvirt % 1000);
 }
 
-void hypervisor_probe(struct hypervisor *h, void *unused)
+/* Updates @ev, which holds the result of the last attempt. */
+static void attempt(struct hypervisor *h, struct hypervisor_event *ev)
 {
-	struct hypervisor_event ev = {.kind = HYPERVISOR_READY};
-	bool is_kvm = choose_kvm(h, ev.text, sizeof ev.text);
-	char *capabilities = h->is_test ? NULL : warm_capabilities(h, is_kvm, &ev);
+	char *xml = NULL;
+	bool is_kvm;
 
-	(void)unused;
-	(void)snprintf(ev.accel, sizeof ev.accel, "%s", is_kvm ? "kvm" : "tcg");
-	describe(capabilities, &ev);
-	free(capabilities);
+	ev->text[0] = '\0';
+	if (strcmp(h->config.accel, "tcg") != 0 && !h->is_test)
+		xml = try_kvm(h, ev->text, sizeof ev->text);
+	if (!xml && ev->code == 0)
+		return; /* emulation is known to work */
+	is_kvm = xml || strcmp(h->config.accel, "kvm") == 0;
+	if (!is_kvm && !h->is_test)
+		xml = capabilities_of(h, "qemu", ev->text, sizeof ev->text);
+	ev->code = xml || h->is_test ? 0 : -ENOTSUP;
+	(void)snprintf(ev->accel, sizeof ev->accel, "%s", is_kvm ? "kvm" : "tcg");
+	describe(xml, ev);
+	free(xml);
+}
+
+static void publish(struct hypervisor *h, const struct hypervisor_event *ev)
+{
 	hypervisor_lock(h);
-	h->is_kvm = is_kvm;
+	h->is_kvm = strcmp(ev->accel, "kvm") == 0;
 	h->is_probed = true;
 	CHECK(pthread_cond_broadcast(&h->changed) == 0);
 	hypervisor_unlock(h);
-	hypervisor_tell(h, &ev);
+	hypervisor_tell(h, ev);
+}
+
+static bool is_stopping(const struct hypervisor *h)
+{
+	return h->stopping;
+}
+
+void hypervisor_probe(struct hypervisor *h, void *unused KEDGE_UNUSED)
+{
+	struct hypervisor_event ev = {.kind = HYPERVISOR_READY, .code = -EAGAIN};
+	usec_t pause, factor = 0;
+
+	do {
+		const struct hypervisor_event last = ev;
+		usec_t began = clock_boottime();
+
+		attempt(h, &ev);
+		if (ev.code != last.code || strcmp(ev.text, last.text) != 0) {
+			publish(h, &ev);
+			factor = 0;
+		} else if (factor < RETRY_FACTOR_MAX) {
+			factor = factor ? 2 * factor : 1;
+		}
+		pause = RETRY_MIN + factor * (clock_boottime() - began);
+	} while (ev.text[0] && !hypervisor_wait(h, is_stopping, pause));
 }

@@ -26,11 +26,11 @@ struct hypervisor {
 	_Atomic bool loop_stopping; /* the event loop shall end */
 	pthread_mutex_t lock;       /* of what follows */
 	pthread_cond_t changed;
-	bool is_lost;    /* the connection has ended, and is made anew */
-	bool is_looping; /* the event loop's thread lives */
-	bool is_probed;  /* is_kvm is known */
-	bool is_kvm;
-	unsigned workers; /* threads that may be inside libvirt: lanes, probe, closing */
+	bool is_lost;        /* the connection has ended, and is made anew */
+	bool is_looping;     /* the event loop's thread lives */
+	bool is_probed;      /* is_kvm is known */
+	_Atomic bool is_kvm; /* may become true at any time */
+	unsigned workers;    /* threads that may be inside libvirt: lanes, probe, closing */
 	struct event_entry *events, **events_end;
 	struct lane *lanes;
 	pthread_mutex_t accounts_lock; /* of the following, and of the files that account.c changes */
@@ -56,7 +56,7 @@ bool hypervisor_poll(struct hypervisor *h, struct hypervisor_event *ret);
 /* [any] libvirt's last error on this thread, as one line. */
 void hypervisor_error(char *ret, size_t size);
 
-/* host.c: [worker] Find out what this machine can, then tell READY. */
+/* host.c: [worker] Probe this machine until its accelerator works, and report each new result as READY. */
 void hypervisor_probe(struct hypervisor *h, void *unused);
 
 #endif

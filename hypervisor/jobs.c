@@ -250,9 +250,9 @@ static virDomainPtr create_incoming(struct hypervisor *h, const struct hyperviso
 static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming,
 		   const struct account *account, struct hypervisor_event *ev)
 {
-	struct domain_place place = {.type = h->is_test  ? "test"
-					     : h->is_kvm ? "kvm"
-							 : "qemu",
+	struct domain_place place = {.type = h->is_test          ? "test"
+					     : account->uses_kvm ? "kvm"
+								 : "qemu",
 				     .root = h->config.root,
 				     .nbd_socket = h->config.nbd_socket,
 				     .reconnect = h->config.reconnect,

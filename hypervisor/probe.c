@@ -110,10 +110,8 @@ bool probe_boot(const struct probe *p, char *why, size_t size)
 	return works;
 }
 
-bool probe_kvm(const struct probe *p, char *why, size_t size)
+bool probe_device(char *why, size_t size)
 {
-	char kernel[PATH_BYTES_MAX];
-	struct probe with = *p;
 	int fd = open("/dev/kvm", O_RDWR | O_CLOEXEC);
 
 	if (fd < 0) {
@@ -121,6 +119,16 @@ bool probe_kvm(const struct probe *p, char *why, size_t size)
 		return false;
 	}
 	(void)close(fd);
+	return true;
+}
+
+bool probe_kvm(const struct probe *p, char *why, size_t size)
+{
+	char kernel[PATH_BYTES_MAX];
+	struct probe with = *p;
+
+	if (!probe_device(why, size))
+		return false;
 	if (!with.kernel) {
 		if (!newest_kernel(kernel))
 			return no(why, size, "/boot has no kernel for the probe (accel = kvm skips it)");

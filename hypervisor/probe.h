@@ -16,6 +16,9 @@ struct probe {
 	const _Atomic bool *cancel; /* give up when it becomes true */
 };
 
+/* [worker] Can /dev/kvm be opened? */
+bool probe_device(char *why, size_t size);
+
 /* [worker] Can guests run by KVM here? Opens /dev/kvm, then boots a kernel. False: @why says why not. */
 bool probe_kvm(const struct probe *p, char *why, size_t size);
 
