@@ -21,7 +21,7 @@
 #define CMD_INIT     "\0\0\0\2" /* of the control channel; four bytes of flags follow */
 #define CMD_SHUTDOWN "\0\0\0\3"
 
-/* swtpm parses the guest's commands as QEMU's user, but outside the VM's scope. Where guests share that user, the
+/* swtpm parses the guest's commands as QEMU's user, but outside its sandbox. Where guests share that user, the
  * engine would serve it any volume. */
 static bool confine(void)
 {

@@ -3,9 +3,13 @@
  * found by its lock on run/VM.firmware, a file that stays empty unless the TPM fails. */
 #include "hypervisor/firmware.h"
 
+#include "hypervisor/jobs.h"
+#include "hypervisor/scope.h"
+
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -46,6 +50,38 @@ void firmware_stop(const struct hypervisor *h, const char *vm)
 	if (pidfd >= 0)
 		(void)close(pidfd);
 	(void)unlink(path);
+	(void)close(fd);
+}
+
+/* 0: it has none. */
+static pid_t first_child(pid_t parent)
+{
+	struct buf text = {0};
+	char path[64];
+	pid_t ret = 0;
+
+	(void)snprintf(path, sizeof path, "/proc/%d/task/%d/children", (int)parent, (int)parent);
+	if (file_read(path, PATH_BYTES_MAX, &text, NULL) == 0) {
+		buf_append(&text, "", 1);
+		ret = (pid_t)strtol((const char *)text.data, NULL, 10);
+	}
+	buf_free(&text);
+	return ret;
+}
+
+void firmware_join_guest(const struct hypervisor *h, const char *vm, int32_t qemu)
+{
+	char path[RUN_PATH_MAX];
+	int fd;
+
+	run_path(h, vm, "firmware", path);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	for (pid_t pid = holder(fd); pid > 0; pid = first_child(pid)) {
+		job_reset_oom_score(pid);
+		scope_add(qemu, pid);
+	}
 	(void)close(fd);
 }
 

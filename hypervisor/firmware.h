@@ -11,6 +11,8 @@ bool firmware_start(struct hypervisor *h, const struct hypervisor_vm *vm, bool i
 		    struct hypervisor_event *ev);
 /* Once QEMU has connected, or failed. */
 void firmware_remove_sockets(const struct domain_place *place);
+/* [any] Make the process of @vm and its swtpm part of the guest: in the scope of @qemu, without OOM protection. */
+void firmware_join_guest(const struct hypervisor *h, const char *vm, int32_t qemu);
 /* Why the guest of @vm cannot continue, or NULL. */
 const char *firmware_failure(const struct hypervisor *h, const char *vm);
 void firmware_stop(const struct hypervisor *h, const char *vm);

@@ -11,6 +11,7 @@
 #include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
 #include "hypervisor/running.h"
+#include "hypervisor/scope.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -246,6 +247,20 @@ static virDomainPtr create_incoming(struct hypervisor *h, const struct hyperviso
 	return NULL;
 }
 
+/* The size is the domain's own, because an incoming guest may be larger than its VM is by now. */
+static void confine(const struct hypervisor *h, virDomainPtr dom, int32_t pid)
+{
+	struct hypervisor_event unused;
+	xmlDocPtr definition = running_load(dom, &unused);
+	char kib[RUNNING_TEXT_BYTES];
+
+	job_reset_oom_score(pid);
+	firmware_join_guest(h, virDomainGetName(dom), pid);
+	if (definition && (running_text(definition, kib, "../maxMemory") || running_text(definition, kib, "../memory")))
+		scope_limit_memory(pid, strtoull(kib, NULL, 10) << 10);
+	xmlFreeDoc(definition);
+}
+
 /* Paused from its first instruction on (L13); the test driver cannot. False: @ev says why not. */
 static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const char *incoming,
 		   const struct account *account, struct hypervisor_event *ev)
@@ -283,11 +298,11 @@ static bool create(struct hypervisor *h, const struct hypervisor_vm *vm, const c
 		(void)unlink(vm->seed);
 	if (!dom)
 		return false;
+	ev->pid = job_pid(h, vm->name);
+	confine(h, dom, ev->pid);
 	(void)virDomainFree(dom);
 	if (!cards_guard(h, vm, ev))
 		return false;
-	ev->pid = job_pid(h, vm->name);
-	job_reset_oom_score(ev->pid);
 	if (ev->pid > 0 || h->is_test)
 		return true;
 	(void)snprintf(ev->text, sizeof ev->text, "QEMU exited immediately: libvirt reports no process");

@@ -3,6 +3,7 @@
 #include "hypervisor/internal.h"
 
 #include "hypervisor/connection.h"
+#include "hypervisor/firmware.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/lane.h"
 #include "hypervisor/loop.h"
@@ -134,6 +135,7 @@ static size_t op_found(struct hypervisor *h, struct hypervisor_found *ret, size_
 			(void)virDomainGetUUIDString(list[i], f->uuid);
 			f->pid = job_pid(h, f->vm);
 			job_reset_oom_score(f->pid); /* an earlier release may have started it */
+			firmware_join_guest(h, f->vm, f->pid);
 		}
 		(void)virDomainFree(list[i]);
 	}
