@@ -4,6 +4,7 @@
 #include "hypervisor/jobs.h"
 
 #include "hypervisor/running.h"
+#include "hypervisor/scope.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -16,6 +17,7 @@
 
 struct tuning {
 	virDomainPtr dom;
+	int32_t pid;
 	xmlDocPtr definition;
 	const struct hypervisor_vm *vm;
 	const struct hypervisor_qos *qos;
@@ -122,7 +124,8 @@ static void pin_vcpus(const struct tuning *t, uint32_t plugged)
 	unsigned char *online = NULL;
 	int n_cpus;
 
-	if (!CPU_COUNT(&t->qos->pins) && !running_text(t->definition, NULL, "../cputune/vcpupin/@cpuset"))
+	if (!CPU_COUNT(&t->qos->pins) && !running_text(t->definition, NULL, "../cputune/vcpupin/@cpuset") &&
+	    !scope_has_cpuset(t->pid))
 		return;
 	n_cpus = virNodeGetCPUMap(virDomainGetConnect(t->dom), &online, NULL, 0);
 	for (int cpu = 0; cpu < n_cpus; cpu++)
@@ -163,6 +166,7 @@ void job_tune(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyper
 	struct tuning t = {.dom = job_find(h, vm->name, ev), .vm = vm, .qos = &vm->platform.qos, .ev = ev};
 
 	ev->kind = HYPERVISOR_TUNED;
+	t.pid = job_pid(h, vm->name);
 	t.definition = running_load(t.dom, ev);
 	if (t.definition) {
 		pin_vcpus(&t, add_vcpus(&t));
