@@ -154,6 +154,7 @@ static xmlNodePtr add_seed(xmlNodePtr devices, const char *path, size_t i)
 	attribute(driver, "name", "qemu");
 	attribute(driver, "type", "raw");
 	attribute(child(node, "source", NULL), "file", path);
+	(void)child(node, "backingStore", NULL); /* none; AppArmor does not let virt-aa-helper look for one */
 	target = child(node, "target", NULL);
 	attribute(target, "dev", name);
 	attribute(target, "bus", "virtio");

@@ -120,8 +120,10 @@ static xmlNodePtr add_drive(xmlNodePtr devices, size_t i, const char *medium)
 	attribute(node, "device", "cdrom");
 	attribute(driver, "name", "qemu");
 	attribute(driver, "type", "raw");
-	if (medium[0])
+	if (medium[0]) {
 		attribute(child(node, "source", NULL), "file", medium);
+		(void)child(node, "backingStore", NULL); /* as for the cloud-init disk */
+	}
 	target = child(node, "target", NULL);
 	attribute(target, "dev", name);
 	attribute(target, "bus", "sata");
