@@ -213,6 +213,8 @@ void guest_health_event(struct guests *g, const struct hypervisor_event *ev)
 		restart(g, guest, "guest watchdog expired");
 	} else if (ev->kind == HYPERVISOR_REBOOTED) {
 		health_rebooted(&guest->health.state);
+	} else if (ev->kind == HYPERVISOR_SUSPENDED) {
+		guest->resume_until = USEC_INFINITY;
 	} else if (ev->kind == HYPERVISOR_PAUSED) { /* by a disk error or by pvpanic */
 		guest->health.next_examine = clock_boottime();
 		health_tick(&guest->health.state, false, clock_boottime());

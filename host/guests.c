@@ -142,6 +142,8 @@ static void resumed(struct guests *g, const struct hypervisor_event *ev)
 	if (ev->code == 0) {
 		if (ev->text[0])
 			log_error("vm %s: running without its network: %s", ev->vm, ev->text);
+		if (ev->was_suspended)
+			log_warning("vm %s: woken after it suspended itself; disable sleep in the guest", ev->vm);
 		if (guest && !guest->resumed)
 			log_info("vm %s: running", ev->vm);
 		if (guest)
@@ -260,6 +262,7 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 		break;
 	case HYPERVISOR_EXAMINED:
 	case HYPERVISOR_REBOOTED:
+	case HYPERVISOR_SUSPENDED:
 	case HYPERVISOR_WATCHDOG:
 		guest_health_event(g, ev);
 		break;

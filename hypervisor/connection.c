@@ -27,6 +27,8 @@ static void lifecycle_cb(virConnectPtr conn, virDomainPtr dom, int event, int de
 	(void)conn;
 	if (event == VIR_DOMAIN_EVENT_SUSPENDED)
 		tell(ctx, dom, HYPERVISOR_PAUSED);
+	if (event == VIR_DOMAIN_EVENT_PMSUSPENDED && detail == VIR_DOMAIN_EVENT_PMSUSPENDED_MEMORY)
+		tell(ctx, dom, HYPERVISOR_SUSPENDED);
 	if (event == VIR_DOMAIN_EVENT_SHUTDOWN && detail == VIR_DOMAIN_EVENT_SHUTDOWN_GUEST)
 		tell(ctx, dom, HYPERVISOR_POWERED_OFF);
 }
@@ -58,11 +60,14 @@ static void migration_cb(virConnectPtr conn KEDGE_UNUSED, virDomainPtr dom, cons
 static void look_for_paused(struct hypervisor *h)
 {
 	virDomainPtr *list = NULL;
-	int n = virConnectListAllDomains(h->conn, &list, VIR_CONNECT_LIST_DOMAINS_PAUSED);
+	int n = virConnectListAllDomains(h->conn, &list,
+					 VIR_CONNECT_LIST_DOMAINS_PAUSED | VIR_CONNECT_LIST_DOMAINS_OTHER);
 
 	for (int i = 0; i < n; i++) {
-		if (job_is_own(h, list[i]))
+		if (job_is_own(h, list[i])) {
 			tell(h, list[i], HYPERVISOR_PAUSED);
+			tell(h, list[i], HYPERVISOR_SUSPENDED); /* libvirt cannot distinguish them */
+		}
 		(void)virDomainFree(list[i]);
 	}
 	free(list);

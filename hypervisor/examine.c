@@ -35,6 +35,29 @@ const char *job_crash_reason(virDomainPtr dom)
 	return ret;
 }
 
+static bool has_succeeded(virDomainPtr dom, const char *command)
+{
+	char *response = NULL;
+	bool ret = virDomainQemuMonitorCommand(dom, command, &response, 0) == 0 && strstr(response, "\"return\"");
+
+	free(response);
+	return ret;
+}
+
+/* QEMU refuses the command in every other state, so it cannot continue a guest that is paused or has migrated (P1). */
+bool job_wake(virDomainPtr dom)
+{
+	int state = VIR_DOMAIN_NOSTATE;
+
+	(void)virDomainGetState(dom, &state, NULL, 0);
+	if (!has_succeeded(dom, "{\"execute\": \"system_wakeup\"}"))
+		return false;
+	/* If libvirt has missed the suspend, it reports a pause until it sees the guest resume. */
+	if (state == VIR_DOMAIN_PAUSED && has_succeeded(dom, "{\"execute\": \"stop\"}"))
+		(void)has_succeeded(dom, "{\"execute\": \"cont\"}");
+	return true;
+}
+
 static bool is_executing(virDomainPtr dom)
 {
 	int state;

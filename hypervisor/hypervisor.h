@@ -16,7 +16,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        15
+#define HYPERVISOR_VERSION        16
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -195,6 +195,7 @@ enum hypervisor_event_kind {
 			   */
 	HYPERVISOR_USB,   /* it has the available USB devices; or code and text. -EAGAIN: repeat the request */
 	HYPERVISOR_POWERED_OFF, /* by the guest, not by a signal; without gen */
+	HYPERVISOR_SUSPENDED,   /* to RAM, by the guest: resume() wakes it; without gen */
 	HYPERVISOR_TUNED,       /* code and text for the first field that could not be applied */
 	HYPERVISOR_ONLINE,      /* see use */
 };
@@ -205,6 +206,7 @@ struct hypervisor_event {
 	uint64_t gen;
 	int code;
 	enum health_result health;
+	bool was_suspended; /* RESUMED */
 	int32_t pid;
 	char accel[8];
 	char version[64]; /* READY: "QEMU 10.0.2, libvirt 11.3.0" */

@@ -348,9 +348,15 @@ void job_continue(struct hypervisor *h, virDomainPtr dom, struct hypervisor_even
 	(void)virDomainGetState(dom, &state, NULL, 0);
 	if (state == VIR_DOMAIN_RUNNING || job_crash_reason(dom)) /* a crashed guest stays paused for job_examine() */
 		return;
+	if (state == VIR_DOMAIN_PMSUSPENDED) {
+		ev->was_suspended = job_wake(dom); /* otherwise it is hibernating, and QEMU exits */
+		return;
+	}
 	if (!h->is_test)
 		cards_connect(h, dom, ev);
 	if (virDomainResume(dom) == 0) {
+		ev->was_suspended =
+			!h->is_test && job_wake(dom); /* during a migration, or while kedged was not running */
 		cards_announce_gateways(h, virDomainGetName(dom));
 		return;
 	}

@@ -37,6 +37,9 @@ bool job_is_own(const struct hypervisor *h, virDomainPtr dom);
 /* [any] Remove the OOM protection that QEMU inherits from kedged. */
 void job_reset_oom_score(int32_t pid);
 
+/* [worker] Wake a guest that has suspended itself to RAM. False: it had not. Only on the lane that also migrates it. */
+bool job_wake(virDomainPtr dom);
+
 /* [worker] Why QEMU has stopped the guest for good, or NULL. */
 const char *job_crash_reason(virDomainPtr dom);
 
