@@ -377,7 +377,7 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 		return 0;
 	if (kind_read_specs(&vm_kind, doc, false, &new, &m) < 0)
 		return refuse(e, where, vm, m.text);
-	new.hardware = is_latest ? VM_HARDWARE_LATEST : 0;
+	new.hardware = is_latest ? vm_hardware_latest(store_level(api->store)) : 0;
 	if (!said && has_lan) {
 		new.n_networks = 1;
 		(void)snprintf(new.networks[0].network, sizeof new.networks[0].network, LAN);

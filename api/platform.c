@@ -30,6 +30,7 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 					    .has_local_clock = strcmp(spec->clock, "local") == 0,
 					    .has_hyperv = spec->hyperv,
 					    .has_rng = spec->rng,
+					    .is_version_3 = spec->hardware >= VM_HARDWARE_ONE_SOCKET,
 					    .qos = qos_of(spec),
 					    .stays_off = strcmp(spec->on_shutdown, "stop") == 0,
 					    .n_boot = spec->n_boot_order,

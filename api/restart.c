@@ -134,6 +134,7 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 		const char *field, *argument;
 		bool is_wanted;
 	} signs[] = {
+		{"hardware", ",sockets=1,dies=1,", platform->is_version_3},
 		{"firmware", ",pflash0=", platform->is_uefi},
 		{"secure-boot", "property=secure,value=on", platform->has_secure_boot},
 		{"tpm", "\"driver\":\"tpm-crb\"", platform->has_tpm},

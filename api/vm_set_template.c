@@ -175,7 +175,7 @@ static void complete(const struct plan *plan, const struct msgpack_object *membe
 	const struct vm_set_spec *old = plan->old;
 
 	if (!unpack_key(member, "hardware"))
-		template->hardware = old ? old->template.hardware : VM_HARDWARE_LATEST;
+		template->hardware = old ? old->template.hardware : vm_hardware_latest(store_level(plan->api->store));
 	if (unpack_key(member, "networks"))
 		return;
 	if (old) {

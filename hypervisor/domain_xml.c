@@ -64,20 +64,56 @@ static void add_emulated_cpu(xmlNodePtr domain)
 	attribute(feature, "name", "la57");
 }
 
-/* x86-64-v2. libvirt's own check would trip over svm, which its definition of qemu64 has and QEMU's has not. */
-static void add_baseline_cpu(xmlNodePtr domain)
+static void add_cpu_features(xmlNodePtr cpu, const char *policy, const char *const *names)
 {
-	static const char *const required[] = {"cx16", "lahf_lm", "pni", "popcnt", "sse4.1", "sse4.2", "ssse3"};
-	xmlNodePtr cpu = child(domain, "cpu", NULL), feature;
+	for (; *names; names++) {
+		xmlNodePtr feature = child(cpu, "feature", NULL);
+
+		attribute(feature, "policy", policy);
+		attribute(feature, "name", *names);
+	}
+}
+
+/* What current microcode offers on the vendor's older CPUs too. A guest never migrates between vendors. */
+static const char *const *speculation_controls(void)
+{
+	static const char *const amd[] = {"ibpb", "virt-ssbd", NULL};
+#ifdef __x86_64__
+	static const char *const intel[] = {"spec-ctrl", "ssbd", "md-clear", NULL};
+
+	if (__builtin_cpu_is("intel"))
+		return intel;
+#endif
+	return amd;
+}
+
+/* x86-64-v2. libvirt's own check would trip over svm, which its definition of qemu64 has and QEMU's has not. Without
+ * the check, QEMU omits what the host lacks, so the additions of version 3 never prevent a start. */
+static void add_baseline_cpu(xmlNodePtr domain, bool is_version_3, bool is_kvm)
+{
+	static const char *const v2[] = {"cx16", "lahf_lm", "pni", "popcnt", "sse4.1", "sse4.2", "ssse3", NULL};
+	static const char *const crypto[] = {"aes", "pclmuldq", NULL}, *const nested[] = {"svm", NULL};
+	xmlNodePtr cpu = child(domain, "cpu", NULL);
 
 	attribute(cpu, "mode", "custom");
 	attribute(cpu, "check", "none");
 	attribute(child(cpu, "model", "qemu64"), "fallback", "forbid");
-	for (size_t i = 0; i <= ARRAY_LEN(required); i++) {
-		feature = child(cpu, "feature", NULL);
-		attribute(feature, "policy", i < ARRAY_LEN(required) ? "require" : "disable");
-		attribute(feature, "name", i < ARRAY_LEN(required) ? required[i] : "svm");
-	}
+	add_cpu_features(cpu, "require", v2);
+	add_cpu_features(cpu, "disable", nested);
+	if (is_version_3)
+		add_cpu_features(cpu, "require", crypto);
+	if (is_version_3 && is_kvm)
+		add_cpu_features(cpu, "require", speculation_controls());
+}
+
+/* Desktop editions of Windows use one or two sockets. The cores include those that can be hot-plugged. */
+static void add_topology(xmlNodePtr cpu, const struct hypervisor_vm *vm)
+{
+	xmlNodePtr topology = child(cpu, "topology", NULL);
+
+	number_attribute(topology, "sockets", 1);
+	number_attribute(topology, "cores", qos_all_vcpus(vm));
+	number_attribute(topology, "threads", 1);
 }
 
 /* ACPI and APIC: without them virtio disks hang in the guest, and the power button reaches nobody. */
@@ -88,7 +124,7 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	(void)child(features, "acpi", NULL);
 	(void)child(features, "apic", NULL);
 	if (vm->has_baseline_cpu) {
-		add_baseline_cpu(domain);
+		add_baseline_cpu(domain, vm->platform.is_version_3, is_kvm);
 	} else if (is_kvm) {
 		cpu = child(domain, "cpu", NULL);
 		attribute(cpu, "mode", "host-passthrough");
@@ -96,6 +132,8 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	} else {
 		add_emulated_cpu(domain);
 	}
+	if (vm->platform.is_version_3)
+		add_topology(find_child(domain, "cpu"), vm);
 	clock = child(domain, "clock", NULL);
 	attribute(clock, "offset", vm->platform.has_local_clock ? "localtime" : "utc");
 	platform_add_features(domain, features, clock, &vm->platform);

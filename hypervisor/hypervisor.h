@@ -99,8 +99,9 @@ struct hypervisor_use {
 struct hypervisor_platform {
 	bool is_compatible; /* SATA and e1000e instead of virtio */
 	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng;
-	bool stays_off; /* on-shutdown: stop */
-	size_t n_boot;  /* 0: the disk, then the CD-ROM */
+	bool is_version_3; /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
+	bool stays_off;    /* on-shutdown: stop */
+	size_t n_boot;     /* 0: the disk, then the CD-ROM */
 	enum hypervisor_boot boot[HYPERVISOR_BOOT_DEVICES];
 	size_t n_drives;
 	char media[VM_CDROMS_MAX][PATH_BYTES_MAX]; /* "": the drive is empty */

@@ -63,7 +63,7 @@ void platform_add_firmware(xmlNodePtr os, const struct hypervisor_platform *plat
 }
 
 /* Only those that do not prevent live migration. */
-static void add_hyperv(xmlNodePtr features, xmlNodePtr clock)
+static void add_hyperv(xmlNodePtr features, xmlNodePtr clock, bool is_version_3)
 {
 	static const char *const names[] = {"relaxed", "vapic", "spinlocks", "vpindex",
 					    "runtime", "synic", "stimer",    "ipi"};
@@ -72,8 +72,21 @@ static void add_hyperv(xmlNodePtr features, xmlNodePtr clock)
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		attribute(child(hyperv, names[i], NULL), "state", "on");
 	attribute(find_child(hyperv, "spinlocks"), "retries", "8191");
+	if (is_version_3) {
+		attribute(child(hyperv, "tlbflush", NULL), "state", "on");
+		attribute(child(find_child(hyperv, "stimer"), "direct", NULL), "state", "on");
+	}
 	attribute(timer, "name", "hypervclock");
 	attribute(timer, "present", "yes");
+}
+
+/* Desktop systems sleep when they are idle. Windows stays awake without these states, but Linux then suspends to idle,
+ * which the host cannot see; from suspend to RAM it is woken. Not every OVMF supports that together with SMM. */
+static bool hides_sleep_states(const struct hypervisor_platform *platform)
+{
+	if (platform->is_version_3)
+		return platform->has_hyperv || platform->has_secure_boot;
+	return platform_is_graphical(platform);
 }
 
 void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr clock,
@@ -84,12 +97,12 @@ void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr cl
 	if (platform->has_secure_boot)
 		attribute(child(features, "smm", NULL), "state", "on");
 	if (platform->has_hyperv)
-		add_hyperv(features, clock);
+		add_hyperv(features, clock, platform->is_version_3);
 	if (platform->is_compatible)
 		(void)child(domain, "description", PLATFORM_COMPATIBLE);
-	if (!platform_is_graphical(platform))
+	if (!hides_sleep_states(platform))
 		return;
-	pm = child(domain, "pm", NULL); /* desktop systems go to sleep when they are idle */
+	pm = child(domain, "pm", NULL);
 	attribute(child(pm, "suspend-to-mem", NULL), "enabled", "no");
 	attribute(child(pm, "suspend-to-disk", NULL), "enabled", "no");
 }

@@ -55,6 +55,7 @@ struct field {
 	const char *example;
 	const char *const *choices; /* ENUM, URL: NULL-terminated */
 	uint32_t level;             /* the cluster feature level that a value other than the default requires */
+	const uint32_t *levels;     /* U32, optional: instead, the level for each value up to @max */
 	size_t offset, size;        /* of the member */
 	size_t count;               /* LIST, NAMES, MAP: where it stands how many there are */
 	uint64_t min, max;          /* of a number, or how many a list may have */

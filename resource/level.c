@@ -16,25 +16,31 @@ bool value_is_used(const struct field *f, const void *spec)
 	return false;
 }
 
-static void find_highest(const struct kind *k, const void *spec, const struct field **highest)
+static uint32_t level_of(const struct field *f, const void *spec)
+{
+	if (f->levels && MEMBER_AT(uint32_t, spec, f->offset) <= f->max)
+		return f->levels[MEMBER_AT(uint32_t, spec, f->offset)];
+	return f->level;
+}
+
+static void find_highest(const struct kind *k, const void *spec, uint32_t *level, const char **field)
 {
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
-		if (f->level > (*highest ? (*highest)->level : 0) && value_is_used(f, spec))
-			*highest = f;
+		if (level_of(f, spec) > *level && value_is_used(f, spec)) {
+			*level = level_of(f, spec);
+			*field = f->name;
+		}
 		if (f->type == FIELD_GROUP)
-			find_highest(f->of, &MEMBER_AT(char, spec, f->offset), highest);
+			find_highest(f->of, &MEMBER_AT(char, spec, f->offset), level, field);
 		for (uint32_t i = 0; f->type == FIELD_LIST && i < MEMBER_AT(uint32_t, spec, f->count); i++)
-			find_highest(f->of, ITEM_AT(f, spec, i), highest);
+			find_highest(f->of, ITEM_AT(f, spec, i), level, field);
 	}
 }
 
 uint32_t kind_level(const struct kind *k, const void *spec, const char **ret_field)
 {
-	const struct field *highest = NULL;
+	uint32_t level = 0;
 
-	find_highest(k, spec, &highest);
-	if (!highest)
-		return 0;
-	*ret_field = highest->name;
-	return highest->level;
+	find_highest(k, spec, &level, ret_field);
+	return level;
 }

@@ -127,7 +127,11 @@ struct boot_device {
 };
 
 #define VM_HARDWARE_FIXED_LAYOUT 2 /* the first hardware version with reserved NIC slots and a network-config */
-#define VM_HARDWARE_LATEST       2
+#define VM_HARDWARE_ONE_SOCKET   3 /* the first whose vCPUs are cores; docs/guides/vms.md lists its other changes */
+#define VM_HARDWARE_LATEST       3
+
+/* [any] The hardware version of a new VM at the cluster feature level @level. */
+uint32_t vm_hardware_latest(uint32_t level);
 
 struct vm_spec {
 	uint64_t said;

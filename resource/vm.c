@@ -138,6 +138,20 @@ static const struct kind boot_device_kind = {"boot-device", "a boot device", "a 
 					     FIELDS(boot_device_fields)};
 #undef S
 
+static const uint32_t hardware_levels[VM_HARDWARE_LATEST + 1] = {
+	[VM_HARDWARE_FIXED_LAYOUT] = FEATURE_GUEST_CONFIG,
+	[VM_HARDWARE_ONE_SOCKET] = FEATURE_CPU_TOPOLOGY,
+};
+
+uint32_t vm_hardware_latest(uint32_t level)
+{
+	uint32_t version = VM_HARDWARE_LATEST;
+
+	while (hardware_levels[version] > level)
+		version--;
+	return version;
+}
+
 #define PLATFORM .in_specs = true, .level = FEATURE_PLATFORM
 
 #define S struct vm_spec
@@ -161,7 +175,7 @@ static const struct field vm_fields[] = {
 	{"hardware",
 	 "the virtual hardware version; if omitted, a new VM gets the latest and an existing VM keeps its version",
 	 U32(hardware), .min = 1, .max = VM_HARDWARE_LATEST, .preset = "1", .in_specs = true, .stays = true,
-	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG},
+	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .levels = hardware_levels},
 	{"devices", "compatible provides SATA disks and Intel e1000e NICs, for guests without virtio drivers",
 	 ENUM(devices, "virtio", "compatible"), .preset = "virtio", PLATFORM, .counts = COUNTS_NEXT_START},
 	{"firmware", "if omitted, a new VM gets uefi if its image requires it, and an existing VM keeps its firmware",
