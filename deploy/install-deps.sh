@@ -35,7 +35,7 @@ build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
 backported_sources='src:libvirt src:qemu src:raft src:ipxe src:seabios'
-build_backports=(libraft-dev libvirt-dev)
+build_backports=(libraft-dev libvirt-dev python3-virt-firmware)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
 	ovmf swtpm swtpm-tools)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)

@@ -1,6 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 pkg_check_modules(NBD REQUIRED IMPORTED_TARGET libnbd>=1.14)
 pkg_check_modules(SECCOMP REQUIRED IMPORTED_TARGET libseccomp>=2.5)
-kedge_library(firmware_parts SOURCES flash.c state.c stream.c tpm.c LINK kedge_base PkgConfig::NBD PkgConfig::SECCOMP)
+
+# Microsoft's certificates are compiled in, so that nodes need no Python.
+set(KEDGE_UEFI_CERTS /usr/lib/python3/dist-packages/virt/firmware/certs CACHE PATH "virt-firmware's certificates")
+set(arrays "")
+foreach(name MicrosoftCorporationKEK2KCA2023 WindowsUEFICA2023 MicrosoftUEFICA2023)
+  set(pem ${KEDGE_UEFI_CERTS}/${name}.pem)
+  if(NOT EXISTS ${pem})
+    message(FATAL_ERROR "${pem} is missing; install python3-virt-firmware with deploy/install-deps.sh build")
+  endif()
+  execute_process(COMMAND sed -n "/^-----BEGIN/,/^-----END/{/^-/!p}" ${pem} COMMAND base64 -di
+    OUTPUT_FILE ${CMAKE_CURRENT_BINARY_DIR}/${name}.der COMMAND_ERROR_IS_FATAL ANY)
+  file(READ ${CMAKE_CURRENT_BINARY_DIR}/${name}.der bytes HEX)
+  string(REGEX REPLACE "(..)" "0x\\1," bytes ${bytes})
+  string(APPEND arrays "static const unsigned char ${name}[] = {${bytes}};\n")
+endforeach()
+file(CONFIGURE OUTPUT uefi_certificates.h CONTENT "${arrays}")
+
+kedge_library(firmware_parts SOURCES enroll.c flash.c state.c stream.c tpm.c
+  LINK kedge_base PkgConfig::NBD PkgConfig::SECCOMP)
+target_include_directories(kedge_firmware_parts SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 kedge_program(kedge-firmware SOURCES main.c LINK kedge_firmware_parts)
 kedge_install_beside(kedge-firmware)

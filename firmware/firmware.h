@@ -34,6 +34,11 @@ int state_flush(struct state *s, struct err *e) KEDGE_MUST_CHECK;
 /* Atomic and durable. */
 int state_write_tpm(struct state *s, const uint8_t *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
 
+/* ---- enroll.c: secure boot keys. */
+
+/* Add each of Microsoft's 2023 CAs that is missing and whose predecessor is trusted. Only before the guest runs. */
+int enroll_2023_authorities(struct state *s, struct err *e) KEDGE_MUST_CHECK;
+
 /* ---- flash.c: an NBD server for QEMU's flash device. A negative result ends the connection. */
 
 int flash_negotiate(int fd, size_t bytes) KEDGE_MUST_CHECK;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge-firmware [--uid=UID] secure|insecure|incoming NBD-SOCKET VOLUME TEMPLATE LOCK VARIABLES-SOCKET [TPM-SOCKET]
+ * kedge-firmware [--uid=UID] MODE NBD-SOCKET VOLUME TEMPLATE LOCK VARIABLES-SOCKET [TPM-SOCKET]
  *
+ * MODE is insecure, secure, secure-2023 (which also enrolls the 2023 CAs) or incoming.
  * UID is the user of the guest's QEMU; without it, or with 0, guests share a user.
  * Exits with 0 once its detached child is ready for QEMU, or prints one line. The child exits with QEMU. */
 #include "firmware/firmware.h"
@@ -95,7 +96,9 @@ static int load(struct process *p, char **argv, struct err *e)
 	}
 	rc = state_load(&p->state, argv[ARG_TEMPLATE], e);
 	p->flash_bytes = p->state.variables.len;
-	return rc < 0 ? rc : state_set_secure_boot(&p->state, strcmp(argv[ARG_MODE], "secure") == 0, e);
+	if (rc == 0 && strcmp(argv[ARG_MODE], "secure-2023") == 0)
+		rc = enroll_2023_authorities(&p->state, e);
+	return rc < 0 ? rc : state_set_secure_boot(&p->state, strcmp(argv[ARG_MODE], "insecure") != 0, e);
 }
 
 static int prepare(struct process *p, char **argv, struct err *e)

@@ -114,7 +114,8 @@ void firmware_remove_sockets(const struct domain_place *place)
 bool firmware_start(struct hypervisor *h, const struct hypervisor_vm *vm, bool is_incoming, struct domain_place *place,
 		    struct hypervisor_event *ev)
 {
-	const char *cold = vm->platform.has_secure_boot ? "secure" : "insecure";
+	const char *secure = vm->platform.is_version_3 ? "secure-2023" : "secure";
+	const char *cold = vm->platform.has_secure_boot ? secure : "insecure";
 	char lock[RUN_PATH_MAX], uid[24];
 	const char *const argv[] = {h->config.firmware_program,
 				    uid,
