@@ -4,8 +4,10 @@
 #include "hypervisor/cpu.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
-#define REMEDY "; set cpu: baseline and restart the VM"
+#define REMEDY        "; set cpu: baseline and restart the VM"
+#define TSC_TOLERANCE 200 /* one part in so many: identical hosts calibrate slightly different frequencies */
 
 static bool has_same(const json_t *a, const json_t *b, const char *key)
 {
@@ -23,6 +25,19 @@ static bool is_same_word(const json_t *a, const json_t *b)
 {
 	return has_same(a, b, "cpuid-input-eax") && has_same(a, b, "cpuid-input-ecx") &&
 	       has_same(a, b, "cpuid-register");
+}
+
+/* QEMU only warns, and the guest's time stamp counter would change its rate. */
+static int compare_tsc(const json_t *source, const json_t *target, struct err *e)
+{
+	long long needed = number_of(source, "tsc_hz"), offered = number_of(target, "tsc_hz");
+
+	if (needed <= 0 || offered <= 0 || json_is_true(json_object_get(target, "scales_tsc")) ||
+	    llabs(needed - offered) <= needed / TSC_TOLERANCE)
+		return 0;
+	return err_set(e, -ENOTSUP,
+		       "the CPU cannot scale its TSC from %lld to %lld MHz; the VM can only be restarted there",
+		       offered / 1000000, needed / 1000000);
 }
 
 int cpu_compare(const json_t *source, const json_t *target, struct err *e)
@@ -43,5 +58,5 @@ int cpu_compare(const json_t *source, const json_t *target, struct err *e)
 				       (unsigned long long)missing,
 				       (unsigned long long)number_of(word, "cpuid-input-eax"));
 	}
-	return 0;
+	return compare_tsc(source, target, e);
 }

@@ -7,6 +7,7 @@
 #include "hypervisor/cpu.h"
 #include "hypervisor/incoming_xml.h"
 #include "hypervisor/jobs.h"
+#include "hypervisor/probe.h"
 
 #include <errno.h>
 #include <libvirt/libvirt-qemu.h>
@@ -100,16 +101,19 @@ bool migrate_is_idle(virDomainPtr dom)
 
 static json_t *cpu_of(virDomainPtr dom, struct err *e)
 {
-	json_t *cpus = ask(dom, "query-cpus-fast", NULL, e), *vendor, *words;
+	json_t *cpus = ask(dom, "query-cpus-fast", NULL, e), *vendor, *words, *tsc;
 	const char *path = text_in(json_array_get(cpus, 0), "qom-path");
 
 	if (!cpus)
 		return NULL;
 	vendor = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "vendor"), e);
 	words = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "feature-words"), e);
+	tsc = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "tsc-frequency"), NULL);
 	json_decref(cpus);
 	if (vendor && words)
-		return json_pack("{s:o, s:o}", "vendor", vendor, "words", words);
+		return json_pack("{s:o, s:o, s:o*, s:b}", "vendor", vendor, "words", words, "tsc_hz", tsc, "scales_tsc",
+				 json_integer_value(tsc) > 0 && probe_tsc_scaling());
+	json_decref(tsc);
 	json_decref(vendor);
 	json_decref(words);
 	return NULL;

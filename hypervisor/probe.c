@@ -6,8 +6,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <linux/kvm.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #define BOOT_ID_BYTES_MAX 64
@@ -120,6 +122,16 @@ bool probe_device(char *why, size_t size)
 	}
 	(void)close(fd);
 	return true;
+}
+
+bool probe_tsc_scaling(void)
+{
+	int fd = open("/dev/kvm", O_RDWR | O_CLOEXEC);
+	bool ret = fd >= 0 && ioctl(fd, KVM_CHECK_EXTENSION, KVM_CAP_TSC_CONTROL) > 0;
+
+	if (fd >= 0)
+		(void)close(fd);
+	return ret;
 }
 
 bool probe_kvm(const struct probe *p, char *why, size_t size)

@@ -19,6 +19,9 @@ struct probe {
 /* [worker] Can /dev/kvm be opened? */
 bool probe_device(char *why, size_t size);
 
+/* [worker] Can KVM give a guest another TSC frequency than the host's? */
+bool probe_tsc_scaling(void);
+
 /* [worker] Can guests run by KVM here? Opens /dev/kvm, then boots a kernel. False: @why says why not. */
 bool probe_kvm(const struct probe *p, char *why, size_t size);
 
