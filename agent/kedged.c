@@ -23,6 +23,8 @@
 #define RESERVED_DESCRIPTORS 20
 #define DESCRIPTORS_MAX      65536
 #define GUARD_PATIENCE       (5 * USEC_PER_SEC)
+#define THAW_PATIENCE        (40 * USEC_PER_SEC) /* at a stop; a freeze may take 30 s */
+#define THAW_STOP_TIMEOUT    "EXTEND_TIMEOUT_USEC=50000000"
 #define WORKERS              "48" /* more than all uploads, jobs, pushes and notifications together */
 
 _Noreturn void agent_fatal(void *ctx, const char *why)
@@ -169,12 +171,18 @@ static void timer_cb(uv_timer_t *timer)
 	(void)timer; /* the turn itself is check_cb() */
 }
 
+static void stop(struct agent *agent);
+
 static void check_cb(uv_check_t *check)
 {
 	struct agent *agent = check->data;
 	usec_t now = clock_boottime();
 	bool has_more;
 
+	if (agent->stop_by && (!marks_wind_down(agent->marks) || now >= agent->stop_by)) {
+		stop(agent);
+		return;
+	}
 	notify_alive(now);
 	store_hold(agent->store);
 	guard_link_step(agent->guard);
@@ -186,7 +194,8 @@ static void check_cb(uv_check_t *check)
 	pki_step(agent->pki);
 	if (!self_is_out(agent))
 		volumes_step(agent->volumes);
-	marks_step(agent->marks);
+	if (!agent->stop_by)
+		marks_step(agent->marks);
 	disk_streams_step(&agent->api);
 	images_step(agent->images);
 	backups_step(agent->api.backups);
@@ -259,16 +268,9 @@ static void close_rooms(struct agent *agent)
 	volumes_close(agent->volumes);
 }
 
-static void signal_cb(uv_signal_t *handle, int number)
+static void stop(struct agent *agent)
 {
-	struct agent *agent = handle->data;
-
-	if (agent->stopping)
-		_exit(EXIT_FATAL);
 	agent->stopping = true;
-	notify_say("STOPPING=1");
-	log_info("signal %d: stopping%s", number,
-		 agent->is_witness ? "" : "; VMs keep running until the lease expires");
 	uv_close((uv_handle_t *)&agent->check, NULL);
 	uv_close((uv_handle_t *)&agent->timer, NULL);
 	for (size_t i = 0; i < ARRAY_LEN(agent->signals); i++)
@@ -279,6 +281,25 @@ static void signal_cb(uv_signal_t *handle, int number)
 		close_rooms(agent);
 	consensus_close(agent->consensus, part_closed_cb, agent);
 	net_close(agent->net, part_closed_cb, agent);
+}
+
+/* A thaw can take longer than the lease, so the loop keeps running meanwhile. A second signal ends the wait. */
+static void signal_cb(uv_signal_t *handle, int number)
+{
+	struct agent *agent = handle->data;
+
+	if (agent->stopping)
+		_exit(EXIT_FATAL);
+	notify_say("STOPPING=1");
+	log_info("signal %d: stopping%s", number,
+		 agent->is_witness ? "" : "; VMs keep running until the lease expires");
+	if (agent->is_witness || agent->stop_by || !marks_wind_down(agent->marks)) {
+		stop(agent);
+		return;
+	}
+	log_info("waiting for guests to thaw their file systems");
+	notify_say(THAW_STOP_TIMEOUT);
+	agent->stop_by = clock_boottime() + THAW_PATIENCE;
 }
 
 static void release(struct agent *agent)

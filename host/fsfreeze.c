@@ -30,7 +30,8 @@ struct fsfreeze {
 	char vm[NAME_BYTES_MAX];
 	uint64_t gen;
 	enum step step;
-	bool is_busy; /* the step has begun */
+	bool is_busy;        /* the step has begun */
+	bool is_unreachable; /* the guest could not run at the last attempt */
 	bool wants_thaw, has_handle;
 	unsigned confirmations;
 	usec_t retry_at, retry_after;
@@ -160,6 +161,7 @@ static void call_agent(struct fsfreeze *f)
 						: COMMAND("status");
 
 	f->is_busy = guests_call_agent(f->all->guests, f->vm, f->gen, command, response_cb, f);
+	f->is_unreachable = !f->is_busy;
 }
 
 /* ---- steps ---- */
@@ -313,6 +315,17 @@ void fsfreezes_recover(struct fsfreezes *all)
 			log_info("vm %s: thawing its file systems after an interrupted backup", f->vm);
 	}
 	(void)closedir(directory);
+}
+
+bool fsfreezes_thaw(struct fsfreezes *all)
+{
+	bool is_pending = false;
+
+	for (struct fsfreeze *f = all->list; f; f = f->next) {
+		fsfreeze_thaw(f);
+		is_pending |= is_noted(f) && !f->is_unreachable;
+	}
+	return is_pending;
 }
 
 void fsfreezes_close(struct fsfreezes *all)

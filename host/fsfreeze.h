@@ -33,6 +33,8 @@ void fsfreezes_recover(struct fsfreezes *all);
 void fsfreezes_step(struct fsfreezes *all, usec_t now);
 /* Append to @ret the VMs whose thaw has failed and is being repeated, each followed by a space. */
 void fsfreezes_unthawed(const struct fsfreezes *all, char *ret, size_t size);
+/* Thaw all guests. Returns whether one that can run may still be frozen. */
+bool fsfreezes_thaw(struct fsfreezes *all);
 /* Queue a last thaw where one is due; guests_close() sends it. Its outcome is unknown, so the note stays. All handles
  * must have been put. */
 void fsfreezes_close(struct fsfreezes *all);

@@ -59,7 +59,6 @@ bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const cha
 		return false;
 	if (!cb) {
 		g->ops->agent(g->hypervisor, vm, command, HYPERVISOR_LAST_TICKET);
-		g->has_last_command = true;
 		return true;
 	}
 	q = xcalloc(1, sizeof *q);

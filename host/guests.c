@@ -555,7 +555,7 @@ void guests_freeze(struct guests *g, size_t slot)
 
 bool guests_close(struct guests *g)
 {
-	usec_t timeout = g->list && !g->has_last_command ? CLOSE_TIMEOUT_WITH_GUESTS : CLOSE_TIMEOUT;
+	usec_t timeout = g->list ? CLOSE_TIMEOUT_WITH_GUESTS : CLOSE_TIMEOUT;
 	bool is_closed = true;
 
 	guests_agent_close(g);

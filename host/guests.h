@@ -104,8 +104,8 @@ struct msgpack_object;
 void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
 		      const struct msgpack_object *params);
 /* [loop] The same for kedged's own commands to generation @gen of @vm. @cb gets the JSON response, or NULL and the
- * reason; it is not called after guests_close(). Without @cb, guests_close() still sends the command, and waits
- * some seconds for it. False: the guest cannot run now, and nothing was sent. */
+ * reason; it is not called after guests_close(). Without @cb, guests_close() still sends the command if the
+ * agent is idle. False: the guest cannot run now, and nothing was sent. */
 typedef void (*guests_agent_cb)(void *ctx, const char *response, const char *reason);
 bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
 		       void *ctx);

@@ -135,7 +135,6 @@ struct guests {
 	struct question *questions; /* to agents inside guests */
 	struct screen *screens;
 	uint64_t tickets;
-	bool has_last_command; /* for a guest agent; guests_close() waits for it */
 	guests_migration_cb migration_cb;
 	void *migration_ctx;
 };

@@ -388,6 +388,11 @@ void marks_step(struct marks *m)
 	}
 }
 
+bool marks_wind_down(struct marks *m)
+{
+	return fsfreezes_thaw(&m->freezes);
+}
+
 struct marks *marks_close(struct marks *m)
 {
 	if (!m)

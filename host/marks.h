@@ -95,6 +95,9 @@ void marks_info(const struct marks *m, struct peer_node_info *ret);
 /* Once per loop iteration, after volumes_step(). */
 void marks_step(struct marks *m);
 
+/* Instead of marks_step() once kedged is about to stop: only thaw. Returns whether that is still in progress. */
+bool marks_wind_down(struct marks *m);
+
 /* Fail the marks in progress; call it before volumes_close() and guests_close(). NULL is allowed; returns NULL. */
 struct marks *marks_close(struct marks *m);
 
