@@ -118,11 +118,11 @@ static int prepare_cb(struct task *t, void *arg)
 
 /* ---- the process ---- */
 
-/* The process inherits neither descriptors nor the environment. */
+/* The process inherits neither descriptors nor the environment, except for the sign of the service's sandbox. */
 static int spawn(struct operation *op, struct err *e)
 {
-	char path[PATH_BYTES_MAX];
-	char *const argv[] = {path, NULL}, *const environment[] = {NULL};
+	char path[PATH_BYTES_MAX], managed[] = "KEDGE_MANAGED=1";
+	char *const argv[] = {path, NULL}, *const environment[] = {getenv("KEDGE_MANAGED") ? managed : NULL, NULL};
 	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attributes;
 	int pair[2], rc = spawn_beside(REPOSITORY_PROGRAM, path, e);

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <mntent.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -19,17 +20,81 @@
 #define DEPTH_MAX      3 /* of directories below a cluster's: VM/data/00 */
 #define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
+/* ---- the sandbox of kedged.service ---- */
+
+static const char *const writable[] = {"/var/backups/kedge", "/mnt", "/media", "/srv", NULL};
+static const char *const hidden[] = {"/home", "/root", "/run/user", "/tmp", "/var/tmp", NULL};
+
+static bool is_sandboxed(void)
+{
+	return getenv("KEDGE_MANAGED") != NULL;
+}
+
+static bool is_below(const char *path, const char *const *directories)
+{
+	for (; *directories; directories++) {
+		size_t n = strlen(*directories);
+
+		if (strncmp(path, *directories, n) == 0 && (!path[n] || path[n] == '/'))
+			return true;
+	}
+	return false;
+}
+
+/* The service's own /tmp is writable, but is erased when it stops. */
+static bool is_substitute(int directory)
+{
+	struct stat own, other;
+
+	for (const char *const *path = hidden; is_sandboxed() && *path; path++)
+		if (fstat(directory, &own) == 0 && stat(*path, &other) == 0 && own.st_dev == other.st_dev &&
+		    own.st_ino == other.st_ino)
+			return true;
+	return false;
+}
+
+/* In the sandbox, each writable directory looks like a mount point. */
+static bool is_mounted_on_host(const char *directory)
+{
+	FILE *table = setmntent("/proc/1/mounts", "re");
+	char *real = realpath(directory, NULL), line[4 * PATH_BYTES_MAX];
+	bool ret = !table || !real;
+	struct mntent entry;
+
+	while (!ret && getmntent_r(table, &entry, line, sizeof line))
+		ret = strcmp(entry.mnt_dir, real) == 0;
+	if (table)
+		(void)endmntent(table);
+	free(real);
+	return ret;
+}
+
+static int outside_sandbox(const char *url, struct err *e)
+{
+	return err_set(e, -EACCES,
+		       "the directory is outside kedged's sandbox; on each node, add BindPaths=-%s with `systemctl "
+		       "edit kedged` and restart it",
+		       url);
+}
+
+/* ---- files ---- */
+
 static int fail(const struct target *t, const char *verb, const char *name, int error, struct err *e)
 {
 	const char *remedy = "";
 	int code = -EIO;
 
+	if (error == EROFS && is_sandboxed() && !is_below(t->location->url, writable))
+		return outside_sandbox(t->location->url, e);
 	if (error == ENOENT) {
 		code = -ENOENT;
 	} else if (error == ENOSPC || error == EDQUOT) {
 		code = -ENOSPC;
 		remedy = "; free space there or shorten the retention";
-	} else if (error == EACCES || error == EPERM || error == EROFS) {
+	} else if (error == EROFS) {
+		code = -EACCES;
+		remedy = "; mount it writable";
+	} else if (error == EACCES || error == EPERM) {
 		code = -EACCES;
 		remedy = "; the repository must be writable for user ID 65534";
 	}
@@ -283,6 +348,8 @@ static bool is_unmounted(const char *directory)
 {
 	struct statx st;
 
+	if (is_sandboxed() && !is_mounted_on_host(directory))
+		return true;
 	return statx(AT_FDCWD, directory, 0, 0, &st) == 0 && st.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT &&
 	       !(st.stx_attributes & STATX_ATTR_MOUNT_ROOT);
 }
@@ -319,9 +386,15 @@ int target_directory_open(struct target *t, bool creates, struct err *e)
 	if (url[0] != '/')
 		return err_set(e, -EINVAL, "directory '%s' is not an absolute path", url);
 	t->directory = open(url, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (t->directory < 0 && is_sandboxed() && is_below(url, hidden))
+		return outside_sandbox(url, e);
 	if (t->directory < 0)
 		return err_set(e, errno == ENOENT ? -ENOENT : -EIO, "cannot open directory %s: %s; is it mounted?", url,
 			       strerror(errno));
+	if (is_substitute(t->directory))
+		return err_set(e, -EACCES,
+			       "kedged's sandbox replaces %s by a temporary directory; use one below /mnt or /srv",
+			       url);
 	if (check_mounts(url, e) < 0)
 		return -ENOENT;
 	memcpy(path, t->location->path, sizeof path);
