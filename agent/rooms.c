@@ -227,13 +227,14 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 		struct hypervisor_platform platform;
 		struct vm_spec spec;
 
-		restart_explain(&args, vm, guests_live_size(agent->guests, vm->spec.name, vm->gen),
-				missing ? NULL : disks, missing ? 0 : n,
-				cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
+		platform_cb(ctx, vm->spec.name, &platform);
+		restart_explain(
+			&args, vm,
+			restart_live_size(vm, &platform.qos, guests_live_size(agent->guests, vm->spec.name, vm->gen)),
+			missing ? NULL : disks, missing ? 0 : n, cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
 		restart_add(ret, missing);
 		restart_add(ret, guests_qos_problem(agent->guests, vm->spec.name, vm->gen));
 		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));
-		platform_cb(ctx, vm->spec.name, &platform);
 		restart_explain_platform(&args, &platform, ret);
 		if (guests_use_kvm(agent->guests))
 			restart_explain_emulation(&args, ret);

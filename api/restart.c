@@ -39,6 +39,15 @@ static uint64_t mib_of(uint64_t kib)
 	return (kib + 1023) >> 10;
 }
 
+struct vm_size restart_live_size(const struct store_vm *vm, const struct hypervisor_qos *qos, struct vm_size measured)
+{
+	if (qos->max_vcpus && !measured.vcpus)
+		measured.vcpus = vm->spec.vcpus;
+	if (qos->max_memory && !measured.memory_bytes)
+		measured.memory_bytes = vm->spec.memory_bytes;
+	return measured;
+}
+
 static void compare_size(const struct buf *args, const struct store_vm *vm, struct vm_size live,
 			 char ret[REASON_BYTES_MAX])
 {

@@ -15,6 +15,10 @@
 void restart_explain(const struct buf *args, const struct store_vm *vm, struct vm_size live,
 		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX]);
 
+/* [any] @live for the above. The arguments omit what was hot-plugged, so a resizable guest needs no restart before it
+ * has been @measured. */
+struct vm_size restart_live_size(const struct store_vm *vm, const struct hypervisor_qos *qos, struct vm_size measured);
+
 /* [any] Add @what to such a @text, unless it is NULL or empty. */
 void restart_add(char text[REASON_BYTES_MAX], const char *what);
 
