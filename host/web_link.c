@@ -20,6 +20,7 @@
 #define RETRY_MAX          (30 * USEC_PER_SEC)
 #define ECHO_EVERY         USEC_PER_SEC
 #define ECHOES             10 /* intervals without a response, until it counts as hung */
+#define ECHOES_STARVED     60 /* the same while it is starting, or waits for a CPU */
 #define DATAGRAMS_PER_TURN 8
 #define TURN_TIME          (2 * USEC_PER_MS) /* one more call may begin just before it is over */
 #define BACKLOG_BYTES_MAX  (8u << 20)        /* of unsent replies; beyond it, calls wait */
@@ -29,7 +30,8 @@ struct channel {
 	uv_poll_t control_poll, stream_poll;
 	unsigned handles;
 	int control;
-	int pidfd; /* -1: unknown */
+	int pidfd;   /* -1: unknown */
+	int32_t pid; /* 0: it has not responded yet */
 	struct web_pipe pipe;
 	int events;       /* that stream_poll waits for */
 	bool is_readable; /* as last polled */
@@ -207,8 +209,10 @@ static void echo_came(struct web_link *l, const struct web_echo *echo)
 {
 	struct channel *c = l->channel;
 
-	if (c->pidfd < 0 && echo->pid > 1 && echo->pid <= INT32_MAX)
-		c->pidfd = process_open_program((int32_t)echo->pid, WEB_PROGRAM);
+	if (c->pidfd < 0 && echo->pid > 1 && echo->pid <= INT32_MAX) {
+		c->pid = (int32_t)echo->pid;
+		c->pidfd = process_open_program(c->pid, WEB_PROGRAM);
+	}
 	if (echo->setup && !c->setup)
 		log_info("HTTP is on: " WEB_PROGRAM " is process %llu", (unsigned long long)echo->pid);
 	if (echo->setup)
@@ -241,6 +245,18 @@ static int read_echoes(struct web_link *l)
 	return 0;
 }
 
+static bool is_runnable(int32_t pid)
+{
+	struct buf text = {0};
+	char path[32];
+	bool ret;
+
+	(void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+	ret = file_read(path, 4096, &text, NULL) == 0 && text.len > 0 && memmem(text.data, text.len, ") R ", 4);
+	buf_free(&text);
+	return ret;
+}
+
 /* Counted in kedged's own turns, so that its own stall blames nobody. */
 static bool is_hung(struct channel *c, usec_t now)
 {
@@ -252,7 +268,7 @@ static bool is_hung(struct channel *c, usec_t now)
 	}
 	if (c->owes_echo)
 		c->owes_echo = send_datagram(c->control, &web_echo_type, &(struct web_echo){.number = c->echo}, -1) < 0;
-	return c->silent >= ECHOES;
+	return c->silent >= ECHOES_STARVED || (c->silent >= ECHOES && c->pid && !is_runnable(c->pid));
 }
 
 static bool is_backlogged(const struct channel *c)
