@@ -84,6 +84,17 @@ def units(lab: Lab, *_: str) -> None:
     assert "kedge" not in said, said
 
 
+def host_integration(lab: Lab, *_: str) -> None:
+    """What a container can show of it; tests/kvm.py has the effects."""
+    m = lab.machines[3]
+    for unit, name, value in (("kedged", "After", "kedge-modules.service"), ("kedged", "DeviceAllow", "/dev/char/10:232"),
+                              ("kedged", "CapabilityBoundingSet", "cap_sys_nice"),
+                              ("kedge-guests", "After", "libvirt-guests.service")):
+        assert value in m.sh("systemctl show -p %s %s" % (name, unit)), (unit, name)
+    m.sh("rm -r /run/libvirt && systemctl restart kedged && test -d /run/libvirt")
+    wait_for(lambda: is_well(m), 60, "kedged has started without /run/libvirt")
+
+
 def start_guest(lab, *_):
     n1 = lab.machines[1]
     for name in ("vmlinuz", "initrd.img"):
@@ -279,8 +290,8 @@ def libvirtd(lab: Lab, *_: str) -> None:
     wait_for(m.qemu, 40, "it runs anew")
 
 
-SHORT = (form, download, follow_git, serve_web, start_guest, back_up, support_bundle, restart_all, upgrade_all,
-         reboot_all, switch_off, pull_plug, shut_down_site, encrypt)
+SHORT = (form, host_integration, download, follow_git, serve_web, start_guest, back_up, support_bundle, restart_all,
+         upgrade_all, reboot_all, switch_off, pull_plug, shut_down_site, encrypt)
 ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, back_up, restart, upgrade,
        reboot_all, switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 

@@ -1,7 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Freezing through the real qemu-guest-agent, with a mounted ext4 file system. e2fsprogs is the witness."""
+"""Freezing through the real qemu-guest-agent, with a mounted ext4 file system. e2fsprogs is the witness.
+
+The guest has Debian's kernel, so it also serves to test suspend to RAM.
+"""
 import os
+import pathlib
 import signal
 import subprocess
 
@@ -13,7 +17,6 @@ from test_backups import alerts
 HOOK = """#!/bin/sh
 size=$(cat /sys/block/vda/size)
 echo "hook=$1" >/dev/ttyS0
-if rm "/slow-$1"; then sleep 1; fi
 if rm "/hold-$1"; then
     while [ "$(cat /sys/block/vda/size)" = "$size" ]; do sleep 0.2; done
 fi
@@ -114,22 +117,26 @@ class Freeze(test_backups.Backups):
         self.release_hook()
         self.assert_recovers(job)
 
-    def test_a_stopping_kedged_thaws(self):
-        """kedged waits only some seconds for the agent, so a slow machine may need several attempts."""
+    def test_a_stopping_kedged_keeps_its_lease_until_the_thaw(self):
         c = self.c
+        job = self.start_backup("hold-freeze")
+        before, pid = self.hooks("thaw"), c.qemu("db", 1).pid
+        c.signal(1, "kedged", signal.SIGTERM)
+        c.holds_for(lambda: c.node(1).is_running, 6, "kedged waits for the guest")
+        self.release_hook()  # needs a working kedged, and a guest that has a lease
+        c.node(1).kedged.wait(60)
+        self.assertGreater(self.hooks("thaw"), before)
+        c.start(1)
+        self.assert_recovers(job)
+        self.assertEqual(c.qemu("db", 1).pid, pid)
 
-        def thaws_before_the_restart():
-            job = self.start_backup("slow-freeze")
-            c.stop(1)
-            before = self.hooks("thaw")
-            c.signal(1, "kedged", signal.SIGTERM)
-            c.cont(1)
-            c.node(1).kedged.wait()
-            has_thawed = self.hooks("thaw") > before
-            c.start(1)
-            self.assert_recovers(job)
-            return has_thawed
-        c.wait_for(thaws_before_the_restart, 120, "the guest is thawed while kedged stops")
+    def test_a_suspended_guest_is_woken(self):
+        c, pid = self.c, self.c.qemu("db", 1).pid
+        self.until_done("(sleep 1; echo mem >/sys/power/state && /hook awake) >/dev/null 2>&1 &")
+        c.wait_for(lambda: self.hooks("awake"), 90, "the guest continues")
+        c.wait_for(lambda: "vm db: woken" in pathlib.Path(c.node(1).log).read_text(), 30, "it is logged")
+        self.until_done("date >/mnt/awake && sync")
+        self.assertEqual(c.qemu("db", 1).pid, pid)
 
 
 if __name__ == "__main__":

@@ -13,6 +13,8 @@ import time
 import unittest
 
 import nbd
+from cryptography.hazmat.primitives import hashes
+from virt.firmware.varstore import edk2
 
 import harness
 import tpm_commands as tpm
@@ -20,6 +22,10 @@ import tpm_commands as tpm
 TEMPLATE = "/usr/share/OVMF/OVMF_VARS_4M.ms.fd"
 MIB, VARIABLES_AT, FREE = 1 << 20, 64 << 10, 200 << 10
 CMD_INIT, CMD_SET_DATAFD = 2, 16
+# The SHA-1 fingerprints that Microsoft publishes in its repository secureboot_objects.
+KEK_2023 = ("KEK", "459ab6fb5e284d272d5e3e6abc8ed663829d632b")
+WINDOWS_2023 = ("db", "45a0fa32604773c82433c3b7d59e7466b3ac0c67")
+THIRD_PARTY_2023 = ("db", "b5eeb4a6706048073f0ed296e7f580a790b59eaa")
 
 
 def wait_for(condition, what):
@@ -117,6 +123,40 @@ class State(unittest.TestCase):
         self.power_on()
         self.assertEqual(self.flash.pread(8, FREE + 508), b"variable")
         self.assertEqual(tpm.value(self.ask(tpm.READ)), b"sealed-1")
+
+    def flash_after_start(self, mode):
+        self.power_off()
+        self.power_on(mode)
+        return bytes(self.flash.pread(self.flash.get_size(), 0))
+
+    def certificates(self, flash):
+        """As virt-firmware reads them."""
+        (self.dir / "vars").write_bytes(flash)
+        variables = edk2.Edk2VarStore(str(self.dir / "vars")).get_varlist()
+        return {(name, entry.x509.fingerprint(hashes.SHA1()).hex())
+                for name in ("PK", "KEK", "db") for entry in variables[name].sigdb}
+
+    def test_the_2023_cas_are_added_once(self):
+        before = self.certificates(self.flash_after_start("secure"))
+        self.store(b"sealed-1")
+        flash = self.flash_after_start("secure-2023")
+        self.assertEqual(self.certificates(flash), before | {KEK_2023, WINDOWS_2023, THIRD_PARTY_2023})
+        self.assertEqual(tpm.value(self.ask(tpm.READ)), b"sealed-1")
+        self.assertEqual(self.flash_after_start("secure-2023"), flash)
+
+    def test_a_distrusted_ca_gets_no_successor(self):
+        flash = self.flash_after_start("secure").replace(b"Corporation UEFI CA 2011", b"Corporation UEFI CA 1999")
+        self.flash.pwrite(flash, 0)
+        self.assertEqual(self.certificates(self.flash_after_start("secure-2023")),
+                         self.certificates(flash) | {KEK_2023, WINDOWS_2023})
+
+    def test_a_full_or_invalid_store_is_left_alone(self):
+        intact = self.flash_after_start("secure")
+        store_size, first_data_size, free = 88, 140, intact.index(b"\xff" * 4096)
+        for at in (store_size, first_data_size, free + 100):
+            flash = intact[:at] + b"\xf0\xff\xff\xff" + intact[at + 4:]
+            self.flash.pwrite(flash, 0)
+            self.assertEqual(self.flash_after_start("secure-2023"), flash)
 
     def test_writes_wait_for_the_engine(self):
         self.power_on()

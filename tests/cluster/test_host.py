@@ -3,6 +3,7 @@
 """What a node's host offers its guests: KVM, memory, and no protection from the OOM killer."""
 import os
 import pathlib
+import subprocess
 
 import harness
 
@@ -54,6 +55,26 @@ class Host(harness.ClusterCase):
             self.c.apply(1, "kind: volume\nname: %s\nsize: 16MiB\nreplicas: 1\n" % name)
         self.c.wait_for(lambda: len(list(pathlib.Path(self.c.node(2).dir).glob("volumes/*/data"))) == 2, 60,
                         "n2 has both replicas")
+
+
+class LateHypervisor(harness.ClusterCase):
+    """tests/kvm.py does the same with KVM's module."""
+    QEMU = "/usr/bin/qemu-system-x86_64"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = harness.Cluster(1, form=False, name=cls.__name__)
+
+    def test_a_failed_probe_is_reported_and_repeated(self):
+        c, node = self.c, self.c.node(1)
+        hide = 'mount --bind /dev/null %s && exec "$@"' % self.QEMU
+        node.inside = lambda argv: ["unshare", "--mount", "sh", "-c", hide, "-"] + argv
+        c.form()
+        c.wait_for(lambda: "n1 cannot run VMs (" in str(c.status()["alerts"]), 60, "the failure is an alert")
+        subprocess.run(["nsenter", "--mount", "--target", str(node.kedged.pid), "umount", self.QEMU], check=True)
+        c.wait_for(lambda: "cannot run VMs" not in str(c.status()["alerts"]), 120, "the alert has cleared")
+        c.apply(1, c.vm_yaml("web"))
+        c.wait_for(lambda: c.vm(1, "web")["state"] == "running", 120, "QEMU runs")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Rolling upgrades from levels 5 and 6 under a writing guest, with a rollback and failovers (P1, P3, P4)."""
+"""Rolling upgrades from earlier levels under a writing guest, with a rollback and failovers (P1, P3, P4)."""
+import pathlib
 import signal
 import subprocess
 
@@ -140,6 +141,57 @@ class Level6(Upgrade):
         guest.check_undisturbed(second)
         guest.move(first)
         c.wait_for(self.states_agree, 30, "all nodes have the same state")
+
+
+class HardwareVersion(Upgrade):
+    step_needs = ("release-c24a275",)
+    step_lane = "cluster"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(2, "hardware-version", first_release.LEVEL_9, on_tmpfs=True)
+
+    def topology(self):
+        args = pathlib.Path("/proc/%d/cmdline" % self.c.qemus("till")[0].pid).read_text().split("\0")
+        return args[args.index("-smp") + 1]
+
+    def version_of_new(self, name):
+        self.c.apply(1, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n" % name)
+        return self.c.command(1, "get", "vm", name).stdout.partition("hardware: ")[2][0]
+
+    def move(self, to):
+        self.c.wait_for(lambda: all(n["accel"] for n in self.c.status()["nodes"]), 120, "the hypervisors are ready")
+        self.c.wait_for(lambda: self.c.vm(1, "till")["node"] == to
+                        or self.c.command(1, "vm", "move", "till", "--to", to, timeout=120), 120, "it moves", poll=1)
+
+    def test_a_vm_keeps_its_sockets_until_asked(self):
+        """The guest stays in its BIOS, which costs no CPU time."""
+        c = self.c
+        text = ("kind: vm\nname: till\nvcpus: 3\nmemory: 128MiB\nnetworks: []\ncpu: baseline\nhyperv: true\n"
+                "scaling: {max-vcpus: 5}\ndisks: [{name: root, size: 4MiB, replicas: 2}]\n"
+                "cloud-init: {network-config: 'config: disabled'}\n")
+        self.install(1, harness.BUILD)
+        c.wait_for(lambda: c.has_room() and c.apply(1, text), 60, "the VM is accepted")
+        for to in ("n1", "n2", "n1"):
+            self.move(to)
+        self.install(2, harness.BUILD)
+        self.assertEqual(self.version_of_new("early"), "2")
+        self.assertIn("level 10", c.apply(1, text + "hardware: 3\n", check=False).stderr)
+        for i in (1, 2):
+            harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
+            self.install(i, harness.BUILD)
+        c.wait_for(lambda: c.status()["level"] >= 10, 60, "the level rises")
+        self.assertEqual(self.version_of_new("late"), "3")
+        c.apply(1, text)
+        self.assertIn("hardware: 2", c.command(1, "get", "vm", "till").stdout)
+        c.wait_for(lambda: c.vm(1, "till")["state"] == "running", 60, "it runs")
+        c.command(1, "vm", "set", "till", "hardware=3")
+        self.move("n2")
+        c.wait_for(lambda: "restart required: hardware" in c.command(1, "vm", "ls").stdout, 60, "the change is pending")
+        self.assertIn("sockets=5,", self.topology())
+        c.command(1, "vm", "restart", "till", "--hard", timeout=120)
+        c.wait_for(lambda: "sockets=1," in self.topology() and "cores=5," in self.topology(), 120, "it has one socket")
+        c.wait_for(lambda: "restart required" not in c.command(1, "vm", "ls").stdout, 60, "nothing is pending")
 
 
 if __name__ == "__main__":

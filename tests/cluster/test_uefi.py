@@ -119,6 +119,7 @@ class Windows(harness.ClusterCase):
         self.wait_boot(0)
         self.assertRegex(self.console(), "bad shim (lock )?signature")
         self.assertRegex(self.sh("cat /proc/cmdline; " + SECURE_BOOT), r"signed=yes\s+0600000001$")
+        self.assertIn("Windows UEFI CA 2023", self.sh("cat %sdb-* | strings | grep 2023" % VARIABLES))
         self.assertRegex(self.sh("cat /sys/block/sda/size /sys/class/misc/hw_random/rng_available;"
                                  "readlink /sys/class/net/eth0/device/driver"), r"(?s)^32768\s.*virtio_rng.*/e1000e$")
         self.assertIsNone(self.row()["next_start"])

@@ -11,6 +11,20 @@
 
 #define INPUT_BYTES_MAX 8192
 
+/* A store of 4 KiB with the variable db. */
+static void seed_variables(struct buf *ret)
+{
+	static const char store[] = "\x78\x2c\xf3\xaa\x7b\x94\x9a\x43\xa1\x80\x2e\x14\x4e\xc3\x77\x92\xb8\x0f";
+	static const char db[] = "\xcb\xb2\x19\xd7\x3a\x3d\x96\x45\xa3\xbc\xda\xd0\x0e\x67\x65\x6f"
+				 "d\0b\0\0\0Microsoft Corporation UEFI CA 2011";
+	uint8_t flash[4096] = {[100] = 0xaa, 0x55, 0x3f, [136] = 6, [140] = 34};
+
+	memcpy(flash + 72, store, sizeof store);
+	memcpy(flash + 144, db, sizeof db);
+	memset(flash + 200, 0xff, sizeof flash - 200);
+	buf_append(ret, flash, sizeof flash);
+}
+
 bool fuzz_seed(unsigned i, struct buf *ret)
 {
 	static const char connection[] = "\0\0\0\1IHAVEOPT\0\0\0\7\0\0\0\0"
@@ -22,7 +36,9 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 		buf_append(ret, connection, sizeof connection - 1);
 	if (i == 1)
 		buf_append(ret, disk, sizeof disk);
-	return i < 2;
+	if (i == 2)
+		seed_variables(ret);
+	return i < 3;
 }
 
 void fuzz_begin(void)
@@ -47,6 +63,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		rc = flash_serve(pair[1], s.variables.len, &s);
 	rc = state_set_secure_boot(&s, true, NULL);
 	CHECK(rc <= 0);
+	CHECK(enroll_2023_authorities(&s, NULL) <= 0);
 	nbd_close(s.nbd);
 	buf_free(&s.variables);
 	(void)close(pair[0]);

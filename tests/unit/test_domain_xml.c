@@ -82,10 +82,30 @@ static void test_long_definition(void **state KEDGE_UNUSED)
 	free(xml);
 }
 
+static void test_version_3(void **state KEDGE_UNUSED)
+{
+	static const char *const parts[] = {"<topology sockets=\"1\" cores=\"6\" threads=\"1\"/>", "<tlbflush",
+					    "<direct", "\"aes\"", "ssbd"};
+	struct hypervisor_vm vm = vm_named("web");
+
+	vm.has_baseline_cpu = vm.platform.has_hyperv = true;
+	vm.platform.qos.max_vcpus = 6;
+	for (int version = 2; version <= 3; version++) {
+		char *xml;
+
+		vm.platform.is_version_3 = version == 3;
+		xml = domain_xml(&vm, &(struct domain_place){.type = "kvm"});
+		for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+			assert_int_equal(strstr(xml, parts[i]) != NULL, version == 3);
+		free(xml);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_definition),
+		cmocka_unit_test(test_version_3),
 		cmocka_unit_test(test_long_definition),
 	};
 

@@ -187,6 +187,26 @@ static int compare(const char *vendor, int leaf_7, struct err *e)
 	return rc;
 }
 
+static bool accepts_tsc(json_int_t source_mhz, json_int_t target_mhz, bool scales)
+{
+	json_t *source = json_pack("{s:I}", "tsc_hz", source_mhz * 1000000);
+	json_t *target = json_pack("{s:I, s:b}", "tsc_hz", target_mhz * 1000000, "scales_tsc", scales);
+	int rc = cpu_compare(source, target, NULL);
+
+	json_decref(source);
+	json_decref(target);
+	return rc == 0;
+}
+
+static void the_tsc_keeps_its_rate(void **state KEDGE_UNUSED)
+{
+	assert_false(accepts_tsc(2400, 3000, false));
+	assert_false(accepts_tsc(3000, 2400, false));
+	assert_true(accepts_tsc(2400, 3000, true));
+	assert_true(accepts_tsc(2400, 2399, false));
+	assert_true(accepts_tsc(0, 3000, false));
+}
+
 static void the_target_needs_every_cpu_feature(void **state KEDGE_UNUSED)
 {
 	struct err e = {0};
@@ -225,6 +245,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_stopping_vm_is_not_switched, set_up, tear_down),
 		cmocka_unit_test(other_cpus_need_the_baseline),
 		cmocka_unit_test(room_is_reserved_against_migrations_but_not_failovers),
+		cmocka_unit_test(the_tsc_keeps_its_rate),
 		cmocka_unit_test(the_target_needs_every_cpu_feature),
 		cmocka_unit_test(a_definition_that_lacks_a_device_is_refused),
 	};

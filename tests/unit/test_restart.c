@@ -91,12 +91,37 @@ static void nothing_is_known(void **state KEDGE_UNUSED)
 	assert_string_equal(said, "");
 }
 
+static void unmeasured_size(void **state KEDGE_UNUSED)
+{
+	const struct hypervisor_qos qos = {.max_memory = 1ULL << 32};
+	struct vm_size size = restart_live_size(&vm, &qos, (struct vm_size){0});
+
+	assert_int_equal(size.memory_bytes, vm.spec.memory_bytes);
+	assert_int_equal(size.vcpus, 0);
+	assert_int_equal(restart_live_size(&vm, &qos, (struct vm_size){1, 4096}).memory_bytes, 4096);
+}
+
+static void still_emulated(void **state KEDGE_UNUSED)
+{
+	uint8_t kvm[] = "qemu\0-accel\0kvm", tcg[] = "qemu\0-accel\0tcg";
+	char text[REASON_BYTES_MAX] = "";
+
+	restart_explain_emulation(&(struct buf){.data = kvm, .len = sizeof kvm}, text);
+	assert_string_equal(text, "");
+	restart_explain_emulation(&(struct buf){.data = tcg, .len = sizeof tcg}, text);
+	assert_string_equal(text, "emulation -> KVM");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(has_all, set_up),          cmocka_unit_test_setup(lacks_a_card, set_up),
-		cmocka_unit_test_setup(lacks_something, set_up),  cmocka_unit_test_setup(other_disks, set_up),
+		cmocka_unit_test_setup(has_all, set_up),
+		cmocka_unit_test_setup(lacks_a_card, set_up),
+		cmocka_unit_test_setup(lacks_something, set_up),
+		cmocka_unit_test_setup(other_disks, set_up),
 		cmocka_unit_test_setup(nothing_is_known, set_up),
+		cmocka_unit_test_setup(unmeasured_size, set_up),
+		cmocka_unit_test(still_emulated),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
