@@ -22,6 +22,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#define TABLES_RETRY  (30 * USEC_PER_SEC)
 #define FRAMES_A_TURN 64   /* of one guest, before the others have theirs */
 #define LOOK_EVERY_MS 2000 /* for kernel state that was changed from outside */
 
@@ -354,6 +355,15 @@ static void *thread_main(void *ctx)
 
 /* ---- the agent's side ---- */
 
+/* Rarely, because the kernel runs modprobe for each attempt. */
+static void open_tables(struct lan *lan)
+{
+	usec_t now = clock_boottime();
+
+	if (now >= lan->next_tables_open)
+		lan->next_tables_open = tables_open(lan->run) ? USEC_INFINITY : now + TABLES_RETRY;
+}
+
 struct lan *lan_open(const char *root, const char *listen, void (*notify)(void *ctx), void *ctx)
 {
 	struct lan *lan = xcalloc(1, sizeof *lan);
@@ -366,7 +376,7 @@ struct lan *lan_open(const char *root, const char *listen, void (*notify)(void *
 	lan->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	CHECK(lan->wake >= 0);
 	CHECK(pthread_mutex_init(&lan->lock, NULL) == 0);
-	tables_open(root);
+	open_tables(lan);
 	lan->calls = calls_open();
 	CHECK(pthread_create(&lan->thread, NULL, thread_main, lan) == 0);
 	return lan;
@@ -433,6 +443,7 @@ void lan_protect(struct lan *lan, size_t i, const char *address)
 
 void lan_problem(struct lan *lan, char ret[REASON_BYTES_MAX])
 {
+	open_tables(lan); /* the node asks every second */
 	lan_lock(lan);
 	memcpy(ret, lan->problem, REASON_BYTES_MAX);
 	lan_unlock(lan);

@@ -63,6 +63,7 @@ struct lan {
 	struct own own[OWN_MAX];
 	bool is_clean, had_cards, look_now;
 	usec_t next_look;
+	usec_t next_tables_open; /* only the loop uses it */
 	void (*notify)(void *ctx);
 	void *ctx;
 	pthread_t thread;

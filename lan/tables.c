@@ -344,8 +344,10 @@ int tables_hold(struct err *e)
 }
 
 /* The socket is opened on the loop, which also starts the guard and the engine: they cannot inherit it. */
-void tables_open(const char *root)
+bool tables_open(const char *root)
 {
+	bool is_open;
+
 	lock();
 	if (!all->nft.ctx && nft_open(&all->nft, NULL) == 0) {
 		text_fit(all->root, sizeof all->root, root);
@@ -353,7 +355,9 @@ void tables_open(const char *root)
 		all->has_inherited = false;
 		all->generation = 0;
 	}
+	is_open = all->nft.ctx != NULL;
 	unlock();
+	return is_open;
 }
 
 void tables_close(void)

@@ -9,8 +9,9 @@
 
 #include "lan/lan.h"
 
-/* [loop] Start tracking tables for the node at @root. Outside open and close, only plain copies are written. */
-void tables_open(const char *root);
+/* [loop] Start tracking tables for the node at @root. Outside open and close, only plain copies are written.
+ * False: nftables is not available now. */
+bool tables_open(const char *root);
 /* [loop] Stop tracking. The tables stay in the kernel. */
 void tables_close(void);
 
