@@ -12,9 +12,10 @@
 #include <sys/stat.h>
 
 #define PROBE_MAX        (20 * USEC_PER_SEC)
+#define PROBE_AGAIN_MAX  (90 * USEC_PER_SEC) /* no start waits for a repetition */
 #define VERSION_MAX      (5 * USEC_PER_SEC)
 #define RETRY_MIN        (2 * USEC_PER_SEC)
-#define RETRY_FACTOR_MAX 128 /* pause per duration of the last attempt: a host without KVM spends under 1% on them */
+#define RETRY_FACTOR_MAX 64 /* pause per duration of the last attempt: a host without KVM spends under 2% on them */
 
 /* libvirt's first query of QEMU takes seconds: better now than in a failover. Returns the XML, or NULL and @why. */
 static char *capabilities_of(struct hypervisor *h, const char *type, char *why, size_t size)
@@ -33,6 +34,8 @@ static char *try_kvm(struct hypervisor *h, char *why, size_t size)
 	char reason[200], cache[PATH_BYTES_MAX + 16], *xml = NULL;
 
 	(void)snprintf(cache, sizeof cache, "%s/kvm-probed", h->config.root);
+	if (h->is_probed) /* only this thread sets it */
+		p.patience = PROBE_AGAIN_MAX;
 	p.cache = file_make_folder(h->config.root, 0711, NULL) == 0 ? cache : NULL;
 	if (strcmp(h->config.accel, "auto") == 0 ? probe_kvm(&p, reason, sizeof reason)
 						 : probe_device(reason, sizeof reason)) {
@@ -129,7 +132,7 @@ void hypervisor_probe(struct hypervisor *h, void *unused KEDGE_UNUSED)
 			publish(h, &ev);
 			factor = 0;
 		} else if (factor < RETRY_FACTOR_MAX) {
-			factor = factor ? 2 * factor : 1;
+			factor = factor ? 4 * factor : 4;
 		}
 		pause = RETRY_MIN + factor * (clock_boottime() - began);
 	} while (ev.text[0] && !hypervisor_wait(h, is_stopping, pause));

@@ -218,7 +218,8 @@ class Kvm(harness.ClusterCase):
 
     def test_02_windows_hardware(self):
         k1 = self.k1
-        self.kedge("vm", "create", "office", "--windows", "--vcpus", "3", "--memory", "256MiB", "--disk", "16MiB")
+        self.c.apply(1, "{kind: vm, name: office, vcpus: 3, memory: 256MiB, disks: [{name: root, size: 16MiB}], "
+                        "devices: compatible, firmware: uefi, secure-boot: true, tpm: true, hyperv: true}")
         self.wait(lambda: "vm office: running" in k1.log(), "it runs")
         pid = k1.qemu("office")
         for part in ("sockets=1,", "cores=3,", "hv-tlbflush", "hv-stimer-direct"):
