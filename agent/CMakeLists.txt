@@ -10,7 +10,7 @@ kedge_program(kedged SOURCES
   folder.c
   founding.c
   hung.c
-  kedged.c
+  kedged.c descriptors.c
   level.c
   locked.c
   memory.c

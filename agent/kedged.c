@@ -2,30 +2,27 @@
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
 #include "agent/crash.h"
+#include "agent/descriptors.h"
 #include "agent/encryption.h"
 #include "agent/storage.h"
 #include "power/power.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
-#define TURN_MS              20
-#define INFO_EVERY           USEC_PER_SEC
-#define CHECKPOINT_EVERY     (10 * USEC_PER_SEC)
-#define EXIT_FATAL           70
-#define RESERVED_DESCRIPTORS 20
-#define DESCRIPTORS_MAX      65536
-#define GUARD_PATIENCE       (5 * USEC_PER_SEC)
-#define THAW_PATIENCE        (40 * USEC_PER_SEC) /* at a stop; a freeze may take 30 s */
-#define THAW_STOP_TIMEOUT    "EXTEND_TIMEOUT_USEC=50000000"
-#define WORKERS              "48" /* more than all uploads, jobs, pushes and notifications together */
+#define TURN_MS           20
+#define INFO_EVERY        USEC_PER_SEC
+#define CHECKPOINT_EVERY  (10 * USEC_PER_SEC)
+#define EXIT_FATAL        70
+#define GUARD_PATIENCE    (5 * USEC_PER_SEC)
+#define THAW_PATIENCE     (40 * USEC_PER_SEC) /* at a stop; a freeze may take 30 s */
+#define THAW_STOP_TIMEOUT "EXTEND_TIMEOUT_USEC=50000000"
+#define WORKERS           "48" /* more than all uploads, jobs, pushes and notifications together */
 
 _Noreturn void agent_fatal(void *ctx, const char *why)
 {
@@ -482,30 +479,6 @@ static enum what parse(int argc, char **argv, const char **ret_path)
 	return optind == argc ? what : WHAT_NOTHING;
 }
 
-/* libuv closes and makes anew a pipe of its own in every forked child, by a handler of pthread_atfork(). libvirt's
- * child forks once more after it closed everything and took the lowest descriptors for itself: libuv would then close
- * those. So the lowest are taken for good, and libuv's pipe never lies among them (docs/PLATFORM.md). */
-static void reserve_low_descriptors(void)
-{
-	int fd;
-
-	do {
-		fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
-		CHECK(fd >= 0);
-	} while (fd < RESERVED_DESCRIPTORS);
-}
-
-/* Each connection takes one. A shell's usual limit is for programs that call select(). */
-static void allow_descriptors(void)
-{
-	struct rlimit limit;
-
-	if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < DESCRIPTORS_MAX) {
-		limit.rlim_cur = limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max : DESCRIPTORS_MAX;
-		(void)setrlimit(RLIMIT_NOFILE, &limit);
-	}
-}
-
 static int run(char **argv, const char *path, bool only_check)
 {
 	static struct agent agent;
@@ -516,8 +489,7 @@ static int run(char **argv, const char *path, bool only_check)
 		log_setup(LOG_LEVEL_INFO, getenv("JOURNAL_STREAM") != NULL);
 		(void)signal(SIGPIPE, SIG_IGN);
 		crash_log_backtraces();
-		allow_descriptors();
-		reserve_low_descriptors();
+		descriptors_prepare();
 		folder_care(&agent, path);
 	}
 	if (config_load(path, &agent.config, &e) < 0) {
