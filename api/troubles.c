@@ -144,9 +144,9 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 	size_t n, guests = 0;
 	const struct store_vm *vms = node_vms(l->api->node, &n);
 
-	if (info->no_kvm[0])
-		trouble_add(l, ALERT_KVM_UNAVAILABLE, node->name, "node %s %s (%s)", node->name,
-			    info->runs_vms ? "emulates its guests" : "cannot run VMs", info->no_kvm);
+	if (info->no_kvm[0] && info->runs_vms)
+		trouble_add(l, ALERT_KVM_UNAVAILABLE, node->name, "node %s emulates its guests (%s)", node->name,
+			    info->no_kvm);
 	for (size_t i = 0; i < n; i++)
 		if (vms[i].owner == node->node && !vms[i].is_export) {
 			bytes += vms[i].spec.memory_bytes + vms[i].excess_memory_bytes;
@@ -167,8 +167,8 @@ static void find_of_readiness(struct trouble_list *l, const struct store_node *n
 		t = trouble_add(l, ALERT_NODE_DRAINED, node->name, "node %s is drained and accepts no VMs", node->name);
 		t->at_once = true; /* the next leader recognizes a shutdown by this record */
 	} else if (!v->status.info.runs_vms && shall_run_vms(v)) {
-		t = trouble_add(l, ALERT_HYPERVISOR_NOT_READY, node->name,
-				"node %s cannot run VMs: the hypervisor is not ready", node->name);
+		t = trouble_add(l, ALERT_HYPERVISOR_NOT_READY, node->name, "node %s cannot run VMs: %s", node->name,
+				v->status.info.no_kvm[0] ? v->status.info.no_kvm : "the hypervisor is not ready");
 		t->is_expected = routine_node_is_new(node);
 	}
 }

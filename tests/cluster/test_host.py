@@ -3,6 +3,7 @@
 """What a node's host offers its guests: KVM, memory, and no protection from the OOM killer."""
 import os
 import pathlib
+import re
 import subprocess
 
 import harness
@@ -70,9 +71,10 @@ class LateHypervisor(harness.ClusterCase):
         hide = 'mount --bind /dev/null %s && exec "$@"' % self.QEMU
         node.inside = lambda argv: ["unshare", "--mount", "sh", "-c", hide, "-"] + argv
         c.form()
-        c.wait_for(lambda: "n1 cannot run VMs (" in str(c.status()["alerts"]), 60, "the failure is an alert")
+        c.wait_for(lambda: re.search("cannot run VMs: (?!the hypervisor)", str(c.status()["problems"])), 60,
+                   "the cause is reported")
         subprocess.run(["nsenter", "--mount", "--target", str(node.kedged.pid), "umount", self.QEMU], check=True)
-        c.wait_for(lambda: "cannot run VMs" not in str(c.status()["alerts"]), 120, "the alert has cleared")
+        c.wait_for(lambda: c.status()["nodes"][0]["accel"], 120, "the hypervisor is ready")
         c.apply(1, c.vm_yaml("web"))
         c.wait_for(lambda: c.vm(1, "web")["state"] == "running", 120, "QEMU runs")
 
