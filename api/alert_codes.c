@@ -99,8 +99,8 @@ const struct alert_type alert_types[ALERT_CODES] = {
 	[ALERT_KVM_UNAVAILABLE] = {
 		.code = "kvm-unavailable", .severity = ALERT_WARNING,
 		.cause = "The KVM probe failed, so guests on the node are emulated and very slow. The node is the "
-			 "last choice for VMs. If the probe only timed out, restart kedged or set `accel = kvm`.",
-		.remedy = "enable virtualization in the firmware of NAME, or set `accel = tcg` in its kedge.conf",
+			 "last choice for VMs. kedged repeats the probe; `accel = kvm` skips the probe VM.",
+		.remedy = "if this persists, check the kvm module and the firmware of NAME, or set `accel = tcg`",
 	},
 	[ALERT_MEMORY_OVERCOMMITTED] = {
 		.code = "memory-overcommitted", .severity = ALERT_WARNING,

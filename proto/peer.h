@@ -177,7 +177,7 @@ struct peer_node_info {
 	uint32_t slow_us;          /* a round trip */
 	char other_name[NAME_BYTES_MAX]; /* that its kedge.conf gives it; "": that of the cluster */
 	bool disk_hangs;
-	char no_kvm[REASON_BYTES_MAX]; /* why accel = auto fell back to emulation; "": it did not */
+	char no_kvm[REASON_BYTES_MAX]; /* why the probe of KVM or QEMU failed; "": it did not */
 	uint64_t cpu_model;            /* its CPU's vendor in the high half; family and model in the low half */
 	uint64_t boot;                 /* identifies the host's boot; 0: not reported */
 	bool can_power;                /* it can power off and reboot its host */
