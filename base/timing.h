@@ -19,6 +19,7 @@
 #ifndef KEDGE_BASE_TIMING_H
 #define KEDGE_BASE_TIMING_H
 
+#include "base/clock.h"
 #include "base/types.h"
 
 #define DRIFT_PPM 1000 /* bound on the rate error of any node's clock */
@@ -38,7 +39,7 @@
 #define LAN_BARRIER_MS    100
 #define LAN_LEASE_MS      2100
 #define LAN_FREEZE_MAX_MS 300
-#define LAN_ELECT_MS      1660 /* ROOM: the longest election that freezes nobody */
+#define LAN_ELECT_MS      1450 /* ROOM: the longest election that freezes nobody */
 #define LAN_HEAR_MS       1500 /* about the longest until a link is dialled again */
 #define LAN_HEAR_OUT_MS   5000 /* the same when every lease was over: nodes come back one after the other */
 #define LAN_LEADER_MS     640  /* from the old leader's death, in the median */
@@ -54,7 +55,7 @@
 #define WAN_G_MS         1500
 #define WAN_BARRIER_MS   1000
 #define WAN_LEASE_MS     20000
-#define WAN_ELECT_MS     14000
+#define WAN_ELECT_MS     12700
 #define WAN_SILENT_MS    10000
 
 /* Smallest whole number of ms with TAKEOVER >= (LEASE + FREEZE_MAX) * (1 + d) / (1 - d) + 1, up to the next 10. */
@@ -65,8 +66,10 @@
 
 #define TIMING_IS_SAFE(lease, freeze, takeover, ppm) \
 	(((takeover)-1) * (1000000ULL - (ppm)) >= ((lease) + (freeze)) * (1000000ULL + (ppm)))
+/* The guard enforces a shorter lease, because its clock may be slewed. */
+#define TIMING_GUARDED_MS(lease) ((lease) * (1000 - CLOCK_SLEW_PERMILLE) / 1000)
 #define TIMING_BEARS_ELECTION(lease, renew, g, elect, poll, hb, barrier) \
-	((lease) >= (renew) + (g) + (elect) + (poll) + (hb) + (barrier) + (g))
+	(TIMING_GUARDED_MS(lease) >= (renew) + (g) + (elect) + (poll) + (hb) + (barrier) + (g))
 
 _Static_assert(TIMING_IS_SAFE(LAN_LEASE_MS, LAN_FREEZE_MAX_MS, LAN_TAKEOVER_MS, DRIFT_PPM), "lan: P2 would not hold");
 _Static_assert(LAN_TAKEOVER_MS == 2410, "lan: as walked above");

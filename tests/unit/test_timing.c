@@ -53,10 +53,10 @@ static void takeover_covers_the_slowest_clock(void **state KEDGE_UNUSED)
 
 static void usual_election_freezes_nobody(void **state KEDGE_UNUSED)
 {
-	unsigned lost = (LAN_LEASE_MS - LAN_G_MS) / LAN_RENEW_MS - 1;
+	unsigned lease = TIMING_GUARDED_MS(LAN_LEASE_MS), lost = (lease - LAN_G_MS) / LAN_RENEW_MS - 1;
 
-	assert_int_equal(lost, 9);
-	assert_true(LAN_LEASE_MS >= LAN_RENEW_MS + LAN_G_MS + 640 + LAN_HEARTBEAT_MS + LAN_BARRIER_MS + LAN_G_MS);
+	assert_int_equal(lost, 8);
+	assert_true(lease >= LAN_RENEW_MS + LAN_G_MS + 640 + LAN_HEARTBEAT_MS + LAN_BARRIER_MS + LAN_G_MS);
 }
 
 static void profiles_are_found_by_name(void **state KEDGE_UNUSED)
