@@ -11,13 +11,11 @@ option(KEDGE_FUZZ "build the fuzzers of tests/fuzz, which needs clang" OFF)
 set(KEDGE_SIM_OPTIMIZATION -O2 CACHE STRING "optimization flag of the simulators")
 
 include(GNUInstallDirs)
-include(cmake/dependencies.cmake)
-include(cmake/targets.cmake)
+include(deploy/cmake/dependencies.cmake)
+include(deploy/cmake/targets.cmake)
 
 enable_testing()
-foreach(folder base proto resource policy storage net store scheduler consensus lan health hypervisor guard volume repository firmware node host devices migration image worker job backup power pki keys gitops fleet encryption auth identity audit metrics notification api agent web container convert support cli tests bench)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
+# The features follow the core, because they add sources to its libraries.
+foreach(directory base proto net store consensus volume hypervisor agent cli features tests bench)
+  add_subdirectory(${directory})
 endforeach()
-add_subdirectory(ui ui-cmake) # ui/ in the build directory holds only the files that are served

@@ -1,20 +1,16 @@
 kedge_program(kedged SOURCES
   address.c
-  audit.c
   clock.c
   config.c
   consensus.c
   crash.c
-  encryption.c
   fallocate.c
   folder.c
   founding.c
   hung.c
   kedged.c descriptors.c
   level.c
-  locked.c
   memory.c
-  metrics.c
   out.c
   pki.c
   port.c
@@ -30,3 +26,16 @@ kedge_program(kedged SOURCES
   witness.c
   LINK kedge_api PkgConfig::INIH)
 kedge_install_beside(kedged)
+
+add_subdirectory(api)
+add_subdirectory(devices)
+add_subdirectory(guard)
+add_subdirectory(host)
+add_subdirectory(image)
+add_subdirectory(job)
+add_subdirectory(migration)
+add_subdirectory(node)
+add_subdirectory(pki)
+add_subdirectory(power)
+add_subdirectory(scheduler)
+add_subdirectory(worker)

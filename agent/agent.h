@@ -3,13 +3,13 @@
 #ifndef KEDGE_AGENT_AGENT_H
 #define KEDGE_AGENT_AGENT_H
 
-#include "api/api.h"
+#include "agent/api/api.h"
 #include "agent/config.h"
 #include "agent/refusals.h"
-#include "host/host.h"
-#include "image/image.h"
+#include "agent/host/host.h"
+#include "agent/image/image.h"
 #include "net/net.h"
-#include "node/node.h"
+#include "agent/node/node.h"
 
 #include <uv.h>
 
@@ -50,7 +50,7 @@ struct agent {
 	struct ctl *ctl;
 	struct console *console;
 	struct logs *logs;
-	char guest_dir[PATH_BYTES_MAX]; /* see host/guest_files.h */
+	char guest_dir[PATH_BYTES_MAX]; /* see agent/host/guest_files.h */
 	struct cards *cards;
 	struct refusals refusals;
 	struct hung hung;

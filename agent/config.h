@@ -4,7 +4,7 @@
 #define KEDGE_AGENT_CONFIG_H
 
 #include "base/base.h"
-#include "worker/worker.h"
+#include "agent/worker/worker.h"
 
 #define CONFIG_ENGINE_OPTIONS_MAX 6
 

@@ -3,9 +3,9 @@
 #include "agent/agent.h"
 #include "agent/crash.h"
 #include "agent/descriptors.h"
-#include "agent/encryption.h"
+#include "features/encryption/agent/encryption.h"
 #include "agent/storage.h"
-#include "power/power.h"
+#include "agent/power/power.h"
 
 #include <errno.h>
 #include <getopt.h>

@@ -2,8 +2,8 @@
  * What the parts of this node are given, and what they ask of each other: none of them knows another but by this. */
 #include "agent/agent.h"
 
-#include "power/power.h"
-#include "resource/resource.h"
+#include "agent/power/power.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #include "agent/storage.h"
 
 #include "agent/raft_log.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <dirent.h>
 #include <errno.h>

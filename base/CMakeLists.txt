@@ -7,3 +7,5 @@ set_property(SOURCE version.c APPEND PROPERTY COMPILE_DEFINITIONS KEDGE_VERSION=
 if(KEDGE_SANITIZE) # unoptimized, the checksum takes most of the volume tests' time
   set_source_files_properties(crc32c.c PROPERTIES COMPILE_OPTIONS -O2)
 endif()
+
+add_subdirectory(storage)

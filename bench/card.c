@@ -8,8 +8,8 @@
  * and 10.7.0.2 bench_card DEVICE - GUEST MAC MTU FOLDER               a macvtap or a tap that is there
  *
  * GUEST is a process in the namespace: the card is eth0 there. "ready" on standard output; SIGTERM ends it. */
-#include "lan/lan.h"
-#include "lan/links.h"
+#include "net/lan/lan.h"
+#include "net/lan/links.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Simulated sites for fleet.py, one for each enrolment token on standard input. They use the TLS code and the messages
  * of kedge-fleet, report a change with every ping, and pass every rollout immediately. */
-#include "fleet/channel.h"
+#include "features/fleet/channel.h"
 
 #include <arpa/inet.h>
 #include <poll.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The CPU time that the scheduler needs for 1000 VMs on 64 nodes. Exits with 1 if placing them takes 100 ms or more. */
-#include "node/node.h"
+#include "agent/node/node.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -4,28 +4,17 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   init.c join.c kinds.c labels.c main.c manual.c network.c node_files.c node_find.c placement.c rpc.c
   service.c show.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
-  audit.c
   cdrom.c
   commands_access.c
   devices.c
-  fleet.c fleet_status.c seed.c
-  gitops.c
-  grant.c
-  planning.c csv.c
-  compliance.c compliance_print.c vulnerabilities.c
+  csv.c
   project.c
-  vm_set.c
   wait_held.c wait_rollout.c
   recover.c remove.c
   container.c container_commands.c container_image.c
-  backup.c backup_show.c site.c volume_unlock.c
-  backup_rm.c
   convert_image.c transfer.c
   cert_manage.c
-  encryption.c encryption_local.c
-  login.c login_manage.c login_server.c
-  ui.c ui_proxy.c ui_request.c
-  metrics.c move.c local_peer.c key_provider.c notify.c power.c screen.c screenshot.c user.c
+  move.c local_peer.c power.c screen.c screenshot.c
   LINK kedge_cli_apply kedge_convert_disk kedge_gitops_files kedge_policy kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
@@ -53,3 +42,7 @@ file(RELATIVE_PATH container_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INST
 set_source_files_properties(container_image.c PROPERTIES
   COMPILE_DEFINITIONS KEDGE_CONTAINER_DIRECTORY="${container_directory}")
 add_dependencies(kedge kedge-init)
+
+add_subdirectory(container)
+add_subdirectory(convert)
+add_subdirectory(support)

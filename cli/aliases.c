@@ -2,7 +2,7 @@
  * Alternative spellings of commands, and suggestions for unknown ones. Suggestions are never executed. */
 #include "cli/aliases.h"
 
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>

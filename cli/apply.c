@@ -4,12 +4,12 @@
 #include "cli/apply_files.h"
 #include "cli/container.h"
 #include "cli/command.h"
-#include "cli/fleet.h"
+#include "features/fleet/cli/fleet.h"
 #include "cli/placement.h"
 #include "cli/size.h"
-#include "cli/vm_set.h"
+#include "features/sets/cli/vm_set.h"
 #include "cli/wait_held.h"
-#include "gitops/gitops.h"
+#include "features/gitops/gitops.h"
 
 #include <errno.h>
 #include <limits.h>

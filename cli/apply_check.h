@@ -3,7 +3,7 @@
 #ifndef KEDGE_CLI_APPLY_CHECK_H
 #define KEDGE_CLI_APPLY_CHECK_H
 
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 /* [worker] A document_check. Files that a running VM needs must be there, and those for cloud-init. */
 int apply_check_files(const struct document *doc, const struct msgpack_object *root, struct mistake *m);

@@ -4,7 +4,7 @@
 #define KEDGE_CLI_APPLY_FILES_H
 
 #include "cli/command.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 /* The last one in an array has no path. */
 struct apply_file {

@@ -2,7 +2,7 @@
  * `kedge vm insert` and `kedge vm eject`, and the first moments of an installer. */
 #include "cli/cdrom.h"
 
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <poll.h>
 #include <stdio.h>

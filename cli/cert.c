@@ -4,7 +4,7 @@
 
 #include "cli/service.h"
 #include "cli/size.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <stdio.h>
 #include <string.h>

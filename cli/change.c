@@ -3,7 +3,7 @@
 #include "cli/command.h"
 #include "cli/placement.h"
 #include "cli/size.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,9 +2,9 @@
  * The commands for access to a cluster, and for the client itself. */
 #include "cli/cert_manage.h"
 #include "cli/command.h"
-#include "cli/encryption.h"
-#include "cli/login.h"
-#include "cli/ui.h"
+#include "features/encryption/cli/encryption.h"
+#include "features/identity/cli/login.h"
+#include "features/web/cli/ui.h"
 
 const struct command access_commands[] = {
 	{"ui", "[--listen 127.0.0.1:PORT] [--off] [--certificate FILE --key FILE [--node NODE]]",

@@ -4,7 +4,7 @@
 #define KEDGE_CLI_CONTAINER_H
 
 #include "cli/command.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <limits.h>
 

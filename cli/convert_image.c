@@ -4,7 +4,7 @@
 
 #include "cli/transfer.h"
 #include "cli/upload.h"
-#include "convert/convert.h"
+#include "cli/convert/convert.h"
 
 #include <glob.h>
 #include <string.h>

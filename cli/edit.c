@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge edit`: fetch a resource, open it in an editor and apply the result. A failed edit stays on disk. */
 #include "cli/command.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <errno.h>
 #include <limits.h>

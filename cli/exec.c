@@ -3,7 +3,7 @@
  * JSON, which nodes only hand on. */
 #include "cli/command.h"
 
-#include "cli/compliance.h"
+#include "features/policy/cli/compliance.h"
 #include "cli/size.h"
 
 #include <jansson.h>

@@ -2,7 +2,7 @@
  * `kedge explain` and `kedge schema`: what files can say. They ask no node. */
 #include "cli/command.h"
 
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
 #include "cli/disk_stream.h"
 #include "cli/size.h"
 #include "cli/transfer.h"
-#include "convert/convert.h"
+#include "cli/convert/convert.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,7 +4,7 @@
 #define KEDGE_CLI_IMPORT_H
 
 #include "cli/command.h"
-#include "convert/convert.h"
+#include "cli/convert/convert.h"
 
 #include <stdio.h>
 

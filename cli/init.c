@@ -2,7 +2,7 @@
  * kedge init: a new cluster's CA, its first node, its first administrator. */
 #include "cli/node_find.h"
 #include "cli/service.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <stdio.h>
 #include <stdlib.h>

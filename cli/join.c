@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge join: make an own key, show the token, get a certificate; trust the CA only by the token's fingerprint. */
-#include "cli/encryption.h"
+#include "features/encryption/cli/encryption.h"
 #include "cli/node_find.h"
 #include "cli/service.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge KIND ls|show|rm` for every registered kind that has no command of its own, and paginated reads. */
 #include "cli/command.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include "base/base.h"
 #include "cli/aliases.h"
 #include "cli/command.h"
-#include "cli/fleet.h"
-#include "resource/resource.h"
+#include "features/fleet/cli/fleet.h"
+#include "proto/resource/resource.h"
 
 #include <signal.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * The manual page and the shell completion, from the tables of commands and options. */
 #include "base/base.h"
 #include "cli/command.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  * The files that make a folder a node's: keys, certificates, and last the configuration. */
 #include "cli/command.h"
 #include "cli/node_stop.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

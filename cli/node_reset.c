@@ -5,7 +5,7 @@
  * join refuse the directory, and the command can be repeated. Only Kedge's own entries are erased. */
 #include "cli/command.h"
 #include "cli/node_stop.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <dirent.h>
 #include <errno.h>

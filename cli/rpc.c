@@ -2,7 +2,7 @@
  * Asking an agent. */
 #include "cli/rpc.h"
 
-#include "cli/login.h"
+#include "features/identity/cli/login.h"
 #include "cli/service.h"
 
 #include <errno.h>

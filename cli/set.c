@@ -3,7 +3,7 @@
  *
  * The document is modified as a JSON tree, so a value can never be read as YAML syntax by accident. */
 #include "cli/command.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <jansson.h>
 #include <stdio.h>

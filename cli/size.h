@@ -3,7 +3,7 @@
 #ifndef KEDGE_CLI_SIZE_H
 #define KEDGE_CLI_SIZE_H
 
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 /* [any] "30s", "10m", "1h", "2d" in seconds. */
 bool duration_parse(const char *text, uint64_t *ret_seconds);

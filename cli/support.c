@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge support-bundle`: collects whatever is available, because it is needed when parts of a cluster have failed. */
-#include "support/support.h"
+#include "cli/support/support.h"
 #include "cli/convert.h"
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <errno.h>
 #include <stdio.h>

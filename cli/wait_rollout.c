@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * apply --wait for fleet rollouts. */
-#include "cli/fleet.h"
+#include "features/fleet/cli/fleet.h"
 
 #include <poll.h>
 #include <stdio.h>

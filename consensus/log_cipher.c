@@ -4,7 +4,7 @@
  * This is the lowest wrapper of raft_io, so the watermark sees plaintext. A payload becomes a magic number followed by
  * the output of the AEAD. Barriers and configurations stay as they are, because libraft writes some of them itself. */
 #include "consensus/watermark.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <endian.h>
 #include <stdio.h>

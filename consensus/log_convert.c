@@ -10,7 +10,7 @@
  *
  * The term and the vote stay in their files, and the watermark applies to both logs. */
 #include "consensus/watermark.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Changes of a member's role that the leader decides on (node/node_voters.c). */
+ * Changes of a member's role that the leader decides on (agent/node/node_voters.c). */
 #include "consensus/internal.h"
 
 static raft_id server_of(const struct consensus *c, node_id_t node)

@@ -13,3 +13,6 @@ set_target_properties(kedge-hypervisor PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIREC
   C_VISIBILITY_PRESET hidden)
 add_dependencies(kedge-hypervisor kedge-firmware)
 kedge_install_beside(kedge-hypervisor)
+
+add_subdirectory(firmware)
+add_subdirectory(health)

@@ -4,7 +4,7 @@
 #define KEDGE_HYPERVISOR_DOMAIN_XML_H
 
 #include "hypervisor/hypervisor.h"
-#include "lan/lan.h"
+#include "net/lan/lan.h"
 
 #define DOMAIN_TITLE_BYTES_MAX (PATH_BYTES_MAX + 16)
 

@@ -9,8 +9,8 @@
 #define KEDGE_HYPERVISOR_HYPERVISOR_H
 
 #include "base/base.h"
-#include "health/health.h"
-#include "lan/lan.h"
+#include "hypervisor/health/health.h"
+#include "net/lan/lan.h"
 
 #include <sched.h>
 

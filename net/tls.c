@@ -3,7 +3,7 @@
 #include "net/tls.h"
 
 #include "proto/proto.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <errno.h>
 #include <mbedtls/error.h>

@@ -25,7 +25,7 @@ enum peer_id {
 	PEER_MIGRATION_OFFER = 20,
 	PEER_MIGRATION_ACCEPT,
 	PEER_MIGRATION_REPORT,
-	PEER_PKI_REPORT = 30, /* these are defined in pki/exchange.c */
+	PEER_PKI_REPORT = 30, /* these are defined in agent/pki/exchange.c */
 	PEER_PKI_KEY,
 	PEER_PKI_RECORD,
 	PEER_PKI_CERTIFICATE,
@@ -33,11 +33,11 @@ enum peer_id {
 	PEER_FILE_DATA,
 	PEER_FILE_BAD,           /* struct peer_file_ask: what you sent is not what its name says */
 	PEER_WAIT,               /* only inside PEER_NODE_INFO */
-	PEER_READINESS = 52,     /* defined in api/controller.c */
-	PEER_USAGE_REQUEST = 53, /* these are defined in metrics/planning/ledger.c */
+	PEER_READINESS = 52,     /* defined in agent/api/controller.c */
+	PEER_USAGE_REQUEST = 53, /* these are defined in features/planning/ledger.c */
 	PEER_USAGE_DAY,
 	PEER_USAGE_ROW,      /* only inside PEER_USAGE_DAY */
-	PEER_METRICS = 56,   /* these are defined in metrics/messages.h */
+	PEER_METRICS = 56,   /* these are defined in features/metrics/messages.h */
 	PEER_METRICS_VM,     /* only inside PEER_METRICS */
 	PEER_METRICS_VOLUME, /* likewise */
 	PEER_HISTORY_QUERY,

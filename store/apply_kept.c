@@ -2,7 +2,7 @@
  * Kept replicas (V36): which replicas a takeover must protect from a resync, and the evidence for that decision.
  *
  * Files that were rolled back to a snapshot look like files that lost power. A cold start therefore trusts the new
- * primary only for the epochs that its files prove. models/kept_model.cpp explores the rule. */
+ * primary only for the epochs that its files prove. tests/models/kept_model.cpp explores the rule. */
 #include "store/internal.h"
 
 bool store_report_is_refused(const struct store *s, const struct store_replica *m,

@@ -3,7 +3,7 @@
  *
  * Files keep their size and layout. Each is divided into data units that match SQLite's writes, so that a torn write
  * damages nothing else (docs/internals/storage-encryption.md). */
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 #include "store/internal.h"
 
 #include <dirent.h>

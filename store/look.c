@@ -5,7 +5,7 @@
  * The file beside it, with the end -mark, says which file the state was, and when it was last changed. No copy can set
  * the change time, so a backup that was put over the state, maybe beside a newer write-ahead log, does not fit. */
 #include "store/internal.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <errno.h>
 #include <libgen.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The replicated record of a site shutdown or a rolling reboot (FEATURE_POWER). There is one record; it keeps the
- * outcome of the last operation. power/power.h has the transitions. */
+ * outcome of the last operation. agent/power/power.h has the transitions. */
 #ifndef KEDGE_STORE_POWER_H
 #define KEDGE_STORE_POWER_H
 

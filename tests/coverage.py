@@ -58,7 +58,7 @@ def main():
         sys.exit("coverage: error: nothing ran below %s, or it was not built with --coverage" % sys.argv[1])
     folders = collections.defaultdict(list)
     for name, lines in sorted(found.items()):
-        folders[name.split("/")[0]] += lines.values()
+        folders["/".join(name.split("/")[:-1][:2])] += lines.values()
     if "--files" in sys.argv:
         table((name, list(lines.values())) for name, lines in sorted(found.items()))
     table(sorted(folders.items()))

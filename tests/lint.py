@@ -21,11 +21,14 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
 CLANG_TIDY_MAJOR = 14  # later releases add checks to the groups that .clang-tidy enables
 BASELINE = "bd67d0c"
+# The baseline's top-level directories that are subdirectories now, and their parents.
+PARENTS = {"cmake": "deploy/", "lan": "net/", "models": "tests/", "resource": "proto/",
+           **dict.fromkeys(("api", "guard", "host", "image", "node", "scheduler"), "agent/")}
 
 
 def tsc_flags():
     """tsc ignores tsconfig.json when it is given files."""
-    with open(os.path.join(ROOT, "ui/tsconfig.json"), encoding="utf-8") as f:
+    with open(os.path.join(ROOT, "features/web/ui/tsconfig.json"), encoding="utf-8") as f:
         options = json.load(f)["compilerOptions"]
     return [word for name, value in options.items() for word in ("--" + name, str(value).lower())]
 
@@ -58,7 +61,8 @@ def added_files():
     old = run("git", "ls-tree", "-r", "--name-only", BASELINE)
     if old.returncode != 0:
         return None
-    paths = set(run("git", "ls-files", "-co", "--exclude-standard").stdout.splitlines()) - set(old.stdout.splitlines())
+    exempt = {PARENTS.get(path.split("/")[0], "") + path for path in old.stdout.splitlines()}
+    paths = set(run("git", "ls-files", "-co", "--exclude-standard").stdout.splitlines()) - exempt
     return sorted(path for path in paths if os.path.isfile(os.path.join(ROOT, path)))
 
 

@@ -8,6 +8,7 @@ usage: tests/style.py              check the tree, after checking that each rule
 Prints one line per violation and ends with the counts, one case per rule and one per planted violation.
 """
 import concurrent.futures
+import fnmatch
 import os
 import re
 import shutil
@@ -27,8 +28,8 @@ LAYERS = {
     "policy": ["resource"],
     "scheduler": ["base", "proto"],
     "consensus": ["base", "proto", "storage", "net", "store"],
-    "health": ["base"],
-    "lan": ["base", "health"],
+    "lan": ["base"],
+    "health": ["base", "lan"],
     "hypervisor": ["base", "lan", "health"],
     "volume": ["base", "proto"],
     "repository": ["base", "proto", "volume"],
@@ -65,6 +66,24 @@ LAYERS = {
     "cli": ["policy", "gitops", "encryption", "base", "proto", "resource", "net", "convert", "storage", "support"],
     "tests": None,
     "bench": None,
+}
+
+TOP_DIRECTORIES = ["agent", "base", "bench", "cli", "consensus", "debian", "deploy", "docs", "features", "hypervisor", "net",
+                   "proto", "store", "tests", "volume", ".ci", ".github"]
+
+# A file's layer is the innermost of its directories that LAYERS names. These files are compiled into another library.
+LAYER_BY_PATTERN = {
+    "features/*/api/*": "api",
+    "features/*/cli/*": "cli",
+    "features/*/kinds/*": "resource",
+    "features/balancer/holder.*": "scheduler",
+    "features/planning/balance.c": "scheduler",
+    "features/planning/trend.*": "scheduler",
+    "features/planning/*": "metrics",
+    "features/sets/sets.c": "metrics",
+    "features/sets/*": "scheduler",
+    "features/web/web_link.*": "host",
+    "tests/*": "tests",
 }
 
 # A library that has an owner: only these folders include its headers.
@@ -115,13 +134,19 @@ ME = "tests/style.py"
 TEXT_SUFFIXES = (".c", ".h", ".py", ".sh", ".cmake", ".txt", ".md", ".conf", ".yaml", ".json", ".service", "/run", "/init")
 
 
+def layer_of(path):
+    by_pattern = [layer for pattern, layer in LAYER_BY_PATTERN.items() if fnmatch.fnmatchcase(path, pattern)]
+    by_directory = [name for name in reversed(path.split("/")[:-1]) if name in LAYERS]
+    return (by_pattern or by_directory or [os.path.dirname(path)])[0]
+
+
 class Source:
     """A file of the tree; `code` is its text with comments and literals blanked, line for line."""
 
     def __init__(self, path, text):
         self.path = path
         self.text = text
-        self.folder = path.split("/")[0]
+        self.folder = layer_of(path)
         self.is_c = path.endswith((".c", ".h"))
         self.is_header = path.endswith(".h")
         self.is_test = self.folder in ("tests", "bench")
@@ -189,6 +214,9 @@ def circles(layers):
 def rule_layer(tree):
     for folder, used in circles(LAYERS):
         yield ME, 1, "the table of layers lets %s/ use %s/, which does not stand above it there" % (folder, used)
+    for s in tree.sources:
+        if "/" in s.path and s.path.split("/")[0] not in TOP_DIRECTORIES:
+            yield s.path, 1, "is in a new top-level directory; a feature belongs in features/"
     for s in tree.c:
         if s.folder not in LAYERS:
             yield s.path, 1, "folder %s/ is not in the table of layers" % s.folder
@@ -203,14 +231,14 @@ def rule_layer(tree):
 def include_is_wrong(folder, name, allowed):
     if allowed is None:
         return None
-    target = name.split("/")[0]
+    target = layer_of(name)
     if target == folder:
         return None
     if target not in LAYERS:
         return "write it as folder/file.h"
     if target not in allowed:
         return "%s/ may not use %s/" % (folder, target)
-    if name != "%s/%s.h" % (target, target):
+    if name.split("/")[-2:] != [target, target + ".h"]:
         return "of another folder only %s/%s.h may be included" % (target, target)
     return None
 
@@ -304,10 +332,10 @@ def rule_banned(tree):
 
 def rule_compiler(tree):
     """What the compiler sees better than a pattern does: the flags must be on."""
-    flags = next((s for s in tree.sources if s.path == "cmake/targets.cmake"), None)
+    flags = next((s for s in tree.sources if s.path == "deploy/cmake/targets.cmake"), None)
     for flag in ("-Wall", "-Wextra", "-Werror", "-Wvla", "-Wshadow", "-Wmissing-prototypes"):
         if flags is None or not re.search(r"(?<![\w-])%s(?![\w-])" % flag, flags.text):
-            yield "cmake/targets.cmake", 1, "%s is not among the flags" % flag
+            yield "deploy/cmake/targets.cmake", 1, "%s is not among the flags" % flag
 
 
 def rule_leftover(tree):
@@ -346,12 +374,15 @@ def rule_logging(tree):
 
 
 def rule_guard(tree):
+    owners = {}
     for s in tree.c:
         if not s.is_header:
             continue
-        name = "KEDGE_" + re.sub(r"[^A-Z0-9]", "_", s.path.upper())
-        if not re.search(r"^#ifndef %s\n#define %s\n" % (name, name), s.code, re.MULTILINE):
-            yield s.path, 1, "the include guard must be %s" % name
+        guard = re.search(r"^#ifndef (KEDGE_\w+_H)\n#define \1\n", s.code, re.MULTILINE)
+        if not guard:
+            yield s.path, 1, "needs an include guard of the form KEDGE_DIRECTORY_FILE_H"
+        elif owners.setdefault(guard[1], s.path) != s.path:
+            yield s.path, 1, "has the same include guard as %s" % owners[guard[1]]
         elif not s.code.rstrip().endswith("#endif"):
             yield s.path, 1, "something follows the include guard's #endif"
 
@@ -363,7 +394,7 @@ RULES = [rule_format, rule_layer, rule_library, rule_sentence, rule_alone, rule_
 
 HEAD = "/* SPDX-License-Identifier: Apache-2.0\n * A file of the self-test. */\n"
 GOOD = {
-    "cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wvla -Wshadow -Wmissing-prototypes)\n",
+    "deploy/cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wvla -Wshadow -Wmissing-prototypes)\n",
     "base/base.h": HEAD + "#ifndef KEDGE_BASE_BASE_H\n#define KEDGE_BASE_BASE_H\n\nint base_one(void);\n\n#endif\n",
     "base/one.c": HEAD + "#include \"base/base.h\"\n\nint base_one(void)\n{\n\treturn 1; /* not \"time()\" */\n}\n",
     "store/two.c": HEAD + "#include \"base/base.h\"\n\n#include <sqlite3.h>\n\nint store_two(void)\n{\n"
@@ -382,12 +413,13 @@ def header(guard, body):
 def planted():
     """(rule, what, {path: text}): each must be caught by its rule, and by no other unless named."""
     yield rule_format, "spaces for tabs", {"base/x.c": function("base_x", "    a  =  1;\n")}
-    yield rule_layer, "a forbidden folder", {"scheduler/x.c": HEAD + "#include \"store/store.h\"\n"}
+    yield rule_layer, "a forbidden folder", {"agent/scheduler/x.c": HEAD + "#include \"store/store.h\"\n"}
     yield rule_layer, "another folder's private header", {"net/x.c": HEAD + "#include \"base/clock.h\"\n"}
     yield rule_layer, "a header without its folder", {"net/x.c": HEAD + "#include \"clock.h\"\n"}
-    yield rule_layer, "a folder that is in no layer", {"misc/x.c": function("misc_x", "")}
+    yield rule_layer, "a folder that is in no layer", {"features/misc/x.c": function("misc_x", "")}
+    yield rule_layer, "a new top-level directory", {"misc/x.sh": "true\n"}
     yield rule_library, "raft outside consensus", {"agent/x.c": HEAD + "#include <raft.h>\n"}
-    yield rule_library, "libuv in a pure folder", {"scheduler/x.c": HEAD + "#include <uv.h>\n"}
+    yield rule_library, "libuv in a pure folder", {"agent/scheduler/x.c": HEAD + "#include <uv.h>\n"}
     yield rule_library, "a raft type in the public header", {
         "consensus/consensus.h": header("KEDGE_CONSENSUS_CONSENSUS_H", "#include <raft.h>")}
     yield rule_sentence, "no licence line", {"base/x.c": "/* A file. */\nint base_x;\n"}
@@ -404,7 +436,7 @@ def planted():
     yield rule_banned, "the wall clock", {"base/x.c": function("base_x", "\ta = CLOCK_REALTIME;\n")}
     yield rule_banned, "volatile", {"base/x.c": HEAD + "static volatile int stop;\n"}
     yield rule_banned, "a banned call in a test", {"tests/x.c": function("test_x", "\ta = atoi(s);\n")}
-    yield rule_compiler, "no -Wvla", {"cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wshadow)\n"}
+    yield rule_compiler, "no -Wvla", {"deploy/cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wshadow)\n"}
     yield rule_leftover, "a note to oneself", {"base/x.c": HEAD + "/* TODO: all of it */\n"}
     yield rule_leftover, "a note in a script", {"deploy/x.sh": "# FIXME\n"}
     yield rule_leftover, "dead code", {"base/x.c": HEAD + "#if 0\nint base_x;\n#endif\n"}
@@ -413,6 +445,7 @@ def planted():
     yield rule_logging, "a library that logs", {"net/x.c": function("net_x", "\tlog_info(\"hello\");\n")}
     yield rule_logging, "a library that prints", {"net/x.c": function("net_x", "\tfprintf(stderr, \"hello\");\n")}
     yield rule_guard, "another guard", {"base/x.h": header("X_H", "int base_x(void);")}
+    yield rule_guard, "a guard used twice", {"base/x.h": header("KEDGE_BASE_BASE_H", "int base_x(void);")}
     yield rule_guard, "no guard", {"base/x.h": HEAD + "int base_x(void);\n"}
 
 

@@ -54,7 +54,7 @@ class Offline(Case):
                 self.kedge(*command.split(), "--help", option, "1")
 
     def test_messages_use_standard_terms(self):
-        for path in Path(harness.ROOT, "cli").glob("*.c"):
+        for path in (*Path(harness.ROOT).glob("cli/*.c"), *Path(harness.ROOT).glob("features/*/cli/*.c")):
             source = re.sub(r"/\*.*?\*/|'\"'", "", path.read_text(), flags=re.DOTALL)
             for literal in re.findall(r'"(?:[^"\\\n]|\\.)*"', source):
                 self.assertNotRegex(literal, r"\b(folder|anew|cards?|nobody|whoever|shall|power button)\b", path)

@@ -83,7 +83,7 @@ class Cluster(membership.Cluster):
 
     def contents(self, i):
         """Everything that defines the node."""
-        patterns = ("state.db*", "raft/*", "pki/*", "self", "log-watermark", "encrypted")
+        patterns = ("state.db*", "raft/*", "agent/pki/*", "self", "log-watermark", "encrypted")
         return {file: file.read_bytes() for pattern in patterns for file in self.path(i).glob(pattern)}
 
 

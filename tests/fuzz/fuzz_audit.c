@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files of the audit trail. Whatever one contains, the chain continues after it, a copy accepts only valid entries,
  * and the same bytes as a user's text stay within one field. */
-#include "audit/files.h"
+#include "features/audit/files.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <fcntl.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * OVF, VMX and VMDK descriptors, and disk headers: whatever is accepted has valid names and stays inside its package.
  */
-#include "convert/convert.h"
-#include "convert/vmdk.h"
+#include "cli/convert/convert.h"
+#include "cli/convert/vmdk.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>

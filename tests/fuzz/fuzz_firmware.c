@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a guest or its image can control of firmware: the flash connection, the variables, and a partition table. */
-#include "firmware/firmware.h"
-#include "image/image_file.h"
+#include "hypervisor/firmware/firmware.h"
+#include "agent/image/image_file.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <libnbd.h>

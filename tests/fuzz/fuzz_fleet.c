@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Templates, seed files, address lists and the results of sites: whatever is accepted is valid text. */
-#include "fleet/rules.h"
+#include "features/fleet/rules.h"
 #include "tests/fuzz/fuzz.h"
 
 bool fuzz_seed(unsigned i, struct buf *ret)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files of a source and its signers: no path leaves the tree, and a bundle is one msgpack array. */
-#include "gitops/gitops.h"
+#include "features/gitops/gitops.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The parsers of HTTP responses, console output and register dumps. */
-#include "health/health.h"
+#include "hypervisor/health/health.h"
 #include "tests/fuzz/fuzz.h"
 
 bool fuzz_seed(unsigned i, struct buf *ret)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files of the metrics history. Whatever one contains, a minute that is appended to it can be read back. */
-#include "metrics/history.h"
+#include "features/metrics/history.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <fcntl.h>

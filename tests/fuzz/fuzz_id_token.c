@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * ID tokens: no input verifies without the private key, and any claims are read within bounds. */
 #include "tests/fuzz/fuzz.h"
-#include "worker/id_token.h"
+#include "features/identity/worker/id_token.h"
 
 #include <string.h>
 

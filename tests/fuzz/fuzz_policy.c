@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Conditions and defaults on arbitrary paths, CPU lists, and a guest's package files. The input is "FIELD VALUE". */
-#include "policy/policy.h"
+#include "features/policy/policy.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>

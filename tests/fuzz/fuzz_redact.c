@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The redaction of support bundles: no surrounding text exposes a secret in a URL. */
-#include "support/support.h"
+#include "cli/support/support.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a backup target returns: listings, and the documents of a repository as they are after decryption. */
-#include "repository/target.h"
+#include "features/backup/repository/target.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <jansson.h>

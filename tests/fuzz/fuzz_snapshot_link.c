@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The frames that another node sends about snapshots, after their decryption. */
-#include "repository/copies/copies.h"
+#include "features/backup/repository/copies/copies.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <endian.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * SSH public keys: any input is parsed within bounds, and a comment never invalidates a key. */
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 #include "tests/fuzz/fuzz.h"
 
 bool fuzz_seed(unsigned i, struct buf *ret)

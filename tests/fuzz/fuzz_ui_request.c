@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Requests to the proxy of kedge ui: what it forwards is one head, without credentials. */
-#include "cli/ui.h"
+#include "features/web/cli/ui.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The unlock file, a node's report and the text of a recovery key: any input is read within bounds. */
-#include "encryption/encryption.h"
+#include "features/encryption/encryption.h"
 #include "tests/fuzz/fuzz.h"
 
 static const uint8_t key[UNLOCK_KEY_BYTES] = {1};

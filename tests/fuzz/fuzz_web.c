@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Paths, queries, headers and bodies of HTTP requests: whatever is accepted becomes one MessagePack map. */
 #include "tests/fuzz/fuzz.h"
-#include "web/input.h"
+#include "features/web/input.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Resource files: whatever a file holds, it is read, or refused in one line that begins with its place. */
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <errno.h>

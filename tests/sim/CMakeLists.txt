@@ -1,8 +1,8 @@
 # The simulator compiles the files with planted bugs once more. The others come from the libraries.
 set(planted_sources
-  consensus/election.c consensus/lease_leader.c consensus/lease_node.c consensus/self.c guard/core.c
-  node/node.c node/node_instance.c node/node_leader.c node/node_migration.c node/node_movable.c node/node_started.c
-  node/node_timing.c scheduler/disks.c store/apply_kept.c store/apply_vm.c store/job.c)
+  consensus/election.c consensus/lease_leader.c consensus/lease_node.c consensus/self.c agent/guard/core.c
+  agent/node/node.c agent/node/node_instance.c agent/node/node_leader.c agent/node/node_migration.c agent/node/node_movable.c agent/node/node_started.c
+  agent/node/node_timing.c agent/scheduler/disks.c store/apply_kept.c store/apply_vm.c store/job.c)
 list(TRANSFORM planted_sources PREPEND ${CMAKE_SOURCE_DIR}/)
 kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c slow_syncs.c stories.c witness.c world.c ${planted_sources}
   LINK kedge_simulated_volume kedge_job kedge_node kedge_volume)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What must hold: P1 and P2 at every step, agreement at every index, P4 to P6 when all is healed. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 #include "tests/sim/world.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The engine of a node, and what host/volumes.c does for it: rows go down as the agent's own store has them, proposals
- * and reports go up. An engine whose agent is dead or hung goes on with what it has. */
+ * The engine of a node, and what agent/host/volumes.c does for it: rows go down as the agent's own store has them,
+ * proposals and reports go up. An engine whose agent is dead or hung goes on with what it has. */
 #include "tests/sim/disks.h"
 
 #include <errno.h>

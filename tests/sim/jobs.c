@@ -5,7 +5,7 @@
  * The scenario runs after a history has been checked, so it does not change what any seed did before. */
 #include "tests/sim/world.h"
 
-#include "job/leader.h"
+#include "agent/job/leader.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,10 +4,10 @@
 #ifndef KEDGE_TESTS_SIM_WORLD_H
 #define KEDGE_TESTS_SIM_WORLD_H
 
-#include "node/node.h"
+#include "agent/node/node.h"
 #include "consensus/backend.h"
 #include "consensus/self.h"
-#include "guard/core.h"
+#include "agent/guard/core.h"
 
 #define SIM_NODES 3
 #define SIM_VMS   4

@@ -1,6 +1,6 @@
 # With real engines beside them.
 kedge_test_objects(engine_help SOURCES ${CMAKE_CURRENT_LIST_DIR}/engine_fixture.c ${CMAKE_CURRENT_LIST_DIR}/engine_guest.c
-  ${CMAKE_SOURCE_DIR}/host/engine_link.c ${CMAKE_SOURCE_DIR}/host/engine_health.c ${CMAKE_SOURCE_DIR}/host/bulk_maker.c ${CMAKE_SOURCE_DIR}/host/spawn.c
+  ${CMAKE_SOURCE_DIR}/agent/host/engine_link.c ${CMAKE_SOURCE_DIR}/agent/host/engine_health.c ${CMAKE_SOURCE_DIR}/agent/host/bulk_maker.c ${CMAKE_SOURCE_DIR}/agent/host/spawn.c
   LINK kedge_net kedge_proto)
 target_compile_definitions(engine_help PRIVATE KEDGE_VOL="$<TARGET_FILE:kedge-vol>")
 foreach(part link export pair damage marks)
@@ -8,7 +8,7 @@ foreach(part link export pair damage marks)
     LINK kedge_net kedge_proto)
   add_dependencies(unit_engine_${part} kedge-vol)
 endforeach()
-target_sources(unit_engine_marks PRIVATE ${CMAKE_SOURCE_DIR}/host/marks.c ${CMAKE_SOURCE_DIR}/host/fsfreeze.c)
+target_sources(unit_engine_marks PRIVATE ${CMAKE_SOURCE_DIR}/agent/host/marks.c ${CMAKE_SOURCE_DIR}/agent/host/fsfreeze.c)
 
 # For tests/volume/test_encryption.py.
 kedge_program(kedge-vol-injected SOURCES ${CMAKE_SOURCE_DIR}/tests/volume/injected_encryption.c

@@ -4,7 +4,7 @@
 #ifndef KEDGE_TESTS_UNIT_ENGINE_FIXTURE_H
 #define KEDGE_TESTS_UNIT_ENGINE_FIXTURE_H
 
-#include "host/engine_link.h"
+#include "agent/host/engine_link.h"
 #include "net/net.h"
 
 #include <sys/types.h>

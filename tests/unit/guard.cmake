@@ -6,12 +6,12 @@ target_compile_definitions(guard_help PRIVATE KEDGE_GUARD="$<TARGET_FILE:kedge-g
 kedge_test(unit_guard_process SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_guard_process.c
   ${guard_help} LINK kedge_base)
 kedge_test(unit_guard_link SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_guard_link.c
-  ${guard_help} ${CMAKE_SOURCE_DIR}/host/guard_link.c ${CMAKE_SOURCE_DIR}/host/spawn.c
+  ${guard_help} ${CMAKE_SOURCE_DIR}/agent/host/guard_link.c ${CMAKE_SOURCE_DIR}/agent/host/spawn.c
   LINK kedge_base)
 kedge_test(unit_guard_restart SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_guard_restart.c
   ${guard_help} LINK kedge_base)
 kedge_test(unit_strays SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_strays.c ${guard_help}
-  ${CMAKE_SOURCE_DIR}/host/strays.c ${CMAKE_SOURCE_DIR}/host/guard_link.c ${CMAKE_SOURCE_DIR}/host/spawn.c
+  ${CMAKE_SOURCE_DIR}/agent/host/strays.c ${CMAKE_SOURCE_DIR}/agent/host/guard_link.c ${CMAKE_SOURCE_DIR}/agent/host/spawn.c
   LINK kedge_base)
 foreach(test unit_guard_process unit_guard_restart unit_guard_link unit_strays)
   add_dependencies(${test} kedge-guard)

@@ -3,7 +3,7 @@
 #ifndef KEDGE_TESTS_UNIT_LAN_FIXTURE_H
 #define KEDGE_TESTS_UNIT_LAN_FIXTURE_H
 
-#include "lan/lan.h"
+#include "net/lan/lan.h"
 
 #define MAC    "52:54:00:01:02:03"
 #define OTHER  "52:54:00:01:02:04"

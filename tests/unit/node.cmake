@@ -1,25 +1,25 @@
 # What a node decides, without a cluster around it.
 kedge_test(unit_started SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_started.c ${store_help} LINK kedge_node)
-kedge_test(unit_engine_health SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_engine_health.c ${CMAKE_SOURCE_DIR}/host/engine_health.c LINK kedge_base)
+kedge_test(unit_engine_health SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_engine_health.c ${CMAKE_SOURCE_DIR}/agent/host/engine_health.c LINK kedge_base)
 kedge_test(unit_store_remove SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_remove.c ${store_help} LINK kedge_store)
 kedge_test(unit_give_back SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_give_back.c ${store_help} LINK kedge_node)
 # What surrounds it is the test's own.
 kedge_test(unit_volumes SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volumes.c ${store_help}
-  ${CMAKE_SOURCE_DIR}/host/volumes.c ${CMAKE_SOURCE_DIR}/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/host/disk_room.c LINK kedge_store kedge_storage)
-kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/host/logs.c
-  ${CMAKE_SOURCE_DIR}/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
-kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c ${CMAKE_SOURCE_DIR}/host/notify.c LINK kedge_base)
+  ${CMAKE_SOURCE_DIR}/agent/host/volumes.c ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
+kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/agent/host/logs.c
+  ${CMAKE_SOURCE_DIR}/agent/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
+kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c ${CMAKE_SOURCE_DIR}/agent/host/notify.c LINK kedge_base)
 kedge_test(unit_node_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_volume.c ${store_help}
-  ${CMAKE_SOURCE_DIR}/node/node_volume.c ${CMAKE_SOURCE_DIR}/node/node_volume_doubt.c
-  ${CMAKE_SOURCE_DIR}/node/node_told.c LINK kedge_store kedge_scheduler)
+  ${CMAKE_SOURCE_DIR}/agent/node/node_volume.c ${CMAKE_SOURCE_DIR}/agent/node/node_volume_doubt.c
+  ${CMAKE_SOURCE_DIR}/agent/node/node_told.c LINK kedge_store kedge_scheduler)
 kedge_test(unit_ctl_files SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_ctl_files.c ${store_help}
-  ${CMAKE_SOURCE_DIR}/api/ctl_files.c LINK kedge_store)
+  ${CMAKE_SOURCE_DIR}/agent/api/ctl_files.c LINK kedge_store)
 kedge_test(unit_store_hold SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_hold.c ${store_help} LINK kedge_store)
-kedge_test(unit_told SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_told.c ${CMAKE_SOURCE_DIR}/node/node_told.c LINK kedge_proto)
+kedge_test(unit_told SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_told.c ${CMAKE_SOURCE_DIR}/agent/node/node_told.c LINK kedge_proto)
 target_link_options(unit_told PRIVATE -Wl,--wrap=message_decode)
-kedge_test(unit_turns SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_turns.c ${CMAKE_SOURCE_DIR}/api/ctl.c
-  ${CMAKE_SOURCE_DIR}/api/ctl_response.c
-  ${CMAKE_SOURCE_DIR}/api/ctl_work.c ${CMAKE_SOURCE_DIR}/store/command.c LINK kedge_proto)
+kedge_test(unit_turns SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_turns.c ${CMAKE_SOURCE_DIR}/agent/api/ctl.c
+  ${CMAKE_SOURCE_DIR}/agent/api/ctl_response.c
+  ${CMAKE_SOURCE_DIR}/agent/api/ctl_work.c ${CMAKE_SOURCE_DIR}/store/command.c LINK kedge_proto)
 target_link_options(unit_turns PRIVATE -Wl,--wrap=clock_boottime)
 kedge_test(unit_node_rows SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_rows.c ${store_help} LINK kedge_node)
 target_link_options(unit_node_rows PRIVATE -Wl,--wrap=sql_row -Wl,--wrap=consensus_view)

@@ -2,7 +2,7 @@
  * Parses a test cluster, and plays the part of the leader and the nodes in it. */
 #include "tests/unit/placement_world.h"
 
-#include "resource/resource.h"
+#include "proto/resource/resource.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #ifndef KEDGE_TESTS_UNIT_PLACEMENT_WORLD_H
 #define KEDGE_TESTS_UNIT_PLACEMENT_WORLD_H
 
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 
 #define WORLD_NODES 8
 #define WORLD_VMS   24

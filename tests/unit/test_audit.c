@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files of the audit trail: crashes, tampering, bounds and copies. */
-#include "audit/files.h"
+#include "features/audit/files.h"
 
 #include <fcntl.h>
 #include <setjmp.h>

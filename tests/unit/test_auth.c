@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Password hashes, rate limits and sessions, on a virtual clock. */
-#include "auth/auth.h"
+#include "features/identity/auth/auth.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

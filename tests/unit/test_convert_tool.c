@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The confinement of qemu-img. It is aimed only at this test's own file and socket. */
-#include "convert/tool.h"
+#include "cli/convert/tool.h"
 
 #include <fcntl.h>
 #include <poll.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which files somebody who is no administrator may name in a document. */
-#include "api/ctl_internal.h"
+#include "agent/api/ctl_internal.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

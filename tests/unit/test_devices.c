@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What cluster tests cannot time or provide: late reports of unplugged disks, and the failover of a running VM with a
  * PCI device. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * When a volume engine counts as one that cannot be relied on, and when it is forgiven. */
-#include "host/engine_health.h"
+#include "agent/host/engine_health.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

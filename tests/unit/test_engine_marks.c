@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedged's side of marks, with a real engine. The test stands in for the node's state and for the guest's agent. */
 #define store_commit store_commit_unused /* the fixture has its own */
-#include "host/guests.h"
-#include "host/marks.h"
+#include "agent/host/guests.h"
+#include "agent/host/marks.h"
 #undef store_commit
 #include "tests/unit/engine_fixture.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The field types enum, duration, URL and multi-line text, and the level that fields and entries require. */
-#include "api/apply_spec.h"
-#include "resource/table.h"
-#include "resource/yaml.h"
+#include "agent/api/apply_spec.h"
+#include "proto/resource/table.h"
+#include "proto/resource/yaml.h"
 #include "tests/unit/store_help.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Seeded properties of rings and templates. */
-#include "fleet/rules.h"
+#include "features/fleet/rules.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

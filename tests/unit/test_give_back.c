@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A generation that cannot be started on its node is given back, and only then. One that runs there already, and whose
  * slot was lost with the guard's page, goes on. So does one whose stop was taken back. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The guard's rules over its page: L11 freeze, L12 thaw, L13 hold at once. */
-#include "guard/core.h"
+#include "agent/guard/core.h"
 
 #include <errno.h>
 #include <setjmp.h>

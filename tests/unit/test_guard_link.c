@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The agent's end of the guard, with the real one: agents die and come back, guards too, and no guest is forgotten. */
-#include "host/guard_link.h"
+#include "agent/host/guard_link.h"
 #include "tests/unit/guard_fixture.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The restart policy and the parsers of health/. */
-#include "health/health.h"
+#include "hypervisor/health/health.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

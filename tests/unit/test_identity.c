@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Source networks, long group lists, tickets and the cache of a provider, on a virtual clock. */
-#include "identity/identity.h"
-#include "worker/id_token.h"
+#include "features/identity/identity.h"
+#include "features/identity/worker/id_token.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

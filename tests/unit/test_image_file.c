@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Files of images: nothing gets its name unless it is whole and right, and nothing is taken for an image that is none.
  */
-#include "image/image_file.h"
+#include "agent/image/image_file.h"
 
 #include <dirent.h>
 #include <errno.h>

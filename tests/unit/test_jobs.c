@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Jobs on a real store with virtual time: back-off, limits, retention and the feature level. */
-#include "job/leader.h"
+#include "agent/job/leader.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

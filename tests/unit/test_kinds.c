@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The rules for registered kinds, the access policy, and what a new kind gets without code of its own. */
-#include "api/apply.h"
-#include "api/kinds.h"
-#include "resource/table.h"
-#include "resource/yaml.h"
+#include "agent/api/apply.h"
+#include "agent/api/kinds.h"
+#include "proto/resource/table.h"
+#include "proto/resource/yaml.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Guests' cards on the node's own: real devices in a network namespace of this test, which plays the guest. */
-#include "lan/links.h"
+#include "net/lan/links.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Networks in which guests would be in the wrong place, or would not be heard: each is named with its remedy. */
-#include "lan/calls.h"
-#include "lan/links.h"
-#include "lan/passage.h"
+#include "net/lan/calls.h"
+#include "net/lan/links.h"
+#include "net/lan/passage.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Kernel state that another program changes is restored and reported. Each test has its own network namespace. */
-#include "lan/bridge.h"
-#include "lan/holder.h"
-#include "lan/links.h"
+#include "net/lan/bridge.h"
+#include "net/lan/holder.h"
+#include "net/lan/links.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -2,8 +2,8 @@
  * The kernel's part of load balancers and VPNs. tests/kernel.py also runs this on Debian's kernel. */
 #include "tests/unit/lan_fixture.h"
 
-#include "lan/links.h"
-#include "lan/tables.h"
+#include "net/lan/links.h"
+#include "net/lan/tables.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A guest's frames as QEMU has them carried where the kernel can: by vhost, from the guest's memory to its card. The
  * test plays the guest's driver (VIRTIO 1.2, "Split Virtqueues"), and the card's rules hold all the same. */
-#include "lan/lan.h"
+#include "net/lan/lan.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The usage ledgers of three nodes, through outages, wrong clocks and damage. */
-#include "metrics/planning/ledger.h"
+#include "features/planning/ledger.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

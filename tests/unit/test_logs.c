@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What guests write beside their disks: it is kept short, and goes with the VM. The state is the test's. */
-#include "host/logs.h"
+#include "agent/host/logs.h"
 
-#include "host/guest_files.h"
+#include "agent/host/guest_files.h"
 
 #include <fcntl.h>
 #include <setjmp.h>

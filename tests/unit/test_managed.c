@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A network that the cluster makes: two nodes, each in a network namespace of this test, reach each other in it. */
-#include "lan/filter.h"
-#include "lan/lan.h"
-#include "lan/links.h"
-#include "lan/passage.h"
+#include "net/lan/filter.h"
+#include "net/lan/lan.h"
+#include "net/lan/links.h"
+#include "net/lan/passage.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The history files, in virtual time; NIC counters; the export; and the metrics reference, which --write regenerates.
  */
-#include "lan/lan.h"
-#include "metrics/families.h"
-#include "metrics/history.h"
-#include "metrics/host.h"
-#include "metrics/view.h"
+#include "net/lan/lan.h"
+#include "features/metrics/families.h"
+#include "features/metrics/history.h"
+#include "features/metrics/host.h"
+#include "features/metrics/view.h"
 
 #include <fcntl.h>
 #include <glob.h>
@@ -304,7 +304,8 @@ static void reference_is_current(void **state KEDGE_UNUSED)
 
 	buf_printf(
 		&page,
-		"# Metrics\n\n<!-- Generated from metrics/families.h by `unit_metrics --write`. Do not edit. -->\n\n"
+		"# Metrics\n\n<!-- Generated from features/metrics/families.h by `unit_metrics --write`. Do not edit. "
+		"-->\n\n"
 		"Every node exports these for the whole cluster; see [monitoring](../guides/monitoring.md). Names and\n"
 		"labels are stable. A value that the exporting node does not know is omitted. Counters restart at 0\n"
 		"when the VM, the volume's primary or the node restarts or changes.\n\n"

@@ -2,7 +2,7 @@
  * The decisions of a live migration that one machine cannot show: the log's, the choice of a target, and CPUs. */
 #include "hypervisor/cpu.h"
 #include "hypervisor/incoming_xml.h"
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a node reads of the store after a change: as much beside a thousand VMs as beside ten. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 #include "store/sql.h"
 #include "tests/unit/store_help.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader and the replicas of one volume over minutes and hours: its real decisions, a real state that takes them,
  * and engines that do at once what the rows say. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the table `specs` has of a resource: what a document says over what is there, and what a newer release wrote. */
-#include "resource/resource.h"
-#include "resource/table.h"
-#include "resource/yaml.h"
+#include "proto/resource/resource.h"
+#include "proto/resource/table.h"
+#include "proto/resource/yaml.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Logins to a simulated token, for the failures that SoftHSM does not produce. */
-#include "keys/pkcs11_login.h"
+#include "features/encryption/keys/pkcs11_login.h"
 
 #include <errno.h>
 #include <setjmp.h>

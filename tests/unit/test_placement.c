@@ -2,7 +2,7 @@
  * Placement situations and their outcomes. placement_world.h explains the notation. */
 #include "tests/unit/placement_world.h"
 
-#include "backup/internal.h"
+#include "features/backup/internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The decisions of a site shutdown in virtual time, its record in the store, and the watchdog's rule. */
-#include "power/internal.h"
-#include "power/watchdog.h"
+#include "agent/power/internal.h"
+#include "agent/power/watchdog.h"
 
 #include <setjmp.h>
 #include <signal.h>

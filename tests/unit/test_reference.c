@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The alert and configuration reference pages match their tables. With --write, regenerates them. */
 #include "agent/config.h"
-#include "api/alert_codes.h"
+#include "agent/api/alert_codes.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -53,7 +53,7 @@ static void alerts_page_is_current(void **state KEDGE_UNUSED)
 		   "10 MiB of its image to initialize and sync. For 60 s after a node joins, its startup is shown\n"
 		   "but not recorded.\n\n"
 		   "| Code | Severity | Cause | Remedy |\n|---|---|---|---|\n",
-		   "api/alert_codes.c");
+		   "agent/api/alert_codes.c");
 	for (const struct alert_type *t = alert_types; t < alert_types + ALERT_CODES; t++)
 		buf_printf(&page, "| `%s` | %s | %s | %s |\n", t->code,
 			   t->severity == ALERT_CRITICAL ? "critical" : "warning", t->cause, t->remedy);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A VM that runs with less than its definition says is told from one that has all, by the arguments of its QEMU. */
-#include "api/restart.h"
+#include "agent/api/restart.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Placement: by free memory and CPU, only where a guest may run, important ones first, with growing back-off. */
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

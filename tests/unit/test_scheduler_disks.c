@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Where disks allow a VM to be, who leads a volume that nobody uses, and how many replicas it has where. */
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The common primary of a stopped VM's disks. */
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Where replicas go, again and again, in thousands of small clusters: after a few steps nothing is left to do, whether
  * new replicas get in sync or not, and no step gives up the last copy that is whole (P3). */
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

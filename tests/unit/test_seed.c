@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The disk for cloud-init, read by another program: blkid knows it by its label, and the files are in it. */
-#include "image/login.h"
-#include "image/seed.h"
+#include "agent/image/login.h"
+#include "agent/image/seed.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The decisions of VM sets: tables, and properties of random histories. */
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

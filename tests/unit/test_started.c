@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What is kept of the highest generations begun on a node, and what may go. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

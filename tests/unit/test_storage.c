@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The key cache, protected files, and SQLite on the encrypting VFS. */
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 #include "store/store.h"
 
 #include <errno.h>

@@ -5,7 +5,7 @@
  * start of the node is a child process. */
 #include "agent/storage.h"
 #include "consensus/watermark.h"
-#include "storage/storage.h"
+#include "base/storage/storage.h"
 
 #include <dlfcn.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Guests that nobody watches are stopped; other programs, which only have a guest's number, are left alone. The guests
  * are this program once more, with the command line of a QEMU. */
-#include "host/strays.h"
+#include "agent/host/strays.h"
 #include "tests/unit/guard_fixture.h"
 
 #include <fcntl.h>

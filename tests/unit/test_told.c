@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a node told of its volumes is found without reading all of it for each. */
-#include "node/node_internal.h"
+#include "agent/node/node_internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Forecasts of generated series, and advice on sizes. */
-#include "scheduler/scheduler.h"
+#include "agent/scheduler/scheduler.h"
 
 #include <math.h>
 #include <setjmp.h>

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * However much is asked for, a turn of the loop works for a few milliseconds on it. The clock here moves by the work
  * alone. */
-#include "api/apply_spec.h"
-#include "api/audit.h"
-#include "api/ctl_internal.h"
-#include "api/list_cache.h"
-#include "api/placement.h"
-#include "api/views.h"
-#include "api/witness.h"
+#include "agent/api/apply_spec.h"
+#include "features/audit/api/audit.h"
+#include "agent/api/ctl_internal.h"
+#include "agent/api/list_cache.h"
+#include "agent/api/placement.h"
+#include "agent/api/views.h"
+#include "agent/api/witness.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Recovery keys, the unlock file, and the rules by which a node replaces its slots (docs/internals/unlock.md). The
  * providers are replaced by a table. */
-#include "encryption/slot.h"
-#include "encryption/wrap.h"
+#include "features/encryption/slot.h"
+#include "features/encryption/wrap.h"
 
 #include <errno.h>
 #include <setjmp.h>

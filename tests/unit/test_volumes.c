@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a node tells its engine and the cluster of a replica that was given up or copied. Engine, leader and the node's
  * decisions are the test's; the state is a real one. */
-#include "host/engine_link.h"
-#include "host/volumes.h"
+#include "agent/host/engine_link.h"
+#include "agent/host/volumes.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>

@@ -34,7 +34,7 @@ var (
 	oneLine        = strings.NewReplacer("\n", " ", "\t", " ")
 )
 
-// parseSize follows resource/size.c, and rounds up to a multiple of step.
+// parseSize follows proto/resource/size.c, and rounds up to a multiple of step.
 func parseSize(text string, step int64) (int64, bool) {
 	match := sizeSyntax.FindStringSubmatch(strings.ToLower(text))
 	if match == nil {

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * From documents to one log entry. Everything is [loop], and returns 0 or a PROTO_E_*. */
+#ifndef KEDGE_API_APPLY_H
+#define KEDGE_API_APPLY_H
+
+#include "agent/api/apply_volume.h"
+#include "agent/api/methods.h"
+
+/* The progress of one request. */
+struct applying {
+	size_t next;
+	struct pack converted; /* into change.input */
+	struct pack p;         /* the list of changes */
+	struct apply_places places;
+	struct vm_proposal *proposals; /* the VMs that it changes */
+	size_t n_proposals;
+	bool dry_run;
+	bool has_lan;
+	bool has_entered; /* a body has left the default project */
+	bool is_silent;   /* the current document creates a VM and omits `networks` */
+};
+
+/* apply_request.c: the method apply, which accepts both shapes, and resource.apply, for the documented one only. */
+int apply_documents(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int apply_resources(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* NULL is allowed; returns NULL. */
+struct applying *applying_free(struct applying *a);
+/* The number of @documents that define this object. */
+size_t apply_count(const struct msgpack_object *documents, const char *kind, const char *name);
+
+/* apply_read.c: pack the @i-th document of @params in the flat shape. */
+int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, struct pack *out, struct err *e);
+
+/* apply_project.c: plan a flat document in the project of its object, if the caller may write there. */
+struct kind_ops;
+int apply_in_project(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
+		     struct change *c, struct err *e);
+/* Does its project allow the NIC that a new VM gets by default? */
+bool apply_gets_lan(struct api *api, const struct apply_places *places);
+
+/* apply.c: add the commands for a flat document to @c, and its entry to the list of changes. */
+int apply_vm_document(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
+		      struct change *c, struct err *e);
+int apply_volume_document(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
+			  struct change *c, struct err *e);
+
+#endif

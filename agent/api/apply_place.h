@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Chooses the nodes for a volume's replicas while a request is planned. Everything is [loop]. */
+#ifndef KEDGE_API_APPLY_PLACE_H
+#define KEDGE_API_APPLY_PLACE_H
+
+#include "agent/api/apply_volume.h"
+
+#define FULL " (provisioned space counts as used; see overcommit in kedge.conf)"
+
+/* A volume as a document specifies it. */
+struct wanted {
+	char name[NAME_BYTES_MAX];
+	uint64_t size;
+	uint32_t replicas;
+	bool has_replicas; /* specified, not the default */
+	bool has_nodes;    /* `nodes` is specified: some or all of the nodes, followed by 0 */
+	uint32_t nodes[REPLICAS_MAX];
+	char image[NAME_BYTES_MAX]; /* "": none */
+	bool encrypted, has_encrypted;
+	const struct msgpack_object *doc;
+};
+
+/* Returns PROTO_E_INVALID. */
+int wanted_refuse(struct err *e, const char *where, const char *name, const char *what);
+
+/* Choose nodes for a new volume, preferring those in @beside, and account for them in @places. */
+int place_replicas(struct api *api, const struct wanted *w, const char *where, const uint32_t *beside,
+		   struct apply_places *places, uint32_t ret[REPLICAS_MAX], struct err *e) KEDGE_MUST_CHECK;
+/* Check that each node named in @w has a replica of @old or can accept one. */
+int place_check_named(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
+		      struct apply_places *places, struct err *e) KEDGE_MUST_CHECK;
+uint32_t place_count_named(const uint32_t nodes[REPLICAS_MAX]);
+
+#endif

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * An apply request as a whole: all of its documents become one log entry, or none does. */
+#include "agent/api/apply.h"
+#include "agent/api/apply_networks.h"
+#include "agent/api/ctl_internal.h"
+#include "agent/api/kinds.h"
+#include "features/identity/api/identity.h"
+#include "agent/api/placement.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define CONVERTED_BYTES_MAX ((size_t)2 * FRAME_BYTES_MAX) /* many documents can name the same attached file */
+
+/* Each pass visits every document. */
+enum pass { PASS_READ, PASS_PLAN, PASS_PLAN_LAST, PASSES };
+
+size_t apply_count(const struct msgpack_object *documents, const char *kind, const char *name)
+{
+	char text[NAME_BYTES_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; i < unpack_count(documents); i++) {
+		const struct msgpack_object *doc = unpack_at(documents, i);
+
+		n += unpack_str(unpack_key(doc, "name"), text, sizeof text) && strcmp(text, name) == 0 &&
+		     unpack_str(unpack_key(doc, "kind"), text, sizeof text) && strcasecmp(text, kind) == 0;
+	}
+	return n;
+}
+
+static int too_large(struct err *e)
+{
+	return err_set(e, PROTO_E_TOO_MANY, "apply: the change is too large: split the file");
+}
+
+/* Preconditions come first in the entry, because its other commands advance revisions. */
+static int begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct msgpack_object *conditions = unpack_key(params, "preconditions");
+	struct applying *a = xcalloc(1, sizeof *a);
+	int rc = unpack_count(conditions) > DOCUMENTS_MAX ? too_large(e) : 0;
+
+	c->applying = a;
+	(void)unpack_bool(unpack_key(params, "dry_run"), &a->dry_run);
+	a->has_lan = apply_has_lan(api);
+	apply_places_begin(api, &a->places);
+	a->p.out = &c->result;
+	pack_map(&a->p);
+	pack_key(&a->p, "changes");
+	pack_array(&a->p);
+	a->converted.out = &c->input;
+	pack_map(&a->converted);
+	pack_key(&a->converted, "documents");
+	pack_array(&a->converted);
+	for (size_t i = 0; rc == 0 && i < unpack_count(conditions); i++)
+		rc = resource_expect(api, unpack_at(conditions, i), a->dry_run, c, e);
+	return rc;
+}
+
+struct applying *applying_free(struct applying *a)
+{
+	if (!a)
+		return NULL;
+	nic_index_free(&a->places.existing);
+	free(a->proposals);
+	free(a);
+	return NULL;
+}
+
+static int read_document(const struct msgpack_object *params, size_t i, bool allow_flat, struct change *c,
+			 struct err *e)
+{
+	struct applying *a = c->applying;
+	int rc = apply_read(params, i, allow_flat, &a->converted, e);
+
+	if (rc < 0)
+		return rc;
+	if (c->input.len > CONVERTED_BYTES_MAX)
+		return too_large(e);
+	if (i + 1 == unpack_count(unpack_key(params, "documents"))) {
+		pack_end(&a->converted);
+		pack_end(&a->converted);
+		a->places.documents = unpack_key(kind_open(&c->parsed, &c->input), "documents");
+	}
+	return 0;
+}
+
+static int plan_document(struct api *api, size_t i, bool is_last_pass, struct change *c, struct err *e)
+{
+	const struct msgpack_object *documents = c->applying->places.documents, *doc = unpack_at(documents, i);
+	char where[PATH_BYTES_MAX + 40] = "", name[NAME_BYTES_MAX] = "";
+	const struct kind_ops *ops = kind_ops_of(doc, e);
+
+	if (ops->is_planned_last != is_last_pass)
+		return 0;
+	(void)unpack_str(unpack_key(doc, "where"), where, sizeof where);
+	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+	if (!authorize_in(api->caller, VERB_WRITE, ops->kind->name, NULL))
+		return authorize_or_deny(api->caller, VERB_WRITE, ops->kind->name, name, e);
+	if (apply_count(documents, ops->kind->name, name) > 1)
+		return err_set(e, PROTO_E_INVALID, "%s '%s' is defined twice in this request", ops->kind->name, name);
+	c->applying->places.vm = (struct vm_proposal){0};
+	return apply_in_project(api, ops, doc, where, c, e);
+}
+
+static bool defines_project(const struct msgpack_object *documents)
+{
+	char kind[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		if (unpack_str(unpack_key(unpack_at(documents, i), "kind"), kind, sizeof kind) &&
+		    strcasecmp(kind, PROJECT_KIND) == 0)
+			return true;
+	return false;
+}
+
+/* The entry is dropped, so the refusal of a quota must come from here. */
+static int end_dry_run(struct api *api, struct change *c, struct err *e)
+{
+	struct store_result r = {0};
+
+	if (c->n_bodies > 0 && (store_has_projects(api->store) || defines_project(c->applying->places.documents)))
+		store_try_quotas(api->store, c->n_bodies, &c->bodies, &r);
+	c->n_bodies = 0;
+	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
+}
+
+static bool has_profiles(const struct msgpack_object *documents)
+{
+	char kind[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		if (unpack_str(unpack_key(unpack_at(documents, i), "kind"), kind, sizeof kind) &&
+		    kind_named(kind) == &node_profile_kind)
+			return true;
+	return false;
+}
+
+static int finish(struct api *api, struct change *c, struct err *e)
+{
+	int rc;
+
+	pack_end(&c->applying->p);
+	rc = placement_admit(api, c->applying->proposals, c->applying->n_proposals,
+			     has_profiles(c->applying->places.documents), &c->applying->p, e);
+	if (rc < 0)
+		return rc;
+	pack_end(&c->applying->p);
+	if (c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
+		return too_large(e);
+	/* The nodes' files include the CA key, which would outlast a role grant or a login. */
+	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
+		     ? 0
+		     : ctl_files_check(api, c->parsed.root, e);
+	return rc == 0 && c->applying->dry_run ? end_dry_run(api, c, e) : rc;
+}
+
+static int run(struct api *api, const struct msgpack_object *params, bool allow_flat, struct change *c, struct err *e)
+{
+	const struct msgpack_object *documents = unpack_key(params, "documents");
+	size_t n = unpack_count(documents);
+	int rc = 0;
+
+	if (!unpack_is_array(documents) || n == 0 || n > DOCUMENTS_MAX)
+		return err_set(e, PROTO_E_INVALID, "apply: expected 1 to %d documents", DOCUMENTS_MAX);
+	if (!c->applying)
+		rc = begin(api, params, c, e);
+	while (rc == 0) {
+		size_t step = c->applying->next++, pass = step / n;
+
+		if (pass == PASS_READ)
+			rc = read_document(params, step, allow_flat, c, e);
+		else
+			rc = plan_document(api, step % n, pass == PASS_PLAN_LAST, c, e);
+		if (rc == 0 && step + 1 == PASSES * n)
+			return finish(api, c, e);
+		if (rc == 0 && clock_boottime() >= c->until)
+			return METHOD_GOES_ON;
+	}
+	return rc;
+}
+
+int apply_documents(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return run(api, params, true, c, e);
+}
+
+int apply_resources(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return run(api, params, false, c, e);
+}

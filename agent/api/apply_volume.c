@@ -1,0 +1,466 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The part of apply that is about volumes. */
+#include "agent/api/apply_volume.h"
+
+#include "agent/api/apply_encrypted.h"
+#include "agent/api/apply_place.h"
+#include "agent/api/apply_platform.h"
+#include "agent/api/apply_spec.h"
+#include "agent/api/hotplug.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define REPLICAS_USUAL 2
+#define SECTOR_BYTES   4096
+
+static void add_body(struct change *c, const struct message_type *type, const void *body)
+{
+	message_encode(type, body, &c->bodies);
+	c->n_bodies++;
+}
+
+/* ---- one volume ---- */
+
+static void random_id(char ret[VOLUME_NAME_ID])
+{
+	uint8_t bytes[(VOLUME_NAME_ID - 1) / 2];
+
+	random_bytes(bytes, sizeof bytes);
+	for (size_t i = 0; i < sizeof bytes; i++)
+		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
+}
+
+/* The store looks once more: this is for a message with its place, and for --dry-run. */
+static int check_image(struct api *api, const struct wanted *w, const char *where, struct err *e)
+{
+	struct store_image image;
+	char why[200];
+
+	if (w->image[0] == '\0')
+		return 0;
+	if (!store_image(api->store, w->image, &image)) {
+		(void)snprintf(why, sizeof why, "image '%s' not found (kedge image ls)", w->image);
+		return err_set(e, PROTO_E_NOT_FOUND, "%s%svolume '%s': %s", where, where[0] ? ": " : "", w->name, why);
+	}
+	if (image.size <= w->size)
+		return 0;
+	(void)snprintf(why, sizeof why, "too small for image '%s', which needs %llu MiB", w->image,
+		       (unsigned long long)((image.size + (1 << 20) - 1) >> 20));
+	return wanted_refuse(e, where, w->name, why);
+}
+
+static void add_image(const struct wanted *w, const char *id, struct change *c)
+{
+	struct command_volume_image body = {0};
+
+	if (w->image[0] == '\0')
+		return;
+	memcpy(body.id, id, sizeof body.id);
+	memcpy(body.image, w->image, sizeof body.image);
+	add_body(c, &command_volume_image_type, &body);
+}
+
+static void add_set(const struct wanted *w, uint32_t replicas, struct change *c)
+{
+	struct command_volume_set body = {.replicas = replicas, .has_nodes = w->has_nodes};
+
+	memcpy(body.name, w->name, sizeof body.name);
+	memcpy(body.nodes, w->nodes, sizeof body.nodes);
+	add_body(c, &command_volume_set_type, &body);
+}
+
+static void add_beside(uint32_t ret[REPLICAS_MAX], node_id_t node)
+{
+	size_t n = 0;
+
+	while (n < REPLICAS_MAX && ret[n] && ret[n] != node)
+		n++;
+	if (n < REPLICAS_MAX)
+		ret[n] = node;
+}
+
+static int create(struct api *api, const struct wanted *w, const char *where, uint32_t beside[REPLICAS_MAX],
+		  struct apply_places *places, struct change *c, struct err *e)
+{
+	struct command_volume_create body = {.size = w->size, .replicas = w->replicas};
+	bool has_spec;
+	size_t n;
+	int rc;
+
+	(void)node_volumes(api->node, &n);
+	if (n + ++places->created > VOLUMES_MAX)
+		return err_set(e, PROTO_E_TOO_MANY, "apply: the limit of %d volumes per cluster is reached",
+			       VOLUMES_MAX);
+	rc = apply_give(places, w->name, where, e);
+	if (rc == 0)
+		rc = check_image(api, w, where, e);
+	if (rc == 0)
+		rc = place_replicas(api, w, where, beside, places, body.nodes, e);
+	if (rc < 0)
+		return rc;
+	memcpy(body.name, w->name, sizeof body.name);
+	random_id(body.id);
+	for (size_t i = 0; i < w->replicas && body.nodes[i]; i++)
+		add_beside(beside, body.nodes[i]);
+	add_body(c, &command_volume_create_type, &body);
+	rc = encrypted_create(api, w, body.id, where, c, e);
+	if (rc < 0)
+		return rc;
+	add_image(w, body.id, c);
+	if (w->nodes[0])
+		add_set(w, w->replicas, c);
+	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);
+}
+
+/* Where a replica is and what its node has free is known, there must be room for what is added. */
+static int check_room(struct api *api, const struct store_volume *old, uint64_t more, const char *where,
+		      struct apply_places *places, struct err *e)
+{
+	for (size_t i = 0; i < old->n_members; i++) {
+		node_id_t node = old->members[i].node;
+		struct node_peer_status s;
+		struct store_node row;
+		char why[280];
+
+		places->bytes[node] += more;
+		node_peer_status(api->node, node, &s);
+		if (!s.heard || !s.info.has_engine || s.unpromised >= places->bytes[node])
+			continue;
+		(void)snprintf(why, sizeof why, "not enough space on %s: %llu MiB free, %llu MiB more requested" FULL,
+			       store_node(api->store, node, &row) ? row.name : "a node",
+			       (unsigned long long)(s.unpromised >> 20),
+			       (unsigned long long)(places->bytes[node] >> 20));
+		return wanted_refuse(e, where, old->name, why);
+	}
+	return 0;
+}
+
+static int grow(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
+		struct apply_places *places, struct change *c, struct err *e)
+{
+	struct command_volume_grow body = {.size = w->size};
+	uint64_t has = old->grow_to ? old->grow_to : old->size;
+	char size[32], why[120];
+	int rc;
+
+	if (w->size < has) {
+		size_write(has, size, sizeof size);
+		(void)snprintf(why, sizeof why,
+			       "cannot shrink below its size of %s; copy the data to a smaller volume%s", size,
+			       old->vm[0] ? "" : ", or delete it first");
+		return wanted_refuse(e, where, w->name, why);
+	}
+	if (w->size == has)
+		return 0;
+	if (old->filling && !store_volume_is_restoring(old))
+		return wanted_refuse(e, where, w->name,
+				     "still initializing from its image; try again when that is complete");
+	rc = check_room(api, old, w->size - has, where, places, e);
+	if (rc < 0)
+		return rc;
+	memcpy(body.name, w->name, sizeof body.name);
+	add_body(c, &command_volume_grow_type, &body);
+	return 0;
+}
+
+/* What can change of one that is there. */
+static int change(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
+		  struct apply_places *places, struct change *c, struct err *e)
+{
+	uint32_t replicas = w->has_replicas ? w->replicas : old->replicas;
+	bool has_spec;
+	int rc;
+
+	if (old->deleting)
+		return wanted_refuse(e, where, w->name, "deletion is in progress; try again when it is complete");
+	if (w->image[0] && strcmp(w->image, old->image) != 0)
+		return wanted_refuse(
+			e, where, w->name,
+			"already exists and was not created from that image; delete it first, or omit image");
+	rc = encrypted_check_unchanged(w, old, where, e);
+	if (rc == 0)
+		rc = grow(api, w, where, old, places, c, e);
+	if (rc < 0)
+		return rc;
+	if (!w->has_nodes && replicas < place_count_named(old->nodes))
+		return wanted_refuse(
+			e, where, w->name,
+			"pinned to more nodes than it would have replicas; set nodes too ([] for any node)");
+	if (place_count_named(w->nodes) > replicas)
+		replicas = place_count_named(w->nodes);
+	rc = place_check_named(api, w, where, old, places, e);
+	if (rc < 0)
+		return rc;
+	if (replicas != old->replicas || (w->has_nodes && memcmp(w->nodes, old->nodes, sizeof w->nodes) != 0))
+		add_set(w, replicas, c);
+	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);
+}
+
+static node_id_t node_named(struct api *api, const char *name)
+{
+	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
+	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	node_id_t found = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(nodes[i].name, name) == 0 && strcmp(nodes[i].role, "witness") != 0)
+			found = nodes[i].node;
+	free(nodes);
+	return found;
+}
+
+static const char *read_nodes(struct api *api, const struct msgpack_object *doc, struct wanted *ret)
+{
+	const struct msgpack_object *list = unpack_key(doc, "nodes");
+	size_t n = unpack_count(list);
+
+	ret->has_nodes = list && !unpack_is_nil(list);
+	if (ret->has_nodes && !unpack_is_array(list))
+		return "nodes must be a list of names (kedge node ls)";
+	if (n > REPLICAS_MAX || (ret->has_replicas && n > ret->replicas))
+		return "nodes lists more nodes than there are replicas";
+	for (size_t i = 0; i < n; i++) {
+		char name[NAME_BYTES_MAX];
+
+		if (!unpack_str(unpack_at(list, i), name, sizeof name))
+			return "nodes must be a list of names (kedge node ls)";
+		ret->nodes[i] = node_named(api, name);
+		if (ret->nodes[i] == 0)
+			return "nodes lists an unknown node or a witness (kedge node ls)";
+		for (size_t k = 0; k < i; k++)
+			if (ret->nodes[k] == ret->nodes[i])
+				return "nodes lists a node twice";
+	}
+	if (!ret->has_replicas && n > ret->replicas)
+		ret->replicas = (uint32_t)n;
+	return NULL;
+}
+
+/* One that is there has its size already. */
+static bool read_size(const struct msgpack_object *doc, uint64_t *ret)
+{
+	const struct msgpack_object *size = unpack_key(doc, "size");
+
+	return (!size && *ret) ||
+	       (unpack_u64(size, ret) && *ret && *ret % SECTOR_BYTES == 0 && *ret <= VOLUME_BYTES_MAX);
+}
+
+static const char *read_wanted(struct api *api, const struct msgpack_object *doc, struct wanted *ret)
+{
+	const char *wrong = encrypted_read(doc, ret);
+	uint64_t replicas = REPLICAS_USUAL;
+
+	ret->doc = doc;
+	if (!read_size(doc, &ret->size))
+		return "size must be a multiple of 4 KiB, at most 64 TiB";
+	ret->has_replicas = unpack_key(doc, "replicas") && !unpack_is_nil(unpack_key(doc, "replicas"));
+	if (ret->has_replicas &&
+	    (!unpack_u64(unpack_key(doc, "replicas"), &replicas) || replicas < 1 || replicas > REPLICAS_MAX))
+		return "replicas must be from 1 to 3";
+	ret->replicas = (uint32_t)replicas;
+	if (unpack_key(doc, "image") && !unpack_is_nil(unpack_key(doc, "image")) &&
+	    (!unpack_str(unpack_key(doc, "image"), ret->image, sizeof ret->image) || !name_is_valid(ret->image)))
+		return "image must be the name of an image (kedge image ls)";
+	return wrong ? wrong : read_nodes(api, doc, ret);
+}
+
+static int change_with_firmware(struct api *api, const struct wanted *w, const char *where,
+				const struct store_volume *old, struct apply_places *places, struct change *c,
+				struct err *e)
+{
+	struct store_volume firmware;
+	struct wanted follower;
+	int rc;
+
+	if (old->vm[0] && old->disk == VM_FIRMWARE_DISK && w->size != old->size)
+		return wanted_refuse(e, where, w->name, "the size of a firmware volume cannot change");
+	rc = change(api, w, where, old, places, c, e);
+	if (rc == 0 && apply_firmware_follows(api, old, w, &firmware, &follower))
+		rc = change(api, &follower, where, &firmware, places, c, e);
+	return rc;
+}
+
+int apply_volume(struct api *api, const struct msgpack_object *doc, const char *where, struct apply_places *places,
+		 struct change *c, const char **ret_action, struct err *e)
+{
+	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
+	struct wanted w = {0};
+	struct store_volume old;
+	const char *wrong;
+	bool exists;
+	int rc;
+
+	if (!unpack_str(unpack_key(doc, "name"), w.name, sizeof w.name) || !name_is_valid(w.name))
+		return wanted_refuse(e, where, "?", "invalid name: use at most 63 letters, digits, '.', '_' and '-'");
+	wrong = read_wanted(api, doc, &w);
+	if (wrong)
+		return wanted_refuse(e, where, w.name, wrong);
+	exists = store_volume(api->store, w.name, &old);
+	rc = exists ? change_with_firmware(api, &w, where, &old, places, c, e)
+		    : create(api, &w, where, beside, places, c, e);
+	*ret_action = !exists ? "create" : c->n_bodies > before ? "update" : "none";
+	return rc;
+}
+
+/* ---- the disks of a VM ---- */
+
+size_t apply_disks_count(const struct msgpack_object *doc)
+{
+	return unpack_count(unpack_key(doc, "disks"));
+}
+
+static int read_disk(struct api *api, const struct apply_places *places, const struct msgpack_object *disk,
+		     const char *where, const char *vm, struct wanted *ret, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	const char *wrong;
+
+	*ret = (struct wanted){0};
+	if (!unpack_str(unpack_key(disk, "name"), name, sizeof name) || !name_is_valid(name) || strchr(name, '.'))
+		return wanted_refuse(e, where, vm, "invalid disk name: use letters, digits, '_' and '-'");
+	if (snprintf(ret->name, sizeof ret->name, "%s.%s", vm, name) >= (int)sizeof ret->name)
+		return wanted_refuse(e, where, vm, "the VM and disk names together exceed 62 characters");
+	if (unpack_key(disk, "volume")) {
+		char own[NAME_BYTES_MAX];
+
+		memcpy(own, ret->name, sizeof own);
+		if (!unpack_str(unpack_key(disk, "volume"), ret->name, sizeof ret->name) || !name_is_valid(ret->name))
+			return wanted_refuse(e, where, own, "volume must be the name of a volume (kedge volume ls)");
+		if (strcmp(own, ret->name) != 0 && apply_find_given(api, places, where, ret->name, &ret->size, e) < 0)
+			return e->code;
+	}
+	wrong = read_wanted(api, disk, ret);
+	return wrong ? wanted_refuse(e, where, ret->name, wrong) : 0;
+}
+
+static void attach(const char *volume, const char *from, const char *vm, size_t number, struct change *c)
+{
+	struct command_disk body = {.disk = (uint32_t)number};
+
+	(void)snprintf(body.volume, sizeof body.volume, "%s", volume);
+	(void)snprintf(body.vm, sizeof body.vm, "%s", vm);
+	(void)snprintf(body.from, sizeof body.from, "%s", from);
+	add_body(c, &command_disk_type, &body);
+}
+
+static int apply_disk(struct api *api, const struct wanted *w, const char *where, const char *vm, size_t number,
+		      uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e)
+{
+	struct store_volume old;
+	int rc;
+
+	if (!store_volume(api->store, w->name, &old)) {
+		rc = create(api, w, where, beside, places, c, e);
+		if (rc == 0)
+			attach(w->name, "", vm, number, c);
+		return rc;
+	}
+	if (old.vm[0] && strcmp(old.vm, vm) != 0)
+		return apply_refuse_used(api, &old, where, e);
+	rc = old.vm[0] ? 0 : apply_give(places, w->name, where, e);
+	if (rc == 0)
+		rc = change(api, w, where, &old, places, c, e);
+	if (rc < 0 || (strcmp(old.vm, vm) == 0 && old.disk == number))
+		return rc;
+	attach(w->name, old.vm, vm, number, c);
+	return hotplug_check_move(api, &old, (uint32_t)number, where, e);
+}
+
+/* Disks that the document does not name any more become volumes of nobody: nothing is lost by an edit. */
+static int detach_rest(struct api *api, const char *where, const char *vm, const struct wanted *w, size_t n,
+		       struct change *c, struct err *e)
+{
+	size_t n_volumes;
+	const struct store_volume *v = node_volumes(api->node, &n_volumes);
+	int rc = 0;
+
+	for (size_t i = 0; i < n_volumes && rc == 0; i++) {
+		bool named = strcmp(v[i].vm, vm) != 0;
+
+		for (size_t k = 0; k < n && !named; k++)
+			named = strcmp(w[k].name, v[i].name) == 0;
+		if (named || v[i].disk == VM_DETACHING_DISK)
+			continue;
+		if (hotplug_is_possible(api, node_find_vm(api->node, vm)))
+			attach(v[i].name, vm, vm, VM_DETACHING_DISK, c);
+		else
+			attach(v[i].name, vm, "", 0, c);
+		rc = hotplug_check_move(api, &v[i], VM_DETACHING_DISK, where, e);
+	}
+	return rc;
+}
+
+/* Where it is; its primary first. */
+static void add_nodes_of(struct api *api, const char *volume, uint32_t ret[REPLICAS_MAX])
+{
+	struct store_volume v;
+
+	if (!store_volume(api->store, volume, &v))
+		return;
+	add_beside(ret, v.primary);
+	for (size_t i = 0; i < v.n_members; i++)
+		if (!v.members[i].leaving && !node_replica_is_kept(&v.members[i]))
+			add_beside(ret, v.members[i].node);
+}
+
+/* The nodes of the VM's first disk that is there, the one where the VM runs before all others: it leads them. */
+static void find_beside(struct api *api, const char *vm, uint32_t ret[REPLICAS_MAX])
+{
+	const struct store_volume *v;
+	struct store_vm row;
+	size_t n;
+
+	if (!store_vm(api->store, vm, &row))
+		return;
+	v = node_disks(api->node, &row, &n);
+	if (n == 0)
+		return;
+	if (row.owner)
+		add_beside(ret, row.owner);
+	add_nodes_of(api, v->name, ret);
+}
+
+static int read_disks(struct api *api, const struct apply_places *places, const struct msgpack_object *disks,
+		      const char *where, const char *vm, struct wanted w[VM_DISKS_MAX], struct err *e)
+{
+	size_t n = unpack_count(disks);
+	int rc = 0;
+
+	if (n > VM_DISKS_MAX)
+		return wanted_refuse(e, where, vm, "a VM can have at most 8 disks");
+	for (size_t i = 0; i < n && rc == 0; i++) {
+		rc = read_disk(api, places, unpack_at(disks, i), where, vm, &w[i], e);
+		for (size_t k = 0; k < i && rc == 0; k++)
+			if (strcmp(w[k].name, w[i].name) == 0)
+				rc = wanted_refuse(e, where, w[i].name, "duplicate disk name");
+	}
+	return rc;
+}
+
+int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
+		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e)
+{
+	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
+	struct wanted w[VM_DISKS_MAX];
+	size_t n = unpack_count(disks);
+	int rc = read_disks(api, places, disks, where, vm, w, e);
+	int has_firmware = rc < 0 ? rc : apply_firmware_disk(api, doc, where, vm, w, &n, e);
+
+	if (has_firmware < 0)
+		return has_firmware;
+	encrypted_imply(api, vm, w, n, has_firmware);
+	rc = hotplug_check_list(api, vm, w, n, where, e);
+	find_beside(api, vm, beside);
+	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
+		add_nodes_of(api, w[i].name, beside);
+	for (size_t i = 0; i < n && rc == 0; i++)
+		rc = apply_disk(api, &w[i], where, vm, has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : i, beside,
+				places, c, e);
+	if (rc == 0)
+		rc = detach_rest(api, where, vm, w, n, c, e);
+	*ret_changed = c->n_bodies > before;
+	return rc;
+}

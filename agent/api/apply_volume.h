@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The part of apply that is about volumes: which are made, for whom, and on which nodes. */
+#ifndef KEDGE_API_APPLY_VOLUME_H
+#define KEDGE_API_APPLY_VOLUME_H
+
+#include "agent/api/methods.h"
+#include "agent/api/nic_index.h"
+
+#include "net/lan/lan.h"
+
+#define APPLY_ADDRESSES_MAX (VMS_MAX * VM_CARDS_MAX)
+
+/* Where replicas go, and what networks give, while one request is read: what it has placed already counts. */
+struct apply_places {
+	uint32_t replicas[NODES_MAX + 1];
+	uint64_t bytes[NODES_MAX + 1];
+	size_t created;
+	char given[VOLUMES_MAX][NAME_BYTES_MAX]; /* volumes that its documents make or give to a VM */
+	size_t n_given;
+	const struct msgpack_object *documents; /* all of the request */
+	char project[NAME_BYTES_MAX];           /* of the one that is being planned */
+	/* hardware addresses that its cards were given, their others, and the networks that it defines */
+	uint64_t macs[APPLY_ADDRESSES_MAX];
+	size_t n_macs;
+	uint32_t addresses[APPLY_ADDRESSES_MAX];
+	size_t n_addresses;
+	struct apply_managed {
+		char name[NAME_BYTES_MAX], subnet[LAN_ADDRESS_BYTES_MAX + 4];
+	} managed[NETWORKS_MAX];
+	size_t n_managed;
+	struct nic_index existing;
+	struct vm_proposal vm; /* that is being planned; zero for other kinds */
+	bool awaits_node;      /* the request was refused while a node was unavailable */
+};
+
+/* [loop] What is there now. */
+void apply_places_begin(struct api *api, struct apply_places *ret);
+
+/* [loop] A document of kind volume. Adds its bodies to @c; @ret_action: "create", "update", "none". 0 or a PROTO_E_*.
+ */
+int apply_volume(struct api *api, const struct msgpack_object *doc, const char *where, struct apply_places *places,
+		 struct change *c, const char **ret_action, struct err *e);
+
+/* [loop] The disks of VM @vm as its document says. The bodies go to @c, behind that of the VM itself; @ret_changed: is
+ * there anything to do? */
+int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
+		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e);
+
+/* [any] The whole name of the volume that a VM's document means by @disk. */
+void apply_disk_volume(const char *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX]);
+
+/* [loop] A volume is made once in a request, or given to one VM: the store would refuse the rest, without its place,
+ * and
+ * --dry-run would not tell. 0 or PROTO_E_INVALID. */
+int apply_give(struct apply_places *places, const char name[NAME_BYTES_MAX], const char *where, struct err *e);
+
+/* [loop] A disk is taken from its VM, or gets another place in it, only while that is stopped. */
+int apply_check_idle(struct api *api, const struct store_volume *v, const char *where, struct err *e);
+
+/* Set the error for attaching @v while an export or another VM has it. */
+int apply_refuse_used(struct api *api, const struct store_volume *v, const char *where, struct err *e);
+
+/* [loop] A disk is said to be the volume @name: it must be there, and has its size unless another one is said. */
+int apply_find_given(struct api *api, const struct apply_places *places, const char *where, const char *name,
+		     uint64_t *ret_size, struct err *e);
+
+/* [loop] Into a map that has begun, pack `taken`: the disks of the document that are volumes which are there and
+ * nobody's, and how old their data is. */
+void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct pack *p);
+
+/* [any] How many disks does the document name? */
+size_t apply_disks_count(const struct msgpack_object *doc);
+
+#endif

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The work behind requests: what this node answers from its own state, and, as leader, what it makes an entry of. Long
+ * work goes on in the next turn of the loop. */
+#include "agent/api/ctl_internal.h"
+
+#include "agent/api/apply.h"
+#include "agent/api/placement.h"
+#include "agent/api/views.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define RESEND_EVERY    (100 * USEC_PER_MS)
+#define PATIENCE        (20 * USEC_PER_MS) /* of a derived change: then others let it through */
+#define REPORT_WAIT     (4 * USEC_PER_SEC) /* for unavailable nodes, before a change that needs them is refused */
+#define INTERRUPTED_MAX 3
+#define LONG_TURN       (500 * USEC_PER_MS) /* for the last attempt at a change; well below a lease */
+#define LINK_SHARE      (256u << 10)        /* bytes of the queue to another node */
+
+/* Nodes exchange the audit trail on their own authority, but nothing waits for it. */
+static bool is_urgent(const struct request *r)
+{
+	return r->who.role == NET_ROLE_NODE &&
+	       !(r->method && r->method->target && strcmp(r->method->target, "audit") == 0);
+}
+
+bool ctl_must_yield(const struct request *r, node_id_t node)
+{
+	return !is_urgent(r) && node && net_peer_queued(r->ctl->api->net, node) > LINK_SHARE;
+}
+
+bool ctl_admit(struct request *r)
+{
+	struct err e = {0};
+
+	if (method_check_object(r->ctl->api, r->method, &r->who, r->params, &e) == 0)
+		return true;
+	ctl_reject(r, e.code, e.text);
+	return false;
+}
+
+static void run_read(struct request *r, method_read read)
+{
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+	struct err e = {0};
+	int rc;
+
+	r->ctl->api->caller = &r->who;
+	rc = read(r->ctl->api, r->params, &p, &e);
+	r->ctl->api->caller = NULL;
+	if (rc < 0)
+		ctl_reject(r, rc, e.text);
+	else
+		ctl_succeed(r, &result);
+	buf_free(&result);
+}
+
+/* False: the state has changed since it was begun, and it must begin anew. Where that happens all the time, it takes
+ * one long turn in the end. */
+static bool may_go_on(struct request *r, bool has_begun, usec_t *ret_until)
+{
+	uint64_t changes = store_changes(r->ctl->api->store);
+	bool may = has_begun && r->made_of == changes;
+
+	r->interrupted += has_begun && !may;
+	r->made_of = changes;
+	*ret_until = r->interrupted < INTERRUPTED_MAX ? r->ctl->until : USEC_INFINITY;
+	return may;
+}
+
+static void forget_list(struct request *r)
+{
+	buf_free(&r->listed);
+	r->listing = (struct listing){.p = {.out = &r->listed}};
+}
+
+static void run_list(struct request *r)
+{
+	struct err e = {0};
+	usec_t until;
+	int rc;
+
+	if (!may_go_on(r, r->listed.len > 0, &until))
+		forget_list(r);
+	r->listing.until = until;
+	r->ctl->api->caller = &r->who;
+	rc = r->method->list(r->ctl->api, r->params, &r->listing, &e);
+	r->ctl->api->caller = NULL;
+	if (rc == METHOD_GOES_ON)
+		r->goes_on = r->ctl->goes_on = true;
+	else if (rc < 0)
+		ctl_reject(r, rc, e.text);
+	else
+		ctl_succeed(r, &r->listed);
+}
+
+void ctl_answer_now(struct request *r)
+{
+	if (placement_defers(r->ctl->api, r->method) || !ctl_admit(r))
+		return;
+	if (r->method->local) {
+		ctl_move(r, REQUEST_LOCAL);
+		r->method->local(r->ctl->api, r);
+	} else if (r->method->list) {
+		run_list(r);
+	} else {
+		run_read(r, r->method->read);
+	}
+}
+
+void ctl_answer_locally(struct request *r)
+{
+	forget_list(r);
+	r->listing.until = USEC_INFINITY;
+	r->ctl->api->caller = &r->who;
+	CHECK(view_status(r->ctl->api, &r->listing, true, false));
+	r->ctl->api->caller = NULL;
+	ctl_succeed(r, &r->listed);
+}
+
+void change_free(struct change *c)
+{
+	buf_free(&c->bodies);
+	buf_free(&c->result);
+	unpack_free(&c->parsed);
+	buf_free(&c->input);
+	c->applying = applying_free(c->applying);
+	*c = (struct change){0};
+}
+
+void ctl_forget_change(struct request *r)
+{
+	change_free(&r->change);
+}
+
+static void request_applied(void *ctx, int status, const struct store_result *result)
+{
+	struct request *r = ctx;
+
+	if (status != 0)
+		ctl_fail(r, status, "");
+	else if (result->code != 0)
+		ctl_fail(r, result->code, result->text);
+	else if (r->method->applied)
+		run_read(r, r->method->applied);
+	else
+		ctl_succeed(r, &r->change.result);
+}
+
+static void begin_entry(const struct request *r, struct command_head head, struct buf *ret)
+{
+	struct command_principal principal;
+
+	memcpy(head.actor, r->actor, sizeof head.actor);
+	if (strcmp(r->who.name, r->actor) == 0 || store_level(r->ctl->api->store) < FEATURE_RESOURCES) {
+		command_begin(&head, ret);
+		return;
+	}
+	head.bodies++;
+	if (head.level < FEATURE_RESOURCES)
+		head.level = FEATURE_RESOURCES;
+	memcpy(principal.name, r->who.name, sizeof principal.name);
+	command_begin(&head, ret);
+	message_encode(&command_principal_type, &principal, ret);
+}
+
+static void propose(struct request *r)
+{
+	struct api *api = r->ctl->api;
+	struct command_head head = {.level = r->change.level, .wall = clock_cluster(), .bodies = r->change.n_bodies};
+	struct buf entry = {0};
+	int rc;
+
+	/* What nodes report may be applied twice, and needs no session: one that is lost would silence them for good.
+	 */
+	if (r->method->kind == METHOD_DERIVED || !r->method->is_internal)
+		CHECK(method_session(r->params, &head.session, &head.num));
+	begin_entry(r, head, &entry);
+	buf_append(&entry, r->change.bodies.data, r->change.bodies.len);
+	rc = entry.len > ENTRY_BYTES_MAX ? PROTO_E_TOO_MANY
+					 : consensus_propose(api->consensus, entry.data, entry.len, request_applied, r);
+	buf_free(&entry);
+	if (rc == 0)
+		ctl_move(r, REQUEST_PROPOSED);
+	else if (rc == PROTO_E_TOO_MANY)
+		ctl_fail(r, rc, "");
+	else /* -EAGAIN, or no leader any more: in a moment */
+		r->not_before = clock_boottime() + RESEND_EVERY;
+}
+
+/* True: the refused change is planned again shortly. */
+static bool awaits_node(struct request *r)
+{
+	usec_t now = clock_boottime();
+
+	if (!r->change.applying || !r->change.applying->places.awaits_node)
+		return false;
+	if (r->refuse_at == 0)
+		r->refuse_at = now + REPORT_WAIT;
+	if (now >= r->refuse_at || now + 2 * RESEND_EVERY >= r->deadline)
+		return false;
+	ctl_forget_change(r);
+	r->not_before = now + RESEND_EVERY;
+	return true;
+}
+
+/* False: it goes on in the next turn. */
+static bool change(struct request *r)
+{
+	struct err e = {0};
+	usec_t until;
+	int rc;
+
+	if (!ctl_admit(r))
+		return true;
+	if (!may_go_on(r, r->change.applying != NULL, &until))
+		ctl_forget_change(r);
+	if (r->interrupted > INTERRUPTED_MAX) {
+		ctl_reject(r, PROTO_E_TOO_MANY,
+			   "the change is too large to plan while the cluster is busy: retry, or split the file");
+		return true;
+	}
+	r->change.until = until == USEC_INFINITY ? clock_boottime() + LONG_TURN : until;
+	r->ctl->api->caller = &r->who;
+	rc = r->method->change(r->ctl->api, r->params, &r->change, &e);
+	r->ctl->api->caller = NULL;
+	if (rc == METHOD_GOES_ON) {
+		r->goes_on = r->ctl->goes_on = true;
+		return false;
+	}
+	if (rc < 0 && awaits_node(r))
+		return true;
+	r->change.applying = applying_free(r->change.applying);
+	if (rc < 0)
+		ctl_reject(r, rc, e.text);
+	else if (r->change.n_bodies == 0)
+		ctl_succeed(r, &r->change.result);
+	else
+		propose(r);
+	return true;
+}
+
+/* Two files for one new VM, each made an entry while there was none, would both be applied, and the VM would have the
+ * disks of both (P4). What a project limits waits too: an earlier entry could give the name to another project. */
+void ctl_change(struct request *r)
+{
+	struct ctl *ctl = r->ctl;
+	usec_t now = clock_boottime();
+
+	if (ctl->api->is_founding(ctl->api->ctx))
+		return;
+	if (placement_defers(ctl->api, r->method)) {
+		r->not_before = now + RESEND_EVERY;
+		return;
+	}
+	if (r->method->kind == METHOD_CHANGE && r->who.n_grants == 0 && !r->who.project[0] &&
+	    !(r->method->is_derived && r->method->is_derived(ctl->api))) {
+		if (ctl->waits_since == 0 || now < ctl->waits_since + PATIENCE)
+			(void)change(r);
+	} else if (node_is_settled(ctl->api->node) && change(r)) {
+		ctl->waits_since = 0;
+	} else {
+		ctl->waits = true;
+		if (ctl->waits_since == 0)
+			ctl->waits_since = now;
+	}
+}

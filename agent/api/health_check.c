@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Validates a VM's ha.check and converts it for the node that runs the VM. */
+#include "agent/api/health_check.h"
+
+#include "agent/api/spec.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define HTTP_PORT 80
+
+_Static_assert(CHECK_PATH_BYTES_MAX == HEALTH_PATH_BYTES_MAX, "a path is never truncated");
+
+static enum health_type type_of(const struct vm_check *check)
+{
+	static const char *const names[] = {[HEALTH_AGENT] = "agent", [HEALTH_TCP] = "tcp", [HEALTH_HTTP] = "http"};
+
+	for (size_t i = HEALTH_AGENT; i < ARRAY_LEN(names); i++)
+		if (strcmp(check->type, names[i]) == 0)
+			return (enum health_type)i;
+	return HEALTH_NONE;
+}
+
+static bool is_request_path(const char *path)
+{
+	for (const unsigned char *c = (const unsigned char *)path; *c; c++)
+		if (*c <= ' ' || *c > '~')
+			return false;
+	return path[0] == '/';
+}
+
+const char *health_check_validate(const struct vm_spec *vm)
+{
+	const struct vm_check *check = &vm->ha.check;
+	enum health_type type = type_of(check);
+
+	if (check->path[0] && type != HEALTH_HTTP)
+		return "path requires type: http";
+	if (check->path[0] && !is_request_path(check->path))
+		return "path must start with / and be percent-encoded; the host is always the guest";
+	if (type == HEALTH_NONE || type == HEALTH_AGENT)
+		return check->port ? "port requires type: tcp or http" : NULL;
+	if (type == HEALTH_TCP && check->port == 0)
+		return "type: tcp requires a port";
+	return vm->n_networks == 0 ? "the VM has no NIC; add one or use type: agent" : NULL;
+}
+
+void health_check_of(struct store *store, const char *vm, struct health_check *ret)
+{
+	struct vm_spec spec;
+	const struct vm_check *check = &spec.ha.check;
+
+	spec_of_vm(store, vm, &spec);
+	*ret = (struct health_check){.type = type_of(check),
+				     .port = check->port ? (uint16_t)check->port : HTTP_PORT,
+				     .interval = check->interval,
+				     .timeout = check->timeout,
+				     .start_period = check->start_period,
+				     .failures = check->failures};
+	(void)snprintf(ret->path, sizeof ret->path, "%s", check->path[0] ? check->path : "/");
+}

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Changes to the disks of a running VM: which are allowed, and the report that completes a removal. */
+#include "agent/api/hotplug.h"
+
+#include "agent/api/apply_volume.h"
+#include "agent/api/spec.h"
+#include "agent/api/troubles.h"
+#include "proto/resource/resource.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* NULL: there is none. */
+static const char *obstacle(struct api *api, const struct store_vm *vm)
+{
+	struct vm_spec *spec = xcalloc(1, sizeof *spec);
+	const char *ret = NULL;
+
+	spec_of_vm(api->store, vm->spec.name, spec);
+	if (store_level(api->store) < FEATURE_DEVICES)
+		ret = "disk hot-plug requires cluster feature level 7";
+	else if (spec->hardware < VM_HARDWARE_FIXED_LAYOUT)
+		ret = "hardware version 1 cannot hot-plug disks";
+	else if (strcmp(spec->devices, "compatible") == 0)
+		ret = "SATA disks cannot be hot-plugged";
+	else if (spec->container.image[0])
+		ret = "a container keeps its disks mounted";
+	free(spec);
+	return ret;
+}
+
+bool hotplug_is_possible(struct api *api, const struct store_vm *vm)
+{
+	return vm->owner && !obstacle(api, vm);
+}
+
+/* Returns 0 for a container's root disk, which apply_check_container() decides about. */
+static int refuse(struct api *api, const struct store_volume *v, const char *reason, const char *where, struct err *e)
+{
+	struct err in_use = {0};
+
+	if (apply_check_idle(api, v, where, &in_use) == 0)
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, "%s (%s)", in_use.text, reason);
+}
+
+static bool is_fixed(uint32_t disk)
+{
+	return disk == 0 || disk == VM_FIRMWARE_DISK;
+}
+
+int hotplug_check_move(struct api *api, const struct store_volume *v, uint32_t to, const char *where, struct err *e)
+{
+	const struct store_vm *vm = v->vm[0] ? node_find_vm(api->node, v->vm) : NULL;
+	const char *reason;
+
+	if (!vm || vm->owner == 0)
+		return 0;
+	reason = obstacle(api, vm);
+	if (!reason && (is_fixed(v->disk) || is_fixed(to)))
+		reason = "the first disk and the firmware cannot change while it runs";
+	if (reason)
+		return refuse(api, v, reason, where, e);
+	if (to == VM_DETACHING_DISK && migration_is_active(&vm->migration))
+		return err_set(e, PROTO_E_CONFLICT,
+			       "%s%svolume '%s': VM '%s' is being moved; try again when that is complete", where,
+			       where[0] ? ": " : "", v->name, v->vm);
+	return 0;
+}
+
+/* @n if @volume is not among them. */
+static size_t position(const struct wanted *disks, size_t n, const char *volume)
+{
+	size_t i = 0;
+
+	while (i < n && strcmp(disks[i].name, volume) != 0)
+		i++;
+	return i;
+}
+
+int hotplug_check_list(struct api *api, const char *vm, const struct wanted *disks, size_t n, const char *where,
+		       struct err *e)
+{
+	const struct store_vm *row = node_find_vm(api->node, vm);
+	size_t n_present, n_detaching, kept = 0, total = n;
+	const struct store_volume *v;
+
+	if (!row || !hotplug_is_possible(api, row))
+		return 0;
+	v = node_disks(api->node, row, &n_present);
+	(void)node_detaching(api->node, row, &n_detaching);
+	for (size_t i = 0; i < n_present + n_detaching; i++) {
+		size_t at = position(disks, n, v[i].name);
+
+		total += at == n;
+		if (at == n || i >= n_present)
+			continue;
+		if (at != kept++)
+			return refuse(api, &v[i], "the order of its disks cannot change while it runs", where, e);
+	}
+	if (total > VM_DISKS_MAX)
+		return wanted_refuse(e, where, vm,
+				     "a VM can have at most 8 disks, including those that its guest has not released "
+				     "yet; remove disks in a separate step");
+	return 0;
+}
+
+int method_volume_released(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_disk_released body = {0};
+
+	if (store_level(api->store) < FEATURE_DEVICES)
+		return err_set(e, PROTO_E_CONFLICT, "disk hot-plug requires cluster feature level %d", FEATURE_DEVICES);
+	if (!unpack_str(unpack_key(params, "id"), body.id, sizeof body.id) ||
+	    !unpack_u64(unpack_key(params, "version"), &body.version))
+		return err_set(e, PROTO_E_INVALID, "the request needs an id and a version");
+	change_add(c, &command_disk_released_type, &body);
+	change_require_level(c, FEATURE_DEVICES);
+	return 0;
+}
+
+void hotplug_find_alerts(struct trouble_list *l)
+{
+	size_t n_vms, n;
+	const struct store_vm *vms = node_vms(l->api->node, &n_vms);
+
+	for (size_t i = 0; i < n_vms; i++) {
+		const struct store_volume *v = node_detaching(l->api->node, &vms[i], &n);
+
+		if (n > 0)
+			trouble_add(l, ALERT_DISK_NOT_RELEASED, v->vm, "vm %s has not released the removed disk %s yet",
+				    v->vm, v->name);
+	}
+}

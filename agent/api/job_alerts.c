@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The alert for failed jobs. */
+#include "agent/api/jobs.h"
+
+#include "agent/api/troubles.h"
+
+#include <string.h>
+
+/* A later job has replaced it, or the image was added in another way. */
+static bool is_obsolete(struct api *api, const struct store_job *job, const struct store_job *end)
+{
+	struct store_image image;
+
+	for (const struct store_job *later = job + 1; later < end; later++)
+		if (strcmp(later->object, job->object) == 0 && strcmp(later->kind, job->kind) == 0)
+			return true;
+	return strcmp(job->kind, WORKER_IMAGE_DOWNLOAD) == 0 && store_image(api->store, job->object, &image);
+}
+
+void jobs_find_alerts(struct trouble_list *l)
+{
+	size_t n = 0;
+	const struct store_job *jobs = l->api->jobs ? jobs_all(l->api->jobs, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (jobs[i].state == JOB_FAILED && !is_obsolete(l->api, &jobs[i], jobs + n))
+			(void)trouble_add(l, ALERT_JOB_FAILED, jobs[i].id, "job %s: %s of %s failed: %s", jobs[i].id,
+					  jobs[i].kind, jobs[i].object, jobs[i].error);
+}

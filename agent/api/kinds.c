@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finding the operations of a kind, and loading its objects. */
+#include "agent/api/kinds.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define ROW(name) &name##_ops,
+static const struct kind_ops *const registry[] = {KINDS(ROW)};
+
+const struct kind_ops *kind_ops_at(size_t i)
+{
+	return i < ARRAY_LEN(registry) ? registry[i] : NULL;
+}
+
+const struct kind_ops *kind_ops_named(const char *name)
+{
+	const struct kind *k = kind_named(name);
+
+	for (size_t i = 0; i < ARRAY_LEN(registry); i++)
+		if (registry[i]->kind == k)
+			return registry[i];
+	return NULL;
+}
+
+const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	const struct kind_ops *ops;
+	struct mistake m;
+
+	(void)unpack_str(unpack_key(map, "kind"), name, sizeof name);
+	ops = kind_ops_named(name);
+	if (!ops) {
+		(void)kind_unknown(name, NULL, &m);
+		(void)err_set(e, PROTO_E_INVALID, "%s", m.text);
+	}
+	return ops;
+}
+
+const struct msgpack_object *kind_open(struct unpack *u, const struct buf *stored)
+{
+	*u = (struct unpack){0};
+	if (stored->len > 0)
+		CHECK(unpack_open(u, stored->data, stored->len) == 0);
+	return u->root;
+}
+
+bool kind_load(struct api *api, const struct kind_ops *ops, const char *name, void *ret)
+{
+	const struct kind *k = ops->kind;
+	struct buf spec = {0}, secret = {0};
+	struct store_resource row;
+	struct unpack u;
+
+	memset(ret, 0, k->size);
+	if (ops->load)
+		return ops->load(api, name, ret);
+	if (!store_spec(api->store, k->name, name, &spec) && !store_resource(api->store, k->name, name, &row))
+		return false;
+	(void)snprintf(kind_spec_name(k, ret), NAME_BYTES_MAX, "%s", name);
+	note_read(k, kind_open(&u, &spec), ret);
+	unpack_free(&u);
+	(void)store_resource_part(api->store, k->name, name, RESOURCE_SECRET, &secret);
+	write_only_mask(k, kind_open(&u, &secret), ret);
+	unpack_free(&u);
+	buf_free(&spec);
+	buf_free(&secret);
+	return true;
+}
+
+void kind_load_secret(struct api *api, const char *kind, const char *name, const char *field, char *ret, size_t size)
+{
+	struct buf stored = {0};
+	struct unpack u;
+
+	ret[0] = '\0';
+	(void)store_resource_part(api->store, kind, name, RESOURCE_SECRET, &stored);
+	(void)unpack_str(unpack_key(kind_open(&u, &stored), field), ret, size);
+	unpack_free(&u);
+	buf_free(&stored);
+}
+
+void kind_pack_view(struct api *api, bool (*view)(struct api *api, struct pack *p, const char *name), const char *key,
+		    const char *name, struct pack *p)
+{
+	struct buf packed = {0};
+	struct unpack u;
+
+	CHECK(view(api, &(struct pack){.out = &packed}, name));
+	pack_copy(p, unpack_key(kind_open(&u, &packed), key));
+	unpack_free(&u);
+	buf_free(&packed);
+}

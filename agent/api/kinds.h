@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the server does for each registered kind. Everything is [loop]. See docs/internals/adding-a-kind.md. */
+#ifndef KEDGE_API_KINDS_H
+#define KEDGE_API_KINDS_H
+
+#include "agent/api/methods.h"
+
+#include "proto/resource/resource.h"
+
+#define KIND_ANY "*" /* for kind_ops.deleted_with */
+
+struct apply_places;
+
+/* One document on its way into the log. Write-only fields hold placeholders. */
+struct plan {
+	struct api *api;
+	const struct kind *kind;
+	const char *name;
+	const struct msgpack_object *doc; /* in the flat shape */
+	const struct applying *request;
+	const void *old;             /* the current spec; NULL: the object is new */
+	void *spec;                  /* the spec that will be stored */
+	struct apply_places *places; /* what earlier documents of the request have allocated */
+	uint32_t level;              /* that the document requires; a validator may raise it, */
+	const char *feature;         /* and names the reason here */
+	bool is_denied;              /* set by a validator that refuses it for rights or a policy */
+
+	struct buf packed, secret, refs; /* private */
+};
+
+/* Only @kind, @access and @limit are required. */
+struct kind_ops {
+	const struct kind *kind;
+	struct access access;
+	uint32_t limit;           /* objects in a cluster */
+	bool is_planned_last;     /* it depends on what other kinds allocate in the same request */
+	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
+	/* Check what the field table cannot express, and choose computed values. 0 or mistake_set(). */
+	int (*validate)(struct plan *plan, struct mistake *m);
+	/* Pack the references, which @validate has authorized, instead of those in the field table. */
+	void (*references)(const struct plan *plan, struct pack *p);
+	/* Add the commands that must precede the deletion of an object. */
+	void (*release)(struct api *api, const char *name, struct change *c);
+	/* Pack the live status as one map. NULL: the stored status is shown. */
+	void (*status)(struct api *api, const char *name, struct pack *p);
+	/* Append every input of @status that is not in the store, or nothing if unknown. Lets lists use a cache. */
+	void (*live)(struct api *api, const char *name, struct buf *ret);
+
+	/* The rest is for the kinds that predate FEATURE_RESOURCES. */
+	uint32_t legacy_level; /* from this level on, COMMAND_SPEC can store it */
+	int (*plan)(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
+		    struct change *c, struct err *e);
+	bool (*load)(struct api *api, const char *name, void *ret);
+	void (*remove)(const char *name, struct change *c);
+	bool (*is_embedded)(struct api *api, const char *name); /* in another object's document */
+	void (*amend_yaml)(struct api *api, const void *spec, struct buf *text);
+};
+
+#define KIND_OPS_DECLARE(name) extern const struct kind_ops name##_ops;
+KINDS(KIND_OPS_DECLARE)
+
+/* ---- kinds.c ---- */
+
+/* NULL: there is none. */
+const struct kind_ops *kind_ops_at(size_t i);
+const struct kind_ops *kind_ops_named(const char *name);
+/* For the `kind` key of @map. NULL: @e says why. */
+const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err *e);
+
+/* Read an object's spec, with placeholders for write-only fields. False: it does not exist. */
+bool kind_load(struct api *api, const struct kind_ops *ops, const char *name, void *ret);
+
+/* The value of a write-only field; empty if there is none or it does not fit. */
+void kind_load_secret(struct api *api, const char *kind, const char *name, const char *field, char *ret, size_t size);
+
+/* Pack the value of @key in the map that @view produces for an existing object. */
+void kind_pack_view(struct api *api, bool (*view)(struct api *api, struct pack *p, const char *name), const char *key,
+		    const char *name, struct pack *p);
+
+/* Open a stored value, which may be empty; then the result is NULL. unpack_free() @u afterwards. */
+const struct msgpack_object *kind_open(struct unpack *u, const struct buf *stored);
+
+/* ---- resource_change.c ---- */
+
+/* Add the commands for a validated flat document to @c, and its entry to the list of changes. */
+int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
+		  struct change *c, struct err *e);
+
+/* Does the top-level @field have a value, from the document or kept from before? */
+bool plan_has(const struct plan *plan, const char *field);
+/* Store the value that a validator has put into the top-level @field of plan->spec. */
+void plan_set(struct plan *plan, const char *field);
+/* For kind_ops.references. An empty @name is skipped. A "file" is named by the first 63 digits of its digest. */
+void plan_pack_reference(struct pack *p, const char *kind, const char *name);
+
+/* Make @c conditional on @condition, which is {kind, name, revision}. */
+int resource_expect(struct api *api, const struct msgpack_object *condition, bool dry_run, struct change *c,
+		    struct err *e);
+
+int resource_delete(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+
+/* ---- resource_read.c: the methods resource.get, resource.list and get ---- */
+
+void resource_pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p);
+int resource_get(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int resource_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e);
+int resource_get_yaml(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e);
+
+#endif

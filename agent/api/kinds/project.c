@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations for projects, and the list of their usage. */
+#include "agent/api/kinds.h"
+#include "agent/api/scope.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void pack_amounts(const char *key, const uint64_t amounts[QUOTAS], bool is_limit, struct pack *p)
+{
+	pack_key(p, key);
+	pack_map(p);
+	for (enum quota q = 0; q < QUOTAS; q++) {
+		pack_key(p, quota_name(q));
+		if (is_limit && amounts[q] == 0)
+			pack_nil(p);
+		else
+			pack_u64(p, amounts[q]);
+	}
+	pack_end(p);
+}
+
+static void pack_project(struct api *api, const struct store_project *project, struct pack *p)
+{
+	static const char *const fields[] = {"networks", "devices", "images", "description", "labels"};
+	struct project_spec *spec = xcalloc(1, sizeof *spec);
+
+	pack_map(p);
+	pack_kv_str(p, "name", project->name);
+	pack_kv_bool(p, "defined", kind_load(api, &project_ops, project->name, spec));
+	pack_amounts("used", project->used, false, p);
+	pack_amounts("quota", project->quota, true, p);
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
+		pack_key(p, fields[i]);
+		field_pack(kind_field(&project_kind, fields[i]), spec, p);
+	}
+	pack_end(p);
+	free(spec);
+}
+
+int method_project_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+			struct err *e KEDGE_UNUSED)
+{
+	struct store_project *all;
+	size_t n = store_projects(api->store, &all);
+
+	pack_map(out);
+	pack_key(out, "projects");
+	pack_array(out);
+	for (size_t i = 0; i < n; i++)
+		if (scope_shows(api, api->caller, PROJECT_KIND, all[i].name))
+			pack_project(api, &all[i], out);
+	pack_end(out);
+	pack_end(out);
+	free(all);
+	return 0;
+}
+
+static void pack_status(struct api *api, const char *name, struct pack *p)
+{
+	struct store_project *all;
+	size_t n = store_projects(api->store, &all);
+
+	pack_map(p);
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(all[i].name, name) == 0)
+			pack_amounts("used", all[i].used, false, p);
+	pack_end(p);
+	free(all);
+}
+
+const struct kind_ops project_ops = {
+	.kind = &project_kind,
+	.access = {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN},
+	.limit = PROJECTS_MAX,
+	.status = pack_status,
+};

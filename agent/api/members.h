@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods that add, replace and empty nodes, and that recover from a lost majority. Everything is [loop]. */
+#ifndef KEDGE_API_MEMBERS_H
+#define KEDGE_API_MEMBERS_H
+
+#include "agent/api/methods.h"
+
+/* methods_join.c */
+int method_node_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_node_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* The last step of token.create: add @token to @c, with the node that it replaces. */
+int method_token_add(struct api *api, const struct msgpack_object *params, const struct command_token_add *token,
+		     struct change *c, struct err *e);
+
+/* methods_node.c: the checks of node.remove that are not the store's, for a node that must be down. */
+int method_check_dead_node(struct api *api, const struct store_node *node, struct err *e);
+
+/* methods_leave.c */
+extern const struct param params_evacuate[];
+int method_node_evacuate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_node_removal(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* The same checks for a leaving node that is up. */
+int method_check_emptied_node(struct api *api, const struct store_node *node, struct err *e);
+bool method_node_is_up(struct api *api, node_id_t node);
+
+/* methods_recover.c */
+extern const struct param params_recover[];
+int method_recovery_plan(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_recovery_run(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+
+/* clang-format off */
+#define MEMBERS_METHODS \
+	{"node.removal", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_node_removal}, \
+	{"node.evacuate", METHOD_DERIVED, VERB_DELETE, "node", params_evacuate, .is_strict = true, \
+	 .change = method_node_evacuate}, \
+	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan}, \
+	{"recovery.run", METHOD_NODE, VERB_ADMINISTER, "cluster", params_recover, .is_strict = true, \
+	 .read = method_recovery_run}
+/* clang-format on */
+
+#endif

@@ -1,0 +1,569 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The table of core methods, and the small ones. Those that apply documents are in apply.c. */
+#include "agent/api/methods.h"
+
+#include "agent/api/apply.h"
+#include "agent/api/apply_files.h"
+#include "agent/api/apply_platform.h"
+#include "agent/api/findings.h"
+#include "agent/api/hotplug.h"
+#include "agent/api/jobs.h"
+#include "agent/api/members.h"
+#include "agent/api/migration.h"
+#include "agent/api/networks.h"
+#include "agent/api/kinds.h"
+#include "features/notification/api/notifier.h"
+#include "features/encryption/api/vault_secrets.h"
+#include "agent/api/passthrough.h"
+#include "agent/api/placement.h"
+#include "agent/api/scope.h"
+#include "agent/api/screen.h"
+#include "features/identity/api/users.h"
+#include "agent/api/views.h"
+#include "features/sets/api/vm_sets.h"
+#include "features/web/api/web.h"
+#include "agent/api/witness.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define EVENTS_LIMIT_MAX    1000
+#define TOKEN_SECONDS_MAX   (7 * 24 * 3600)
+#define TOKEN_SECONDS_USUAL 3600
+
+bool method_session(const struct msgpack_object *params, uint64_t *ret_session, uint64_t *ret_num)
+{
+	return unpack_u64(unpack_key(params, "session"), ret_session) &&
+	       unpack_u64(unpack_key(params, "num"), ret_num) && *ret_session != 0 && *ret_num != 0;
+}
+
+static int get_name(const struct msgpack_object *params, char ret[NAME_BYTES_MAX], struct err *e)
+{
+	if (!unpack_str(unpack_key(params, "name"), ret, NAME_BYTES_MAX))
+		return err_set(e, PROTO_E_INVALID, "the request needs a name");
+	return 0;
+}
+
+static bool get_flag(const struct msgpack_object *params, const char *key)
+{
+	bool v = false;
+
+	(void)unpack_bool(unpack_key(params, key), &v);
+	return v;
+}
+
+static uint64_t get_number(const struct msgpack_object *params, const char *key, uint64_t otherwise)
+{
+	(void)unpack_u64(unpack_key(params, key), &otherwise);
+	return otherwise;
+}
+
+/* ---- reads ---- */
+
+static int status(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)
+{
+	(void)e;
+	return view_status(api, l, get_flag(params, "stale"), true) ? 0 : METHOD_GOES_ON;
+}
+
+static int node_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	(void)params;
+	(void)e;
+	view_nodes(api, out);
+	return 0;
+}
+
+static int node_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+	int rc = get_name(params, name, e);
+
+	if (rc < 0)
+		return rc;
+	return view_node(api, out, name) ? 0 : err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", name);
+}
+
+static int vm_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)
+{
+	(void)params;
+	(void)e;
+	return view_vms(api, l) ? 0 : METHOD_GOES_ON;
+}
+
+static int vm_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+	int rc = get_name(params, name, e);
+
+	if (rc < 0)
+		return rc;
+	return view_vm(api, out, name) ? 0 : err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found", name);
+}
+
+static int events(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	uint64_t limit = get_number(params, "limit", 100);
+
+	(void)e;
+	view_events(api, out, get_number(params, "after", 0), limit < EVENTS_LIMIT_MAX ? limit : EVENTS_LIMIT_MAX);
+	return 0;
+}
+
+/* ---- changes ---- */
+
+static int vm_want(const struct msgpack_object *params, struct change *c, bool run, bool hard, struct err *e)
+{
+	struct command_vm_want body = {.run = run, .hard = hard};
+	int rc = get_name(params, body.name, e);
+
+	if (rc == 0)
+		change_add(c, &command_vm_want_type, &body);
+	return rc;
+}
+
+static int vm_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return placement_admit_start(api, params, c, e) < 0 ? e->code : vm_want(params, c, true, false, e);
+}
+
+static int vm_stop(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	(void)api;
+	return vm_want(params, c, false, false, e);
+}
+
+static int vm_kill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	(void)api;
+	return vm_want(params, c, false, true, e);
+}
+
+static int vm_restart(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_vm_restart body = {.hard = get_flag(params, "hard")};
+	int rc = get_name(params, body.name, e);
+
+	(void)api;
+	if (rc == 0)
+		change_add(c, &command_vm_restart_type, &body);
+	return rc;
+}
+
+/* ---- tokens ---- */
+
+static void token_id(const struct msgpack_object *params, char ret[40])
+{
+	uint64_t session = 0, num = 0;
+
+	(void)method_session(params, &session, &num);
+	(void)snprintf(ret, 40, "%016llx%llx", (unsigned long long)session, (unsigned long long)num);
+}
+
+static int token_create(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_token_add body = {.role = "node"};
+	uint64_t seconds = get_number(params, "expires_sec", TOKEN_SECONDS_USUAL);
+	uint8_t secret[32];
+
+	if (witness_token_role(api, params, body.role, c, e) < 0)
+		return e->code;
+	if (seconds < 1 || seconds > TOKEN_SECONDS_MAX)
+		return err_set(e, PROTO_E_INVALID, "token: the lifetime must be from 1 s to %d days",
+			       TOKEN_SECONDS_MAX / (24 * 3600));
+	token_id(params, body.id); /* a request that is sent again finds the secret of the first */
+	random_bytes(secret, sizeof secret);
+	for (size_t i = 0; i < sizeof secret; i++)
+		(void)snprintf(body.secret + 2 * i, 3, "%02x", secret[i]);
+	body.expires = clock_cluster() + seconds * USEC_PER_SEC;
+	return method_token_add(api, params, &body, c, e);
+}
+
+static int token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char id[40], text[400], expires[32];
+	struct command_token_add token;
+	struct store_node node = {0};
+
+	token_id(params, id);
+	if (!store_token(api->store, id, clock_cluster(), &token) || !store_node(api->store, api->self, &node))
+		return err_set(e, PROTO_E_NOT_FOUND, "token: already used or expired");
+	(void)snprintf(text, sizeof text, "kedge-join:%s:%s:%s:%s", node.address, id, token.secret,
+		       api->ca_fingerprint);
+	clock_format(token.expires, expires, sizeof expires);
+	pack_map(out);
+	pack_kv_str(out, "token", text);
+	pack_kv_str(out, "expires", expires);
+	pack_end(out);
+	return 0;
+}
+
+/* ---- volumes ---- */
+
+static int volume_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)
+{
+	(void)params;
+	(void)e;
+	return view_volumes(api, l) ? 0 : METHOD_GOES_ON;
+}
+
+static int volume_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+	int rc = get_name(params, name, e);
+
+	if (rc < 0)
+		return rc;
+	return view_volume(api, out, name) ? 0 : err_set(e, PROTO_E_NOT_FOUND, "volume '%s' not found", name);
+}
+
+/* The primary's engine does it; how far it is stands in volume.show. */
+static int volume_verify(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+	struct store_volume v;
+	int rc = get_name(params, name, e);
+
+	if (rc < 0)
+		return rc;
+	if (!store_volume(api->store, name, &v))
+		return err_set(e, PROTO_E_NOT_FOUND, "volume '%s' not found", name);
+	volumes_verify(api->volumes, &v, get_flag(params, "primary_wins"), get_flag(params, "accept_data_loss"));
+	return view_volume(api, out, name) ? 0 : PROTO_E_NOT_FOUND;
+}
+
+node_id_t method_node(struct api *api, const struct msgpack_object *params)
+{
+	char name[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(params, "node"), name, sizeof name) ? method_find_node(api, name) : 0;
+}
+
+/* Placed anew, it would be served again a moment later, and its clients would be disconnected for nothing. */
+static bool is_exported_on(struct api *api, const char *volume, node_id_t node)
+{
+	char name[sizeof STORE_EXPORT + NAME_BYTES_MAX];
+	struct store_vm row;
+
+	(void)snprintf(name, sizeof name, STORE_EXPORT "%s", volume);
+	return store_vm(api->store, name, &row) && row.node == node && row.owner == node && row.spec.run &&
+	       !row.deleting && row.end_gen < row.gen;
+}
+
+static int volume_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_export body = {.node = method_node(api, params)};
+	int rc = get_name(params, body.volume, e);
+
+	if (rc < 0)
+		return rc;
+	if (body.node == 0 || witness_is(api, body.node))
+		return err_set(
+			e, PROTO_E_INVALID,
+			"volume export: --node NODE is missing, or names a witness or an unknown node (kedge node ls)");
+	if (!is_exported_on(api, body.volume, body.node))
+		change_add(c, &command_export_type, &body);
+	return 0;
+}
+
+/* Of a volume that is nobody's there is nothing to end. */
+static int volume_unexport(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_export body = {0};
+	struct store_volume v;
+	int rc = get_name(params, body.volume, e);
+
+	if (rc == 0 && !(store_volume(api->store, body.volume, &v) && v.vm[0] == '\0'))
+		change_add(c, &command_export_type, &body);
+	return rc;
+}
+
+/* What engines ask for comes by these, from their nodes. */
+static int get_id(const struct msgpack_object *params, char ret[VOLUME_NAME_ID], struct err *e)
+{
+	return unpack_str(unpack_key(params, "id"), ret, VOLUME_NAME_ID)
+		       ? 0
+		       : err_set(e, PROTO_E_INVALID, "the request needs a volume ID");
+}
+
+static int volume_change(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_change body = {.from = (uint32_t)get_number(params, "from", 0),
+					     .kind = (uint32_t)get_number(params, "kind", UINT32_MAX),
+					     .epoch = (uint32_t)get_number(params, "epoch", 0),
+					     .node = (uint32_t)get_number(params, "node", 0),
+					     .incarnation = get_number(params, "incarnation", 0)};
+	int rc = get_id(params, body.id, e);
+
+	if (rc == 0 && node_holds_volumes(api->node))
+		rc = err_set(e, PROTO_E_CONFLICT, "the site is shut down");
+	if (rc == 0)
+		change_add(c, &command_volume_change_type, &body);
+	return rc;
+}
+
+static struct engine_found found_of(const struct msgpack_object *params)
+{
+	return (struct engine_found){.known = unpack_key(params, "active_epoch") != NULL,
+				     .active_epoch = (uint32_t)get_number(params, "active_epoch", 0),
+				     .promised_epoch = (uint32_t)get_number(params, "promised_epoch", 0),
+				     .closed_incarnation = get_number(params, "closed_incarnation", 0),
+				     .closed_seal = get_number(params, "closed_seal", 0)};
+}
+
+static int volume_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_report body = {.node = (uint32_t)get_number(params, "node", 0),
+					     .incarnation = get_number(params, "incarnation", 0),
+					     .room = get_number(params, "room", 0),
+					     .found = found_of(params)};
+	int rc = get_id(params, body.id, e);
+	const struct store_replica *r;
+	struct store_volume v;
+
+	if (rc == 0 && !unpack_str(unpack_key(params, "replica"), body.replica, sizeof body.replica))
+		rc = err_set(e, PROTO_E_INVALID, "the request needs a replica ID");
+	/* Its node has not seen yet that it was given up: it would join, and be overwritten. */
+	if (rc == 0 && store_volume_by_id(api->store, body.id, &v) && (r = store_volume_on(&v, body.node)) &&
+	    node_replica_is_kept(r))
+		rc = err_set(e, PROTO_E_CONFLICT, "volume '%s': the replica on node %u is retained", v.name, body.node);
+	if (rc == 0)
+		change_add(c, command_volume_report_at(store_level(api->store)), &body);
+	return rc;
+}
+
+static int volume_seal(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_seal body = {.node = (uint32_t)get_number(params, "node", 0),
+					   .was = get_number(params, "was", 0),
+					   .seal = get_number(params, "seal", 0),
+					   .state = (uint32_t)get_number(params, "state", 0),
+					   .copy_epoch = (uint32_t)get_number(params, "copy_epoch", 0),
+					   .copy_wall = get_number(params, "copy_wall", 0)};
+	int rc = get_id(params, body.id, e);
+
+	if (store_level(api->store) < COMMAND_SEAL_LEVEL)
+		return err_set(e, PROTO_E_CONFLICT, "seals require cluster feature level %d", COMMAND_SEAL_LEVEL);
+	if (rc == 0)
+		change_add(c, &command_volume_seal_type, &body);
+	change_require_level(c, COMMAND_SEAL_LEVEL);
+	return rc;
+}
+
+static int volume_erased(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_erased body = {.node = (uint32_t)get_number(params, "node", 0)};
+	int rc = get_id(params, body.id, e);
+
+	(void)api;
+	if (rc == 0)
+		change_add(c, &command_volume_erased_type, &body);
+	return rc;
+}
+
+static int volume_filled(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_filled body = {.primary_since = (uint32_t)get_number(params, "primary_since", 0)};
+	int rc = get_id(params, body.id, e);
+
+	(void)api;
+	if (rc == 0)
+		change_add(c, &command_volume_filled_type, &body);
+	return rc;
+}
+
+/* ---- images ---- */
+
+static int image_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	(void)params;
+	(void)e;
+	view_images(api, out);
+	return 0;
+}
+
+/* On how many nodes is each of these files? @nodes: how many could have it. */
+static int image_have(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	const struct msgpack_object *digests = unpack_key(params, "digests");
+	struct store_node nodes[NODES_MAX];
+	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+	char digest[DIGEST_BYTES_MAX];
+	uint64_t could = 0;
+
+	(void)e;
+	for (size_t i = 0; i < n; i++)
+		could += strcmp(nodes[i].role, "witness") != 0;
+	pack_map(out);
+	pack_kv_u64(out, "nodes", could);
+	pack_key(out, "copies");
+	pack_array(out);
+	for (size_t i = 0; i < unpack_count(digests); i++)
+		pack_u64(out,
+			 unpack_str(unpack_at(digests, i), digest, sizeof digest) && apply_file_is_usable(api, digest)
+				 ? (uint64_t)__builtin_popcountll(store_holders(api->store, digest))
+				 : 0);
+	pack_end(out);
+	pack_end(out);
+	return 0;
+}
+
+static int image_rm(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_image_rm body = {0};
+	int rc = get_name(params, body.name, e);
+
+	(void)api;
+	if (rc == 0)
+		change_add(c, &command_image_rm_type, &body);
+	return rc;
+}
+
+/* These two come from the node that has the file. */
+static int image_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_image_add body = {.bytes = get_number(params, "bytes", 0),
+					 .size = get_number(params, "size", 0),
+					 .copies = (uint32_t)get_number(params, "copies", 0),
+					 .node = (uint32_t)get_number(params, "node", 0)};
+	int rc = get_name(params, body.name, e);
+	char project[NAME_BYTES_MAX];
+	bool needs_uefi;
+
+	if (rc == 0)
+		rc = scope_choose_project(api->caller, "image", "", project, e);
+	if (rc == 0 && strcmp(project, PROJECT_DEFAULT) != 0)
+		scope_enter(api, project, c);
+	if (rc == 0 && (!unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest) ||
+			!unpack_str(unpack_key(params, "format"), body.format, sizeof body.format)))
+		rc = err_set(e, PROTO_E_INVALID, "an image needs a digest and a format");
+	if (rc == 0)
+		change_add(c, &command_image_add_type, &body);
+	if (rc == 0 && unpack_bool(unpack_key(params, "needs_uefi"), &needs_uefi) && needs_uefi)
+		apply_image_needs_uefi(api, body.name, c);
+	return rc;
+}
+
+static int image_held(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_image_held body = {.node = (uint32_t)get_number(params, "node", 0),
+					  .held = get_flag(params, "held"),
+					  .unused = get_flag(params, "unused")};
+
+	if (!unpack_str(unpack_key(params, "digest"), body.digest, sizeof body.digest))
+		return err_set(e, PROTO_E_INVALID, "the request needs a digest");
+	apply_file_held(api, &body, c);
+	return 0;
+}
+
+/* From the node that runs the VM: where it answers. */
+static int vm_answers(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_vm_answers body = {.gen = get_number(params, "gen", 0)};
+	int rc = get_name(params, body.vm, e);
+
+	(void)api;
+	if (rc == 0 && !unpack_str(unpack_key(params, "addresses"), body.addresses, sizeof body.addresses))
+		rc = err_set(e, PROTO_E_INVALID, "the request needs addresses");
+	if (rc == 0)
+		change_add(c, &command_vm_answers_type, &body);
+	change_require_level(c, 2);
+	return rc;
+}
+
+/* ---- the table ---- */
+
+const struct method core_methods[] = {
+	{"status", METHOD_STATUS, VERB_READ, "cluster", .list = status, .scope = SCOPE_FILTERED},
+	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
+	 .scope = SCOPE_FILTERED},
+	{"resource.get", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_get,
+	 .scope = SCOPE_FILTERED},
+	{"resource.list", METHOD_READ, VERB_READ, NULL, params_list, .is_strict = true, .list = resource_list,
+	 .scope = SCOPE_FILTERED},
+	{"resource.apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .is_strict = true, .change = apply_resources,
+	 .scope = SCOPE_FILTERED},
+	{"node.list", METHOD_READ, VERB_READ, "node", .read = node_list, .scope = SCOPE_FILTERED},
+	{"node.show", METHOD_READ, VERB_READ, "node", params_name, .read = node_show},
+	{"vm.list", METHOD_READ, VERB_READ, "vm", .list = vm_list, .scope = SCOPE_FILTERED},
+	{"get", METHOD_READ, VERB_READ, NULL, params_get, .list = resource_get_yaml, .scope = SCOPE_FILTERED},
+	{"vm.show", METHOD_READ, VERB_READ, "vm", params_name, .read = vm_show, .scope = SCOPE_NAMED},
+	{"volume.list", METHOD_READ, VERB_READ, "volume", .list = volume_list, .scope = SCOPE_FILTERED},
+	{"volume.show", METHOD_READ, VERB_READ, "volume", params_name, .read = volume_show, .scope = SCOPE_NAMED},
+	{"volume.verify", METHOD_READ, VERB_OPERATE, "volume", params_verify, .read = volume_verify,
+	 .scope = SCOPE_NAMED},
+	{"volume.export", METHOD_DERIVED, VERB_OPERATE, "volume", params_export, .change = volume_export},
+	{"volume.unexport", METHOD_DERIVED, VERB_OPERATE, "volume", params_name, .change = volume_unexport},
+	{"volume.force", METHOD_DERIVED, VERB_ADMINISTER, "volume", params_force, .change = method_volume_force},
+	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack},
+	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain},
+	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain},
+	{"node.devices", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .local = method_node_devices},
+	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove},
+	{"volume.change", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_change},
+	{"volume.report", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_report},
+	{"volume.seal", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_seal},
+	{"volume.findings", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true,
+	 .change = method_volume_findings},
+	{"volume.erased", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_erased},
+	{"volume.released", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true,
+	 .change = method_volume_released},
+	{"project.list", METHOD_READ, VERB_READ, PROJECT_KIND, .is_strict = true, .read = method_project_list,
+	 .scope = SCOPE_FILTERED},
+	{"network.list", METHOD_READ, VERB_READ, "network", .read = network_list, .scope = SCOPE_FILTERED},
+	{"job.list", METHOD_READ, VERB_READ, "job", .is_strict = true, .read = method_job_list,
+	 .scope = SCOPE_FILTERED},
+	{"job.show", METHOD_READ, VERB_READ, "job", params_name, .is_strict = true, .read = method_job_show,
+	 .scope = SCOPE_NAMED},
+	{"job.cancel", METHOD_CHANGE, VERB_OPERATE, "job", params_name, .is_strict = true, .change = method_job_cancel,
+	 .scope = SCOPE_NAMED},
+	{"job.progress", METHOD_READ, VERB_REPORT, "job", .is_internal = true, .read = method_job_progress},
+	{"job.finish", METHOD_CHANGE, VERB_REPORT, "job", .is_internal = true, .change = method_job_finish},
+	{"image.download", METHOD_CHANGE, VERB_ADMINISTER, "image", params_download, .is_strict = true,
+	 .change = method_image_download},
+	{"image.list", METHOD_READ, VERB_READ, "image", .read = image_list, .scope = SCOPE_FILTERED},
+	{"image.have", METHOD_READ, VERB_USE, "image", params_have, .read = image_have, .scope = SCOPE_FILTERED},
+	{"image.rm", METHOD_CHANGE, VERB_DELETE, "image", params_name, .change = image_rm, .scope = SCOPE_NAMED},
+	{"image.add", METHOD_CHANGE, VERB_WRITE, "image", .is_internal = true, .change = image_add,
+	 .scope = SCOPE_FILTERED},
+	{"image.held", METHOD_CHANGE, VERB_WRITE, "image", .is_internal = true, .change = image_held,
+	 .scope = SCOPE_FILTERED},
+	{"volume.filled", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_filled},
+	{"upload.begin", METHOD_LOCAL, VERB_WRITE, "image", .params = NULL, .scope = SCOPE_FILTERED},
+	{"upload.data", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_data, .scope = SCOPE_FILTERED},
+	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED},
+	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show},
+	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events, .scope = SCOPE_FILTERED},
+	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
+	 .applied = token_created},
+	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
+	 .local = method_notification_test},
+	{"key-provider.test", METHOD_LOCAL, VERB_OPERATE, KEY_PROVIDER_KIND, params_name, .is_strict = true,
+	 .local = method_key_provider_test},
+	{"user.link", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_link,
+	 .scope = SCOPE_FILTERED},
+	{"user.token", METHOD_LOCAL, VERB_WRITE, "user", params_user_token, .is_strict = true,
+	 .local = method_user_token},
+	{"user.password", METHOD_LOCAL, VERB_WRITE, "user", params_user_password, .is_strict = true,
+	 .local = method_user_password},
+	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED},
+	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete,
+	 .is_derived = vm_sets_exist, .scope = SCOPE_FILTERED},
+	{"vm.console", METHOD_GUEST, VERB_OPERATE, "vm", params_console, .local = method_vm_console,
+	 .scope = SCOPE_NAMED},
+	{"vm.agent", METHOD_GUEST, VERB_OPERATE, "vm", .params = params_agent, .scope = SCOPE_NAMED},
+	{"vm.screen", METHOD_GUEST, VERB_OPERATE, "vm", params_screen, .is_strict = true, .local = method_vm_screen,
+	 .scope = SCOPE_NAMED},
+	{"vm.answers", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = vm_answers},
+	{"vm.start", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_start,
+	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED},
+	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_stop, .scope = SCOPE_NAMED},
+	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED},
+	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED},
+	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address},
+	{"node.event", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_event},
+	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved},
+	{"node.add", METHOD_DERIVED, VERB_JOIN, "node", .is_internal = true, .change = method_node_add,
+	 .applied = method_node_added},
+};
+const size_t n_core_methods = ARRAY_LEN(core_methods);

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods, the admission check and the alerts of placement. Everything is [loop]. */
+#ifndef KEDGE_API_PLACEMENT_H
+#define KEDGE_API_PLACEMENT_H
+
+#include "agent/api/methods.h"
+
+struct trouble_list;
+
+/* ---- placement.c ---- */
+
+extern const struct param params_simulate[];
+
+int method_vm_explain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_capacity_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_capacity_simulate(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+
+/* clang-format off */
+#define PLACEMENT_METHODS \
+	{"vm.explain", METHOD_READ, VERB_READ, "vm", params_name, .is_strict = true, .read = method_vm_explain, \
+	 .scope = SCOPE_NAMED}, \
+	{"capacity.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .read = method_capacity_show}, \
+	{"capacity.simulate", METHOD_READ, VERB_READ, "node", params_simulate, .is_strict = true, \
+	 .read = method_capacity_simulate}
+/* clang-format on */
+
+/* "zone" and "labels", inside a map. */
+void placement_pack_profile(struct api *api, const struct store_node *node, struct pack *p);
+
+/* ---- placement_admission.c ---- */
+
+/* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result.
+ * @has_profiles: the request contains node profiles, which the selectors do not reflect yet. */
+int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
+		    struct pack *result, struct err *e) KEDGE_MUST_CHECK;
+int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
+			  struct err *e) KEDGE_MUST_CHECK;
+/* Then starts are serialized, so that two are not admitted to the same capacity. */
+bool placement_is_enforced(struct api *api);
+/* Must a request for @m wait a moment, because its simulation of failures would delay a failover? */
+bool placement_defers(struct api *api, const struct method *m);
+
+/* ---- placement_alerts.c ---- */
+
+void placement_find_alerts(struct trouble_list *l);
+
+#endif

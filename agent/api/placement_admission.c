@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * N+1 admission: warns of or refuses a change that leaves too little capacity for the failure of one node. */
+#include "agent/api/placement.h"
+
+#include "agent/api/scope.h"
+#include "proto/resource/resource.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool placement_is_enforced(struct api *api)
+{
+	return strcmp(node_policy(api->node)->admission, "enforce") == 0;
+}
+
+bool placement_defers(struct api *api, const struct method *m)
+{
+	bool checks_capacity = m->is_derived == placement_is_enforced || m->params == params_apply;
+	bool simulates =
+		m->read == method_capacity_show || m->read == method_capacity_simulate || m->read == method_vm_explain;
+
+	return (simulates || (checks_capacity && placement_is_enforced(api))) && node_leads(api->node) &&
+	       node_failover_is_near(api->node);
+}
+
+/* The amount includes the VMs of other projects, so members do not get it. */
+static void describe(struct api *api, const struct admission *a, char ret[ANSWER_BYTES_MAX])
+{
+	char size[32];
+
+	size_format(a->shortfall_bytes, size, sizeof size);
+	if (scope_is_member(api->caller))
+		text_fit(ret, ANSWER_BYTES_MAX,
+			 "this change leaves too little capacity for the failure of a node; stop or shrink a VM, or "
+			 "contact an administrator");
+	else
+		(void)snprintf(ret, ANSWER_BYTES_MAX,
+			       "this change leaves no capacity for %s of VMs%s%s; stop or shrink a VM, make one "
+			       "preemptible, or add a node (kedge capacity)",
+			       size, a->failed ? " after a failure of node " : "",
+			       a->failed ? node_profile(api->node, a->failed)->name : "");
+}
+
+static void warn_of_selectors(struct api *api, const struct vm_proposal *proposals, size_t n, struct buf *warning)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (node_matches_none(api->node, &proposals[i].rules) && ++count == 1)
+			buf_printf(warning, "no node matches the placement of vm '%s'", proposals[i].rules.name);
+	if (count > 1)
+		buf_printf(warning, " and %zu more", count - 1);
+	if (count > 0)
+		buf_printf(warning, "; check nodes, zones and node-labels");
+}
+
+int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
+		    struct pack *result, struct err *e)
+{
+	char text[ANSWER_BYTES_MAX];
+	struct buf warning = {0};
+	struct admission a;
+	int rc = node_admit(api->node, proposals, n, &a, e);
+
+	if (rc < 0)
+		return rc;
+	describe(api, &a, text);
+	if (a.shortfall_bytes > 0 && placement_is_enforced(api))
+		return err_set(e, PROTO_E_CONFLICT, "refused by the placement policy: %s", text);
+	if (!has_profiles)
+		warn_of_selectors(api, proposals, n, &warning);
+	if (a.shortfall_bytes > 0)
+		buf_printf(&warning, "%s%s", warning.len ? ". Also, " : "", text);
+	buf_append(&warning, "", 1);
+	if (warning.len > 1)
+		pack_kv_str(result, "warning", (const char *)warning.data);
+	buf_free(&warning);
+	return 0;
+}
+
+int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct pack result = {.out = &c->result};
+	char name[NAME_BYTES_MAX] = "";
+	struct vm_proposal proposal;
+	int rc;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	if (!node_propose_start(api->node, name, &proposal))
+		return 0;
+	pack_map(&result);
+	rc = placement_admit(api, &proposal, 1, false, &result, e);
+	pack_end(&result);
+	return rc;
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Converts the hardware fields of a VM for the node that runs it. */
+#ifndef KEDGE_API_PLATFORM_H
+#define KEDGE_API_PLATFORM_H
+
+#include "hypervisor/hypervisor.h"
+#include "agent/image/image.h"
+
+/* [loop] A drive whose image is not on this node is empty. */
+void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret);
+
+#endif

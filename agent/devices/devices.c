@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The passthrough devices of this node. One scan runs at a time, on a worker thread. */
+#include "agent/devices/devices.h"
+
+#include "agent/devices/inventory.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define SCAN_EVERY  (2 * USEC_PER_SEC)
+#define WAITERS_MAX 16
+
+/* A device that is mapped on this node. */
+struct mapped {
+	char name[NAME_BYTES_MAX];
+	const struct hardware *hardware; /* in the inventory; NULL: not usable */
+};
+
+struct devices {
+	struct devices_config config;
+	uv_work_t work;
+	bool is_scanning, is_closed;
+	usec_t next_scan;
+	uint64_t revisions;         /* their sum, over the devices that were mapped here when the last scan began */
+	struct inventory inventory; /* of the last complete scan */
+	struct inventory scanned;   /* belongs to the worker */
+	size_t n_mapped;
+	struct mapped mapped[DEVICES_MAX];
+	size_t n_waiters, n_due; /* the first n_due were there when the scan began */
+	struct request *waiters[WAITERS_MAX];
+};
+
+bool devices_load(struct store *store, const char *name, struct device_spec *ret)
+{
+	struct buf packed = {0};
+	struct unpack u = {0};
+	bool found = store_resource_part(store, device_kind.name, name, RESOURCE_SPEC, &packed) &&
+		     unpack_open(&u, packed.data, packed.len) == 0;
+
+	kind_defaults(&device_kind, ret);
+	if (found)
+		note_read(&device_kind, u.root, ret);
+	unpack_free(&u);
+	buf_free(&packed);
+	return found;
+}
+
+static void resolve(struct devices *d)
+{
+	struct device_spec *spec = xcalloc(1, sizeof *spec);
+	struct store_node self = {0};
+	struct buf report = {0};
+	size_t n;
+	const struct store_device *all = node_devices(d->config.node, &n);
+
+	(void)store_node(d->config.store, d->config.self, &self);
+	d->n_mapped = 0;
+	for (size_t i = 0; i < n; i++) {
+		const struct device_node *entry =
+			devices_load(d->config.store, all[i].name, spec) ? device_spec_on(spec, self.name) : NULL;
+		struct mapped *m = &d->mapped[d->n_mapped];
+		struct peer_wait w = {0};
+
+		if (!entry)
+			continue;
+		d->n_mapped++;
+		memcpy(m->name, all[i].name, sizeof m->name);
+		memcpy(w.object, all[i].name, sizeof w.object);
+		m->hardware = inventory_find(&d->inventory, all[i].is_pci, entry, w.text);
+		message_encode(&peer_wait_type, &w, &report);
+	}
+	node_set_devices(d->config.node, report.data, report.len);
+	buf_free(&report);
+	free(spec);
+}
+
+static const char *or_null(const char *text)
+{
+	return text[0] ? text : NULL;
+}
+
+static void pack_hardware(const struct devices *d, const struct hardware *h, struct pack *p)
+{
+	const char *name = NULL;
+
+	for (size_t i = 0; i < d->n_mapped; i++)
+		if (d->mapped[i].hardware == h)
+			name = d->mapped[i].name;
+	pack_map(p);
+	pack_kv_str(p, "type", h->is_pci ? "pci" : "usb");
+	pack_kv_str(p, "id", h->id);
+	pack_kv_str(p, "port", h->is_pci ? NULL : h->location);
+	pack_kv_str(p, "address", h->is_pci ? h->location : NULL);
+	pack_kv_str(p, "serial", or_null(h->serial));
+	pack_kv_str(p, "driver", or_null(h->driver));
+	pack_kv_str(p, "iommu_group", or_null(h->group));
+	pack_kv_str(p, "description", or_null(h->description));
+	pack_kv_str(p, "device", name);
+	pack_end(p);
+}
+
+static void answer_due(struct devices *d)
+{
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+
+	pack_map(&p);
+	pack_key(&p, "hardware");
+	pack_array(&p);
+	for (size_t i = 0; i < d->inventory.n; i++)
+		pack_hardware(d, &d->inventory.v[i], &p);
+	pack_end(&p);
+	pack_end(&p);
+	for (size_t i = 0; i < d->n_due; i++)
+		d->config.answer(d->waiters[i], 0, "", &result);
+	d->n_waiters -= d->n_due;
+	memmove(d->waiters, d->waiters + d->n_due, d->n_waiters * sizeof(struct request *));
+	buf_free(&result);
+}
+
+static void scan_cb(uv_work_t *work)
+{
+	inventory_scan(&((struct devices *)work->data)->scanned);
+}
+
+static void scanned_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct devices *d = work->data;
+
+	d->is_scanning = false;
+	free(d->inventory.v);
+	d->inventory = d->scanned;
+	if (d->is_closed)
+		return;
+	resolve(d);
+	if (d->n_due > 0)
+		answer_due(d);
+}
+
+void devices_step(struct devices *d)
+{
+	size_t n;
+	const struct store_device *all = node_devices(d->config.node, &n);
+	uint64_t revisions = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (all[i].nodes & 1ULL << (d->config.self - 1))
+			revisions += all[i].revision;
+	if (d->is_scanning ||
+	    (d->n_waiters == 0 && revisions == d->revisions && (revisions == 0 || clock_boottime() < d->next_scan)))
+		return;
+	d->revisions = revisions;
+	d->next_scan = clock_boottime() + SCAN_EVERY;
+	d->n_due = d->n_waiters;
+	d->is_scanning = true;
+	CHECK(uv_queue_work(d->config.loop, &d->work, scan_cb, scanned_cb) == 0);
+}
+
+static const struct mapped *find_mapped(const struct devices *d, const char *name)
+{
+	for (size_t i = 0; i < d->n_mapped; i++)
+		if (strcmp(d->mapped[i].name, name) == 0)
+			return &d->mapped[i];
+	return NULL;
+}
+
+bool devices_of(const struct devices *d, const char *vm, struct hypervisor_hostdevs *ret)
+{
+	size_t n;
+	const struct store_device *all = node_devices(d->config.node, &n);
+	bool is_known = true;
+
+	memset(ret, 0, sizeof *ret);
+	for (size_t i = 0; i < n && ret->n < VM_DEVICES_MAX; i++) {
+		struct hypervisor_hostdev *hostdev = &ret->v[ret->n];
+		const struct mapped *m;
+
+		if (strcmp(all[i].vm, vm) != 0)
+			continue;
+		ret->n++;
+		text_fit(hostdev->name, sizeof hostdev->name, all[i].name);
+		hostdev->is_pci = all[i].is_pci;
+		m = find_mapped(d, all[i].name);
+		if (m && m->hardware)
+			inventory_locate(m->hardware, hostdev);
+		if (!m && all[i].nodes & 1ULL << (d->config.self - 1))
+			is_known = false;
+	}
+	return is_known;
+}
+
+void devices_list(struct devices *d, struct request *r)
+{
+	if (d->is_closed || d->n_waiters == WAITERS_MAX)
+		d->config.answer(r, PROTO_E_TOO_MANY, "the node is busy listing its devices; try again", NULL);
+	else
+		d->waiters[d->n_waiters++] = r;
+}
+
+struct devices *devices_open(const struct devices_config *config)
+{
+	struct devices *d = xcalloc(1, sizeof *d);
+
+	d->config = *config;
+	d->work.data = d;
+	return d;
+}
+
+void devices_close(struct devices *d)
+{
+	if (!d)
+		return;
+	d->is_closed = true;
+	while (d->n_waiters > 0)
+		d->config.answer(d->waiters[--d->n_waiters], PROTO_E_TIMED_OUT, "kedged is stopping", NULL);
+}
+
+struct devices *devices_free(struct devices *d)
+{
+	if (d)
+		free(d->inventory.v);
+	free(d);
+	return NULL;
+}

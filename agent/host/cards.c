@@ -1,0 +1,443 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The network cards of the guests on this node. */
+#include "agent/host/cards.h"
+
+#include "agent/host/repairs.h"
+#include "net/lan/lan.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define ADDRESSES_MAX 4                   /* that are told of one guest: those heard last */
+#define TELL_EVERY    (10 * USEC_PER_SEC) /* of one guest, whatever it claims */
+#define AGAIN_AFTER   (1 * USEC_PER_SEC)  /* what was not taken */
+#define LOOK_EVERY    (1 * USEC_PER_SEC)  /* whether its definition has other cards */
+#define TRY_EVERY     (60 * USEC_PER_SEC) /* to give it cards that it could not get */
+
+struct address {
+	char text[LAN_ADDRESS_BYTES_MAX];
+	char device[IFNAMSIZ]; /* "" if a previous kedged learned it */
+};
+
+struct watched {
+	struct watched *next;
+	char vm[NAME_BYTES_MAX];
+	uint64_t gen;
+	struct address addresses[ADDRESSES_MAX];
+	size_t n;
+	bool is_new, asking;
+	usec_t not_before;
+	/* the cards that it has */
+	struct hypervisor_cards cards;
+	bool known;       /* not by an agent that found it running */
+	bool changing;    /* its QEMU is being asked */
+	bool failed;      /* and did not take them all */
+	bool lost;        /* a device was deleted, and its NIC is not replaced yet */
+	uint64_t changes; /* of the state, when they were last compared */
+	usec_t next_look;
+};
+
+struct cards {
+	struct cards_config config;
+	char root[PATH_BYTES_MAX];
+	struct lan *lan;
+	uv_async_t wake;
+	struct watched *list;
+	struct repairs repairs;
+	bool has_stepped;
+	size_t n_networks;
+	struct lan_network networks[NETWORKS_MAX];
+};
+
+static struct watched *find(struct cards *c, const char *vm)
+{
+	struct watched *w = c->list;
+
+	while (w && strcmp(w->vm, vm) != 0)
+		w = w->next;
+	return w;
+}
+
+/* ---- what is heard ---- */
+
+static void heard(struct watched *w, const char *address, const char *device)
+{
+	size_t i = 0;
+
+	while (i < w->n && strcmp(w->addresses[i].text, address) != 0)
+		i++;
+	if (i == w->n) {
+		if (w->n == ADDRESSES_MAX)
+			memmove(w->addresses, w->addresses + 1, --w->n * sizeof w->addresses[0]);
+		i = w->n++;
+		text_fit(w->addresses[i].text, sizeof w->addresses[i].text, address);
+		w->is_new = true;
+	}
+	text_fit(w->addresses[i].device, sizeof w->addresses[i].device, device);
+}
+
+/* Otherwise the first address seen after a restart of kedged would replace all others. */
+static void recall_addresses(struct cards *c, struct watched *w)
+{
+	char known[REASON_BYTES_MAX], *rest = NULL;
+
+	c->config.addresses(c->config.ctx, w->vm, w->gen, known);
+	for (const char *at = strtok_r(known, ", ", &rest); at; at = strtok_r(NULL, ", ", &rest))
+		heard(w, at, "");
+	w->is_new = false;
+}
+
+/* An address of an unknown device is dropped too; it returns when the guest next uses it. */
+static void forget_addresses(struct watched *w, const char *device)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < w->n; i++)
+		if (w->addresses[i].device[0] && strcmp(w->addresses[i].device, device) != 0)
+			w->addresses[kept++] = w->addresses[i];
+	if (kept == w->n)
+		return;
+	w->n = kept;
+	w->is_new = true;
+	w->not_before = 0;
+}
+
+/* cards_due() then asks the hypervisor for the missing NIC. */
+static void device_lost(struct watched *w)
+{
+	if (w->changing)
+		return;
+	w->lost = true;
+	w->known = false;
+	w->changes = UINT64_MAX;
+}
+
+static void wake_cb(uv_async_t *wake)
+{
+	struct cards *c = wake->data;
+	struct lan_event ev;
+
+	while (lan_poll(c->lan, &ev)) {
+		struct watched *w = find(c, ev.vm);
+
+		if (ev.kind == LAN_RESTORED)
+			repairs_add(&c->repairs, ev.text);
+		else if (w && ev.kind == LAN_DEVICE_LOST)
+			device_lost(w);
+		else if (w)
+			heard(w, ev.address, ev.device);
+	}
+}
+
+/* [any] */
+static void notify(void *ctx)
+{
+	(void)uv_async_send(&((struct cards *)ctx)->wake);
+}
+
+/* ---- what is told ---- */
+
+struct told {
+	struct cards *all;
+	char vm[NAME_BYTES_MAX];
+	uint64_t gen;
+};
+
+static void told_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct told *t = ctx;
+	struct watched *w = find(t->all, t->vm);
+	struct unpack u;
+	int64_t code = 0;
+
+	if (w && w->gen == t->gen) {
+		w->asking = false;
+		if (unpack_open(&u, response, n) == 0)
+			(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
+		unpack_free(&u);
+		if (code < 0 && code != PROTO_E_CONFLICT && code != PROTO_E_UNKNOWN_METHOD) {
+			w->is_new = true;
+			w->not_before = clock_boottime() + AGAIN_AFTER;
+		}
+	}
+	free(t);
+}
+
+static void tell(struct cards *c, struct watched *w, usec_t now)
+{
+	char addresses[ADDRESSES_MAX * (LAN_ADDRESS_BYTES_MAX + 2)] = "", text[REASON_BYTES_MAX];
+	struct told *t = xcalloc(1, sizeof *t);
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	for (size_t i = 0; i < w->n; i++)
+		(void)snprintf(addresses + strlen(addresses), sizeof addresses - strlen(addresses), "%s%s",
+			       i ? ", " : "", w->addresses[i].text);
+	text_fit(text, sizeof text, addresses);
+	w->is_new = false;
+	w->asking = true;
+	w->not_before = now + TELL_EVERY;
+	*t = (struct told){.all = c, .gen = w->gen};
+	memcpy(t->vm, w->vm, sizeof t->vm);
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	pack_kv_str(&p, "name", w->vm);
+	pack_kv_u64(&p, "gen", w->gen);
+	pack_kv_str(&p, "addresses", text);
+	pack_end(&p);
+	c->config.submit(c->config.ctx, "vm.answers", &params, told_cb, t);
+	buf_free(&params);
+}
+
+void cards_step(struct cards *c)
+{
+	usec_t now = clock_boottime();
+
+	if (!c->has_stepped)
+		lan_guests_adopted(c->lan);
+	c->has_stepped = true;
+	repairs_step(&c->repairs, now);
+	for (struct watched *w = c->list; w; w = w->next)
+		if (w->is_new && !w->asking && now >= w->not_before)
+			tell(c, w, now);
+}
+
+void cards_info(struct cards *c, struct peer_node_info *ret)
+{
+	lan_problem(c->lan, ret->no_lan);
+}
+
+void cards_set_networks(struct cards *c, const struct lan_network *networks, size_t n)
+{
+	CHECK(n <= NETWORKS_MAX);
+	memcpy(c->networks, networks, n * sizeof *networks);
+	c->n_networks = n;
+	lan_set_networks(c->lan, networks, n);
+}
+
+void cards_set_given(struct cards *c, const struct lan_given *given, size_t n)
+{
+	lan_set_given(c->lan, given, n);
+}
+
+void cards_problems(struct cards *c, struct buf *ret)
+{
+	for (size_t i = 0; i < c->n_networks; i++) {
+		struct peer_wait w = {0};
+
+		lan_network_problem(c->lan, i, w.text);
+		w.no_carrier = lan_network_is_unplugged(c->lan, i);
+		(void)snprintf(w.object, sizeof w.object, "%s", c->networks[i].name);
+		if (w.text[0])
+			message_encode(&peer_wait_type, &w, ret);
+	}
+}
+
+void cards_set_balancing(struct cards *c, bool is_balancing)
+{
+	lan_set_balancing(c->lan, is_balancing);
+}
+
+void cards_set_unused(struct cards *c, bool lan_is_unused)
+{
+	lan_set_unused(c->lan, lan_is_unused);
+}
+
+void cards_doubts(struct cards *c, struct buf *ret)
+{
+	for (size_t i = 0; i <= c->n_networks; i++) {
+		struct peer_wait w = {0};
+
+		lan_network_doubt(c->lan, i, w.text);
+		w.no_carrier = lan_network_is_unplugged(c->lan, i);
+		(void)snprintf(w.object, sizeof w.object, "%s", i < c->n_networks ? c->networks[i].name : "lan");
+		if (w.text[0])
+			message_encode(&peer_wait_type, &w, ret);
+	}
+}
+
+/* ---- guests ---- */
+
+void cards_of(const struct cards *c, const char *vm, struct hypervisor_cards *ret)
+{
+	c->config.of_vm(c->config.ctx, vm, ret);
+}
+
+static void watch_slot(struct cards *c, const char *vm, const struct hypervisor_card *card, const char *expected)
+{
+	char device[IFNAMSIZ];
+
+	lan_device(c->config.root, vm, card->slot, device);
+	if (if_nametoindex(device))
+		lan_watch(c->lan, vm, device, card->mac, expected);
+}
+
+void cards_watch(struct cards *c, const char *vm, uint64_t gen)
+{
+	struct hypervisor_cards cards;
+	struct watched *w = xcalloc(1, sizeof *w);
+	char known[REASON_BYTES_MAX];
+
+	(void)snprintf(w->vm, sizeof w->vm, "%s", vm);
+	w->gen = gen;
+	w->next = c->list;
+	c->list = w;
+	recall_addresses(c, w);
+	c->config.addresses(c->config.ctx, vm, gen, known);
+	cards_of(c, vm, &cards);
+	for (size_t i = 0; i < cards.n; i++)
+		watch_slot(c, vm, &cards.v[i], known);
+}
+
+void cards_unwatch(struct cards *c, const char *vm, uint64_t gen)
+{
+	for (struct watched **at = &c->list, *w; (w = *at); at = &w->next) {
+		if (w->gen != gen || strcmp(w->vm, vm) != 0)
+			continue;
+		lan_unwatch(c->lan, vm);
+		*at = w->next;
+		free(w);
+		return;
+	}
+}
+
+/* ---- cards that come and go while it runs ---- */
+
+static struct watched *find_gen(const struct cards *c, const char *vm, uint64_t gen)
+{
+	struct watched *w = c->list;
+
+	while (w && (w->gen != gen || strcmp(w->vm, vm) != 0))
+		w = w->next;
+	return w;
+}
+
+void cards_told(struct cards *c, const struct hypervisor_event *ev)
+{
+	struct watched *w = find_gen(c, ev->vm, ev->gen);
+	char device[IFNAMSIZ];
+
+	if (!w)
+		return;
+	w->changing = false;
+	for (uint32_t slot = 0; slot < VM_CARDS_MAX; slot++) {
+		if (!(ev->slots & 1u << slot))
+			continue;
+		lan_device(c->config.root, w->vm, slot, device);
+		lan_unwatch_device(c->lan, device);
+		if (ev->code == 0 || if_nametoindex(device) == 0)
+			forget_addresses(w, device);
+		for (size_t i = 0; i < ev->cards.n; i++)
+			if (ev->cards.v[i].slot == slot)
+				watch_slot(c, w->vm, &ev->cards.v[i], "");
+	}
+	lan_set_changing(c->lan, w->vm, false);
+	w->failed = ev->code < 0;
+	if (w->failed) {
+		w->next_look = clock_boottime() + TRY_EVERY;
+		w->changes = 0;
+		return;
+	}
+	if (w->lost && ev->slots) {
+		char what[NAME_BYTES_MAX + 16];
+
+		(void)snprintf(what, sizeof what, "NIC of VM %s", w->vm);
+		repairs_add(&c->repairs, what);
+	}
+	w->lost = false;
+	w->known = true;
+	memcpy(&w->cards, &ev->cards, sizeof w->cards);
+}
+
+bool cards_changed(const struct cards *c)
+{
+	uint64_t changes = c->config.changes(c->config.ctx);
+
+	for (const struct watched *w = c->list; w; w = w->next)
+		if (w->changes != changes)
+			return true;
+	return false;
+}
+
+bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct hypervisor_vm *ret)
+{
+	struct watched *w = find_gen(c, vm, gen);
+	uint64_t changes = c->config.changes(c->config.ctx);
+	usec_t now = clock_boottime();
+
+	if (!w || w->changing || changes == w->changes || now < w->next_look || !may)
+		return false;
+	w->next_look = now + LOOK_EVERY;
+	w->changes = changes;
+	(void)snprintf(ret->name, sizeof ret->name, "%s", vm);
+	cards_of(c, vm, &ret->cards);
+	w->changing = !w->known || memcmp(&w->cards, &ret->cards, sizeof w->cards) != 0;
+	if (w->changing)
+		lan_set_changing(c->lan, vm, true);
+	return w->changing;
+}
+
+bool cards_wait(const struct cards *c, const char *vm, uint64_t gen)
+{
+	const struct watched *w = find_gen(c, vm, gen);
+
+	return w && w->failed;
+}
+
+void cards_protect(struct cards *c, const struct store_node *nodes, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		char host[ADDRESS_BYTES_MAX];
+		char *end;
+
+		(void)snprintf(host, sizeof host, "%s", nodes[i].address + (nodes[i].address[0] == '['));
+		end = strrchr(host, ':');
+		if (end)
+			end[end > host && end[-1] == ']' ? -1 : 0] = '\0';
+		lan_protect(c->lan, nodes[i].node, host);
+	}
+}
+
+/* ---- as a whole ---- */
+
+struct cards *cards_open(const struct cards_config *config)
+{
+	struct cards *c = xcalloc(1, sizeof *c);
+
+	c->config = *config;
+	(void)snprintf(c->root, sizeof c->root, "%s", config->root);
+	c->config.root = c->root;
+	c->repairs = (struct repairs){.node = config->node, .submit = config->submit, .ctx = config->ctx};
+	CHECK(uv_async_init(config->loop, &c->wake, wake_cb) == 0);
+	c->wake.data = c;
+	c->lan = lan_open(config->root, config->listen, notify, c);
+	if (config->secret && config->secret->len > 0)
+		lan_set_secret(c->lan, config->secret->data, config->secret->len);
+	return c;
+}
+
+void cards_take_secret(struct cards *c)
+{
+	lan_set_secret(c->lan, c->config.secret->data, c->config.secret->len);
+}
+
+void cards_close(struct cards *c)
+{
+	c->lan = lan_close(c->lan);
+	uv_close((uv_handle_t *)&c->wake, NULL);
+}
+
+struct cards *cards_free(struct cards *c)
+{
+	while (c && c->list) {
+		struct watched *w = c->list;
+
+		c->list = w->next;
+		free(w);
+	}
+	free(c);
+	return NULL;
+}

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The network cards of the guests on this node, and where they answer. Everything is [loop]. */
+#ifndef KEDGE_HOST_CARDS_H
+#define KEDGE_HOST_CARDS_H
+
+#include "agent/host/submit.h"
+#include "hypervisor/hypervisor.h"
+#include "proto/proto.h"
+#include "store/store.h"
+
+struct cards;
+struct uv_loop_s;
+
+struct cards_config {
+	struct uv_loop_s *loop;
+	const char *root;         /* as struct hypervisor_config has it; copied */
+	const char *listen;       /* likewise */
+	const struct buf *secret; /* the key of the cluster's CA; empty on a node without it */
+	const char *node;         /* this node's name; must outlive the cards */
+	/* The addresses that the cluster has recorded for the instance @gen of @vm, separated by ", ". */
+	void (*addresses)(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX]);
+	/* The cards of @vm by its definition. */
+	void (*of_vm)(void *ctx, const char *vm, struct hypervisor_cards *ret);
+	/* Counts up with each change of the state. */
+	uint64_t (*changes)(void *ctx);
+	submit_fn submit;
+	void *ctx;
+};
+
+struct cards *cards_open(const struct cards_config *config);
+/* config->secret has changed. */
+void cards_take_secret(struct cards *c);
+
+/* The cards with which @vm starts now. */
+void cards_of(const struct cards *c, const char *vm, struct hypervisor_cards *ret);
+
+/* It runs here, or does so no more. */
+void cards_watch(struct cards *c, const char *vm, uint64_t gen);
+void cards_unwatch(struct cards *c, const char *vm, uint64_t gen);
+
+/* It has these cards, as HYPERVISOR_STARTED or HYPERVISOR_CARDS say. */
+void cards_told(struct cards *c, const struct hypervisor_event *ev);
+/* Shall it get others while it runs, by its definition or its networks' one? Then @ret has them, and it counts as
+ * asked.
+ * @may: can its QEMU be asked now? */
+bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct hypervisor_vm *ret);
+/* Has the state changed since the cards of all guests were looked at? */
+bool cards_changed(const struct cards *c);
+/* Could it not be given all cards of its definition? It gets them when it starts next. */
+bool cards_wait(const struct cards *c, const char *vm, uint64_t gen);
+
+/* What the node has, for node_set_info(). */
+void cards_info(struct cards *c, struct peer_node_info *ret);
+
+/* Once per turn: what was heard is told. */
+void cards_step(struct cards *c);
+
+/* The networks of the cluster as they are here, all but `lan`. */
+void cards_set_networks(struct cards *c, const struct lan_network *networks, size_t n);
+/* VMs have other networks, but none `lan`. */
+void cards_set_unused(struct cards *c, bool lan_is_unused);
+/* The cluster has load balancers. */
+void cards_set_balancing(struct cards *c, bool is_balancing);
+/* The addresses that VMs of the cluster were given. */
+void cards_set_given(struct cards *c, const struct lan_given *given, size_t n);
+/* Why guests cannot use them: struct peer_wait, one after the other, for node_set_networks(). */
+void cards_problems(struct cards *c, struct buf *ret);
+/* Likewise why they would not be heard, in `lan` too, for node_set_doubts(). */
+void cards_doubts(struct cards *c, struct buf *ret);
+
+/* No guest gets what this node sends to another one. */
+void cards_protect(struct cards *c, const struct store_node *nodes, size_t n);
+
+/* The memory goes by cards_free() after the loop has ended. */
+void cards_close(struct cards *c);
+/* NULL is allowed; returns NULL. */
+struct cards *cards_free(struct cards *c);
+
+#endif

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Questions to the agent inside a guest: who waits for which answer. */
+#include "agent/host/guests_internal.h"
+
+#include "proto/proto.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define COMMAND_BYTES_MAX (64u << 10)
+#define ANSWER_BYTES      (FRAME_BYTES_MAX - 4096) /* that fit into one answer */
+
+/* One that waits. */
+struct question {
+	struct question *next;
+	struct request *request; /* NULL: it is kedged's own */
+	guests_agent_cb cb;
+	void *ctx;
+	uint64_t ticket;
+};
+
+static void refuse(const struct guests *g, struct request *r, int code, const char *vm, const char *what)
+{
+	char text[ANSWER_BYTES_MAX];
+
+	(void)snprintf(text, sizeof text, "vm %s: %.300s", vm, what);
+	g->answer(r, code, text, NULL);
+}
+
+void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
+		      const struct msgpack_object *params)
+{
+	const struct msgpack_object *command = unpack_key(params, "command");
+	struct question *q;
+	char *text;
+
+	if (!g->ops || !guests_is_running(g, vm->spec.name, vm->gen)) {
+		refuse(g, r, PROTO_E_CONFLICT, vm->spec.name, "the VM is not running yet, or is frozen");
+		return;
+	}
+	text = xcalloc(1, COMMAND_BYTES_MAX);
+	if (!unpack_str(command, text, COMMAND_BYTES_MAX)) {
+		refuse(g, r, PROTO_E_INVALID, vm->spec.name, "the request needs a command of at most 64 KiB");
+	} else {
+		q = xcalloc(1, sizeof *q);
+		*q = (struct question){.next = g->questions, .request = r, .ticket = ++g->tickets};
+		g->questions = q;
+		g->ops->agent(g->hypervisor, vm->spec.name, text, q->ticket);
+	}
+	free(text);
+}
+
+bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
+		       void *ctx)
+{
+	struct question *q;
+
+	if (!g->ops || !guests_is_running(g, vm, gen))
+		return false;
+	if (!cb) {
+		g->ops->agent(g->hypervisor, vm, command, HYPERVISOR_LAST_TICKET);
+		return true;
+	}
+	q = xcalloc(1, sizeof *q);
+	*q = (struct question){.next = g->questions, .cb = cb, .ctx = ctx, .ticket = ++g->tickets};
+	g->questions = q;
+	g->ops->agent(g->hypervisor, vm, command, q->ticket);
+	return true;
+}
+
+void guests_cancel_calls(struct guests *g, const void *ctx)
+{
+	for (struct question *q = g->questions; q; q = q->next)
+		if (q->ctx == ctx)
+			q->cb = NULL;
+}
+
+uint64_t guests_generation(const struct guests *g, const char *vm)
+{
+	for (const struct guest *guest = g->list; guest; guest = guest->next)
+		if (!guest->gone && !guest->next_look && strcmp(guest->vm, vm) == 0)
+			return guest->gen;
+	return 0;
+}
+
+bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned)
+{
+	struct guest *guest = guest_find(g, vm, gen);
+
+	if (guest)
+		guest->is_pinned = is_pinned;
+	return guest && !guest->outgoing;
+}
+
+bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen)
+{
+	const struct guest *guest = guest_find(g, vm, gen);
+
+	return guest && guest->is_pinned;
+}
+
+static struct question take(struct guests *g, uint64_t ticket)
+{
+	for (struct question **at = &g->questions, *q; (q = *at); at = &q->next) {
+		struct question found = *q;
+
+		if (q->ticket != ticket)
+			continue;
+		*at = q->next;
+		free(q);
+		return found;
+	}
+	return (struct question){0};
+}
+
+void guests_agent_answered(struct guests *g, const struct hypervisor_event *ev)
+{
+	struct question q = take(g, ev->gen);
+	struct request *r = q.request;
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+
+	if (q.cb) {
+		q.cb(q.ctx, ev->answer, ev->text);
+	} else if (r && ev->answer && strlen(ev->answer) <= ANSWER_BYTES) {
+		pack_map(&p);
+		pack_kv_str(&p, "answer", ev->answer);
+		pack_end(&p);
+		g->answer(r, 0, NULL, &result);
+	} else if (r && ev->answer) {
+		refuse(g, r, PROTO_E_TOO_MANY, ev->vm, "the guest agent's response exceeds 1 MiB");
+	} else if (r) {
+		refuse(g, r, PROTO_E_UNREACHABLE, ev->vm, ev->text);
+	}
+	buf_free(&result);
+	free(ev->answer);
+}
+
+void guests_agent_close(struct guests *g)
+{
+	while (g->questions) {
+		struct question *q = g->questions;
+
+		g->questions = q->next;
+		if (q->request)
+			g->answer(q->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
+		free(q);
+	}
+}

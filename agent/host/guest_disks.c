@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Keeps the disks of a running guest equal to those of its VM (docs/decisions/0062-disk-hot-plug.md). QEMU is the only
+ * record of what is plugged in, so a restart of kedged or a migration needs no recovery. */
+#include "agent/host/guests_internal.h"
+
+#include "agent/host/volumes.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define LOOK_EVERY  (200 * USEC_PER_MS)
+#define RETRY_FIRST (250 * USEC_PER_MS)
+#define RETRY_MAX   (5 * USEC_PER_SEC)
+
+static void collect(const struct guests *g, const struct store_vm *row, const struct volumes *volumes,
+		    struct hypervisor_vm *vm, struct disk_set *ret)
+{
+	size_t n;
+	const struct store_volume *v = node_disks(g->node, row, &n);
+
+	for (size_t i = 0; i < n && i < VM_DISKS_MAX && v[i].disk != VM_FIRMWARE_DISK; i++) {
+		bool is_ready =
+			!v[i].filling && volumes_serve_one(volumes, &v[i]) && volumes_seal_is_stored(volumes, &v[i]);
+
+		guest_disk_of(&v[i], is_ready ? volumes_size(volumes, &v[i]) : 0, &vm->disks[vm->n_disks++]);
+		memcpy(ret->wanted[i], v[i].id, sizeof v[i].id);
+		ret->ready |= is_ready ? 1U << i : 0;
+	}
+	ret->n_wanted = (uint32_t)vm->n_disks;
+	v = node_detaching(g->node, row, &n);
+	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++) {
+		memcpy(vm->detaching[vm->n_detaching++], v[i].name, sizeof v[i].name);
+		memcpy(ret->detaching[i], v[i].id, sizeof v[i].id);
+		ret->versions[i] = v[i].version;
+	}
+	ret->n_detaching = (uint32_t)vm->n_detaching;
+}
+
+static bool has_changed(const struct guest_disks *d, const struct disk_set *now)
+{
+	return (d->missing[0] && now->ready != d->set.ready) ||
+	       memcmp(now->wanted, d->set.wanted, sizeof now->wanted) != 0 ||
+	       memcmp(now->detaching, d->set.detaching, sizeof now->detaching) != 0;
+}
+
+/* With an outdated state, the node could plug in a disk that it has already reported as released. A guest with frozen
+ * file systems could not flush them. */
+static bool may_change(struct guests *g, const struct guest *guest, const struct store_vm *row)
+{
+	return row && row->gen == guest->gen && node_lease_valid(g->node) && node_knows(g->node) && !guest->outgoing &&
+	       !guest->is_pinned && guests_is_running(g, guest->vm, guest->gen);
+}
+
+void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
+{
+	struct guest_disks *d = &guest->disks;
+	const struct store_vm *row;
+	struct hypervisor_vm vm;
+	struct disk_set set;
+
+	if (d->is_busy || !guest->resumed || now < d->next_look || store_level(g->health.store) < FEATURE_DEVICES)
+		return;
+	d->next_look = now + LOOK_EVERY;
+	row = node_find_vm(g->node, guest->vm);
+	if (!may_change(g, guest, row))
+		return;
+	vm = (struct hypervisor_vm){0};
+	set = (struct disk_set){0};
+	collect(g, row, volumes, &vm, &set);
+	if (has_changed(d, &set))
+		d->delay = 0;
+	else if (d->delay == 0 || now < d->next_retry)
+		return;
+	d->has_moved = memcmp(set.wanted, d->set.wanted, sizeof set.wanted) != 0 && d->set.n_wanted > 0;
+	d->set = set;
+	d->is_busy = true;
+	memcpy(vm.name, guest->vm, sizeof vm.name);
+	g->ops->disks(g->hypervisor, &vm, guest->gen);
+}
+
+static void reported_cb(void *ctx KEDGE_UNUSED, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+{
+	/* The report is repeated for as long as the volume is detaching. */
+}
+
+static void report_release(struct guests *g, const char *id, uint64_t version)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	pack_kv_str(&p, "id", id);
+	pack_kv_u64(&p, "version", version);
+	pack_end(&p);
+	g->health.submit(g->health.ctx, "volume.released", &params, reported_cb, NULL);
+	buf_free(&params);
+}
+
+static uint32_t all_of(uint32_t n)
+{
+	return (1U << n) - 1;
+}
+
+static usec_t longer(usec_t delay)
+{
+	if (delay == 0)
+		return RETRY_FIRST;
+	return 2 * delay < RETRY_MAX ? 2 * delay : RETRY_MAX;
+}
+
+static void note_missing(struct guest *guest, const struct hypervisor_event *ev)
+{
+	struct guest_disks *d = &guest->disks;
+
+	if (ev->code < 0 && !d->has_warned)
+		log_warning("vm %s: cannot change its disks while it is running: %s", guest->vm, ev->text);
+	d->has_warned = ev->code < 0;
+	d->missing[0] = '\0';
+	memset(d->absent, 0, sizeof d->absent);
+	for (size_t i = 0; ev->plugged && i < d->set.n_wanted; i++) /* without any, QEMU did not answer */
+		if (!(ev->plugged & 1U << i))
+			memcpy(d->absent[i], d->set.wanted[i], sizeof d->absent[i]);
+	if (ev->plugged != all_of(d->set.n_wanted))
+		(void)snprintf(d->missing, sizeof d->missing, "disks (%.100s)",
+			       ev->code < 0 ? ev->text : "not available on its node yet");
+}
+
+void guest_disks_event(struct guests *g, const struct hypervisor_event *ev)
+{
+	struct guest *guest = guest_find(g, ev->vm, ev->gen);
+	struct guest_disks *d;
+	bool repeats;
+
+	if (!guest)
+		return;
+	d = &guest->disks;
+	d->is_busy = false;
+	guest->qos.is_due |= guest->qos.wanted.is_used; /* a new disk needs its limits */
+	note_missing(guest, ev);
+	if (d->has_moved) /* they are kept by position */
+		memset(guest->sizes, 0, sizeof guest->sizes);
+	for (size_t i = 0; i < d->set.n_detaching; i++)
+		if (ev->released & 1U << i)
+			report_release(g, d->set.detaching[i], d->set.versions[i]);
+	if (d->set.n_detaching == 0 && d->is_unplugging)
+		d->may_eject = true;
+	d->is_unplugging = ev->released != all_of(d->set.n_detaching);
+	repeats = d->set.n_detaching > 0 || d->may_eject || (ev->code < 0 && ev->code != -ENOTSUP);
+	d->delay = repeats ? longer(d->delay) : 0;
+	d->next_retry = clock_boottime() + d->delay;
+}
+
+static bool is_absent(const struct guest_disks *d, const char *id)
+{
+	for (size_t i = 0; i < VM_DISKS_MAX; i++)
+		if (strcmp(d->absent[i], id) == 0)
+			return true;
+	return false;
+}
+
+bool guest_disks_are_served(const struct guests *g, const struct guest *guest, const struct volumes *volumes)
+{
+	struct store_vm row = {0};
+	const struct store_volume *v;
+	size_t n;
+
+	memcpy(row.spec.name, guest->vm, sizeof row.spec.name);
+	v = node_disks(g->node, &row, &n);
+	for (size_t i = 0; i < n; i++)
+		if (!is_absent(&guest->disks, v[i].id) && !volumes_serve_one(volumes, &v[i]))
+			return false;
+	return true;
+}
+
+const char *guests_missing_disks(struct guests *g, const char *vm, uint64_t gen)
+{
+	const struct guest *guest = guest_find(g, vm, gen);
+
+	return guest && store_level(g->health.store) >= FEATURE_DEVICES ? guest->disks.missing : NULL;
+}

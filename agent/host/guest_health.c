@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Schedules the examination of guests and kills those that are dead. The leader restarts them with back-off, as after
+ * any unexpected exit of QEMU. The probes run on the hypervisor's threads. */
+#include "agent/host/guests_internal.h"
+
+#include "agent/host/cards.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define TICK_EVERY         (250 * USEC_PER_MS)
+#define EXAMINE_EVERY      (10 * USEC_PER_SEC) /* for a crash; independent of ha.check */
+#define UNAVAILABLE_PROBES 3                   /* consecutive ones before it is reported */
+#define REPORT_EVERY       (3600 * USEC_PER_SEC)
+#define STOPPING_FOR       (10 * USEC_PER_SEC) /* after each ACPI shutdown request, which is repeated */
+
+static bool has_lease(const struct guests *g)
+{
+	return clock_boottime() < atomic_load(&g->page->deadline);
+}
+
+/* The generation makes the reason unique: the store records no event for a repeated reason. */
+static void restart(struct guests *g, struct guest *guest, const char *reason)
+{
+	if (guest->health.verdict[0] || !has_lease(g)) /* without a lease, it could not be started again */
+		return;
+	(void)snprintf(guest->health.verdict, sizeof guest->health.verdict, "%.120s (generation %llu)", reason,
+		       (unsigned long long)guest->gen);
+	log_warning("vm %s: %s", guest->vm, guest->health.verdict);
+	guests_kill(g, guest->vm, guest->gen);
+}
+
+/* A check with another target gets a new start period. */
+static void load_check(struct guests *g, struct guest *guest)
+{
+	struct guest_health *h = &guest->health;
+	struct health_check old = h->check;
+
+	if (h->is_loaded && h->changes == store_changes(g->health.store))
+		return;
+	h->is_loaded = true;
+	h->changes = store_changes(g->health.store);
+	g->health.check_of(g->health.store, guest->vm, &h->check);
+	if (old.interval != h->check.interval)
+		h->next_check = 0;
+	if (old.type == h->check.type && old.port == h->check.port && strcmp(old.path, h->check.path) == 0)
+		return;
+	h->state = (struct health_state){.last_tick = h->state.last_tick, .is_stale = true};
+	h->unavailable = 0;
+	h->next_report = 0;
+}
+
+/* The cluster records only a guest's most recent addresses, so the one that passed last is added. */
+static void add_addresses(struct guests *g, const struct guest *guest, struct hypervisor_vm *vm)
+{
+	const struct store_vm *row = node_find_vm(g->node, guest->vm);
+	char recorded[REASON_BYTES_MAX] = "";
+
+	if (row)
+		store_vm_answers(g->health.store, row, recorded);
+	(void)snprintf(vm->addresses, sizeof vm->addresses, "%s, %s", guest->health.address,
+		       strcmp(recorded, guest->health.address) == 0 ? "" : recorded);
+	cards_of(g->cards, guest->vm, &vm->cards);
+}
+
+static void examine(struct guests *g, struct guest *guest, usec_t now)
+{
+	struct guest_health *h = &guest->health;
+	struct hypervisor_vm vm = {0};
+
+	load_check(g, guest);
+	memcpy(vm.name, guest->vm, sizeof vm.name);
+	h->is_checking = h->check.type != HEALTH_NONE && now >= h->next_check;
+	if (h->is_checking) {
+		vm.check = h->check;
+		h->next_check = now + h->check.interval;
+	}
+	if (vm.check.type == HEALTH_TCP || vm.check.type == HEALTH_HTTP)
+		add_addresses(g, guest, &vm);
+	h->next_examine = now + EXAMINE_EVERY;
+	if (h->check.type != HEALTH_NONE && h->next_check < h->next_examine)
+		h->next_examine = h->next_check;
+	h->is_busy = true;
+	health_probe_started(&h->state);
+	g->ops->examine(g->hypervisor, &vm, guest->gen);
+}
+
+void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
+{
+	struct guest_health *h = &guest->health;
+	bool can_run;
+
+	if (now < h->state.last_tick + TICK_EVERY || !guest->resumed || h->verdict[0])
+		return;
+	if (h->next_examine == 0) /* spread out guests that were adopted together */
+		h->next_examine = now + random_u64() % EXAMINE_EVERY;
+	can_run = has_lease(g) && guest_can_run(g, guest, volumes);
+	h->can_run = can_run;
+	health_tick(&h->state, can_run, now);
+	if (can_run && !h->is_busy && now >= h->next_examine)
+		examine(g, guest, now);
+}
+
+static enum health_result result_of(const struct guest_health *h)
+{
+	if (h->check.type == HEALTH_NONE || (h->state.has_passed && h->state.failures == 0))
+		return HEALTH_PASSED;
+	return h->unavailable ? HEALTH_UNAVAILABLE : HEALTH_FAILED;
+}
+
+void guests_pack_health(struct guests *g, struct pack *p)
+{
+	pack_map(p);
+	for (struct guest *guest = g->list; guest; guest = guest->next) {
+		if (guest->gone || !guest->health.can_run)
+			continue;
+		if (!guest->health.is_loaded) {
+			load_check(g, guest);
+			/* An adopted member counts as unready until its first check. */
+			if (guest->health.check.type != HEALTH_NONE && !guest->qos.has_booted_here)
+				guest->health.next_examine = clock_boottime();
+		}
+		pack_key(p, guest->vm);
+		pack_array(p);
+		pack_u64(p, guest->gen);
+		pack_u64(p, result_of(&guest->health));
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+void guest_health_stopping(struct guest *guest)
+{
+	guest->health.stopping_until = clock_boottime() + STOPPING_FOR;
+}
+
+static void event_recorded_cb(void *ctx KEDGE_UNUSED, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+{
+	/* A lost event is repeated after REPORT_EVERY. */
+}
+
+static void record_event(struct guests *g, const char *text)
+{
+	char fitted[REASON_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	text_fit(fitted, sizeof fitted, text);
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	pack_kv_str(&p, "name", g->health.node);
+	pack_kv_str(&p, "text", fitted);
+	pack_end(&p);
+	g->health.submit(g->health.ctx, "node.event", &params, event_recorded_cb, NULL);
+	buf_free(&params);
+}
+
+static void report(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)
+{
+	struct guest_health *h = &guest->health;
+	char text[REASON_BYTES_MAX + sizeof ev->text];
+
+	if (ev->health == HEALTH_PASSED && (!h->state.has_passed || h->state.failures || h->unavailable))
+		log_info("vm %s: health check passed", guest->vm);
+	if (health_is_booting(&h->state, &h->check))
+		return;
+	if (ev->health == HEALTH_FAILED)
+		log_warning("vm %s: health check failure %u of %u: %s", guest->vm, h->state.failures + 1,
+			    h->check.failures, ev->text);
+	h->unavailable = ev->health == HEALTH_UNAVAILABLE ? h->unavailable + 1 : 0;
+	if (h->unavailable < UNAVAILABLE_PROBES || clock_boottime() < h->next_report)
+		return;
+	h->next_report = clock_boottime() + REPORT_EVERY;
+	(void)snprintf(text, sizeof text, "vm %s: health check cannot run: %s", guest->vm, ev->text);
+	log_warning("%s", text);
+	record_event(g, text);
+}
+
+static void examined(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)
+{
+	struct guest_health *h = &guest->health;
+	bool has_crashed = ev->health == HEALTH_CRASHED;
+	char reason[sizeof ev->text + 32];
+	usec_t now = clock_boottime();
+
+	h->is_busy = false;
+	if (!has_crashed && !h->is_checking)
+		return;
+	load_check(g, guest);
+	health_tick(&h->state, guests_is_running(g, guest->vm, guest->gen) && (has_crashed || now >= h->stopping_until),
+		    now);
+	if (!h->state.is_stale)
+		report(g, guest, ev);
+	if (ev->health == HEALTH_PASSED)
+		text_fit(h->address, sizeof h->address, ev->text);
+	(void)snprintf(reason, sizeof reason, "%s%s", has_crashed ? "" : "health check failed: ", ev->text);
+	if (health_probe_finished(&h->state, &h->check, ev->health))
+		restart(g, guest, reason);
+}
+
+void guest_health_event(struct guests *g, const struct hypervisor_event *ev)
+{
+	struct guest *guest = g->list;
+
+	while (guest && (guest->gone || strcmp(guest->vm, ev->vm) != 0))
+		guest = guest->next;
+	if (!guest || !guest->resumed)
+		return;
+	if (ev->kind == HYPERVISOR_EXAMINED && ev->gen == guest->gen) {
+		examined(g, guest, ev);
+	} else if (ev->kind == HYPERVISOR_WATCHDOG) {
+		restart(g, guest, "guest watchdog expired");
+	} else if (ev->kind == HYPERVISOR_REBOOTED) {
+		health_rebooted(&guest->health.state);
+	} else if (ev->kind == HYPERVISOR_SUSPENDED) {
+		guest->resume_until = USEC_INFINITY;
+	} else if (ev->kind == HYPERVISOR_PAUSED) { /* by a disk error or by pvpanic */
+		guest->health.next_examine = clock_boottime();
+		health_tick(&guest->health.state, false, clock_boottime());
+	}
+}

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Events for repairs of the host's network state. */
+#include "agent/host/repairs.h"
+
+#include "proto/proto.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define PREFIX    "restored after an external change: "
+#define PAUSE_MIN (250 * USEC_PER_MS)
+#define PAUSE_MAX (600 * USEC_PER_SEC)
+#define QUIET     (60 * USEC_PER_SEC) /* without a repair; resets the pause */
+
+void repairs_add(struct repairs *r, const char *what)
+{
+	for (size_t i = r->n_submitted; i < r->n; i++)
+		if (strcmp(r->pending[i], what) == 0)
+			return;
+	log_warning("network: " PREFIX "%s", what);
+	if (r->n < REPAIRS_MAX)
+		text_fit(r->pending[r->n++], sizeof r->pending[0], what);
+}
+
+/* A leader of an older release does not have the method. */
+static void submitted_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct repairs *r = ctx;
+	struct unpack u;
+	int64_t code = 0;
+
+	if (unpack_open(&u, response, n) == 0)
+		(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
+	unpack_free(&u);
+	if (code == 0 || code == PROTO_E_UNKNOWN_METHOD) {
+		r->n -= r->n_submitted;
+		memmove(r->pending, r->pending + r->n_submitted, r->n * sizeof r->pending[0]);
+	}
+	r->n_submitted = 0;
+}
+
+/* Returns the number of repairs that fit. */
+static size_t describe(const struct repairs *r, char ret[REASON_BYTES_MAX])
+{
+	size_t i = 0, len = 0;
+
+	_Static_assert(sizeof PREFIX + sizeof r->pending[0] <= REASON_BYTES_MAX, "the first one always fits");
+	for (; i < r->n && len + sizeof ", " + strlen(r->pending[i]) <= REASON_BYTES_MAX; i++)
+		len += (size_t)snprintf(ret + len, REASON_BYTES_MAX - len, "%s%s", i ? ", " : PREFIX, r->pending[i]);
+	return i;
+}
+
+void repairs_step(struct repairs *r, usec_t now)
+{
+	char text[REASON_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	if (r->n == 0 || r->n_submitted > 0 || now < r->not_before)
+		return;
+	r->pause = r->pause == 0 || now > r->not_before + QUIET ? PAUSE_MIN : 2 * r->pause;
+	if (r->pause > PAUSE_MAX)
+		r->pause = PAUSE_MAX;
+	r->not_before = now + r->pause;
+	r->n_submitted = describe(r, text);
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	pack_kv_str(&p, "name", r->node);
+	pack_kv_str(&p, "text", text);
+	pack_end(&p);
+	r->submit(r->ctx, "node.event", &params, submitted_cb, r);
+	buf_free(&params);
+}

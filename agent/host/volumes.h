@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The volumes of this node, between the applied state and the engine: rows go down; reports, changes and states come
+ * up. Everything is [loop]. */
+#ifndef KEDGE_HOST_VOLUMES_H
+#define KEDGE_HOST_VOLUMES_H
+
+#include "agent/host/spawn.h"
+#include "agent/host/submit.h"
+#include "net/net.h"
+#include "agent/node/node.h"
+
+struct uv_loop_s;
+struct engine_link;
+struct volumes;
+
+struct volumes_config {
+	struct uv_loop_s *loop;
+	const char *dir; /* the node's folder; this and the texts below must stay */
+	node_id_t self;
+	const char *listen;
+	const char *ca_cert, *cert, *key;           /* paths of PEM files */
+	const char *options[SPAWN_OPTIONS_MAX + 1]; /* of an engine that is started; NULL behind the last */
+	int memfd;                                  /* of the guard's page, for the engine (L23) */
+	uint32_t overcommit;                        /* percent of the disk that volumes may be promised */
+	uint64_t history;                           /* for the engine: struct engine_hello */
+	struct store *store;
+	struct node *node;
+	struct net *net;
+	/* Refuses a node that the store still has (M18, M20). Called with @ctx; may be NULL. */
+	bool (*excludes)(void *ctx, uint32_t number);
+	submit_fn submit; /* called with @ctx */
+	void *ctx;
+};
+
+/* Find the engine of this node, or start one. */
+int volumes_open(const struct volumes_config *config, struct volumes **ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* Once per turn, after node_step(): what the store says is told, links with those who share a volume are kept. */
+void volumes_step(struct volumes *v);
+
+/* Would all disks of @vm be served to a QEMU that connects now? */
+bool volumes_serve(const struct volumes *v, const struct store_vm *vm);
+
+/* V38: would the incoming QEMU of @vm be able to connect to all its disks? */
+bool volumes_stand_by(const struct volumes *v, const struct store_vm *vm);
+
+/* V35: does the store know the present opening of each disk here? Until then an older copy would count. */
+bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm);
+bool volumes_seal_is_stored(const struct volumes *v, const struct store_volume *row);
+
+/* Would @row be served to a client that connects now? */
+bool volumes_serve_one(const struct volumes *v, const struct store_volume *row);
+
+/* Bytes of @row that are served to a client that connects now; they follow the row's, a moment later. */
+uint64_t volumes_size(const struct volumes *v, const struct store_volume *row);
+
+/* What this node can tell of itself. */
+void volumes_info(struct volumes *v, struct peer_node_info *ret);
+
+/* Valid until volumes_close(). */
+struct engine_link *volumes_engine(const struct volumes *v);
+
+/* The engine's path for NBD, in the node's folder @dir. */
+void volumes_socket(const char *dir, char ret[PATH_BYTES_MAX]);
+
+/* Let the node that leads @row compare all replicas. It may be lost: whoever asked sees by the volume's status. */
+void volumes_verify(struct volumes *v, const struct store_volume *row, bool primary_wins, bool zero_lost);
+
+/* A frame of another node that asks for that; true when it was one. */
+bool volumes_frame(struct volumes *v, const uint8_t *p, size_t n);
+
+/* From the listener: a socket of a peer that asks for kedge-bulk/1, with what was read from it. Takes @fd. */
+void volumes_accept(struct volumes *v, int fd, const uint8_t *first, size_t n);
+
+/* The engine goes on; nothing is told any more. */
+void volumes_close(struct volumes *v);
+/* Once no request of this node is under way. NULL is allowed; returns NULL. */
+struct volumes *volumes_free(struct volumes *v);
+
+#endif

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the engine of this node says, as requests to the leader. */
+#include "agent/host/volumes_internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define REFUSALS_MAX  6                   /* twice as late after each, up to a minute */
+#define REPAIRS_EVERY (10 * USEC_PER_SEC) /* each report of repairs is an event */
+
+struct asked {
+	struct volumes *v;
+	char id[VOLUME_NAME_ID];
+	uint64_t seq; /* of the engine's proposal; 0: none */
+	bool report, erased, seal;
+};
+
+/* [1, msgid, error, result] */
+static int outcome_of(const uint8_t *response, size_t n)
+{
+	struct unpack u;
+	int64_t code = PROTO_E_INTERNAL;
+	int rc = -ETIMEDOUT;
+
+	if (unpack_open(&u, response, n) == 0) {
+		const struct msgpack_object *error = unpack_at(u.root, 2);
+
+		if (unpack_is_nil(error))
+			rc = 0;
+		else if (unpack_i64(unpack_key(error, "code"), &code) && code == PROTO_E_CONFLICT)
+			rc = -EAGAIN;
+		else if (code == PROTO_E_INVALID || code == PROTO_E_NOT_FOUND)
+			rc = -EINVAL;
+	}
+	unpack_free(&u);
+	return rc;
+}
+
+static void answered(void *ctx, const uint8_t *response, size_t n)
+{
+	struct asked *a = ctx;
+	struct local *l = volumes_local(a->v, a->id);
+
+	if (a->seq && a->v->link)
+		engine_link_proposed(a->v->link, a->seq, outcome_of(response, n));
+	if (l && a->report) {
+		int rc = outcome_of(response, n);
+
+		l->refusals = rc != -EAGAIN && rc != -EINVAL ? 0
+			      : l->refusals < REFUSALS_MAX   ? l->refusals + 1
+							     : REFUSALS_MAX;
+	}
+	if (l && a->seal)
+		l->sealing = false;
+	if (l && a->erased) {
+		l->erasing = false;
+		l->is_told = false; /* where it was not taken, the engine says it once more */
+		a->v->again_at = clock_boottime() + AGAIN_AFTER;
+	}
+	free(a);
+}
+
+static void begin(struct pack *p, struct buf *params, const char *id)
+{
+	*p = (struct pack){.out = params};
+	pack_map(p);
+	pack_kv_u64(p, "session", random_u64() | 1); /* only a leader of the first release looks at these */
+	pack_kv_u64(p, "num", 1);
+	pack_kv_str(p, "id", id);
+}
+
+static struct asked *submit(struct volumes *v, const char *method, struct pack *p, const char *id, uint64_t seq)
+{
+	struct asked *a = xcalloc(1, sizeof *a);
+
+	pack_end(p);
+	*a = (struct asked){.v = v, .seq = seq};
+	memcpy(a->id, id, sizeof a->id);
+	v->config.submit(v->config.ctx, method, p->out, answered, a);
+	buf_free(p->out);
+	return a;
+}
+
+/* REPORT: again only when something changed, or it was not taken for a while. */
+void volumes_opened_cb(void *ctx, const struct engine_opened *m)
+{
+	struct volumes *v = ctx;
+	struct local *l = volumes_local(v, m->id);
+	usec_t now = clock_boottime();
+	struct buf params = {0};
+	struct pack p;
+
+	if (!l || l->is_apart)
+		return;
+	if (l->opened.incarnation == m->incarnation && strcmp(l->opened.replica, m->replica) == 0 &&
+	    l->opened.size == m->size && now - l->reported_at < AGAIN_AFTER << l->refusals)
+		return;
+	l->opened = *m;
+	l->reported_at = now;
+	begin(&p, &params, m->id);
+	pack_kv_u64(&p, "node", v->config.self);
+	pack_kv_str(&p, "replica", m->replica);
+	pack_kv_u64(&p, "incarnation", m->incarnation);
+	pack_kv_u64(&p, "room", m->size);
+	if (m->found.known) {
+		pack_kv_u64(&p, "active_epoch", m->found.active_epoch);
+		pack_kv_u64(&p, "promised_epoch", m->found.promised_epoch);
+		pack_kv_u64(&p, "closed_incarnation", m->found.closed_incarnation);
+		pack_kv_u64(&p, "closed_seal", m->found.closed_seal);
+	}
+	submit(v, "volume.report", &p, m->id, 0)->report = true;
+}
+
+/* V36: the store checks an orderly shutdown against the previous seal, so that REPORT must commit first. */
+static bool awaits_report(const struct local *l)
+{
+	return !l->is_apart && l->opened.found.closed_seal && l->opened.incarnation == l->status.incarnation &&
+	       l->opened.incarnation != l->reported;
+}
+
+/* SEAL (V35). A status comes each second, so a request that fails is repeated. */
+void volumes_submit_seal(struct volumes *v, struct local *l)
+{
+	const struct engine_status *s = &l->status;
+	struct buf params = {0};
+	struct pack p;
+
+	if (s->incarnation == 0 && s->seal == 0) /* the files may come yet */
+		return;
+	if (l->sealing || awaits_report(l) || store_level(v->config.store) < COMMAND_SEAL_LEVEL ||
+	    !store_seal_changes(&l->seal, s->seal, s->seal_state))
+		return;
+	l->sealing = true;
+	begin(&p, &params, l->id);
+	pack_kv_u64(&p, "node", v->config.self);
+	pack_kv_u64(&p, "was", l->seal.name);
+	pack_kv_u64(&p, "seal", s->seal);
+	pack_kv_u64(&p, "state", s->seal_state);
+	pack_kv_u64(&p, "copy_epoch", s->copy_epoch);
+	pack_kv_u64(&p, "copy_wall", s->copy_wall);
+	submit(v, "volume.seal", &p, l->id, 0)->seal = true;
+}
+
+/* V42. Repeated until the state has them. */
+void volumes_submit_findings(struct volumes *v, struct local *l)
+{
+	struct command_volume_findings c = {.epoch = l->status.epoch, .findings = l->status.findings};
+	struct store_findings merged = l->findings;
+	struct buf params = {0}, command = {0};
+	usec_t now = clock_boottime();
+	bool is_urgent;
+	struct pack p;
+
+	if (!l->status.leads || store_level(v->config.store) < FEATURE_DISK_HEALTH ||
+	    !store_findings_merge(&merged, &c.findings))
+		return;
+	is_urgent = memcmp(&merged.damage, &l->findings.damage, sizeof merged.damage) != 0;
+	if (!is_urgent && now - l->findings_at < REPAIRS_EVERY)
+		return;
+	l->findings_at = now;
+	memcpy(c.id, l->id, sizeof c.id);
+	message_encode(&command_volume_findings_type, &c, &command);
+	begin(&p, &params, l->id);
+	pack_key(&p, "command");
+	pack_bin(&p, command.data, command.len);
+	buf_free(&command);
+	submit(v, "volume.findings", &p, l->id, 0);
+}
+
+void volumes_propose_cb(void *ctx, const struct engine_propose *m)
+{
+	struct volumes *v = ctx;
+	struct buf params = {0};
+	struct pack p;
+
+	begin(&p, &params, m->id);
+	pack_kv_u64(&p, "from", v->config.self);
+	pack_kv_u64(&p, "kind", m->kind);
+	pack_kv_u64(&p, "epoch", m->epoch);
+	pack_kv_u64(&p, "node", m->node);
+	pack_kv_u64(&p, "incarnation", m->incarnation);
+	submit(v, "volume.change", &p, m->id, m->seq);
+}
+
+void volumes_dropped_cb(void *ctx, const struct engine_drop *m)
+{
+	struct volumes *v = ctx;
+	struct local *l = volumes_local(v, m->id);
+	struct buf params = {0};
+	struct pack p;
+
+	if (!l || l->erasing)
+		return;
+	l->erasing = true;
+	begin(&p, &params, m->id);
+	pack_kv_u64(&p, "node", v->config.self);
+	submit(v, "volume.erased", &p, m->id, 0)->erased = true;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes a container's settings as records KEY=VALUE, each with a terminator. */
+#include "agent/image/container_config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DISK_UNIT (64u << 10)
+
+static void add_even_empty(struct buf *ret, const char *key, const char *value)
+{
+	buf_printf(ret, "%s=%s", key, value);
+	buf_append(ret, "", 1);
+}
+
+static void add(struct buf *ret, const char *key, const char *value)
+{
+	if (value[0])
+		add_even_empty(ret, key, value);
+}
+
+static void add_secret(struct store *store, const struct container_pair *entry, struct buf *ret)
+{
+	const char *name = container_secret_of(entry);
+	char *value = xcalloc(1, FIELD_LINES_BYTES_MAX + 1);
+	struct buf stored = {0};
+	struct unpack u = {0};
+
+	if (store_resource_part(store, "secret", name, RESOURCE_SECRET, &stored))
+		CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+	(void)unpack_str(unpack_key(u.root, "value"), value, FIELD_LINES_BYTES_MAX + 1);
+	buf_printf(ret, "%s=%.*s=%s", name == entry->text ? "secret" : "env", (int)strcspn(entry->text, "="),
+		   entry->text, value);
+	buf_append(ret, "", 1);
+	unpack_free(&u);
+	buf_free(&stored);
+	free(value);
+}
+
+/* Without a prefix the NIC uses DHCP. */
+static void add_nic(const struct vm_card *nic, struct buf *ret)
+{
+	char address[NET_BYTES_MAX + 16];
+
+	add(ret, "nic", nic->mac);
+	(void)snprintf(address, sizeof address, "%s/%u", nic->address, nic->prefix);
+	add(ret, "address", nic->prefix ? address : "");
+	add(ret, "gateway", nic->gateway);
+	for (size_t i = 0; i < nic->n_dns; i++)
+		add(ret, "dns", nic->dns[i].text);
+	for (size_t i = 0; i < nic->n_search; i++)
+		add(ret, "search", nic->search[i].text);
+}
+
+void container_config_write(struct store *store, const char *vm, const struct vm_spec *spec, struct buf *ret)
+{
+	const struct vm_container *c = &spec->container;
+	char root[NAME_BYTES_MAX];
+	size_t padding;
+
+	container_root_name(c->digest, root);
+	add(ret, "hostname", vm);
+	add(ret, "root", root);
+	add(ret, "entrypoint", c->entrypoint);
+	add(ret, "user", c->user);
+	add(ret, "workdir", c->workdir);
+	for (size_t i = 0; i < c->n_command; i++)
+		add_even_empty(ret, "command", c->command[i].text);
+	for (size_t i = 0; i < c->n_env; i++)
+		add(ret, "env", c->env[i].text);
+	for (size_t i = 0; i < c->n_secrets; i++)
+		add_secret(store, &c->secrets[i], ret);
+	for (size_t i = 0; i < c->n_mounts; i++)
+		add(ret, "mount", c->mounts[i].text);
+	for (size_t i = 0; i < spec->n_networks; i++)
+		add_nic(&spec->networks[i], ret);
+	padding = DISK_UNIT - ret->len % DISK_UNIT;
+	memset(buf_reserve(ret, padding), 0, padding);
+	ret->len += padding;
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The leader's decisions about jobs. */
+#include "agent/job/leader.h"
+
+#include <string.h>
+
+usec_t job_due(const struct store_job *job)
+{
+	usec_t backoff = job->attempt ? USEC_PER_SEC << job->attempt : 0;
+
+	return job->updated + (backoff < JOB_BACKOFF_MAX ? backoff : JOB_BACKOFF_MAX);
+}
+
+/* A clock that was set back must not postpone a job. */
+bool job_is_due(const struct store_job *job, usec_t wall)
+{
+	return job->attempt == 0 || wall >= job_due(job) || wall + CLOCK_DIFFERS < job->updated;
+}
+
+/* A backup job must run where the VM's disks are, so that node assigns it to itself. */
+static bool awaits_node(const struct store_job *job, usec_t wall)
+{
+	return job->state == JOB_PENDING && !store_job_is_backup(job->kind) && job_is_due(job, wall);
+}
+
+/* The first attempt goes to the least busy node, preferably not a vote-only one. Retries visit the nodes in turn,
+ * because only some may be able to reach the service. */
+static node_id_t choose_node(const struct store_job *job, const struct job_node *nodes, const unsigned *load)
+{
+	unsigned best_cost = 0;
+	node_id_t best = 0;
+
+	for (unsigned i = 0; i < NODES_MAX; i++) {
+		node_id_t id = (job->node + i) % NODES_MAX + 1;
+		unsigned cost = job->attempt ? 0 : load[id] + (nodes[id].runs_vms ? 0 : JOBS_PER_NODE);
+
+		if (nodes[id].is_available && load[id] < JOBS_PER_NODE && (!best || cost < best_cost)) {
+			best = id;
+			best_cost = cost;
+		}
+	}
+	return best;
+}
+
+bool job_decide(const struct store_job *jobs, size_t n, const struct job_node nodes[NODES_MAX + 1], usec_t wall,
+		struct command_job_update *ret)
+{
+	unsigned load[NODES_MAX + 1] = {0};
+
+	for (size_t i = 0; i < n; i++)
+		load[jobs[i].node] += jobs[i].state == JOB_RUNNING && !store_job_is_backup(jobs[i].kind);
+	for (size_t i = 0; i < n; i++) {
+		const struct store_job *job = &jobs[i];
+		node_id_t node = awaits_node(job, wall) ? choose_node(job, nodes, load) : 0;
+
+		if (node)
+			*ret = (struct command_job_update){.action = JOB_ASSIGN, .node = node};
+		else if (job->state == JOB_RUNNING && nodes[job->node].is_lost)
+			*ret = (struct command_job_update){.action = JOB_RETRY, .error = "its node became unreachable"};
+		else if (job->state > JOB_RUNNING && wall >= job->updated + JOB_RETENTION)
+			*ret = (struct command_job_update){.action = JOB_EXPIRE};
+		else
+			continue;
+		memcpy(ret->id, job->id, sizeof ret->id);
+		ret->attempt = job->attempt;
+		return true;
+	}
+	return false;
+}
+
+bool job_next_entry(struct node *node, const struct store_job *jobs, size_t n, usec_t wall, struct buf *ret)
+{
+	const struct command_head head = {.level = FEATURE_RESOURCES, .wall = wall, .actor = "leader", .bodies = 1};
+	struct job_node nodes[NODES_MAX + 1] = {0};
+	struct command_job_update update;
+
+	if (n == 0 || !node_leads(node))
+		return false;
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		struct node_peer_status peer;
+
+		node_peer_status(node, id, &peer);
+		nodes[id].is_lost = !peer.lease && peer.silent >= JOB_LOST_AFTER;
+		nodes[id].is_available = peer.lease && peer.heard && !peer.info.draining && !peer.info.disk_hangs;
+		nodes[id].runs_vms = peer.info.runs_vms;
+	}
+	if (!job_decide(jobs, n, nodes, wall, &update))
+		return false;
+	command_begin(&head, ret);
+	message_encode(&command_job_update_type, &update, ret);
+	return true;
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * One run of kedge-worker. */
+#ifndef KEDGE_JOB_PROCESS_H
+#define KEDGE_JOB_PROCESS_H
+
+#include "agent/worker/worker.h"
+
+/* Shared between the loop and the thread that supervises the worker. */
+struct job_control {
+	_Atomic bool cancel;
+	_Atomic uint64_t done, total;
+};
+
+struct job_process {
+	struct worker_request request;
+	int input; /* becomes WORKER_INPUT_FD; -1: none */
+	struct job_control *control;
+	int (*sink)(void *ctx, const void *p, size_t n, struct err *e); /* for the worker's output; NULL discards it */
+	void *ctx;
+};
+
+/* [worker] The process has ended when this returns. -EINVAL: the failure is permanent. -EPIPE: the worker died. */
+int job_run_worker(const struct job_process *p, struct err *e) KEDGE_MUST_CHECK;
+
+#endif

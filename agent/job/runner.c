@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reconciles this node's attempts with the replicated state.
+ *
+ * A slot is free, then working, then reporting. It repeats its report until the applied state shows that the attempt
+ * is over, so a lost request or response needs no special handling. */
+#include "agent/job/attempt.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define STEP_EVERY   (200 * USEC_PER_MS)
+#define REPORT_EVERY USEC_PER_SEC
+
+static const struct job_kind *const kinds[] = {&job_image_download};
+
+struct slot {
+	enum { SLOT_FREE, SLOT_WORKING, SLOT_REPORTING } state;
+	uv_work_t work;
+	const struct job_kind *kind;
+	struct job_attempt attempt;
+	int rc; /* this and @error belong to the pool thread while the slot is working */
+	struct err error;
+	bool is_sending;
+	usec_t next_report;
+};
+
+struct jobs {
+	struct jobs_config config;
+	struct store_job *rows;
+	size_t n_rows;
+	uint64_t changes; /* store_changes() when @rows was read */
+	usec_t next_step;
+	bool is_proposing;
+	struct slot slots[JOBS_PER_NODE];
+	struct job_progress progress[JOBS_ACTIVE_MAX];
+	uv_work_t sweep;
+	struct buf kept; /* the job IDs whose files the latest sweep keeps */
+	bool is_sweeping;
+};
+
+const struct worker_settings *jobs_settings(const struct jobs *jobs)
+{
+	return jobs->config.settings;
+}
+
+const struct store_job *jobs_all(struct jobs *jobs, size_t *ret_n)
+{
+	if (jobs->changes != store_changes(jobs->config.store)) {
+		jobs->changes = store_changes(jobs->config.store);
+		free(jobs->rows);
+		jobs->n_rows = store_jobs(jobs->config.store, &jobs->rows);
+	}
+	*ret_n = jobs->n_rows;
+	return jobs->rows;
+}
+
+static bool is_current(const struct jobs *jobs, const char *id, uint64_t attempt)
+{
+	struct store_job job;
+
+	return store_job(jobs->config.store, id, &job) && job.state == JOB_RUNNING && job.attempt == attempt;
+}
+
+void jobs_set_progress(struct jobs *jobs, const struct job_progress *progress)
+{
+	size_t i = 0;
+
+	while (i < JOBS_ACTIVE_MAX && strcmp(jobs->progress[i].id, progress->id) != 0)
+		i++;
+	if (i == JOBS_ACTIVE_MAX)
+		for (i = 0; i < JOBS_ACTIVE_MAX; i++)
+			if (!is_current(jobs, jobs->progress[i].id, jobs->progress[i].attempt))
+				break;
+	if (i < JOBS_ACTIVE_MAX && is_current(jobs, progress->id, progress->attempt))
+		jobs->progress[i] = *progress;
+}
+
+const struct job_progress *jobs_progress(const struct jobs *jobs, const struct store_job *job)
+{
+	for (size_t i = 0; job->state == JOB_RUNNING && i < JOBS_ACTIVE_MAX; i++)
+		if (strcmp(jobs->progress[i].id, job->id) == 0 && jobs->progress[i].attempt == job->attempt)
+			return &jobs->progress[i];
+	return NULL;
+}
+
+static void work_cb(uv_work_t *work)
+{
+	struct slot *s = work->data;
+
+	s->rc = s->kind ? s->kind->run(&s->attempt, &s->error)
+			: err_set(&s->error, -ENOTSUP, "the node does not support this kind of job: upgrade it");
+}
+
+static void worked_cb(uv_work_t *work, int status)
+{
+	struct slot *s = work->data;
+
+	(void)status;
+	if (s->rc == 0)
+		s->kind->finish(&s->attempt);
+	s->state = SLOT_REPORTING;
+	s->next_report = 0;
+}
+
+static void ensure_started(struct jobs *jobs, const struct store_job *job)
+{
+	struct slot *s = NULL;
+
+	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+		if (jobs->slots[i].state == SLOT_FREE)
+			s = &jobs->slots[i];
+		else if (strcmp(jobs->slots[i].attempt.job.id, job->id) == 0)
+			return;
+	if (!s)
+		return;
+	*s = (struct slot){.state = SLOT_WORKING, .work.data = s, .attempt = {.config = &jobs->config, .job = *job}};
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+		if (strcmp(kinds[i]->name, job->kind) == 0)
+			s->kind = kinds[i];
+	store_job_spec(jobs->config.store, job->id, &s->attempt.spec);
+	log_info("job %s: starting %s of %s, attempt %u", job->id, job->kind, job->object, job->attempt);
+	CHECK(uv_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
+}
+
+static void progress_sent_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	(void)response;
+	(void)n;
+	((struct slot *)ctx)->is_sending = false;
+}
+
+/* A refused effect, such as an image name that was taken meanwhile, fails the job. */
+static void outcome_sent_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct slot *s = ctx;
+	struct unpack u;
+	const struct msgpack_object *error = unpack_open(&u, response, n) == 0 ? unpack_at(u.root, 2) : NULL;
+	int64_t code = 0;
+
+	(void)unpack_i64(unpack_key(error, "code"), &code);
+	if (s->rc == 0 && (code == PROTO_E_EXISTS || code == PROTO_E_INVALID || code == PROTO_E_TOO_MANY)) {
+		s->rc = -EINVAL;
+		(void)unpack_str(unpack_key(error, "text"), s->error.text, sizeof s->error.text);
+	}
+	unpack_free(&u);
+	s->is_sending = false;
+}
+
+static void pack_outcome(const struct slot *s, struct pack *p)
+{
+	char error[JOB_TEXT_BYTES_MAX];
+
+	pack_kv_u64(p, "session", random_u64() | 1);
+	pack_kv_u64(p, "num", 1);
+	if (s->rc == 0) {
+		pack_key(p, "effect");
+		pack_bin(p, s->attempt.effect.data, s->attempt.effect.len);
+		return;
+	}
+	text_fit(error, sizeof error, s->error.text);
+	for (char *c = error; *c; c++) /* it may quote an outside server */
+		if (*c < ' ' || *c > '~')
+			*c = '?';
+	pack_kv_str(p, "error", error);
+	pack_kv_bool(p, "permanent", s->rc == -EINVAL);
+}
+
+static void report(const struct jobs *jobs, struct slot *s)
+{
+	bool is_final = s->state == SLOT_REPORTING;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	pack_kv_str(&p, "name", s->attempt.job.id);
+	pack_kv_u64(&p, "attempt", s->attempt.job.attempt);
+	pack_kv_u64(&p, "done", s->attempt.control.done);
+	pack_kv_u64(&p, "total", s->attempt.control.total);
+	if (is_final)
+		pack_outcome(s, &p);
+	pack_end(&p);
+	s->is_sending = true;
+	jobs->config.submit(jobs->config.ctx, is_final ? "job.finish" : "job.progress", &params,
+			    is_final ? outcome_sent_cb : progress_sent_cb, s);
+	buf_free(&params);
+}
+
+static void release(struct slot *s)
+{
+	buf_free(&s->attempt.spec);
+	buf_free(&s->attempt.effect);
+	s->state = SLOT_FREE;
+}
+
+static void slot_step(const struct jobs *jobs, struct slot *s, usec_t now)
+{
+	if (s->state == SLOT_FREE)
+		return;
+	if (!is_current(jobs, s->attempt.job.id, s->attempt.job.attempt)) {
+		s->attempt.control.cancel = true;
+		if (s->state == SLOT_REPORTING && !s->is_sending)
+			release(s);
+	} else if (!s->is_sending && now >= s->next_report) {
+		s->next_report = now + REPORT_EVERY;
+		report(jobs, s);
+	}
+}
+
+static void proposed_cb(void *ctx, int status, const struct store_result *result)
+{
+	(void)status; /* the next step decides again */
+	(void)result;
+	((struct jobs *)ctx)->is_proposing = false;
+}
+
+static void sweep_cb(uv_work_t *work)
+{
+	const struct jobs *jobs = work->data;
+
+	job_sweep_downloads(images_folder(jobs->config.images), (const char *)jobs->kept.data);
+}
+
+static void swept_cb(uv_work_t *work, int status)
+{
+	(void)status;
+	((struct jobs *)work->data)->is_sweeping = false;
+}
+
+/* A partial download is kept while its job is active, because a later attempt may return to this node. */
+static void sweep(struct jobs *jobs)
+{
+	struct buf keep = {0};
+
+	for (size_t i = 0; i < jobs->n_rows; i++)
+		if (jobs->rows[i].state <= JOB_RUNNING)
+			buf_printf(&keep, "/%s/", jobs->rows[i].id);
+	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+		if (jobs->slots[i].state == SLOT_WORKING)
+			buf_printf(&keep, "/%s/", jobs->slots[i].attempt.job.id);
+	buf_append(&keep, "", 1);
+	if (jobs->kept.len == keep.len && memcmp(jobs->kept.data, keep.data, keep.len) == 0) {
+		buf_free(&keep);
+		return;
+	}
+	buf_free(&jobs->kept);
+	jobs->kept = keep;
+	jobs->is_sweeping = true;
+	jobs->sweep.data = jobs;
+	CHECK(uv_queue_work(jobs->config.loop, &jobs->sweep, sweep_cb, swept_cb) == 0);
+}
+
+void jobs_step(struct jobs *jobs)
+{
+	const struct jobs_config *c = &jobs->config;
+	usec_t now = clock_boottime();
+	const struct store_job *rows;
+	struct buf entry = {0};
+	size_t n;
+
+	if (now < jobs->next_step)
+		return;
+	jobs->next_step = now + STEP_EVERY;
+	rows = jobs_all(jobs, &n);
+	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+		slot_step(jobs, &jobs->slots[i], now);
+	/* A restarted node catches up first, so that it does not repeat an attempt that is over. */
+	if (node_lease_valid(c->node) && node_knows(c->node) && !jobs->is_sweeping) {
+		for (size_t i = 0; i < n; i++)
+			if (rows[i].state == JOB_RUNNING && rows[i].node == c->self &&
+			    !store_job_is_backup(rows[i].kind))
+				ensure_started(jobs, &rows[i]);
+		sweep(jobs);
+	}
+	if (!jobs->is_proposing && job_next_entry(c->node, rows, n, clock_cluster(), &entry))
+		jobs->is_proposing = consensus_propose(c->consensus, entry.data, entry.len, proposed_cb, jobs) == 0;
+	buf_free(&entry);
+}
+
+struct jobs *jobs_open(const struct jobs_config *config)
+{
+	struct jobs *jobs = xcalloc(1, sizeof *jobs);
+
+	jobs->config = *config;
+	jobs->changes = UINT64_MAX;
+	return jobs;
+}
+
+void jobs_close(struct jobs *jobs)
+{
+	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+		jobs->slots[i].attempt.control.cancel = true;
+}
+
+struct jobs *jobs_free(struct jobs *jobs)
+{
+	if (!jobs)
+		return NULL;
+	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+		release(&jobs->slots[i]);
+	buf_free(&jobs->kept);
+	free(jobs->rows);
+	free(jobs);
+	return NULL;
+}

@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A draining node asks for a live migration of each guest. It decides by itself when to shut one down instead, so that
+ * a host can power off without a quorum. */
+#include "agent/migration/internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define COPIES_MAX      3
+#define FAILURES_MAX    12                  /* including those of migrations that were still queued */
+#define SLOW_COPY       (60 * USEC_PER_SEC) /* one that failed after so long is not repeated */
+#define ASK_EVERY       (500 * USEC_PER_MS)
+#define LEADER_FIRST    (500 * USEC_PER_MS) /* the time that the leadership gets to move */
+#define PATIENCE_LEASES 3                   /* with refusals, or without a lease */
+
+struct drained {
+	char vm[NAME_BYTES_MAX];
+	uint64_t gen;
+	uint64_t seen; /* the last migration whose end was counted */
+	unsigned copies, failures;
+	usec_t copying_since; /* 0: it is not being copied */
+	usec_t patient_until, next_ask;
+	bool is_asking, has_left, has_migrated, gave_up;
+	char reason[REASON_BYTES_MAX]; /* of the last refusal or failure */
+};
+
+struct asking {
+	struct migrations *all;
+	struct drained vm;
+};
+
+static struct drained *find(const struct drain *d, const char *vm, uint64_t gen)
+{
+	for (size_t i = 0; i < d->n_vms; i++)
+		if (d->vms[i].gen == gen && strcmp(d->vms[i].vm, vm) == 0)
+			return &d->vms[i];
+	return NULL;
+}
+
+static usec_t patience(const struct migrations *m)
+{
+	return PATIENCE_LEASES * node_lease_length(m->config.node);
+}
+
+static void give_up(struct drained *v, const char *reason)
+{
+	if (reason)
+		text_fit(v->reason, sizeof v->reason, reason);
+	v->gave_up = true;
+	log_warning("vm %s cannot be migrated live: %s", v->vm, v->reason);
+}
+
+bool migrations_drain_waits(struct migrations *m, const struct store_vm *vm)
+{
+	struct drain *d = &m->drain;
+	struct drained *v = find(d, vm->spec.name, vm->gen);
+	struct store_node nodes[2];
+
+	if (v)
+		return !v->gave_up;
+	d->vms = xrealloc(d->vms, (d->n_vms + 1) * sizeof *d->vms);
+	v = &d->vms[d->n_vms++];
+	*v = (struct drained){.gen = vm->gen,
+			      .seen = migration_is_active(&vm->migration) ? 0 : vm->migration.id,
+			      .patient_until = clock_boottime() + patience(m),
+			      .reason = "the cluster has no quorum"};
+	memcpy(v->vm, vm->spec.name, sizeof v->vm);
+	if (store_level(m->config.store) < FEATURE_MIGRATION)
+		give_up(v, "the upgrade of the cluster is not complete");
+	else if (store_hosts(m->config.store, nodes, ARRAY_LEN(nodes)) < 2)
+		give_up(v, "the cluster has no other node");
+	return !v->gave_up;
+}
+
+bool drain_gave_up(const struct migrations *m, const struct store_vm *vm)
+{
+	const struct drained *v = find(&m->drain, vm->spec.name, vm->gen);
+
+	return v && v->gave_up;
+}
+
+void migrations_drain_limit(struct migrations *m, usec_t limit)
+{
+	if (limit != m->drain.limit) /* whoever waits for the drain repeats its request */
+		m->drain.until = clock_boottime() + limit;
+	m->drain.limit = limit;
+}
+
+static void asked_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct asking *asking = ctx;
+	struct migrations *m = asking->all;
+	struct drained *v = find(&m->drain, asking->vm.vm, asking->vm.gen);
+	struct unpack opened;
+	struct err e = {0};
+	bool is_taken = m->config.open_response(&opened, response, n, &e) != NULL;
+
+	if (v) {
+		v->is_asking = false;
+		v->next_ask = clock_boottime() + ASK_EVERY;
+		if (is_taken)
+			v->patient_until = clock_boottime() + patience(m);
+		else if (!v->gave_up && e.code == PROTO_E_INVALID)
+			give_up(v, e.text);
+		else if (!v->gave_up && e.code == PROTO_E_CONFLICT)
+			text_fit(v->reason, sizeof v->reason, e.text);
+	}
+	unpack_free(&opened);
+	free(asking);
+}
+
+static void ask(struct migrations *m, struct drained *v)
+{
+	struct asking *asking = xcalloc(1, sizeof *asking);
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	*asking = (struct asking){m, *v};
+	v->is_asking = true;
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	pack_kv_str(&p, "name", v->vm);
+	pack_kv_u64(&p, "gen", v->gen);
+	pack_end(&p);
+	m->config.submit(m->config.ctx, "vm.evacuate", &params, asked_cb, asking);
+	buf_free(&params);
+}
+
+static void count_failure(struct drained *v, const struct store_migration *last, usec_t now)
+{
+	if (last->state == MIGRATION_COPYING && !v->copying_since)
+		v->copying_since = now;
+	if (last->state != MIGRATION_FAILED || last->id == v->seen)
+		return;
+	v->seen = last->id;
+	v->failures++;
+	if (v->copying_since)
+		v->copies += now > v->copying_since + SLOW_COPY ? COPIES_MAX : 1;
+	v->copying_since = 0;
+	text_fit(v->reason, sizeof v->reason, last->reason);
+}
+
+static bool is_hopeless(const struct drained *v, usec_t now)
+{
+	return v->copies >= COPIES_MAX || v->failures >= FAILURES_MAX || now >= v->patient_until;
+}
+
+static bool may_ask(const struct migrations *m, const struct drained *v, usec_t now)
+{
+	return !v->is_asking && now >= v->next_ask &&
+	       (!node_leads(m->config.node) || now >= m->drain.since + LEADER_FIRST);
+}
+
+static void vm_step(struct migrations *m, struct drained *v, usec_t now)
+{
+	const struct store_vm *row = node_find_vm(m->config.node, v->vm);
+
+	if (!row || row->gen != v->gen) {
+		v->has_left = true;
+		v->has_migrated = row && row->migration.id == row->gen;
+		return;
+	}
+	if (v->gave_up || !row->spec.run || row->end_gen >= row->gen)
+		return;
+	count_failure(v, &row->migration, now);
+	if (migration_is_active(&row->migration) && node_lease_valid(m->config.node))
+		v->patient_until = now + patience(m);
+	if (m->drain.limit && now >= m->drain.until)
+		give_up(v, "the deadline of the drain has passed");
+	else if (is_hopeless(v, now))
+		give_up(v, NULL);
+	else if (!migration_is_active(&row->migration) && may_ask(m, v, now))
+		ask(m, v);
+}
+
+void drain_step(struct migrations *m, usec_t now)
+{
+	struct drain *d = &m->drain;
+
+	if (!node_is_draining(m->config.node)) {
+		free(d->vms);
+		*d = (struct drain){0};
+		return;
+	}
+	if (d->since == 0)
+		d->since = now;
+	for (size_t i = 0; i < d->n_vms; i++)
+		if (!d->vms[i].has_left)
+			vm_step(m, &d->vms[i], now);
+}
+
+void migrations_drain_pack(struct migrations *m, struct pack *p)
+{
+	const struct drain *d = &m->drain;
+	const struct attempt *current = &m->out.attempt;
+
+	pack_key(p, "migrated");
+	pack_array(p);
+	for (size_t i = 0; i < d->n_vms; i++)
+		if (d->vms[i].has_migrated)
+			pack_str(p, d->vms[i].vm);
+	pack_end(p);
+	pack_key(p, "restarted");
+	pack_array(p);
+	for (size_t i = 0; i < d->n_vms; i++) {
+		if (!d->vms[i].gave_up || d->vms[i].has_migrated)
+			continue;
+		pack_map(p);
+		pack_kv_str(p, "vm", d->vms[i].vm);
+		pack_kv_str(p, "reason", d->vms[i].reason);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_kv_str(p, "migrating", current->report.id ? current->report.vm : NULL);
+}

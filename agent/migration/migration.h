@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Live migration on this node: as a source, as a target, and during a drain (docs/MIGRATION.md). The leader's part is
+ * agent/node/node_migration.c. Everything is [loop]. */
+#ifndef KEDGE_MIGRATION_MIGRATION_H
+#define KEDGE_MIGRATION_MIGRATION_H
+
+#include "agent/host/host.h"
+
+#define MIGRATION_TIME_LIMIT     (600 * USEC_PER_SEC) /* of the memory copy, by default */
+#define MIGRATION_TIME_LIMIT_MAX (86400 * USEC_PER_SEC)
+
+struct migrations;
+
+/* The pointers must outlive the migrations. */
+struct migrations_config {
+	struct uv_loop_s *loop;
+	node_id_t self;
+	const char *name, *listen;
+	const char *ca_cert, *cert, *key; /* paths of PEM files */
+	struct store *store;
+	struct node *node;
+	struct net *net;
+	struct guests *guests;
+	submit_fn submit;
+	/* The result of a response to @submit, or NULL and its error. */
+	const struct msgpack_object *(*open_response)(struct unpack *opened, const uint8_t *response, size_t n,
+						      struct err *e);
+	void *ctx;
+};
+
+struct migrations *migrations_open(const struct migrations_config *config);
+/* Once per turn, after guests_step(). */
+void migrations_step(struct migrations *m);
+/* True if it was one of this module's. */
+bool migrations_frame(struct migrations *m, node_id_t from, const uint8_t *p, size_t n);
+/* A connection that asks for kedge-migrate/1, of which @n bytes were read. Takes @fd. */
+void migrations_accept(struct migrations *m, int fd, const uint8_t *first, size_t n);
+/* How the source described the guest of the incoming migration @id; NULL: that is not the current one. */
+const char *migrations_description(const struct migrations *m, uint64_t id);
+
+/* As struct node_env describes vm_may_migrate. */
+bool migrations_drain_waits(struct migrations *m, const struct store_vm *vm);
+/* Guests that are still here @limit from now are shut down. Repeating the same limit does not extend it. */
+void migrations_drain_limit(struct migrations *m, usec_t limit);
+/* Into a map that has begun: `migrated`, `migrating` and `restarted`. */
+void migrations_drain_pack(struct migrations *m, struct pack *p);
+
+/* Streams end. Call migrations_free() after the loop has ended; it accepts and returns NULL. */
+void migrations_close(struct migrations *m);
+struct migrations *migrations_free(struct migrations *m);
+
+#endif

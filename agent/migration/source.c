@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The source of a migration: describe the guest, offer it, send it, and report it as handed over (L27). */
+#include "agent/migration/internal.h"
+
+#define OFFER_EVERY     (200 * USEC_PER_MS)
+#define PREPARE_MAX     (90 * USEC_PER_SEC) /* until the target's QEMU listens */
+#define SWITCH_MAX      (5 * USEC_PER_SEC)  /* from the guest's stop until the log has decided */
+#define TARGET_FIRST    (200 * USEC_PER_MS) /* a target that broke the stream knows the cause, and reports first */
+#define PAUSE_MS        30
+#define PAUSE_DOUBLINGS 5
+#define PASSES_PER_STEP 5 /* a guest that keeps dirtying memory is allowed twice the pause after so many */
+
+void source_begin(struct migrations *m)
+{
+	m->out.attempt.token = random_u64() | 1;
+	m->out.deadline = clock_boottime() + PREPARE_MAX;
+}
+
+static uint32_t allowed_pause_ms(const struct outgoing *out)
+{
+	uint32_t doublings = out->passes / PASSES_PER_STEP;
+
+	return PAUSE_MS << (doublings < PAUSE_DOUBLINGS ? doublings : PAUSE_DOUBLINGS);
+}
+
+static void prepare_step(struct migrations *m, const struct store_vm *row, usec_t now)
+{
+	struct outgoing *out = &m->out;
+	struct attempt *a = &out->attempt;
+
+	if (now >= out->deadline && guests_is_pinned(m->config.guests, a->report.vm, a->gen)) {
+		attempt_fail(m, a, "a backup has frozen the guest's file systems, and its agent has not thawed them");
+	} else if (now >= out->deadline) {
+		attempt_fail(m, a, "the target was not ready within %d s", (int)(PREPARE_MAX / USEC_PER_SEC));
+	} else if (!a->description) {
+		attempt_ask(m, a, HYPERVISOR_DESCRIBE, 0);
+	} else if (!out->is_accepted && now >= out->next_offer) {
+		out->next_offer = now + OFFER_EVERY;
+		attempt_send(m, a, &peer_migration_offer_type);
+	} else if (out->is_accepted) {
+		attempt_ask(m, a, HYPERVISOR_SEND, PAUSE_MS);
+		if (!a->is_asking)
+			return;
+		log_info("vm %s: sending its memory to node %u", a->report.vm, a->peer);
+		a->is_streaming = true;
+		out->deadline = now + row->migration.time_limit;
+		stream_relay(m, a, -1, NULL, 0);
+	}
+}
+
+/* A failure report is safe at any time: the log decides between it and the switch. */
+void source_step(struct migrations *m, const struct store_vm *row, usec_t now)
+{
+	struct outgoing *out = &m->out;
+	struct attempt *a = &out->attempt;
+
+	if (!row)
+		return;
+	if (drain_gave_up(m, row))
+		attempt_fail(m, a, "the drain is shutting the VM down instead");
+	else if (!a->is_streaming)
+		prepare_step(m, row, now);
+	else if (out->switch_by && now >= out->switch_by)
+		attempt_fail(m, a, "the switchover took more than %d s", (int)(SWITCH_MAX / USEC_PER_SEC));
+	else if (!out->switch_by && now >= out->deadline)
+		attempt_fail(m, a,
+			     "the memory was not copied within the deadline of %llu s; reduce the guest's load, "
+			     "or raise --deadline",
+			     (unsigned long long)(row->migration.time_limit / USEC_PER_SEC));
+	else if (a->report.phase != PEER_MIGRATION_HANDED)
+		attempt_ask(m, a, HYPERVISOR_QUERY, allowed_pause_ms(out));
+}
+
+void source_stopped(struct migrations *m)
+{
+	if (m->out.attempt.is_streaming && !m->out.switch_by)
+		m->out.switch_by = clock_boottime() + SWITCH_MAX;
+}
+
+void source_answered(struct migrations *m, const struct hypervisor_event *ev)
+{
+	struct attempt *a = &m->out.attempt;
+
+	if (ev->code < 0) {
+		attempt_fail(m, a, "%s", a->stream.error[0] ? a->stream.error : ev->text);
+		a->next_report = a->is_streaming ? clock_boottime() + TARGET_FIRST : 0;
+	} else if (ev->step == HYPERVISOR_DESCRIBE) {
+		a->description = xstrdup(ev->answer);
+	} else if (ev->step == HYPERVISOR_QUERY) {
+		m->out.passes = ev->progress.passes;
+		if (ev->progress.percent > a->report.percent)
+			a->report.percent = ev->progress.percent;
+		a->report.pause = ev->progress.pause;
+		attempt_report(a, ev->progress.is_complete ? PEER_MIGRATION_HANDED : PEER_MIGRATION_COPYING);
+		if (ev->progress.is_complete)
+			source_stopped(m);
+	}
+}

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Checks proposed VMs before they are committed: their rules, and the capacity that is left for a node failure. */
+#include "agent/node/node_internal.h"
+
+#include "proto/resource/resource.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* The cluster with the proposals applied. New VMs follow the existing ones. */
+struct draft {
+	size_t n_vms;
+	struct vm_rules *named;
+	struct scheduler_rules *rules;
+	const struct vm_proposal *proposals[VMS_MAX]; /* NULL: unchanged */
+};
+
+struct vm_proposal node_proposal_of(const struct node *n, const struct store_vm *row)
+{
+	return (struct vm_proposal){.rules = n->rules.vms[row - n->vms],
+				    .run = true,
+				    .memory_bytes = row->spec.memory_bytes,
+				    .vcpus = row->spec.vcpus,
+				    .priority = row->spec.priority};
+}
+
+bool node_propose_start(const struct node *n, const char *vm, struct vm_proposal *ret)
+{
+	const struct store_vm *row = node_find_vm(n, vm);
+
+	if (!row || row->spec.run)
+		return false;
+	*ret = node_proposal_of(n, row);
+	return true;
+}
+
+static void draft_init(const struct node *n, const struct vm_proposal *proposals, size_t count, struct draft *ret)
+{
+	*ret = (struct draft){.n_vms = n->n_vms,
+			      .named = xcalloc(n->n_vms + count, sizeof *ret->named),
+			      .rules = xcalloc(n->n_vms + count, sizeof *ret->rules)};
+	for (size_t i = 0; i < n->n_vms; i++)
+		ret->named[i] = n->rules.vms[i];
+	for (const struct vm_proposal *p = proposals; p < proposals + count; p++) {
+		const struct store_vm *row = node_find_vm(n, p->rules.name);
+		size_t at = row ? (size_t)(row - n->vms) : ret->n_vms;
+
+		if (at == VMS_MAX) /* the store refuses it */
+			continue;
+		ret->n_vms += !row;
+		ret->named[at] = p->rules;
+		ret->proposals[at] = p;
+	}
+	node_rules_link(ret->named, ret->n_vms, ret->rules);
+}
+
+/* ---- rules ---- */
+
+static bool is_too_large(const struct draft *d, size_t vm, bool is_anti)
+{
+	size_t at = vm;
+
+	for (size_t size = 1; size <= GROUP_VMS_MAX; size++) {
+		const struct scheduler_group *group = is_anti ? &d->rules[at].anti_affinity : &d->rules[at].affinity;
+
+		at = group->next;
+		if (!group->id || at == vm)
+			return false;
+	}
+	return true;
+}
+
+static bool starts_after_itself(const struct draft *d, size_t vm)
+{
+	uint16_t stack[VMS_MAX];
+	bool is_reached[VMS_MAX] = {0};
+	size_t n = 0;
+
+	stack[n++] = (uint16_t)vm;
+	while (n > 0 && !is_reached[vm]) {
+		const struct scheduler_rules *rules = &d->rules[stack[--n]];
+
+		for (size_t i = 0; i < rules->n_after; i++) {
+			if (!is_reached[rules->after[i]])
+				stack[n++] = rules->after[i];
+			is_reached[rules->after[i]] = true;
+		}
+	}
+	return is_reached[vm];
+}
+
+bool node_matches_none(const struct node *n, const struct vm_rules *rules)
+{
+	for (size_t i = 0; i < n->n_nodes; i++)
+		if (!(rules->own.excluded & node_set_of(n->nodes[i].node)))
+			return false;
+	return true;
+}
+
+/* One zone with different nodes is the only combination that two members can satisfy. */
+static bool is_contradictory(const struct vm_rules *vm)
+{
+	const struct scheduler_group *with = &vm->own.affinity, *apart = &vm->own.anti_affinity;
+
+	return with->is_hard && apart->is_hard && strcmp(vm->affinity, vm->anti_affinity) == 0 &&
+	       (!with->by_zone || apart->by_zone);
+}
+
+static int check_rules(const struct draft *d, struct err *e)
+{
+	for (size_t i = 0; i < d->n_vms; i++) {
+		if (!d->proposals[i])
+			continue;
+		if (is_too_large(d, i, false) || is_too_large(d, i, true))
+			return err_set(e, PROTO_E_INVALID,
+				       "vm '%s': a placement group can have at most %d VMs; split the group",
+				       d->named[i].name, GROUP_VMS_MAX);
+		if (is_contradictory(&d->named[i]))
+			return err_set(
+				e, PROTO_E_INVALID,
+				"vm '%s': affinity and anti-affinity for group '%s' contradict each other; remove one",
+				d->named[i].name, d->named[i].affinity);
+		if (starts_after_itself(d, i))
+			return err_set(e, PROTO_E_INVALID,
+				       "vm '%s': placement.after forms a cycle; remove one of its dependencies",
+				       d->named[i].name);
+	}
+	return 0;
+}
+
+/* ---- capacity ---- */
+
+static void apply_proposal(const struct vm_proposal *p, struct scheduler_vm *vm, struct scheduler_disk *disk)
+{
+	vm->is_new |= !vm->name;
+	vm->name = p->rules.name;
+	vm->run = p->run;
+	vm->memory_bytes = p->memory_bytes;
+	vm->vcpus = p->vcpus;
+	vm->priority = p->priority;
+	/* The replicas of a group member will follow it. */
+	if (vm->n_disks > 0 || !p->replicas[0] || vm->rules.affinity.id || vm->rules.anti_affinity.is_hard)
+		return;
+	disk->primary = p->replicas[0];
+	for (size_t i = 0; i < REPLICAS_MAX && p->replicas[i]; i++)
+		disk->replicas[disk->n_replicas++] =
+			(struct scheduler_replica){.node = p->replicas[i], .good = true, .in_sync = true};
+	vm->disks = disk;
+	vm->n_disks = 1;
+}
+
+/* The rules of one project must not cause the refusal of another project's VM. */
+static void drop_foreign_rules(const struct draft *d, struct scheduler_vm *vms, size_t n)
+{
+	bool is_involved[VMS_MAX] = {0};
+
+	for (size_t i = 0; i < d->n_vms; i++)
+		is_involved[d->rules[i].project] |= d->proposals[i] != NULL;
+	for (size_t i = 0; i < n; i++)
+		if (!is_involved[d->rules[i].project]) {
+			vms[i].rules.excluded = vms[i].rules.avoided = 0;
+			vms[i].rules.affinity.id = vms[i].rules.anti_affinity.id = 0;
+		}
+}
+
+/* Returns the shortfalls of all cases together. */
+static uint64_t forecast(struct node *n, const struct draft *d, bool with_proposals, struct node_losses *ret)
+{
+	struct scheduler_view view = *node_view_to_explain(n);
+	struct scheduler_vm *vms = xcalloc(d->n_vms, sizeof *vms);
+	struct scheduler_disk *disks = xcalloc(d->n_vms, sizeof *disks);
+	uint64_t total = 0;
+
+	view.vms = memcpy(vms, view.vms, view.n_vms * sizeof *vms);
+	if (with_proposals)
+		view.n_vms = d->n_vms;
+	for (size_t i = 0; i < view.n_vms && with_proposals; i++) {
+		vms[i].rules = d->rules[i];
+		if (d->proposals[i])
+			apply_proposal(d->proposals[i], &vms[i], &disks[i]);
+	}
+	drop_foreign_rules(d, vms, view.n_vms);
+	node_forecast_losses(&view, ret);
+	for (size_t i = 0; i <= NODES_MAX; i++)
+		total += ret->of[i].shortfall_bytes;
+	free(disks);
+	free(vms);
+	return total;
+}
+
+/* A cluster that is already short of capacity still accepts the changes that do not make it worse. */
+static struct admission check_capacity(struct node *n, const struct draft *d)
+{
+	struct node_losses before, after;
+	uint64_t total = forecast(n, d, true, &after);
+	node_id_t node = 0;
+
+	if (total == 0 || total <= forecast(n, d, false, &before))
+		return (struct admission){0};
+	while (node < NODES_MAX && after.of[node].shortfall_bytes <= before.of[node].shortfall_bytes)
+		node++;
+	return (struct admission){after.of[node].shortfall_bytes, node};
+}
+
+/* Is a VM that can fail over still on a node whose lease is overdue or has expired? */
+static bool is_failover_pending(const struct node *n)
+{
+	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++)
+		if (vm->owner && vm->spec.run && vm->movable && !vm->is_export && !node_lease_is_fresh(n, vm->owner))
+			return true;
+	return false;
+}
+
+/* The check blocks the event loop, and a mere warning must not delay a failover. */
+static bool should_check_capacity(const struct node *n)
+{
+	const char *mode = n->rules.policy->admission;
+
+	return strcmp(mode, "enforce") == 0 || (strcmp(mode, "ignore") != 0 && !is_failover_pending(n));
+}
+
+int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count, struct admission *ret, struct err *e)
+{
+	bool any_runs = false, any_links = n->rules.is_used;
+	struct draft d;
+	int rc;
+
+	*ret = (struct admission){0};
+	if (count == 0)
+		return 0;
+	for (const struct vm_proposal *p = proposals; p < proposals + count; p++) {
+		any_runs |= p->run;
+		any_links |= p->rules.affinity[0] || p->rules.anti_affinity[0] || p->rules.own.n_after;
+	}
+	if (!any_runs && !any_links)
+		return 0;
+	draft_init(n, proposals, count, &d);
+	rc = check_rules(&d, e);
+	if (rc == 0 && any_runs && should_check_capacity(n))
+		*ret = check_capacity(n, &d);
+	free(d.named);
+	free(d.rules);
+	return rc;
+}

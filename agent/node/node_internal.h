@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the node's files share. */
+#ifndef KEDGE_NODE_NODE_INTERNAL_H
+#define KEDGE_NODE_NODE_INTERNAL_H
+
+#include "agent/node/node.h"
+
+#define MOVES_PER_STEP 8                   /* a start-rate limit: a dead node's VMs do not start all at once */
+#define STOPPED_EVERY  (300 * USEC_PER_MS) /* a lost STOPPED is sent again */
+#define INFO_EVERY     (1000 * USEC_PER_MS)
+#define SHUTDOWN_WAIT  (30 * USEC_PER_SEC) /* a guest that ignores its power button is ended then */
+#define PRESS_EVERY    (3 * USEC_PER_SEC)
+#define KILL_WAIT      (5 * USEC_PER_SEC) /* a process that is there still hangs in the kernel */
+#define PLAN_EVERY     (10 * USEC_PER_MS)
+#define PLAN_CALM      (50 * USEC_PER_MS)
+#define GVER_LOST      UINT64_MAX /* in a slot that was made anew: the one before may have asked (L20) */
+/* A file of which nothing came for so long: another node may have it. */
+#define FILES_WAIT (30 * USEC_PER_SEC)
+
+/* One instance of a VM on this node: a generation, and where it stands. */
+enum instance_state {
+	INSTANCE_SAVING,   /* `started` is being saved; no process yet */
+	INSTANCE_STARTING, /* the hypervisor creates it */
+	INSTANCE_WATCHED,  /* it has a process and a slot: the guard holds it or lets it run */
+	INSTANCE_EXPORTED, /* an export: it has a slot that the engine reads */
+	INSTANCE_ENDED,    /* no process: STOPPED is told until the generation changes */
+	INSTANCE_STATES,
+};
+
+struct instance {
+	char vm[NAME_BYTES_MAX];
+	uint64_t gen;
+	enum instance_state state;
+	uint64_t save_seq;
+	usec_t files_wanted_at; /* INSTANCE_SAVING: since when only files are missing; 0: they are not */
+	bool elsewhere;         /* it cannot be started here */
+	bool no_start;          /* only `started` is saved: a generation that shall not run is given back */
+	size_t slot;
+	int32_t pid;
+	bool resumed;  /* `cont` was given */
+	bool shutdown; /* the power button was pressed; end it at @end_by */
+	usec_t end_by, next_press;
+	bool killed;
+	usec_t killed_at;
+	usec_t guarded_at, next_ask; /* L20: since when the guard shall watch it */
+	bool asked_to_end;
+	bool stays_off; /* see struct peer_stopped */
+	usec_t next_stopped;
+	char reason[REASON_BYTES_MAX];
+	char told[16]; /* state last told to the leader */
+};
+
+struct started {
+	char vm[NAME_BYTES_MAX];
+	uint64_t gen;
+};
+
+/* What the two nodes of a migration last reported to this leader. */
+struct leader_migration {
+	uint64_t id;
+	struct migration_side {
+		uint32_t phase, percent;
+		usec_t pause;
+	} source, target;
+	char failure[REASON_BYTES_MAX];
+	bool is_announced;
+};
+
+/* The leader's memory about a VM, for one term. */
+struct leader_vm {
+	char name[NAME_BYTES_MAX];
+	uint64_t busy; /* number of the command in flight, 0: none */
+	uint64_t stopped_gen;
+	bool failed, elsewhere;
+	char why[REASON_BYTES_MAX]; /* it failed, in its node's words */
+	usec_t not_before;
+	uint64_t not_before_gen;
+	node_id_t told_by; /* the state of its instance of @told_gen; 0: nobody */
+	uint64_t told_gen;
+	char told[16];
+	struct leader_migration migration;
+	node_id_t bound_for; /* while @busy with a MOVE */
+	usec_t running_since, waiting_since, first_start_since;
+	bool was_stopped;
+};
+
+/* And about a volume. */
+struct leader_volume {
+	char id[VOLUME_NAME_ID];
+	uint64_t busy;
+	usec_t silent_since; /* since when only silent replicas keep it from serving; 0: not so */
+	uint64_t open;       /* nodes whose engine has its replica open: 1 << (node - 1) each */
+	uint64_t broken;     /* nodes whose engine cannot open it */
+	node_id_t drop;      /* that shall give up its replica; 0: none */
+	usec_t drop_since;   /* since when that is so without a break */
+	usec_t next_change;  /* of its members, not before */
+	usec_t changed_at;
+	unsigned changes; /* of its members, in a row */
+};
+
+/* Where in what a node told of its volumes, or VMs, each of them stands, in the order of their names. */
+struct told_index {
+	bool good;
+	size_t n, cap;
+	struct told *v;
+};
+
+struct leader_node {
+	uint32_t number; /* of the node that this describes */
+	usec_t info_at;  /* 0: never */
+	struct peer_node_info info;
+	struct buf volumes, waits, networks, doubts, devices;
+	int64_t ahead;       /* its clock */
+	usec_t silent_since; /* 0: its lease is fresh */
+	uint32_t replicas;
+	uint64_t promised;           /* bytes, to these */
+	uint64_t session;            /* of its last request */
+	usec_t asked_at;             /* when that came */
+	usec_t before_at;            /* when the last one of the session before came; 0: none */
+	bool was_sound, was_unsound; /* its engine, as this leader heard it last; neither: not heard yet */
+	struct scheduler_flaps flaps;
+};
+
+/* Disks of one VM among the volumes. */
+struct disk_range {
+	size_t first, n;
+};
+
+/* What scheduler_explain() looks at, since the last step. */
+struct explaining {
+	struct scheduler_view view;
+	struct scheduler_node *nodes;
+	struct scheduler_vm *vms; /* NULL: it is not made yet */
+};
+
+/* The applied placement rules. */
+struct node_rules {
+	bool has_policy, is_used;
+	struct placement_policy_spec *policy;
+	struct node_profile_spec *profiles[NODES_MAX + 1];
+	node_set_t zones[NODES_MAX + 1];
+	size_t n_vms;
+	struct vm_rules *vms;           /* in the order of the node's VMs */
+	struct scheduler_rules *linked; /* likewise */
+	struct node_losses losses;
+	usec_t losses_until;
+};
+
+struct node {
+	struct node_config config;
+	struct node_env env;
+	struct {
+		struct timing now; /* config.timing points here */
+		const struct timing *lan;
+		struct command_timing applied;
+		uint64_t term;        /* in which this node, as leader, saw @applied; 0: it has not */
+		usec_t settle_at;     /* L43 */
+		usec_t granted_until; /* of a witness */
+	} timing;
+	struct lease_voter voter;
+	struct lease_leader leader;
+	struct lease_node lease;
+
+	/* the applied state, read again when it changed */
+	uint64_t changes;
+	size_t n_vms, n_nodes;
+	node_id_t node_max; /* the highest number that a node ever had */
+	uint64_t gen_max;   /* the highest generation that was ever drawn */
+	struct store_vm *vms;
+	struct store_node *nodes;
+	struct store_power power;
+
+	size_t n_volumes;
+	struct store_volume *volumes;
+	struct disk_range *disks; /* one per VM, in the order of vms */
+
+	size_t n_networks;
+	char networks[NETWORKS_MAX][NAME_BYTES_MAX];
+	network_set_t networks_known; /* for which networks the next one is right */
+	network_set_t *vm_networks;   /* one per VM, in the order of vms */
+
+	size_t n_devices;
+	struct store_device devices[DEVICES_MAX];
+	struct scheduler_devices vm_devices[VMS_MAX]; /* in the order of vms */
+
+	struct scheduler_disk *disk_views;
+	struct node_rules rules;
+
+	struct instance *instances;
+	size_t n_instances, cap_instances;
+	struct started *started;
+	size_t n_started, cap_started;
+	uint64_t save_seq;  /* of the last change of `started` */
+	uint64_t saved_seq; /* durable up to here */
+	bool saving;
+	uint64_t saving_seq;
+
+	usec_t raise_to;  /* a deadline accepted while the old one was past: raised once all are held (L11); 0: none */
+	usec_t frozen_at; /* deadline for which the agent itself froze (L18) */
+
+	bool draining; /* node_drain() */
+	struct peer_node_info info;
+	struct buf volumes_told, waits_told, networks_told, doubts_told, devices_told;
+	struct told_index told[NODES_MAX + 1], told_waits[NODES_MAX + 1];
+	struct explaining explaining;
+	usec_t next_info;
+	node_id_t info_told_to;
+
+	struct leader_vm *leader_vms;         /* one per VM, in the order of vms */
+	struct leader_volume *leader_volumes; /* one per volume, in the order of their ids */
+	usec_t next_plan;
+	uint64_t busy_count;
+	struct leader_node leader_nodes[NODES_MAX + 1];
+	usec_t next_members;
+	usec_t next_transfer;               /* of the leadership, on a draining node */
+	usec_t members_calm_since;          /* no change of members since then; 0: one is under way */
+	usec_t carrier_since, carrier_seen; /* when a move to regain a carrier became possible, and last was */
+};
+
+/* node.c */
+void node_send(struct node *n, node_id_t to, const struct message_type *type, const void *msg);
+
+/* node_timing.c */
+void node_timing_init(struct node *n);
+void node_timing_refresh(struct node *n);
+/* As leader, after the barrier. */
+void node_timing_settle(struct node *n, const struct consensus_view *raft);
+void node_witness_granted(struct node *n, const struct peer_lease_grant *grant);
+void node_witness_step(struct node *n, const struct consensus_view *raft);
+/* Drop from @info whatever a witness cannot have. */
+void node_witness_limit(const struct node *n, node_id_t from, struct peer_node_info *info);
+
+/* node_lease.c */
+/* By the clock of what is in the page. */
+static inline usec_t node_page_now(const struct node *n)
+{
+	return n->env.page_now(n->env.ctx);
+}
+void node_lease_step(struct node *n, const struct consensus_view *raft);
+void node_lease_granted(struct node *n, const struct peer_lease_grant *grant);
+
+/* node_instance.c */
+void node_instances_step(struct node *n, const struct consensus_view *raft);
+struct instance *node_instance(struct node *n, const char *vm);
+/* [loop] How many VMs a node can watch. */
+size_t node_slots(const struct node *n);
+void node_instance_state(const struct node *n, const struct instance *i, char ret[16]);
+
+/* node_started.c */
+/* 0: none. */
+uint64_t node_started_gen(const struct node *n, const char *vm);
+/* Saves what is not durable yet, without what cannot matter any more. */
+void node_started_step(struct node *n);
+
+/* node_volume.c, node_volume_doubt.c */
+/* Reads what was changed. @is_first: nothing is known yet. @vms_are_new: their list is another one. */
+void node_volumes_refresh(struct node *n, bool is_first, bool vms_are_new);
+void node_volumes_gained(struct node *n);
+uint64_t node_unpromised(const struct leader_node *l);
+/* @from has told of its volumes. */
+void node_volumes_heard(struct node *n, node_id_t from);
+/* Is the disk of an instance here good for nothing any more (V13)? */
+bool node_disk_is_lost(const struct node *n, const struct store_vm *row);
+/* Fill n->disk_views; @view needs now and nodes only. */
+void node_disks_view(struct node *n, const struct scheduler_view *view);
+/* Mark the replicas of @d that must not take over yet as broken. */
+void node_doubt_replicas(const struct node *n, const struct store_volume *v, struct scheduler_disk *d);
+/* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
+void node_disks_gather(struct node *n, const struct scheduler_view *view);
+void node_disks_of(const struct node *n, const struct store_vm *row, struct scheduler_vm *ret);
+/* [loop] Which disk keeps @row from starting on its node, and why; "": none. */
+void node_explain_disks(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX]);
+/* "its disk 'till.root' is being filled from image 'x': 12 %"; false: none is. */
+bool node_explain_filling(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX]);
+/* The takeovers of @row's disks by @to, as bodies of the entry that moves it. Returns their number. */
+uint32_t node_takeovers(const struct node *n, const struct store_vm *row, node_id_t to, bool confirmed,
+			const char *reason, struct buf *entry);
+/* The bug `splitmove`: in an entry of their own. */
+void node_takeovers_alone(struct node *n, const struct store_vm *row, node_id_t to, bool confirmed);
+/* Volumes that nobody uses. */
+void node_volumes_step(struct node *n, const struct consensus_view *raft, const struct scheduler_view *view);
+
+/* node_told.c */
+/* What @node, which may be this one, told last of the volume @id. False: nothing. */
+bool node_told_find(const struct node *n, node_id_t node, const char *id, struct engine_status *ret);
+/* @node has told anew, or is forgotten. */
+void node_told_changed(struct node *n, node_id_t node);
+
+/* node_export.c */
+bool node_export_begin(struct node *n, struct instance *i);
+void node_export_end(struct node *n, struct instance *i);
+void node_export_order(struct node *n, const struct instance *i, usec_t valid_until);
+bool node_export_is_ordered(const struct node *n, const struct instance *i);
+
+/* node_movable.c */
+void node_movable_step(struct node *n, struct instance *i, const struct store_vm *row,
+		       const struct consensus_view *raft);
+void node_movable_receive(struct node *n, node_id_t from, const struct peer_ask *ask);
+/* L21 and what the owners shall know; @vms as the scheduler saw them. */
+void node_movable_plan(struct node *n, const struct scheduler_view *view);
+
+/* node_migration.c */
+void node_migration_receive(struct node *n, node_id_t from, const struct peer_migration_report *report);
+void node_migrations_step(struct node *n, const struct scheduler_view *view);
+
+/* node_drain.c */
+/* As leader: a draining node passes the leadership on. */
+void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
+
+/* node_rules.c */
+void node_rules_init(struct node *n);
+void node_rules_free(struct node *n);
+void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new);
+
+/* node_rules_link.c */
+/* [any] Resolve the groups and dependencies among @n VMs, separately for each project. */
+void node_rules_link(const struct vm_rules *vms, size_t n, struct scheduler_rules *ret);
+
+/* node_networks.c */
+void node_networks_refresh(struct node *n);
+/* The networks that @node lacks, a bit each. */
+network_set_t node_lacks(const struct node *n, node_id_t node);
+/* Those in which its guests would not be heard. */
+network_set_t node_doubts(const struct node *n, node_id_t node);
+network_set_t node_unplugged(const struct node *n, node_id_t node);
+/* As leader: shut down a VM whose uplink has no carrier, so that it starts on a node that has one. */
+void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved);
+/* As leader: end the current instance of @row by ACPI shutdown. */
+void node_shut_down(struct node *n, const struct store_vm *row, const char *reason);
+/* Make n->vm_networks right for @lacking. */
+void node_networks_know(struct node *n, network_set_t lacking);
+
+/* node_devices.c */
+void node_devices_refresh(struct node *n);
+/* For struct scheduler_node. */
+uint64_t node_ready_devices(const struct node *n, node_id_t node);
+
+/* node_unsound.c */
+/* Who leaves a node whose engine cannot be relied on; what became of the engines is kept as an event. */
+void node_unsound_step(struct node *n, const struct scheduler_view *view, bool has_moved);
+
+/* node_leader.c */
+/* node_power_off.c: true if @m has been dealt with because its guest powered itself off. */
+bool node_leave_off(struct node *n, const struct store_vm *row, const struct peer_stopped *m);
+/* Propose @entry, which holds the one command for @row that is in flight. Takes @entry. */
+void node_leader_propose(struct node *n, const struct store_vm *row, struct buf *entry);
+bool node_lease_is_fresh(const struct node *n, node_id_t node);
+void node_leader_refresh(struct node *n, struct leader_vm *old, size_t n_old);
+/* What was explained may be so no more. */
+void node_explained(struct node *n);
+void node_leader_step(struct node *n, const struct consensus_view *raft);
+/* What the leader remembers of a VM. @row is one of @n->vms. */
+struct leader_vm *node_leader_vm(struct node *n, const struct store_vm *row);
+/* What the scheduler judges by. The arrays are the caller's, to be freed. */
+void node_view(struct node *n, const struct consensus_view *raft, struct scheduler_view *ret,
+	       struct scheduler_node **ret_nodes, struct scheduler_vm **ret_vms);
+bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint8_t *p, size_t len);
+
+/* ---- node_voters.c ---- */
+
+/* The rows of the nodes were read again. */
+void node_members_refresh(struct node *n);
+/* As leader: start at most one change of Raft's members. */
+void node_members_step(struct node *n, const struct consensus_view *raft);
+
+#endif

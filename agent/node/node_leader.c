@@ -1,0 +1,561 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The node as leader: rounds and grants, what other nodes tell, and the moves of VMs. */
+#include "agent/node/node_internal.h"
+
+#include "proto/resource/resource.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MEMBERS_EVERY (200 * USEC_PER_MS)
+
+static usec_t now_of(const struct node *n)
+{
+	return n->env.now(n->env.ctx);
+}
+
+/* ---- becoming leader ---- */
+
+struct term_ctx {
+	struct node *node;
+	uint64_t term;
+};
+
+static void barrier_done(void *ctx, int status, const struct store_result *result)
+{
+	struct term_ctx *t = ctx;
+	struct consensus_view raft;
+
+	(void)result;
+	consensus_view(t->node->config.consensus, &raft);
+	if (status == 0)
+		lease_leader_barrier(&t->node->leader, &raft, t->term);
+	free(t);
+}
+
+static void send_to_voters(struct node *n, const struct consensus_view *raft, const struct message_type *type,
+			   const void *msg)
+{
+	for (size_t i = 0; i < raft->n_members; i++) {
+		const struct consensus_member *m = &raft->members[i];
+
+		if (m->node != n->config.self && (m->role == CONSENSUS_VOTER || m->was_voter))
+			node_send(n, m->node, type, msg);
+	}
+}
+
+static void gained(struct node *n, const struct consensus_view *raft)
+{
+	struct peer_lease_age ages = {.term = raft->term};
+	struct term_ctx *t = xcalloc(1, sizeof *t);
+
+	for (size_t i = 0; i < n->n_vms; i++)
+		n->leader_vms[i] = (struct leader_vm){0};
+	for (size_t i = 0; i < n->n_vms; i++)
+		memcpy(n->leader_vms[i].name, n->vms[i].spec.name, NAME_BYTES_MAX);
+	node_volumes_gained(n);
+	for (size_t i = 0; i <= NODES_MAX; i++) {
+		n->leader_nodes[i].silent_since = 0;
+		n->leader_nodes[i].info.wall = 0; /* clocks are compared afresh */
+		n->leader_nodes[i].was_sound = n->leader_nodes[i].was_unsound = false;
+	}
+	*t = (struct term_ctx){n, raft->term};
+	/* L5: libraft adds an entry of its own only over a tail, so one is asked for. */
+	if (PLANTED(nobarrier) || PLANTED(libraft)) {
+		lease_leader_barrier(&n->leader, raft, raft->term);
+		free(t);
+	} else if (consensus_barrier(n->config.consensus, barrier_done, t) != 0) {
+		free(t);
+		n->leader.leading = false; /* tried again in the next turn, as a new leader */
+	}
+	send_to_voters(n, raft, &peer_lease_ages_type, &ages); /* L9 */
+}
+
+/* ---- what other nodes tell ---- */
+
+struct leader_vm *node_leader_vm(struct node *n, const struct store_vm *row)
+{
+	CHECK(row >= n->vms && row < n->vms + n->n_vms);
+	return &n->leader_vms[row - n->vms];
+}
+
+/* The VMs were read anew: what is remembered about each goes to its new place. Both lists are in the order of names. */
+void node_leader_refresh(struct node *n, struct leader_vm *old, size_t n_old)
+{
+	size_t o = 0;
+
+	n->leader_vms = xcalloc(n->n_vms + 1, sizeof *n->leader_vms);
+	for (size_t i = 0; i < n->n_vms; i++) {
+		const char *name = n->vms[i].spec.name;
+
+		while (o < n_old && strcmp(old[o].name, name) < 0)
+			o++;
+		if (o < n_old && strcmp(old[o].name, name) == 0)
+			n->leader_vms[i] = old[o];
+		memcpy(n->leader_vms[i].name, name, NAME_BYTES_MAX);
+	}
+	free(old);
+}
+
+/* Sender is the owner and the generation current; nothing in flight (section 2). L10: this alone permits a move without
+ * waiting. */
+static void receive_stopped(struct node *n, node_id_t from, const struct peer_stopped *m)
+{
+	const struct store_vm *row = node_find_vm(n, m->vm);
+	struct leader_vm *v;
+
+	if (!n->leader.leading || !row)
+		return;
+	if ((row->owner != from || row->gen != m->gen) && !PLANTED(nocas))
+		return;
+	/* A copy of the node's folder on another machine knows no process either: what the session before was granted
+	 * must be over. */
+	if (n->leader_nodes[from].before_at && now_of(n) < n->leader_nodes[from].before_at + n->config.timing->takeover)
+		return;
+	v = node_leader_vm(n, row);
+	if (v->busy || node_leave_off(n, row, m))
+		return;
+	n->next_plan = 0;
+	v->stopped_gen = PLANTED(nocas) ? row->gen : m->gen;
+	v->failed = m->failed;
+	memcpy(v->why, m->reason, sizeof v->why);
+	v->elsewhere = m->elsewhere;
+	if (v->not_before_gen != row->gen) {
+		v->not_before_gen = row->gen;
+		v->not_before =
+			m->failed ? now_of(n) + scheduler_backoff(store_fails_next(row, n->env.wall(n->env.ctx))) : 0;
+	}
+}
+
+/* Each report tells of all instances there. */
+static void hear_states(struct node *n, node_id_t from, const struct message_bin *told)
+{
+	struct peer_vm_state s;
+	size_t at = 0, used;
+
+	for (size_t i = 0; i < n->n_vms; i++)
+		if (n->leader_vms[i].told_by == from)
+			n->leader_vms[i].told_by = 0;
+	while (at < told->n && message_decode(&peer_vm_state_type, told->p + at, told->n - at, &s, &used) == 0) {
+		const struct store_vm *row = node_find_vm(n, s.vm);
+
+		at += used;
+		if (!row || (row->migration.id && s.gen != row->gen)) /* both nodes of a migration have an instance */
+			continue;
+		node_leader_vm(n, row)->told_by = from;
+		node_leader_vm(n, row)->told_gen = s.gen;
+		memcpy(node_leader_vm(n, row)->told, s.state, sizeof s.state);
+	}
+}
+
+static void receive_info(struct node *n, node_id_t from, struct peer_node_info *info)
+{
+	struct leader_node *l = &n->leader_nodes[from];
+
+	node_witness_limit(n, from, info);
+	l->info = *info;
+	l->info_at = now_of(n);
+	l->ahead = (int64_t)(info->wall - n->env.wall(n->env.ctx));
+	hear_states(n, from, &info->vms);
+	l->info.vms = (struct message_bin){0};
+	buf_consume(&l->volumes, l->volumes.len);
+	buf_append(&l->volumes, info->volumes.p, info->volumes.n);
+	l->info.volumes = (struct message_bin){l->volumes.data, l->volumes.len};
+	buf_consume(&l->waits, l->waits.len);
+	buf_append(&l->waits, info->waits.p, info->waits.n);
+	l->info.waits = (struct message_bin){l->waits.data, l->waits.len};
+	buf_consume(&l->networks, l->networks.len);
+	buf_append(&l->networks, info->networks.p, info->networks.n);
+	l->info.networks = (struct message_bin){l->networks.data, l->networks.len};
+	buf_consume(&l->doubts, l->doubts.len);
+	buf_append(&l->doubts, info->doubts.p, info->doubts.n);
+	l->info.doubts = (struct message_bin){l->doubts.data, l->doubts.len};
+	buf_consume(&l->devices, l->devices.len);
+	buf_append(&l->devices, info->devices.p, info->devices.n);
+	l->info.devices = (struct message_bin){l->devices.data, l->devices.len};
+	node_volumes_heard(n, from);
+}
+
+static void receive_req(struct node *n, node_id_t from, const struct peer_lease_req *req)
+{
+	struct leader_node *l = &n->leader_nodes[from];
+
+	lease_leader_req(&n->leader, from, req);
+	if (PLANTED(rebootfast) && l->session && l->session != req->session)
+		for (size_t i = 0; i < n->n_vms; i++)
+			if (n->vms[i].owner == from)
+				node_leader_vm(n, &n->vms[i])->stopped_gen = n->vms[i].gen;
+	if (l->session && l->session != req->session)
+		l->before_at = l->asked_at;
+	if (l->session != req->session) { /* what its agent said before is no word of this one */
+		buf_consume(&l->volumes, l->volumes.len);
+		l->info.volumes = (struct message_bin){0};
+		node_volumes_heard(n, from);
+	}
+	l->session = req->session;
+	l->asked_at = now_of(n);
+}
+
+bool node_leader_receive(struct node *n, node_id_t from, uint32_t id, const uint8_t *p, size_t len)
+{
+	struct consensus_view raft;
+	union {
+		struct peer_lease_req req;
+		struct peer_lease_round pong;
+		struct peer_lease_age age;
+		struct peer_stopped stopped;
+		struct peer_ask ask;
+		struct peer_node_info info;
+		struct peer_migration_report migration;
+	} m;
+
+	consensus_view(n->config.consensus, &raft);
+	switch (id) {
+	case PEER_LEASE_REQ:
+		if (message_decode(&peer_lease_req_type, p, len, &m.req, NULL) == 0)
+			receive_req(n, from, &m.req);
+		return true;
+	case PEER_LEASE_PONG:
+		if (message_decode(&peer_lease_pong_type, p, len, &m.pong, NULL) == 0)
+			lease_leader_pong(&n->leader, &raft, from, &m.pong);
+		return true;
+	case PEER_LEASE_AGE:
+		if (message_decode(&peer_lease_age_type, p, len, &m.age, NULL) == 0)
+			lease_leader_age(&n->leader, &raft, from, &m.age, n->config.self, now_of(n));
+		return true;
+	case PEER_STOPPED:
+		n->next_plan = 0;
+		if (message_decode(&peer_stopped_type, p, len, &m.stopped, NULL) == 0)
+			receive_stopped(n, from, &m.stopped);
+		return true;
+	case PEER_ASK:
+		n->next_plan = 0;
+		if (message_decode(&peer_ask_type, p, len, &m.ask, NULL) == 0)
+			node_movable_receive(n, from, &m.ask);
+		return true;
+	case PEER_MIGRATION_REPORT:
+		if (message_decode(&peer_migration_report_type, p, len, &m.migration, NULL) == 0)
+			node_migration_receive(n, from, &m.migration);
+		return true;
+	case PEER_NODE_INFO:
+		n->next_plan = 0;
+		if (message_decode(&peer_node_info_type, p, len, &m.info, NULL) == 0)
+			receive_info(n, from, &m.info);
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* ---- moves ---- */
+
+struct move_ctx {
+	struct node *node;
+	uint64_t number;
+	char vm[NAME_BYTES_MAX];
+};
+
+static void move_done(void *ctx, int status, const struct store_result *result)
+{
+	struct move_ctx *m = ctx;
+
+	(void)status; /* whatever came of it: the next turn decides afresh from the applied state (L8) */
+	(void)result;
+	m->node->next_plan = 0;
+	for (size_t i = 0; i < m->node->n_vms; i++)
+		if (m->node->leader_vms[i].busy == m->number)
+			m->node->leader_vms[i].busy = 0;
+	free(m);
+}
+
+void node_leader_propose(struct node *n, const struct store_vm *row, struct buf *entry)
+{
+	struct leader_vm *v = node_leader_vm(n, row);
+	struct move_ctx *m = xcalloc(1, sizeof *m);
+
+	m->node = n;
+	m->number = ++n->busy_count;
+	v->busy = m->number;
+	v->bound_for = 0;
+	if (consensus_propose(n->config.consensus, entry->data, entry->len, move_done, m) != 0) {
+		v->busy = 0; /* never queued, forwarded or repeated (L8) */
+		free(m);
+	}
+	buf_free(entry);
+}
+
+static void submit(struct node *n, const struct store_vm *row, const struct scheduler_move *move)
+{
+	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader"};
+	struct command_move c = {.to = move->to, .gen = row->gen, .failed = move->failed};
+	struct leader_vm *v = node_leader_vm(n, row);
+	struct buf entry = {0}, bodies = {0};
+
+	memcpy(c.vm, row->spec.name, sizeof c.vm);
+	memcpy(c.reason, move->failed && v->why[0] ? v->why : move->reason, sizeof c.reason);
+	if (row->spec.run && node_holds_vms(n))
+		text_fit(c.reason, sizeof c.reason, "site shutdown");
+	c.confirmed = row->owner ? v->stopped_gen == row->gen : row->confirmed;
+	if (move->to && PLANTED(splitmove))
+		node_takeovers_alone(n, row, move->to, c.confirmed);
+	else if (move->to)
+		head.bodies = node_takeovers(n, row, move->to, c.confirmed, c.reason, &bodies);
+	head.bodies++;
+	command_begin(&head, &entry);
+	buf_append(&entry, bodies.data, bodies.len);
+	message_encode(&command_move_type, &c, &entry);
+	buf_free(&bodies);
+	node_leader_propose(n, row, &entry);
+	v->bound_for = move->to;
+	if (n->env.vm_fails_over && row->owner && !c.confirmed && move->to)
+		n->env.vm_fails_over(n->env.ctx, row, move->to, head.wall,
+				     now_of(n) - n->leader.holders[row->owner].wait_from);
+}
+
+bool node_lease_is_fresh(const struct node *n, node_id_t node)
+{
+	const struct lease_holder *h = &n->leader.holders[node];
+	usec_t now = now_of(n);
+
+	return h->granted && now - h->wait_from < n->config.timing->fresh;
+}
+
+/* Counts from when this leader saw it silent first: a new leader waits anew. */
+static bool is_away(struct node *n, node_id_t node, bool is_up)
+{
+	struct leader_node *l = &n->leader_nodes[node];
+
+	if (is_up)
+		l->silent_since = 0;
+	else if (l->silent_since == 0)
+		l->silent_since = now_of(n);
+	return l->silent_since && n->config.replace_after && now_of(n) - l->silent_since >= n->config.replace_after;
+}
+
+/* A failure is an expired lease. A drained node goes down on purpose, and so do all nodes in a site shutdown. */
+static bool is_flapping(struct node *n, const struct consensus_view *raft, node_id_t node, bool is_up)
+{
+	const struct placement_policy_spec *policy = n->rules.policy;
+	struct leader_node *l = &n->leader_nodes[node];
+	bool is_down = !is_up && (l->flaps.is_down || (!l->info.draining && !node_holds_vms(n) &&
+						       lease_leader_may_take(&n->leader, raft, node, now_of(n))));
+
+	return scheduler_is_flapping(&l->flaps, is_down, now_of(n), policy->flap_limit, policy->flap_period);
+}
+
+static size_t view_nodes(struct node *n, const struct consensus_view *raft, struct scheduler_node *ret)
+{
+	network_set_t lacking = 0;
+
+	for (size_t i = 0; i < n->n_nodes; i++) {
+		const struct leader_node *l = &n->leader_nodes[n->nodes[i].node];
+
+		bool is_up = l->info_at && node_lease_is_fresh(n, n->nodes[i].node);
+
+		ret[i] = (struct scheduler_node){
+			.node = n->nodes[i].node,
+			.is_up = is_up,
+			.is_away = is_away(n, n->nodes[i].node, is_up) || n->nodes[i].leaving,
+			.is_draining = l->info.draining,
+			.has_engine = l->info.has_engine,
+			.host = scheduler_host_of(&l->info),
+			.unsound = l->info.engine_unsound,
+			.lacks = node_lacks(n, n->nodes[i].node),
+			.unplugged = node_unplugged(n, n->nodes[i].node),
+			.doubts = node_doubts(n, n->nodes[i].node),
+			.disk_free = l->info.disk_free,
+			.unpromised = node_unpromised(l),
+			.replicas = l->replicas,
+			.can_run = is_up && l->info.runs_vms && !node_holds_vms(n),
+			.memory_bytes = l->info.memory_bytes,
+			.cpus = l->info.cpus,
+			.cpu_model = l->info.cpu_model,
+			.devices = node_ready_devices(n, n->nodes[i].node),
+			.zone = node_zone(n, n->nodes[i].node),
+			.is_flapping = is_flapping(n, raft, n->nodes[i].node, is_up),
+		};
+		lacking |= ret[i].lacks | ret[i].doubts;
+	}
+	node_networks_know(n, lacking);
+	return n->n_nodes;
+}
+
+static enum scheduler_out out_of(const struct node *n, const struct consensus_view *raft, const struct store_vm *row,
+				 const struct leader_vm *v)
+{
+	if (row->owner == 0)
+		return SCHEDULER_IN;
+	if (v->stopped_gen == row->gen) /* L10 */
+		return SCHEDULER_STOPPED;
+	if (n->vm_devices[row - n->vms].ties) /* every placement is movable until that is withdrawn */
+		return SCHEDULER_IN;
+	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now_of(n))) /* L8 */
+		return SCHEDULER_LAPSED;
+	return SCHEDULER_IN;
+}
+
+static usec_t since_when(usec_t since, bool holds, usec_t now)
+{
+	if (!holds)
+		return 0;
+	return since ? since : now;
+}
+
+/* The times are this leader's own, so an election restarts the delay and the timeout of a start order. */
+static void view_rules(struct node *n, const struct store_vm *row, usec_t now, struct scheduler_vm *vm)
+{
+	struct leader_vm *v = node_leader_vm(n, row);
+	bool is_placed = vm->owner && vm->out == SCHEDULER_IN;
+	bool runs = is_placed && v->told_by == vm->owner && v->told_gen == vm->gen && strcmp(v->told, "running") == 0;
+
+	vm->rules = n->rules.linked[row - n->vms];
+	vm->bound_for = v->busy ? v->bound_for : 0;
+	vm->running_since = v->running_since = since_when(v->running_since, runs, now);
+	vm->waiting_since = v->waiting_since = since_when(v->waiting_since, vm->run && !is_placed, now);
+}
+
+/* A VM that was created stopped may be a standby, whose first start is a site failover and must not wait. */
+static void view_first_start(struct node *n, const struct scheduler_view *view, size_t i, struct scheduler_vm *vm)
+{
+	struct leader_vm *v = &n->leader_vms[i];
+	bool is_due;
+
+	v->was_stopped |= !n->vms[i].spec.run;
+	is_due = vm->is_new && vm->run && !v->was_stopped && !scheduler_awaited(view, vm);
+	for (size_t k = 0; k < vm->n_disks && is_due; k++) {
+		is_due = !vm->disks[k].filling;
+		vm->has_pinned_disks |= vm->disks[k].nodes[0] != 0;
+	}
+	if (is_due && !v->first_start_since)
+		v->first_start_since = view->now;
+	vm->first_start_since = is_due ? v->first_start_since : 0;
+}
+
+static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *raft, const struct store_vm *row)
+{
+	const struct leader_vm *v = node_leader_vm(n, row);
+	struct scheduler_vm ret = {
+		.name = row->spec.name,
+		.run = row->spec.run && !node_holds_vms(n),
+		.owner = row->owner,
+		.gen = row->gen,
+		.memory_bytes = row->spec.memory_bytes,
+		.vcpus = row->spec.vcpus,
+		.priority = row->spec.priority,
+		.is_new = row->owner == 0 && row->reason[0] == '\0', /* every placement has a reason */
+		.busy = v->busy != 0,
+		.networks = n->vm_networks[row - n->vms],
+		.ending = row->end_gen >= row->gen,
+		.out = out_of(n, raft, row, v),
+		.failed = v->failed,
+		.why = v->why,
+		.elsewhere = v->elsewhere,
+		.not_before = v->not_before_gen == row->gen ? v->not_before : 0,
+		.is_export = row->is_export,
+		.is_immovable = !row->movable,
+		.node = row->node,
+		.devices = n->vm_devices[row - n->vms],
+		.target = migration_is_pending(&row->migration) ? row->migration.target : 0,
+	};
+
+	if (ret.out == SCHEDULER_IN) {
+		ret.excess_memory_bytes = row->excess_memory_bytes;
+		ret.excess_vcpus = row->excess_vcpus;
+	}
+	node_disks_of(n, row, &ret);
+	return ret;
+}
+
+void node_view(struct node *n, const struct consensus_view *raft, struct scheduler_view *ret,
+	       struct scheduler_node **ret_nodes, struct scheduler_vm **ret_vms)
+{
+	*ret_nodes = xcalloc(n->n_nodes + 1, sizeof **ret_nodes);
+	*ret_vms = xcalloc(n->n_vms + 1, sizeof **ret_vms);
+	*ret = (struct scheduler_view){.now = now_of(n),
+				       .n_nodes = view_nodes(n, raft, *ret_nodes),
+				       .nodes = *ret_nodes,
+				       .guests_max = node_slots(n)};
+	node_disks_view(n, ret);
+	for (size_t i = 0; i < n->n_vms; i++)
+		(*ret_vms)[i] = view_vm(n, raft, &n->vms[i]);
+	for (size_t i = 0; i < n->n_vms && n->rules.is_used; i++)
+		view_rules(n, &n->vms[i], ret->now, &(*ret_vms)[i]);
+	ret->n_vms = n->n_vms;
+	ret->vms = *ret_vms;
+	for (size_t i = 0; i < n->n_vms && n->rules.is_used; i++)
+		view_first_start(n, ret, i, &(*ret_vms)[i]);
+	node_disks_gather(n, ret);
+}
+
+/* Is a lease about to end, so that each moment counts? All else that is to be decided on comes with a message or a
+ * change of the state, which both make the plan due, or bears a short wait. */
+static bool is_urgent(const struct node *n, const struct consensus_view *raft, const struct scheduler_view *view)
+{
+	for (size_t i = 0; i < view->n_nodes; i++)
+		if (!view->nodes[i].is_up && !lease_leader_may_take(&n->leader, raft, view->nodes[i].node, now_of(n)))
+			return true;
+	return false;
+}
+
+static void moves_step(struct node *n, const struct consensus_view *raft)
+{
+	struct scheduler_move moves[MOVES_PER_STEP];
+	struct scheduler_node *nodes;
+	struct scheduler_vm *vms;
+	struct scheduler_view view;
+	size_t count;
+
+	node_view(n, raft, &view, &nodes, &vms);
+	count = scheduler_plan(&view, moves, MOVES_PER_STEP);
+	for (size_t i = 0; i < count; i++) { /* L8: in the very turn of the decision */
+		if (moves[i].is_preemption)
+			node_shut_down(n, &n->vms[moves[i].vm], moves[i].reason);
+		else
+			submit(n, &n->vms[moves[i].vm], &moves[i]);
+		if (n->rules.is_used) /* a migration must not switch over against this move */
+			vms[moves[i].vm].bound_for = moves[i].to;
+	}
+	node_migrations_step(n, &view);
+	node_unsound_step(n, &view, count > 0);
+	node_carrier_step(n, &view, count > 0);
+	if (!node_holds_volumes(n))
+		node_volumes_step(n, raft, &view);
+	node_movable_plan(n, &view);
+	n->next_plan = now_of(n) + (count > 0 || is_urgent(n, raft, &view) ? PLAN_EVERY : PLAN_CALM);
+	free(nodes);
+	free(vms);
+}
+
+static void grants_step(struct node *n, const struct consensus_view *raft)
+{
+	struct peer_lease_round ping;
+	struct peer_lease_grant grant;
+	node_id_t to;
+
+	if (lease_leader_round(&n->leader, raft, n->config.self, now_of(n), &ping))
+		send_to_voters(n, raft, &peer_lease_ping_type, &ping);
+	while (lease_leader_grant(&n->leader, raft, n->config.self, &to, &grant)) {
+		node_send(n, to, &peer_lease_grant_type, &grant);
+		lease_leader_granted(&n->leader, to, &n->voter, now_of(n)); /* L7 */
+	}
+}
+
+void node_leader_step(struct node *n, const struct consensus_view *raft)
+{
+	if (lease_leader_poll(&n->leader, raft, &n->voter, n->config.self, now_of(n)) == LEASE_GAINED)
+		gained(n, raft);
+	if (!n->leader.leading)
+		return;
+	grants_step(n, raft);
+	if (!n->leader.barrier_done) /* L5 */
+		return;
+	node_timing_settle(n, raft);
+	if (now_of(n) >= n->next_plan)
+		moves_step(n, raft);
+	node_drain_leader_step(n, raft);
+	if (now_of(n) < n->next_members)
+		return;
+	n->next_members = now_of(n) + MEMBERS_EVERY;
+	node_members_step(n, raft);
+}

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads placement rules, node profiles and the placement policy from the store, when they change. */
+#include "agent/node/node_internal.h"
+
+#include "proto/resource/resource.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+void node_rules_init(struct node *n)
+{
+	n->rules.policy = xcalloc(1, sizeof *n->rules.policy);
+	kind_defaults(&placement_policy_kind, n->rules.policy);
+}
+
+static void forget_nodes(struct node_rules *r)
+{
+	for (size_t i = 0; i <= NODES_MAX; i++) {
+		free(r->profiles[i]);
+		r->profiles[i] = NULL;
+		r->zones[i] = 0;
+	}
+}
+
+void node_rules_free(struct node *n)
+{
+	forget_nodes(&n->rules);
+	free(n->rules.policy);
+	free(n->rules.vms);
+	free(n->rules.linked);
+}
+
+bool node_has_rules(const struct node *n)
+{
+	return n->rules.is_used;
+}
+
+const struct placement_policy_spec *node_policy(const struct node *n)
+{
+	return n->rules.policy;
+}
+
+const struct node_profile_spec *node_profile(const struct node *n, node_id_t node)
+{
+	return n->rules.profiles[node];
+}
+
+node_set_t node_zone(const struct node *n, node_id_t node)
+{
+	return node_set_of(node) | n->rules.zones[node];
+}
+
+/* ---- selectors ---- */
+
+static bool allows(const char (*names)[NAME_BYTES_MAX], size_t n, const char *name)
+{
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(names[i], name) == 0)
+			return true;
+	return n == 0;
+}
+
+static bool has_labels(const struct node_profile_spec *node, const struct named_text *wanted, size_t n)
+{
+	size_t found = 0;
+
+	for (size_t i = 0; i < n && found == i; i++)
+		for (size_t k = 0; k < node->n_labels && found == i; k++)
+			found += strcmp(node->labels[k].name, wanted[i].name) == 0 &&
+				 strcmp(node->labels[k].text, wanted[i].text) == 0;
+	return found == n;
+}
+
+static struct scheduler_group group_of(const struct vm_group *g)
+{
+	return (struct scheduler_group){.is_hard = g->group[0] && strcmp(g->mode, "soft") != 0,
+					.by_zone = strcmp(g->scope, "zone") == 0};
+}
+
+void node_resolve_rules(const struct node *n, const struct vm_placement *placement, struct vm_rules *ret)
+{
+	const struct vm_placement *p = placement;
+
+	ret->own = (struct scheduler_rules){.affinity = group_of(&p->affinity),
+					    .anti_affinity = group_of(&p->anti_affinity),
+					    .is_preemptible = p->preemptible,
+					    .spreads_replicas = p->spread_replicas || n->rules.policy->spread_replicas,
+					    .n_after = (uint16_t)p->n_after,
+					    .after_delay = p->after_delay,
+					    .after_timeout = p->after_timeout};
+	memcpy(ret->affinity, p->affinity.group, sizeof ret->affinity);
+	memcpy(ret->anti_affinity, p->anti_affinity.group, sizeof ret->anti_affinity);
+	memcpy(ret->after, p->after, sizeof ret->after);
+	for (size_t i = 0; i < n->n_nodes; i++) {
+		const struct node_profile_spec *node = n->rules.profiles[n->nodes[i].node];
+
+		if (!allows(p->nodes, p->n_nodes, node->name) || !allows(p->zones, p->n_zones, node->zone) ||
+		    !has_labels(node, p->node_labels, p->n_node_labels))
+			ret->own.excluded |= node_set_of(n->nodes[i].node);
+		if (!has_labels(node, p->prefer_labels, p->n_prefer_labels))
+			ret->own.avoided |= node_set_of(n->nodes[i].node);
+	}
+}
+
+/* ---- reading ---- */
+
+/* For a VM, @ret is only its struct vm_placement. A missing object yields the defaults. */
+static void read_spec(const struct node *n, const struct kind *k, const char *name, void *ret)
+{
+	struct buf packed = {0};
+	struct unpack u = {0};
+	bool is_stored = store_level(n->config.store) >= FEATURE_PLACEMENT &&
+			 store_resource_part(n->config.store, k->name, name, RESOURCE_SPEC, &packed) &&
+			 unpack_open(&u, packed.data, packed.len) == 0;
+
+	if (k == &vm_kind)
+		placement_read(is_stored ? u.root : NULL, ret);
+	else
+		note_read(k, is_stored ? u.root : NULL, ret);
+	unpack_free(&u);
+	buf_free(&packed);
+}
+
+static void read_cluster(struct node *n)
+{
+	struct node_rules *r = &n->rules;
+	struct store_resource row;
+
+	r->has_policy = store_resource(n->config.store, placement_policy_kind.name, PLACEMENT_POLICY_NAME, &row);
+	read_spec(n, &placement_policy_kind, PLACEMENT_POLICY_NAME, r->policy);
+	forget_nodes(r);
+	for (const struct store_node *node = n->nodes; node < n->nodes + n->n_nodes; node++) {
+		struct node_profile_spec *profile = xcalloc(1, sizeof *profile);
+
+		r->profiles[node->node] = profile;
+		read_spec(n, &node_profile_kind, node->name, profile);
+		memcpy(profile->name, node->name, sizeof profile->name);
+		if (!profile->zone[0])
+			memcpy(profile->zone, node->zone, sizeof profile->zone);
+		for (const struct store_node *other = n->nodes; other < node && profile->zone[0]; other++)
+			if (strcmp(r->profiles[other->node]->zone, profile->zone) == 0) {
+				r->zones[node->node] |= node_set_of(other->node);
+				r->zones[other->node] |= node_set_of(node->node);
+			}
+	}
+}
+
+static void read_vm(const struct node *n, const char name[NAME_BYTES_MAX], struct vm_rules *ret)
+{
+	struct vm_placement placement;
+	struct store_resource row;
+
+	(void)store_resource(n->config.store, vm_kind.name, name, &row);
+	memcpy(ret->name, name, sizeof ret->name);
+	memcpy(ret->project, row.project, sizeof ret->project);
+	read_spec(n, &vm_kind, name, &placement);
+	node_resolve_rules(n, &placement, ret);
+}
+
+/* Reads only the VMs that are not among the first @n_kept of the previous list. Both lists are sorted by name. */
+static void relist(struct node *n, size_t n_kept)
+{
+	struct node_rules *r = &n->rules;
+	struct vm_rules *old = r->vms;
+	size_t at = 0;
+
+	r->losses_until = 0; /* they hold indexes */
+	r->n_vms = n->n_vms;
+	r->vms = xcalloc(n->n_vms + 1, sizeof *r->vms);
+	r->linked = xrealloc(r->linked, (n->n_vms + 1) * sizeof *r->linked);
+	for (size_t i = 0; i < n->n_vms; i++) {
+		const char *name = n->vms[i].spec.name;
+
+		while (at < n_kept && strcmp(old[at].name, name) < 0)
+			at++;
+		if (at < n_kept && strcmp(old[at].name, name) == 0)
+			r->vms[i] = old[at];
+		else
+			read_vm(n, name, &r->vms[i]);
+	}
+	free(old);
+}
+
+static bool has_rule(const struct vm_rules *vm)
+{
+	return vm->affinity[0] || vm->anti_affinity[0] || vm->own.excluded || vm->own.avoided || vm->own.n_after ||
+	       vm->own.is_preemptible || vm->own.spreads_replicas;
+}
+
+void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
+{
+	struct node_rules *r = &n->rules;
+	struct store_touched t;
+
+	store_take_touched(n->config.store, STORE_RULES, &t);
+	t.all |= is_first;
+	if (t.all)
+		read_cluster(n);
+	if (t.all || vms_are_new)
+		relist(n, t.all ? 0 : r->n_vms);
+	else if (t.n == 0)
+		return;
+	for (size_t i = 0; i < t.n; i++) {
+		const struct store_vm *row = node_find_vm(n, t.keys[i]);
+
+		if (row)
+			read_vm(n, row->spec.name, &r->vms[row - n->vms]);
+	}
+	r->is_used = r->has_policy;
+	for (size_t i = 0; i < r->n_vms; i++)
+		r->is_used |= has_rule(&r->vms[i]);
+	if (r->is_used)
+		node_rules_link(r->vms, r->n_vms, r->linked);
+}

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What a node, above all the leader, can say of nodes and VMs: who is up, what runs, what may fail, why something
+ * waits. */
+#include "agent/node/node_internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static usec_t now_of(const struct node *n)
+{
+	return n->env.now(n->env.ctx);
+}
+
+/* ---- asking ---- */
+
+void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *ret)
+{
+	const struct leader_node *l = &n->leader_nodes[peer];
+	const struct lease_holder *h = &n->leader.holders[peer];
+
+	*ret = (struct node_peer_status){.heard = l->info_at != 0,
+					 .silent = USEC_INFINITY,
+					 .info = l->info,
+					 .promised = l->promised,
+					 .unpromised = node_unpromised(l),
+					 .ahead = l->ahead};
+	if (!n->leader.leading)
+		return;
+	ret->lease = node_lease_is_fresh(n, peer);
+	ret->silent = now_of(n) - (h->granted ? h->wait_from : n->leader.since);
+}
+
+/* ---- what may fail ---- */
+
+static bool keeps_majority(struct node *n, const struct consensus_view *raft, node_set_t failed)
+{
+	size_t voters = 0, left = 0;
+
+	for (size_t i = 0; i < raft->n_members; i++) {
+		node_id_t node = raft->members[i].node;
+
+		if (raft->members[i].role != CONSENSUS_VOTER)
+			continue;
+		voters++;
+		left += !(failed & node_set_of(node)) && (node == n->config.self || node_lease_is_fresh(n, node));
+	}
+	return left > voters / 2;
+}
+
+bool node_keeps_quorum(struct node *n, node_set_t failed)
+{
+	struct consensus_view raft;
+
+	consensus_view(n->config.consensus, &raft);
+	return keeps_majority(n, &raft, failed);
+}
+
+void node_tolerance(struct node *n, struct node_tolerance *ret)
+{
+	struct consensus_view raft;
+	struct scheduler_node *nodes;
+	struct scheduler_vm *vms;
+	struct scheduler_view view;
+	struct node_losses losses = {0};
+
+	consensus_view(n->config.consensus, &raft);
+	node_view(n, &raft, &view, &nodes, &vms);
+	*ret = (struct node_tolerance){.any_one = true};
+	if (n->rules.is_used)
+		losses = *node_losses(n);
+	for (size_t i = 0; i < view.n_nodes && ret->any_one; i++) {
+		node_id_t node = view.nodes[i].node;
+		enum scheduler_fate fate = losses.of[node].fate;
+		size_t vm = losses.of[node].first;
+
+		if (!n->rules.is_used && view.nodes[i].is_up)
+			fate = scheduler_fate(&view, node, &vm);
+		ret->any_one = false;
+		if (!keeps_majority(n, &raft, node_set_of(node)))
+			continue; /* worse than a VM that has one replica */
+		ret->not = node;
+		ret->fate = fate;
+		if (fate == SCHEDULER_ALL_GO_ON)
+			ret->any_one = true;
+		else
+			memcpy(ret->vm, vms[vm].name, strlen(vms[vm].name) + 1);
+	}
+	if (ret->any_one || ret->vm[0] == '\0')
+		ret->not = 0;
+	free(nodes);
+	free(vms);
+}
+
+/* What the owner told last about this generation; false: nothing. */
+static bool told_state(struct node *n, const struct store_vm *row, char ret[16])
+{
+	const struct store_vm *own = node_find_vm(n, row->spec.name); /* the caller's may be a copy */
+	const struct leader_vm *v = own ? node_leader_vm(n, own) : NULL;
+
+	if (!v || v->told_by != row->owner || v->told_gen != row->gen)
+		return false;
+	memcpy(ret, v->told, sizeof v->told);
+	return true;
+}
+
+/* Whoever lists the VMs asks for each of them: what the scheduler sees is made once a turn. */
+const struct scheduler_view *node_view_to_explain(struct node *n)
+{
+	struct explaining *x = &n->explaining;
+	struct consensus_view raft;
+
+	if (x->vms)
+		return &x->view;
+	consensus_view(n->config.consensus, &raft);
+	node_view(n, &raft, &x->view, &x->nodes, &x->vms);
+	return &x->view;
+}
+
+void node_explained(struct node *n)
+{
+	free(n->explaining.nodes);
+	free(n->explaining.vms);
+	n->explaining = (struct explaining){0};
+}
+
+bool node_waits_by_rule(struct node *n, const char *vm)
+{
+	const struct store_vm *row = n->rules.is_used ? node_find_vm(n, vm) : NULL;
+	const struct scheduler_view *view = row ? node_view_to_explain(n) : NULL;
+	const struct scheduler_vm *seen = row ? &view->vms[row - n->vms] : NULL;
+
+	return seen && (scheduler_awaited(view, seen) || scheduler_awaits_replica(view, seen) ||
+			(seen->rules.is_preemptible && !seen->owner));
+}
+
+static void explain(struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
+{
+	const struct store_vm *own = node_find_vm(n, row->spec.name);
+
+	if (!node_explain_filling(n, row, ret) && own)
+		scheduler_explain(node_view_to_explain(n), (size_t)(own - n->vms), ret);
+}
+
+/* What a node that does not lead can tell: its own instances for certain, of the others only where they are placed. */
+static void own_state(struct node *n, const struct store_vm *row, char ret_state[16], char ret_reason[REASON_BYTES_MAX])
+{
+	const struct instance *i = node_instance(n, row->spec.name);
+
+	if (row->owner == n->config.self && i && i->gen == row->gen) {
+		node_instance_state(n, i, ret_state);
+		return;
+	}
+	(void)snprintf(ret_state, 16, "%s", row->spec.run ? "running" : "stopping");
+	(void)snprintf(ret_reason, REASON_BYTES_MAX, "last known placement; only the leader has the current state");
+}
+
+static bool could_run_elsewhere(struct node *n, const struct store_vm *own)
+{
+	const struct scheduler_view *view = node_view_to_explain(n);
+
+	return !own->is_export && scheduler_other_could_run(view, &view->vms[own - n->vms]);
+}
+
+/* The owner is silent: its lease is over, and something else is waited for, or that itself. */
+static void explain_silence(struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
+{
+	const struct store_vm *own = node_find_vm(n, row->spec.name);
+	const struct scheduler_devices *devices = own ? &n->vm_devices[own - n->vms] : NULL;
+
+	explain(n, row, ret);
+	if (ret[0])
+		return;
+	if (devices && devices->ties)
+		text_fit(ret, REASON_BYTES_MAX,
+			 "its node is unreachable, and a PCI device prevents automatic failover; if the node is off, "
+			 "run "
+			 "kedge node fence-ack");
+	else if (row->movable)
+		text_fit(ret, REASON_BYTES_MAX, "its node is unreachable; failover starts when the lease expires");
+	else if (own && could_run_elsewhere(n, own))
+		text_fit(ret, REASON_BYTES_MAX,
+			 "its node became unreachable while no other node could run the VM; if the node is off, run "
+			 "kedge node fence-ack");
+	else if (own && n->rules.vms[own - n->vms].own.excluded)
+		text_fit(ret, REASON_BYTES_MAX,
+			 "its node is unreachable, and no other node has its disks and matches its placement");
+	else
+		(void)snprintf(ret, REASON_BYTES_MAX, "its node is unreachable, and no other node has its disks%s",
+			       devices && devices->all ? " and passthrough devices" : "");
+}
+
+/* What its node waits for, then its disks, then what the scheduler sees. */
+static void explain_state(struct node *n, const struct store_vm *row, const char *state, char ret[REASON_BYTES_MAX])
+{
+	bool starting = strcmp(state, "starting") == 0;
+
+	if (starting || strcmp(state, "stopping") == 0)
+		node_wait(n, row->owner, row->spec.name, ret);
+	if (starting && ret[0] == '\0')
+		node_explain_disks(n, row, ret);
+	if (row->spec.run && ret[0] == '\0')
+		explain(n, row, ret);
+}
+
+void node_vm_status(struct node *n, const struct store_vm *row, char ret_state[16], char ret_reason[REASON_BYTES_MAX])
+{
+	ret_reason[0] = '\0';
+	memset(ret_state, 0, 16);
+	if (row->owner == 0) {
+		(void)snprintf(ret_state, 16, "%s", row->spec.run ? "waiting" : "stopped");
+		if (row->spec.run)
+			explain(n, row, ret_reason);
+		return;
+	}
+	if (!n->leader.leading) {
+		own_state(n, row, ret_state, ret_reason);
+		return;
+	}
+	if (row->migration.state == MIGRATION_SWITCHED)
+		(void)snprintf(ret_state, 16, "running");
+	else if (!told_state(n, row, ret_state))
+		(void)snprintf(ret_state, 16, "%s", row->spec.run ? "starting" : "stopping");
+	if (!node_lease_is_fresh(n, row->owner)) {
+		(void)snprintf(ret_state, 16, "waiting");
+		explain_silence(n, row, ret_reason);
+	} else if (strcmp(ret_state, "stopped") == 0) {
+		(void)snprintf(ret_state, 16, "%s", row->spec.run ? "waiting" : "stopping");
+	}
+	if (ret_reason[0] == '\0')
+		explain_state(n, row, ret_state, ret_reason);
+}

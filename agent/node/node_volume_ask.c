@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What a node can say of volumes: who told what of them, and what is wrong in words, with what to do. */
+#include "agent/node/node_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool node_replica_status(const struct node *n, const struct store_volume *v, node_id_t node, struct engine_status *ret)
+{
+	return node_told_find(n, node, v->id, ret);
+}
+
+bool node_volume_status(const struct node *n, const struct store_volume *v, struct engine_status *ret)
+{
+	return node_replica_status(n, v, v->primary, ret);
+}
+
+static unsigned count_in_sync(const struct store_volume *v)
+{
+	unsigned count = 0;
+
+	for (size_t i = 0; i < v->n_members; i++)
+		count += store_replica_is_good(&v->members[i]);
+	return count;
+}
+
+static void describe_filling(const struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
+{
+	char how[REASON_BYTES_MAX];
+
+	if (store_volume_is_restoring(v)) {
+		text_fit(ret, REASON_BYTES_MAX, "waiting for a restore, rollback or standby update (kedge job ls)");
+		return;
+	}
+	node_wait(n, v->primary, v->id, how);
+	(void)snprintf(ret, REASON_BYTES_MAX, "initializing from image '%.40s'%s%.80s", v->image, how[0] ? ": " : "",
+		       how);
+}
+
+bool node_explain_filling(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
+{
+	size_t count;
+	const struct store_volume *v = node_disks(n, row, &count);
+	char how[REASON_BYTES_MAX];
+
+	for (size_t i = 0; i < count; i++) {
+		if (!v[i].filling)
+			continue;
+		describe_filling(n, &v[i], how);
+		(void)snprintf(ret, REASON_BYTES_MAX, "disk '%.40s' is %.100s", v[i].name, how);
+		return true;
+	}
+	return false;
+}
+
+void node_explain_disks(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
+{
+	size_t count;
+	const struct store_volume *v = node_disks(n, row, &count);
+
+	for (size_t i = 0; i < count && ret[0] == '\0'; i++) {
+		struct engine_status s = {0};
+
+		if (node_replica_status(n, &v[i], row->owner, &s) && s.broken)
+			(void)snprintf(ret, REASON_BYTES_MAX, "disk '%.35s': %.105s", v[i].name, s.problem);
+	}
+}
+
+static const char *name_of(const struct node *n, node_id_t node)
+{
+	for (size_t i = 0; i < n->n_nodes; i++)
+		if (n->nodes[i].node == node)
+			return n->nodes[i].name;
+	return "a removed node";
+}
+
+static void describe_growth(const struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
+{
+	for (size_t i = 0; i < v->n_members; i++) {
+		const struct store_replica *r = &v->members[i];
+		struct engine_status s = {0};
+
+		if (!r->in_sync || r->room >= v->grow_to)
+			continue;
+		(void)node_replica_status(n, v, r->node, &s);
+		(void)snprintf(ret, REASON_BYTES_MAX, "growing to %llu MiB: waiting for %.30s%s%.60s",
+			       (unsigned long long)(v->grow_to >> 20), name_of(n, r->node), s.problem[0] ? ": " : "",
+			       s.problem);
+		return;
+	}
+}
+
+/* Were other nodes named for its replicas? */
+static bool is_unwanted(const struct store_volume *v, node_id_t node)
+{
+	for (size_t i = 0; i < REPLICAS_MAX && v->nodes[i]; i++)
+		if (v->nodes[i] == node)
+			return false;
+	return v->nodes[0] != 0;
+}
+
+/* What is given up, or was by FORCE, is none of those that are wanted. */
+static unsigned count_members(const struct store_volume *v)
+{
+	unsigned count = 0;
+
+	for (size_t i = 0; i < v->n_members; i++)
+		count += !v->members[i].leaving && !node_replica_is_kept(&v->members[i]);
+	return count;
+}
+
+/* It was given up, and then all others went silent: its files are still there. */
+static bool is_last(const struct node *n, const struct store_volume *v, const struct store_replica *r)
+{
+	struct engine_status s = {0};
+
+	for (size_t i = 0; i < v->n_members; i++)
+		if (store_replica_is_good(&v->members[i]) && node_lease_is_fresh(n, v->members[i].node))
+			return false;
+	return n->leader.leading && r->leaving && node_lease_is_fresh(n, r->node) &&
+	       node_replica_status(n, v, r->node, &s) && s.incarnation;
+}
+
+/* The commands are whole, or are named where all about them stands. */
+static void describe_kept(const struct node *n, const struct store_volume *v, node_id_t node,
+			  char ret[REASON_BYTES_MAX])
+{
+	int length = snprintf(ret, REASON_BYTES_MAX,
+			      "%s may hold newer data: kedge volume force %s --node %s --accept-data-loss restores "
+			      "it, --node %s erases it",
+			      name_of(n, node), v->name, name_of(n, node), name_of(n, v->primary));
+
+	if (length >= REASON_BYTES_MAX)
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "%.63s may hold newer data; to restore or erase it, see kedge volume force --help",
+			       name_of(n, node));
+}
+
+static void describe_last(const struct node *n, const struct store_volume *v, node_id_t node,
+			  char ret[REASON_BYTES_MAX])
+{
+	int length = snprintf(ret, REASON_BYTES_MAX,
+			      "all other replicas are down, but %s retains a removed one: kedge volume force %s --node "
+			      "%s --accept-data-loss",
+			      name_of(n, node), v->name, name_of(n, node));
+
+	if (length >= REASON_BYTES_MAX)
+		(void)snprintf(
+			ret, REASON_BYTES_MAX,
+			"all other replicas are down, but %.63s retains a removed one; see kedge volume force --help",
+			name_of(n, node));
+}
+
+/* A replica that its node cannot use, or one that waits for a decision. */
+static bool describe_member(const struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
+{
+	for (size_t i = 0; i < v->n_members; i++) {
+		node_id_t node = v->members[i].node;
+		struct engine_status s = {0};
+
+		if (node_replica_is_kept(&v->members[i])) {
+			describe_kept(n, v, node, ret);
+			return true;
+		}
+		if (is_last(n, v, &v->members[i])) {
+			describe_last(n, v, node, ret);
+			return true;
+		}
+		if (!v->members[i].leaving && node_replica_status(n, v, node, &s) && s.broken) {
+			(void)snprintf(ret, REASON_BYTES_MAX, "%.30s cannot use its replica: %.100s", name_of(n, node),
+				       s.problem);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Of one that should be whole. */
+static void describe_replicas(const struct node *n, const struct store_volume *v, const struct engine_status *s,
+			      char ret[REASON_BYTES_MAX])
+{
+	unsigned in_sync = count_in_sync(v), members = count_members(v);
+
+	if (members < v->replicas)
+		(void)snprintf(ret, REASON_BYTES_MAX, "%u of %u replicas: no other node is available", members,
+			       v->replicas);
+	else if (in_sync < v->replicas)
+		(void)snprintf(ret, REASON_BYTES_MAX, "%u of %u replicas are in sync%s", in_sync, v->replicas,
+			       s->need ? "; resync in progress" : "");
+	else if (v->grow_to)
+		describe_growth(n, v, ret);
+	else if (members > v->replicas && is_unwanted(v, v->primary))
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "the replica on %.40s is removed once it is no longer the primary; %s",
+			       name_of(n, v->primary),
+			       v->vm[0] && strncmp(v->vm, STORE_EXPORT, strlen(STORE_EXPORT)) != 0
+				       ? "restart the VM to move it"
+				       : "export it on another node to move it");
+}
+
+void node_volume_problem(struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
+{
+	struct engine_status s = {0};
+
+	ret[0] = '\0';
+	if (v->filling)
+		describe_filling(n, v, ret);
+	else if (v->deleting)
+		(void)snprintf(ret, REASON_BYTES_MAX, "being deleted: waiting for all nodes to erase its files");
+	else if (v->n_members == 0)
+		(void)snprintf(ret, REASON_BYTES_MAX, "every replica was lost with its node; delete the volume");
+	else if (v->primary == 0)
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "every in-sync replica was lost; to use an outdated one, see kedge volume force --help");
+	else if (describe_member(n, v, ret))
+		return;
+	else if (count_in_sync(v) == 0)
+		(void)snprintf(ret, REASON_BYTES_MAX, "no replica is in sync: all lost power; waiting for their nodes");
+	else if (node_volume_status(n, v, &s) && s.problem[0])
+		(void)snprintf(ret, REASON_BYTES_MAX, "%.150s", s.problem);
+	else
+		describe_replicas(n, v, &s, ret);
+}
+
+/* Disks are sparse, and none shall find its room taken. A node of an older release tells only what is free now. */
+uint64_t node_unpromised(const struct leader_node *l)
+{
+	uint64_t room = l->info.disk_room / 100 * l->info.overcommit;
+
+	if (l->info.disk_room == 0)
+		return l->info.disk_free;
+	return room > l->promised ? room - l->promised : 0;
+}
+
+/* ---- the disks of a VM ---- */
+
+const struct store_volume *node_detaching(const struct node *n, const struct store_vm *row, size_t *ret_n)
+{
+	const struct store_vm *own = node_find_vm(n, row->spec.name);
+	size_t count;
+	const struct store_volume *v = node_disks(n, row, &count);
+
+	*ret_n = own ? n->disks[own - n->vms].n - count : 0;
+	return own ? v + count : NULL;
+}
+
+/* Where @v is in sync: 1 << (node - 1) each. */
+static uint64_t places_of(const struct store_volume *v)
+{
+	uint64_t places = 0;
+
+	for (size_t i = 0; i < v->n_members; i++)
+		if (store_replica_is_good(&v->members[i]))
+			places |= 1ULL << (v->members[i].node - 1);
+	return places;
+}
+
+void node_disks_apart(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX])
+{
+	uint64_t all = UINT64_MAX, own = row->owner ? 1ULL << (row->owner - 1) : 0;
+	const struct store_volume *apart = NULL, *v;
+	size_t count;
+
+	ret[0] = '\0';
+	v = node_disks(n, row, &count);
+	for (size_t i = 0; i < count; i++) {
+		uint64_t places = places_of(&v[i]);
+
+		if (v[i].filling || v[i].replicas < 2 || !(places & ~own))
+			return; /* one is wanted, or left: that is said of the volume */
+		if (!apart && !(all & places & ~own))
+			apart = &v[i];
+		all &= places;
+	}
+	if (apart)
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "no other node has all its disks: '%.50s' is on different nodes; set the same nodes for "
+			       "every disk",
+			       apart->name);
+}

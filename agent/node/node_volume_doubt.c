@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Replicas that are good according to the store, but must not become the primary until their engine confirms it. */
+#include "agent/node/node_internal.h"
+
+/* Its node may have returned with other files. A takeover would put the absent primary out of sync, which may have the
+ * only data (P6). */
+static void doubt_unopened(struct scheduler_disk *d)
+{
+	for (size_t i = 0; i < d->n_replicas; i++)
+		d->replicas[i].broken |= d->replicas[i].closed && d->replicas[i].node != d->primary;
+}
+
+/* Its engine has it open in the incarnation that the store knows. Old engines report no incarnation. */
+static bool is_confirmed(const struct node *n, const struct store_volume *v, const struct scheduler_replica *r)
+{
+	struct engine_status s = {0};
+
+	(void)node_told_find(n, r->node, v->id, &s);
+	return !r->closed && (!s.incarnation || s.incarnation == store_volume_on(v, r->node)->incarnation);
+}
+
+/* V36: a replica whose REPORT of a power loss is still in flight must not take over. The cold start that follows would
+ * keep the old primary, and an ordinary power cut would need an administrator. The primary's REPORT can be late too. */
+static void doubt_unreported(const struct node *n, const struct store_volume *v, struct scheduler_disk *d)
+{
+	for (const struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
+		if (r->node == v->primary && r->good && node_lease_is_fresh(n, r->node) && is_confirmed(n, v, r))
+			return;
+	for (struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
+		if (r->node != v->primary && r->good && node_lease_is_fresh(n, r->node))
+			r->broken |= !is_confirmed(n, v, r);
+}
+
+void node_doubt_replicas(const struct node *n, const struct store_volume *v, struct scheduler_disk *d)
+{
+	if (!node_lease_is_fresh(n, d->primary))
+		doubt_unopened(d);
+	if (store_level(n->config.store) >= FEATURE_KEPT_REPLICAS)
+		doubt_unreported(n, v, d);
+}

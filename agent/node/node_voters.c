@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Replaces a voter that is dead or leaving by a standby (docs/MEMBERS.md, M23). The standby is promoted first, and the
+ * surplus voter is demoted afterwards; any leader can continue from either step. */
+#include "agent/node/node_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define VOTER_DEAD_AFTER (30 * USEC_PER_SEC)
+
+static usec_t now_of(const struct node *n)
+{
+	return n->env.now(n->env.ctx);
+}
+
+void node_members_refresh(struct node *n)
+{
+	for (size_t i = 0; i < n->n_nodes; i++) {
+		struct leader_node *l = &n->leader_nodes[n->nodes[i].node];
+
+		if (l->number && l->number != n->nodes[i].number) { /* the ID was reused */
+			l->info_at = l->silent_since = 0;
+			l->flaps.count = 0;
+		}
+		l->number = n->nodes[i].number;
+	}
+}
+
+static const struct store_node *row_of(const struct node *n, node_id_t node)
+{
+	for (size_t i = 0; i < n->n_nodes; i++)
+		if (n->nodes[i].node == node)
+			return &n->nodes[i];
+	return NULL;
+}
+
+static bool is_linked(const struct node *n, node_id_t node)
+{
+	return node == n->config.self || n->env.is_up(n->env.ctx, node);
+}
+
+static bool may_vote(void *ctx, node_id_t node)
+{
+	const struct store_node *row = row_of(ctx, node);
+
+	return row && !row->leaving && is_linked(ctx, node);
+}
+
+static bool is_dead(struct node *n, node_id_t node)
+{
+	struct node_peer_status status;
+
+	node_peer_status(n, node, &status);
+	return !is_linked(n, node) && status.silent >= VOTER_DEAD_AFTER;
+}
+
+/* A leaving node keeps its vote until it has been drained, which is the last step of its removal. */
+static bool has_left(const struct node *n, const struct store_node *row)
+{
+	return row->leaving && n->leader_nodes[row->node].info.draining &&
+	       store_vms_on(n->config.store, row->node) == 0;
+}
+
+struct voters {
+	unsigned count, linked;
+	const struct store_node *outgoing; /* is dead or has left */
+	const struct store_node *spare;    /* the best one to demote if none is outgoing */
+	const struct store_node *standby;  /* could vote */
+};
+
+static void count_voter(struct node *n, const struct store_node *row, struct voters *v)
+{
+	bool stays = may_vote(n, row->node);
+
+	v->count++;
+	v->linked += is_linked(n, row->node);
+	if (has_left(n, row) || (!v->outgoing && is_dead(n, row->node)))
+		v->outgoing = row;
+	if (row->node != n->config.self && (!v->spare || !stays))
+		v->spare = row;
+}
+
+static struct voters survey(struct node *n, const struct consensus_view *raft)
+{
+	struct voters v = {0};
+
+	for (size_t i = 0; i < raft->n_members; i++) {
+		const struct store_node *row = row_of(n, raft->members[i].node);
+
+		if (row && raft->members[i].role == CONSENSUS_VOTER)
+			count_voter(n, row, &v);
+		else if (row && raft->members[i].role == CONSENSUS_STANDBY && !v.standby && may_vote(n, row->node))
+			v.standby = row;
+	}
+	return v;
+}
+
+static void logged_cb(void *ctx, int status, const struct store_result *result)
+{
+	(void)ctx;
+	(void)status;
+	(void)result;
+}
+
+static void log_demotion(struct node *n, const struct store_node *row)
+{
+	struct command_head head = {
+		.level = FEATURE_NODE_HEALTH, .wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 1};
+	struct command_node_event event;
+	struct buf entry = {0};
+
+	memcpy(event.name, row->name, sizeof event.name);
+	(void)snprintf(event.text, sizeof event.text, "is no longer a voter%s",
+		       row->leaving ? "" : "; a standby took its place");
+	command_begin(&head, &entry);
+	message_encode(&command_node_event_type, &event, &entry);
+	(void)!consensus_propose(n->config.consensus, entry.data, entry.len, logged_cb, NULL);
+	buf_free(&entry);
+}
+
+/* The remaining voters must have a majority that is up. */
+static bool demote(struct node *n, const struct voters *v, const struct store_node *row)
+{
+	if (v->linked - is_linked(n, row->node) <= (v->count - 1) / 2 ||
+	    !consensus_set_voter(n->config.consensus, row->node, false))
+		return false;
+	log_demotion(n, row);
+	return true;
+}
+
+static bool replace_voter(struct node *n, const struct consensus_view *raft)
+{
+	struct voters v = survey(n, raft);
+
+	if (v.outgoing && v.outgoing->node == n->config.self)
+		return false; /* its drain passes the leadership on */
+	if (v.count > n->config.voters_max)
+		return v.spare && demote(n, &v, v.outgoing ? v.outgoing : v.spare);
+	if (v.outgoing && v.standby)
+		return consensus_set_voter(n->config.consensus, v.standby->node, true);
+	return v.outgoing && v.outgoing->leaving && demote(n, &v, v.outgoing);
+}
+
+void node_members_step(struct node *n, const struct consensus_view *raft)
+{
+	if (consensus_members_step(n->config.consensus, n->nodes, n->n_nodes, n->node_max, n->config.voters_max,
+				   may_vote, n)) {
+		n->members_calm_since = 0;
+		return;
+	}
+	if (n->members_calm_since < n->leader.since)
+		n->members_calm_since = now_of(n);
+	/* L9 relies on majorities that intersect, so no lease may span two changes. */
+	if (now_of(n) < n->members_calm_since + n->config.timing->takeover ||
+	    store_level(n->config.store) < FEATURE_MEMBERS)
+		return;
+	if (replace_voter(n, raft))
+		n->members_calm_since = 0;
+}

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The leader's decisions during a rolling reboot: what stands against it, and when the next step may begin. */
+#include "agent/power/internal.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PATIENCE (60 * USEC_PER_SEC) /* a problem that lasts so long ends the reboot */
+
+/* ---- problems ---- */
+
+static void add_problem(struct power_problems *l, const char *fmt, ...) KEDGE_PRINTF(2, 3);
+
+static void add_problem(struct power_problems *l, const char *fmt, ...)
+{
+	char all[3 * REASON_BYTES_MAX], text[REASON_BYTES_MAX];
+	va_list ap;
+
+	va_start(ap, fmt);
+	(void)vsnprintf(all, sizeof all, fmt, ap);
+	va_end(ap);
+	text_fit(text, sizeof text, all);
+	for (size_t i = 0; i < l->n && i < POWER_PROBLEMS_MAX; i++)
+		if (strcmp(l->texts[i], text) == 0)
+			return;
+	if (l->n < POWER_PROBLEMS_MAX)
+		memcpy(l->texts[l->n], text, sizeof text);
+	l->n++;
+}
+
+static void check_node(const struct power_node *n, struct power_problems *l)
+{
+	if (n->is_witness)
+		add_problem(l, "%s is a witness; reboot it with systemctl reboot", n->name);
+	else if (!n->is_up)
+		add_problem(l, "node %s is not up", n->name);
+	else if (!n->can_power)
+		add_problem(
+			l, "node %s cannot reboot itself: kedge-power.socket of the kedge package is not running there",
+			n->name);
+}
+
+static void check_others(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
+{
+	struct consensus_view raft;
+	size_t voters = 0, left = 0;
+
+	consensus_view(p->config.consensus, &raft);
+	for (size_t i = 0; i < raft.n_members; i++) {
+		node_id_t member = raft.members[i].node;
+
+		if (raft.members[i].role != CONSENSUS_VOTER)
+			continue;
+		voters++;
+		left += member != node && view->nodes[member].is_up;
+	}
+	if (left <= voters / 2)
+		add_problem(l, "the cluster has no quorum while %s reboots", view->nodes[node].name);
+	for (node_id_t i = 1; i <= NODES_MAX; i++)
+		if (i != node && view->nodes[i].exists && !view->nodes[i].is_up)
+			add_problem(l, "node %s is not up", view->nodes[i].name);
+	if (p->config.would_stay_locked(p->config.ctx, node))
+		add_problem(l, "node %s would stay locked (kedge encryption status)", view->nodes[node].name);
+}
+
+struct blockers {
+	struct power *power;
+	struct power_problems *problems;
+	const char *node;
+	bool is_named[VMS_MAX]; /* in the order of node_vms() */
+};
+
+static void blocker_cb(void *ctx, const char *vm, const char *reason)
+{
+	struct blockers *b = ctx;
+	size_t n;
+
+	b->is_named[node_find_vm(b->power->config.node, vm) - node_vms(b->power->config.node, &n)] = true;
+	add_problem(b->problems, "vm %s would be down while %s reboots: %s", vm, b->node, reason);
+}
+
+static void check_guests(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
+{
+	struct blockers b = {.power = p, .problems = l, .node = view->nodes[node].name};
+
+	node_drain_blockers(p->config.node, node, blocker_cb, &b);
+	for (size_t i = 0; i < view->n_vms; i++) {
+		const struct store_vm *vm = &view->vms[i];
+		char reason[ANSWER_BYTES_MAX];
+
+		if (vm->owner != node || !vm->spec.run || b.is_named[i])
+			continue;
+		if (vm->is_export)
+			add_problem(l, "the export of volume %s would be down while %s reboots",
+				    vm->spec.name + strlen(STORE_EXPORT), b.node);
+		else if (!p->config.can_migrate(p->config.ctx, vm, reason))
+			add_problem(l, "vm %s would be restarted: %s", vm->spec.name, reason);
+	}
+}
+
+/* After a quick reboot, the row calls a replica good until its node has reported the new incarnation. */
+static bool is_in_sync(struct power *p, const struct store_volume *v, const struct store_replica *r)
+{
+	struct engine_status s;
+
+	return store_replica_is_good(r) && node_replica_status(p->config.node, v, r->node, &s) &&
+	       s.incarnation == r->incarnation;
+}
+
+/* Replicas on nodes that are not up are left to check_others(). */
+static void check_volumes(struct power *p, const struct power_view *view, struct power_problems *l)
+{
+	size_t n;
+	const struct store_volume *v = node_volumes(p->config.node, &n);
+
+	for (const struct store_volume *end = v + n; v < end && l->n < POWER_PROBLEMS_MAX; v++) {
+		if (v->deleting || !view->nodes[v->primary].is_up)
+			continue;
+		if (v->filling)
+			add_problem(l, "volume %s is %s", v->name,
+				    store_volume_is_restoring(v) ? "being restored" : "initializing from its image");
+		for (const struct store_replica *r = v->members; r < v->members + v->n_members && !v->filling; r++)
+			if (!r->leaving && !store_replica_is_kept(r) && view->nodes[r->node].is_up &&
+			    !is_in_sync(p, v, r))
+				add_problem(l, "volume %s is not in sync on %s", v->name, view->nodes[r->node].name);
+	}
+}
+
+void power_reboot_check(struct power *p, uint64_t nodes, struct power_problems *ret)
+{
+	struct power_view view;
+
+	power_view(p, &view);
+	for (node_id_t i = 1; i <= NODES_MAX; i++)
+		if (nodes & power_node_bit(i))
+			check_node(&view.nodes[i], ret);
+	ret->is_fatal = ret->n > 0;
+	if (ret->is_fatal)
+		return;
+	for (node_id_t i = 1; i <= NODES_MAX; i++)
+		if (nodes & power_node_bit(i)) {
+			check_others(p, &view, i, ret);
+			check_guests(p, &view, i, ret);
+		}
+	check_volumes(p, &view, ret);
+}
+
+/* ---- steps ---- */
+
+/* The leader goes last, so that leadership changes once. False: no node is left. */
+static bool take_next(const struct power *p, const struct power_view *view, struct store_power *r)
+{
+	node_id_t next = 0;
+
+	for (node_id_t i = 1; i <= NODES_MAX; i++) {
+		if (!view->nodes[i].exists)
+			r->pending &= ~power_node_bit(i);
+		if ((r->pending & power_node_bit(i)) && (next == 0 || next == p->config.self))
+			next = i;
+	}
+	if (next == 0)
+		return false;
+	r->state = POWER_CHECKING;
+	r->node = next;
+	r->pending &= ~power_node_bit(next);
+	r->due = view->wall + r->duration;
+	memset(r->boots, 0, sizeof r->boots);
+	return true;
+}
+
+void power_reboot_begin(struct power *p, uint64_t nodes, usec_t duration, bool force, struct power_change *c)
+{
+	struct power_view view;
+
+	power_view(p, &view);
+	c->record = (struct store_power){.revision = c->record.revision,
+					 .is_reboot = true,
+					 .force = force,
+					 .pending = nodes,
+					 .began = view.wall,
+					 .duration = duration};
+	CHECK(take_next(p, &view, &c->record));
+}
+
+/* A guest that has ended and found no other node keeps its owner. */
+static void check_drained(struct power *p, const struct power_view *view, const struct store_power *r,
+			  struct power_problems *problems, struct power_problems *waits)
+{
+	char state[16], reason[ANSWER_BYTES_MAX];
+
+	if (!view->nodes[r->node].is_draining)
+		add_problem(waits, "the drain has not begun");
+	for (size_t i = 0; i < view->n_vms; i++) {
+		const struct store_vm *vm = &view->vms[i];
+		const struct store_migration *m = &vm->migration;
+
+		if (migration_is_active(m) && m->source == r->node) {
+			add_problem(waits, "vm %s is migrating", vm->spec.name);
+			continue;
+		}
+		if (vm->owner != r->node || vm->is_export)
+			continue;
+		node_vm_status(p->config.node, vm, state, reason);
+		if (strcmp(state, "waiting") == 0)
+			continue;
+		if (r->force || strcmp(state, "running") != 0)
+			add_problem(waits, "vm %s is still there", vm->spec.name);
+		else if (!p->config.can_migrate(p->config.ctx, vm, reason))
+			add_problem(problems, "vm %s cannot migrate: %s", vm->spec.name, reason);
+		else
+			add_problem(problems, "vm %s has not migrated%s%s", vm->spec.name,
+				    m->state == MIGRATION_FAILED ? ": " : " yet",
+				    m->state == MIGRATION_FAILED ? m->reason : "");
+	}
+}
+
+/* @problems end the reboot if they last; @waits only at the deadline. */
+static void examine(struct power *p, const struct power_view *view, const struct store_power *r,
+		    struct power_problems *problems, struct power_problems *waits)
+{
+	const struct power_node *n = &view->nodes[r->node];
+
+	if (r->state == POWER_REBOOTING) {
+		if (!n->is_up || n->boot == r->boots[r->node])
+			add_problem(waits, n->is_up ? "it has not gone down" : "it is not back");
+		return;
+	}
+	check_node(n, problems);
+	if (r->state != POWER_SYNCING && !r->force)
+		check_others(p, view, r->node, problems);
+	if (r->state == POWER_CHECKING && !r->force)
+		check_guests(p, view, r->node, problems);
+	if (r->state == POWER_DRAINING)
+		check_drained(p, view, r, problems, waits);
+	if (r->state == POWER_SYNCING && !n->is_ready)
+		add_problem(waits, "its hypervisor or volume engine is not ready");
+	check_volumes(p, view, waits);
+}
+
+static void advance(const struct power *p, const struct power_view *view, struct power_change *c)
+{
+	struct store_power *r = &c->record;
+	const struct power_node *n = &view->nodes[r->node];
+
+	if (r->state == POWER_CHECKING) {
+		r->state = POWER_DRAINING;
+		r->boots[r->node] = n->boot;
+		power_event(c, n->name, "draining for a reboot");
+	} else if (r->state == POWER_DRAINING) {
+		r->state = POWER_REBOOTING;
+		power_event(c, n->name, "rebooting");
+	} else if (r->state == POWER_REBOOTING) {
+		r->state = POWER_SYNCING;
+		power_event(c, n->name, "has rebooted");
+	} else if (!take_next(p, view, r)) {
+		power_end(c, POWER_DONE, "reboot complete: every node is back and its replicas are in sync");
+	}
+}
+
+/* NULL: it is as expected. */
+static const char *find_upset(const struct power_node *n, const struct store_power *r)
+{
+	if (!n->exists)
+		return "it was removed from the cluster";
+	if (r->state == POWER_DRAINING && n->is_up && n->boot != r->boots[r->node])
+		return "it restarted while it was being drained";
+	return NULL;
+}
+
+bool power_reboot_decide(struct power *p, const struct power_view *view, struct power_change *c)
+{
+	const struct power_node *n = &view->nodes[c->record.node];
+	const char *upset = find_upset(n, &c->record);
+	struct power_problems problems = {0}, waits = {0};
+	usec_t now = clock_boottime();
+
+	if (upset) {
+		power_end(c, POWER_FAILED, "reboot stopped at %s: %s", n->exists ? n->name : "a node", upset);
+		return true;
+	}
+	examine(p, view, &c->record, &problems, &waits);
+	if (problems.n == 0 && waits.n == 0) {
+		advance(p, view, c);
+		return true;
+	}
+	memcpy(p->waiting, problems.n ? problems.texts[0] : waits.texts[0], sizeof p->waiting);
+	/* A volume that resyncs also keeps its VM from moving. */
+	if (problems.n == 0 || (waits.n > 0 && c->record.state == POWER_CHECKING && n->is_up))
+		p->problem_since = 0;
+	else if (p->problem_since == 0)
+		p->problem_since = now;
+	if (p->problem_since && now - p->problem_since >= PATIENCE)
+		power_end(c, POWER_FAILED, "reboot stopped at %s: %s", n->name, p->waiting);
+	else if (view->elapsed >= c->record.duration)
+		power_end(c, POWER_FAILED, "reboot timed out at %s: %s", n->name, p->waiting);
+	return c->record.state == POWER_FAILED;
+}

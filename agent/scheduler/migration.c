@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The target of a live migration. Other migrations reserve room here, but never against a failover. */
+#include "agent/scheduler/internal.h"
+
+static const struct scheduler_node *find_node(const struct scheduler_view *v, node_id_t node)
+{
+	for (size_t i = 0; i < v->n_nodes; i++)
+		if (v->nodes[i].node == node)
+			return &v->nodes[i];
+	return NULL;
+}
+
+static const struct scheduler_replica *find_replica(const struct scheduler_disk *d, node_id_t node)
+{
+	for (size_t i = 0; i < d->n_replicas; i++)
+		if (d->replicas[i].node == node)
+			return &d->replicas[i];
+	return NULL;
+}
+
+bool scheduler_has_disks(const struct scheduler_vm *vm, node_id_t node)
+{
+	for (size_t i = 0; i < vm->n_disks; i++)
+		if (vm->disks[i].filling || scheduler_lead(&vm->disks[i], node) != MEMBER_TAKEOVER)
+			return false;
+	return true;
+}
+
+/* The memory that would be left on @node with @vm; negative: it does not fit. */
+static int64_t room_left(const struct scheduler_view *v, const struct scheduler_vm *vm,
+			 const struct scheduler_node *node)
+{
+	uint64_t memory = 0, vcpus = 0;
+	size_t guests = 0;
+
+	for (const struct scheduler_vm *other = v->vms; other < v->vms + v->n_vms; other++) {
+		if (other->is_export || (other != vm && other->owner != node->node && other->target != node->node))
+			continue;
+		memory += other->memory_bytes + other->excess_memory_bytes;
+		vcpus += other->vcpus + other->excess_vcpus;
+		guests++;
+	}
+	if (guests > v->guests_max || vcpus > (uint64_t)node->cpus * SCHEDULER_VCPUS_PER_CPU)
+		return -1;
+	return (int64_t)(node->memory_bytes / 100 * SCHEDULER_MEMORY_PERCENT) - (int64_t)memory;
+}
+
+static const char *disk_refusal(const struct scheduler_vm *vm, const struct scheduler_node *node)
+{
+	uint64_t missing = 0;
+
+	for (size_t i = 0; i < vm->n_disks; i++) {
+		const struct scheduler_replica *r = find_replica(&vm->disks[i], node->node);
+
+		if (r && r->kept)
+			return "has a retained replica of one of its disks (see kedge volume ls)";
+		missing += r ? 0 : vm->disks[i].size;
+	}
+	if (vm->n_disks && !node->has_engine)
+		return "has no working volume engine";
+	return missing > node->disk_free ? "has too little disk space for the replicas" : NULL;
+}
+
+static const char *cpu_refusal(const struct scheduler_node *source, const struct scheduler_node *target,
+			       bool is_baseline)
+{
+	if (source->host == SCHEDULER_VOTE_ONLY) /* no report yet; the target compares the real CPUs in any case */
+		return NULL;
+	if (source->host != target->host)
+		return "uses another accelerator (KVM or emulation)";
+	if (source->host == SCHEDULER_KVM && source->cpu_model >> 32 != target->cpu_model >> 32)
+		return "has a CPU of another vendor";
+	if (!is_baseline && source->host == SCHEDULER_KVM && source->cpu_model != target->cpu_model)
+		return "has another CPU model; set cpu: baseline and restart the VM";
+	return NULL;
+}
+
+static const char *rule_refusal(const struct scheduler_view *v, const struct scheduler_vm *vm, node_id_t to)
+{
+	struct layout l;
+	struct choice c;
+
+	layout_init(v, &l);
+	rules_choice(&l, vm, FOR_MIGRATION, &c);
+	return scheduler_obstacle_text(rules_obstacle(&c, vm, to));
+}
+
+const char *scheduler_migration_refusal(const struct scheduler_view *v, const struct scheduler_migration *m,
+					node_id_t to)
+{
+	const struct scheduler_vm *vm = &v->vms[m->vm];
+	const struct scheduler_node *source = find_node(v, vm->owner), *target = find_node(v, to);
+	const char *refusal;
+
+	if (!target || !target->is_up)
+		return "is down";
+	if (to == vm->owner)
+		return "already runs it";
+	if (target->is_draining)
+		return "is drained";
+	if (!target->can_run)
+		return "cannot run VMs";
+	refusal = rule_refusal(v, vm, to);
+	if (refusal)
+		return refusal;
+	if (vm->networks & target->lacks)
+		return "lacks one of its networks (see kedge status)";
+	if (room_left(v, vm, target) < 0)
+		return "has too little free memory or too few vCPUs";
+	if (m->needs_replicas && !scheduler_has_disks(vm, to))
+		return "has no in-sync replica of its disks";
+	refusal = source && !m->has_begun ? cpu_refusal(source, target, m->is_baseline) : NULL;
+	return refusal ? refusal : disk_refusal(vm, target);
+}
+
+/* Higher is better. */
+static uint64_t rank_of(const struct scheduler_vm *vm, const struct scheduler_migration *m, const struct choice *c,
+			node_set_t for_group, const struct scheduler_node *node)
+{
+	uint64_t rank = 16U * !(vm->networks & (node->doubts | node->unplugged)) +
+			8U * !(vm->n_disks && node->unsound) + 4U * ((for_group & node_set_of(node->node)) != 0) +
+			2U * scheduler_has_disks(vm, node->node) + (node->node != m->failed_on);
+
+	return rank << 32 | (UINT32_MAX - rules_penalty(c, vm, node));
+}
+
+node_id_t scheduler_migration_target(const struct scheduler_view *v, const struct scheduler_migration *m)
+{
+	const struct scheduler_vm *vm = &v->vms[m->vm];
+	const struct scheduler_node *best = NULL;
+	uint64_t highest = 0;
+	node_set_t for_group;
+	struct layout l;
+	struct choice c;
+
+	layout_init(v, &l);
+	rules_choice(&l, vm, FOR_MIGRATION, &c);
+	for_group = rules_group_nodes(&l, &c, vm);
+	for (const struct scheduler_node *node = v->nodes; node < v->nodes + v->n_nodes; node++) {
+		uint64_t rank = rank_of(vm, m, &c, for_group, node);
+
+		if (scheduler_migration_refusal(v, m, node->node))
+			continue;
+		if (!best || rank > highest || (rank == highest && room_left(v, vm, node) > room_left(v, vm, best))) {
+			best = node;
+			highest = rank;
+		}
+	}
+	return best ? best->node : 0;
+}
+
+void scheduler_want_replicas(struct scheduler_disk *disks, size_t n, node_id_t node)
+{
+	_Static_assert(REPLICAS_MAX < SCHEDULER_REPLICAS_MAX, "one more node can always be named");
+	for (struct scheduler_disk *d = disks; d < disks + n; d++) {
+		size_t named = 0;
+
+		while (named < REPLICAS_MAX && d->nodes[named])
+			named++;
+		if (!scheduler_is_named(d, node))
+			d->nodes[named] = node;
+	}
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The order of VMs: sorting, and start dependencies. */
+#include "agent/scheduler/internal.h"
+
+#include <stdlib.h>
+
+_Static_assert(VMS_MAX <= UINT16_MAX, "an index has 16 bits");
+
+void order_add(struct vm_order *o, size_t vm, uint64_t key)
+{
+	o->entries[o->n++] = key << 16 | vm;
+}
+
+static int compare(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+	return (x > y) - (x < y);
+}
+
+void order_sort(struct vm_order *o)
+{
+	qsort(o->entries, o->n, sizeof *o->entries, compare);
+}
+
+size_t order_at(const struct vm_order *o, size_t i)
+{
+	return o->entries[i] & UINT16_MAX;
+}
+
+/* The timeout preserves P6 when a dependency cannot start. */
+const struct scheduler_vm *scheduler_awaited(const struct scheduler_view *view, const struct scheduler_vm *vm)
+{
+	if (vm->out == SCHEDULER_LAPSED || !vm->waiting_since ||
+	    view->now >= vm->waiting_since + vm->rules.after_timeout)
+		return NULL;
+	for (size_t i = 0; i < vm->rules.n_after; i++) {
+		const struct scheduler_vm *first = &view->vms[vm->rules.after[i]];
+
+		if (first->run && (!first->running_since || view->now < first->running_since + vm->rules.after_delay))
+			return first;
+	}
+	return NULL;
+}

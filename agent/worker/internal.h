@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the files of kedge-worker share. The error -EINVAL is permanent; any other is worth another attempt. */
+#ifndef KEDGE_WORKER_INTERNAL_H
+#define KEDGE_WORKER_INTERNAL_H
+
+#include "agent/worker/worker.h"
+
+struct worker {
+	struct worker_request request;
+	struct buf ca; /* the content of settings.ca_file */
+};
+
+/* main.c: rate-limited. It also tells kedged that the worker is alive. */
+void worker_progress(uint64_t done, uint64_t total);
+
+/* http.c: pass each byte of @url from the request's offset to @sink once, resuming broken transfers. The caller must
+ * verify the content, which may change between requests. */
+typedef int (*http_sink)(void *ctx, const void *p, size_t n, struct err *e);
+int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e) KEDGE_MUST_CHECK;
+
+#define HTTP_RESPONSE_BYTES_MAX (64u << 10)
+
+struct http_post {
+	const char *url;
+	const char *const *headers; /* "Name: value" each, then NULL; may be NULL */
+	const void *body;
+	size_t body_bytes;
+	const char *ca;              /* PEM that is trusted in addition; NULL or "": none */
+	const char *ca_setting;      /* where the user sets @ca, for errors; NULL: [jobs] ca-file */
+	const char *user, *password; /* for basic authentication; NULL: none */
+	struct buf *response; /* receives the body, also of an error, up to HTTP_RESPONSE_BYTES_MAX; may be NULL */
+	bool is_get;          /* send a GET without a body instead */
+	long seconds;         /* the time limit; 0: 30 s */
+	long status;          /* set by the call; 0: there was no response */
+};
+
+/* http.c: one request. It succeeds with a 2xx status. Redirects are errors, because they would
+ * carry credentials to another server. */
+int http_post(const struct worker *w, struct http_post *post, struct err *e) KEDGE_MUST_CHECK;
+
+/* notify.c */
+int webhook_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+int mail_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+/* syslog.c */
+int syslog_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+/* ldap.c */
+int ldap_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+/* oidc.c */
+int oidc_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+/* acme.c */
+int acme_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+/* download.c */
+int download_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+int decompress_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
+
+#endif

@@ -1,9 +1,0 @@
-/* SPDX-License-Identifier: Apache-2.0
- * Server operations for the price list. */
-#include "api/kinds.h"
-
-const struct kind_ops price_list_ops = {
-	.kind = &price_list_kind,
-	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
-	.limit = 1,
-};

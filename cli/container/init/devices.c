@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Loads the drivers, and finds devices by what sysfs says about them. */
+#include "cli/container/init/init.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define DISK_WAIT_MS 10000
+#define POLL_MS      10
+
+/* The names of the modules sort in the order of their dependencies. */
+static void load_modules(void)
+{
+	glob_t found = {0};
+
+	(void)glob("/modules/*", 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		int fd = open(found.gl_pathv[i], O_RDONLY | O_CLOEXEC);
+
+		if (fd < 0 || (syscall(SYS_finit_module, fd, "", 0) < 0 && errno != EEXIST && errno != ENODEV))
+			fail("load %s", found.gl_pathv[i]);
+		(void)close(fd);
+		(void)unlink(found.gl_pathv[i]);
+	}
+	globfree(&found);
+}
+
+void devices_begin(void)
+{
+	if (mount("proc", "/proc", "proc", 0, NULL) < 0 || mount("sysfs", "/sys", "sysfs", 0, NULL) < 0 ||
+	    mount("devtmpfs", "/dev", "devtmpfs", 0, NULL) < 0)
+		fail("mount /proc, /sys and /dev");
+	load_modules();
+}
+
+static bool file_says(const char *path, const char *wanted)
+{
+	FILE *f = fopen(path, "re");
+	char line[128] = "";
+
+	if (!f)
+		return false;
+	if (!fgets(line, sizeof line, f))
+		line[0] = '\0';
+	(void)fclose(f);
+	line[strcspn(line, "\n")] = '\0';
+	return strcasecmp(line, wanted) == 0;
+}
+
+/* The name of the entry of @directory whose file @attribute holds @wanted, or NULL. */
+static char *find(const char *directory, const char *attribute, const char *wanted)
+{
+	glob_t found = {0};
+	char *name = NULL;
+
+	(void)glob(text("%s/*/%s", directory, attribute), 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc && !name; i++) {
+		const char *entry = found.gl_pathv[i] + strlen(directory) + 1;
+
+		if (file_says(found.gl_pathv[i], wanted))
+			name = text("%.*s", (int)strcspn(entry, "/"), entry);
+	}
+	globfree(&found);
+	return name;
+}
+
+char *devices_find_disk(const char *serial)
+{
+	for (unsigned waited = 0; waited < DISK_WAIT_MS; waited += POLL_MS) {
+		const char *name = find("/sys/block", "serial", serial);
+
+		if (name)
+			return text("/dev/%s", name);
+		(void)usleep(POLL_MS * 1000);
+	}
+	errno = 0;
+	fail("the VM has no disk '%s'", serial);
+}
+
+char *devices_find_nic(const char *mac)
+{
+	return find("/sys/class/net", "address", mac);
+}
+
+int devices_open_button(void)
+{
+	const char *name = find("/sys/class/input", "device/name", "Power Button");
+
+	return name ? open(text("/dev/input/%s", name), O_RDONLY | O_CLOEXEC) : -1;
+}

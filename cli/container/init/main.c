@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Prepares the container, waits for its program or for the power button, and powers the VM off. */
+#include "cli/container/init/init.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/reboot.h>
+#include <sys/signalfd.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <termios.h>
+#include <unistd.h>
+
+#define STOP_SECONDS  15 /* kedged forces the VM off after 30 */
+#define ARGUMENTS_MAX 24
+#define NAME          "kedge-init: "
+
+void say(const char *format, ...)
+{
+	char line[PATH_BYTES];
+	va_list ap;
+
+	va_start(ap, format);
+	(void)vsnprintf(line, sizeof line, format, ap);
+	va_end(ap);
+	(void)dprintf(STDERR_FILENO, NAME "%s\n", line);
+}
+
+static _Noreturn void power_off(void)
+{
+	(void)kill(-1, SIGKILL);
+	while (wait(NULL) > 0)
+		continue;
+	root_close();
+	(void)tcdrain(STDERR_FILENO);
+	(void)reboot(RB_POWER_OFF);
+	abort();
+}
+
+void fail(const char *format, ...)
+{
+	char line[PATH_BYTES];
+	int error = errno;
+	va_list ap;
+
+	va_start(ap, format);
+	(void)vsnprintf(line, sizeof line, format, ap);
+	va_end(ap);
+	say("error: %s%s%s", line, error ? ": " : "", error ? strerror(error) : "");
+	power_off();
+}
+
+char *text(const char *format, ...)
+{
+	char *result;
+	va_list ap;
+	int n;
+
+	va_start(ap, format);
+	n = vasprintf(&result, format, ap);
+	va_end(ap);
+	if (n < 0)
+		abort();
+	return result;
+}
+
+/* udhcpc would report each step in the container's log. */
+bool busybox(const char *applet, ...)
+{
+	const char *argv[ARGUMENTS_MAX + 1] = {applet};
+	int status = -1;
+	va_list ap;
+	pid_t pid;
+
+	va_start(ap, applet);
+	for (size_t n = 1; n < ARGUMENTS_MAX && (argv[n] = va_arg(ap, const char *)); n++)
+		continue;
+	va_end(ap);
+	pid = fork();
+	if (pid == 0) {
+		if (strcmp(applet, "udhcpc") == 0)
+			(void)dup2(open("/dev/null", O_WRONLY | O_CLOEXEC), STDERR_FILENO);
+		(void)execv("/busybox", (char *const *)argv);
+		_exit(1);
+	}
+	errno = 0;
+	return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+/* Reap what has ended. Returns whether that includes @program. */
+static bool has_ended(pid_t program)
+{
+	int status;
+
+	for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
+		if (pid != program)
+			continue;
+		if (WIFSIGNALED(status))
+			say("the program was ended by signal %d", WTERMSIG(status));
+		else
+			say("the program exited with status %d", WEXITSTATUS(status));
+		return true;
+	}
+	return false;
+}
+
+static void supervise(pid_t program, int signals, const char *image)
+{
+	struct pollfd fds[] = {{.fd = signals, .events = POLLIN}, {.fd = devices_open_button(), .events = POLLIN}};
+	struct signalfd_siginfo info = {0};
+
+	while (!has_ended(program) && poll(fds, 2, -1) >= 0) {
+		if (fds[0].revents && read(signals, &info, sizeof info) > 0 && info.ssi_signo == SIGALRM) {
+			say("the program did not stop within %d s", STOP_SECONDS);
+			return;
+		}
+		if (fds[1].revents) {
+			fds[1].fd = -1;
+			program_stop(program, image);
+			(void)alarm(STOP_SECONDS);
+		}
+	}
+}
+
+int main(void)
+{
+	const char *settings, *image;
+	sigset_t wanted;
+	int signals;
+
+	if (getpid() != 1) {
+		say("this program runs only as the first process of a container's VM");
+		return 1;
+	}
+	(void)umask(022);
+	devices_begin();
+	settings = records_read(devices_find_disk("cidata"));
+	image = root_mount(settings);
+	network_begin(settings);
+	(void)sigemptyset(&wanted);
+	(void)sigaddset(&wanted, SIGCHLD);
+	(void)sigaddset(&wanted, SIGALRM);
+	signals = sigprocmask(SIG_BLOCK, &wanted, NULL) == 0 ? signalfd(-1, &wanted, SFD_CLOEXEC) : -1;
+	if (signals < 0)
+		fail("watch for signals");
+	supervise(program_start(image, settings), signals, image);
+	power_off();
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Configures the NICs, the host name and the resolver. busybox does the work; /dhcp is its script. */
+#include "cli/container/init/init.h"
+
+#include <net/if.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static void write_file(const char *path, const char *content)
+{
+	FILE *f = fopen(path, "ae");
+
+	if (!f || fputs(content, f) < 0 || fclose(f) != 0)
+		fail("write %s", path);
+}
+
+static void set_up(const char *device)
+{
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	struct ifreq request = {.ifr_flags = IFF_UP | IFF_BROADCAST | IFF_MULTICAST};
+
+	(void)snprintf(request.ifr_name, sizeof request.ifr_name, "%s", device);
+	if (ioctl(fd, SIOCSIFFLAGS, &request) < 0)
+		fail("enable the NIC %s", device);
+	(void)close(fd);
+}
+
+/* The value of @key among the records that follow the NIC's, or NULL. */
+static const char *setting_of(const char *nic, const char *key)
+{
+	for (const char *r = record_next(nic); *r && !record_value(r, "nic"); r = record_next(r))
+		if (record_value(r, key))
+			return record_value(r, key);
+	return NULL;
+}
+
+/* DHCP delays the program by at most 5 s, and then continues in the background. */
+static void configure(const char *nic, const char *hostname)
+{
+	const char *device = devices_find_nic(record_value(nic, "nic"));
+	const char *address = setting_of(nic, "address"), *gateway = setting_of(nic, "gateway");
+	bool is_done = device != NULL;
+
+	if (is_done)
+		set_up(device);
+	if (is_done && !address)
+		is_done = busybox("udhcpc", "-i", device, "-s", "/dhcp", "-b", "-t", "5", "-T", "1", "-A", "5", "-x",
+				  text("hostname:%s", hostname), NULL);
+	if (is_done && address)
+		is_done = busybox("ip", "address", "add", address, "dev", device, NULL);
+	if (is_done && address && gateway)
+		is_done = busybox("ip", "route", "append", "default", "via", gateway, "dev", device, NULL);
+	if (!is_done)
+		say("cannot configure the NIC %s", record_value(nic, "nic"));
+}
+
+void network_begin(const char *settings)
+{
+	const char *hostname = records_find(settings, "hostname", "container"), *resolver = "", *search = "";
+
+	if (sethostname(hostname, strlen(hostname)) < 0)
+		fail("set the host name");
+	for (const char *r = settings; *r; r = record_next(r)) {
+		if (record_value(r, "dns"))
+			resolver = text("%snameserver %s\n", resolver, record_value(r, "dns"));
+		if (record_value(r, "search"))
+			search = text("%s %s", search, record_value(r, "search"));
+	}
+	if (search[0])
+		resolver = text("%ssearch%s\n", resolver, search);
+	write_file("/run/resolv.static", resolver);
+	write_file("/run/resolv.conf", resolver);
+	write_file("/run/hostname", text("%s\n", hostname));
+	write_file("/run/hosts", text("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 %s\n", hostname));
+	write_file("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"); /* as container runtimes do */
+	root_bind_file("resolv.conf", "/etc/resolv.conf");
+	root_bind_file("hostname", "/etc/hostname");
+	root_bind_file("hosts", "/etc/hosts");
+	set_up("lo");
+	for (const char *r = settings; *r; r = record_next(r))
+		if (record_value(r, "nic"))
+			configure(r, hostname);
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads the settings of the VM and of its image. */
+#include "cli/container/init/init.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define BYTES_MAX (2u << 20)
+
+const char *records_read(const char *path)
+{
+	char *records = calloc(1, BYTES_MAX + 2);
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	size_t length = 0;
+	ssize_t n = -1;
+
+	while (records && fd >= 0 && (n = read(fd, records + length, BYTES_MAX - length)) > 0)
+		length += (size_t)n;
+	if (n < 0)
+		fail("read %s", path);
+	(void)close(fd);
+	return records;
+}
+
+const char *record_next(const char *record)
+{
+	return record + strlen(record) + 1;
+}
+
+const char *record_value(const char *record, const char *key)
+{
+	size_t n = strlen(key);
+
+	return strncmp(record, key, n) == 0 && record[n] == '=' ? record + n + 1 : NULL;
+}
+
+const char *records_find(const char *records, const char *key, const char *otherwise)
+{
+	const char *found = otherwise;
+
+	for (const char *r = records; *r; r = record_next(r))
+		if (record_value(r, key))
+			found = record_value(r, key);
+	return found;
+}

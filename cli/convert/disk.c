@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Opens disk images and converts them. qemu-img gets descriptors only: a VMDK's text descriptor is replaced by a
+ * generated one that names the extents as /dev/fd/N. */
+#include "cli/convert/disk.h"
+
+#include "cli/convert/vmdk.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define CHECK_LEAKS 3 /* the exit code of qemu-img check for unused clusters */
+
+static const char *const drivers[] = {
+	[DISK_RAW] = "\"raw\"",
+	[DISK_QCOW2] = "\"qcow2\",\"backing\":null",
+	[DISK_VMDK] = "\"vmdk\",\"backing\":null",
+	[DISK_VMDK_DESCRIPTOR] = "\"vmdk\",\"backing\":null",
+	[DISK_VHDX] = "\"vhdx\"",
+	[DISK_VHD] = "\"vpc\",\"force_size_calc\":\"current_size\"", /* the geometry may cover less */
+	[DISK_VDI] = "\"vdi\"",
+};
+
+static void keep(struct disk *d, int fd)
+{
+	d->fds = xrealloc(d->fds, (d->n_fds + 1) * sizeof *d->fds);
+	d->fds[d->n_fds++] = fd;
+}
+
+static void set_name(struct disk *d, const struct part *file)
+{
+	char range[100] = "";
+
+	if (file->offset > 0) /* tar pads members to whole sectors */
+		(void)snprintf(range, sizeof range, "{\"driver\":\"raw\",\"offset\":%llu,\"size\":%llu,\"file\":",
+			       (unsigned long long)file->offset,
+			       (unsigned long long)(file->size + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES);
+	CHECK(snprintf(d->name, sizeof d->name,
+		       "json:{\"driver\":%s,\"file\":%s{\"driver\":\"file\",\"filename\":\"/dev/fd/%d\"}%s}",
+		       drivers[d->format], range, file->fd, range[0] ? "}" : "") < (int)sizeof d->name);
+}
+
+/* ---- VMDK descriptors ---- */
+
+/* qemu-img would skip the type ZERO. */
+static int add_zero_extent(struct disk *d, const struct vmdk_extent *x, struct buf *text, struct err *e)
+{
+	struct part file = {.fd = -1};
+	int rc = part_create(NULL, &file, e);
+
+	if (rc < 0)
+		return rc;
+	keep(d, file.fd);
+	if (ftruncate(file.fd, (off_t)(x->sectors * SECTOR_BYTES)) < 0)
+		return err_set(e, PROTO_E_INVALID, "create a temporary file: %s", strerror(errno));
+	buf_printf(text, "RW %llu FLAT \"/dev/fd/%d\" 0\n", (unsigned long long)x->sectors, file.fd);
+	return 0;
+}
+
+static int check_extent(const struct vmdk_extent *x, struct part *file, watch_fn watch, struct err *e)
+{
+	int rc;
+
+	if (x->type == EXTENT_FLAT && file->size / SECTOR_BYTES < x->start + x->sectors)
+		return err_set(e, PROTO_E_INVALID, "the extent is truncated; copy or download it again");
+	if (x->type == EXTENT_FLAT)
+		return 0;
+	rc = disk_check_header(file, DISK_VMDK, e);
+	return rc == 0 && file->offset > 0 ? part_extract(file, false, watch, e) : rc;
+}
+
+static int add_extent(struct disk *d, struct package *p, const char *descriptor, const struct vmdk_extent *x,
+		      struct buf *text, struct err *e)
+{
+	const char *slash = strrchr(descriptor, '/');
+	char name[2 * PACKAGE_NAME_BYTES];
+	struct part file = {.fd = -1};
+	int rc;
+
+	(void)snprintf(name, sizeof name, "%.*s%s", slash ? (int)(slash + 1 - descriptor) : 0, descriptor, x->file);
+	rc = package_open(p, name, &file, e);
+	if (rc == 0)
+		rc = check_extent(x, &file, p->watch, e);
+	if (rc < 0) {
+		part_close(&file);
+		return err_wrap(e, rc, "%.100s", x->file);
+	}
+	keep(d, file.fd);
+	if (x->type == EXTENT_SPARSE)
+		buf_printf(text, "RW %llu SPARSE \"/dev/fd/%d\"\n", (unsigned long long)x->sectors, file.fd);
+	else
+		buf_printf(text, "RW %llu FLAT \"/dev/fd/%d\" %llu\n", (unsigned long long)x->sectors, file.fd,
+			   (unsigned long long)x->start + file.offset / SECTOR_BYTES);
+	return 0;
+}
+
+/* Each extent takes one descriptor here and two in qemu-img. */
+static void raise_file_limit(void)
+{
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+		limit.rlim_cur = limit.rlim_max;
+		(void)setrlimit(RLIMIT_NOFILE, &limit);
+	}
+}
+
+static int use_descriptor(struct disk *d, const struct buf *text, struct err *e)
+{
+	struct part file = {.fd = memfd_create("descriptor", MFD_CLOEXEC)};
+
+	if (file.fd < 0)
+		return err_set(e, PROTO_E_INVALID, "create a descriptor: %s", strerror(errno));
+	keep(d, file.fd);
+	set_name(d, &file);
+	return part_append(&file, text->data, text->len, e);
+}
+
+static int open_extents(struct disk *d, struct package *p, const char *name, const struct part *file, struct err *e)
+{
+	struct vmdk *v = xcalloc(1, sizeof *v);
+	struct buf given = {0}, text = {0};
+	int rc = part_text(file, &given, e);
+
+	if (rc == 0)
+		rc = vmdk_parse((char *)given.data, v, e);
+	raise_file_limit();
+	buf_printf(&text, "# Disk DescriptorFile\nversion=1\nCID=fffffffe\nparentCID=ffffffff\n"
+			  "createType=\"twoGbMaxExtentSparse\"\n");
+	for (size_t i = 0; rc == 0 && i < v->n_extents; i++)
+		rc = v->extents[i].type == EXTENT_ZERO ? add_zero_extent(d, &v->extents[i], &text, e)
+						       : add_extent(d, p, name, &v->extents[i], &text, e);
+	if (rc == 0)
+		rc = use_descriptor(d, &text, e);
+	buf_free(&given);
+	buf_free(&text);
+	free(v);
+	return rc;
+}
+
+/* One file of a split VMDK is a valid image by itself, but has no embedded descriptor. */
+static int check_standalone(const struct part *file, struct err *e)
+{
+	char first = 0;
+
+	if (part_read(file, SECTOR_BYTES, &first, 1) && first != '\0')
+		return 0;
+	return err_set(e, PROTO_E_INVALID, "the file is one extent of a split VMDK; specify the descriptor instead");
+}
+
+/* Anything unknown is raw, including a damaged header. */
+static int check_raw(const char *name, struct err *e)
+{
+	static const char *const suffixes[] = {".vmdk", ".vhd", ".vhdx", ".vdi", ".qcow2"};
+
+	for (size_t i = 0; i < ARRAY_LEN(suffixes); i++)
+		if (package_has_suffix(name, suffixes[i]))
+			return err_set(e, PROTO_E_INVALID, "not a valid %s file; copy or download it again",
+				       suffixes[i]);
+	return 0;
+}
+
+/* ---- qemu-img ---- */
+
+static int run(const struct disk *d, const char *const *argv, int output, struct buf *ret_text, struct err *e)
+{
+	return tool_run(&(struct tool){argv, d->fds, d->n_fds, output, d->watch, 0}, ret_text, e);
+}
+
+static int read_size(struct disk *d, struct err *e)
+{
+	const char *const argv[] = {"qemu-img", "info", d->name, NULL};
+	struct buf text = {0};
+	int rc = run(d, argv, -1, &text, e);
+	const char *line = rc == 0 ? strstr((char *)text.data, "\nvirtual size: ") : NULL;
+	const char *bytes = line ? strchr(line, '(') : NULL;
+
+	d->size = bytes ? strtoull(bytes + 1, NULL, 10) : 0;
+	buf_free(&text);
+	if (rc == 0 && (d->size == 0 || d->size > VOLUME_BYTES_MAX))
+		rc = err_set(e, PROTO_E_INVALID, "the disk's virtual size is 0 or exceeds 64 TiB");
+	return rc;
+}
+
+/* A conversion would silently read zeroes for the missing clusters of these formats. */
+static int check_clusters(const struct disk *d, struct err *e)
+{
+	const char *const argv[] = {"qemu-img", "check", d->name, NULL};
+	int rc = 0;
+
+	if (d->format == DISK_VMDK || d->format == DISK_VMDK_DESCRIPTOR || d->format == DISK_QCOW2)
+		rc = tool_run(&(struct tool){argv, d->fds, d->n_fds, -1, d->watch, CHECK_LEAKS}, NULL, e);
+	return rc == PROTO_E_INVALID ? err_wrap(e, rc, "the disk is truncated or damaged") : rc;
+}
+
+int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *ret, struct err *e)
+{
+	struct part file = {.fd = -1};
+	int rc = package_open(p, name, &file, e);
+
+	if (rc == 0 && is_gzip)
+		rc = part_extract(&file, true, p->watch, e);
+	if (rc < 0)
+		return rc;
+	*ret = (struct disk){.format = disk_format_of(&file), .watch = p->watch};
+	if (ret->format == DISK_VMDK_DESCRIPTOR) {
+		rc = open_extents(ret, p, name, &file, e);
+		part_close(&file);
+	} else {
+		keep(ret, file.fd);
+		set_name(ret, &file);
+		rc = ret->format == DISK_RAW ? check_raw(name, e) : disk_check_header(&file, ret->format, e);
+	}
+	if (rc == 0 && ret->format == DISK_VMDK)
+		rc = check_standalone(&file, e);
+	if (rc == 0)
+		rc = read_size(ret, e);
+	return rc < 0 ? rc : check_clusters(ret, e);
+}
+
+void disk_close(struct disk *d)
+{
+	for (size_t i = 0; i < d->n_fds; i++)
+		(void)close(d->fds[i]);
+	free(d->fds);
+	*d = (struct disk){0};
+}
+
+int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err *e)
+{
+	struct vmdk *v = xcalloc(1, sizeof *v);
+	struct part file = {.fd = -1};
+	struct buf text = {0};
+	struct disk d = {0};
+	int rc = package_open(p, name, &file, e);
+
+	if (rc == 0 && disk_format_of(&file) == DISK_VMDK_DESCRIPTOR) {
+		rc = part_text(&file, &text, e);
+		rc = rc < 0 ? rc : vmdk_parse((char *)text.data, v, e);
+		d.size = v->sectors * SECTOR_BYTES;
+	} else if (rc == 0) {
+		rc = disk_open(p, name, false, &d, e);
+	}
+	if (rc == 0)
+		*ret = d.size;
+	disk_close(&d);
+	part_close(&file);
+	buf_free(&text);
+	free(v);
+	return rc;
+}
+
+int disk_to_qcow2(const struct disk *d, int fd, struct err *e)
+{
+	char target[TOOL_NAME_BYTES];
+	const char *const argv[] = {"qemu-img", "convert", "-p", "-O", "qcow2", d->name, target, NULL};
+
+	tool_file_name(fd, target);
+	return run(d, argv, fd, NULL, e);
+}
+
+int disk_to_nbd(const struct disk *d, int fd, const char *volume, struct err *e)
+{
+	char target[TOOL_NAME_BYTES];
+	const char *const argv[] = {"qemu-img", "convert", "-p",    "-n",   "-W", "--target-is-zero",
+				    "-O",       "raw",     d->name, target, NULL};
+
+	tool_nbd_name(fd, volume, target);
+	return run(d, argv, fd, NULL, e);
+}
+
+int disk_flush(const struct disk *d, int fd, const char *volume, struct err *e)
+{
+	char target[TOOL_NAME_BYTES];
+	const char *const argv[] = {"qemu-io", "-f", "raw", "-c", "flush", target, NULL};
+	int rc;
+
+	tool_nbd_name(fd, volume, target);
+	rc = tool_run(&(struct tool){.argv = argv, .output = fd, .watch = d->watch}, NULL, e);
+	return rc < 0 ? err_wrap(e, rc, "flush") : 0;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A disk image in a package, prepared so that qemu-img neither probes its format nor follows a reference in it. */
+#ifndef KEDGE_CONVERT_DISK_H
+#define KEDGE_CONVERT_DISK_H
+
+#include "cli/convert/package.h"
+#include "cli/convert/tool.h"
+
+#define DISK_CHECKPOINT                                                                                           \
+	"the disk is part of a Hyper-V checkpoint chain; delete the VM's checkpoints and wait for the merge, or " \
+	"run Merge-VHD"
+
+enum disk_format { DISK_RAW, DISK_QCOW2, DISK_VMDK, DISK_VMDK_DESCRIPTOR, DISK_VHDX, DISK_VHD, DISK_VDI };
+
+/* Zero-initialize. */
+struct disk {
+	enum disk_format format;
+	uint64_t size; /* virtual; 0: not open */
+	/* private */
+	char name[TOOL_NAME_BYTES];
+	int *fds;
+	size_t n_fds;
+	watch_fn watch;
+};
+
+/* format.c: anything unknown is raw. */
+enum disk_format disk_format_of(const struct part *file);
+/* format.c: refuse a file that depends on another one, and truncation that qemu-img would not detect. */
+int disk_check_header(const struct part *file, enum disk_format format, struct err *e);
+
+/* Open the image @name and check it. Call disk_close() in any case. Messages do not name the image. */
+int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *ret, struct err *e);
+void disk_close(struct disk *d);
+
+/* The virtual size, without opening the extents of a VMDK descriptor. */
+int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err *e);
+
+/* Write the content to the empty file @fd. */
+int disk_to_qcow2(const struct disk *d, int fd, struct err *e);
+
+/* Write the content to the zeroed NBD export @volume on the socket @fd. qemu-img does not report a failure of its last
+ * flush, so disk_flush() must follow on a new connection. */
+int disk_to_nbd(const struct disk *d, int fd, const char *volume, struct err *e);
+int disk_flush(const struct disk *d, int fd, const char *volume, struct err *e);
+
+#endif

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods and alerts of the audit trail. */
+#include "features/audit/api/audit.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/troubles.h"
+
+#define FAILED_LOGINS_ALERT 10
+
+const struct param params_audit_list[] = {
+	{"node", PARAM_STRING, .help = "only entries that this node recorded"},
+	{"user", PARAM_STRING, .help = "only this user"},
+	{"source", PARAM_STRING, .help = "only this client address"},
+	{"action", PARAM_STRING, .help = "only actions that begin with this"},
+	{"object", PARAM_STRING, .help = "only objects that contain this"},
+	{"outcome", PARAM_STRING, .help = "only this outcome: ok, or an error symbol such as denied"},
+	{"since", PARAM_STRING, .help = "only entries from this UTC time on"},
+	{"before", PARAM_STRING, .help = "only entries before this UTC time, or the 'next' of the previous page"},
+	{"limit", PARAM_INTEGER, .help = "the number of newest entries; 50 by default, at most 1000"},
+	{0},
+};
+
+void method_audit_list(struct api *api, struct request *r)
+{
+	audit_list(api->audit, r, r->params);
+}
+
+void method_audit_verify(struct api *api, struct request *r)
+{
+	audit_verify(api->audit, r);
+}
+
+void method_audit_search(struct api *api, struct request *r)
+{
+	audit_serve_search(api->audit, r, r->params);
+}
+
+void method_audit_check(struct api *api, struct request *r)
+{
+	audit_serve_check(api->audit, r, r->params);
+}
+
+void method_audit_copy(struct api *api, struct request *r)
+{
+	audit_serve_copy(api->audit, r, r->from, r->params);
+}
+
+void audit_find_alerts(struct trouble_list *l)
+{
+	struct audit_status status, worst = {0};
+	uint64_t failed_logins = 0;
+
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		struct store_node node;
+
+		if (!metrics_audit_status(l->api->metrics, id, &status))
+			continue;
+		failed_logins += status.recent_failed_logins;
+		if (status.recent_failed_logins > worst.recent_failed_logins)
+			worst = status;
+		if ((!status.write_problem[0] && !status.forward_problem[0]) || !store_node(l->api->store, id, &node))
+			continue;
+		if (status.write_problem[0])
+			(void)trouble_add(l, ALERT_AUDIT_WRITE_FAILING, node.name,
+					  "node %s: cannot write the audit trail: %s", node.name, status.write_problem);
+		if (status.forward_problem[0])
+			(void)trouble_add(l, ALERT_AUDIT_FORWARD_FAILING, node.name,
+					  "node %s: cannot forward the audit trail to %s", node.name,
+					  status.forward_problem);
+	}
+	if (failed_logins >= FAILED_LOGINS_ALERT)
+		(void)trouble_add(l, ALERT_LOGIN_FAILURES, "", "%llu failed logins within %d minutes, such as from %s",
+				  (unsigned long long)failed_logins, AUDIT_LOGIN_WINDOW_MINUTES,
+				  worst.failed_login_source);
+}

@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations for audit targets. */
+#include "agent/api/kinds.h"
+
+const struct kind_ops audit_target_ops = {
+	.kind = &audit_target_kind,
+	.access = {.read = NET_ROLE_ADMIN, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
+	.limit = AUDIT_TARGETS_MAX,
+};

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The life cycle of the audit trail, and the queue between the loop and the disk. */
+#include "features/audit/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define QUEUE_BYTES_MAX (2u << 20)          /* of each stream */
+#define WRITE_PAUSE     (100 * USEC_PER_MS) /* the Raft log syncs on the same disk */
+#define RETRY_PAUSE     USEC_PER_SEC
+#define HUNG_AFTER      (20 * USEC_PER_SEC)
+#define LOOK_EVERY      (250 * USEC_PER_MS)
+
+struct audit *audit_open(const struct audit_config *config)
+{
+	struct audit *a = xcalloc(1, sizeof *a);
+
+	a->config = *config;
+	a->status.is_known = true;
+	a->writing.work.data = a;
+	(void)snprintf(a->dir, sizeof a->dir, "%s/audit", config->dir);
+	for (enum stream stream = 0; stream < STREAMS; stream++) {
+		a->chains[stream].writer.end = (struct segment){.number = config->number, .stream = stream};
+		a->chains[stream].durable = a->chains[stream].writer;
+	}
+	for (size_t i = 0; i < ARRAY_LEN(a->recorder.floods); i++)
+		a->recorder.floods[i].sources.seed = random_u64();
+	for (size_t i = 0; i < FOLLOWERS; i++)
+		a->followers[i].audit = a;
+	return a;
+}
+
+/* ---- the queue ---- */
+
+static void add_draft(struct audit *a, struct own_chain *c, const struct buf *description, usec_t wall,
+		      uint64_t repeats)
+{
+	entry_draft(wall, a->config.name, description, repeats, &c->queue);
+	c->is_used = true;
+	a->status.entries++;
+}
+
+static void describe_note(const char *action, const char *detail, struct buf *ret)
+{
+	entry_describe(&(struct audit_event){{[AUDIT_ACTION] = action, [AUDIT_DETAIL] = detail}}, ret);
+}
+
+/* After a loss, the queue must drain by half, so that one entry records the whole gap. */
+static bool has_room(const struct own_chain *c)
+{
+	return c->queue.len + c->writing_bytes < (c->lost > 0 ? QUEUE_BYTES_MAX / 2 : QUEUE_BYTES_MAX);
+}
+
+static void record_loss(struct audit *a, struct own_chain *c)
+{
+	struct buf description = {0};
+
+	if (c->lost == 0 || !has_room(c))
+		return;
+	describe_note("audit.lost", "entries were dropped because the disk did not accept them in time", &description);
+	add_draft(a, c, &description, clock_cluster(), c->lost);
+	buf_free(&description);
+	c->lost = 0;
+}
+
+void audit_enqueue(struct audit *a, enum stream stream, const struct buf *description, usec_t wall, uint64_t repeats)
+{
+	struct own_chain *c = &a->chains[stream];
+
+	record_loss(a, c);
+	if (has_room(c)) {
+		add_draft(a, c, description, wall, repeats);
+		return;
+	}
+	if (c->lost++ == 0)
+		log_error("the audit trail cannot be written, and its queue is full: entries are being dropped");
+	a->status.lost++;
+}
+
+void audit_enqueue_note(struct audit *a, enum stream stream, const char *action, const char *detail, uint64_t repeats)
+{
+	struct buf description = {0};
+
+	describe_note(action, detail, &description);
+	audit_enqueue(a, stream, &description, clock_cluster(), repeats);
+	buf_free(&description);
+}
+
+/* ---- writing ---- */
+
+static void write_step(struct audit *a, usec_t now);
+
+static void write_cb(uv_work_t *work)
+{
+	struct audit *a = work->data;
+
+	a->writing.rc = 0;
+	for (struct own_chain *c = a->chains; c < a->chains + STREAMS && a->writing.rc == 0; c++)
+		a->writing.rc = writer_append(a->dir, &c->writer, &c->writing, &a->writing.error);
+}
+
+static void note_outcome(struct audit *a)
+{
+	char *problem = a->status.write_problem;
+
+	if (a->writing.rc < 0 && !problem[0])
+		log_warning("cannot write the audit trail: %s; will retry", a->writing.error.text);
+	else if (a->writing.rc == 0 && problem[0])
+		log_info("the audit trail is being written again");
+	text_fit(problem, sizeof a->status.write_problem, a->writing.rc < 0 ? a->writing.error.text : "");
+}
+
+static void written_cb(uv_work_t *work, int status)
+{
+	struct audit *a = work->data;
+	struct writer *actions = &a->chains[STREAM_ACTIONS].writer;
+
+	(void)status;
+	a->writing.is_busy = false;
+	a->writing.not_before = clock_boottime() + (a->writing.rc < 0 ? RETRY_PAUSE : WRITE_PAUSE);
+	note_outcome(a);
+	for (struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
+		c->durable = c->writer;
+		c->writing_bytes = c->writing.len;
+		if (c->writing.len == 0)
+			buf_free(&c->writing);
+		record_loss(a, c);
+	}
+	if (actions->was_interrupted && !a->is_closed)
+		audit_enqueue_note(a, STREAM_ACTIONS, WRITER_INTERRUPTED,
+				   "kedged did not stop in order; the last entries of its previous run may be missing",
+				   0);
+	actions->was_interrupted = false;
+	if (a->is_closed && a->writing.rc == 0)
+		write_step(a, USEC_INFINITY);
+}
+
+static bool has_work(const struct own_chain *c)
+{
+	return c->queue.len > 0 || c->writing_bytes > 0 || !c->durable.is_loaded;
+}
+
+static void write_step(struct audit *a, usec_t now)
+{
+	struct writing *w = &a->writing;
+
+	if (w->is_busy || now < w->not_before ||
+	    (!has_work(&a->chains[STREAM_ACTIONS]) && !has_work(&a->chains[STREAM_REFUSALS])))
+		return;
+	for (struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
+		if (c->queue.len > 0)
+			buf_append(&c->writing, c->queue.data, c->queue.len);
+		buf_free(&c->queue);
+		c->writing_bytes = c->writing.len;
+	}
+	w->is_busy = true;
+	w->began = clock_boottime();
+	CHECK(uv_queue_work(a->config.loop, &w->work, write_cb, written_cb) == 0);
+}
+
+/* ---- as a whole ---- */
+
+bool audit_is_at_end(const struct audit *a, enum stream stream, const struct segment *cursor)
+{
+	const struct segment *end = &a->chains[stream].durable.end;
+
+	return end->order == 0 || (cursor->order == end->order && cursor->bytes >= end->bytes);
+}
+
+const char *audit_obstacle(const struct audit *a, node_id_t node)
+{
+	if (node == a->config.self)
+		return NULL;
+	if (!net_peer_is_up(a->config.net, node))
+		return "the node is unreachable";
+	return net_peer_level(a->config.net, node) < FEATURE_AUDIT ? "the node's release has no audit trail" : NULL;
+}
+
+void audit_step(struct audit *a)
+{
+	usec_t now = clock_boottime();
+
+	if (now >= a->next_look) {
+		recorder_step(a, now);
+		gathers_step(a, now);
+		if (a->next_look == 0 || a->changes != store_changes(a->config.store)) {
+			followers_follow_store(a);
+			forward_follow_store(a);
+		}
+		followers_choose(a, now);
+		a->changes = store_changes(a->config.store);
+		a->next_look = now + LOOK_EVERY;
+		if (a->writing.is_busy && now >= a->writing.began + HUNG_AFTER)
+			text_fit(a->status.write_problem, sizeof a->status.write_problem, "the disk is unresponsive");
+	}
+	write_step(a, now);
+	followers_step(a, now);
+	forward_step(a, now);
+}
+
+void audit_link_down(struct audit *a, node_id_t node)
+{
+	for (size_t i = 0; a && i < FOLLOWERS; i++)
+		if (a->followers[i].node == node)
+			a->followers[i].node = 0; /* it may return with other files, or as another node */
+}
+
+const struct audit_status *audit_status(const struct audit *a)
+{
+	return &a->status;
+}
+
+void audit_close(struct audit *a)
+{
+	recorder_step(a, USEC_INFINITY);
+	if (a->chains[STREAM_ACTIONS].is_used)
+		audit_enqueue_note(a, STREAM_ACTIONS, WRITER_STOP, "", 0);
+	a->is_closed = true;
+	write_step(a, USEC_INFINITY);
+	forward_close(a);
+}
+
+struct audit *audit_free(struct audit *a)
+{
+	if (!a)
+		return NULL;
+	for (struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
+		buf_free(&c->queue);
+		buf_free(&c->writing);
+	}
+	for (size_t i = 0; i < FOLLOWERS; i++)
+		buf_free(&a->followers[i].lines);
+	gathers_free(a);
+	free(a);
+	return NULL;
+}

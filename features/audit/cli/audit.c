@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge audit ls` and `kedge audit verify`. */
+#include "features/audit/cli/audit.h"
+
+#include "cli/size.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define TEXT_BYTES 2048
+
+enum { VERIFY_INTACT, VERIFY_DAMAGED, VERIFY_INCOMPLETE = 13 /* the exit code of PROTO_E_UNREACHABLE */ };
+
+/* A duration means that long ago. The node checks anything else. */
+static void pack_time(struct pack *p, const char *key, const char *given)
+{
+	uint64_t seconds;
+	char time[32];
+
+	if (!given)
+		return;
+	if (!strchr(given, '-') && duration_parse(given, &seconds)) {
+		clock_format(seconds < clock_wall() / USEC_PER_SEC ? clock_wall() - seconds * USEC_PER_SEC : 0, time,
+			     sizeof time);
+		given = time;
+	}
+	pack_kv_str(p, key, given);
+}
+
+/* Only a warning, because a later release may record other outcomes. */
+static void warn_of_unknown_outcome(const char *outcome)
+{
+#define SYMBOL(name, code, symbol, exit_code, text) symbol,
+	static const char *const outcomes[] = {"ok", PROTO_ERRORS(SYMBOL)};
+
+	for (size_t i = 0; i < ARRAY_LEN(outcomes); i++)
+		if (strcmp(outcomes[i], outcome) == 0)
+			return;
+	print_warning("unknown outcome '%.40s': use ok, or an error symbol such as denied", outcome);
+}
+
+static int ask_entries(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	const char *const filters[][2] = {{"node", args->node},     {"user", args->user},
+					  {"source", args->source}, {"action", args->action},
+					  {"object", args->object}, {"outcome", args->outcome}};
+	struct buf params = {0};
+	struct pack p;
+	char *end = NULL;
+	uint64_t limit = args->limit ? strtoull(args->limit, &end, 10) : 0;
+
+	if (args->limit && (*end || limit == 0))
+		return err_set(e, PROTO_E_INVALID, "--limit: expected a number from 1 to 1000");
+	ask_begin(&p, &params);
+	for (size_t i = 0; i < ARRAY_LEN(filters); i++)
+		if (filters[i][1])
+			pack_kv_str(&p, filters[i][0], filters[i][1]);
+	pack_time(&p, "since", args->since);
+	pack_time(&p, "before", args->before);
+	if (limit)
+		pack_kv_u64(&p, "limit", limit);
+	return ask_read(args, "audit.list", &p, ret, e);
+}
+
+static size_t warn_of_unreachable(const struct msgpack_object *result)
+{
+	const struct msgpack_object *nodes = unpack_key(result, "unreachable");
+	char name[NAME_BYTES_MAX], reason[REASON_BYTES_MAX];
+
+	(void)fflush(stdout);
+	for (size_t i = 0; i < unpack_count(nodes); i++)
+		print_warning("node %s could not be asked: %s", text_of(unpack_at(nodes, i), "node", name, sizeof name),
+			      text_of(unpack_at(nodes, i), "reason", reason, sizeof reason));
+	return unpack_count(nodes);
+}
+
+static void add_row(struct table *t, const struct msgpack_object *entry)
+{
+	static const char *const keys[] = {"node", "user", "source", "via", "action", "outcome"};
+	char text[TEXT_BYTES], detail[TEXT_BYTES], cell[CELL_BYTES];
+	unsigned long long repeats = number_of(entry, "repeats");
+	struct buf rest = {0};
+
+	table_cell(t, "%.19sZ", text_of(entry, "time", text, sizeof text));
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		table_cell(t, "%s", *text_of(entry, keys[i], text, sizeof text) ? text : "-");
+	if (repeats > 0)
+		buf_printf(&rest, "(%llu more) ", repeats);
+	(void)text_of(entry, "object", text, sizeof text);
+	(void)text_of(entry, "detail", detail, sizeof detail);
+	buf_printf(&rest, "%s%s%s", text, text[0] && detail[0] ? ": " : "", detail);
+	buf_append(&rest, "", 1);
+	text_fit(cell, sizeof cell, (const char *)rest.data);
+	table_cell(t, "%s", cell[0] ? cell : "-");
+	buf_free(&rest);
+}
+
+int command_audit_ls(const struct args *args, struct err *e)
+{
+	static const char *const titles[] = {"TIME", "NODE", "USER", "SOURCE", "VIA", "ACTION", "OUTCOME", "OBJECT"};
+	struct rpc_answer answer = {0};
+	int rc = ask_entries(args, &answer, e);
+	const struct msgpack_object *entries = unpack_key(answer.result, "entries");
+	struct table t;
+
+	if (rc == 0 && args->json) {
+		print_json(answer.result, 0);
+	} else if (rc == 0 && unpack_count(entries) == 0) {
+		(void)printf("no entries\n");
+		if (args->outcome)
+			warn_of_unknown_outcome(args->outcome);
+	} else if (rc == 0) {
+		table_begin(&t, ARRAY_LEN(titles), titles);
+		for (size_t i = 0; i < unpack_count(entries); i++)
+			add_row(&t, unpack_at(entries, i));
+		table_print(&t, "");
+	}
+	(void)warn_of_unreachable(answer.result);
+	rpc_free(&answer);
+	return rc;
+}
+
+static void print_verdict(const struct msgpack_object *result)
+{
+	static const char *const titles[] = {"NODE", "ENTRIES", "CONFIRMED BY COPIES"};
+	const struct msgpack_object *nodes = unpack_key(result, "nodes"), *problems = unpack_key(result, "problems");
+	char name[NAME_BYTES_MAX], file[NAME_BYTES_MAX], text[TEXT_BYTES];
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(nodes); i++) {
+		table_cell(&t, "%s", text_of(unpack_at(nodes, i), "node", name, sizeof name));
+		table_cell(&t, "%llu", (unsigned long long)number_of(unpack_at(nodes, i), "entries"));
+		table_cell(&t, "%llu", (unsigned long long)number_of(unpack_at(nodes, i), "anchored"));
+	}
+	table_print(&t, "");
+	for (size_t i = 0; i < unpack_count(problems); i++) {
+		const struct msgpack_object *problem = unpack_at(problems, i);
+
+		(void)printf("node %s: %saudit/%s: %s\n", text_of(problem, "node", name, sizeof name),
+			     flag_of(problem, "copy") ? "the copy " : "", text_of(problem, "file", file, sizeof file),
+			     text_of(problem, "text", text, sizeof text));
+	}
+	if (unpack_count(problems) > 0)
+		(void)printf("The audit trail is NOT intact. Preserve the directory audit/ of every node.\n");
+	else
+		(void)printf("The audit trail is intact%s.\n",
+			     unpack_count(unpack_key(result, "unreachable")) > 0 ? " on the nodes that responded" : "");
+}
+
+int command_audit_verify(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_and_maybe_print(args, "audit.verify", &answer, e);
+
+	if (rc > 0)
+		print_verdict(answer.result);
+	if (rc >= 0)
+		rc = warn_of_unreachable(answer.result) > 0 ? VERIFY_INCOMPLETE : VERIFY_INTACT;
+	if (rc >= 0 && !flag_of(answer.result, "intact"))
+		rc = VERIFY_DAMAGED;
+	rpc_free(&answer);
+	return rc;
+}

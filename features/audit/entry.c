@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes and parses the lines of the audit trail. */
+#include "features/audit/entry.h"
+
+#include "net/net.h"
+
+#include <string.h>
+
+#define HASH_DIGITS (DIGEST_BYTES_MAX - 1)
+#define HASH_KEY    ",\"hash\":\""
+#define HASH_BYTES  (sizeof HASH_KEY - 1 + HASH_DIGITS + 2) /* the end of a line, which is not hashed */
+#define NO_HASH     "0000000000000000000000000000000000000000000000000000000000000000"
+#define DIGITS_MAX  18
+
+static const struct {
+	const char *name;
+	size_t bytes_max;
+} fields[AUDIT_FIELDS] = {
+	[AUDIT_TIME] = {"time", 32},
+	[AUDIT_NODE] = {"node", NAME_BYTES_MAX},
+	[AUDIT_USER] = {"user", PRINCIPAL_BYTES_MAX},
+	[AUDIT_ROLE] = {"role", 32},
+	[AUDIT_SOURCE] = {"source", ADDRESS_BYTES_MAX},
+	[AUDIT_VIA] = {"via", NAME_BYTES_MAX + 8},
+	[AUDIT_ACTION] = {"action", 32},
+	[AUDIT_OBJECT] = {"object", AUDIT_OBJECT_BYTES_MAX},
+	[AUDIT_DETAIL] = {"detail", AUDIT_DETAIL_BYTES_MAX},
+	[AUDIT_OUTCOME] = {"outcome", 32},
+};
+
+const char *entry_field_name(enum audit_field field)
+{
+	return fields[field].name;
+}
+
+static bool is_plain(uint8_t c)
+{
+	return c >= ' ' && c < 0x7f && c != '"' && c != '\\';
+}
+
+void entry_escape(const char *text, size_t bytes_max, struct buf *ret)
+{
+	static const char digits[] = "0123456789ABCDEF";
+	size_t n = text ? strnlen(text, bytes_max) : 0;
+	uint8_t *out = buf_reserve(ret, 3 * n + 1), *start = out;
+
+	for (size_t i = 0; i < n; i++) {
+		uint8_t c = (uint8_t)text[i];
+
+		if (is_plain(c) && c != '%') {
+			*out++ = c;
+			continue;
+		}
+		*out++ = '%';
+		*out++ = (uint8_t)digits[c >> 4];
+		*out++ = (uint8_t)digits[c & 15];
+	}
+	ret->len += (size_t)(out - start);
+}
+
+static void put(const char *text, struct buf *ret)
+{
+	buf_append(ret, text, strlen(text));
+}
+
+static void put_field(enum audit_field field, const char *text, struct buf *ret)
+{
+	put(",\"", ret);
+	put(fields[field].name, ret);
+	put("\":\"", ret);
+	entry_escape(text, fields[field].bytes_max, ret);
+	put("\"", ret);
+}
+
+void entry_describe(const struct audit_event *event, struct buf *ret)
+{
+	for (enum audit_field field = AUDIT_USER; field < AUDIT_FIELDS; field++)
+		put_field(field, event->text[field], ret);
+}
+
+void entry_draft(usec_t wall, const char *node, const struct buf *description, uint64_t repeats, struct buf *ret)
+{
+	char time[32];
+
+	clock_format(wall, time, sizeof time);
+	put_field(AUDIT_TIME, time, ret);
+	put_field(AUDIT_NODE, node, ret);
+	buf_append(ret, description->data, description->len);
+	buf_printf(ret, ",\"repeats\":%llu\n", (unsigned long long)repeats);
+}
+
+static void hash(const uint8_t *p, size_t n, char ret[DIGEST_BYTES_MAX])
+{
+	struct net_digest *d = net_digest_new();
+
+	net_digest_add(d, p, n);
+	net_digest_end(d, ret);
+	(void)net_digest_free(d);
+}
+
+void entry_seal(struct message_bin draft, struct entry_link *head, struct buf *ret)
+{
+	size_t start = ret->len;
+
+	buf_printf(ret, "{\"seq\":%llu", (unsigned long long)head->seq + 1);
+	buf_append(ret, draft.p, draft.n);
+	buf_printf(ret, ",\"prev\":\"%s\"", head->seq ? head->hash : NO_HASH);
+	head->seq++;
+	hash(ret->data + start, ret->len - start, head->hash);
+	buf_printf(ret, HASH_KEY "%s\"}\n", head->hash);
+	CHECK(ret->len - start <= ENTRY_LINE_BYTES_MAX);
+}
+
+/* ---- parsing ---- */
+
+static void skip(struct message_bin *rest, size_t n)
+{
+	rest->p += n;
+	rest->n -= n;
+}
+
+bool entry_next_line(struct message_bin *rest, struct message_bin *ret)
+{
+	const uint8_t *end = rest->n > 0 ? memchr(rest->p, '\n', rest->n) : NULL;
+
+	if (!end)
+		return false;
+	*ret = (struct message_bin){rest->p, (size_t)(end - rest->p)};
+	skip(rest, ret->n + 1);
+	return true;
+}
+
+static bool take(struct message_bin *rest, const char *literal)
+{
+	size_t n = strlen(literal);
+
+	if (rest->n < n || memcmp(rest->p, literal, n) != 0)
+		return false;
+	skip(rest, n);
+	return true;
+}
+
+static bool take_number(struct message_bin *rest, uint64_t *ret)
+{
+	size_t n = 0;
+
+	for (*ret = 0; n < rest->n && n < DIGITS_MAX && rest->p[n] >= '0' && rest->p[n] <= '9'; n++)
+		*ret = *ret * 10 + (uint64_t)(rest->p[n] - '0');
+	skip(rest, n);
+	return n > 0;
+}
+
+static bool take_text(struct message_bin *rest, const char *key, struct message_bin *ret)
+{
+	size_t n = 0;
+
+	if (!take(rest, ",\"") || !take(rest, key) || !take(rest, "\":\""))
+		return false;
+	while (n < rest->n && is_plain(rest->p[n]))
+		n++;
+	*ret = (struct message_bin){rest->p, n};
+	skip(rest, n);
+	return take(rest, "\"");
+}
+
+static bool take_hash(struct message_bin *rest, const char *key, char ret[DIGEST_BYTES_MAX])
+{
+	struct message_bin text;
+
+	if (!take_text(rest, key, &text) || text.n != HASH_DIGITS)
+		return false;
+	memcpy(ret, text.p, HASH_DIGITS);
+	ret[HASH_DIGITS] = '\0';
+	return true;
+}
+
+bool entry_parse(struct message_bin line, struct entry *ret)
+{
+	struct message_bin rest = line;
+
+	if (line.n >= ENTRY_LINE_BYTES_MAX || !take(&rest, "{\"seq\":") || !take_number(&rest, &ret->link.seq) ||
+	    ret->link.seq == 0)
+		return false;
+	for (enum audit_field field = 0; field < AUDIT_FIELDS; field++)
+		if (!take_text(&rest, fields[field].name, &ret->text[field]) ||
+		    ret->text[field].n > 3 * fields[field].bytes_max)
+			return false;
+	ret->line = line;
+	ret->previous.seq = ret->link.seq - 1;
+	return take(&rest, ",\"repeats\":") && take_number(&rest, &ret->repeats) &&
+	       take_hash(&rest, "prev", ret->previous.hash) && take_hash(&rest, "hash", ret->link.hash) &&
+	       take(&rest, "}") && rest.n == 0;
+}
+
+bool entry_hash_matches(const struct entry *e)
+{
+	char actual[DIGEST_BYTES_MAX];
+
+	hash(e->line.p, e->line.n - HASH_BYTES, actual);
+	return strcmp(actual, e->link.hash) == 0;
+}
+
+bool entry_link_equals(const struct entry_link *a, const struct entry_link *b)
+{
+	return a->seq == b->seq && strcmp(a->hash, b->hash) == 0;
+}
+
+bool entry_text_is(const struct entry *e, enum audit_field field, const char *text)
+{
+	return e->text[field].n == strlen(text) && memcmp(e->text[field].p, text, strlen(text)) == 0;
+}
+
+void entry_pack(const struct entry *e, struct pack *p)
+{
+	char text[ENTRY_LINE_BYTES_MAX];
+
+	pack_map(p);
+	pack_kv_u64(p, "seq", e->link.seq);
+	for (enum audit_field field = 0; field < AUDIT_FIELDS; field++) {
+		memcpy(text, e->text[field].p, e->text[field].n);
+		text[e->text[field].n] = '\0';
+		pack_kv_str(p, fields[field].name, text);
+	}
+	pack_kv_u64(p, "repeats", e->repeats);
+	pack_kv_str(p, "prev", e->previous.hash);
+	pack_kv_str(p, "hash", e->link.hash);
+	pack_end(p);
+}

@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Lists or verifies the trail of the whole cluster by asking each node. No leader is involved.
+ *
+ * A verification has two rounds. The first collects the ends of all copies, and the second has each node compare its
+ * own files with them. A copy has only durable entries, so it cannot be ahead of what the second round reads. */
+#include "features/audit/internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define GATHERS_MAX 2 /* their responses share a link with leases, and together are no longer than one long list */
+#define ROUND_TIME  (12 * USEC_PER_SEC) /* requests to other nodes time out earlier */
+
+enum round { ROUND_SEARCH, ROUND_COPIES, ROUND_OWN, ROUND_OVER };
+
+struct respondent {
+	struct gather *gather;
+	struct store_node row;
+	bool is_asked;
+	char error[REASON_BYTES_MAX]; /* why it could not be asked; then it is left out of later rounds */
+	uint64_t entries, anchored;
+	struct buf anchors; /* struct anchor each: what others have of its trail */
+};
+
+struct gather {
+	struct gather *next;
+	struct audit *audit;
+	struct request *request;
+	enum round round;
+	usec_t deadline;
+	struct respondent members[NODES_MAX + 1];
+	size_t n;
+
+	struct search search;
+	struct buf problems;
+	struct pack problems_pack; /* inside an array */
+	size_t n_problems;
+};
+
+static void gather_free(struct gather *g)
+{
+	for (size_t i = 0; i < g->n; i++)
+		buf_free(&g->members[i].anchors);
+	search_free(&g->search);
+	buf_free(&g->problems);
+	free(g);
+}
+
+/* ---- responses ---- */
+
+static void take_lines(struct gather *g, const struct msgpack_object *result)
+{
+	struct message_bin lines;
+
+	if (unpack_bin(unpack_key(result, "lines"), &lines.p, &lines.n))
+		(void)search_lines(&g->search, lines);
+}
+
+static void take_anchor(struct gather *g, const struct respondent *holder, const struct msgpack_object *value)
+{
+	struct anchor anchor;
+
+	if (!anchor_unpack(value, &anchor))
+		return;
+	memcpy(anchor.holder, holder->row.name, sizeof anchor.holder);
+	for (struct respondent *m = g->members; m < g->members + g->n; m++)
+		if (m->row.number == anchor.segment.number && m->anchors.len < ANCHORS_MAX * sizeof anchor)
+			buf_append(&m->anchors, &anchor, sizeof anchor);
+}
+
+static void take_check(struct gather *g, struct respondent *m, const struct msgpack_object *result)
+{
+	const struct msgpack_object *problems = unpack_key(result, "problems"),
+				    *anchors = unpack_key(result, "anchors");
+	struct pack *p = &g->problems_pack;
+
+	for (size_t i = 0; i < unpack_count(anchors); i++)
+		take_anchor(g, m, unpack_at(anchors, i));
+	for (size_t i = 0; i < unpack_count(problems); i++) {
+		struct check_problem problem = {0};
+
+		(void)unpack_str(unpack_key(unpack_at(problems, i), "file"), problem.file, sizeof problem.file);
+		(void)unpack_str(unpack_key(unpack_at(problems, i), "text"), problem.text, sizeof problem.text);
+		pack_map(p);
+		pack_kv_str(p, "node", m->row.name);
+		pack_kv_str(p, "file", problem.file);
+		pack_kv_bool(p, "copy", g->round == ROUND_COPIES);
+		pack_kv_str(p, "text", problem.text);
+		pack_end(p);
+		g->n_problems++;
+	}
+	if (g->round == ROUND_OWN) {
+		(void)unpack_u64(unpack_key(result, "entries"), &m->entries);
+		(void)unpack_u64(unpack_key(result, "anchored"), &m->anchored);
+	}
+}
+
+static void advance(struct gather *g);
+
+static void answered_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct respondent *m = ctx;
+	struct gather *g = m->gather;
+	struct unpack opened = {0};
+	struct err e = {0};
+	const struct msgpack_object *result;
+
+	m->is_asked = false;
+	if (m->error[0]) /* too late */
+		return;
+	result = g->audit->config.open_response(&opened, response, n, &e);
+	if (!result)
+		text_fit(m->error, sizeof m->error, e.text[0] ? e.text : "invalid response");
+	else if (g->round == ROUND_SEARCH)
+		take_lines(g, result);
+	else
+		take_check(g, m, result);
+	unpack_free(&opened);
+	advance(g);
+}
+
+/* ---- requests ---- */
+
+static void ask(struct gather *g, struct respondent *m, const struct msgpack_object *filter)
+{
+	const struct audit_config *config = &g->audit->config;
+	const struct anchor *anchors = (const void *)m->anchors.data;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	if (m->row.node != config->self)
+		pack_kv_str(&p, "node", m->row.name);
+	if (filter) {
+		pack_key(&p, "filter");
+		pack_copy(&p, filter);
+	} else if (g->round == ROUND_OWN) {
+		pack_key(&p, "anchors");
+		pack_array(&p);
+		for (size_t i = 0; i < m->anchors.len / sizeof *anchors; i++)
+			anchor_pack(&anchors[i], &p);
+		pack_end(&p);
+	}
+	pack_end(&p);
+	m->is_asked = true;
+	config->submit(config->ctx, filter ? "audit.search" : "audit.check", &params, answered_cb, m);
+	buf_free(&params);
+}
+
+static void begin_round(struct gather *g, enum round round, const struct msgpack_object *filter)
+{
+	g->round = round;
+	g->deadline = clock_boottime() + ROUND_TIME;
+	for (struct respondent *m = g->members; m < g->members + g->n; m++) {
+		const char *obstacle = audit_obstacle(g->audit, m->row.node);
+
+		if (obstacle && !m->error[0])
+			text_fit(m->error, sizeof m->error, obstacle);
+		if (!m->error[0])
+			ask(g, m, filter);
+	}
+}
+
+/* ---- results ---- */
+
+/* A node's response also ends at SEARCH_BYTES_MAX, so no node has a further entry that belongs in this page. */
+static void pack_entries(struct gather *g, struct pack *p)
+{
+	struct search *s = &g->search;
+	size_t n = 0, bytes = 0;
+
+	search_trim(s);
+	for (; n < s->n_hits && bytes < SEARCH_BYTES_MAX; n++)
+		bytes += s->hits[n].line.len + 1;
+	pack_key(p, "entries");
+	pack_array(p);
+	for (size_t i = n; i > 0; i--) {
+		struct entry e;
+
+		CHECK(entry_parse(bytes_of(&s->hits[i - 1].line), &e));
+		entry_pack(&e, p);
+	}
+	pack_end(p);
+	pack_kv_str(p, "next", n == s->limit || bytes >= SEARCH_BYTES_MAX ? s->hits[n - 1].key : NULL);
+}
+
+static void pack_verdict(struct gather *g, struct pack *p)
+{
+	pack_end(&g->problems_pack);
+	pack_kv_bool(p, "intact", g->n_problems == 0);
+	pack_key(p, "problems");
+	pack_raw(p, g->problems.data, g->problems.len);
+	pack_key(p, "nodes");
+	pack_array(p);
+	for (const struct respondent *m = g->members; m < g->members + g->n; m++) {
+		if (m->error[0])
+			continue;
+		pack_map(p);
+		pack_kv_str(p, "node", m->row.name);
+		pack_kv_u64(p, "entries", m->entries);
+		pack_kv_u64(p, "anchored", m->anchored);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+static void finish(struct gather *g)
+{
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+
+	pack_map(&p);
+	if (g->round == ROUND_SEARCH)
+		pack_entries(g, &p);
+	else
+		pack_verdict(g, &p);
+	pack_key(&p, "unreachable");
+	pack_array(&p);
+	for (const struct respondent *m = g->members; m < g->members + g->n; m++) {
+		if (!m->error[0])
+			continue;
+		pack_map(&p);
+		pack_kv_str(&p, "node", m->row.name);
+		pack_kv_str(&p, "reason", m->error);
+		pack_end(&p);
+	}
+	pack_end(&p);
+	pack_end(&p);
+	g->round = ROUND_OVER;
+	g->audit->config.answer(g->request, 0, "", &result);
+	buf_free(&result);
+	search_free(&g->search);
+}
+
+static bool is_waiting(const struct gather *g, bool also_for_late)
+{
+	for (const struct respondent *m = g->members; m < g->members + g->n; m++)
+		if (m->is_asked && (also_for_late || !m->error[0]))
+			return true;
+	return false;
+}
+
+static void advance(struct gather *g)
+{
+	if (g->round == ROUND_COPIES && !is_waiting(g, false))
+		begin_round(g, ROUND_OWN, NULL);
+	if (g->round != ROUND_OVER && !is_waiting(g, false))
+		finish(g);
+}
+
+/* ---- as a whole ---- */
+
+static void add_members(struct audit *a, struct gather *g)
+{
+	struct store_node rows[NODES_MAX];
+	size_t n = store_hosts(a->config.store, rows, NODES_MAX);
+	struct store_node self = {.node = a->config.self, .number = a->config.number};
+
+	text_fit(self.name, sizeof self.name, a->config.name);
+	g->members[g->n++] = (struct respondent){.gather = g, .row = self}; /* even if the state does not have it */
+	for (size_t i = 0; i < n; i++)
+		if (rows[i].node != self.node)
+			g->members[g->n++] = (struct respondent){.gather = g, .row = rows[i]};
+}
+
+/* NULL: the request was refused. */
+static struct gather *gather_new(struct audit *a, struct request *r)
+{
+	struct gather *g;
+	size_t n = 0;
+
+	for (g = a->gathers; g; g = g->next)
+		n += g->round != ROUND_OVER;
+	if (n >= GATHERS_MAX) {
+		a->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent requests for the audit trail: retry", NULL);
+		return NULL;
+	}
+	g = xcalloc(1, sizeof *g);
+	g->next = a->gathers;
+	g->audit = a;
+	g->request = r;
+	add_members(a, g);
+	a->gathers = g;
+	return g;
+}
+
+void audit_list(struct audit *a, struct request *r, const struct msgpack_object *params)
+{
+	struct search search = {0};
+	struct err e = {0};
+	struct gather *g;
+
+	if (search_from_params(params, &search, &e) < 0) {
+		a->config.answer(r, e.code, e.text, NULL);
+		return;
+	}
+	g = gather_new(a, r);
+	if (!g)
+		return;
+	g->search = search;
+	begin_round(g, ROUND_SEARCH, params);
+}
+
+void audit_verify(struct audit *a, struct request *r)
+{
+	struct gather *g = gather_new(a, r);
+
+	if (!g)
+		return;
+	g->problems_pack.out = &g->problems;
+	pack_array(&g->problems_pack);
+	begin_round(g, ROUND_COPIES, NULL);
+}
+
+static void time_out(struct gather *g)
+{
+	for (struct respondent *m = g->members; m < g->members + g->n; m++)
+		if (m->is_asked && !m->error[0])
+			text_fit(m->error, sizeof m->error, "timed out; the node's disk may be unresponsive");
+	advance(g);
+}
+
+void gathers_step(struct audit *a, usec_t now)
+{
+	for (struct gather **at = &a->gathers, *g; (g = *at);) {
+		if (g->round != ROUND_OVER && now >= g->deadline)
+			time_out(g);
+		if (g->round == ROUND_OVER && !is_waiting(g, true)) {
+			*at = g->next;
+			gather_free(g);
+		} else {
+			at = &g->next;
+		}
+	}
+}
+
+void gathers_free(struct audit *a)
+{
+	while (a->gathers) {
+		struct gather *g = a->gathers;
+
+		a->gathers = g->next;
+		gather_free(g);
+	}
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The method that deletes the backups of a deleted VM. */
+#include "features/backup/api/backups.h"
+#include "agent/api/jobs.h"
+#include "agent/api/scope.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+const struct param params_backup_destroy[] = {
+	{"name", PARAM_STRING, .help = "the deleted VM; required without repository", .level = FEATURE_BACKUP},
+	{"repository", PARAM_STRING, .help = "its repository, from backup.list", .level = FEATURE_BACKUP},
+	{"target", PARAM_STRING, .help = "the backup target; required if several are possible"},
+	{0},
+};
+
+/* Members that stay empty do not restrict the choice. */
+static int read_source(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
+{
+	const struct msgpack_object *given = unpack_key(params, "repository");
+	char path[BACKUP_PATH_BYTES];
+
+	if (!given == !unpack_key(params, "name"))
+		return err_set(e, PROTO_E_INVALID, "expected either the name of a VM or a repository");
+	if (given && (!unpack_str(given, path, sizeof path) || !backup_path_parse(path, ret)))
+		return err_set(e, PROTO_E_INVALID,
+			       "invalid repository: expected CLUSTER/VM.UUID (kedge backup ls --json)");
+	if (given && strcmp(ret->cluster, api->cluster) != 0)
+		return err_set(e, PROTO_E_CONFLICT, "this cluster does not own the repository, and only reads it");
+	text_fit(ret->cluster, sizeof ret->cluster, api->cluster);
+	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
+		return PROTO_E_INVALID;
+	if (store_target_is_builtin(ret->key.target) || !ret->key.target[0])
+		return 0;
+	return backup_check_target(api, ret->key.target, e);
+}
+
+static bool matches(const struct backup_source *wanted, const struct store_repository *row)
+{
+	return strcmp(row->vm, wanted->vm) == 0 &&
+	       (!wanted->key.uuid[0] || strcmp(row->key.uuid, wanted->key.uuid) == 0) &&
+	       (!wanted->key.target[0] || strcmp(row->key.target, wanted->key.target) == 0);
+}
+
+/* The repositories of a current VM with the name are chosen only if there are no others. */
+static int choose_row(struct api *api, const struct backup_source *wanted, struct store_repository *ret, struct err *e)
+{
+	const struct store_vm *vm = node_find_vm(api->node, wanted->vm);
+	struct store_repository *rows;
+	size_t n = store_repositories(api->store, &rows), deleted = 0, current = 0;
+	struct project_set projects;
+
+	scope_projects(api->caller, &projects);
+	for (size_t i = 0; i < n; i++) {
+		bool is_current = vm && strcmp(vm->spec.uuid, rows[i].key.uuid) == 0;
+
+		if (!matches(wanted, &rows[i]) || !project_set_has(&projects, rows[i].project))
+			continue;
+		if (!is_current || deleted == 0)
+			*ret = rows[i];
+		current += is_current;
+		deleted += !is_current;
+	}
+	free(rows);
+	if (deleted + current == 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no backups from this cluster (kedge backup ls)",
+			       wanted->vm);
+	if ((deleted ? deleted : current) > 1)
+		return err_set(
+			e, PROTO_E_INVALID,
+			"VM '%s' has several repositories; choose one with --target, or give its path instead of "
+			"the name (kedge backup ls --json)",
+			wanted->vm);
+	return 0;
+}
+
+int method_backup_destroy(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct pack result = {.out = &c->result};
+	struct store_repository row = {0};
+	struct backup_job job = {0};
+	struct store_job repeated;
+	char id[NAME_BYTES_MAX];
+
+	jobs_derive_id(params, id);
+	pack_map(&result);
+	pack_kv_str(&result, "id", id);
+	pack_end(&result);
+	change_require_level(c, FEATURE_BACKUP);
+	if (store_job(api->store, id, &repeated))
+		return 0;
+	if (read_source(api, params, &job.source, e) < 0 || choose_row(api, &job.source, &row, e) < 0 ||
+	    backups_check_destroy(api->backups, id, &row, e) < 0)
+		return e->code;
+	job.source.key = row.key;
+	scope_enter(api, row.project, c);
+	backup_job_create(id, BACKUP_JOB_DESTROY, &job, &c->bodies);
+	c->n_bodies++;
+	return 0;
+}

@@ -1,0 +1,450 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods that start backup jobs. They refuse what the cluster state already rules out; the job does the rest. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/jobs.h"
+#include "agent/api/scope.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* clang-format off */
+#define VM_PARAMS \
+	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP}, \
+	{"target", PARAM_STRING, .help = "the backup target; required if several are possible. The default for a snapshot is builtin"}
+#define POINT_PARAMS \
+	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
+	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
+	{"point", PARAM_STRING, "the point's ID, from backup.points", .required = true}
+#define ENCRYPTED_PARAM \
+	{"encrypted", PARAM_BOOLEAN, "whether the new volumes are encrypted; if omitted, each is like its source", .level = FEATURE_ENCRYPTION}
+/* clang-format on */
+
+const struct param params_backup_run[] = {
+	VM_PARAMS,
+	{"snapshot", PARAM_STRING, .help = "a name for the point, which exempts it from retention"},
+	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	{0},
+};
+
+const struct param params_backup_verify[] = {VM_PARAMS, {0}};
+
+const struct param params_backup_prune[] = {
+	VM_PARAMS,
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "also forget points that are missing or damaged"},
+	{0},
+};
+
+const struct param params_backup_drill[] = {
+	VM_PARAMS,
+	{"console", PARAM_STRING, .help = "text that the guest must print; the default is that of the VM's policy"},
+	{0},
+};
+
+const struct param params_backup_point[] = {POINT_PARAMS, {0}};
+
+const struct param params_backup_restore[] = {
+	POINT_PARAMS,
+	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},
+	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
+	ENCRYPTED_PARAM,
+	{0},
+};
+
+const struct param params_backup_clone[] = {
+	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP},
+	{"as", PARAM_STRING, "the name of the copy, which is stopped and has a new identity", .required = true},
+	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
+	{"freeze", PARAM_BOOLEAN, .help = "freeze the guest's file systems through the guest agent"},
+	ENCRYPTED_PARAM,
+	{0},
+};
+
+const struct param params_backup_export[] = {
+	POINT_PARAMS,
+	{"node", PARAM_STRING, "the node that serves the point", .required = true},
+	{0},
+};
+
+/* ---- projects ---- */
+
+/* False: this cluster knows neither the VM nor its repository. */
+static bool find_project(struct api *api, const struct backup_source *source, char ret[NAME_BYTES_MAX])
+{
+	const struct store_vm *vm = node_find_vm(api->node, source->vm);
+	struct store_repository row;
+
+	if (vm && strcmp(vm->spec.uuid, source->key.uuid) == 0)
+		return store_project_of(api->store, "vm", source->vm, ret);
+	if (strcmp(source->cluster, api->cluster) != 0 || !store_repository(api->store, &source->key, &row) ||
+	    strcmp(row.vm, source->vm) != 0)
+		return false;
+	memcpy(ret, row.project, NAME_BYTES_MAX);
+	return true;
+}
+
+static bool may_use(struct api *api, const char *project)
+{
+	struct project_set projects;
+
+	scope_projects(api->caller, &projects);
+	return project_set_has(&projects, project) && authorize_in(api->caller, VERB_WRITE, "vm", project);
+}
+
+/* What another cluster has written requires a cluster-wide role. */
+static int check_source(struct api *api, const struct backup_source *source, struct err *e)
+{
+	bool is_cluster_wide = authorize(api->caller, VERB_WRITE, "vm", NULL);
+	char project[NAME_BYTES_MAX];
+
+	if (!find_project(api, source, project)
+		    ? is_cluster_wide
+		    : may_use(api, project) && (is_cluster_wide || strcmp(source->cluster, api->cluster) == 0))
+		return 0;
+	return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no backups that you may use here (kedge backup ls)",
+		       source->vm);
+}
+
+/* ---- choosing the repository ---- */
+
+static int ambiguous(const char *vm, struct err *e)
+{
+	return err_set(e, PROTO_E_INVALID, "VM '%s': several backup targets are possible; choose one with --target",
+		       vm);
+}
+
+/* The only target of the VM's policies, or else of the cluster. */
+static int choose_target(struct api *api, struct backup_source *source, struct err *e)
+{
+	const struct backup_plan *plan = backups_plan(api->backups);
+	char names[2][NAME_BYTES_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; i < plan->n_duties && n < ARRAY_LEN(names); i++)
+		if (strcmp(plan->duties[i].key.uuid, source->key.uuid) == 0)
+			memcpy(names[n++], plan->duties[i].key.target, NAME_BYTES_MAX);
+	if (n == 0)
+		n = store_resource_names(api->store, BACKUP_TARGET_KIND, "", names, ARRAY_LEN(names));
+	if (n == 0)
+		return backup_check_target(api, "", e);
+	if (n != 1)
+		return ambiguous(source->vm, e);
+	memcpy(source->key.target, names[0], NAME_BYTES_MAX);
+	return 0;
+}
+
+static int check_target(struct api *api, const char *name, struct err *e)
+{
+	return !name[0] || store_target_is_builtin(name) ? 0 : backup_check_target(api, name, e);
+}
+
+static int read_names(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
+{
+	text_fit(ret->cluster, sizeof ret->cluster, api->cluster);
+	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
+		return PROTO_E_INVALID;
+	return check_target(api, ret->key.target, e);
+}
+
+static bool is_candidate(const struct store_repository *row, const struct backup_source *wanted)
+{
+	return strcmp(row->vm, wanted->vm) == 0 && (row->points > 0 || row->damage[0]) &&
+	       (!wanted->key.target[0] || strcmp(row->key.target, wanted->key.target) == 0);
+}
+
+static bool has_outside_row(const struct store_repository *rows, size_t n, const struct backup_source *wanted)
+{
+	for (size_t i = 0; i < n; i++)
+		if (is_candidate(&rows[i], wanted) && !store_target_is_builtin(rows[i].key.target))
+			return true;
+	return false;
+}
+
+/* Those of @vm that the caller may use. */
+static size_t load_rows(struct api *api, const char *vm, struct store_repository **ret)
+{
+	size_t all = store_repositories(api->store, ret), n = 0;
+	struct store_repository *rows = *ret;
+
+	for (size_t i = 0; i < all; i++)
+		if (strcmp(rows[i].vm, vm) == 0 && may_use(api, rows[i].project))
+			rows[n++] = rows[i];
+	return n;
+}
+
+/* Of several VMs that have had the name, the one with the newest point. The built-in storage is the last choice. */
+static int find_row(struct api *api, const struct msgpack_object *params, struct backup_source *ret,
+		    struct store_repository *ret_row, struct err *e)
+{
+	struct store_repository *rows = NULL;
+	int rc = read_names(api, params, ret, e);
+	size_t n = rc == 0 ? load_rows(api, ret->vm, &rows) : 0;
+	bool has_outside = has_outside_row(rows, n, ret);
+
+	*ret_row = (struct store_repository){0};
+	for (size_t i = 0; i < n; i++) {
+		if (!is_candidate(&rows[i], ret) || (has_outside && store_target_is_builtin(rows[i].key.target)))
+			continue;
+		if (ret_row->version && strcmp(ret_row->key.target, rows[i].key.target) != 0)
+			rc = ambiguous(ret->vm, e);
+		if (rows[i].newest >= ret_row->newest)
+			*ret_row = rows[i];
+	}
+	free(rows);
+	if (rc == 0 && !ret_row->version)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no backups from this cluster (kedge backup ls)",
+			       ret->vm);
+	ret->key = ret_row->key;
+	return rc;
+}
+
+static int read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	char path[BACKUP_PATH_BYTES];
+
+	if (!unpack_str(unpack_key(params, "repository"), path, sizeof path) ||
+	    !backup_path_parse(path, &ret->source) ||
+	    !unpack_str(unpack_key(params, "point"), ret->point, sizeof ret->point) || !image_is_digest(ret->point))
+		return err_set(e, PROTO_E_INVALID, "expected a repository and a point as backup.points returns them");
+	if (backup_read_name(params, "target", ret->source.key.target, sizeof ret->source.key.target, e) < 0)
+		return PROTO_E_INVALID;
+	if (store_target_is_builtin(ret->source.key.target) && strcmp(ret->source.cluster, api->cluster) != 0)
+		return err_set(e, PROTO_E_INVALID, "the built-in storage has only this cluster's snapshots");
+	return check_source(api, &ret->source, e) < 0 ? e->code : check_target(api, ret->source.key.target, e);
+}
+
+/* ---- creating the job ---- */
+
+static void set_result(const char *id, struct change *c)
+{
+	struct pack p = {.out = &c->result};
+
+	pack_map(&p);
+	pack_kv_str(&p, "id", id);
+	pack_end(&p);
+	change_require_level(c, FEATURE_BACKUP);
+}
+
+typedef int (*job_planner)(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
+
+/* A repeated request finds its job, whatever that has changed meanwhile. */
+static int create(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
+		  struct change *c, struct err *e)
+{
+	struct backup_job job = {0};
+	struct store_job repeated;
+	char id[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+	int rc;
+
+	jobs_derive_id(params, id);
+	set_result(id, c);
+	if (store_job(api->store, id, &repeated))
+		return 0;
+	rc = plan(api, params, &job, e);
+	if (rc < 0)
+		return rc;
+	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
+	if (job.encryption != BACKUP_AS_SOURCE)
+		change_require_level(c, FEATURE_ENCRYPTION);
+	backup_job_create(id, kind, &job, &c->bodies);
+	c->n_bodies++;
+	return 0;
+}
+
+static int read_vm(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	int rc = read_names(api, params, &ret->source, e);
+	const struct store_vm *vm = node_find_vm(api->node, ret->source.vm);
+	size_t n_disks;
+
+	if (rc < 0)
+		return rc;
+	if (!vm)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", ret->source.vm);
+	(void)node_disks(api->node, vm, &n_disks);
+	if (n_disks == 0)
+		return err_set(e, PROTO_E_INVALID, "VM '%s' has no disks to back up", ret->source.vm);
+	(void)unpack_bool(unpack_key(params, "freeze"), &ret->freeze);
+	memcpy(ret->source.key.uuid, vm->spec.uuid, sizeof ret->source.key.uuid);
+	return 0;
+}
+
+static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	char *target = ret->source.key.target;
+
+	if (backup_read_name(params, "snapshot", ret->name, sizeof ret->name, e) < 0)
+		return e->code;
+	if (strcmp(ret->name, BACKUP_LATEST) == 0)
+		return err_set(e, PROTO_E_INVALID,
+			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
+	if (read_vm(api, params, ret, e) < 0)
+		return e->code;
+	if (ret->name[0] && !target[0])
+		text_fit(target, sizeof ret->source.key.target, BUILTIN_TARGET);
+	if (!ret->name[0] && store_target_is_builtin(target))
+		return err_set(e, PROTO_E_INVALID, "the built-in storage holds only snapshots (kedge snapshot create)");
+	return target[0] ? 0 : choose_target(api, &ret->source, e);
+}
+
+int method_backup_run(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, unpack_key(params, "snapshot") ? BACKUP_JOB_SNAPSHOT : BACKUP_JOB_TAKE, plan_run, c,
+		      e);
+}
+
+static int plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct store_repository row;
+
+	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
+	return find_row(api, params, &ret->source, &row, e);
+}
+
+int method_backup_verify(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_VERIFY, plan_maintenance, c, e);
+}
+
+int method_backup_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_PRUNE, plan_maintenance, c, e);
+}
+
+int method_backup_drill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct msgpack_object *given = unpack_key(params, "console");
+	char id[NAME_BYTES_MAX], console[BACKUP_CONSOLE_BYTES_MAX] = "";
+	struct backup_source source = {0};
+	struct store_repository row;
+
+	if (given && (!unpack_str(given, console, sizeof console) || text_mistake(console)))
+		return err_set(e, PROTO_E_INVALID, "console must be text of at most %d bytes",
+			       BACKUP_CONSOLE_BYTES_MAX - 1);
+	if (find_row(api, params, &source, &row, e) < 0)
+		return e->code;
+	if (!row.newest_point[0])
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points (kedge backup run %s)", row.vm, row.vm);
+	jobs_derive_id(params, id);
+	set_result(id, c);
+	scope_enter(api, row.project, c);
+	backups_begin_drill(api->backups, id, &row, console, &c->bodies);
+	c->n_bodies += 2;
+	return 0;
+}
+
+static int read_encryption(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	bool encrypts;
+
+	if (!unpack_bool(unpack_key(params, "encrypted"), &encrypts))
+		return 0;
+	if (encrypts && !store_encryption_is_active(api->store))
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"encrypted volumes require an active encryption-policy (kedge encryption enable --help)");
+	ret->encryption = encrypts ? BACKUP_ENCRYPT : BACKUP_DECRYPT;
+	return 0;
+}
+
+static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	if (read_point(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
+	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
+		return e->code;
+	if (ret->name[0] && node_find_vm(api->node, ret->name))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
+	if (!ret->name[0] && node_find_vm(api->node, ret->source.vm))
+		return err_set(e, PROTO_E_EXISTS,
+			       "VM '%s' already exists; restore a copy with --as NAME, or overwrite its disks with "
+			       "`kedge snapshot rollback`",
+			       ret->source.vm);
+	return read_encryption(api, params, ret, e);
+}
+
+int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_RESTORE, plan_restore, c, e);
+}
+
+static int plan_clone(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	if (read_vm(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
+	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
+		return e->code;
+	if (!ret->name[0])
+		return err_set(e, PROTO_E_INVALID, "the name of the copy is missing");
+	if (node_find_vm(api->node, ret->name))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
+	text_fit(ret->source.key.target, sizeof ret->source.key.target, BUILTIN_TARGET);
+	return read_encryption(api, params, ret, e);
+}
+
+int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
+}
+
+static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	const char *name = ret->source.vm;
+	const struct store_vm *vm;
+
+	if (read_point(api, params, ret, e) < 0)
+		return e->code;
+	vm = node_find_vm(api->node, name);
+	if (!vm)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found; recreate it with `kedge restore %s`", name,
+			       name);
+	if (strcmp(vm->spec.uuid, ret->source.key.uuid) != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
+			       name);
+	if (vm->owner && !vm->spec.run)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is still shutting down; repeat the command in a moment",
+			       name);
+	if (vm->spec.run)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback: kedge vm stop %s", name,
+			       name);
+	return 0;
+}
+
+int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_ROLLBACK, plan_rollback, c, e);
+}
+
+static int plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct store_repository row;
+
+	if (read_point(api, params, ret, e) < 0)
+		return e->code;
+	if (strcmp(ret->source.cluster, api->cluster) != 0 || !store_repository(api->store, &ret->source.key, &row) ||
+	    strcmp(row.vm, ret->source.vm) != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "this cluster does not own the point's repository, and only reads it");
+	ret->only_snapshots = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
+	return 0;
+}
+
+int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_FORGET, plan_forget, c, e);
+}
+
+static int plan_export(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct store_node node;
+
+	ret->node = method_node(api, params);
+	if (!store_node(api->store, ret->node, &node) || strcmp(node.role, "witness") == 0)
+		return err_set(e, PROTO_E_INVALID, "--node names an unknown node or a witness (kedge node ls)");
+	return read_point(api, params, ret, e);
+}
+
+int method_backup_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create(api, params, BACKUP_JOB_EXPORT, plan_export, c, e);
+}

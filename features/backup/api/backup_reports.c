@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The log entries that nodes request for their backups and restores. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/apply.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const struct message_type *type_of(const struct message_bin *encoded)
+{
+	static const struct message_type *const types[] = {
+		&command_backup_claim_type,   &command_backup_commit_type, &command_backup_note_type,
+		&command_backup_handoff_type, &command_restore_begin_type, &command_restore_filled_type,
+		&command_restore_end_type,    &command_job_create_type,    &command_job_update_type,
+		&command_image_held_type,     &command_vm_want_type,       &command_site_put_type,
+		&command_site_ask_type,       &command_site_drop_type,     &command_snapshot_copies_type};
+	uint32_t id;
+
+	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
+		if (types[i]->id == id)
+			return types[i];
+	return NULL;
+}
+
+/* Each command is encoded again, because one that nodes cannot decode would stop them. */
+static int add_commands(struct api *api, const struct msgpack_object *commands, struct change *c, struct err *e)
+{
+	struct message_bin rest;
+	bool is_valid = store_level(api->store) >= FEATURE_BACKUP && unpack_bin(commands, &rest.p, &rest.n);
+
+	while (is_valid && rest.n > 0) {
+		const struct message_type *type = type_of(&rest);
+		void *body = xcalloc(1, type ? type->size : 1);
+		size_t used = 0;
+
+		is_valid = type && message_decode_whole(type, rest.p, rest.n, body, &used) == 0;
+		if (is_valid)
+			change_add(c, type, body);
+		rest = (struct message_bin){rest.p + used, rest.n - used};
+		free(body);
+	}
+	change_require_level(c, FEATURE_BACKUP);
+	return is_valid ? 0 : err_set(e, PROTO_E_INVALID, "the leader does not support this report of a backup");
+}
+
+int method_backup_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return add_commands(api, unpack_key(params, "commands"), c, e);
+}
+
+int method_backup_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	(void)params;
+	(void)e;
+	pack_map(out);
+	pack_kv_u64(out, "index", store_applied(api->store));
+	pack_end(out);
+	return 0;
+}
+
+/* Applying the document would update an existing VM, and adopt existing volumes. */
+int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
+			    struct change *c, struct err *e)
+{
+	const struct msgpack_object *disks = unpack_key(unpack_at(unpack_key(params, "documents"), 0), "disks");
+	const char *alternative = unpack_key(params, "put") ? "" : ", or restore a copy with --as NAME";
+	struct store_volume volume;
+	struct store_vm vm;
+
+	if (is_new && store_vm(api->store, name, &vm))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; delete it%s", name, alternative);
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		char disk[NAME_BYTES_MAX];
+
+		apply_disk_volume(name, unpack_at(disks, i), disk);
+		if (store_volume(api->store, disk, &volume) && strcmp(volume.vm, name) != 0)
+			return err_set(e, PROTO_E_EXISTS, "volume '%s' %s; delete it with `kedge volume rm`%s", disk,
+				       volume.deleting ? "is still being deleted" : "already exists", alternative);
+	}
+	return add_commands(api, unpack_key(params, "commands"), c, e);
+}
+
+/* The VM's files, its definition and the lock on its disks form one entry, so that it never exists unlocked. */
+int method_backup_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	struct command_restore_begin begin;
+	struct message_bin encoded;
+	struct store_job job;
+	int rc = 0;
+
+	if (!unpack_bin(unpack_key(params, "begin"), &encoded.p, &encoded.n) ||
+	    message_decode(&command_restore_begin_type, encoded.p, encoded.n, &begin, NULL) < 0)
+		return err_set(e, PROTO_E_INVALID, "malformed restore request");
+	if (store_restoring(api->store, begin.job, rows) > 0) /* the request was repeated */
+		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
+	(void)store_project_of(api->store, "job", begin.job, c->project);
+	c->skips_policies = store_job(api->store, begin.job, &job) && strcmp(job.kind, BACKUP_JOB_DRILL) == 0;
+	if (!c->applying)
+		rc = backup_begin_definition(api, params, begin.vm, true, c, e);
+	if (rc == 0)
+		rc = apply_documents(api, params, c, e);
+	if (rc == 0)
+		change_add(c, &command_restore_begin_type, &begin);
+	return rc;
+}

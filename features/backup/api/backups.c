@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Listings of backups, the export of a target's key, and the alerts of backups. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/kinds.h"
+#include "agent/api/scope.h"
+#include "agent/api/troubles.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PRUNE_FAILURES_ALERT 3
+
+const struct param params_backup_points[] = {
+	{"name", PARAM_STRING, .help = "the VM; if omitted, the repositories on the targets are listed"},
+	{"target", PARAM_STRING, .help = "look only at this backup target"},
+	{"cluster", PARAM_STRING, .help = "look only at the backups of the cluster whose ID begins with this"},
+	{"at", PARAM_STRING, .help = "select one point: latest, a snapshot, an ID, or the last one up to a UTC time"},
+	{0},
+};
+
+int backup_read_name(const struct msgpack_object *params, const char *key, char *ret, size_t size, struct err *e)
+{
+	const struct msgpack_object *value = unpack_key(params, key);
+
+	if (!value || (unpack_str(value, ret, size) && name_is_valid(ret)))
+		return 0;
+	return err_set(e, PROTO_E_INVALID, "invalid %s: use at most %zu letters, digits, '.', '_' and '-'", key,
+		       size - 1);
+}
+
+int backup_check_target(struct api *api, const char *name, struct err *e)
+{
+	char first[1][NAME_BYTES_MAX];
+	struct store_resource row;
+
+	if (store_resource_names(api->store, BACKUP_TARGET_KIND, "", first, 1) == 0)
+		return err_set(e, PROTO_E_NOT_FOUND,
+			       "the cluster has no backup target; define one first (kedge explain backup-target)");
+	if (name[0] && !store_resource(api->store, BACKUP_TARGET_KIND, name, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "backup-target '%s' not found (kedge backup-target ls)", name);
+	return 0;
+}
+
+/* ---- listings ---- */
+
+static int read_query(struct api *api, const struct msgpack_object *params, struct backup_query *ret, struct err *e)
+{
+	const struct msgpack_object *at = unpack_key(params, "at");
+
+	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	    backup_read_name(params, "target", ret->target, sizeof ret->target, e) < 0 ||
+	    backup_read_name(params, "cluster", ret->cluster, sizeof ret->cluster, e) < 0)
+		return PROTO_E_INVALID;
+	if (at && (!ret->vm[0] || !unpack_str(at, ret->at, sizeof ret->at) || !ret->at[0]))
+		return err_set(e, PROTO_E_INVALID, "expected a VM and a point: a snapshot, an ID or a UTC time");
+	if (store_target_is_builtin(ret->target) || (ret->vm[0] && !ret->target[0]))
+		return 0;
+	return backup_check_target(api, ret->target, e);
+}
+
+void method_backup_points(struct api *api, struct request *r)
+{
+	struct backup_query query = {.is_viewer = !authorize_in(&r->who, VERB_OPERATE, "vm", NULL),
+				     .is_member = scope_is_member(&r->who)};
+	struct err e = {0};
+
+	scope_projects(&r->who, &query.projects);
+	if (read_query(api, r->params, &query, &e) < 0)
+		ctl_answer(r, e.code, e.text, NULL);
+	else
+		backups_query(api->backups, r, &query);
+}
+
+static void pack_time(struct pack *p, const char *key, usec_t wall)
+{
+	char text[32];
+
+	clock_format(wall, text, sizeof text);
+	pack_kv_str(p, key, wall ? text : NULL);
+}
+
+static void pack_drill(const struct store_drill *drill, struct pack *p)
+{
+	pack_key(p, "drill");
+	if (!drill->passed) {
+		pack_nil(p);
+		return;
+	}
+	pack_map(p);
+	pack_time(p, "passed", drill->passed);
+	pack_kv_u64(p, "restore_ms", drill->restore_time / USEC_PER_MS);
+	pack_kv_u64(p, "boot_ms", drill->boot_time / USEC_PER_MS);
+	pack_end(p);
+}
+
+static void pack_row(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
+		     struct pack *p)
+{
+	const struct store_vm *vm = node_find_vm(api->node, row->vm);
+	struct backup_source source = {.key = row->key};
+	char path[BACKUP_PATH_BYTES];
+	struct project_set projects;
+
+	scope_projects(api->caller, &projects);
+	if (!project_set_has(&projects, row->project))
+		return;
+	text_fit(source.cluster, sizeof source.cluster, api->cluster);
+	memcpy(source.vm, row->vm, sizeof source.vm);
+	backup_path_format(&source, path);
+	pack_map(p);
+	pack_kv_str(p, "vm", row->vm);
+	pack_kv_str(p, "project", row->project[0] ? row->project : NULL);
+	pack_kv_bool(p, "vm_exists", vm && strcmp(vm->spec.uuid, row->key.uuid) == 0);
+	pack_kv_str(p, "target", row->key.target);
+	pack_kv_str(p, "repository", path);
+	pack_kv_bool(p, "scheduled", duty != NULL);
+	pack_kv_bool(p, "overdue", duty && backup_is_overdue(backups_plan(api->backups), duty, clock_cluster()));
+	pack_kv_u64(p, "points", row->points);
+	pack_time(p, "newest", row->newest);
+	pack_kv_u64(p, "stored_bytes", row->stored_bytes);
+	pack_kv_u64(p, "failures", row->failures);
+	pack_kv_str(p, "error", row->error[0] ? row->error : NULL);
+	pack_kv_str(p, "damage", row->damage[0] ? row->damage : NULL);
+	pack_time(p, "verified", row->verified);
+	pack_time(p, "sampled", row->sampled);
+	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
+	pack_kv_u64(p, "prune_failures", row->prune_failures);
+	pack_kv_str(p, "prune_error", row->prune_error[0] ? row->prune_error : NULL);
+	pack_drill(&row->drill, p);
+	pack_end(p);
+}
+
+/* Rows come from the store, so that the list reflects a job that has just ended. */
+static bool list_rows(struct api *api, struct listing *l)
+{
+	const struct backup_plan *plan = backups_plan(api->backups);
+	struct store_repository *rows;
+	size_t n = store_repositories(api->store, &rows);
+	usec_t until = l->until == USEC_INFINITY ? l->until : clock_boottime() + 3 * USEC_PER_MS;
+
+	for (; l->next < n && clock_boottime() < until; l->next++)
+		pack_row(api, &rows[l->next], backup_plan_duty(plan, &rows[l->next].key), &l->p);
+	free(rows);
+	return l->next >= n;
+}
+
+int method_backup_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)
+{
+	const struct backup_plan *plan = backups_plan(api->backups);
+
+	(void)params;
+	(void)e;
+	if (l->p.out->len == 0) {
+		pack_map(&l->p);
+		pack_key(&l->p, "backups");
+		pack_array(&l->p);
+	}
+	if (!list_rows(api, l))
+		return METHOD_GOES_ON;
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		struct store_repository row;
+
+		if (backup_plan_row(plan, &plan->duties[i].key)->version ||
+		    store_repository(api->store, &plan->duties[i].key, &row))
+			continue;
+		memcpy(row.vm, plan->duties[i].vm, sizeof row.vm);
+		(void)store_project_of(api->store, "vm", row.vm, row.project);
+		pack_row(api, &row, &plan->duties[i], &l->p);
+	}
+	pack_end(&l->p);
+	pack_end(&l->p);
+	return 0;
+}
+
+/* ---- the key ---- */
+
+int method_backup_key(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_backup_key body = {0};
+
+	if (backup_read_name(params, "name", body.target, sizeof body.target, e) < 0 ||
+	    backup_check_target(api, body.target, e) < 0)
+		return e->code;
+	change_add(c, &command_backup_key_type, &body);
+	change_require_level(c, FEATURE_BACKUP);
+	return 0;
+}
+
+int method_backup_key_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "", key[BACKUP_KEY_BYTES_MAX];
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	kind_load_secret(api, BACKUP_TARGET_KIND, name, "key", key, sizeof key);
+	if (!key[0])
+		return err_set(e, PROTO_E_NOT_FOUND, "backup-target '%s' was deleted", name);
+	pack_map(out);
+	pack_kv_str(out, "target", name);
+	pack_kv_str(out, "key", key);
+	pack_end(out);
+	return 0;
+}
+
+/* ---- alerts: at most one of each code for a VM ---- */
+
+static bool has_alert(const struct trouble_list *l, size_t first, const char *vm)
+{
+	for (size_t i = l->n; i > first; i--)
+		if (strcmp(l->v[i - 1].object, vm) == 0)
+			return true;
+	return false;
+}
+
+static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
+{
+	size_t first = l->n;
+	usec_t wall = clock_cluster();
+
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		const struct backup_duty *duty = &plan->duties[i];
+		const struct store_repository *row = backup_plan_row(plan, &duty->key);
+		char newest[32];
+
+		if (!backup_is_overdue(plan, duty, wall) || has_alert(l, l->n > first ? l->n - 1 : first, duty->vm))
+			continue;
+		clock_format(row->newest, newest, sizeof newest);
+		(void)trouble_add(l, ALERT_BACKUP_OVERDUE, duty->vm, "vm %s has no backup on %s %s%s%s%s", duty->vm,
+				  duty->key.target, row->newest ? "since " : "yet", row->newest ? newest : "",
+				  row->error[0] ? ": " : "", row->error);
+	}
+}
+
+static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan)
+{
+	size_t first = l->n;
+
+	for (size_t i = 0; i < plan->n_rows; i++) {
+		const struct store_repository *row = &plan->rows[i];
+
+		if (row->prune_failures >= PRUNE_FAILURES_ALERT && backup_plan_duty(plan, &row->key) &&
+		    !has_alert(l, first, row->vm))
+			(void)trouble_add(l, ALERT_BACKUP_PRUNE_FAILING, row->vm,
+					  "vm %s: its backups on %s cannot be pruned: %s", row->vm, row->key.target,
+					  row->prune_error);
+	}
+}
+
+void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info)
+{
+	char names[sizeof info->unthawed], *rest = names;
+
+	memcpy(names, info->unthawed, sizeof names);
+	for (const char *vm; (vm = strsep(&rest, " "));)
+		if (name_is_valid(vm))
+			(void)trouble_add(
+				l, ALERT_BACKUP_THAW_FAILING, vm,
+				"vm %s: its file systems may still be frozen after a backup, because its guest "
+				"agent has not confirmed the thaw",
+				vm);
+}
+
+void backups_find_alerts(struct trouble_list *l)
+{
+	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX), first;
+	const struct backup_plan *plan;
+
+	if (n == 0 || !l->api->backups)
+		return;
+	plan = backups_plan(l->api->backups);
+	for (size_t i = 0; i < n; i++)
+		if (store_target_key_is_unsaved(l->api->store, targets[i]))
+			(void)trouble_add(l, ALERT_BACKUP_KEY_NOT_EXPORTED, targets[i],
+					  "backup target %s: only this cluster has the key to the backups", targets[i]);
+	find_overdue(l, plan);
+	find_unpruned(l, plan);
+	first = l->n;
+	for (size_t i = 0; i < plan->n_rows; i++) {
+		const struct store_repository *row = &plan->rows[i];
+
+		if (row->damage[0] && !has_alert(l, first, row->vm))
+			(void)trouble_add(l, ALERT_BACKUP_DAMAGED, row->vm, "vm %s has damaged backups on %s: %s",
+					  row->vm, row->key.target, row->damage);
+	}
+}

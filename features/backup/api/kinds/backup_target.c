@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations for backup targets, and the life of their keys. */
+#include "agent/api/kinds.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define KEY_RANDOM_BYTES 32
+
+static void generate_key(struct buf *ret)
+{
+	char key[2 * KEY_RANDOM_BYTES + 1];
+	uint8_t bytes[KEY_RANDOM_BYTES];
+	struct pack p = {.out = ret};
+
+	random_bytes(bytes, sizeof bytes);
+	for (size_t i = 0; i < sizeof bytes; i++)
+		(void)snprintf(key + 2 * i, 3, "%02x", bytes[i]);
+	pack_map(&p);
+	pack_kv_str(&p, "key", key);
+	pack_kv_bool(&p, BACKUP_KEY_GENERATED, true);
+	pack_end(&p);
+}
+
+static int replace_key(const struct plan *plan, const char *key, struct buf *ret, struct mistake *m)
+{
+	struct pack p = {.out = ret};
+
+	if (strlen(key) < BACKUP_KEY_BYTES_MIN)
+		return mistake_set(m, NULL,
+				   "key must have at least %d random characters; omit it to have one generated",
+				   BACKUP_KEY_BYTES_MIN);
+	if (store_target_is_used(plan->api->store, plan->name))
+		return mistake_set(m, NULL, "the key of a target that is in use cannot change; define another target");
+	pack_map(&p);
+	pack_kv_str(&p, "key", key);
+	pack_end(&p);
+	return 0;
+}
+
+/* Unlike other write-only fields, an omitted key is kept: without it the backups are lost. */
+static int validate(struct plan *plan, struct mistake *m)
+{
+	char old[BACKUP_KEY_BYTES_MAX], given[BACKUP_KEY_BYTES_MAX] = "";
+	struct backup_target_spec *spec = plan->spec;
+	struct unpack u;
+
+	kind_load_secret(plan->api, BACKUP_TARGET_KIND, plan->name, "key", old, sizeof old);
+	(void)unpack_str(unpack_key(kind_open(&u, &plan->secret), "key"), given, sizeof given);
+	unpack_free(&u);
+	buf_free(&plan->secret);
+	if (given[0] && strcmp(given, old) != 0)
+		return replace_key(plan, given, &plan->secret, m);
+	text_fit(spec->key, sizeof spec->key, VALUE_KEPT);
+	if (!store_resource_part(plan->api->store, BACKUP_TARGET_KIND, plan->name, RESOURCE_SECRET, &plan->secret))
+		generate_key(&plan->secret);
+	return 0;
+}
+
+static void status(struct api *api, const char *name, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_bool(p, "key_saved", !store_target_key_is_unsaved(api->store, name));
+	pack_end(p);
+}
+
+/* A target makes the nodes write to any directory or connect to any address, so only administrators may define one. */
+const struct kind_ops backup_target_ops = {
+	.kind = &backup_target_kind,
+	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
+	.limit = BACKUP_TARGETS_MAX,
+	.validate = validate,
+	.status = status,
+};

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods and alerts of recovery plans. */
+#include "features/backup/api/sites.h"
+
+#include "agent/api/apply.h"
+#include "features/backup/api/backups.h"
+#include "agent/api/jobs.h"
+#include "agent/api/troubles.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define DUTIES_DELAY (2 * USEC_PER_SEC) /* until the policies select a VM that has become active */
+
+/* clang-format off */
+#define PLAN_PARAM     {"name", PARAM_STRING, "the recovery plan", .required = true, .level = FEATURE_BACKUP}
+#define NO_START_PARAM {"no_start", PARAM_BOOLEAN, .help = "leave the VMs stopped"}
+/* clang-format on */
+
+const struct param params_site_plan[] = {PLAN_PARAM, {0}};
+
+const struct param params_site_test[] = {PLAN_PARAM, NO_START_PARAM, {0}};
+
+const struct param params_site_failover[] = {
+	PLAN_PARAM,
+	{"unplanned", PARAM_BOOLEAN,
+	 .help = "take over without a handover, and lose the writes since the newest point"},
+	{"skip_sync", PARAM_BOOLEAN, .help = "with unplanned: do not look for a newer point"},
+	{"keep_local", PARAM_BOOLEAN, .help = "continue with the version that this site has written"},
+	NO_START_PARAM,
+	{0},
+};
+
+/* ---- state ---- */
+
+static bool has_policy(struct api *api, const struct recovery_plan_spec *plan, const struct site_vm *row)
+{
+	struct repository_key key = repository_key(plan->target, row->uuid);
+
+	return backup_plan_duty(backups_plan(api->backups), &key) ||
+	       (row->term > 0 && backup_age(row->since, clock_cluster()) < DUTIES_DELAY);
+}
+
+/* Returns whether it deserves an alert. A standby's errors do so only once its point is too old. */
+static bool find_problem(struct api *api, const struct recovery_plan_spec *plan, const struct site_view *v,
+			 char ret[BACKUP_TEXT_BYTES_MAX])
+{
+	const struct site_vm *row = &v->row;
+	usec_t since = row->point_time && !row->is_own ? row->point_time : row->since;
+	bool is_old = backup_age(since, clock_cluster()) > plan->max_age;
+	char time[32];
+
+	memcpy(ret, row->error, BACKUP_TEXT_BYTES_MAX);
+	if (v->state == SITE_IS_ACTIVE && !has_policy(api, plan, row))
+		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "no backup policy copies it to target %s", plan->target);
+	if (!v->exists || row->role <= SITE_LEAVING)
+		return ret[0] != '\0';
+	if (is_old && !ret[0] && !row->is_released) {
+		clock_format(since, time, sizeof time);
+		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "%s since %s",
+			       row->role == SITE_TESTING ? "a test has kept it at its point" : "it has no new point",
+			       time);
+	}
+	return is_old && ret[0];
+}
+
+static void pack_time(struct pack *p, const char *key, usec_t wall)
+{
+	char text[32];
+
+	clock_format(wall, text, sizeof text);
+	pack_kv_str(p, key, wall ? text : NULL);
+}
+
+static void pack_record(struct pack *p, const char *key, const struct site_record *record)
+{
+	pack_key(p, key);
+	if (!record->time) {
+		pack_nil(p);
+		return;
+	}
+	pack_map(p);
+	pack_time(p, "time", record->time);
+	pack_kv_u64(p, "duration_ms", record->duration / USEC_PER_MS);
+	pack_end(p);
+}
+
+static void pack_vm(struct api *api, const struct recovery_plan_spec *plan, const char *name, struct pack *p)
+{
+	char problem[BACKUP_TEXT_BYTES_MAX];
+	struct site_view v;
+
+	site_view_load(api->store, api->node, name, &v);
+	(void)find_problem(api, plan, &v, problem);
+	pack_map(p);
+	pack_kv_str(p, "plan", plan->name);
+	pack_kv_str(p, "name", name);
+	pack_kv_str(p, "state", site_state_name(v.state));
+	pack_time(p, "point_time", v.exists && v.row.role >= SITE_STANDBY ? v.row.point_time : 0);
+	pack_kv_bool(p, "released", v.state == SITE_IS_READY && v.row.is_released);
+	pack_kv_bool(p, "handed_over", v.state == SITE_IS_READY && v.row.is_own);
+	pack_kv_bool(p, "diverged", v.row.has_diverged);
+	pack_kv_str(p, "snapshot", v.row.snapshot[0] ? v.row.snapshot : NULL);
+	pack_kv_str(p, "problem", problem[0] ? problem : NULL);
+	pack_record(p, "last_test", &v.row.test);
+	pack_record(p, "last_failover", &v.row.failover);
+	pack_end(p);
+}
+
+int method_site_vms(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	struct site_plans plans = {0};
+
+	(void)params;
+	(void)e;
+	(void)site_plans_refresh(&plans, api->store);
+	pack_map(out);
+	pack_kv_str(out, "cluster", api->cluster);
+	pack_key(out, "vms");
+	pack_array(out);
+	for (size_t i = 0; i < plans.n; i++)
+		for (size_t k = 0; k < plans.v[i].n_vms; k++)
+			pack_vm(api, &plans.v[i], plans.v[i].vms[k], out);
+	pack_end(out);
+	pack_end(out);
+	site_plans_free(&plans);
+	return 0;
+}
+
+static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, const char *name)
+{
+	char problem[BACKUP_TEXT_BYTES_MAX];
+	struct site_view v;
+
+	site_view_load(l->api->store, l->api->node, name, &v);
+	if (v.state == SITE_IS_IN_CONFLICT)
+		(void)trouble_add(l, ALERT_SITE_CONFLICT, name,
+				  "vm %s of recovery plan %s is active here, but the other site has taken it over",
+				  name, plan->name);
+	else if (find_problem(l->api, plan, &v, problem))
+		(void)trouble_add(l, ALERT_SITE_NOT_READY, name, "vm %s of recovery plan %s: %s", name, plan->name,
+				  problem);
+}
+
+void sites_find_alerts(struct trouble_list *l)
+{
+	struct site_plans plans = {0};
+
+	if (l->api->backups)
+		(void)site_plans_refresh(&plans, l->api->store);
+	for (size_t i = 0; i < plans.n; i++)
+		for (size_t k = 0; k < plans.v[i].n_vms; k++)
+			find_alert(l, &plans.v[i], plans.v[i].vms[k]);
+	site_plans_free(&plans);
+}
+
+/* ---- jobs ---- */
+
+static int check_plan(struct api *api, const char *name, enum site_action action, struct err *e)
+{
+	struct site_plans plans = {0};
+	const struct recovery_plan_spec *plan;
+	int rc = 0;
+
+	(void)site_plans_refresh(&plans, api->store);
+	plan = site_plan_named(&plans, name);
+	if (!plan)
+		rc = err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)", name);
+	for (size_t i = 0; plan && rc == 0 && i < plan->n_vms; i++) {
+		struct site_view v;
+
+		site_view_load(api->store, api->node, plan->vms[i], &v);
+		rc = site_check_action(&v, name, action, e);
+	}
+	site_plans_free(&plans);
+	return rc;
+}
+
+static bool flag(const struct msgpack_object *params, const char *key)
+{
+	bool value = false;
+
+	(void)unpack_bool(unpack_key(params, key), &value);
+	return value;
+}
+
+/* A repeated request finds its job, whatever that has changed meanwhile. */
+static int create_job(struct api *api, const struct msgpack_object *params, enum site_action action, struct change *c,
+		      struct err *e)
+{
+	char id[NAME_BYTES_MAX], name[NAME_BYTES_MAX] = "";
+	struct pack p = {.out = &c->result};
+	struct store_job repeated;
+
+	jobs_derive_id(params, id);
+	pack_map(&p);
+	pack_kv_str(&p, "id", id);
+	pack_end(&p);
+	change_require_level(c, FEATURE_BACKUP);
+	if (store_job(api->store, id, &repeated))
+		return 0;
+	if (backup_read_name(params, "name", name, sizeof name, e) < 0 || check_plan(api, name, action, e) < 0)
+		return e->code;
+	site_job_create(id, name, action, flag(params, "no_start"), &c->bodies);
+	c->n_bodies++;
+	return 0;
+}
+
+int method_site_handover(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create_job(api, params, SITE_HAND_OVER, c, e);
+}
+
+int method_site_failover(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	bool is_unplanned = flag(params, "unplanned"), skips = flag(params, "skip_sync");
+
+	if (skips && !is_unplanned)
+		return err_set(e, PROTO_E_INVALID, "only an unplanned failover can skip the sync");
+	if (flag(params, "keep_local"))
+		return is_unplanned
+			       ? err_set(e, PROTO_E_INVALID, "choose either an unplanned failover or the local version")
+			       : create_job(api, params, SITE_KEEP_LOCAL, c, e);
+	if (!is_unplanned)
+		return create_job(api, params, SITE_FAIL_OVER, c, e);
+	return create_job(api, params, skips ? SITE_FAIL_OVER_WITHOUT_SYNC : SITE_FAIL_OVER_UNPLANNED, c, e);
+}
+
+int method_site_test(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create_job(api, params, SITE_BEGIN_TEST, c, e);
+}
+
+int method_site_end_test(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create_job(api, params, SITE_END_TEST, c, e);
+}
+
+int method_site_sync(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	return create_job(api, params, SITE_SYNC, c, e);
+}
+
+/* ---- from the nodes ---- */
+
+/* The VM's files, its definition and its row form one entry. */
+int method_site_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_site_put put;
+	struct message_bin encoded;
+	struct site_vm row;
+	int rc = 0;
+
+	if (!unpack_bin(unpack_key(params, "put"), &encoded.p, &encoded.n) ||
+	    message_decode(&command_site_put_type, encoded.p, encoded.n, &put, NULL) < 0)
+		return err_set(e, PROTO_E_INVALID, "malformed request");
+	store_site_vm(api->store, put.row.vm, &row);
+	if (row.version == put.row.version) /* the request was repeated */
+		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
+	c->skips_policies = true;
+	if (!c->applying)
+		rc = backup_begin_definition(api, params, put.row.vm, put.mac[0] != '\0', c, e);
+	if (rc == 0)
+		rc = apply_documents(api, params, c, e);
+	if (rc == 0)
+		change_add(c, &command_site_put_type, &put);
+	return rc;
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The last resort for a volume whose restore cannot be completed. */
+#include "features/backup/api/backups.h"
+
+const struct param params_volume_unlock[] = {
+	{"name", PARAM_STRING, "the volume", .required = true, .level = FEATURE_BACKUP},
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "must be true: the volume may hold parts of two points"},
+	{0},
+};
+
+int method_volume_unlock(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_restore_unlock body = {0};
+	bool accepts = false;
+
+	(void)api;
+	if (backup_read_name(params, "name", body.volume, sizeof body.volume, e) < 0)
+		return e->code;
+	if (!unpack_bool(unpack_key(params, "accept_data_loss"), &accepts) || !accepts)
+		return err_set(
+			e, PROTO_E_INVALID,
+			"the volume may hold parts of two points; repeat the rollback, or add --accept-data-loss");
+	change_add(c, &command_restore_unlock_type, &body);
+	change_require_level(c, FEATURE_BACKUP);
+	return 0;
+}

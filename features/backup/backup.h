@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Backups inside kedged: follows the policies, runs the backup jobs of this node, and lists points. Each piece of work
+ * has its own thread, which supervises kedge-backup. See docs/internals/backups.md. Everything here is [loop]. */
+#ifndef KEDGE_BACKUP_BACKUP_H
+#define KEDGE_BACKUP_BACKUP_H
+
+#include "features/backup/builtin/holders.h"
+#include "features/backup/plan.h"
+#include "features/backup/site/site.h"
+#include "agent/job/job.h"
+
+#define BACKUP_KEY_BYTES_MIN 32
+#define BACKUP_BOOT_TIMEOUT  (600 * USEC_PER_SEC) /* of a drill without a policy */
+#define BACKUP_EXPORT_SOCKET "run/backup-%s.sock" /* in the data directory, with the job's ID */
+
+struct backups;
+struct marks;
+
+/* All pointers must outlive the backups. */
+struct backups_config {
+	const char *dir, *cluster;
+	node_id_t self;
+	const struct worker_settings *settings;
+	const char *listen, *ca_cert, *cert, *key; /* for links to the built-in storage of other nodes */
+	usec_t replace_after;                      /* 0: never */
+	struct net *net;
+	struct store *store;
+	struct node *node;
+	struct volumes *volumes;
+	struct marks *marks;
+	struct images *images;
+	struct jobs *jobs;
+	guests_answer answer;
+	void *ctx;
+	submit_fn submit;
+	submit_fn submit_as_operator; /* for the console and the agent of a drill's guest */
+};
+
+/* Empty members do not restrict the result. Without @vm, repositories are listed instead of points. */
+struct backup_query {
+	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], cluster[UUID_BYTES];
+	char at[DIGEST_BYTES_MAX];   /* selects one point: BACKUP_LATEST, a snapshot, an ID or a time */
+	struct project_set projects; /* whose repositories count among this cluster's */
+	bool is_member;              /* the caller sees no others */
+	bool is_viewer;              /* the caller cannot restore, and leaves some listings to those who can */
+};
+
+struct backups *backups_open(const struct backups_config *config);
+/* Once per turn, after node_step() and before further entries are applied. */
+void backups_step(struct backups *b);
+/* Stop all work. Call it before marks_close(), and backups_free() after ctl_free(); that accepts and returns NULL. */
+void backups_close(struct backups *b);
+struct backups *backups_free(struct backups *b);
+
+/* From the listener: a socket that asks for kedge-snapshot/1, with what was read from it. Takes @fd. */
+void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n);
+
+/* As of the last step, which may be 200 ms ago. */
+const struct backup_plan *backups_plan(const struct backups *b);
+
+/* The method backup.points. @r is answered once, through config.answer. */
+void backups_query(struct backups *b, struct request *r, const struct backup_query *query);
+
+/* Check that the repository of @row may be deleted by the job @id. */
+int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
+			  struct err *e) KEDGE_MUST_CHECK;
+
+/* Append the two commands that start a drill of the newest point of @row. @console may be empty. */
+void backups_begin_drill(const struct backups *b, const char *id, const struct store_repository *row,
+			 const char *console, struct buf *ret);
+
+#endif

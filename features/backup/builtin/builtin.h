@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The built-in target: snapshots on the cluster's own nodes (docs/internals/snapshots.md, B14). Functions are [worker]
+ * unless they are marked otherwise, and return errors as in features/backup/internal.h. */
+#ifndef KEDGE_BACKUP_BUILTIN_BUILTIN_H
+#define KEDGE_BACKUP_BUILTIN_BUILTIN_H
+
+#include "features/backup/internal.h"
+
+#define BUILTIN_DIRECTORY "volumes/snapshots" /* in the data directory, on the file system of the volumes */
+
+/* ---- copies.c ---- */
+
+struct builtin_node {
+	struct store_node row;
+	bool is_up;
+	uint64_t copy; /* the ID of its copy; 0: it has none */
+	bool is_new;   /* that copy is still to be created */
+	bool has_disk; /* of the VM */
+};
+
+struct copy_set {
+	size_t n;
+	struct builtin_node of[REPOSITORY_COPIES_MAX];
+};
+
+/* One repository and all nodes but the witness. */
+struct builtin_view {
+	struct store_repository row;
+	uint64_t disk_bytes; /* of its VM */
+	size_t n_nodes, wanted;
+	struct builtin_node nodes[NODES_MAX];
+};
+
+/* [loop] */
+void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret);
+/* The same for the task's repository; a task_function. */
+int builtin_look_cb(struct task *t, void *view);
+/* As the owner, once per generation: choose the copies, complete them, and commit the choice.
+ * -ENOENT: none was usable, and the repository was dropped because the job accepts the loss. */
+int builtin_place(struct task *t) KEDGE_MUST_CHECK;
+/* SNAPSHOT_RELEASE or SNAPSHOT_DROP. The task is no longer the owner. */
+int builtin_give_up(struct task *t, enum snapshot_action action) KEDGE_MUST_CHECK;
+/* Add the key `holders` if @key is of the built-in target. */
+void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p);
+
+/* ---- links.c ---- */
+
+/* Connect to the copies, and start the process of @op. An owner needs all of them, a reader any. */
+int builtin_start(struct operation *op, bool is_owner) KEDGE_MUST_CHECK;
+/* [loop] Update what running processes must leave free. */
+void builtin_update_reserve(struct backups *b);
+/* [loop] */
+void builtin_free(struct backups *b);
+
+/* ---- upkeep.c ---- */
+
+/* [loop] Start what is due: restoring copies, cleaning up, erasing. */
+void builtin_step(struct backups *b, usec_t now);
+/* Run a job of any target. On the built-in one, clean up before its end is reported. */
+int builtin_run_job(struct task *t, int (*run)(struct task *t));
+
+/* ---- erase.c ---- */
+
+/* The `run` of the task that erases obsolete copies and notices missing ones. */
+void builtin_sweep(struct task *t);
+
+/* ---- clone.c ---- */
+
+int builtin_clone(struct task *t);
+/* [any] The point exists only for a clone. Its note is the ID of that job. */
+bool builtin_is_temporary(const struct repository_point *point);
+
+#endif

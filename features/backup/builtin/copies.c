@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Decides which nodes hold a repository. Only its owner changes that, and only to copies that it has made equal. */
+#include "features/backup/builtin/builtin.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PATIENCE    (10 * USEC_PER_SEC) /* for nodes that are starting */
+#define RETRY_AFTER USEC_PER_SEC
+
+/* ---- the replicated state ---- */
+
+static void look_at_disks(const struct backups_config *config, struct builtin_view *view)
+{
+	const struct store_vm *vm = node_find_vm(config->node, view->row.vm);
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++) {
+		view->disk_bytes += disks[i].size;
+		for (size_t k = 0; k < view->n_nodes; k++)
+			view->nodes[k].has_disk |= store_volume_on(&disks[i], view->nodes[k].row.node) != NULL;
+	}
+}
+
+void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret)
+{
+	const struct backups_config *config = &b->config;
+	struct repository_key key = repository_key(BUILTIN_TARGET, uuid);
+	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
+	size_t n_copies = store_snapshot_copies(config->store, uuid, copies);
+	struct store_node hosts[NODES_MAX];
+
+	(void)store_repository(config->store, &key, &ret->row);
+	ret->n_nodes = store_hosts(config->store, hosts, NODES_MAX);
+	ret->wanted = ret->disk_bytes = 0;
+	for (size_t i = 0; i < ret->n_nodes; i++) {
+		struct builtin_node *node = &ret->nodes[i];
+
+		*node = (struct builtin_node){.row = hosts[i]};
+		node->is_up = hosts[i].node == config->self || net_peer_is_up(config->net, hosts[i].node);
+		for (size_t k = 0; k < n_copies; k++)
+			if (copies[k].number == hosts[i].number)
+				node->copy = copies[k].id;
+		ret->wanted += !hosts[i].leaving && ret->wanted < SNAPSHOT_COPIES;
+	}
+	look_at_disks(config, ret);
+}
+
+int builtin_look_cb(struct task *t, void *view)
+{
+	builtin_look(t->backups, t->spec.source.key.uuid, view);
+	return 0;
+}
+
+void builtin_holders(const struct backups *b, const char *uuid, struct builtin_holders *ret)
+{
+	struct builtin_view view;
+
+	builtin_look(b, uuid, &view);
+	*ret = (struct builtin_holders){.wanted = view.wanted};
+	for (const struct builtin_node *node = view.nodes; node < view.nodes + view.n_nodes; node++) {
+		if (!node->copy)
+			continue;
+		ret->of[ret->n] = (struct builtin_holder){.node = node->row.node, .is_available = node->is_up};
+		memcpy(ret->of[ret->n++].name, node->row.name, NAME_BYTES_MAX);
+		ret->n_available += node->is_up;
+	}
+}
+
+static int holders_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	builtin_holders(t->backups, t->builtin.holders_of, &t->builtin.holders);
+	return 0;
+}
+
+void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p)
+{
+	struct builtin_task *known = &t->builtin;
+
+	if (!store_target_is_builtin(key->target))
+		return;
+	if (strcmp(known->holders_of, key->uuid) != 0) {
+		memcpy(known->holders_of, key->uuid, sizeof known->holders_of);
+		if (task_call(t, holders_cb, NULL) < 0)
+			known->holders.n = 0;
+	}
+	pack_key(p, "holders");
+	pack_array(p);
+	for (size_t i = 0; i < known->holders.n; i++) {
+		pack_map(p);
+		pack_kv_str(p, "node", known->holders.of[i].name);
+		pack_kv_bool(p, "available", known->holders.of[i].is_available);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+static int commit(struct task *t, struct command_snapshot_copies *command)
+{
+	memcpy(command->uuid, t->spec.source.key.uuid, sizeof command->uuid);
+	command->gen = t->gen;
+	return task_commit_one(t, &command_snapshot_copies_type, command);
+}
+
+int builtin_give_up(struct task *t, enum snapshot_action action)
+{
+	int rc = commit(t, &(struct command_snapshot_copies){.action = action});
+
+	t->gen = 0;
+	return rc;
+}
+
+/* ---- placing ---- */
+
+struct placement {
+	struct task *task;
+	bool is_last_try;
+	struct builtin_view view;
+	struct copy_set set;
+	struct err problem; /* why a node was not taken; a lack of space says most */
+	bool is_full;
+	bool may_change;  /* a reason was not a lack of space, so waiting may help */
+	bool has_refusal; /* by a node that is up */
+	bool has_absent;  /* a holder is down */
+	bool has_doubt;   /* a holder that is up has failed, but may still have its copy */
+};
+
+static size_t count_staying(const struct copy_set *set)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < set->n; i++)
+		n += !set->of[i].row.leaving;
+	return n;
+}
+
+/* Adds @node to the set if all of them can be made equal. A link carries a limited amount, so a run that has made
+ * progress is continued. */
+static bool try_node(struct placement *p, const struct builtin_node *node, uint64_t growth)
+{
+	struct task *t = p->task;
+	struct operation op;
+	int rc;
+
+	p->set.of[p->set.n++] = *node;
+	do {
+		op = (struct operation){.task = t,
+					.request = {.operation = REPOSITORY_MIRROR,
+						    .quota_bytes = growth,
+						    .accept_loss = !p->has_absent || t->spec.accept_loss},
+					.copies = &p->set,
+					.shows_progress = node->is_new};
+		rc = operation_run(&op);
+		operation_close(&op);
+	} while (rc == -EAGAIN && op.result.outcome == REPOSITORY_RETRY && op.result.done > 0 && !t->control.cancel);
+	if (rc == 0)
+		return true;
+	p->set.n--;
+	if (!p->is_full && (node->is_up || !p->has_refusal))
+		p->problem = t->error;
+	p->has_refusal |= node->is_up;
+	p->has_doubt |= node->is_up && !node->is_new && !strstr(t->error.text, REPOSITORY_COPY_MISSING);
+	p->is_full |= op.result.outcome == REPOSITORY_FULL;
+	p->may_change |= op.result.outcome != REPOSITORY_FULL;
+	return false;
+}
+
+static bool is_in_set(const struct copy_set *set, const struct builtin_node *node)
+{
+	for (size_t i = 0; i < set->n; i++)
+		if (set->of[i].row.node == node->row.node)
+			return true;
+	return false;
+}
+
+/* This node is best, then those that can run the VM. */
+static unsigned rank_of(const struct placement *p, const struct builtin_node *node)
+{
+	return node->row.node == p->task->backups->config.self ? 0 : node->has_disk ? 1 : 2;
+}
+
+static void add_nodes(struct placement *p, uint64_t growth)
+{
+	for (size_t i = 0; i < 3 * p->view.n_nodes; i++) {
+		struct builtin_node node = p->view.nodes[i % p->view.n_nodes];
+
+		if (count_staying(&p->set) >= p->view.wanted || p->set.n == REPOSITORY_COPIES_MAX ||
+		    p->task->control.cancel)
+			return;
+		if (rank_of(p, &node) != i / p->view.n_nodes || node.row.leaving || is_in_set(&p->set, &node))
+			continue;
+		node.copy = p->view.row.version;
+		node.is_new = true;
+		if (node.is_up) {
+			(void)try_node(p, &node, growth);
+		} else if (!p->problem.code) {
+			(void)err_set(&p->problem, -EAGAIN, "node %s is down", node.row.name);
+			p->may_change = true;
+		}
+	}
+}
+
+/* A new snapshot must survive the loss of a node. The upkeep is never urgent, and does not reduce the copies that may
+ * come back. Other jobs must also work after a node has failed. */
+static size_t copies_required(const struct placement *p)
+{
+	if (p->task->builtin.is_tidying)
+		return p->has_absent || p->has_doubt ? p->view.wanted : 1;
+	return strcmp(p->task->job.kind, BACKUP_JOB_SNAPSHOT) == 0 ? p->view.wanted : 1;
+}
+
+/* Nodes with space for the VM's whole disks are preferred. */
+static int choose(struct placement *p)
+{
+	bool has_copies = false;
+
+	for (size_t i = 0; i < p->view.n_nodes; i++)
+		p->has_absent |= p->view.nodes[i].copy && !p->view.nodes[i].is_up;
+	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++)
+		if (node->copy) {
+			has_copies = true;
+			(void)try_node(p, node, 0);
+		}
+	/* A holder gets time to recover before its copy is given up. */
+	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_absent) && p->may_change && !p->is_last_try))
+		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
+	add_nodes(p, p->view.disk_bytes);
+	p->is_full = false;
+	add_nodes(p, 0);
+	if (p->set.n > 0 && p->set.n >= copies_required(p))
+		return 0;
+	if (p->is_full || p->set.n == 0)
+		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
+	return err_set(&p->task->error, -EAGAIN, "snapshots need two nodes, but %s; try again later, or use --target",
+		       p->problem.text);
+}
+
+/* Nodes that are leaving keep their copies only while too few others have one. */
+static int commit_set(struct placement *p)
+{
+	struct command_snapshot_copies command = {.action = SNAPSHOT_SET};
+	size_t n = 0;
+
+	for (size_t i = 0; i < 2 * p->set.n && n < SNAPSHOT_COPIES; i++) {
+		const struct builtin_node *node = &p->set.of[i % p->set.n];
+
+		if (node->row.leaving == (i >= p->set.n))
+			command.copies[n++] = (struct snapshot_copy){node->row.number, node->copy};
+	}
+	p->task->builtin.shortage =
+		count_staying(&p->set) < p->view.wanted && p->has_refusal ? p->problem : (struct err){0};
+	return commit(p->task, &command);
+}
+
+/* No copy is usable. Without points, or if their loss is accepted, the repository starts again. */
+static int start_over(struct placement *p)
+{
+	struct task *t = p->task;
+	struct err reason = t->error;
+	int rc;
+
+	if (p->view.row.points > 0 && p->has_doubt)
+		return -EAGAIN;
+	if (p->view.row.points > 0 && p->is_last_try && !t->spec.accept_loss)
+		return err_set(
+			&t->error, -EAGAIN,
+			"%s; to give up all snapshots: kedge backup prune %s --target builtin --accept-data-loss",
+			reason.text, t->spec.source.vm);
+	if (p->view.row.points > 0 && !p->is_last_try)
+		return -EAGAIN;
+	rc = builtin_give_up(t, SNAPSHOT_DROP);
+	if (rc == 0 && t->spec.accept_loss)
+		return -ENOENT;
+	if (rc == 0)
+		rc = repository_claim(t);
+	return rc < 0 ? rc : err_set(&t->error, -EAGAIN, "%s", reason.text);
+}
+
+static int place_once(struct placement *p)
+{
+	struct task *t = p->task;
+	int rc = task_call(t, builtin_look_cb, &p->view);
+
+	if (rc < 0)
+		return rc;
+	if (p->view.row.gen != t->gen)
+		return err_set(&t->error, PROTO_E_CONFLICT, "another node has taken over the snapshots");
+	rc = choose(p);
+	if (t->control.cancel)
+		return task_cancelled(t);
+	if (rc == 0)
+		return commit_set(p);
+	return p->set.n == 0 && p->may_change ? start_over(p) : rc;
+}
+
+int builtin_place(struct task *t)
+{
+	usec_t deadline = clock_boottime() + PATIENCE;
+	struct placement *p;
+	int rc;
+
+	if (t->gen && t->builtin.placed_gen == t->gen)
+		return 0;
+	p = xcalloc(1, sizeof *p);
+	do {
+		memset(p, 0, sizeof *p);
+		p->task = t;
+		p->is_last_try = clock_boottime() >= deadline;
+		rc = place_once(p);
+	} while (rc == -EAGAIN && p->may_change && !p->is_last_try && task_sleep(t, RETRY_AFTER) == 0);
+	free(p);
+	t->builtin.placed_gen = rc == 0 ? t->gen : 0;
+	return rc == -EAGAIN ? -EINVAL : rc;
+}

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Compares this node's copies with the store: erases the obsolete ones, and has missing ones replaced. */
+#include "features/backup/builtin/builtin.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define UUID_LENGTH 36
+#define DEPTH_MAX   4
+
+struct local_copy {
+	struct backup_source source;
+	uint64_t id;
+	bool is_obsolete;
+};
+
+struct sweep {
+	char root[PATH_BYTES_MAX];
+	struct local_copy *found, *listed; /* on the disk; in the store, without an owner */
+	size_t n_found, n_listed;
+};
+
+static void path_of(const struct sweep *s, const struct local_copy *copy, const char *file, char ret[PATH_BYTES_MAX])
+{
+	(void)snprintf(ret, PATH_BYTES_MAX, "%.900s/%.39s.%llu%.20s", s->root, copy->source.key.uuid,
+		       (unsigned long long)copy->id, file);
+}
+
+/* The files belong to an unprivileged user, so no link is followed. */
+static void erase(const struct task *t, int at, const char *name, unsigned depth)
+{
+	int fd = depth < DEPTH_MAX ? openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+	DIR *directory = fd < 0 ? NULL : fdopendir(fd);
+	const struct dirent *entry;
+
+	while (directory && !t->control.cancel && (entry = readdir(directory)) != NULL)
+		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+			erase(t, fd, entry->d_name, depth + 1);
+	if (directory)
+		(void)closedir(directory);
+	else if (fd >= 0)
+		(void)close(fd);
+	(void)unlinkat(at, name, fd < 0 ? 0 : AT_REMOVEDIR);
+}
+
+static void find_copies(struct sweep *s)
+{
+	DIR *directory = opendir(s->root);
+	const struct dirent *entry;
+
+	while (directory && (entry = readdir(directory)) != NULL) {
+		const char *name = entry->d_name;
+		struct local_copy copy = {0};
+		char *end = NULL;
+
+		if (strlen(name) > UUID_LENGTH + 1 && name[UUID_LENGTH] == '.')
+			copy.id = strtoull(name + UUID_LENGTH + 1, &end, 10);
+		if (!end || *end)
+			continue;
+		memcpy(copy.source.key.uuid, name, UUID_LENGTH);
+		s->found = xrealloc(s->found, (s->n_found + 1) * sizeof *s->found);
+		s->found[s->n_found++] = copy;
+	}
+	if (directory)
+		(void)closedir(directory);
+}
+
+static void add_listed(struct sweep *s, struct store *store, const struct store_repository *row, uint32_t self)
+{
+	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
+	size_t n = store_snapshot_copies(store, row->key.uuid, copies);
+
+	for (size_t i = 0; i < n; i++) {
+		struct local_copy copy = {.source.key = row->key, .id = copies[i].id};
+
+		if (copies[i].number != self)
+			continue;
+		memcpy(copy.source.vm, row->vm, sizeof copy.source.vm);
+		s->listed = xrealloc(s->listed, (s->n_listed + 1) * sizeof *s->listed);
+		s->listed[s->n_listed++] = copy;
+	}
+}
+
+static int judge_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct backup_plan *plan = &t->backups->plan;
+	struct sweep *s = arg;
+	struct store_node self;
+
+	if (!store_node(config->store, config->self, &self))
+		return -EAGAIN;
+	for (size_t i = 0; i < s->n_found; i++)
+		s->found[i].is_obsolete =
+			store_snapshot_copy_is_obsolete(config->store, s->found[i].source.key.uuid,
+							&(struct snapshot_copy){self.number, s->found[i].id});
+	for (size_t i = 0; i < plan->n_rows; i++)
+		if (store_target_is_builtin(plan->rows[i].key.target) && plan->rows[i].node == 0)
+			add_listed(s, config->store, &plan->rows[i], self.number);
+	return 0;
+}
+
+/* A claim makes the repository due for tidying, which finds out what is missing. */
+static void report_missing(struct task *t, const struct local_copy *copy)
+{
+	struct store_repository row;
+
+	t->spec.source = copy->source;
+	t->gen = 0;
+	if (repository_row(t, &row) == 0 && row.version && row.node == 0 && repository_claim(t) == 0)
+		log_warning("vm %s: this node's copy of its snapshots is missing", copy->source.vm);
+}
+
+void builtin_sweep(struct task *t)
+{
+	char path[PATH_BYTES_MAX];
+	struct sweep s = {0};
+
+	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
+	find_copies(&s);
+	t->backups->builtin.is_unused = s.n_found == 0;
+	if (task_call(t, judge_cb, &s) < 0)
+		s.n_found = s.n_listed = 0;
+	for (size_t i = 0; i < s.n_found; i++) {
+		path_of(&s, &s.found[i], "", path);
+		if (s.found[i].is_obsolete)
+			erase(t, AT_FDCWD, path, 0);
+	}
+	for (size_t i = 0; i < s.n_listed && !t->control.cancel; i++) {
+		path_of(&s, &s.listed[i], "/config", path);
+		if (access(path, F_OK) < 0 && errno == ENOENT)
+			report_missing(t, &s.listed[i]);
+	}
+	free(s.found);
+	free(s.listed);
+}

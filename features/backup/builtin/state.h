@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the built-in target keeps in struct backups and struct task. */
+#ifndef KEDGE_BACKUP_BUILTIN_STATE_H
+#define KEDGE_BACKUP_BUILTIN_STATE_H
+
+#include "features/backup/builtin/holders.h"
+
+struct copy_set;
+
+/* Zero-initialize. */
+struct builtin {
+	bool has_reserve;
+	int reserve; /* a memory file: the bytes that snapshots must leave free on this node */
+	uint64_t reserve_bytes;
+
+	usec_t next_step, next_sweep;
+	struct store_stamp swept;
+	_Atomic bool is_unused;  /* the last sweep found no copies */
+	_Atomic bool was_opened; /* a copy here, since that sweep began */
+	size_t next_row;
+	usec_t down_since[NODES_MAX + 1];
+};
+
+struct builtin_task {
+	bool is_background; /* it belongs to no job and no policy */
+	bool is_tidying;
+	uint64_t placed_gen;        /* the generation in which it has chosen the copies */
+	struct err shortage;        /* why there were too few then */
+	struct incoming_link *link; /* until its handshake has ended */
+	bool is_serving;            /* a link of a member */
+	char holders_of[UUID_BYTES];
+	struct builtin_holders holders;
+};
+
+#endif

@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands that start a backup job and follow it. */
+#include "features/backup/cli/backup.h"
+
+#include "cli/job.h"
+#include "proto/resource/resource.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_EVERY (200 * USEC_PER_MS)
+
+struct point {
+	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], repository[CELL_BYTES], id[DIGEST_BYTES_MAX], time[32];
+	char snapshot[NAME_BYTES_MAX];
+};
+
+/* ---- jobs ---- */
+
+static int submit(const struct args *args, const char *method, struct pack *p, char ret_id[NAME_BYTES_MAX],
+		  struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_change(args, method, p, &answer, e);
+
+	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
+	rpc_free(&answer);
+	return rc;
+}
+
+static void print_job(const char *id, struct buf *warnings)
+{
+	struct buf packed = {0};
+	struct pack p = {.out = &packed};
+	struct unpack u;
+
+	buf_append(warnings, "", 1);
+	pack_map(&p);
+	pack_kv_str(&p, "id", id);
+	if (warnings->len > 1)
+		pack_kv_str(&p, "warning", (const char *)warnings->data);
+	pack_end(&p);
+	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	print_json(u.root, 0);
+	unpack_free(&u);
+	buf_free(&packed);
+}
+
+/* Start a job and wait for it. @vm and @done describe its success. @warnings are those of the command's earlier jobs.
+ */
+static int run_last_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
+			struct buf *warnings, struct err *e)
+{
+	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
+	int rc = submit(args, method, p, id, e);
+
+	if (rc == 0 && !args->detach)
+		rc = job_wait_collecting(args, id, node, warnings, e);
+	if (rc < 0)
+		return rc;
+	if (args->json)
+		print_job(id, warnings);
+	else if (args->detach)
+		(void)printf("vm %s: job started (kedge job show %s)\n", vm, id);
+	else
+		(void)printf("vm %s: %s\n", vm, done);
+	return 0;
+}
+
+static int run_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
+		   struct err *e)
+{
+	struct buf warnings = {0};
+	int rc = run_last_job(args, method, p, vm, done, &warnings, e);
+
+	buf_free(&warnings);
+	return rc;
+}
+
+static void pack_optional(struct pack *p, const char *key, const char *value)
+{
+	if (value)
+		pack_kv_str(p, key, value);
+}
+
+static void begin_for_vm(const struct args *args, struct pack *p, struct buf *params)
+{
+	ask_begin(p, params);
+	pack_kv_str(p, "name", args->words[0]);
+	pack_optional(p, "target", args->target);
+}
+
+static int take(const struct args *args, const char *snapshot, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	begin_for_vm(args, &p, &params);
+	pack_optional(&p, "snapshot", snapshot);
+	pack_kv_bool(&p, "freeze", args->freeze);
+	return run_job(args, "backup.run", &p, args->words[0], snapshot ? "snapshot created" : "backed up", e);
+}
+
+int command_backup_run(const struct args *args, struct err *e)
+{
+	return take(args, NULL, e);
+}
+
+int command_snapshot_create(const struct args *args, struct err *e)
+{
+	return take(args, args->words[1], e);
+}
+
+int command_backup_verify(const struct args *args, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	begin_for_vm(args, &p, &params);
+	return run_job(args, "backup.verify", &p, args->words[0], "all points are intact", e);
+}
+
+int command_backup_prune(const struct args *args, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	begin_for_vm(args, &p, &params);
+	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
+	return run_job(args, "backup.prune", &p, args->words[0], "backups pruned", e);
+}
+
+int command_backup_drill(const struct args *args, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	begin_for_vm(args, &p, &params);
+	pack_optional(&p, "console", args->console);
+	return run_job(args, "backup.drill", &p, args->words[0], "drill passed (kedge backup ls)", e);
+}
+
+/* ---- commands about one point ---- */
+
+static int ask_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = backup_ask_points(args, vm, at, &answer, e);
+	const struct msgpack_object *point = unpack_at(unpack_key(answer.result, "points"), 0);
+
+	(void)text_of(point, "vm", ret->vm, sizeof ret->vm);
+	(void)text_of(point, "target", ret->target, sizeof ret->target);
+	(void)text_of(point, "repository", ret->repository, sizeof ret->repository);
+	(void)text_of(point, "id", ret->id, sizeof ret->id);
+	(void)text_of(point, "time", ret->time, sizeof ret->time);
+	(void)text_of(point, "snapshot", ret->snapshot, sizeof ret->snapshot);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* A snapshot inside the cluster is found first, so that using it never depends on outside targets. */
+static int find_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
+{
+	struct args builtin = *args;
+	struct err ignored = {0};
+
+	builtin.target = BACKUP_TARGET_BUILTIN;
+	if (!args->target && !args->cluster && strcmp(at, "latest") != 0 &&
+	    ask_point(&builtin, vm, at, ret, &ignored) == 0 && strcmp(ret->snapshot, at) == 0)
+		return 0;
+	return ask_point(args, vm, at, ret, e);
+}
+
+/* The first word is VM or VM@POINT. */
+static int find_named_point(const struct args *args, struct point *ret, struct err *e)
+{
+	const char *word = args->words[0], *at = strchr(word, '@');
+	char vm[2 * NAME_BYTES_MAX];
+
+	(void)snprintf(vm, sizeof vm, "%.*s", (int)strcspn(word, "@"), word);
+	return find_point(args, vm, at ? at + 1 : "latest", ret, e);
+}
+
+static void begin_for_point(const struct point *point, struct pack *p, struct buf *params)
+{
+	ask_begin(p, params);
+	pack_kv_str(p, "target", point->target);
+	pack_kv_str(p, "repository", point->repository);
+	pack_kv_str(p, "point", point->id);
+}
+
+static void pack_encryption(const struct args *args, struct pack *p)
+{
+	if (args->encrypt || args->decrypt)
+		pack_kv_bool(p, "encrypted", args->encrypt);
+}
+
+static int restore(const struct args *args, const char *copy, struct buf *warnings, struct err *e)
+{
+	struct buf params = {0};
+	struct point point;
+	char done[300];
+	struct pack p;
+	int rc = find_named_point(args, &point, e);
+
+	if (rc < 0)
+		return rc;
+	(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
+		       copy ? "; to start it: kedge vm start " : "", copy ? copy : "");
+	begin_for_point(&point, &p, &params);
+	pack_optional(&p, "as", copy);
+	pack_optional(&p, "network", args->network);
+	pack_encryption(args, &p);
+	return run_last_job(args, "backup.restore", &p, copy ? copy : point.vm, done, warnings, e);
+}
+
+int command_restore(const struct args *args, struct err *e)
+{
+	struct buf warnings = {0};
+	int rc = restore(args, args->as, &warnings, e);
+
+	buf_free(&warnings);
+	return rc;
+}
+
+static int clone_inside(const struct args *args, struct err *e)
+{
+	struct buf params = {0};
+	char done[300];
+	struct pack p;
+
+	(void)snprintf(done, sizeof done, "cloned from %.63s; to start it: kedge vm start %.63s", args->words[0],
+		       args->words[1]);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	pack_kv_str(&p, "as", args->words[1]);
+	pack_optional(&p, "network", args->network);
+	pack_kv_bool(&p, "freeze", args->freeze);
+	pack_encryption(args, &p);
+	return run_job(args, "backup.clone", &p, args->words[1], done, e);
+}
+
+/* With an outside target, the point that was just taken is the newest on it. */
+int command_vm_clone(const struct args *args, struct err *e)
+{
+	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
+	struct buf params = {0}, warnings = {0};
+	struct pack p;
+	int rc = 0;
+
+	if (!strchr(args->words[0], '@')) {
+		if (!args->target || strcmp(args->target, BACKUP_TARGET_BUILTIN) == 0)
+			return clone_inside(args, e);
+		begin_for_vm(args, &p, &params);
+		pack_kv_bool(&p, "freeze", args->freeze);
+		rc = submit(args, "backup.run", &p, id, e);
+		if (rc == 0)
+			rc = job_wait_collecting(args, id, node, &warnings, e);
+	}
+	if (rc == 0)
+		rc = restore(args, args->words[1], &warnings, e);
+	buf_free(&warnings);
+	return rc;
+}
+
+int command_snapshot_rm(const struct args *args, struct err *e)
+{
+	const char *name = args->words[1];
+	struct buf params = {0};
+	struct point point;
+	struct pack p;
+	int rc = find_point(args, args->words[0], name, &point, e);
+
+	if (rc < 0)
+		return rc;
+	if (strcmp(point.snapshot, name) != 0 && strncmp(point.id, name, strlen(name)) != 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no snapshot '%s' (kedge snapshot ls %s)", point.vm,
+			       name, point.vm);
+	begin_for_point(&point, &p, &params);
+	return run_job(args, "backup.forget", &p, point.vm, point.snapshot[0] ? "snapshot deleted" : "point deleted",
+		       e);
+}
+
+int command_snapshot_rollback(const struct args *args, struct err *e)
+{
+	struct buf params = {0};
+	struct point point;
+	char done[200];
+	struct pack p;
+	int rc = find_point(args, args->words[0], args->words[1], &point, e);
+
+	if (rc < 0)
+		return rc;
+	(void)snprintf(done, sizeof done, "rolled back to %s; the snapshot before-rollback-* has the previous content",
+		       point.time);
+	begin_for_point(&point, &p, &params);
+	return run_job(args, "backup.rollback", &p, point.vm, done, e);
+}
+
+/* ---- exports ---- */
+
+/* 1: not yet. An export reports its size as progress once it accepts clients. */
+static int poll_export(const struct args *args, const char *id, struct err *e)
+{
+	const struct msgpack_object *job;
+	struct rpc_answer answer = {0};
+	char state[16], node[NAME_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p;
+	bool is_ready;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", id);
+	rc = ask_read(args, "job.show", &p, &answer, e);
+	job = unpack_key(answer.result, "job");
+	(void)text_of(job, "state", state, sizeof state);
+	is_ready = number_of(job, "total_bytes") > 0;
+	rpc_free(&answer);
+	if (rc < 0 || is_ready)
+		return rc;
+	if (deadline_passed() || (strcmp(state, "pending") != 0 && strcmp(state, "running") != 0))
+		return job_wait(args, id, node, e);
+	return 1;
+}
+
+int command_backup_export(const struct args *args, struct err *e)
+{
+	char id[NAME_BYTES_MAX];
+	struct buf params = {0};
+	struct point point;
+	struct pack p;
+	int rc;
+
+	if (!args->node)
+		return err_set(e, PROTO_E_INVALID, "backup export: --node NODE is missing (kedge node ls)");
+	rc = find_named_point(args, &point, e);
+	if (rc < 0)
+		return rc;
+	begin_for_point(&point, &p, &params);
+	pack_kv_str(&p, "node", args->node);
+	rc = submit(args, "backup.export", &p, id, e);
+	while (rc >= 0 && (rc = poll_export(args, id, e)) > 0)
+		(void)usleep(POLL_EVERY);
+	if (rc == 0 && args->json)
+		(void)printf("{\"id\": \"%s\", \"socket\": \"run/backup-%s.sock\"}\n", id, id);
+	else if (rc == 0)
+		(void)printf("%s@%s is exported read-only on %s, as vda, vdb and so on:\n"
+			     "  nbd+unix:///vda?socket=DIR/run/backup-%s.sock\n"
+			     "DIR is the node's data directory. To stop: kedge job cancel %s\n",
+			     point.vm, point.time, args->node, id, id);
+	return rc;
+}

@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Lists backups and snapshots, and prints a target's key. */
+#include "features/backup/cli/backup.h"
+
+#include "cli/size.h"
+
+#include <stdio.h>
+#include <string.h>
+
+int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
+{
+	const char *const optional[][2] = {
+		{"name", vm}, {"at", at}, {"target", args->target}, {"cluster", args->cluster}};
+	const struct msgpack_object *warnings;
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	for (size_t i = 0; i < ARRAY_LEN(optional); i++)
+		if (optional[i][1])
+			pack_kv_str(&p, optional[i][0], optional[i][1]);
+	rc = ask_read(args, "backup.points", &p, ret, e);
+	warnings = unpack_key(ret->result, "warnings");
+	for (size_t i = 0; i < unpack_count(warnings); i++) {
+		char text[sizeof e->text];
+
+		print_warning("%s", text_copy(unpack_at(warnings, i), text, sizeof text));
+	}
+	return rc;
+}
+
+static void add_text(struct table *t, const struct msgpack_object *map, const char *key, int width)
+{
+	char text[CELL_BYTES];
+
+	table_cell(t, "%.*s", width, *text_of(map, key, text, sizeof text) ? text : "-");
+}
+
+static void add_size(struct table *t, const struct msgpack_object *map, const char *key)
+{
+	char text[32];
+
+	size_format(number_of(map, key), text, sizeof text);
+	table_cell(t, "%s", text);
+}
+
+/* ---- the cluster's summary ---- */
+
+static void add_state(struct table *t, const struct msgpack_object *row)
+{
+	char text[CELL_BYTES];
+
+	if (*text_of(row, "error", text, sizeof text))
+		table_cell(t, "%s: %s", flag_of(row, "overdue") ? "overdue" : "failing", text);
+	else if (*text_of(row, "damage", text, sizeof text))
+		table_cell(t, "damaged: %s", text);
+	else if (!flag_of(row, "vm_exists"))
+		table_cell(t, "VM deleted");
+	else if (*text_of(row, "prune_error", text, sizeof text) && !flag_of(row, "overdue"))
+		table_cell(t, "not pruned: %s", text);
+	else if (strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) == 0)
+		table_cell(t, "snapshots");
+	else
+		table_cell(t, "%s",
+			   flag_of(row, "overdue")     ? "overdue"
+			   : flag_of(row, "scheduled") ? "ok"
+						       : "no policy");
+}
+
+static void add_drill(struct table *t, const struct msgpack_object *drill)
+{
+	char passed[32];
+
+	if (*text_of(drill, "passed", passed, sizeof passed))
+		table_cell(t, "%.10s in %.1f s", passed,
+			   (double)(number_of(drill, "restore_ms") + number_of(drill, "boot_ms")) / 1000);
+	else
+		table_cell(t, "-");
+}
+
+static int list_summary(const struct args *args, struct err *e)
+{
+	static const char *const titles[] = {"VM", "TARGET", "POINTS", "NEWEST", "STORED", "LAST DRILL", "STATE"};
+	struct rpc_answer answer = {0};
+	int rc = ask_and_maybe_print(args, "backup.list", &answer, e);
+	const struct msgpack_object *rows = unpack_key(answer.result, "backups");
+	struct table t;
+
+	if (rc > 0 && unpack_count(rows) == 0) {
+		(void)printf("this cluster has made no backups; to search a target: kedge backup ls --target NAME\n");
+	} else if (rc > 0) {
+		table_begin(&t, ARRAY_LEN(titles), titles);
+		for (size_t i = 0; i < unpack_count(rows); i++) {
+			const struct msgpack_object *row = unpack_at(rows, i);
+
+			add_text(&t, row, "vm", CELL_BYTES);
+			add_text(&t, row, "target", CELL_BYTES);
+			table_cell(&t, "%llu", (unsigned long long)number_of(row, "points"));
+			add_text(&t, row, "newest", CELL_BYTES);
+			add_size(&t, row, "stored_bytes");
+			add_drill(&t, unpack_key(row, "drill"));
+			add_state(&t, row);
+		}
+		table_print(&t, "");
+	}
+	rpc_free(&answer);
+	return rc < 0 ? rc : 0;
+}
+
+/* ---- what the targets hold ---- */
+
+static void print_repositories(const struct msgpack_object *rows)
+{
+	static const char *const titles[] = {"VM", "TARGET", "REPOSITORY"};
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		add_text(&t, unpack_at(rows, i), "vm", CELL_BYTES);
+		add_text(&t, unpack_at(rows, i), "target", CELL_BYTES);
+		add_text(&t, unpack_at(rows, i), "repository", CELL_BYTES);
+	}
+	table_print(&t, "");
+}
+
+/* Returns whether a freeze has failed. */
+static bool add_frozen(struct table *t, const struct msgpack_object *point)
+{
+	bool has_failed = flag_of(point, "freeze_failed");
+
+	table_cell(t, "%s", flag_of(point, "frozen") ? "yes" : has_failed ? "failed" : "no");
+	return has_failed;
+}
+
+static void print_table(struct table *t, bool has_failed_freeze)
+{
+	table_print(t, "");
+	(void)fflush(stdout);
+	if (has_failed_freeze)
+		print_warning("points whose freeze failed are only crash-consistent; check the VM's guest agent");
+}
+
+static void print_points(const struct msgpack_object *points)
+{
+	static const char *const titles[] = {"POINT", "TIME",  "SNAPSHOT", "FROZEN",
+					     "SIZE",  "ADDED", "TARGET",   "CLUSTER"};
+	bool has_failed = false;
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(points); i++) {
+		const struct msgpack_object *point = unpack_at(points, i);
+
+		add_text(&t, point, "id", 12);
+		add_text(&t, point, "time", CELL_BYTES);
+		add_text(&t, point, "snapshot", CELL_BYTES);
+		has_failed |= add_frozen(&t, point);
+		add_size(&t, point, "bytes");
+		add_size(&t, point, "added_bytes");
+		add_text(&t, point, "target", CELL_BYTES);
+		add_text(&t, point, "cluster", 8);
+	}
+	print_table(&t, has_failed);
+}
+
+int command_backup_ls(const struct args *args, struct err *e)
+{
+	const char *vm = args->n_words ? args->words[0] : NULL;
+	const struct msgpack_object *rows;
+	struct rpc_answer answer = {0};
+	int rc;
+
+	if (!vm && !args->target && !args->cluster)
+		return list_summary(args, e);
+	rc = backup_ask_points(args, vm, NULL, &answer, e);
+	rows = unpack_key(answer.result, vm ? "points" : "repositories");
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0 && unpack_count(rows) == 0)
+		(void)printf("no backups\n");
+	else if (rc == 0)
+		(vm ? print_points : print_repositories)(rows);
+	if (number_of(answer.result, "omitted"))
+		print_warning("%llu older points are not shown; they can still be selected by time",
+			      (unsigned long long)number_of(answer.result, "omitted"));
+	rpc_free(&answer);
+	return rc;
+}
+
+static void pack_snapshots(const struct msgpack_object *points, struct buf *ret)
+{
+	struct pack p = {.out = ret};
+
+	pack_map(&p);
+	pack_key(&p, "snapshots");
+	pack_array(&p);
+	for (size_t i = 0; i < unpack_count(points); i++)
+		if (unpack_is_str(unpack_key(unpack_at(points, i), "snapshot")))
+			pack_copy(&p, unpack_at(points, i));
+	pack_end(&p);
+	pack_end(&p);
+}
+
+static void add_holders(struct table *t, const struct msgpack_object *holders)
+{
+	struct buf text = {0};
+
+	for (size_t i = 0; i < unpack_count(holders); i++) {
+		char name[NAME_BYTES_MAX];
+
+		buf_printf(&text, "%s%s%s", i ? ", " : "", text_of(unpack_at(holders, i), "node", name, sizeof name),
+			   flag_of(unpack_at(holders, i), "available") ? "" : " (down)");
+	}
+	table_cell(t, "%.*s", text.len ? (int)text.len : 1, text.len ? (const char *)text.data : "-");
+	buf_free(&text);
+}
+
+static void print_snapshots(const struct msgpack_object *points)
+{
+	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "TARGET", "COPIES"};
+	bool has_failed = false;
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(points); i++) {
+		const struct msgpack_object *point = unpack_at(points, i);
+
+		add_text(&t, point, "snapshot", CELL_BYTES);
+		add_text(&t, point, "time", CELL_BYTES);
+		has_failed |= add_frozen(&t, point);
+		add_size(&t, point, "bytes");
+		add_size(&t, point, "added_bytes");
+		add_text(&t, point, "target", CELL_BYTES);
+		add_holders(&t, unpack_key(point, "holders"));
+	}
+	print_table(&t, has_failed);
+}
+
+int command_snapshot_ls(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = backup_ask_points(args, args->words[0], NULL, &answer, e);
+	struct buf packed = {0};
+	struct unpack u;
+
+	pack_snapshots(unpack_key(answer.result, "points"), &packed);
+	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	if (rc == 0 && args->json)
+		print_json(u.root, 0);
+	else if (rc == 0 && unpack_count(unpack_key(u.root, "snapshots")) == 0)
+		(void)printf("no snapshots\n");
+	else if (rc == 0)
+		print_snapshots(unpack_key(u.root, "snapshots"));
+	unpack_free(&u);
+	buf_free(&packed);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* ---- the key ---- */
+
+int command_backup_key(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	char key[BACKUP_KEY_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	if (strcmp(args->words[0], "export") != 0)
+		return err_set(e, PROTO_E_INVALID, "usage: kedge backup key export TARGET");
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[1]);
+	rc = ask_change(args, "backup.export_key", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("%s\n", text_of(answer.result, "key", key, sizeof key));
+	rpc_free(&answer);
+	if (rc == 0 && fflush(stdout) != 0)
+		return err_set(e, PROTO_E_INVALID, "the key could not be written; export it again");
+	return rc;
+}

@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands that move a recovery plan between two sites. */
+#include "features/backup/cli/site.h"
+
+#include "cli/job.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ---- the state ---- */
+
+static int ask_vms(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	ask_begin(&p, &params);
+	return ask_read(args, "site.vms", &p, ret, e);
+}
+
+static bool has_text(const struct msgpack_object *map, const char *key, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return strcmp(text_of(map, key, text, sizeof text), wanted) == 0;
+}
+
+static bool is_listed(const struct args *args, const struct msgpack_object *row)
+{
+	return args->n_words == 0 || has_text(row, "plan", args->words[0]);
+}
+
+static void add_record(struct table *t, const struct msgpack_object *record)
+{
+	char time[32];
+
+	if (*text_of(record, "time", time, sizeof time))
+		table_cell(t, "%.10s in %.1f s", time, (double)number_of(record, "duration_ms") / 1000);
+	else
+		table_cell(t, "-");
+}
+
+static void add_note(struct table *t, const struct msgpack_object *row)
+{
+	char text[CELL_BYTES];
+
+	if (*text_of(row, "problem", text, sizeof text))
+		table_cell(t, "%s", text);
+	else if (has_text(row, "state", "conflict"))
+		table_cell(t, "the other site has taken it over; see kedge site failback --help");
+	else if (flag_of(row, "released") || flag_of(row, "handed_over"))
+		table_cell(t, "handed over; %s",
+			   flag_of(row, "released") ? "waits for a failover here" : "the other site may be running it");
+	else if (flag_of(row, "diverged"))
+		table_cell(t, "both sites ran it; snapshot %s has this site's version",
+			   text_of(row, "snapshot", text, sizeof text));
+	else
+		table_cell(t, "-");
+}
+
+static void print_table(const struct args *args, const struct msgpack_object *rows)
+{
+	static const char *const titles[] = {"PLAN", "VM", "STATE", "POINT", "LAST TEST", "LAST FAILOVER", "NOTE"};
+	static const char *const keys[] = {"plan", "name", "state", "point_time"};
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+		char text[NAME_BYTES_MAX];
+
+		if (!is_listed(args, row))
+			continue;
+		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
+			table_cell(&t, "%s", *text_of(row, keys[k], text, sizeof text) ? text : "-");
+		add_record(&t, unpack_key(row, "last_test"));
+		add_record(&t, unpack_key(row, "last_failover"));
+		add_note(&t, row);
+	}
+	table_print(&t, "");
+}
+
+int command_site_vms(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_vms(args, &answer, e);
+	const struct msgpack_object *rows = unpack_key(answer.result, "vms");
+	char id[NAME_BYTES_MAX];
+
+	if (rc == 0 && args->json) {
+		print_json(answer.result, 0);
+	} else if (rc == 0) {
+		(void)printf("cluster ID: %s\n", text_of(answer.result, "cluster", id, sizeof id));
+		if (unpack_count(rows) > 0)
+			print_table(args, rows);
+		else
+			(void)printf("no recovery plans; to begin: kedge explain recovery-plan\n");
+	}
+	rpc_free(&answer);
+	return rc;
+}
+
+/* The number of the plan's VMs that have @state in @site, and also in @other unless that is NULL. */
+static size_t count(const struct args *args, const struct rpc_answer *site, const char *state,
+		    const struct rpc_answer *other)
+{
+	const struct msgpack_object *rows = unpack_key(site->result, "vms");
+	const struct msgpack_object *others = other ? unpack_key(other->result, "vms") : rows;
+	char name[NAME_BYTES_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+
+		if (!is_listed(args, row) || (state && !has_text(row, "state", state)))
+			continue;
+		(void)text_of(row, "name", name, sizeof name);
+		for (size_t k = 0; k < unpack_count(others); k++)
+			n += has_text(unpack_at(others, k), "name", name) &&
+			     (!state || has_text(unpack_at(others, k), "state", state));
+	}
+	return n;
+}
+
+/* The caller frees @ret. */
+static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	int rc = ask_vms(args, ret, e);
+
+	if (rc == 0 && count(args, ret, NULL, NULL) == 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
+			       args->words[0]);
+	return rc;
+}
+
+/* ---- jobs ---- */
+
+static int confirm(const struct args *args, const char *consequence, struct err *e)
+{
+	if (!args->yes)
+		(void)fprintf(stderr, "%s\n", consequence);
+	return confirmed(args, args->words[0])
+		       ? 0
+		       : err_set(e, PROTO_E_INVALID, "not confirmed, nothing was changed (use --yes to confirm)");
+}
+
+/* @progress describes the step. Only the last one can be detached, and prints the result. */
+static int run_step(const struct args *args, const char *method, const char *progress, bool is_last, struct err *e)
+{
+	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	if (strcmp(method, "site.failover") == 0) {
+		pack_kv_bool(&p, "unplanned", args->unplanned);
+		pack_kv_bool(&p, "skip_sync", args->skip_sync);
+		pack_kv_bool(&p, "keep_local", args->keep_local);
+	}
+	if (args->no_start && is_last)
+		pack_kv_bool(&p, "no_start", true);
+	rc = ask_change(args, method, &p, &answer, e);
+	(void)text_of(answer.result, "id", id, sizeof id);
+	rpc_free(&answer);
+	if (rc == 0 && !args->json)
+		(void)printf("%s (kedge job show %s)\n", progress, id);
+	(void)fflush(stdout);
+	if (rc == 0 && !(is_last && args->detach))
+		rc = job_wait(args, id, node, e);
+	if (rc < 0 || !is_last)
+		return rc;
+	if (args->json)
+		(void)printf("{\"id\": \"%s\"}\n", id);
+	else if (!args->detach && ask_vms(args, &answer, e) == 0)
+		print_table(args, unpack_key(answer.result, "vms"));
+	rpc_free(&answer);
+	return 0;
+}
+
+int command_site_sync(const struct args *args, struct err *e)
+{
+	return run_step(args, "site.sync", "updating the standbys", true, e);
+}
+
+int command_site_handover(const struct args *args, struct err *e)
+{
+	struct rpc_answer here = {0};
+	int rc = ask_plan(args, &here, e);
+
+	rpc_free(&here);
+	if (rc == 0)
+		rc = confirm(args, "The plan's VMs will be shut down here. They stay stopped until a failover.", e);
+	return rc < 0 ? rc : run_step(args, "site.handover", "stopping the VMs and taking their final points", true, e);
+}
+
+/* ---- failover ---- */
+
+static int check_options(const struct args *args, struct err *e)
+{
+	int modes = !!args->from + args->unplanned + args->keep_local + args->test + args->end_test;
+
+	if (modes > 1)
+		return err_set(e, PROTO_E_INVALID,
+			       "choose one of --from, --unplanned, --keep-local, --test and --end-test");
+	if (args->skip_sync && !args->unplanned)
+		return err_set(e, PROTO_E_INVALID, "--skip-sync requires --unplanned");
+	if (args->no_start && args->end_test)
+		return err_set(e, PROTO_E_INVALID, "--end-test starts nothing; remove --no-start");
+	return 0;
+}
+
+/* Nothing is stopped at a third site, nor at a site that has taken over unnoticed. */
+static int check_peer(const struct args *args, const struct rpc_answer *here, const struct args *there, struct err *e)
+{
+	struct rpc_answer other = {0}, plan = {0};
+	char cluster[NAME_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p;
+	int rc = ask_plan(there, &other, e);
+
+	if (rc < 0) {
+		rpc_free(&other);
+		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
+	}
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", "recovery-plan");
+	pack_kv_str(&p, "name", args->words[0]);
+	rc = ask_read(args, "resource.get", &p, &plan, e);
+	if (rc == 0 && !has_text(unpack_key(plan.result, "spec"), "peer",
+				 text_of(other.result, "cluster", cluster, sizeof cluster)))
+		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
+	if (rc == 0 && count(args, here, "active", &other) > 0)
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "a VM is active at both sites, and no backup shows yet which took over; run `kedge backup "
+			     "run` for it at "
+			     "the other site, and repeat the command");
+	rpc_free(&plan);
+	rpc_free(&other);
+	return rc;
+}
+
+static const char *consequence_of(const struct args *args, bool gives_way)
+{
+	if (args->keep_local)
+		return "This site's version of the VMs will run. Make sure that the other site does not run them.";
+	if (args->unplanned)
+		return "The VMs will start from their newest points, without later writes. Make sure that the other "
+		       "site\n"
+		       "does not run them: Kedge cannot stop them there.";
+	if (gives_way)
+		return "The VMs will be shut down here, kept as snapshots, and replaced by the other site's version.";
+	return args->from ? "The VMs will be shut down at the other site, and started here." : NULL;
+}
+
+/* @ret_gives_way: this site's version must be stopped first. */
+static int prepare(const struct args *args, const struct args *there, bool is_failback, bool *ret_gives_way,
+		   struct err *e)
+{
+	struct rpc_answer here = {0};
+	bool has_conflict;
+	int rc = ask_plan(args, &here, e);
+
+	has_conflict = count(args, &here, "conflict", NULL) > 0;
+	*ret_gives_way = has_conflict && is_failback;
+	if (rc == 0 && args->from)
+		rc = check_peer(args, &here, there, e);
+	rpc_free(&here);
+	if (rc == 0 && has_conflict && !is_failback && !args->keep_local)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the VMs are active at both sites; take the other site's version with `kedge site "
+			       "failback %s`, or "
+			       "keep this one with --keep-local",
+			       args->words[0]);
+	return rc == 0 && consequence_of(args, *ret_gives_way) ? confirm(args, consequence_of(args, *ret_gives_way), e)
+							       : rc;
+}
+
+/* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
+static int take_over(const struct args *args, bool is_failback, struct err *e)
+{
+	struct args there = *args;
+	bool gives_way = false;
+	int rc = is_failback && !args->skip_sync ? run_step(args, "site.sync", "checking the other site", false, e) : 0;
+
+	there.context = args->from;
+	there.dir = NULL;
+	if (rc == 0)
+		rc = prepare(args, &there, is_failback, &gives_way, e);
+	if (rc == 0 && gives_way)
+		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
+			      e);
+	if (rc == 0 && args->from)
+		rc = run_step(args, "site.sync", "updating the standbys", false, e);
+	if (rc == 0 && args->from)
+		rc = run_step(&there, "site.handover", "stopping the VMs at the other site", false, e);
+	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
+}
+
+int command_site_failover(const struct args *args, struct err *e)
+{
+	int rc = check_options(args, e);
+
+	if (rc < 0)
+		return rc;
+	if (args->test)
+		return run_step(args, "site.test", "starting the test; to end it, use --end-test", true, e);
+	if (args->end_test)
+		return run_step(args, "site.end_test", "stopping the test and resetting the disks", true, e);
+	return take_over(args, false, e);
+}
+
+int command_site_failback(const struct args *args, struct err *e)
+{
+	int rc = check_options(args, e);
+
+	return rc < 0 ? rc : take_over(args, true, e);
+}

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The definition of a VM inside a point: {version, uuid, mac, machine, site, vm}, where `vm` is a document in the flat
+ * shape (docs/WIRE.md). Points outlive releases, so keys are only ever added. */
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define VERSION_PLAIN    1
+#define VERSION          2 /* has encrypted disks, which earlier releases would restore to plain volumes */
+#define REPLICAS_DEFAULT 2
+
+void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p)
+{
+	const struct msgpack_object *key, *value;
+
+	for (size_t i = 0; unpack_pair(map, i, &key, &value); i++) {
+		char name[NAME_BYTES_MAX], word[NAME_BYTES_MAX + 2];
+
+		if (!unpack_str(key, name, sizeof name))
+			continue;
+		(void)snprintf(word, sizeof word, " %s ", name);
+		if (strstr(skip, word))
+			continue;
+		pack_key(p, name);
+		pack_copy(p, value);
+	}
+}
+
+/* ---- writing ---- */
+
+static void pack_stored(struct store *store, const char *kind, const char *name, struct pack *p)
+{
+	struct buf spec = {0};
+	struct unpack u = {0};
+
+	if (store_spec(store, kind, name, &spec))
+		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+	definition_copy(u.root, "", p);
+	unpack_free(&u);
+	buf_free(&spec);
+}
+
+static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAME_BYTES_MAX])
+{
+	size_t n = strlen(vm);
+
+	if (strncmp(volume, vm, n) == 0 && volume[n] == '.' && !strchr(volume + n + 1, '.'))
+		text_fit(ret, NAME_BYTES_MAX, volume + n + 1);
+	else
+		(void)snprintf(ret, NAME_BYTES_MAX, "attached-%zu", i);
+}
+
+static void pack_disks(const struct backups_config *config, const struct store_vm *vm, struct pack *p)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(config->node, vm, &n);
+
+	pack_key(p, "disks");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++) {
+		char name[NAME_BYTES_MAX];
+
+		disk_name(vm->spec.name, disks[i].name, i, name);
+		pack_map(p);
+		pack_kv_str(p, "name", name);
+		pack_kv_str(p, "volume", disks[i].name);
+		pack_kv_u64(p, "size", disks[i].size);
+		pack_kv_u64(p, "replicas", disks[i].replicas);
+		pack_kv_str(p, "image", disks[i].image);
+		if (disks[i].encrypted)
+			pack_kv_bool(p, "encrypted", true);
+		pack_stored(config->store, "volume", disks[i].name, p);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+static void pack_seed(const char *key, struct buf *text, struct pack *p)
+{
+	if (text->len > 0) {
+		pack_key(p, key);
+		pack_bin(p, text->data, text->len);
+	}
+	buf_free(text);
+}
+
+/* docs/SITES.md, S2 and S4. */
+static void pack_lineage(struct store *store, const struct store_vm *vm, struct pack *p)
+{
+	struct site_vm row;
+
+	store_site_vm(store, vm->spec.name, &row);
+	if (strcmp(row.uuid, vm->spec.uuid) != 0)
+		return;
+	pack_key(p, "site");
+	pack_map(p);
+	pack_kv_u64(p, "term", row.term);
+	pack_kv_str(p, "origin", row.origin);
+	pack_kv_str(p, "final", row.role == SITE_LEAVING ? row.snapshot : "");
+	pack_end(p);
+}
+
+void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret)
+{
+	struct buf user_data = {0}, meta_data = {0};
+	struct pack p = {.out = ret};
+	char project[NAME_BYTES_MAX];
+
+	pack_map(&p);
+	pack_kv_u64(&p, "version", encrypted_vm(config->node, vm) ? VERSION : VERSION_PLAIN);
+	pack_kv_str(&p, "uuid", vm->spec.uuid);
+	pack_kv_str(&p, "mac", vm->mac);
+	pack_kv_str(&p, "machine", vm->spec.machine);
+	pack_lineage(config->store, vm, &p);
+	pack_key(&p, "vm");
+	pack_map(&p);
+	pack_kv_str(&p, "kind", "vm");
+	pack_kv_str(&p, "name", vm->spec.name);
+	if (store_project_of(config->store, "vm", vm->spec.name, project) && strcmp(project, PROJECT_DEFAULT) != 0)
+		pack_kv_str(&p, "project", project);
+	pack_kv_u64(&p, "vcpus", vm->spec.vcpus);
+	pack_kv_u64(&p, "memory", vm->spec.memory_bytes);
+	pack_kv_bool(&p, "run", vm->spec.run);
+	pack_kv_u64(&p, "priority", vm->spec.priority);
+	pack_kv_str(&p, "kernel", vm->spec.kernel);
+	pack_kv_str(&p, "kernel_digest", vm->kernel_digest[0] ? vm->kernel_digest : NULL);
+	pack_kv_str(&p, "initrd", vm->spec.initrd);
+	pack_kv_str(&p, "initrd_digest", vm->initrd_digest[0] ? vm->initrd_digest : NULL);
+	pack_kv_str(&p, "cmdline", vm->spec.cmdline);
+	(void)store_vm_seed(config->store, vm->spec.name, &user_data, &meta_data);
+	pack_seed("user_data", &user_data, &p);
+	pack_seed("meta_data", &meta_data, &p);
+	pack_stored(config->store, "vm", vm->spec.name, &p);
+	pack_disks(config, vm, &p);
+	pack_end(&p);
+	pack_end(&p);
+}
+
+/* ---- restoring ---- */
+
+/* The replica count is left to the default where the cluster is too small for it, and pinned nodes are dropped. */
+static void restore_disks(const struct msgpack_object *disks, const struct definition_changes *changes, struct pack *p,
+			  struct buf *ret_images)
+{
+	struct pack images = {.out = ret_images};
+
+	pack_key(p, "disks");
+	pack_array(p);
+	pack_array(&images);
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		const struct msgpack_object *disk = unpack_at(disks, i);
+		uint64_t replicas = REPLICAS_DEFAULT;
+		char image[NAME_BYTES_MAX] = "";
+
+		(void)unpack_u64(unpack_key(disk, "replicas"), &replicas);
+		(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
+		pack_str(&images, name_is_valid(image) ? image : "");
+		pack_map(p);
+		definition_copy(disk, " replicas image volume nodes encrypted ", p);
+		if (changes->encryption == BACKUP_ENCRYPT ||
+		    (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
+			pack_kv_bool(p, "encrypted", true);
+		if (changes->is_drill || replicas <= changes->nodes)
+			pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
+		pack_end(p);
+	}
+	pack_end(&images);
+	pack_end(p);
+}
+
+static void restore_nics(const struct msgpack_object *nics, const struct definition_changes *changes, struct pack *p)
+{
+	bool has_nics = strcmp(changes->network, BACKUP_NO_NETWORK) != 0;
+	bool keeps_addresses = !changes->name[0] && !changes->network[0];
+	char skip[80];
+
+	(void)snprintf(skip, sizeof skip, "%s%s%s", keeps_addresses ? "" : " address prefix gateway ",
+		       changes->name[0] ? " mac " : "", changes->network[0] ? " network " : "");
+	pack_key(p, "networks");
+	pack_array(p);
+	for (size_t i = 0; has_nics && i < unpack_count(nics); i++) {
+		pack_map(p);
+		definition_copy(unpack_at(nics, i), skip, p);
+		if (changes->network[0])
+			pack_kv_str(p, "network", changes->network);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+/* A copy must not join the groups of its original. The names of nodes and zones belong to one cluster. */
+static void restore_placement(const struct msgpack_object *placement, const struct definition_changes *changes,
+			      struct pack *p)
+{
+	if (!placement)
+		return;
+	pack_key(p, "placement");
+	pack_map(p);
+	definition_copy(placement, changes->name[0] ? " nodes zones affinity anti-affinity after " : " nodes zones ",
+			p);
+	pack_end(p);
+}
+
+/* meta-data holds the instance ID, and network-config may hold addresses. A guest without NICs fails health checks.
+ * The images in CD-ROM drives are not part of a point, and a device belongs to one VM of one cluster. */
+static void restore_fields(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
+{
+	char skip[160];
+
+	(void)snprintf(skip, sizeof skip, " kind name run disks networks cdrom passthrough placement %s%s%s%s",
+		       changes->name[0] ? "meta_data " : "",
+		       changes->name[0] || changes->network[0] ? "network-config " : "",
+		       strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
+		       changes->is_drill ? "labels priority " : "");
+	definition_copy(vm, skip, p);
+	restore_placement(unpack_key(vm, "placement"), changes, p);
+	if (!unpack_key(vm, "hardware"))
+		pack_kv_u64(p, "hardware", 1);
+	if (!changes->is_drill)
+		return;
+	pack_kv_u64(p, "priority", 0);
+	pack_key(p, "labels");
+	pack_map(p);
+	pack_key(p, BACKUP_DRILL_LABEL);
+	pack_copy(p, unpack_key(vm, "name"));
+	pack_end(p);
+}
+
+static bool read_identity(const struct msgpack_object *definition, struct command_restore_begin *ret)
+{
+	const struct msgpack_object *vm = unpack_key(definition, "vm");
+
+	return unpack_str(unpack_key(vm, "name"), ret->vm, sizeof ret->vm) &&
+	       unpack_bool(unpack_key(vm, "run"), &ret->start) &&
+	       unpack_str(unpack_key(definition, "uuid"), ret->uuid, sizeof ret->uuid) &&
+	       unpack_str(unpack_key(definition, "mac"), ret->mac, sizeof ret->mac) &&
+	       unpack_str(unpack_key(definition, "machine"), ret->machine, sizeof ret->machine);
+}
+
+int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
+		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images, struct err *e)
+{
+	const struct msgpack_object *vm = unpack_key(definition, "vm");
+	uint64_t version = 0;
+
+	if (unpack_u64(unpack_key(definition, "version"), &version) && version > VERSION)
+		return err_set(e, -EINVAL, "a newer release has written the point; upgrade this cluster");
+	if (!read_identity(definition, ret))
+		return err_set(e, -EINVAL, "the point has no valid VM definition");
+	if (changes->name[0]) {
+		text_fit(ret->vm, sizeof ret->vm, changes->name);
+		ret->uuid[0] = ret->mac[0] = '\0';
+		ret->start = false;
+	}
+	ret->is_new = true;
+	pack_map(p);
+	pack_kv_str(p, "kind", "vm");
+	pack_kv_str(p, "name", ret->vm);
+	pack_kv_bool(p, "run", false);
+	restore_fields(vm, changes, p);
+	restore_nics(unpack_key(vm, "networks"), changes, p);
+	restore_disks(unpack_key(vm, "disks"), changes, p, ret_images);
+	pack_end(p);
+	ret->images = (struct message_bin){ret_images->data, ret_images->len};
+	return 0;
+}

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the files of backup/ share.
+ *
+ * A task is a thread that runs sequential, blocking code. It never touches the store or another module: it passes a
+ * function to task_call(), and sleeps while the loop runs it. Functions are [worker] unless they are marked otherwise.
+ * The error -EINVAL fails a job, -EREMOTE passes it to another node, and any other causes a retry. */
+#ifndef KEDGE_BACKUP_INTERNAL_H
+#define KEDGE_BACKUP_INTERNAL_H
+
+#include "features/backup/backup.h"
+#include "features/backup/builtin/state.h"
+#include "features/backup/repository/repository.h"
+
+#include <pthread.h>
+#include <sys/types.h>
+
+#define FILE_DEFINITION "definition.msgpack"
+#define FILE_KERNEL     "kernel"
+#define FILE_INITRD     "initrd"
+#define SAFETY_PREFIX   "before-rollback-"
+
+struct capture;
+struct sites;
+struct task;
+
+struct backups {
+	struct backups_config config;
+	struct backup_plan plan;
+	struct builtin builtin;
+	struct task *tasks;
+	pthread_mutex_t mutex; /* guards the calls of all tasks */
+	pthread_cond_t called;
+	_Atomic bool is_closing;
+	usec_t next_step, next_lead, next_sweep;
+	size_t swept_rows; /* the number of repositories at the last step */
+	bool is_proposing;
+	struct sites *sites; /* NULL until there is a recovery plan */
+	uint64_t plans_checked;
+};
+
+/* ---- task.c ---- */
+
+#define CALL_AGAIN 1
+
+/* [loop] Returns 0, a negative code with the text in t->error, or CALL_AGAIN to be called again in the next turn. */
+typedef int (*task_function)(struct task *t, void *arg);
+
+struct task {
+	struct task *next;
+	struct backups *backups;
+	void (*run)(struct task *t);
+	struct job_control control;
+	struct err error;
+	char warning[JOB_TEXT_BYTES_MAX]; /* reported with a job's success */
+
+	struct store_job job; /* a scheduled backup and a query have no ID */
+	struct backup_job spec;
+	struct backup_rules rules;
+	struct builtin_task builtin;
+	bool is_target_full;
+	bool is_writer;          /* it may become the repository's owner */
+	uint64_t gen;            /* as the owner; 0 before the claim */
+	struct buf effect;       /* commands that commit together with the job's outcome or handoff */
+	struct capture *capture; /* while a mark is in progress */
+	usec_t next_progress;
+
+	struct request *request; /* of a query */
+	struct backup_query query;
+	struct buf answer;
+	usec_t deadline;
+
+	struct task_thread { /* private to task.c */
+		pthread_t id;
+		_Atomic bool has_ended;
+		task_function function;
+		void *arg;
+		int rc;
+		bool has_response;
+		struct buf response;
+	} thread;
+};
+
+/* [loop] Start the thread of the new @t, and add it to the list. */
+void task_start(struct backups *b, struct task *t);
+/* [loop] Run the pending calls. */
+void tasks_serve(struct backups *b);
+/* [loop] Wait for the thread, and free the task. */
+void task_free(struct task *t);
+
+/* Run @function on the loop, and return its result. -ECANCELED: kedged is stopping. */
+int task_call(struct task *t, task_function function, void *arg) KEDGE_MUST_CHECK;
+/* -ECANCELED as soon as the task is cancelled. */
+int task_sleep(struct task *t, usec_t duration);
+/* [any] Set the error of a cancelled task. */
+int task_cancelled(struct task *t);
+/* Send one request. Returns 0 or a PROTO_E_*. @ret_result is valid until the next request; unpack_free() @u. */
+int task_request(struct task *t, submit_fn submit, const char *method, const struct buf *params, struct unpack *u,
+		 const struct msgpack_object **ret_result) KEDGE_MUST_CHECK;
+/* Call an internal method with the map that @p has begun, and free that. It is repeated until the leader accepts or
+ * refuses it, and on success this node has applied it. */
+int task_change(struct task *t, const char *method, struct pack *p) KEDGE_MUST_CHECK;
+/* The same for encoded commands, as one log entry. */
+int task_commit(struct task *t, const struct buf *commands) KEDGE_MUST_CHECK;
+int task_commit_one(struct task *t, const struct message_type *type, const void *command) KEDGE_MUST_CHECK;
+/* [any] Begin the parameters of backup.report. */
+void task_pack_commands(const struct buf *commands, struct pack *p);
+void task_pack_session(struct pack *p);
+
+/* ---- operation.c: one run of kedge-backup ---- */
+
+/* Set @task and @request, and call operation_close() in any case. */
+struct operation {
+	struct task *task;
+	struct repository_request request;
+	const char *path; /* below the target's prefix; NULL: that of the task's source */
+	bool shows_progress;
+	const struct copy_set *copies; /* of a built-in repository; NULL: those that the store lists */
+
+	struct store_repository row; /* as it was when the process started */
+	struct buf tokens;           /* of the base, until the caller replaces them by those of its mark */
+	bool is_full;                /* that mark had no base */
+
+	struct repository_ready ready;
+	struct repository_result result;
+	struct repository_point *points;
+	struct repository_entry *entries;
+	struct repository_disk disks[VM_DISKS_MAX];
+	struct operation_file {
+		struct repository_file file;
+		int fd;
+	} files[REPOSITORY_FILES_MAX];
+	size_t n_points, n_entries, n_disks, n_files;
+
+	struct buf state; /* private */
+	pid_t pid;
+	int socket;
+	bool is_ready, is_over;
+};
+
+int operation_open(struct operation *op) KEDGE_MUST_CHECK;
+/* Only start the process, and send the request and @location. */
+int operation_start(struct operation *op, const struct repository_location *location) KEDGE_MUST_CHECK;
+int operation_await_ready(struct operation *op) KEDGE_MUST_CHECK;
+/* @fd stays the caller's, and may be -1. */
+int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd) KEDGE_MUST_CHECK;
+/* Wait for the result. */
+int operation_finish(struct operation *op) KEDGE_MUST_CHECK;
+/* operation_open(), then operation_finish(). */
+int operation_run(struct operation *op) KEDGE_MUST_CHECK;
+/* The process has ended when this returns. @row and @result remain valid. */
+void operation_close(struct operation *op);
+/* A file that the process has sent, or -1. */
+int operation_file(const struct operation *op, const char *name);
+/* [any] The name of disk number @i in a point. */
+void operation_disk_name(size_t i, char ret[NAME_BYTES_MAX]);
+
+/* ---- repository.c: maintenance of the task's repository ---- */
+
+/* Become the owner (B9), unless the task is already. */
+int repository_claim(struct task *t) KEDGE_MUST_CHECK;
+int repository_row(struct task *t, struct store_repository *ret) KEDGE_MUST_CHECK;
+/* Record an event. It leaves t->error as it is, and a failure is ignored. */
+void repository_note(struct task *t, enum backup_event event, const char *text);
+/* Record the damage that @op has found, if any. */
+void repository_note_damage(struct task *t, const struct operation *op);
+void repository_repair(struct task *t);
+int repository_verify(struct task *t);
+/* The `run` of a scheduled verification. */
+void repository_sample(struct task *t);
+int repository_prune(struct task *t);
+int repository_forget(struct task *t);
+
+/* ---- destroy.c, caches.c ---- */
+
+/* The body of the job that deletes a repository and its row. */
+int destroy_run(struct task *t);
+/* [loop] Start a task that removes unused caches, if that is due. */
+void caches_step(struct backups *b, usec_t now);
+
+/* ---- take.c ---- */
+
+/* Take a point of the task's VM. A named one is a snapshot, and taking it can be repeated. */
+int take_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
+/* [any] Set the task's warning from a point that an earlier attempt has taken. */
+void take_recall_warning(struct task *t, const struct repository_point *point);
+/* The `run` of a scheduled backup. */
+void take_scheduled(struct task *t);
+
+/* ---- definition.c ---- */
+
+/* [loop] */
+void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret);
+
+/* [any] Copy the pairs of @map, except those whose key appears in @skip as " KEY ". */
+void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p);
+
+/* How a restored VM differs from the one in the point. */
+struct definition_changes {
+	const char *name;    /* of a copy, which gets a new identity; "": the original is recreated */
+	const char *network; /* as in struct backup_job */
+	bool is_drill;
+	size_t nodes; /* that can hold a replica */
+	enum backup_encryption encryption;
+};
+
+/* [any] Pack the document for apply, and fill in the VM's part of @ret, whose images are stored in @ret_images. */
+int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
+		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
+		       struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- encrypted.c ---- */
+
+/* [any] Whether a disk in a point's definition was an encrypted volume. */
+bool encrypted_disk(const struct msgpack_object *disk);
+/* [loop] Whether any volume of @vm is encrypted. */
+bool encrypted_vm(const struct node *node, const struct store_vm *vm);
+/* [any] -EINVAL: @definition has an encrypted disk, and encryption is not active. @remedy names the alternative. */
+int encrypted_check_cluster(const struct msgpack_object *definition, bool is_active, const char *remedy,
+			    struct err *e) KEDGE_MUST_CHECK;
+/* [loop] Set the password in the struct repository_location of the task's built-in repository. */
+int encrypted_password_cb(struct task *t, void *location);
+/* [loop] -EINVAL: the repository that has reported @ready must not get a point of @vm. */
+int encrypted_check_repository(struct task *t, const struct store_vm *vm,
+			       const struct repository_ready *ready) KEDGE_MUST_CHECK;
+
+/* ---- restore.c, drill.c, export.c: the bodies of jobs ---- */
+
+/* The task's point, with its definition. Zero-initialize, and call point_close() in any case. */
+struct opened_point {
+	struct operation show;
+	struct buf encoded;
+	struct unpack definition;
+};
+
+int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
+void point_close(struct opened_point *point);
+/* Store its kernel and initrd on this node, and append the commands that say so. Those with the digests @kernel and
+ * @initrd are in the cluster already. */
+int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
+		       struct buf *ret) KEDGE_MUST_CHECK;
+/* Connect a restore to a volume of this node's engine. */
+int restore_send_disk(struct operation *op, const struct repository_disk *disk) KEDGE_MUST_CHECK;
+
+/* Create the VM if that has not been done, and fill its disks. The task's effect marks them as filled. */
+int restore_vm(struct task *t, const struct definition_changes *changes) KEDGE_MUST_CHECK;
+int restore_run(struct task *t);
+int restore_roll_back(struct task *t);
+int drill_run(struct task *t);
+int export_run(struct task *t);
+
+/* ---- job.c ---- */
+
+/* The `run` of a job. */
+void backup_job_run(struct task *t);
+/* [any] Whether jobs of @kind may become the owner of their repository. */
+bool backup_job_writes(const char *kind);
+/* [loop] False: a newer release has written it. */
+bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
+
+/* ---- site/ ---- */
+
+/* [loop] Start and cancel the tasks of recovery plans. Only this decides about those that sites_manage(). */
+void sites_step(struct backups *b);
+bool sites_manage(const struct task *t);
+/* [loop] Append commands that forget what no plan needs any more. */
+void sites_tidy(const struct backups *b, struct buf *ret);
+void sites_free(struct backups *b);
+int site_job_run(struct task *t);
+
+/* ---- points.c ---- */
+
+/* The `run` of a query. */
+void points_run(struct task *t);
+
+#endif

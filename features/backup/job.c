@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * One attempt of a backup job: runs its kind, and reports the outcome. */
+#include "features/backup/builtin/builtin.h"
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <string.h>
+
+static int take(struct task *t)
+{
+	return take_point(t, t->spec.name);
+}
+
+static const struct backup_kind {
+	const char *name;
+	int (*run)(struct task *t);
+	bool writes;
+} kinds[] = {
+	{BACKUP_JOB_TAKE, take, true},
+	{BACKUP_JOB_SNAPSHOT, take, true},
+	{BUILTIN_JOB_CLONE, builtin_clone, true},
+	{BACKUP_JOB_PRUNE, repository_prune, true},
+	{BACKUP_JOB_DESTROY, destroy_run, true},
+	{BACKUP_JOB_FORGET, repository_forget, true},
+	{BACKUP_JOB_ROLLBACK, restore_roll_back, true},
+	{BACKUP_JOB_VERIFY, repository_verify, false},
+	{BACKUP_JOB_RESTORE, restore_run, false},
+	{BACKUP_JOB_DRILL, drill_run, false},
+	{BACKUP_JOB_EXPORT, export_run, false},
+	{BACKUP_JOB_SITE, site_job_run, false},
+};
+
+static const struct backup_kind *find_kind(const char *name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+		if (strcmp(kinds[i].name, name) == 0)
+			return &kinds[i];
+	return NULL;
+}
+
+bool backup_job_writes(const char *kind)
+{
+	return find_kind(kind) && find_kind(kind)->writes;
+}
+
+bool backup_job_load(struct store *store, const char *id, struct backup_job *ret)
+{
+	struct buf spec = {0};
+	size_t used;
+	bool is_known;
+
+	store_job_spec(store, id, &spec);
+	is_known = spec.len > 0 && message_decode_whole(&backup_job_type, spec.data, spec.len, ret, &used) == 0;
+	buf_free(&spec);
+	return is_known;
+}
+
+static int commit_effect(struct task *t)
+{
+	int rc = task_commit(t, &t->effect);
+
+	buf_free(&t->effect);
+	return rc;
+}
+
+static int hand_off(struct task *t)
+{
+	struct command_backup_handoff handoff = {.attempt = t->job.attempt};
+
+	memcpy(handoff.job, t->job.id, sizeof handoff.job);
+	message_encode(&command_backup_handoff_type, &handoff, &t->effect);
+	return commit_effect(t);
+}
+
+static int report(struct task *t, int rc)
+{
+	struct command_job_update update = {.attempt = t->job.attempt,
+					    .action = rc == 0         ? JOB_SUCCEED
+						      : rc == -EINVAL ? JOB_FAIL
+								      : JOB_RETRY};
+	struct command_restore_end end = {.keep = rc == 0 && strcmp(t->job.kind, BACKUP_JOB_DRILL) != 0};
+
+	memcpy(update.id, t->job.id, sizeof update.id);
+	memcpy(end.job, t->job.id, sizeof end.job);
+	text_fit(update.error, sizeof update.error, rc < 0 ? t->error.text : t->warning);
+	message_encode(&command_job_update_type, &update, &t->effect);
+	message_encode(&command_restore_end_type, &end, &t->effect);
+	return commit_effect(t);
+}
+
+/* An effect is refused if a primary has changed meanwhile. Then the job is retried. */
+void backup_job_run(struct task *t)
+{
+	const struct backup_kind *kind = find_kind(t->job.kind);
+	int rc = kind && t->spec.source.vm[0]
+			 ? builtin_run_job(t, kind->run)
+			 : err_set(&t->error, -ENOTSUP, "the node does not support this job: upgrade it");
+
+	if (t->control.cancel)
+		return;
+	if (rc == 0 || rc == -EREMOTE)
+		rc = rc == 0 ? report(t, 0) : hand_off(t);
+	if (rc < 0 && !t->control.cancel && report(t, rc) < 0)
+		(void)task_sleep(t, USEC_PER_SEC); /* until this node learns that the attempt is over */
+}

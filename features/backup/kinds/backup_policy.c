@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a backup policy. */
+#include "features/backup/kinds/backup_policy.h"
+#include "proto/resource/table.h"
+
+#include <string.h>
+
+#define DAY      (86400 * USEC_PER_SEC)
+#define KEEP_MAX 10000
+
+static bool parse_minute(const char *text, unsigned *ret)
+{
+	static const char digits[] = "0123456789";
+
+	if (strspn(text, digits) != 2 || text[2] != ':' || strspn(text + 3, digits) != 2 || text[3] > '5')
+		return false;
+	*ret = (unsigned)((text[0] - '0') * 600 + (text[1] - '0') * 60 + (text[3] - '0') * 10 + (text[4] - '0'));
+	return *ret < MINUTES_PER_DAY;
+}
+
+bool backup_window_parse(const char *text, struct backup_window *ret)
+{
+	unsigned start, end;
+
+	*ret = (struct backup_window){.length = MINUTES_PER_DAY};
+	if (!parse_minute(text, &start) || text[5] != '-' || !parse_minute(text + 6, &end) || text[11] || start == end)
+		return text[0] == '\0';
+	*ret = (struct backup_window){start, (end + MINUTES_PER_DAY - start) % MINUTES_PER_DAY};
+	return true;
+}
+
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct backup_policy_spec *p = spec;
+	struct backup_window window;
+
+	if (!backup_window_parse(p->window, &window))
+		return mistake_set(m, unpack_key(root, "window"),
+				   "window must be two different UTC times, such as 22:00-06:00");
+	if (p->max_age && p->max_age <= p->interval)
+		return mistake_set(m, unpack_key(root, "max-age"), "max-age must be longer than interval");
+	return 0;
+}
+
+#define S struct backup_keep
+static const struct field keep_fields[] = {
+	{"last", "the newest points", U32(last), .max = KEEP_MAX, .preset = "0"},
+	{"hourly", "hours of which the last point is kept", U32(hourly), .max = KEEP_MAX, .preset = "0"},
+	{"daily", "days of which the last point is kept", U32(daily), .max = KEEP_MAX, .preset = "0"},
+	{"weekly", "weeks of which the last point is kept", U32(weekly), .max = KEEP_MAX, .preset = "0"},
+	{"monthly", "months of which the last point is kept", U32(monthly), .max = KEEP_MAX, .preset = "0"},
+	{"yearly", "years of which the last point is kept", U32(yearly), .max = KEEP_MAX, .preset = "0"},
+};
+static const struct kind keep_kind = {"keep", "a retention", "how many points to keep", FIELDS(keep_fields)};
+#undef S
+
+#define S struct backup_drill
+static const struct field drill_fields[] = {
+	{"interval", "time between drills of each VM", DURATION(interval), .required = true, .min = 60 * USEC_PER_SEC,
+	 .max = 366 * DAY, .example = "7d"},
+	{"console", "text that must appear on the serial console; if omitted, the guest agent must respond",
+	 TEXT(console), .example = "login"},
+	{"timeout", "time for the guest to boot", DURATION(timeout), .min = USEC_PER_SEC, .max = DAY, .preset = "10m"},
+};
+static const struct kind drill_kind = {"drill", "a drill", "test restores", FIELDS(drill_fields)};
+#undef S
+
+#define S struct backup_policy_spec
+static const struct field fields[] = {
+	{"kind", "backup-policy", .type = FIELD_KIND, .required = true},
+	{"name", "unique among the backup policies of the cluster", NAME(name), .required = true,
+	 .counts = COUNTS_NEVER, .example = "hourly"},
+	{"target", "where the backups are stored", NAME(target), .required = true, .refers_to = "backup-target",
+	 .in_specs = true, .is_column = true, .level = FEATURE_BACKUP, .example = "nas"},
+	{"vms", "VMs to back up; without this and match-labels, all VMs that have disks", NAMES(vms), .in_specs = true,
+	 .example = "[web, db]"},
+	{"match-labels", "also back up the VMs that have all of these labels", MAP(match_labels), .in_specs = true,
+	 .example = "{tier: gold}"},
+	{"interval", "time between points", DURATION(interval), .min = USEC_PER_SEC, .max = 366 * DAY, .preset = "1h",
+	 .in_specs = true, .is_column = true},
+	{"max-age",
+	 "the age of the newest point that raises an alert; 0s means twice the interval, at least a minute more than "
+	 "it, plus the time outside the window",
+	 DURATION(max_age), .max = 1000 * DAY, .preset = "0s", .in_specs = true},
+	{"window", "backups, verifications and drills start only between these UTC times", TEXT(window),
+	 .in_specs = true, .is_column = true, .example = "22:00-06:00"},
+	{"bandwidth", "bytes per second for each backup; 0 means unlimited", SIZE(bandwidth), .max = 1ULL << 40,
+	 .preset = "0", .in_specs = true},
+	{"freeze", "freeze the guest's file systems through the guest agent, if it responds", BOOL(freeze),
+	 .preset = "false", .in_specs = true},
+	{"keep", "the points to keep, besides the newest one and snapshots; if omitted, all are kept",
+	 GROUP(keep, keep_kind), .in_specs = true},
+	{"prune-interval", "time between runs that apply the retention; each follows a backup",
+	 DURATION(prune_interval), .min = USEC_PER_SEC, .max = 366 * DAY, .preset = "1d", .in_specs = true},
+	{"verify-interval", "time between verifications of each VM's backups; 0s means never",
+	 DURATION(verify_interval), .max = 366 * DAY, .preset = "7d", .in_specs = true},
+	{"verify-percent", "the random share of the data that a verification reads, besides all metadata",
+	 U32(verify_percent), .max = 100, .preset = "5", .in_specs = true},
+	{"drill", "regularly restore the newest point, boot it without a network, and remove it",
+	 GROUP(drill, drill_kind), .in_specs = true},
+	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
+	 .example = "all checkout terminals"},
+	{"labels", "for filtering lists: kedge backup-policy ls --label shop=12", MAP(labels), .in_specs = true,
+	 .example = "{shop: 12}"},
+};
+const struct kind backup_policy_kind = {"backup-policy", "a backup policy", "a schedule and retention for backups",
+					FIELDS(fields), .check = check};

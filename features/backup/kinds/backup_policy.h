@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The spec of a backup policy. */
+#ifndef KEDGE_RESOURCE_KINDS_BACKUP_POLICY_H
+#define KEDGE_RESOURCE_KINDS_BACKUP_POLICY_H
+
+#include "proto/resource/kind.h"
+#include "proto/resource/spec.h"
+
+#define BACKUP_POLICIES_MAX      32
+#define BACKUP_POLICY_VMS_MAX    64
+#define BACKUP_CONSOLE_BYTES_MAX 128
+#define MINUTES_PER_DAY          1440u
+
+struct backup_keep {
+	uint64_t said;
+	uint32_t last, hourly, daily, weekly, monthly, yearly;
+};
+
+struct backup_drill {
+	uint64_t said;
+	usec_t interval; /* 0: no drills */
+	char console[BACKUP_CONSOLE_BYTES_MAX];
+	usec_t timeout;
+};
+
+struct backup_policy_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX];
+	char target[NAME_BYTES_MAX];
+	uint32_t n_vms;
+	char vms[BACKUP_POLICY_VMS_MAX][NAME_BYTES_MAX];
+	uint32_t n_match_labels;
+	struct named_text match_labels[LABELS_MAX];
+	usec_t interval, max_age;
+	char window[16];
+	uint64_t bandwidth;
+	bool freeze;
+	struct backup_keep keep;
+	usec_t prune_interval, verify_interval;
+	uint32_t verify_percent;
+	struct backup_drill drill;
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+/* In minutes of a UTC day. */
+struct backup_window {
+	unsigned start, length;
+};
+
+/* [any] Parse "22:00-06:00". An empty or invalid @text yields the whole day; the latter returns false. */
+bool backup_window_parse(const char *text, struct backup_window *ret);
+
+#endif

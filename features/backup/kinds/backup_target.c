@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a backup target. */
+#include "features/backup/kinds/backup_target.h"
+#include "proto/resource/table.h"
+
+#include <string.h>
+
+static int check_directory(const struct backup_target_spec *t, const struct msgpack_object *root, struct mistake *m)
+{
+	if (t->path[0] != '/')
+		return mistake_set(m, unpack_key(root, t->path[0] ? "path" : "type"),
+				   "a directory target requires an absolute path");
+	if (t->url[0] || t->region[0] || t->account[0] || t->secret[0])
+		return mistake_set(m, unpack_key(root, "type"),
+				   "a directory target has no url, region, account or secret: remove them");
+	return 0;
+}
+
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct backup_target_spec *t = spec;
+	const struct msgpack_object *type = unpack_key(root, "type");
+
+	if (strcmp(t->name, BACKUP_TARGET_BUILTIN) == 0)
+		return mistake_set(m, unpack_key(root, "name"),
+				   "this name stands for the snapshot storage inside the cluster; choose another");
+	if (strcmp(t->type, "directory") == 0)
+		return check_directory(t, root, m);
+	if (t->path[0])
+		return mistake_set(m, unpack_key(root, "path"),
+				   "only a directory target has a path; use url and prefix");
+	if (!t->url[0] || !t->secret[0])
+		return mistake_set(m, type, "the type %s requires the fields url and secret", t->type);
+	if (strpbrk(t->url, "?#"))
+		return mistake_set(m, unpack_key(root, "url"),
+				   "url must not have a query; put a SAS token in the secret");
+	if (strcmp(t->type, "s3") == 0 && !t->account[0])
+		return mistake_set(m, type, "the type s3 requires the access key ID in the field account");
+	return 0;
+}
+
+#define S struct backup_target_spec
+static const struct field fields[] = {
+	{"kind", "backup-target", .type = FIELD_KIND, .required = true},
+	{"name", "unique among the backup targets of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .example = "nas"},
+	{"type", "the kind of storage", ENUM(type, "directory", "s3", "azure"), .required = true, .in_specs = true,
+	 .is_column = true, .counts = COUNTS_NEVER, .level = FEATURE_BACKUP, .example = "directory"},
+	{"path", "an existing directory that is the same on all nodes, such as an NFS mount", TEXT(path),
+	 .in_specs = true, .is_column = true, .example = "/var/backups/kedge"},
+	{"url", "the S3 bucket or the Azure container", URL(url, "https", "http"), .in_specs = true, .is_column = true,
+	 .example = "https://s3.eu-central-1.amazonaws.com/backups"},
+	{"prefix", "a subdirectory of the path, bucket or container", NAME(prefix), .in_specs = true,
+	 .counts = COUNTS_NEVER, .example = "shops"},
+	{"region", "the S3 region; us-east-1 if omitted", NAME(region), .in_specs = true, .example = "eu-central-1"},
+	{"account", "the S3 access key ID, or the Azure account; omit it for a SAS token", TEXT(account),
+	 .in_specs = true, .example = "AKIAIOSFODNN7EXAMPLE"},
+	{"secret", "holds the S3 secret key, the Azure account key, or a SAS token", NAME(secret),
+	 .refers_to = "secret", .in_specs = true, .example = "s3-key"},
+	{"key",
+	 "write-only; the output of kedge backup key export, to read existing backups. If omitted, a new target "
+	 "generates a key and an existing target keeps its key",
+	 TEXT(key), .is_secret = true, .is_computed = true},
+	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
+	 .example = "in the back office"},
+	{"labels", "for filtering lists: kedge backup-target ls --label shop=12", MAP(labels), .in_specs = true,
+	 .example = "{shop: 12}"},
+};
+const struct kind backup_target_kind = {"backup-target", "a backup target", "storage for backups and snapshots",
+					FIELDS(fields), .check = check};

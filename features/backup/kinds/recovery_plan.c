@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a recovery plan. */
+#include "features/backup/kinds/recovery_plan.h"
+#include "proto/resource/table.h"
+
+#include <string.h>
+
+#define EXAMPLE_ID "4f0c2a9b-e1d3-4c77-88a1-b5e0c6d2f913"
+#define HOUR       (3600 * USEC_PER_SEC)
+
+bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *vm)
+{
+	for (size_t i = 0; i < plan->n_vms; i++)
+		if (strcmp(plan->vms[i], vm) == 0)
+			return true;
+	return false;
+}
+
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct recovery_plan_spec *p = spec;
+
+	if (strlen(p->peer) != strlen(EXAMPLE_ID))
+		return mistake_set(m, unpack_key(root, "peer"),
+				   "peer must be a whole cluster ID, as kedge site vms prints it");
+	if (p->n_vms == 0)
+		return mistake_set(m, unpack_key(root, "vms"), "vms must name at least one VM");
+	for (size_t i = 0; i < p->n_vms; i++)
+		for (size_t k = 0; k < i; k++)
+			if (strcmp(p->vms[i], p->vms[k]) == 0)
+				return mistake_set(m, unpack_key(root, "vms"), "vms names '%s' twice", p->vms[i]);
+	for (size_t i = 0; i < p->n_networks; i++)
+		for (size_t k = 0; k < i; k++)
+			if (strcmp(p->networks[i].from, p->networks[k].from) == 0)
+				return mistake_set(m, unpack_key(root, "networks"), "networks maps '%s' twice",
+						   p->networks[i].from);
+	return 0;
+}
+
+#define S struct network_mapping
+static const struct field mapping_fields[] = {
+	{"from", "a network of the other site", NAME(from), .required = true, .example = "lan"},
+	{"to", "the network at this site; if omitted, it has the same name", NAME(to), .refers_to = "network",
+	 .example = "recovery"},
+	{"test", "the network during a test; if omitted, the NIC is removed for the test", NAME(test),
+	 .refers_to = "network", .example = "isolated"},
+	{"keep-addresses", "keep the NIC's address, prefix and gateway; turn it off if the subnets differ",
+	 BOOL(keep_addresses), .preset = "true"},
+};
+static const struct kind mapping_kind = {"mapping", "a network mapping", "where the NICs of one network are connected",
+					 FIELDS(mapping_fields)};
+#undef S
+
+#define S struct recovery_plan_spec
+static const struct field fields[] = {
+	{"kind", "recovery-plan", .type = FIELD_KIND, .required = true},
+	{"name", "unique among the recovery plans of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .example = "shop"},
+	{"target", "the backup target that both sites use, with the same key", NAME(target), .required = true,
+	 .refers_to = "backup-target", .in_specs = true, .is_column = true, .level = FEATURE_BACKUP, .example = "nas"},
+	{"peer", "the ID of the other cluster, as kedge site vms prints it there", NAME(peer), .required = true,
+	 .in_specs = true, .is_column = true, .example = EXAMPLE_ID},
+	{"vms", "the VMs, in the order in which they start; they stop in the reverse order", NAMES(vms),
+	 .required = true, .in_specs = true, .example = "[db, web]"},
+	{"networks", "how the other site's networks map to this site's; others keep their names",
+	 LIST(networks, mapping_kind), .in_specs = true},
+	{"interval", "time between checks for a new point", DURATION(interval), .min = USEC_PER_SEC, .max = 24 * HOUR,
+	 .preset = "30s", .in_specs = true},
+	{"max-age", "the age of a standby's point that raises an alert", DURATION(max_age), .min = USEC_PER_SEC,
+	 .max = 24000 * HOUR, .preset = "15m", .in_specs = true},
+	{"delay", "pause after a VM has started, before the next one starts", DURATION(delay), .max = HOUR,
+	 .preset = "0s", .in_specs = true},
+	{"timeout", "time for a VM to start; then the next one is started anyway", DURATION(timeout),
+	 .min = USEC_PER_SEC, .max = HOUR, .preset = "2m", .in_specs = true},
+	{"allow-unencrypted",
+	 "allow plain volumes for the standbys of encrypted disks, if this site cannot encrypt them",
+	 BOOL(allow_unencrypted), .preset = "false", .in_specs = true, .level = FEATURE_ENCRYPTION},
+	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
+	 .example = "shop 12 at headquarters"},
+	{"labels", "for filtering lists: kedge recovery-plan ls --label shop=12", MAP(labels), .in_specs = true,
+	 .example = "{shop: 12}"},
+};
+const struct kind recovery_plan_kind = {"recovery-plan", "a recovery plan",
+					"VMs that a second site keeps ready to start", FIELDS(fields), .check = check};

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The spec of a recovery plan. */
+#ifndef KEDGE_RESOURCE_KINDS_RECOVERY_PLAN_H
+#define KEDGE_RESOURCE_KINDS_RECOVERY_PLAN_H
+
+#include "proto/resource/kind.h"
+#include "proto/resource/spec.h"
+
+#define RECOVERY_PLANS_MAX    8
+#define RECOVERY_VMS_MAX      64
+#define RECOVERY_NETWORKS_MAX 16
+#define CLUSTER_ID_BYTES      40
+
+struct network_mapping {
+	uint64_t said;
+	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX], test[NAME_BYTES_MAX];
+	bool keep_addresses;
+};
+
+struct recovery_plan_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX];
+	char target[NAME_BYTES_MAX];
+	char peer[CLUSTER_ID_BYTES];
+	uint32_t n_vms;
+	char vms[RECOVERY_VMS_MAX][NAME_BYTES_MAX];
+	uint32_t n_networks;
+	struct network_mapping networks[RECOVERY_NETWORKS_MAX];
+	usec_t interval, max_age, delay, timeout;
+	bool allow_unencrypted;
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+/* [any] */
+bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *vm);
+
+#endif

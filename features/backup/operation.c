@@ -1,0 +1,429 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Starts and supervises kedge-backup (features/backup/repository/protocol.h), and performs the commits that it
+ * requests. */
+#include "features/backup/builtin/builtin.h"
+#include "features/backup/internal.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define POLL_MS            100
+#define EXIT_POLL          (5 * USEC_PER_MS)
+#define EXIT_WAIT          (5 * USEC_PER_SEC)
+#define CA_BYTES_MAX       (40u << 10)
+#define RESULTS_MAX        200000 /* points or entries */
+#define QUERY_PATIENCE_SEC 10
+
+void operation_disk_name(size_t i, char ret[NAME_BYTES_MAX])
+{
+	(void)snprintf(ret, NAME_BYTES_MAX, "vd%c", (int)('a' + i));
+}
+
+/* ---- the location ---- */
+
+static void read_secret(struct store *store, const char *kind, const char *name, const char *field, char *ret,
+			size_t size)
+{
+	struct buf stored = {0};
+	struct unpack u = {0};
+
+	if (store_resource_part(store, kind, name, RESOURCE_SECRET, &stored))
+		CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+	(void)unpack_str(unpack_key(u.root, field), ret, size);
+	unpack_free(&u);
+	buf_free(&stored);
+}
+
+static bool load_target(struct store *store, const char *name, struct backup_target_spec *ret)
+{
+	struct buf spec = {0};
+	struct unpack u;
+
+	if (!store_spec(store, BACKUP_TARGET_KIND, name, &spec))
+		return false;
+	CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+	note_read(&backup_target_kind, u.root, ret);
+	unpack_free(&u);
+	buf_free(&spec);
+	return true;
+}
+
+static int locate(const struct operation *op, struct repository_location *ret)
+{
+	const struct backups_config *config = &op->task->backups->config;
+	const struct backup_source *source = &op->task->spec.source;
+	struct backup_target_spec target = {0};
+	char own[BACKUP_PATH_BYTES];
+	const char *path = op->path ? op->path : own;
+
+	if (store_target_is_builtin(source->key.target))
+		return 0;
+	if (!load_target(config->store, source->key.target, &target))
+		return err_set(&op->task->error, -EINVAL, "backup-target '%s' not found (kedge backup-target ls)",
+			       source->key.target);
+	backup_path_format(source, own);
+	ret->target = strcmp(target.type, "s3") == 0      ? REPOSITORY_S3
+		      : strcmp(target.type, "azure") == 0 ? REPOSITORY_AZURE
+							  : REPOSITORY_DIRECTORY;
+	memcpy(ret->url, target.path[0] ? target.path : target.url, sizeof ret->url);
+	(void)snprintf(ret->path, sizeof ret->path, "%s%s%.300s", target.prefix, target.prefix[0] && path[0] ? "/" : "",
+		       path);
+	text_fit(ret->region, sizeof ret->region, target.region[0] ? target.region : "us-east-1");
+	memcpy(ret->account, target.account, sizeof ret->account);
+	memcpy(ret->proxy, config->settings->proxy, sizeof ret->proxy);
+	memcpy(ret->no_proxy, config->settings->no_proxy, sizeof ret->no_proxy);
+	read_secret(config->store, BACKUP_TARGET_KIND, source->key.target, "key", ret->password, sizeof ret->password);
+	read_secret(config->store, "secret", target.secret, "value", ret->secret, sizeof ret->secret);
+	for (size_t n = strlen(ret->secret); n > 0 && isspace((unsigned char)ret->secret[n - 1]); n--)
+		ret->secret[n - 1] = '\0';
+	return 0;
+}
+
+static bool needs_ownership(const struct operation *op)
+{
+	return op->request.operation == REPOSITORY_BACKUP || op->request.operation == REPOSITORY_COLLECT ||
+	       op->request.operation == REPOSITORY_REPAIR || op->request.operation == REPOSITORY_DESTROY;
+}
+
+struct preparation {
+	struct operation *op;
+	struct repository_location location;
+};
+
+static int prepare_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct backup_source *source = &t->spec.source;
+	struct preparation *preparation = arg;
+	struct operation *op = preparation->op;
+
+	if (!op->path && strcmp(source->cluster, config->cluster) == 0 &&
+	    store_repository(config->store, &source->key, &op->row))
+		store_repository_state(config->store, &source->key, &op->state, &op->tokens);
+	if (needs_ownership(op) && op->row.gen != t->gen)
+		return err_set(&t->error, -EAGAIN, "another node has taken over the repository");
+	op->request.generation = op->copies ? t->gen : op->row.gen;
+	op->request.revision = op->row.revision;
+	op->request.state = (struct message_bin){op->state.data, op->state.len};
+	return locate(op, &preparation->location);
+}
+
+/* ---- the process ---- */
+
+/* The process inherits neither descriptors nor the environment, except for the sign of the service's sandbox. */
+static int spawn(struct operation *op, struct err *e)
+{
+	char path[PATH_BYTES_MAX], managed[] = "KEDGE_MANAGED=1";
+	char *const argv[] = {path, NULL}, *const environment[] = {getenv("KEDGE_MANAGED") ? managed : NULL, NULL};
+	posix_spawn_file_actions_t actions;
+	posix_spawnattr_t attributes;
+	int pair[2], rc = spawn_beside(REPOSITORY_PROGRAM, path, e);
+
+	if (rc < 0)
+		return -EAGAIN;
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0)
+		return err_set(e, -EAGAIN, "create a socket: %s", strerror(errno));
+	CHECK(posix_spawn_file_actions_init(&actions) == 0 && posix_spawnattr_init(&attributes) == 0);
+	CHECK(posix_spawn_file_actions_adddup2(&actions, pair[1], STDIN_FILENO) == 0);
+	CHECK(posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1) == 0);
+	CHECK(posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
+	rc = posix_spawn(&op->pid, path, &actions, &attributes, argv, environment);
+	CHECK(posix_spawn_file_actions_destroy(&actions) == 0 && posix_spawnattr_destroy(&attributes) == 0);
+	(void)close(pair[1]);
+	if (rc == 0) {
+		op->socket = pair[0];
+		return 0;
+	}
+	(void)close(pair[0]);
+	op->pid = 0;
+	return err_set(e, -EAGAIN, "start %s: %s", path, strerror(rc));
+}
+
+static bool await_exit(const struct operation *op)
+{
+	for (usec_t end = clock_boottime() + EXIT_WAIT; clock_boottime() < end && !op->task->backups->is_closing;
+	     (void)usleep(EXIT_POLL))
+		if (waitpid(op->pid, NULL, WNOHANG) != 0)
+			return true;
+	return false;
+}
+
+/* Closing the socket lets the process remove its lock. One that survives SIGKILL hangs in the kernel, and will execute
+ * nothing more. */
+void operation_close(struct operation *op)
+{
+	if (op->pid > 0) {
+		(void)close(op->socket);
+		if (!await_exit(op)) {
+			(void)kill(op->pid, SIGKILL);
+			(void)await_exit(op);
+		}
+	}
+	for (size_t i = 0; i < op->n_files; i++)
+		(void)close(op->files[i].fd);
+	free(op->points);
+	free(op->entries);
+	buf_free(&op->state);
+	buf_free(&op->tokens);
+	*op = (struct operation){.task = op->task, .row = op->row, .result = op->result};
+}
+
+/* ---- messages ---- */
+
+/* If the process has exited, the next receive reports its result, which says why. */
+int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd)
+{
+	struct buf encoded = {0};
+	int rc;
+
+	message_encode(type, message, &encoded);
+	for (usec_t end = clock_boottime() + REPOSITORY_SILENCE;;) {
+		rc = fdpass_send(op->socket, encoded.data, encoded.len, fd);
+		if (rc != -EAGAIN || op->task->control.cancel || clock_boottime() >= end)
+			break;
+		(void)poll(&(struct pollfd){.fd = op->socket, .events = POLLOUT}, 1, POLL_MS);
+	}
+	buf_free(&encoded);
+	if (rc == 0 || rc == -EPIPE || rc == -ECONNRESET)
+		return 0;
+	return err_set(&op->task->error, -EAGAIN, "send a message to " REPOSITORY_PROGRAM ": %s", strerror(-rc));
+}
+
+static int commit(struct operation *op, const struct repository_commit *request)
+{
+	struct task *t = op->task;
+	struct command_backup_commit command = {.key = t->spec.source.key,
+						.gen = t->gen,
+						.revision = request->revision,
+						.state = request->state,
+						.points = request->points,
+						.newest = request->newest_time,
+						.stored_bytes = request->stored_bytes};
+	struct repository_answer answer = {0};
+
+	memcpy(command.newest_point, request->newest, sizeof command.newest_point);
+	if (request->base[0] && op->request.operation == REPOSITORY_BACKUP) {
+		memcpy(command.base, request->base, sizeof command.base);
+		command.tokens = (struct message_bin){op->tokens.data, op->tokens.len};
+		command.is_full = op->is_full;
+	}
+	if (needs_ownership(op) && request->state.n <= REPOSITORY_STATE_BYTES_MAX)
+		answer.committed = task_commit_one(t, &command_backup_commit_type, &command) == 0;
+	return operation_send(op, &repository_answer_type, &answer, -1);
+}
+
+static int conclude(struct operation *op)
+{
+	uint32_t outcome = op->result.outcome;
+	bool may_pass = outcome == REPOSITORY_RETRY || outcome == REPOSITORY_LOCKED || outcome == REPOSITORY_DEPOSED ||
+			outcome == REPOSITORY_NEEDS_FULL;
+
+	op->is_over = true;
+	for (char *c = op->result.error; *c; c++) /* it may quote an outside server */
+		if (*c < ' ' || *c > '~')
+			*c = '?';
+	if (outcome == REPOSITORY_OK)
+		return 0;
+	return err_set(&op->task->error, may_pass ? -EAGAIN : -EINVAL, "%s", op->result.error);
+}
+
+union incoming {
+	struct repository_ready ready;
+	struct repository_progress progress;
+	struct repository_point point;
+	struct repository_entry entry;
+	struct repository_disk disk;
+	struct repository_file file;
+	struct repository_commit commit;
+	struct repository_result result;
+};
+
+/* Takes @fd if it keeps the message. */
+static bool keep(struct operation *op, uint32_t id, const union incoming *m, int *fd)
+{
+	if (id == REPOSITORY_POINT && op->n_points < RESULTS_MAX) {
+		op->points = xrealloc(op->points, (op->n_points + 1) * sizeof *op->points);
+		op->points[op->n_points++] = m->point;
+	} else if (id == REPOSITORY_ENTRY && op->n_entries < RESULTS_MAX) {
+		op->entries = xrealloc(op->entries, (op->n_entries + 1) * sizeof *op->entries);
+		op->entries[op->n_entries++] = m->entry;
+	} else if (id == REPOSITORY_DISK && op->n_disks < ARRAY_LEN(op->disks)) {
+		op->disks[op->n_disks++] = m->disk;
+	} else if (id == REPOSITORY_FILE && op->n_files < ARRAY_LEN(op->files) && *fd >= 0) {
+		op->files[op->n_files++] = (struct operation_file){m->file, *fd};
+		*fd = -1;
+	} else {
+		return false;
+	}
+	return true;
+}
+
+static int handle(struct operation *op, uint32_t id, const union incoming *m, int *fd)
+{
+	switch (id) {
+	case REPOSITORY_READY:
+		op->ready = m->ready;
+		op->is_ready = true;
+		return 0;
+	case REPOSITORY_PROGRESS:
+		if (op->shows_progress) {
+			op->task->control.done = m->progress.done;
+			op->task->control.total = m->progress.total;
+		}
+		return 0;
+	case REPOSITORY_COMMIT:
+		return commit(op, &m->commit);
+	case REPOSITORY_RESULT:
+		op->result = m->result;
+		return conclude(op);
+	default:
+		return keep(op, id, m, fd) ? 0 : err_set(&op->task->error, -EINVAL, "the repository exceeds a limit");
+	}
+}
+
+static int dispatch(struct operation *op, const uint8_t *p, size_t n, int *fd)
+{
+	static const struct message_type *const types[] = {
+		&repository_ready_type, &repository_progress_type, &repository_point_type,  &repository_entry_type,
+		&repository_disk_type,  &repository_file_type,     &repository_commit_type, &repository_result_type};
+	union incoming m;
+	uint32_t id;
+
+	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(p, n, &id) == 0; i++)
+		if (types[i]->id == id && message_decode(types[i], p, n, &m, NULL) == 0)
+			return handle(op, id, &m, fd);
+	return err_set(&op->task->error, -EAGAIN, REPOSITORY_PROGRAM " sent a malformed message");
+}
+
+/* An export is silent while it has no client. */
+static int await_message(const struct operation *op)
+{
+	bool may_idle = op->request.operation == REPOSITORY_EXPORT && op->is_ready;
+
+	for (usec_t end = clock_boottime() + REPOSITORY_SILENCE; may_idle || clock_boottime() < end;) {
+		if (op->task->control.cancel)
+			return task_cancelled(op->task);
+		if (poll(&(struct pollfd){.fd = op->socket, .events = POLLIN}, 1, POLL_MS) > 0)
+			return 0;
+	}
+	return err_set(&op->task->error, -EAGAIN, "the target does not respond");
+}
+
+static int receive(struct operation *op)
+{
+	uint8_t message[REPOSITORY_MESSAGE_BYTES_MAX];
+	int fd = -1, rc = await_message(op);
+	size_t n = 0;
+
+	if (rc < 0)
+		return rc;
+	rc = fdpass_recv_any(op->socket, message, sizeof message, &n, &fd);
+	if (rc == -ECONNRESET) /* reported once, ahead of the result, if the process left messages unread */
+		rc = fdpass_recv_any(op->socket, message, sizeof message, &n, &fd);
+	if (rc < 0)
+		return rc == -EAGAIN ? 0
+				     : err_set(&op->task->error, -EAGAIN, REPOSITORY_PROGRAM " exited unexpectedly");
+	rc = dispatch(op, message, n, &fd);
+	if (fd >= 0)
+		(void)close(fd);
+	return rc;
+}
+
+/* ---- as a whole ---- */
+
+static int make_cache(struct operation *op)
+{
+	const struct backup_source *source = &op->task->spec.source;
+	char parent[PATH_BYTES_MAX];
+
+	(void)snprintf(parent, sizeof parent, "%.800s/backup", op->task->backups->config.dir);
+	if (!op->path)
+		(void)snprintf(op->request.cache, sizeof op->request.cache, "%.810s/%s.%s.%s", parent,
+			       source->key.target, source->cluster, source->key.uuid);
+	return file_make_folder(parent, 0711, &op->task->error) < 0 ? -EAGAIN : 0;
+}
+
+int operation_start(struct operation *op, const struct repository_location *location)
+{
+	int rc = spawn(op, &op->task->error);
+
+	if (rc == 0)
+		rc = operation_send(op, &repository_request_type, &op->request, -1);
+	return rc < 0 ? rc : operation_send(op, &repository_location_type, location, -1);
+}
+
+static int start_outside(struct operation *op, struct repository_location *location)
+{
+	const char *ca_file = op->task->backups->config.settings->ca_file;
+	struct buf ca = {0};
+	int rc = 0;
+
+	if (ca_file[0] && location->target != REPOSITORY_DIRECTORY)
+		rc = file_read(ca_file, CA_BYTES_MAX, &ca, &op->task->error) < 0 ? -EINVAL : 0;
+	location->ca = (struct message_bin){ca.data, ca.len};
+	if (rc == 0)
+		rc = operation_start(op, location);
+	buf_free(&ca);
+	return rc;
+}
+
+int operation_open(struct operation *op)
+{
+	struct task *t = op->task;
+	bool is_builtin = store_target_is_builtin(t->spec.source.key.target);
+	struct preparation preparation = {.op = op};
+	int rc = is_builtin && needs_ownership(op) ? builtin_place(t) : 0;
+
+	if (t->deadline)
+		op->request.patience_sec = QUERY_PATIENCE_SEC;
+	if (rc == 0)
+		rc = task_call(t, prepare_cb, &preparation);
+	if (rc == 0)
+		rc = make_cache(op);
+	if (rc < 0)
+		return rc;
+	return is_builtin ? builtin_start(op, needs_ownership(op) || op->copies)
+			  : start_outside(op, &preparation.location);
+}
+
+int operation_await_ready(struct operation *op)
+{
+	int rc = 0;
+
+	while (rc == 0 && !op->is_ready)
+		rc = op->is_over ? err_set(&op->task->error, -EAGAIN, REPOSITORY_PROGRAM " ended early") : receive(op);
+	return rc;
+}
+
+int operation_finish(struct operation *op)
+{
+	int rc = 0;
+
+	while (rc == 0 && !op->is_over)
+		rc = receive(op);
+	return rc;
+}
+
+int operation_run(struct operation *op)
+{
+	int rc = operation_open(op);
+
+	return rc < 0 ? rc : operation_finish(op);
+}
+
+int operation_file(const struct operation *op, const char *name)
+{
+	for (size_t i = 0; i < op->n_files; i++)
+		if (strcmp(op->files[i].file.name, name) == 0)
+			return op->files[i].fd;
+	return -1;
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the backup policies require of each VM: a copy of the replicated state, and the decisions that follow from it.
+ * Everything is [loop]. */
+#ifndef KEDGE_BACKUP_PLAN_H
+#define KEDGE_BACKUP_PLAN_H
+
+#include "features/backup/spec.h"
+#include "agent/node/node.h"
+
+#define BACKUP_DRILL_PREFIX "drill-"      /* of the name of a drill's VM */
+#define BACKUP_DRILL_LABEL  "kedge-drill" /* of that VM; its value is the original's name */
+
+/* A VM and a target that at least one policy connects. */
+struct backup_duty {
+	struct repository_key key;
+	char vm[NAME_BYTES_MAX];
+	uint32_t policies; /* a bit for each index in the plan */
+};
+
+/* Zero-initialize. */
+struct backup_plan {
+	struct backup_policy_spec *policies;
+	struct backup_duty *duties; /* those of one VM are adjacent */
+	struct store_repository *rows;
+	size_t n_policies, n_duties, n_rows;
+	usec_t changed; /* cluster time at which this node last saw the duties change */
+
+	uint64_t changes; /* private */
+	struct store_stamp policies_stamp, rows_stamp;
+};
+
+/* The policies of a duty, combined so that each is satisfied. */
+struct backup_rules {
+	struct backup_keep keep;
+	uint64_t bandwidth;
+	bool freeze;
+	usec_t max_age, prune_interval;
+	uint32_t verify_percent;
+	struct backup_drill drill; /* of the policy that drills most often */
+};
+
+/* Call it right after node_step(), while the node's copy of the VMs matches the store. */
+void backup_plan_refresh(struct backup_plan *plan, struct store *store, const struct node *node);
+void backup_plan_free(struct backup_plan *plan);
+
+/* NULL: there is none. */
+const struct backup_duty *backup_plan_duty(const struct backup_plan *plan, const struct repository_key *key);
+/* A zeroed row if there is none. */
+const struct store_repository *backup_plan_row(const struct backup_plan *plan, const struct repository_key *key);
+/* For a NULL @duty: keep everything, without limits. */
+struct backup_rules backup_plan_rules(const struct backup_plan *plan, const struct backup_duty *duty);
+
+bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+/* The newest point, or the wait for the first one, is older than the policies allow. */
+bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+
+/* [any] The time since @then. It is infinite if @then is 0, or if the clock has been set back since. */
+usec_t backup_age(usec_t then, usec_t wall);
+
+#endif

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Ownership, verification, repair and collection of a repository. */
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define CLAIM_TRIES  3
+#define LOCKED_GRACE (86400 * USEC_PER_SEC) /* for readers that delay a collection */
+#define NOTE_BACKOFF (2 * USEC_PER_SEC)
+
+/* ---- the row ---- */
+
+static int row_cb(struct task *t, void *arg)
+{
+	(void)store_repository(t->backups->config.store, &t->spec.source.key, arg);
+	return 0;
+}
+
+int repository_row(struct task *t, struct store_repository *ret)
+{
+	return task_call(t, row_cb, ret);
+}
+
+/* A generation never exceeds the index of the entry that claims it, so this one is above all that the node has seen,
+ * also those of a target that was deleted and defined again. */
+static int claim_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct command_backup_claim *claim = arg;
+	struct store_repository row;
+
+	(void)store_repository(config->store, &t->spec.source.key, &row);
+	*claim = (struct command_backup_claim){
+		.key = row.key, .version = row.version, .node = config->self, .gen = store_applied(config->store) + 1};
+	memcpy(claim->vm, t->spec.source.vm, sizeof claim->vm);
+	return 0;
+}
+
+int repository_claim(struct task *t)
+{
+	struct command_backup_claim claim;
+	int rc = t->gen ? 0 : PROTO_E_CONFLICT;
+
+	for (unsigned i = 0; i < CLAIM_TRIES && rc == PROTO_E_CONFLICT; i++) {
+		rc = task_call(t, claim_cb, &claim);
+		if (rc == 0)
+			rc = task_commit_one(t, &command_backup_claim_type, &claim);
+		if (rc == 0)
+			t->gen = claim.gen;
+	}
+	return rc == PROTO_E_NOT_FOUND || rc == PROTO_E_TOO_MANY ? -EINVAL : rc;
+}
+
+void repository_note(struct task *t, enum backup_event event, const char *text)
+{
+	struct command_backup_note note = {.key = t->spec.source.key, .event = event, .gen = t->gen};
+	struct err kept = t->error;
+
+	text_fit(note.text, sizeof note.text, text);
+	if (task_commit_one(t, &command_backup_note_type, &note) < 0)
+		log_debug("vm %s: backup status not recorded, ignoring: %s", t->spec.source.vm, t->error.text);
+	t->error = kept;
+}
+
+void repository_note_damage(struct task *t, const struct operation *op)
+{
+	if (op->result.outcome == REPOSITORY_DAMAGED && op->row.version)
+		repository_note(t, BACKUP_DAMAGED, op->result.error);
+}
+
+/* ---- verification ---- */
+
+/* Points that a concurrent collection deletes look lost, so damage that was found beside the owner is confirmed. */
+static int verify(struct task *t, uint32_t percent, uint64_t bandwidth)
+{
+	for (bool is_first = true;; is_first = false) {
+		struct operation op = {.task = t,
+				       .request = {.operation = REPOSITORY_VERIFY,
+						   .read_percent = percent,
+						   .bytes_per_sec = bandwidth},
+				       .shows_progress = true};
+		struct store_repository row;
+		int rc = operation_run(&op);
+
+		operation_close(&op);
+		if (is_first && op.result.outcome == REPOSITORY_DAMAGED && repository_row(t, &row) == 0 &&
+		    row.revision != op.row.revision)
+			continue;
+		repository_note_damage(t, &op);
+		return rc;
+	}
+}
+
+int repository_verify(struct task *t)
+{
+	int rc = verify(t, 100, 0);
+
+	if (rc == 0)
+		repository_note(t, BACKUP_VERIFIED, "");
+	return rc;
+}
+
+void repository_sample(struct task *t)
+{
+	const struct backup_source *source = &t->spec.source;
+	struct command_backup_note start = {.key = source->key, .event = BACKUP_SAMPLE_STARTED};
+
+	if (task_commit_one(t, &command_backup_note_type, &start) < 0)
+		(void)task_sleep(t, NOTE_BACKOFF);
+	else if (verify(t, t->rules.verify_percent, t->rules.bandwidth) == 0)
+		repository_note(t, BACKUP_SAMPLED, "");
+	else if (!t->control.cancel)
+		log_warning("vm %s: verification of %s failed: %s", source->vm, source->key.target, t->error.text);
+}
+
+/* B13: damaged data leaves the index, and the next backup sends what the disks still have of it. */
+void repository_repair(struct task *t)
+{
+	struct operation op = {
+		.task = t,
+		.request = {.operation = REPOSITORY_REPAIR, .read_percent = 100, .bytes_per_sec = t->rules.bandwidth}};
+	int rc = operation_run(&op);
+
+	operation_close(&op);
+	if (rc == 0 || op.result.outcome == REPOSITORY_DAMAGED)
+		repository_note(t, BACKUP_REPAIRED, "");
+	else
+		log_warning("vm %s: repair of its backups failed, ignoring: %s", t->spec.source.vm, t->error.text);
+}
+
+/* ---- collection ---- */
+
+/* B13: the points of other active jobs. */
+static int spare_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct repository_request *request = arg;
+	size_t n, used = 0;
+	const struct store_job *jobs = jobs_all(config->jobs, &n);
+
+	for (const struct store_job *job = jobs; job < jobs + n; job++) {
+		struct backup_job other;
+
+		if (job->state > JOB_RUNNING || !store_job_is_backup(job->kind) || strcmp(job->id, t->job.id) == 0 ||
+		    !backup_job_load(config->store, job->id, &other) || !other.point[0] ||
+		    memcmp(&other.source.key, &t->spec.source.key, sizeof other.source.key) != 0)
+			continue;
+		if (strcmp(other.point, request->point) == 0 || used + sizeof other.point + 1 > sizeof request->spare)
+			return err_set(&t->error, -EINVAL,
+				       "the point is in use by job %s; try again when that has ended", job->id);
+		used += (size_t)snprintf(request->spare + used, sizeof request->spare - used, "%s%s", used ? " " : "",
+					 other.point);
+	}
+	return 0;
+}
+
+/* A backup may have taken hours, so the policies are read again. */
+static int retention_cb(struct task *t, void *arg)
+{
+	const struct backup_plan *plan = &t->backups->plan;
+	struct backup_keep keep = backup_plan_rules(plan, backup_plan_duty(plan, &t->spec.source.key)).keep;
+
+	*(struct repository_keep *)arg = (struct repository_keep){.last = keep.last,
+								  .hourly = keep.hourly,
+								  .daily = keep.daily,
+								  .weekly = keep.weekly,
+								  .monthly = keep.monthly,
+								  .yearly = keep.yearly};
+	return 0;
+}
+
+/* Damage has its own alert, and needs an administrator rather than another attempt. */
+static void note_retention(struct task *t, const struct operation *op, int rc)
+{
+	bool may_wait = op->result.outcome == REPOSITORY_LOCKED &&
+			backup_age(op->row.collected, op->row.attempted) < t->rules.prune_interval + LOCKED_GRACE;
+
+	if (rc == 0 ? !op->result.more : op->result.outcome == REPOSITORY_DAMAGED)
+		repository_note(t, BACKUP_COLLECTED, "");
+	else if (rc < 0 && !may_wait && !t->control.cancel)
+		repository_note(t, BACKUP_COLLECT_FAILED, t->error.text);
+}
+
+/* One batch. Without a @point it applies the retention. */
+static int collect(struct task *t, const char *point, bool *ret_more)
+{
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_COLLECT,
+					   .accept_loss = t->spec.accept_loss,
+					   .bytes_per_sec = t->rules.bandwidth},
+			       .shows_progress = true};
+	int rc = repository_claim(t);
+
+	text_fit(op.request.point, sizeof op.request.point, point);
+	if (rc == 0 && !point[0])
+		rc = task_call(t, retention_cb, &op.request.keep);
+	if (rc == 0)
+		rc = task_call(t, spare_cb, &op.request);
+	if (rc == 0)
+		rc = operation_run(&op);
+	operation_close(&op);
+	repository_note_damage(t, &op);
+	*ret_more = rc == 0 && op.result.more;
+	if (!point[0])
+		note_retention(t, &op, rc);
+	return rc;
+}
+
+/* Between scheduled backups there is time for one batch only. */
+int repository_prune(struct task *t)
+{
+	bool more;
+	int rc;
+
+	do
+		rc = collect(t, "", &more);
+	while (more && t->job.id[0]);
+	return rc;
+}
+
+int repository_forget(struct task *t)
+{
+	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	bool exists = false, is_snapshot = false, more;
+	int rc = operation_run(&list);
+
+	for (size_t i = 0; i < list.n_points; i++) {
+		if (strcmp(list.points[i].id, t->spec.point) != 0)
+			continue;
+		exists = true;
+		is_snapshot = list.points[i].name[0] != '\0';
+	}
+	operation_close(&list);
+	if (rc < 0 || !exists) /* an earlier attempt may have removed it */
+		return rc;
+	if (!is_snapshot && t->spec.only_snapshots)
+		return err_set(&t->error, -EINVAL, "only an administrator may delete a point that is not a snapshot");
+	return collect(t, t->spec.point, &more);
+}

@@ -1,0 +1,485 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes a point: the changed chunks of each disk, the trees above them, and the commit (B10).
+ *
+ * A subtree is reused only from a base that is complete. Any other tree is built from its leaves, because a tree in
+ * the index does not prove that its blobs are there too. */
+#include "features/backup/repository/device.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SEALERS_MAX 4
+
+/* Compresses and encrypts a share of a batch. */
+struct sealer {
+	struct task task;
+	const struct key *key;
+	struct codec codec;
+	const struct chunk *chunks[BATCH_CHUNKS];
+	struct blob blobs[BATCH_CHUNKS];
+	size_t n;
+	struct buf sealed;
+};
+
+struct backup {
+	struct repository *r;
+	struct writer *writer;
+	struct inputs inputs;
+	struct device devices[REPOSITORY_DISKS_MAX];
+	struct manifest base, manifest;
+	struct sealer sealers[SEALERS_MAX];
+	size_t n_sealers;
+};
+
+/* The work on one disk. */
+struct builder {
+	struct backup *backup;
+	struct device *device;
+	struct disk *disk;
+	struct cursor base; /* its disk is NULL if nothing is unchanged */
+	struct zero_ids zero, base_zero;
+	struct id empty[DISK_LEVELS + 1]; /* the full tree of zeroes at each level, once it is stored */
+	bool has_empty[DISK_LEVELS + 1];
+	const struct batch *batch;
+	size_t consumed;
+};
+
+static int seal_chunks(struct task *t)
+{
+	struct sealer *s = CONTAINER_OF(t, struct sealer, task);
+
+	for (size_t i = 0; i < s->n; i++) {
+		s->blobs[i] = (struct blob){.id = s->chunks[i]->id};
+		blob_seal(s->key, &s->codec, s->chunks[i]->data, s->chunks[i]->length, &s->blobs[i], &s->sealed);
+	}
+	return 0;
+}
+
+static size_t select_new(struct backup *b, const struct batch *batch, const struct chunk **ret)
+{
+	size_t n = 0;
+
+	for (const struct chunk *c = batch->chunks; c < batch->chunks + batch->n; c++) {
+		size_t same = 0;
+
+		while (same < n && !id_equal(&ret[same]->id, &c->id))
+			same++;
+		if (same == n && !cache_find(b->r->cache, false, &c->id, NULL))
+			ret[n++] = c;
+		progress.done += c->length;
+	}
+	return n;
+}
+
+static int store_batch(struct backup *b, const struct batch *batch, struct err *e)
+{
+	const struct chunk *chunks[BATCH_CHUNKS] = {0};
+	size_t n = select_new(b, batch, chunks), taken = 0;
+	int rc = 0;
+
+	for (size_t i = 0; i < b->n_sealers; i++) {
+		struct sealer *s = &b->sealers[i];
+
+		s->key = &b->r->key;
+		s->sealed.len = 0;
+		for (s->n = 0; taken < n * (i + 1) / b->n_sealers; s->n++)
+			s->chunks[s->n] = chunks[taken++];
+		if (s->n > 0)
+			task_start(&s->task, seal_chunks);
+	}
+	for (struct sealer *s = b->sealers; s < b->sealers + b->n_sealers; s++) {
+		(void)task_wait(&s->task, NULL);
+		for (size_t i = 0, offset = 0; rc == 0 && i < s->n; offset += s->blobs[i++].length)
+			rc = writer_add_sealed(b->writer, s->blobs[i], s->sealed.data + offset, e);
+	}
+	return rc;
+}
+
+static int take_read_chunk(struct builder *d, uint64_t chunk, struct id *ret, struct err *e)
+{
+	if (!d->batch || d->consumed == d->batch->n) {
+		int rc = device_read(d->device, &d->batch, e);
+
+		if (rc == 0)
+			rc = store_batch(d->backup, d->batch, e);
+		if (rc < 0)
+			return rc;
+		d->consumed = 0;
+	}
+	CHECK(d->batch->chunks[d->consumed].number == chunk);
+	*ret = d->batch->chunks[d->consumed++].id;
+	return 0;
+}
+
+static bool is_in_base(const struct builder *d, uint64_t chunk)
+{
+	return d->base.disk && chunk < d->base_zero.chunks;
+}
+
+static int build_chunk(struct builder *d, uint64_t chunk, struct id *ret, struct err *e)
+{
+	uint8_t kind = d->device->kinds.data[chunk];
+	int rc = 0;
+
+	if (is_in_base(d, chunk)) {
+		rc = cursor_chunk(&d->base, chunk, ret, e);
+		if (rc < 0 || kind == CHUNK_UNCHANGED)
+			return rc;
+		if (!id_equal(ret, zero_id(&d->base_zero, chunk)))
+			d->disk->data_bytes -= disk_chunk_length(d->base.disk, chunk);
+	}
+	*ret = *zero_id(&d->zero, chunk);
+	if (kind == CHUNK_DATA)
+		rc = take_read_chunk(d, chunk, ret, e);
+	if (!id_equal(ret, zero_id(&d->zero, chunk)))
+		d->disk->data_bytes += disk_chunk_length(d->disk, chunk);
+	return rc;
+}
+
+static int build_file(struct builder *d, uint64_t first, uint64_t end, struct buf *tree, struct err *e)
+{
+	struct tree_node file = {.name = "data"};
+	int rc = 0;
+
+	for (uint64_t chunk = first; rc == 0 && chunk < end; chunk++) {
+		struct id id;
+
+		rc = build_chunk(d, chunk, &id, e);
+		buf_append(&file.content, &id, sizeof id);
+		file.bytes += disk_chunk_length(d->disk, chunk);
+	}
+	buf_append(tree, &file, sizeof file);
+	return rc;
+}
+
+static uint64_t span(int level)
+{
+	return (uint64_t)DISK_FANOUT << 8 * level;
+}
+
+static bool all_are(const struct builder *d, uint64_t first, uint64_t end, uint8_t kind)
+{
+	const uint8_t *kinds = d->device->kinds.data + first;
+
+	return kinds[0] == kind && memcmp(kinds, kinds + 1, end - first - 1) == 0;
+}
+
+static bool is_full(const struct disk *disk, int level, uint64_t first)
+{
+	return (first + span(level)) * disk->chunk_bytes <= disk->bytes;
+}
+
+static int build_tree(struct builder *d, int level, uint64_t first, struct id *ret, struct err *e);
+
+static int build_directory(struct builder *d, int level, uint64_t first, uint64_t end, struct buf *tree, struct err *e)
+{
+	int rc = 0;
+
+	for (unsigned i = 0; rc == 0 && first + i * span(level - 1) < end; i++) {
+		struct tree_node node = {.is_directory = true};
+
+		(void)snprintf(node.name, sizeof node.name, "%02x", i);
+		rc = build_tree(d, level - 1, first + i * span(level - 1), &node.subtree, e);
+		buf_append(tree, &node, sizeof node);
+	}
+	return rc;
+}
+
+static int store_tree(struct builder *d, int level, uint64_t first, uint64_t end, struct id *ret, struct err *e)
+{
+	struct buf tree = {0};
+	int rc = level ? build_directory(d, level, first, end, &tree, e) : build_file(d, first, end, &tree, e);
+
+	if (rc == 0)
+		rc = writer_add_tree(d->backup->writer, &tree, ret, e);
+	tree_free(&tree);
+	return rc;
+}
+
+static int build_tree(struct builder *d, int level, uint64_t first, struct id *ret, struct err *e)
+{
+	uint64_t end = first + span(level) < d->zero.chunks ? first + span(level) : d->zero.chunks;
+	bool is_empty = is_full(d->disk, level, first) && all_are(d, first, end, CHUNK_ZEROES);
+	int rc;
+
+	if (is_in_base(d, first)) {
+		rc = cursor_tree(&d->base, level, first, ret, e);
+		/* Beyond the base nothing is unchanged, so a tree that growth has extended is rebuilt. */
+		if (rc < 0 || all_are(d, first, end, CHUNK_UNCHANGED))
+			return rc;
+	}
+	/* Data that became zeroes is visited, to keep `data_bytes` exact. */
+	if (is_empty && d->has_empty[level] && (!is_in_base(d, first) || id_equal(ret, &d->empty[level]))) {
+		*ret = d->empty[level];
+		return 0;
+	}
+	rc = store_tree(d, level, first, end, ret, e);
+	if (is_empty) {
+		d->empty[level] = *ret;
+		d->has_empty[level] = true;
+	}
+	return rc;
+}
+
+/* Returns the base's disk if any chunk comes from it. New space that was never written is zeroes (B8). */
+static int choose_base(struct backup *b, size_t i, const struct disk **ret, struct err *e)
+{
+	const struct disk *disk = &b->manifest.disks[i], *base = manifest_find(&b->base, disk->name);
+	struct buf *kinds = &b->devices[i].kinds;
+	uint64_t last;
+
+	*ret = NULL;
+	if (!memchr(kinds->data, CHUNK_UNCHANGED, kinds->len))
+		return 0;
+	last = base ? disk_chunks(base) - 1 : 0;
+	if (!base || base->chunk_bytes != disk->chunk_bytes || base->bytes > disk->bytes ||
+	    (kinds->data[last] == CHUNK_UNCHANGED && disk_chunk_length(base, last) != disk_chunk_length(disk, last)))
+		return err_set(e, -ENODATA, "disk %s has no usable base, and must be read in full", disk->name);
+	for (uint64_t chunk = last + 1; chunk < kinds->len; chunk++)
+		if (kinds->data[chunk] == CHUNK_UNCHANGED)
+			kinds->data[chunk] = CHUNK_ZEROES;
+	*ret = base;
+	return 0;
+}
+
+static int store_disk(struct backup *b, size_t i, struct err *e)
+{
+	struct disk *disk = &b->manifest.disks[i];
+	struct builder d = {
+		.backup = b, .device = &b->devices[i], .disk = disk, .base.r = b->r, .zero = zero_ids(disk)};
+	int rc = choose_base(b, i, &d.base.disk, e);
+	struct id id;
+
+	if (d.base.disk) {
+		d.base_zero = zero_ids(d.base.disk);
+		disk->data_bytes = d.base.disk->data_bytes;
+	}
+	if (rc == 0 && memchr(d.device->kinds.data, CHUNK_ZEROES, d.zero.chunks - 1))
+		rc = writer_add(b->writer, false, zeroes(), disk->chunk_bytes, &id, e);
+	if (rc == 0 && d.device->kinds.data[d.zero.chunks - 1] == CHUNK_ZEROES)
+		rc = writer_add(b->writer, false, zeroes(), disk_chunk_length(disk, d.zero.chunks - 1), &id, e);
+	if (rc == 0)
+		rc = build_tree(&d, DISK_LEVELS, 0, &disk->tree, e);
+	cursor_free(&d.base);
+	device_close(d.device);
+	return rc;
+}
+
+static int store_file(struct backup *b, int fd, struct tree_node *node, struct err *e)
+{
+	uint8_t *piece = xcalloc(1, CHUNK_BYTES_MAX);
+	int rc = 0;
+
+	while (rc == 0) {
+		ssize_t n = pread(fd, piece, CHUNK_BYTES_MAX, (off_t)node->bytes);
+		struct id id;
+
+		if (n < 0)
+			rc = err_set(e, -EIO, "cannot read file %s: %s", node->name, strerror(errno));
+		if (n <= 0)
+			break;
+		rc = writer_add(b->writer, false, piece, (size_t)n, &id, e);
+		buf_append(&node->content, &id, sizeof id);
+		node->bytes += (uint64_t)n;
+		if (node->bytes > REPOSITORY_FILE_BYTES_MAX)
+			rc = err_set(e, -EINVAL, "file %s is larger than 1 GiB", node->name);
+	}
+	free(piece);
+	return rc;
+}
+
+static int store_files(struct backup *b, struct id *ret, struct err *e)
+{
+	struct buf tree = {0};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < b->inputs.n_files; i++) {
+		struct tree_node node = {0};
+
+		memcpy(node.name, b->inputs.files[i].name, sizeof node.name);
+		rc = store_file(b, b->inputs.file_fds[i], &node, e);
+		buf_append(&tree, &node, sizeof node);
+	}
+	if (rc == 0)
+		rc = writer_add_tree(b->writer, &tree, ret, e);
+	tree_free(&tree);
+	return rc;
+}
+
+static int store_disks(struct backup *b, struct id *ret, struct err *e)
+{
+	struct buf tree = {0};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < b->manifest.n_disks; i++) {
+		struct tree_node node = {.is_directory = true};
+
+		rc = store_disk(b, i, e);
+		memcpy(node.name, b->manifest.disks[i].name, sizeof node.name);
+		node.subtree = b->manifest.disks[i].tree;
+		buf_append(&tree, &node, sizeof node);
+	}
+	if (rc == 0)
+		rc = writer_add_tree(b->writer, &tree, ret, e);
+	tree_free(&tree);
+	return rc;
+}
+
+static int store_root(struct backup *b, struct id *ret, struct err *e)
+{
+	struct tree_node nodes[] = {{.name = "disks", .is_directory = true},
+				    {.name = "files", .is_directory = true},
+				    {.name = "point.json"}};
+	struct buf json = {0}, tree = {0};
+	struct id manifest = {{0}};
+	int rc = store_disks(b, &nodes[0].subtree, e);
+
+	if (rc == 0)
+		rc = store_files(b, &nodes[1].subtree, e);
+	manifest_print(&b->manifest, &json);
+	if (rc == 0)
+		rc = writer_add(b->writer, false, json.data, json.len, &manifest, e);
+	nodes[2].bytes = json.len;
+	buf_append(&nodes[2].content, &manifest, sizeof manifest);
+	buf_append(&tree, nodes, sizeof nodes);
+	if (rc == 0)
+		rc = writer_add_tree(b->writer, &tree, ret, e);
+	tree_free(&tree);
+	buf_free(&json);
+	return rc;
+}
+
+static int open_disks(struct backup *b, struct point *p, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < b->inputs.n_disks; i++) {
+		struct disk *disk = &b->manifest.disks[b->manifest.n_disks++];
+		const struct disk *base;
+
+		rc = device_open(&b->devices[i], &b->inputs.disks[i], b->inputs.disk_fds[i], e);
+		memcpy(disk->name, b->inputs.disks[i].name, sizeof disk->name);
+		disk->bytes = b->devices[i].bytes;
+		disk->chunk_bytes = repository_chunk_bytes(disk->bytes);
+		if (rc == 0)
+			rc = device_map(&b->devices[i], disk, e);
+		if (rc == 0)
+			rc = choose_base(b, i, &base, e);
+		p->info.bytes += disk->bytes;
+		progress.total += b->devices[i].data_bytes;
+	}
+	return rc;
+}
+
+/* After a failure, what was uploaded is still indexed, so that the next run need not send it again (B6). */
+static int upload(struct backup *b, struct point *p, struct err *e)
+{
+	struct repository *r = b->r;
+	uint64_t stored_bytes = r->stored_bytes;
+	int rc, next;
+
+	b->writer = writer_open(r, p->info.number);
+	rc = store_root(b, &p->tree, e);
+	for (size_t i = 0; i < b->inputs.n_disks; i++)
+		device_close(&b->devices[i]);
+	next = writer_close(b->writer, rc == 0 ? e : NULL);
+	rc = rc < 0 ? rc : next;
+	next = index_write(r, p->info.number, rc == 0 ? e : NULL);
+	p->info.added_bytes = r->stored_bytes - stored_bytes;
+	return rc < 0 ? rc : next;
+}
+
+static int commit(struct repository *r, const struct point *p, struct err *e)
+{
+	struct buf json = {0};
+	struct id id;
+	int rc = lock_confirm(r, e);
+
+	if (rc < 0)
+		return rc;
+	cache_set_complete(r->cache, &p->tree);
+	cache_save(r->cache);
+	CHECK(point_print(p, &json) == 0);
+	document_seal(&r->key, &json, &r->state.snapshot);
+	buf_free(&json);
+	id = id_of(r->state.snapshot.data, r->state.snapshot.len);
+	state_add(&r->state, p->info.number);
+	rc = state_commit(r, &id, e);
+	if (rc == 0)
+		rc = points_publish(r, e);
+	if (rc == 0)
+		memcpy(r->result.point, id_format(&id).text, sizeof r->result.point);
+	return rc;
+}
+
+/* Returns 1 if the base is complete. */
+static int load_base(struct backup *b, struct err *e)
+{
+	const struct point *base = b->r->request.point[0] ? points_find(b->r, b->r->request.point, NULL) : NULL;
+	int rc;
+
+	if (!base)
+		return 0;
+	rc = marks_check(b->r, &base->tree, e);
+	if (rc == 0)
+		rc = read_point(b->r, base, &b->base, NULL, e);
+	if (rc == 0)
+		return 1;
+	b->base.n_disks = 0;
+	return rc == -EBADMSG || rc == -EINVAL ? 0 : rc;
+}
+
+static int describe(const struct backup *b, struct point *ret, struct err *e)
+{
+	struct buf json = {0};
+	int rc;
+
+	*ret = (struct point){.info = b->inputs.start};
+	ret->info.number = b->r->state.next;
+	ret->info.bytes = 0;
+	rc = point_print(ret, &json);
+	buf_free(&json);
+	return rc < 0 ? err_set(e, rc, "the point's name, note or time is invalid") : 0;
+}
+
+int backup_run(struct repository *r, struct err *e)
+{
+	struct backup *b = xcalloc(1, sizeof *b);
+	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	int rc = repository_load(r, false, e);
+	struct point p;
+	bool has_base;
+
+	b->r = r;
+	b->n_sealers = cpus > SEALERS_MAX || cpus < 1 ? SEALERS_MAX : (size_t)cpus;
+	/* Before any blob is sent again, because a reader could not tell the new copy from the damaged one. Checking
+	 * the base may find more damage. */
+	if (rc == 0)
+		rc = deletions_repair(r, e);
+	if (rc == 0)
+		rc = load_base(b, e);
+	has_base = rc == 1;
+	if (rc >= 0)
+		rc = deletions_repair(r, e);
+	if (rc == 0)
+		rc = inputs_receive((struct repository_ready){has_base, r->is_unprotected}, &b->inputs, e);
+	if (rc == 0)
+		rc = describe(b, &p, e);
+	if (rc == 0)
+		rc = open_disks(b, &p, e);
+	if (rc == 0)
+		rc = upload(b, &p, e);
+	if (rc == 0)
+		rc = commit(r, &p, e);
+	for (size_t i = 0; i < SEALERS_MAX; i++) {
+		codec_free(&b->sealers[i].codec);
+		buf_free(&b->sealers[i].sealed);
+	}
+	for (size_t i = 0; i < b->inputs.n_disks; i++)
+		device_close(&b->devices[i]);
+	free(b);
+	return rc;
+}

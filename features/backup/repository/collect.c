@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Forgets points and frees their space (B12). Any doubt stops it before it changes anything (B13).
+ *
+ * Unused packs are deleted first. Partly used ones are rewritten afterwards, when a full target has space again. */
+#include "features/backup/repository/internal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define REPACK_BYTES     (1ULL << 30)
+#define USED_PERCENT_MIN 75
+#define SMALL_PACK_BYTES (1u << 20)
+#define SMALL_PACKS_MAX  16
+#define DOUBT            "nothing was deleted"
+
+struct collection {
+	struct repository *r;
+	struct marks marks;
+	struct deletions deletions;
+	struct buf sparse, small; /* rows of packs */
+	uint64_t budget;
+	uint32_t forgotten;
+};
+
+static int check_points(struct repository *r, struct err *e)
+{
+	uint64_t found = 0, previous = 0;
+
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
+		uint64_t number = ITEMS(struct point, &r->points)[i].info.number;
+
+		found += number != previous && state_is_live(&r->state, number);
+		previous = number;
+	}
+	if (r->request.state.n == 0)
+		return err_set(e, -EBADMSG, DOUBT ": the cluster has no record of this repository; run a backup first");
+	if (r->has_adopted) {
+		int rc = state_commit(r, NULL, e);
+
+		return rc < 0 ? rc
+			      : err_set(e, -EAGAIN,
+					DOUBT ": the target has points that the cluster did not know; try again");
+	}
+	if (r->damaged_snapshots.len > 0)
+		return err_set(e, -EBADMSG, DOUBT ": %s is damaged; repair the target, or accept the loss",
+			       target_name("snapshots", ITEMS(struct id, &r->damaged_snapshots)).text);
+	if (found < state_count(&r->state))
+		return err_set(e, -EBADMSG,
+			       DOUBT ": the target lists %" PRIu64 " of %" PRIu64
+				     " points; repair it, or accept the loss",
+			       found, state_count(&r->state));
+	return 0;
+}
+
+static void forget(struct collection *c, const bool *keeps)
+{
+	struct point *points = ITEMS(struct point, &c->r->points);
+	size_t kept = 0;
+
+	for (size_t i = 0; i < COUNT(struct point, &c->r->points); i++)
+		if (keeps[i]) {
+			points[kept++] = points[i];
+		} else {
+			buf_append(&c->deletions.snapshots, &points[i].id, sizeof points[i].id);
+			c->forgotten++;
+		}
+	c->r->points.len = kept * sizeof *points;
+	state_set_live(&c->r->state, &c->r->points);
+}
+
+/* Clears @keeps for damaged points if their loss is accepted. Returns how many there were. */
+static int mark_points(struct collection *c, bool *keeps, struct err *e)
+{
+	struct repository *r = c->r;
+	int damaged = 0;
+
+	marks_free(&c->marks);
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
+		const struct point *p = ITEMS(struct point, &r->points) + i;
+		int rc = keeps[i] ? marks_add(r, &c->marks, &p->tree, e) : 0;
+
+		if (rc < 0 && (rc != -EBADMSG || !r->request.accept_loss)) {
+			(void)err_wrap(e, rc, DOUBT ": point %.12s", p->info.id);
+			return rc;
+		}
+		keeps[i] &= rc == 0;
+		damaged += rc < 0;
+	}
+	return damaged;
+}
+
+/* Retention counts only points that stay, and so does not apply while damaged ones are being forgotten. */
+static int choose_points(struct collection *c, struct err *e)
+{
+	struct repository *r = c->r;
+	const struct point *points = ITEMS(struct point, &r->points);
+	bool *keeps = xcalloc(COUNT(struct point, &r->points) + 1, sizeof *keeps);
+	int rc;
+
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		keeps[i] = strcmp(r->request.point, points[i].info.id) != 0;
+	forget(c, keeps);
+	retention_select(points, COUNT(struct point, &r->points), &r->request.keep, keeps);
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		keeps[i] |= r->request.accept_loss || strstr(r->request.spare, points[i].info.id);
+	do
+		rc = mark_points(c, keeps, e);
+	while (rc > 0);
+	if (rc == 0)
+		forget(c, keeps);
+	free(keeps);
+	return rc;
+}
+
+static bool is_spared(struct repository *r, int64_t pack)
+{
+	return CACHE_RUN(r->cache,
+			 "SELECT 1 FROM listed l JOIN files f ON f.id = l.file WHERE l.pack = ? AND " IS_SPARED, "iii",
+			 pack, (int64_t)r->state.next, deletions_spare_since()) != 0;
+}
+
+/* The bytes of @blobs that are needed. Notes the packs whose copies make others unnecessary. */
+static uint64_t used_bytes(struct collection *c, const struct buf *blobs)
+{
+	uint64_t used = 0;
+
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
+		const struct blob *b = ITEMS(struct blob, blobs) + i;
+		struct blob copy;
+
+		if (marks_has(&c->marks, b))
+			used += b->length;
+		else if (cache_find(c->r->cache, b->is_tree, &b->id, &copy) && marks_has(&c->marks, &copy))
+			(void)CACHE_RUN(c->r->cache, "REPLACE INTO survivors VALUES (?)", "i", copy.pack);
+	}
+	return used;
+}
+
+/* A duplicate is dropped only after the copy that stays was read. */
+static int check_survivors(struct repository *r, struct err *e)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT pack FROM survivors", "");
+	struct buf content = {0};
+	int rc = 0;
+
+	while (rc == 0 && cache_next(r->cache, s)) {
+		struct id name = cache_pack_name(r->cache, cache_number(s, 0));
+
+		rc = repository_get(r, "data", &name, &content, e);
+		if (rc == -EBADMSG)
+			(void)suspect_pack(r, cache_number(s, 0), e);
+	}
+	buf_free(&content);
+	return rc;
+}
+
+static void judge_pack(struct collection *c, const struct target_file *file, struct buf *blobs)
+{
+	struct repository *r = c->r;
+	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ? AND counts", "h", &file->id);
+	uint64_t used, all = 0;
+	bool is_sparse;
+
+	if (pack && is_spared(r, pack))
+		return;
+	cache_pack_blobs(r->cache, pack, blobs);
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++)
+		all += ITEMS(struct blob, blobs)[i].length;
+	used = used_bytes(c, blobs);
+	is_sparse = used * 100 < all * USED_PERCENT_MIN;
+	if (used == 0) {
+		deletions_add_pack(r, &file->id, &c->deletions);
+	} else if ((is_sparse || all < SMALL_PACK_BYTES) && c->budget == 0) {
+		r->result.more |= is_sparse;
+	} else if (is_sparse || all < SMALL_PACK_BYTES) {
+		buf_append(is_sparse ? &c->sparse : &c->small, &pack, sizeof pack);
+		c->budget -= used < c->budget ? used : c->budget;
+	}
+}
+
+static int collect(struct collection *c, struct err *e)
+{
+	struct repository *r = c->r;
+	struct buf blobs = {0};
+	int rc = choose_points(c, e);
+
+	if (rc < 0)
+		return rc;
+	buf_append(&c->deletions.snapshots, r->forgotten.data, r->forgotten.len);
+	buf_append(&c->deletions.snapshots, r->damaged_snapshots.data, r->damaged_snapshots.len);
+	buf_append(&c->deletions.indexes, r->damaged_indexes.data, r->damaged_indexes.len);
+	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE survivors (pack INTEGER PRIMARY KEY)", "");
+	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++)
+		judge_pack(c, ITEMS(struct target_file, &r->packs) + i, &blobs);
+	buf_free(&blobs);
+	rc = check_survivors(r, e);
+	if (rc == 0)
+		rc = deletions_run(r, &c->deletions, true, e);
+	r->result.forgotten = rc == 0 ? c->forgotten : 0;
+	if (COUNT(int64_t, &c->small) > SMALL_PACKS_MAX)
+		buf_append(&c->sparse, c->small.data, c->small.len);
+	if (rc < 0 || c->sparse.len == 0)
+		return rc;
+	rc = deletions_repack(r, &c->sparse, &c->marks, &c->deletions, e);
+	return rc < 0 ? rc : deletions_run(r, &c->deletions, true, e);
+}
+
+int collect_run(struct repository *r, struct err *e)
+{
+	struct collection c = {.r = r, .budget = r->request.repack_bytes ? r->request.repack_bytes : REPACK_BYTES};
+	int rc = repository_load(r, true, e);
+	uint64_t stored_bytes = r->stored_bytes;
+
+	if (rc == 0 && r->request.point[0] && !points_find(r, r->request.point, e))
+		rc = -ENOENT;
+	if (rc == 0 && !r->request.accept_loss)
+		rc = check_points(r, e);
+	if (rc == 0)
+		rc = collect(&c, e);
+	r->result.freed_bytes = stored_bytes > r->stored_bytes ? stored_bytes - r->stored_bytes : 0;
+	marks_free(&c.marks);
+	deletions_free(&c.deletions);
+	buf_free(&c.sparse);
+	buf_free(&c.small);
+	return rc;
+}
+
+/* Snapshot files go first, so that no point is listed without its data, and `config` goes last. A commit follows each
+ * listing, so that a deposed owner cannot delete the files of a later repository at the same path. */
+int destroy_run(struct repository *r, struct err *e)
+{
+	static const char *const directories[] = {"snapshots", "index", "data", DELETION_LISTS, "tmp", "keys", "locks"};
+	struct buf files = {0};
+	int rc = 0;
+
+	if (!r->state.is_destroyed) {
+		rc = repository_open(r, e);
+		if (rc == 0)
+			rc = lock_acquire(r, true, e);
+		r->state.is_destroyed = true;
+		r->state.live.len = r->state.snapshot.len = 0;
+	}
+	if (rc == 0)
+		rc = state_commit(r, NULL, e);
+	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(directories); i++) {
+		rc = target_list(&r->target, directories[i], &files, e);
+		if (rc == 0)
+			rc = state_commit(r, NULL, e);
+		for (size_t k = 0; rc == 0 && k < COUNT(struct target_file, &files); k++) {
+			rc = target_remove(&r->target,
+					   target_name(directories[i], &ITEMS(struct target_file, &files)[k].id).text,
+					   e);
+			r->result.freed_bytes += ITEMS(struct target_file, &files)[k].bytes;
+		}
+	}
+	buf_free(&files);
+	if (r->cache) {
+		cache_clear(r->cache);
+		cache_save(r->cache);
+	}
+	return rc < 0 ? rc : target_remove(&r->target, "config", e);
+}

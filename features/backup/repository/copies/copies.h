@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The built-in target: equal directories on several nodes (docs/internals/snapshots.md, B14). */
+#ifndef KEDGE_REPOSITORY_COPIES_COPIES_H
+#define KEDGE_REPOSITORY_COPIES_COPIES_H
+
+#include "features/backup/repository/internal.h"
+
+/* ---- link.c: frames over a bulk link, each a message and a payload. One thread at a time. ---- */
+
+struct link {
+	int fd;
+	struct record *record;
+	struct buf plain; /* received, and not consumed yet */
+};
+
+/* Takes @fd. */
+int link_open(struct link *l, int fd, const struct message_bin *keys, struct err *e) KEDGE_MUST_CHECK;
+/* All errors are -EIO, and leave the link unusable. */
+int link_send(struct link *l, const struct message_type *type, const void *message, const struct buf *payload,
+	      struct err *e) KEDGE_MUST_CHECK;
+/* @may_idle: wait as long as the peer lives. Replaces the content of @ret_payload. */
+int link_receive(struct link *l, bool may_idle, const struct message_type *type, void *ret, struct buf *ret_payload,
+		 struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- copy.c: one directory, here or on another node ---- */
+
+/* The numbers are on the wire. */
+enum copy_verb {
+	COPY_OPEN = 1, /* always first; `name` is the directory */
+	COPY_PUT,
+	COPY_GET,
+	COPY_REMOVE,
+	COPY_LIST, /* the answer is an array of struct target_file, with little-endian sizes */
+	COPY_ROOM, /* succeeds if `length` more bytes fit */
+};
+
+struct copy_call {
+	uint32_t verb;
+	char name[sizeof(struct target_name)];
+	uint64_t offset, length;
+	/* COPY_OPEN */
+	uint64_t generation; /* of the owner; 0: a reader, which may write only locks */
+	bool is_new;
+	bool may_use_headroom; /* which new points and new copies must leave */
+};
+
+struct copy {
+	pthread_mutex_t mutex;
+	char node[NAME_BYTES_MAX];
+	struct copy_call opening;
+	struct err failure; /* why it cannot be used any more */
+
+	struct link link; /* without a record if the copy is on this node */
+	struct repository_location location;
+	struct target directory;
+	int reserve;
+};
+
+/* [main] As root. Takes @fd. @reserve is the descriptor of the location's `file`. */
+int copy_open(struct copy *c, const struct repository_copy *given, int fd, const char *root, int reserve,
+	      struct err *e) KEDGE_MUST_CHECK;
+/* [main] As root: take the link of @given, and open the directory that the other node asks for. */
+int copy_accept(const struct repository_copy *given, int fd, const char *root, int reserve,
+		struct err *e) KEDGE_MUST_CHECK;
+/* [any] @in and @ret may be NULL. */
+int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
+	      struct err *e) KEDGE_MUST_CHECK;
+int serve_run(struct repository *r, struct err *e);
+
+/* ---- mirror.c: all copies as one target. [main] ---- */
+
+/* As root: receive the copies, and open them. */
+int copies_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Greet the copies. An owner fences them and makes them equal. Does nothing for other targets. */
+int copies_prepare(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int mirror_run(struct repository *r, struct err *e);
+
+#endif

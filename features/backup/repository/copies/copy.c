@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * One copy of a built-in repository. Its node refuses deposed owners, and keeps the space that volumes may need. */
+#include "features/backup/repository/copies/copies.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#define GENERATION_FILE "generation"
+#define LOCK_BYTES_MAX  4096
+#define HEADROOM_BYTES  (64u << 20) /* a collection writes before it deletes */
+
+struct copy_answer {
+	uint32_t error; /* 0, or an errno of Linux */
+	char text[400];
+};
+
+#define F(kind, field) MESSAGE_FIELD(struct copy_call, kind, field)
+static const struct message_field call_fields[] = {
+	F(U32, verb),       F(STR, name),    F(U64, offset),           F(U64, length),
+	F(U64, generation), F(BOOL, is_new), F(BOOL, may_use_headroom)};
+static const struct message_type call_type = {1, "copy_call", sizeof(struct copy_call), ARRAY_LEN(call_fields),
+					      call_fields};
+static const struct message_field answer_fields[] = {MESSAGE_FIELD(struct copy_answer, U32, error),
+						     MESSAGE_FIELD(struct copy_answer, STR, text)};
+static const struct message_type answer_type = {2, "copy_answer", sizeof(struct copy_answer), ARRAY_LEN(answer_fields),
+						answer_fields};
+
+/* ---- on the copy's node ---- */
+
+static int check_room(const struct copy *c, uint64_t bytes, struct err *e)
+{
+	uint64_t kept, available;
+	struct statvfs fs;
+
+	if (pread(c->reserve, &kept, sizeof kept, 0) != sizeof kept || fstatvfs(c->directory.directory, &fs) < 0)
+		return err_set(e, -EIO, "cannot determine the free space: %s", strerror(errno));
+	kept += c->opening.may_use_headroom ? 0 : HEADROOM_BYTES;
+	available = (uint64_t)fs.f_bavail * fs.f_frsize;
+	if (available >= kept && available - kept >= bytes)
+		return 0;
+	return err_set(e, -ENOSPC,
+		       "not enough space for snapshots, because %" PRIu64
+		       " MiB must stay free for volumes; delete snapshots or volumes, or use --target",
+		       kept >> 20);
+}
+
+/* A directory without the file has lost its content, and must not pass for an empty repository. */
+static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
+{
+	struct buf content = {0};
+	int rc = target_get(&c->directory, GENERATION_FILE, 0, sizeof *ret, &content, e);
+
+	*ret = 0;
+	if (rc == 0)
+		memcpy(ret, content.data, sizeof *ret);
+	*ret = le64toh(*ret);
+	buf_free(&content);
+	if (rc == -ENOENT && c->opening.is_new)
+		return 0;
+	return rc == -ENOENT || rc == -EBADMSG ? err_set(e, -EIO, REPOSITORY_COPY_MISSING) : rc;
+}
+
+static int fence(struct copy *c, struct err *e)
+{
+	uint64_t found, own = htole64(c->opening.generation);
+	struct buf content = {0};
+	int rc = read_generation(c, &found, e);
+
+	if (rc < 0 || found == c->opening.generation)
+		return rc;
+	if (found > c->opening.generation)
+		return err_set(e, -ESTALE, "another node has taken over the snapshots");
+	buf_append(&content, &own, sizeof own);
+	rc = target_put(&c->directory, GENERATION_FILE, &content, e);
+	buf_free(&content);
+	return rc;
+}
+
+static int change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
+{
+	int rc = 0;
+
+	if (call->verb == COPY_REMOVE)
+		return target_remove(&c->directory, call->name, e);
+	if (strncmp(call->name, "data/", strlen("data/")) == 0)
+		rc = check_room(c, in->len, e);
+	return rc < 0 ? rc : target_put(&c->directory, call->name, in, e);
+}
+
+/* The lock makes the check and the change one step. */
+static int as_owner(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
+{
+	int rc;
+
+	if (!c->opening.generation)
+		return err_set(e, -EACCES, "only the owner may change the repository");
+	if (flock(c->directory.directory, LOCK_EX) < 0)
+		return err_set(e, -EIO, REPOSITORY_COPY_MISSING);
+	rc = fence(c, e);
+	if (rc == 0 && call->verb != COPY_OPEN)
+		rc = change(c, call, in, e);
+	(void)flock(c->directory.directory, LOCK_UN);
+	return rc;
+}
+
+static int list(struct copy *c, const char *directory, struct buf *ret, struct err *e)
+{
+	int rc = target_list(&c->directory, directory, ret, e);
+
+	for (size_t i = 0; i < COUNT(struct target_file, ret); i++)
+		ITEMS(struct target_file, ret)[i].bytes = htole64(ITEMS(struct target_file, ret)[i].bytes);
+	return rc;
+}
+
+static int perform(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
+{
+	bool is_lock = strncmp(call->name, "locks/", strlen("locks/")) == 0;
+	uint64_t generation;
+
+	ret->len = 0;
+	if (!target_path_is_valid(call->name))
+		return err_set(e, -EINVAL, "invalid file name");
+	switch (call->verb) {
+	case COPY_OPEN:
+		return c->opening.generation ? as_owner(c, call, in, e) : read_generation(c, &generation, e);
+	case COPY_PUT:
+	case COPY_REMOVE:
+		return is_lock && in->len <= LOCK_BYTES_MAX ? change(c, call, in, e) : as_owner(c, call, in, e);
+	case COPY_GET:
+		if (call->length > TARGET_FILE_BYTES_MAX)
+			return err_set(e, -EINVAL, "invalid range");
+		return target_get(&c->directory, call->name, call->offset, call->length, ret, e);
+	case COPY_LIST:
+		return list(c, call->name, ret, e);
+	case COPY_ROOM:
+		return check_room(c, call->length, e);
+	default:
+		return err_set(e, -EINVAL, "unknown request %u: upgrade the node", call->verb);
+	}
+}
+
+static int open_directory(struct copy *c, const char *root, int reserve, struct err *e)
+{
+	c->reserve = reserve;
+	c->location.target = REPOSITORY_DIRECTORY;
+	text_fit(c->location.url, sizeof c->location.url, root);
+	text_fit(c->location.path, sizeof c->location.path, c->opening.name);
+	if (!name_is_valid(c->opening.name))
+		return err_set(e, -EINVAL, "invalid directory name");
+	return target_open(&c->directory, &c->location, 0, c->opening.is_new, e);
+}
+
+/* ---- for another node ---- */
+
+static struct copy served;
+
+int copy_accept(const struct repository_copy *given, int fd, const char *root, int reserve, struct err *e)
+{
+	struct buf ignored = {0};
+	int rc = link_open(&served.link, fd, &given->keys, e);
+
+	if (rc == 0)
+		rc = link_receive(&served.link, false, &call_type, &served.opening, &ignored, e);
+	buf_free(&ignored);
+	if (rc < 0)
+		return rc;
+	if (served.opening.verb != COPY_OPEN)
+		return err_set(e, -EINVAL, "the link does not begin with the name of a directory");
+	if (open_directory(&served, root, reserve, &served.failure) == 0)
+		served.failure.code = 0;
+	return 0;
+}
+
+int serve_run(struct repository *r, struct err *e)
+{
+	struct copy_call call = served.opening;
+	struct buf in = {0}, out = {0};
+	int rc = 0;
+
+	if (r->location.target != REPOSITORY_COPIES)
+		return err_set(e, -EINVAL, "only copies can be served");
+	while (rc == 0) {
+		struct err problem = served.failure;
+		struct copy_answer answer = {
+			.error = (uint32_t) -
+				 (problem.code ? problem.code : perform(&served, &call, &in, &out, &problem))};
+
+		if (answer.error)
+			text_fit(answer.text, sizeof answer.text, problem.text);
+		rc = link_send(&served.link, &answer_type, &answer, answer.error ? NULL : &out, e);
+		supervisor_set_idle(true);
+		if (rc == 0)
+			rc = link_receive(&served.link, true, &call_type, &call, &in, e);
+		supervisor_set_idle(false);
+	}
+	buf_free(&in);
+	buf_free(&out);
+	return 0; /* the other node reports a broken link */
+}
+
+/* ---- for this process ---- */
+
+int copy_open(struct copy *c, const struct repository_copy *given, int fd, const char *root, int reserve, struct err *e)
+{
+	CHECK(pthread_mutex_init(&c->mutex, NULL) == 0);
+	memcpy(c->node, given->node, sizeof c->node);
+	text_fit(c->opening.name, sizeof c->opening.name, given->directory);
+	c->opening.verb = COPY_OPEN;
+	c->opening.is_new = given->is_new;
+	if (fd >= 0)
+		return link_open(&c->link, fd, &given->keys, e);
+	if (open_directory(c, root, reserve, &c->failure) == 0)
+		c->failure.code = 0;
+	return 0;
+}
+
+static int ask(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
+{
+	struct copy_answer answer = {0};
+	int rc = link_send(&c->link, &call_type, call, in, &c->failure);
+
+	if (rc == 0)
+		rc = link_receive(&c->link, false, &answer_type, &answer, ret, &c->failure);
+	if (rc < 0)
+		return err_set(e, rc, "%s", c->failure.text);
+	return answer.error ? err_set(e, answer.error < 4096 ? -(int)answer.error : -EIO, "%s", answer.text) : 0;
+}
+
+int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
+{
+	struct buf unused = {0};
+	struct err problem;
+	int rc;
+
+	(void)pthread_mutex_lock(&c->mutex);
+	problem = c->failure;
+	if (problem.code)
+		rc = -EIO;
+	else
+		rc = (c->link.record ? ask : perform)(c, call, in ? in : &unused, ret ? ret : &unused, &problem);
+	if (rc < 0 && call->verb == COPY_OPEN)
+		(void)err_set(&c->failure, rc, "%s", problem.text);
+	(void)pthread_mutex_unlock(&c->mutex);
+	buf_free(&unused);
+	return rc < 0 ? err_set(e, rc, "node %s: %s", c->node, problem.text) : 0;
+}

@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Presents the copies of a built-in repository as one target. An owner needs every copy, and a reader any. */
+#include "features/backup/repository/copies/copies.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* What a file refers to comes before it. */
+static const char *const directories[] = {"keys", "data", "index", DELETION_LISTS, "snapshots"};
+
+static struct {
+	struct copy copies[REPOSITORY_COPIES_MAX];
+	size_t n;
+	bool is_owner;
+	bool reads_all; /* a verification looks for damage in every copy */
+} mirror;
+
+static struct copy_call call_of(enum copy_verb verb, const char *name)
+{
+	struct copy_call call = {.verb = verb};
+
+	text_fit(call.name, sizeof call.name, name);
+	return call;
+}
+
+static int call_each(const struct copy_call *call, const struct buf *in, struct err *e)
+{
+	bool has_any = false;
+	int rc = 0;
+
+	for (size_t i = 0; i < mirror.n && (rc == 0 || !mirror.is_owner); i++) {
+		rc = copy_call(&mirror.copies[i], call, in, NULL, e);
+		has_any |= rc == 0;
+	}
+	return has_any && !mirror.is_owner ? 0 : rc;
+}
+
+/* A pack that one node has no space for is taken back, or the copies could not be made equal again. Its name is new. */
+static int put_file(struct target *t KEDGE_UNUSED, const char *name, const struct buf *content, struct err *e)
+{
+	struct copy_call call = call_of(COPY_PUT, name);
+	int rc = call_each(&call, content, e);
+	struct err ignored;
+
+	call.verb = COPY_REMOVE;
+	if (rc == -ENOSPC && strncmp(name, "data/", strlen("data/")) == 0 && call_each(&call, NULL, &ignored) < 0)
+		log_debug("%s stays on some nodes: %s", name, ignored.text);
+	return rc;
+}
+
+static int remove_file(struct target *t KEDGE_UNUSED, const char *name, struct err *e)
+{
+	struct copy_call call = call_of(COPY_REMOVE, name);
+
+	return call_each(&call, NULL, e);
+}
+
+/* ---- reading ---- */
+
+/* Only a whole file whose name is its hash can be checked here. */
+static bool is_damaged(const struct copy_call *call, const struct buf *content)
+{
+	const char *slash = strrchr(call->name, '/');
+	struct id name, hash;
+
+	if (call->length || !slash || !id_parse(slash + 1, &name))
+		return false;
+	hash = id_of(content->data, content->len);
+	return !id_equal(&name, &hash);
+}
+
+/* A failure is more telling than the absence of the file from another copy. */
+static void keep_error(struct err *kept, const struct err *e)
+{
+	if (kept->code == 0 || kept->code == -ENOENT)
+		*kept = *e;
+}
+
+static void replace(struct buf *to, struct buf *from)
+{
+	struct buf old = *to;
+
+	*to = *from;
+	*from = old;
+}
+
+/* The owner replaces damaged files; @damaged has a bit for each copy. */
+static void heal(const char *name, const struct buf *content, unsigned damaged)
+{
+	struct copy_call call = call_of(COPY_PUT, name);
+	struct err e = {0};
+
+	for (size_t i = 0; i < mirror.n && mirror.is_owner; i++)
+		if (damaged & 1u << i && copy_call(&mirror.copies[i], &call, content, NULL, &e) < 0)
+			log_warning("%s stays damaged: %s", name, e.text);
+}
+
+struct reading {
+	struct buf content, broken;
+	bool is_found;
+	unsigned damaged, unreadable; /* a bit for each copy */
+	struct err error;
+};
+
+/* The first intact content goes to @ret. */
+static void read_copy(size_t i, const struct copy_call *call, struct reading *r, struct buf *ret)
+{
+	struct buf *content = r->is_found ? &r->content : ret;
+	struct err problem;
+
+	if (copy_call(&mirror.copies[i], call, NULL, content, &problem) < 0) {
+		keep_error(&r->error, &problem);
+		r->unreadable |= (unsigned)(mirror.copies[i].failure.code == 0) << i;
+	} else if (is_damaged(call, content)) {
+		replace(&r->broken, content);
+		r->damaged |= 1u << i;
+	} else {
+		r->is_found = true;
+	}
+}
+
+/* If no copy is intact, the caller gets a damaged one and saves what it can. A verification that cannot heal a pack
+ * gets it too, and so reports the damage. */
+static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t offset, size_t length, struct buf *ret,
+		    struct err *e)
+{
+	bool reads_all = mirror.reads_all && !length && strncmp(name, "data/", strlen("data/")) == 0;
+	struct copy_call call = call_of(COPY_GET, name);
+	struct reading r = {0};
+
+	call.offset = offset;
+	call.length = length;
+	for (size_t i = 0; i < mirror.n && (!r.is_found || reads_all); i++)
+		read_copy(i, &call, &r, ret);
+	if (r.is_found && reads_all)
+		r.damaged |= r.unreadable;
+	if (r.is_found)
+		heal(name, ret, r.damaged);
+	if (r.damaged && (!r.is_found || (reads_all && !mirror.is_owner)))
+		replace(ret, &r.broken);
+	buf_free(&r.content);
+	buf_free(&r.broken);
+	return r.is_found || r.damaged ? 0 : err_set(e, r.error.code, "%s", r.error.text);
+}
+
+/* ---- listing ---- */
+
+/* The files of each copy, and their union. A file has its greatest size there, because others are truncated. */
+struct listing {
+	struct buf of[REPOSITORY_COPIES_MAX], all;
+};
+
+static int compare_files(const void *a, const void *b)
+{
+	const struct target_file *x = a, *y = b;
+	int order = memcmp(&x->id, &y->id, sizeof x->id);
+
+	return order ? order : (x->bytes < y->bytes) - (x->bytes > y->bytes);
+}
+
+static void remove_repeats(struct buf *all)
+{
+	struct target_file *files = ITEMS(struct target_file, all);
+	size_t n = COUNT(struct target_file, all), kept = 0;
+
+	if (n > 0)
+		qsort(files, n, sizeof *files, compare_files);
+	for (size_t i = 0; i < n; i++)
+		if (kept == 0 || !id_equal(&files[kept - 1].id, &files[i].id))
+			files[kept++] = files[i];
+	all->len = kept * sizeof *files;
+}
+
+static int listing_read(const char *directory, struct listing *ret, struct err *e)
+{
+	struct copy_call call = call_of(COPY_LIST, directory);
+	bool has_any = false;
+	int rc = 0;
+
+	for (size_t i = 0; i < mirror.n && (rc == 0 || !mirror.is_owner); i++) {
+		struct buf *files = &ret->of[i];
+
+		rc = copy_call(&mirror.copies[i], &call, NULL, files, e);
+		files->len = rc < 0 ? 0 : files->len - files->len % sizeof(struct target_file);
+		for (size_t k = 0; k < COUNT(struct target_file, files); k++)
+			ITEMS(struct target_file, files)[k].bytes = le64toh(ITEMS(struct target_file, files)[k].bytes);
+		buf_append(&ret->all, files->data, files->len);
+		has_any |= rc == 0;
+	}
+	remove_repeats(&ret->all);
+	return has_any && !mirror.is_owner ? 0 : rc;
+}
+
+static void listing_free(struct listing *l)
+{
+	for (size_t i = 0; i < mirror.n; i++)
+		buf_free(&l->of[i]);
+	buf_free(&l->all);
+}
+
+static int list_files(struct target *t KEDGE_UNUSED, const char *directory, target_found found, void *ctx,
+		      struct err *e)
+{
+	struct listing l = {0};
+	int rc = directory ? listing_read(directory, &l, e) : 0;
+
+	for (size_t i = 0; rc == 0 && directory && i < COUNT(struct target_file, &l.all); i++) {
+		const struct target_file *file = ITEMS(struct target_file, &l.all) + i;
+
+		found(ctx, target_name(directory, &file->id).text + strlen(directory) + 1, file->bytes);
+	}
+	listing_free(&l);
+	return rc;
+}
+
+/* ---- making the copies equal ---- */
+
+static bool lacks(const struct buf *files, const struct target_file *file)
+{
+	const struct target_file *own = target_find(files, &file->id);
+
+	return !own || own->bytes != file->bytes;
+}
+
+/* @lacking has a bit for each copy. */
+static int spread(const char *name, unsigned lacking, struct err *e)
+{
+	struct copy_call call = call_of(COPY_PUT, name);
+	struct buf content = {0};
+	int rc = lacking ? get_file(NULL, name, 0, 0, &content, e) : 0;
+
+	for (size_t i = 0; rc == 0 && i < mirror.n; i++)
+		if (lacking & 1u << i)
+			rc = copy_call(&mirror.copies[i], &call, &content, NULL, e);
+	progress.done += rc == 0 ? content.len : 0;
+	buf_free(&content);
+	return rc;
+}
+
+static int spread_config(struct err *e)
+{
+	struct copy_call call = call_of(COPY_GET, "config");
+	unsigned lacking = 0;
+
+	for (size_t i = 0; i < mirror.n; i++) {
+		int rc = copy_call(&mirror.copies[i], &call, NULL, NULL, e);
+
+		if (rc < 0 && rc != -ENOENT)
+			return rc;
+		lacking |= (unsigned)(rc < 0) << i;
+	}
+	return lacking == (1u << mirror.n) - 1 ? 0 : spread(call.name, lacking, e);
+}
+
+static int spread_directory(const char *directory, const struct listing *l, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t k = 0; rc == 0 && k < COUNT(struct target_file, &l->all); k++) {
+		const struct target_file *file = ITEMS(struct target_file, &l->all) + k;
+		unsigned lacking = 0;
+
+		for (size_t i = 0; i < mirror.n; i++)
+			lacking |= (unsigned)lacks(&l->of[i], file) << i;
+		rc = spread(target_name(directory, &file->id).text, lacking, e);
+	}
+	return rc;
+}
+
+static uint64_t bytes_lacking(const struct listing *listings, size_t copy)
+{
+	uint64_t bytes = 0;
+
+	for (const struct listing *l = listings; l < listings + ARRAY_LEN(directories); l++)
+		for (size_t k = 0; k < COUNT(struct target_file, &l->all); k++)
+			if (lacks(&l->of[copy], ITEMS(struct target_file, &l->all) + k))
+				bytes += ITEMS(struct target_file, &l->all)[k].bytes;
+	return bytes;
+}
+
+/* Nothing is copied to a new node that cannot take all of it, and @growth more. */
+static int equalize(uint64_t growth, struct err *e)
+{
+	struct listing listings[ARRAY_LEN(directories)] = {0};
+	int rc = 0;
+
+	for (size_t d = 0; rc == 0 && d < ARRAY_LEN(directories); d++)
+		rc = listing_read(directories[d], &listings[d], e);
+	for (size_t i = 0; rc == 0 && i < mirror.n; i++) {
+		struct copy_call room = {.verb = COPY_ROOM, .length = bytes_lacking(listings, i) + growth};
+
+		progress.total += room.length - growth;
+		if (mirror.copies[i].opening.is_new)
+			rc = copy_call(&mirror.copies[i], &room, NULL, NULL, e);
+	}
+	for (size_t d = 0; d < ARRAY_LEN(directories); d++) {
+		if (rc == 0)
+			rc = spread_directory(directories[d], &listings[d], e);
+		listing_free(&listings[d]);
+	}
+	return rc < 0 ? rc : spread_config(e);
+}
+
+/* ---- as a whole ---- */
+
+static const struct target_driver driver = {put_file, get_file, remove_file, list_files};
+
+static int receive_copy(const struct repository *r, int reserve, struct err *e)
+{
+	struct copy *c = &mirror.copies[mirror.n++];
+	struct repository_copy given;
+	struct buf message = {0};
+	int fd, rc;
+
+	(void)supervisor_receive(&message, &fd);
+	c->opening.generation = r->is_owner ? r->request.generation : 0;
+	if (message_decode(&repository_copy_type, message.data, message.len, &given, NULL) < 0)
+		rc = err_set(e, -EINVAL, "invalid copy");
+	else if (r->request.operation == REPOSITORY_SERVE)
+		rc = copy_accept(&given, fd, r->location.url, reserve, e);
+	else
+		rc = copy_open(c, &given, fd, r->location.url, reserve, e);
+	c->opening.may_use_headroom = r->request.operation != REPOSITORY_BACKUP && !c->opening.is_new;
+	explicit_bzero(message.data, message.len);
+	buf_free(&message);
+	return rc;
+}
+
+int copies_open(struct repository *r, struct err *e)
+{
+	struct buf message = {0};
+	int reserve, rc = 0;
+
+	if (supervisor_receive(&message, &reserve) != REPOSITORY_FILE || reserve < 0 || r->location.copies == 0 ||
+	    r->location.copies > REPOSITORY_COPIES_MAX)
+		rc = err_set(e, -EINVAL, "invalid copies");
+	buf_free(&message);
+	while (rc == 0 && mirror.n < r->location.copies)
+		rc = receive_copy(r, reserve, e);
+	mirror.is_owner = r->is_owner;
+	mirror.reads_all = r->request.operation == REPOSITORY_VERIFY || r->request.operation == REPOSITORY_REPAIR;
+	r->target.driver = &driver;
+	r->target.location = &r->location;
+	deletions_spare_nothing();
+	return rc;
+}
+
+int copies_prepare(struct repository *r, struct err *e)
+{
+	bool has_any = false;
+	int rc = 0;
+
+	if (r->location.target != REPOSITORY_COPIES || r->request.operation == REPOSITORY_SERVE)
+		return 0;
+	for (size_t i = 0; i < mirror.n && (rc == 0 || !mirror.is_owner); i++) {
+		rc = copy_call(&mirror.copies[i], &mirror.copies[i].opening, NULL, NULL, e);
+		has_any |= rc == 0;
+	}
+	if (!mirror.is_owner)
+		return has_any ? 0 : rc;
+	if (rc == 0)
+		rc = equalize(r->request.quota_bytes, e);
+	if (r->request.operation != REPOSITORY_MIRROR)
+		progress.done = progress.total = 0;
+	return rc;
+}
+
+/* Copies that have lost files must not replace one that is unreachable. */
+int mirror_run(struct repository *r, struct err *e)
+{
+	struct buf files = {0};
+	int rc;
+
+	if (state_count(&r->state) <= (r->state.snapshot.len > 0))
+		return 0;
+	rc = target_list(&r->target, "snapshots", &files, e);
+	if (rc == 0 && files.len == 0)
+		rc = err_set(e, -EIO, "a node has no files: " REPOSITORY_COPY_MISSING);
+	buf_free(&files);
+	return rc < 0 || r->request.accept_loss ? rc : repository_check_points(r, e);
+}

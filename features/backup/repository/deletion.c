@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Deletes files from a repository (B12): new packs, new index files, a list, its commit, and only then the deletions.
+ */
+#include "features/backup/repository/internal.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <string.h>
+
+#define SPARE_SEC        (7 * 86400) /* for the uploads of a backup that keeps failing */
+#define SMALL_FILE_BLOBS 10000
+
+static bool spares_nothing;
+
+void deletions_spare_nothing(void)
+{
+	spares_nothing = true;
+}
+
+int64_t deletions_spare_since(void)
+{
+	return spares_nothing ? INT64_MAX : (int64_t)(clock_wall() / USEC_PER_SEC) - SPARE_SEC;
+}
+
+/* The blobs stay encrypted as they are. With @marks a damaged one is doubt (B13); without, it is left out. */
+static int copy_blobs(struct repository *r, struct writer *w, int64_t pack, const struct marks *marks, struct err *e)
+{
+	struct buf content = {0}, blobs = {0}, plain = {0};
+	struct id name = cache_pack_name(r->cache, pack);
+	int rc = repository_get(r, "data", &name, &content, e);
+
+	if (rc == -ENOENT)
+		rc = vanished_pack(&name, e);
+	if (rc == -EBADMSG)
+		rc = 0;
+	cache_pack_blobs(r->cache, pack, &blobs);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct blob, &blobs); i++) {
+		const struct blob *b = ITEMS(struct blob, &blobs) + i;
+
+		if (marks && !marks_has(marks, b))
+			continue;
+		if (blob_open_in(&r->key, &r->codec, b, &content, &plain) == 0)
+			rc = writer_add_sealed(w, *b, content.data + b->offset, e);
+		else if (marks)
+			rc = suspect_pack(r, pack, e);
+	}
+	buf_free(&content);
+	buf_free(&blobs);
+	buf_free(&plain);
+	return rc;
+}
+
+void deletions_add_pack(struct repository *r, const struct id *name, struct deletions *d)
+{
+	(void)CACHE_RUN(r->cache, "UPDATE packs SET counts = 0 WHERE name = ?", "h", name);
+	cache_set_complete(r->cache, NULL);
+	buf_append(&d->packs, name, sizeof *name);
+}
+
+int deletions_repack(struct repository *r, const struct buf *packs, const struct marks *marks, struct deletions *d,
+		     struct err *e)
+{
+	struct writer *w = writer_open(r, 0);
+	int rc = 0, closed;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(int64_t, packs); i++)
+		rc = copy_blobs(r, w, ITEMS(int64_t, packs)[i], marks, e);
+	closed = writer_close(w, rc == 0 ? e : NULL);
+	rc = rc < 0 ? rc : closed;
+	for (size_t i = 0; rc == 0 && i < COUNT(int64_t, packs); i++) {
+		struct id name = cache_pack_name(r->cache, ITEMS(int64_t, packs)[i]);
+
+		deletions_add_pack(r, &name, d);
+	}
+	return rc;
+}
+
+/* Adds the index files that @s names to @ret, and takes all of those out of the cache. The packs that still count are
+ * then indexed again. */
+static void retire_files(struct repository *r, struct sqlite3_stmt *s, struct buf *ret)
+{
+	while (cache_next(r->cache, s)) {
+		struct id name = cache_id(s, 0);
+
+		buf_append(ret, &name, sizeof name);
+	}
+	for (size_t i = 0; i < COUNT(struct id, ret); i++)
+		(void)CACHE_RUN(r->cache, "DELETE FROM files WHERE name = ?", "h", ITEMS(struct id, ret) + i);
+	(void)CACHE_RUN(r->cache, "DELETE FROM listed WHERE file NOT IN (SELECT id FROM files)", "");
+}
+
+static void select_index_files(struct repository *r, bool tidies, struct buf *ret)
+{
+	int64_t next = (int64_t)r->state.next, since = deletions_spare_since(), small = SMALL_FILE_BLOBS;
+
+	retire_files(r,
+		     cache_query(r->cache,
+				 "SELECT DISTINCT f.name FROM files f JOIN listed l ON l.file = f.id JOIN packs p"
+				 " ON p.id = l.pack WHERE NOT p.counts AND (? OR p.is_damaged)",
+				 "i", (int64_t)tidies),
+		     ret);
+	if (!tidies)
+		return;
+	retire_files(r,
+		     cache_query(r->cache,
+				 "SELECT DISTINCT f.name FROM files f JOIN listed l ON l.file = f.id"
+				 " WHERE l.pack IN (SELECT pack FROM listed GROUP BY pack HAVING count(*) > 1)",
+				 ""),
+		     ret);
+	if (ret->len > 0 || CACHE_RUN(r->cache, "SELECT count(*) FROM files f WHERE blobs < ? AND NOT " IS_SPARED,
+				      "iii", small, next, since) > 1)
+		retire_files(r,
+			     cache_query(r->cache, "SELECT name FROM files f WHERE blobs < ? AND NOT " IS_SPARED, "iii",
+					 small, next, since),
+			     ret);
+}
+
+static json_t *ids_json(const struct buf *ids)
+{
+	json_t *array = json_array();
+
+	for (size_t i = 0; i < COUNT(struct id, ids); i++)
+		CHECK(json_array_append_new(array, json_string(id_format(ITEMS(struct id, ids) + i).text)) == 0);
+	return array;
+}
+
+static json_t *make_list(struct repository *r, const struct deletions *d)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name FROM files", "");
+	json_t *remaining = json_array();
+
+	while (cache_next(r->cache, s)) {
+		struct id name = cache_id(s, 0);
+
+		CHECK(json_array_append_new(remaining, json_string(id_format(&name).text)) == 0);
+	}
+	return json_pack("{so so so so}", "snapshots", ids_json(&d->snapshots), "index", ids_json(&d->indexes), "data",
+			 ids_json(&d->packs), "requires", remaining);
+}
+
+static int remove_listed(struct repository *r, const json_t *list, const char *directory, struct err *e)
+{
+	const json_t *names = json_object_get(list, directory);
+	struct id id;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < json_array_size(names); i++)
+		if (id_parse(json_string_value(json_array_get(names, i)), &id))
+			rc = target_remove(&r->target, target_name(directory, &id).text, e);
+	return rc;
+}
+
+static int carry_out(struct repository *r, const json_t *list, struct err *e)
+{
+	int rc = remove_listed(r, list, "snapshots", e);
+
+	if (rc == 0)
+		rc = remove_listed(r, list, "index", e);
+	if (rc == 0)
+		rc = remove_listed(r, list, "data", e);
+	if (rc == 0)
+		r->state.deletions[0] = '\0';
+	return rc;
+}
+
+static void parse_ids(const json_t *list, const char *name, struct buf *ret)
+{
+	const json_t *names = json_object_get(list, name);
+	struct id id;
+
+	for (size_t i = 0; i < json_array_size(names); i++)
+		if (id_parse(json_string_value(json_array_get(names, i)), &id))
+			buf_append(ret, &id, sizeof id);
+}
+
+static bool has_required_files(struct repository *r, const json_t *list)
+{
+	struct buf required = {0};
+	bool has_all = true;
+
+	parse_ids(list, "requires", &required);
+	for (size_t i = 0; i < COUNT(struct id, &required); i++)
+		has_all &= CACHE_RUN(r->cache, "SELECT 1 FROM files WHERE name = ?", "h",
+				     ITEMS(struct id, &required) + i) != 0;
+	buf_free(&required);
+	return has_all;
+}
+
+/* restic has rewritten the index since the commit, and may have kept a listed pack instead of its replacement. The pack
+ * must still go, because the list's author may yet delete it. So its blobs are copied, and a new list replaces this
+ * one. */
+static int replace_list(struct repository *r, const json_t *list, struct err *e)
+{
+	struct deletions d = {0};
+	struct buf indexed = {0};
+	int rc;
+
+	parse_ids(list, "snapshots", &d.snapshots);
+	parse_ids(list, "index", &d.indexes);
+	parse_ids(list, "data", &d.packs);
+	for (size_t i = 0; i < COUNT(struct id, &d.packs); i++) {
+		int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ? AND counts", "h",
+					 ITEMS(struct id, &d.packs) + i);
+
+		if (pack)
+			buf_append(&indexed, &pack, sizeof pack);
+	}
+	rc = deletions_repack(r, &indexed, NULL, &d, e);
+	if (rc == 0)
+		rc = deletions_run(r, &d, true, e);
+	deletions_free(&d);
+	buf_free(&indexed);
+	return rc;
+}
+
+static int finish_list(struct repository *r, struct err *e)
+{
+	json_t *list = NULL;
+	struct id id;
+	int rc = id_parse(r->state.deletions, &id) ? repository_read(r, DELETION_LISTS, &id, &list, e) : -ENOENT;
+
+	if (rc == 0) {
+		rc = has_required_files(r, list) ? carry_out(r, list, e) : replace_list(r, list, e);
+		json_decref(list);
+		return rc;
+	}
+	if (rc != -ENOENT && rc != -EBADMSG)
+		return rc;
+	/* Newer points prove that the list was finished, and that only the store has gone back. */
+	if (!r->has_adopted && !r->request.accept_loss)
+		return err_set(e, -EBADMSG,
+			       DELETION_LISTS "/%s is missing or damaged; repair the target, or accept the loss",
+			       r->state.deletions);
+	r->state.deletions[0] = '\0';
+	return 0;
+}
+
+/* The first commit proves that no other run has finished the list meanwhile. */
+int deletions_resume(struct repository *r, struct err *e)
+{
+	int rc = state_commit(r, NULL, e);
+
+	if (rc == 0)
+		rc = finish_list(r, e);
+	if (rc == 0)
+		rc = index_load(r, e);
+	return rc < 0 ? rc : state_commit(r, NULL, e);
+}
+
+static void remove_all(struct repository *r, const char *directory, const struct buf *files)
+{
+	for (size_t i = 0; i < COUNT(struct target_file, files); i++)
+		(void)target_remove(&r->target, target_name(directory, &ITEMS(struct target_file, files)[i].id).text,
+				    NULL);
+}
+
+static void count_freed(struct repository *r, const struct buf *packs)
+{
+	for (size_t i = 0; i < COUNT(struct id, packs); i++) {
+		const struct target_file *file = target_find(&r->packs, ITEMS(struct id, packs) + i);
+
+		if (file && file->bytes <= r->stored_bytes)
+			r->stored_bytes -= file->bytes;
+	}
+}
+
+static int commit_list(struct repository *r, const struct deletions *d, struct err *e)
+{
+	json_t *list = make_list(r, d);
+	struct buf json = {0};
+	struct id id;
+	int rc;
+
+	document_print(json_incref(list), &json);
+	rc = repository_write(r, DELETION_LISTS, &json, &id, e);
+	memcpy(r->state.deletions, id_format(&id).text, sizeof r->state.deletions);
+	if (rc == 0)
+		rc = lock_confirm(r, e);
+	if (rc == 0)
+		rc = state_commit(r, NULL, e);
+	if (rc == 0)
+		rc = carry_out(r, list, e);
+	if (rc == 0) {
+		count_freed(r, &d->packs);
+		rc = state_commit(r, NULL, e);
+	}
+	if (rc == 0)
+		(void)target_remove(&r->target, target_name(DELETION_LISTS, &id).text, NULL);
+	json_decref(list);
+	buf_free(&json);
+	return rc;
+}
+
+void deletions_free(struct deletions *d)
+{
+	buf_free(&d->snapshots);
+	buf_free(&d->indexes);
+	buf_free(&d->packs);
+}
+
+/* Lists and temporary files that exist before a commit succeeds were left by earlier runs. */
+int deletions_run(struct repository *r, struct deletions *d, bool tidies, struct err *e)
+{
+	struct buf lists = {0}, temporary = {0};
+	int rc = target_list(&r->target, DELETION_LISTS, &lists, e);
+
+	if (rc == 0)
+		rc = target_list(&r->target, "tmp", &temporary, e);
+	if (rc == 0) {
+		select_index_files(r, tidies, &d->indexes);
+		rc = index_write(r, 0, e);
+	}
+	if (rc == 0)
+		rc = d->snapshots.len + d->indexes.len + d->packs.len > 0 ? commit_list(r, d, e)
+									  : state_commit(r, NULL, e);
+	if (rc == 0) {
+		remove_all(r, DELETION_LISTS, &lists);
+		remove_all(r, "tmp", &temporary);
+	}
+	buf_free(&lists);
+	buf_free(&temporary);
+	deletions_free(d);
+	return rc;
+}
+
+/* Entries of missing packs stay: they do not count, and the listing may be wrong. */
+int deletions_repair(struct repository *r, struct err *e)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT id FROM packs WHERE is_damaged AND counts", "");
+	struct deletions d = {0};
+	struct buf packs = {0};
+	int rc = 0;
+
+	while (cache_next(r->cache, s))
+		buf_append(&packs, &(int64_t){cache_number(s, 0)}, sizeof(int64_t));
+	buf_append(&d.indexes, r->damaged_indexes.data, r->damaged_indexes.len);
+	if (packs.len > 0)
+		rc = deletions_repack(r, &packs, NULL, &d, e);
+	if (rc == 0 && d.packs.len + d.indexes.len > 0)
+		rc = deletions_run(r, &d, false, e);
+	r->damaged_indexes.len = 0;
+	deletions_free(&d);
+	buf_free(&packs);
+	return rc;
+}

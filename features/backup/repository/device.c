@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads and writes disks over NBD. */
+#include "features/backup/repository/device.h"
+
+#include <errno.h>
+#include <libnbd.h>
+#include <string.h>
+
+#define STATUS_BYTES (1u << 30)
+#define ZERO_BYTES   (32u << 20)
+#define READ_BYTES   (1u << 20)
+#define UNKNOWN      0xff
+
+static int fail(const struct device *d, const char *verb, struct err *e)
+{
+	const char *text = nbd_get_error();
+
+	if (nbd_get_errno() == ENOSPC)
+		return err_set(e, -ENOSPC, "cannot %s disk %s: its nodes have no free space", verb, d->input->name);
+	return err_set(e, -EIO, "cannot %s disk %s: %s", verb, d->input->name, text ? text : "invalid NBD response");
+}
+
+int device_open(struct device *d, const struct repository_disk *input, int fd, struct err *e)
+{
+	int64_t bytes;
+
+	d->input = input;
+	d->nbd = nbd_create();
+	if (!d->nbd || nbd_set_export_name(d->nbd, input->export) < 0 ||
+	    nbd_add_meta_context(d->nbd, LIBNBD_CONTEXT_BASE_ALLOCATION) < 0 ||
+	    nbd_set_pread_initialize(d->nbd, false) < 0 || nbd_connect_socket(d->nbd, fd) < 0 ||
+	    (bytes = nbd_get_size(d->nbd)) < 0)
+		return fail(d, "open", e);
+	d->bytes = (uint64_t)bytes;
+	if (d->bytes == 0 || d->bytes > VOLUME_BYTES_MAX)
+		return err_set(e, -EINVAL, "disk %s is empty or larger than a volume can be", input->name);
+	return 0;
+}
+
+static void free_batches(struct device *d)
+{
+	for (size_t i = 0; i < ARRAY_LEN(d->batches); i++)
+		buf_free(&d->batches[i].memory);
+}
+
+void device_close(struct device *d)
+{
+	(void)task_wait(&d->reader, NULL);
+	if (d->nbd)
+		nbd_close(d->nbd);
+	d->nbd = NULL;
+	buf_free(&d->kinds);
+	free_batches(d);
+}
+
+/* A chunk with parts of different kinds is read. */
+static void set_kind(struct device *d, uint64_t offset, uint64_t end, uint8_t kind)
+{
+	for (uint64_t i = offset / d->disk->chunk_bytes; i < d->kinds.len && i * d->disk->chunk_bytes < end; i++)
+		d->kinds.data[i] = d->kinds.data[i] == UNKNOWN || d->kinds.data[i] == kind ? kind : CHUNK_DATA;
+}
+
+static int extents_cb(void *ctx, const char *context, uint64_t offset, uint32_t *entries, size_t n, int *error)
+{
+	struct device *d = ctx;
+
+	(void)error;
+	if (strcmp(context, LIBNBD_CONTEXT_BASE_ALLOCATION) != 0 || offset != d->position)
+		return 0;
+	for (size_t i = 0; i + 1 < n; i += 2) {
+		uint8_t kind = d->input->is_view && entries[i + 1] & LIBNBD_STATE_HOLE ? CHUNK_UNCHANGED : CHUNK_DATA;
+
+		set_kind(d, d->position, d->position + entries[i],
+			 entries[i + 1] & LIBNBD_STATE_ZERO ? CHUNK_ZEROES : kind);
+		d->position += entries[i];
+	}
+	return 0;
+}
+
+int device_map(struct device *d, const struct disk *disk, struct err *e)
+{
+	bool has_status = nbd_can_meta_context(d->nbd, LIBNBD_CONTEXT_BASE_ALLOCATION) == 1;
+	size_t chunks = disk_chunks(disk);
+
+	d->disk = disk;
+	d->zero = zero_ids(disk);
+	memset(buf_reserve(&d->kinds, chunks), has_status ? UNKNOWN : CHUNK_DATA, chunks);
+	d->kinds.len = chunks;
+	while (has_status && d->position < disk->bytes) {
+		uint64_t offset = d->position, n = d->bytes - offset < STATUS_BYTES ? d->bytes - offset : STATUS_BYTES;
+
+		progress.activity++;
+		if (nbd_block_status(d->nbd, n, offset, (nbd_extent_callback){.callback = extents_cb, .user_data = d},
+				     0) < 0 ||
+		    d->position == offset)
+			return fail(d, "map", e);
+	}
+	d->position = 0;
+	for (size_t i = 0; i < chunks; i++)
+		if (d->kinds.data[i] == CHUNK_DATA)
+			d->data_bytes += disk_chunk_length(disk, i);
+	return 0;
+}
+
+static void plan_batch(struct device *d, struct batch *b)
+{
+	uint32_t chunk_bytes = d->disk->chunk_bytes;
+	uint8_t *memory = buf_reserve(&b->memory, BATCH_BYTES);
+
+	for (b->n = 0; d->position < d->kinds.len && (b->n + 1) * chunk_bytes <= BATCH_BYTES; d->position++)
+		if (d->kinds.data[d->position] == CHUNK_DATA) {
+			b->chunks[b->n] = (struct chunk){.number = d->position,
+							 .length = disk_chunk_length(d->disk, d->position),
+							 .data = memory + b->n * chunk_bytes};
+			b->n++;
+		}
+}
+
+static int wait_for_all(struct device *d, const int64_t *cookies, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		int done;
+
+		while ((done = nbd_aio_command_completed(d->nbd, (uint64_t)cookies[i])) == 0)
+			if (nbd_poll(d->nbd, -1) < 0)
+				return -1;
+		if (done < 0)
+			return -1;
+		progress.activity++;
+	}
+	return 0;
+}
+
+/* Reads or releases the batch, with one request for adjacent chunks. */
+static int transfer(struct device *d, const struct batch *b, bool releases)
+{
+	int64_t cookies[BATCH_CHUNKS];
+	size_t n = 0;
+
+	for (size_t i = 0; i < b->n; n++) {
+		const struct chunk *first = &b->chunks[i];
+		uint64_t offset = first->number * d->disk->chunk_bytes;
+		size_t length = 0;
+
+		do
+			length += b->chunks[i++].length;
+		while (i < b->n && b->chunks[i].number == b->chunks[i - 1].number + 1 &&
+		       (releases || length < READ_BYTES));
+		cookies[n] = releases ? nbd_aio_trim(d->nbd, length, offset, NBD_NULL_COMPLETION, 0)
+				      : nbd_aio_pread(d->nbd, first->data, length, offset, NBD_NULL_COMPLETION, 0);
+		if (cookies[n] < 0)
+			return -1;
+	}
+	return wait_for_all(d, cookies, n);
+}
+
+static int read_batch(struct task *t)
+{
+	struct device *d = CONTAINER_OF(t, struct device, reader);
+	struct batch *b = d->filling;
+
+	plan_batch(d, b);
+	if (transfer(d, b, false) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
+		return fail(d, "read", &t->e);
+	for (struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
+		c->id = memcmp(c->data, zeroes(), c->length) == 0 ? *zero_id(&d->zero, c->number)
+								  : id_of(c->data, c->length);
+	return 0;
+}
+
+int device_read(struct device *d, const struct batch **ret, struct err *e)
+{
+	int rc;
+
+	if (!d->filling) {
+		d->filling = &d->batches[0];
+		task_start(&d->reader, read_batch);
+	}
+	rc = task_wait(&d->reader, e);
+	if (rc < 0)
+		return rc;
+	CHECK(d->filling->n > 0);
+	*ret = d->filling;
+	d->filling = &d->batches[d->filling == &d->batches[0]];
+	task_start(&d->reader, read_batch);
+	return 0;
+}
+
+void device_stop_reading(struct device *d)
+{
+	(void)task_wait(&d->reader, NULL);
+	buf_free(&d->kinds);
+	free_batches(d);
+}
+
+int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e)
+{
+	progress.activity++;
+	if (p)
+		return nbd_pwrite(d->nbd, p, n, offset, 0) < 0 ? fail(d, "write", e) : 0;
+	for (uint64_t done = 0; done < n; done += ZERO_BYTES) {
+		progress.activity++;
+		if (nbd_zero(d->nbd, n - done < ZERO_BYTES ? n - done : ZERO_BYTES, offset + done, 0) < 0)
+			return fail(d, "write", e);
+	}
+	return 0;
+}
+
+int device_flush(struct device *d, struct err *e)
+{
+	return nbd_flush(d->nbd, 0) < 0 ? fail(d, "flush", e) : 0;
+}

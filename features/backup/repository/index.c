@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads index files into the cache and writes new ones. An entry counts only if its pack exists (B11). */
+#include "features/backup/repository/internal.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <string.h>
+
+#define FILE_BLOBS 20000 /* a file ends with the pack that exceeds this, which keeps it below restic's 8 MiB */
+
+static int64_t add_file(struct repository *r, const struct id *name, int64_t blobs, int64_t point, int64_t written)
+{
+	return CACHE_RUN(r->cache, "INSERT INTO files VALUES (NULL, ?, ?, ?, ?) RETURNING id", "hiii", name, blobs,
+			 point, written);
+}
+
+static void add_listing(struct repository *r, int64_t pack, int64_t file)
+{
+	(void)CACHE_RUN(r->cache, "REPLACE INTO listed VALUES (?, ?)", "ii", pack, file);
+}
+
+static int64_t add_pack(struct repository *r, const struct id *name, struct buf *blobs)
+{
+	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ?", "h", name);
+
+	if (pack)
+		return pack;
+	pack = CACHE_RUN(r->cache, "INSERT INTO packs VALUES (NULL, ?, ?, 0, 0) RETURNING id", "hi", name,
+			 (int64_t)pack_bytes(blobs));
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
+		ITEMS(struct blob, blobs)[i].pack = pack;
+		cache_add(r->cache, ITEMS(struct blob, blobs) + i);
+	}
+	return pack;
+}
+
+static int add_document(struct repository *r, const struct id *name, const json_t *json)
+{
+	const json_t *packs = json_object_get(json, "packs"), *own = json_object_get(json, "kedge");
+	struct buf blobs = {0};
+	int64_t n = 0, file;
+	struct id pack;
+	int rc = json_is_object(json) ? 0 : -EBADMSG;
+
+	for (size_t i = 0; rc == 0 && i < json_array_size(packs); i++) {
+		rc = index_pack_parse(json_array_get(packs, i), &pack, &blobs);
+		n += (int64_t)COUNT(struct blob, &blobs);
+	}
+	if (rc == 0) {
+		file = add_file(r, name, n, json_integer_value(json_object_get(own, "point")),
+				json_integer_value(json_object_get(own, "written")));
+		for (size_t i = 0; i < json_array_size(packs); i++) {
+			CHECK(index_pack_parse(json_array_get(packs, i), &pack, &blobs) == 0);
+			add_listing(r, add_pack(r, &pack, &blobs), file);
+		}
+	}
+	buf_free(&blobs);
+	return rc;
+}
+
+static int load_file(struct repository *r, const struct id *name, struct err *e)
+{
+	json_t *json;
+	int rc;
+
+	if (CACHE_RUN(r->cache, "SELECT id FROM files WHERE name = ?", "h", name))
+		return 0;
+	rc = repository_read(r, "index", name, &json, e);
+	if (rc == 0)
+		rc = add_document(r, name, json);
+	json_decref(json);
+	if (rc == -EBADMSG)
+		buf_append(&r->damaged_indexes, name, sizeof *name);
+	if (rc == -ENOENT)
+		return err_set(e, -EAGAIN, "the index was rewritten while it was being read; try again");
+	return rc == -EBADMSG ? 0 : rc;
+}
+
+static void drop_missing_files(struct repository *r, const struct buf *files)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name FROM files", "");
+
+	while (cache_next(r->cache, s)) {
+		struct id name = cache_id(s, 0);
+
+		if (!target_find(files, &name))
+			(void)CACHE_RUN(r->cache, "DELETE FROM files WHERE name = ?", "h", &name);
+	}
+	(void)CACHE_RUN(r->cache, "DELETE FROM listed WHERE file NOT IN (SELECT id FROM files)", "");
+}
+
+static void drop_unlisted_packs(struct repository *r)
+{
+	(void)CACHE_RUN(r->cache,
+			"DELETE FROM blobs WHERE pack IN (SELECT id FROM packs EXCEPT SELECT pack FROM listed)", "");
+	if (CACHE_RUN(r->cache, "DELETE FROM packs WHERE id NOT IN (SELECT pack FROM listed) RETURNING 1", ""))
+		cache_set_complete(r->cache, NULL);
+}
+
+static void compare_packs(struct repository *r)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name, bytes, counts, id FROM packs", "");
+
+	while (cache_next(r->cache, s)) {
+		struct id name = cache_id(s, 0);
+		const struct target_file *file = target_find(&r->packs, &name);
+		int64_t counts = file && file->bytes == (uint64_t)cache_number(s, 1);
+
+		if (counts == cache_number(s, 2))
+			continue;
+		(void)CACHE_RUN(r->cache, "UPDATE packs SET counts = ? WHERE id = ?", "ii", counts, cache_number(s, 3));
+		if (!counts)
+			cache_set_complete(r->cache, NULL);
+	}
+	r->stored_bytes = 0;
+	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++)
+		r->stored_bytes += ITEMS(struct target_file, &r->packs)[i].bytes;
+}
+
+static int read_header(struct repository *r, const struct target_file *file, struct buf *ret, struct err *e)
+{
+	struct buf sealed = {0}, header = {0};
+	uint32_t length = 0;
+	uint64_t end = file->bytes - sizeof length;
+	int rc = file->bytes > sizeof length ? read_pack(r, &file->id, end, sizeof length, &sealed, e) : -EBADMSG;
+
+	if (rc == 0) {
+		memcpy(&length, sealed.data, sizeof length);
+		length = le32toh(length);
+		rc = length >= SEAL_BYTES && length <= end && length <= PLAIN_BYTES_MAX
+			     ? read_pack(r, &file->id, end - length, length, &sealed, e)
+			     : -EBADMSG;
+	}
+	if (rc == 0)
+		rc = key_unseal(&r->key, sealed.data, sealed.len, &header);
+	if (rc == 0)
+		rc = pack_header_parse(&header, ret);
+	buf_free(&sealed);
+	buf_free(&header);
+	return rc;
+}
+
+bool index_needs_recovery(const struct repository *r)
+{
+	return r->damaged_indexes.len > 0 || r->request.accept_loss || r->request.operation == REPOSITORY_REPAIR;
+}
+
+/* Adds the packs that no index file names, from their own headers, so that a lost index file loses no data. */
+static int recover_packs(struct repository *r, struct err *e)
+{
+	struct buf blobs = {0};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &r->packs); i++) {
+		const struct target_file *file = ITEMS(struct target_file, &r->packs) + i;
+
+		if (CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ?", "h", &file->id))
+			continue;
+		rc = read_header(r, file, &blobs, e);
+		if (rc == 0)
+			(void)add_pack(r, &file->id, &blobs);
+		if (rc == -EBADMSG || rc == -EREMCHG)
+			rc = 0;
+	}
+	buf_free(&blobs);
+	return rc;
+}
+
+int index_load(struct repository *r, struct err *e)
+{
+	struct buf files = {0};
+	int rc = target_list(&r->target, "index", &files, e);
+
+	r->damaged_indexes.len = 0;
+	if (rc == 0)
+		drop_missing_files(r, &files);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &files); i++)
+		rc = load_file(r, &ITEMS(struct target_file, &files)[i].id, e);
+	buf_free(&files);
+	if (rc == 0)
+		rc = target_list(&r->target, "data", &r->packs, e);
+	if (rc == 0) {
+		drop_unlisted_packs(r);
+		if (index_needs_recovery(r))
+			rc = recover_packs(r, e);
+		compare_packs(r);
+		cache_drop_tree_packs(r->cache);
+	}
+	cache_save(r->cache);
+	return rc;
+}
+
+/* Appends packs to @json and their rows to @ret_packs. Returns the number of blobs. */
+static int64_t gather(struct repository *r, struct buf *json, struct buf *ret_packs)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache,
+					     "SELECT id, name FROM packs WHERE counts AND name NOT NULL"
+					     " AND NOT EXISTS (SELECT 1 FROM listed WHERE pack = packs.id)",
+					     "");
+	struct buf blobs = {0};
+	int64_t n = 0;
+
+	while (cache_next(r->cache, s)) {
+		int64_t pack = cache_number(s, 0);
+		struct id name = cache_id(s, 1);
+
+		if (n >= FILE_BLOBS)
+			continue;
+		cache_pack_blobs(r->cache, pack, &blobs);
+		buf_printf(json, "%s", ret_packs->len ? "," : "");
+		index_pack_print(&name, &blobs, json);
+		buf_append(ret_packs, &pack, sizeof pack);
+		n += (int64_t)COUNT(struct blob, &blobs);
+	}
+	buf_free(&blobs);
+	return n;
+}
+
+int index_write(struct repository *r, uint64_t point, struct err *e)
+{
+	int64_t now = (int64_t)(clock_wall() / USEC_PER_SEC), blobs, file;
+	struct buf json = {0}, packs = {0};
+	struct id name;
+	int rc = 0;
+
+	for (;;) {
+		json.len = packs.len = 0;
+		buf_printf(&json, "{\"kedge\":{\"point\":%" PRIu64 ",\"written\":%" PRId64 "},\"packs\":[", point, now);
+		blobs = gather(r, &json, &packs);
+		buf_printf(&json, "]}\n");
+		if (packs.len == 0 || (rc = repository_write(r, "index", &json, &name, e)) < 0)
+			break;
+		file = add_file(r, &name, blobs, (int64_t)point, now);
+		for (size_t i = 0; i < COUNT(int64_t, &packs); i++)
+			add_listing(r, ITEMS(int64_t, &packs)[i], file);
+	}
+	cache_save(r->cache);
+	buf_free(&json);
+	buf_free(&packs);
+	return rc;
+}

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The operations that describe a target, a repository or a point. */
+#include "features/backup/repository/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+int list_run(struct repository *r, struct err *e)
+{
+	int rc = points_load(r, e);
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct point, &r->points); i++)
+		if (ITEMS(struct point, &r->points)[i].info.number)
+			supervisor_send(&repository_point_type, &ITEMS(struct point, &r->points)[i].info, -1);
+	return rc;
+}
+
+static int send_file(struct repository *r, const struct tree_node *node, struct err *e)
+{
+	struct repository_file file = {0};
+	struct buf piece = {0};
+	int fd = memfd_create(node->name, MFD_CLOEXEC), rc = 0;
+
+	if (fd < 0)
+		return err_set(e, -EIO, "cannot create a memory file: %s", strerror(errno));
+	for (size_t i = 0; rc == 0 && i < COUNT(struct id, &node->content); i++) {
+		rc = read_blob(r, false, ITEMS(struct id, &node->content) + i, &piece, e);
+		if (rc == 0 && (file.bytes + piece.len > REPOSITORY_FILE_BYTES_MAX ||
+				pwrite(fd, piece.data, piece.len, (off_t)file.bytes) != (ssize_t)piece.len))
+			rc = err_set(e, -EIO, "file %s of the point does not fit into memory", node->name);
+		file.bytes += piece.len;
+	}
+	memcpy(file.name, node->name, sizeof file.name);
+	if (rc == 0)
+		supervisor_send(&repository_file_type, &file, fd);
+	(void)close(fd);
+	buf_free(&piece);
+	return rc;
+}
+
+int show_run(struct repository *r, struct err *e)
+{
+	const struct point *p;
+	struct manifest manifest;
+	struct buf files = {0};
+	int rc = repository_load(r, false, e);
+
+	if (rc < 0)
+		return rc;
+	p = points_find(r, r->request.point, e);
+	if (!p)
+		return -ENOENT;
+	memcpy(r->result.point, p->info.id, sizeof r->result.point);
+	rc = read_point(r, p, &manifest, &files, e);
+	if (rc == 0)
+		supervisor_send(&repository_point_type, &p->info, -1);
+	for (size_t i = 0; rc == 0 && i < manifest.n_disks; i++) {
+		struct repository_disk disk = {.bytes = manifest.disks[i].bytes,
+					       .data_bytes = manifest.disks[i].data_bytes};
+
+		memcpy(disk.name, manifest.disks[i].name, sizeof disk.name);
+		supervisor_send(&repository_disk_type, &disk, -1);
+	}
+	for (size_t i = 0; rc == 0 && i < COUNT(struct tree_node, &files); i++)
+		rc = send_file(r, ITEMS(struct tree_node, &files) + i, e);
+	tree_free(&files);
+	return rc;
+}
+
+static void entry_cb(void *ctx, const char *name, uint64_t bytes)
+{
+	struct repository_entry entry;
+
+	(void)ctx;
+	(void)bytes;
+	if (name[0] && name[0] != '.' && !text_mistake(name) &&
+	    (size_t)snprintf(entry.name, sizeof entry.name, "%s", name) < sizeof entry.name)
+		supervisor_send(&repository_entry_type, &entry, -1);
+}
+
+int browse_run(struct repository *r, struct err *e)
+{
+	return r->target.driver->list(&r->target, NULL, entry_cb, NULL, e);
+}
+
+int probe_run(struct repository *r, struct err *e)
+{
+	struct buf content = {0}, seen = {0};
+	struct id id;
+	int rc, removed;
+
+	random_bytes(&id, sizeof id);
+	buf_append(&content, &id, sizeof id);
+	id = id_of(content.data, content.len);
+	rc = repository_put(r, "locks", &content, e);
+	buf_free(&content);
+	if (rc < 0)
+		return rc;
+	rc = repository_get(r, "locks", &id, &seen, e);
+	if (rc == 0)
+		rc = target_list(&r->target, "locks", &seen, e);
+	if (rc == 0 && !target_find(&seen, &id))
+		rc = err_set(e, -EIO, "%s does not list a file that was just written", r->location.url);
+	removed = target_remove(&r->target, target_name("locks", &id).text, rc == 0 ? e : NULL);
+	buf_free(&seen);
+	return rc < 0 ? rc : removed;
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The snapshot files of a repository, and which of them count as points (B10). */
+#include "features/backup/repository/internal.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+static int parse(const struct repository *r, const struct buf *sealed, struct point *ret)
+{
+	json_t *json = document_open(&r->key, sealed);
+	int rc = point_parse(json, ret);
+
+	json_decref(json);
+	ret->id = id_of(sealed->data, sealed->len);
+	memcpy(ret->info.id, id_format(&ret->id).text, sizeof ret->info.id);
+	return rc;
+}
+
+static int fetch(struct repository *r, const struct id *id, struct buf *ret, struct err *e)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT content FROM snapshots WHERE name = ?", "h", id);
+	int rc;
+
+	ret->len = 0;
+	while (cache_next(r->cache, s))
+		cache_bytes(s, 0, ret);
+	if (ret->len > 0)
+		return 0;
+	rc = repository_get(r, "snapshots", id, ret, e);
+	if (rc == 0)
+		(void)CACHE_RUN(r->cache, "REPLACE INTO snapshots VALUES (?, ?)", "hb", id, ret);
+	return rc;
+}
+
+static int load_one(struct repository *r, const struct id *id, struct err *e)
+{
+	struct buf sealed = {0};
+	struct point p;
+	int rc = fetch(r, id, &sealed, e);
+
+	if (rc == 0)
+		rc = parse(r, &sealed, &p);
+	buf_free(&sealed);
+	if (rc == 0)
+		buf_append(&r->points, &p, sizeof p);
+	if (rc == -EBADMSG)
+		buf_append(&r->damaged_snapshots, id, sizeof *id);
+	return rc == -EBADMSG || rc == -ENOENT ? 0 : rc;
+}
+
+static void drop_cached(struct repository *r, const struct buf *files)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT name FROM snapshots", "");
+
+	while (cache_next(r->cache, s)) {
+		struct id id = cache_id(s, 0);
+
+		if (!target_find(files, &id))
+			(void)CACHE_RUN(r->cache, "DELETE FROM snapshots WHERE name = ?", "h", &id);
+	}
+}
+
+static int compare_points(const void *a, const void *b)
+{
+	const struct point *x = a, *y = b;
+
+	if (x->info.number != y->info.number)
+		return x->info.number < y->info.number ? -1 : 1;
+	return memcmp(&x->id, &y->id, sizeof x->id);
+}
+
+/* A deposed owner may write its snapshot file after a successor has forgotten that point. */
+static void hide_forgotten(struct repository *r)
+{
+	struct point *points = ITEMS(struct point, &r->points);
+	uint64_t adopted = r->state.deletions[0] ? 0 : r->state.adopted;
+	size_t kept = 0;
+
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		if (points[i].info.number <= adopted || state_is_live(&r->state, points[i].info.number))
+			points[kept++] = points[i];
+		else
+			buf_append(&r->forgotten, &points[i].id, sizeof points[i].id);
+	r->points.len = kept * sizeof *points;
+}
+
+int points_load(struct repository *r, struct err *e)
+{
+	struct buf files = {0};
+	int rc = target_list(&r->target, "snapshots", &files, e);
+	const struct point *newest;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &files); i++)
+		rc = load_one(r, &ITEMS(struct target_file, &files)[i].id, e);
+	if (rc == 0)
+		drop_cached(r, &files);
+	buf_free(&files);
+	cache_save(r->cache);
+	if (rc < 0 || r->points.len == 0)
+		return rc;
+	qsort(r->points.data, COUNT(struct point, &r->points), sizeof(struct point), compare_points);
+	newest = points_find(r, "", NULL);
+	if (newest && newest->info.number >= r->state.next) {
+		/* The state is missing or older than the repository, so it says nothing about these points. */
+		state_set_live(&r->state, &r->points);
+		buf_free(&r->state.snapshot);
+		r->state.adopted = newest->info.number;
+		r->has_adopted = true;
+	}
+	hide_forgotten(r);
+	return 0;
+}
+
+const struct point *points_find(const struct repository *r, const char *id, struct err *e)
+{
+	for (size_t i = COUNT(struct point, &r->points); i-- > 0;) {
+		const struct point *p = ITEMS(struct point, &r->points) + i;
+
+		if (p->info.number && (!id[0] || strcmp(p->info.id, id) == 0))
+			return p;
+	}
+	(void)err_set(e, -ENOENT, "the repository %s/%s has no point%s%.12s", r->location.url, r->location.path,
+		      id[0] ? " " : "", id);
+	return NULL;
+}
+
+int points_publish(struct repository *r, struct err *e)
+{
+	struct point p;
+	int rc = parse(r, &r->state.snapshot, &p);
+
+	if (rc < 0)
+		return err_set(e, -EINVAL, "the repository's state has an invalid point");
+	if (!points_find(r, p.info.id, NULL)) {
+		/* `restic prune` may have run since the commit, and the point had no file to protect its data. */
+		rc = marks_check(r, &p.tree, e);
+		if (rc == 0)
+			rc = repository_put(r, "snapshots", &r->state.snapshot, e);
+		if (rc == 0)
+			buf_append(&r->points, &p, sizeof p);
+		else if (rc == -EBADMSG)
+			state_drop_newest(&r->state);
+		else
+			return rc;
+	}
+	buf_free(&r->state.snapshot);
+	return state_commit(r, NULL, e);
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The formats of kedge-backup's messages. */
+#include "features/backup/repository/protocol.h"
+
+#define F(kind, field) MESSAGE_FIELD(T, kind, field)
+#define TYPE(var, number, ...)                                            \
+	static const struct message_field var##_fields[] = {__VA_ARGS__}; \
+	const struct message_type var##_type = {number, #var, sizeof(T), ARRAY_LEN(var##_fields), var##_fields}
+
+#define T struct repository_request
+TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F(U64, generation), F(U64, revision),
+     F(BIN, state), F(STR, point), F(STR, previous), F(STR, spare), F(U32, keep.last), F(U32, keep.hourly),
+     F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly), F(U32, keep.yearly), F(U64, keep.within_sec),
+     F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
+     F(U32, patience_sec));
+#undef T
+
+#define T struct repository_location
+TYPE(repository_location, REPOSITORY_LOCATION, F(U32, target), F(STR, url), F(STR, path), F(STR, region),
+     F(STR, account), F(STR, secret), F(STR, password), F(BIN, ca), F(STR, proxy), F(STR, no_proxy), F(U32, copies));
+#undef T
+
+#define T struct repository_copy
+TYPE(repository_copy, REPOSITORY_COPY, F(STR, directory), F(STR, node), F(BOOL, is_new), F(BIN, keys));
+#undef T
+
+#define T struct repository_ready
+TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base), F(BOOL, is_unprotected));
+#undef T
+
+#define T struct repository_disk
+TYPE(repository_disk, REPOSITORY_DISK, F(STR, name), F(STR, export), F(BOOL, is_view), F(U32, holds), F(U64, bytes),
+     F(U64, data_bytes));
+#undef T
+
+#define T struct repository_file
+TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
+#undef T
+
+#define T struct repository_point
+#define POINT_FIELDS                                                                                       \
+	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen), \
+		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed)
+TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
+TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
+#undef T
+
+#define T struct repository_entry
+TYPE(repository_entry, REPOSITORY_ENTRY, F(STR, name));
+#undef T
+
+#define T struct repository_progress
+TYPE(repository_progress, REPOSITORY_PROGRESS, F(U64, done), F(U64, total), F(U64, sent), F(U64, received));
+#undef T
+
+#define T struct repository_commit
+TYPE(repository_commit, REPOSITORY_COMMIT, F(U64, revision), F(BIN, state), F(STR, base), F(U32, points),
+     F(STR, newest), F(U64, newest_time), F(U64, stored_bytes));
+#undef T
+
+#define T struct repository_answer
+TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
+#undef T
+
+#define T struct repository_result
+TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
+     F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched));
+#undef T
+
+uint32_t repository_chunk_bytes(uint64_t disk_bytes)
+{
+	if (disk_bytes <= 256ULL << 30)
+		return 64u << 10;
+	return disk_bytes <= 1ULL << 40 ? 256u << 10 : 1u << 20;
+}

@@ -1,0 +1,367 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
+#include "features/backup/repository/device.h"
+#include "features/backup/repository/spool.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ATTEMPTS    5
+#define JOBS        4
+#define JOB_PIECES  256
+#define JOB_BYTES   (8u << 20)
+#define GAP_BYTES   (256u << 10) /* reading this much is cheaper than another request */
+#define WRITE_BYTES (1u << 20)
+
+struct piece {
+	struct blob blob;
+	size_t disk;
+	uint64_t chunk;
+};
+
+/* One ranged read of a pack. */
+struct job {
+	struct task task;
+	struct restore *restore;
+	struct spool_range range;
+	uint64_t spooled;
+	struct piece pieces[JOB_PIECES];
+	size_t n;
+	struct codec codec;
+	struct buf sealed, plain;
+};
+
+struct restore {
+	struct repository *r;
+	struct inputs inputs;
+	struct manifest point, previous;
+	const struct disk *disks[REPOSITORY_DISKS_MAX];
+	struct device devices[REPOSITORY_DISKS_MAX];
+	bool writes; /* otherwise this pass only checks */
+	struct spool spool;
+	struct job jobs[JOBS];
+};
+
+/* What the destination of one disk holds. */
+struct comparison {
+	enum repository_holds holds;
+	struct device *device;
+	struct cursor previous;
+	struct zero_ids zero;
+	const struct batch *batch;
+	size_t consumed;
+};
+
+static int held_chunk(struct comparison *c, uint64_t chunk, struct id *ret, struct err *e)
+{
+	*ret = *zero_id(&c->zero, chunk);
+	if (c->holds == REPOSITORY_HOLDS_PREVIOUS && chunk < disk_chunks(c->previous.disk))
+		return cursor_chunk(&c->previous, chunk, ret, e);
+	if (c->holds == REPOSITORY_HOLDS_PREVIOUS)
+		*ret = (struct id){{0}};
+	if (c->holds != REPOSITORY_HOLDS_ANYTHING || c->device->kinds.data[chunk] != CHUNK_DATA)
+		return 0;
+	if (!c->batch || c->consumed == c->batch->n) {
+		int rc = device_read(c->device, &c->batch, e);
+
+		if (rc < 0)
+			return rc;
+		c->consumed = 0;
+	}
+	*ret = c->batch->chunks[c->consumed++].id;
+	return 0;
+}
+
+static int plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const struct id *id, bool is_zero, struct err *e)
+{
+	struct blob b = {0};
+
+	if (!is_zero && !cache_find(s->r->cache, false, id, &b))
+		return missing_blob(id, e);
+	(void)CACHE_RUN(s->r->cache, "INSERT INTO work VALUES (?, ?, ?, ?)", "hiii", id, b.row, (int64_t)disk,
+			(int64_t)chunk);
+	progress.total += is_zero ? 0 : disk_chunk_length(s->disks[disk], chunk);
+	return 0;
+}
+
+static int plan_disk(struct restore *s, size_t i, struct err *e)
+{
+	const struct disk *disk = s->disks[i], *previous = manifest_find(&s->previous, disk->name);
+	struct comparison c = {.holds = s->inputs.disks[i].holds,
+			       .device = &s->devices[i],
+			       .previous = {.r = s->r, .disk = previous},
+			       .zero = zero_ids(disk)};
+	struct cursor cursor = {.r = s->r, .disk = disk};
+	int rc = 0;
+
+	if (c.holds == REPOSITORY_HOLDS_PREVIOUS && (!previous || previous->chunk_bytes != disk->chunk_bytes))
+		c.holds = REPOSITORY_HOLDS_ANYTHING;
+	if (c.holds == REPOSITORY_HOLDS_ANYTHING)
+		rc = device_map(c.device, disk, e);
+	for (uint64_t chunk = 0; rc == 0 && chunk < c.zero.chunks; chunk++) {
+		struct id wanted, held;
+
+		rc = cursor_chunk(&cursor, chunk, &wanted, e);
+		if (rc == 0)
+			rc = held_chunk(&c, chunk, &held, e);
+		if (rc == 0 && !id_equal(&wanted, &held))
+			rc = plan_chunk(s, i, chunk, &wanted, id_equal(&wanted, zero_id(&c.zero, chunk)), e);
+	}
+	device_stop_reading(c.device);
+	cursor_free(&cursor);
+	cursor_free(&c.previous);
+	return rc;
+}
+
+static bool follows(const struct piece *a, const struct piece *b)
+{
+	return b->disk == a->disk && b->chunk == a->chunk + 1;
+}
+
+static int fetch_range(struct job *j)
+{
+	struct restore *s = j->restore;
+	int rc;
+
+	if (s->writes && spool_read(&s->spool, j->spooled, j->range.length, &j->sealed))
+		return 0;
+	rc = read_pack(s->r, &j->range.pack, j->range.start, j->range.length, &j->sealed, &j->task.e);
+	if (rc == 0 && !s->writes)
+		spool_write(&s->spool, j->spooled, &j->sealed);
+	return rc;
+}
+
+static int run_job(struct task *t)
+{
+	struct job *j = CONTAINER_OF(t, struct job, task);
+	struct restore *s = j->restore;
+	const struct piece *first = j->pieces, *end = j->pieces + j->n;
+	uint32_t start = first->blob.offset;
+	int rc = fetch_range(j);
+
+	j->plain.len = 0;
+	for (const struct piece *p = first; rc == 0 && p < end; p++) {
+		const struct disk *disk = s->disks[p->disk];
+		size_t expected = j->plain.len + disk_chunk_length(disk, p->chunk), offset = p->blob.offset - start;
+
+		if (offset + p->blob.length > j->sealed.len ||
+		    blob_open(&s->r->key, &j->codec, &p->blob, j->sealed.data + offset, &j->plain) < 0 ||
+		    j->plain.len != expected)
+			return damaged_pack(&j->range.pack, &t->e);
+		if (p + 1 < end && follows(p, p + 1) && j->plain.len < WRITE_BYTES)
+			continue;
+		if (s->writes)
+			rc = device_write(&s->devices[p->disk], first->chunk * disk->chunk_bytes, j->plain.data,
+					  j->plain.len, &t->e);
+		progress.done += j->plain.len;
+		j->plain.len = 0;
+		first = p + 1;
+	}
+	return rc;
+}
+
+static bool fits(const struct job *j, const struct blob *b)
+{
+	const struct blob *first = &j->pieces[0].blob, *last = &j->pieces[j->n - 1].blob;
+
+	return j->n < JOB_PIECES && b->pack == first->pack && b->offset + b->length - first->offset <= JOB_BYTES &&
+	       b->offset <= last->offset + last->length + GAP_BYTES;
+}
+
+static void start_job(struct restore *s, struct job *j)
+{
+	const struct blob *first = &j->pieces[0].blob, *last = &j->pieces[j->n - 1].blob;
+
+	j->restore = s;
+	j->range = (struct spool_range){cache_pack_name(s->r->cache, first->pack), first->offset,
+					last->offset + last->length - first->offset};
+	j->spooled = s->writes ? spool_find(&s->spool, &j->range) : spool_reserve(&s->spool, &j->range);
+	task_start(&j->task, run_job);
+}
+
+static int finish_job(struct restore *s, struct job *j, struct err *e)
+{
+	int rc = task_wait(&j->task, e);
+
+	if (rc == -EBADMSG)
+		(void)suspect_pack(s->r, j->pieces[0].blob.pack, NULL);
+	j->n = 0;
+	return rc;
+}
+
+static int fetch_once(struct restore *s, struct err *e)
+{
+	struct sqlite3_stmt *rows =
+		cache_query(s->r->cache,
+			    "SELECT " CACHE_BLOB_COLUMNS ", w.disk, w.chunk FROM work w CROSS JOIN blobs b"
+			    " ON b.id = w.blob ORDER BY b.pack, b.start, w.disk, w.chunk",
+			    "");
+	struct job *j = s->jobs;
+	int rc = 0;
+
+	spool_rewind(&s->spool, !s->writes);
+	while (rc == 0 && cache_next(s->r->cache, rows)) {
+		struct piece piece = {cache_blob(rows), (size_t)cache_number(rows, 7), (uint64_t)cache_number(rows, 8)};
+
+		if (j->n > 0 && !fits(j, &piece.blob)) {
+			start_job(s, j);
+			j = &s->jobs[(j - s->jobs + 1) % JOBS];
+			rc = finish_job(s, j, e);
+		}
+		j->pieces[j->n++] = piece;
+	}
+	if (rc == 0 && j->n > 0)
+		start_job(s, j);
+	for (j = s->jobs; j < s->jobs + JOBS; j++) {
+		int finished = finish_job(s, j, rc == 0 ? e : NULL);
+
+		rc = rc < 0 ? rc : finished;
+	}
+	return rc;
+}
+
+static int locate_again(struct restore *s, struct err *e)
+{
+	struct cache *cache = s->r->cache;
+	int rc = index_load(s->r, e);
+	struct sqlite3_stmt *rows = cache_query(cache, "SELECT hash, rowid FROM work WHERE blob", "");
+
+	while (rc == 0 && cache_next(cache, rows)) {
+		struct id id = cache_id(rows, 0);
+		struct blob b;
+
+		if (!cache_find(cache, false, &id, &b))
+			return missing_blob(&id, e);
+		(void)CACHE_RUN(cache, "UPDATE work SET blob = ? WHERE rowid = ?", "ii", b.row, cache_number(rows, 1));
+	}
+	return rc;
+}
+
+/* A collection that began before this restore may move blobs. */
+static int fetch_all(struct restore *s, struct err *e)
+{
+	uint64_t done = progress.done;
+	int rc = fetch_once(s, e);
+
+	for (int attempt = 1; rc == -EREMCHG && attempt < ATTEMPTS; attempt++) {
+		progress.done = done;
+		rc = locate_again(s, e);
+		if (rc == 0)
+			rc = fetch_once(s, e);
+	}
+	return rc;
+}
+
+/* A destination that has grown since the point is zeroed beyond it. */
+static int write_zeroes(struct restore *s, size_t i, struct err *e)
+{
+	struct sqlite3_stmt *rows = cache_query(
+		s->r->cache, "SELECT chunk FROM work WHERE blob = 0 AND disk = ? ORDER BY rowid", "i", (int64_t)i);
+	const struct disk *disk = s->disks[i];
+	struct device *device = &s->devices[i];
+	uint64_t start = 0, end = 0;
+	int rc = 0;
+
+	while (rc == 0 && cache_next(s->r->cache, rows)) {
+		uint64_t chunk = (uint64_t)cache_number(rows, 0), offset = chunk * disk->chunk_bytes;
+
+		if (offset != end) {
+			rc = device_write(device, start, NULL, end - start, e);
+			start = offset;
+		}
+		end = offset + disk_chunk_length(disk, chunk);
+	}
+	if (rc == 0)
+		rc = device_write(device, start, NULL, end - start, e);
+	if (rc == 0 && s->inputs.disks[i].holds != REPOSITORY_HOLDS_ZEROES)
+		rc = device_write(device, disk->bytes, NULL, device->bytes - disk->bytes, e);
+	return rc;
+}
+
+static int open_disk(struct restore *s, size_t i, struct err *e)
+{
+	struct repository_disk *input = &s->inputs.disks[i];
+	int rc;
+
+	s->disks[i] = manifest_find(&s->point, input->name);
+	if (!s->disks[i])
+		return err_set(e, -ENOENT, "the point has no disk %s", input->name);
+	input->is_view = false;
+	rc = device_open(&s->devices[i], input, s->inputs.disk_fds[i], e);
+	if (rc == 0 && s->devices[i].bytes < s->disks[i]->bytes)
+		return err_set(e, -ENOSPC, "disk %s needs %" PRIu64 " bytes, but its destination has %" PRIu64,
+			       input->name, s->disks[i]->bytes, s->devices[i].bytes);
+	return rc;
+}
+
+static int restore_disks(struct restore *s, struct err *e)
+{
+	bool checks_first = false;
+	int rc = 0;
+
+	(void)CACHE_RUN(s->r->cache, "CREATE TEMP TABLE work (hash BLOB, blob INT, disk INT, chunk INT)", "");
+	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
+		rc = open_disk(s, i, e);
+		checks_first |= s->inputs.disks[i].holds != REPOSITORY_HOLDS_ZEROES;
+	}
+	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
+		rc = plan_disk(s, i, e);
+	if (rc == 0 && checks_first) {
+		progress.total += progress.total;
+		if (s->r->location.target != REPOSITORY_COPIES) /* it would take space that volumes may need */
+			spool_open(&s->spool);
+		rc = fetch_all(s, e);
+	}
+	if (rc < 0)
+		return rc;
+	s->writes = true;
+	s->r->result.is_untouched = false;
+	rc = fetch_all(s, e);
+	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
+		rc = write_zeroes(s, i, e);
+		if (rc == 0)
+			rc = device_flush(&s->devices[i], e);
+	}
+	return rc;
+}
+
+static int load_points(struct restore *s, struct err *e)
+{
+	struct repository *r = s->r;
+	const struct point *point = points_find(r, r->request.point, e);
+	const struct point *previous = r->request.previous[0] ? points_find(r, r->request.previous, NULL) : NULL;
+	struct err ignored;
+
+	if (!point)
+		return -ENOENT;
+	memcpy(r->result.point, point->info.id, sizeof r->result.point);
+	if (previous && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
+		s->previous.n_disks = 0;
+	return read_point(r, point, &s->point, NULL, e);
+}
+
+int restore_run(struct repository *r, struct err *e)
+{
+	struct restore *s = xcalloc(1, sizeof *s);
+	int rc = repository_load(r, false, e);
+
+	s->r = r;
+	if (rc == 0)
+		rc = load_points(s, e);
+	if (rc == 0)
+		rc = inputs_receive((struct repository_ready){0}, &s->inputs, e);
+	if (rc == 0)
+		rc = restore_disks(s, e);
+	for (size_t i = 0; i < s->inputs.n_disks; i++)
+		device_close(&s->devices[i]);
+	for (size_t i = 0; i < JOBS; i++) {
+		codec_free(&s->jobs[i].codec);
+		buf_free(&s->jobs[i].sealed);
+		buf_free(&s->jobs[i].plain);
+	}
+	spool_close(&s->spool);
+	free(s);
+	return rc;
+}

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Decides which points a retention policy keeps. It reads no clock, so points do not expire while backups fail. */
+#include "features/backup/repository/internal.h"
+
+#include <time.h>
+
+enum period { EACH, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
+
+static uint64_t period_of(const struct point *p, enum period period)
+{
+	time_t seconds = (time_t)(p->info.time / USEC_PER_SEC);
+	struct tm tm = {0};
+
+	(void)gmtime_r(&seconds, &tm);
+	/* Weeks begin on Monday, and 1970 began on a Thursday. */
+	const uint64_t periods[PERIODS] = {
+		p->info.number, seconds / 3600, seconds / 86400, (seconds / 86400 + 3) / 7, tm.tm_year * 12 + tm.tm_mon,
+		tm.tm_year};
+	return periods[period];
+}
+
+static bool is_scheduled(const struct point *p)
+{
+	return p->info.number && !p->info.name[0];
+}
+
+static void keep_periods(const struct point *points, size_t n, enum period period, uint32_t count, bool *ret)
+{
+	uint64_t previous = UINT64_MAX;
+
+	for (size_t i = n; i-- > 0 && count > 0;)
+		if (is_scheduled(&points[i]) && period_of(&points[i], period) != previous) {
+			previous = period_of(&points[i], period);
+			ret[i] = true;
+			count--;
+		}
+}
+
+void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret)
+{
+	const uint32_t counts[PERIODS] = {keep->last,   keep->hourly,  keep->daily,
+					  keep->weekly, keep->monthly, keep->yearly};
+	bool has_rule = keep->within_sec > 0;
+	uint64_t newest = UINT64_MAX;
+
+	/* The earliest of three, so that a point from a clock that was ahead does not expire the others. */
+	for (size_t i = n > 3 ? n - 3 : 0; i < n; i++)
+		if (points[i].info.time < newest)
+			newest = points[i].info.time;
+	for (int period = 0; period < PERIODS; period++)
+		has_rule |= counts[period] > 0;
+	for (size_t i = 0; i < n; i++) {
+		uint64_t own = points[i].info.time;
+		uint64_t age_sec = own < newest ? (newest - own) / USEC_PER_SEC : 0;
+
+		ret[i] = !has_rule || i == n - 1 || !is_scheduled(&points[i]) || age_sec < keep->within_sec;
+	}
+	for (int period = 0; period < PERIODS; period++)
+		keep_periods(points, n, (enum period)period, counts[period], ret);
+}

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The owner's state, which the supervisor stores without reading it. */
+#include "features/backup/repository/internal.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <string.h>
+
+#define SNAPSHOT_FILE_BYTES_MAX 3072
+
+/* Little-endian and inclusive. */
+struct range {
+	uint32_t first, last;
+};
+
+struct stored {
+	char repository[REPOSITORY_ID_BYTES], deletions[REPOSITORY_ID_BYTES];
+	uint64_t next, adopted;
+	struct message_bin live, key, config, snapshot;
+	bool is_destroyed;
+};
+
+#define F(kind, field) MESSAGE_FIELD(struct stored, kind, field)
+static const struct message_field fields[] = {F(STR, repository), F(U64, next),          F(BIN, live),
+					      F(BIN, key),        F(BIN, config),        F(BIN, snapshot),
+					      F(STR, deletions),  F(BOOL, is_destroyed), F(U64, adopted)};
+static const struct message_type stored_type = {1, "state", sizeof(struct stored), ARRAY_LEN(fields), fields};
+
+int state_decode(const struct message_bin *encoded, struct state *ret, struct err *e)
+{
+	struct stored s = {.next = 1};
+
+	if (encoded->n > 0 && (message_decode_whole(&stored_type, encoded->p, encoded->n, &s, NULL) < 0 ||
+			       s.live.n % sizeof(struct range) != 0 || s.next == 0))
+		return err_set(e, -EINVAL,
+			       "the repository's state is invalid or from a newer release: upgrade this node");
+	*ret = (struct state){.next = s.next, .adopted = s.adopted, .is_destroyed = s.is_destroyed};
+	memcpy(ret->repository, s.repository, sizeof s.repository);
+	memcpy(ret->deletions, s.deletions, sizeof s.deletions);
+	buf_append(&ret->live, s.live.p, s.live.n);
+	buf_append(&ret->key, s.key.p, s.key.n);
+	buf_append(&ret->config, s.config.p, s.config.n);
+	buf_append(&ret->snapshot, s.snapshot.p, s.snapshot.n);
+	return 0;
+}
+
+static void encode(const struct state *state, struct buf *ret)
+{
+	struct stored s = {.next = state->next,
+			   .adopted = state->adopted,
+			   .live = {state->live.data, state->live.len},
+			   .key = {state->key.data, state->key.len},
+			   .config = {state->config.data, state->config.len},
+			   .snapshot = {state->snapshot.data, state->snapshot.len},
+			   .is_destroyed = state->is_destroyed};
+
+	memcpy(s.repository, state->repository, sizeof s.repository);
+	memcpy(s.deletions, state->deletions, sizeof s.deletions);
+	message_encode(&stored_type, &s, ret);
+}
+
+bool state_is_live(const struct state *s, uint64_t number)
+{
+	const struct range *ranges = ITEMS(struct range, &s->live);
+
+	for (size_t i = 0; i < COUNT(struct range, &s->live); i++)
+		if (le32toh(ranges[i].first) <= number && number <= le32toh(ranges[i].last))
+			return true;
+	return false;
+}
+
+uint64_t state_count(const struct state *s)
+{
+	const struct range *ranges = ITEMS(struct range, &s->live);
+	uint64_t n = 0;
+
+	for (size_t i = 0; i < COUNT(struct range, &s->live); i++)
+		n += le32toh(ranges[i].last) - le32toh(ranges[i].first) + 1;
+	return n;
+}
+
+void state_add(struct state *s, uint64_t number)
+{
+	size_t n = COUNT(struct range, &s->live);
+	uint32_t stored = htole32((uint32_t)number);
+
+	if (n > 0 && number <= le32toh(ITEMS(struct range, &s->live)[n - 1].last) + 1ULL)
+		ITEMS(struct range, &s->live)[n - 1].last = stored;
+	else
+		buf_append(&s->live, &(struct range){stored, stored}, sizeof(struct range));
+	if (s->next <= number)
+		s->next = number + 1;
+}
+
+void state_drop_newest(struct state *s)
+{
+	struct range *last = ITEMS(struct range, &s->live) + COUNT(struct range, &s->live) - 1;
+
+	CHECK(s->live.len > 0);
+	if (last->first == last->last)
+		s->live.len -= sizeof *last;
+	else
+		last->last = htole32(le32toh(last->last) - 1);
+}
+
+void state_set_live(struct state *s, const struct buf *points)
+{
+	s->live.len = 0;
+	for (size_t i = 0; i < COUNT(struct point, points); i++)
+		if (ITEMS(struct point, points)[i].info.number)
+			state_add(s, ITEMS(struct point, points)[i].info.number);
+}
+
+static void describe(const struct repository *r, struct repository_commit *ret)
+{
+	const struct point *newest = points_find(r, "", NULL);
+
+	ret->revision = r->request.revision;
+	ret->stored_bytes = r->stored_bytes;
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
+		ret->points += ITEMS(struct point, &r->points)[i].info.number != 0;
+	if (newest) {
+		memcpy(ret->newest, newest->info.id, sizeof ret->newest);
+		ret->newest_time = newest->info.time;
+	}
+}
+
+int state_commit(struct repository *r, const struct id *base, struct err *e)
+{
+	struct repository_commit commit = {0};
+	struct repository_answer answer = {0};
+	struct buf encoded = {0};
+	bool is_forgetting = r->request.operation == REPOSITORY_COLLECT && r->state.deletions[0];
+	int fd, rc = 0;
+
+	CHECK(r->is_owner);
+	describe(r, &commit);
+	if (base)
+		memcpy(commit.base, id_format(base).text, sizeof commit.base);
+	encode(&r->state, &encoded);
+	commit.state = (struct message_bin){encoded.data, encoded.len};
+	/* A collection leaves space for the snapshot file of the next backup. */
+	if (encoded.len > REPOSITORY_STATE_BYTES_MAX - (is_forgetting ? SNAPSHOT_FILE_BYTES_MAX : 0)) {
+		buf_free(&encoded);
+		return err_set(e, -EINVAL, "the retention keeps more than about 1000 separate points: shorten it");
+	}
+	supervisor_send(&repository_commit_type, &commit, -1);
+	(void)supervisor_receive(&encoded, &fd);
+	if (message_decode(&repository_answer_type, encoded.data, encoded.len, &answer, NULL) < 0 || !answer.committed)
+		rc = err_set(e, -ESTALE, "this node no longer owns the repository; the next run continues");
+	r->request.revision += rc == 0;
+	buf_free(&encoded);
+	return rc;
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Where a repository's files are: a directory, an S3 bucket or an Azure container. Everything is [any].
+ *
+ * Errors: -ENOENT, -EACCES, -ENOSPC, -EBADMSG (a file is too short or too long), -EINVAL (the location is wrong),
+ * -EAGAIN (worth repeating), -EIO. */
+#ifndef KEDGE_REPOSITORY_TARGET_H
+#define KEDGE_REPOSITORY_TARGET_H
+
+#include "features/backup/repository/format.h"
+
+/* Files belong to this user on every node, which a shared file system requires. NFS also maps root to it. */
+#define TARGET_USER           65534
+#define TARGET_FILE_BYTES_MAX (256u << 20)
+
+struct target;
+
+/* @name is a path below the listed directory. */
+typedef void (*target_found)(void *ctx, const char *name, uint64_t bytes);
+
+struct target_driver {
+	int (*put)(struct target *t, const char *name, const struct buf *content, struct err *e);
+	int (*get)(struct target *t, const char *name, uint64_t offset, size_t length, struct buf *ret, struct err *e);
+	int (*remove)(struct target *t, const char *name, struct err *e);
+	/* With a NULL @directory: the directories directly below the target's path. */
+	int (*list)(struct target *t, const char *directory, target_found found, void *ctx, struct err *e);
+};
+
+struct target {
+	const struct target_driver *driver;
+	const struct repository_location *location;
+	usec_t patience;
+	_Atomic usec_t not_before; /* the server's Retry-After */
+	int directory;             /* -1: the path does not exist */
+};
+
+/* [main] Needs root for a directory. @creates: create the location's path if it is missing. */
+int target_open(struct target *t, const struct repository_location *location, usec_t patience, bool creates,
+		struct err *e) KEDGE_MUST_CHECK;
+bool target_path_is_valid(const char *path);
+int target_directory_open(struct target *t, bool creates, struct err *e) KEDGE_MUST_CHECK;
+int target_http_open(struct target *t, struct err *e) KEDGE_MUST_CHECK;
+
+struct target_name {
+	char text[96];
+};
+
+/* @directory is "data", "index" and so on. */
+struct target_name target_name(const char *directory, const struct id *id);
+
+/* Zero-initialize. After an attempt that returned @rc: wait and return true if another should follow. */
+struct target_retry {
+	usec_t deadline, pause;
+};
+bool target_retries(struct target *t, struct target_retry *retry, int rc);
+
+/* These repeat failed attempts. A file appears complete and durable, or not at all. */
+int target_put(struct target *t, const char *name, const struct buf *content, struct err *e) KEDGE_MUST_CHECK;
+/* Replaces the content of @ret. A @length of 0 reads the whole file. */
+int target_get(struct target *t, const char *name, uint64_t offset, size_t length, struct buf *ret,
+	       struct err *e) KEDGE_MUST_CHECK;
+/* Succeeds if the file is missing. */
+int target_remove(struct target *t, const char *name, struct err *e);
+
+struct target_file {
+	struct id id;
+	uint64_t bytes;
+};
+
+/* Replaces @ret by the sorted array of the files in @directory. Names that are not ids are ignored. */
+int target_list(struct target *t, const char *directory, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+const struct target_file *target_find(const struct buf *files, const struct id *id);
+
+/* One page of an S3 or Azure listing, whose names all begin with @prefix. Sets @ret_next to the terminated marker of
+ * the next page, or empties it. Calls @found only if the page is valid. */
+int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool wants_directories, target_found found,
+		  void *ctx, struct buf *ret_next) KEDGE_MUST_CHECK;
+/* The `Code` of an error response, or "". */
+void listing_error_code(const struct buf *xml, char *ret, size_t size);
+
+#endif

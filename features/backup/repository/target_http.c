@@ -1,0 +1,466 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A repository in an S3 bucket or an Azure container, through libcurl.
+ *
+ * URLs are canonical (sorted parameters, upper-case escapes), because older libcurl signs them as they are. Redirects
+ * are errors: they would carry credentials to another server. */
+#include "features/backup/repository/supervisor.h"
+#include "features/backup/repository/target.h"
+
+#include <curl/curl.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <libxml/parser.h>
+#include <openssl/evp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define AZURE_VERSION   "2021-08-06"
+#define ERROR_BYTES_MAX (16u << 10)
+#define PAGES_MAX       100000
+
+struct parameter {
+	const char *name, *value;
+};
+
+struct request {
+	struct target *target;
+	const char *method, *name; /* without a name it addresses the bucket */
+	struct parameter query[5]; /* sorted */
+	size_t n_query;
+	const struct buf *body;
+	uint64_t offset;
+	size_t length;
+	struct buf *response; /* may be NULL */
+	/* private */
+	CURL *curl;
+	struct curl_slist *headers;
+	struct buf failure;
+	size_t uploaded;
+	bool is_too_long;
+	char error[CURL_ERROR_SIZE];
+};
+
+/* Handles are reused for their open connections. */
+static pthread_mutex_t idle_mutex = PTHREAD_MUTEX_INITIALIZER;
+static CURL *idle[8];
+static size_t n_idle;
+
+static CURL *take_handle(void)
+{
+	CURL *curl;
+
+	(void)pthread_mutex_lock(&idle_mutex);
+	curl = n_idle > 0 ? idle[--n_idle] : curl_easy_init();
+	(void)pthread_mutex_unlock(&idle_mutex);
+	CHECK(curl != NULL);
+	return curl;
+}
+
+static void return_handle(CURL *curl)
+{
+	curl_easy_reset(curl);
+	(void)pthread_mutex_lock(&idle_mutex);
+	if (n_idle < ARRAY_LEN(idle))
+		idle[n_idle++] = curl;
+	else
+		curl_easy_cleanup(curl);
+	(void)pthread_mutex_unlock(&idle_mutex);
+}
+
+static bool is_azure(const struct target *t)
+{
+	return t->location->target == REPOSITORY_AZURE;
+}
+
+static long status_of(const struct request *q)
+{
+	long status = 0;
+
+	(void)curl_easy_getinfo(q->curl, CURLINFO_RESPONSE_CODE, &status);
+	return status;
+}
+
+static size_t write_cb(char *p, size_t size, size_t count, void *ctx)
+{
+	struct request *q = ctx;
+	size_t n = size * count;
+
+	if (status_of(q) / 100 != 2 || !q->response) {
+		buf_append(&q->failure, p, n);
+		return q->failure.len > ERROR_BYTES_MAX ? 0 : n;
+	}
+	q->is_too_long = q->response->len + n > (q->length ? q->length : TARGET_FILE_BYTES_MAX);
+	if (q->is_too_long)
+		return 0;
+	buf_append(q->response, p, n);
+	supervisor_transfer(&progress.received, n);
+	return n;
+}
+
+static size_t read_cb(char *p, size_t size, size_t count, void *ctx)
+{
+	struct request *q = ctx;
+	size_t n = q->body->len - q->uploaded < size * count ? q->body->len - q->uploaded : size * count;
+
+	memcpy(p, q->body->data + q->uploaded, n);
+	q->uploaded += n;
+	supervisor_transfer(&progress.sent, n);
+	return n;
+}
+
+/* libcurl's own timeouts detect a stalled server. */
+static int progress_cb(void *ctx, curl_off_t down_total, curl_off_t down, curl_off_t up_total, curl_off_t up)
+{
+	(void)ctx;
+	(void)down_total;
+	(void)down;
+	(void)up_total;
+	(void)up;
+	progress.activity++;
+	return 0;
+}
+
+static KEDGE_PRINTF(2, 3) void add_header(struct request *q, const char *format, ...)
+{
+	char line[512];
+	va_list ap;
+
+	va_start(ap, format);
+	(void)vsnprintf(line, sizeof line, format, ap);
+	va_end(ap);
+	q->headers = curl_slist_append(q->headers, line);
+	CHECK(q->headers != NULL);
+}
+
+#define SET(option, value) CHECK(curl_easy_setopt(q->curl, CURLOPT_##option, value) == CURLE_OK)
+
+/* Buckets with a default Object Lock retention require it. OpenSSL in FIPS mode has no MD5. */
+static void add_content_md5(struct request *q)
+{
+	uint8_t digest[EVP_MAX_MD_SIZE];
+	struct buf text = {0};
+	unsigned n;
+
+	if (EVP_Digest(q->body->data, q->body->len, digest, &n, EVP_md5(), NULL) != 1)
+		return;
+	base64_append(digest, n, &text);
+	add_header(q, "Content-MD5: %s", (char *)text.data);
+	buf_free(&text);
+}
+
+static void sign_s3(struct request *q)
+{
+	const struct repository_location *l = q->target->location;
+	struct id hash = q->body ? id_of(q->body->data, q->body->len) : id_of("", 0);
+	char provider[NAME_BYTES_MAX + 16];
+
+	(void)snprintf(provider, sizeof provider, "aws:amz:%s:s3", l->region[0] ? l->region : "us-east-1");
+	if (q->body)
+		add_content_md5(q);
+	add_header(q, "x-amz-content-sha256: %s", id_format(&hash).text);
+	if (q->length)
+		add_header(q, "Range: bytes=%" PRIu64 "-%" PRIu64, q->offset, q->offset + q->length - 1);
+	SET(AWS_SIGV4, provider);
+	SET(USERNAME, l->account);
+	SET(PASSWORD, l->secret);
+}
+
+/* Shared Key: the method, eleven standard headers of which only the length is set, the x-ms- headers, the resource. */
+static void authorize_azure(struct request *q, const char *path)
+{
+	const struct repository_location *l = q->target->location;
+	struct buf text = {0}, key = {0}, signature = {0};
+	uint8_t mac[32];
+
+	buf_printf(&text, "%s\n\n\n", q->method);
+	if (q->body)
+		buf_printf(&text, "%zu", q->body->len);
+	buf_printf(&text, "\n\n\n\n\n\n\n\n\n");
+	for (const struct curl_slist *header = q->headers; header; header = header->next)
+		buf_printf(&text, "%s\n", header->data);
+	buf_printf(&text, "/%s%s", l->account, path);
+	for (size_t i = 0; i < q->n_query; i++)
+		buf_printf(&text, "\n%s:%s", q->query[i].name, q->query[i].value);
+	CHECK(base64_parse(l->secret, &key));
+	hmac_sha256(&key, &text, mac);
+	base64_append(mac, sizeof mac, &signature);
+	add_header(q, "Authorization: SharedKey %s:%s", l->account, (char *)signature.data);
+	buf_free(&text);
+	buf_free(&key);
+	buf_free(&signature);
+}
+
+/* The headers are added sorted and without a space, which is their canonical form. */
+static void sign_azure(struct request *q, const char *url)
+{
+	const char *path = strchr(strstr(url, "://") + 3, '/');
+	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
+	char date[40];
+	struct tm tm;
+
+	CHECK(gmtime_r(&now, &tm) && strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S GMT", &tm) > 0);
+	if (q->body)
+		add_header(q, "x-ms-blob-type:BlockBlob");
+	add_header(q, "x-ms-date:%s", date);
+	if (q->length)
+		add_header(q, "x-ms-range:bytes=%" PRIu64 "-%" PRIu64, q->offset, q->offset + q->length - 1);
+	add_header(q, "x-ms-version:" AZURE_VERSION);
+	if (q->target->location->account[0])
+		authorize_azure(q, path ? path : "/");
+}
+
+static void append_query(const struct request *q, struct buf *url)
+{
+	const struct repository_location *l = q->target->location;
+
+	for (size_t i = 0; i < q->n_query; i++) {
+		char *value = curl_easy_escape(q->curl, q->query[i].value, 0);
+
+		CHECK(value != NULL);
+		buf_printf(url, "%c%s=%s", i ? '&' : '?', q->query[i].name, value);
+		curl_free(value);
+	}
+	if (is_azure(q->target) && !l->account[0])
+		buf_printf(url, "%c%s", q->n_query ? '&' : '?', l->secret + (l->secret[0] == '?'));
+}
+
+static void address(struct request *q)
+{
+	const struct repository_location *l = q->target->location;
+	size_t n = strlen(l->url);
+	struct buf url = {0};
+
+	buf_printf(&url, "%.*s", (int)(n - (l->url[n - 1] == '/')), l->url);
+	if (q->name)
+		buf_printf(&url, "/%s%s%s", l->path, l->path[0] ? "/" : "", q->name);
+	if (is_azure(q->target))
+		sign_azure(q, (char *)url.data);
+	else
+		sign_s3(q);
+	append_query(q, &url);
+	SET(URL, (char *)url.data);
+	buf_free(&url);
+}
+
+static void configure_transport(struct request *q)
+{
+	const struct repository_location *l = q->target->location;
+	struct curl_blob ca = {(void *)l->ca.p, l->ca.n, CURL_BLOB_NOCOPY};
+	long patience = (long)(q->target->patience / USEC_PER_SEC);
+
+	SET(USERAGENT, "kedge");
+	SET(PROTOCOLS_STR, "http,https");
+	SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+	SET(NOSIGNAL, 1L);
+	SET(CONNECTTIMEOUT, patience);
+	SET(LOW_SPEED_LIMIT, 1L);
+	SET(LOW_SPEED_TIME, patience);
+	SET(PROXY, l->proxy);
+	SET(NOPROXY, l->no_proxy);
+	if (ca.len > 0) { /* the system's certificate directory stays trusted */
+		SET(CAINFO_BLOB, &ca);
+		SET(PROXY_CAINFO_BLOB, &ca);
+	}
+}
+
+/* There is no seek callback, so libcurl cannot repeat an upload by itself (B12). */
+static void configure(struct request *q)
+{
+	address(q);
+	SET(HTTPHEADER, q->headers);
+	SET(ERRORBUFFER, q->error);
+	SET(WRITEFUNCTION, write_cb);
+	SET(WRITEDATA, q);
+	SET(XFERINFOFUNCTION, progress_cb);
+	SET(NOPROGRESS, 0L);
+	if (q->body) {
+		SET(UPLOAD, 1L);
+		SET(READFUNCTION, read_cb);
+		SET(READDATA, q);
+		SET(INFILESIZE_LARGE, (curl_off_t)q->body->len);
+	} else if (strcmp(q->method, "GET") != 0) {
+		SET(CUSTOMREQUEST, q->method);
+	}
+}
+
+/* The first row that matches applies. A status of 0 and an empty code match anything. */
+static const struct {
+	long status;
+	const char *code;
+	int rc;
+	const char *remedy;
+} refusals[] = {
+	{0, "Quota", -ENOSPC, "; raise the quota or shorten the retention"},
+	{507, "", -ENOSPC, "; free space there or shorten the retention"},
+	{0, "RequestTimeTooSkewed", -EIO, "; correct this node's clock"},
+	{400, "RequestTimeout", -EAGAIN, ""},
+	{400, "IncompleteBody", -EAGAIN, ""},
+	{400, "SHA256Mismatch", -EAGAIN, ""},
+	{400, "BadDigest", -EAGAIN, ""},
+	{400, "Authorization", -EACCES, "; check the target's region and credentials"},
+	{401, "", -EACCES, "; check the target's credentials"},
+	{403, "", -EACCES, "; check the target's credentials and permissions"},
+	{404, "NoSuchBucket", -EINVAL, "; create the bucket or correct the target's URL"},
+	{404, "ContainerNotFound", -EINVAL, "; create the container or correct the target's URL"},
+	{404, "NoSuchKey", -ENOENT, ""},
+	{404, "BlobNotFound", -ENOENT, ""},
+	{404, "", -EIO, "; check the target's URL"},
+	{408, "", -EAGAIN, ""},
+	{416, "", -EBADMSG, ": the file is truncated"},
+	{429, "", -EAGAIN, ""},
+};
+
+static int explain_status(const struct request *q, long status, struct err *e)
+{
+	const char *remedy = status / 100 == 3 ? "; use the endpoint of the bucket's region" : "";
+	int rc = status >= 500 ? -EAGAIN : -EIO;
+	curl_off_t seconds = 0;
+	char code[64];
+
+	listing_error_code(&q->failure, code, sizeof code);
+	for (size_t i = 0; i < ARRAY_LEN(refusals); i++)
+		if ((!refusals[i].status || refusals[i].status == status) && strstr(code, refusals[i].code)) {
+			rc = refusals[i].rc;
+			remedy = refusals[i].remedy;
+			break;
+		}
+	if (curl_easy_getinfo(q->curl, CURLINFO_RETRY_AFTER, &seconds) == CURLE_OK && seconds > 0 && seconds < 3600)
+		q->target->not_before = clock_boottime() + (usec_t)seconds * USEC_PER_SEC;
+	return err_set(e, rc, "HTTP status %ld%s%s%s", status, code[0] ? " " : "", code, remedy);
+}
+
+static int explain(const struct request *q, CURLcode code, struct err *e)
+{
+	const char *text = q->error[0] ? q->error : curl_easy_strerror(code);
+	long status = status_of(q);
+
+	if (status >= 300)
+		return explain_status(q, status, e);
+	if (q->is_too_long || (code == CURLE_OK && q->offset > 0 && status != 206))
+		return err_set(e, -EIO, "the server sent more than was requested");
+	if (code == CURLE_OK)
+		return 0;
+	if (strstr(text, "Unsupported proxy")) /* libcurl quotes the setting, with its password */
+		return err_set(e, -EINVAL, "invalid proxy: correct it in this node's kedge.conf");
+	if (code == CURLE_PEER_FAILED_VERIFICATION)
+		return err_set(e, -EACCES, "%s; for a private CA, give its certificate", text);
+	if (code == CURLE_URL_MALFORMAT || code == CURLE_SSL_CACERT_BADFILE)
+		return err_set(e, -EINVAL, "%s", text);
+	/* A timeout has used up the patience already. */
+	return err_set(e, code == CURLE_OPERATION_TIMEDOUT ? -EIO : -EAGAIN, "%s", text);
+}
+
+static int perform(struct request q, struct err *e)
+{
+	int rc;
+
+	q.curl = take_handle();
+	configure_transport(&q);
+	configure(&q);
+	rc = explain(&q, curl_easy_perform(q.curl), e);
+	return_handle(q.curl);
+	curl_slist_free_all(q.headers);
+	buf_free(&q.failure);
+	if (rc < 0)
+		(void)err_wrap(e, rc, "cannot %s %s at %s", q.name ? q.method : "list", q.name ? q.name : "files",
+			       q.target->location->url);
+	return rc;
+}
+
+static int put_object(struct target *t, const char *name, const struct buf *content, struct err *e)
+{
+	return perform((struct request){.target = t, .method = "PUT", .name = name, .body = content}, e);
+}
+
+static int get_object(struct target *t, const char *name, uint64_t offset, size_t length, struct buf *ret,
+		      struct err *e)
+{
+	struct request q = {
+		.target = t, .method = "GET", .name = name, .offset = offset, .length = length, .response = ret};
+
+	return perform(q, e);
+}
+
+static int remove_object(struct target *t, const char *name, struct err *e)
+{
+	return perform((struct request){.target = t, .method = "DELETE", .name = name}, e);
+}
+
+static struct request page_request(struct target *t, const char *prefix, bool wants_directories, const char *marker)
+{
+	const char *delimiter = wants_directories ? "/" : NULL, *below = prefix[0] ? prefix : NULL;
+	const struct parameter s3[] = {{"continuation-token", marker},
+				       {"delimiter", delimiter},
+				       {"list-type", "2"},
+				       {"prefix", below},
+				       {NULL, NULL}};
+	const struct parameter azure[] = {{"comp", "list"},
+					  {"delimiter", delimiter},
+					  {"marker", marker},
+					  {"prefix", below},
+					  {"restype", "container"}};
+	const struct parameter *all = is_azure(t) ? azure : s3;
+	struct request q = {.target = t, .method = "GET"};
+
+	for (size_t i = 0; i < ARRAY_LEN(q.query); i++)
+		if (all[i].value)
+			q.query[q.n_query++] = all[i];
+	return q;
+}
+
+static int list_objects(struct target *t, const char *directory, target_found found, void *ctx, struct err *e)
+{
+	const char *path = t->location->path;
+	struct buf prefix = {0}, marker = {0}, page = {0};
+	struct target_retry retry = {0};
+	unsigned pages = 0;
+	int rc;
+
+	buf_printf(&prefix, "%s%s", path, path[0] ? "/" : "");
+	if (directory)
+		buf_printf(&prefix, "%s/", directory);
+	do {
+		struct request q =
+			page_request(t, (char *)prefix.data, !directory, marker.len ? (char *)marker.data : NULL);
+
+		page.len = 0;
+		q.response = &page;
+		rc = perform(q, e);
+		if (rc == 0 &&
+		    listing_parse(&page, is_azure(t), (char *)prefix.data, !directory, found, ctx, &marker) < 0)
+			rc = err_set(e, -EAGAIN, "%s sent an invalid listing; check the target's URL",
+				     t->location->url);
+		if (rc == 0)
+			retry = (struct target_retry){0};
+		if (++pages == PAGES_MAX)
+			rc = err_set(e, -EIO, "%s sent a listing that does not end", t->location->url);
+	} while (rc == 0 ? marker.len > 0 : target_retries(t, &retry, rc));
+	buf_free(&prefix);
+	buf_free(&marker);
+	buf_free(&page);
+	return rc;
+}
+
+static const struct target_driver driver = {put_object, get_object, remove_object, list_objects};
+
+int target_http_open(struct target *t, struct err *e)
+{
+	const struct repository_location *l = t->location;
+	const char *host = strstr(l->url, "://");
+	struct buf key = {0};
+	bool has_key = base64_parse(l->secret, &key);
+
+	buf_free(&key);
+	t->driver = &driver;
+	if (!host || strncmp(l->url, "http", 4) != 0 || !host[3] || host[3] == '/' || strpbrk(l->url, "?#@ "))
+		return err_set(e, -EINVAL, "invalid target URL: write it as https://HOST/BUCKET, without credentials");
+	if (!l->secret[0] || (!is_azure(t) && !l->account[0]) || strpbrk(l->account, "\r\n"))
+		return err_set(e, -EINVAL, "the target %s lacks its credentials", l->url);
+	if (is_azure(t) && l->account[0] && !has_key)
+		return err_set(e, -EINVAL, "the account key for %s is not base64", l->url);
+	xmlInitParser();
+	CHECK(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
+	return 0;
+}

@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Checks a repository without trusting the cache. The owner also removes what is damaged from the index (B13). */
+#include "features/backup/repository/internal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#define JOBS 3
+
+struct job {
+	struct task task;
+	struct repository *r;
+	int64_t pack;
+	struct id name;
+	struct buf blobs, content, plain;
+	struct buf damaged; /* rows of blobs */
+	bool is_damaged;
+	struct codec codec;
+};
+
+static int check_pack(struct task *t)
+{
+	struct job *j = CONTAINER_OF(t, struct job, task);
+	int rc = repository_get(j->r, "data", &j->name, &j->content, &t->e);
+
+	if (rc == -ENOENT)
+		return err_set(&t->e, -EAGAIN, "a pack was deleted during the verification; try again");
+	if (rc < 0 && rc != -EBADMSG)
+		return rc;
+	for (size_t i = 0; i < COUNT(struct blob, &j->blobs); i++) {
+		const struct blob *b = ITEMS(struct blob, &j->blobs) + i;
+
+		if (blob_open_in(&j->r->key, &j->codec, b, &j->content, &j->plain) < 0)
+			buf_append(&j->damaged, &b->row, sizeof b->row);
+	}
+	j->is_damaged = rc < 0 || j->damaged.len > 0;
+	progress.done += j->content.len;
+	return 0;
+}
+
+static int finish_job(struct repository *r, struct job *j, struct err *e)
+{
+	int rc = task_wait(&j->task, e);
+
+	if (j->is_damaged)
+		cache_set_damaged(r->cache, j->pack, 0);
+	for (size_t i = 0; i < COUNT(int64_t, &j->damaged); i++)
+		cache_set_damaged(r->cache, j->pack, ITEMS(int64_t, &j->damaged)[i]);
+	j->damaged.len = 0;
+	j->is_damaged = false;
+	return rc;
+}
+
+/* Packs of trees are always in the sample, because every point depends on them. */
+static void sample_packs(struct repository *r, struct buf *ret, struct buf *ret_others)
+{
+	struct sqlite3_stmt *s =
+		cache_query(r->cache,
+			    "SELECT id, (SELECT is_tree FROM blobs WHERE pack = p.id) OR name IN suspects"
+			    " FROM packs p WHERE counts",
+			    "");
+
+	while (cache_next(r->cache, s)) {
+		int64_t pack = cache_number(s, 0);
+
+		buf_append(cache_number(s, 1) || random_u64() % 100 < r->request.read_percent ? ret : ret_others, &pack,
+			   sizeof pack);
+	}
+}
+
+static int check_packs(struct repository *r, const struct buf *packs, struct err *e)
+{
+	struct job jobs[JOBS] = {0};
+	int rc = 0;
+
+	for (size_t i = 0; i < COUNT(int64_t, packs); i++)
+		progress.total += (uint64_t)CACHE_RUN(r->cache, "SELECT bytes FROM packs WHERE id = ?", "i",
+						      ITEMS(int64_t, packs)[i]);
+	for (size_t i = 0; i < COUNT(int64_t, packs); i++) {
+		struct job *j = &jobs[i % JOBS];
+
+		rc = finish_job(r, j, e);
+		if (rc < 0)
+			break;
+		j->r = r;
+		j->pack = ITEMS(int64_t, packs)[i];
+		j->name = cache_pack_name(r->cache, j->pack);
+		cache_pack_blobs(r->cache, j->pack, &j->blobs);
+		task_start(&j->task, check_pack);
+	}
+	for (struct job *j = jobs; j < jobs + JOBS; j++) {
+		int finished = finish_job(r, j, rc == 0 ? e : NULL);
+
+		rc = rc < 0 ? rc : finished;
+		buf_free(&j->blobs);
+		buf_free(&j->content);
+		buf_free(&j->plain);
+		buf_free(&j->damaged);
+		codec_free(&j->codec);
+	}
+	cache_save(r->cache);
+	return rc;
+}
+
+/* Returns the number of points that are damaged or missing. */
+static int64_t check_points(struct repository *r, struct err *e)
+{
+	int64_t lost = (int64_t)state_count(&r->state) - (r->state.snapshot.len > 0), damaged = 0;
+	struct marks marks = {0};
+	int rc = 0;
+
+	for (size_t i = 0; (rc == 0 || rc == -EBADMSG) && i < COUNT(struct point, &r->points); i++) {
+		struct point *p = ITEMS(struct point, &r->points) + i;
+
+		if (!p->info.number)
+			continue;
+		rc = marks_add(r, &marks, &p->tree, e);
+		p->info.damaged = rc == -EBADMSG;
+		damaged += p->info.damaged;
+		lost--;
+		if (rc == 0 || p->info.damaged)
+			supervisor_send(&repository_point_type, &p->info, -1);
+	}
+	marks_free(&marks);
+	if (lost < (int64_t)COUNT(struct id, &r->damaged_snapshots))
+		lost = (int64_t)COUNT(struct id, &r->damaged_snapshots);
+	return rc < 0 && rc != -EBADMSG ? rc : damaged + lost;
+}
+
+int repository_check_points(struct repository *r, struct err *e)
+{
+	int rc = repository_open(r, e);
+	int64_t points;
+
+	if (rc == 0)
+		rc = repository_load(r, false, e);
+	points = rc < 0 ? rc : check_points(r, e);
+	return points > 0 ? err_set(e, -EIO,
+				    "the available copy is incomplete; start or remove the other node that holds one")
+			  : (int)points;
+}
+
+static int conclude(struct repository *r, struct err *e)
+{
+	int64_t files = CACHE_RUN(r->cache, "SELECT count(*) FROM packs WHERE is_damaged", "") +
+			(int64_t)COUNT(struct id, &r->damaged_indexes);
+	int64_t points = check_points(r, e);
+	int rc = points < 0 ? (int)points : 0;
+
+	if (rc == 0 && r->is_owner)
+		rc = deletions_repair(r, e);
+	if (rc < 0 || files + points == 0)
+		return rc;
+	return err_set(e, -EBADMSG,
+		       "%s/%s is damaged (files: %" PRId64 ", points that cannot be restored: %" PRId64
+		       "); check its storage, and run a backup",
+		       r->location.url, r->location.path, files, points);
+}
+
+/* Damage in the sample is a reason to read everything. */
+int verify_run(struct repository *r, struct err *e)
+{
+	struct buf sample = {0}, others = {0};
+	int rc;
+
+	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE suspects AS SELECT name FROM packs WHERE is_damaged", "");
+	cache_clear(r->cache);
+	rc = repository_load(r, false, e);
+	if (rc < 0)
+		return rc;
+	sample_packs(r, &sample, &others);
+	rc = check_packs(r, &sample, e);
+	if (rc == 0 && CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE is_damaged LIMIT 1", ""))
+		rc = check_packs(r, &others, e);
+	buf_free(&sample);
+	buf_free(&others);
+	return rc < 0 ? rc : conclude(r, e);
+}

@@ -1,0 +1,429 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Restores and rollbacks (docs/internals/backups.md). An attempt learns from the replicated state what is left to do:
+ * first the disks are created or locked, then each primary fills its own. */
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define DEFINITION_BYTES_MAX (512u << 10)
+#define COPY_BYTES           (64u << 10)
+#define SERVE_WAIT           (60 * USEC_PER_SEC)
+
+/* ---- the point ---- */
+
+int point_open(struct task *t, struct opened_point *ret)
+{
+	ssize_t n;
+	int rc;
+
+	*ret = (struct opened_point){.show = {.task = t, .request.operation = REPOSITORY_SHOW}};
+	memcpy(ret->show.request.point, t->spec.point, sizeof t->spec.point);
+	rc = operation_run(&ret->show);
+	repository_note_damage(t, &ret->show);
+	if (rc < 0)
+		return rc;
+	n = pread(operation_file(&ret->show, FILE_DEFINITION), buf_reserve(&ret->encoded, DEFINITION_BYTES_MAX),
+		  DEFINITION_BYTES_MAX, 0);
+	if (n <= 0 || unpack_open(&ret->definition, ret->encoded.data, (size_t)n) < 0)
+		return err_set(&t->error, -EINVAL, "the point has no valid VM definition");
+	return 0;
+}
+
+void point_close(struct opened_point *point)
+{
+	operation_close(&point->show);
+	unpack_free(&point->definition);
+	buf_free(&point->encoded);
+}
+
+/* What the cluster knows of the job. */
+struct situation {
+	bool has_begun, can_encrypt;
+	size_t nodes;
+};
+
+static int situation_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	struct store_restoring rows[VM_DISKS_MAX];
+	struct store_node nodes[NODES_MAX];
+	struct situation *ret = arg;
+
+	*ret = (struct situation){.has_begun = store_restoring(store, t->job.id, rows) > 0};
+	ret->nodes = store_hosts(store, nodes, NODES_MAX);
+	ret->can_encrypt = store_encryption_is_active(store);
+	return 0;
+}
+
+/* A refusal is final, except for a superseded attempt, whose report is ignored anyway. */
+static int as_permanent(int rc)
+{
+	return rc < 0 && rc != -ECANCELED ? -EINVAL : rc;
+}
+
+/* ---- creating the VM ---- */
+
+static int adopt_cb(struct task *t, void *arg)
+{
+	images_adopt(t->backups->config.images, arg);
+	return 0;
+}
+
+static int copy_file(struct task *t, int fd, const char *digest)
+{
+	struct image_writer *writer = NULL;
+	int rc = image_writer_open(images_folder(t->backups->config.images), &writer, &t->error);
+	uint8_t chunk[COPY_BYTES];
+	ssize_t n;
+
+	while (rc == 0 && (n = pread(fd, chunk, sizeof chunk, (off_t)image_writer_bytes(writer))) > 0)
+		rc = image_writer_add(writer, chunk, (size_t)n, &t->error);
+	if (rc == 0)
+		rc = image_writer_finish(writer, digest, &t->error);
+	if (rc == 0)
+		rc = image_writer_keep(writer, &t->error);
+	(void)image_writer_free(writer);
+	return rc;
+}
+
+static int import_file(struct task *t, const struct opened_point *point, const char *name, const char *key,
+		       const char *present, struct buf *ret)
+{
+	const struct msgpack_object *vm = unpack_key(point->definition.root, "vm");
+	struct command_image_held held = {.node = t->backups->config.self, .held = true};
+	int rc;
+
+	if (!unpack_str(unpack_key(vm, key), held.digest, sizeof held.digest) || strcmp(held.digest, present) == 0)
+		return 0;
+	if (!image_is_digest(held.digest) || operation_file(&point->show, name) < 0)
+		return err_set(&t->error, -EINVAL, "the point lacks the VM's %s", name);
+	rc = copy_file(t, operation_file(&point->show, name), held.digest);
+	if (rc < 0)
+		return err_wrap(&t->error, -EINVAL, "store the VM's %s", name);
+	message_encode(&command_image_held_type, &held, ret);
+	return task_call(t, adopt_cb, held.digest);
+}
+
+int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
+		       struct buf *ret)
+{
+	int rc = import_file(t, point, FILE_KERNEL, "kernel_digest", kernel, ret);
+
+	return rc < 0 ? rc : import_file(t, point, FILE_INITRD, "initrd_digest", initrd, ret);
+}
+
+static int submit_definition(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
+			     const struct buf *files)
+{
+	struct command_restore_begin begin = {.attempt = t->job.attempt};
+	struct buf params = {0}, images = {0}, encoded = {0};
+	struct pack p = {.out = &params};
+	int rc;
+
+	memcpy(begin.job, t->job.id, sizeof begin.job);
+	task_pack_commands(files, &p);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	rc = definition_restore(point->definition.root, changes, &p, &begin, &images, &t->error);
+	pack_end(&p);
+	message_encode(&command_restore_begin_type, &begin, &encoded);
+	pack_key(&p, "begin");
+	pack_bin(&p, encoded.data, encoded.len);
+	if (rc == 0)
+		rc = as_permanent(task_change(t, "backup.define", &p));
+	buf_free(&params);
+	buf_free(&images);
+	buf_free(&encoded);
+	return rc;
+}
+
+static int create_vm(struct task *t, const struct definition_changes *changes, bool can_encrypt)
+{
+	struct buf files = {0};
+	struct opened_point point;
+	int rc = point_open(t, &point);
+
+	if (rc == 0 && changes->encryption != BACKUP_DECRYPT)
+		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
+					     "restore to plain volumes with --decrypt", &t->error);
+	if (rc == 0)
+		rc = point_import_files(t, &point, "", "", &files);
+	if (rc == 0)
+		rc = submit_definition(t, &point, changes, &files);
+	point_close(&point);
+	buf_free(&files);
+	return rc;
+}
+
+/* ---- filling ---- */
+
+/* The unfilled disks of which this node is the primary. */
+struct fill {
+	usec_t deadline;
+	size_t n;
+	struct repository_disk disks[VM_DISKS_MAX];
+	struct command_restore_filled filled[VM_DISKS_MAX];
+	bool has_others;
+	bool may_have_written;
+};
+
+static void add_disk(const struct task *t, const struct store_restoring *row, const struct store_volume *v,
+		     struct fill *fill)
+{
+	struct repository_disk *disk = &fill->disks[fill->n];
+	struct command_restore_filled *filled = &fill->filled[fill->n++];
+
+	*disk = (struct repository_disk){.holds = row->is_new ? REPOSITORY_HOLDS_ZEROES : REPOSITORY_HOLDS_ANYTHING};
+	operation_disk_name(row->disk, disk->name);
+	text_fit(disk->export, sizeof disk->export, v->name);
+	*filled = (struct command_restore_filled){.attempt = t->job.attempt, .primary_since = v->primary_since};
+	memcpy(filled->job, t->job.id, sizeof filled->job);
+	memcpy(filled->volume, v->id, sizeof filled->volume);
+}
+
+static int fill_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct store_restoring rows[VM_DISKS_MAX];
+	size_t n = store_restoring(config->store, t->job.id, rows);
+	struct fill *fill = arg;
+	bool is_served = true;
+
+	*fill = (struct fill){.deadline = fill->deadline};
+	for (size_t i = 0; i < n; i++) {
+		struct store_volume v;
+
+		if (!store_volume_by_id(config->store, rows[i].volume, &v) || strcmp(v.vm, rows[i].vm) != 0)
+			return err_set(&t->error, -EINVAL, "the VM was deleted, or a disk was detached");
+		if (v.filling && v.primary == config->self) {
+			is_served &= volumes_serve_one(config->volumes, &v);
+			add_disk(t, &rows[i], &v, fill);
+		} else {
+			fill->has_others |= v.filling;
+		}
+	}
+	if (n == 0 || t->control.cancel)
+		return task_cancelled(t);
+	if (is_served)
+		return 0;
+	return clock_boottime() < fill->deadline ? CALL_AGAIN
+						 : err_set(&t->error, -EAGAIN, "the VM's volumes are not available");
+}
+
+static int find_disks(struct task *t, struct fill *ret)
+{
+	*ret = (struct fill){.deadline = clock_boottime() + SERVE_WAIT};
+	return task_call(t, fill_cb, ret);
+}
+
+int restore_send_disk(struct operation *op, const struct repository_disk *disk)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), rc;
+	char path[PATH_BYTES_MAX];
+
+	volumes_socket(op->task->backups->config.dir, path);
+	text_fit(address.sun_path, sizeof address.sun_path, path);
+	if (fd < 0 || connect(fd, (const struct sockaddr *)&address, sizeof address) < 0)
+		rc = err_set(&op->task->error, -EAGAIN, "connect to the volume engine: %s", strerror(errno));
+	else
+		rc = operation_send(op, &repository_disk_type, disk, fd);
+	if (fd >= 0)
+		(void)close(fd);
+	return rc;
+}
+
+/* The engine finds a volume by its name, so the disks are looked up again once the target is ready. */
+static int write_disks(struct task *t, struct fill *fill)
+{
+	struct operation op = {.task = t, .request.operation = REPOSITORY_RESTORE, .shows_progress = true};
+	int rc;
+
+	memcpy(op.request.point, t->spec.point, sizeof op.request.point);
+	rc = operation_open(&op);
+	if (rc == 0)
+		rc = operation_await_ready(&op);
+	if (rc == 0)
+		rc = find_disks(t, fill);
+	for (size_t i = 0; rc == 0 && i < fill->n; i++)
+		rc = restore_send_disk(&op, &fill->disks[i]);
+	fill->may_have_written = rc == 0;
+	if (rc == 0)
+		rc = operation_send(&op, &repository_start_type, &(struct repository_point){0}, -1);
+	if (rc == 0)
+		rc = operation_finish(&op);
+	operation_close(&op);
+	fill->may_have_written &= !op.result.is_untouched;
+	repository_note_damage(t, &op);
+	return rc;
+}
+
+static void add_filled(const struct fill *fill, struct buf *ret)
+{
+	for (size_t i = 0; i < fill->n; i++)
+		message_encode(&command_restore_filled_type, &fill->filled[i], ret);
+}
+
+static int fill_disks(struct task *t, struct fill *fill)
+{
+	int rc = find_disks(t, fill);
+
+	if (rc == 0 && fill->n > 0)
+		rc = write_disks(t, fill);
+	if (rc < 0)
+		return rc;
+	add_filled(fill, &t->effect);
+	return fill->has_others ? -EREMOTE : 0;
+}
+
+int restore_vm(struct task *t, const struct definition_changes *changes)
+{
+	struct definition_changes all = *changes;
+	struct situation situation;
+	int rc = task_call(t, situation_cb, &situation);
+
+	if (rc == 0 && !situation.has_begun) {
+		all.nodes = situation.nodes;
+		all.encryption = t->spec.encryption;
+		rc = create_vm(t, &all, situation.can_encrypt);
+	}
+	return rc < 0 ? rc : fill_disks(t, &(struct fill){0});
+}
+
+/* A copy keeps the TPM, because its disks may be encrypted with it. */
+static int warn_of_tpm_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	size_t used = strlen(t->warning);
+	struct buf spec = {0};
+	struct unpack u = {0};
+	bool has_tpm = false;
+
+	if (store_spec(t->backups->config.store, "vm", t->spec.name, &spec) &&
+	    unpack_open(&u, spec.data, spec.len) == 0)
+		(void)unpack_bool(unpack_key(u.root, "tpm"), &has_tpm);
+	if (has_tpm)
+		(void)snprintf(t->warning + used, sizeof t->warning - used,
+			       "%sthe copy has the same TPM keys as its original (kedge vm clone --help)",
+			       used ? "; " : "");
+	unpack_free(&u);
+	buf_free(&spec);
+	return 0;
+}
+
+int restore_run(struct task *t)
+{
+	int rc = restore_vm(t, &(struct definition_changes){.name = t->spec.name, .network = t->spec.network});
+
+	return rc == 0 && t->spec.name[0] ? task_call(t, warn_of_tpm_cb, NULL) : rc;
+}
+
+/* ---- rollback ---- */
+
+struct comparison {
+	const struct msgpack_object *disks; /* of the point */
+	struct command_restore_begin begin;
+	bool is_incomplete;
+};
+
+/* The volume is the one that the point was taken of, or the one that a restore has created for it. */
+static bool disk_fits(const char *vm, const struct store_volume *v, const struct msgpack_object *disk)
+{
+	char name[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX] = "", restored[2 * NAME_BYTES_MAX];
+	uint64_t size;
+
+	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	(void)unpack_str(unpack_key(disk, "volume"), volume, sizeof volume);
+	(void)snprintf(restored, sizeof restored, "%.63s.%s", vm, name);
+	return (strcmp(v->name, volume) == 0 || strcmp(v->name, restored) == 0) &&
+	       unpack_u64(unpack_key(disk, "size"), &size) && size <= v->size;
+}
+
+static int compare_cb(struct task *t, void *arg)
+{
+	const struct node *node = t->backups->config.node;
+	const struct store_vm *vm = node_find_vm(node, t->spec.source.vm);
+	const struct store_volume *disks;
+	struct comparison *c = arg;
+	bool fits;
+	size_t n;
+
+	if (!vm || strcmp(vm->spec.uuid, t->spec.source.key.uuid) != 0)
+		return err_set(&t->error, -EINVAL, "the VM was deleted");
+	if (vm->owner || vm->spec.run)
+		return err_set(&t->error, -EINVAL, "the VM was started; stop it and repeat the command");
+	disks = node_disks(node, vm, &n);
+	fits = n == unpack_count(c->disks) && n <= VM_DISKS_MAX;
+	for (size_t i = 0; fits && i < n; i++) {
+		fits = disk_fits(vm->spec.name, &disks[i], unpack_at(c->disks, i));
+		if (fits && encrypted_disk(unpack_at(c->disks, i)) && !disks[i].encrypted)
+			return err_set(&t->error, -EINVAL,
+				       "volume '%s' is not encrypted, but was in the point; use kedge restore --as",
+				       disks[i].name);
+		c->is_incomplete |= store_volume_is_restoring(&disks[i]);
+		memcpy(c->begin.volumes + strlen(c->begin.volumes), disks[i].id, VOLUME_NAME_ID);
+	}
+	c->begin.gen = vm->gen;
+	return fits ? 0 : err_set(&t->error, -EINVAL, "the VM has other disks than the point; use kedge restore --as");
+}
+
+/* The point may come from another cluster; the snapshot goes to this one's repository. A retry finds
+ * it by its name, unless the VM has run in between. */
+static int take_safety_snapshot(struct task *t, uint64_t gen)
+{
+	struct backup_source source = t->spec.source;
+	char name[NAME_BYTES_MAX];
+	int rc;
+
+	(void)snprintf(name, sizeof name, SAFETY_PREFIX "%.20s-%llu", t->job.id, (unsigned long long)gen);
+	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, t->backups->config.cluster);
+	rc = take_point(t, name);
+	memcpy(t->spec.source.cluster, source.cluster, sizeof source.cluster);
+	return rc;
+}
+
+/* @ret_were_intact: no earlier rollback has left the disks incomplete. */
+static int lock_disks(struct task *t, bool *ret_were_intact)
+{
+	struct comparison c = {.begin.attempt = t->job.attempt};
+	struct opened_point point;
+	int rc = point_open(t, &point);
+
+	c.disks = unpack_key(unpack_key(point.definition.root, "vm"), "disks");
+	if (rc == 0)
+		rc = task_call(t, compare_cb, &c);
+	point_close(&point);
+	if (rc == 0 && !c.is_incomplete)
+		rc = take_safety_snapshot(t, c.begin.gen);
+	if (rc < 0)
+		return rc;
+	*ret_were_intact = !c.is_incomplete;
+	memcpy(c.begin.job, t->job.id, sizeof c.begin.job);
+	memcpy(c.begin.vm, t->spec.source.vm, sizeof c.begin.vm);
+	return as_permanent(task_commit_one(t, &command_restore_begin_type, &c.begin));
+}
+
+/* Only the attempt that has locked the disks can know that nothing was written. It unlocks them as it fails. */
+int restore_roll_back(struct task *t)
+{
+	struct situation situation;
+	bool were_intact = false;
+	struct fill fill;
+	int rc = task_call(t, situation_cb, &situation);
+
+	if (rc == 0 && !situation.has_begun)
+		rc = lock_disks(t, &were_intact);
+	if (rc < 0)
+		return rc;
+	rc = fill_disks(t, &fill);
+	if (rc != -EINVAL)
+		return rc;
+	if (!were_intact || fill.may_have_written || fill.has_others)
+		return err_wrap(&t->error, rc, "the VM cannot start until a rollback succeeds");
+	add_filled(&fill, &t->effect);
+	return err_wrap(&t->error, rc, "the disks are unchanged");
+}

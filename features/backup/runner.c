@@ -1,0 +1,418 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reconciles this node's tasks with the replicated state: starts scheduled backups, assigns backup jobs to the node,
+ * and cancels what has been superseded. As the leader it also starts drills and removes abandoned restores. */
+#include "features/backup/builtin/builtin.h"
+#include "features/backup/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define STEP_EVERY           (200 * USEC_PER_MS)
+#define PROGRESS_EVERY       (500 * USEC_PER_MS)
+#define QUERY_TIME_MAX       (120 * USEC_PER_SEC)
+#define QUERIES_MAX          16
+#define VIEWER_QUERIES_MAX   12 /* a restore needs a listing too */
+#define SCHEDULED_PER_TARGET 3  /* limits are per target, so that one that hangs does not delay the others */
+#define JOBS_PER_TARGET      4
+
+/* ---- tasks ---- */
+
+static bool is_same_key(const struct repository_key *a, const struct repository_key *b)
+{
+	return strcmp(a->target, b->target) == 0 && strcmp(a->uuid, b->uuid) == 0;
+}
+
+/* The source of a query changes in its thread, so the loop must not read it. Exports never end by
+ * themselves, and do not count. */
+static size_t count_tasks(const struct backups *b, void (*run)(struct task *t), const char *target)
+{
+	size_t n = 0;
+
+	for (const struct task *t = b->tasks; t; t = t->next)
+		n += t->run == run && strcmp(t->job.kind, BACKUP_JOB_EXPORT) != 0 &&
+		     (!target || strcmp(t->spec.source.key.target, target) == 0);
+	return n;
+}
+
+static bool has_writer(const struct backups *b, const struct repository_key *key)
+{
+	for (const struct task *t = b->tasks; t; t = t->next)
+		if (t->is_writer && is_same_key(&t->spec.source.key, key))
+			return true;
+	return false;
+}
+
+/* This includes a cancelled job whose process may still be writing to the VM's disks. */
+static bool has_task_like(const struct backups *b, const struct store_job *job)
+{
+	for (const struct task *t = b->tasks; t; t = t->next)
+		if (strcmp(t->job.kind, job->kind) == 0 && strcmp(t->job.object, job->object) == 0)
+			return true;
+	return false;
+}
+
+static void answer(struct backups *b, struct task *t)
+{
+	b->config.answer(t->request, t->answer.len ? 0 : t->error.code, t->error.text, &t->answer);
+	t->request = NULL;
+}
+
+static void reap(struct backups *b)
+{
+	for (struct task **at = &b->tasks, *t; (t = *at);) {
+		if (!t->thread.has_ended) {
+			at = &t->next;
+			continue;
+		}
+		if (t->request)
+			answer(b, t);
+		*at = t->next;
+		task_free(t);
+	}
+}
+
+static void ignore_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	(void)ctx;
+	(void)response;
+	(void)n;
+}
+
+static void send_progress(const struct backups *b, struct task *t)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	pack_kv_str(&p, "name", t->job.id);
+	pack_kv_u64(&p, "attempt", t->job.attempt);
+	pack_kv_u64(&p, "done", t->control.done);
+	pack_kv_u64(&p, "total", t->control.total);
+	pack_end(&p);
+	b->config.submit(b->config.ctx, "job.progress", &params, ignore_cb, NULL);
+	buf_free(&params);
+}
+
+static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
+{
+	struct store_job job;
+
+	if (sites_manage(t) || t->builtin.is_background)
+		return true;
+	if (t->deadline)
+		return now < t->deadline;
+	if (!t->job.id[0])
+		return backup_plan_duty(&b->plan, &t->spec.source.key) != NULL;
+	return store_job(b->config.store, t->job.id, &job) && job.state == JOB_RUNNING && job.attempt == t->job.attempt;
+}
+
+static void watch(const struct backups *b, struct task *t, usec_t now)
+{
+	if (!is_wanted(b, t, now)) {
+		t->control.cancel = true;
+	} else if (t->job.id[0] && t->control.total && now >= t->next_progress) {
+		t->next_progress = now + PROGRESS_EVERY;
+		send_progress(b, t);
+	}
+}
+
+/* ---- proposals: one at a time; whatever the outcome, a later step decides again ---- */
+
+static void proposed_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	(void)response;
+	(void)n;
+	((struct backups *)ctx)->is_proposing = false;
+}
+
+/* Frees @commands. */
+static void propose(struct backups *b, struct buf *commands)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	task_pack_commands(commands, &p);
+	task_pack_session(&p);
+	pack_end(&p);
+	b->is_proposing = true;
+	b->config.submit(b->config.ctx, "backup.report", &params, proposed_cb, b);
+	buf_free(&params);
+	buf_free(commands);
+}
+
+/* ---- jobs ---- */
+
+/* 0: any node can run it, and the leader does. */
+static node_id_t node_of(const struct backups *b, const struct store_job *job, const struct backup_job *spec)
+{
+	const struct store_vm *vm = node_find_vm(b->config.node, spec->source.vm);
+	struct store_restoring rows[VM_DISKS_MAX];
+	size_t n = store_restoring(b->config.store, job->id, rows);
+	struct store_volume v;
+
+	for (size_t i = 0; i < n; i++)
+		if (store_volume_by_id(b->config.store, rows[i].volume, &v) && v.filling && !v.deleting)
+			return v.primary;
+	if (n == 0 && backup_job_writes(job->kind) && vm && strcmp(vm->spec.uuid, spec->source.key.uuid) == 0)
+		return marks_node(b->config.node, vm);
+	return spec->node;
+}
+
+static void assign(struct backups *b, const struct store_job *job, const struct backup_job *spec)
+{
+	struct command_job_update update = {.action = JOB_ASSIGN, .attempt = job->attempt, .node = b->config.self};
+	node_id_t node = node_of(b, job, spec);
+	struct buf commands = {0};
+
+	if ((node ? node != b->config.self : !node_leads(b->config.node)) ||
+	    (job->error[0] && !job_is_due(job, clock_cluster())) ||
+	    count_tasks(b, backup_job_run, spec->source.key.target) >= JOBS_PER_TARGET)
+		return;
+	memcpy(update.id, job->id, sizeof update.id);
+	message_encode(&command_job_update_type, &update, &commands);
+	propose(b, &commands);
+}
+
+static void start_job(struct backups *b, const struct store_job *job, const struct backup_job *spec)
+{
+	bool is_writer = backup_job_writes(job->kind);
+	struct task *t;
+
+	if (is_writer && has_writer(b, &spec->source.key))
+		return;
+	t = xcalloc(1, sizeof *t);
+	t->run = backup_job_run;
+	t->job = *job;
+	t->spec = *spec;
+	t->rules = backup_plan_rules(&b->plan, backup_plan_duty(&b->plan, &spec->source.key));
+	t->is_writer = is_writer;
+	log_info("job %s: starting %s of %s, attempt %u", job->id, job->kind, job->object, job->attempt);
+	task_start(b, t);
+}
+
+/* Returns whether a drill is active in the cluster. */
+static bool run_jobs(struct backups *b)
+{
+	size_t n;
+	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
+	bool has_drill = false;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_job *job = &jobs[i];
+		struct backup_job spec;
+
+		if (job->state > JOB_RUNNING || !store_job_is_backup(job->kind))
+			continue;
+		has_drill |= strcmp(job->kind, BACKUP_JOB_DRILL) == 0;
+		if (has_task_like(b, job) || (job->state == JOB_RUNNING && job->node != b->config.self))
+			continue;
+		if (!backup_job_load(b->config.store, job->id, &spec))
+			spec = (struct backup_job){0};
+		if (job->state == JOB_RUNNING)
+			start_job(b, job, &spec);
+		else if (!b->is_proposing)
+			assign(b, job, &spec);
+	}
+	return has_drill;
+}
+
+/* ---- policies ---- */
+
+static bool can_mark(const struct backups *b, const char *name)
+{
+	const struct store_vm *vm = node_find_vm(b->config.node, name);
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(b->config.node, vm, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (disks[i].filling)
+			return false;
+	return n > 0 && marks_node(b->config.node, vm) == b->config.self;
+}
+
+/* The one that has waited longest. */
+static const struct backup_duty *choose_duty(const struct backups *b)
+{
+	const struct backup_plan *plan = &b->plan;
+	const struct backup_duty *best = NULL;
+	usec_t wall = clock_cluster();
+
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		const struct backup_duty *duty = &plan->duties[i];
+
+		if (!backup_is_due(plan, duty, wall) || !can_mark(b, duty->vm) || has_writer(b, &duty->key) ||
+		    count_tasks(b, take_scheduled, duty->key.target) >= SCHEDULED_PER_TARGET)
+			continue;
+		if (!best ||
+		    backup_plan_row(plan, &duty->key)->attempted < backup_plan_row(plan, &best->key)->attempted)
+			best = duty;
+	}
+	return best;
+}
+
+/* One at a time for each target. It is no writer, so backups continue meanwhile. */
+static const struct backup_duty *choose_sample(const struct backups *b)
+{
+	const struct backup_plan *plan = &b->plan;
+	const struct backup_duty *best = NULL;
+	usec_t wall = clock_cluster();
+
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		const struct backup_duty *duty = &plan->duties[i];
+
+		if (!backup_sample_is_due(plan, duty, wall) || !can_mark(b, duty->vm) ||
+		    count_tasks(b, repository_sample, duty->key.target) > 0)
+			continue;
+		if (!best || backup_plan_row(plan, &duty->key)->sample_started <
+				     backup_plan_row(plan, &best->key)->sample_started)
+			best = duty;
+	}
+	return best;
+}
+
+static void start_duty(struct backups *b, const struct backup_duty *duty, void (*run)(struct task *t))
+{
+	struct task *t;
+
+	if (!duty)
+		return;
+	t = xcalloc(1, sizeof *t);
+	t->run = run;
+	t->spec.source.key = duty->key;
+	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, b->config.cluster);
+	memcpy(t->spec.source.vm, duty->vm, sizeof t->spec.source.vm);
+	t->rules = backup_plan_rules(&b->plan, duty);
+	t->is_writer = run == take_scheduled;
+	task_start(b, t);
+}
+
+/* Drills run one at a time, because each takes the space and memory of a VM. */
+static void begin_drill(struct backups *b, struct buf *ret)
+{
+	const struct backup_plan *plan = &b->plan;
+	const struct store_repository *best = NULL;
+	char id[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		const struct store_repository *row = backup_plan_row(plan, &plan->duties[i].key);
+
+		if (backup_drill_is_due(plan, &plan->duties[i], clock_cluster()) &&
+		    (!best || row->drill.started < best->drill.started))
+			best = row;
+	}
+	if (!best)
+		return;
+	(void)snprintf(id, sizeof id, "%010llx", (unsigned long long)(random_u64() >> 24));
+	backups_begin_drill(b, id, best, "", ret);
+}
+
+static void lead(struct backups *b, bool has_drill)
+{
+	struct command_restore_end end = {0};
+	struct buf commands = {0};
+
+	if (store_abandoned_restore(b->config.store, end.job))
+		message_encode(&command_restore_end_type, &end, &commands);
+	else if (!has_drill)
+		begin_drill(b, &commands);
+	if (commands.len == 0)
+		sites_tidy(b, &commands);
+	if (commands.len > 0)
+		propose(b, &commands);
+}
+
+/* ---- as a whole ---- */
+
+void backups_step(struct backups *b)
+{
+	const struct backups_config *config = &b->config;
+	usec_t now = clock_boottime();
+	bool has_drill;
+
+	if (b->tasks) {
+		tasks_serve(b);
+		reap(b);
+	}
+	if (now < b->next_step || store_level(config->store) < FEATURE_BACKUP)
+		return;
+	b->next_step = now + STEP_EVERY;
+	backup_plan_refresh(&b->plan, config->store, config->node);
+	for (struct task *t = b->tasks; t; t = t->next)
+		watch(b, t, now);
+	/* A restarted node catches up first, so that it does not repeat an attempt that is over. */
+	if (!node_lease_valid(config->node) || !node_knows(config->node))
+		return;
+	has_drill = run_jobs(b);
+	sites_step(b);
+	start_duty(b, choose_duty(b), take_scheduled);
+	start_duty(b, choose_sample(b), repository_sample);
+	caches_step(b, now);
+	builtin_step(b, now);
+	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
+		b->next_lead = now + USEC_PER_SEC;
+		lead(b, has_drill);
+	}
+}
+
+void backups_query(struct backups *b, struct request *r, const struct backup_query *query)
+{
+	struct task *t;
+
+	if (b->is_closing ||
+	    count_tasks(b, points_run, NULL) >= (query->is_viewer ? VIEWER_QUERIES_MAX : QUERIES_MAX)) {
+		b->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent listings of backups: try again", NULL);
+		return;
+	}
+	t = xcalloc(1, sizeof *t);
+	t->run = points_run;
+	t->request = r;
+	t->query = *query;
+	t->deadline = clock_boottime() + QUERY_TIME_MAX;
+	task_start(b, t);
+}
+
+const struct backup_plan *backups_plan(const struct backups *b)
+{
+	return &b->plan;
+}
+
+struct backups *backups_open(const struct backups_config *config)
+{
+	struct backups *b = xcalloc(1, sizeof *b);
+
+	b->config = *config;
+	b->plan.changes = UINT64_MAX;
+	CHECK(pthread_mutex_init(&b->mutex, NULL) == 0 && pthread_cond_init(&b->called, NULL) == 0);
+	return b;
+}
+
+void backups_close(struct backups *b)
+{
+	CHECK(pthread_mutex_lock(&b->mutex) == 0);
+	b->is_closing = true;
+	for (struct task *t = b->tasks; t; t = t->next) {
+		t->control.cancel = true;
+		if (t->request)
+			b->config.answer(t->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
+		t->request = NULL;
+	}
+	CHECK(pthread_cond_broadcast(&b->called) == 0);
+	CHECK(pthread_mutex_unlock(&b->mutex) == 0);
+}
+
+struct backups *backups_free(struct backups *b)
+{
+	if (!b)
+		return NULL;
+	for (struct task *t; (t = b->tasks);) {
+		b->tasks = t->next;
+		task_free(t);
+	}
+	sites_free(b);
+	builtin_free(b);
+	backup_plan_free(&b->plan);
+	CHECK(pthread_mutex_destroy(&b->mutex) == 0 && pthread_cond_destroy(&b->called) == 0);
+	free(b);
+	return NULL;
+}

@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Adapts the other site's definition of a VM to this site: its networks, and the volumes that it already has. */
+#include "features/backup/site/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The VM as this site has it. */
+struct local {
+	size_t nodes, n_disks;
+	bool can_encrypt;
+	struct store_volume disks[VM_DISKS_MAX];
+	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
+};
+
+static int local_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct store_vm *vm = node_find_vm(config->node, t->job.object);
+	struct store_node nodes[NODES_MAX];
+	const struct store_volume *disks;
+	struct local *ret = arg;
+
+	ret->nodes = store_hosts(config->store, nodes, NODES_MAX);
+	ret->can_encrypt = store_encryption_is_active(config->store);
+	if (!vm)
+		return 0;
+	disks = node_disks(config->node, vm, &ret->n_disks);
+	for (size_t i = 0; i < ret->n_disks; i++)
+		ret->disks[i] = disks[i];
+	memcpy(ret->kernel, vm->kernel_digest, sizeof ret->kernel);
+	memcpy(ret->initrd, vm->initrd_digest, sizeof ret->initrd);
+	return 0;
+}
+
+/* ---- NICs ---- */
+
+static struct network_mapping mapping_of(const struct recovery_plan_spec *plan, const struct msgpack_object *nic)
+{
+	struct network_mapping m = {.keep_addresses = true};
+
+	(void)unpack_str(unpack_key(nic, "network"), m.from, sizeof m.from);
+	for (size_t i = 0; i < plan->n_networks; i++)
+		if (strcmp(plan->networks[i].from, m.from) == 0)
+			m = plan->networks[i];
+	if (!m.to[0])
+		memcpy(m.to, m.from, sizeof m.to);
+	return m;
+}
+
+/* Returns whether every NIC was kept. */
+static bool pack_nics(const struct recovery_plan_spec *plan, const struct msgpack_object *nics, bool is_test,
+		      struct pack *p)
+{
+	bool has_all = true;
+
+	pack_key(p, "networks");
+	pack_array(p);
+	for (size_t i = 0; i < unpack_count(nics); i++) {
+		struct network_mapping m = mapping_of(plan, unpack_at(nics, i));
+
+		if (is_test && !m.test[0]) {
+			has_all = false;
+			continue;
+		}
+		pack_map(p);
+		definition_copy(unpack_at(nics, i), m.keep_addresses ? " network " : " network address prefix gateway ",
+				p);
+		pack_kv_str(p, "network", is_test ? m.test : m.to);
+		pack_end(p);
+	}
+	pack_end(p);
+	return has_all;
+}
+
+/* ---- disks ---- */
+
+/* The disk's name if the VM owns the volume, else NULL. */
+static const char *own_name(const struct store_volume *v)
+{
+	size_t n = strlen(v->vm);
+
+	return strncmp(v->name, v->vm, n) == 0 && v->name[n] == '.' ? v->name + n + 1 : NULL;
+}
+
+/* A point names an attached volume only by its position. */
+static const struct store_volume *find_disk(const struct local *local, const struct msgpack_object *disk,
+					    size_t position)
+{
+	char name[NAME_BYTES_MAX] = "", attached[NAME_BYTES_MAX];
+
+	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	(void)snprintf(attached, sizeof attached, "attached-%zu", position);
+	for (size_t i = 0; i < local->n_disks; i++)
+		if (own_name(&local->disks[i]) && strcmp(own_name(&local->disks[i]), name) == 0)
+			return &local->disks[i];
+	if (strcmp(name, attached) == 0 && position < local->n_disks && !own_name(&local->disks[position]))
+		return &local->disks[position];
+	return NULL;
+}
+
+static int check_encryption(struct pass *pass, const struct local *local)
+{
+	const struct msgpack_object *definition = pass->point.definition.root;
+	const struct msgpack_object *disks = unpack_key(unpack_key(definition, "vm"), "disks");
+	struct err *e = &pass->task->error;
+
+	if (pass->plan.allow_unencrypted)
+		return 0;
+	if (encrypted_check_cluster(definition, local->can_encrypt, "set allow-unencrypted in the recovery plan", e) <
+	    0)
+		return -EINVAL;
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		const struct store_volume *v = find_disk(local, unpack_at(disks, i), i);
+
+		if (v && !v->encrypted && encrypted_disk(unpack_at(disks, i)))
+			return err_set(
+				e, -EINVAL,
+				"volume '%s' is encrypted only at the other site; delete this VM and its volumes, "
+				"or set allow-unencrypted in the recovery plan",
+				v->name);
+	}
+	return 0;
+}
+
+/* Such a disk follows its source, although by default it would follow the VM's other disks. */
+static bool is_new_plain_disk(const struct local *local, const struct store_volume *v,
+			      const struct msgpack_object *disk)
+{
+	return !v && local->can_encrypt && !encrypted_disk(disk);
+}
+
+/* An existing volume keeps its replicas and its encryption, and never shrinks. */
+static void pack_disks(const struct local *local, const struct msgpack_object *disks, struct pack *p)
+{
+	pack_key(p, "disks");
+	pack_array(p);
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		const struct msgpack_object *disk = unpack_at(disks, i);
+		const struct store_volume *v = find_disk(local, disk, i);
+		uint64_t size = 0;
+
+		pack_map(p);
+		definition_copy(disk, v ? " replicas size encrypted " : "", p);
+		if (is_new_plain_disk(local, v, disk))
+			pack_kv_bool(p, "encrypted", false);
+		if (v && unpack_u64(unpack_key(disk, "size"), &size) && size > v->size && size > v->grow_to)
+			pack_kv_u64(p, "size", size);
+		else if (v)
+			pack_kv_u64(p, "size", v->grow_to ? v->grow_to : v->size);
+		note_reset_missing(&disk_kind, disk, p);
+		if (!v && !unpack_key(disk, "replicas")) /* this site has fewer nodes */
+			pack_kv_u64(p, "replicas", local->nodes);
+		if (v && !own_name(v))
+			pack_kv_str(p, "volume", v->name);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+/* ---- the request ---- */
+
+static bool is_mac(const char *text)
+{
+	return strlen(text) == strlen("52:54:00:00:00:00") && text[strspn(text, "0123456789abcdef:")] == '\0';
+}
+
+/* Another cluster must not make this one read its nodes' files. */
+static bool is_node_file(const struct msgpack_object *vm, const char *key, const char *digest_key)
+{
+	char empty[1];
+
+	return unpack_is_str(unpack_key(vm, key)) && !unpack_str(unpack_key(vm, key), empty, sizeof empty) &&
+	       !unpack_is_str(unpack_key(vm, digest_key));
+}
+
+/* A guest without its NICs would fail its health check. */
+static int pack_document(struct pass *pass, const struct local *local, bool is_test, struct command_restore_begin *ret,
+			 struct buf *ret_images, struct pack *p)
+{
+	const struct definition_changes changes = {.name = "",
+						   .network = "",
+						   .nodes = local->nodes,
+						   .encryption =
+							   local->can_encrypt ? BACKUP_AS_SOURCE : BACKUP_DECRYPT};
+	struct buf restored = {0};
+	struct unpack u = {0};
+	int rc = definition_restore(pass->point.definition.root, &changes, &(struct pack){.out = &restored}, ret,
+				    ret_images, &pass->task->error);
+
+	if (rc == 0 && (unpack_open(&u, restored.data, restored.len) < 0 || strcmp(ret->vm, pass->row.vm) != 0 ||
+			strcmp(ret->uuid, pass->row.uuid) != 0 || !is_mac(ret->mac)))
+		rc = err_set(&pass->task->error, -EINVAL, "the point has no valid VM definition");
+	if (rc == 0 &&
+	    (is_node_file(u.root, "kernel", "kernel_digest") || is_node_file(u.root, "initrd", "initrd_digest")))
+		rc = err_set(&pass->task->error, -EINVAL,
+			     "the VM boots from files on the other site's nodes; apply its definition there again, "
+			     "which uploads them");
+	if (rc == 0) {
+		bool has_nics;
+
+		pack_map(p);
+		has_nics = pack_nics(&pass->plan, unpack_key(u.root, "networks"), is_test, p);
+		pack_disks(local, unpack_key(u.root, "disks"), p);
+		definition_copy(u.root, has_nics ? " networks disks " : " networks disks check ", p);
+		if (!has_nics && unpack_key(u.root, "check"))
+			pack_kv_str(p, "check", NULL);
+		note_reset_missing(&vm_kind, u.root, p);
+		pack_end(p);
+	}
+	unpack_free(&u);
+	buf_free(&restored);
+	return rc;
+}
+
+static int submit(struct pass *pass, const struct local *local, const struct buf *files, struct command_site_put *put,
+		  bool is_test)
+{
+	struct buf params = {0}, images = {0}, encoded = {0};
+	struct command_restore_begin identity = {0};
+	struct pack p = {.out = &params};
+	int rc;
+
+	task_pack_commands(files, &p);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	rc = pack_document(pass, local, is_test, &identity, &images, &p);
+	pack_end(&p);
+	if (!pass->view.exists) {
+		memcpy(put->mac, identity.mac, sizeof put->mac);
+		memcpy(put->machine, identity.machine, sizeof put->machine);
+	}
+	put->images = identity.images;
+	pass_prepare(pass, put);
+	message_encode(&command_site_put_type, put, &encoded);
+	pack_key(&p, "put");
+	pack_bin(&p, encoded.data, encoded.len);
+	if (rc == 0)
+		rc = task_change(pass->task, "site.define", &p);
+	buf_free(&params);
+	buf_free(&images);
+	buf_free(&encoded);
+	return rc;
+}
+
+int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
+{
+	struct local *local = xcalloc(1, sizeof *local);
+	struct buf files = {0};
+	int rc = task_call(p->task, local_cb, local);
+
+	if (rc == 0)
+		rc = check_encryption(p, local);
+	if (rc == 0)
+		rc = point_import_files(p->task, &p->point, local->kernel, local->initrd, &files);
+	if (rc == 0)
+		rc = submit(p, local, &files, put, is_test);
+	if (rc == 0)
+		pass_committed(p);
+	else
+		p->row = p->view.row;
+	buf_free(&files);
+	free(local);
+	return rc;
+}

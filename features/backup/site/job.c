@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The jobs that move a recovery plan between the sites. Each step follows from the rows, so a job can be repeated. */
+#include "features/backup/site/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define POLL_EVERY (50 * USEC_PER_MS)
+
+struct move {
+	struct task *task;
+	enum site_action action;
+	struct recovery_plan_spec plan;
+	uint64_t serial;
+	const char *vm; /* that the following members describe */
+	struct site_view view;
+	bool is_wanted, is_running, leads;
+	usec_t reachable; /* when the node with its disks was last up */
+	char reason[REASON_BYTES_MAX];
+	struct err late; /* about the first VM that did not start */
+};
+
+void site_job_create(const char *id, const char *plan, enum site_action action, bool no_start, struct buf *ret)
+{
+	static const char *const summaries[SITE_ACTIONS] = {[SITE_HAND_OVER] = "handover",
+							    [SITE_FAIL_OVER] = "planned failover",
+							    [SITE_FAIL_OVER_UNPLANNED] = "unplanned failover",
+							    [SITE_FAIL_OVER_WITHOUT_SYNC] =
+								    "unplanned failover without a sync",
+							    [SITE_KEEP_LOCAL] = "keep this site's version",
+							    [SITE_BEGIN_TEST] = "test failover",
+							    [SITE_END_TEST] = "end of a test",
+							    [SITE_SYNC] = "sync"};
+	struct backup_job job = {.site_action = action, .no_start = no_start};
+	struct command_job_create create = {.kind = BACKUP_JOB_SITE};
+	struct buf spec = {0};
+
+	text_fit(job.source.vm, sizeof job.source.vm, plan);
+	text_fit(create.id, sizeof create.id, id);
+	text_fit(create.object, sizeof create.object, plan);
+	text_fit(create.summary, sizeof create.summary, summaries[action]);
+	backup_job_encode(&job, &spec);
+	create.spec = (struct message_bin){spec.data, spec.len};
+	message_encode(&command_job_create_type, &create, ret);
+	buf_free(&spec);
+}
+
+/* ---- looking ---- */
+
+/* A changed plan would leave requests unanswered. */
+static int load_plan(struct task *t, struct move *m)
+{
+	struct site_plans plans = {0};
+	const struct recovery_plan_spec *plan;
+	int rc = 0;
+
+	(void)site_plans_refresh(&plans, t->backups->config.store);
+	plan = site_plan_named(&plans, t->job.object);
+	if (!plan || (m->vm && !recovery_plan_lists(plan, m->vm)))
+		rc = err_set(&t->error, -EINVAL, "the recovery plan was changed or deleted");
+	else if (!m->vm)
+		m->plan = *plan;
+	site_plans_free(&plans);
+	return rc;
+}
+
+static int look_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct move *m = arg;
+	const struct store_vm *vm;
+	struct node_peer_status holder = {.lease = true};
+	char state[16] = "";
+	int rc = load_plan(t, m);
+
+	if (rc < 0 || !m->vm)
+		return rc;
+	site_view_load(config->store, config->node, m->vm, &m->view);
+	vm = node_find_vm(config->node, m->vm);
+	if (vm)
+		node_vm_status(config->node, vm, state, m->reason);
+	m->is_wanted = vm && vm->spec.run;
+	m->is_running = strcmp(state, "running") == 0;
+	m->leads = node_leads(config->node);
+	if (vm && marks_node(config->node, vm))
+		node_peer_status(config->node, marks_node(config->node, vm), &holder);
+	if (holder.lease)
+		m->reachable = clock_boottime();
+	return 0;
+}
+
+static int look(struct move *m)
+{
+	return task_call(m->task, look_cb, m);
+}
+
+static int look_again(struct move *m)
+{
+	int rc = task_sleep(m->task, POLL_EVERY);
+
+	return rc < 0 ? rc : look(m);
+}
+
+/* No pass runs while the node with the VM's disks is down. */
+static int await_pass(struct move *m)
+{
+	int rc = look_again(m);
+
+	if (rc < 0 || !m->leads)
+		return rc < 0 ? rc : -EREMOTE;
+	if (clock_boottime() > m->reachable + m->plan.timeout)
+		return err_set(&m->task->error, -EINVAL,
+			       "the node with the disks of VM '%s' is down; start it, or remove the VM from the plan",
+			       m->vm);
+	return 0;
+}
+
+/* Run @step for each VM until one fails. */
+static int for_each(struct move *m, bool is_reversed, int (*step)(struct move *m))
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < m->plan.n_vms; i++) {
+		m->vm = m->plan.vms[is_reversed ? m->plan.n_vms - 1 - i : i];
+		m->reachable = clock_boottime();
+		rc = look(m);
+		if (rc == 0)
+			rc = step(m);
+	}
+	return rc;
+}
+
+static int check(struct move *m)
+{
+	return site_check_action(&m->view, m->plan.name, m->action, &m->task->error) < 0 ? -EINVAL : 0;
+}
+
+static bool is_standby(const struct move *m)
+{
+	return !m->view.exists || m->view.row.role == SITE_STANDBY;
+}
+
+/* ---- changing ---- */
+
+/* Fills in the new row, and a command to start or stop the VM. Returns 0, 1 to skip the change, or an error. */
+typedef int (*change_fn)(struct move *m, struct command_site_put *put, struct buf *ret);
+
+static int change(struct move *m, change_fn decide)
+{
+	for (;;) {
+		struct command_site_put put = {.row = m->view.row, .expected = m->view.row.version};
+		struct buf commands = {0};
+		int rc = decide(m, &put, &commands);
+
+		put.row.version = site_random();
+		message_encode(&command_site_put_type, &put, &commands);
+		if (rc == 0)
+			rc = task_commit(m->task, &commands);
+		buf_free(&commands);
+		if (rc != PROTO_E_CONFLICT)
+			return rc < 0 ? rc : look(m);
+		rc = look_again(m);
+		if (rc < 0)
+			return rc;
+	}
+}
+
+static void want(const struct move *m, bool run, bool hard, struct buf *ret)
+{
+	struct command_vm_want command = {.run = run, .hard = hard};
+
+	text_fit(command.name, sizeof command.name, m->vm);
+	message_encode(&command_vm_want_type, &command, ret);
+}
+
+static int ask(struct move *m, enum site_request request)
+{
+	struct command_site_ask command = {.request = request, .serial = m->serial};
+
+	text_fit(command.vm, sizeof command.vm, m->vm);
+	return task_commit_one(m->task, &command_site_ask_type, &command);
+}
+
+/* Wait for the pass that was asked for, and fail with its error. */
+static int await_answer(struct move *m)
+{
+	int rc = 0;
+
+	while (rc == 0 && m->view.row.request && m->view.row.serial == m->serial)
+		rc = await_pass(m);
+	if (rc < 0 || m->view.row.serial != m->serial || !m->view.row.error[0])
+		return rc;
+	return err_set(&m->task->error, -EINVAL, "VM '%s': %s", m->vm, m->view.row.error);
+}
+
+/* Ask for the passes of all VMs first, so that they run in parallel. */
+static int ask_all(struct move *m, int (*asks)(struct move *m))
+{
+	int rc;
+
+	m->serial = site_random();
+	rc = for_each(m, false, asks);
+	return rc < 0 ? rc : for_each(m, false, await_answer);
+}
+
+/* ---- starting ---- */
+
+static int decide_record(struct move *m, struct command_site_put *put, struct buf *ret)
+{
+	bool is_test = m->action == SITE_BEGIN_TEST;
+	struct site_record *record = is_test ? &put->row.test : &put->row.failover;
+
+	(void)ret;
+	record->time = clock_cluster();
+	record->duration = record->time > m->task->job.created ? record->time - m->task->job.created : 0;
+	(void)snprintf(put->event, sizeof put->event, "runs %llu ms after the %s was requested",
+		       (unsigned long long)(record->duration / USEC_PER_MS), is_test ? "test" : "failover");
+	return 0;
+}
+
+/* Only the leader knows whether a VM runs. */
+static int await_running(struct move *m)
+{
+	usec_t end = clock_boottime() + m->plan.timeout;
+	int rc = 0;
+
+	while (rc == 0 && m->leads && !m->is_running && clock_boottime() < end)
+		rc = look_again(m);
+	return rc == 0 && !m->leads ? -EREMOTE : rc;
+}
+
+/* A VM that does not start must not keep the others from starting. */
+static int await_start(struct move *m)
+{
+	const struct site_record *record = m->action == SITE_BEGIN_TEST ? &m->view.row.test : &m->view.row.failover;
+	int rc;
+
+	if (!m->is_wanted || record->time >= m->view.row.since)
+		return 0;
+	rc = await_running(m);
+	if (rc == 0 && !m->is_running && !m->late.code)
+		(void)err_set(&m->late, -EINVAL, "VM '%s' has not started: %s (kedge vm show %s)", m->vm,
+			      m->reason[0] ? m->reason : "timed out", m->vm);
+	if (rc < 0 || !m->is_running)
+		return rc;
+	rc = change(m, decide_record);
+	return rc < 0 || m->vm == m->plan.vms[m->plan.n_vms - 1] ? rc : task_sleep(m->task, m->plan.delay);
+}
+
+static int start_all(struct move *m, int (*start)(struct move *m))
+{
+	int rc = for_each(m, false, start);
+
+	if (rc == 0 && m->late.code)
+		m->task->error = m->late;
+	return rc < 0 ? rc : m->late.code;
+}
+
+/* ---- handover (S4) ---- */
+
+static int ask_copy(struct move *m)
+{
+	return m->view.exists && m->view.row.role == SITE_ACTIVE && !m->view.is_stopped ? ask(m, SITE_COPY) : 0;
+}
+
+static int decide_leave(struct move *m, struct command_site_put *put, struct buf *ret)
+{
+	struct site_vm *row = &put->row;
+
+	if (!m->view.exists || row->role != SITE_ACTIVE)
+		return 1;
+	row->role = SITE_LEAVING;
+	row->since = clock_cluster();
+	row->is_own = true;
+	row->is_released = row->has_diverged = false;
+	row->point[0] = row->error[0] = '\0';
+	(void)snprintf(row->snapshot, sizeof row->snapshot, "handover-%llu-%llu", (unsigned long long)row->term,
+		       (unsigned long long)(row->since / USEC_PER_SEC));
+	if (m->is_wanted)
+		want(m, false, false, ret);
+	return 0;
+}
+
+static int leave(struct move *m)
+{
+	int rc = change(m, decide_leave);
+
+	while (rc == 0 && m->view.state == SITE_IS_LEAVING && !m->view.is_stopped)
+		rc = look_again(m);
+	return rc;
+}
+
+static int ask_release(struct move *m)
+{
+	return m->view.state == SITE_IS_LEAVING ? ask(m, SITE_CHECK) : 0;
+}
+
+/* A point of the running VMs proves that the target works, and keeps the final point small. */
+static int hand_over(struct move *m)
+{
+	int rc = ask_all(m, ask_copy);
+
+	if (rc == -EINVAL)
+		return err_wrap(&m->task->error, rc, "no VM was stopped");
+	if (rc == 0)
+		rc = for_each(m, true, leave);
+	if (rc == 0)
+		rc = ask_all(m, ask_release);
+	return rc == -EINVAL ? err_wrap(&m->task->error, rc, "the VMs stay stopped; repeat the handover") : rc;
+}
+
+/* ---- tests (S7) ---- */
+
+static int decide_end_test(struct move *m, struct command_site_put *put, struct buf *ret)
+{
+	if (m->view.state != SITE_IS_TESTING)
+		return 1;
+	put->row.role = SITE_STANDBY;
+	text_fit(put->event, sizeof put->event, "test of the standby has ended");
+	want(m, false, true, ret);
+	return 0;
+}
+
+static int stop_test(struct move *m)
+{
+	return change(m, decide_end_test);
+}
+
+static int ask_sync(struct move *m)
+{
+	return is_standby(m) || m->view.row.role == SITE_ACTIVE ? ask(m, SITE_CHECK) : 0;
+}
+
+static int ask_test(struct move *m)
+{
+	return is_standby(m) ? ask(m, SITE_TEST) : 0;
+}
+
+static int decide_start_test(struct move *m, struct command_site_put *put, struct buf *ret)
+{
+	if (m->view.state != SITE_IS_TESTING || m->is_wanted || m->task->spec.no_start)
+		return 1;
+	put->row.since = clock_cluster();
+	want(m, true, false, ret);
+	return 0;
+}
+
+static int start_test(struct move *m)
+{
+	int rc = change(m, decide_start_test);
+
+	return rc < 0 ? rc : await_start(m);
+}
+
+static int begin_test(struct move *m)
+{
+	int rc = ask_all(m, ask_test);
+
+	return rc < 0 ? rc : start_all(m, start_test);
+}
+
+static int end_test(struct move *m)
+{
+	int rc = for_each(m, true, stop_test);
+
+	return rc < 0 ? rc : ask_all(m, ask_sync);
+}
+
+/* ---- failover (S5) ---- */
+
+static int ask_for_failover(struct move *m)
+{
+	bool has_content = m->view.state == SITE_IS_READY || !is_standby(m);
+
+	return m->action == SITE_KEEP_LOCAL || (m->action == SITE_FAIL_OVER_WITHOUT_SYNC && has_content) ? 0
+													 : ask_sync(m);
+}
+
+/* An update that began after the sync is about to end, or to report its error. */
+static int check_ready(struct move *m)
+{
+	int rc = 0;
+
+	while (rc == 0 && m->view.state == SITE_IS_SYNCING && !m->view.row.error[0])
+		rc = await_pass(m);
+	if (rc == 0 && m->view.state == SITE_IS_TESTING)
+		return err_set(&m->task->error, -EINVAL, "a test of VM '%s' has begun meanwhile; repeat the command",
+			       m->vm);
+	if (rc < 0 || !is_standby(m) || (m->action == SITE_KEEP_LOCAL && m->view.exists))
+		return rc;
+	if (m->view.state != SITE_IS_READY)
+		return err_set(&m->task->error, -EINVAL, "VM '%s' has no complete point at this site: %s", m->vm,
+			       m->view.row.error);
+	if (m->action == SITE_FAIL_OVER && !m->view.row.is_released)
+		return err_set(&m->task->error, -EINVAL,
+			       "the other site has not handed over VM '%s'; run `kedge site handover %s` there, or use "
+			       "--unplanned if that site is lost",
+			       m->vm, m->plan.name);
+	return 0;
+}
+
+/* One cluster uses the even terms and the other the odd ones. */
+static uint64_t next_term(const struct move *m)
+{
+	const struct site_vm *row = &m->view.row;
+	uint64_t highest = row->term > row->seen_term ? row->term : row->seen_term;
+
+	return (highest / 2 + 1) * 2 + (strcmp(m->task->backups->config.cluster, m->plan.peer) > 0);
+}
+
+static int decide_activate(struct move *m, struct command_site_put *put, struct buf *ret)
+{
+	struct site_vm *row = &put->row;
+	char time[32];
+	int rc = check_ready(m);
+
+	if (rc == 0)
+		rc = check(m);
+	if (rc < 0 || m->view.state == SITE_IS_ACTIVE)
+		return rc < 0 ? rc : 1;
+	*row = m->view.row;
+	put->expected = row->version;
+	clock_format(row->point_time, time, sizeof time);
+	(void)snprintf(put->event, sizeof put->event, "taken over by this site %s%s",
+		       row->is_own ? "with its own version" : "from the point of ", row->is_own ? "" : time);
+	text_fit(row->origin, sizeof row->origin, row->is_own ? "" : row->point);
+	row->term = next_term(m);
+	row->role = SITE_ACTIVE;
+	row->since = clock_cluster();
+	row->is_own = true;
+	row->is_released = false;
+	row->point[0] = row->error[0] = '\0';
+	if (!m->task->spec.no_start && !m->is_wanted)
+		want(m, true, false, ret);
+	return 0;
+}
+
+static int activate(struct move *m)
+{
+	bool was_adopted = m->view.state == SITE_IS_ACTIVE && m->view.row.term == 0;
+	int rc = change(m, decide_activate);
+
+	return rc < 0 || was_adopted ? rc : await_start(m);
+}
+
+static int fail_over(struct move *m)
+{
+	int rc = for_each(m, true, stop_test);
+
+	if (rc == 0)
+		rc = ask_all(m, ask_for_failover);
+	if (rc == -EINVAL && m->action == SITE_FAIL_OVER_UNPLANNED && m->view.state == SITE_IS_READY)
+		return err_wrap(&m->task->error, rc, "cannot update the standby (--skip-sync starts it as it is)");
+	if (rc == 0)
+		rc = for_each(m, false, check);
+	if (rc == 0)
+		rc = for_each(m, false, check_ready);
+	return rc < 0 ? rc : start_all(m, activate);
+}
+
+static int run(struct move *m)
+{
+	int rc = look(m);
+
+	if (rc == 0)
+		rc = for_each(m, false, check);
+	if (rc < 0)
+		return rc;
+	if (m->action == SITE_HAND_OVER)
+		return hand_over(m);
+	if (m->action == SITE_SYNC)
+		return ask_all(m, ask_sync);
+	if (m->action == SITE_BEGIN_TEST)
+		return begin_test(m);
+	return m->action == SITE_END_TEST ? end_test(m) : fail_over(m);
+}
+
+int site_job_run(struct task *t)
+{
+	struct move *m;
+	int rc;
+
+	if (t->spec.site_action == 0 || t->spec.site_action >= SITE_ACTIONS)
+		return err_set(&t->error, -ENOTSUP, "the node does not support this job: upgrade it");
+	m = xcalloc(1, sizeof *m);
+	m->task = t;
+	m->action = (enum site_action)t->spec.site_action;
+	rc = run(m);
+	free(m);
+	return rc;
+}

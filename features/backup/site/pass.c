@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * One pass for one VM: looks at the other site's newest point, and does what the VM's role and request call for. */
+#include "features/backup/site/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PATIENCE_SEC 10 /* of listings, for which a failover may be waiting */
+#define RETRY_FOR    (15 * USEC_PER_SEC)
+#define RETRY_AFTER  (500 * USEC_PER_MS)
+
+uint64_t site_random(void)
+{
+	return random_u64() >> 2 | 1ULL << 62;
+}
+
+/* ---- the row ---- */
+
+static int load_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct site_plans plans = {0};
+	const struct recovery_plan_spec *plan;
+	struct pass *p = arg;
+
+	(void)site_plans_refresh(&plans, config->store);
+	plan = site_plan_of(&plans, t->job.object);
+	if (plan)
+		p->plan = *plan;
+	site_plans_free(&plans);
+	site_view_load(config->store, config->node, t->job.object, &p->view);
+	if (p->view.exists)
+		p->primary = marks_node(config->node, node_find_vm(config->node, t->job.object));
+	p->row = p->view.row;
+	store_site_vm(config->store, t->job.object, &p->view.row);
+	return plan ? 0 : task_cancelled(t);
+}
+
+void pass_prepare(struct pass *p, struct command_site_put *put)
+{
+	put->expected = p->view.row.version;
+	put->row = p->row;
+	put->row.version = p->row.version = site_random();
+}
+
+void pass_committed(struct pass *p)
+{
+	p->view.row = p->row;
+}
+
+int pass_commit(struct pass *p, struct command_site_put *put, const struct buf *before)
+{
+	struct buf commands = {0};
+	int rc;
+
+	if (before)
+		buf_append(&commands, before->data, before->len);
+	pass_prepare(p, put);
+	message_encode(&command_site_put_type, put, &commands);
+	rc = task_commit(p->task, &commands);
+	buf_free(&commands);
+	if (rc == 0)
+		pass_committed(p);
+	else
+		p->row = p->view.row;
+	return rc;
+}
+
+static bool has_changed(const struct pass *p)
+{
+	struct buf stored = {0}, next = {0};
+	bool differs;
+
+	message_encode(&site_vm_type, &p->view.row, &stored);
+	message_encode(&site_vm_type, &p->row, &next);
+	differs = stored.len != next.len || memcmp(stored.data, next.data, next.len) != 0;
+	buf_free(&stored);
+	buf_free(&next);
+	return differs;
+}
+
+/* ---- the other site ---- */
+
+/* Of the repositories of several VMs that have had the name, the one with the newest point counts. */
+static int consider_repository(struct pass *p, const char *directory, struct backup_source *ret)
+{
+	struct operation op = {.task = p->task,
+			       .request = {.operation = REPOSITORY_LIST, .patience_sec = PATIENCE_SEC}};
+	struct backup_source *source = &p->task->spec.source;
+	char path[2 * sizeof op.entries->name];
+	int rc;
+
+	(void)snprintf(path, sizeof path, "%.39s/%.255s", p->plan.peer, directory);
+	if (!backup_path_parse(path, source) || strcmp(source->vm, p->row.vm) != 0)
+		return 0;
+	rc = operation_run(&op);
+	if (rc == 0 && op.n_points > 0) {
+		const struct repository_point *last = &op.points[op.n_points - 1];
+		bool is_past = strcmp(source->key.uuid, p->row.uuid) != 0 && last->time < p->row.since;
+
+		if (!is_past && last->time >= p->newest.time) {
+			p->newest = *last;
+			*ret = *source;
+		}
+	}
+	operation_close(&op);
+	return rc;
+}
+
+/* p->newest stays empty if there is none. */
+static int find_newest(struct pass *p)
+{
+	struct task *t = p->task;
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_BROWSE, .patience_sec = PATIENCE_SEC},
+			       .path = p->plan.peer};
+	struct backup_source found = {0};
+	int rc;
+
+	t->spec.source.key = repository_key(p->plan.target, "");
+	rc = operation_run(&op);
+	for (size_t i = 0; rc == 0 && i < op.n_entries; i++)
+		rc = consider_repository(p, op.entries[i].name, &found);
+	operation_close(&op);
+	t->spec.source = found;
+	if (rc == 0 && p->newest.id[0] && p->view.exists && strcmp(found.key.uuid, p->row.uuid) != 0)
+		return err_set(&t->error, -EINVAL,
+			       "the other site has a different VM with this name; to follow it, delete this VM and its "
+			       "volumes");
+	return rc;
+}
+
+static int open_newest(struct pass *p)
+{
+	const struct msgpack_object *site;
+	char snapshot[NAME_BYTES_MAX] = "";
+	int rc;
+
+	memcpy(p->task->spec.point, p->newest.id, sizeof p->task->spec.point);
+	rc = point_open(p->task, &p->point);
+	if (rc < 0)
+		return rc;
+	site = unpack_key(p->point.definition.root, "site");
+	(void)unpack_u64(unpack_key(site, "term"), &p->lineage.term);
+	(void)unpack_str(unpack_key(site, "origin"), p->lineage.origin, sizeof p->lineage.origin);
+	(void)unpack_str(unpack_key(site, "final"), snapshot, sizeof snapshot);
+	p->lineage.is_released = snapshot[0] && strcmp(snapshot, p->newest.name) == 0;
+	if (p->lineage.term > UINT32_MAX)
+		return err_set(&p->task->error, -EINVAL, "the point has no valid VM definition");
+	memcpy(p->row.seen, p->newest.id, sizeof p->row.seen);
+	p->row.seen_term = p->lineage.term;
+	return 0;
+}
+
+/* ---- roles ---- */
+
+/* S6 */
+static int watch(struct pass *p)
+{
+	int rc = find_newest(p);
+
+	return rc < 0 || !p->newest.id[0] || strcmp(p->newest.id, p->row.seen) == 0 ? rc : open_newest(p);
+}
+
+static int disks_cb(struct task *t, void *arg)
+{
+	const struct store_vm *vm = node_find_vm(t->backups->config.node, t->job.object);
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(t->backups->config.node, vm, &n) : NULL;
+
+	site_disks_format(disks, n, arg);
+	return 0;
+}
+
+/* S4 */
+static int release(struct pass *p)
+{
+	struct command_site_put put = {0};
+	struct store_repository repository = {0};
+	char disks[SITE_DISKS_BYTES];
+	int rc = task_call(p->task, disks_cb, disks);
+
+	if (rc == 0)
+		rc = take_point(p->task, p->row.snapshot);
+	if (rc == 0)
+		rc = repository_row(p->task, &repository);
+	if (rc < 0)
+		return rc;
+	p->row.role = SITE_STANDBY;
+	p->row.since = clock_cluster();
+	memcpy(p->row.disks, disks, sizeof p->row.disks);
+	memcpy(p->row.point, repository.newest_point, sizeof p->row.point);
+	p->row.point_time = repository.newest;
+	(void)snprintf(put.event, sizeof put.event, "handed over to the other site with snapshot %s", p->row.snapshot);
+	return pass_commit(p, &put, NULL);
+}
+
+/* S2 */
+static bool may_follow(const struct pass *p)
+{
+	const struct site_vm *row = &p->row;
+
+	return strcmp(row->uuid, p->task->spec.source.key.uuid) != 0 || row->seen_term > row->term ||
+	       (row->seen_term == row->term && !row->is_own);
+}
+
+/* After a handover it is normal that the other site has nothing newer yet. */
+static int nothing_to_follow(struct pass *p)
+{
+	if (p->view.exists && p->view.is_intact && p->row.is_own)
+		return 0;
+	if (p->newest.id[0])
+		return err_set(&p->task->error, -EINVAL, "the other site's points are older than this site's version");
+	return err_set(&p->task->error, -EINVAL,
+		       "target '%s' has no point of this VM from the other site; check the plan's peer and the backup "
+		       "policy there",
+		       p->plan.target);
+}
+
+/* A request applies the definition again, because the plan's networks may have changed. */
+static int follow(struct pass *p, bool is_requested)
+{
+	int rc = find_newest(p);
+
+	if (rc < 0 || !p->newest.id[0])
+		return rc < 0 ? rc : nothing_to_follow(p);
+	if (!is_requested && p->view.is_intact && strcmp(p->newest.id, p->row.point) == 0)
+		return 0;
+	if (strcmp(p->newest.id, p->row.seen) != 0 || may_follow(p))
+		rc = open_newest(p);
+	if (rc < 0)
+		return rc;
+	return may_follow(p) ? update_standby(p) : nothing_to_follow(p);
+}
+
+/* S7 */
+static int begin_test(struct pass *p)
+{
+	struct command_site_put put = {.event = "test of the standby has begun"};
+	int rc = follow(p, true);
+
+	if (rc < 0)
+		return rc;
+	if (p->row.is_own || !p->row.point[0])
+		return err_set(&p->task->error, -EINVAL, "the standby has no point of the other site yet");
+	p->row.role = SITE_TESTING;
+	p->row.point[0] = '\0';
+	return define_standby(p, &put, true);
+}
+
+bool pass_takes_point(const struct site_vm *row, bool exists)
+{
+	return exists && (row->role == SITE_LEAVING || (row->role == SITE_ACTIVE && row->request == SITE_COPY));
+}
+
+/* 1: the role or the request has changed since the task was started, or the VM runs. */
+static int act(struct pass *p)
+{
+	if (p->row.role == SITE_TESTING)
+		return 0;
+	if ((p->row.role != SITE_ACTIVE && !p->view.is_stopped) ||
+	    pass_takes_point(&p->row, p->view.exists) != p->task->is_writer)
+		return 1;
+	if (p->task->is_writer)
+		return p->row.role == SITE_LEAVING ? release(p) : take_point(p->task, "");
+	if (!p->view.exists)
+		return follow(p, true);
+	if (p->row.role == SITE_ACTIVE)
+		return watch(p);
+	return p->row.request == SITE_TEST ? begin_test(p) : follow(p, p->row.request != 0);
+}
+
+/* A new standby is created by the leader, and filled by its primary, which then answers the request. */
+static void conclude(struct pass *p, int rc, uint64_t serial)
+{
+	struct command_site_put put = {.answers = rc == 0 && p->row.is_blank ? 0 : serial};
+
+	text_fit(p->row.error, sizeof p->row.error, rc < 0 ? p->task->error.text : "");
+	if ((put.answers || has_changed(p)) && pass_commit(p, &put, NULL) < 0)
+		log_debug("vm %s: state of its recovery plan not recorded: %s", p->row.vm, p->task->error.text);
+}
+
+static bool may_pass(int rc)
+{
+	return rc == -EAGAIN || rc == PROTO_E_CONFLICT;
+}
+
+/* A job fails with the error that answers it, so errors that may pass are retried first. */
+void site_pass_run(struct task *t)
+{
+	usec_t end = clock_boottime() + RETRY_FOR;
+	struct pass *p = xcalloc(1, sizeof *p);
+	uint64_t serial;
+	int rc;
+
+	do {
+		*p = (struct pass){.task = t};
+		rc = task_call(t, load_cb, p);
+		serial = p->row.request ? p->row.serial : 0;
+		if (rc == 0)
+			rc = act(p);
+		point_close(&p->point);
+	} while (serial && may_pass(rc) && clock_boottime() < end && task_sleep(t, RETRY_AFTER) == 0);
+	if (rc <= 0 && rc != -EREMOTE && rc != -ECANCELED && !t->control.cancel)
+		conclude(p, rc, serial);
+	free(p);
+}

@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Decides when this node runs a pass for a VM of a recovery plan. */
+#include "features/backup/site/internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PASSES_MAX 4 /* twice as many if a job waits, so that a long copy does not delay a failover */
+#define PASS_GAP   (100 * USEC_PER_MS)
+
+struct sites {
+	struct site_plans plans;
+	uint64_t changes;
+	size_t turn;
+	usec_t started[RECOVERY_PLANS_MAX][RECOVERY_VMS_MAX]; /* the last pass */
+	usec_t next;                                          /* nothing is due before, unless the store changes */
+};
+
+static bool is_pass(const struct task *t)
+{
+	return t->run == site_pass_run;
+}
+
+/* False: the VM has a pass, or the pass would be a second writer. */
+static bool may_start(const struct backups *b, const struct backup_source *source, bool is_writer, size_t limit)
+{
+	size_t n = 0;
+
+	for (const struct task *t = b->tasks; t; t = t->next) {
+		n += is_pass(t);
+		if (is_pass(t) && strcmp(t->job.object, source->vm) == 0)
+			return false;
+		if (is_writer && t->is_writer && memcmp(&t->spec.source.key, &source->key, sizeof source->key) == 0)
+			return false;
+	}
+	return n < limit;
+}
+
+static bool start_pass(struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v)
+{
+	const struct site_vm *row = &v->row;
+	bool is_writer = pass_takes_point(row, v->exists);
+	struct backup_source source = {.key = repository_key(plan->target, row->uuid)};
+	struct task *t;
+
+	text_fit(source.cluster, sizeof source.cluster, b->config.cluster);
+	memcpy(source.vm, row->vm, sizeof source.vm);
+	if (!may_start(b, &source, is_writer, row->request ? 2 * PASSES_MAX : PASSES_MAX))
+		return false;
+	t = xcalloc(1, sizeof *t);
+	t->run = site_pass_run;
+	t->spec.source = source;
+	t->is_writer = is_writer;
+	text_fit(t->job.kind, sizeof t->job.kind, SITE_PASS_KIND);
+	memcpy(t->job.object, row->vm, sizeof t->job.object);
+	task_start(b, t);
+	return true;
+}
+
+/* The leader acts for a VM that does not exist yet, and reports one whose disks no single node leads. */
+static bool is_responsible(const struct backups *b, const char *name)
+{
+	const struct store_vm *vm = node_find_vm(b->config.node, name);
+	node_id_t node = vm ? marks_node(b->config.node, vm) : 0;
+
+	return node ? node == b->config.self : node_leads(b->config.node);
+}
+
+/* The time between the last pass and the next. */
+static usec_t pause_of(const struct recovery_plan_spec *plan, const struct site_view *v)
+{
+	bool is_unfinished = v->state == SITE_IS_LEAVING || v->state == SITE_IS_SYNCING;
+
+	if (v->row.role != SITE_ACTIVE && v->row.role != SITE_TESTING && !v->is_stopped)
+		return USEC_INFINITY;
+	if (v->row.request || (is_unfinished && !v->row.error[0]))
+		return PASS_GAP;
+	return v->row.role == SITE_TESTING ? USEC_INFINITY : plan->interval;
+}
+
+/* Returns whether it has started a pass. */
+static bool consider(struct backups *b, const struct recovery_plan_spec *plan, size_t i, usec_t now)
+{
+	struct sites *s = b->sites;
+	usec_t *started = &s->started[plan - s->plans.v][i], pause;
+	struct site_view v;
+
+	if (!is_responsible(b, plan->vms[i]) || site_plan_of(&s->plans, plan->vms[i]) != plan)
+		return false;
+	site_view_load(b->config.store, b->config.node, plan->vms[i], &v);
+	pause = pause_of(plan, &v);
+	if (pause == USEC_INFINITY)
+		return false;
+	if ((*started == 0 || now >= *started + pause) && start_pass(b, plan, &v))
+		*started = now;
+	if (*started + pause < s->next)
+		s->next = *started + pause;
+	return *started == now;
+}
+
+/* The VMs take turns, because the number of passes is limited. */
+static void consider_all(struct backups *b, usec_t now)
+{
+	struct sites *s = b->sites;
+	size_t first = s->turn, slots = s->plans.n * RECOVERY_VMS_MAX;
+
+	for (size_t i = first; i < first + slots; i++) {
+		const struct recovery_plan_spec *plan = &s->plans.v[i % slots / RECOVERY_VMS_MAX];
+
+		if (i % RECOVERY_VMS_MAX < plan->n_vms && consider(b, plan, i % RECOVERY_VMS_MAX, now))
+			s->turn = i % slots + 1;
+	}
+}
+
+void sites_step(struct backups *b)
+{
+	uint64_t changes = store_changes(b->config.store);
+	usec_t now = clock_boottime();
+	struct sites *s = b->sites;
+
+	if (!s && b->plans_checked != changes && store_plans_stamp(b->config.store).count > 0)
+		s = b->sites = xcalloc(1, sizeof *s);
+	b->plans_checked = changes;
+	if (!s || (s->changes == changes && now < s->next))
+		return;
+	s->changes = changes;
+	s->next = now + USEC_PER_SEC; /* leadership can change without the store */
+	if (site_plans_refresh(&s->plans, b->config.store))
+		memset(s->started, 0, sizeof s->started);
+	for (struct task *t = b->tasks; t; t = t->next)
+		if (is_pass(t) && !site_plan_of(&s->plans, t->job.object))
+			t->control.cancel = true;
+	consider_all(b, now);
+}
+
+bool sites_manage(const struct task *t)
+{
+	return is_pass(t);
+}
+
+void sites_tidy(const struct backups *b, struct buf *ret)
+{
+	struct command_site_drop drop = {0};
+
+	while (b->sites && store_site_orphan(b->config.store, drop.vm, drop.vm))
+		if (!site_plan_of(&b->sites->plans, drop.vm))
+			message_encode(&command_site_drop_type, &drop, ret);
+}
+
+void sites_free(struct backups *b)
+{
+	if (b->sites)
+		site_plans_free(&b->sites->plans);
+	free(b->sites);
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The second site (docs/SITES.md): what the API needs of it. Everything is [loop]. */
+#ifndef KEDGE_BACKUP_SITE_SITE_H
+#define KEDGE_BACKUP_SITE_SITE_H
+
+#include "features/backup/spec.h"
+#include "agent/node/node.h"
+
+/* The numbers are in the log. */
+enum site_action {
+	SITE_HAND_OVER = 1,
+	SITE_FAIL_OVER,
+	SITE_FAIL_OVER_UNPLANNED,
+	SITE_FAIL_OVER_WITHOUT_SYNC,
+	SITE_KEEP_LOCAL,
+	SITE_BEGIN_TEST,
+	SITE_END_TEST,
+	SITE_SYNC,
+	SITE_ACTIONS
+};
+
+/* A copy of the recovery plans. Zero-initialize. */
+struct site_plans {
+	struct recovery_plan_spec *v;
+	size_t n;
+	struct store_stamp stamp; /* private */
+};
+
+/* Returns whether they have changed. */
+bool site_plans_refresh(struct site_plans *plans, struct store *store);
+void site_plans_free(struct site_plans *plans);
+/* NULL: there is none. If several list the VM, the first one counts. */
+const struct recovery_plan_spec *site_plan_named(const struct site_plans *plans, const char *name);
+const struct recovery_plan_spec *site_plan_of(const struct site_plans *plans, const char *vm);
+
+enum site_state {
+	SITE_IS_ACTIVE,
+	SITE_IS_IN_CONFLICT,
+	SITE_IS_LEAVING,
+	SITE_IS_MISSING,
+	SITE_IS_SYNCING,
+	SITE_IS_READY,
+	SITE_IS_TESTING,
+};
+
+/* A row, together with what the cluster says about its VM. */
+struct site_view {
+	struct site_vm row; /* reset, if it belongs to an earlier VM of this name */
+	bool exists, is_stopped;
+	bool is_intact; /* the disks equal row.point */
+	enum site_state state;
+};
+
+void site_view_load(struct store *store, const struct node *node, const char *vm, struct site_view *ret);
+const char *site_state_name(enum site_state state);
+
+/* Why @action is impossible for a VM of @plan, whatever the target holds. 0 or PROTO_E_CONFLICT. */
+int site_check_action(const struct site_view *v, const char *plan, enum site_action action, struct err *e);
+/* Append the command that creates the job. */
+void site_job_create(const char *id, const char *plan, enum site_action action, bool no_start, struct buf *ret);
+
+#endif

@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Updates the disks of a standby (S3): locks them, writes the chunks that differ, and unlocks them. */
+#include "features/backup/site/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define SERVE_WAIT (60 * USEC_PER_SEC)
+
+struct destination {
+	usec_t deadline;
+	uint64_t version;
+	size_t n;
+	struct repository_disk disks[VM_DISKS_MAX];
+	char content[SITE_DISKS_BYTES], primaries[SITE_DISKS_BYTES];
+};
+
+static int destination_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct store_vm *vm = node_find_vm(config->node, t->job.object);
+	struct destination *d = arg;
+	const struct store_volume *disks;
+	bool is_ready = true;
+	struct site_vm row;
+
+	store_site_vm(config->store, t->job.object, &row);
+	if (!vm || row.version != d->version || t->control.cancel)
+		return task_cancelled(t);
+	if (marks_node(config->node, vm) != config->self)
+		return err_set(&t->error, -EREMOTE, "the VM's disks have moved to another node");
+	disks = node_disks(config->node, vm, &d->n);
+	for (size_t i = 0; i < d->n; i++) {
+		is_ready &= disks[i].filling && !disks[i].grow_to && volumes_serve_one(config->volumes, &disks[i]);
+		operation_disk_name(i, d->disks[i].name);
+		text_fit(d->disks[i].export, sizeof d->disks[i].export, disks[i].name);
+	}
+	site_disks_format(disks, d->n, d->content);
+	site_primaries_format(disks, d->n, d->primaries);
+	if (is_ready)
+		return 0;
+	return clock_boottime() < d->deadline ? CALL_AGAIN
+					      : err_set(&t->error, -EAGAIN, "the VM's volumes are not available");
+}
+
+static int find_destination(struct pass *p, struct destination *ret)
+{
+	*ret = (struct destination){.deadline = clock_boottime() + SERVE_WAIT, .version = p->view.row.version};
+	return task_call(p->task, destination_cb, ret);
+}
+
+static bool still_holds(const struct site_vm *before, const struct destination *d)
+{
+	return before->point[0] && strcmp(before->disks, d->content) == 0;
+}
+
+/* @ret_is_untouched: nothing was written. */
+static int write_disks(struct pass *p, struct operation *op, const struct site_vm *before, struct destination *d,
+		       bool *ret_is_untouched)
+{
+	int rc = find_destination(p, d);
+
+	*ret_is_untouched = true;
+	for (size_t i = 0; rc == 0 && i < d->n; i++) {
+		d->disks[i].holds = before->is_blank         ? REPOSITORY_HOLDS_ZEROES
+				    : still_holds(before, d) ? REPOSITORY_HOLDS_PREVIOUS
+							     : REPOSITORY_HOLDS_ANYTHING;
+		rc = restore_send_disk(op, &d->disks[i]);
+	}
+	if (rc < 0)
+		return rc;
+	rc = operation_send(op, &repository_start_type, &(struct repository_point){0}, -1);
+	if (rc == 0)
+		rc = operation_finish(op);
+	*ret_is_untouched = op->result.is_untouched;
+	return rc;
+}
+
+/* The disks are about to stop being this site's version. */
+static void note_divergence(struct pass *p, struct command_site_put *put)
+{
+	struct site_vm *row = &p->row;
+
+	if (row->is_own && strcmp(p->lineage.origin, row->point) != 0 && !row->has_diverged) {
+		row->has_diverged = true;
+		(void)snprintf(put->event, sizeof put->event,
+			       "both sites have run it; this site's version is kept as snapshot %s", row->snapshot);
+	}
+	row->is_own = false;
+	row->term = p->lineage.term;
+}
+
+static int unlock(struct pass *p, const struct destination *d)
+{
+	struct command_site_put put = {.locking = SITE_DISKS_UNLOCK};
+
+	memcpy(put.primaries, d->primaries, sizeof put.primaries);
+	memcpy(p->row.disks, d->content, sizeof p->row.disks);
+	return pass_commit(p, &put, NULL);
+}
+
+/* Return to the previous point, and keep the error that made it necessary. */
+static void undo(struct pass *p, const struct site_vm *before, const struct destination *d)
+{
+	struct err cause = p->task->error;
+	bool has_diverged = p->row.has_diverged;
+
+	p->row = *before;
+	p->row.has_diverged = has_diverged;
+	if (unlock(p, d) == 0)
+		p->task->error = cause;
+}
+
+static int apply(struct pass *p, struct operation *op)
+{
+	struct command_site_put put = {.locking = SITE_DISKS_LOCK};
+	struct site_vm before = p->row;
+	struct destination d;
+	bool is_untouched;
+	int rc;
+
+	note_divergence(p, &put);
+	p->row.point[0] = p->row.error[0] = '\0';
+	p->row.is_blank = p->row.is_released = false;
+	rc = define_standby(p, &put, false);
+	if (rc < 0)
+		return rc;
+	rc = write_disks(p, op, &before, &d, &is_untouched);
+	operation_close(op);
+	if (rc < 0 && is_untouched && still_holds(&before, &d))
+		undo(p, &before, &d);
+	if (rc < 0)
+		return rc;
+	memcpy(p->row.point, p->newest.id, sizeof p->row.point);
+	p->row.point_time = p->newest.time;
+	p->row.is_released = p->lineage.is_released;
+	return unlock(p, &d);
+}
+
+static int create(struct pass *p)
+{
+	struct command_site_put put = {.locking = SITE_DISKS_LOCK, .event = "created as a standby for another site"};
+	struct site_vm *row = &p->row;
+
+	*row = (struct site_vm){
+		.role = SITE_STANDBY, .since = clock_cluster(), .term = p->lineage.term, .is_blank = true};
+	memcpy(row->vm, p->view.row.vm, sizeof row->vm);
+	memcpy(row->uuid, p->task->spec.source.key.uuid, sizeof row->uuid);
+	return define_standby(p, &put, false);
+}
+
+/* The disks are locked only once the target has proved to work. */
+int update_standby(struct pass *p)
+{
+	struct operation op = {.task = p->task, .request.operation = REPOSITORY_RESTORE};
+	int rc;
+
+	if (!p->view.exists)
+		return create(p);
+	if (p->view.is_intact && strcmp(p->row.point, p->newest.id) == 0)
+		return define_standby(p, &(struct command_site_put){0}, false);
+	if (p->primary != p->task->backups->config.self)
+		return err_set(&p->task->error, p->primary ? -EREMOTE : -EAGAIN,
+			       "the VM's disks have different primaries");
+	memcpy(op.request.point, p->newest.id, sizeof op.request.point);
+	memcpy(op.request.previous, p->row.point, sizeof op.request.previous);
+	rc = operation_open(&op);
+	if (rc == 0)
+		rc = operation_await_ready(&op);
+	if (rc == 0)
+		rc = apply(p, &op);
+	operation_close(&op);
+	return rc;
+}

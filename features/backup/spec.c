@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The encoding of backup jobs and of repository paths. */
+#include "features/backup/spec.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define UUID_LENGTH 36
+
+#define F(kind, field) MESSAGE_FIELD(struct backup_job, kind, field)
+static const struct message_field fields[] = {
+	F(STR, source.key.target),
+	F(STR, source.key.uuid),
+	F(STR, source.cluster),
+	F(STR, source.vm),
+	F(STR, point),
+	F(STR, name),
+	F(STR, network),
+	F(BOOL, freeze),
+	F(BOOL, accept_loss),
+	F(BOOL, only_snapshots),
+	F(U32, node),
+	F(STR, console),
+	F(U64, boot_timeout),
+	F(U32, site_action),
+	F(BOOL, no_start),
+	F(U32, encryption),
+};
+const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
+
+/* Nodes below FEATURE_ENCRYPTION reject a spec that has the last field. */
+void backup_job_encode(const struct backup_job *job, struct buf *ret)
+{
+	struct message_type type = backup_job_type;
+
+	if (job->encryption == BACKUP_AS_SOURCE)
+		type.n_fields--;
+	message_encode(&type, job, ret);
+}
+
+void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES])
+{
+	(void)snprintf(ret, BACKUP_PATH_BYTES, "%.39s/%.63s.%.39s", source->cluster, source->vm, source->key.uuid);
+}
+
+static bool copy_name(const char *begin, const char *end, char *ret, size_t size)
+{
+	size_t n = (size_t)(end - begin);
+
+	if (n >= size)
+		return false;
+	memcpy(ret, begin, n);
+	ret[n] = '\0';
+	return name_is_valid(ret);
+}
+
+bool backup_path_parse(const char *path, struct backup_source *ret)
+{
+	const char *slash = strchr(path, '/'), *dot = strrchr(path, '.');
+
+	return slash && dot && slash < dot && strlen(dot + 1) == UUID_LENGTH &&
+	       copy_name(path, slash, ret->cluster, sizeof ret->cluster) &&
+	       copy_name(slash + 1, dot, ret->vm, sizeof ret->vm) &&
+	       copy_name(dot + 1, dot + 1 + UUID_LENGTH, ret->key.uuid, sizeof ret->key.uuid);
+}
+
+void backup_job_create(const char *id, const char *kind, const struct backup_job *job, struct buf *ret)
+{
+	bool is_copy = job->name[0] && strcmp(kind, BACKUP_JOB_RESTORE) == 0;
+	struct command_job_create create = {0};
+	struct buf spec = {0};
+
+	text_fit(create.id, sizeof create.id, id);
+	text_fit(create.kind, sizeof create.kind, kind);
+	text_fit(create.object, sizeof create.object, is_copy ? job->name : job->source.vm);
+	(void)snprintf(create.summary, sizeof create.summary, "%.63s%s%.12s on target %.63s", job->source.vm,
+		       job->point[0] ? "@" : "", job->point, job->source.key.target);
+	backup_job_encode(job, &spec);
+	create.spec = (struct message_bin){spec.data, spec.len};
+	message_encode(&command_job_create_type, &create, ret);
+	buf_free(&spec);
+}

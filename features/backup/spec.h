@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The kinds and the spec of backup jobs. Everything is [any]. */
+#ifndef KEDGE_BACKUP_SPEC_H
+#define KEDGE_BACKUP_SPEC_H
+
+#include "proto/resource/resource.h"
+#include "store/store.h"
+
+#define BACKUP_JOB_TAKE     BACKUP_JOB_PREFIX
+#define BACKUP_JOB_SNAPSHOT BACKUP_JOB_PREFIX "-snapshot"
+#define BACKUP_JOB_VERIFY   BACKUP_JOB_PREFIX "-verify"
+#define BACKUP_JOB_PRUNE    BACKUP_JOB_PREFIX "-prune"
+#define BACKUP_JOB_DESTROY  BACKUP_JOB_PREFIX "-destroy"
+#define BACKUP_JOB_FORGET   BACKUP_JOB_PREFIX "-forget"
+#define BACKUP_JOB_RESTORE  BACKUP_JOB_PREFIX "-restore"
+#define BACKUP_JOB_ROLLBACK BACKUP_JOB_PREFIX "-rollback"
+#define BACKUP_JOB_DRILL    BACKUP_JOB_PREFIX "-drill"
+#define BACKUP_JOB_EXPORT   BACKUP_JOB_PREFIX "-export"
+
+#define BACKUP_LATEST     "latest"
+#define BACKUP_NO_NETWORK "none"
+#define BACKUP_PATH_BYTES (2 * UUID_BYTES + NAME_BYTES_MAX)
+
+/* A repository, which another cluster may have written. Its path on the target is CLUSTER/VM.UUID. */
+struct backup_source {
+	struct repository_key key;
+	char cluster[UUID_BYTES];
+	char vm[NAME_BYTES_MAX];
+};
+
+/* Which of the volumes that a restore creates are encrypted. */
+enum backup_encryption { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
+
+/* It is stored in the log, and holds no credentials. */
+struct backup_job {
+	struct backup_source source;
+	char point[DIGEST_BYTES_MAX];
+	char name[NAME_BYTES_MAX];    /* of the snapshot to take, or of the copy to create */
+	char network[NAME_BYTES_MAX]; /* replaces the network of every NIC */
+	bool freeze, accept_loss;
+	bool only_snapshots; /* the caller may not delete other points */
+	uint32_t node;       /* of an export */
+	char console[BACKUP_CONSOLE_BYTES_MAX];
+	uint64_t boot_timeout;
+	uint32_t site_action; /* enum site_action; source.vm is then a recovery plan */
+	bool no_start;
+	uint32_t encryption; /* enum backup_encryption */
+};
+
+extern const struct message_type backup_job_type; /* for decoding */
+void backup_job_encode(const struct backup_job *job, struct buf *ret);
+
+void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES]);
+/* Fills in all but the target. False: Kedge has not written @path. */
+bool backup_path_parse(const char *path, struct backup_source *ret);
+
+/* Append the command that creates a job. */
+void backup_job_create(const char *id, const char *kind, const struct backup_job *job, struct buf *ret);
+
+#endif

@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Takes a point: marks the VM's disks once the target is known to work, and passes the views to kedge-backup. */
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define DAY              (86400 * USEC_PER_SEC)
+#define READ_FULLY_EVERY (30 * DAY) /* B7 */
+#define CLAIM_BACKOFF    (2 * USEC_PER_SEC)
+#define FREEZE_FAILED    "the freeze failed, so the point is only crash-consistent"
+
+/* A mark, and the VM as it was then. */
+struct capture {
+	struct mark_request request;
+	const struct repository_ready *ready;
+	bool is_begun, is_done;
+	struct mark_result mark;
+	struct buf definition;
+	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
+};
+
+/* ---- on the loop ---- */
+
+static int check_vm(struct task *t, const struct store_vm **ret)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct store_vm *vm = *ret = node_find_vm(config->node, t->spec.source.vm);
+	const struct store_volume *disks;
+	node_id_t node;
+	size_t n;
+
+	if (!vm || strcmp(vm->spec.uuid, t->spec.source.key.uuid) != 0)
+		return err_set(&t->error, -EINVAL, "the VM was deleted");
+	if (store_site_role(config->store, vm->spec.name) > (sites_manage(t) ? SITE_LEAVING : SITE_ACTIVE))
+		return err_set(&t->error, -EINVAL, "the VM is a standby; back it up at the site where it is active");
+	disks = node_disks(config->node, vm, &n);
+	if (n == 0)
+		return err_set(&t->error, -EINVAL, "the VM has no disks");
+	for (size_t i = 0; i < n; i++)
+		if (disks[i].filling)
+			return err_set(&t->error, -EAGAIN, "volume '%s' is not initialized yet", disks[i].name);
+	node = marks_node(config->node, vm);
+	if (node == 0)
+		return err_set(&t->error, -EAGAIN, "no node has all disks of the VM in sync yet (kedge volume ls)");
+	return node == config->self ? 0 : err_set(&t->error, -EREMOTE, "the VM has moved to another node");
+}
+
+static int check_cb(struct task *t, void *arg)
+{
+	const struct store_vm *vm;
+
+	(void)arg;
+	return check_vm(t, &vm);
+}
+
+static void close_views(const struct mark_result *mark)
+{
+	for (size_t i = 0; mark->rc == 0 && i < mark->n_disks; i++)
+		(void)close(mark->views[0][i].fd);
+}
+
+/* When kedged stops, the thread no longer waits, and its capture is gone. */
+static void marked_cb(void *ctx, const struct mark_result *result)
+{
+	struct task *t = ctx;
+	struct capture *c;
+
+	if (t->backups->is_closing) {
+		close_views(result);
+		return;
+	}
+	c = t->capture;
+	c->mark = *result;
+	c->is_done = true;
+}
+
+static int begin_mark(struct task *t, struct capture *c, const struct store_vm *vm)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(t->backups->config.node, vm, &n);
+
+	if (migration_is_active(&vm->migration) && vm->migration.state != MIGRATION_QUEUED)
+		return t->control.cancel ? task_cancelled(t) : CALL_AGAIN;
+	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++)
+		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(disks[i].size);
+	c->is_begun = true;
+	t->capture = c;
+	marks_begin(t->backups->config.marks, &c->request, marked_cb, t);
+	return CALL_AGAIN;
+}
+
+static int describe(struct task *t, struct capture *c, const struct store_vm *vm)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(t->backups->config.node, vm, &n);
+	bool matches = n == c->mark.n_disks;
+
+	for (size_t i = 0; matches && i < n; i++)
+		matches = strcmp(disks[i].id, c->mark.disks[i].id) == 0 &&
+			  repository_chunk_bytes(c->mark.disks[i].size) == c->request.bases[0][i].chunk_bytes;
+	if (!matches)
+		return err_set(&t->error, -EAGAIN, "the VM's disks changed during the mark");
+	definition_pack(&t->backups->config, vm, &c->definition);
+	memcpy(c->kernel, vm->kernel_digest, sizeof c->kernel);
+	memcpy(c->initrd, vm->initrd_digest, sizeof c->initrd);
+	return 0;
+}
+
+static int mark_cb(struct task *t, void *arg)
+{
+	struct capture *c = arg;
+	const struct store_vm *vm;
+	int rc;
+
+	if (c->is_begun && !c->is_done)
+		return CALL_AGAIN;
+	rc = check_vm(t, &vm);
+	if (rc < 0)
+		return rc;
+	CHECK(vm != NULL);
+	if (encrypted_check_repository(t, vm, c->ready) < 0) /* also after the mark: a disk may have been attached */
+		return -EINVAL;
+	if (!c->is_begun)
+		return begin_mark(t, c, vm);
+	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, vm);
+}
+
+static int explain_cb(struct task *t, void *arg)
+{
+	const char *why = marks_why_broken(t->backups->config.marks, ((const struct capture *)arg)->mark.id);
+
+	return why ? err_set(&t->error, -EAGAIN, "%s", why) : -EAGAIN;
+}
+
+/* ---- in the task's thread ---- */
+
+/* Tokens are stored one after the other, each with its terminator. */
+static void read_tokens(const struct buf *tokens, struct mark_base *ret)
+{
+	for (size_t i = 0, at = 0; i < VM_DISKS_MAX && at < tokens->len; i++) {
+		size_t n = strnlen((const char *)tokens->data + at, tokens->len - at);
+
+		if (n < MARK_TOKEN_BYTES)
+			memcpy(ret[i].token, tokens->data + at, n);
+		at += n + 1;
+	}
+}
+
+static int send_views(struct operation *op, const struct mark_result *mark)
+{
+	int rc = 0;
+
+	op->tokens.len = 0;
+	op->is_full = true;
+	for (size_t i = 0; rc == 0 && i < mark->n_disks; i++) {
+		const struct mark_view *view = &mark->views[0][i];
+		struct repository_disk disk = {.is_view = true};
+
+		buf_append(&op->tokens, view->token, strlen(view->token) + 1);
+		op->is_full &= view->is_full;
+		operation_disk_name(i, disk.name);
+		rc = operation_send(op, &repository_disk_type, &disk, view->fd);
+	}
+	return rc;
+}
+
+/* Takes @fd. */
+static int send_file(struct operation *op, const char *name, int fd)
+{
+	struct repository_file file = {0};
+	int rc;
+
+	if (fd < 0)
+		return err_set(&op->task->error, -EAGAIN, "read the VM's %s: %s", name, strerror(errno));
+	text_fit(file.name, sizeof file.name, name);
+	rc = operation_send(op, &repository_file_type, &file, fd);
+	(void)close(fd);
+	return rc;
+}
+
+static int send_definition(struct operation *op, const struct buf *definition)
+{
+	int fd = memfd_create(FILE_DEFINITION, MFD_CLOEXEC);
+
+	if (fd >= 0 && write(fd, definition->data, definition->len) != (ssize_t)definition->len) {
+		(void)close(fd);
+		return err_set(&op->task->error, -EAGAIN, "no memory for the VM's definition");
+	}
+	return send_file(op, FILE_DEFINITION, fd);
+}
+
+/* A restore checks the digest, so a damaged file would make the point useless. */
+static int send_boot_file(struct operation *op, const char *name, const char *digest)
+{
+	const char *folder = images_folder(op->task->backups->config.images);
+	char path[IMAGE_PATH_MAX];
+	int rc = digest[0] ? image_verify(folder, digest, &op->task->control.cancel) : 0;
+
+	if (rc < 0)
+		return err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the VM's %s", name);
+	if (!digest[0])
+		return 0;
+	image_path(folder, digest, path);
+	return send_file(op, name, open(path, O_RDONLY | O_CLOEXEC));
+}
+
+/* A stopped VM has nothing to freeze, and its mark has no text. */
+static int send_point(struct operation *op, const struct capture *c, const char *name)
+{
+	struct repository_point start = {
+		.time = c->mark.wall, .frozen = c->mark.is_frozen, .freeze_failed = c->mark.text[0] != '\0'};
+	struct task *t = op->task;
+	int rc = send_views(op, &c->mark);
+
+	t->warning[0] = '\0';
+	if (start.freeze_failed) {
+		char reason[120];
+
+		text_fit(reason, sizeof reason, c->mark.text);
+		(void)snprintf(t->warning, sizeof t->warning, FREEZE_FAILED ": %s", reason);
+		log_warning("vm %s: %s", c->request.vm, t->warning);
+	}
+	text_fit(start.vm, sizeof start.vm, c->request.vm);
+	text_fit(start.name, sizeof start.name, name);
+	text_fit(start.note, sizeof start.note, t->job.id);
+	if (rc == 0)
+		rc = send_definition(op, &c->definition);
+	if (rc == 0)
+		rc = send_boot_file(op, FILE_KERNEL, c->kernel);
+	if (rc == 0)
+		rc = send_boot_file(op, FILE_INITRD, c->initrd);
+	return rc < 0 ? rc : operation_send(op, &repository_start_type, &start, -1);
+}
+
+/* -ESTALE: @base turned out to be unusable. */
+static int take(struct task *t, const char *name, const char *base)
+{
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
+			       .shows_progress = true};
+	struct capture c = {.request = {.freeze = t->spec.freeze || t->rules.freeze, .n_readers = 1},
+			    .ready = &op.ready};
+	int rc;
+
+	text_fit(op.request.point, sizeof op.request.point, base);
+	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
+	rc = operation_open(&op);
+	if (rc == 0)
+		rc = operation_await_ready(&op);
+	if (rc == 0 && op.ready.has_base && base[0] && strcmp(base, op.row.base) == 0)
+		read_tokens(&op.tokens, c.request.bases[0]);
+	if (rc == 0)
+		rc = task_call(t, mark_cb, &c);
+	if (rc == 0)
+		rc = send_point(&op, &c, name);
+	close_views(&c.mark);
+	buf_free(&c.definition);
+	if (rc == 0)
+		rc = operation_finish(&op);
+	operation_close(&op);
+	repository_note_damage(t, &op);
+	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
+	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
+		rc = task_call(t, explain_cb, &c);
+	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
+}
+
+void take_recall_warning(struct task *t, const struct repository_point *point)
+{
+	if (point->freeze_failed && !t->warning[0])
+		text_fit(t->warning, sizeof t->warning, FREEZE_FAILED);
+}
+
+/* 1: an earlier attempt of this job has taken it. */
+static int find_snapshot(struct task *t, const char *name)
+{
+	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	int rc = operation_run(&list);
+
+	for (size_t i = 0; rc == 0 && i < list.n_points; i++) {
+		if (strcmp(list.points[i].name, name) != 0)
+			continue;
+		take_recall_warning(t, &list.points[i]);
+		rc = strcmp(list.points[i].note, t->job.id) == 0
+			     ? 1
+			     : err_set(&t->error, -EINVAL, "snapshot '%s' already exists; choose another name", name);
+	}
+	operation_close(&list);
+	return rc;
+}
+
+static int take_as_owner(struct task *t, const char *name, const struct store_repository *row)
+{
+	bool may_use_base = !row->needs_repair && backup_age(row->read_fully, row->attempted) < READ_FULLY_EVERY;
+	int rc;
+
+	if (row->needs_repair)
+		repository_repair(t);
+	rc = take(t, name, may_use_base ? row->base : "");
+	if (rc == -ESTALE)
+		rc = take(t, name, "");
+	if (rc != -EREMOTE && !t->control.cancel)
+		repository_note(t, rc == 0 ? BACKUP_SUCCEEDED : BACKUP_FAILED, rc == 0 ? "" : t->error.text);
+	return rc;
+}
+
+int take_point(struct task *t, const char *name)
+{
+	struct store_repository row;
+	int rc = task_call(t, check_cb, NULL);
+
+	if (rc == 0)
+		rc = repository_claim(t);
+	if (rc == 0)
+		rc = repository_row(t, &row);
+	if (rc == 0 && name[0] && row.points > 0)
+		rc = find_snapshot(t, name);
+	if (rc != 0)
+		return rc < 0 ? rc : 0;
+	return take_as_owner(t, name, &row);
+}
+
+/* Retention also follows a failure, because only it can free a full target. */
+void take_scheduled(struct task *t)
+{
+	const struct backup_source *source = &t->spec.source;
+	struct store_repository row;
+	int rc = take_point(t, "");
+
+	if (rc == -EREMOTE || t->control.cancel)
+		return;
+	if (rc < 0)
+		log_warning("vm %s: backup to %s failed: %s", source->vm, source->key.target, t->error.text);
+	if (!t->gen) { /* the row cannot record this failure */
+		(void)task_sleep(t, CLAIM_BACKOFF);
+		return;
+	}
+	if (repository_row(t, &row) == 0 && row.gen == t->gen &&
+	    (t->is_target_full || (rc == 0 && backup_age(row.collected, row.attempted) >= t->rules.prune_interval)) &&
+	    repository_prune(t) < 0)
+		log_warning("vm %s: pruning of %s failed: %s", source->vm, source->key.target, t->error.text);
+}

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The threads of tasks, and their calls into kedged's loop. */
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define SLEEP_STEP   (50 * USEC_PER_MS)
+#define REPEAT_AFTER (200 * USEC_PER_MS)
+
+static void *thread_cb(void *arg)
+{
+	struct task *t = arg;
+
+	t->run(t);
+	t->thread.has_ended = true;
+	return NULL;
+}
+
+void task_start(struct backups *b, struct task *t)
+{
+	t->backups = b;
+	t->next = b->tasks;
+	b->tasks = t;
+	CHECK(pthread_create(&t->thread.id, NULL, thread_cb, t) == 0);
+}
+
+void task_free(struct task *t)
+{
+	CHECK(pthread_join(t->thread.id, NULL) == 0);
+	buf_free(&t->effect);
+	buf_free(&t->answer);
+	buf_free(&t->thread.response);
+	free(t);
+}
+
+void tasks_serve(struct backups *b)
+{
+	CHECK(pthread_mutex_lock(&b->mutex) == 0);
+	for (struct task *t = b->tasks; t; t = t->next) {
+		if (!t->thread.function)
+			continue;
+		t->thread.rc = t->thread.function(t, t->thread.arg);
+		if (t->thread.rc == CALL_AGAIN)
+			continue;
+		t->thread.function = NULL;
+		CHECK(pthread_cond_broadcast(&b->called) == 0);
+	}
+	CHECK(pthread_mutex_unlock(&b->mutex) == 0);
+}
+
+int task_cancelled(struct task *t)
+{
+	return err_set(&t->error, -ECANCELED, "cancelled");
+}
+
+int task_call(struct task *t, task_function function, void *arg)
+{
+	struct backups *b = t->backups;
+	int rc;
+
+	CHECK(pthread_mutex_lock(&b->mutex) == 0);
+	t->thread.function = function;
+	t->thread.arg = arg;
+	while (t->thread.function && !b->is_closing)
+		CHECK(pthread_cond_wait(&b->called, &b->mutex) == 0);
+	rc = t->thread.function ? task_cancelled(t) : t->thread.rc;
+	t->thread.function = NULL;
+	CHECK(pthread_mutex_unlock(&b->mutex) == 0);
+	return rc;
+}
+
+int task_sleep(struct task *t, usec_t duration)
+{
+	for (usec_t end = clock_boottime() + duration; !t->control.cancel; (void)usleep(SLEEP_STEP))
+		if (clock_boottime() >= end)
+			return 0;
+	return task_cancelled(t);
+}
+
+/* ---- requests ---- */
+
+struct submission {
+	submit_fn submit;
+	const char *method;
+	const struct buf *params;
+	bool is_sent;
+};
+
+static void responded_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct task *t = ctx;
+
+	if (t->backups->is_closing) /* the thread no longer waits */
+		return;
+	t->thread.response.len = 0;
+	buf_append(&t->thread.response, response, n);
+	t->thread.has_response = true;
+}
+
+static int submit_cb(struct task *t, void *arg)
+{
+	struct submission *s = arg;
+
+	if (!s->is_sent) {
+		s->is_sent = true;
+		t->thread.has_response = false;
+		s->submit(t->backups->config.ctx, s->method, s->params, responded_cb, t);
+	}
+	return t->thread.has_response ? 0 : CALL_AGAIN;
+}
+
+int task_request(struct task *t, submit_fn submit, const char *method, const struct buf *params, struct unpack *u,
+		 const struct msgpack_object **ret_result)
+{
+	struct submission submission = {.submit = submit, .method = method, .params = params};
+	const struct msgpack_object *error;
+	char text[2 * ANSWER_BYTES_MAX] = "";
+	int64_t code = PROTO_E_INTERNAL;
+	int rc = task_call(t, submit_cb, &submission);
+
+	if (rc < 0)
+		return rc;
+	if (unpack_open(u, t->thread.response.data, t->thread.response.len) < 0)
+		return err_set(&t->error, PROTO_E_INTERNAL, "%s: malformed response", method);
+	error = unpack_at(u->root, 2);
+	*ret_result = unpack_at(u->root, 3);
+	if (unpack_is_nil(error))
+		return 0;
+	(void)unpack_i64(unpack_key(error, "code"), &code);
+	(void)unpack_str(unpack_key(error, "text"), text, sizeof text);
+	return err_set(&t->error, (int)code, "%s", text);
+}
+
+/* A node that is cut off for good must still be able to cancel the task. */
+static int applied_cb(struct task *t, void *arg)
+{
+	if (store_applied(t->backups->config.store) >= *(const uint64_t *)arg)
+		return 0;
+	return t->control.cancel ? task_cancelled(t) : CALL_AGAIN;
+}
+
+static bool is_undecided(int rc)
+{
+	return rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT ||
+	       rc == PROTO_E_UNREACHABLE;
+}
+
+void task_pack_session(struct pack *p)
+{
+	pack_kv_u64(p, "session", random_u64());
+	pack_kv_u64(p, "num", 1);
+}
+
+int task_change(struct task *t, const char *method, struct pack *p)
+{
+	uint64_t index = 0;
+	int rc;
+
+	task_pack_session(p);
+	pack_end(p);
+	do {
+		const struct msgpack_object *result = NULL;
+		struct unpack u = {0};
+
+		rc = task_request(t, t->backups->config.submit, method, p->out, &u, &result);
+		(void)unpack_u64(unpack_key(result, "index"), &index);
+		unpack_free(&u);
+	} while (is_undecided(rc) && task_sleep(t, REPEAT_AFTER) == 0);
+	buf_free(p->out);
+	return rc < 0 ? rc : task_call(t, applied_cb, &index);
+}
+
+void task_pack_commands(const struct buf *commands, struct pack *p)
+{
+	pack_map(p);
+	pack_key(p, "commands");
+	pack_bin(p, commands->data, commands->len);
+}
+
+int task_commit(struct task *t, const struct buf *commands)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	task_pack_commands(commands, &p);
+	return task_change(t, "backup.report", &p);
+}
+
+int task_commit_one(struct task *t, const struct message_type *type, const void *command)
+{
+	struct buf encoded = {0};
+	int rc;
+
+	message_encode(type, command, &encoded);
+	rc = task_commit(t, &encoded);
+	buf_free(&encoded);
+	return rc;
+}

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations for load balancers. */
+#include "agent/api/apply.h"
+#include "agent/api/apply_networks.h"
+#include "features/balancer/api/services.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool balancers_exist(struct store *store)
+{
+	char name[1][NAME_BYTES_MAX];
+
+	return store_resource_names(store, BALANCER_KIND, "", name, 1) > 0;
+}
+
+/* What has the address, or NULL. */
+static const char *find_user(const struct plan *plan, const char *address)
+{
+	const struct resource_key key = resource_key(BALANCER_KIND, plan->name);
+	struct nic_index *index = &plan->places->existing;
+	struct store_node nodes[NODES_MAX];
+	char text[LAN_ADDRESS_BYTES_MAX];
+
+	for (size_t i = 0, n = store_nodes(plan->api->store, nodes, NODES_MAX); i < n; i++) {
+		lan_host(nodes[i].address, text);
+		if (strcmp(text, address) == 0)
+			return "a node";
+	}
+	nic_index_load_assigned(index, plan->api);
+	for (size_t i = 0; i < index->n_assigned; i++)
+		if (strcmp(index->assigned[i].address, address) == 0)
+			return "a VM";
+	nic_index_load_observed(index, plan->api);
+	(void)snprintf(text, sizeof text, " %s,", address);
+	for (size_t i = 0; i < index->n_observed; i++)
+		if (strstr(index->observed[i].text, text))
+			return "a VM";
+	return service_value_is_taken(plan->api, plan->places->documents, &key, "address", address)
+		       ? "another load balancer"
+		       : NULL;
+}
+
+/* Where the same request may change the answer, the store decides. */
+static bool may_use(const struct plan *plan, const char *network)
+{
+	const struct apply_places *places = plan->places;
+
+	return !network[0] || store_project_may_use(plan->api->store, places->project, "network", network) ||
+	       apply_count(places->documents, "network", network) +
+			       apply_count(places->documents, PROJECT_KIND, places->project) >
+		       0;
+}
+
+static int validate(struct plan *plan, struct mistake *m)
+{
+	const struct balancer_spec *b = plan->spec;
+	const char *user;
+
+	if (!may_use(plan, b->network) || !may_use(plan, b->backend_network))
+		return mistake_set(m, NULL, "project '%s' has no network '%s' (kedge network ls)",
+				   plan->places->project, may_use(plan, b->network) ? b->backend_network : b->network);
+	if (apply_network_is_managed(plan->api, plan->places, b->network))
+		return mistake_set(m, NULL, "the address cannot be in a managed network: name that as backend-network");
+	user = plan->old ? NULL : find_user(plan, b->address);
+	return user ? mistake_set(m, NULL, "%s has the address %s: choose another", user, b->address) : 0;
+}
+
+static void pack_references(const struct plan *plan, struct pack *p)
+{
+	shape_pack_references(plan->kind, plan->spec, p);
+}
+
+static void pack_status(struct api *api, const char *name, struct pack *p)
+{
+	service_pack_status(api, BALANCER_KIND, name, p);
+}
+
+const struct kind_ops load_balancer_ops = {
+	.kind = &load_balancer_kind,
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
+	.limit = BALANCERS_MAX,
+	.is_planned_last = true,
+	.validate = validate,
+	.references = pack_references,
+	.status = pack_status,
+};

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Selects the backends of a load balancer. */
+#include "features/balancer/api/services.h"
+#include "features/sets/api/vm_sets.h"
+
+#include <arpa/inet.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct selection {
+	struct api *api;
+	struct balancer_spec spec;
+	const char *network;
+	uint32_t nodes[NODES_MAX]; /* their addresses */
+	char names[VMS_MAX][NAME_BYTES_MAX];
+};
+
+static bool has_text(const struct msgpack_object *map, const char *key, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+static bool matches(const struct selection *s, const char *vm, const struct msgpack_object *labels)
+{
+	char project[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < s->spec.n_match_labels; i++)
+		if (!has_text(labels, s->spec.match_labels[i].name, s->spec.match_labels[i].text))
+			return false;
+	return store_project_of(s->api->store, "vm", vm, project) && strcmp(project, s->spec.project) == 0;
+}
+
+/* A guest can claim any address, but must not make the balancer publish a node. */
+static void add_addresses(const struct selection *s, char *list, struct lan_backend *ret)
+{
+	struct in_addr in;
+
+	for (size_t n = 0; list && n < ARRAY_LEN(ret->addresses);) {
+		bool is_usable = inet_pton(AF_INET, strsep(&list, ", "), &in) == 1;
+
+		for (size_t i = 0; is_usable && i < NODES_MAX; i++)
+			is_usable = s->nodes[i] != in.s_addr;
+		if (is_usable)
+			ret->addresses[n++] = ntohl(in.s_addr);
+	}
+}
+
+static void describe(const struct selection *s, const struct store_vm *vm, const struct msgpack_object *nics,
+		     struct lan_backend *ret)
+{
+	const struct member_status member = member_status_of(s->api, vm->spec.name);
+	char addresses[REASON_BYTES_MAX] = "";
+
+	text_fit(ret->vm, sizeof ret->vm, vm->spec.name);
+	ret->is_withheld = (member.number && member.phase != SET_PROVEN) || (vm->owner && vm->end_gen >= vm->gen);
+	for (size_t i = 0; vm->owner && i < unpack_count(nics) && !addresses[0]; i++)
+		if (has_text(unpack_at(nics, i), "network", s->network) &&
+		    !unpack_str(unpack_key(unpack_at(nics, i), "address"), addresses, sizeof addresses))
+			store_vm_answers(s->api->store, vm, addresses);
+	add_addresses(s, addresses, ret);
+}
+
+static void find_nodes(struct selection *s)
+{
+	struct store_node nodes[NODES_MAX];
+	char host[LAN_ADDRESS_BYTES_MAX];
+
+	for (size_t i = 0, n = store_nodes(s->api->store, nodes, NODES_MAX); i < n; i++) {
+		lan_host(nodes[i].address, host);
+		(void)inet_pton(AF_INET, host, &s->nodes[i]);
+	}
+}
+
+void backends_select(struct api *api, struct service_entry *entry, struct lan_balancer *b)
+{
+	struct selection *s = xcalloc(1, sizeof *s);
+	size_t n;
+
+	s->api = api;
+	s->network = b->backend_network.name;
+	CHECK(kind_load(api, &load_balancer_ops, entry->key.name, &s->spec));
+	(void)store_project_of(api->store, BALANCER_KIND, entry->key.name, s->spec.project);
+	find_nodes(s);
+	n = store_vms_saying(api->store, s->spec.match_labels[0].text, s->names, VMS_MAX);
+	memset(b->backends, 0, sizeof b->backends);
+	b->n_backends = entry->n_selected = 0;
+	for (size_t i = 0; i < n && entry->n_selected <= BACKENDS_MAX; i++) {
+		struct buf stored = {0};
+		struct store_vm vm;
+		struct unpack u;
+
+		(void)store_spec(api->store, "vm", s->names[i], &stored);
+		if (matches(s, s->names[i], unpack_key(kind_open(&u, &stored), "labels")) &&
+		    store_vm(api->store, s->names[i], &vm) && vm.spec.run && entry->n_selected++ < BACKENDS_MAX)
+			describe(s, &vm, unpack_key(u.root, "networks"), &b->backends[b->n_backends++]);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	free(s);
+}
+
+static bool selects(const struct lan_service *plan, const char *vm)
+{
+	for (size_t i = 0; !plan->is_vpn && i < plan->balancer.n_backends; i++)
+		if (strcmp(plan->balancer.backends[i].vm, vm) == 0)
+			return true;
+	return false;
+}
+
+struct backend_verdict backend_verdict(struct api *api, const char *vm)
+{
+	const struct services *all = api->controllers ? api->controllers->services : NULL;
+	struct backend_verdict verdict = {0};
+
+	for (size_t i = 0; all && i < all->n; i++) {
+		const struct service_entry *entry = &all->entries[i];
+		const struct msgpack_object *report;
+
+		if (!selects(&all->plans[i], vm))
+			continue;
+		report = service_report(api, &entry->key, &entry->status);
+		if (service_target_is(report, vm, "up"))
+			verdict.is_used = true;
+		else if (service_target_is(report, vm, "down"))
+			verdict.is_down = true;
+		else if (!service_target_is(report, vm, "withheld"))
+			verdict.is_unknown = true;
+		if (entry->drain > verdict.drain)
+			verdict.drain = entry->drain;
+	}
+	return verdict;
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Load balancers and VPNs: services that one node holds under its lease (L50 to L54). Everything is [loop]. */
+#ifndef KEDGE_API_SERVICES_H
+#define KEDGE_API_SERVICES_H
+
+#include "agent/api/controller.h"
+
+struct trouble_list;
+
+struct service_entry {
+	struct resource_key key;
+	uint64_t uid;
+	struct service_status status;
+	usec_t drain;
+	uint64_t selected_at; /* store_changes() when the backends were selected */
+	size_t n_selected;    /* may exceed BACKENDS_MAX */
+	/* On the leader: */
+	uint64_t seen_term, seen_epoch;
+	usec_t seen_since, next_status;
+};
+
+/* A copy of the applied state. */
+struct services {
+	struct lan_services *lan;
+	uint64_t changes;
+	bool is_sent;
+	size_t n, cursor;
+	struct service_entry entries[SERVICES_MAX];
+	struct lan_service plans[SERVICES_MAX];
+};
+
+/* ---- services.c ---- */
+
+bool services_exist(struct api *api);
+struct services *services_open(struct api *api);
+void services_step(struct api *api);
+/* Into the open map of this node's report. */
+void services_pack_report(struct api *api, struct pack *p);
+
+/* ---- service_backends.c ---- */
+
+void backends_select(struct api *api, struct service_entry *entry, struct lan_balancer *b);
+
+/* Over all load balancers that select a VM. Leader only. */
+struct backend_verdict {
+	bool is_down, is_unknown;
+	bool is_used; /* for new connections */
+	usec_t drain;
+};
+struct backend_verdict backend_verdict(struct api *api, const char *vm);
+
+/* ---- service_holders.c ---- */
+
+/* The holder's report of its current assignment, or NULL. */
+const struct msgpack_object *service_report(struct api *api, const struct resource_key *key,
+					    const struct service_status *status);
+/* Whether that @report gives a backend or peer this @state. */
+bool service_target_is(const struct msgpack_object *report, const char *target, const char *state);
+/* On a settled leader. True: it has proposed an entry. */
+bool service_lead(struct api *api, struct service_entry *entry, const struct lan_service *plan);
+
+/* ---- service_view.c ---- */
+
+void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p);
+void services_find_alerts(struct trouble_list *l);
+/* Does another object of @own's kind have this @value in @field, in the store or in the flat @documents? */
+bool service_value_is_taken(struct api *api, const struct msgpack_object *documents, const struct resource_key *own,
+			    const char *field, const char *value);
+
+#endif

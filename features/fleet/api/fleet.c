@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Runs kedge-fleet on the leader while the cluster is a hub or a site, and keeps its copy of the fleet's objects
+ * current. Connections and reports stay in that process. */
+#include "features/fleet/api/fleet.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SLICE             USEC_PER_MS /* per event loop iteration */
+#define RESTART_AFTER     (2 * USEC_PER_SEC)
+#define HUNG_AFTER        (120 * USEC_PER_SEC) /* a DNS lookup may block the process */
+#define SCAN_ROWS         32
+#define SCAN_PAUSE_FACTOR 10 /* bounds the share of the loop while the store keeps changing */
+
+static bool has_any(struct api *api, const char *kind)
+{
+	char name[1][NAME_BYTES_MAX];
+
+	return store_resource_names(api->store, kind, "", name, 1) > 0;
+}
+
+static void send_row(struct fleet_side *side, const char *kind, const char *name)
+{
+	struct buf spec = {0}, secret = {0}, status = {0};
+	struct store *store = side->api->store;
+	struct store_resource stored;
+	struct fleet_row row;
+
+	CHECK(store_resource(store, kind, name, &stored));
+	if (stored.revision > side->scan.sent) {
+		(void)store_resource_part(store, kind, name, RESOURCE_SPEC, &spec);
+		(void)store_resource_part(store, kind, name, RESOURCE_SECRET, &secret);
+	}
+	if (kind == fleet_rollout_kind.name)
+		(void)store_resource_part(store, kind, name, RESOURCE_STATUS, &status);
+	row = (struct fleet_row){.uid = stored.uid,
+				 .revision = stored.revision,
+				 .has_changed = stored.revision > side->scan.sent,
+				 .spec = fleet_view(&spec),
+				 .secret = fleet_view(&secret),
+				 .status = fleet_view(&status)};
+	text_fit(row.kind, sizeof row.kind, kind);
+	text_fit(row.name, sizeof row.name, name);
+	web_pipe_put(&side->process.pipe, &fleet_row_type, &row);
+	buf_free(&spec);
+	buf_free(&secret);
+	buf_free(&status);
+}
+
+/* Rollouts come first, so that the process never has a rollout that is newer than its sites. True: there is more. */
+static bool scan_some(struct fleet_side *side, usec_t now)
+{
+	struct store *store = side->api->store;
+	struct fleet_scan *s = &side->scan;
+	char names[SCAN_ROWS][NAME_BYTES_MAX];
+	size_t n;
+
+	if (!s->kind && s->changes != store_changes(store) && now >= s->next)
+		*s = (struct fleet_scan){.kind = side->is_hub ? fleet_rollout_kind.name : fleet_link_kind.name,
+					 .changes = store_changes(store),
+					 .applied = store_applied(store),
+					 .sent = s->applied};
+	if (!s->kind || side->process.pipe.out.len > FRAME_BYTES_MAX)
+		return false;
+	n = store_resource_names(store, s->kind, s->after, names, SCAN_ROWS);
+	for (size_t i = 0; i < n; i++)
+		send_row(side, s->kind, names[i]);
+	text_fit(s->after, sizeof s->after, n == SCAN_ROWS ? names[n - 1] : "");
+	if (n < SCAN_ROWS)
+		s->kind = s->kind == fleet_rollout_kind.name ? fleet_site_kind.name : NULL;
+	s->spent += clock_boottime() - now;
+	s->next = now + SCAN_PAUSE_FACTOR * s->spent;
+	if (!s->kind)
+		web_pipe_put(&side->process.pipe, &fleet_row_type, &(struct fleet_row){0});
+	return true;
+}
+
+static void dispatch(struct fleet_side *side, struct message_bin frame)
+{
+	struct fleet_summary summary;
+	struct fleet_reply reply;
+	struct fleet_call call;
+	struct fleet_save save;
+
+	if (fleet_decode(&fleet_summary_type, frame, &summary)) {
+		fleet_mask(summary.problem, "");
+		side->summary = summary;
+		side->heard = clock_boottime();
+	} else if (fleet_decode(&fleet_save_type, frame, &save)) {
+		fleet_serve_save(side, &save);
+	} else if (side->is_hub && fleet_decode(&fleet_reply_type, frame, &reply)) {
+		fleet_answer(side->api->fleet, &reply);
+	} else if (!side->is_hub && fleet_decode(&fleet_call_type, frame, &call)) {
+		fleet_serve_call(side, &call);
+	}
+}
+
+/* 1: something arrived. */
+static int receive(struct fleet_side *side, usec_t until)
+{
+	struct web_pipe *pipe = &side->process.pipe;
+	struct message_bin frame;
+	size_t buffered;
+	int rc;
+
+	while ((rc = web_pipe_next(pipe, FLEET_FRAME_BYTES_MAX, &frame)) == 0) {
+		dispatch(side, frame);
+		if (clock_boottime() >= until)
+			return 1;
+	}
+	buffered = pipe->in.len - pipe->in_used;
+	if (rc != -EAGAIN || web_pipe_fill(pipe) < 0)
+		return -EPIPE;
+	return pipe->in.len - pipe->in_used > buffered;
+}
+
+static void fail(struct fleet_side *side, const char *why)
+{
+	if (strcmp(side->summary.problem, why) != 0)
+		log_warning("%s; retrying", why);
+	fleet_process_stop(&side->process);
+	side->summary = (struct fleet_summary){0};
+	text_fit(side->summary.problem, sizeof side->summary.problem, why);
+}
+
+static void start(struct fleet_side *side, usec_t now)
+{
+	struct err e = {0};
+
+	fleet_process_stop(&side->process);
+	if (side->process.pid || now < side->next_start || !node_is_settled(side->api->node) ||
+	    node_failover_is_near(side->api->node))
+		return;
+	side->starts++;
+	side->heard = now;
+	side->next_start = now + RESTART_AFTER;
+	side->scan = (struct fleet_scan){.changes = UINT64_MAX};
+	if (fleet_process_start(&side->process, side->is_hub ? "hub" : "site", side->api->dir, &e) < 0)
+		fail(side, e.text);
+}
+
+static bool step_side(struct fleet_side *side)
+{
+	usec_t now = clock_boottime();
+	bool has_more;
+	int rc;
+
+	if (!side->is_wanted || !node_leads(side->api->node)) {
+		fleet_process_stop(&side->process);
+		side->summary = (struct fleet_summary){0};
+		side->connected = now;
+		return false;
+	}
+	if (side->summary.is_connected)
+		side->connected = now;
+	if (!side->process.is_running) {
+		start(side, now);
+		return false;
+	}
+	has_more = scan_some(side, now);
+	rc = receive(side, now + SLICE);
+	if (rc < 0 || web_pipe_flush(&side->process.pipe) < 0)
+		fail(side, FLEET_PROGRAM " exited");
+	else if (now > side->heard + HUNG_AFTER)
+		fail(side, FLEET_PROGRAM " stopped responding");
+	return has_more || rc > 0;
+}
+
+static void find_roles(struct api *api, struct ctl *ctl)
+{
+	bool is_hub = has_any(api, FLEET_SITE_KIND) || has_any(api, FLEET_ROLLOUT_KIND);
+	bool is_site = has_any(api, FLEET_LINK_KIND);
+
+	api->fleet_sought = store_changes(api->store) + 1;
+	if (!api->fleet && (is_hub || is_site)) {
+		api->fleet = xcalloc(1, sizeof *api->fleet);
+		api->fleet->hub = (struct fleet_side){.api = api, .ctl = ctl, .is_hub = true};
+		api->fleet->site = (struct fleet_side){.api = api, .ctl = ctl, .connected = clock_boottime()};
+	}
+	if (api->fleet) {
+		api->fleet->hub.is_wanted = is_hub;
+		api->fleet->site.is_wanted = is_site;
+	}
+}
+
+bool fleet_step(struct api *api, struct ctl *ctl)
+{
+	struct fleet_side *hub;
+	bool has_more;
+
+	if (api->fleet_sought != store_changes(api->store) + 1 && node_leads(api->node))
+		find_roles(api, ctl);
+	if (!api->fleet)
+		return false;
+	hub = &api->fleet->hub;
+	has_more = step_side(hub);
+	fleet_expire(api->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
+	api->fleet_metrics = (struct metrics_fleet){hub->process.is_running, hub->summary.online, hub->summary.offline};
+	return step_side(&api->fleet->site) || has_more;
+}
+
+void fleet_accept(struct api *api, int fd, const uint8_t *hello, size_t n)
+{
+	if (api->fleet && api->fleet->hub.process.is_running && n <= FLEET_HELLO_BYTES_MAX)
+		(void)!fdpass_send(api->fleet->hub.process.sockets, hello, n, fd); /* the site retries */
+}
+
+void fleet_free(struct api *api)
+{
+	if (!api->fleet)
+		return;
+	fleet_process_stop(&api->fleet->hub.process);
+	fleet_process_stop(&api->fleet->site.process);
+	free(api->fleet);
+	api->fleet = NULL;
+}

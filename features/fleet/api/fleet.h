@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods and alerts of a fleet, and the state that their files share. Everything is [loop]. */
+#ifndef KEDGE_API_FLEET_H
+#define KEDGE_API_FLEET_H
+
+#include "agent/api/kinds.h"
+#include "features/fleet/fleet.h"
+
+struct trouble_list;
+
+/* clang-format off */
+#define FLEET_METHODS \
+	{"fleet.status", METHOD_READ, VERB_READ, FLEET_SITE_KIND, params_fleet_status, .is_strict = true, \
+	 .local = method_fleet_status}, \
+	{"fleet-site.call", METHOD_READ, VERB_USE, FLEET_SITE_KIND, params_fleet_call, .is_strict = true, \
+	 .local = method_fleet_call}, \
+	{"fleet-site.token", METHOD_DERIVED, VERB_WRITE, FLEET_SITE_KIND, params_fleet_token, .is_strict = true, \
+	 .change = method_fleet_token, .applied = method_fleet_token_created}, \
+	{"token.seed", METHOD_DERIVED, VERB_WRITE, "token", params_token_seed, .is_strict = true, \
+	 .change = method_token_seed}
+/* clang-format on */
+
+/* One kedge-fleet. A cluster can be both a hub and a site. */
+struct fleet_side {
+	struct api *api;
+	struct ctl *ctl;
+	bool is_hub, is_wanted;
+	struct fleet_process process;
+	uint64_t starts; /* tells the replies for an earlier process apart */
+	usec_t next_start, heard;
+	usec_t connected; /* when the site last had its hub, or began to lead */
+	unsigned busy;    /* requests of the process in progress */
+	struct fleet_summary summary;
+	struct fleet_scan {
+		const char *kind; /* NULL: none is in progress */
+		char after[NAME_BYTES_MAX];
+		uint64_t changes, applied; /* of the store, when it began */
+		uint64_t sent;             /* the process has all revisions up to this one */
+		usec_t spent, next;
+	} scan;
+};
+
+struct fleet {
+	struct fleet_side hub, site;
+	uint64_t calls;
+	struct fleet_waiter {
+		struct request *request; /* NULL: the slot is free */
+		uint64_t id;
+		usec_t deadline;
+	} waiters[FLEET_CALLS_MAX];
+};
+
+/* ---- fleet_requests.c: what kedge-fleet asks of kedged ---- */
+
+void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call);
+void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save);
+/* Replace FLEET_STATE_KEY of an object, which is created with its defaults if necessary. */
+void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *name, struct message_bin state,
+		     struct change *c);
+
+/* ---- fleet_methods.c ---- */
+
+extern const struct param params_fleet_status[], params_fleet_call[], params_fleet_token[], params_token_seed[];
+void method_fleet_status(struct api *api, struct request *r);
+void method_fleet_call(struct api *api, struct request *r);
+int method_fleet_token(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_fleet_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_token_seed(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+void fleet_answer(struct fleet *f, struct fleet_reply *reply);
+/* Fail the requests whose deadline is before @now. */
+void fleet_expire(struct fleet *f, usec_t now);
+
+/* ---- kinds/fleet.c ---- */
+
+struct fleet_credential fleet_credential_load(struct api *api, const char *site);
+void fleet_find_alerts(struct trouble_list *l);
+
+#endif

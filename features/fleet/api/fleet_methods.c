@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods of a hub, and the join tokens of seed files. */
+#include "features/fleet/api/fleet.h"
+
+#include "agent/api/ctl_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define DAY_SEC          86400u
+#define TOKEN_DAYS_USUAL 7
+#define TOKEN_DAYS_MAX   365
+#define SEED_DAYS        7
+
+const struct param params_fleet_status[] = {
+	{"name", PARAM_STRING, .help = "only this site"},
+	{"after", PARAM_STRING, .help = "the value of `next` in the previous page"},
+	{0},
+};
+
+const struct param params_fleet_call[] = {
+	{"name", PARAM_STRING, .help = "the site's name", .required = true},
+	{"method", PARAM_STRING, .help = "the method to call at the site", .required = true},
+	{"params", PARAM_OBJECT, .help = "its parameters; a change requires a random `session` and `num`: 1",
+	 .required = true},
+	{0},
+};
+
+const struct param params_fleet_token[] = {
+	{"name", PARAM_STRING, .help = "the site's name", .required = true, .level = FEATURE_FLEET},
+	{"address", PARAM_STRING, .help = "HOST:PORT,... at which the site reaches the hub; by default its nodes"},
+	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds"},
+	{0},
+};
+
+const struct param params_token_seed[] = {
+	{"id", PARAM_STRING, .help = "the token's ID, beginning with seed-", .required = true, .level = FEATURE_FLEET},
+	{"secret", PARAM_STRING, .help = "64 hexadecimal digits", .required = true},
+	{0},
+};
+
+static void relay(struct fleet *f, struct request *r, struct fleet_call *call, const struct msgpack_object *params)
+{
+	struct buf packed = {0};
+	size_t i = 0;
+
+	if (!f || !f->hub.process.is_running) {
+		ctl_answer(r, PROTO_E_UNREACHABLE, FLEET_PROGRAM " is not running: see the log of the hub's leader",
+			   NULL);
+		return;
+	}
+	while (i < FLEET_CALLS_MAX && f->waiters[i].request)
+		i++;
+	if (i == FLEET_CALLS_MAX || f->hub.process.pipe.out.len > CTL_QUEUE_BYTES_MAX) {
+		ctl_answer(r, PROTO_E_TOO_MANY, "too many concurrent requests to sites: retry later", NULL);
+		return;
+	}
+	call->id = ++f->calls * FLEET_CALLS_MAX + i;
+	f->waiters[i] = (struct fleet_waiter){r, call->id, clock_boottime() + FLEET_CALL_TIME};
+	unpack_copy(params, &packed);
+	call->params = fleet_view(&packed);
+	call->role = r->who.role;
+	memcpy(call->user, r->who.name, sizeof call->user);
+	web_pipe_put(&f->hub.process.pipe, &fleet_call_type, call);
+	buf_free(&packed);
+}
+
+void fleet_answer(struct fleet *f, struct fleet_reply *reply)
+{
+	const struct buf result = {.data = (uint8_t *)reply->result.p, .len = reply->result.n};
+	struct fleet_waiter *w = &f->waiters[reply->id % FLEET_CALLS_MAX];
+	int code = -(int)(reply->error & INT32_MAX);
+
+	if (!w->request || w->id != reply->id)
+		return;
+	if (reply->error && proto_error_exit(code) <= 1)
+		code = PROTO_E_INTERNAL;
+	fleet_mask(reply->text, "");
+	ctl_answer(w->request, code, reply->text, &result);
+	w->request = NULL;
+}
+
+void fleet_expire(struct fleet *f, usec_t now)
+{
+	for (struct fleet_waiter *w = f->waiters; w < f->waiters + FLEET_CALLS_MAX; w++)
+		if (w->request && w->deadline < now) {
+			ctl_answer(w->request, PROTO_E_TIMED_OUT,
+				   "the site did not respond; a change may have been applied", NULL);
+			w->request = NULL;
+		}
+}
+
+void method_fleet_status(struct api *api, struct request *r)
+{
+	struct buf empty = {0};
+	struct pack p = {.out = &empty};
+
+	if (!node_leads(api->node)) {
+		ctl_answer(r, PROTO_E_INVALID, "only the leader has the reports of sites: omit 'stale'", NULL);
+		return;
+	}
+	if (api->fleet && api->fleet->hub.is_wanted) {
+		relay(api->fleet, r, &(struct fleet_call){0}, r->params);
+		return;
+	}
+	pack_map(&p);
+	pack_key(&p, "sites");
+	pack_array(&p);
+	pack_end(&p);
+	pack_key(&p, "rollouts");
+	pack_array(&p);
+	pack_end(&p);
+	pack_kv_str(&p, "next", NULL);
+	pack_end(&p);
+	ctl_answer(r, 0, "", &empty);
+	buf_free(&empty);
+}
+
+void method_fleet_call(struct api *api, struct request *r)
+{
+	struct fleet_call call = {0};
+	struct store_resource row;
+	char text[REASON_BYTES_MAX];
+
+	(void)unpack_str(unpack_key(r->params, "name"), call.site, sizeof call.site);
+	(void)unpack_str(unpack_key(r->params, "method"), call.method, sizeof call.method);
+	(void)snprintf(text, sizeof text, "site '%s' not found (kedge fleet status)", call.site);
+	if (store_resource(api->store, FLEET_SITE_KIND, call.site, &row))
+		relay(api->fleet, r, &call, unpack_key(r->params, "params"));
+	else
+		ctl_answer(r, PROTO_E_NOT_FOUND, text, NULL);
+}
+
+static bool find_addresses(struct api *api, const struct msgpack_object *params, char ret[FLEET_ADDRESSES_BYTES_MAX])
+{
+	struct fleet_address parsed[FLEET_ADDRESSES_MAX];
+	struct store_node nodes[NODES_MAX];
+	size_t n = unpack_key(params, "address") ? 0 : store_nodes(api->store, nodes, NODES_MAX);
+
+	ret[0] = '\0';
+	(void)unpack_str(unpack_key(params, "address"), ret, FLEET_ADDRESSES_BYTES_MAX);
+	for (size_t i = 0, at = 0; i < n && at < FLEET_ADDRESSES_BYTES_MAX; i++)
+		if (!store_node_is_witness(&nodes[i]))
+			at += (size_t)snprintf(ret + at, FLEET_ADDRESSES_BYTES_MAX - at, "%s%s", at ? "," : "",
+					       nodes[i].address);
+	return fleet_addresses_parse(ret, parsed) > 0;
+}
+
+/* An enrolled site keeps its key until the new token is used. */
+int method_fleet_token(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	char name[NAME_BYTES_MAX], addresses[FLEET_ADDRESSES_BYTES_MAX];
+	uint64_t seconds = TOKEN_DAYS_USUAL * DAY_SEC;
+	struct fleet_credential credential;
+	struct buf state = {0};
+
+	(void)unpack_u64(unpack_key(params, "expires_sec"), &seconds);
+	if (!unpack_str(unpack_key(params, "name"), name, sizeof name) || !name_is_valid(name))
+		return err_set(e, PROTO_E_INVALID,
+			       "invalid site name: use at most 63 letters, digits, '.', '_' and '-'");
+	if (seconds < 1 || seconds > TOKEN_DAYS_MAX * DAY_SEC)
+		return err_set(e, PROTO_E_INVALID, "the lifetime must be from 1 s to %d days", TOKEN_DAYS_MAX);
+	if (!find_addresses(api, params, addresses))
+		return err_set(e, PROTO_E_INVALID, "specify --address as 1 to %d times HOST:PORT, separated by commas",
+			       FLEET_ADDRESSES_MAX);
+	credential = fleet_credential_load(api, name);
+	fleet_key_new(credential.token);
+	credential.expires = clock_cluster() + seconds * USEC_PER_SEC;
+	message_encode(&fleet_credential_type, &credential, &state);
+	fleet_put_state(api, &fleet_site_ops, name, fleet_view(&state), c);
+	buf_free(&state);
+	return 0;
+}
+
+int method_fleet_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "", addresses[FLEET_ADDRESSES_BYTES_MAX], text[PATH_BYTES_MAX];
+	struct fleet_credential credential;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	credential = fleet_credential_load(api, name);
+	if (!credential.token[0] || !find_addresses(api, params, addresses))
+		return err_set(e, PROTO_E_NOT_FOUND, "the token was already used");
+	pack_map(out);
+	(void)snprintf(text, sizeof text, "kedge-fleet:%s:%s:%s", name, credential.token, addresses);
+	pack_kv_str(out, "token", text);
+	clock_format(credential.expires, text, sizeof text);
+	pack_kv_str(out, "expires", text);
+	pack_end(out);
+	return 0;
+}
+
+int method_token_seed(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_token_add token = {.role = "node",
+					  .expires = clock_cluster() + SEED_DAYS * DAY_SEC * USEC_PER_SEC},
+				 existing;
+
+	if (!unpack_str(unpack_key(params, "id"), token.id, sizeof token.id) || !net_token_is_seed(token.id) ||
+	    !unpack_str(unpack_key(params, "secret"), token.secret, sizeof token.secret) || !fleet_is_key(token.secret))
+		return err_set(e, PROTO_E_INVALID, "invalid seed token: use kedge seed FILE");
+	if (!store_token(api->store, token.id, clock_cluster(), &existing))
+		change_add(c, &command_token_add_type, &token);
+	return 0;
+}

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What kedge-fleet asks of kedged. The role that a site has granted is enforced here, not in that process. */
+#include "features/fleet/api/fleet.h"
+
+#include "features/identity/api/users.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define BUSY_MAX (2 * FLEET_SITE_CALLS_MAX)
+
+struct ticket {
+	struct fleet_side *side;
+	uint64_t start, id;
+	char enrols[NAME_BYTES_MAX];
+};
+
+static struct ticket *ticket_new(struct fleet_side *side, uint64_t id)
+{
+	struct ticket *t = xcalloc(1, sizeof *t);
+
+	*t = (struct ticket){.side = side, .start = side->starts, .id = id};
+	side->busy++;
+	return t;
+}
+
+static void finish(struct ticket *t, int code, const char *text, const struct buf *result)
+{
+	struct fleet_reply reply = fleet_failure(t->id, code, text);
+
+	if (result)
+		reply.result = fleet_view(result);
+	if (t->side->process.is_running && t->side->starts == t->start)
+		web_pipe_put(&t->side->process.pipe, &fleet_reply_type, &reply);
+	t->side->busy--;
+	free(t);
+}
+
+static void called_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	const struct msgpack_object *result;
+	struct unpack opened = {0};
+	struct buf packed = {0};
+	struct err e = {0};
+
+	if (n + 2 * sizeof(struct fleet_reply) > FLEET_FRAME_BYTES_MAX) {
+		finish(ctx, PROTO_E_TOO_MANY, "the response is too large for the hub: run the command at the site",
+		       NULL);
+		return;
+	}
+	result = ctl_open_response(&opened, response, n, &e);
+	if (result)
+		unpack_copy(result, &packed);
+	finish(ctx, e.code, e.text, &packed);
+	unpack_free(&opened);
+	buf_free(&packed);
+}
+
+static bool is_valid(const struct fleet_call *call)
+{
+	struct unpack_progress seen = {.values_max = REQUEST_VALUES_MAX};
+	size_t used = 0;
+
+	return call->role >= NET_ROLE_ADMIN && call->role <= NET_ROLE_VIEWER && call->params.n <= FRAME_BYTES_MAX &&
+	       unpack_scan_on(&seen, call->params.p, call->params.n, &used) == 0 && used == call->params.n;
+}
+
+/* A login link would outlast the grant, and the sites of a site have granted the hub nothing. */
+static bool is_direct_only(const char *method)
+{
+	return strcmp(method, "user.link") == 0 || strcmp(method, "fleet-site.call") == 0 ||
+	       strncmp(method, "upload.", strlen("upload.")) == 0;
+}
+
+void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
+{
+	struct principal who = {.role = (enum net_role)call->role, .source = "hub", .is_temporary = true};
+	const struct buf params = {.data = (uint8_t *)call->params.p, .len = call->params.n};
+	struct ticket *t = ticket_new(side, call->id);
+	struct fleet_link_spec link;
+
+	if (!is_valid(call) || !kind_load(side->api, &fleet_link_ops, FLEET_LINK_NAME, &link)) {
+		finish(t, PROTO_E_INVALID, "invalid request from the hub", NULL);
+	} else if (is_direct_only(call->method)) {
+		finish(t, PROTO_E_DENIED, "uploads, logins and relays do not pass through the hub: connect to the site",
+		       NULL);
+	} else if (side->busy > BUSY_MAX || side->process.pipe.out.len > CTL_QUEUE_BYTES_MAX) {
+		finish(t, PROTO_E_TIMED_OUT, "the site is busy with other requests from the hub", NULL);
+	} else {
+		(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
+		fleet_mask(who.name, "");
+		principal_restrict(&who, "", users_role_named(link.role));
+		ctl_submit_as(side->ctl, &who, call->method, &params, called_cb, t);
+	}
+}
+
+/* An apply keeps the write-only values that are not fields, and deleting the object deletes them. */
+void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *name, struct message_bin state,
+		     struct change *c)
+{
+	struct command_resource_put put = {
+		.key = resource_key(ops->kind->name, name), .project = PROJECT_DEFAULT, .limit = ops->limit};
+	struct buf spec = {0}, secret = {0};
+	struct pack p = {.out = &secret};
+	char token[FLEET_KEY_BYTES];
+
+	(void)store_resource_part(api->store, put.key.kind, name, RESOURCE_SPEC, &spec);
+	kind_load_secret(api, put.key.kind, name, "token", token, sizeof token);
+	pack_map(&p);
+	if (token[0])
+		pack_kv_str(&p, "token", token);
+	pack_key(&p, FLEET_STATE_KEY);
+	pack_bin(&p, state.p, state.n);
+	pack_end(&p);
+	put.spec = fleet_view(&spec);
+	put.secret = fleet_view(&secret);
+	change_add(c, &command_resource_put_type, &put);
+	change_require_level(c, FEATURE_FLEET);
+	buf_free(&spec);
+	buf_free(&secret);
+}
+
+static void saved_cb(void *ctx, int status, const struct store_result *result)
+{
+	struct ticket *t = ctx;
+	int code = status ? status : result->code;
+	char object[2 * NAME_BYTES_MAX];
+	const struct audit_event event = {{[AUDIT_USER] = "fleet token",
+					   [AUDIT_VIA] = "internal",
+					   [AUDIT_ACTION] = "fleet-site.enrol",
+					   [AUDIT_OBJECT] = object,
+					   [AUDIT_OUTCOME] = "ok"}};
+
+	(void)snprintf(object, sizeof object, FLEET_SITE_KIND "/%s", t->enrols);
+	if (code == 0 && t->enrols[0])
+		audit_record(t->side->api->audit, AUDIT_CHANGE, &event);
+	finish(t, code, "", NULL);
+}
+
+static bool is_status(struct message_bin value)
+{
+	struct unpack u;
+	size_t used = 0;
+	bool is_map = unpack_is_map(fleet_open(&u, value)) && unpack_is_text(u.root);
+
+	unpack_free(&u);
+	return is_map && unpack_scan(value.p, value.n, &used) == 0 && used == value.n;
+}
+
+/* The entry is never forwarded, so the process of a deposed leader changes nothing. */
+void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
+{
+	const struct kind_ops *ops = !side->is_hub      ? &fleet_link_ops
+				     : save->is_rollout ? &fleet_rollout_ops
+							: &fleet_site_ops;
+	const struct command_head head = {
+		.level = FEATURE_FLEET, .wall = clock_cluster(), .actor = FLEET_PROGRAM, .bodies = 2};
+	struct resource_key key = resource_key(ops->kind->name, save->name);
+	struct ticket *t = ticket_new(side, save->id);
+	struct store_resource row;
+	struct change c = {0};
+
+	if (side->busy > BUSY_MAX || save->value.n > RESOURCE_BYTES_MAX ||
+	    !store_resource(side->api->store, key.kind, key.name, &row) ||
+	    (save->revision && save->revision != row.revision) || (save->is_rollout && !is_status(save->value))) {
+		finish(t, PROTO_E_CONFLICT, "", NULL);
+		return;
+	}
+	command_begin(&head, &c.bodies);
+	change_add(&c, &command_resource_expect_type, &(struct command_resource_expect){key, row.revision});
+	if (ops == &fleet_rollout_ops)
+		change_add(&c, &command_resource_status_type,
+			   &(struct command_resource_status){key, row.uid, save->value});
+	else
+		fleet_put_state(side->api, ops, key.name, save->value, &c);
+	if (ops == &fleet_site_ops)
+		memcpy(t->enrols, key.name, sizeof t->enrols);
+	if (consensus_propose(side->api->consensus, c.bodies.data, c.bodies.len, saved_cb, t) != 0)
+		finish(t, PROTO_E_NO_LEADER, "", NULL);
+	change_free(&c);
+}

@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge fleet token, kedge fleet enrol and --site. */
+#include "features/fleet/cli/fleet.h"
+#include "cli/size.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+
+#define POLL_MS    200
+#define ENROL_TIME (60 * USEC_PER_SEC)
+
+int fleet_select_site(const struct command *c, const struct args *args, struct err *e)
+{
+	/* These act on this machine, connect elsewhere, or move whole disks. */
+	static const char *const direct[] = {
+		"init",           "join",       "seed",       "recover", "ui",
+		"login",          "logout",     "context",    "import",  "export",
+		"support-bundle", "cert issue", "node reset", "vm ssh",  "encryption unlock"};
+	bool is_direct = args->from || args->address;
+
+	for (size_t i = 0; i < ARRAY_LEN(direct); i++) {
+		size_t n = strlen(direct[i]);
+
+		is_direct |= strncmp(c->words, direct[i], n) == 0 && (c->words[n] == ' ' || !c->words[n]);
+	}
+	if (!name_is_valid(args->site))
+		return err_set(e, PROTO_E_INVALID, "--site: invalid name '%.64s' (kedge fleet status)", args->site);
+	if (is_direct)
+		return err_set(e, PROTO_E_INVALID, "kedge %s does not work through a hub: run it at the site",
+			       c->words);
+	rpc_relay_to(args->site);
+	return 0;
+}
+
+static int command_fleet_token(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	char token[PATH_BYTES_MAX];
+	struct buf params = {0};
+	uint64_t seconds = 0;
+	struct pack p;
+	int rc;
+
+	if (args->expires && !duration_parse(args->expires, &seconds))
+		return err_set(e, PROTO_E_INVALID, "--expires: invalid duration '%.40s': use a value such as 1h or 30d",
+			       args->expires);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	if (args->expires)
+		pack_kv_u64(&p, "expires_sec", seconds);
+	if (args->address)
+		pack_kv_str(&p, "address", args->address);
+	rc = ask_change(args, "fleet-site.token", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("%s\n", text_of(answer.result, "token", token, sizeof token));
+	rpc_free(&answer);
+	return rc;
+}
+
+int fleet_parse_token(const char *token, struct fleet_link_spec *ret, struct err *e)
+{
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	int used = 0;
+
+	if (sscanf(token, "kedge-fleet:%63[^:]:%64[^:]:%639s%n", ret->site, ret->token, ret->addresses, &used) == 3 &&
+	    !token[used] && name_is_valid(ret->site) && fleet_is_key(ret->token) &&
+	    fleet_addresses_parse(ret->addresses, addresses) > 0)
+		return 0;
+	return err_set(e, PROTO_E_INVALID,
+		       "invalid enrolment token: copy the whole line that 'kedge fleet token' printed");
+}
+
+static void pack_link_key(struct pack *p)
+{
+	pack_kv_str(p, "kind", FLEET_LINK_KIND);
+	pack_kv_str(p, "name", FLEET_LINK_NAME);
+}
+
+static int get_link(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	ask_begin(&p, &params);
+	pack_link_key(&p);
+	return ask_read(args, "resource.get", &p, ret, e);
+}
+
+int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	int rc = get_link(args, &answer, e);
+	struct pack p;
+
+	rpc_free(&answer);
+	if (rc == 0)
+		return err_set(e, PROTO_E_EXISTS,
+			       "this cluster already has a hub: first run kedge fleet-link rm " FLEET_LINK_NAME);
+	if (rc != PROTO_E_NOT_FOUND)
+		return rc;
+	ask_begin(&p, &params);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	pack_map(&p);
+	pack_link_key(&p);
+	pack_kv_str(&p, "where", "enrol");
+	pack_kv_str(&p, "site", link->site);
+	pack_kv_str(&p, "addresses", link->addresses);
+	pack_kv_str(&p, "token", link->token);
+	pack_kv_str(&p, "role", link->role);
+	pack_end(&p);
+	pack_end(&p);
+	rc = ask_change(args, "resource.apply", &p, &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+static int await_hub(const struct args *args, struct err *e)
+{
+	char state[NAME_BYTES_MAX], problem[REASON_BYTES_MAX] = "", text[REASON_BYTES_MAX];
+	usec_t end = wait_end(args, ENROL_TIME);
+
+	do {
+		struct rpc_answer answer = {0};
+		int rc;
+
+		(void)poll(NULL, 0, POLL_MS);
+		rc = get_link(args, &answer, e);
+		(void)text_of(unpack_key(answer.result, "status"), "state", state, sizeof state);
+		(void)text_of(unpack_key(answer.result, "status"), "error", text, sizeof text);
+		rpc_free(&answer);
+		if (rc < 0 || strcmp(state, "connected") == 0)
+			return rc;
+		if (text[0] && strcmp(text, problem) != 0 && !args->json)
+			print_warning("%s; retrying", text);
+		memcpy(problem, text, sizeof problem);
+	} while (clock_boottime() < end);
+	return err_set(e, PROTO_E_NOT_YET, "%s; the site keeps trying (kedge fleet-link show " FLEET_LINK_NAME ")",
+		       problem[0] ? problem : "the hub has not responded");
+}
+
+static int command_fleet_enrol(const struct args *args, struct err *e)
+{
+	struct fleet_link_spec link = {0};
+	char line[PATH_BYTES_MAX];
+	int rc;
+
+	if (strcmp(args->words[0], "-") != 0 || !fgets(line, sizeof line, stdin))
+		text_fit(line, sizeof line, args->words[0]);
+	text_fit(link.role, sizeof link.role, args->role ? args->role : "viewer");
+	rc = fleet_parse_token(text_line(line), &link, e);
+	if (rc == 0)
+		rc = fleet_create_link(args, &link, e);
+	if (rc == 0 && !args->no_wait)
+		rc = await_hub(args, e);
+	if (rc == 0)
+		(void)printf(args->json ? "{\"site\": \"%s\", \"state\": \"%s\", \"role\": \"%s\"}\n"
+					: "site %s is %s; the hub has the role %s\n",
+			     link.site, args->no_wait ? "connecting" : "connected", link.role);
+	return rc;
+}
+
+const struct command fleet_commands[] = {
+	{"fleet status", "[SITE] [--label NAME=VALUE]", "show the sites and rollouts of this hub",
+	 "For an offline site, the last report is shown. To run a command at a site:\n"
+	 "  kedge --site shop-12 vm ls",
+	 "--label", 1 | MAY_LACK_LAST, command_fleet_status},
+	{"fleet token", "SITE [--address HOST:PORT,...] [--expires 7d]", "print a token for enrolling one site",
+	 "Creates the site if necessary. The token can be used once; treat it like a password. Specify\n"
+	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"
+	 "  kedge fleet-site rm shop-12",
+	 "--address --expires", 1, command_fleet_token},
+	{"fleet enrol", "[--role viewer|operator|admin] [--no-wait] TOKEN|-", "connect this cluster to a hub",
+	 "The role is the most that the hub may do here; the default is viewer. With - the token is read\n"
+	 "from standard input. To leave the fleet:\n"
+	 "  kedge fleet-link rm hub",
+	 "--role --no-wait", 1, command_fleet_enrol},
+	{"seed", "[--dir DIR] [--name NODE] [--dry-run] FILE", "form or join a cluster, and enrol it, from a seed file",
+	 "Use the same file on every machine of a site, in any order. Each finds its entry by its IP address,\n"
+	 "or by --name. The command waits for the first node, and can be repeated. --dry-run only checks the\n"
+	 "file. The package runs it at boot if /etc/kedge/seed.yaml exists.",
+	 "--dir --name --dry-run", 1, command_seed},
+	{0},
+};

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands of a fleet, --site and seed files. */
+#ifndef KEDGE_CLI_FLEET_H
+#define KEDGE_CLI_FLEET_H
+
+#include "cli/command.h"
+#include "proto/resource/resource.h"
+
+/* fleet.c: route the requests of @c through the hub, unless it needs a direct connection. */
+int fleet_select_site(const struct command *c, const struct args *args, struct err *e);
+int fleet_parse_token(const char *token, struct fleet_link_spec *ret, struct err *e);
+/* PROTO_E_EXISTS: the cluster has a link. */
+int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e);
+
+/* Until it is complete or paused. Fails if it stops. */
+int wait_for_rollout(const struct args *args, const char *name, struct err *e);
+
+int command_fleet_status(const struct args *args, struct err *e);
+int command_seed(const struct args *args, struct err *e);
+
+#endif

@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge fleet status. */
+#include "features/fleet/cli/fleet.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Packs {sites, rollouts} from all pages. */
+static int fetch(const struct args *args, struct pack *out, struct err *e)
+{
+	char after[NAME_BYTES_MAX] = "";
+	struct rpc_answer answer = {0};
+	int rc;
+
+	pack_map(out);
+	pack_key(out, "sites");
+	pack_array(out);
+	do {
+		const struct msgpack_object *site;
+		struct buf params = {0};
+		struct pack p;
+
+		ask_begin(&p, &params);
+		pack_kv_str(&p, args->n_words ? "name" : "after", args->n_words ? args->words[0] : after);
+		rc = ask_read(args, "fleet.status", &p, &answer, e);
+		for (size_t i = 0; (site = unpack_at(unpack_key(answer.result, "sites"), i)); i++)
+			if (labels_match(args, site))
+				pack_copy(out, site);
+	} while (rc == 0 && text_of(answer.result, "next", after, sizeof after)[0]);
+	pack_end(out);
+	if (unpack_key(answer.result, "rollouts")) {
+		pack_key(out, "rollouts");
+		pack_copy(out, unpack_key(answer.result, "rollouts"));
+	}
+	pack_end(out);
+	rpc_free(&answer);
+	return rc;
+}
+
+static void cell(struct table *t, const struct msgpack_object *map, const char *key)
+{
+	char text[CELL_BYTES];
+
+	if (number_of(map, key))
+		table_cell(t, "%u", (unsigned)number_of(map, key));
+	else
+		table_cell(t, "%s", text_of(map, key, text, sizeof text)[0] ? text : "-");
+}
+
+static void ratio_cell(struct table *t, const struct msgpack_object *map, const char *part, const char *all)
+{
+	if (unpack_is_map(map))
+		table_cell(t, "%u/%u", (unsigned)number_of(map, part), (unsigned)number_of(map, all));
+	else
+		table_cell(t, "-");
+}
+
+static void print_sites(const struct msgpack_object *sites)
+{
+	static const char *const titles[] = {"SITE",    "RING",    "HEALTH",     "NODES", "VMS",
+					     "VERSION", "BACKUPS", "COMPLIANCE", "ROLE",  "NOTE"};
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(sites); i++) {
+		const struct msgpack_object *site = unpack_at(sites, i), *report = unpack_key(site, "report");
+		unsigned violations = (unsigned)number_of(unpack_key(report, "compliance"), "violations");
+		char text[NAME_BYTES_MAX];
+
+		cell(&t, site, "name");
+		cell(&t, site, "ring");
+		cell(&t, site, "health");
+		ratio_cell(&t, report, "nodes_up", "nodes");
+		ratio_cell(&t, report, "vms_running", "vms");
+		cell(&t, report, "versions");
+		cell(&t, report, "backups");
+		if (violations > 0)
+			table_cell(&t, "%u violation%s", violations, violations == 1 ? "" : "s");
+		else
+			table_cell(&t, "%s", unpack_is_map(unpack_key(report, "compliance")) ? "ok" : "-");
+		cell(&t, report, "role");
+		if (unpack_is_map(report) && strcmp(text_of(site, "health", text, sizeof text), "offline") == 0)
+			table_cell(&t, "last seen %s", text_of(site, "seen", text, sizeof text));
+		else
+			cell(&t, report, "alert");
+	}
+	table_print(&t, "");
+}
+
+static void print_rollouts(const struct msgpack_object *rollouts, bool is_of_site)
+{
+	static const char *const all[] = {"ROLLOUT", "STATE", "RING", "PASSED", "REASON"};
+	static const char *const one[] = {"ROLLOUT", "STATE", "REASON"};
+	struct table t;
+
+	if (unpack_count(rollouts) == 0)
+		return;
+	(void)putchar('\n');
+	table_begin(&t, is_of_site ? ARRAY_LEN(one) : ARRAY_LEN(all), is_of_site ? one : all);
+	for (size_t i = 0; i < unpack_count(rollouts); i++) {
+		cell(&t, unpack_at(rollouts, i), "name");
+		cell(&t, unpack_at(rollouts, i), "state");
+		if (!is_of_site) {
+			cell(&t, unpack_at(rollouts, i), "ring");
+			ratio_cell(&t, unpack_at(rollouts, i), "passed", "sites");
+		}
+		cell(&t, unpack_at(rollouts, i), "reason");
+	}
+	table_print(&t, "");
+}
+
+static int print(const struct args *args, const struct msgpack_object *status, struct err *e)
+{
+	const struct msgpack_object *sites = unpack_key(status, "sites");
+
+	if (args->n_words && (unpack_count(sites) == 0 || !name_is_valid(args->words[0])))
+		return err_set(e, PROTO_E_NOT_FOUND, "site '%.64s' not found (kedge fleet status)", args->words[0]);
+	if (args->json) {
+		print_json(status, 0);
+		return 0;
+	}
+	if (unpack_count(sites) > 0)
+		print_sites(sites);
+	else
+		(void)printf("no sites; add one with kedge fleet token SITE\n");
+	print_rollouts(unpack_key(args->n_words ? unpack_at(sites, 0) : status, "rollouts"), args->n_words > 0);
+	return 0;
+}
+
+int command_fleet_status(const struct args *args, struct err *e)
+{
+	struct buf all = {0};
+	struct unpack u = {0};
+	int rc = labels_check(args, e);
+
+	if (rc == 0)
+		rc = fetch(args, &(struct pack){.out = &all}, e);
+	if (rc == 0) {
+		CHECK(unpack_open(&u, all.data, all.len) == 0);
+		rc = print(args, u.root, e);
+	}
+	unpack_free(&u);
+	buf_free(&all);
+	return rc;
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The memory of a hub's kedge-fleet. All of it is rebuilt from kedged and from the sites after a restart. */
+#ifndef KEDGE_FLEET_HUB_H
+#define KEDGE_FLEET_HUB_H
+
+#include "features/fleet/channel.h"
+#include "features/fleet/rules.h"
+
+#define HUB_HANDSHAKES_MAX 1024
+#define HUB_GRACE          (120 * USEC_PER_SEC) /* for a site to reconnect */
+
+struct connection {
+	struct channel channel;
+	struct hub *hub;
+	struct site *site;         /* NULL until the handshake is over, and for an enrolment */
+	struct connection **owner; /* the one pointer to it */
+	usec_t deadline;
+	unsigned frames; /* since the last tick */
+	bool polls_write, has_reported, has_enrolled;
+	struct {
+		uint64_t id;
+		usec_t deadline;
+	} calls[FLEET_SITE_CALLS_MAX];
+};
+
+/* One rollout at one site. */
+struct progress {
+	uint64_t rollout_revision, site_revision; /* from which @wanted was computed */
+	uint64_t wanted;                          /* a digest; 0: the site is not selected */
+	uint64_t offered;
+	bool is_sent; /* @offered, on the current connection */
+	struct fleet_result result;
+};
+
+struct site {
+	struct fleet_site_spec spec;
+	uint64_t uid, revision, listing;
+	struct fleet_credential credential;
+	struct connection *connection;
+	struct fleet_report report;
+	usec_t seen, seen_wall; /* 0: not by this process */
+	usec_t added;
+	struct progress progress[FLEET_ROLLOUTS_MAX];
+};
+
+struct rollout {
+	struct fleet_rollout_spec spec;
+	uint64_t uid; /* 0: the slot is free */
+	uint64_t revision, listing, version;
+	struct err mistake;
+	bool is_stored; /* the next three are in the log, for this version */
+	enum fleet_state state;
+	uint32_t ring;
+	char reason[ANSWER_BYTES_MAX];
+	struct fleet_ring rings[FLEET_RINGS_MAX + 1];
+	usec_t next_save;
+};
+
+struct hub {
+	struct web_pipe kedged;
+	int epoll;
+	uint64_t listing; /* complete ones from kedged */
+	bool is_listing;
+	struct site **sites; /* by name */
+	size_t n_sites;
+	struct rollout rollouts[FLEET_ROLLOUTS_MAX];
+	struct connection *handshakes[HUB_HANDSHAKES_MAX];
+	size_t accepted;
+};
+
+static inline bool site_is_online(const struct site *s)
+{
+	return s->connection && s->connection->has_reported;
+}
+
+/* hub.c: returns when kedged has closed the link. */
+void hub_run(void);
+
+/* hub_connections.c. Each of these may free the connection. */
+void hub_accept(struct hub *h);
+void hub_serve(struct connection *c);
+void hub_send(struct connection *c, const struct message_type *type, const void *message);
+void hub_close(struct connection *c); /* NULL is allowed */
+void hub_relay(struct hub *h, const struct fleet_call *call);
+
+/* hub_sites.c */
+struct site *hub_find(const struct hub *h, const char *name);
+void hub_take_row(struct hub *h, const struct fleet_row *row);
+
+/* hub_rollouts.c */
+void hub_take_rollout(struct hub *h, const struct fleet_row *row);
+void hub_step_rollouts(struct hub *h, usec_t now);
+enum fleet_outcome hub_outcome(const struct progress *p);
+const char *hub_state_name(enum fleet_state state);
+
+/* hub_status.c */
+void hub_answer_status(struct hub *h, const struct fleet_call *call);
+
+#endif

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The hub's copy of its sites. A connection lasts only as long as its key is listed. */
+#include "features/fleet/hub.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static size_t position(const struct hub *h, const char *name)
+{
+	size_t low = 0, high = h->n_sites;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (strcmp(h->sites[middle]->spec.name, name) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct site *hub_find(const struct hub *h, const char *name)
+{
+	size_t i = position(h, name);
+
+	return i < h->n_sites && strcmp(h->sites[i]->spec.name, name) == 0 ? h->sites[i] : NULL;
+}
+
+static struct site *add(struct hub *h, const char *name)
+{
+	size_t i = position(h, name);
+
+	h->sites = xrealloc(h->sites, (h->n_sites + 1) * sizeof(struct site *));
+	memmove(h->sites + i + 1, h->sites + i, (h->n_sites++ - i) * sizeof(struct site *));
+	return h->sites[i] = xcalloc(1, sizeof(struct site));
+}
+
+static void take_site(struct hub *h, const struct fleet_row *row)
+{
+	struct site *s = hub_find(h, row->name);
+	struct fleet_credential credential;
+	struct unpack u;
+
+	CHECK(s || row->has_changed);
+	s = s ? s : add(h, row->name);
+	s->listing = h->listing;
+	if (!row->has_changed)
+		return;
+	if (!fleet_decode(&fleet_credential_type, fleet_state_of(row->secret), &credential))
+		credential = (struct fleet_credential){0};
+	if (s->uid != row->uid || strcmp(credential.key, s->credential.key) != 0) {
+		hub_close(s->connection);
+		*s = (struct site){.uid = row->uid, .listing = h->listing, .added = clock_boottime()};
+	}
+	s->credential = credential;
+	s->revision = row->revision;
+	s->spec = (struct fleet_site_spec){0};
+	note_read(&fleet_site_kind, fleet_open(&u, row->spec), &s->spec);
+	memcpy(s->spec.name, row->name, sizeof s->spec.name);
+	unpack_free(&u);
+}
+
+static void end_listing(struct hub *h)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < h->n_sites; i++) {
+		if (h->sites[i]->listing == h->listing) {
+			h->sites[n++] = h->sites[i];
+		} else {
+			hub_close(h->sites[i]->connection);
+			free(h->sites[i]);
+		}
+	}
+	h->n_sites = n;
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		if (h->rollouts[i].listing != h->listing)
+			h->rollouts[i].uid = 0;
+	h->listing++;
+	for (size_t i = 0; i < HUB_HANDSHAKES_MAX; i++)
+		if (h->handshakes[i] && h->handshakes[i]->has_enrolled)
+			hub_serve(h->handshakes[i]); /* closes it if its token is now used */
+}
+
+void hub_take_row(struct hub *h, const struct fleet_row *row)
+{
+	h->is_listing = row->kind[0] != '\0';
+	if (!h->is_listing)
+		end_listing(h);
+	else if (strcmp(row->kind, FLEET_SITE_KIND) == 0)
+		take_site(h, row);
+	else
+		hub_take_rollout(h, row);
+}

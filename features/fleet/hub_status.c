@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The result of fleet.status. */
+#include "features/fleet/hub.h"
+
+#include <string.h>
+
+#define PAGE_BYTES (128u << 10)
+
+static const char *health_of(const struct site *s)
+{
+	if (!site_is_online(s))
+		return s->credential.key[0] ? "offline" : "unenrolled";
+	return s->report.critical ? "critical" : s->report.warnings ? "warning" : "ok";
+}
+
+static void pack_report(const struct fleet_report *r, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "role", r->role);
+	pack_kv_str(p, "versions", r->versions);
+	pack_kv_u64(p, "nodes", r->nodes);
+	pack_kv_u64(p, "nodes_up", r->nodes_up);
+	pack_kv_u64(p, "vms", r->vms);
+	pack_kv_u64(p, "vms_running", r->vms_running);
+	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);
+	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
+	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
+	pack_key(p, "compliance");
+	if (r->policies > 0) {
+		pack_map(p);
+		pack_kv_u64(p, "policies", r->policies);
+		pack_kv_u64(p, "violations", r->violations);
+		pack_kv_u64(p, "exempted", r->exempted);
+		pack_end(p);
+	} else {
+		pack_nil(p);
+	}
+	pack_end(p);
+}
+
+static void pack_progress(const struct hub *h, const struct site *s, struct pack *p)
+{
+	static const char *const names[FLEET_OUTCOMES] = {"pending", "soaking", "passed", "refused", "alerted"};
+
+	pack_array(p);
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
+		const struct progress *at = &s->progress[i];
+
+		if (!h->rollouts[i].uid || !at->wanted || at->rollout_revision != h->rollouts[i].revision)
+			continue;
+		pack_map(p);
+		pack_kv_str(p, "name", h->rollouts[i].spec.name);
+		pack_kv_str(p, "state", s->seen ? names[hub_outcome(at)] : "unknown");
+		pack_kv_str(p, "reason", hub_outcome(at) >= FLEET_REFUSED ? at->result.text : NULL);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+static void pack_site(const struct hub *h, const struct site *s, struct pack *p)
+{
+	char seen[32];
+
+	clock_format(s->seen_wall, seen, sizeof seen);
+	pack_map(p);
+	pack_kv_str(p, "name", s->spec.name);
+	pack_kv_u64(p, "ring", s->spec.ring);
+	pack_kv_str(p, "health", health_of(s));
+	pack_kv_str(p, "seen", s->seen ? seen : NULL);
+	pack_key(p, "labels");
+	pack_map(p);
+	for (size_t i = 0; i < s->spec.n_labels; i++)
+		pack_kv_str(p, s->spec.labels[i].name, s->spec.labels[i].text);
+	pack_end(p);
+	pack_key(p, "report");
+	if (s->seen)
+		pack_report(&s->report, p);
+	else
+		pack_nil(p);
+	pack_key(p, "rollouts");
+	pack_progress(h, s, p);
+	pack_end(p);
+}
+
+static void pack_rollout(const struct rollout *r, struct pack *p)
+{
+	uint32_t sites = 0, passed = 0;
+
+	for (const struct fleet_ring *ring = r->rings; ring <= r->rings + FLEET_RINGS_MAX; ring++) {
+		sites += ring->passed + ring->failed + ring->busy + ring->offline;
+		passed += ring->passed;
+	}
+	pack_map(p);
+	pack_kv_str(p, "name", r->spec.name);
+	pack_kv_u64(p, "revision", r->revision);
+	pack_kv_str(p, "state", r->spec.paused && r->state != FLEET_STOPPED ? "paused" : hub_state_name(r->state));
+	if (r->ring > 0 && r->ring <= FLEET_RINGS_MAX)
+		pack_kv_u64(p, "ring", r->ring);
+	else
+		pack_kv_str(p, "ring", NULL);
+	pack_kv_u64(p, "sites", sites);
+	pack_kv_u64(p, "passed", passed);
+	pack_kv_str(p, "reason", r->reason[0] ? r->reason : NULL);
+	pack_end(p);
+}
+
+void hub_answer_status(struct hub *h, const struct fleet_call *call)
+{
+	char after[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
+	struct fleet_reply reply = {.id = call->id};
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+	struct unpack u;
+	size_t i;
+
+	(void)unpack_str(unpack_key(fleet_open(&u, call->params), "after"), after, sizeof after);
+	(void)unpack_str(unpack_key(u.root, "name"), name, sizeof name);
+	unpack_free(&u);
+	pack_map(&p);
+	pack_key(&p, "sites");
+	pack_array(&p);
+	for (i = 0; i < h->n_sites && result.len < PAGE_BYTES; i++)
+		if (name[0] ? strcmp(h->sites[i]->spec.name, name) == 0 : strcmp(h->sites[i]->spec.name, after) > 0)
+			pack_site(h, h->sites[i], &p);
+	pack_end(&p);
+	pack_kv_str(&p, "next", i < h->n_sites ? h->sites[i - 1]->spec.name : NULL);
+	pack_key(&p, "rollouts");
+	pack_array(&p);
+	for (i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		if (h->rollouts[i].uid)
+			pack_rollout(&h->rollouts[i], &p);
+	pack_end(&p);
+	pack_end(&p);
+	reply.result = fleet_view(&result);
+	if (h->listing == 0)
+		reply = fleet_failure(call->id, PROTO_E_UNREACHABLE, "the hub is starting: retry");
+	web_pipe_put(&h->kedged, &fleet_reply_type, &reply);
+	buf_free(&result);
+}

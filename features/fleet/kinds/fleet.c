@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of fleet sites, rollouts and links. */
+#include "features/fleet/kinds/fleet.h"
+
+#include "proto/resource/table.h"
+#include "proto/resource/write.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+size_t fleet_addresses_parse(const char *text, struct fleet_address ret[FLEET_ADDRESSES_MAX])
+{
+	for (size_t n = 0; n < FLEET_ADDRESSES_MAX; n++) {
+		unsigned long port;
+		int used = 0;
+
+		if (sscanf(text, "[%255[0-9a-fA-F:.]]:%5[0-9]%n", ret[n].host, ret[n].port, &used) != 2 &&
+		    sscanf(text, "%255[0-9a-zA-Z.-]:%5[0-9]%n", ret[n].host, ret[n].port, &used) != 2)
+			break;
+		port = strtoul(ret[n].port, NULL, 10);
+		if (port == 0 || port > UINT16_MAX)
+			break;
+		if (text[used] != ',')
+			return text[used] ? 0 : n + 1;
+		text += used + 1;
+	}
+	return 0;
+}
+
+bool fleet_is_key(const char *text)
+{
+	return strlen(text) == FLEET_KEY_BYTES - 1 && !text[strspn(text, "0123456789abcdef")];
+}
+
+#define S struct fleet_site_spec
+static const struct field site_fields[] = {
+	{"kind", FLEET_SITE_KIND, .type = FIELD_KIND, .required = true},
+	{"name", "unique among the sites of the hub", NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .level = FEATURE_FLEET, .example = "shop-12"},
+	{"ring", "rollouts reach lower rings first", U32(ring), .min = 1, .max = FLEET_RINGS_MAX, .preset = "2",
+	 .in_specs = true, .is_column = true},
+	{"values", "what ${values.NAME} stands for in rollouts; visible to viewers", MAP(values), .in_specs = true,
+	 .example = "{memory: 2GiB}"},
+	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
+	 .example = "High Street"},
+	{"labels", "for selecting sites in rollouts and lists", MAP(labels), .in_specs = true,
+	 .example = "{region: north}"},
+};
+const struct kind fleet_site_kind = {FLEET_SITE_KIND, "a fleet site", "a cluster that this hub manages",
+				     FIELDS(site_fields)};
+#undef S
+
+#define S struct fleet_rollout_spec
+static const struct field rollout_fields[] = {
+	{"kind", FLEET_ROLLOUT_KIND, .type = FIELD_KIND, .required = true},
+	{"name", "unique among the rollouts of the hub", NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .level = FEATURE_FLEET, .example = "tills"},
+	{"documents", "the YAML that each site applies; a change starts again at the first ring", LINES(documents),
+	 .required = true, .in_specs = true, .example = "'{kind: project, name: shop}'"},
+	{"site-labels", "only sites with all of these labels; if omitted, every site", MAP(site_labels),
+	 .in_specs = true, .example = "{region: north}"},
+	{"soak", "how long each site must stay free of new alerts", DURATION(soak), .min = USEC_PER_SEC,
+	 .max = 7 * 86400 * USEC_PER_SEC, .preset = "10m", .in_specs = true, .is_column = true},
+	{"paused", "send the documents to no further site", BOOL(paused), .preset = "false", .in_specs = true},
+	{"attempt", "raise it to start again with the same documents", U32(attempt), .min = 1, .max = 1000000,
+	 .preset = "1", .in_specs = true},
+	{"description", "free-form text", TEXT(description), .in_specs = true, .is_column = true,
+	 .example = "the till of every shop"},
+};
+const struct kind fleet_rollout_kind = {FLEET_ROLLOUT_KIND, "a fleet rollout",
+					"documents that the sites of this hub apply, ring by ring",
+					FIELDS(rollout_fields)};
+#undef S
+
+static int check_link(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	const struct fleet_link_spec *s = spec;
+
+	if (strcmp(s->name, FLEET_LINK_NAME) != 0)
+		return mistake_set(m, unpack_key(root, "name"),
+				   "a cluster has one fleet link: name it " FLEET_LINK_NAME);
+	if (fleet_addresses_parse(s->addresses, addresses) == 0)
+		return mistake_set(m, unpack_key(root, "addresses"),
+				   "addresses must be 1 to %d times HOST:PORT, separated by commas",
+				   FLEET_ADDRESSES_MAX);
+	if (!fleet_is_key(s->token) && strcmp(s->token, VALUE_KEPT) != 0)
+		return mistake_set(m, unpack_key(root, "token"),
+				   "token must be 64 hexadecimal digits: use kedge fleet enrol");
+	return 0;
+}
+
+#define S struct fleet_link_spec
+static const struct field link_fields[] = {
+	{"kind", FLEET_LINK_KIND, .type = FIELD_KIND, .required = true},
+	{"name", "always " FLEET_LINK_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .level = FEATURE_FLEET, .example = FLEET_LINK_NAME},
+	{"site", "the name of this cluster at the hub", NAME(site), .required = true, .in_specs = true,
+	 .is_column = true, .example = "shop-12"},
+	{"addresses", "HOST:PORT of the hub's nodes, separated by commas", TEXT(addresses), .required = true,
+	 .in_specs = true, .is_column = true, .example = "hub.example.com:7443"},
+	{"role", "the most that the hub may do here", ENUM(role, "viewer", "operator", "admin"), .preset = "viewer",
+	 .in_specs = true, .is_column = true},
+	{"token", "write-only; the secret part of the enrolment token", TEXT(token), .required = true,
+	 .is_secret = true, .example = "abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"},
+	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
+	 .example = "head office"},
+};
+const struct kind fleet_link_kind = {FLEET_LINK_KIND, "a fleet link", "the connection of this cluster to its hub",
+				     FIELDS(link_fields), .check = check_link};

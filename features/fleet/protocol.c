@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The field tables of the fleet's messages. */
+#include "features/fleet/protocol.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define F(kind, field) MESSAGE_FIELD(S, kind, field)
+#define TYPE(name, id, ...)                                                \
+	static const struct message_field name##_fields[] = {__VA_ARGS__}; \
+	const struct message_type fleet_##name##_type = {id, #name, sizeof(S), ARRAY_LEN(name##_fields), name##_fields}
+
+#define S struct fleet_call
+TYPE(call, FLEET_CALL, F(U64, id), F(STR, site), F(STR, user), F(U32, role), F(STR, method), F(BIN, params));
+#undef S
+#define S struct fleet_reply
+TYPE(reply, FLEET_REPLY, F(U64, id), F(U32, error), F(STR, text), F(BIN, result));
+#undef S
+#define S struct fleet_ping
+TYPE(ping, FLEET_PING, F(U32, reserved));
+#undef S
+#define S struct fleet_enrol
+TYPE(enrol, FLEET_ENROL, F(STR, key));
+#undef S
+#define S struct fleet_report
+TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32, nodes_up), F(U32, vms),
+     F(U32, vms_running), F(U32, warnings), F(U32, critical), F(STR, alert), F(BOOL, has_backups),
+     F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted));
+#undef S
+#define S struct fleet_offer
+TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),
+     F(BIN, context));
+#undef S
+#define S struct fleet_result
+TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text));
+#undef S
+#define S struct fleet_row
+TYPE(row, FLEET_ROW, F(STR, kind), F(STR, name), F(U64, uid), F(U64, revision), F(BOOL, has_changed), F(BIN, spec),
+     F(BIN, secret), F(BIN, status));
+#undef S
+#define S struct fleet_save
+TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, revision), F(BIN, value));
+#undef S
+#define S struct fleet_summary
+TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem));
+#undef S
+#define S struct fleet_credential
+TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), F(BOOL, is_enrolled));
+#undef S
+#define S struct fleet_record
+TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, result.outcome), F(STR, result.text),
+     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven));
+#undef S
+
+bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret)
+{
+	struct unpack_progress seen = {.values_max = 2 * MESSAGE_FIELDS_MAX};
+	size_t used;
+
+	return frame.n > 0 && unpack_scan_on(&seen, frame.p, frame.n, &used) == 0 &&
+	       message_decode(type, frame.p, used, ret, NULL) == 0;
+}
+
+const struct msgpack_object *fleet_open(struct unpack *u, struct message_bin packed)
+{
+	*u = (struct unpack){0};
+	return packed.n > 0 && unpack_open(u, packed.p, packed.n) == 0 ? u->root : NULL;
+}
+
+struct message_bin fleet_state_of(struct message_bin secret)
+{
+	struct message_bin state = {0};
+	struct unpack u;
+
+	(void)unpack_bin(unpack_key(fleet_open(&u, secret), FLEET_STATE_KEY), &state.p, &state.n);
+	unpack_free(&u);
+	return state;
+}
+
+void fleet_mask(char *text, const char *allowed)
+{
+	text_mask_c1(text, strlen(text), NULL);
+	for (char *end = text + strlen(text); text < end;) {
+		size_t n = text_character(text, (size_t)(end - text));
+
+		if (n == 0 || *text == 0x7f || ((unsigned char)*text < ' ' && !strchr(allowed, *text)))
+			*text = '?';
+		text += n ? n : 1;
+	}
+}
+
+void fleet_key_new(char ret[FLEET_KEY_BYTES])
+{
+	uint8_t bytes[FLEET_KEY_BYTES / 2];
+
+	random_bytes(bytes, sizeof bytes);
+	for (size_t i = 0; i < sizeof bytes; i++)
+		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
+}
+
+struct fleet_reply fleet_failure(uint64_t id, int code, const char *text)
+{
+	struct fleet_reply reply = {.id = id, .error = (uint32_t)-code};
+
+	text_fit(reply.text, sizeof reply.text, text);
+	return reply;
+}

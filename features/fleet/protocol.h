@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The messages of a fleet (docs/internals/fleet.md). Each travels on a stream, preceded by its length. */
+#ifndef KEDGE_FLEET_PROTOCOL_H
+#define KEDGE_FLEET_PROTOCOL_H
+
+#include "proto/proto.h"
+#include "proto/resource/resource.h"
+
+#define FLEET_PROGRAM         "kedge-fleet"
+#define FLEET_FRAME_BYTES_MAX (2u << 20)
+#define FLEET_HELLO_BYTES_MAX 4096
+#define FLEET_CALLS_MAX       256 /* in progress at a hub */
+#define FLEET_SITE_CALLS_MAX  32
+#define FLEET_CALL_TIME       (30 * USEC_PER_SEC)
+#define FLEET_ALERT_SET_BYTES (128 * 9 + 1) /* a checksum and a space for each alert */
+#define FLEET_STATE_KEY       "state"       /* among the write-only values of a site or a link */
+
+enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
+
+/* The numbers of these enums are sent or stored. */
+enum fleet_message {
+	FLEET_CALL = 1,
+	FLEET_REPLY,
+	FLEET_PING,
+	FLEET_ENROL,
+	FLEET_REPORT,
+	FLEET_OFFER,
+	FLEET_RESULT,
+	FLEET_ROW,
+	FLEET_SAVE,
+	FLEET_SUMMARY,
+	FLEET_CREDENTIAL,
+	FLEET_RECORD,
+};
+enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
+
+/* ---- between a hub and a site ---- */
+
+struct fleet_call {
+	uint64_t id;
+	char site[NAME_BYTES_MAX]; /* "": fleet.status, which the hub's kedge-fleet answers */
+	char user[PRINCIPAL_BYTES_MAX];
+	uint32_t role; /* enum net_role */
+	char method[NAME_BYTES_MAX];
+	struct message_bin params;
+};
+
+struct fleet_reply {
+	uint64_t id;
+	uint32_t error; /* a PROTO_E_*, negated */
+	char text[ANSWER_BYTES_MAX];
+	struct message_bin result;
+};
+
+struct fleet_ping {
+	uint32_t reserved;
+};
+
+struct fleet_enrol {
+	char key[FLEET_KEY_BYTES];
+};
+
+/* It names no site: the connection does. */
+struct fleet_report {
+	char versions[NAME_BYTES_MAX], role[NAME_BYTES_MAX];
+	uint32_t nodes, nodes_up, vms, vms_running, warnings, critical;
+	char alert[REASON_BYTES_MAX]; /* the most severe one */
+	bool has_backups;
+	uint32_t backup_alerts, policies, violations, exempted;
+};
+
+struct fleet_offer {
+	char rollout[NAME_BYTES_MAX];
+	uint64_t uid, digest, soak;
+	struct message_bin documents;
+	struct message_bin context; /* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub]} */
+};
+
+struct fleet_result {
+	uint64_t uid, digest;
+	uint32_t outcome;
+	char text[ANSWER_BYTES_MAX];
+};
+
+/* ---- between kedged and kedge-fleet ---- */
+
+/* kedged lists all objects after a change. A row without a kind ends the list. */
+struct fleet_row {
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	uint64_t uid, revision;
+	bool has_changed; /* otherwise @spec and @secret are omitted */
+	struct message_bin spec, secret, status;
+};
+
+/* Replaces the status of a rollout, or FLEET_STATE_KEY of a site or the link. */
+struct fleet_save {
+	uint64_t id;
+	bool is_rollout;
+	char name[NAME_BYTES_MAX];
+	uint64_t revision; /* a precondition; 0: none */
+	struct message_bin value;
+};
+
+/* Every second. */
+struct fleet_summary {
+	uint32_t online, offline, critical; /* sites of a hub */
+	bool is_connected;                  /* a site */
+	char problem[REASON_BYTES_MAX];
+};
+
+/* ---- stored under FLEET_STATE_KEY ---- */
+
+struct fleet_credential {
+	char token[FLEET_KEY_BYTES]; /* hub: not used yet. Site: the one for which @key was generated. */
+	char key[FLEET_KEY_BYTES];
+	uint64_t expires; /* hub: of the token, on the wall clock */
+	bool is_enrolled; /* site: the hub has accepted the key, so the token is never used again */
+};
+
+/* At a site, one for each rollout follows the credential. */
+struct fleet_record {
+	struct fleet_result result;
+	uint64_t soak;
+	char before[FLEET_ALERT_SET_BYTES];    /* the alerts before this version was applied */
+	char tolerated[FLEET_ALERT_SET_BYTES]; /* those before the first version that has not passed */
+	bool is_unproven;                      /* a version was applied, and none has passed since */
+};
+
+extern const struct message_type fleet_call_type, fleet_reply_type, fleet_ping_type, fleet_enrol_type,
+	fleet_report_type, fleet_offer_type, fleet_result_type, fleet_row_type, fleet_save_type, fleet_summary_type,
+	fleet_credential_type, fleet_record_type;
+
+/* [any] False: @frame is not a valid message of this @type. */
+bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret);
+/* [any] NULL if @packed is empty or invalid. unpack_free() @u afterwards. */
+const struct msgpack_object *fleet_open(struct unpack *u, struct message_bin packed);
+/* [any] FLEET_STATE_KEY of the write-only values @secret; may be empty. */
+struct message_bin fleet_state_of(struct message_bin secret);
+/* [any] Replace invalid UTF-8, and the control characters that are not in @allowed, with question marks. */
+void fleet_mask(char *text, const char *allowed);
+/* [any] */
+void fleet_key_new(char ret[FLEET_KEY_BYTES]);
+struct fleet_reply fleet_failure(uint64_t id, int code, const char *text);
+
+static inline struct message_bin fleet_view(const struct buf *b)
+{
+	return (struct message_bin){b->data, b->len};
+}
+
+#endif

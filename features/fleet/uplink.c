@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Keeps a site connected to the leader of its hub. The site's key is committed before the hub learns it, and is tried
+ * before the token, so an enrolment survives a crash of either end. */
+#include "features/fleet/uplink.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define REDIAL_MIN    (2 * USEC_PER_SEC)
+#define REDIAL_MAX    (32 * USEC_PER_SEC)
+#define LOOK_EVERY    (10 * USEC_PER_SEC)
+#define SEGMENT_BYTES 1200 /* passes tunnels that drop ICMP */
+
+static bool shake_hands(struct uplink *u, const struct addrinfo *to, bool is_token)
+{
+	int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+	u->hub = (struct channel){.is_token = is_token};
+	if (fd < 0)
+		return false;
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){SEGMENT_BYTES}, sizeof(int));
+	if (connect(fd, to->ai_addr, to->ai_addrlen) < 0 && errno != EINPROGRESS) {
+		(void)close(fd);
+		return false;
+	}
+	memcpy(u->hub.site, u->link.site, sizeof u->hub.site);
+	memcpy(u->hub.key, is_token ? u->credential.token : u->credential.key, sizeof u->hub.key);
+	channel_connect(&u->hub, fd);
+	u->connections++;
+	u->heard = u->pinged = clock_boottime();
+	while (u->hub.tls && !u->hub.is_open)
+		uplink_pump(u);
+	return u->hub.is_open;
+}
+
+static void try_node(struct uplink *u, const struct addrinfo *to)
+{
+	struct fleet_enrol enrol;
+
+	if (shake_hands(u, to, false) || !u->hub.was_rejected || u->credential.is_enrolled || !shake_hands(u, to, true))
+		return;
+	memcpy(enrol.key, u->credential.key, sizeof enrol.key);
+	uplink_send(u, &fleet_enrol_type, &enrol);
+	while (u->hub.tls)
+		uplink_pump(u);
+	(void)shake_hands(u, to, false);
+}
+
+/* Returns the problem, or "". */
+static const char *dial(struct uplink *u)
+{
+	const char *problem = "no leader of the hub is reachable: check the addresses, DNS and the firewall";
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	size_t n = fleet_addresses_parse(u->link.addresses, addresses);
+
+	for (size_t i = 0; i < n && !u->hub.is_open; i++) {
+		struct addrinfo *found;
+
+		uplink_pump(u);
+		if (getaddrinfo(addresses[i].host, addresses[i].port, &(struct addrinfo){.ai_socktype = SOCK_STREAM},
+				&found) != 0)
+			continue;
+		for (const struct addrinfo *to = found; to && !u->hub.is_open; to = to->ai_next) {
+			try_node(u, to);
+			if (u->hub.was_rejected)
+				problem = "the hub rejects this site: it was removed, or its token is used or expired "
+					  "(kedge fleet token)";
+		}
+		freeaddrinfo(found);
+	}
+	return u->hub.is_open ? "" : problem;
+}
+
+static void reconnect(struct uplink *u)
+{
+	const char *problem;
+
+	buf_free(&u->reported);
+	problem = dial(u);
+	if (!problem[0])
+		log_info("connected to the hub as site %s", u->link.site);
+	else if (strcmp(problem, u->summary.problem) != 0)
+		log_warning("%s", problem);
+	text_fit(u->summary.problem, sizeof u->summary.problem, problem);
+	if (u->hub.is_open && !u->credential.is_enrolled) {
+		u->credential.is_enrolled = true;
+		uplink_save(u);
+	}
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		if (u->records[i].result.uid)
+			uplink_send(u, &fleet_result_type, &u->records[i].result);
+}
+
+/* Returns the pause until the next look. */
+static usec_t look(struct uplink *u)
+{
+	struct uplink_answer answer;
+	const struct msgpack_object *status = uplink_read(u, "status", NULL, &answer);
+	bool is_stale = true, is_busy = true;
+
+	if (unpack_bool(unpack_key(status, "stale"), &is_stale) && !is_stale) {
+		is_busy = uplink_step_rollouts(u, unpack_key(status, "alerts"));
+		uplink_report(u, status);
+	}
+	uplink_answer_free(&answer);
+	return is_busy ? USEC_PER_SEC : LOOK_EVERY;
+}
+
+static void prepare(struct uplink *u)
+{
+	u->kedged.fd = FLEET_STREAM_FD;
+	while (!u->uid)
+		uplink_pump(u);
+	if (strcmp(u->credential.token, u->link.token) == 0)
+		return;
+	u->credential.is_enrolled = false;
+	memcpy(u->credential.token, u->link.token, sizeof u->credential.token);
+	fleet_key_new(u->credential.key);
+	uplink_save(u);
+}
+
+void uplink_run(void)
+{
+	static struct uplink u;
+	usec_t next_dial = 0, backoff = REDIAL_MIN, looked = 0, pause = 0;
+
+	for (prepare(&u);; uplink_pump(&u)) {
+		bool is_due = !u.hub.is_open && clock_boottime() >= next_dial;
+
+		if (!u.hub.is_open) /* the rollout may have been stopped since */
+			buf_free(&u.offers);
+		if (is_due) {
+			reconnect(&u);
+			backoff = u.hub.is_open ? REDIAL_MIN : backoff < REDIAL_MAX ? 2 * backoff : backoff;
+			pause = 0;
+		}
+		if (is_due || u.hub.is_open) /* at random, because all sites lose their hub together */
+			next_dial = clock_boottime() + backoff / 4 + random_u64() % backoff;
+		if (clock_boottime() >= looked + (u.offers.len ? USEC_PER_SEC : pause)) {
+			pause = look(&u);
+			looked = clock_boottime();
+		}
+	}
+}

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A site's kedge-fleet. It is sequential: while it waits for anything, uplink_pump() keeps relaying the hub's calls. */
+#ifndef KEDGE_FLEET_UPLINK_H
+#define KEDGE_FLEET_UPLINK_H
+
+#include "features/fleet/channel.h"
+#include "features/fleet/rules.h"
+#include "net/net.h"
+
+struct uplink_answer {
+	struct buf bytes;
+	struct unpack opened; /* its root is the result */
+	struct err error;
+};
+
+struct uplink {
+	struct web_pipe kedged;
+	struct fleet_link_spec link;
+	uint64_t uid; /* of the link; 0: not known yet */
+	struct fleet_credential credential;
+	struct fleet_record records[FLEET_ROLLOUTS_MAX];
+	usec_t soak_began[FLEET_ROLLOUTS_MAX];
+	struct channel hub;
+	usec_t heard, pinged, next_summary;
+	struct fleet_summary summary;
+	struct buf offers;                          /* a queue of messages */
+	struct buf reported;                        /* last, on this connection */
+	uint64_t relayed[2 * FLEET_SITE_CALLS_MAX]; /* the hub's IDs of calls in progress */
+	uint64_t connections;
+	struct uplink_answer *awaited;
+};
+
+/* uplink.c */
+_Noreturn void uplink_run(void);
+
+/* uplink_io.c. The process exits when kedged closes the link, or the fleet link names another hub. */
+void uplink_pump(struct uplink *u);
+void uplink_send(struct uplink *u, const struct message_type *type, const void *message);
+/* Close and free the map @params, and call a method of this site. Returns the result, or NULL. Free @ret afterwards. */
+const struct msgpack_object *uplink_call(struct uplink *u, const char *user, enum net_role role, const char *method,
+					 struct pack *params, struct uplink_answer *ret);
+void uplink_answer_free(struct uplink_answer *a);
+/* Returns when the credential and the records are committed. */
+void uplink_save(struct uplink *u);
+
+/* uplink_report.c */
+const struct msgpack_object *uplink_read(struct uplink *u, const char *method, const char *kind,
+					 struct uplink_answer *ret);
+void uplink_report(struct uplink *u, const struct msgpack_object *status);
+
+/* uplink_rollouts.c: judge the soaking rollouts by @alerts, and apply the next offer. True: call it again soon. */
+bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *alerts);
+
+#endif

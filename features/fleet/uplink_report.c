@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Summarizes a site for its hub, with the rights of a viewer. Only a changed report is sent. */
+#include "features/fleet/uplink.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const struct msgpack_object *uplink_read(struct uplink *u, const char *method, const char *kind,
+					 struct uplink_answer *ret)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	if (kind)
+		pack_kv_str(&p, "kind", kind);
+	return uplink_call(u, "report", NET_ROLE_VIEWER, method, &p, ret);
+}
+
+static bool is(const struct msgpack_object *map, const char *key, const char *value)
+{
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, value) == 0;
+}
+
+static uint32_t number(const struct msgpack_object *map, const char *key)
+{
+	uint64_t value = 0;
+
+	(void)unpack_u64(unpack_key(map, key), &value);
+	return (uint32_t)value;
+}
+
+static void add_nodes(const struct msgpack_object *nodes, struct fleet_report *r)
+{
+	r->nodes = (uint32_t)unpack_count(nodes);
+	for (size_t i = 0; i < r->nodes; i++) {
+		size_t first = 0, n = strlen(r->versions);
+		char version[NAME_BYTES_MAX] = "";
+
+		r->nodes_up += is(unpack_at(nodes, i), "state", "up");
+		(void)unpack_str(unpack_key(unpack_at(nodes, i), "agent_version"), version, sizeof version);
+		while (first < i && !is(unpack_at(nodes, first), "agent_version", version))
+			first++;
+		if (first == i && version[0])
+			(void)snprintf(r->versions + n, sizeof r->versions - n, "%s%s", n ? "," : "", version);
+	}
+}
+
+static void add_alerts(const struct msgpack_object *alerts, struct fleet_report *r)
+{
+	for (size_t i = 0; i < unpack_count(alerts); i++) {
+		const struct msgpack_object *alert = unpack_at(alerts, i);
+		bool is_critical = is(alert, "severity", "critical");
+		char text[PATH_BYTES_MAX];
+
+		if ((i == 0 || (is_critical && r->critical == 0)) &&
+		    unpack_str(unpack_key(alert, "text"), text, sizeof text))
+			text_fit(r->alert, sizeof r->alert, text);
+		r->critical += is_critical;
+		r->warnings += !is_critical;
+		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged");
+	}
+}
+
+void uplink_report(struct uplink *u, const struct msgpack_object *status)
+{
+	const struct msgpack_object *vms = unpack_key(status, "vms"), *result;
+	struct fleet_report r = {0};
+	struct uplink_answer answer;
+	struct buf packed = {0};
+
+	if (!u->hub.is_open)
+		return;
+	memcpy(r.role, u->link.role, sizeof r.role);
+	add_nodes(unpack_key(status, "nodes"), &r);
+	add_alerts(unpack_key(status, "alerts"), &r);
+	for (size_t i = 0; i < unpack_count(vms); i++) {
+		r.vms += is(unpack_at(vms, i), "want", "running");
+		r.vms_running += is(unpack_at(vms, i), "state", "running");
+	}
+	result = uplink_read(u, "resource.list", backup_policy_kind.name, &answer);
+	r.has_backups = unpack_count(unpack_key(result, "resources")) > 0;
+	uplink_answer_free(&answer);
+	result = uplink_read(u, "compliance.summary", NULL, &answer);
+	r.policies = number(result, "policies");
+	r.violations = number(result, "violations");
+	r.exempted = number(result, "exempted");
+	uplink_answer_free(&answer);
+	message_encode(&fleet_report_type, &r, &packed);
+	if (packed.len != u->reported.len || memcmp(packed.data, u->reported.data, packed.len) != 0)
+		uplink_send(u, &fleet_report_type, &r);
+	buf_free(&u->reported);
+	u->reported = packed;
+}

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Applies and judges rollouts at a site. Each state is committed to the site's own log before it is reported:
+ *   pending (the alerts are noted) -> refused | soaking -> passed | alerted */
+#include "features/fleet/uplink.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define MARK_BYTES 10
+
+struct alert_id {
+	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
+};
+
+static void write_mark(const struct alert_id *key, char ret[MARK_BYTES])
+{
+	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, key, sizeof *key));
+}
+
+/* False: the alert is about the fleet itself. */
+static bool mark_of(const struct msgpack_object *alert, char ret[MARK_BYTES])
+{
+	struct alert_id key = {0};
+
+	(void)unpack_str(unpack_key(alert, "code"), key.code, sizeof key.code);
+	(void)unpack_str(unpack_key(alert, "object"), key.object, sizeof key.object);
+	write_mark(&key, ret);
+	return strncmp(key.code, "fleet-", strlen("fleet-")) != 0;
+}
+
+/* Alerts that do not fit will count as new. */
+static void note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALERT_SET_BYTES])
+{
+	ret[0] = '\0';
+	for (size_t i = 0; i < unpack_count(alerts) && strlen(ret) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++)
+		(void)mark_of(unpack_at(alerts, i), ret + strlen(ret));
+}
+
+static void conclude(struct uplink *u, struct fleet_record *r, enum fleet_outcome outcome, const char *text)
+{
+	r->result.outcome = outcome;
+	(void)snprintf(r->result.text, sizeof r->result.text, "%s%.380s",
+		       outcome == FLEET_REFUSED   ? "refused: "
+		       : outcome == FLEET_ALERTED ? "new alert: "
+						  : "",
+		       text);
+	r->is_unproven = outcome == FLEET_REFUSED ? r->is_unproven : outcome != FLEET_PASSED;
+	uplink_save(u);
+	uplink_send(u, &fleet_result_type, &r->result);
+}
+
+/* An alert that an earlier version caused has until the end of the soak to clear. One that the cluster has not recorded
+ * yet may be transient, and extends the soak. */
+static void judge(struct uplink *u, struct fleet_record *r, const struct msgpack_object *alerts)
+{
+	bool is_over = clock_boottime() - u->soak_began[r - u->records] >= r->soak, is_clean = true;
+
+	for (size_t i = 0; i < unpack_count(alerts); i++) {
+		const struct msgpack_object *alert = unpack_at(alerts, i);
+		char mark[MARK_BYTES], text[PATH_BYTES_MAX] = "";
+
+		if (!mark_of(alert, mark) || (strstr(r->before, mark) && (!is_over || strstr(r->tolerated, mark))))
+			continue;
+		is_clean = false;
+		if (unpack_is_str(unpack_key(alert, "since"))) {
+			(void)unpack_str(unpack_key(alert, "text"), text, sizeof text);
+			conclude(u, r, FLEET_ALERTED, text);
+			return;
+		}
+	}
+	if (is_over && is_clean)
+		conclude(u, r, FLEET_PASSED, "");
+}
+
+/* Also forgets the rollouts that are not @listed. NULL: the list is too long. */
+static struct fleet_record *find_record(struct uplink *u, uint64_t uid, const struct msgpack_object *listed)
+{
+	struct fleet_record *found = NULL;
+
+	for (struct fleet_record *r = u->records; r < u->records + FLEET_ROLLOUTS_MAX; r++) {
+		bool exists = false;
+		uint64_t other;
+
+		for (size_t i = 0; unpack_u64(unpack_at(listed, i), &other); i++)
+			exists |= other == r->result.uid;
+		if (!exists)
+			*r = (struct fleet_record){0};
+		if (r->result.uid == uid || (!found && !r->result.uid))
+			found = r;
+	}
+	return found;
+}
+
+/* A policy of the rollout only reveals violations, so its alert is no fault. */
+static void accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES])
+{
+	for (size_t i = 0; i < unpack_count(changes) && strlen(marks) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++) {
+		struct alert_id key = {.code = "policy-violated"};
+		char kind[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "kind"), kind, sizeof kind);
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "name"), key.object, sizeof key.object);
+		if (strcmp(kind, policy_kind.name) == 0)
+			write_mark(&key, marks + strlen(marks));
+	}
+}
+
+static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
+		 const struct msgpack_object *values, struct err *e)
+{
+	const struct msgpack_object *changes;
+	char user[2 * NAME_BYTES_MAX];
+	struct uplink_answer answer;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	if (fleet_render(offer->documents, values, &p, e) < 0) {
+		buf_free(&params);
+		return PROTO_E_INVALID;
+	}
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	(void)snprintf(user, sizeof user, "rollout:%s", offer->rollout);
+	changes = unpack_key(uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, &answer), "changes");
+	accept_policies(changes, r->before);
+	accept_policies(changes, r->tolerated);
+	*e = answer.error;
+	uplink_answer_free(&answer);
+	return e->code;
+}
+
+/* False: try again. */
+static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const struct msgpack_object *context,
+		       const struct msgpack_object *alerts)
+{
+	struct fleet_record *r = find_record(u, offer->uid, unpack_key(context, "rollouts"));
+	struct err e = {0};
+	int rc;
+
+	if (!r || (r->result.digest == offer->digest && r->result.outcome != FLEET_PENDING))
+		return true;
+	if (r->result.digest != offer->digest) {
+		r->result = (struct fleet_result){.uid = offer->uid, .digest = offer->digest};
+		r->soak = offer->soak;
+		note_alerts(alerts, r->before);
+		if (!r->is_unproven)
+			note_alerts(alerts, r->tolerated);
+		uplink_save(u);
+	}
+	rc = apply(u, r, offer, unpack_key(context, "values"), &e);
+	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
+		return false;
+	u->soak_began[r - u->records] = clock_boottime();
+	conclude(u, r, rc < 0 ? FLEET_REFUSED : FLEET_SOAKING, e.text);
+	return true;
+}
+
+bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *alerts)
+{
+	struct fleet_offer offer;
+	struct buf copy = {0}; /* the queue can grow meanwhile */
+	struct unpack context;
+	bool is_soaking = false;
+	size_t used;
+
+	for (struct fleet_record *r = u->records; r < u->records + FLEET_ROLLOUTS_MAX; r++)
+		if (r->result.outcome == FLEET_SOAKING) {
+			judge(u, r, alerts);
+			is_soaking = true;
+		}
+	if (u->offers.len == 0)
+		return is_soaking;
+	buf_append(&copy, u->offers.data, u->offers.len);
+	CHECK(message_decode(&fleet_offer_type, copy.data, copy.len, &offer, &used) == 0);
+	if (take_offer(u, &offer, fleet_open(&context, offer.context), alerts))
+		buf_consume(&u->offers, used);
+	unpack_free(&context);
+	buf_free(&copy);
+	return true;
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What a source has applied. It is written in the same log entry as the objects. Everything is [loop]. */
+#ifndef KEDGE_API_SOURCE_INVENTORY_H
+#define KEDGE_API_SOURCE_INVENTORY_H
+
+#include "agent/api/kinds.h"
+#include "features/gitops/gitops.h"
+
+struct inventory {
+	char commit[SOURCE_COMMIT_BYTES];
+	char directory[SOURCE_TEXT_BYTES_MAX];
+	char accepted[SOURCE_COMMIT_BYTES]; /* the last accept-rewrite that was used */
+	uint64_t revision;
+	size_t n;
+	struct resource_key objects[2 * GITOPS_DOCUMENTS_MAX]; /* includes those that await pruning */
+};
+
+/* Empty if the source has applied nothing. The caller frees it. */
+struct inventory *inventory_load(struct api *api, const char *source);
+/* Store it, on the condition that the stored one still has inventory->revision. */
+void inventory_put(struct api *api, const char *source, const struct inventory *inventory, struct change *c);
+/* Delete it, if @key is a source that has one. */
+void inventory_delete(struct api *api, const struct resource_key *key, struct change *c);
+
+#endif

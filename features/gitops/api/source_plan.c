@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Plans a commit with the handlers of apply and delete, so that a source is subject to the same rules as a client. */
+#include "features/gitops/api/source_plan.h"
+
+#include "agent/api/apply.h"
+#include "agent/api/scope.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define FIELDS_SHOWN 6
+
+/* Like a temporary admin, a source can neither create lasting access nor name a file on a node. */
+static void set_principal(struct source_plan *plan)
+{
+	const struct source_spec *spec = plan->spec;
+	struct principal *who = &plan->who;
+
+	*who = (struct principal){.role = NET_ROLE_MEMBER, .is_temporary = true};
+	(void)snprintf(who->name, sizeof who->name, "source:%s", spec->name);
+	memcpy(who->project, spec->project, sizeof who->project);
+	(void)principal_grant(who, spec->project[0] ? spec->project : NULL,
+			      strcmp(spec->role, "admin") == 0 ? NET_ROLE_ADMIN : NET_ROLE_OPERATOR);
+}
+
+static struct resource_key key_of(const struct msgpack_object *map)
+{
+	struct resource_key key = {0};
+
+	(void)unpack_str(unpack_key(map, "kind"), key.kind, sizeof key.kind);
+	(void)unpack_str(unpack_key(map, "name"), key.name, sizeof key.name);
+	return key;
+}
+
+static int compare_keys(const void *left, const void *right)
+{
+	const struct resource_key *a = left, *b = right;
+	int order = strcmp(a->name, b->name);
+
+	return order ? order : strcmp(a->kind, b->kind);
+}
+
+/* ---- ownership ---- */
+
+static int list_objects(const struct source_plan *plan, struct inventory *ret, struct err *e)
+{
+	const struct msgpack_object *documents = unpack_key(plan->params.root, "documents");
+
+	CHECK(unpack_count(documents) <= GITOPS_DOCUMENTS_MAX);
+	for (ret->n = 0; ret->n < unpack_count(documents); ret->n++) {
+		ret->objects[ret->n] = key_of(unpack_at(documents, ret->n));
+		if (!gitops_may_define(ret->objects[ret->n].kind))
+			return err_set(e, PROTO_E_DENIED, "a source cannot define the kind %s",
+				       ret->objects[ret->n].kind);
+	}
+	qsort(ret->objects, ret->n, sizeof *ret->objects, compare_keys);
+	return 0;
+}
+
+static int check_other_sources(const struct source_plan *plan, const struct inventory *own, struct err *e)
+{
+	char names[SOURCES_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(plan->api->store, SOURCE_KIND, "", names, SOURCES_MAX);
+	int rc = 0;
+
+	for (size_t i = 0; i < n && rc == 0; i++) {
+		struct inventory *other;
+
+		if (strcmp(names[i], plan->spec->name) == 0)
+			continue;
+		other = inventory_load(plan->api, names[i]);
+		for (const struct resource_key *key = other->objects; key < other->objects + other->n && rc == 0; key++)
+			if (bsearch(key, own->objects, own->n, sizeof *key, compare_keys))
+				rc = err_set(e, PROTO_E_CONFLICT,
+					     "%s '%s' belongs to source '%s': remove it from one of them", key->kind,
+					     key->name, names[i]);
+		free(other);
+	}
+	return rc;
+}
+
+/* ---- drift ---- */
+
+/* Viewers can read the drift, so it has no values. */
+static void add_drift(struct source_plan *plan, const struct resource_key *key, const char *what,
+		      const struct msgpack_object *fields)
+{
+	char field[REASON_BYTES_MAX];
+
+	buf_printf(&plan->drift, "%s %s: %s", key->kind, key->name, what);
+	for (size_t i = 0;
+	     i < FIELDS_SHOWN && unpack_str(unpack_key(unpack_at(fields, i), "field"), field, sizeof field); i++)
+		buf_printf(&plan->drift, "%s%s", i == 0 ? " in " : ", ", field);
+	buf_append(&plan->drift, "", 1);
+	plan->n_drifted++;
+}
+
+static void sort_changes(struct source_plan *plan, bool applies)
+{
+	struct unpack u;
+	const struct msgpack_object *changes = unpack_key(kind_open(&u, &plan->change.result), "changes");
+
+	for (size_t i = 0; i < unpack_count(changes); i++) {
+		const struct msgpack_object *change = unpack_at(changes, i);
+		struct resource_key key = key_of(change);
+		char action[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(change, "action"), action, sizeof action);
+		if (strcmp(action, "none") == 0)
+			continue;
+		if (applies)
+			buf_append(&plan->applied, &key, sizeof key);
+		else
+			add_drift(plan, &key, strcmp(action, "create") == 0 ? "missing" : "differs",
+				  unpack_key(change, "fields"));
+	}
+	unpack_free(&u);
+	if (plan->applied.len == 0) {
+		plan->change.bodies.len = 0;
+		plan->change.n_bodies = 0;
+	}
+}
+
+/* ---- pruning ---- */
+
+static int add_deletion(struct source_plan *plan, const struct resource_key *key, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+	struct unpack u;
+	int rc;
+
+	pack_map(&p);
+	pack_kv_str(&p, "kind", key->kind);
+	pack_kv_str(&p, "name", key->name);
+	pack_end(&p);
+	rc = resource_delete(plan->api, kind_open(&u, &params), &plan->change, e);
+	buf_append(&plan->pruned, key, sizeof *key);
+	unpack_free(&u);
+	buf_free(&params);
+	return rc;
+}
+
+/* An object that the source may not delete leaves the inventory. One that is in use stays for a later check. */
+static int prune(struct source_plan *plan, const struct inventory *old, struct inventory *next, struct err *e)
+{
+	struct store *store = plan->api->store;
+	size_t n_defined = next->n;
+	int rc = 0;
+
+	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++) {
+		struct store_resource row;
+		struct resource_key user;
+
+		if (bsearch(key, next->objects, n_defined, sizeof *key, compare_keys) || !gitops_may_prune(key->kind) ||
+		    !store_resource(store, key->kind, key->name, &row) ||
+		    scope_check(plan->api, &plan->who, VERB_DELETE, key->kind, key->name, &(struct err){0}) < 0)
+			continue;
+		if (store_resource_users(store, key->kind, key->name, &user, 1) == 0) {
+			rc = add_deletion(plan, key, e);
+		} else if (next->n < ARRAY_LEN(next->objects)) {
+			next->objects[next->n++] = *key;
+			add_drift(plan, key, "will be pruned once it is unused", NULL);
+		}
+	}
+	return rc;
+}
+
+/* ---- the plan ---- */
+
+/* A refusal by the store would cost a log entry. Only the store knows what a deletion frees. */
+static int check_quotas(const struct source_plan *plan, struct err *e)
+{
+	struct store_result r = {0};
+
+	if (plan->change.n_bodies > 0 && plan->pruned.len == 0 && store_has_projects(plan->api->store))
+		store_try_quotas(plan->api->store, plan->change.n_bodies, &plan->change.bodies, &r);
+	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
+}
+
+static int complete(struct source_plan *plan, const struct inventory *old, struct inventory *next, struct err *e)
+{
+	const struct source_commit *commit = plan->commit;
+	bool is_same_directory = strcmp(old->directory, commit->directory) == 0;
+	bool is_new = strcmp(old->commit, commit->id) != 0 || !is_same_directory;
+	bool prunes = plan->spec->prune && is_same_directory; /* only a signed commit may delete objects */
+	struct change *c = &plan->change;
+
+	*next = *old;
+	if (list_objects(plan, next, e) < 0 || (is_new && check_other_sources(plan, next, e) < 0))
+		return e->code;
+	sort_changes(plan, is_new || plan->corrects_drift);
+	if ((prunes && prune(plan, old, next, e) < 0) || check_quotas(plan, e) < 0)
+		return e->code;
+	memcpy(next->commit, commit->id, sizeof next->commit);
+	memcpy(next->directory, commit->directory, sizeof next->directory);
+	if (strcmp(commit->id, plan->spec->accept_rewrite) == 0)
+		memcpy(next->accepted, commit->id, sizeof next->accepted);
+	if (is_new || c->n_bodies > 0 || next->n != old->n || strcmp(next->accepted, old->accepted) != 0)
+		inventory_put(plan->api, plan->spec->name, next, c);
+	return 0;
+}
+
+int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
+{
+	int rc;
+
+	if (!plan->params.root) {
+		(void)kind_open(&plan->params, &plan->commit->params);
+		set_principal(plan);
+	}
+	plan->change.until = until;
+	plan->api->caller = &plan->who;
+	rc = apply_documents(plan->api, plan->params.root, &plan->change, e);
+	if (rc == 0) {
+		struct inventory *old = inventory_load(plan->api, plan->spec->name), *next = xcalloc(1, sizeof *next);
+
+		rc = complete(plan, old, next, e);
+		free(old);
+		free(next);
+	}
+	plan->api->caller = NULL;
+	return rc;
+}
+
+static void audit_objects(const struct source_plan *plan, const char *action, const struct buf *keys, int code)
+{
+	char objects[AUDIT_OBJECT_BYTES_MAX], detail[AUDIT_DETAIL_BYTES_MAX];
+	const struct audit_event event = {{[AUDIT_USER] = plan->who.name,
+					   [AUDIT_ROLE] = role_name(plan->who.role),
+					   [AUDIT_VIA] = "git",
+					   [AUDIT_ACTION] = action,
+					   [AUDIT_OBJECT] = objects,
+					   [AUDIT_DETAIL] = detail,
+					   [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}};
+	struct resource_key key;
+
+	(void)snprintf(detail, sizeof detail, "commit=%s", plan->commit->id);
+	for (size_t at = 0; at < keys->len;) {
+		for (size_t n = 0; at < keys->len && n + sizeof key < sizeof objects; at += sizeof key) {
+			memcpy(&key, keys->data + at, sizeof key);
+			n += (size_t)snprintf(objects + n, sizeof objects - n, "%s%s/%s", n > 0 ? " " : "", key.kind,
+					      key.name);
+		}
+		audit_record(plan->api->audit, AUDIT_CHANGE, &event);
+	}
+}
+
+void source_plan_audit(const struct source_plan *plan, int code)
+{
+	audit_objects(plan, "apply", &plan->applied, code);
+	audit_objects(plan, "resource.delete", &plan->pruned, code);
+}
+
+void source_plan_reset(struct source_plan *plan)
+{
+	change_free(&plan->change);
+	unpack_free(&plan->params);
+	buf_free(&plan->drift);
+	buf_free(&plan->applied);
+	buf_free(&plan->pruned);
+	*plan = (struct source_plan){
+		.api = plan->api, .spec = plan->spec, .commit = plan->commit, .corrects_drift = plan->corrects_drift};
+}

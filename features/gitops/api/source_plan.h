@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Compares a commit with the cluster, and builds the log entry that applies it. Everything is [loop]. */
+#ifndef KEDGE_API_SOURCE_PLAN_H
+#define KEDGE_API_SOURCE_PLAN_H
+
+#include "features/gitops/api/source_inventory.h"
+
+/* The documents of a verified commit. */
+struct source_commit {
+	char id[SOURCE_COMMIT_BYTES];
+	char directory[SOURCE_TEXT_BYTES_MAX];
+	struct buf params;  /* for apply; empty: there is no commit */
+	struct err refusal; /* by the store; a retry costs a log entry, */
+	usec_t retry_at;    /* so it waits until then, */
+	usec_t backoff;     /* and twice as long each time */
+};
+
+/* Zero-initialize, and set the first four members. */
+struct source_plan {
+	struct api *api;
+	const struct source_spec *spec;
+	struct source_commit *commit;
+	bool corrects_drift;
+
+	struct principal who;
+	struct change change; /* without bodies, there is nothing to log */
+	struct buf drift;     /* a zero-terminated line for each object that differs after the change */
+	size_t n_drifted;
+
+	struct unpack params;       /* private */
+	struct buf applied, pruned; /* arrays of struct resource_key */
+};
+
+/* Plan until @until. METHOD_GOES_ON: call it again, after source_plan_reset() if the store has changed. */
+int source_plan_step(struct source_plan *plan, usec_t until, struct err *e) KEDGE_MUST_CHECK;
+/* Record the change in the audit trail, with the outcome @code. */
+void source_plan_audit(const struct source_plan *plan, int code);
+/* Free the results, and keep the first four members. */
+void source_plan_reset(struct source_plan *plan);
+
+#endif

@@ -1,0 +1,513 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The leader checks one source at a time:
+ *
+ *   fetch -> plan the head -> [if that fails: plan the applied commit, for drift] -> log the status if it changed
+ *
+ * A check is abandoned when the term or the source changes, and its entries are never forwarded, so a deposed leader
+ * applies nothing. Documents and the schedule are in memory: a new leader fetches every source. */
+#include "features/gitops/api/sources.h"
+
+#include "features/gitops/api/source_plan.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SCAN_EVERY    (100 * USEC_PER_MS)
+#define RETRY_FIRST   (5 * USEC_PER_SEC)
+#define DOUBLINGS_MAX 15
+#define BACKOFF_MAX   (3600 * USEC_PER_SEC)
+#define PLAN_SLICE    (2 * USEC_PER_MS) /* per event loop iteration */
+#define RESTARTS_MAX  20
+#define DRIFT_SHOWN   32
+
+struct source {
+	char name[NAME_BYTES_MAX]; /* empty: the slot is free */
+	uint64_t uid, revision;
+	usec_t due; /* 0: a check was requested */
+	usec_t checked;
+	unsigned failures;
+	bool must_correct;
+	struct source_commit head, applied;
+	struct gitops_status verdict; /* of kedge-git on the head */
+	struct err error;
+	struct buf drift;
+};
+
+struct check {
+	uv_work_t work;
+	struct api *api;
+	struct source *source;
+	enum { CHECK_WAITING, CHECK_PLANNING, CHECK_REPORTING, CHECK_DONE } phase;
+	bool is_requested;
+	_Atomic bool cancel;
+	uint64_t changes; /* of the store, when planning began */
+	unsigned restarts;
+	struct gitops_request request;
+	struct gitops_response response;
+	struct source_plan plan;
+	struct gitops_status status;
+};
+
+struct sources {
+	struct source all[SOURCES_MAX];
+	struct check *check; /* @all keeps its slots while there is one */
+	uint64_t term;
+	usec_t next_scan;
+};
+
+const struct param params_source_sync[] = {
+	{"name", PARAM_STRING, .help = "the source's name", .required = true, .level = FEATURE_GITOPS},
+	{"force", PARAM_BOOLEAN, .help = "also correct drift"},
+	{0},
+};
+
+/* 0: this node is not the leader. */
+static uint64_t leading_term(struct api *api)
+{
+	struct consensus_view raft;
+
+	if (!node_leads(api->node))
+		return 0;
+	consensus_view(api->consensus, &raft);
+	return raft.term;
+}
+
+static struct source *find(struct api *api, const char *name)
+{
+	for (size_t i = 0; api->sources && i < SOURCES_MAX; i++)
+		if (strcmp(api->sources->all[i].name, name) == 0)
+			return &api->sources->all[i];
+	return NULL;
+}
+
+static bool is_current(struct api *api, const struct source *s)
+{
+	struct store_resource row;
+
+	return leading_term(api) == api->sources->term && store_resource(api->store, SOURCE_KIND, s->name, &row) &&
+	       row.revision == s->revision;
+}
+
+static void forget_commit(struct source_commit *commit)
+{
+	buf_free(&commit->params);
+	*commit = (struct source_commit){0};
+}
+
+static void forget(struct source *s)
+{
+	forget_commit(&s->head);
+	forget_commit(&s->applied);
+	buf_free(&s->drift);
+	*s = (struct source){0};
+}
+
+/* The check waits for @done, or ends if the log accepts nothing. */
+static void propose(struct check *k, const struct change *c,
+		    void (*done)(void *ctx, int status, const struct store_result *result))
+{
+	struct command_head head = {.level = c->level > FEATURE_GITOPS ? c->level : FEATURE_GITOPS,
+				    .wall = clock_cluster(),
+				    .bodies = c->n_bodies + 1};
+	struct command_resource_expect unchanged = {resource_key(SOURCE_KIND, k->source->name), k->source->revision};
+	struct buf entry = {0};
+
+	(void)snprintf(head.actor, sizeof head.actor, "source:%.40s@%.12s", k->source->name,
+		       k->plan.commit ? k->plan.commit->id : "");
+	command_begin(&head, &entry);
+	message_encode(&command_resource_expect_type, &unchanged, &entry);
+	buf_append(&entry, c->bodies.data, c->bodies.len);
+	k->phase = CHECK_WAITING;
+	if (consensus_propose(k->api->consensus, entry.data, entry.len, done, k) != 0) {
+		k->cancel = true;
+		k->phase = CHECK_DONE;
+	}
+	buf_free(&entry);
+}
+
+/* ---- reporting ---- */
+
+static void reported_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+{
+	((struct check *)ctx)->phase = CHECK_DONE;
+}
+
+/* The text of an error can differ each time, so it is not a reason for a log entry. */
+static void report(struct check *k)
+{
+	struct command_resource_status body = {.key = resource_key(SOURCE_KIND, k->source->name),
+					       .uid = k->source->uid};
+	struct gitops_status stored;
+	struct buf packed = {0};
+	struct change c = {0};
+
+	if (k->status.state == GITOPS_SYNCED && k->status.drifted > 0)
+		k->status.state = GITOPS_DRIFTED;
+	k->source->error = k->status.error;
+	k->source->checked = clock_cluster();
+	k->phase = CHECK_DONE;
+	gitops_status_load(k->api->store, k->source->name, &stored);
+	if (stored.state == k->status.state && stored.drifted == k->status.drifted)
+		return;
+	gitops_status_pack(&k->status, &packed);
+	body.status = (struct message_bin){packed.data, packed.len};
+	change_add(&c, &command_resource_status_type, &body);
+	propose(k, &c, reported_cb);
+	change_free(&c);
+	buf_free(&packed);
+}
+
+/* ---- planning ---- */
+
+static void begin_plan(struct check *k, struct source_commit *commit)
+{
+	source_plan_reset(&k->plan);
+	k->plan.commit = commit;
+	k->phase = commit->params.len > 0 ? CHECK_PLANNING : CHECK_REPORTING;
+}
+
+static void plan_failed(struct check *k, const char *why)
+{
+	if (k->status.state == GITOPS_SYNCED) {
+		k->status.state = GITOPS_REFUSED;
+		(void)err_set(&k->status.error, PROTO_E_CONFLICT, "commit %.12s: %s", k->plan.commit->id, why);
+	}
+	if (k->plan.commit == &k->source->head)
+		begin_plan(k, &k->source->applied);
+	else
+		k->phase = CHECK_REPORTING;
+}
+
+static void plan_succeeded(struct check *k)
+{
+	struct source *s = k->source;
+
+	if (k->plan.commit == &s->head) {
+		forget_commit(&s->applied);
+		s->applied = s->head;
+		s->head.params = (struct buf){0};
+	}
+	buf_free(&s->drift);
+	s->drift = k->plan.drift;
+	k->plan.drift = (struct buf){0};
+	k->status.drifted = k->plan.n_drifted;
+	k->phase = CHECK_REPORTING;
+}
+
+/* The cause is often temporary, such as a VM that is still being deleted. */
+static void back_off(struct source_commit *commit, const struct store_result *refusal)
+{
+	usec_t backoff = commit->backoff ? 2 * commit->backoff : RETRY_FIRST;
+
+	(void)err_set(&commit->refusal, refusal->code, "%s", refusal->text);
+	commit->backoff = backoff < BACKOFF_MAX ? backoff : BACKOFF_MAX;
+	commit->retry_at = clock_boottime() + commit->backoff;
+}
+
+static void applied_cb(void *ctx, int status, const struct store_result *result)
+{
+	struct check *k = ctx;
+
+	source_plan_audit(&k->plan, status ? status : result->code);
+	if (status != 0) {
+		forget_commit(&k->source->applied); /* it may have been replaced */
+		k->cancel = true;
+		k->phase = CHECK_DONE;
+	} else if (result->code != 0) {
+		back_off(k->plan.commit, result);
+		plan_failed(k, result->text);
+	} else {
+		k->plan.commit->backoff = k->plan.commit->retry_at = 0;
+		plan_succeeded(k);
+	}
+}
+
+/* Any other change of the store takes precedence, and restarts the plan. */
+static void continue_plan(struct check *k)
+{
+	const struct change *c = &k->plan.change;
+	struct err e = {0};
+	int rc;
+
+	if (c->applying && k->changes != store_changes(k->api->store)) {
+		source_plan_reset(&k->plan);
+		if (++k->restarts > RESTARTS_MAX) {
+			plan_failed(k, "too large to plan while the cluster is busy: wait, or split the directory");
+			return;
+		}
+	}
+	k->changes = store_changes(k->api->store);
+	rc = source_plan_step(&k->plan, clock_boottime() + PLAN_SLICE, &e);
+	if (rc == METHOD_GOES_ON)
+		return;
+	if (rc < 0)
+		plan_failed(k, e.text);
+	else if (c->n_bodies == 0)
+		plan_succeeded(k);
+	else if (c->bodies.len > APPLY_BYTES_MAX)
+		plan_failed(k, "the change is too large: split it into several pushes");
+	else if (!k->is_requested && clock_boottime() < k->plan.commit->retry_at)
+		plan_failed(k, k->plan.commit->refusal.text);
+	else
+		propose(k, c, applied_cb);
+}
+
+/* ---- fetching ---- */
+
+static void fetch_work(uv_work_t *work)
+{
+	struct check *k = work->data;
+
+	gitops_fetch(&k->request, &k->cancel, &k->response);
+}
+
+static void remember_head(struct check *k)
+{
+	struct source *s = k->source;
+	struct pack p = {.out = &s->head.params};
+
+	forget_commit(&s->head);
+	memcpy(s->head.id, k->response.head, sizeof s->head.id);
+	memcpy(s->head.directory, k->request.spec.directory, sizeof s->head.directory);
+	s->verdict = (struct gitops_status){.state = (enum gitops_state)k->response.state, .error = k->response.error};
+	if (k->response.bundle.len == 0)
+		return;
+	pack_map(&p);
+	pack_key(&p, "documents");
+	pack_raw(&p, k->response.bundle.data, k->response.bundle.len);
+	pack_end(&p);
+}
+
+static void fetched_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct check *k = work->data;
+	struct source *s = k->source;
+	bool is_reachable = k->response.state != GITOPS_UNREACHABLE;
+
+	if (is_reachable && strcmp(k->response.head, k->request.known) != 0)
+		remember_head(k);
+	k->status.state = is_reachable ? s->verdict.state : GITOPS_UNREACHABLE;
+	k->status.error = is_reachable ? s->verdict.error : k->response.error;
+	begin_plan(k, k->status.state == GITOPS_SYNCED && s->head.params.len > 0 ? &s->head : &s->applied);
+}
+
+static void start_fetch(struct check *k)
+{
+	const struct worker_settings *settings = jobs_settings(k->api->jobs);
+	struct inventory *inventory = inventory_load(k->api, k->source->name);
+	struct gitops_request *r = &k->request;
+
+	memcpy(r->applied, inventory->commit, sizeof r->applied);
+	if (strcmp(inventory->accepted, r->spec.accept_rewrite) == 0) /* or the branch could be reset to it later */
+		r->spec.accept_rewrite[0] = '\0';
+	free(inventory);
+	if (!k->is_requested)
+		memcpy(r->known, k->source->head.id, sizeof r->known);
+	if (r->spec.secret[0])
+		kind_load_secret(k->api, secret_kind.name, r->spec.secret, "value", r->token, sizeof r->token);
+	memcpy(r->proxy, settings->proxy, sizeof r->proxy);
+	memcpy(r->no_proxy, settings->no_proxy, sizeof r->no_proxy);
+	memcpy(r->ca_file, settings->ca_file, sizeof r->ca_file);
+	k->work.data = k;
+	CHECK(uv_queue_work(k->api->loop, &k->work, fetch_work, fetched_cb) == 0);
+}
+
+/* ---- the schedule ---- */
+
+static void start_check(struct api *api, struct source *s)
+{
+	struct check *k = api->sources->check = xcalloc(1, sizeof *k);
+	struct source_spec *spec = &k->request.spec;
+
+	CHECK(kind_load(api, &source_ops, s->name, spec));
+	k->api = api;
+	k->source = s;
+	k->is_requested = s->due == 0;
+	k->plan = (struct source_plan){
+		.api = api, .spec = spec, .corrects_drift = spec->correct_drift || s->must_correct};
+	s->due = USEC_INFINITY;
+	s->must_correct = false;
+	if (spec->paused) {
+		buf_free(&s->drift);
+		k->status.state = GITOPS_PAUSED;
+		k->phase = CHECK_REPORTING;
+	} else {
+		gitops_status_load(api->store, s->name, &k->status); /* without documents, the drift stays as it was */
+		start_fetch(k);
+	}
+}
+
+static void end_check(struct sources *sources)
+{
+	struct check *k = sources->check;
+	struct source *s = k->source;
+	usec_t pause = k->request.spec.interval, retry = RETRY_FIRST << s->failures;
+
+	if (k->status.state == GITOPS_UNREACHABLE || k->status.state == GITOPS_REFUSED) {
+		s->failures += s->failures < DOUBLINGS_MAX;
+		pause = retry < pause ? retry : pause;
+	} else {
+		s->failures = 0;
+	}
+	s->due = s->due == 0 || k->cancel ? 0 : clock_boottime() + pause;
+	source_plan_reset(&k->plan);
+	buf_free(&k->response.bundle);
+	explicit_bzero(k->request.token, sizeof k->request.token);
+	free(k);
+	sources->check = NULL;
+}
+
+static bool continue_check(struct check *k)
+{
+	if (!is_current(k->api, k->source))
+		k->cancel = true;
+	if (k->phase == CHECK_WAITING)
+		return false;
+	if (k->cancel || k->phase == CHECK_DONE)
+		end_check(k->api->sources);
+	else if (k->phase == CHECK_REPORTING)
+		report(k);
+	else if (node_is_settled(k->api->node) && !node_failover_is_near(k->api->node))
+		continue_plan(k);
+	else
+		return false;
+	return true;
+}
+
+static struct source *track(struct api *api, const char *name)
+{
+	struct source *s = find(api, name);
+	struct store_resource row;
+
+	s = s ? s : find(api, "");
+	CHECK(s && store_resource(api->store, SOURCE_KIND, name, &row));
+	text_fit(s->name, sizeof s->name, name);
+	if (s->revision != row.revision) {
+		forget_commit(&s->head); /* it was verified for other signers */
+		s->due = 0;
+	}
+	s->uid = row.uid;
+	s->revision = row.revision;
+	return s;
+}
+
+static void scan(struct api *api, uint64_t term)
+{
+	char names[SOURCES_MAX][NAME_BYTES_MAX];
+	size_t n = term ? store_resource_names(api->store, SOURCE_KIND, "", names, SOURCES_MAX) : 0;
+	struct source *first = NULL;
+	struct store_resource row;
+
+	for (struct source *s = api->sources->all; s < api->sources->all + SOURCES_MAX; s++)
+		if (s->name[0] && (term != api->sources->term ||
+				   !store_resource(api->store, SOURCE_KIND, s->name, &row) || row.uid != s->uid))
+			forget(s);
+	api->sources->term = term;
+	for (size_t i = 0; i < n; i++) {
+		struct source *s = track(api, names[i]);
+
+		if (!first || s->due < first->due)
+			first = s;
+	}
+	/* Only a settled leader knows the last commit that its predecessor applied. */
+	if (first && first->due <= clock_boottime() && node_is_settled(api->node))
+		start_check(api, first);
+}
+
+/* Without sources, the store is queried only after it has changed. */
+static bool is_used(struct api *api)
+{
+	char name[1][NAME_BYTES_MAX];
+
+	if (!api->sources && api->sources_sought != store_changes(api->store) && node_leads(api->node)) {
+		api->sources_sought = store_changes(api->store);
+		if (store_resource_names(api->store, SOURCE_KIND, "", name, 1) > 0)
+			api->sources = xcalloc(1, sizeof *api->sources);
+	}
+	return api->sources != NULL;
+}
+
+bool sources_step(struct api *api)
+{
+	if (!is_used(api))
+		return false;
+	if (api->sources->check)
+		return continue_check(api->sources->check);
+	if (clock_boottime() >= api->sources->next_scan) {
+		api->sources->next_scan = clock_boottime() + SCAN_EVERY;
+		scan(api, leading_term(api));
+	}
+	return false;
+}
+
+void sources_close(struct api *api)
+{
+	if (api->sources && api->sources->check)
+		api->sources->check->cancel = true;
+}
+
+void sources_free(struct api *api)
+{
+	if (!api->sources)
+		return;
+	if (api->sources->check)
+		end_check(api->sources);
+	for (size_t i = 0; i < SOURCES_MAX; i++)
+		forget(&api->sources->all[i]);
+	free(api->sources);
+	api->sources = NULL;
+}
+
+/* ---- requests ---- */
+
+int method_source_sync(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	struct store_resource row;
+	struct source *s;
+	bool force = false;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	(void)unpack_bool(unpack_key(params, "force"), &force);
+	if (!store_resource(api->store, SOURCE_KIND, name, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "source '%s' not found (kedge source ls)", name);
+	if (!node_leads(api->node))
+		return err_set(e, PROTO_E_INVALID, "only the leader checks sources: omit 'stale'");
+	s = find(api, name);
+	if (s) { /* otherwise its first check is about to start */
+		s->due = 0;
+		s->must_correct |= force;
+	}
+	pack_map(out);
+	pack_end(out);
+	return 0;
+}
+
+static bool is_syncing(struct api *api, const struct source *s)
+{
+	const struct check *k = s ? api->sources->check : NULL;
+
+	return node_leads(api->node) &&
+	       (!s || s->due == 0 || !is_current(api, s) || (k && k->source == s && k->is_requested));
+}
+
+void sources_pack_live(struct api *api, const char *name, const char *error, struct pack *p)
+{
+	static const struct source unknown;
+	const struct source *found = find(api, name), *s = found ? found : &unknown;
+	char checked[32];
+
+	pack_key(p, "drift");
+	pack_array(p);
+	for (size_t at = 0, n = 0; at < s->drift.len && n < DRIFT_SHOWN;
+	     at += strlen((char *)s->drift.data + at) + 1, n++)
+		pack_str(p, (char *)s->drift.data + at);
+	pack_end(p);
+	error = s->checked ? s->error.text : error;
+	clock_format(s->checked, checked, sizeof checked);
+	pack_kv_str(p, "error", error[0] ? error : NULL);
+	pack_kv_str(p, "head", s->head.id[0] ? s->head.id : NULL);
+	pack_kv_str(p, "checked", s->checked ? checked : NULL);
+	pack_kv_bool(p, "syncing", is_syncing(api, found));
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The method, the live status and the alerts of sources. Everything is [loop]. */
+#ifndef KEDGE_API_SOURCES_H
+#define KEDGE_API_SOURCES_H
+
+#include "agent/api/methods.h"
+
+struct trouble_list;
+
+/* For the table in methods.c. */
+#define SOURCE_METHODS                                                                                                \
+	{                                                                                                             \
+		"source.sync", METHOD_READ, VERB_OPERATE, SOURCE_KIND, params_source_sync, .is_strict = true,         \
+											   .read = method_source_sync \
+	}
+
+/* ---- sources.c ---- */
+
+extern const struct param params_source_sync[];
+int method_source_sync(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* What only the leader knows, inside a map. @error is the stored one. */
+void sources_pack_live(struct api *api, const char *name, const char *error, struct pack *p);
+
+/* ---- kinds/source.c ---- */
+
+void sources_find_alerts(struct trouble_list *l);
+
+#endif

@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Turns a directory of resource files into the documents of one apply. It reads files only through the tree. */
+#include "features/gitops/gitops.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define BOM "\xef\xbb\xbf"
+
+struct bundle {
+	const struct gitops_tree *tree;
+	struct pack pack;
+	int n;
+	struct {
+		const struct kind *kind;
+		char name[NAME_BYTES_MAX];
+		const char *file;
+	} seen[GITOPS_DOCUMENTS_MAX];
+};
+
+/* Resolves "." and "..". The root is ".". */
+static int normalize(const char *path, char ret[PATH_BYTES_MAX], struct err *e)
+{
+	char copy[PATH_BYTES_MAX], *rest = copy;
+	bool is_inside = path[0] != '/' && strlen(path) < sizeof copy;
+	size_t n = 0;
+
+	text_fit(copy, sizeof copy, path);
+	while (rest && is_inside) {
+		const char *part = strsep(&rest, "/");
+
+		if (strcmp(part, "..") == 0) {
+			const char *slash = n > 0 ? memrchr(ret, '/', n) : NULL;
+
+			is_inside = n > 0;
+			n = slash ? (size_t)(slash - ret) : 0;
+		} else if (part[0] && strcmp(part, ".") != 0) {
+			n += (size_t)snprintf(ret + n, PATH_BYTES_MAX - n, "%s%s", n > 0 ? "/" : "", part);
+		}
+	}
+	if (n == 0)
+		ret[n++] = '.';
+	ret[n] = '\0';
+	return is_inside ? 0
+			 : err_set(e, -EINVAL, "%.200s is outside the repository: use a relative path inside it", path);
+}
+
+static bool starts_with(const struct buf *text, const char *prefix)
+{
+	return text->data && text->len >= strlen(prefix) && memcmp(text->data, prefix, strlen(prefix)) == 0;
+}
+
+/* cloud-init ignores a file with a byte-order mark, and cannot run a script with CRLF. */
+static int read_text(const struct gitops_tree *tree, const char *path, struct buf *ret, struct err *e)
+{
+	char normal[PATH_BYTES_MAX];
+	size_t n = 0;
+
+	if (normalize(path, normal, e) < 0 || tree->read(tree->ctx, normal, ret, e) < 0)
+		return -EINVAL;
+	if (ret->len > 0 && memchr(ret->data, 0, ret->len))
+		return err_set(e, -EINVAL, "%.200s is not a text file: save it as UTF-8", normal);
+	for (size_t i = starts_with(ret, BOM) ? strlen(BOM) : 0; i < ret->len; i++)
+		if (ret->data[i] != '\r' || i + 1 == ret->len || ret->data[i + 1] != '\n')
+			ret->data[n++] = ret->data[i];
+	ret->len = n;
+	(void)buf_reserve(ret, 1); /* an empty file has a buffer too */
+	return 0;
+}
+
+static int read_seed(const void *tree, const char *key KEDGE_UNUSED, const char *path, struct buf *ret, struct err *e)
+{
+	int rc = read_text(tree, path, ret, e);
+
+	if (rc == 0 && ret->len > SEED_BYTES_MAX)
+		return err_set(e, -EINVAL, "%.200s exceeds %u KiB", path, SEED_BYTES_MAX >> 10);
+	return rc;
+}
+
+static const char *no_digest(const void *tree KEDGE_UNUSED, const char *path KEDGE_UNUSED)
+{
+	return NULL;
+}
+
+static bool is_path(const char *value)
+{
+	return value[0] && strcmp(value, VALUE_KEPT) != 0;
+}
+
+static int check_document(const struct document *doc, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct vm_spec *vm = document_vm(doc);
+	char type[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(root, "type"), type, sizeof type);
+	if (!gitops_may_define(doc->kind->name))
+		return mistake_set(m, root, "a source cannot define %s: use kedge apply -f FILE", doc->kind->article);
+	if (doc->kind == &backup_target_kind && strcasecmp(type, "directory") == 0)
+		return mistake_set(m, root, "a source cannot name a directory on the nodes: use kedge apply -f FILE");
+	if (!vm)
+		return 0;
+	if (doc->kind == &vm_set_kind)
+		root = unpack_key(root, "template");
+	if (is_path(vm->boot.kernel) || is_path(vm->boot.initrd))
+		return mistake_set(
+			m, unpack_key(root, "boot"),
+			"a source cannot upload a kernel or initrd: boot from an image, or write " VALUE_KEPT);
+	if (vm->container.image[0] && !vm->container.digest[0])
+		return mistake_set(m, unpack_key(root, "container"),
+				   "a source cannot install a container image: use kedge apply -f FILE");
+	return 0;
+}
+
+static int add_document(struct bundle *b, const char *file, const struct document *doc, struct err *e)
+{
+	const struct shape_files files = {b->tree, no_digest, read_seed};
+	int rc = 0;
+
+	for (int i = 0; i < b->n; i++)
+		if (b->seen[i].kind == doc->kind && strcmp(b->seen[i].name, document_name(doc)) == 0)
+			return err_set(e, -EINVAL, "%s '%s' is also defined in %.200s: remove one", doc->kind->name,
+				       document_name(doc), b->seen[i].file);
+	if (b->n == GITOPS_DOCUMENTS_MAX)
+		return err_set(e, -EINVAL, "more than %d documents: split the directory", GITOPS_DOCUMENTS_MAX);
+	b->seen[b->n].kind = doc->kind;
+	b->seen[b->n].file = file;
+	text_fit(b->seen[b->n++].name, NAME_BYTES_MAX, document_name(doc));
+	pack_map(&b->pack);
+	pack_kv_str(&b->pack, "where", doc->where);
+	if (shape_has_flat(doc->kind))
+		rc = shape_pack_flat(doc->kind, doc->spec, &files, &b->pack, e);
+	else
+		shape_pack(doc->kind, doc->spec, true, &b->pack);
+	pack_end(&b->pack);
+	if (rc == 0 && document_vm(doc))
+		rc = cloud_init_check_network(document_vm(doc)->cloud_init.network_config, e);
+	if (rc == 0 && b->pack.out->len > GITOPS_BUNDLE_BYTES_MAX)
+		rc = err_set(e, -EINVAL, "the documents exceed %u KiB: split the directory",
+			     GITOPS_BUNDLE_BYTES_MAX >> 10);
+	return rc;
+}
+
+static int add_file(struct bundle *b, const char *path, struct err *e)
+{
+	const char *slash = strrchr(path, '/');
+	char directory[PATH_BYTES_MAX] = ".";
+	struct document *docs = NULL;
+	struct buf text = {0};
+	size_t n = 0;
+	int rc = text_mistake(path) ? err_set(e, -EINVAL, "a file name is not printable UTF-8: rename the file")
+				    : read_text(b->tree, path, &text, e);
+
+	if (slash)
+		(void)snprintf(directory, sizeof directory, "%.*s", (int)(slash - path), path);
+	if (rc == 0 && !starts_with(&text, "#cloud-config") && !starts_with(&text, "## template:"))
+		rc = documents_read(path, directory, &text, check_document, &docs, &n, e);
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		if (add_document(b, path, &docs[i], e) < 0)
+			rc = err_wrap(e, -EINVAL, "%.200s", docs[i].where);
+	free(docs);
+	buf_free(&text);
+	return rc;
+}
+
+static bool is_resource_file(const char *directory, const char *path)
+{
+	const char *below = strcmp(directory, ".") == 0 ? path : path + strnlen(path, strlen(directory));
+
+	return below[0] != '.' && !strstr(below, "/.") &&
+	       (fnmatch("*.yaml", below, FNM_CASEFOLD) == 0 || fnmatch("*.yml", below, FNM_CASEFOLD) == 0);
+}
+
+int gitops_bundle(const struct gitops_tree *tree, const char *directory, struct buf *ret, struct err *e)
+{
+	struct bundle *b = xcalloc(1, sizeof *b);
+	char normal[PATH_BYTES_MAX];
+	struct buf paths = {0};
+	int rc = normalize(directory, normal, e);
+
+	if (rc == 0)
+		rc = tree->list(tree->ctx, normal, &paths, e);
+	buf_append(&paths, "", 1);
+	b->tree = tree;
+	b->pack.out = ret;
+	pack_array(&b->pack);
+	for (size_t at = 0; rc == 0 && at < paths.len; at += strlen((char *)paths.data + at) + 1)
+		if (is_resource_file(normal, (char *)paths.data + at))
+			rc = add_file(b, (char *)paths.data + at, e);
+	pack_end(&b->pack);
+	if (rc == 0 && b->n == 0)
+		rc = err_set(e, -EINVAL,
+			     "directory '%.200s' has no resource files: add a *.yaml file, or correct the path",
+			     normal);
+	rc = rc < 0 ? -EINVAL : b->n;
+	if (rc < 0)
+		buf_free(ret);
+	buf_free(&paths);
+	free(b);
+	return rc;
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge source sync. */
+#include "cli/command.h"
+
+#include "features/gitops/gitops.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_MS   100
+#define SYNC_TIME (330 * USEC_PER_SEC)
+
+static int request_sync(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	pack_kv_bool(&p, "force", args->force);
+	rc = ask_read(args, "source.sync", &p, &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+static int await_check(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	usec_t end = wait_end(args, SYNC_TIME);
+
+	do {
+		struct buf params = {0};
+		struct pack p;
+		int rc;
+
+		(void)poll(NULL, 0, POLL_MS);
+		rpc_free(ret);
+		ask_begin(&p, &params);
+		pack_kv_str(&p, "kind", SOURCE_KIND);
+		pack_kv_str(&p, "name", args->words[0]);
+		rc = ask_read(args, "resource.get", &p, ret, e);
+		if (rc < 0 || !flag_of(unpack_key(ret->result, "status"), "syncing"))
+			return rc;
+	} while (clock_boottime() < end);
+	return err_set(e, PROTO_E_NOT_YET, "source %s: the check is still in progress (kedge source show %s)",
+		       args->words[0], args->words[0]);
+}
+
+static int print_outcome(const struct args *args, const struct msgpack_object *status, struct err *e)
+{
+	const struct msgpack_object *drift = unpack_key(status, "drift");
+	char state[NAME_BYTES_MAX], text[sizeof e->text];
+	const char *name = args->words[0];
+
+	if (strcmp(text_of(status, "state", state, sizeof state), "paused") == 0)
+		return err_set(e, PROTO_E_CONFLICT, "source %s is paused: resume it with kedge edit source %s", name,
+			       name);
+	if (text_of(status, "error", text, sizeof text)[0])
+		return err_set(e, PROTO_E_CONFLICT, "source %s: %s", name, text);
+	if (args->json) {
+		print_json(status, 0);
+		return 0;
+	}
+	(void)printf("source %s: %s, commit %.12s\n", name, state, text_of(status, "commit", text, sizeof text));
+	for (size_t i = 0; i < unpack_count(drift); i++)
+		(void)printf("  %s\n", text_copy(unpack_at(drift, i), text, sizeof text));
+	return 0;
+}
+
+int command_source_sync(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = request_sync(args, e);
+
+	if (rc == 0 && isatty(STDERR_FILENO))
+		(void)fprintf(stderr, "the leader is fetching the branch; kedge events lists the changes\n");
+	if (rc == 0)
+		rc = await_check(args, &answer, e);
+	if (rc == 0)
+		rc = print_outcome(args, unpack_key(answer.result, "status"), e);
+	rpc_free(&answer);
+	return rc;
+}

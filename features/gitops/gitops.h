@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Resource files from git: fetching and verifying a commit, reading its documents, and the stored status of a source.
+ * features/gitops/api/sources.c decides when to fetch and what to apply. */
+#ifndef KEDGE_GITOPS_GITOPS_H
+#define KEDGE_GITOPS_GITOPS_H
+
+#include "proto/resource/resource.h"
+
+#define GITOPS_DOCUMENTS_MAX    512
+#define GITOPS_BUNDLE_BYTES_MAX APPLY_BYTES_MAX
+#define GITOPS_TOKEN_BYTES_MAX  4096
+
+struct store;
+
+enum gitops_state {
+	GITOPS_PENDING,
+	GITOPS_SYNCED,
+	GITOPS_DRIFTED,
+	GITOPS_PAUSED,
+	GITOPS_UNREACHABLE, /* this state and the following ones are failures */
+	GITOPS_UNSIGNED,
+	GITOPS_REWRITTEN,
+	GITOPS_INVALID,
+	GITOPS_REFUSED,
+	GITOPS_STATES,
+};
+
+/* ---- bundle.c ---- */
+
+/* A commit or a working copy. Paths are normalized and relative to its root. */
+struct gitops_tree {
+	const void *ctx;
+	/* Append the path of every file below @directory, each with its terminating zero. */
+	int (*list)(const void *ctx, const char *directory, struct buf *ret, struct err *e);
+	/* Read a regular file of at most YAML_BYTES_MAX, without following symbolic links. */
+	int (*read)(const void *ctx, const char *path, struct buf *ret, struct err *e);
+};
+
+/* [worker] Pack the documents in @directory as one array for the method apply. Returns their number, or -EINVAL. */
+int gitops_bundle(const struct gitops_tree *tree, const char *directory, struct buf *ret,
+		  struct err *e) KEDGE_MUST_CHECK;
+
+/* [worker] working_copy.c: the same for a local directory, whose tree starts at the nearest ancestor with .git. */
+int gitops_bundle_directory(const char *path, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- rules.c ---- */
+
+/* [any] May a source define, or delete, objects of @kind? */
+bool gitops_may_define(const char *kind);
+bool gitops_may_prune(const char *kind);
+
+/* ---- call.c ---- */
+
+struct gitops_request {
+	struct source_spec spec;
+	char token[GITOPS_TOKEN_BYTES_MAX];
+	char applied[SOURCE_COMMIT_BYTES]; /* the head must descend from it; empty: any */
+	char known[SOURCE_COMMIT_BYTES];   /* this head is not downloaded again */
+	char proxy[PATH_BYTES_MAX], no_proxy[PATH_BYTES_MAX], ca_file[PATH_BYTES_MAX];
+};
+
+struct gitops_response {
+	uint32_t state; /* GITOPS_SYNCED or a failure */
+	char head[SOURCE_COMMIT_BYTES];
+	struct err error;
+	struct buf bundle; /* empty after a failure, and for the known head; the caller frees it */
+};
+
+/* [worker] Run kedge-git for one request. It has exited when this returns. */
+void gitops_fetch(const struct gitops_request *request, const _Atomic bool *cancel, struct gitops_response *ret);
+
+/* ---- status.c ---- */
+
+/* The outcome of the last check. It is logged only when it changes. */
+struct gitops_status {
+	enum gitops_state state;
+	uint64_t drifted; /* objects */
+	struct err error;
+};
+
+/* [any] */
+const char *gitops_state_name(enum gitops_state state);
+void gitops_status_pack(const struct gitops_status *status, struct buf *ret);
+/* [loop] */
+void gitops_status_load(struct store *store, const char *source, struct gitops_status *ret);
+
+#endif

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The messages of kedge-git. */
+#include "features/gitops/protocol.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define POLL_MS     100
+#define CHUNK_BYTES (64u << 10)
+
+#define F(kind, field) MESSAGE_FIELD(T, kind, field)
+#define TYPE(var, number, ...)                                            \
+	static const struct message_field var##_fields[] = {__VA_ARGS__}; \
+	const struct message_type var##_type = {number, #var, sizeof(T), ARRAY_LEN(var##_fields), var##_fields}
+
+#define T struct gitops_request
+TYPE(gitops_request, 1, F(STR, spec.url), F(STR, spec.branch), F(STR, spec.directory), F(STR, spec.signers),
+     F(STR, spec.user), F(STR, spec.ca), F(STR, spec.accept_rewrite), F(STR, token), F(STR, applied), F(STR, known),
+     F(STR, proxy), F(STR, no_proxy), F(STR, ca_file));
+#undef T
+
+#define T struct gitops_response
+TYPE(gitops_response, 2, F(U32, state), F(STR, head), F(STR, error.text));
+#undef T
+
+bool gitops_send(int fd, const struct buf *message)
+{
+	for (size_t at = 0; at < message->len;) {
+		ssize_t n = TEMP_FAILURE_RETRY(send(fd, message->data + at, message->len - at, MSG_NOSIGNAL));
+
+		if (n < 0)
+			return false;
+		at += (size_t)n;
+	}
+	return true;
+}
+
+bool gitops_receive(int fd, usec_t timeout, const _Atomic bool *cancel, struct buf *ret)
+{
+	usec_t deadline = clock_boottime() + timeout;
+
+	while (!(cancel && *cancel) && clock_boottime() < deadline && ret->len <= FRAME_BYTES_MAX) {
+		ssize_t n;
+
+		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS) <= 0)
+			continue;
+		n = recv(fd, buf_reserve(ret, CHUNK_BYTES), CHUNK_BYTES, 0);
+		if (n <= 0)
+			return n == 0;
+		ret->len += (size_t)n;
+	}
+	return false;
+}

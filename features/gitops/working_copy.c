@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A local directory as a tree, so that the CLI reads it by the rules of a source. */
+#include "features/gitops/gitops.h"
+
+#include <errno.h>
+#include <fts.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+	return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+static int list_files(const void *ctx, const char *directory, struct buf *ret, struct err *e)
+{
+	const char *root = ctx;
+	char start[PATH_MAX + PATH_BYTES_MAX];
+	FTS *walk;
+	int rc = 0;
+
+	(void)snprintf(start, sizeof start, "%s/%s", root, strcmp(directory, ".") == 0 ? "" : directory);
+	walk = fts_open((char *const[]){start, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+	if (!walk)
+		return err_set(e, -EINVAL, "read %s: %s", start, strerror(errno));
+	for (FTSENT *f; rc == 0 && (f = fts_read(walk));) {
+		if (f->fts_level > 0 && f->fts_name[0] == '.')
+			(void)fts_set(walk, f, FTS_SKIP);
+		else if (f->fts_errno)
+			rc = err_set(e, -EINVAL, "read %s: %s", f->fts_path, strerror(f->fts_errno));
+		else if (f->fts_info != FTS_D && f->fts_info != FTS_DP)
+			buf_append(ret, f->fts_path + strlen(root) + 1, strlen(f->fts_path) - strlen(root));
+	}
+	(void)fts_close(walk);
+	return rc;
+}
+
+static int read_file(const void *root, const char *path, struct buf *ret, struct err *e)
+{
+	char full[PATH_MAX + PATH_BYTES_MAX], real[PATH_MAX];
+	struct stat st;
+
+	(void)snprintf(full, sizeof full, "%s/%s", (const char *)root, path);
+	if (!realpath(full, real) || strcmp(full, real) != 0 || stat(real, &st) < 0 || !S_ISREG(st.st_mode))
+		return err_set(e, -EINVAL, "%.200s is missing or not a regular file; symbolic links are not followed",
+			       path);
+	return file_read(real, YAML_BYTES_MAX, ret, e);
+}
+
+static size_t root_length(const char *directory)
+{
+	char marker[PATH_MAX + sizeof "/.git"];
+
+	for (size_t n = strlen(directory); n > 0; n--) {
+		(void)snprintf(marker, sizeof marker, "%.*s/.git", (int)n, directory);
+		if ((!directory[n] || directory[n] == '/') && access(marker, F_OK) == 0)
+			return n;
+	}
+	return strlen(directory);
+}
+
+int gitops_bundle_directory(const char *path, struct buf *ret, struct err *e)
+{
+	char root[PATH_MAX], *below;
+
+	if (!realpath(path, root))
+		return err_set(e, -EINVAL, "read %s: %s", path, strerror(errno));
+	below = root + root_length(root);
+	if (*below)
+		*below++ = '\0';
+	return gitops_bundle(&(struct gitops_tree){root, list_files, read_file}, below, ret, e);
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The identity providers of the cluster, and the rights of their users. Everything is [loop]. */
+#ifndef KEDGE_API_IDENTITY_H
+#define KEDGE_API_IDENTITY_H
+
+#include "agent/api/methods.h"
+#include "features/identity/identity.h"
+
+struct trouble_list;
+
+/* ---- identity.c ---- */
+
+/* The rights of @id in a request from the IP address @source, by the current rules. Call it for every request.
+ * PROTO_E_DENIED: it has none, and @e explains why. */
+int identity_principal(struct api *api, const struct identity *id, const char *source, struct principal *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
+
+/* Is @who the user of a provider? */
+bool identity_is_provider_user(const struct principal *who);
+
+/* ---- identity_providers.c ---- */
+
+/* The provider as applied, even if it is disabled; NULL: there is none. Valid until the next entry is applied. */
+const struct identity_provider *providers_find(struct api *api, const char *name);
+/* The same for the @i-th, in the order of their names. */
+const struct identity_provider *providers_at(struct api *api, size_t i);
+
+/* identity_run() for a login; it is cancelled when kedged stops. PROTO_E_UNREACHABLE: too many are in progress. */
+int providers_run(struct api *api, const char *kind, struct buf *input, identity_run_done done, void *ctx,
+		  struct err *e) KEDGE_MUST_CHECK;
+
+/* The status of an existing OpenID Connect provider, inside a map. */
+void providers_pack_oidc_status(struct api *api, const char *name, struct pack *out);
+void providers_find_alerts(struct trouble_list *l);
+
+#endif

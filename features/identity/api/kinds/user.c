@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations for users and their tokens, which only administrators can see. */
+#include "agent/api/kinds.h"
+
+#include <string.h>
+
+/* An earlier release would read the role none as its default, viewer. */
+static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+{
+	if (strcmp(((const struct user_spec *)plan->spec)->role, USER_ROLE_NONE) == 0) {
+		plan->level = FEATURE_PROJECTS;
+		plan->feature = "the role none";
+	}
+	return 0;
+}
+
+/* With projects, the role is required even if it is the default. */
+static void amend_yaml(struct api *api KEDGE_UNUSED, const void *spec, struct buf *text)
+{
+	const struct user_spec *user = spec;
+
+	if (user->n_projects > 0 && strcmp(user->role, "viewer") == 0)
+		buf_printf(text, "role: viewer\n");
+}
+
+const struct kind_ops user_ops = {.kind = &user_kind, .limit = 256, .validate = validate, .amend_yaml = amend_yaml};
+
+const struct kind_ops user_token_ops = {.kind = &user_token_kind, .limit = USER_TOKENS_MAX, .deleted_with = "user"};

@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Exchanges a directory password or a device code (RFC 8628) for a login certificate.
+ *
+ * The client holds the device code, so any node can serve any step of the flow. */
+#include "features/identity/api/logins.h"
+
+#include "features/audit/api/audit.h"
+#include "features/identity/api/directory.h"
+#include "features/identity/api/oidc.h"
+#include "features/identity/api/users.h"
+#include "features/identity/auth/auth.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define DEVICE_GRANT         "urn:ietf:params:oauth:grant-type:device_code"
+#define TEXT_BYTES_MAX       2048 /* of a certificate request or a device code */
+#define DEFAULT_INTERVAL_SEC 5    /* RFC 8628, section 3.2 */
+
+/* Each step of a device flow starts a worker. A client polls every 5 s. */
+static const struct throttle_rate per_address = {500 * USEC_PER_MS, 20}, per_node = {100 * USEC_PER_MS, 50};
+
+struct exchange {
+	struct api *api;
+	struct ctl *ctl;
+	submit_done done;
+	void *ctx;
+	char from[ADDRESS_BYTES_MAX];
+	char request[TEXT_BYTES_MAX];
+	usec_t lifetime;
+
+	struct principal who;
+	char id[LOGIN_ID_BYTES], name[NAME_BYTES_MAX];
+	uv_work_t work;
+	struct buf ca_cert, ca_key; /* copies, because a rotation may replace them during the signing */
+	struct buf certificate;
+	struct err error;
+};
+
+/* ---- responses ---- */
+
+static void respond(struct exchange *x, const uint8_t *response, size_t n)
+{
+	x->done(x->ctx, response, n);
+	if (x->ca_key.data)
+		explicit_bzero(x->ca_key.data, x->ca_key.len);
+	buf_free(&x->ca_key);
+	buf_free(&x->ca_cert);
+	buf_free(&x->certificate);
+	free(x);
+}
+
+static void audit_and_respond(void *ctx, const uint8_t *response, size_t n)
+{
+	struct exchange *x = ctx;
+
+	audit_http_login(x->api, "", x->from, response, n);
+	respond(x, response, n);
+}
+
+/* A refused login, which is audited. */
+static void refuse(struct exchange *x, const struct err *e, const char *detail)
+{
+	users_refuse(e, x->who.name, detail, audit_and_respond, x);
+}
+
+/* Any other error. */
+static void fail(struct exchange *x, const struct err *e)
+{
+	struct buf response = {0};
+
+	ctl_pack_error(&response, 0, e->code, e->text);
+	respond(x, response.data, response.len);
+	buf_free(&response);
+}
+
+static void send_result(struct exchange *x, struct pack *p, bool is_login)
+{
+	pack_end(p);
+	pack_end(p);
+	if (is_login)
+		audit_and_respond(x, p->out->data, p->out->len);
+	else
+		respond(x, p->out->data, p->out->len);
+	buf_free(p->out);
+}
+
+static void pack_pem(struct pack *p, const char *key, const struct buf *pem)
+{
+	struct buf text = {0};
+
+	buf_append(&text, pem->data, pem->len);
+	buf_append(&text, "", 1);
+	pack_kv_str(p, key, (const char *)text.data);
+	buf_free(&text);
+}
+
+/* ---- the certificate ---- */
+
+static void sign_work(uv_work_t *work)
+{
+	struct exchange *x = work->data;
+	const struct buf request = {.data = (uint8_t *)x->request, .len = strlen(x->request)};
+
+	if (net_pki_sign_login(&x->ca_key, &x->ca_cert, &request, x->name, x->api->cluster, clock_wall() + x->lifetime,
+			       &x->certificate, &x->error) < 0)
+		x->error.code = PROTO_E_INVALID;
+}
+
+static void signed_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct exchange *x = work->data;
+	char expires[USER_TIME_BYTES];
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	if (x->error.code < 0) {
+		fail(x, &x->error);
+		return;
+	}
+	log_info("user %s logged in from %s", x->who.name, x->from);
+	users_format_time(x->lifetime, expires);
+	ctl_begin_result(&p);
+	pack_kv_str(&p, "id", x->id);
+	pack_kv_str(&p, "user", x->who.name);
+	pack_kv_str(&p, "role", role_name(x->who.role));
+	pack_key(&p, "projects");
+	pack_map(&p);
+	for (size_t i = 0; i < x->who.n_grants; i++)
+		pack_kv_str(&p, x->who.grants[i].project, role_name(x->who.grants[i].role));
+	pack_end(&p);
+	pack_kv_str(&p, "expires", expires);
+	pack_pem(&p, "certificate", &x->certificate);
+	pack_pem(&p, "ca", &x->ca_cert);
+	logins_pack_addresses(x->api, &p);
+	send_result(x, &p, true);
+}
+
+static void added_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct exchange *x = ctx;
+	struct unpack opened = {0};
+	uint64_t index = 0;
+
+	if (unpack_u64(unpack_key(ctl_open_response(&opened, response, n, &x->error), "index"), &index)) {
+		(void)snprintf(x->name, sizeof x->name, "%s.%llu", x->id, (unsigned long long)index);
+		buf_append(&x->ca_cert, x->api->ca_cert->data, x->api->ca_cert->len);
+		buf_append(&x->ca_key, x->api->ca_key->data, x->api->ca_key->len);
+		x->work.data = x;
+		CHECK(uv_queue_work(x->api->loop, &x->work, sign_work, signed_cb) == 0);
+	} else {
+		/* A client would poll again after PROTO_E_TOO_MANY, but its device code is used up. */
+		(void)err_wrap(&x->error, x->error.code, "the cluster cannot record the login");
+		if (x->error.code == PROTO_E_TOO_MANY)
+			x->error.code = PROTO_E_CONFLICT;
+		fail(x, &x->error);
+	}
+	unpack_free(&opened);
+}
+
+static void issue(struct exchange *x, const struct identity *identity)
+{
+	struct err e = {0};
+	usec_t longest;
+
+	identity_name(identity, x->who.name);
+	if (identity_principal(x->api, identity, x->from, &x->who, &e) < 0) {
+		refuse(x, &e, e.text);
+		return;
+	}
+	longest = providers_find(x->api, identity->provider)->spec.session_lifetime;
+	if (x->lifetime == 0 || x->lifetime > longest)
+		x->lifetime = longest;
+	(void)snprintf(x->id, sizeof x->id, "%016llx", (unsigned long long)random_u64());
+	logins_add(x->ctl, &x->who, x->id, identity, x->lifetime, added_cb, x);
+}
+
+/* ---- Active Directory ---- */
+
+static void password_cb(void *ctx, const struct directory_result *result)
+{
+	if (result->identity)
+		issue(ctx, result->identity);
+	else
+		refuse(ctx, &result->error, result->detail);
+}
+
+/* ---- the device flow ---- */
+
+static void copy_text(struct pack *p, const struct msgpack_object *from, const char *key)
+{
+	if (unpack_is_str(unpack_key(from, key))) {
+		pack_key(p, key);
+		pack_copy(p, unpack_key(from, key));
+	}
+}
+
+/* Some providers send numbers as strings. */
+static void copy_seconds(struct pack *p, const struct msgpack_object *from, const char *key, uint64_t seconds)
+{
+	char text[16];
+
+	if (unpack_str(unpack_key(from, key), text, sizeof text))
+		seconds = strtoul(text, NULL, 10);
+	(void)unpack_u64(unpack_key(from, key), &seconds);
+	pack_kv_u64(p, key, seconds);
+}
+
+static void started_cb(void *ctx, const struct oidc_result *result)
+{
+	static const char *const texts[] = {"device_code", "user_code", "verification_uri",
+					    "verification_uri_complete"};
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+	struct err e = result->error;
+
+	for (size_t i = 0; e.code == 0 && i + 1 < ARRAY_LEN(texts); i++)
+		if (!unpack_is_str(unpack_key(result->response, texts[i])))
+			(void)err_set(&e, PROTO_E_CONFLICT, "the provider's response has no %s", texts[i]);
+	if (e.code < 0) {
+		(void)err_wrap(&e, e.code, "cannot start the device flow");
+		fail(ctx, &e);
+		return;
+	}
+	ctl_begin_result(&p);
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+		copy_text(&p, result->response, texts[i]);
+	copy_seconds(&p, result->response, "interval", DEFAULT_INTERVAL_SEC);
+	copy_seconds(&p, result->response, "expires_in", 600);
+	send_result(ctx, &p, false);
+}
+
+static void send_pending(struct exchange *x, bool must_slow_down)
+{
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	ctl_begin_result(&p);
+	pack_kv_bool(&p, "pending", true);
+	pack_kv_bool(&p, "slow_down", must_slow_down);
+	send_result(x, &p, false);
+}
+
+static void polled_cb(void *ctx, const struct oidc_result *result)
+{
+	struct err e = result->error;
+	char code[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(result->response, "error"), code, sizeof code);
+	/* Entra ID says authorization_declined. */
+	if (strcmp(code, "access_denied") == 0 || strcmp(code, "authorization_declined") == 0)
+		(void)err_set(&e, PROTO_E_DENIED, "the login was denied at the identity provider");
+	else if (strcmp(code, "expired_token") == 0)
+		(void)err_set(&e, PROTO_E_DENIED, "the code has expired: run kedge login again");
+	if (result->identity)
+		issue(ctx, result->identity);
+	else if (strcmp(code, "authorization_pending") == 0 || strcmp(code, "slow_down") == 0)
+		send_pending(ctx, strcmp(code, "slow_down") == 0);
+	else if (e.code == PROTO_E_DENIED)
+		refuse(ctx, &e, e.text);
+	else
+		fail(ctx, &e);
+}
+
+static int charge_device_step(struct api *api, const char *from, struct err *e)
+{
+	usec_t now = clock_boottime();
+	struct throttle *t;
+
+	if (!api->device_throttles) {
+		api->device_throttles = xcalloc(2, sizeof *t);
+		api->device_throttles->seed = random_u64();
+	}
+	t = api->device_throttles;
+	if (throttle_delay(&t[0], per_address, from, now) > 0 || throttle_delay(&t[1], per_node, "", now) > 0)
+		return err_set(e, PROTO_E_TOO_MANY, "too many login requests: try again in a few seconds");
+	throttle_charge(&t[0], per_address, from, now);
+	throttle_charge(&t[1], per_node, "", now);
+	return 0;
+}
+
+void logins_free(struct api *api)
+{
+	free(api->device_throttles);
+	api->device_throttles = NULL;
+}
+
+static int call_provider(struct exchange *x, const char *provider, const struct msgpack_object *device_code,
+			 struct err *e)
+{
+	struct oidc_request request = {.op = device_code ? OIDC_TOKEN : OIDC_DEVICE};
+	char code[TEXT_BYTES_MAX];
+	struct buf form = {0};
+	int rc;
+
+	if (device_code && !unpack_str(device_code, code, sizeof code))
+		return err_set(e, PROTO_E_INVALID, "device_code must be a string of less than %d bytes",
+			       TEXT_BYTES_MAX);
+	if (charge_device_step(x->api, x->from, e) < 0)
+		return PROTO_E_TOO_MANY;
+	if (device_code) {
+		oidc_form_add(&form, "grant_type", DEVICE_GRANT);
+		oidc_form_add(&form, "device_code", code);
+	}
+	buf_append(&form, "", 1);
+	request.form = (const char *)form.data;
+	rc = oidc_call(x->api, provider, &request, device_code ? polled_cb : started_cb, x, e);
+	buf_free(&form);
+	return rc;
+}
+
+/* ---- dispatch ---- */
+
+static void describe_cluster(struct exchange *x)
+{
+	const struct identity_provider *provider;
+	struct store_cluster cluster = {0};
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	store_cluster(x->api->store, &cluster);
+	ctl_begin_result(&p);
+	pack_kv_str(&p, "cluster", cluster.name);
+	pack_kv_str(&p, "id", x->api->cluster);
+	pack_pem(&p, "ca", x->api->ca_cert);
+	pack_key(&p, "providers");
+	pack_array(&p);
+	for (size_t i = 0; (provider = providers_at(x->api, i)); i++) {
+		if (provider->spec.disabled)
+			continue;
+		pack_map(&p);
+		pack_kv_str(&p, "name", provider->spec.name);
+		pack_kv_str(&p, "type", identity_provider_is_oidc(provider) ? "oidc" : "ldap");
+		pack_end(&p);
+	}
+	pack_end(&p);
+	send_result(x, &p, false);
+}
+
+static int begin(struct exchange *x, const struct msgpack_object *params, struct err *e)
+{
+	const struct identity_provider *provider = NULL;
+	char name[NAME_BYTES_MAX];
+	uint64_t seconds = 0;
+
+	if (unpack_str(unpack_key(params, "provider"), name, sizeof name))
+		provider = providers_find(x->api, name);
+	if (!provider || provider->spec.disabled)
+		return err_set(e, PROTO_E_NOT_FOUND, "the identity provider does not exist or is disabled");
+	if (!unpack_str(unpack_key(params, "request"), x->request, sizeof x->request))
+		return err_set(e, PROTO_E_INVALID, "request must be a PEM certificate request for a P-256 key");
+	if (x->api->ca_key->len == 0)
+		return err_set(e, PROTO_E_CONFLICT, "this node has no CA key: log in through another node");
+	(void)unpack_u64(unpack_key(params, "expires_sec"), &seconds);
+	x->lifetime = seconds < UINT32_MAX ? seconds * USEC_PER_SEC : 0;
+	if (identity_provider_is_oidc(provider))
+		return call_provider(x, name, unpack_key(params, "device_code"), e);
+	directory_check(x->api, provider, params, x->from, password_cb, x);
+	return 0;
+}
+
+void logins_exchange(struct api *api, struct ctl *ctl, const struct msgpack_object *params, const char *from,
+		     submit_done done, void *ctx)
+{
+	struct exchange *x = xcalloc(1, sizeof *x);
+	struct err e = {0};
+
+	*x = (struct exchange){.api = api, .ctl = ctl, .done = done, .ctx = ctx};
+	text_fit(x->from, sizeof x->from, from);
+	if (!unpack_key(params, "provider"))
+		describe_cluster(x);
+	else if (begin(x, params, &e) < 0)
+		fail(x, &e);
+}

@@ -1,0 +1,503 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The logins in the cluster state. A row's spec is {user, source, created, expires, ca, bytes}, and its secret
+ * part is {identity}.
+ *
+ * Web sessions are not in the state. Revoking a user therefore also writes a row of REVOCATION_KIND, whose revision
+ * ends the sessions that began earlier. */
+#include "features/identity/api/logins.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/kinds.h"
+#include "features/identity/auth/auth.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define LOGINS_MAX      512
+#define LOGINS_PER_USER 8
+#define SPEC_BYTES      512 /* of a row, at most */
+#define LOGOUT_BYTES    256 /* of a login.end request, at most */
+#define REVOCATION_KIND "login-revocation"
+#define REVOCATION_TIME (USEC_PER_SEC * 25 * 3600) /* longer than any session */
+#define LOG_IN_AGAIN    "log in again (kedge login)"
+
+const struct param params_login_revoke[] = {
+	{"id", PARAM_STRING, "the ID of one login", .level = FEATURE_IDENTITY},
+	{"user", PARAM_STRING, "revoke all logins and web sessions of this PROVIDER/USER", .level = FEATURE_IDENTITY},
+	{0},
+};
+
+struct row {
+	char id[NAME_BYTES_MAX];
+	char user[PRINCIPAL_BYTES_MAX], source[ADDRESS_BYTES_MAX];
+	usec_t created, expires; /* clock_cluster() */
+	uint64_t bytes;          /* of the secret part */
+};
+
+/* A login from before a CA rotation counts as expired. */
+static bool load_row(struct api *api, const char *id, struct row *ret)
+{
+	char ca[NET_KEY_ID_BYTES];
+	struct buf stored = {0};
+	struct unpack u;
+	bool found = store_resource_part(api->store, LOGIN_KIND, id, RESOURCE_SPEC, &stored);
+	const struct msgpack_object *spec = kind_open(&u, &stored);
+
+	*ret = (struct row){0};
+	text_fit(ret->id, sizeof ret->id, id);
+	(void)unpack_str(unpack_key(spec, "user"), ret->user, sizeof ret->user);
+	(void)unpack_str(unpack_key(spec, "source"), ret->source, sizeof ret->source);
+	(void)unpack_u64(unpack_key(spec, "created"), &ret->created);
+	(void)unpack_u64(unpack_key(spec, "bytes"), &ret->bytes);
+	if (unpack_str(unpack_key(spec, "ca"), ca, sizeof ca) && strcmp(ca, pki_ca(api->pki)->id) == 0)
+		(void)unpack_u64(unpack_key(spec, "expires"), &ret->expires);
+	unpack_free(&u);
+	buf_free(&stored);
+	return found;
+}
+
+static bool load_identity(struct api *api, const char *id, struct identity *ret)
+{
+	struct buf stored = {0};
+	const uint8_t *bytes;
+	struct unpack u;
+	bool found;
+	size_t n;
+
+	(void)store_resource_part(api->store, LOGIN_KIND, id, RESOURCE_SECRET, &stored);
+	found = unpack_bin(unpack_key(kind_open(&u, &stored), "identity"), &bytes, &n) &&
+		message_decode(&identity_type, bytes, n, ret, NULL) == 0;
+	unpack_free(&u);
+	buf_free(&stored);
+	return found;
+}
+
+static int compare_newest_first(const void *a, const void *b)
+{
+	const struct row *x = a, *y = b;
+
+	return x->created != y->created ? (x->created < y->created) - (x->created > y->created) : strcmp(x->id, y->id);
+}
+
+/* Newest first. The caller frees the result. */
+static struct row *load_rows(struct api *api, size_t *ret_n)
+{
+	char(*ids)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX, sizeof *ids);
+	size_t n = store_resource_names(api->store, LOGIN_KIND, "", ids, LOGINS_MAX);
+	struct row *rows = xcalloc(n + 1, sizeof *rows);
+
+	for (size_t i = 0; i < n; i++)
+		(void)load_row(api, ids[i], &rows[i]);
+	qsort(rows, n, sizeof *rows, compare_newest_first);
+	free(ids);
+	*ret_n = n;
+	return rows;
+}
+
+/* ---- authentication ---- */
+
+/* A certificate's name is "ID.INDEX". Returns the index of the log entry that created the row. */
+static uint64_t parse_name(const struct net_identity *certificate, char ret_id[LOGIN_ID_BYTES])
+{
+	const char *dot = strchrnul(certificate->name, '.');
+
+	(void)snprintf(ret_id, LOGIN_ID_BYTES, "%.*s", (int)(dot - certificate->name), certificate->name);
+	return *dot ? strtoull(dot + 1, NULL, 10) : 0;
+}
+
+static const struct identity_provider *provider_of(struct api *api, const char *user)
+{
+	char name[NAME_BYTES_MAX];
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)(strchrnul(user, IDENTITY_SEPARATOR) - user), user);
+	return providers_find(api, name);
+}
+
+/* The provider's lifetime may have been lowered since the login. */
+static bool is_too_old(const struct identity_provider *provider, usec_t created)
+{
+	return provider && clock_cluster() >= created + provider->spec.session_lifetime;
+}
+
+static struct resource_key revocation_key(const char *user)
+{
+	char digest[DIGEST_BYTES_MAX];
+
+	auth_digest(user, digest);
+	digest[32] = '\0';
+	return resource_key(REVOCATION_KIND, digest);
+}
+
+bool logins_session_has_ended(struct api *api, const char *user, usec_t created, uint64_t index)
+{
+	struct resource_key key = revocation_key(user);
+	struct store_resource row;
+
+	return is_too_old(provider_of(api, user), created) ||
+	       (store_resource(api->store, key.kind, key.name, &row) && row.revision > index);
+}
+
+bool logins_has_ended(struct api *api, const struct net_identity *certificate)
+{
+	const struct identity_provider *provider;
+	char id[LOGIN_ID_BYTES];
+	struct row row;
+
+	if (store_applied(api->store) < parse_name(certificate, id))
+		return false;
+	provider = load_row(api, id, &row) ? provider_of(api, row.user) : NULL;
+	return !provider || provider->spec.disabled || clock_cluster() >= row.expires ||
+	       is_too_old(provider, row.created);
+}
+
+int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
+			struct principal *ret, struct err *e)
+{
+	char id[LOGIN_ID_BYTES];
+	uint64_t index = parse_name(certificate, id);
+	struct identity identity;
+	struct row row;
+
+	if (store_applied(api->store) < index)
+		return err_set(e, PROTO_E_NO_LEADER, "node %s has not received this login yet: retry, or " LOG_IN_AGAIN,
+			       api->name);
+	if (!load_row(api, id, &row) || !load_identity(api, id, &identity))
+		return err_set(e, PROTO_E_DENIED, "the login was revoked or has expired: " LOG_IN_AGAIN);
+	if (clock_cluster() >= row.expires || is_too_old(provider_of(api, row.user), row.created))
+		return err_set(e, PROTO_E_DENIED, "the login has expired: " LOG_IN_AGAIN);
+	return identity_principal(api, &identity, source, ret, e);
+}
+
+static void audit_refusal(struct api *api, struct net_conn *conn, const char *reason)
+{
+	char id[LOGIN_ID_BYTES];
+	struct row row;
+
+	(void)parse_name(net_conn_identity(conn), id);
+	(void)load_row(api, id, &row);
+	api->refused(api->ctx, net_conn_host(conn), "a login has ended or gives no rights");
+	audit_record(api->audit, AUDIT_CREDENTIAL,
+		     &(struct audit_event){{[AUDIT_USER] = row.user,
+					    [AUDIT_SOURCE] = net_conn_host(conn),
+					    [AUDIT_VIA] = "tls",
+					    [AUDIT_ACTION] = "authenticate",
+					    [AUDIT_DETAIL] = reason,
+					    [AUDIT_OUTCOME] = proto_error_symbol(PROTO_E_DENIED)}});
+}
+
+static bool is_logout(const uint8_t *request, size_t n)
+{
+	char method[sizeof "login.end"];
+	struct unpack u = {0};
+	bool ret = n <= LOGOUT_BYTES && unpack_open(&u, request, n) == 0 &&
+		   unpack_str(unpack_at(u.root, 2), method, sizeof method) && strcmp(method, "login.end") == 0;
+
+	unpack_free(&u);
+	return ret;
+}
+
+/* A login that is refused now may be accepted again later, so it must be able to revoke itself. */
+static int authenticate_logout(struct api *api, struct net_conn *conn, struct principal *ret, struct err *e)
+{
+	char id[LOGIN_ID_BYTES];
+	struct row row;
+
+	(void)parse_name(net_conn_identity(conn), id);
+	if (!load_row(api, id, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "the login has already ended");
+	*ret = (struct principal){.role = NET_ROLE_VIEWER};
+	text_fit(ret->name, sizeof ret->name, row.user);
+	text_fit(ret->source, sizeof ret->source, net_conn_host(conn));
+	return 0;
+}
+
+enum login_admission logins_admit(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
+				  struct principal *ret)
+{
+	struct buf response = {0};
+	struct err e = {0};
+
+	if (logins_authenticate(api, net_conn_identity(conn), net_conn_host(conn), ret, &e) == 0)
+		return LOGIN_ADMITTED;
+	if (e.code == PROTO_E_DENIED && is_logout(request, n) && authenticate_logout(api, conn, ret, &e) == 0)
+		return LOGIN_LOGOUT_ONLY;
+	if (e.code == PROTO_E_DENIED)
+		audit_refusal(api, conn, e.text);
+	ctl_pack_error(&response, 1, e.code, e.text);
+	(void)!net_conn_send(conn, response.data, response.len); /* the close follows in any case */
+	net_conn_close(conn);
+	buf_free(&response);
+	return LOGIN_REFUSED;
+}
+
+/* ---- adding ---- */
+
+static void begin_change(struct pack *p, const char *id)
+{
+	pack_map(p);
+	pack_kv_u64(p, "session", random_u64());
+	pack_kv_u64(p, "num", 1);
+	pack_kv_str(p, "id", id);
+}
+
+void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
+		usec_t lifetime, submit_done done, void *ctx)
+{
+	struct principal relayed = *who;
+	struct buf params = {0}, encoded = {0};
+	struct pack p = {.out = &params};
+
+	relayed.is_relayed = true;
+	message_encode(&identity_type, identity, &encoded);
+	begin_change(&p, id);
+	pack_kv_u64(&p, "lifetime", lifetime);
+	pack_key(&p, "secret");
+	pack_map(&p);
+	pack_key(&p, "identity");
+	pack_bin(&p, encoded.data, encoded.len);
+	pack_end(&p);
+	pack_end(&p);
+	ctl_submit_as(ctl, &relayed, "login.add", &params, done, ctx);
+	buf_free(&encoded);
+	buf_free(&params);
+}
+
+static void add_deletion(const struct row *row, struct change *c)
+{
+	change_add(c, &command_resource_delete_type,
+		   &(struct command_resource_delete){resource_key(LOGIN_KIND, row->id)});
+	change_require_level(c, FEATURE_IDENTITY);
+}
+
+/* Delete what has expired, and the oldest logins that leave no room for one with @bytes in its secret part. */
+static void make_room(struct api *api, uint64_t bytes, struct change *c)
+{
+	size_t n, n_kept = 1, n_own = 0;
+	struct row *rows = load_rows(api, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		if (rows[i].expires <= clock_cluster() || n_kept == LOGINS_MAX ||
+		    bytes + rows[i].bytes + (n_kept + 1) * SPEC_BYTES > RESOURCE_KIND_BYTES_MAX ||
+		    (strcmp(rows[i].user, api->caller->name) == 0 && ++n_own >= LOGINS_PER_USER)) {
+			add_deletion(&rows[i], c);
+		} else {
+			n_kept++;
+			bytes += rows[i].bytes;
+		}
+	}
+	free(rows);
+}
+
+int method_login_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_resource_put body = {
+		.key = {.kind = LOGIN_KIND}, .project = PROJECT_DEFAULT, .limit = LOGINS_MAX};
+	struct buf spec = {0}, secret = {0};
+	struct pack p = {.out = &spec};
+	usec_t now = clock_cluster(), lifetime;
+
+	if (!unpack_str(unpack_key(params, "id"), body.key.name, LOGIN_ID_BYTES) ||
+	    !unpack_u64(unpack_key(params, "lifetime"), &lifetime) || !unpack_is_map(unpack_key(params, "secret")))
+		return err_set(e, PROTO_E_INVALID, "the request requires id, lifetime and secret");
+	unpack_copy(unpack_key(params, "secret"), &secret);
+	make_room(api, secret.len, c);
+	pack_map(&p);
+	pack_kv_str(&p, "user", api->caller->name);
+	pack_kv_str(&p, "source", api->caller->source);
+	pack_kv_u64(&p, "created", now);
+	pack_kv_u64(&p, "expires", now + lifetime);
+	pack_kv_str(&p, "ca", pki_ca(api->pki)->id);
+	pack_kv_u64(&p, "bytes", secret.len);
+	pack_end(&p);
+	body.spec = (struct message_bin){spec.data, spec.len};
+	body.secret = (struct message_bin){secret.data, secret.len};
+	change_add(c, &command_resource_put_type, &body);
+	change_require_level(c, FEATURE_IDENTITY);
+	buf_free(&spec);
+	buf_free(&secret);
+	return 0;
+}
+
+int method_login_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char id[LOGIN_ID_BYTES] = "";
+	struct store_resource row;
+
+	(void)unpack_str(unpack_key(params, "id"), id, sizeof id);
+	if (!store_resource(api->store, LOGIN_KIND, id, &row))
+		return err_set(e, PROTO_E_CONFLICT, "the login was revoked: " LOG_IN_AGAIN);
+	pack_map(out);
+	pack_kv_u64(out, "index", row.uid);
+	pack_end(out);
+	return 0;
+}
+
+/* ---- listing and revoking ---- */
+
+void logins_pack_addresses(struct api *api, struct pack *p)
+{
+	struct store_node nodes[NODES_MAX];
+	size_t n = store_nodes(api->store, nodes, NODES_MAX);
+
+	pack_key(p, "addresses");
+	pack_array(p);
+	for (int pass = 0; pass < 2; pass++)
+		for (size_t i = 0; i < n; i++)
+			if (!store_node_is_witness(&nodes[i]) && (nodes[i].node == api->self) == (pass == 0))
+				pack_str(p, nodes[i].address);
+	pack_end(p);
+}
+
+static void pack_time(struct pack *p, const char *key, usec_t time)
+{
+	char text[32];
+
+	clock_format(time, text, sizeof text);
+	pack_kv_str(p, key, text);
+}
+
+int method_login_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+		      struct err *e KEDGE_UNUSED)
+{
+	size_t n;
+	struct row *rows = load_rows(api, &n);
+
+	pack_map(out);
+	pack_kv_str(out, "fingerprint", api->ca_fingerprint);
+	logins_pack_addresses(api, out);
+	pack_key(out, "logins");
+	pack_array(out);
+	for (const struct row *row = rows; row < rows + n; row++) {
+		if (row->expires <= clock_cluster())
+			continue;
+		pack_map(out);
+		pack_kv_str(out, "id", row->id);
+		pack_kv_str(out, "user", row->user);
+		pack_kv_str(out, "source", row->source);
+		pack_time(out, "created", row->created);
+		pack_time(out, "expires", row->expires);
+		pack_end(out);
+	}
+	pack_end(out);
+	pack_end(out);
+	free(rows);
+	return 0;
+}
+
+static void delete_old_revocations(struct api *api, struct change *c)
+{
+	char(*names)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX, sizeof *names);
+	size_t n = store_resource_names(api->store, REVOCATION_KIND, "", names, LOGINS_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		struct buf stored = {0};
+		usec_t expires = 0;
+		struct unpack u;
+
+		(void)store_resource_part(api->store, REVOCATION_KIND, names[i], RESOURCE_SPEC, &stored);
+		(void)unpack_u64(unpack_key(kind_open(&u, &stored), "expires"), &expires);
+		if (expires <= clock_cluster())
+			change_add(c, &command_resource_delete_type,
+				   &(struct command_resource_delete){resource_key(REVOCATION_KIND, names[i])});
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	free(names);
+}
+
+static void end_web_sessions(struct api *api, const char *user, struct change *c)
+{
+	struct command_resource_put body = {
+		.key = revocation_key(user), .project = PROJECT_DEFAULT, .limit = LOGINS_MAX};
+	struct buf spec = {0};
+	struct pack p = {.out = &spec};
+
+	delete_old_revocations(api, c);
+	pack_map(&p);
+	pack_kv_u64(&p, "expires", clock_cluster() + REVOCATION_TIME);
+	pack_end(&p);
+	body.spec = (struct message_bin){spec.data, spec.len};
+	change_add(c, &command_resource_put_type, &body);
+	change_require_level(c, FEATURE_IDENTITY);
+	buf_free(&spec);
+}
+
+/* A directory's users are named by their sAMAccountName in lower case. */
+static void normalize_user(struct api *api, char *user)
+{
+	const struct identity_provider *provider = provider_of(api, user);
+	char *name = strchr(user, IDENTITY_SEPARATOR), *at = strrchr(user, '@');
+
+	if (!name || !provider || identity_provider_is_oidc(provider))
+		return;
+	if (at && strcasecmp(at + 1, provider->spec.ldap.domain) == 0)
+		*at = '\0';
+	for (; *name; name++)
+		*name = (char)tolower((unsigned char)*name);
+}
+
+int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct msgpack_object *id = unpack_key(params, "id"), *user = unpack_key(params, "user");
+	struct pack out = {.out = &c->result};
+	char wanted[PRINCIPAL_BYTES_MAX];
+	struct row *rows;
+	size_t n;
+
+	if (!id == !user || !unpack_str(id ? id : user, wanted, sizeof wanted))
+		return err_set(e, PROTO_E_INVALID, "login.revoke: specify either id or user");
+	if (user)
+		normalize_user(api, wanted);
+	rows = load_rows(api, &n);
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(id ? rows[i].id : rows[i].user, wanted) == 0)
+			add_deletion(&rows[i], c);
+	free(rows);
+	if (c->n_bodies == 0 && (id || !strchr(wanted, IDENTITY_SEPARATOR) || !provider_of(api, wanted)))
+		return err_set(e, PROTO_E_NOT_FOUND,
+			       "no login matches '%s': expected an ID or PROVIDER/USER (kedge login ls)", wanted);
+	pack_map(&out);
+	pack_kv_u64(&out, "revoked", c->n_bodies);
+	pack_end(&out);
+	if (user)
+		end_web_sessions(api, wanted, c);
+	return 0;
+}
+
+static void ended_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct request *r = ctx;
+	struct unpack opened = {0};
+	struct err e = {0};
+	int code = ctl_open_response(&opened, response, n, &e) || e.code == PROTO_E_NOT_FOUND ? 0 : e.code;
+
+	audit_record(r->ctl->api->audit, AUDIT_ACCESS,
+		     &(struct audit_event){{[AUDIT_USER] = r->who.name,
+					    [AUDIT_ROLE] = role_name(r->who.role),
+					    [AUDIT_SOURCE] = r->who.source,
+					    [AUDIT_VIA] = "tls",
+					    [AUDIT_ACTION] = "logout",
+					    [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}});
+	ctl_answer(r, code, e.text, NULL);
+	unpack_free(&opened);
+}
+
+void method_login_end(struct api *api KEDGE_UNUSED, struct request *r)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+	char id[LOGIN_ID_BYTES];
+
+	if (!r->conn || !net_identity_is_login(net_conn_identity(r->conn))) {
+		ctl_answer(r, PROTO_E_NOT_FOUND, "this is not a control connection from kedge login", NULL);
+		return;
+	}
+	(void)parse_name(net_conn_identity(r->conn), id);
+	begin_change(&p, id);
+	pack_end(&p);
+	ctl_submit_for(r, "login.delete", &params, ended_cb, r);
+	buf_free(&params);
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The server side of `kedge login` (decision 0069). Everything is [loop].
+ *
+ * A login is a row of the cluster state with the user's identity, and a certificate that names the row. The certificate
+ * gives no rights by itself: each request is authorized by the row and by the provider's current rules. */
+#ifndef KEDGE_API_LOGINS_H
+#define KEDGE_API_LOGINS_H
+
+#include "features/identity/api/identity.h"
+
+#define LOGIN_KIND     "login" /* in the table `resources`, but not a registered kind, so apply cannot write it */
+#define LOGIN_ID_BYTES 17
+
+/* ---- logins.c: the rows ---- */
+
+/* The caller of the login certificate @certificate at the IP address @source. PROTO_E_DENIED: the login has ended or
+ * gives no rights. PROTO_E_NO_LEADER: this node has not applied it yet. */
+int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
+			struct principal *ret, struct err *e) KEDGE_MUST_CHECK;
+
+enum login_admission {
+	LOGIN_REFUSED,     /* the client was told why, and the connection is closing */
+	LOGIN_LOGOUT_ONLY, /* the login gives no rights now, and the principal is only for this login.end request */
+	LOGIN_ADMITTED,
+};
+
+/* The same for the @n bytes of @request on @conn. */
+enum login_admission logins_admit(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
+				  struct principal *ret);
+
+/* Is the login revoked or expired, or its provider gone or disabled? Cheap enough for every open connection. */
+bool logins_has_ended(struct api *api, const struct net_identity *certificate);
+
+/* The same for a web session of @user that began at @created on the cluster's clock, and at the log index @index. */
+bool logins_session_has_ended(struct api *api, const char *user, usec_t created, uint64_t index);
+
+/* Log the row @id for @identity, whose principal is @who. The result is {index}. */
+void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
+		usec_t lifetime, submit_done done, void *ctx);
+
+/* Pack the key "addresses" with those of the nodes, this one's first. */
+void logins_pack_addresses(struct api *api, struct pack *p);
+
+extern const struct param params_login_revoke[];
+
+int method_login_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_login_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_login_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+void method_login_end(struct api *api, struct request *r);
+
+/* The rows of the method table. Anyone with a role may log in and out, hence VERB_READ on the cluster. */
+/* clang-format off */
+#define LOGIN_METHODS \
+	{"login.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_login_list}, \
+	{"login.revoke", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_login_revoke, .is_strict = true, \
+	 .change = method_login_revoke}, \
+	{"login.end", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_login_end, \
+	 .scope = SCOPE_FILTERED}, \
+	{"login.add", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_add, \
+	 .applied = method_login_added, .scope = SCOPE_FILTERED}, \
+	{"login.delete", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_revoke, \
+	 .scope = SCOPE_FILTERED}
+/* clang-format on */
+
+/* ---- login_exchange.c ---- */
+
+/* One step of POST /v1/session/certificate (docs/WIRE.md), with audit entries. @done is called like users_login()'s. */
+void logins_exchange(struct api *api, struct ctl *ctl, const struct msgpack_object *params, const char *from,
+		     submit_done done, void *ctx);
+
+#endif

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Logins over HTTP: by authorization code with PKCE, or with an ID token that the client has obtained. */
+#include "features/identity/api/identity_provider.h"
+#include "features/identity/api/oidc.h"
+#include "features/identity/api/users.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct login {
+	struct api *api;
+	char provider[NAME_BYTES_MAX]; /* empty unless it exists */
+	char from[ADDRESS_BYTES_MAX];
+	submit_done done;
+	void *ctx;
+};
+
+/* ---- the steps before a login ---- */
+
+static void pack_client(struct api *api, const struct provider *p, struct pack *out)
+{
+	const struct identity_oidc *o = &p->applied.spec.oidc;
+	struct oidc_metadata m = {0};
+	char nonce[DIGEST_BYTES_MAX];
+
+	(void)identity_cache_metadata(&p->cache, clock_cluster(), &m);
+	oidc_node_nonce(api, nonce);
+	pack_kv_str(out, "issuer", o->issuer);
+	pack_kv_str(out, "client_id", o->client_id);
+	pack_kv_str(out, "scopes", o->scopes);
+	pack_kv_bool(out, "is_confidential", o->secret[0] != '\0');
+	pack_kv_str(out, "device_authorization_endpoint", m.device_endpoint[0] ? m.device_endpoint : NULL);
+	pack_kv_str(out, "token_endpoint", m.token_endpoint[0] ? m.token_endpoint : NULL);
+	pack_kv_str(out, "nonce", nonce);
+}
+
+void oidc_list_providers(struct api *api, struct pack *out)
+{
+	const struct identity_provider *p;
+
+	pack_key(out, "providers");
+	pack_array(out);
+	for (size_t i = 0; (p = providers_at(api, i)); i++) {
+		if (p->spec.disabled)
+			continue;
+		pack_map(out);
+		pack_kv_str(out, "name", p->spec.name);
+		pack_kv_str(out, "display_name", p->spec.display_name[0] ? p->spec.display_name : p->spec.name);
+		pack_kv_str(out, "type", identity_provider_is_oidc(p) ? "oidc" : "ldap");
+		if (identity_provider_is_oidc(p))
+			pack_client(api, providers_load(api, p->spec.name), out);
+		pack_end(out);
+	}
+	pack_end(out);
+}
+
+static void pack_url(const struct identity_provider_spec *spec, const char *endpoint, const struct identity_ticket *t,
+		     struct pack *out)
+{
+	struct buf url = {0};
+
+	buf_printf(&url, "%s%cresponse_type=code", endpoint, strchr(endpoint, '?') ? '&' : '?');
+	oidc_form_add(&url, "client_id", spec->oidc.client_id);
+	oidc_form_add(&url, "redirect_uri", t->redirect_uri);
+	oidc_form_add(&url, "scope", spec->oidc.scopes);
+	oidc_form_add(&url, "state", t->state);
+	oidc_form_add(&url, "nonce", t->nonce);
+	oidc_form_add(&url, "code_challenge", t->challenge);
+	oidc_form_add(&url, "code_challenge_method", "S256");
+	if (spec->conditions.mfa && strcmp(spec->oidc.mfa_claim, "acr") == 0)
+		oidc_form_add(&url, "acr_values", spec->oidc.mfa_values);
+	pack_kv_str(out, "url", (const char *)url.data);
+	buf_free(&url);
+}
+
+int oidc_authorize(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "", redirect_uri[IDENTITY_REDIRECT_BYTES_MAX] = "";
+	char ticket[IDENTITY_TICKET_BYTES_MAX];
+	usec_t now = clock_boottime();
+	const struct provider *p;
+	struct identity_ticket t;
+	struct oidc_metadata m;
+
+	(void)unpack_str(unpack_key(params, "provider"), name, sizeof name);
+	(void)unpack_str(unpack_key(params, "redirect_uri"), redirect_uri, sizeof redirect_uri);
+	p = oidc_load(api, name, e);
+	if (!p)
+		return PROTO_E_DENIED;
+	if (!identity_ticket_new(name, redirect_uri, now, ticket))
+		return err_set(e, PROTO_E_INVALID, "redirect_uri must be the address of the UI: https://HOST:PORT/");
+	if (!identity_cache_metadata(&p->cache, clock_cluster(), &m))
+		return err_set(e, PROTO_E_UNREACHABLE,
+			       "this node has not reached identity provider '%s': try again, or use a certificate or a "
+			       "local user",
+			       name);
+	CHECK(identity_ticket_open(api->providers->ticket_key, ticket, now, &t));
+	pack_url(&p->applied.spec, m.authorization_endpoint, &t, out);
+	pack_kv_str(out, "ticket", ticket);
+	explicit_bzero(&t, sizeof t);
+	return 0;
+}
+
+/* ---- the login ---- */
+
+static void refuse(const struct login *l, const struct err *e)
+{
+	char detail[NAME_BYTES_MAX + sizeof e->text + 16];
+
+	(void)snprintf(detail, sizeof detail, "provider=%s %s", l->provider, e->text);
+	if (e->code == PROTO_E_DENIED)
+		l->api->refused(l->api->ctx, l->from, "invalid OpenID Connect login");
+	users_refuse(e, "", detail, l->done, l->ctx);
+}
+
+/* An outage is not refunded, or one address could use up the node's limit and block password logins. */
+static void verified_cb(void *ctx, const struct oidc_result *result)
+{
+	struct login *l = ctx;
+
+	if (!result->identity)
+		refuse(l, &result->error);
+	else if (users_admit_identity(l->api, result->identity, l->from, l->done, l->ctx))
+		users_refund(l->api, l->from, NULL);
+	free(l);
+}
+
+static int present_token(struct login *l, const struct msgpack_object *params, char *token, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+
+	if (!unpack_str(unpack_key(params, "provider"), name, sizeof name) ||
+	    !unpack_str(unpack_key(params, "id_token"), token, OIDC_TOKEN_BYTES_MAX))
+		return err_set(e, PROTO_E_INVALID, "expected a provider and an id_token");
+	if (!oidc_load(l->api, name, e))
+		return PROTO_E_DENIED;
+	text_fit(l->provider, sizeof l->provider, name);
+	return oidc_verify_presented(l->api, name, token, verified_cb, l, e);
+}
+
+/* All providers share the redirect URI, so one could pass off another's response as its own (RFC 9207). */
+static bool is_from_issuer(const struct provider *p, const struct msgpack_object *issuer)
+{
+	char text[IDENTITY_TEXT_BYTES_MAX];
+	struct oidc_metadata m;
+
+	if (issuer)
+		return unpack_str(issuer, text, sizeof text) && strcmp(text, p->applied.spec.oidc.issuer) == 0;
+	return identity_cache_metadata(&p->cache, clock_cluster(), &m) && !m.sends_issuer;
+}
+
+static int check_response(struct login *l, const struct msgpack_object *params, struct identity_ticket *ret,
+			  struct err *e)
+{
+	char ticket[IDENTITY_TICKET_BYTES_MAX], state[IDENTITY_DERIVED_BYTES];
+	const struct provider *p;
+
+	if (!unpack_str(unpack_key(params, "ticket"), ticket, sizeof ticket) ||
+	    !unpack_str(unpack_key(params, "state"), state, sizeof state) || !l->api->providers ||
+	    !identity_ticket_open(l->api->providers->ticket_key, ticket, clock_boottime(), ret) ||
+	    !identity_ticket_has_state(ret, state))
+		return err_set(e, PROTO_E_DENIED,
+			       "the login has expired, or began in another browser or on another node: log in again");
+	p = oidc_load(l->api, ret->provider, e);
+	if (!p)
+		return PROTO_E_DENIED;
+	memcpy(l->provider, ret->provider, sizeof l->provider);
+	if (!is_from_issuer(p, unpack_key(params, "iss")))
+		return err_set(e, PROTO_E_DENIED, "the response is from another issuer: log in again");
+	return 0;
+}
+
+static int redeem_code(struct login *l, const struct msgpack_object *params, char *code, struct err *e)
+{
+	struct identity_ticket t;
+	struct buf form = {0};
+	int rc = unpack_str(unpack_key(params, "authorization_code"), code, OIDC_TOKEN_BYTES_MAX)
+			 ? check_response(l, params, &t, e)
+			 : err_set(e, PROTO_E_INVALID, "authorization_code must be a string");
+
+	if (rc == 0) {
+		struct oidc_request request = {OIDC_TOKEN, .nonce = t.nonce, .needs_nonce = true};
+
+		oidc_form_add(&form, "grant_type", "authorization_code");
+		oidc_form_add(&form, "code", code);
+		oidc_form_add(&form, "redirect_uri", t.redirect_uri);
+		oidc_form_add(&form, "code_verifier", t.verifier);
+		request.form = (const char *)form.data;
+		rc = oidc_call(l->api, t.provider, &request, verified_cb, l, e);
+	}
+	explicit_bzero(&t, sizeof t);
+	identity_wipe(&form);
+	return rc;
+}
+
+bool oidc_is_login(const struct msgpack_object *params)
+{
+	return unpack_key(params, "id_token") || unpack_key(params, "authorization_code");
+}
+
+void oidc_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx)
+{
+	char *credential = xcalloc(1, OIDC_TOKEN_BYTES_MAX);
+	struct login *l = xcalloc(1, sizeof *l);
+	struct err e = {0};
+
+	*l = (struct login){.api = api, .done = done, .ctx = ctx};
+	text_fit(l->from, sizeof l->from, from);
+	if (users_charge(api, from, NULL, &e) < 0 ||
+	    (unpack_key(params, "id_token") ? present_token : redeem_code)(l, params, credential, &e) < 0) {
+		refuse(l, &e);
+		free(l);
+	}
+	explicit_bzero(credential, OIDC_TOKEN_BYTES_MAX);
+	free(credential);
+}

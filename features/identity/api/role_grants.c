@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Applies role grants, and ends them. See docs/decisions/0070-guest-uids-and-role-grants.md.
+ *
+ * Each node turns an expiry into a deadline on the monotonic clock, which only ever moves closer. The leader then
+ * deletes the grant. A node that has restarted has lost its deadlines, and honours no grant until it has caught up. */
+#include "features/identity/api/role_grants.h"
+
+#include "features/identity/api/identity.h"
+#include "agent/api/kinds.h"
+#include "features/identity/api/users.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define LOOK_EVERY (250 * USEC_PER_MS)
+#define ACTOR      "expiry" /* events say "deleted by expiry" */
+
+struct grant {
+	struct role_grant_spec spec;
+	uint64_t uid;
+	usec_t expires;  /* wall time */
+	usec_t deadline; /* clock_boottime() */
+};
+
+struct role_grants {
+	struct api *api;
+	struct grant *v;
+	size_t n;
+	uint64_t changes; /* of the store, when @v was read */
+	bool has_caught_up;
+	usec_t next_look;
+	bool is_deleting;
+	struct role_grant_spec deleted;
+};
+
+/* A node's own clock may be behind the time of the entry that created a grant. */
+usec_t role_grants_now(struct api *api)
+{
+	struct store_cluster cluster = {0};
+	usec_t now = clock_cluster();
+
+	store_cluster(api->store, &cluster);
+	return cluster.wall > now ? cluster.wall : now;
+}
+
+/* ---- the applied grants ---- */
+
+/* The terms of a grant are immutable, so one that is known keeps its deadline. */
+static bool load(const struct role_grants *all, const char *name, struct grant *ret)
+{
+	struct store_resource row;
+
+	if (!store_resource(all->api->store, role_grant_kind.name, name, &row))
+		return false;
+	for (size_t i = 0; i < all->n; i++) {
+		if (all->v[i].uid == row.uid && strcmp(all->v[i].spec.name, name) == 0) {
+			*ret = all->v[i];
+			return true;
+		}
+	}
+	if (!kind_load(all->api, &role_grant_ops, name, &ret->spec))
+		return false;
+	ret->uid = row.uid;
+	ret->expires = role_grant_expiry(&ret->spec);
+	ret->deadline = USEC_INFINITY;
+	return true;
+}
+
+static void reload(struct role_grants *all)
+{
+	char names[ROLE_GRANTS_MAX][NAME_BYTES_MAX];
+	size_t n_names = store_resource_names(all->api->store, role_grant_kind.name, "", names, ROLE_GRANTS_MAX), n = 0;
+	struct grant *v = n_names ? xcalloc(n_names, sizeof *v) : NULL;
+
+	for (size_t i = 0; i < n_names; i++)
+		n += load(all, names[i], &v[n]);
+	free(all->v);
+	all->v = v;
+	all->n = n;
+	all->changes = store_changes(all->api->store);
+}
+
+static void update_deadlines(struct role_grants *all)
+{
+	usec_t wall = all->n ? role_grants_now(all->api) : 0, now = clock_boottime();
+
+	for (size_t i = 0; i < all->n; i++) {
+		struct grant *g = &all->v[i];
+		usec_t deadline = g->expires > wall ? now + (g->expires - wall) : 0;
+
+		if (deadline < g->deadline)
+			g->deadline = deadline;
+	}
+}
+
+static struct role_grants *current(struct api *api)
+{
+	struct role_grants *all = api->role_grants;
+
+	if (!all) {
+		all = api->role_grants = xcalloc(1, sizeof *all);
+		all->api = api;
+	}
+	if (!all->has_caught_up) {
+		if (!node_knows(api->node))
+			return all;
+		all->has_caught_up = true;
+		reload(all);
+	} else if (all->changes != store_changes(api->store)) {
+		reload(all);
+	}
+	update_deadlines(all);
+	return all;
+}
+
+struct role_grants *role_grants_free(struct role_grants *all)
+{
+	if (all)
+		free(all->v);
+	free(all);
+	return NULL;
+}
+
+/* ---- principals ---- */
+
+static void add(const struct grant *g, struct principal *who)
+{
+	enum net_role role = users_role_named(g->spec.role);
+	const char *project = g->spec.in_project;
+
+	if (clock_boottime() < g->deadline && role != NET_ROLE_NONE && role < principal_role_in(who, project) &&
+	    principal_grant(who, project[0] ? project : NULL, role))
+		who->is_temporary = true;
+}
+
+void role_grants_add_for_user(struct api *api, const char *user, struct principal *who)
+{
+	const struct role_grants *all = current(api);
+
+	for (size_t i = 0; i < all->n; i++)
+		if (all->v[i].spec.user[0] && strcmp(all->v[i].spec.user, user) == 0)
+			add(&all->v[i], who);
+}
+
+static bool covers(const struct role_grant_spec *g, const struct identity_provider *provider, const struct identity *id)
+{
+	if (strcmp(g->provider, id->provider) != 0)
+		return false;
+	if (g->provider_group[0])
+		return identity_has_group(provider, id, g->provider_group);
+	return (identity_provider_is_oidc(provider) ? strcmp : strcasecmp)(g->provider_user, id->user) == 0;
+}
+
+void role_grants_add_for_identity(struct api *api, const struct identity_provider *provider, const struct identity *id,
+				  struct principal *who)
+{
+	const struct role_grants *all = current(api);
+
+	for (size_t i = 0; i < all->n; i++)
+		if (covers(&all->v[i].spec, provider, id))
+			add(&all->v[i], who);
+}
+
+/* ---- the audit trail, which outlasts the grant ---- */
+
+static void record(struct api *api, const struct principal *who, const char *action, const struct role_grant_spec *g)
+{
+	char object[AUDIT_OBJECT_BYTES_MAX], detail[AUDIT_DETAIL_BYTES_MAX];
+	const struct audit_event event = {{[AUDIT_USER] = who->name,
+					   [AUDIT_ROLE] = role_name(who->role),
+					   [AUDIT_SOURCE] = who->source,
+					   [AUDIT_VIA] = "internal",
+					   [AUDIT_ACTION] = action,
+					   [AUDIT_OBJECT] = object,
+					   [AUDIT_OUTCOME] = "ok",
+					   [AUDIT_DETAIL] = detail}};
+
+	(void)snprintf(object, sizeof object, "role-grant/%s%s%s %s/%s%s%s", g->name,
+		       g->in_project[0] ? " project/" : "", g->in_project, g->provider_group[0] ? "group" : "user",
+		       g->user[0] ? g->user : g->provider, g->user[0] ? "" : "/",
+		       g->provider_group[0] ? g->provider_group : g->provider_user);
+	(void)snprintf(detail, sizeof detail, "role=%.8s expires=%.20s reason=%s", g->role, g->expires, g->reason);
+	audit_record(api->audit, AUDIT_CHANGE, &event);
+}
+
+void role_grants_audit(struct api *api, const struct principal *who, const struct msgpack_object *documents)
+{
+	for (size_t i = 0; i < unpack_count(documents); i++) {
+		const struct msgpack_object *doc = unpack_at(documents, i);
+		char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+		struct role_grant_spec spec = {0};
+
+		if (unpack_str(unpack_key(doc, "kind"), kind, sizeof kind) && kind_ops_named(kind) == &role_grant_ops &&
+		    unpack_str(unpack_key(doc, "name"), name, sizeof name) &&
+		    kind_load(api, &role_grant_ops, name, &spec))
+			record(api, who, "role.grant", &spec);
+	}
+}
+
+/* ---- deletion ---- */
+
+static void deleted_cb(void *ctx, int status, const struct store_result *result)
+{
+	struct role_grants *all = ctx;
+
+	all->is_deleting = false;
+	if (status != 0 || result->code != 0)
+		return;
+	record(all->api, &(struct principal){.role = NET_ROLE_NODE, .name = ACTOR}, "role.expire", &all->deleted);
+	all->next_look = 0;
+}
+
+/* The condition protects a new grant that a pending entry gives the same name. */
+static void propose_deletion(struct role_grants *all, const struct grant *g)
+{
+	const struct command_head head = {
+		.level = FEATURE_RESOURCES, .wall = clock_cluster(), .actor = ACTOR, .bodies = 2};
+	const struct resource_key key = resource_key(role_grant_kind.name, g->spec.name);
+	struct store_resource row;
+	struct buf entry = {0};
+
+	(void)store_resource(all->api->store, key.kind, key.name, &row);
+	command_begin(&head, &entry);
+	message_encode(&command_resource_expect_type, &(struct command_resource_expect){key, row.revision}, &entry);
+	message_encode(&command_resource_delete_type, &(struct command_resource_delete){key}, &entry);
+	all->deleted = g->spec;
+	all->is_deleting = consensus_propose(all->api->consensus, entry.data, entry.len, deleted_cb, all) == 0;
+	buf_free(&entry);
+}
+
+void role_grants_step(struct api *api, usec_t now)
+{
+	struct role_grants *all = api->role_grants;
+
+	if (all && (all->is_deleting || now < all->next_look))
+		return;
+	all = current(api);
+	all->next_look = now + LOOK_EVERY;
+	for (size_t i = 0; i < all->n && node_leads(api->node); i++) {
+		if (now >= all->v[i].deadline) {
+			propose_deletion(all, &all->v[i]);
+			return;
+		}
+	}
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Time-limited roles: their effect on principals, and their expiry. Everything is [loop]. */
+#ifndef KEDGE_API_ROLE_GRANTS_H
+#define KEDGE_API_ROLE_GRANTS_H
+
+#include "agent/api/methods.h"
+
+struct identity;
+struct identity_provider;
+
+/* Add the unexpired grants to @who, which already has its own roles, and set who->is_temporary if one raises a role. */
+void role_grants_add_for_user(struct api *api, const char *user, struct principal *who);
+void role_grants_add_for_identity(struct api *api, const struct identity_provider *provider, const struct identity *id,
+				  struct principal *who);
+
+/* The wall time that expiries are compared with. */
+usec_t role_grants_now(struct api *api);
+
+/* On the leader, record the terms of the grants among @documents, which @who has just applied. */
+void role_grants_audit(struct api *api, const struct principal *who, const struct msgpack_object *documents);
+
+#endif

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods user.token and user.password. The receiving node reads the user from the leader and applies documents
+ * that contain only hashes, all with the caller's rights. A missing user is created. */
+#include "features/identity/api/users.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/kinds.h"
+#include "features/identity/auth/auth.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define TOKEN_SECONDS_DEFAULT (90ULL * 86400)
+#define TOKEN_SECONDS_MAX     (3650ULL * 86400)
+
+#define NAME "name", PARAM_STRING, "the user, who is created if necessary", .required = true, .level = FEATURE_RESOURCES
+
+const struct param params_user_token[] = {
+	{NAME},
+	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default the user's role, or viewer"},
+	{"project", PARAM_STRING, .help = "limit the token to this project; a new user gets a role only there"},
+	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds; by default 90 days"},
+	{0},
+};
+
+const struct param params_user_password[] = {
+	{NAME},
+	{"password", PARAM_STRING, .help = "at least 8 characters", .required = true},
+	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default unchanged, or viewer"},
+	{"project", PARAM_STRING, .help = "the role applies to this project; a new user gets no other"},
+	{0},
+};
+
+struct update {
+	uv_work_t work;
+	struct api *api;
+	struct request *request;
+	char user[NAME_BYTES_MAX];
+	enum net_role role;  /* NONE: not specified */
+	const char *project; /* to which @role applies; "": the whole cluster */
+	/* user.password */
+	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
+	/* user.token */
+	char token[USERS_SECRET_BYTES_MAX], id[NAME_BYTES_MAX], expires[USER_TIME_BYTES];
+};
+
+static void finish(struct update *u, int code, const char *text)
+{
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+
+	pack_map(&p);
+	pack_kv_str(&p, "user", u->user);
+	pack_kv_str(&p, "role", role_name(u->role));
+	pack_kv_str(&p, "project", u->project[0] ? u->project : NULL);
+	if (u->token[0]) {
+		pack_kv_str(&p, "token", u->token);
+		pack_kv_str(&p, "id", u->id);
+		pack_kv_str(&p, "expires", u->expires);
+	}
+	pack_end(&p);
+	ctl_answer(u->request, code, text, &result);
+	buf_free(&result);
+	explicit_bzero(u, sizeof *u);
+	free(u);
+}
+
+static void applied_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct unpack opened = {0};
+	struct err e = {0};
+
+	(void)ctl_open_response(&opened, response, n, &e);
+	finish(ctx, e.code, e.text);
+	unpack_free(&opened);
+}
+
+static bool is_grant_in(const struct msgpack_object *grant, const char *project)
+{
+	char name[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(grant, "name"), name, sizeof name) && strcmp(name, project) == 0;
+}
+
+static void pack_grants(const struct update *u, const struct msgpack_object *old, struct pack *p)
+{
+	pack_key(p, "projects");
+	pack_array(p);
+	for (size_t i = 0; i < unpack_count(old); i++)
+		if (!is_grant_in(unpack_at(old, i), u->project))
+			pack_copy(p, unpack_at(old, i));
+	pack_map(p);
+	pack_kv_str(p, "name", u->project);
+	pack_kv_str(p, "role", role_name(u->role));
+	pack_end(p);
+	pack_end(p);
+}
+
+/* @old is the current document, or NULL. */
+static void pack_user(const struct update *u, const struct msgpack_object *old, struct pack *p)
+{
+	const char *replaced = u->project[0] ? "projects" : "role";
+	const struct msgpack_object *key, *value;
+	char name[NAME_BYTES_MAX];
+
+	pack_map(p);
+	if (u->project[0])
+		pack_grants(u, unpack_key(old, "projects"), p);
+	else
+		pack_kv_str(p, "role", u->role == NET_ROLE_MEMBER ? USER_ROLE_NONE : role_name(u->role));
+	if (u->hash[0])
+		pack_kv_str(p, "password-hash", u->hash);
+	if (!old) {
+		pack_kv_str(p, "kind", user_kind.name);
+		pack_kv_str(p, "name", u->user);
+	}
+	if (!old && u->project[0])
+		pack_kv_str(p, "role", USER_ROLE_NONE);
+	for (size_t i = 0; unpack_pair(old, i, &key, &value); i++) {
+		if (unpack_str(key, name, sizeof name) && strcmp(name, replaced) != 0 &&
+		    strcmp(name, "password-hash") != 0) {
+			pack_key(p, name);
+			pack_copy(p, value);
+		}
+	}
+	pack_end(p);
+}
+
+static void pack_token(const struct update *u, struct pack *p)
+{
+	char digest[DIGEST_BYTES_MAX];
+
+	auth_digest(u->token, digest);
+	pack_map(p);
+	pack_kv_str(p, "kind", user_token_kind.name);
+	pack_kv_str(p, "name", u->id);
+	pack_kv_str(p, "user", u->user);
+	pack_kv_str(p, "role", role_name(u->role));
+	if (u->project[0])
+		pack_kv_str(p, "only-project", u->project);
+	pack_kv_str(p, "expires", u->expires);
+	pack_kv_str(p, "sha256", digest);
+	pack_end(p);
+}
+
+static void apply(struct update *u, const struct msgpack_object *user)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+	uint64_t revision = 0;
+
+	(void)unpack_u64(unpack_key(user, "revision"), &revision);
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64());
+	pack_kv_u64(&p, "num", 1);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	if (!user || u->hash[0])
+		pack_user(u, unpack_key(user, "spec"), &p);
+	if (u->token[0])
+		pack_token(u, &p);
+	pack_end(&p);
+	pack_key(&p, "preconditions");
+	pack_array(&p);
+	pack_map(&p);
+	pack_kv_str(&p, "kind", user_kind.name);
+	pack_kv_str(&p, "name", u->user);
+	pack_kv_u64(&p, "revision", revision);
+	pack_end(&p);
+	pack_end(&p);
+	pack_end(&p);
+	ctl_submit_as(u->request->ctl, &u->request->who, "resource.apply", &params, applied_cb, u);
+	buf_free(&params);
+}
+
+static enum net_role role_in(const struct msgpack_object *map)
+{
+	char role[16] = "";
+
+	(void)unpack_str(unpack_key(map, "role"), role, sizeof role);
+	return users_role_named(role);
+}
+
+/* The user's strongest role where the update applies. A token without a project applies everywhere. */
+static enum net_role held_role(const struct update *u, const struct msgpack_object *spec)
+{
+	const struct msgpack_object *grants = unpack_key(spec, "projects");
+	struct principal who = {.role = NET_ROLE_MEMBER};
+
+	(void)principal_grant(&who, NULL, role_in(spec));
+	for (size_t i = 0; i < unpack_count(grants); i++)
+		if (u->project[0] ? is_grant_in(unpack_at(grants, i), u->project) : u->token[0] != '\0')
+			(void)principal_grant(&who, NULL, role_in(unpack_at(grants, i)));
+	return who.role;
+}
+
+static void read_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct update *u = ctx;
+	struct unpack opened = {0};
+	struct err e = {0};
+	const struct msgpack_object *user = ctl_open_response(&opened, response, n, &e);
+	enum net_role held = user ? held_role(u, unpack_key(user, "spec")) : NET_ROLE_VIEWER;
+
+	if (u->role == NET_ROLE_NONE)
+		u->role = held == NET_ROLE_MEMBER && (u->project[0] || u->token[0]) ? NET_ROLE_VIEWER : held;
+	if (user && u->token[0] && u->role < held)
+		(void)err_set(&e, PROTO_E_CONFLICT, "user '%s' has the role %s, which a token cannot exceed: %s %s",
+			      u->user, held == NET_ROLE_MEMBER ? USER_ROLE_NONE : role_name(held), "kedge edit user",
+			      u->user);
+	if (e.code == 0 || e.code == PROTO_E_NOT_FOUND)
+		apply(u, user);
+	else
+		finish(u, e.code, e.text);
+	unpack_free(&opened);
+}
+
+static void read_user(struct update *u)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	pack_kv_str(&p, "kind", user_kind.name);
+	pack_kv_str(&p, "name", u->user);
+	pack_end(&p);
+	ctl_submit_as(u->request->ctl, &u->request->who, "resource.get", &params, read_cb, u);
+	buf_free(&params);
+}
+
+/* NULL: the request has been refused. */
+static struct update *begin(struct api *api, struct request *r)
+{
+	const struct msgpack_object *role = unpack_key(r->params, "role");
+	struct update *u = xcalloc(1, sizeof *u);
+	char name[16] = "";
+
+	*u = (struct update){.work.data = u, .api = api, .request = r, .project = r->who.project};
+	(void)unpack_str(role, name, sizeof name);
+	u->role = users_role_named(name);
+	if (!unpack_str(unpack_key(r->params, "name"), u->user, sizeof u->user) || !name_is_valid(u->user))
+		finish(u, PROTO_E_INVALID, "invalid user name: use at most 63 letters, digits, '.', '_' and '-'");
+	else if (role && u->role == NET_ROLE_NONE)
+		finish(u, PROTO_E_INVALID, "the role must be viewer, operator or admin");
+	else
+		return u;
+	return NULL;
+}
+
+void method_user_token(struct api *api, struct request *r)
+{
+	struct update *u = begin(api, r);
+	uint64_t seconds = TOKEN_SECONDS_DEFAULT;
+	char secret[AUTH_SECRET_BYTES];
+
+	if (!u)
+		return;
+	(void)unpack_u64(unpack_key(r->params, "expires_sec"), &seconds);
+	if (seconds == 0 || seconds > TOKEN_SECONDS_MAX) {
+		finish(u, PROTO_E_INVALID, "the lifetime of a token must be from 1 s to 3650 days");
+		return;
+	}
+	auth_secret_new(secret);
+	(void)snprintf(u->id, sizeof u->id, "%.48s-%012llx", u->user, (unsigned long long)(random_u64() >> 16));
+	(void)snprintf(u->token, sizeof u->token, USERS_TOKEN_PREFIX "%s.%s", secret, u->id);
+	users_format_time(seconds * USEC_PER_SEC, u->expires);
+	read_user(u);
+}
+
+static void hash_work(uv_work_t *work)
+{
+	struct update *u = work->data;
+
+	if (password_hash(u->password, u->hash) < 0)
+		u->hash[0] = '\0';
+}
+
+static void hashed_cb(uv_work_t *work, int status)
+{
+	struct update *u = work->data;
+
+	users_end_hash(u->api);
+	if (status == 0 && u->hash[0])
+		read_user(u);
+	else
+		finish(u, PROTO_E_INTERNAL, "this node does not have enough memory to hash the password");
+}
+
+static size_t count_characters(const char *text)
+{
+	size_t n = 0;
+
+	for (; *text; text++)
+		n += ((unsigned char)*text & 0xc0) != 0x80;
+	return n;
+}
+
+void method_user_password(struct api *api, struct request *r)
+{
+	struct update *u = begin(api, r);
+
+	if (!u)
+		return;
+	if (!unpack_str(unpack_key(r->params, "password"), u->password, sizeof u->password) ||
+	    count_characters(u->password) < PASSWORD_CHARACTERS_MIN)
+		finish(u, PROTO_E_INVALID, "a password must have at least 8 characters and at most 1024 bytes");
+	else if (!users_begin_hash(api))
+		finish(u, PROTO_E_TOO_MANY, "this node is busy checking other passwords: try again");
+	else
+		CHECK(uv_queue_work(api->loop, &u->work, hash_work, hashed_cb) == 0);
+}

@@ -1,0 +1,420 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Checks the credentials of HTTP clients. */
+#include "features/identity/api/users.h"
+
+#include "agent/api/certs.h"
+#include "agent/api/ctl_internal.h"
+#include "features/identity/api/directory.h"
+#include "features/identity/api/identity.h"
+#include "agent/api/kinds.h"
+#include "features/identity/api/logins.h"
+#include "features/identity/api/role_grants.h"
+#include "features/identity/auth/auth.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define SESSION_LIFETIME (USEC_PER_SEC * 12 * 3600)
+#define CODE_LIFETIME    (USEC_PER_SEC * 10 * 60)
+#define HASHES_MAX       2 /* each takes 19 MiB and a pool thread */
+
+static const struct throttle_rate per_address = {12 * USEC_PER_SEC, 5}, per_user = {6 * USEC_PER_SEC, 20},
+				  per_node = {250 * USEC_PER_MS, 40};
+
+struct users {
+	struct auth_sessions sessions;
+	struct throttle addresses, names, node;
+	unsigned n_hashes;
+};
+
+struct login {
+	uv_work_t work;
+	struct api *api;
+	submit_done done;
+	void *ctx;
+	char from[ADDRESS_BYTES_MAX];
+	struct auth_session session;
+	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
+	bool matches;
+};
+
+static struct users *users_of(struct api *api)
+{
+	if (!api->users) {
+		api->users = xcalloc(1, sizeof *api->users);
+		api->users->addresses.seed = random_u64();
+		api->users->names.seed = random_u64();
+	}
+	return api->users;
+}
+
+struct users *users_free(struct users *users)
+{
+	if (users)
+		auth_sessions_free(&users->sessions);
+	free(users);
+	return NULL;
+}
+
+bool users_begin_hash(struct api *api)
+{
+	if (users_of(api)->n_hashes >= HASHES_MAX)
+		return false;
+	api->users->n_hashes++;
+	return true;
+}
+
+void users_end_hash(struct api *api)
+{
+	api->users->n_hashes--;
+}
+
+bool users_exist(struct api *api)
+{
+	char name[1][NAME_BYTES_MAX];
+
+	return store_resource_names(api->store, user_kind.name, "", name, 1) > 0;
+}
+
+enum net_role users_role_named(const char *name)
+{
+	for (enum net_role role = NET_ROLE_ADMIN; role <= NET_ROLE_VIEWER; role++)
+		if (strcmp(role_name(role), name) == 0)
+			return role;
+	return NET_ROLE_NONE;
+}
+
+void users_format_time(usec_t delay, char ret[USER_TIME_BYTES])
+{
+	char text[32];
+
+	clock_format(clock_cluster() + delay, text, sizeof text);
+	(void)snprintf(ret, USER_TIME_BYTES, "%.19sZ", text);
+}
+
+/* ---- tokens and sessions ---- */
+
+/* These three fill in the zeroed @ret. False: the credential is not valid, or the user is missing or disabled. */
+static bool load_user(struct api *api, const char *name, struct principal *ret)
+{
+	struct user_spec user;
+
+	if (!kind_load(api, &user_ops, name, &user) || user.disabled)
+		return false;
+	ret->role = NET_ROLE_MEMBER;
+	text_fit(ret->name, sizeof ret->name, name);
+	(void)principal_grant(ret, NULL, users_role_named(user.role));
+	for (size_t i = 0; i < user.n_projects; i++)
+		(void)principal_grant(ret, user.projects[i].name, users_role_named(user.projects[i].role));
+	role_grants_add_for_user(api, name, ret);
+	return true;
+}
+
+static bool load_token(struct api *api, const char *token, struct principal *ret)
+{
+	const char *dot = strchr(token + strlen(USERS_TOKEN_PREFIX), '.');
+	char digest[DIGEST_BYTES_MAX], now[USER_TIME_BYTES];
+	struct user_token_spec spec;
+
+	if (!dot || !name_is_valid(dot + 1) || !kind_load(api, &user_token_ops, dot + 1, &spec))
+		return false;
+	kind_load_secret(api, user_token_kind.name, spec.name, "sha256", spec.sha256, sizeof spec.sha256);
+	auth_digest(token, digest);
+	users_format_time(0, now);
+	if (strcmp(digest, spec.sha256) != 0 || strcmp(now, spec.expires) >= 0 ||
+	    users_role_named(spec.role) == NET_ROLE_NONE || !load_user(api, spec.user, ret))
+		return false;
+	principal_restrict(ret, spec.only_project, users_role_named(spec.role));
+	return true;
+}
+
+/* Fill in what a password session of s->user depends on, and return the stored hash. */
+static void describe_password(struct api *api, struct auth_session *s, char ret_hash[PASSWORD_HASH_BYTES_MAX])
+{
+	struct store_resource row;
+
+	(void)store_resource(api->store, user_kind.name, s->user, &row);
+	kind_load_secret(api, user_kind.name, s->user, "password-hash", ret_hash, PASSWORD_HASH_BYTES_MAX);
+	s->uid = row.uid;
+	auth_digest(ret_hash, s->password_digest);
+}
+
+static bool load_session(struct api *api, const struct auth_session *s, struct principal *ret)
+{
+	char hash[PASSWORD_HASH_BYTES_MAX];
+	struct auth_session current = *s;
+
+	if (s->role != NET_ROLE_NONE) {
+		ret->role = s->role;
+		text_fit(ret->name, sizeof ret->name, s->user);
+		return certs_is_valid(api, s->user, &s->proof) && principal_grant(ret, s->grant.project, s->grant.role);
+	}
+	describe_password(api, &current, hash);
+	return current.uid == s->uid && strcmp(current.password_digest, s->password_digest) == 0 &&
+	       load_user(api, s->user, ret);
+}
+
+/* NET_ROLE_NONE: the session is no longer valid. */
+static enum net_role role_of_session(struct api *api, const struct auth_session *s)
+{
+	struct principal who = {0};
+
+	return load_session(api, s, &who) ? who.role : NET_ROLE_NONE;
+}
+
+static const struct auth_session *find_session(struct api *api, const char *secret, bool is_code)
+{
+	const struct auth_session *s = auth_sessions_find(&users_of(api)->sessions, secret, clock_boottime());
+
+	return s && s->is_code == is_code ? s : NULL;
+}
+
+int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret, struct err *e)
+{
+	bool is_token = strncmp(secret, USERS_TOKEN_PREFIX, strlen(USERS_TOKEN_PREFIX)) == 0;
+	const struct auth_session *s = is_token ? NULL : find_session(api, secret, false);
+	struct principal who = {0};
+	bool is_valid;
+
+	if (s && s->identity && logins_session_has_ended(api, s->user, s->created, s->index)) {
+		auth_sessions_remove(&api->users->sessions, s);
+		return err_set(e, PROTO_E_DENIED, "the session was revoked or has expired: log in again");
+	}
+	if (s && s->identity)
+		return identity_principal(api, s->identity, from, ret, e);
+	is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
+	if (s && !is_valid)
+		auth_sessions_remove(&api->users->sessions, s);
+	if (!is_valid)
+		return err_set(e, PROTO_E_DENIED, "%s",
+			       is_token ? "the token is unknown, expired or revoked: create one with kedge user token"
+					: "the credential is unknown or has expired: log in again, or check the token");
+	*ret = who;
+	return 0;
+}
+
+void users_logout(struct api *api, const char *secret)
+{
+	const struct auth_session *s = find_session(api, secret, false);
+
+	if (s)
+		auth_sessions_remove(&api->users->sessions, s);
+}
+
+void users_end_sessions(struct api *api)
+{
+	if (api->users)
+		auth_sessions_free(&api->users->sessions);
+}
+
+/* ---- logging in ---- */
+
+static void refuse(submit_done done, void *ctx, int code, const char *text)
+{
+	struct buf response = {0};
+
+	ctl_pack_error(&response, 0, code, text);
+	done(ctx, response.data, response.len);
+	buf_free(&response);
+}
+
+/* The result is for the audit trail. Clients only get the error. */
+void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx)
+{
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	ctl_pack_error(&response, 0, e->code, e->text);
+	response.len--; /* the nil result */
+	pack_map(&p);
+	pack_kv_str(&p, "user", user);
+	pack_kv_str(&p, "detail", detail);
+	pack_end(&p);
+	done(ctx, response.data, response.len);
+	buf_free(&response);
+}
+
+static void begin_session(struct api *api, struct auth_session session, enum net_role role, usec_t lifetime,
+			  submit_done done, void *ctx)
+{
+	char secret[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	session.is_code = false;
+	session.expires = clock_boottime() + lifetime;
+	auth_sessions_add(&users_of(api)->sessions, &session, clock_boottime(), secret);
+	users_format_time(lifetime, expires);
+	pack_array(&p);
+	pack_u64(&p, 1);
+	pack_u64(&p, 0);
+	pack_nil(&p);
+	pack_map(&p);
+	pack_kv_str(&p, "session", secret);
+	pack_kv_str(&p, "user", session.user);
+	pack_kv_str(&p, "role", role_name(role));
+	pack_kv_str(&p, "expires", expires);
+	pack_end(&p);
+	pack_end(&p);
+	done(ctx, response.data, response.len);
+	buf_free(&response);
+}
+
+static void admit(struct api *api, struct auth_session session, submit_done done, void *ctx)
+{
+	begin_session(api, session, role_of_session(api, &session), SESSION_LIFETIME, done, ctx);
+}
+
+bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx)
+{
+	struct auth_session session = {.created = clock_cluster(), .index = store_applied(api->store)};
+	struct principal who;
+	struct err e = {0};
+
+	identity_name(id, session.user);
+	if (identity_principal(api, id, from, &who, &e) < 0) {
+		api->refused(api->ctx, from, "a user of an identity provider has no rights");
+		users_refuse(&e, session.user, e.text, done, ctx);
+		return false;
+	}
+	session.identity = xcalloc(1, sizeof *id);
+	*session.identity = *id;
+	log_info("user %s logged in from %s", session.user, from);
+	begin_session(api, session, who.role, providers_find(api, id->provider)->spec.session_lifetime, done, ctx);
+	return true;
+}
+
+static void redeem_code(struct api *api, const struct msgpack_object *value, submit_done done, void *ctx)
+{
+	char code[AUTH_SECRET_BYTES];
+	const struct auth_session *found = unpack_str(value, code, sizeof code) ? find_session(api, code, true) : NULL;
+	struct auth_session session;
+
+	if (!found || role_of_session(api, found) == NET_ROLE_NONE) {
+		refuse(done, ctx, PROTO_E_DENIED, "the link has been used or has expired: run kedge ui again");
+		return;
+	}
+	session = *found;
+	auth_sessions_remove(&api->users->sessions, found);
+	admit(api, session, done, ctx);
+}
+
+static void verify_work(uv_work_t *work)
+{
+	struct login *l = work->data;
+
+	l->matches = password_matches(l->hash, l->password);
+	explicit_bzero(l->password, sizeof l->password);
+}
+
+static void verified_cb(uv_work_t *work, int status)
+{
+	struct login *l = work->data;
+	struct api *api = l->api;
+
+	users_end_hash(api);
+	if (status == 0 && l->matches && role_of_session(api, &l->session) != NET_ROLE_NONE) {
+		users_refund(api, l->from, l->session.user);
+		log_info("user %s logged in from %s", l->session.user, l->from);
+		admit(api, l->session, l->done, l->ctx);
+	} else {
+		/* The name is not logged: it may be a password that was typed into the wrong field. */
+		api->refused(api->ctx, l->from, "wrong user name or password");
+		refuse(l->done, l->ctx, PROTO_E_DENIED, "wrong user name or password");
+	}
+	free(l);
+}
+
+static usec_t longer(usec_t a, usec_t b)
+{
+	return a > b ? a : b;
+}
+
+/* An attempt is charged in advance, so that concurrent attempts cannot exceed the limits. */
+static int charge(struct api *api, const char *from, const char *user, bool needs_hash, struct err *e)
+{
+	struct users *u = users_of(api);
+	usec_t now = clock_boottime(), delay = throttle_delay(&u->node, per_node, "", now);
+
+	delay = longer(delay, throttle_delay(&u->addresses, per_address, from, now));
+	if (user)
+		delay = longer(delay, throttle_delay(&u->names, per_user, user, now));
+	if (delay > 0 || (needs_hash && !users_begin_hash(api)))
+		return err_set(e, PROTO_E_TOO_MANY, "too many login attempts: try again in %u s",
+			       (unsigned)(delay / USEC_PER_SEC) + 1);
+	throttle_charge(&u->node, per_node, "", now);
+	throttle_charge(&u->addresses, per_address, from, now);
+	if (user)
+		throttle_charge(&u->names, per_user, user, now);
+	return 0;
+}
+
+int users_charge(struct api *api, const char *from, const char *user, struct err *e)
+{
+	return charge(api, from, user, false, e);
+}
+
+void users_refund(struct api *api, const char *from, const char *user)
+{
+	throttle_refund(&users_of(api)->addresses, per_address, from);
+	if (user)
+		throttle_refund(&api->users->names, per_user, user);
+}
+
+void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx)
+{
+	struct err e = {0};
+	struct login *l;
+
+	if (unpack_key(params, "code")) {
+		redeem_code(api, unpack_key(params, "code"), done, ctx);
+		return;
+	}
+	if (directory_login(api, params, from, done, ctx))
+		return;
+	l = xcalloc(1, sizeof *l);
+	*l = (struct login){.work.data = l, .api = api, .done = done, .ctx = ctx};
+	(void)snprintf(l->from, sizeof l->from, "%s", from);
+	if (!unpack_str(unpack_key(params, "user"), l->session.user, NAME_BYTES_MAX) ||
+	    !unpack_str(unpack_key(params, "password"), l->password, sizeof l->password)) {
+		(void)err_set(&e, PROTO_E_INVALID, "expected a user of at most %d bytes and a password of at most %d",
+			      NAME_BYTES_MAX - 1, PASSWORD_BYTES_MAX - 1);
+	} else if (charge(api, l->from, l->session.user, true, &e) == 0) {
+		describe_password(api, &l->session, l->hash);
+		CHECK(uv_queue_work(api->loop, &l->work, verify_work, verified_cb) == 0);
+		return;
+	}
+	free(l);
+	refuse(done, ctx, e.code, e.text);
+}
+
+/* A code and its session depend on the certificate that created them. Other credentials cannot create one. */
+void method_user_link(struct api *api, struct request *r)
+{
+	struct auth_session code = {.is_code = true, .role = r->who.role, .expires = clock_boottime() + CODE_LIFETIME};
+	char secret[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+
+	if (!r->conn || net_identity_is_login(net_conn_identity(r->conn))) {
+		ctl_answer(r, PROTO_E_DENIED, "only kedge ui can create a login link, and not with kedge login", NULL);
+		return;
+	}
+	if (r->who.is_temporary) {
+		ctl_answer(r, PROTO_E_DENIED, "a login link would outlast your role grant: log in to the web UI", NULL);
+		return;
+	}
+	code.grant = net_conn_identity(r->conn)->grant;
+	code.proof = net_conn_identity(r->conn)->proof;
+	text_fit(code.user, sizeof code.user, r->who.name);
+	auth_sessions_add(&users_of(api)->sessions, &code, clock_boottime(), secret);
+	users_format_time(CODE_LIFETIME, expires);
+	pack_map(&p);
+	pack_kv_str(&p, "code", secret);
+	pack_kv_str(&p, "expires", expires);
+	pack_end(&p);
+	ctl_answer(r, 0, "", &result);
+	buf_free(&result);
+}

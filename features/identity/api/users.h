@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Authentication of HTTP clients by password, bearer token, session or one-time code. Everything is [loop].
+ *
+ * Credentials are checked against this node's applied state, so they also work without a quorum. */
+#ifndef KEDGE_API_USERS_H
+#define KEDGE_API_USERS_H
+
+#include "agent/api/methods.h"
+#include "proto/resource/resource.h"
+
+#define USERS_SECRET_BYTES_MAX 160 /* of a token or a session, terminated */
+
+struct identity;
+
+/* The caller of a bearer token or a session at the IP address @from. PROTO_E_DENIED: unknown, expired or revoked. */
+int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
+
+/* Exchange {user, password} or {code} for {session, user, role, expires}. @from is the client's IP address.
+ * @done receives a msgpack-rpc response with ID 0, exactly once and possibly before this function returns.
+ * PROTO_E_DENIED: wrong credentials. PROTO_E_TOO_MANY: rate-limited. */
+void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx);
+
+/* Charge an attempt to the login limits before it is checked, and refund it unless it was wrong. @user is NULL if it is
+ * not known in advance. PROTO_E_TOO_MANY: rate-limited. */
+int users_charge(struct api *api, const char *from, const char *user, struct err *e) KEDGE_MUST_CHECK;
+void users_refund(struct api *api, const char *from, const char *user);
+
+/* Complete a login that an identity provider has confirmed: respond like users_login(), with a session or with the
+ * reason why @id has no rights. True: there is a session. */
+bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx);
+
+/* Respond to a login with the error @e. The audit trail records @user and @detail, which may be empty. Unless the code
+ * is PROTO_E_UNREACHABLE, this counts as a failed login. */
+void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx);
+
+/* End a session. Anything else is ignored. */
+void users_logout(struct api *api, const char *secret);
+
+/* End all sessions and one-time codes of this node. */
+void users_end_sessions(struct api *api);
+
+/* Is there at least one user? */
+bool users_exist(struct api *api);
+
+/* The methods user.link, user.token and user.password. */
+void method_user_link(struct api *api, struct request *r);
+void method_user_token(struct api *api, struct request *r);
+void method_user_password(struct api *api, struct request *r);
+extern const struct param params_user_token[], params_user_password[];
+
+/* ---- shared by users.c and user_credentials.c ---- */
+
+#define USERS_TOKEN_PREFIX "kedge." /* followed by the secret, a dot and the token's name */
+
+/* NET_ROLE_NONE unless @name is viewer, operator or admin. */
+enum net_role users_role_named(const char *name);
+/* @delay from now, in the format of user_token_spec.expires. */
+void users_format_time(usec_t delay, char ret[USER_TIME_BYTES]);
+/* Reserve one of the few places for a password hash in progress, and release it. */
+bool users_begin_hash(struct api *api);
+void users_end_hash(struct api *api);
+
+#endif

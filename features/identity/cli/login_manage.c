@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge logout, login ls and login rm, and the errors of a login that has ended. */
+#include "features/identity/cli/login.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define KEY_BEGIN   "-----BEGIN EC PRIVATE KEY-----"
+#define LOGOUT_TIME (30 * USEC_PER_SEC)
+
+bool login_describe(const struct rpc_target *target, struct net_identity *ret, usec_t *ret_expires)
+{
+	struct buf text = {0};
+	bool is_login = file_read(target->cert, CONF_BYTES_MAX, &text, NULL) == 0 &&
+			net_pki_describe(&text, ret, ret_expires) == 0 && net_identity_is_login(ret);
+
+	buf_free(&text);
+	return is_login;
+}
+
+/* Read the context file @path, and cut off the private key at its end. False: it has none. */
+static bool read_without_key(const char *path, struct buf *ret)
+{
+	uint8_t *key = file_read(path, CONF_BYTES_MAX, ret, NULL) == 0 && ret->len > 0
+			       ? memmem(ret->data, ret->len, KEY_BEGIN, strlen(KEY_BEGIN))
+			       : NULL;
+
+	if (!key)
+		return false;
+	explicit_bzero(key, ret->len - (size_t)(key - ret->data));
+	ret->len = (size_t)(key - ret->data);
+	return true;
+}
+
+int login_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e)
+{
+	struct net_identity id;
+	struct buf text = {0};
+	usec_t expires;
+	char time[32];
+	bool has_key;
+
+	if (!login_describe(target, &id, &expires)) {
+		if (was_refused)
+			(void)err_wrap(e, PROTO_E_UNREACHABLE,
+				       "if the certificate has expired or the cluster's CA has changed, get a new one "
+				       "(kedge cert issue)");
+		return PROTO_E_UNREACHABLE;
+	}
+	has_key = read_without_key(target->key, &text);
+	buf_free(&text);
+	clock_format(expires, time, sizeof time);
+	if (!has_key)
+		return err_set(e, PROTO_E_DENIED, "you have logged out: log in again (kedge login)");
+	if (clock_wall() >= expires)
+		return err_set(e, PROTO_E_DENIED, "the login expired at %.19sZ: log in again (kedge login)", time);
+	if (was_refused)
+		return err_wrap(e, PROTO_E_UNREACHABLE,
+				"if the login has expired or the cluster's CA has changed, log in again (kedge login)");
+	return PROTO_E_UNREACHABLE;
+}
+
+/* The addresses and the CA stay, so that kedge login needs no arguments next time. */
+static int remove_key(const char *path, struct err *e)
+{
+	struct buf text = {0};
+	int rc = read_without_key(path, &text) ? file_replace(path, text.data, text.len, 0600, e) : 0;
+
+	buf_free(&text);
+	return rc < 0 ? PROTO_E_INVALID : 0;
+}
+
+int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e)
+{
+	struct buf params = {0}, text = {0};
+	struct rpc_answer answer = {0};
+	struct net_identity id;
+	usec_t expires;
+	struct pack p;
+	int rc = 0;
+
+	if (login_describe(target, &id, &expires) && clock_wall() < expires && read_without_key(target->key, &text)) {
+		ask_begin(&p, &params);
+		pack_end(&p);
+		rc = rpc_call(target, "login.end", &params, deadline_request(timeout), &answer, e);
+	}
+	rpc_free(&answer);
+	buf_free(&params);
+	buf_free(&text);
+	if (rc == 0 || rc == PROTO_E_NOT_FOUND)
+		return 0;
+	e->code = rc; /* instead of the errno of a failed connection */
+	return err_wrap(e, rc,
+			"the login was not revoked, so a copy of its key may work until it expires or an administrator "
+			"runs kedge login rm %.*s",
+			(int)strcspn(id.name, "."), id.name);
+}
+
+int command_logout(const struct args *args, struct err *e)
+{
+	struct rpc_target target = {0};
+	struct net_identity id;
+	usec_t expires;
+	int rc;
+
+	if (!context_is_remote(args) || context_find(args, &target, NULL) < 0 ||
+	    !login_describe(&target, &id, &expires))
+		return err_set(e, PROTO_E_INVALID,
+			       "the selected context is not from kedge login: specify --context (kedge context ls)");
+	rc = login_revoke(&target, LOGOUT_TIME, e);
+	if (remove_key(target.key, e) < 0)
+		return PROTO_E_INVALID;
+	if (rc < 0)
+		return err_wrap(e, rc, "the key was deleted");
+	(void)puts(args->json ? "{}" : "Logged out.");
+	return 0;
+}
+
+static void print_logins(const struct msgpack_object *result)
+{
+	static const char *const titles[] = {"ID", "USER", "FROM", "CREATED", "EXPIRES"};
+	static const char *const keys[] = {"id", "user", "source", "created", "expires"};
+	const struct msgpack_object *logins = unpack_key(result, "logins");
+	char text[CELL_BYTES], address[ADDRESS_BYTES_MAX];
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(logins); i++)
+		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
+			table_cell(&t, "%s", text_of(unpack_at(logins, i), keys[k], text, sizeof text));
+	table_print(&t, "");
+	(void)printf("\nUsers log in with:\n  kedge login %s --fingerprint %s\n",
+		     text_copy(unpack_at(unpack_key(result, "addresses"), 0), address, sizeof address),
+		     text_of(result, "fingerprint", text, sizeof text));
+}
+
+int command_login_ls(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_and_maybe_print(args, "login.list", &answer, e);
+
+	if (rc == 1)
+		print_logins(answer.result);
+	rpc_free(&answer);
+	return rc < 0 ? rc : 0;
+}
+
+static void warn_of_no_match(const struct args *args)
+{
+	struct buf params = {0}, users = {0};
+	const struct msgpack_object *logins;
+	struct rpc_answer answer = {0};
+	struct err ignored = {0};
+	struct pack p;
+
+	print_warning("no CLI login matches '%s'; only web sessions with this name, if any, have ended", args->user);
+	ask_begin(&p, &params);
+	logins = ask_read(args, "login.list", &p, &answer, &ignored) == 0 ? unpack_key(answer.result, "logins") : NULL;
+	for (size_t i = 0; i < unpack_count(logins); i++) {
+		char user[CELL_BYTES], line[CELL_BYTES + 4];
+
+		(void)snprintf(line, sizeof line, "  %s\n", text_of(unpack_at(logins, i), "user", user, sizeof user));
+		if (users.len == 0 || !memmem(users.data, users.len, line, strlen(line)))
+			buf_printf(&users, "%s", line);
+	}
+	if (users.len > 0)
+		(void)fprintf(stderr, "These users have CLI logins:\n%.*s", (int)users.len, (const char *)users.data);
+	rpc_free(&answer);
+	buf_free(&users);
+}
+
+int command_login_rm(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	if ((args->n_words > 0) == (args->user != NULL))
+		return err_set(e, PROTO_E_INVALID, "specify either an ID or --user (kedge login ls)");
+	ask_begin(&p, &params);
+	pack_kv_str(&p, args->user ? "user" : "id", args->user ? args->user : args->words[0]);
+	rc = ask_change(args, "login.revoke", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("CLI logins revoked: %llu%s\n", (unsigned long long)number_of(answer.result, "revoked"),
+			     args->user ? "; any web sessions with this name have ended" : "");
+	if (rc == 0 && args->user && number_of(answer.result, "revoked") == 0)
+		warn_of_no_match(args);
+	rpc_free(&answer);
+	return rc;
+}

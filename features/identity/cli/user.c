@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge user token and kedge user password. */
+#include "features/identity/cli/login.h"
+#include "cli/size.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <termios.h>
+#include <unistd.h>
+
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+
+static struct termios saved_terminal;
+
+static void begin(const struct args *args, struct pack *p, struct buf *params)
+{
+	ask_begin(p, params);
+	pack_kv_str(p, "name", args->words[0]);
+	if (args->role)
+		pack_kv_str(p, "role", args->role);
+}
+
+int command_user_token(const struct args *args, struct err *e)
+{
+	char token[256], id[NAME_BYTES_MAX], role[16], expires[32];
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	uint64_t seconds = 0;
+	struct pack p;
+	int rc;
+
+	if (args->expires && (!duration_parse(args->expires, &seconds) || seconds == 0))
+		return err_set(e, PROTO_E_INVALID,
+			       "--expires: invalid duration '%.40s': use a value such as 12h or 90d", args->expires);
+	begin(args, &p, &params);
+	if (seconds)
+		pack_kv_u64(&p, "expires_sec", seconds);
+	rc = ask_change(args, "user.token", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("%s\n", text_of(answer.result, "token", token, sizeof token));
+	if (rc == 0 && !args->json && isatty(STDERR_FILENO))
+		(void)fprintf(stderr,
+			      "Role %s, valid until %s. It is not shown again.\nTo revoke it: kedge user-token rm %s\n",
+			      text_of(answer.result, "role", role, sizeof role),
+			      text_of(answer.result, "expires", expires, sizeof expires),
+			      text_of(answer.result, "id", id, sizeof id));
+	rpc_free(&answer);
+	return rc;
+}
+
+static void read_line(char ret[PASSWORD_LINE_BYTES])
+{
+	if (!fgets(ret, PASSWORD_LINE_BYTES, stdin))
+		ret[0] = '\0';
+	ret[strcspn(ret, "\r\n")] = '\0';
+	if (strncmp(ret, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+		memmove(ret, ret + strlen(BYTE_ORDER_MARK), strlen(ret) - strlen(BYTE_ORDER_MARK) + 1);
+}
+
+static void restore_and_exit(int number)
+{
+	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
+	_exit(128 + number);
+}
+
+void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES])
+{
+	struct termios mode;
+
+	if (tcgetattr(STDIN_FILENO, &saved_terminal) < 0) {
+		read_line(ret);
+		return;
+	}
+	mode = saved_terminal;
+	if (is_secret)
+		mode.c_lflag = (mode.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
+	deadline_disarm();
+	(void)signal(SIGINT, restore_and_exit);
+	(void)tcsetattr(STDIN_FILENO, TCSANOW, &mode);
+	(void)fputs(prompt, stderr);
+	read_line(ret);
+	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
+	(void)signal(SIGINT, SIG_DFL);
+	deadline_restart();
+}
+
+static int prompt_twice(char ret[PASSWORD_LINE_BYTES], struct err *e)
+{
+	char again[PASSWORD_LINE_BYTES];
+
+	user_prompt("New password: ", true, ret);
+	user_prompt("Repeat it: ", true, again);
+	return strcmp(ret, again) == 0 ? 0 : err_set(e, PROTO_E_INVALID, "the passwords differ; nothing was changed");
+}
+
+int command_user_password(const struct args *args, struct err *e)
+{
+	char password[PASSWORD_LINE_BYTES], role[16];
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	if (!isatty(STDIN_FILENO))
+		read_line(password);
+	else if (prompt_twice(password, e) < 0)
+		return e->code;
+	begin(args, &p, &params);
+	pack_kv_str(&p, "password", password);
+	rc = ask_change(args, "user.password", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("user %s (%s): password set\n", args->words[0],
+			     text_of(answer.result, "role", role, sizeof role));
+	rpc_free(&answer);
+	return rc;
+}

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Users whom an identity provider has authenticated, and the rules that give them roles. These functions are pure;
+ * features/identity/api/identity.h applies them to the cluster's state. */
+#ifndef KEDGE_IDENTITY_IDENTITY_H
+#define KEDGE_IDENTITY_IDENTITY_H
+
+#include "features/identity/cache.h"
+#include "features/identity/run.h"
+#include "features/identity/ticket.h"
+#include "proto/resource/resource.h"
+
+/* A principal's name is "PROVIDER/USER". No other name contains a slash, so it cannot collide. */
+#define IDENTITY_SEPARATOR      '/'
+#define IDENTITY_USER_BYTES_MAX (PRINCIPAL_BYTES_MAX - NAME_BYTES_MAX)
+
+enum identity_groups { IDENTITY_GROUPS_LISTED, IDENTITY_GROUPS_MISSING, IDENTITY_GROUPS_OVERAGE };
+
+/* What a provider said about a user. It has no pointers. In the lists, each entry ends with a newline. */
+struct identity {
+	char provider[NAME_BYTES_MAX];
+	char binding[DIGEST_BYTES_MAX]; /* the provider's, at login */
+	char user[IDENTITY_USER_BYTES_MAX];
+	char groups[8192];
+	char app_roles[2048];
+	char methods[512];     /* of authentication: the values of the MFA claim */
+	uint32_t groups_state; /* enum identity_groups */
+};
+
+extern const struct message_type identity_type;
+
+struct identity_provider {
+	struct identity_provider_spec spec;
+	uint64_t uid, revision;
+	char binding[DIGEST_BYTES_MAX]; /* changes with the settings that give an identity its meaning */
+};
+
+/* [any] Compute p->binding from p->uid and p->spec. */
+void identity_provider_bind(struct identity_provider *p);
+bool identity_provider_is_oidc(const struct identity_provider *p);
+
+/* [any] An identity without groups. PROTO_E_DENIED: @user is empty, too long or not printable. */
+int identity_init(const struct identity_provider *p, const char *user, struct identity *ret,
+		  struct err *e) KEDGE_MUST_CHECK;
+
+/* [any] Set the lists from strings of any length with one entry per line. If a list does not fit, the entries that the
+ * provider's rules and MFA values name are kept first. */
+void identity_set_claims(const struct identity_provider *p, struct identity *id, const char *groups,
+			 const char *app_roles, const char *methods);
+
+/* [any] Case-insensitive for LDAP. */
+bool identity_has_group(const struct identity_provider *p, const struct identity *id, const char *group);
+
+/* [any] "PROVIDER/USER". */
+void identity_name(const struct identity *id, char ret[PRINCIPAL_BYTES_MAX]);
+
+/* [any] Does @p still accept @id, from the IP address @source? PROTO_E_DENIED, with the reason in @e. */
+int identity_check(const struct identity_provider *p, const struct identity *id, const char *source,
+		   struct err *e) KEDGE_MUST_CHECK;
+
+/* [any] Does @rule, one of those of @p, give its role to @id at @source? */
+bool identity_rule_applies(const struct identity_provider *p, const struct identity_rule *rule,
+			   const struct identity *id, const char *source);
+
+/* [any] Explain why no rule applies. Returns PROTO_E_DENIED. */
+int identity_explain(const struct identity_provider *p, const struct identity *id, const char *source, struct err *e);
+
+#endif

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a user. */
+#include "features/identity/kinds/user.h"
+
+#include "proto/resource/table.h"
+#include "proto/resource/write.h"
+
+#include <string.h>
+
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct user_spec *user = spec;
+	const char *hash = user->password_hash;
+
+	if (user->n_projects > 0 && !kind_said(&user_kind, spec, "role"))
+		return mistake_set(m, unpack_key(root, "projects"),
+				   "a user with projects needs a role for the whole cluster too: add role: none");
+	if (!hash[0] || strcmp(hash, VALUE_KEPT) == 0 || strncmp(hash, "$argon2id$", strlen("$argon2id$")) == 0)
+		return 0;
+	return mistake_set(m, unpack_key(root, "password-hash"),
+			   "password-hash must start with $argon2id$; to set a password, use kedge user password");
+}
+
+#define S struct user_grant
+static const struct field grant_fields[] = {
+	{"name", "the project", NAME(name), .required = true, .refers_to = "project", .example = "shop"},
+	{"role", "what the user may do in it", ENUM(role, "viewer", "operator", "admin"), .required = true,
+	 .example = "operator"},
+};
+static const struct kind grant_kind = {"grant", "a grant", "a role in one project", FIELDS(grant_fields)};
+#undef S
+
+#define S struct user_spec
+static const struct field fields[] = {
+	{"kind", "user", .type = FIELD_KIND, .required = true},
+	{"name", "the login name", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "anna"},
+	{"role", "what the user may do in the whole cluster", ENUM(role, "viewer", "operator", "admin", USER_ROLE_NONE),
+	 .in_specs = true, .preset = "viewer", .is_column = true},
+	{"projects", "further roles, each in one project", LIST(projects, grant_kind), .in_specs = true,
+	 .level = FEATURE_PROJECTS, .example = "[{name: shop, role: operator}]"},
+	{"disabled", "refuse the user's password, sessions and tokens", BOOL(disabled), .in_specs = true,
+	 .preset = "false", .is_column = true},
+	{"password-hash", "write-only Argon2id hash, set by kedge user password; without it, only tokens work",
+	 TEXT(password_hash), .is_secret = true},
+	{"description", "free-form text", TEXT(description), .in_specs = true, .is_column = true,
+	 .example = "store manager"},
+	{"labels", "for filtering lists: kedge user ls --label shop=12", MAP(labels), .in_specs = true,
+	 .example = "{shop: 12}"},
+};
+const struct kind user_kind = {"user", "a user", "an account for the web UI and the REST API", FIELDS(fields),
+			       .check = check};

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A ticket is "EXPIRY RANDOM PROVIDER REDIRECT_URI". Each secret is an HMAC of it. */
+#include "features/identity/ticket.h"
+
+#include "features/identity/auth/auth.h"
+
+#include <mbedtls/base64.h>
+#include <mbedtls/constant_time.h>
+#include <mbedtls/md.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define HASH_BYTES 32
+
+static bool is_redirect_uri(const char *uri)
+{
+	static const char scheme[] = "https://";
+	static const char host[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:[]";
+
+	if (strlen(uri) >= IDENTITY_REDIRECT_BYTES_MAX || strncmp(uri, scheme, strlen(scheme)) != 0)
+		return false;
+	uri += strlen(scheme);
+	return strspn(uri, host) > 0 && strcmp(uri + strspn(uri, host), "/") == 0;
+}
+
+bool identity_ticket_new(const char *provider, const char *redirect_uri, usec_t now,
+			 char ret[IDENTITY_TICKET_BYTES_MAX])
+{
+	unsigned long long expires = now + IDENTITY_TICKET_LIFETIME;
+	char secret[AUTH_SECRET_BYTES];
+
+	auth_secret_new(secret);
+	return is_redirect_uri(redirect_uri) && snprintf(ret, IDENTITY_TICKET_BYTES_MAX, "%llu %s %s %s", expires,
+							 secret, provider, redirect_uri) < IDENTITY_TICKET_BYTES_MAX;
+}
+
+static void encode(const uint8_t hash[HASH_BYTES], char ret[IDENTITY_DERIVED_BYTES])
+{
+	size_t n;
+
+	CHECK(mbedtls_base64_encode((uint8_t *)ret, IDENTITY_DERIVED_BYTES, &n, hash, HASH_BYTES) == 0);
+	for (char *c = ret; c < ret + n; c++)
+		*c = *c == '+' ? '-' : *c == '/' ? '_' : *c == '=' ? '\0' : *c;
+}
+
+static void derive(const uint8_t *key, const char *purpose, const char *ticket, char ret[IDENTITY_DERIVED_BYTES])
+{
+	struct buf message = {0};
+	uint8_t hash[HASH_BYTES];
+
+	buf_printf(&message, "%s %s", purpose, ticket);
+	CHECK(mbedtls_md_hmac(mbedtls_md_info_from_type(MBEDTLS_MD_SHA256), key, IDENTITY_TICKET_KEY_BYTES,
+			      message.data, message.len, hash) == 0);
+	encode(hash, ret);
+	buf_free(&message);
+}
+
+bool identity_ticket_open(const uint8_t key[IDENTITY_TICKET_KEY_BYTES], const char *ticket, usec_t now,
+			  struct identity_ticket *ret)
+{
+	uint8_t hash[HASH_BYTES];
+
+	_Static_assert(sizeof ret->provider == 64 && sizeof ret->redirect_uri == 288, "the widths below");
+	*ret = (struct identity_ticket){0};
+	if (sscanf(ticket, "%*s %*s %63s %287s", ret->provider, ret->redirect_uri) != 2 ||
+	    strtoull(ticket, NULL, 10) <= now)
+		return false;
+	derive(key, "state", ticket, ret->state);
+	derive(key, "nonce", ticket, ret->nonce);
+	derive(key, "verifier", ticket, ret->verifier);
+	CHECK(mbedtls_md(mbedtls_md_info_from_type(MBEDTLS_MD_SHA256), (const uint8_t *)ret->verifier,
+			 strlen(ret->verifier), hash) == 0);
+	encode(hash, ret->challenge);
+	return true;
+}
+
+bool identity_ticket_has_state(const struct identity_ticket *t, const char *state)
+{
+	return strlen(state) == strlen(t->state) && mbedtls_ct_memcmp(state, t->state, strlen(state)) == 0;
+}

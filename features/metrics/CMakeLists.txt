@@ -1,0 +1,23 @@
+kedge_library(metrics_history SOURCES history.c LINK kedge_base)
+kedge_library(metrics SOURCES
+  export.c
+  failovers.c
+  families.c
+  host.c
+  lane.c
+  messages.c
+  metrics.c
+  projects.c
+  push.c
+  query.c
+  sample.c
+  series.c
+  view.c
+  LINK kedge_metrics_history kedge_encryption kedge_gitops kedge_job kedge_resource)
+
+target_sources(kedge-worker PRIVATE worker/remote_write.c)
+target_sources(kedge_api PRIVATE api/kinds/metrics_target.c api/metrics.c)
+target_sources(kedge_cli PRIVATE cli/metrics.c)
+target_sources(kedge_resource PRIVATE kinds/metrics_target.c)
+target_sources(kedge_worker PRIVATE worker/push.c)
+target_sources(kedged PRIVATE agent/metrics.c)

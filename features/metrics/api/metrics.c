@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods for metrics and failover timelines, and the alert for failing pushes. */
+#include "features/metrics/api/metrics.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/scope.h"
+#include "agent/api/troubles.h"
+
+#include <string.h>
+
+#define RANGE_SEC_USUAL     3600
+#define PUSH_FAILURES_ALERT 3
+
+const struct param params_history[] = {
+	{"kind", PARAM_STRING, "vm, node or volume", .required = true},
+	{"name", PARAM_STRING, "the object's name", .required = true},
+	{"range_sec", PARAM_INTEGER, .help = "how far to look back; the default is one hour"},
+	{0},
+};
+
+const struct param params_failovers[] = {
+	{"vm", PARAM_STRING, .help = "list only the failovers of this VM"},
+	{0},
+};
+
+static bool shows(struct request *r, const char *kind, const char *name)
+{
+	return scope_shows(r->ctl->api, &r->who, kind, name);
+}
+
+static bool shows_alert(struct request *r, const char *name, const char *object)
+{
+	enum alert_code code = 0;
+
+	while (code < ALERT_CODES && strcmp(alert_types[code].code, name) != 0)
+		code++;
+	return scope_shows_alert(r->ctl->api, &r->who, code, object);
+}
+
+static const struct metrics_filter *filter_of(const struct request *r)
+{
+	static const struct metrics_filter filter = {shows, shows_alert};
+	struct project_set projects;
+
+	scope_projects(&r->who, &projects);
+	return projects.is_all ? NULL : &filter;
+}
+
+void method_metrics(struct api *api, struct request *r)
+{
+	metrics_export(api->metrics, r, filter_of(r));
+}
+
+void method_metrics_top(struct api *api, struct request *r)
+{
+	metrics_top(api->metrics, r, filter_of(r));
+}
+
+void method_metrics_history(struct api *api, struct request *r)
+{
+	char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
+	uint64_t range_sec = RANGE_SEC_USUAL;
+	struct err e = {0};
+
+	(void)unpack_str(unpack_key(r->params, "kind"), kind, sizeof kind);
+	(void)unpack_str(unpack_key(r->params, "name"), name, sizeof name);
+	(void)unpack_u64(unpack_key(r->params, "range_sec"), &range_sec);
+	if (filter_of(r) && scope_check(api, &r->who, VERB_READ, kind, name, &e) < 0)
+		ctl_answer(r, e.code, e.text, NULL);
+	else
+		metrics_history(api->metrics, r, kind, name, range_sec);
+}
+
+void method_failover_list(struct api *api, struct request *r)
+{
+	const struct msgpack_object *given = unpack_key(r->params, "vm");
+	char vm[NAME_BYTES_MAX] = "";
+	struct buf result = {0};
+	struct err e = {0};
+
+	if (given && (!unpack_str(given, vm, sizeof vm) || !node_find_vm(api->node, vm) || !shows(r, "vm", vm)))
+		(void)err_set(&e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", vm);
+	else
+		metrics_pack_failovers(api->metrics, vm, r, filter_of(r), &(struct pack){.out = &result});
+	ctl_answer(r, e.code, e.text, &result);
+	buf_free(&result);
+}
+
+/* An alert that a previous leader raised stays until a push succeeds. */
+void metrics_find_alerts(struct trouble_list *l)
+{
+	const struct metrics_push_status *s;
+
+	for (size_t i = 0; (s = metrics_push_status(l->api->metrics, i)) && node_leads(l->api->node); i++) {
+		char key[ALERT_KEY_BYTES_MAX];
+
+		alert_key(ALERT_METRICS_PUSH_FAILING, s->name, key);
+		if (s->failures >= PUSH_FAILURES_ALERT || (!s->succeeded_wall && store_has_alert(l->api->store, key)))
+			(void)trouble_add(l, ALERT_METRICS_PUSH_FAILING, s->name, "metrics target %s: %s", s->name,
+					  s->error[0] ? s->error : "no push has succeeded yet");
+	}
+}
+
+const char *alert_code_name(const char *key)
+{
+	enum alert_code code = alert_code_of_key(key);
+
+	return code < ALERT_CODES ? alert_types[code].code : "unknown";
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands top, metrics, history and failovers. */
+#include "features/metrics/cli/metrics.h"
+
+#include "cli/size.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#define REFRESH_EVERY  (2 * USEC_PER_SEC)
+#define TOP_FRAME_ROWS 4 /* two headings, the line between the tables, and the cursor */
+
+static void add_text(struct table *t, const struct msgpack_object *map, const char *key)
+{
+	char text[NAME_BYTES_MAX];
+
+	table_cell(t, "%s", *text_of(map, key, text, sizeof text) ? text : "-");
+}
+
+static void add_value(struct table *t, const struct msgpack_object *o, const char *unit)
+{
+	char size[32];
+	double value;
+
+	if (!unpack_double(o, &value)) {
+		table_cell(t, "-");
+	} else if (strcmp(unit, "ratio") == 0) {
+		table_cell(t, "%.1f%%", value * 100);
+	} else if (strcmp(unit, "seconds") == 0) {
+		table_cell(t, value < 1 ? "%.1f ms" : "%.2f s", value < 1 ? value * 1000 : value);
+	} else if (strncmp(unit, "bytes", strlen("bytes")) == 0) {
+		size_format((uint64_t)value, size, sizeof size);
+		table_cell(t, "%s%s", size, strcmp(unit, "bytes") == 0 ? "" : "/s");
+	} else {
+		table_cell(t, "%g", value);
+	}
+}
+
+/* ---- top ---- */
+
+static void print_top_nodes(const struct msgpack_object *nodes)
+{
+	static const char *const titles[] = {"NODE", "CPU", "MEMORY USED", "MEMORY"};
+	struct table t;
+
+	if (unpack_count(nodes) == 0) /* the output is limited to projects */
+		return;
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(nodes); i++) {
+		const struct msgpack_object *node = unpack_at(nodes, i);
+
+		add_text(&t, node, "name");
+		add_value(&t, unpack_key(node, "cpu"), "ratio");
+		add_value(&t, unpack_key(node, "memory_used_bytes"), "bytes");
+		add_value(&t, unpack_key(node, "memory_bytes"), "bytes");
+	}
+	table_print(&t, "");
+}
+
+struct ranked {
+	double cpu;
+	size_t index;
+};
+
+static int compare_ranks(const void *a, const void *b)
+{
+	const struct ranked *x = a, *y = b;
+
+	return x->cpu != y->cpu ? (x->cpu < y->cpu ? 1 : -1) : (x->index > y->index) - (x->index < y->index);
+}
+
+static void print_top_vms(const struct msgpack_object *vms, size_t rows_max)
+{
+	static const char *const titles[] = {"VM",        "NODE",       "CPU",    "MEMORY",
+					     "DISK READ", "DISK WRITE", "NET IN", "NET OUT"};
+	static const char *const rates[] = {"disk_read", "disk_write", "net_receive", "net_transmit"};
+	size_t n = unpack_count(vms);
+	struct ranked *ranks = xcalloc(n, sizeof *ranks);
+	struct table t;
+
+	for (size_t i = 0; i < n; i++) {
+		ranks[i] = (struct ranked){-1, i};
+		(void)unpack_double(unpack_key(unpack_at(vms, i), "cpu"), &ranks[i].cpu);
+	}
+	qsort(ranks, n, sizeof *ranks, compare_ranks);
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < n && i < rows_max; i++) {
+		const struct msgpack_object *vm = unpack_at(vms, ranks[i].index);
+
+		add_text(&t, vm, "name");
+		add_text(&t, vm, "node");
+		add_value(&t, unpack_key(vm, "cpu"), "ratio");
+		add_value(&t, unpack_key(vm, "memory_bytes"), "bytes");
+		for (size_t k = 0; k < ARRAY_LEN(rates); k++)
+			add_value(&t, unpack_key(vm, rates[k]), "bytes_per_second");
+	}
+	table_print(&t, "");
+	free(ranks);
+}
+
+static void print_top(const struct msgpack_object *top, bool is_screen)
+{
+	const struct msgpack_object *nodes = unpack_key(top, "nodes"), *vms = unpack_key(top, "vms");
+	size_t used = unpack_count(nodes) + TOP_FRAME_ROWS, rows_max = SIZE_MAX;
+	struct winsize window;
+
+	if (is_screen && ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_row > used)
+		rows_max = window.ws_row - used;
+	if (is_screen)
+		(void)fputs("\033[H\033[J", stdout);
+	print_top_nodes(nodes);
+	(void)putchar('\n');
+	if (unpack_count(vms) > 0)
+		print_top_vms(vms, rows_max);
+	else
+		(void)puts("no running VMs");
+}
+
+int command_top(const struct args *args, struct err *e)
+{
+	bool is_screen = !args->json && isatty(STDOUT_FILENO);
+
+	for (;;) {
+		struct rpc_answer answer = {0};
+		int rc = ask_and_maybe_print(args, "metrics.top", &answer, e);
+
+		if (rc > 0)
+			print_top(answer.result, is_screen);
+		rpc_free(&answer);
+		if (rc < 0 || !is_screen)
+			return rc < 0 ? rc : 0;
+		(void)fflush(stdout);
+		(void)usleep(REFRESH_EVERY);
+		if (deadline_passed())
+			return 0;
+	}
+}
+
+/* ---- the others ---- */
+
+int command_metrics(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf packed = {0};
+	int rc = ask_and_maybe_print(args, "metrics", &answer, e);
+
+	if (rc > 0) {
+		char *text;
+
+		unpack_copy(answer.result, &packed); /* for an upper bound of the length */
+		text = xcalloc(1, packed.len);
+		(void)unpack_str(unpack_key(answer.result, "text"), text, packed.len);
+		(void)fputs(text, stdout);
+		free(text);
+	}
+	buf_free(&packed);
+	rpc_free(&answer);
+	return rc < 0 ? rc : 0;
+}
+
+static bool has_values(const struct msgpack_object *series, size_t point)
+{
+	for (size_t i = 0; i < unpack_count(series); i++)
+		if (!unpack_is_nil(unpack_at(unpack_key(unpack_at(series, i), "values"), point)))
+			return true;
+	return false;
+}
+
+static void print_history(const struct msgpack_object *history)
+{
+	const struct msgpack_object *series = unpack_key(history, "series");
+	size_t columns = 1, points = unpack_count(unpack_key(unpack_at(series, 0), "values"));
+	char names[TABLE_COLUMNS_MAX][32], text[32];
+	const char *titles[TABLE_COLUMNS_MAX] = {"TIME"};
+	struct table t;
+
+	for (; columns <= unpack_count(series) && columns < TABLE_COLUMNS_MAX; columns++) {
+		titles[columns] = text_of(unpack_at(series, columns - 1), "name", names[columns], sizeof names[0]);
+		for (char *c = names[columns]; *c; c++)
+			*c = *c == '_' ? ' ' : (char)toupper((unsigned char)*c);
+	}
+	table_begin(&t, columns, titles);
+	for (size_t point = 0; point < points; point++) {
+		if (!has_values(series, point))
+			continue;
+		clock_format((number_of(history, "start") + point * number_of(history, "step_sec")) * USEC_PER_SEC,
+			     text, sizeof text);
+		table_cell(&t, "%.16sZ", text);
+		for (size_t i = 0; i + 1 < columns; i++)
+			add_value(&t, unpack_at(unpack_key(unpack_at(series, i), "values"), point),
+				  text_of(unpack_at(series, i), "unit", text, sizeof text));
+	}
+	table_print(&t, "");
+}
+
+int command_history(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	uint64_t range_sec = 0;
+	struct pack p;
+	int rc;
+
+	if (args->n_words > 2 && !duration_parse(args->words[2], &range_sec))
+		return err_set(e, PROTO_E_INVALID, "invalid range '%.40s': use a value such as 30m, 24h or 90d",
+			       args->words[2]);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", args->words[0]);
+	pack_kv_str(&p, "name", args->words[1]);
+	if (args->n_words > 2)
+		pack_kv_u64(&p, "range_sec", range_sec);
+	rc = ask_read(args, "metrics.history", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		print_history(answer.result);
+	rpc_free(&answer);
+	return rc;
+}
+
+static void print_failovers(const struct msgpack_object *failovers)
+{
+	static const char *const titles[] = {"TIME", "VM", "FROM", "TO", "LEASE EXPIRY", "TAKEOVER", "START", "BOOT"};
+	static const char *const keys[] = {"time", "vm", "from", "to"};
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(failovers); i++) {
+		const struct msgpack_object *failover = unpack_at(failovers, i),
+					    *phases = unpack_key(failover, "phases");
+
+		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
+			add_text(&t, failover, keys[k]);
+		for (size_t k = 0; k < ARRAY_LEN(titles) - ARRAY_LEN(keys); k++) {
+			double ms;
+
+			if (unpack_double(unpack_key(unpack_at(phases, k), "duration_ms"), &ms))
+				table_cell(&t, "%.2f s", ms / 1000);
+			else
+				table_cell(&t, "-");
+		}
+	}
+	table_print(&t, "");
+}
+
+int command_failovers(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	if (args->n_words > 0)
+		pack_kv_str(&p, "vm", args->words[0]);
+	rc = ask_read(args, "failover.list", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0 && unpack_count(unpack_key(answer.result, "failovers")) == 0)
+		(void)puts("no failovers");
+	else if (rc == 0)
+		print_failovers(unpack_key(answer.result, "failovers"));
+	rpc_free(&answer);
+	return rc;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The requests for current values: metrics and metrics.top. */
+#include "features/metrics/internal.h"
+
+#include <stdlib.h>
+
+struct export
+{
+	struct task task;
+	struct request *request;
+	const struct metrics_filter *filter;
+	void (*pack)(const struct view *v, struct pack *p);
+	struct view view;
+	struct buf result;
+};
+
+static void pack_text(const struct view *v, struct pack *p)
+{
+	struct buf text = {0};
+
+	view_write_text(v, &text);
+	buf_append(&text, "", 1);
+	pack_map(p);
+	pack_kv_str(p, "text", (const char *)text.data);
+	pack_end(p);
+	buf_free(&text);
+}
+
+static void export_begin(struct task *t)
+{
+	struct export *x = CONTAINER_OF(t, struct export, task);
+
+	view_take(t->m, &x->view);
+	if (x->pack == pack_text)
+		view_take_alerts(t->m, &x->view);
+	if (x->filter)
+		view_narrow(&x->view, x->filter, x->request);
+}
+
+static void export_run(struct task *t)
+{
+	struct export *x = CONTAINER_OF(t, struct export, task);
+
+	view_decode(&x->view);
+	x->pack(&x->view, &(struct pack){.out = &x->result});
+	view_free(&x->view);
+}
+
+static void export_done(struct task *t)
+{
+	struct export *x = CONTAINER_OF(t, struct export, task);
+
+	t->m->config.answer(x->request, x->result.len ? 0 : PROTO_E_UNREACHABLE, "", &x->result);
+	buf_free(&x->result);
+	free(x);
+}
+
+static void start(struct metrics *m, struct request *r, const struct metrics_filter *filter,
+		  void (*pack)(const struct view *v, struct pack *p))
+{
+	struct export *x;
+
+	if (lane_is_congested(&m->views)) {
+		m->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent requests for metrics: try again", NULL);
+		return;
+	}
+	x = xcalloc(1, sizeof *x);
+	*x = (struct export){.task = {.begin = export_begin, .run = export_run, .done = export_done},
+			     .request = r,
+			     .filter = filter,
+			     .pack = pack};
+	lane_add(m, &m->views, &x->task);
+}
+
+void metrics_export(struct metrics *m, struct request *r, const struct metrics_filter *filter)
+{
+	start(m, r, filter, pack_text);
+}
+
+void metrics_top(struct metrics *m, struct request *r, const struct metrics_filter *filter)
+{
+	start(m, r, filter, view_pack_top);
+}

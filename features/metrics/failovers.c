@@ -1,0 +1,437 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The timelines of failovers. Each phase is measured on one node's monotonic clock:
+ *
+ *   last lease renewal --lease--> move proposed --takeover--> QEMU requested --start--> resumed --boot--> address seen
+ *   |------------------------- by the leader ---------------------------|------------ by the new owner ------------|
+ *
+ * Both send their parts to all nodes, which merge them. A node that reconnects gets the complete list. */
+#include "features/metrics/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define FAILOVERS_MAX    256
+#define FILE_BYTES_MAX   (1u << 20)
+#define WATCH_FOR        (600 * USEC_PER_SEC)
+#define SAVE_AFTER       (5 * USEC_PER_SEC) /* without changes */
+#define LOOKUPS_PER_TURN 16
+#define REASON_PREFIX    "failover:" /* of the placement, from the scheduler */
+
+enum stage { STAGE_PROPOSED, STAGE_COMMITTED, STAGE_STARTING, STAGE_BOOTING, STAGE_OVER };
+
+struct watch {
+	struct watch *next;
+	struct failover part;
+	enum stage stage;
+	usec_t since;     /* the start of the phase */
+	uint64_t gen;     /* STAGE_PROPOSED: before the move; on the new owner: after it */
+	uint64_t changes; /* of the store, at the last lookup of the address */
+};
+
+/* ---- the list ---- */
+
+static bool fill_number(uint64_t *own, uint64_t theirs)
+{
+	if (*own || !theirs)
+		return false;
+	*own = theirs;
+	return true;
+}
+
+static bool fill_name(char own[NAME_BYTES_MAX], const char theirs[NAME_BYTES_MAX])
+{
+	if (own[0] || !name_is_valid(theirs))
+		return false;
+	memcpy(own, theirs, NAME_BYTES_MAX);
+	return true;
+}
+
+/* NULL: it is older than all of a full list. */
+static struct failover *find_or_add(struct failovers *all, const struct failover *f)
+{
+	size_t at = all->n;
+
+	for (; at > 0 && all->v[at - 1].wall >= f->wall; at--)
+		if (all->v[at - 1].wall == f->wall && strcmp(all->v[at - 1].vm, f->vm) == 0)
+			return &all->v[at - 1];
+	if (all->n == FAILOVERS_MAX && at == 0)
+		return NULL;
+	if (all->n == FAILOVERS_MAX) {
+		memmove(all->v, all->v + 1, --at * sizeof *all->v);
+	} else {
+		all->v = xrealloc(all->v, (all->n + 1) * sizeof *all->v);
+		memmove(all->v + at + 1, all->v + at, (all->n++ - at) * sizeof *all->v);
+	}
+	all->v[at] = (struct failover){.wall = f->wall};
+	memcpy(all->v[at].vm, f->vm, NAME_BYTES_MAX);
+	all->total++;
+	return &all->v[at];
+}
+
+static void merge(struct failovers *all, const struct failover *f)
+{
+	struct failover *own = name_is_valid(f->vm) ? find_or_add(all, f) : NULL;
+	bool has_changed;
+
+	if (!own)
+		return;
+	has_changed = fill_name(own->from, f->from);
+	has_changed |= fill_name(own->to, f->to);
+	has_changed |= fill_name(own->uuid, f->uuid);
+	has_changed |= fill_number(&own->lease_us, f->lease_us);
+	has_changed |= fill_number(&own->takeover_us, f->takeover_us);
+	has_changed |= fill_number(&own->start_us, f->start_us);
+	has_changed |= fill_number(&own->boot_us, f->boot_us);
+	if (has_changed)
+		all->changed_at = clock_boottime();
+}
+
+static void encode_all(const struct failovers *all, struct buf *ret)
+{
+	for (size_t i = 0; i < all->n; i++)
+		message_encode(&failover_type, &all->v[i], ret);
+}
+
+void failovers_send_all(struct metrics *m, node_id_t to)
+{
+	struct buf items = {0};
+
+	encode_all(&m->failovers, &items);
+	if (items.len > 0)
+		metrics_send(m, to, &failover_list_type,
+			     &(struct failover_list){m->failovers.total, messages_in(&items)});
+	buf_free(&items);
+}
+
+/* ---- measuring ---- */
+
+static void publish(struct failovers *all, const struct watch *w)
+{
+	merge(all, &w->part);
+	message_encode(&failover_type, &w->part, &all->news);
+}
+
+/* Never 0, which means unknown. */
+static usec_t end_phase(struct watch *w, enum stage next)
+{
+	usec_t now = clock_boottime(), duration = now - w->since;
+
+	w->since = now;
+	w->stage = next;
+	return duration ? duration : 1;
+}
+
+static void name_node(const struct metrics *m, node_id_t id, char ret[NAME_BYTES_MAX])
+{
+	struct store_node node;
+
+	if (store_node(m->config.store, id, &node))
+		memcpy(ret, node.name, NAME_BYTES_MAX);
+}
+
+static struct watch *watch_add(struct metrics *m, const struct store_vm *vm, enum stage stage, usec_t wall,
+			       node_id_t to)
+{
+	struct watch *w = xcalloc(1, sizeof *w);
+
+	*w = (struct watch){.next = m->failovers.watches,
+			    .part.wall = wall,
+			    .stage = stage,
+			    .since = clock_boottime(),
+			    .gen = vm->gen};
+	memcpy(w->part.vm, vm->spec.name, NAME_BYTES_MAX);
+	text_fit(w->part.uuid, sizeof w->part.uuid, vm->spec.uuid);
+	name_node(m, to, w->part.to);
+	m->failovers.watches = w;
+	return w;
+}
+
+void metrics_vm_fails_over(struct metrics *m, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited)
+{
+	struct watch *w;
+
+	if (vm->is_export)
+		return;
+	for (w = m->failovers.watches; w; w = w->next) /* an earlier proposal has failed */
+		if (w->stage == STAGE_PROPOSED && strcmp(w->part.vm, vm->spec.name) == 0)
+			w->stage = STAGE_OVER;
+	w = watch_add(m, vm, STAGE_PROPOSED, wall, to);
+	name_node(m, vm->owner, w->part.from);
+	w->part.lease_us = waited;
+}
+
+static void end_takeover(struct failovers *all, const struct failover *started)
+{
+	for (struct watch *w = all->watches; w; w = w->next)
+		if (w->stage <= STAGE_COMMITTED && w->part.wall == started->wall &&
+		    strcmp(w->part.vm, started->vm) == 0) {
+			w->part.takeover_us = end_phase(w, STAGE_OVER);
+			publish(all, w);
+		}
+}
+
+/* Only the message that is sent at this moment has is_started. */
+void metrics_vm_starts(struct metrics *m, const struct store_vm *vm)
+{
+	struct watch *w;
+
+	if (strncmp(vm->reason, REASON_PREFIX, strlen(REASON_PREFIX)) != 0)
+		return;
+	w = watch_add(m, vm, STAGE_STARTING, vm->since, m->config.self);
+	w->part.is_started = true;
+	publish(&m->failovers, w);
+	w->part.is_started = false;
+	end_takeover(&m->failovers, &w->part);
+}
+
+void metrics_vm_resumes(struct metrics *m, const char *vm, uint64_t gen)
+{
+	m->sampler.has_news = true;
+	for (struct watch *w = m->failovers.watches; w; w = w->next)
+		if (w->stage == STAGE_STARTING && w->gen == gen && strcmp(w->part.vm, vm) == 0) {
+			w->part.start_us = end_phase(w, STAGE_BOOTING);
+			publish(&m->failovers, w);
+		}
+}
+
+static void look_for_address(struct metrics *m, struct watch *w, const struct store_vm *vm)
+{
+	char addresses[REASON_BYTES_MAX];
+
+	w->changes = store_changes(m->config.store);
+	store_vm_answers(m->config.store, vm, addresses);
+	if (addresses[0]) {
+		w->part.boot_us = end_phase(w, STAGE_OVER);
+		publish(&m->failovers, w);
+	}
+}
+
+static void watch_step(struct metrics *m, struct watch *w, usec_t now, unsigned *lookups)
+{
+	const struct store_vm *vm = node_find_vm(m->config.node, w->part.vm);
+	bool is_pending = vm && w->stage == STAGE_PROPOSED && vm->gen == w->gen;
+
+	if (!vm || now > w->since + WATCH_FOR || (!is_pending && vm->since != w->part.wall)) {
+		w->stage = STAGE_OVER;
+	} else if (w->stage == STAGE_PROPOSED && !is_pending) {
+		w->stage = STAGE_COMMITTED;
+		publish(&m->failovers, w);
+	} else if (w->stage == STAGE_BOOTING && w->changes != store_changes(m->config.store) &&
+		   *lookups < LOOKUPS_PER_TURN) {
+		++*lookups;
+		look_for_address(m, w, vm);
+	}
+}
+
+void failovers_step(struct metrics *m, usec_t now)
+{
+	struct failovers *all = &m->failovers;
+	unsigned lookups = 0;
+
+	for (struct watch **at = &all->watches, *w; (w = *at);) {
+		watch_step(m, w, now, &lookups);
+		if (w->stage == STAGE_OVER) {
+			*at = w->next;
+			free(w);
+		} else {
+			at = &w->next;
+		}
+	}
+	for (node_id_t node = 1; all->news.len > 0 && node <= NODES_MAX; node++)
+		if (metrics_reaches(m, node))
+			metrics_send(m, node, &failover_list_type,
+				     &(struct failover_list){.items = messages_in(&all->news)});
+	buf_free(&all->news);
+	if (now >= all->changed_at + SAVE_AFTER && m->disk.n == 0)
+		failovers_save(m);
+}
+
+void failovers_receive(struct metrics *m, const uint8_t *p, size_t n)
+{
+	struct failovers *all = &m->failovers;
+	struct failover_list list;
+	struct failover f;
+
+	if (message_decode(&failover_list_type, p, n, &list, NULL) < 0)
+		return;
+	while (messages_next(&failover_type, &list.items, &f)) {
+		merge(all, &f);
+		if (f.is_started)
+			end_takeover(all, &f);
+	}
+	if (list.total > all->total)
+		all->total = list.total;
+}
+
+/* ---- the file: a struct failover_list and its CRC-32C ---- */
+
+struct file_task {
+	struct task task;
+	char path[PATH_BYTES_MAX + 32];
+	struct buf content;
+	int rc;
+	struct err error;
+};
+
+static struct file_task *file_task_new(const struct metrics *m, void (*run)(struct task *t),
+				       void (*done)(struct task *t))
+{
+	struct file_task *f = xcalloc(1, sizeof *f);
+
+	f->task = (struct task){.run = run, .done = done};
+	(void)snprintf(f->path, sizeof f->path, "%s/failovers", m->history.dir);
+	return f;
+}
+
+static void load_run(struct task *t)
+{
+	struct file_task *f = CONTAINER_OF(t, struct file_task, task);
+
+	f->rc = file_read(f->path, FILE_BYTES_MAX, &f->content, NULL);
+}
+
+static void load_done(struct task *t)
+{
+	struct file_task *f = CONTAINER_OF(t, struct file_task, task);
+	bool was_saved = t->m->failovers.changed_at == 0;
+	uint32_t crc;
+
+	if (f->rc == 0 && f->content.len > sizeof crc) {
+		f->content.len -= sizeof crc;
+		memcpy(&crc, f->content.data + f->content.len, sizeof crc);
+		if (crc == crc32c(0, f->content.data, f->content.len))
+			failovers_receive(t->m, f->content.data, f->content.len);
+	}
+	if (was_saved)
+		t->m->failovers.changed_at = 0;
+	t->m->failovers.is_loaded = true;
+	buf_free(&f->content);
+	free(f);
+}
+
+void failovers_load(struct metrics *m)
+{
+	lane_add(m, &m->disk, &file_task_new(m, load_run, load_done)->task);
+}
+
+/* Not synced, because kedged's exit waits for this. Other nodes resend what a power failure loses. */
+static void save_run(struct task *t)
+{
+	struct file_task *f = CONTAINER_OF(t, struct file_task, task);
+
+	f->rc = metrics_prepare_write(t->m, &f->error);
+	if (f->rc == 0)
+		f->rc = history_replace_file(f->path, &f->content, &f->error);
+}
+
+static void save_done(struct task *t)
+{
+	struct file_task *f = CONTAINER_OF(t, struct file_task, task);
+
+	if (f->rc < 0)
+		log_warning("cannot save the failover timelines: %s", f->error.text);
+	buf_free(&f->content);
+	free(f);
+}
+
+void failovers_save(struct metrics *m)
+{
+	struct failovers *all = &m->failovers;
+	struct buf items = {0};
+	struct file_task *f;
+	uint32_t crc;
+
+	if (!all->changed_at || !all->is_loaded)
+		return;
+	all->changed_at = 0;
+	f = file_task_new(m, save_run, save_done);
+	encode_all(all, &items);
+	message_encode(&failover_list_type, &(struct failover_list){all->total, messages_in(&items)}, &f->content);
+	buf_free(&items);
+	crc = crc32c(0, f->content.data, f->content.len);
+	buf_append(&f->content, &crc, sizeof crc);
+	lane_add(m, &m->disk, &f->task);
+}
+
+void failovers_free(struct failovers *all)
+{
+	for (struct watch *w; (w = all->watches); free(w))
+		all->watches = w->next;
+	buf_free(&all->news);
+	free(all->v);
+}
+
+/* ---- showing ---- */
+
+void failovers_add_to_view(const struct metrics *m, struct view *v)
+{
+	v->failovers = m->failovers.total;
+	for (size_t i = 0; i < m->failovers.n; i++) {
+		const struct failover *f = &m->failovers.v[i];
+		struct view_vm *vm = view_find_vm(v, f->vm);
+
+		if (!vm || !f->lease_us || !f->takeover_us || !f->start_us ||
+		    (f->uuid[0] && history_key("vm", f->uuid) != vm->key))
+			continue;
+		vm->failover_wall = f->wall;
+		vm->failover_us = f->lease_us + f->takeover_us + f->start_us;
+	}
+}
+
+static void pack_failover(const struct failover *f, struct pack *p)
+{
+	static const char *const names[] = {"lease-expiry", "takeover", "start", "boot"};
+	const usec_t durations[] = {f->lease_us, f->takeover_us, f->start_us, f->boot_us};
+	uint64_t start_ms = 0;
+	char began[32];
+
+	clock_format(f->wall > f->lease_us ? f->wall - f->lease_us : 0, began, sizeof began);
+	pack_map(p);
+	pack_kv_str(p, "vm", f->vm);
+	pack_kv_str(p, "from", f->from[0] ? f->from : NULL);
+	pack_kv_str(p, "to", f->to);
+	pack_kv_str(p, "time", began);
+	pack_key(p, "phases");
+	pack_array(p);
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		uint64_t ms = (durations[i] + USEC_PER_MS / 2) / USEC_PER_MS;
+
+		pack_map(p);
+		pack_kv_str(p, "name", names[i]);
+		pack_kv_u64(p, "start_ms", start_ms);
+		pack_key(p, "duration_ms");
+		if (durations[i])
+			pack_u64(p, ms);
+		else
+			pack_nil(p);
+		pack_end(p);
+		start_ms += ms;
+	}
+	pack_end(p);
+	pack_end(p);
+}
+
+/* An earlier VM with the same name may have belonged to another project. */
+static bool is_shown(const struct metrics *m, const struct failover *f, struct request *r,
+		     const struct metrics_filter *filter)
+{
+	const struct store_vm *vm = node_find_vm(m->config.node, f->vm);
+
+	return vm && strcmp(vm->spec.uuid, f->uuid) == 0 && filter->shows(r, "vm", f->vm);
+}
+
+void metrics_pack_failovers(const struct metrics *m, const char *vm, struct request *r,
+			    const struct metrics_filter *filter, struct pack *out)
+{
+	pack_map(out);
+	pack_key(out, "failovers");
+	pack_array(out);
+	for (size_t i = m->failovers.n; i-- > 0;)
+		if ((!vm[0] || strcmp(m->failovers.v[i].vm, vm) == 0) &&
+		    (!filter || is_shown(m, &m->failovers.v[i], r, filter)))
+			pack_failover(&m->failovers.v[i], out);
+	pack_end(out);
+	pack_end(out);
+}

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The history files. Each covers a fixed period and is a sequence of blocks: a header with the time, then one record
+ * per object in the order of the keys. */
+#include "features/metrics/history.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define MAGIC       0x484d444bu /* "KDMH" */
+#define VERSION     1
+#define RECORDS_MAX (4 * HISTORY_OBJECTS_MAX) /* objects may come and go within one block */
+#define FILE_BYTES  (PATH_BYTES_MAX + 320)
+#define DAY_SEC     86400u
+
+_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the files are little-endian");
+
+struct header {
+	uint32_t magic, version;
+	uint64_t start_sec;
+	uint32_t records, crc;
+};
+
+struct record {
+	uint64_t key;
+	struct history_point point;
+	uint32_t crc;
+};
+
+_Static_assert(sizeof(struct header) == 24 && sizeof(struct record) == 40, "see docs/DISK.md");
+
+struct tier {
+	const char *prefix;
+	uint32_t step_sec, file_sec;
+	size_t files_max;
+};
+
+static const struct tier fine = {"minutes-", HISTORY_FINE_SEC, DAY_SEC / 4, 5};
+static const struct tier coarse = {"hours-", HISTORY_COARSE_SEC, 7 * DAY_SEC, 59};
+
+/* ---- means ---- */
+
+uint64_t history_key(const char *kind, const char *id)
+{
+	const char *const parts[] = {kind, "/", id};
+	uint64_t hash = 0xcbf29ce484222325u; /* FNV-1a */
+
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+		for (const char *c = parts[i]; *c; c++)
+			hash = (hash ^ (uint8_t)*c) * 0x100000001b3u;
+	return hash;
+}
+
+static void add_value(struct history_mean *mean, size_t i, float sum, unsigned weight)
+{
+	if (!isfinite(sum) || mean->weights[i] + weight > UINT16_MAX)
+		return;
+	mean->sums[i] += sum;
+	mean->weights[i] += weight;
+}
+
+void history_mean_add(struct history_mean *mean, const struct history_point *point, unsigned weight)
+{
+	for (size_t i = 0; i < HISTORY_VALUES; i++)
+		add_value(mean, i, point->values[i] * (float)weight, weight);
+}
+
+struct history_point history_mean_point(const struct history_mean *mean)
+{
+	struct history_point point;
+
+	for (size_t i = 0; i < HISTORY_VALUES; i++)
+		point.values[i] = mean->weights[i] ? mean->sums[i] / (float)mean->weights[i] : NAN;
+	return point;
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+	const struct history_row *x = a, *y = b;
+
+	return (x->key > y->key) - (x->key < y->key);
+}
+
+const struct history_row *history_table_find(const struct history_table *t, uint64_t key)
+{
+	const struct history_row wanted = {.key = key};
+
+	return t->n ? bsearch(&wanted, t->rows, t->n, sizeof wanted, compare_rows) : NULL;
+}
+
+void history_table_add(struct history_table *t, const struct history_row *rows, size_t n)
+{
+	size_t last = 0;
+
+	if (n == 0)
+		return;
+	t->rows = xrealloc(t->rows, (t->n + n) * sizeof *rows);
+	memcpy(t->rows + t->n, rows, n * sizeof *rows);
+	qsort(t->rows, t->n + n, sizeof *rows, compare_rows);
+	for (size_t i = 1; i < t->n + n; i++) {
+		const struct history_row *row = &t->rows[i];
+
+		if (row->key != t->rows[last].key) {
+			t->rows[++last] = *row;
+			continue;
+		}
+		for (size_t k = 0; k < HISTORY_VALUES; k++)
+			add_value(&t->rows[last].mean, k, row->mean.sums[k], row->mean.weights[k]);
+	}
+	t->n = last < RECORDS_MAX ? last + 1 : RECORDS_MAX;
+}
+
+struct history_range history_range_until(uint64_t now_sec, uint64_t range_sec)
+{
+	uint64_t unit = range_sec <= DAY_SEC ? fine.step_sec : coarse.step_sec;
+	uint64_t step = ((range_sec - 1) / (unit * HISTORY_POINTS_MAX) + 1) * unit;
+	uint64_t points = (range_sec - 1) / step + 1, end = now_sec / step + 1;
+
+	CHECK(range_sec > 0);
+	return (struct history_range){end > points ? (end - points) * step : 0, (uint32_t)step, (uint32_t)points};
+}
+
+bool history_range_is_valid(const struct history_range *range)
+{
+	return range->points > 0 && range->points <= HISTORY_POINTS_MAX && range->step_sec >= fine.step_sec &&
+	       range->step_sec <= DAY_SEC / 2 && range->start_sec < INT64_MAX;
+}
+
+/* ---- reading ---- */
+
+/* The position in one file. */
+struct cursor {
+	int fd; /* negative: there is no file, and so no block */
+	off_t size, records_at, end;
+	struct header header; /* of the current block */
+	size_t hint;          /* where the last record was found */
+};
+
+static void path_of(const struct history *h, const struct tier *tier, uint64_t sec, char ret[FILE_BYTES])
+{
+	(void)snprintf(ret, FILE_BYTES, "%s/%s%" PRIu64, h->dir, tier->prefix, sec - sec % tier->file_sec);
+}
+
+static struct cursor cursor_open(const struct history *h, const struct tier *tier, uint64_t sec, int flags)
+{
+	char path[FILE_BYTES];
+	struct cursor c = {0};
+	struct stat st;
+
+	path_of(h, tier, sec, path);
+	c.fd = open(path, flags | O_CLOEXEC, 0600);
+	if (c.fd >= 0 && fstat(c.fd, &st) == 0)
+		c.size = st.st_size;
+	return c;
+}
+
+static void cursor_close(const struct cursor *c)
+{
+	if (c->fd >= 0)
+		(void)close(c->fd);
+}
+
+/* False at the end of the file, or at a damaged or incomplete block. */
+static bool cursor_next(struct cursor *c)
+{
+	struct header *head = &c->header;
+	off_t records_at = c->end + (off_t)sizeof *head;
+
+	if (records_at > c->size || pread(c->fd, head, sizeof *head, c->end) != sizeof *head || head->magic != MAGIC ||
+	    head->version != VERSION || head->crc != crc32c(0, head, offsetof(struct header, crc)) ||
+	    head->records > RECORDS_MAX || records_at + (off_t)(head->records * sizeof(struct record)) > c->size)
+		return false;
+	c->records_at = records_at;
+	c->end = records_at + (off_t)(head->records * sizeof(struct record));
+	return true;
+}
+
+static uint32_t crc_of(const struct record *r)
+{
+	return crc32c(0, r, offsetof(struct record, crc));
+}
+
+/* A binary search that starts where the previous block had the key. */
+static bool cursor_find(struct cursor *c, uint64_t key, struct record *ret)
+{
+	size_t low = 0, high = c->header.records;
+
+	for (size_t i = c->hint < high ? c->hint : high / 2; low < high; i = (low + high) / 2) {
+		if (pread(c->fd, ret, sizeof *ret, c->records_at + (off_t)(i * sizeof *ret)) != sizeof *ret)
+			return false;
+		c->hint = i;
+		if (ret->key == key)
+			return ret->crc == crc_of(ret);
+		if (ret->key < key)
+			low = i + 1;
+		else
+			high = i;
+	}
+	return false;
+}
+
+/* Blocks before @from_sec are skipped. Returns the end of the last block that was used, or @from_sec. */
+static uint64_t read_tier(const struct history *h, const struct tier *tier, uint64_t key, uint64_t from_sec,
+			  const struct history_range *range, struct history_mean *means)
+{
+	uint64_t end_sec = range->start_sec + (uint64_t)range->step_sec * range->points, until = from_sec;
+
+	for (uint64_t sec = from_sec - from_sec % tier->file_sec; sec < end_sec; sec += tier->file_sec) {
+		struct cursor c = cursor_open(h, tier, sec, O_RDONLY);
+		struct record r;
+
+		while (!h->is_stopping && cursor_next(&c)) {
+			uint64_t at = c.header.start_sec;
+
+			if (at < from_sec || at >= end_sec || !cursor_find(&c, key, &r))
+				continue;
+			history_mean_add(&means[(at - range->start_sec) / range->step_sec], &r.point,
+					 tier->step_sec / fine.step_sec);
+			if (at + tier->step_sec > until)
+				until = at + tier->step_sec;
+		}
+		cursor_close(&c);
+	}
+	return until;
+}
+
+void history_read(const struct history *h, uint64_t key, const struct history_range *range, struct history_mean *means)
+{
+	uint64_t from_sec = range->start_sec;
+
+	if (range->step_sec >= coarse.step_sec)
+		from_sec = read_tier(h, &coarse, key, from_sec, range, means);
+	(void)read_tier(h, &fine, key, from_sec, range, means);
+}
+
+/* ---- writing ---- */
+
+static void encode(uint64_t start_sec, const struct history_table *t, struct buf *ret)
+{
+	struct header h = {MAGIC, VERSION, start_sec, (uint32_t)t->n, 0};
+
+	h.crc = crc32c(0, &h, offsetof(struct header, crc));
+	buf_append(ret, &h, sizeof h);
+	for (size_t i = 0; i < t->n; i++) {
+		struct record r = {t->rows[i].key, history_mean_point(&t->rows[i].mean), 0};
+
+		r.crc = crc_of(&r);
+		buf_append(ret, &r, sizeof r);
+	}
+}
+
+/* The block replaces a damaged tail, which a power failure or a full disk may have left. */
+static int append(const struct history *h, const struct tier *tier, uint64_t start_sec, const struct history_table *t,
+		  struct err *e)
+{
+	struct cursor c = cursor_open(h, tier, start_sec, O_RDWR | O_CREAT);
+	struct buf block = {0};
+	int rc = 0;
+
+	if (c.fd < 0)
+		return err_set(e, -errno, "open a file in %s: %s", h->dir, strerror(errno));
+	while (cursor_next(&c))
+		;
+	encode(start_sec, t, &block);
+	errno = ENOSPC; /* for a short write */
+	if ((c.end < c.size && ftruncate(c.fd, c.end) < 0) ||
+	    pwrite(c.fd, block.data, block.len, c.end) != (ssize_t)block.len)
+		rc = err_set(e, -errno, "write to %s: %s", h->dir, strerror(errno));
+	buf_free(&block);
+	cursor_close(&c);
+	return rc;
+}
+
+int history_append(const struct history *h, uint64_t start_sec, const struct history_table *t, struct err *e)
+{
+	return append(h, &fine, start_sec, t, e);
+}
+
+int history_replace_file(const char *path, const struct buf *content, struct err *e)
+{
+	char temporary[FILE_BYTES];
+	bool is_written;
+	FILE *file;
+
+	(void)snprintf(temporary, sizeof temporary, "%s.new", path);
+	file = fopen(temporary, "we");
+	is_written = file && fwrite(content->data, content->len, 1, file) == 1;
+	if (!file || fclose(file) != 0 || !is_written || rename(temporary, path) < 0)
+		return err_set(e, -EIO, "write %s: %s", path, strerror(errno));
+	return 0;
+}
+
+/* ---- maintenance ---- */
+
+static bool has_hour(const struct history *h, uint64_t hour_sec)
+{
+	struct cursor c = cursor_open(h, &coarse, hour_sec, O_RDONLY);
+	bool found = false;
+
+	while (!found && cursor_next(&c))
+		found = c.header.start_sec == hour_sec;
+	cursor_close(&c);
+	return found;
+}
+
+static void add_block(const struct cursor *c, struct history_table *t)
+{
+	size_t count = c->header.records, n = 0;
+	struct record *records = xcalloc(count + 1, sizeof *records);
+	struct history_row *rows = xcalloc(count + 1, sizeof *rows);
+
+	if (pread(c->fd, records, count * sizeof *records, c->records_at) != (ssize_t)(count * sizeof *records))
+		count = 0;
+	for (size_t i = 0; i < count; i++) {
+		if (records[i].crc != crc_of(&records[i]))
+			continue;
+		rows[n].key = records[i].key;
+		history_mean_add(&rows[n++].mean, &records[i].point, 1);
+	}
+	history_table_add(t, rows, n);
+	free(rows);
+	free(records);
+}
+
+static int derive_hour(const struct history *h, uint64_t hour_sec, struct err *e)
+{
+	struct cursor c = cursor_open(h, &fine, hour_sec, O_RDONLY);
+	struct history_table t = {0};
+	int rc = 0;
+
+	while (cursor_next(&c))
+		if (c.header.start_sec - hour_sec < coarse.step_sec)
+			add_block(&c, &t);
+	cursor_close(&c);
+	if (t.n > 0)
+		rc = append(h, &coarse, hour_sec, &t, e);
+	free(t.rows);
+	return rc;
+}
+
+/* Files are limited by number and not by age, so that a wrong clock cannot erase the history at once. The one farthest
+ * from now is deleted first. False: none was. */
+static bool prune_one(const struct history *h, const struct tier *tier, uint64_t now_sec)
+{
+	size_t length = strlen(tier->prefix), count = 0;
+	uint64_t farthest = 0;
+	char path[FILE_BYTES] = "";
+	DIR *d = opendir(h->dir);
+
+	if (!d)
+		return false;
+	for (const struct dirent *entry; (entry = readdir(d));) {
+		uint64_t sec, distance;
+
+		if (strncmp(entry->d_name, tier->prefix, length) != 0)
+			continue;
+		count++;
+		sec = strtoull(entry->d_name + length, NULL, 10);
+		distance = sec > now_sec ? sec - now_sec : now_sec - sec;
+		if (distance >= farthest) {
+			farthest = distance;
+			(void)snprintf(path, sizeof path, "%s/%s", h->dir, entry->d_name);
+		}
+	}
+	(void)closedir(d);
+	return count > tier->files_max && unlink(path) == 0;
+}
+
+int history_maintain(const struct history *h, uint64_t now_sec, struct err *e)
+{
+	uint64_t end = now_sec - now_sec % coarse.step_sec, kept = fine.files_max * fine.file_sec;
+	int rc = 0;
+
+	for (uint64_t sec = end > kept ? end - kept : 0; sec < end && rc == 0 && !h->is_stopping;
+	     sec += coarse.step_sec)
+		if (!has_hour(h, sec))
+			rc = derive_hour(h, sec, e);
+	while (prune_one(h, &fine, now_sec) || prune_one(h, &coarse, now_sec))
+		;
+	return rc;
+}

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads the counters of the node, of QEMU processes and of guests' NICs from /proc. */
+#include "features/metrics/host.h"
+
+#include "net/lan/lan.h"
+
+#include <glob.h>
+#include <linux/ethtool.h>
+#include <linux/sockios.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+#define PROC_BYTES_MAX (4u << 20)
+
+/* Columns of /proc/stat, /proc/PID/statm and /proc/net/dev. */
+enum { CPU_USER, CPU_NICE, CPU_SYSTEM, CPU_IRQ = 5, CPU_SOFTIRQ, CPU_COLUMNS };
+enum { STATM_RESIDENT = 1, STATM_COLUMNS };
+enum { DEV_RECEIVED, DEV_SENT = 8, DEV_COLUMNS };
+
+/* An empty string if the file cannot be read. */
+static const char *read_text(const char *path, struct buf *ret)
+{
+	if (file_read(path, PROC_BYTES_MAX, ret, NULL) < 0)
+		ret->len = 0;
+	buf_append(ret, "", 1);
+	return (const char *)ret->data;
+}
+
+/* The @n numbers that follow @label. Those that are missing are 0. */
+static bool numbers_after(const char *text, const char *label, uint64_t *ret, size_t n)
+{
+	const char *at = strstr(text, label);
+
+	memset(ret, 0, n * sizeof *ret);
+	if (!at)
+		return false;
+	at += strlen(label);
+	for (size_t i = 0; i < n; i++) {
+		char *end;
+
+		ret[i] = strtoull(at, &end, 10);
+		at = end;
+	}
+	return true;
+}
+
+/* Other sensors are not read, because that would wake disks. The first input of these drivers covers the package. */
+static uint32_t cpu_temperature(void)
+{
+	static const char *const drivers[] = {"coretemp\n", "k10temp\n"};
+	uint32_t highest = 0;
+	glob_t found = {0};
+
+	(void)glob("/sys/class/hwmon/hwmon*", 0, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		struct buf name = {0}, input = {0};
+		char path[PATH_BYTES_MAX];
+		long degrees = 0;
+
+		(void)snprintf(path, sizeof path, "%s/name", found.gl_pathv[i]);
+		(void)read_text(path, &name);
+		(void)snprintf(path, sizeof path, "%s/temp1_input", found.gl_pathv[i]);
+		for (size_t k = 0; k < ARRAY_LEN(drivers); k++)
+			if (strcmp((char *)name.data, drivers[k]) == 0)
+				degrees = strtol(read_text(path, &input), NULL, 10) / 1000;
+		highest = degrees > highest ? (uint32_t)degrees : highest;
+		buf_free(&name);
+		buf_free(&input);
+	}
+	globfree(&found);
+	return highest;
+}
+
+void host_measure_node(struct report *ret)
+{
+	struct buf stat = {0}, memory = {0};
+	const char *meminfo = read_text("/proc/meminfo", &memory);
+	uint64_t cpu[CPU_COLUMNS], total_kib, available_kib, ticks;
+
+	(void)numbers_after(read_text("/proc/stat", &stat), "cpu ", cpu, CPU_COLUMNS);
+	(void)numbers_after(meminfo, "MemTotal:", &total_kib, 1);
+	(void)numbers_after(meminfo, "MemAvailable:", &available_kib, 1);
+	ticks = cpu[CPU_USER] + cpu[CPU_NICE] + cpu[CPU_SYSTEM] + cpu[CPU_IRQ] + cpu[CPU_SOFTIRQ];
+	ret->cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+	ret->temperature = cpu_temperature();
+	ret->cpu_us = ticks * (USEC_PER_SEC / (uint64_t)sysconf(_SC_CLK_TCK));
+	ret->memory_bytes = total_kib << 10;
+	ret->memory_used_bytes = total_kib > available_kib ? (total_kib - available_kib) << 10 : 0;
+	buf_free(&stat);
+	buf_free(&memory);
+}
+
+bool host_measure_process(int32_t pid, struct report_vm *ret)
+{
+	uint64_t pages[STATM_COLUMNS];
+	struct buf statm = {0};
+	struct timespec used;
+	clockid_t cpu_clock;
+	char path[32];
+
+	if (pid <= 0 || clock_getcpuclockid(pid, &cpu_clock) != 0 || clock_gettime(cpu_clock, &used) < 0)
+		return false;
+	(void)snprintf(path, sizeof path, "/proc/%d/statm", (int)pid);
+	(void)numbers_after(read_text(path, &statm), "", pages, STATM_COLUMNS);
+	buf_free(&statm);
+	ret->totals[VM_CPU_US] = (uint64_t)used.tv_sec * USEC_PER_SEC + (uint64_t)used.tv_nsec / 1000;
+	ret->memory_bytes = pages[STATM_RESIDENT] * (uint64_t)sysconf(_SC_PAGESIZE);
+	return true;
+}
+
+void host_read_interfaces(struct buf *ret)
+{
+	(void)read_text("/proc/thread-self/net/dev", ret);
+}
+
+/* A tap counts from the host's side, and a macvtap from the guest's. */
+static bool is_tap(const char *device)
+{
+	struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
+	struct ifreq request = {.ifr_data = (char *)&info};
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return false;
+	memcpy(request.ifr_name, device, IFNAMSIZ);
+	(void)ioctl(fd, SIOCETHTOOL, &request);
+	(void)close(fd);
+	return strcmp(info.driver, "tun") == 0;
+}
+
+void host_measure_nics(const struct buf *interfaces, const char *dir, struct report_vm *ret)
+{
+	char root[PATH_BYTES_MAX];
+
+	(void)snprintf(root, sizeof root, "%.900s/libvirt", dir);
+	for (size_t slot = 0; slot < VM_CARDS_MAX; slot++) {
+		char device[IFNAMSIZ] = "", label[IFNAMSIZ + 1];
+		uint64_t columns[DEV_COLUMNS];
+		bool is_reversed;
+
+		lan_device(root, ret->name, slot, device);
+		(void)snprintf(label, sizeof label, "%s:", device);
+		if (!numbers_after((const char *)interfaces->data, label, columns, DEV_COLUMNS))
+			continue;
+		is_reversed = is_tap(device);
+		ret->totals[VM_NET_RECEIVE] += columns[is_reversed ? DEV_SENT : DEV_RECEIVED];
+		ret->totals[VM_NET_TRANSMIT] += columns[is_reversed ? DEV_RECEIVED : DEV_SENT];
+	}
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads the kernel's counters. libvirt is not involved: its calls share a queue with the start of a guest, and block
+ * on a frozen one. Everything is [worker]. */
+#ifndef KEDGE_METRICS_HOST_H
+#define KEDGE_METRICS_HOST_H
+
+#include "features/metrics/messages.h"
+
+/* Set the CPU and memory fields of @ret, except for the rate. */
+void host_measure_node(struct report *ret);
+
+/* Set the CPU time and the memory of @ret. False: the process is gone. */
+bool host_measure_process(int32_t pid, struct report_vm *ret);
+
+/* Append the statistics of all interfaces, as a string. */
+void host_read_interfaces(struct buf *ret);
+
+/* Add the traffic of the NICs of the VM @ret->name to its totals. @dir is the node's data directory. */
+void host_measure_nics(const struct buf *interfaces, const char *dir, struct report_vm *ret);
+
+#endif

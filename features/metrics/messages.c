@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The messages about measurements, as tables. */
+#include "features/metrics/messages.h"
+
+#define F(kind, field) MESSAGE_FIELD(T, kind, field)
+#define COUNTER(i)     F(U64, totals[i]), F(U64, rates[i])
+#define BUCKET(i)      F(U64, commit_buckets[i])
+#define TYPE(var, number, ...)                                            \
+	static const struct message_field var##_fields[] = {__VA_ARGS__}; \
+	const struct message_type var##_type = {number, #var, sizeof(T), ARRAY_LEN(var##_fields), var##_fields}
+
+#define T struct report
+TYPE(report, PEER_METRICS, F(U32, measured), F(STR, version), F(U32, cpus), F(U64, cpu_us), F(U64, cpu_rate),
+     F(U64, memory_bytes), F(U64, memory_used_bytes), F(U64, disk_bytes), F(U64, disk_free_bytes),
+     F(U64, lease_margin_us), F(U64, lease_expirations), F(U64, applied), F(U64, commits), F(U64, commit_us), BUCKET(0),
+     BUCKET(1), BUCKET(2), BUCKET(3), BUCKET(4), BUCKET(5), BUCKET(6), BUCKET(7), BUCKET(8), BUCKET(9),
+     F(U64, commit_mean_us), F(BIN, vms), F(BIN, volumes), F(BOOL, audit.is_known), F(U64, audit.entries),
+     F(U64, audit.refusals), F(U64, audit.lost), F(U64, audit.failed_logins), F(U32, audit.recent_failed_logins),
+     F(STR, audit.failed_login_source), F(STR, audit.write_problem), F(STR, audit.forward_problem), F(U32, temperature),
+     F(U32, sync_ms));
+#undef T
+
+#define T struct report_vm
+TYPE(report_vm, PEER_METRICS_VM, F(STR, name), F(U64, gen), F(BOOL, is_running), F(U32, measured), F(U64, memory_bytes),
+     COUNTER(VM_CPU_US), COUNTER(VM_DISK_READ), COUNTER(VM_DISK_WRITE), COUNTER(VM_NET_RECEIVE),
+     COUNTER(VM_NET_TRANSMIT));
+#undef T
+
+#define T struct report_volume
+TYPE(report_volume, PEER_METRICS_VOLUME, F(STR, id), F(U32, measured), COUNTER(VOLUME_BYTES_READ),
+     COUNTER(VOLUME_BYTES_WRITTEN), COUNTER(VOLUME_READS), COUNTER(VOLUME_WRITES), F(BIN, peers));
+#undef T
+
+#define T struct peer_history_query
+TYPE(peer_history_query, PEER_HISTORY_QUERY, F(U64, id), F(U64, key), F(U64, start_sec), F(U32, step_sec),
+     F(U32, points));
+#undef T
+
+#define T struct peer_history_values
+TYPE(peer_history_values, PEER_HISTORY_VALUES, F(U64, id), F(BIN, values));
+#undef T
+
+#define T struct failover
+TYPE(failover, PEER_FAILOVER, F(STR, vm), F(U64, wall), F(STR, from), F(STR, to), F(U64, lease_us), F(U64, takeover_us),
+     F(U64, start_us), F(U64, boot_us), F(BOOL, is_started), F(STR, uuid));
+#undef T
+
+#define T struct failover_list
+TYPE(failover_list, PEER_FAILOVERS, F(U64, total), F(BIN, items));
+#undef T
+
+bool messages_next(const struct message_type *type, struct message_bin *rest, void *ret)
+{
+	size_t used;
+
+	if (rest->n == 0 || message_decode(type, rest->p, rest->n, ret, &used) < 0)
+		return false;
+	rest->p += used;
+	rest->n -= used;
+	return true;
+}

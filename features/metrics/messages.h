@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What nodes send each other about measurements (docs/WIRE.md). Every frame may be lost. */
+#ifndef KEDGE_METRICS_MESSAGES_H
+#define KEDGE_METRICS_MESSAGES_H
+
+#include "features/audit/audit.h"
+#include "proto/proto.h"
+
+#define COMMIT_BUCKETS 10
+#define RATE_SCALE     1000 /* rates are in thousandths per second */
+
+/* A rate needs two measurements. */
+enum measured { MEASURED_NOTHING, MEASURED_TOTALS, MEASURED_RATES };
+
+enum vm_counter { VM_CPU_US, VM_DISK_READ, VM_DISK_WRITE, VM_NET_RECEIVE, VM_NET_TRANSMIT, VM_COUNTERS };
+enum volume_counter { VOLUME_BYTES_READ, VOLUME_BYTES_WRITTEN, VOLUME_READS, VOLUME_WRITES, VOLUME_COUNTERS };
+
+/* PEER_METRICS: a node's measurements of itself. */
+struct report {
+	uint32_t measured; /* enum measured */
+	char version[64];
+	uint32_t cpus;
+	uint64_t cpu_us, cpu_rate; /* busy time of all CPUs */
+	uint64_t memory_bytes, memory_used_bytes;
+	uint64_t disk_bytes, disk_free_bytes;
+	uint64_t lease_margin_us, lease_expirations;
+	uint64_t applied;
+	uint64_t commits, commit_us;
+	uint64_t commit_buckets[COMMIT_BUCKETS]; /* cumulative */
+	uint64_t commit_mean_us;                 /* since the previous report; 0: no commits */
+	struct message_bin vms;                  /* struct report_vm each */
+	struct message_bin volumes;              /* struct report_volume each: those that it leads */
+	struct audit_status audit;
+	uint32_t temperature; /* of the hottest CPU, in degrees Celsius; 0: unknown */
+	uint32_t sync_ms;     /* on the disk with the Raft log, rounded up; 0: unknown */
+};
+
+struct report_vm {
+	char name[NAME_BYTES_MAX];
+	uint64_t gen;
+	bool is_running;
+	uint32_t measured;
+	uint64_t memory_bytes; /* resident */
+	uint64_t totals[VM_COUNTERS], rates[VM_COUNTERS];
+};
+
+struct report_volume {
+	char id[VOLUME_NAME_ID];
+	uint32_t measured;
+	uint64_t totals[VOLUME_COUNTERS], rates[VOLUME_COUNTERS];
+	struct message_bin peers; /* struct engine_peer each */
+};
+
+/* PEER_HISTORY_QUERY: the receiver's history of one object, to fill the sender's gaps. */
+struct peer_history_query {
+	uint64_t id, key;
+	uint64_t start_sec;
+	uint32_t step_sec, points;
+};
+
+/* PEER_HISTORY_VALUES */
+struct peer_history_values {
+	uint64_t id;
+	struct message_bin values; /* struct history_point each */
+};
+
+/* One failover. The leader and the new owner each measure a part; 0 and "" are unknown. */
+struct failover {
+	char vm[NAME_BYTES_MAX];
+	uint64_t wall; /* of the log entry; identifies the failover together with @vm */
+	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX];
+	uint64_t lease_us, takeover_us, start_us, boot_us;
+	bool is_started;           /* the new owner has begun to create the guest */
+	char uuid[NAME_BYTES_MAX]; /* of the VM; "" from release 0.2 */
+};
+
+/* PEER_FAILOVERS, and the content of the file `metrics/failovers`. */
+struct failover_list {
+	uint64_t total;           /* ever seen, if this is the complete list; otherwise 0 */
+	struct message_bin items; /* struct failover each */
+};
+
+extern const struct message_type report_type, report_vm_type, report_volume_type, peer_history_query_type,
+	peer_history_values_type, failover_type, failover_list_type;
+
+/* [any] Decode the first message of @rest, and remove it from @rest. False at the end, or if it is malformed. */
+bool messages_next(const struct message_type *type, struct message_bin *rest, void *ret);
+
+static inline struct message_bin messages_in(const struct buf *b)
+{
+	return (struct message_bin){b->data, b->len};
+}
+
+#endif

@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The life cycle of the metrics, and their traffic with other nodes. */
+#include "features/metrics/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+struct metrics *metrics_open(const struct metrics_config *config)
+{
+	struct metrics *m = xcalloc(1, sizeof *m);
+
+	m->config = *config;
+	m->planning = planning_new();
+	(void)snprintf(m->history.dir, sizeof m->history.dir, "%s/metrics", config->dir);
+	for (size_t i = 0; i < MARGIN_SLOTS; i++)
+		m->sampler.margins[i] = USEC_INFINITY;
+	for (size_t i = 0; i < ARRAY_LEN(m->peers); i++)
+		m->peers[i].lost = clock_boottime();
+	failovers_load(m);
+	return m;
+}
+
+bool metrics_reaches(const struct metrics *m, node_id_t node)
+{
+	return !m->is_closed && node != m->config.self && net_peer_is_up(m->config.net, node) &&
+	       net_peer_level(m->config.net, node) >= FEATURE_METRICS;
+}
+
+void metrics_send_frame(struct metrics *m, node_id_t to, const struct buf *frame)
+{
+	if (metrics_reaches(m, to) && net_peer_send(m->config.net, to, frame->data, frame->len) < 0)
+		log_debug("dropped metrics for node %u", to);
+}
+
+void metrics_send(struct metrics *m, node_id_t to, const struct message_type *type, const void *msg)
+{
+	struct buf frame = {0};
+
+	message_encode(type, msg, &frame);
+	metrics_send_frame(m, to, &frame);
+	buf_free(&frame);
+}
+
+bool metrics_has_quorum(const struct metrics *m)
+{
+	struct consensus_view raft;
+
+	consensus_view(m->config.consensus, &raft);
+	return raft.leader != 0 && node_lease_valid(m->config.node);
+}
+
+int metrics_prepare_write(const struct metrics *m, struct err *e)
+{
+	struct room_size size;
+
+	if (room_look(m->config.dir, &size) && size.free < room_kept(size.total))
+		return err_set(e, -ENOSPC, "the disk of %s is nearly full", m->config.dir);
+	if (mkdir(m->history.dir, 0700) < 0 && errno != EEXIST)
+		return err_set(e, -errno, "create %s: %s", m->history.dir, strerror(errno));
+	return 0;
+}
+
+/* One node per turn, because the links also carry leases. */
+static void peers_step(struct metrics *m)
+{
+	for (size_t i = 0; i < NODES_MAX; i++) {
+		node_id_t node = m->next_peer = m->next_peer % NODES_MAX + 1;
+		struct peer *peer = &m->peers[node];
+
+		if (!peer->needs_report)
+			continue;
+		peer->needs_report = false;
+		if (!metrics_reaches(m, node))
+			continue;
+		metrics_send_frame(m, node, &m->peers[m->config.self].report);
+		if (!peer->has_failovers && m->failovers.is_loaded) {
+			failovers_send_all(m, node);
+			peer->has_failovers = true;
+		}
+		return;
+	}
+}
+
+void metrics_link_down(struct metrics *m, node_id_t node)
+{
+	if (node > NODES_MAX || node == m->config.self)
+		return;
+	buf_free(&m->peers[node].report);
+	m->peers[node].has_failovers = false;
+	m->peers[node].lost = clock_boottime();
+}
+
+void metrics_step(struct metrics *m)
+{
+	usec_t now = clock_boottime();
+
+	sampler_step(m, now);
+	failovers_step(m, now);
+	peers_step(m);
+	queries_step(m, now);
+	targets_step(m, now);
+	planning_step(m, now);
+}
+
+bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n)
+{
+	uint32_t id;
+
+	if (message_id(p, n, &id) < 0 || id < PEER_USAGE_REQUEST || id > PEER_FAILOVER)
+		return false;
+	if (m->is_closed || from > NODES_MAX || from == m->config.self)
+		return true;
+	if (id == PEER_METRICS) { /* decoded by the threads that use it */
+		m->peers[from].report.len = 0;
+		buf_append(&m->peers[from].report, p, n);
+		m->peers[from].heard = clock_boottime();
+	} else if (id == PEER_HISTORY_QUERY) {
+		queries_receive_query(m, from, p, n);
+	} else if (id == PEER_HISTORY_VALUES) {
+		queries_receive_values(m, from, p, n);
+	} else if (id == PEER_FAILOVERS) {
+		failovers_receive(m, p, n);
+	} else if (id == PEER_USAGE_REQUEST || id == PEER_USAGE_DAY) {
+		planning_receive(m, from, p, n);
+	}
+	return true;
+}
+
+bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret)
+{
+	struct message_bin encoded = m ? messages_in(&m->peers[node].report) : (struct message_bin){0};
+	struct report report;
+
+	if (!messages_next(&report_type, &encoded, &report) || !report.audit.is_known)
+		return false;
+	*ret = report.audit;
+	return true;
+}
+
+void metrics_close(struct metrics *m)
+{
+	m->is_closed = true;
+	m->history.is_stopping = true;
+	sampler_save_minute(m);
+	failovers_save(m);
+	planning_close(m);
+	queries_step(m, USEC_INFINITY);
+	targets_close(m);
+}
+
+struct metrics *metrics_free(struct metrics *m)
+{
+	if (!m)
+		return NULL;
+	for (size_t i = 0; i < ARRAY_LEN(m->peers); i++)
+		buf_free(&m->peers[i].report);
+	free(m->sampler.minute.rows);
+	failovers_free(&m->failovers);
+	buf_free(&m->sampler.extra_rows);
+	planning_free(m->planning);
+	free(m);
+	return NULL;
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Measurements of the cluster: Prometheus metrics, their history, remote write and failover timelines.
+ *
+ * Each node measures itself, its guests and the volumes that it leads, and reports to every other node. Any node can
+ * therefore export and record the whole cluster, without a leader and outside the Raft log. The loop only copies its
+ * state; worker threads read /proc, render and access files. Everything here is [loop]. */
+#ifndef KEDGE_METRICS_METRICS_H
+#define KEDGE_METRICS_METRICS_H
+
+#include "features/audit/audit.h"
+#include "agent/job/job.h"
+#include "features/planning/planning.h"
+
+#define METRICS_RANGE_SEC_MAX (400u * 86400)
+#define METRICS_TARGET_KIND   "metrics-target"
+
+struct ctl;
+struct metrics;
+
+struct metrics_fleet {
+	bool is_hub; /* and its leader */
+	uint32_t online, offline;
+};
+
+struct metrics_policy {
+	char name[NAME_BYTES_MAX];
+	uint32_t violations;
+};
+
+/* All pointers must outlive the metrics. */
+struct metrics_config {
+	struct uv_loop_s *loop;
+	const char *dir;
+	node_id_t self;
+	bool records_history;
+	const struct timing *timing;
+	const struct worker_settings *settings;
+	struct store *store;
+	struct consensus *consensus;
+	struct node *node;
+	struct net *net;
+	const struct guard_page *page;
+	const struct audit_status *audit;  /* NULL: none */
+	const struct metrics_fleet *fleet; /* NULL: none */
+	const struct buf *policies;        /* struct metrics_policy each; NULL: none */
+	guests_answer answer;
+	const char *(*alert_code)(const char *key); /* of a stored alert */
+	struct ctl *const *ctl;                     /* is set before the first step */
+	void (*move_vm)(struct ctl *ctl, const char *vm, const char *to, const char *reason);
+};
+
+struct metrics *metrics_open(const struct metrics_config *config);
+/* Once per turn, after node_step(). */
+void metrics_step(struct metrics *m);
+/* A frame from another node; true if it was one of these. */
+bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
+void metrics_link_down(struct metrics *m, node_id_t node);
+/* Saves the current minute. Call metrics_free() after the loop has ended. */
+void metrics_close(struct metrics *m);
+/* NULL is allowed; returns NULL. */
+struct metrics *metrics_free(struct metrics *m);
+
+/* ---- events; these only take note ---- */
+
+void metrics_committed(struct metrics *m, usec_t latency);
+/* As struct node_env describes them. */
+void metrics_vm_fails_over(struct metrics *m, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited);
+void metrics_vm_starts(struct metrics *m, const struct store_vm *vm);
+void metrics_vm_resumes(struct metrics *m, const char *vm, uint64_t gen);
+
+/* ---- requests (docs/WIRE.md); each @r is answered once, through config.answer ---- */
+
+/* What the sender of @r may see. It must outlive the request; NULL shows everything. A filter hides the nodes. */
+struct metrics_filter {
+	bool (*shows)(struct request *r, const char *kind, const char *name); /* "vm", "volume" or "project" */
+	bool (*shows_alert)(struct request *r, const char *code, const char *object);
+};
+
+void metrics_export(struct metrics *m, struct request *r, const struct metrics_filter *filter);
+void metrics_top(struct metrics *m, struct request *r, const struct metrics_filter *filter);
+void metrics_history(struct metrics *m, struct request *r, const char *kind, const char *name, uint64_t range_sec);
+/* @vm: "" for all. */
+void metrics_pack_failovers(const struct metrics *m, const char *vm, struct request *r,
+			    const struct metrics_filter *filter, struct pack *out);
+
+/* As @node last reported it. False: unknown. @m may be NULL. */
+bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret);
+
+/* ---- sets.c ---- */
+
+/* The current CPU load of @vm, from 0 to 1. False: unknown. */
+bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, double *ret);
+
+/* ---- remote write ---- */
+
+/* What this node has observed since it became the leader. */
+struct metrics_push_status {
+	char name[NAME_BYTES_MAX];
+	usec_t succeeded_wall; /* 0: not yet */
+	unsigned failures;     /* in a row */
+	char error[256];
+};
+
+/* NULL past the last target. @m may be NULL. */
+const struct metrics_push_status *metrics_push_status(const struct metrics *m, size_t i);
+
+#endif

@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The series of the history, and their current values. */
+#include "features/metrics/view.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define THROUGHPUT "bytes_per_second"
+
+/* The order is part of the file format. */
+static const struct series vm_series[HISTORY_VALUES + 1] = {{"cpu", "ratio"},
+							    {"memory", "bytes"},
+							    {"disk_read", THROUGHPUT},
+							    {"disk_write", THROUGHPUT},
+							    {"net_receive", THROUGHPUT},
+							    {"net_transmit", THROUGHPUT},
+							    {"up", "ratio"}};
+static const struct series node_series[HISTORY_VALUES + 1] = {
+	{"cpu", "ratio"}, {"memory", "bytes"},         {"disk_free", "bytes"},
+	{"vms", "count"}, {"lease_margin", "seconds"}, {"commit_latency", "seconds"},
+	{"up", "ratio"}};
+static const struct series volume_series[HISTORY_VALUES + 1] = {{"disk_read", THROUGHPUT},
+								{"disk_write", THROUGHPUT},
+								{"iops", "count"},
+								{"replica_lag", "bytes"},
+								{"replicas_in_sync", "count"}};
+
+const struct series *series_of_kind(const char *kind)
+{
+	if (strcmp(kind, "vm") == 0)
+		return vm_series;
+	if (strcmp(kind, "node") == 0)
+		return node_series;
+	return strcmp(kind, "volume") == 0 ? volume_series : NULL;
+}
+
+void series_pack_value(struct pack *p, double value)
+{
+	double scale = 1;
+
+	if (!(value >= 0 && value < 0x1p63)) {
+		pack_nil(p);
+		return;
+	}
+	while (value > 0 && value * scale < 1000 && scale < 1e9)
+		scale *= 10;
+	if (scale == 1)
+		pack_u64(p, (uint64_t)(value + 0.5));
+	else
+		pack_double(p, (double)(uint64_t)(value * scale + 0.5) / scale);
+}
+
+static float rate_of(uint32_t measured, uint64_t rate)
+{
+	return measured >= MEASURED_RATES ? (float)rate / RATE_SCALE : NAN;
+}
+
+static float if_known(bool is_known, uint64_t value)
+{
+	return is_known ? (float)value : NAN;
+}
+
+/* QEMU's own threads can take a VM above its vCPUs. */
+static float cpu_ratio(uint32_t measured, uint64_t rate, uint32_t cpus)
+{
+	float ratio = cpus ? rate_of(measured, rate) / USEC_PER_SEC / (float)cpus : NAN;
+
+	return ratio > 1 ? 1 : ratio;
+}
+
+/* A VM that was stopped on purpose does not count against its availability. */
+static struct history_point vm_point(const struct view *v, const struct view_vm *vm)
+{
+	const struct report_vm *r = &vm->report;
+
+	return (struct history_point){
+		{cpu_ratio(r->measured, r->rates[VM_CPU_US], vm->vcpus), if_known(r->measured, r->memory_bytes),
+		 rate_of(r->measured, r->rates[VM_DISK_READ]), rate_of(r->measured, r->rates[VM_DISK_WRITE]),
+		 rate_of(r->measured, r->rates[VM_NET_RECEIVE]), rate_of(r->measured, r->rates[VM_NET_TRANSMIT]),
+		 vm->is_wanted ? view_vm_up(v, vm) : NAN}};
+}
+
+static struct history_point node_point(const struct view *v, node_id_t id)
+{
+	const struct view_node *node = &v->nodes[id];
+	const struct report *r = &node->report;
+	uint64_t vms = 0;
+
+	for (size_t i = 0; i < v->n_vms; i++)
+		vms += v->vms[i].owner == id && v->vms[i].report.is_running;
+	return (struct history_point){
+		{cpu_ratio(r->measured, r->cpu_rate, r->cpus), if_known(r->measured, r->memory_used_bytes),
+		 if_known(r->disk_bytes, r->disk_free_bytes), if_known(r->measured, vms),
+		 if_known(r->measured && r->lease_margin_us != USEC_INFINITY, r->lease_margin_us) / USEC_PER_SEC,
+		 if_known(r->commit_mean_us, r->commit_mean_us) / USEC_PER_SEC,
+		 if_known(node->is_up || v->has_quorum, node->is_up)}};
+}
+
+static struct history_point volume_point(const struct view *v, const struct view_volume *volume)
+{
+	const struct report_volume *r = &volume->report;
+	struct engine_peer peer;
+	bool is_lag_known = r->measured;
+	uint64_t lag = 0;
+
+	for (struct message_bin rest = r->peers; messages_next(&engine_peer_type, &rest, &peer);) {
+		is_lag_known &= peer.known;
+		if (peer.need > lag)
+			lag = peer.need;
+	}
+	return (struct history_point){{rate_of(r->measured, r->rates[VOLUME_BYTES_READ]),
+				       rate_of(r->measured, r->rates[VOLUME_BYTES_WRITTEN]),
+				       rate_of(r->measured, r->rates[VOLUME_READS] + r->rates[VOLUME_WRITES]),
+				       if_known(is_lag_known, lag), if_known(v->has_quorum, volume->in_sync), NAN,
+				       NAN}};
+}
+
+static void set_row(struct history_row *row, uint64_t key, struct history_point point)
+{
+	row->key = key;
+	history_mean_add(&row->mean, &point, 1);
+}
+
+void view_add_points(const struct view *v, struct history_table *t)
+{
+	struct history_row *rows = xcalloc(v->n_nodes + v->n_vms + v->n_volumes, sizeof *rows), *row = rows;
+
+	for (node_id_t id = 1; id <= v->n_nodes; id++)
+		if (v->nodes[id].name[0])
+			set_row(row++, history_key("node", v->nodes[id].name), node_point(v, id));
+	for (size_t i = 0; i < v->n_vms; i++)
+		if (v->vms[i].is_wanted || v->vms[i].owner)
+			set_row(row++, v->vms[i].key, vm_point(v, &v->vms[i]));
+	for (size_t i = 0; i < v->n_volumes; i++)
+		set_row(row++, history_key("volume", v->volumes[i].id), volume_point(v, &v->volumes[i]));
+	history_table_add(t, rows, (size_t)(row - rows));
+	free(rows);
+}
+
+/* ---- metrics.top ---- */
+
+static void pack_field(struct pack *p, const char *key, double value)
+{
+	pack_key(p, key);
+	series_pack_value(p, value);
+}
+
+static void pack_vm(const struct view *v, const struct view_vm *vm, struct pack *p)
+{
+	struct history_point point = vm_point(v, vm);
+
+	pack_map(p);
+	pack_kv_str(p, "name", vm->name);
+	pack_kv_str(p, "node", view_node_by_id(v, vm->owner)->name);
+	pack_field(p, "cpu", point.values[SERIES_CPU]);
+	pack_field(p, "memory_bytes", vm->report.measured ? (double)vm->report.memory_bytes : NAN);
+	for (size_t i = SERIES_FIRST_RATE; i < SERIES_FIRST_RATE + VM_COUNTERS - 1; i++)
+		pack_field(p, vm_series[i].name, point.values[i]);
+	pack_end(p);
+}
+
+static void pack_node(const struct view_node *node, struct pack *p)
+{
+	const struct report *r = &node->report;
+
+	pack_map(p);
+	pack_kv_str(p, "name", node->name);
+	pack_field(p, "cpu", cpu_ratio(r->measured, r->cpu_rate, r->cpus));
+	pack_field(p, "memory_used_bytes", r->measured ? (double)r->memory_used_bytes : NAN);
+	pack_field(p, "memory_bytes", r->measured ? (double)r->memory_bytes : NAN);
+	pack_end(p);
+}
+
+void view_pack_top(const struct view *v, struct pack *p)
+{
+	pack_map(p);
+	pack_key(p, "vms");
+	pack_array(p);
+	for (size_t i = 0; i < v->n_vms; i++)
+		if (v->vms[i].owner)
+			pack_vm(v, &v->vms[i], p);
+	pack_end(p);
+	pack_key(p, "nodes");
+	pack_array(p);
+	for (node_id_t id = 1; id <= v->n_nodes; id++)
+		if (v->nodes[id].name[0] && !v->is_narrow)
+			pack_node(&v->nodes[id], p);
+	pack_end(p);
+	pack_end(p);
+}

@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A copy of the cluster's state and of the nodes' reports. The loop takes it, and a worker thread uses it. */
+#ifndef KEDGE_METRICS_VIEW_H
+#define KEDGE_METRICS_VIEW_H
+
+#include "features/metrics/metrics.h"
+#include "features/encryption/encryption.h"
+#include "features/gitops/gitops.h"
+#include "features/metrics/history.h"
+#include "features/metrics/messages.h"
+#include "agent/worker/worker.h"
+
+struct metrics;
+struct metrics_filter;
+struct request;
+struct store_project;
+
+struct view_node {
+	char name[NAME_BYTES_MAX]; /* "": there is no such node */
+	bool is_up, is_voter, is_witness;
+	bool is_out; /* unreachable for longer than a restart of kedged that its guests survive */
+	bool has_shortfall;
+	uint64_t shortfall_bytes;
+	struct buf encoded; /* its report; empty: it has none that is current */
+	struct report report;
+};
+
+struct view_vm {
+	char name[NAME_BYTES_MAX];
+	char project[NAME_BYTES_MAX]; /* "" unless the view has projects */
+	uint64_t key;                 /* in the history */
+	node_id_t owner;
+	uint64_t gen;
+	bool is_wanted, can_fail_over;
+	uint32_t vcpus, failures;
+	uint64_t memory_bytes;
+	usec_t failover_wall, failover_us; /* of its last complete failover; 0: none */
+	enum { VIEW_NEVER_MOVED, VIEW_MOVING, VIEW_MOVED, VIEW_NOT_MOVED } migration;
+	bool has_just_moved; /* its new node may not have reported it yet */
+	usec_t migration_pause;
+	struct report_vm report; /* zero if its node has not reported this generation */
+};
+
+struct view_volume {
+	char id[VOLUME_NAME_ID];
+	char name[NAME_BYTES_MAX], vm[NAME_BYTES_MAX];
+	uint64_t size;
+	node_id_t primary;
+	uint32_t wanted, in_sync;
+	struct store_findings findings;
+	bool is_deleted;
+	usec_t degraded_wall;        /* 0: all are in sync */
+	struct report_volume report; /* zero if its primary has not reported it */
+};
+
+struct view_alert {
+	const char *code; /* static */
+	bool is_critical;
+	char object[NAME_BYTES_MAX];
+};
+
+struct view_standby {
+	char vm[NAME_BYTES_MAX];
+	usec_t point_time, test_time, test_duration;
+};
+
+/* A passthrough device on one node. */
+struct view_device {
+	char name[NAME_BYTES_MAX], vm[NAME_BYTES_MAX];
+	node_id_t node;
+	bool is_available;
+};
+
+struct view_certificate {
+	const char *kind; /* static */
+	char name[NAME_BYTES_MAX];
+	usec_t expires;
+};
+
+struct view_set {
+	char name[NAME_BYTES_MAX];
+	struct vm_set_status status;
+};
+
+struct view_service {
+	char name[NAME_BYTES_MAX];
+	struct service_status status;
+};
+
+struct view_source {
+	char name[NAME_BYTES_MAX];
+	enum gitops_state state;
+	uint64_t drifted;
+};
+
+struct view_encryption {
+	char node[NAME_BYTES_MAX];
+	struct encryption_report report;
+};
+
+struct view {
+	char cluster[NAME_BYTES_MAX];
+	node_id_t self, leader;
+	bool has_quorum, is_shut_down, is_rebooting;
+	uint64_t term, failovers, state_bytes;
+	uint32_t level;
+	usec_t wall;
+	size_t n_nodes, n_vms, n_volumes, n_alerts;
+	struct view_node *nodes;     /* indexed by ID, from 1 to @n_nodes; entry 0 is empty */
+	struct view_vm *vms;         /* by name */
+	struct view_volume *volumes; /* by ID, after view_decode() */
+	struct view_alert *alerts;
+	size_t n_backups;
+	struct store_repository *backups; /* of existing VMs */
+	size_t n_standbys;
+	struct view_standby *standbys;
+	size_t n_devices;
+	struct view_device *devices;
+	size_t n_sets;
+	struct view_set *sets;
+	size_t n_balancers, n_vpns;
+	struct view_service balancers[BALANCERS_MAX], vpns[VPNS_MAX];
+	size_t n_projects; /* 0 until one is defined */
+	struct store_project *projects;
+	bool is_narrow; /* it has only what some projects may see */
+	bool is_rotating_ca;
+	size_t n_certificates;
+	struct view_certificate *certificates;
+	bool is_encryption_active;
+	size_t n_encryption; /* 0: there is no policy */
+	struct view_encryption *encryption;
+	size_t n_sources;
+	struct view_source sources[SOURCES_MAX];
+	struct buf policies; /* struct metrics_policy each */
+	struct buf budgets;  /* struct budget_status each */
+	struct metrics_fleet fleet;
+};
+
+/* ---- view.c ---- */
+
+/* [loop] */
+void view_take(struct metrics *m, struct view *ret);
+/* [loop] Add the alerts, backups and devices, which only the export needs. */
+void view_take_alerts(struct metrics *m, struct view *v);
+/* [worker] Fill in the reports. Call it before any of the functions below. */
+void view_decode(struct view *v);
+/* [any] */
+void view_free(struct view *v);
+
+/* [any] NULL: there is none. */
+struct view_vm *view_find_vm(const struct view *v, const char *name);
+struct view_volume *view_find_volume(const struct view *v, const char *id);
+/* [any] An empty node for an unknown @id. */
+const struct view_node *view_node_by_id(const struct view *v, node_id_t id);
+/* [any] 1, 0, or NaN if this node cannot tell. */
+float view_vm_up(const struct view *v, const struct view_vm *vm);
+
+/* ---- sets.c ---- */
+
+/* [loop] */
+void view_take_sets(struct metrics *m, struct view *v);
+
+/* ---- projects.c ---- */
+
+/* [loop] */
+void view_take_projects(struct metrics *m, struct view *v);
+/* [loop] Remove what the sender of @r may not see. */
+void view_narrow(struct view *v, const struct metrics_filter *filter, struct request *r);
+
+/* ---- families.c ---- */
+
+/* [worker] Append the Prometheus text format, or a struct push_sample for each series. */
+void view_write_text(const struct view *v, struct buf *ret);
+void view_write_samples(const struct view *v, struct buf *ret);
+
+/* The upper bounds of the histogram of commits. */
+extern const usec_t view_commit_bounds[COMMIT_BUCKETS];
+
+/* ---- series.c ---- */
+
+/* Positions among the values of a VM. */
+enum { SERIES_CPU, SERIES_MEMORY, SERIES_FIRST_RATE, SERIES_NET_RECEIVE = 4, SERIES_NET_TRANSMIT };
+
+struct series {
+	const char *name, *unit; /* NULL behind the last */
+};
+
+/* [any] What the history has of "vm", "node" or "volume", in the order of the values; NULL for another kind. */
+const struct series *series_of_kind(const char *kind);
+/* [any] Pack a value with four significant digits, or nil for NaN. */
+void series_pack_value(struct pack *p, double value);
+/* [worker] Add the current value of every series to @t. */
+void view_add_points(const struct view *v, struct history_table *t);
+/* [worker] Pack the result of metrics.top. */
+void view_pack_top(const struct view *v, struct pack *p);
+
+#endif

@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations for notifications. */
+#include "agent/api/kinds.h"
+#include "features/notification/api/notifier.h"
+
+/* Only for administrators: a URL makes the nodes connect somewhere, and often contains a credential. */
+const struct kind_ops notification_ops = {
+	.kind = &notification_kind, .limit = NOTIFICATIONS_MAX, .status = notifier_pack_status};

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the API shows of notifications, and the method notification.test. Everything is [loop]. */
+#ifndef KEDGE_API_NOTIFIER_H
+#define KEDGE_API_NOTIFIER_H
+
+#include "agent/api/methods.h"
+#include "features/notification/notification.h"
+
+struct trouble_list;
+
+/* ---- notifier.c ---- */
+
+void notifier_pack_status(struct api *api, const char *name, struct pack *p);
+void notifier_find_alerts(struct trouble_list *l);
+
+/* Fill in the sender of @notice, and deliver it. */
+struct delivery *notifier_send(struct api *api, const struct notification_spec *to, struct notice notice,
+			       void (*done)(void *ctx, const char *error), void *ctx);
+
+/* ---- notifier_test.c ---- */
+
+void method_notification_test(struct api *api, struct request *r);
+/* With @is_closing, cancel the test in progress. */
+void notifier_test_step(struct api *api, bool is_closing);
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Where alerts and heartbeats are sent. */
+#ifndef KEDGE_RESOURCE_KINDS_NOTIFICATION_H
+#define KEDGE_RESOURCE_KINDS_NOTIFICATION_H
+
+#include "proto/resource/spec.h"
+
+#define NOTIFICATIONS_MAX 8
+
+struct notification_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX];
+	char url[1024];
+	char from[256], to[1024];
+	bool starttls;
+	char user[256];
+	char secret[NAME_BYTES_MAX];
+	char severity[16];
+	usec_t delay;
+	bool all_clear;
+	char heartbeat[1024];
+	usec_t heartbeat_interval;
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+/* [any] Is @url that of a mail server rather than a webhook? */
+bool notification_is_mail(const char *url);
+
+#endif

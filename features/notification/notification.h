@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The content of notifications, and their delivery by kedge-worker. features/notification/api/notifier.c decides when
+ * to send. */
+#ifndef KEDGE_NOTIFICATION_NOTIFICATION_H
+#define KEDGE_NOTIFICATION_NOTIFICATION_H
+
+#include "agent/job/job.h"
+#include "proto/resource/resource.h"
+
+#define NOTICE_ALERTS_MAX 50 /* listed in one message */
+
+struct notice_alert {
+	char key[ALERT_KEY_BYTES_MAX];
+	const char *code;
+	bool is_critical;
+	char object[NAME_BYTES_MAX], text[REASON_BYTES_MAX], remedy[300];
+	usec_t since;
+};
+
+struct notice_alerts {
+	struct notice_alert *v;
+	size_t n;
+};
+
+enum notice_status { NOTICE_FIRING, NOTICE_RESOLVED, NOTICE_TEST, NOTICE_HEARTBEAT };
+
+/* One message. It always describes the whole current state of its scope, so a lost or repeated one does no harm. */
+struct notice {
+	enum notice_status status;
+	bool is_of_quorum; /* about the sender's quorum instead of the cluster's alerts */
+	const char *cluster, *node;
+	usec_t time;
+	struct notice_alerts firing, resolved;
+	size_t n_firing; /* including those that are not listed */
+};
+
+/* ---- message.c [any] ---- */
+
+void notice_title(const struct notice *n, char *ret, size_t size);
+void notice_text(const struct notice *n, const struct notification_spec *to, struct buf *ret);
+void notice_json(const struct notice *n, const struct notification_spec *to, struct buf *ret);
+
+/* ---- delivery.c [loop] ---- */
+
+struct delivery;
+
+struct delivery_request {
+	struct uv_loop_s *loop;
+	const struct worker_settings *settings;
+	const struct notification_spec *to;
+	const char *secret; /* the value of to->secret */
+	const struct notice *notice;
+	/* Called once, never from delivery_start(). @error is NULL on success. The delivery is freed afterwards. */
+	void (*done)(void *ctx, const char *error);
+	void *ctx;
+};
+
+/* Nothing of @request needs to stay valid. */
+struct delivery *delivery_start(const struct delivery_request *request);
+/* Kill the worker. @done still follows. NULL is allowed. */
+void delivery_cancel(struct delivery *d);
+
+#endif

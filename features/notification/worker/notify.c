@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Delivers one notification by webhook or SMTP. */
+#include "agent/worker/internal.h"
+
+#include <curl/curl.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define MAIL_SECONDS 30L
+
+static int read_request(const struct worker *w, struct worker_notify *ret, struct buf *ret_body, struct err *e)
+{
+	ssize_t n;
+
+	if (message_decode(&worker_notify_type, w->request.spec.p, w->request.spec.n, ret, NULL) < 0)
+		return err_set(e, -EINVAL, "the worker received an invalid request");
+	while ((n = pread(WORKER_INPUT_FD, buf_reserve(ret_body, BUFSIZ), BUFSIZ, (off_t)ret_body->len)) > 0)
+		ret_body->len += (size_t)n;
+	return n < 0 ? err_set(e, -EAGAIN, "read the message: %s", strerror(errno)) : 0;
+}
+
+int webhook_run(const struct worker *w, struct err *e)
+{
+	struct worker_notify n;
+	char bearer[sizeof n.secret + 32];
+	const char *headers[] = {"Content-Type: application/json", NULL, NULL};
+	struct buf body = {0};
+	int rc = read_request(w, &n, &body, e);
+
+	if (rc == 0) {
+		struct http_post post = {.url = n.url, .headers = headers, .body = body.data, .body_bytes = body.len};
+
+		(void)snprintf(bearer, sizeof bearer, "Authorization: Bearer %s", n.secret);
+		headers[1] = n.secret[0] && !n.user[0] ? bearer : NULL;
+		post.user = n.user[0] ? n.user : NULL;
+		post.password = n.secret;
+		rc = http_post(w, &post, e);
+	}
+	buf_free(&body);
+	return rc;
+}
+
+static struct curl_slist *split_recipients(const char *to)
+{
+	struct curl_slist *list = NULL;
+	char address[sizeof((struct worker_notify *)0)->to + 2];
+
+	while (*to) {
+		size_t n = strcspn(to, ", ");
+
+		(void)snprintf(address, sizeof address, "<%.*s>", (int)n, to);
+		list = curl_slist_append(list, address);
+		CHECK(list != NULL);
+		to += n + strspn(to + n, ", ");
+	}
+	return list;
+}
+
+/* RFC 5322. libcurl escapes lines that start with a dot. */
+static void compose(const struct worker_notify *n, const struct curl_slist *recipients, const struct buf *body,
+		    struct buf *ret)
+{
+	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
+	const char *domain = strchr(n->from, '@');
+	char date[64], id[40];
+	struct tm tm;
+
+	(void)strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S +0000", gmtime_r(&now, &tm));
+	random_uuid(id);
+	buf_printf(ret, "Date: %s\r\nFrom: Kedge <%s>\r\nTo:", date, n->from);
+	for (const struct curl_slist *r = recipients; r; r = r->next)
+		buf_printf(ret, " %s%s\r\n", r->data, r->next ? "," : "");
+	buf_printf(ret, "Subject: %s\r\nMessage-ID: <%s%s>\r\n", n->subject, id, domain ? domain : "@localhost");
+	buf_printf(ret, "Auto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\n"
+			"Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n\r\n");
+	for (size_t i = 0; i < body->len; i++) {
+		if (body->data[i] == '\n')
+			buf_append(ret, "\r", 1);
+		buf_append(ret, &body->data[i], 1);
+	}
+}
+
+#define SET(option, value) CHECK(curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
+
+/* [jobs] proxy is not used: HTTP proxies usually refuse the mail ports. */
+static void configure(CURL *curl, const struct worker *w, const struct worker_notify *n)
+{
+	struct curl_blob ca = {w->ca.data, w->ca.len, CURL_BLOB_COPY};
+
+	SET(URL, n->url);
+	SET(PROTOCOLS_STR, "smtp,smtps");
+	SET(PROXY, "");
+	SET(TIMEOUT, MAIL_SECONDS);
+	SET(USE_SSL, (long)(n->starttls ? CURLUSESSL_ALL : CURLUSESSL_NONE));
+	SET(MAIL_FROM, n->from);
+	SET(MAIL_RCPT_ALLLOWFAILS, (long)!n->needs_all_recipients);
+	SET(UPLOAD, 1L);
+	if (ca.len > 0)
+		SET(CAINFO_BLOB, &ca);
+	if (n->user[0]) {
+		SET(USERNAME, n->user);
+		SET(PASSWORD, n->secret);
+	}
+}
+
+static const char *remedy(CURLcode code)
+{
+	switch (code) {
+	case CURLE_USE_SSL_FAILED:
+		return " (to send without encryption, set starttls: false)";
+	case CURLE_PEER_FAILED_VERIFICATION:
+		return " (for a private CA, set [jobs] ca-file in kedge.conf)";
+	case CURLE_LOGIN_DENIED:
+		return " (check user and secret)";
+	default:
+		return "";
+	}
+}
+
+static int send_mail(const struct worker *w, const struct worker_notify *n, const struct buf *body, struct err *e)
+{
+	struct curl_slist *recipients = split_recipients(n->to);
+	char error[CURL_ERROR_SIZE] = "";
+	CURL *curl = curl_easy_init();
+	struct buf message = {0};
+	CURLcode code;
+	FILE *input;
+
+	compose(n, recipients, body, &message);
+	input = fmemopen(message.data, message.len, "r");
+	CHECK(curl != NULL && input != NULL);
+	configure(curl, w, n);
+	SET(MAIL_RCPT, recipients);
+	SET(READDATA, input);
+	SET(ERRORBUFFER, error);
+	code = curl_easy_perform(curl);
+	curl_easy_cleanup(curl);
+	curl_slist_free_all(recipients);
+	(void)fclose(input);
+	buf_free(&message);
+	if (code == CURLE_OK)
+		return 0;
+	return err_set(e, -EAGAIN, "%.180s%s", error[0] ? error : curl_easy_strerror(code), remedy(code));
+}
+
+int mail_run(const struct worker *w, struct err *e)
+{
+	struct worker_notify n;
+	struct buf body = {0};
+	int rc = read_request(w, &n, &body, e);
+
+	if (rc == 0)
+		rc = send_mail(w, &n, &body, e);
+	buf_free(&body);
+	return rc;
+}

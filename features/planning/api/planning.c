@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods, the alerts and the automatic actions of planning. */
+#include "features/planning/api/planning.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/migration.h"
+#include "agent/api/scope.h"
+#include "agent/api/troubles.h"
+#include "proto/resource/resource.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define DAY_SEC      86400
+#define LABEL_PREFIX "label:"
+
+const struct param params_usage[] = {
+	{"month", PARAM_STRING, .help = "YYYY-MM in UTC; the default is the current month"},
+	{"since", PARAM_STRING, .help = "instead of a month: the first day, YYYY-MM-DD"},
+	{"before", PARAM_STRING, .help = "the day after the last one; the default is tomorrow"},
+	{"by", PARAM_STRING, .help = "project, the default, or label:NAME"},
+	{"target", PARAM_STRING, .help = "the availability target in percent; the default is that of the price list"},
+	{0},
+};
+
+void method_capacity_forecast(struct api *api, struct request *r)
+{
+	planning_forecast(api->metrics, r);
+}
+
+void method_balance_show(struct api *api, struct request *r)
+{
+	planning_balance(api->metrics, r);
+}
+
+void method_advice_list(struct api *api, struct request *r)
+{
+	struct project_set projects;
+
+	scope_projects(&r->who, &projects);
+	planning_advise(api->metrics, r, &projects);
+}
+
+/* False: @value is present and no valid date. */
+static bool read_day(const struct msgpack_object *value, const char *format, uint32_t *ret)
+{
+	struct tm date = {.tm_mday = 1};
+	char text[16];
+	const char *end = unpack_str(value, text, sizeof text) ? strptime(text, format, &date) : NULL;
+	int day_of_month = date.tm_mday;
+	time_t sec = timegm(&date);
+
+	if (!end || *end || sec < DAY_SEC || date.tm_mday != day_of_month)
+		return !value;
+	*ret = (uint32_t)(sec / DAY_SEC);
+	return true;
+}
+
+static int read_period(const struct msgpack_object *params, struct usage_query *q, struct err *e)
+{
+	const struct msgpack_object *month = unpack_key(params, "month"), *since = unpack_key(params, "since");
+	const struct msgpack_object *before = unpack_key(params, "before");
+	uint32_t tomorrow = (uint32_t)(clock_cluster() / USEC_PER_SEC / DAY_SEC) + 1;
+
+	q->end_day = tomorrow;
+	if (month && (since || before))
+		return err_set(e, PROTO_E_INVALID, "specify either a month, or since and before");
+	if (!read_day(month, "%Y-%m", &q->first_day))
+		return err_set(e, PROTO_E_INVALID, "invalid month: use YYYY-MM");
+	if (!read_day(since, "%Y-%m-%d", &q->first_day) || !read_day(before, "%Y-%m-%d", &q->end_day))
+		return err_set(e, PROTO_E_INVALID, "invalid date: use YYYY-MM-DD");
+	if (month)
+		q->end_day = planning_month_of(q->first_day + 31);
+	if (q->end_day > tomorrow)
+		q->end_day = tomorrow;
+	if (!q->first_day)
+		q->first_day = planning_month_of(q->end_day - 1);
+	if (q->first_day >= q->end_day || tomorrow - q->first_day > USAGE_DAYS_MAX)
+		return err_set(e, PROTO_E_INVALID, "the period must begin before its end, and within the last %d days",
+			       USAGE_DAYS_MAX);
+	return 0;
+}
+
+static int read_query(const struct msgpack_object *params, struct usage_query *q, struct err *e)
+{
+	char by[NAME_BYTES_MAX + sizeof LABEL_PREFIX - 1] = "", target[DECIMAL_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(params, "by"), by, sizeof by);
+	(void)unpack_str(unpack_key(params, "target"), target, sizeof target);
+	if (strncmp(by, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0)
+		text_fit(q->label, sizeof q->label, by + strlen(LABEL_PREFIX));
+	if (unpack_key(params, "by") && !q->label[0] && strcmp(by, "project") != 0)
+		return err_set(e, PROTO_E_INVALID, "usage is grouped by project or by label:NAME");
+	q->target = decimal_value(target);
+	if (unpack_key(params, "target") && (q->target <= 0 || q->target > 100))
+		return err_set(e, PROTO_E_INVALID, "the target must be a percentage such as 99.95");
+	return read_period(params, q, e);
+}
+
+void method_usage_report(struct api *api, struct request *r)
+{
+	struct usage_query q = {0};
+	struct err e = {0};
+
+	scope_projects(&r->who, &q.projects);
+	if (r->who.project[0] && !store_project_exists(api->store, r->who.project))
+		text_fit(q.missing_project, sizeof q.missing_project, r->who.project);
+	if (read_query(r->params, &q, &e) < 0)
+		ctl_answer(r, e.code, e.text, NULL);
+	else
+		planning_usage(api->metrics, r, &q);
+}
+
+/* The texts contain no changing figures, so that they are logged once. */
+void planning_find_alerts(struct trouble_list *l)
+{
+	const struct budget_status *b;
+
+	for (size_t i = 0; (b = planning_budget(l->api->metrics, i)); i++)
+		if (!b->has_prices)
+			(void)trouble_add(l, ALERT_BUDGET_WARNING, b->name,
+					  "budget %s cannot be checked without a price list", b->name);
+		else if (b->spent > b->amount)
+			(void)trouble_add(l, ALERT_BUDGET_EXCEEDED, b->name,
+					  "budget %s: this month's cost exceeds %.2f", b->name, b->amount);
+		else if (b->spent >= b->warn_at)
+			(void)trouble_add(l, ALERT_BUDGET_WARNING, b->name,
+					  "budget %s: this month's cost is at least %.2f of %.2f", b->name, b->warn_at,
+					  b->amount);
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		const struct node_profile_spec *node =
+			planning_is_overheating(l->api->metrics, id) ? node_profile(l->api->node, id) : NULL;
+
+		if (node)
+			(void)trouble_add(l, ALERT_NODE_OVERHEATING, node->name,
+					  "the CPU of node %s has reached %u degrees Celsius", node->name,
+					  node_policy(l->api->node)->max_temperature);
+	}
+}
+
+static void submitted_cb(void *ctx KEDGE_UNUSED, const uint8_t *response, size_t n)
+{
+	struct unpack opened = {0};
+	struct err e = {0};
+
+	if (!ctl_open_response(&opened, response, n, &e))
+		log_info("an automatic change was refused: %s", e.text);
+	unpack_free(&opened);
+}
+
+static void begin_change(struct pack *p, const char *name)
+{
+	pack_map(p);
+	pack_kv_u64(p, "session", random_u64());
+	pack_kv_u64(p, "num", 1);
+	pack_kv_str(p, "name", name);
+}
+
+void planning_move_vm(struct ctl *ctl, const char *vm, const char *to, const char *reason)
+{
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	begin_change(&p, vm);
+	pack_kv_str(&p, "to", to);
+	pack_kv_str(&p, "reason", reason);
+	pack_end(&p);
+	ctl_submit(ctl, "vm.balance", &params, submitted_cb, NULL);
+	buf_free(&params);
+}
+
+/* vm.move, with an event that gives the reason. */
+int method_vm_balance(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	char vm[NAME_BYTES_MAX] = "", reason[ANSWER_BYTES_MAX] = "", text[2 * ANSWER_BYTES_MAX];
+	struct command_node_event event = {0};
+
+	(void)unpack_str(unpack_key(params, "name"), vm, sizeof vm);
+	(void)unpack_str(unpack_key(params, "reason"), reason, sizeof reason);
+	(void)unpack_str(unpack_key(params, "to"), event.name, sizeof event.name);
+	(void)snprintf(text, sizeof text, "receives VM %s for balancing: %s", vm, reason);
+	text_fit(event.text, sizeof event.text, text);
+	change_add(c, &command_node_event_type, &event);
+	return method_vm_move(api, params, c, e);
+}

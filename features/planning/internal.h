@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the files of planning/ share. */
+#ifndef KEDGE_METRICS_PLANNING_INTERNAL_H
+#define KEDGE_METRICS_PLANNING_INTERNAL_H
+
+#include "features/metrics/internal.h"
+#include "features/planning/ledger.h"
+#include "proto/resource/resource.h"
+
+/* The series of the history row "cluster/". The order is part of the file format. */
+enum { CLUSTER_CPU, CLUSTER_CPU_LIMIT, CLUSTER_MEMORY, CLUSTER_MEMORY_LIMIT, CLUSTER_DISK, CLUSTER_DISK_LIMIT };
+
+struct prediction {
+	uint64_t key, hour; /* in the history, and when it was made */
+	float cpus;         /* NaN: none */
+};
+
+/* A moving average, and the time that it covers. */
+struct average {
+	float value;
+	usec_t age;
+};
+
+/* A VM or a volume: what its stored spec says, and what has been observed. */
+struct subject {
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+	bool is_volume, is_baseline, is_balanced, resizes_itself, is_seen;
+	uint64_t owner_key; /* in the history; 0: it has no owner */
+	size_t n_labels;
+	struct named_text *labels;
+	struct average cpus;
+	struct prediction prediction;
+	bool is_accounted;
+	usec_t starts_by; /* a requested start is no downtime until then; 0: it has run since */
+};
+
+struct planning {
+	/* [loop] */
+	usec_t next_tick, balanced_at, next_budgets;
+	uint64_t read_index; /* specs up to this revision have been passed to the worker */
+	bool is_ticking, is_balancing, is_budgeting;
+	node_id_t next_peer;
+	node_set_t overheating; /* a copy of @hot */
+	struct buf budgets;     /* struct budget_status each */
+	struct buf published;   /* a copy of @owners */
+
+	/* [worker] */
+	struct subject *subjects; /* sorted */
+	size_t n_subjects;
+	struct buf owners; /* struct prediction each */
+	struct average temperatures[NODES_MAX + 1];
+	node_set_t hot;
+	struct ledger ledger;
+	usec_t observed_at, next_save, next_repair;
+	uint64_t sized_hour;
+	bool has_accounted; /* so that a subject without is_accounted is a new VM */
+};
+
+/* ---- study.c ---- */
+
+/* One piece of work on a copy of the state. It is the first member of an allocated struct, which is freed afterwards.
+ */
+struct study {
+	void (*begin)(struct study *s); /* [loop] copies more state; may be NULL */
+	void (*run)(struct study *s);   /* [worker]; neither is called after closing */
+	void (*done)(struct study *s);  /* [loop] always; may be NULL */
+	struct request *request;        /* is answered with @out or @error; may be NULL */
+
+	struct metrics *m; /* set by study_start(), like the rest */
+	struct view view;
+	struct placement_policy_spec policy;
+	uint64_t now_sec;
+	struct pack out;
+	struct err error;
+
+	struct task task; /* private */
+	struct buf specs, result;
+};
+
+/* [loop] */
+void study_start(struct metrics *m, struct study *s);
+/* [loop] The defaults, and false, if the object does not exist. */
+bool study_load(const struct study *s, const struct kind *k, const char *name, void *ret);
+/* [any] Rounded to @digits decimal places; nil for NaN. */
+void study_pack(struct study *s, const char *key, double value, int digits);
+
+/* ---- subjects.c ---- */
+
+/* [loop] */
+void subjects_take(struct metrics *m, struct buf *ret);
+/* [worker] Afterwards, every VM and volume of @v has a subject. */
+void subjects_update(struct planning *p, const struct buf *specs, const struct view *v);
+struct subject *subject_of(const struct study *s, bool is_volume, const char *name);
+void subjects_free(struct planning *p);
+
+/* ---- load.c; [worker] ---- */
+
+/* Update the averages, and add the rows that planning keeps in the history to @ret. */
+void load_observe(struct study *s, struct history_table *ret);
+/* The last @n complete hours. */
+void load_read_hours(const struct study *s, const struct view_vm *vm, size_t n, struct sizing_hour *ret);
+/* The higher of the measured and the predicted load. */
+float load_of_vm(const struct study *s, const struct view_vm *vm);
+/* The limits keep the largest node in reserve. They are NaN while a node is missing. */
+struct history_point load_of_cluster(const struct view *v);
+
+/* ---- usage.c ---- */
+
+/* [worker] Account for the time since the last call. */
+void usage_account(struct study *s);
+/* [loop] */
+void budgets_step(struct metrics *m, usec_t now);
+
+/* ---- balancer.c ---- */
+
+/* [loop] */
+void balancer_step(struct metrics *m, usec_t now);
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Planning from measurements: forecasts, advice, usage, budgets and balancing. Everything is [loop]; the work runs on
+ * the worker thread of the history. Include features/metrics/metrics.h. */
+#ifndef KEDGE_METRICS_PLANNING_PLANNING_H
+#define KEDGE_METRICS_PLANNING_PLANNING_H
+
+#include "store/store.h"
+
+#define USAGE_DAYS_MAX 400
+
+struct metrics;
+struct request;
+
+struct usage_query {
+	uint32_t first_day, end_day; /* since 1970, in UTC; the end is exclusive */
+	char label[NAME_BYTES_MAX];  /* to group by; "": by project */
+	double target;               /* of availability, in percent; 0: that of the price list */
+	struct project_set projects;
+	char missing_project[NAME_BYTES_MAX]; /* the selected one if it does not exist; a deleted one has usage */
+};
+
+/* Each @r is answered once. */
+void planning_forecast(struct metrics *m, struct request *r);
+void planning_advise(struct metrics *m, struct request *r, const struct project_set *projects);
+void planning_usage(struct metrics *m, struct request *r, const struct usage_query *query);
+/* Leader only. */
+void planning_balance(struct metrics *m, struct request *r);
+
+/* [any] The first day of the month that contains @day. */
+uint32_t planning_month_of(uint32_t day);
+
+struct budget_status {
+	char name[NAME_BYTES_MAX];
+	bool has_prices;
+	double spent, amount, warn_at;
+};
+
+/* NULL past the last. @m may be NULL, here and below. */
+const struct budget_status *planning_budget(const struct metrics *m, size_t i);
+
+bool planning_is_overheating(const struct metrics *m, node_id_t node);
+
+/* The CPUs that all VMs owned by this object are expected to keep busy: the higher of this hour's and the next hour's
+ * forecast. NaN: the history is too short, or this node has not been the leader for long enough to read it. */
+double planning_predicted_cpus(const struct metrics *m, const char *owner_kind, const char *owner_name);
+
+#endif

@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Feeds the usage ledger, and prices it for reports and budgets. */
+#include "features/planning/internal.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#define HOUR_SEC        3600.0
+#define GIB_HOUR        (1024 * HOUR_SEC)
+#define MONTH_HOURS     730
+#define DEFAULT_TARGET  99.9
+#define BUDGETS_EVERY   (15 * USEC_PER_SEC)
+#define START_TIME      (30 * USEC_PER_SEC)
+#define REPORT_ROWS_MAX 2048
+
+/* ---- accounting ---- */
+
+static void add_rate(struct ledger_table *rates, const struct subject *subject, struct ledger_row row)
+{
+	memcpy(row.project, subject->project, sizeof row.project);
+	ledger_table_add(rates, &row, 1, LEDGER_LABEL_ROWS_MAX);
+	for (size_t i = 0; i < subject->n_labels; i++) {
+		memcpy(row.label, subject->labels[i].name, sizeof row.label);
+		memcpy(row.value, subject->labels[i].text, sizeof row.value);
+		ledger_table_add(rates, &row, 1, LEDGER_LABEL_ROWS_MAX);
+	}
+}
+
+static bool should_run(const struct study *s, const struct view_vm *vm, bool runs)
+{
+	bool is_wanted = vm->is_wanted && vm->gen > 0 && !s->view.is_shut_down;
+	struct subject *subject = subject_of(s, false, vm->name);
+
+	if (!is_wanted || (!subject->is_accounted && s->m->planning->has_accounted))
+		subject->starts_by = clock_boottime() + START_TIME;
+	if (is_wanted && runs)
+		subject->starts_by = 0;
+	subject->is_accounted = true;
+	return is_wanted && clock_boottime() >= subject->starts_by;
+}
+
+void usage_account(struct study *s)
+{
+	const struct view *v = &s->view;
+	struct ledger_table rates = {0};
+
+	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++) {
+		uint64_t runs = vm->owner && view_vm_up(v, vm) != 0;
+		uint64_t is_wanted = should_run(s, vm, runs);
+		const struct ledger_row row = {.counters = {runs, runs * vm->vcpus, runs * (vm->memory_bytes >> 20), 0,
+							    is_wanted, is_wanted && !runs}};
+
+		if (runs || is_wanted)
+			add_rate(&rates, subject_of(s, false, vm->name), row);
+	}
+	for (const struct view_volume *volume = v->volumes; volume < v->volumes + v->n_volumes; volume++) {
+		const struct subject *vm = subject_of(s, false, volume->vm);
+
+		if (!volume->is_deleted)
+			add_rate(&rates, vm ? vm : subject_of(s, true, volume->name),
+				 (struct ledger_row){.counters[USAGE_DISK] = (volume->size >> 20) * volume->wanted});
+	}
+	s->m->planning->has_accounted = true;
+	ledger_advance(&s->m->planning->ledger, s->now_sec, &rates, v->is_shut_down);
+	free(rates.rows);
+}
+
+/* ---- prices ---- */
+
+struct prices {
+	bool exist;
+	struct price_list_spec list;
+};
+
+static double cost_of(const struct prices *prices, const struct ledger_row *row)
+{
+	if (!prices->exist)
+		return NAN;
+	return (double)row->counters[USAGE_VCPUS] / HOUR_SEC * decimal_value(prices->list.vcpu_hour) +
+	       (double)row->counters[USAGE_MEMORY] / GIB_HOUR * decimal_value(prices->list.memory_gib_hour) +
+	       (double)row->counters[USAGE_DISK] / GIB_HOUR / MONTH_HOURS * decimal_value(prices->list.disk_gib_month);
+}
+
+static void add_counters(struct ledger_row *sum, const struct ledger_row *row)
+{
+	for (size_t i = 0; i < USAGE_COUNTERS; i++)
+		sum->counters[i] += row->counters[i];
+}
+
+static struct tm date_of(uint32_t day)
+{
+	time_t sec = (time_t)day * DAY_SEC;
+	struct tm date;
+
+	CHECK(gmtime_r(&sec, &date));
+	return date;
+}
+
+uint32_t planning_month_of(uint32_t day)
+{
+	return day + 1 - (uint32_t)date_of(day).tm_mday;
+}
+
+/* ---- usage.report ---- */
+
+struct usage_report {
+	struct study study;
+	struct usage_query query;
+	struct prices prices;
+	struct ledger_table groups; /* named by their @value */
+	struct ledger_row total;
+	uint64_t measured_sec;
+	bool has_rows;
+};
+
+static void pack_date(struct pack *p, const char *key, uint32_t day)
+{
+	struct tm date = date_of(day);
+	char text[32];
+
+	(void)strftime(text, sizeof text, "%Y-%m-%d", &date);
+	pack_kv_str(p, key, text);
+}
+
+/* Ends the map. */
+static void pack_figures(struct usage_report *r, const struct ledger_row *row)
+{
+	const uint64_t *c = row->counters;
+	double availability =
+		c[USAGE_WANTED] ? 100 * (double)(c[USAGE_WANTED] - c[USAGE_DOWN]) / (double)c[USAGE_WANTED] : NAN;
+	struct study *s = &r->study;
+
+	study_pack(s, "vm_hours", (double)c[USAGE_VMS] / HOUR_SEC, 4);
+	study_pack(s, "vcpu_hours", (double)c[USAGE_VCPUS] / HOUR_SEC, 4);
+	study_pack(s, "memory_gib_hours", (double)c[USAGE_MEMORY] / GIB_HOUR, 4);
+	study_pack(s, "disk_gib_hours", (double)c[USAGE_DISK] / GIB_HOUR, 4);
+	study_pack(s, "cost", cost_of(&r->prices, row), 4);
+	study_pack(s, "availability", availability, 4);
+	pack_kv_u64(&s->out, "downtime_sec", c[USAGE_DOWN]);
+	pack_key(&s->out, "meets_target");
+	if (c[USAGE_WANTED])
+		pack_bool(&s->out, availability >= r->query.target);
+	else
+		pack_nil(&s->out);
+	pack_end(&s->out);
+}
+
+static void report_day(struct usage_report *r, uint32_t number)
+{
+	struct ledger_row sum = {0};
+	struct ledger_day day;
+
+	ledger_read(&r->study.m->planning->ledger, number, &day);
+	for (size_t i = 0; i < day.table.n; i++) {
+		struct ledger_row row = day.table.rows[i];
+
+		if (!project_set_has(&r->query.projects, row.project))
+			continue;
+		r->has_rows = true;
+		if (!row.label[0]) {
+			add_counters(&sum, &row);
+			memcpy(row.value, row.project, sizeof row.value);
+		}
+		row.project[0] = '\0';
+		if (strcmp(row.label, r->query.label) == 0)
+			ledger_table_add(&r->groups, &row, 1, REPORT_ROWS_MAX);
+	}
+	add_counters(&r->total, &sum);
+	r->measured_sec += day.measured_sec;
+	free(day.table.rows);
+	pack_map(&r->study.out);
+	pack_date(&r->study.out, "date", number);
+	pack_figures(r, &sum);
+}
+
+/* What lacks the label follows in a row without a name. */
+static void pack_groups(struct usage_report *r)
+{
+	struct ledger_row rest = r->total;
+	struct pack *p = &r->study.out;
+
+	pack_array(p);
+	for (size_t i = 0; i < r->groups.n; i++) {
+		for (size_t k = 0; k < USAGE_COUNTERS; k++)
+			rest.counters[k] -= r->groups.rows[i].counters[k];
+		pack_map(p);
+		pack_kv_str(p, "name", r->groups.rows[i].value);
+		pack_figures(r, &r->groups.rows[i]);
+	}
+	if (rest.counters[USAGE_VMS] || rest.counters[USAGE_DISK] || rest.counters[USAGE_WANTED]) {
+		pack_map(p);
+		pack_kv_str(p, "name", NULL);
+		pack_figures(r, &rest);
+	}
+	pack_end(p);
+}
+
+static void report_run(struct study *s)
+{
+	struct usage_report *r = (struct usage_report *)s;
+	struct pack *p = &s->out;
+
+	pack_map(p);
+	pack_date(p, "since", r->query.first_day);
+	pack_date(p, "before", r->query.end_day);
+	pack_kv_str(p, "label", r->query.label[0] ? r->query.label : NULL);
+	pack_kv_str(p, "currency", r->prices.exist ? r->prices.list.currency : NULL);
+	study_pack(s, "availability_target", r->query.target, 6);
+	pack_key(p, "days");
+	pack_array(p);
+	for (uint32_t day = r->query.first_day; day < r->query.end_day && !s->m->history.is_stopping; day++)
+		report_day(r, day);
+	pack_end(p);
+	study_pack(s, "measured_hours", (double)r->measured_sec / HOUR_SEC, 4);
+	pack_key(p, "groups");
+	pack_groups(r);
+	pack_key(p, "total");
+	pack_map(p);
+	pack_figures(r, &r->total);
+	pack_end(p);
+	if (r->query.missing_project[0] && !r->has_rows)
+		(void)err_set(&s->error, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)",
+			      r->query.missing_project);
+	free(r->groups.rows);
+}
+
+static void report_begin(struct study *s)
+{
+	struct usage_report *r = (struct usage_report *)s;
+	const char *target = r->prices.list.availability_target;
+
+	r->prices.exist = study_load(s, &price_list_kind, PRICE_LIST_NAME, &r->prices.list);
+	if (r->query.target == 0)
+		r->query.target = target[0] ? decimal_value(target) : DEFAULT_TARGET;
+	if (!s->m->config.records_history)
+		(void)err_set(&s->error, PROTO_E_CONFLICT,
+			      "kedge.conf turns off this node's history: use another node");
+}
+
+void planning_usage(struct metrics *m, struct request *request, const struct usage_query *query)
+{
+	struct usage_report *r = xcalloc(1, sizeof *r);
+
+	r->study = (struct study){.begin = report_begin, .run = report_run, .request = request};
+	r->query = *query;
+	study_start(m, &r->study);
+}
+
+/* ---- budgets ---- */
+
+struct budgeting {
+	struct study study;
+	struct prices prices;
+	size_t n;
+	struct budget_spec specs[BUDGETS_MAX];
+	struct ledger_row sums[BUDGETS_MAX];
+};
+
+static bool covers(const struct budget_spec *budget, const struct ledger_row *row)
+{
+	bool has_project = budget->n_projects == 0;
+
+	for (size_t i = 0; i < budget->n_projects; i++)
+		has_project |= strcmp(budget->projects[i], row->project) == 0;
+	return has_project && strcmp(budget->selector->name, row->label) == 0 &&
+	       strcmp(budget->selector->text, row->value) == 0;
+}
+
+static void budgets_begin(struct study *s)
+{
+	struct budgeting *b = (struct budgeting *)s;
+	char names[BUDGETS_MAX][NAME_BYTES_MAX];
+
+	b->prices.exist = study_load(s, &price_list_kind, PRICE_LIST_NAME, &b->prices.list);
+	b->n = store_resource_names(s->m->config.store, budget_kind.name, "", names, BUDGETS_MAX);
+	for (size_t i = 0; i < b->n; i++)
+		(void)study_load(s, &budget_kind, names[i], &b->specs[i]);
+}
+
+static void budgets_run(struct study *s)
+{
+	struct budgeting *b = (struct budgeting *)s;
+	uint32_t today = (uint32_t)(s->now_sec / DAY_SEC);
+
+	for (uint32_t number = planning_month_of(today); number <= today; number++) {
+		struct ledger_day day;
+
+		ledger_read(&s->m->planning->ledger, number, &day);
+		for (size_t i = 0; i < day.table.n; i++)
+			for (size_t k = 0; k < b->n; k++)
+				if (covers(&b->specs[k], &day.table.rows[i]))
+					add_counters(&b->sums[k], &day.table.rows[i]);
+		free(day.table.rows);
+	}
+}
+
+static void budgets_done(struct study *s)
+{
+	struct budgeting *b = (struct budgeting *)s;
+	struct planning *p = s->m->planning;
+
+	p->is_budgeting = false;
+	if (s->error.code < 0)
+		return;
+	p->budgets.len = 0;
+	for (size_t i = 0; i < b->n; i++) {
+		struct budget_status status = {.has_prices = b->prices.exist,
+					       .spent = round(cost_of(&b->prices, &b->sums[i]) * 100) / 100,
+					       .amount = decimal_value(b->specs[i].amount)};
+
+		status.warn_at = status.amount * b->specs[i].warn_at / 100;
+		memcpy(status.name, b->specs[i].name, sizeof status.name);
+		buf_append(&p->budgets, &status, sizeof status);
+	}
+}
+
+void budgets_step(struct metrics *m, usec_t now)
+{
+	struct planning *p = m->planning;
+	char first[1][NAME_BYTES_MAX];
+	struct budgeting *b;
+
+	if (now < p->next_budgets || p->is_budgeting || !m->config.records_history)
+		return;
+	if (store_resource_names(m->config.store, budget_kind.name, "", first, 1) == 0) {
+		buf_free(&p->budgets);
+		return;
+	}
+	p->next_budgets = now + BUDGETS_EVERY;
+	p->is_budgeting = true;
+	b = xcalloc(1, sizeof *b);
+	b->study = (struct study){.begin = budgets_begin, .run = budgets_run, .done = budgets_done};
+	study_start(m, &b->study);
+}
+
+const struct budget_status *planning_budget(const struct metrics *m, size_t i)
+{
+	if (!m || i >= m->planning->budgets.len / sizeof(struct budget_status))
+		return NULL;
+	return (const struct budget_status *)m->planning->budgets.data + i;
+}

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Judges existing objects by the policies: on request, and periodically on the leader. Both work in short slices. */
+#include "features/policy/api/policies.h"
+
+#include "agent/api/scope.h"
+#include "agent/api/troubles.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define SLICE          USEC_PER_MS
+#define SLICE_EVERY    (20 * USEC_PER_MS)
+#define SCAN_EVERY     (10 * USEC_PER_SEC)
+#define EVIDENCE_BYTES 2048
+
+static const char *const result_names[] = {"passed", "violated", "exempted"};
+
+const struct param params_compliance[] = {
+	{"policy", PARAM_STRING, "the policy's name", .required = true},
+	{"after", PARAM_STRING, .help = "the value of `next` in the previous response"},
+	{0},
+};
+
+/* ---- one object ---- */
+
+static void pack_age(struct pack *p, const char *key, usec_t time)
+{
+	if (time)
+		pack_kv_u64(p, key, time < clock_cluster() ? (clock_cluster() - time) / USEC_PER_SEC : 0);
+}
+
+static void pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p)
+{
+	const struct store_vm *vm = ops == &vm_ops ? node_find_vm(api->node, name) : NULL;
+	const struct msgpack_object *shown, *key, *value;
+	usec_t backup = 0, drill = 0;
+	struct buf packed = {0};
+	struct unpack u;
+
+	resource_pack_status(api, ops, name, &(struct pack){.out = &packed});
+	shown = kind_open(&u, &packed);
+	pack_map(p);
+	for (size_t i = 0; unpack_pair(shown, i, &key, &value); i++) {
+		pack_copy(p, key);
+		pack_copy(p, value);
+	}
+	if (vm)
+		store_last_backup(api->store, vm->spec.uuid, &backup, &drill);
+	pack_age(p, "backup_age_sec", backup);
+	pack_age(p, "drill_age_sec", drill);
+	pack_end(p);
+	unpack_free(&u);
+	buf_free(&packed);
+}
+
+static void pack_result(const struct policy_object *o, enum compliance_result result, const struct policy_exemption *x,
+			const struct buf *evidence, struct pack *p)
+{
+	char text[EVIDENCE_BYTES];
+
+	text_fit(text, sizeof text, (const char *)evidence->data);
+	pack_map(p);
+	pack_kv_str(p, "kind", o->kind->name);
+	pack_kv_str(p, "name", o->name);
+	pack_kv_str(p, "project", o->project);
+	pack_kv_str(p, "result", result_names[result]);
+	pack_kv_str(p, "evidence", text);
+	pack_kv_str(p, "exempt_until", x ? x->expires : NULL);
+	pack_kv_str(p, "exemption_reason", x ? x->reason : NULL);
+	pack_end(p);
+}
+
+/* @out may be NULL. */
+static enum compliance_result judge(struct api *api, const struct policy_spec *p, struct policy_object o,
+				    struct pack *out)
+{
+	const struct policy_exemption *exemption = policy_exemption_of(p, &o, clock_cluster());
+	enum compliance_result result = exemption ? COMPLIANCE_EXEMPTED : COMPLIANCE_VIOLATED;
+	struct buf status = {0}, evidence = {0};
+	struct unpack u;
+
+	for (size_t i = 0; i < p->n_conditions && status.len == 0; i++)
+		if (!condition_spec_path(&p->conditions[i]))
+			pack_status(api, kind_ops_named(o.kind->name), o.name, &(struct pack){.out = &status});
+	o.status = kind_open(&u, &status);
+	if (policy_is_met(p, &o, &evidence))
+		result = COMPLIANCE_PASSED;
+	if (out)
+		pack_result(&o, result, exemption, &evidence, out);
+	unpack_free(&u);
+	buf_free(&status);
+	buf_free(&evidence);
+	return result;
+}
+
+/* A standby is judged at its own site, and a disk with its VM. */
+static bool is_judged(struct api *api, const struct kind_ops *ops, const char *name)
+{
+	if (ops == &vm_ops)
+		return store_site_role(api->store, name) < SITE_STANDBY;
+	return !ops->is_embedded || !ops->is_embedded(api, name);
+}
+
+/* Judge the objects after scan->after, for one slice. False: more remain. */
+static bool advance(struct api *api, const struct policy_spec *p, struct compliance_scan *scan, struct pack *out)
+{
+	const struct kind_ops *ops = kind_ops_named(p->applies_to);
+	usec_t until = clock_boottime() + SLICE;
+	char name[1][NAME_BYTES_MAX];
+
+	while (ops && strcmp(p->effect, "default") != 0 &&
+	       store_resource_names(api->store, ops->kind->name, scan->after, name, 1)) {
+		void *spec = xcalloc(1, ops->kind->size);
+		struct store_resource row;
+		struct policy_object o = policies_load(api, ops, name[0], &row, spec);
+
+		if (policy_selects(p, &o) && is_judged(api, ops, o.name) &&
+		    (!out || scope_shows(api, api->caller, ops->kind->name, o.name)))
+			scan->counts[judge(api, p, o, out)]++;
+		free(spec);
+		memcpy(scan->after, name[0], sizeof scan->after);
+		if (clock_boottime() >= until)
+			return false;
+	}
+	return true;
+}
+
+int method_compliance_results(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	struct compliance_scan scan = {0};
+	char name[NAME_BYTES_MAX] = "";
+	const struct policy *p;
+	bool is_complete;
+
+	(void)unpack_str(unpack_key(params, "policy"), name, sizeof name);
+	(void)unpack_str(unpack_key(params, "after"), scan.after, sizeof scan.after);
+	p = policies_find(api, name);
+	if (!p || !kind_named(p->spec.applies_to))
+		return err_set(e, PROTO_E_NOT_FOUND, "policy '%s' not found (kedge policy ls)", name);
+	if (authorize_or_deny(api->caller, VERB_READ, kind_named(p->spec.applies_to)->name, NULL, e) < 0)
+		return e->code;
+	pack_map(out);
+	pack_key(out, "results");
+	pack_array(out);
+	is_complete = advance(api, &p->spec, &scan, out);
+	pack_end(out);
+	pack_kv_str(out, "next", is_complete ? NULL : scan.after);
+	pack_end(out);
+	return 0;
+}
+
+/* ---- the leader's counts ---- */
+
+static void publish(struct api *api, struct policies *all)
+{
+	api->policy_metrics.len = 0;
+	for (size_t i = 0; i < all->n; i++) {
+		struct metrics_policy m = {.violations = all->v[i]->counts[COMPLIANCE_VIOLATED]};
+
+		all->v[i]->is_counted &= node_leads(api->node);
+		memcpy(m.name, all->v[i]->spec.name, sizeof m.name);
+		if (all->v[i]->is_counted)
+			buf_append(&api->policy_metrics, &m, sizeof m);
+	}
+}
+
+void compliance_step(struct api *api, usec_t now)
+{
+	static const struct principal self = {.role = NET_ROLE_ADMIN};
+	struct policies *all;
+	struct policy *p;
+
+	if ((api->policies && now < api->policies->next_step) ||
+	    (node_leads(api->node) && node_failover_is_near(api->node)))
+		return;
+	all = policies_of(api);
+	if (all->scan.policy >= all->n || !node_leads(api->node)) {
+		publish(api, all);
+		all->scan = (struct compliance_scan){0};
+		all->next_step = now + SCAN_EVERY;
+		return;
+	}
+	all->next_step = now + SLICE_EVERY;
+	p = all->v[all->scan.policy];
+	api->caller = &self;
+	if (advance(api, &p->spec, &all->scan, NULL)) {
+		memcpy(p->counts, all->scan.counts, sizeof p->counts);
+		p->is_counted = true;
+		all->scan = (struct compliance_scan){.policy = all->scan.policy + 1};
+	}
+	api->caller = NULL;
+}
+
+void compliance_pack_status(struct api *api, const char *name, struct pack *p)
+{
+	const struct policy *policy = policies_find(api, name);
+
+	pack_map(p);
+	for (size_t i = 0; policy && policy->is_counted && i < COMPLIANCE_RESULTS; i++)
+		pack_kv_u64(p, result_names[i], policy->counts[i]);
+	pack_end(p);
+}
+
+int method_compliance_summary(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+			      struct err *e KEDGE_UNUSED)
+{
+	const struct policies *all = policies_of(api);
+	uint64_t counted = 0, violations = 0, exempted = 0;
+
+	for (size_t i = 0; i < all->n; i++) {
+		if (!all->v[i]->is_counted)
+			continue;
+		counted++;
+		violations += all->v[i]->counts[COMPLIANCE_VIOLATED];
+		exempted += all->v[i]->counts[COMPLIANCE_EXEMPTED];
+	}
+	pack_map(out);
+	pack_kv_u64(out, "policies", counted);
+	pack_kv_u64(out, "violations", violations);
+	pack_kv_u64(out, "exempted", exempted);
+	pack_end(out);
+	return 0;
+}
+
+/* The alert of a previous leader stays until this one has counted. */
+void compliance_find_alerts(struct trouble_list *l)
+{
+	const struct policies *all = policies_of(l->api);
+
+	for (size_t i = 0; i < all->n; i++) {
+		const struct policy *p = all->v[i];
+		char key[ALERT_KEY_BYTES_MAX];
+
+		alert_key(ALERT_POLICY_VIOLATED, p->spec.name, key);
+		if (p->is_counted ? p->counts[COMPLIANCE_VIOLATED] > 0 : store_has_alert(l->api->store, key))
+			(void)trouble_add(l, ALERT_POLICY_VIOLATED, p->spec.name, "policy %s is violated",
+					  p->spec.name);
+	}
+}

@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Applies policies to documents. Starts, failovers and migrations involve no document, so no policy can block them. */
+#include "features/policy/api/policies.h"
+
+#include "agent/api/apply.h"
+#include "agent/api/spec.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static struct policy *take_or_load(struct api *api, struct policies *old, const char *name)
+{
+	struct store_resource row;
+	struct policy *p;
+
+	(void)store_resource(api->store, policy_kind.name, name, &row);
+	for (size_t i = 0; i < old->n; i++) {
+		p = old->v[i];
+		if (p && p->revision == row.revision && strcmp(p->spec.name, name) == 0) {
+			old->v[i] = NULL;
+			return p;
+		}
+	}
+	p = xcalloc(1, sizeof *p);
+	p->revision = row.revision;
+	(void)kind_load(api, &policy_ops, name, &p->spec);
+	return p;
+}
+
+struct policies *policies_of(struct api *api)
+{
+	char names[POLICIES_MAX][NAME_BYTES_MAX];
+	struct policies *all = api->policies, old;
+	bool has_changed;
+
+	if (all && all->changes == store_changes(api->store))
+		return all;
+	if (!all)
+		all = api->policies = xcalloc(1, sizeof *all);
+	old = *all;
+	all->changes = store_changes(api->store);
+	all->n = store_resource_names(api->store, policy_kind.name, "", names, POLICIES_MAX);
+	has_changed = all->n != old.n;
+	for (size_t i = 0; i < all->n; i++)
+		all->v[i] = take_or_load(api, &old, names[i]);
+	for (size_t i = 0; i < old.n; i++) {
+		has_changed |= old.v[i] != NULL;
+		free(old.v[i]);
+	}
+	if (has_changed) {
+		all->scan = (struct compliance_scan){0};
+		all->next_step = 0;
+	}
+	return all;
+}
+
+void policies_free(struct api *api)
+{
+	for (size_t i = 0; api->policies && i < api->policies->n; i++)
+		free(api->policies->v[i]);
+	free(api->policies);
+	buf_free(&api->policy_metrics);
+}
+
+struct policy *policies_find(struct api *api, const char *name)
+{
+	struct policies *all = policies_of(api);
+
+	for (size_t i = 0; i < all->n; i++)
+		if (strcmp(all->v[i]->spec.name, name) == 0)
+			return all->v[i];
+	return NULL;
+}
+
+bool policies_apply(struct api *api, const struct change *c, const struct kind *k, const char *effect)
+{
+	struct policies *all = policies_of(api);
+
+	for (size_t i = 0; i < all->n && !c->skips_policies; i++)
+		if (strcmp(all->v[i]->spec.effect, effect) == 0 && kind_named(all->v[i]->spec.applies_to) == k)
+			return true;
+	return false;
+}
+
+static void set_project(const struct kind *k, void *spec, const char *project)
+{
+	if (kind_spec_project(k, spec))
+		text_fit(kind_spec_project(k, spec), NAME_BYTES_MAX, project);
+}
+
+struct policy_object policies_load(struct api *api, const struct kind_ops *ops, const char *name,
+				   struct store_resource *row, void *spec)
+{
+	bool exists = kind_load(api, ops, name, spec);
+
+	(void)store_resource(api->store, ops->kind->name, name, row);
+	set_project(ops->kind, spec, row->project);
+	return (struct policy_object){ops->kind, name, row->project, row->owner.name, exists ? spec : NULL, NULL};
+}
+
+static struct policy_object as_changed(struct policy_object o, const struct change *c, const void *spec,
+				       const char *project)
+{
+	o.spec = spec;
+	o.project = project ? project : o.project;
+	o.owner = c->owner ? c->owner : o.owner;
+	return o;
+}
+
+int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
+		   struct err *e)
+{
+	struct policy_object old, o;
+	struct store_resource row;
+	void *stored;
+	int rc = 0;
+
+	if (!policies_apply(api, c, ops->kind, "deny"))
+		return 0;
+	stored = xcalloc(1, ops->kind->size);
+	old = policies_load(api, ops, kind_spec_name(ops->kind, spec), &row, stored);
+	o = as_changed(old, c, spec, project);
+	set_project(ops->kind, spec, o.project);
+	for (size_t i = 0; i < api->policies->n && rc == 0; i++)
+		rc = policy_admit(&api->policies->v[i]->spec, &old, &o, clock_cluster(), e);
+	free(stored);
+	return rc;
+}
+
+int policies_admit_vm(struct api *api, const struct change *c, const struct msgpack_object *doc,
+		      const struct command_vm_put *v, struct err *e)
+{
+	struct vm_spec spec;
+
+	if (!policies_apply(api, c, &vm_kind, "deny"))
+		return 0;
+	spec_result_vm(api, doc, v, &spec);
+	return policies_admit(api, c, &vm_ops, &spec, c->applying->places.project, e);
+}
+
+/* The document of a volume can change a VM's disk. */
+int policies_admit_volume(struct api *api, const struct change *c, const struct msgpack_object *doc, const char *name,
+			  struct err *e)
+{
+	struct volume_spec volume;
+	struct vm_spec vm;
+
+	if (policies_of(api)->n == 0)
+		return 0;
+	if (spec_result_volume(api, doc, name, &volume, &vm))
+		return policies_admit(api, c, &vm_ops, &vm, NULL, e);
+	return policies_admit(api, c, &volume_ops, &volume, c->applying->places.project, e);
+}
+
+/* A restore, which a node submits, must get the hardware that its disks were written with. */
+void policies_fill_defaults(struct api *api, const struct change *c, const struct kind_ops *ops,
+			    const struct msgpack_object *doc, const char *name, struct buf *ret)
+{
+	const struct kind *k = ops->kind;
+	struct policy_object old, o;
+	struct store_resource row;
+	char *specs;
+
+	if (api->caller->role == NET_ROLE_NODE || !policies_apply(api, c, k, "default"))
+		return;
+	specs = xcalloc(2, k->size);
+	old = policies_load(api, ops, name, &row, specs);
+	note_read(k, doc, specs + k->size);
+	o = as_changed(old, c, specs + k->size, c->applying->places.project);
+	unpack_copy(doc, ret);
+	for (size_t i = 0; i < api->policies->n; i++) {
+		const struct policy_spec *p = &api->policies->v[i]->spec;
+
+		if (strcmp(p->effect, "default") == 0 && policy_selects(p, &o) &&
+		    !policy_exemption_of(p, &o, clock_cluster()))
+			policy_fill_defaults(p, k, old.spec, ret);
+	}
+	free(specs);
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Policies in the control API. Everything is [loop]. */
+#ifndef KEDGE_API_POLICIES_H
+#define KEDGE_API_POLICIES_H
+
+#include "agent/api/kinds.h"
+#include "features/policy/policy.h"
+
+struct trouble_list;
+
+enum compliance_result { COMPLIANCE_PASSED, COMPLIANCE_VIOLATED, COMPLIANCE_EXEMPTED, COMPLIANCE_RESULTS };
+
+struct policy {
+	struct policy_spec spec;
+	uint64_t revision;
+	bool is_counted; /* by this leader */
+	uint32_t counts[COMPLIANCE_RESULTS];
+};
+
+struct policies {
+	uint64_t changes; /* of the store, when they were loaded */
+	size_t n;
+	struct policy *v[POLICIES_MAX];
+
+	struct compliance_scan { /* the leader's, in progress */
+		size_t policy;
+		char after[NAME_BYTES_MAX];
+		uint32_t counts[COMPLIANCE_RESULTS];
+	} scan;
+	usec_t next_step;
+	bool is_reading_packages;
+};
+
+/* ---- policies.c ---- */
+
+/* The current ones, by name. */
+struct policies *policies_of(struct api *api);
+/* NULL: there is none. */
+struct policy *policies_find(struct api *api, const char *name);
+
+/* Does a policy with @effect apply to @k in this change? */
+bool policies_apply(struct api *api, const struct change *c, const struct kind *k, const char *effect);
+
+/* PROTO_E_DENIED if a policy refuses @spec, which is completed with @project. NULL is the project that it has. */
+int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
+		   struct err *e) KEDGE_MUST_CHECK;
+/* The same for the flat document of a VM or a volume. */
+int policies_admit_vm(struct api *api, const struct change *c, const struct msgpack_object *doc,
+		      const struct command_vm_put *v, struct err *e) KEDGE_MUST_CHECK;
+int policies_admit_volume(struct api *api, const struct change *c, const struct msgpack_object *doc, const char *name,
+			  struct err *e) KEDGE_MUST_CHECK;
+
+/* Pack @doc with its defaults into @ret, or nothing if no policy sets any. */
+void policies_fill_defaults(struct api *api, const struct change *c, const struct kind_ops *ops,
+			    const struct msgpack_object *doc, const char *name, struct buf *ret);
+
+/* Load an object into @spec. The result points into @row, and has no spec if the object does not exist. */
+struct policy_object policies_load(struct api *api, const struct kind_ops *ops, const char *name,
+				   struct store_resource *row, void *spec);
+
+/* ---- compliance.c ---- */
+
+extern const struct param params_compliance[];
+
+int method_compliance_summary(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_compliance_results(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+void compliance_pack_status(struct api *api, const char *name, struct pack *p);
+void compliance_find_alerts(struct trouble_list *l);
+
+/* ---- packages.c ---- */
+
+void method_node_packages(struct api *api, struct request *r);
+
+/* clang-format off */
+#define POLICY_METHODS \
+	{"compliance.summary", METHOD_READ, VERB_READ, "policy", .is_strict = true, \
+	 .read = method_compliance_summary}, \
+	{"compliance.results", METHOD_READ, VERB_READ, "policy", params_compliance, .is_strict = true, \
+	 .read = method_compliance_results}, \
+	{"node.packages", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, \
+	 .local = method_node_packages}
+/* clang-format on */
+
+#endif

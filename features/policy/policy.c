@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Selects objects, and judges them by a policy's conditions. */
+#include "features/policy/policy.h"
+
+#include <string.h>
+
+static bool has_label(const struct policy_object *o, const struct named_text *wanted)
+{
+	const struct field *f = kind_field(o->kind, "labels");
+	const char *spec = o->spec;
+
+	for (size_t i = 0; f && i < *(const uint32_t *)(spec + f->count); i++) {
+		const struct named_text *label = (const struct named_text *)(spec + f->offset) + i;
+
+		if (strcmp(label->name, wanted->name) == 0 && strcmp(label->text, wanted->text) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool policy_selects(const struct policy_spec *p, const struct policy_object *o)
+{
+	bool selects = p->n_projects == 0;
+
+	if (!o->spec || kind_named(p->applies_to) != o->kind)
+		return false;
+	for (size_t i = 0; i < p->n_projects; i++)
+		selects |= strcmp(p->projects[i], o->project) == 0;
+	for (size_t i = 0; i < p->n_selector; i++)
+		selects &= has_label(o, &p->selector[i]);
+	return selects;
+}
+
+const struct policy_exemption *policy_exemption_of(const struct policy_spec *p, const struct policy_object *o,
+						   usec_t wall)
+{
+	for (const struct policy_exemption *x = p->exemptions; x < p->exemptions + p->n_exemptions; x++)
+		if ((strcmp(x->name, o->name) == 0 || strcmp(x->name, o->owner) == 0) && wall < policy_exemption_end(x))
+			return x;
+	return NULL;
+}
+
+/* Returns the lines that fail, which end with a zero. */
+static char *test_all(const struct policy_spec *p, const struct policy_object *o, struct buf *passed,
+		      struct buf *failed)
+{
+	for (size_t i = 0; i < p->n_conditions; i++)
+		condition_test(&p->conditions[i], o->kind, o->spec, o->status, passed, failed);
+	buf_append(passed, "", 1);
+	buf_append(failed, "", 1);
+	return (char *)failed->data;
+}
+
+bool policy_is_met(const struct policy_spec *p, const struct policy_object *o, struct buf *ret)
+{
+	struct buf passed = {0}, failed = {0};
+	bool is_met = test_all(p, o, &passed, &failed)[0] == '\0';
+	char *rest = (char *)(is_met ? passed : failed).data;
+
+	for (const char *separator = ""; rest[0]; separator = "; ")
+		buf_printf(ret, "%s%s", separator, strsep(&rest, "\n"));
+	buf_append(ret, "", 1);
+	buf_free(&passed);
+	buf_free(&failed);
+	return is_met;
+}
+
+/* Each line can be taken once, so that an old violation does not excuse a second one like it. */
+static bool take_line(char *lines, const char *line)
+{
+	size_t n = strlen(line);
+
+	for (; lines && lines[0]; lines = strchr(lines, '\n') + 1)
+		if (strncmp(lines, line, n) == 0 && lines[n] == '\n') {
+			lines[0] = '#';
+			return true;
+		}
+	return false;
+}
+
+int policy_admit(const struct policy_spec *p, const struct policy_object *old, const struct policy_object *o,
+		 usec_t wall, struct err *e)
+{
+	struct buf passed = {0}, failed = {0}, failed_before = {0};
+	char *rest, *known;
+	int rc = 0;
+
+	if (strcmp(p->effect, "deny") != 0 || !policy_selects(p, o) || policy_exemption_of(p, o, wall))
+		return 0;
+	rest = test_all(p, o, &passed, &failed);
+	known = rest[0] && policy_selects(p, old) ? test_all(p, old, &passed, &failed_before) : NULL;
+	while (rest[0] && rc == 0) {
+		const char *line = strsep(&rest, "\n");
+
+		if (!take_line(known, line))
+			rc = err_set(e, PROTO_E_DENIED, "policy '%s' denies %s '%s': %s%s%s", p->name, o->kind->name,
+				     o->name, line, p->description[0] ? ": " : "", p->description);
+	}
+	buf_free(&passed);
+	buf_free(&failed);
+	buf_free(&failed_before);
+	return rc;
+}

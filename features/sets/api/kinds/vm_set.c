@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Server operations and alerts for VM sets. */
+#include "agent/api/troubles.h"
+#include "features/sets/api/vm_sets.h"
+
+#include <math.h>
+#include <string.h>
+
+static const char *state_of(const struct member_vm *m)
+{
+	if (m->vm->deleting)
+		return "deleting";
+	if (m->status.phase == SET_PROVEN)
+		return m->condition == SET_PASSING ? "ready" : "unready";
+	return m->status.phase == SET_NEW ? "starting" : m->status.phase == SET_HALTED ? "failed" : "draining";
+}
+
+static void pack_members(struct api *api, const char *name, struct pack *p)
+{
+	struct member_vm members[GROUP_VMS_MAX];
+	size_t n = vm_set_members(api, name, members);
+	double forecast = vm_set_forecast(api, name, members, n);
+	struct vm_set_private private;
+	struct store_node node;
+
+	vm_set_load_private(api, name, &private);
+	pack_key(p, "forecast_percent");
+	if (isnan(forecast))
+		pack_nil(p);
+	else
+		pack_u64(p, (uint64_t)(100 * forecast));
+	pack_key(p, "members");
+	pack_array(p);
+	for (const struct member_vm *m = members; m < members + n; m++) {
+		pack_map(p);
+		pack_kv_str(p, "name", m->vm->spec.name);
+		pack_kv_str(p, "state", controller_is_informed(api) ? state_of(m) : "unknown");
+		pack_kv_str(p, "node", store_node(api->store, m->vm->owner, &node) ? node.name : NULL);
+		pack_kv_bool(p, "updated", m->status.version == private.version);
+		pack_kv_str(p, "reason", m->reason[0] ? m->reason : NULL);
+		pack_end(p);
+	}
+	pack_end(p);
+	buf_free(&private.user_data);
+}
+
+static void pack_status(struct api *api, const char *name, struct pack *p)
+{
+	struct store_resource row;
+	struct vm_set_status s;
+
+	(void)store_resource(api->store, VM_SET_KIND, name, &row);
+	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &s);
+	pack_map(p);
+	pack_kv_str(p, "state", s.revision == row.revision ? s.state : "pending");
+	pack_kv_u64(p, "desired", s.desired);
+	pack_kv_u64(p, "ready", s.ready);
+	pack_kv_u64(p, "updated", s.updated);
+	pack_kv_str(p, "scaled", s.scaled[0] ? s.scaled : NULL);
+	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
+	pack_members(api, name, p);
+	pack_end(p);
+}
+
+void vm_sets_find_alerts(struct trouble_list *l)
+{
+	char names[VM_SETS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(l->api->store, VM_SET_KIND, "", names, VM_SETS_MAX);
+	struct vm_set_status s;
+
+	for (size_t i = 0; i < n; i++) {
+		store_status_load(l->api->store, VM_SET_KIND, names[i], &vm_set_status_type, &s);
+		if (s.error[0])
+			(void)trouble_add(l, ALERT_VM_SET_REFUSED, names[i], "vm-set %s: %s", names[i], s.error);
+		else if (strcmp(s.state, "halted") == 0)
+			(void)trouble_add(l, ALERT_VM_SET_HALTED, names[i],
+					  "vm-set %s: a new member failed, and the update is halted", names[i]);
+		else if (strcmp(s.state, "degraded") == 0 && s.ready < s.desired)
+			(void)trouble_add(l, ALERT_VM_SET_DEGRADED, names[i], "vm-set %s: %u of %u members are ready",
+					  names[i], (unsigned)s.ready, (unsigned)s.desired);
+	}
+}
+
+const struct kind_ops vm_set_ops = {
+	.kind = &vm_set_kind,
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
+	.limit = VM_SETS_MAX,
+	.is_planned_last = true,
+	.validate = vm_set_validate,
+	.references = vm_set_pack_references,
+	.release = vm_set_release,
+	.status = pack_status,
+};

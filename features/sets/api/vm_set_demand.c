@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Collects the inputs for scaling a VM set. */
+#include "features/sets/api/vm_sets.h"
+
+#include <math.h>
+
+static uint32_t scheduled_minimum(const struct vm_set_scale *scale, usec_t wall)
+{
+	uint32_t min = 0;
+
+	for (const struct vm_set_period *p = scale->schedule; p < scale->schedule + scale->n_schedule; p++) {
+		struct backup_window window;
+
+		if (p->min > min && backup_window_parse(p->window, &window) &&
+		    set_period_contains(&(struct set_period){vm_set_period_days(p), window.start, window.length}, wall))
+			min = p->min;
+	}
+	return min;
+}
+
+double vm_set_forecast(struct api *api, const char *set, const struct member_vm *members, size_t n)
+{
+	return n > 0 ? planning_predicted_cpus(api->metrics, VM_SET_KIND, set) / members[n - 1].vm->spec.vcpus : NAN;
+}
+
+void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct member_vm *members, size_t n,
+		   struct set_demand *ret)
+{
+	const struct vm_set_scale *scale = &set->scale;
+
+	*ret = (struct set_demand){.min = scale->max ? scale->min : set->count,
+				   .max = scale->max ? scale->max : set->count,
+				   .scheduled = scheduled_minimum(scale, clock_cluster()),
+				   .target_percent = scale->cpu,
+				   .forecast =
+					   scale->forecast ? fmax(0, vm_set_forecast(api, set->name, members, n)) : 0,
+				   .out_after = scale->out_after,
+				   .in_after = scale->in_after,
+				   .now = clock_boottime()};
+	for (const struct member_vm *m = members; scale->cpu && m < members + n; m++) {
+		double load;
+
+		/* A guest that boots is busy without serving anyone. */
+		if (m->status.phase == SET_PROVEN && m->condition == SET_PASSING &&
+		    metrics_member_load(api->metrics, m->vm, &load)) {
+			ret->load += load;
+			ret->measured++;
+		}
+	}
+}

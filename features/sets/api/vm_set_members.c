@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The members of a VM set and their disks. A set owns a volume only from the deletion of its member until it is erased.
+ */
+#include "features/balancer/api/services.h"
+#include "features/sets/api/vm_sets.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CRASH_RECENT (120 * USEC_PER_SEC) /* twice the longest pause before a restart */
+#define DISKS_MAX    ((size_t)GROUP_VMS_MAX * VM_DISKS_MAX)
+
+#define F(field) MESSAGE_FIELD(struct member_status, U64, field)
+static const struct message_field status_fields[] = {F(number), F(version), F(phase)};
+static const struct message_type status_type = {0, "member_status", sizeof(struct member_status),
+						ARRAY_LEN(status_fields), status_fields};
+
+struct member_status member_status_of(struct api *api, const char *vm)
+{
+	struct member_status status;
+
+	store_status_load(api->store, "vm", vm, &status_type, &status);
+	return status;
+}
+
+void member_add_status(struct change *c, const struct resource_key *set, const char *vm,
+		       const struct member_status *status)
+{
+	struct buf packed = {0};
+
+	store_status_pack(&status_type, status, &packed);
+	change_add(c, &command_resource_own_type,
+		   &(struct command_resource_own){resource_key("vm", vm), *set, {packed.data, packed.len}});
+	buf_free(&packed);
+}
+
+static bool is_restarting(const struct store_vm *vm)
+{
+	return vm->spec.run && vm->fails > 0 && clock_cluster() < vm->since + CRASH_RECENT;
+}
+
+/* A balancer that is moving says nothing against a member, but a new one waits for its verdict. */
+static enum set_condition judge_backend(struct api *api, struct member_vm *m)
+{
+	struct backend_verdict verdict = backend_verdict(api, m->vm->spec.name);
+
+	if (!verdict.is_down && !(verdict.is_unknown && m->status.phase == SET_NEW))
+		return SET_PASSING;
+	text_fit(m->reason, sizeof m->reason, "a load balancer's check has not passed");
+	return verdict.is_down ? SET_FAILING : SET_EXCUSED;
+}
+
+static enum set_condition judge_guest(struct api *api, struct member_vm *m)
+{
+	const struct msgpack_object *report = controller_report(api, m->vm->owner, "vm", m->vm->spec.name);
+	uint64_t gen = 0, result = HEALTH_SKIPPED;
+
+	if (unpack_u64(unpack_at(report, 0), &gen) && gen == m->vm->gen)
+		(void)unpack_u64(unpack_at(report, 1), &result);
+	if (result == HEALTH_PASSED)
+		return judge_backend(api, m);
+	text_fit(m->reason, sizeof m->reason,
+		 result == HEALTH_UNAVAILABLE ? "ha.check cannot run" : "ha.check has not passed");
+	if (result == HEALTH_SKIPPED)
+		text_fit(m->reason, sizeof m->reason, "waiting for its node's report");
+	return result == HEALTH_FAILED || m->status.phase == SET_NEW ||
+			       (result == HEALTH_SKIPPED && is_restarting(m->vm))
+		       ? SET_FAILING
+		       : SET_EXCUSED;
+}
+
+static void judge(struct api *api, struct member_vm *m)
+{
+	struct node_peer_status node;
+	char state[16];
+
+	node_peer_status(api->node, m->vm->owner, &node);
+	node_vm_status(api->node, m->vm, state, m->reason);
+	m->is_lost = m->vm->owner && !node.lease;
+	if (strcmp(state, "running") == 0 && m->vm->spec.run && !m->is_lost)
+		m->condition = judge_guest(api, m);
+	else /* the pauses of a crash loop are the guest's fault */
+		m->condition = is_restarting(m->vm) && !m->is_lost ? SET_FAILING : SET_EXCUSED;
+	if (m->condition != SET_PASSING && !m->reason[0])
+		text_fit(m->reason, sizeof m->reason, state);
+}
+
+size_t vm_set_members(struct api *api, const char *set, struct member_vm ret[GROUP_VMS_MAX])
+{
+	const struct resource_key key = resource_key(VM_SET_KIND, set);
+	char names[GROUP_VMS_MAX][NAME_BYTES_MAX];
+	size_t n_names = store_resource_owned(api->store, &key, "vm", names, GROUP_VMS_MAX), n = 0;
+
+	for (size_t i = 0; i < n_names; i++) {
+		ret[n] = (struct member_vm){.vm = node_find_vm(api->node, names[i]),
+					    .status = member_status_of(api, names[i])};
+		if (ret[n].vm)
+			judge(api, &ret[n++]);
+	}
+	return n;
+}
+
+/* A new VM would attach the volumes that have its name. */
+static bool is_taken(struct api *api, const char *set, uint32_t number)
+{
+	char name[NAME_BYTES_MAX], volume[1][NAME_BYTES_MAX];
+	size_t n = (size_t)snprintf(name, sizeof name, "%.*s-%u.", VM_SET_NAME_MAX, set, number);
+
+	if (store_resource_names(api->store, "volume", name, volume, 1) > 0 && strncmp(volume[0], name, n) == 0)
+		return true;
+	name[n - 1] = '\0';
+	return node_find_vm(api->node, name) != NULL;
+}
+
+uint32_t member_next_number(struct api *api, const char *set, uint32_t last)
+{
+	do
+		last = last % VM_SET_NUMBER_MAX + 1;
+	while (is_taken(api, set, last));
+	return last;
+}
+
+/* A disk that was created by the same entry as its VM came from the template. */
+void member_add_deletion(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm, struct change *c)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(api->node, vm, &n);
+	struct store_resource member, disk;
+
+	CHECK(store_resource(api->store, "vm", vm->spec.name, &member));
+	for (size_t i = 0; i < n && !set->keep_disks; i++)
+		if (store_resource(api->store, "volume", disks[i].name, &disk) && disk.uid == member.uid)
+			change_add(c, &command_resource_own_type,
+				   &(struct command_resource_own){.key = resource_key("volume", disks[i].name),
+								  .owner = resource_key(VM_SET_KIND, set->name)});
+	vm_ops.remove(vm->spec.name, c);
+}
+
+static void disown(const char *kind, const char *name, struct change *c)
+{
+	change_add(c, &command_resource_own_type, &(struct command_resource_own){.key = resource_key(kind, name)});
+	change_require_level(c, FEATURE_VM_SETS);
+}
+
+bool vm_set_erase_disk(struct api *api, const struct vm_set_spec *set, struct change *c, struct resource_key *ret)
+{
+	const struct resource_key key = resource_key(VM_SET_KIND, set->name);
+	char names[DISKS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_owned(api->store, &key, "volume", names, DISKS_MAX);
+	struct store_volume v;
+
+	for (size_t i = 0; i < n && store_volume(api->store, names[i], &v); i++) {
+		const struct store_vm *user = node_find_vm(api->node, v.vm);
+
+		if (user && user->deleting && member_status_of(api, v.vm).phase == SET_DRAINING)
+			continue;
+		disown("volume", v.name, c);
+		if (!user && !v.deleting && !set->keep_disks) {
+			*ret = resource_key("volume", v.name);
+			volume_ops.remove(v.name, c);
+		}
+		return true;
+	}
+	return false;
+}
+
+void vm_set_release(struct api *api, const char *name, struct change *c)
+{
+	const struct resource_key key = resource_key(VM_SET_KIND, name);
+	char names[DISKS_MAX][NAME_BYTES_MAX];
+
+	for (size_t i = 0, n = store_resource_owned(api->store, &key, "volume", names, DISKS_MAX); i < n; i++)
+		disown("volume", names[i], c);
+	for (size_t i = 0, n = store_resource_owned(api->store, &key, "vm", names, DISKS_MAX); i < n; i++) {
+		disown("vm", names[i], c);
+		vm_ops.remove(names[i], c);
+	}
+}

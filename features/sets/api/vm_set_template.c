@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The template of a VM set: its files, its author, and the documents of its members. */
+#include "agent/api/apply.h"
+#include "agent/api/networks.h"
+#include "features/sets/api/vm_sets.h"
+#include "features/identity/auth/auth.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define VALUE_NEW "(new value)"
+#define KERNEL    "/kernel"
+#define INITRD    "/initrd"
+
+/* ---- the write-only part ---- */
+
+static void read_private(const struct buf *stored, struct vm_set_private *ret)
+{
+	struct unpack u;
+	const struct msgpack_object *root = kind_open(&u, stored);
+	uint64_t cluster_role = NET_ROLE_MEMBER, project_role = NET_ROLE_MEMBER;
+	struct message_bin text;
+
+	(void)unpack_u64(unpack_key(root, "cluster_role"), &cluster_role);
+	(void)unpack_u64(unpack_key(root, "project_role"), &project_role);
+	*ret = (struct vm_set_private){.cluster_role = (uint32_t)cluster_role, .project_role = (uint32_t)project_role};
+	(void)unpack_u64(unpack_key(root, "version"), &ret->version);
+	(void)unpack_str(unpack_key(root, "kernel"), ret->kernel, sizeof ret->kernel);
+	(void)unpack_str(unpack_key(root, "initrd"), ret->initrd, sizeof ret->initrd);
+	if (unpack_bin(unpack_key(root, "user_data"), &text.p, &text.n))
+		buf_append(&ret->user_data, text.p, text.n);
+	unpack_free(&u);
+}
+
+static void write_private(const struct vm_set_private *private, struct buf *ret)
+{
+	struct pack p = {.out = ret};
+
+	ret->len = 0;
+	pack_map(&p);
+	pack_kv_u64(&p, "version", private->version);
+	pack_kv_u64(&p, "cluster_role", private->cluster_role);
+	pack_kv_u64(&p, "project_role", private->project_role);
+	pack_kv_str(&p, "kernel", private->kernel);
+	pack_kv_str(&p, "initrd", private->initrd);
+	pack_key(&p, "user_data");
+	pack_bin(&p, private->user_data.data, private->user_data.len);
+	pack_end(&p);
+}
+
+void vm_set_load_private(struct api *api, const char *name, struct vm_set_private *ret)
+{
+	struct buf stored = {0};
+
+	(void)store_resource_part(api->store, VM_SET_KIND, name, RESOURCE_SECRET, &stored);
+	read_private(&stored, ret);
+	buf_free(&stored);
+}
+
+/* A hash instead of a counter, so that a rollback keeps the members that were never updated. */
+static uint64_t version_of(const struct vm_spec *template, const struct vm_set_private *private)
+{
+	struct buf text = {0};
+	char digest[DIGEST_BYTES_MAX];
+
+	kind_write(&vm_template_kind, template, &text);
+	buf_printf(&text, "%s %s ", private->kernel, private->initrd);
+	buf_append(&text, private->user_data.data, private->user_data.len);
+	buf_append(&text, "", 1);
+	auth_digest((const char *)text.data, digest);
+	buf_free(&text);
+	digest[2 * sizeof(uint64_t)] = '\0';
+	return strtoull(digest, NULL, 16);
+}
+
+/* ---- members ---- */
+
+static const char *digest_cb(const void *ctx, const char *path)
+{
+	const struct vm_set_private *private = ctx;
+
+	return !path[0] ? NULL : strcmp(path, KERNEL) == 0 ? private->kernel : private->initrd;
+}
+
+static int user_data_cb(const void *ctx, const char *key KEDGE_UNUSED, const char *path KEDGE_UNUSED, struct buf *ret,
+			struct err *e KEDGE_UNUSED)
+{
+	const struct vm_set_private *private = ctx;
+
+	buf_append(ret, private->user_data.data, private->user_data.len);
+	return 0;
+}
+
+static void pack_member(const struct vm_set_spec *set, const struct vm_set_private *private, uint32_t number,
+			struct pack *p)
+{
+	struct vm_spec *vm = vm_set_member(set, number, private->version);
+
+	vm->run = set->count > 0; /* the trial for an empty set needs no capacity */
+	text_fit(vm->boot.kernel, PATH_BYTES_MAX, private->kernel[0] ? KERNEL : "");
+	text_fit(vm->boot.initrd, PATH_BYTES_MAX, private->initrd[0] ? INITRD : "");
+	text_fit(vm->cloud_init.user_data, PATH_BYTES_MAX, private->user_data.len > 0 ? "/user-data" : "");
+	vm->said |= 1ull << (kind_field(&vm_kind, "networks") - vm_kind.fields); /* see complete() */
+	vm->said |= 1ull << (kind_field(&vm_kind, "hardware") - vm_kind.fields);
+	pack_map(p);
+	CHECK(shape_pack_flat(&vm_kind, vm, &(struct shape_files){private, digest_cb, user_data_cb}, p, NULL) == 0);
+	pack_end(p);
+	free(vm);
+}
+
+int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t number, struct change *c, struct err *e)
+{
+	struct principal author = {.role = NET_ROLE_MEMBER, .is_temporary = true};
+	struct store_result quotas = {0};
+	struct vm_set_private private;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+	struct unpack u;
+	int rc;
+
+	vm_set_load_private(api, set->name, &private);
+	CHECK(store_project_of(api->store, VM_SET_KIND, set->name, c->project));
+	(void)snprintf(author.name, sizeof author.name, VM_SET_KIND ":%s", set->name);
+	(void)principal_grant(&author, NULL, (enum net_role) private.cluster_role);
+	(void)principal_grant(&author, c->project, (enum net_role) private.project_role);
+	pack_map(&p);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	pack_member(set, &private, number, &p);
+	pack_end(&p);
+	pack_end(&p);
+	c->until = USEC_INFINITY;
+	c->owner = set->name;
+	api->caller = &author;
+	rc = apply_documents(api, kind_open(&u, &params), c, e);
+	api->caller = NULL;
+	if (rc == 0 && store_has_projects(api->store)) /* a refusal by the store would cost a log entry */
+		store_try_quotas(api->store, c->n_bodies, &c->bodies, &quotas);
+	unpack_free(&u);
+	buf_free(&params);
+	buf_free(&private.user_data);
+	return quotas.code ? err_set(e, quotas.code, "%s", quotas.text) : rc;
+}
+
+/* ---- defining a set ---- */
+
+/* Plans a member within a copy of the request, so that a template that can never work is refused immediately. */
+static int try_member(struct plan *plan, const struct vm_set_private *private, struct mistake *m)
+{
+	struct change c = {.applying = xcalloc(1, sizeof *c.applying), .owner = plan->name};
+	struct buf doc = {0};
+	struct err e = {0};
+	struct unpack u;
+	int rc;
+
+	c.applying->places = *plan->places;
+	c.applying->places.existing = (struct nic_index){0};
+	c.applying->dry_run = plan->request->dry_run;
+	c.applying->p.out = &c.result;
+	memcpy(c.project, plan->places->project, sizeof c.project);
+	pack_member(plan->spec, private, member_next_number(plan->api, plan->name, 0), &(struct pack){.out = &doc});
+	rc = apply_in_project(plan->api, &vm_ops, kind_open(&u, &doc), "template", &c, &e);
+	unpack_free(&u);
+	buf_free(&doc);
+	change_free(&c);
+	plan->is_denied = rc == PROTO_E_DENIED;
+	return rc < 0 ? mistake_set(m, NULL, "%s", e.text) : 0;
+}
+
+/* The stored template cannot tell an omitted field from its default, so omissions are resolved now, as for a VM. */
+static void complete(const struct plan *plan, const struct msgpack_object *member, struct vm_spec *template)
+{
+	const struct vm_set_spec *old = plan->old;
+
+	if (!unpack_key(member, "hardware"))
+		template->hardware = old ? old->template.hardware : vm_hardware_latest(store_level(plan->api->store));
+	if (unpack_key(member, "networks"))
+		return;
+	if (old) {
+		template->n_networks = old->template.n_networks;
+		memcpy(template->networks, old->template.networks, sizeof template->networks);
+	} else if (plan->request->has_lan && apply_gets_lan(plan->api, plan->places)) {
+		template->networks[0] = (struct vm_card){.network = LAN};
+		template->n_networks = 1;
+	}
+}
+
+/* These two replace @path with VALUE_KEPT. 1: the content is new. -ENOENT: it is neither sent nor stored. */
+static int take_digest(const struct msgpack_object *sent, char path[PATH_BYTES_MAX], char digest[DIGEST_BYTES_MAX])
+{
+	char old[DIGEST_BYTES_MAX];
+
+	memcpy(old, digest, sizeof old);
+	if (strcmp(path, VALUE_KEPT) == 0)
+		return digest[0] ? 0 : -ENOENT;
+	digest[0] = '\0';
+	if (!path[0])
+		return 0;
+	text_fit(path, PATH_BYTES_MAX, VALUE_KEPT);
+	return unpack_str(sent, digest, DIGEST_BYTES_MAX) && image_is_digest(digest) ? strcmp(old, digest) != 0
+										     : -ENOENT;
+}
+
+static int take_text(const struct msgpack_object *sent, char path[PATH_BYTES_MAX], struct buf *text)
+{
+	struct message_bin given = {0};
+	bool is_new;
+
+	if (strcmp(path, VALUE_KEPT) == 0)
+		return text->len > 0 ? 0 : -ENOENT;
+	if (path[0] && (!unpack_bin(sent, &given.p, &given.n) || (given.n > 0 && memchr(given.p, 0, given.n))))
+		return -ENOENT;
+	is_new = given.n > 0 && (given.n != text->len || memcmp(given.p, text->data, given.n) != 0);
+	text->len = 0;
+	buf_append(text, given.p, given.n);
+	text_fit(path, PATH_BYTES_MAX, given.n > 0 ? VALUE_KEPT : "");
+	return is_new;
+}
+
+static int take_template(struct plan *plan, struct vm_set_private *private, struct mistake *m)
+{
+	const struct msgpack_object *member = unpack_key(plan->doc, "member");
+	struct vm_spec *t = &((struct vm_set_spec *)plan->spec)->template;
+	char *const paths[] = {t->boot.kernel, t->boot.initrd, t->cloud_init.user_data};
+	const int taken[] = {take_digest(unpack_key(member, "kernel_digest"), paths[0], private->kernel),
+			     take_digest(unpack_key(member, "initrd_digest"), paths[1], private->initrd),
+			     take_text(unpack_key(member, "user_data"), paths[2], &private->user_data)};
+	static const char *const names[] = {"boot.kernel", "boot.initrd", "cloud-init.user-data"};
+
+	complete(plan, member, t);
+	plan_set(plan, "template");
+	private->version = version_of(t, private);
+	for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
+		if (taken[i] < 0)
+			return mistake_set(
+				m, NULL,
+				"template.%s is neither uploaded nor stored: name the file and use kedge apply",
+				names[i]);
+		if (taken[i]) /* for the list of changes */
+			text_fit(paths[i], PATH_BYTES_MAX, VALUE_NEW);
+	}
+	return 0;
+}
+
+int vm_set_validate(struct plan *plan, struct mistake *m)
+{
+	const struct principal *caller = plan->api->caller;
+	char project[NAME_BYTES_MAX];
+	struct vm_set_private private;
+	uint64_t old_version;
+	int rc = vm_set_kind.check(plan->spec, NULL, m); /* the flat shape has not been checked */
+
+	if (rc < 0)
+		return rc;
+	if (store_project_of(plan->api->store, VM_SET_KIND, plan->name, project) &&
+	    strcmp(project, plan->places->project) != 0)
+		return mistake_set(m, NULL, "a set cannot move to another project: create a new one there");
+	vm_set_load_private(plan->api, plan->name, &private);
+	old_version = private.version;
+	rc = take_template(plan, &private, m);
+	if (rc == 0 && private.version != old_version) {
+		private.cluster_role = caller->role;
+		private.project_role = principal_role_in(caller, plan->places->project);
+		rc = try_member(plan, &private, m);
+	}
+	write_private(&private, &plan->secret);
+	buf_free(&private.user_data);
+	return rc;
+}
+
+/* What future members need. */
+void vm_set_pack_references(const struct plan *plan, struct pack *p)
+{
+	const struct vm_spec *t = &((const struct vm_set_spec *)plan->spec)->template;
+	struct vm_set_private private;
+
+	read_private(&plan->secret, &private);
+	plan_pack_reference(p, "file", private.kernel);
+	plan_pack_reference(p, "file", private.initrd);
+	buf_free(&private.user_data);
+	for (size_t i = 0; i < t->n_disks; i++)
+		plan_pack_reference(p, "image", t->disks[i].image);
+	for (size_t i = 0; i < t->n_cdrom; i++)
+		plan_pack_reference(p, "image", t->cdrom[i]);
+	for (size_t i = 0; i < t->n_networks; i++)
+		plan_pack_reference(p, "network", t->networks[i].network);
+	for (size_t i = 0; i < t->container.n_secrets; i++)
+		plan_pack_reference(p, "secret", container_secret_of(&t->container.secrets[i]));
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * VM sets (docs/guides/vm-sets.md). Everything is [loop]. */
+#ifndef KEDGE_API_VM_SETS_H
+#define KEDGE_API_VM_SETS_H
+
+#include "agent/api/controller.h"
+
+struct trouble_list;
+
+/* ---- vm_set_template.c ---- */
+
+/* The write-only part of a set. */
+struct vm_set_private {
+	uint64_t version;                    /* a hash of the template and its files */
+	uint32_t cluster_role, project_role; /* of the template's author */
+	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
+	struct buf user_data; /* the caller frees it */
+};
+
+void vm_set_load_private(struct api *api, const char *name, struct vm_set_private *ret);
+/* The hooks of vm_set_ops. */
+int vm_set_validate(struct plan *plan, struct mistake *m);
+void vm_set_pack_references(const struct plan *plan, struct pack *p);
+/* Plan a new member into the empty @c as the template's author. 0 or a PROTO_E_*. */
+int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t number, struct change *c,
+		       struct err *e);
+
+/* ---- vm_set_members.c ---- */
+
+/* The stored status of a member. */
+struct member_status {
+	uint64_t number, version, phase;
+};
+
+struct member_vm {
+	const struct store_vm *vm; /* valid until the next node_step() */
+	struct member_status status;
+	enum set_condition condition;
+	bool is_lost;
+	char reason[REASON_BYTES_MAX]; /* why it is not passing */
+};
+
+size_t vm_set_members(struct api *api, const char *set, struct member_vm ret[GROUP_VMS_MAX]);
+/* Zero for a VM that is in no set. */
+struct member_status member_status_of(struct api *api, const char *vm);
+void member_add_status(struct change *c, const struct resource_key *set, const char *vm,
+		       const struct member_status *status);
+/* The next number after @last that neither a VM nor a volume uses. */
+uint32_t member_next_number(struct api *api, const char *set, uint32_t last);
+void member_add_deletion(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm, struct change *c);
+/* Erase one disk of a deleted member. False: there is none. */
+bool vm_set_erase_disk(struct api *api, const struct vm_set_spec *set, struct change *c, struct resource_key *ret);
+/* Add what must precede the deletion of a set. */
+void vm_set_release(struct api *api, const char *name, struct change *c);
+
+/* ---- vm_set_demand.c ---- */
+
+/* The predicted load, in members like the newest one; NaN without a forecast. */
+double vm_set_forecast(struct api *api, const char *set, const struct member_vm *members, size_t n);
+void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct member_vm *members, size_t n,
+		   struct set_demand *ret);
+
+/* ---- vm_sets.c ---- */
+
+bool vm_sets_exist(struct api *api);
+void vm_sets_step(struct api *api);
+
+/* ---- kinds/vm_set.c ---- */
+
+void vm_sets_find_alerts(struct trouble_list *l);
+
+#endif

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge vm-set show, scale and wait. */
+#include "features/sets/cli/vm_set.h"
+
+#include "cli/placement.h"
+#include "proto/resource/resource.h"
+
+#include <ctype.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_MS    500
+#define WAIT_USUAL (3600 * USEC_PER_SEC)
+
+static int fetch(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", VM_SET_KIND);
+	pack_kv_str(&p, "name", name);
+	return ask_read(args, "resource.get", &p, ret, e);
+}
+
+static void describe_progress(const struct msgpack_object *status, char ret[CELL_BYTES])
+{
+	char state[NAME_BYTES_MAX];
+
+	(void)snprintf(ret, CELL_BYTES, "%s: %u desired, %u ready, %u updated",
+		       text_of(status, "state", state, sizeof state), (unsigned)number_of(status, "desired"),
+		       (unsigned)number_of(status, "ready"), (unsigned)number_of(status, "updated"));
+}
+
+static void print_set(const char *name, const struct msgpack_object *status)
+{
+	static const char *const titles[] = {"MEMBER", "STATE", "NODE", "TEMPLATE", "REASON"};
+	const struct msgpack_object *member;
+	char text[ANSWER_BYTES_MAX];
+	uint64_t forecast;
+	struct table t;
+
+	describe_progress(status, text);
+	(void)printf("vm-set %s is %s\n", name, text);
+	if (text_of(status, "error", text, sizeof text)[0])
+		(void)printf("Error: %s\n", text);
+	if (text_of(status, "scaled", text, sizeof text)[0])
+		(void)printf("Last scaling: %s\n", text);
+	if (unpack_u64(unpack_key(status, "forecast_percent"), &forecast))
+		(void)printf("Forecast load: %u%% of one member\n", (unsigned)forecast);
+	(void)printf("Definition: kedge get vm-set %s\n\n", name);
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; (member = unpack_at(unpack_key(status, "members"), i)); i++) {
+		table_text_cell(&t, member, "name");
+		table_text_cell(&t, member, "state");
+		table_text_cell(&t, member, "node");
+		table_cell(&t, "%s", flag_of(member, "updated") ? "current" : "outdated");
+		table_text_cell(&t, member, "reason");
+	}
+	table_print(&t, "");
+}
+
+static int show(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = fetch(args, args->words[0], &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		print_set(args->words[0], unpack_key(answer.result, "status"));
+	rpc_free(&answer);
+	return rc;
+}
+
+/* 1: there is nothing to wait for. */
+static int look(const struct args *args, const char *name, char ret_progress[CELL_BYTES], struct err *e)
+{
+	char state[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
+	const struct msgpack_object *status;
+	struct rpc_answer answer = {0};
+	int rc = fetch(args, name, &answer, e);
+
+	status = unpack_key(answer.result, "status");
+	describe_progress(status, ret_progress);
+	(void)text_of(status, "state", state, sizeof state);
+	if (strcmp(state, "halted") == 0)
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "vm-set %s: a new member failed, and the update is halted (kedge vm-set show %s)", name,
+			     name);
+	else if (strcmp(state, "refused") == 0)
+		rc = err_set(e, PROTO_E_CONFLICT, "vm-set %s: %s", name, text_of(status, "error", error, sizeof error));
+	rpc_free(&answer);
+	return rc < 0 ? rc : strcmp(state, "ready") == 0 || strcmp(state, "paused") == 0;
+}
+
+int vm_set_wait(const struct args *args, const char *name, struct err *e)
+{
+	char progress[CELL_BYTES], shown[CELL_BYTES] = "";
+	usec_t end = wait_end(args, WAIT_USUAL);
+	int rc;
+
+	while ((rc = look(args, name, progress, e)) == 0) {
+		if (clock_boottime() >= end)
+			return err_set(e, PROTO_E_NOT_YET, "vm-set %s is still %s (timed out; kedge vm-set show %s)",
+				       name, progress, name);
+		if (isatty(STDERR_FILENO) && strcmp(progress, shown) != 0)
+			(void)fprintf(stderr, "vm-set %s: %s\n", name, progress);
+		memcpy(shown, progress, sizeof shown);
+		(void)poll(NULL, 0, POLL_MS);
+	}
+	return rc < 0 ? rc : 0;
+}
+
+static int command_wait(const struct args *args, struct err *e)
+{
+	int rc = vm_set_wait(args, args->words[0], e);
+
+	if (rc == 0 && args->json)
+		(void)printf("{}\n");
+	return rc;
+}
+
+static int command_scale(const struct args *args, struct err *e)
+{
+	struct args conditional = *args;
+	struct document *doc = NULL;
+	struct buf text = {0};
+	char *end;
+	unsigned long count = strtoul(args->words[1], &end, 10);
+	size_t n;
+	int rc;
+
+	if (*end || !isdigit((unsigned char)args->words[1][0]) || count > VM_SET_COUNT_MAX)
+		return err_set(e, PROTO_E_INVALID, "COUNT must be the total number of members, from 0 to %d",
+			       VM_SET_COUNT_MAX);
+	rc = edit_fetch(&conditional, VM_SET_KIND, args->words[0], &text, e);
+	if (rc == 0 && documents_read("<vm-set>", "/", &text, NULL, &doc, &n, e) < 0)
+		rc = PROTO_E_INVALID;
+	if (rc == 0 && doc->vm_set.scale.max)
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "the set scales automatically: change scale with kedge edit vm-set %s", args->words[0]);
+	if (rc == 0) {
+		doc->vm_set.count = (uint32_t)count;
+		text.len = 0;
+		kind_write(&vm_set_kind, doc->spec, &text);
+		rc = edit_apply(&conditional, "<vm-set>", &text, e);
+	}
+	free(doc);
+	buf_free(&text);
+	return rc;
+}
+
+const struct command vm_set_commands[] = {
+	{"vm-set show", "NAME [--stale]", "show the state of a VM set and its members", "", "--stale", 1, show},
+	{"vm-set scale", "NAME COUNT [--wait] [--dry-run]", "change the number of members",
+	 "The disks of removed members are erased, unless the set has keep-disks.", "--wait --dry-run", 2,
+	 command_scale},
+	{"vm-set wait", "NAME", "wait until all members are ready and updated",
+	 "Fails if the update is halted or a member is refused.", "", 1, command_wait},
+	{0},
+};

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a VM set, and the spec of its members. */
+#include "features/sets/kinds/vm_set.h"
+
+#include "features/backup/kinds/backup_policy.h"
+#include "proto/resource/table.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DAY (86400 * USEC_PER_SEC)
+
+unsigned vm_set_period_days(const struct vm_set_period *period)
+{
+	static const char *const names[] = {"mon", "tue", "wed", "thu", "fri", "sat", "sun"};
+	unsigned days = 0;
+
+	for (size_t i = 0; i < period->n_days; i++) {
+		size_t day = 0;
+
+		while (day < ARRAY_LEN(names) && strcmp(names[day], period->days[i]) != 0)
+			day++;
+		if (day == ARRAY_LEN(names))
+			return 0;
+		days |= 1u << day;
+	}
+	return days ? days : (1u << ARRAY_LEN(names)) - 1;
+}
+
+struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version)
+{
+	struct vm_spec *vm = xcalloc(1, sizeof *vm);
+	struct vm_group *apart = &vm->placement.anti_affinity;
+
+	*vm = set->template;
+	vm->said <<= VM_TEMPLATE_SKIPS;
+	(void)snprintf(vm->name, sizeof vm->name, "%.*s-%u", VM_SET_NAME_MAX, set->name, number);
+	if (vm->n_labels < LABELS_MAX) {
+		vm->labels[vm->n_labels] = (struct named_text){.name = VM_SET_KIND};
+		memcpy(vm->labels[vm->n_labels++].text, set->name, NAME_BYTES_MAX);
+	}
+	if (!apart->group[0] && !vm->placement.affinity.group[0]) {
+		*apart = (struct vm_group){.mode = "soft", .scope = "zone"};
+		/* An update must spread the new members, wherever the old ones are. */
+		(void)snprintf(apart->group, sizeof apart->group, VM_SET_KIND ".%.*s.%08x", VM_SET_NAME_MAX, set->name,
+			       (unsigned)version);
+	}
+	return vm;
+}
+
+/* The first field whose value only one VM can have, or NULL. */
+static const char *find_exclusive(const struct vm_spec *vm)
+{
+	for (size_t i = 0; i < vm->n_networks; i++)
+		if (vm->networks[i].mac[0] || vm->networks[i].address[0])
+			return vm->networks[i].mac[0] ? "networks.mac" : "networks.address";
+	for (size_t i = 0; i < vm->n_disks; i++)
+		if (vm->disks[i].volume[0])
+			return "disks.volume";
+	if (vm->cloud_init.meta_data[0])
+		return "cloud-init.meta-data";
+	return vm->n_passthrough > 0 ? "passthrough" : NULL;
+}
+
+static int check_template(const struct vm_set_spec *set, const struct msgpack_object *at, struct mistake *m)
+{
+	const struct vm_spec *template = &set->template;
+	struct vm_spec *member;
+	int rc;
+
+	if (find_exclusive(template))
+		return mistake_set(m, at, "members cannot share template.%s: remove it", find_exclusive(template));
+	if (!template->run)
+		return mistake_set(m, at, "template.run must be true: use count: 0 for a set without running members");
+	for (size_t i = 0; i < template->n_labels; i++)
+		if (i + 1 == LABELS_MAX || strcmp(template->labels[i].name, VM_SET_KIND) == 0)
+			return mistake_set(m, at,
+					   "template.labels: the set adds " VM_SET_KIND "; use at most %d others",
+					   LABELS_MAX - 1);
+	member = vm_set_member(set, VM_SET_NUMBER_MAX, 0);
+	rc = vm_spec_check(member, at, m);
+	free(member);
+	return rc;
+}
+
+static int check_scale(const struct vm_set_scale *scale, const struct msgpack_object *at, struct mistake *m)
+{
+	struct backup_window window;
+
+	if (scale->min > scale->max)
+		return mistake_set(m, at, "scale.min must not exceed scale.max");
+	if (!scale->cpu && (scale->n_schedule == 0 || scale->forecast))
+		return mistake_set(m, at, "scale needs cpu or schedule, and a forecast needs cpu");
+	if (scale->min == 0 && scale->n_schedule == 0)
+		return mistake_set(m, at, "scale.min: 0 needs a schedule, because an empty set has no CPU load");
+	for (const struct vm_set_period *p = scale->schedule; p < scale->schedule + scale->n_schedule; p++) {
+		if (!backup_window_parse(p->window, &window))
+			return mistake_set(
+				m, at, "scale.schedule: window must be two different UTC times, such as 08:00-18:00");
+		if (!vm_set_period_days(p))
+			return mistake_set(m, at, "scale.schedule: the days are mon, tue, wed, thu, fri, sat and sun");
+		if (p->min > scale->max)
+			return mistake_set(m, at, "scale.schedule: min must not exceed scale.max");
+	}
+	return 0;
+}
+
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct vm_set_spec *set = spec;
+	int rc = 0;
+
+	if (strlen(set->name) > VM_SET_NAME_MAX || strpbrk(set->name, "._"))
+		return mistake_set(m, unpack_key(root, "name"),
+				   "the name becomes part of host names: use at most %d letters, digits and '-'",
+				   VM_SET_NAME_MAX);
+	if (set->min_ready >= set->ready_timeout)
+		return mistake_set(m, root, "ready-timeout must be longer than min-ready");
+	if (set->scale.max && set->count != 1)
+		return mistake_set(m, unpack_key(root, "count"), "specify either count or scale");
+	if (set->scale.max || set->scale.cpu || set->scale.n_schedule || set->scale.min != 1 || set->scale.forecast)
+		rc = set->scale.max ? check_scale(&set->scale, unpack_key(root, "scale"), m)
+				    : mistake_set(m, unpack_key(root, "scale"), "scale needs max");
+	return rc < 0 ? rc : check_template(set, unpack_key(root, "template"), m);
+}
+
+#define S struct vm_set_period
+static const struct field period_fields[] = {
+	{"window", "between these UTC times; all day if omitted", TEXT(window), .example = "08:00-18:00"},
+	{"days", "the days on which the window begins; every day if omitted", NAMES(days), .example = "[sat, sun]"},
+	{"min", "the fewest members in this period", U32(min), .required = true, .min = 1, .max = VM_SET_COUNT_MAX,
+	 .example = "4"},
+};
+static const struct kind period_kind = {"period", "a period", "a weekly period", FIELDS(period_fields)};
+#undef S
+
+#define S struct vm_set_scale
+static const struct field scale_fields[] = {
+	{"min", "the fewest members", U32(min), .max = VM_SET_COUNT_MAX, .preset = "1"},
+	{"max", "the most members; required for scaling", U32(max), .max = VM_SET_COUNT_MAX, .preset = "0"},
+	{"cpu", "the target for the members' mean CPU load, in percent; 0 ignores the load", U32(cpu), .max = 90,
+	 .preset = "0"},
+	{"out-after", "how long the load must be too high before members are added", DURATION(out_after),
+	 .min = USEC_PER_SEC, .max = DAY, .preset = "1m"},
+	{"in-after", "how long fewer members must suffice before any are removed", DURATION(in_after),
+	 .min = USEC_PER_SEC, .max = DAY, .preset = "5m"},
+	{"forecast", "also keep enough members for the load predicted for this hour and the next", BOOL(forecast),
+	 .preset = "false"},
+	{"schedule", "periods with a higher minimum", LIST(schedule, period_kind),
+	 .example = "[{window: 08:00-18:00, min: 4}]"},
+};
+static const struct kind scale_kind = {"scale", "scale", "automatic scaling", FIELDS(scale_fields)};
+#undef S
+
+#define S struct vm_set_spec
+static const struct field fields[] = {
+	{"kind", VM_SET_KIND, .type = FIELD_KIND, .required = true},
+	{"name", "unique in the cluster; the members are NAME-1, NAME-2 and so on", NAME(name), .required = true,
+	 .counts = COUNTS_NEVER, .level = FEATURE_VM_SETS, .example = "web"},
+	PROJECT_FIELD,
+	{"count", "the number of members, unless scale is set", U32(count), .max = VM_SET_COUNT_MAX, .preset = "1",
+	 .in_specs = true},
+	{"scale", "choose the number of members by CPU load, schedule or forecast", GROUP(scale, scale_kind),
+	 .in_specs = true},
+	{"surge", "additional members during an update or a replacement; 0 removes one member first", U32(surge),
+	 .max = VM_SET_SURGE_MAX, .preset = "1", .in_specs = true},
+	{"min-ready", "how long a new member must run and pass its checks to be ready", DURATION(min_ready), .max = DAY,
+	 .preset = "10s", .in_specs = true},
+	{"ready-timeout", "a member that runs for this long without being ready is replaced, or stops an update",
+	 DURATION(ready_timeout), .min = USEC_PER_SEC, .max = 7 * DAY, .preset = "10m", .in_specs = true},
+	{"keep-disks", "keep the disks of removed members as volumes instead of erasing them", BOOL(keep_disks),
+	 .preset = "false", .in_specs = true},
+	{"paused", "neither create nor remove members", BOOL(paused), .preset = "false", .in_specs = true},
+	{"template", "a VM without kind, name and project; any change replaces the members",
+	 GROUP(template, vm_template_kind), .required = true, .in_specs = true,
+	 .example = "{memory: 1GiB, disks: [{name: root, size: 8GiB, image: debian-13}]}"},
+	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "web servers"},
+	{"labels", "for filtering lists; members get template.labels", MAP(labels), .in_specs = true,
+	 .example = "{shop: 12}"},
+};
+const struct kind vm_set_kind = {VM_SET_KIND, "a VM set",
+				 "identical VMs that are scaled, replaced and updated together", FIELDS(fields),
+				 .check = check};

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The spec of a VM set. Everything is [any]. */
+#ifndef KEDGE_RESOURCE_KINDS_VM_SET_H
+#define KEDGE_RESOURCE_KINDS_VM_SET_H
+
+#include "proto/resource/spec.h"
+
+#define VM_SET_KIND        "vm-set" /* also the label that names the set of a member */
+#define VM_SETS_MAX        64
+#define VM_SET_SURGE_MAX   4
+#define VM_SET_COUNT_MAX   (GROUP_VMS_MAX - VM_SET_SURGE_MAX)
+#define VM_SET_NAME_MAX    32
+#define VM_SET_PERIODS_MAX 8
+#define VM_SET_NUMBER_MAX  9999999u
+#define VM_TEMPLATE_SKIPS  3 /* a template has the fields of a VM after kind, name and project */
+
+struct vm_set_period {
+	uint64_t said;
+	char window[16];
+	uint32_t n_days, min;
+	char days[7][NAME_BYTES_MAX];
+};
+
+struct vm_set_scale {
+	uint64_t said;
+	uint32_t min, max; /* 0: the set has a fixed count */
+	uint32_t cpu;
+	usec_t out_after, in_after;
+	bool forecast;
+	uint32_t n_schedule;
+	struct vm_set_period schedule[VM_SET_PERIODS_MAX];
+};
+
+struct vm_set_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+	uint32_t count, surge;
+	struct vm_set_scale scale;
+	usec_t min_ready, ready_timeout;
+	bool keep_disks, paused;
+	struct vm_spec template; /* its `said` belongs to vm_template_kind */
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+extern const struct kind vm_template_kind;
+
+/* The spec of the member with this @number. free() it. */
+struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version);
+
+/* One bit for each day, from Monday; 0 if a name is invalid. */
+unsigned vm_set_period_days(const struct vm_set_period *period);
+
+#endif

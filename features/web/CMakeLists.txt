@@ -1,0 +1,19 @@
+pkg_check_modules(WEBSOCKETS REQUIRED IMPORTED_TARGET libwebsockets>=4.1.6)
+pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
+# The library has no I/O, for the fuzzer.
+kedge_library(web SOURCES input.c openapi.c routes.c schema.c
+  LINK kedge_resource_files PkgConfig::JSON PkgConfig::OPENSSL)
+kedge_program(kedge-web SOURCES conn.c console.c feed.c files.c link.c main.c request.c rest.c tls.c upload.c
+  LINK kedge_web PkgConfig::WEBSOCKETS)
+file(RELATIVE_PATH ui_installed ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge ${CMAKE_INSTALL_FULL_DATADIR}/kedge/ui)
+target_compile_definitions(kedge-web PRIVATE KEDGE_UI_INSTALLED="${ui_installed}")
+kedge_install_beside(kedge-web)
+
+target_sources(kedge-worker PRIVATE worker/acme.c)
+target_sources(kedge_api PRIVATE api/acme.c api/kinds/web_server.c api/web.c api/web_gateway.c)
+target_sources(kedge_cli PRIVATE cli/ui.c cli/ui_proxy.c cli/ui_request.c)
+target_sources(kedge_host PRIVATE web_link.c)
+target_sources(kedge_resource PRIVATE kinds/web_server.c)
+target_sources(kedge_worker PRIVATE worker/acme_protocol.c)
+
+add_subdirectory(ui)

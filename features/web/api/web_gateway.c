@@ -1,0 +1,378 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Authenticates and runs the calls of kedge-web. Each carries the client's credential, so kedge-web has no rights of
+ * its own. */
+#include "features/web/api/web.h"
+
+#include "features/audit/api/audit.h"
+#include "agent/api/certs.h"
+#include "agent/api/ctl_internal.h"
+#include "features/identity/api/logins.h"
+#include "features/identity/api/oidc.h"
+#include "features/identity/api/users.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CALLS_MAX        256 /* in progress; the control port keeps the remaining places */
+#define CERTIFICATES_MAX 32
+#define READ_BYTES_MAX   (16U << 10) /* of parameters, which a viewer could send over the links between nodes */
+
+struct pending {
+	struct pending *next;
+	struct web_gateway *gateway;
+	uint64_t id; /* 0: its process is gone */
+	char host[ADDRESS_BYTES_MAX];
+	char user[NAME_BYTES_MAX]; /* of a login */
+};
+
+/* A verified client certificate. */
+struct known {
+	struct buf der;
+	struct net_identity identity;
+	usec_t expires;
+};
+
+struct web_gateway {
+	struct api *api;
+	struct ctl *ctl;
+	struct web_link *link;
+	struct pending *pending;
+	size_t n_pending;
+	uint64_t uploads[UPLOADS_MAX]; /* 0: free. A slot's address identifies the sender to the image store. */
+	struct known known[CERTIFICATES_MAX];
+	size_t n_verified;
+};
+
+static void reply(struct web_gateway *g, uint64_t id, bool is_unauthenticated, const uint8_t *response, size_t n)
+{
+	web_link_send(g->link, &web_reply_type, &(struct web_reply){id, is_unauthenticated, {response, n}});
+}
+
+static void reply_error(struct web_gateway *g, const struct web_call *call, bool is_unauthenticated, int code,
+			const char *text)
+{
+	struct buf response = {0};
+
+	ctl_pack_error(&response, 0, code, text);
+	reply(g, call->id, is_unauthenticated, response.data, response.len);
+	buf_free(&response);
+}
+
+static void reply_result(struct web_gateway *g, const struct web_call *call, struct pack *p)
+{
+	pack_end(p);
+	pack_end(p);
+	reply(g, call->id, false, p->out->data, p->out->len);
+	buf_free(p->out);
+}
+
+static void done_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct pending *p = ctx, **at = &p->gateway->pending;
+
+	if (p->id)
+		reply(p->gateway, p->id, false, response, n);
+	while (*at != p)
+		at = &(*at)->next;
+	*at = p->next;
+	p->gateway->n_pending--;
+	free(p);
+}
+
+/* NULL: the call was refused. */
+static struct pending *admit(struct web_gateway *g, const struct web_call *call)
+{
+	struct unpack_progress seen = {.values_max = REQUEST_VALUES_MAX};
+	const struct method *m = method_find(call->method);
+	size_t used = 0, bytes_max = m && m->verb != VERB_READ ? FRAME_BYTES_MAX : READ_BYTES_MAX;
+	struct pending *p;
+
+	if (call->params.n > bytes_max || unpack_scan_on(&seen, call->params.p, call->params.n, &used) < 0 ||
+	    used != call->params.n) {
+		reply_error(g, call, false, PROTO_E_INVALID, "the request is too large or too deeply nested: split it");
+		return NULL;
+	}
+	if (g->n_pending >= CALLS_MAX) {
+		reply_error(g, call, false, PROTO_E_TOO_MANY, "too many concurrent HTTP requests: retry");
+		return NULL;
+	}
+	p = xcalloc(1, sizeof *p);
+	*p = (struct pending){.next = g->pending, .gateway = g, .id = call->id};
+	memcpy(p->host, call->host, sizeof p->host);
+	g->pending = p;
+	g->n_pending++;
+	return p;
+}
+
+/* ---- credentials ---- */
+
+static const struct known *verify(struct web_gateway *g, struct message_bin der)
+{
+	struct known *k, found = {0};
+
+	for (k = g->known; k < g->known + CERTIFICATES_MAX; k++)
+		if (der.n > 0 && k->der.len == der.n && memcmp(k->der.data, der.p, der.n) == 0 &&
+		    net_trust_holds(&k->identity))
+			return k;
+	if (net_pki_identify(g->api->ca_cert, der.p, der.n, &found.identity, &found.expires) < 0)
+		return NULL;
+	memcpy(found.identity.proof.ca_id, pki_ca(g->api->pki)->id, NET_KEY_ID_BYTES);
+	k = &g->known[g->n_verified++ % CERTIFICATES_MAX];
+	buf_free(&k->der);
+	*k = found;
+	buf_append(&k->der, der.p, der.n);
+	return k;
+}
+
+static int authenticate_certificate(struct web_gateway *g, const struct web_call *call, struct principal *ret,
+				    struct err *e)
+{
+	const struct known *k = call->secret.n <= WEB_SECRET_BYTES_MAX ? verify(g, call->secret) : NULL;
+
+	if (!k || k->identity.node != 0 || strcmp(k->identity.cluster, g->api->cluster) != 0 ||
+	    clock_wall() > k->expires || !certs_is_valid(g->api, k->identity.name, &k->identity.proof))
+		return err_set(e, PROTO_E_DENIED,
+			       "the client certificate has expired, is revoked, or is not a user's of this cluster "
+			       "(kedge cert issue)");
+	if (net_identity_is_login(&k->identity))
+		return logins_authenticate(g->api, &k->identity, call->host, ret, e);
+	*ret = principal_of(&k->identity);
+	return 0;
+}
+
+/* Anything that cannot be a token or a session becomes the empty string. */
+static const char *secret_of(const struct web_call *call, char ret[USERS_SECRET_BYTES_MAX])
+{
+	memset(ret, 0, USERS_SECRET_BYTES_MAX);
+	if (call->secret.n > 0 && call->secret.n < USERS_SECRET_BYTES_MAX)
+		memcpy(ret, call->secret.p, call->secret.n);
+	return ret;
+}
+
+static bool authenticate(struct web_gateway *g, const struct web_call *call, struct principal *ret)
+{
+	char secret[USERS_SECRET_BYTES_MAX];
+	struct err e = {0};
+	int rc = call->credential == WEB_CERTIFICATE
+			 ? authenticate_certificate(g, call, ret, &e)
+			 : users_authenticate(g->api, secret_of(call, secret), call->host, ret, &e);
+
+	memcpy(ret->source, call->host, sizeof ret->source);
+	if (rc == 0)
+		return true;
+	if (rc == PROTO_E_NO_LEADER) {
+		reply_error(g, call, false, rc, e.text);
+		return false;
+	}
+	g->api->refused(g->api->ctx, call->host, "invalid HTTP credentials");
+	audit_http_invalid(g->api, call);
+	reply_error(g, call, true, PROTO_E_DENIED, e.text);
+	return false;
+}
+
+/* ---- operations ---- */
+
+static uint64_t *find_upload(struct web_gateway *g, uint64_t id)
+{
+	for (size_t i = 0; i < UPLOADS_MAX; i++)
+		if (g->uploads[i] == id)
+			return &g->uploads[i];
+	return NULL;
+}
+
+static void drop_upload(struct web_gateway *g, uint64_t *slot)
+{
+	if (slot && *slot) {
+		images_conn_closed(g->api->images, slot);
+		*slot = 0;
+	}
+}
+
+static bool is_authorized(struct web_gateway *g, const struct web_call *call, const struct principal *who)
+{
+	const struct method *m = method_find(call->method);
+	char what[NAME_BYTES_MAX + 96];
+	struct err e = {0};
+
+	if (!m || method_authorize(m, who, NULL, &e) == 0)
+		return true;
+	(void)snprintf(what, sizeof what, "%s:%.63s requested %s", role_name(who->role), who->name, m->name);
+	g->api->refused(g->api->ctx, call->host, what);
+	audit_http_denied(g->api, who, m);
+	reply_error(g, call, false, PROTO_E_DENIED, e.text);
+	return false;
+}
+
+static void invoke(struct web_gateway *g, const struct web_call *call, const struct principal *who)
+{
+	const struct buf params = {.data = (uint8_t *)call->params.p, .len = call->params.n};
+	uint64_t *upload = call->upload ? find_upload(g, call->upload) : NULL;
+	char actor[NAME_BYTES_MAX];
+	struct pending *p;
+	struct request *r;
+
+	if (call->upload && !upload && !(upload = find_upload(g, 0))) {
+		reply_error(g, call, false, PROTO_E_TOO_MANY, "too many concurrent uploads");
+		return;
+	}
+	p = admit(g, call);
+	if (!p)
+		return;
+	if (upload)
+		*upload = call->upload;
+	ctl_name_actor(who->name, call->host, actor);
+	r = ctl_request_new(g->ctl, who, actor);
+	r->host = p->host;
+	r->uploader = upload;
+	ctl_request_submit(r, call->method, &params, done_cb, p);
+}
+
+static void describe_caller(struct web_gateway *g, const struct web_call *call, const struct principal *who)
+{
+	struct store_cluster cluster = {0};
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	store_cluster(g->api->store, &cluster);
+	ctl_begin_result(&p);
+	pack_kv_str(&p, "user", who->name);
+	pack_kv_str(&p, "role", role_name(who->role));
+	pack_key(&p, "projects");
+	pack_map(&p);
+	for (size_t i = 0; i < who->n_grants; i++)
+		pack_kv_str(&p, who->grants[i].project, role_name(who->grants[i].role));
+	pack_end(&p);
+	pack_kv_str(&p, "cluster", cluster.name);
+	pack_kv_str(&p, "node", g->api->name);
+	reply_result(g, call, &p);
+}
+
+static void logged_in_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct pending *p = ctx;
+
+	audit_http_login(p->gateway->api, p->user, p->host, response, n);
+	done_cb(p, response, n);
+}
+
+static void login(struct web_gateway *g, const struct web_call *call)
+{
+	struct pending *p = admit(g, call);
+	const struct msgpack_object *params;
+	struct unpack u;
+
+	if (!p)
+		return;
+	params = unpack_open(&u, call->params.p, call->params.n) == 0 ? u.root : NULL;
+	audit_login_user(g->api, params, p->user);
+	(oidc_is_login(params) ? oidc_login : users_login)(g->api, params, call->host, logged_in_cb, p);
+	unpack_free(&u);
+}
+
+static void exchange(struct web_gateway *g, const struct web_call *call)
+{
+	struct pending *p = admit(g, call);
+	struct unpack u;
+
+	if (!p)
+		return;
+	logins_exchange(g->api, g->ctl, unpack_open(&u, call->params.p, call->params.n) == 0 ? u.root : NULL,
+			call->host, done_cb, p);
+	unpack_free(&u);
+}
+
+/* These steps keep no state and contact no server, so they need no rate limit. */
+static void prepare_login(struct web_gateway *g, const struct web_call *call)
+{
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+	struct unpack u = {0};
+	struct err e = {0};
+
+	ctl_begin_result(&p);
+	if (strcmp(call->method, "providers") == 0)
+		oidc_list_providers(g->api, &p);
+	else if (call->params.n > READ_BYTES_MAX || unpack_open(&u, call->params.p, call->params.n) < 0)
+		(void)err_set(&e, PROTO_E_INVALID, "the request is too large or too deeply nested");
+	else
+		e.code = oidc_authorize(g->api, u.root, &p, &e);
+	if (e.code == 0)
+		reply_result(g, call, &p);
+	else
+		reply_error(g, call, false, e.code, e.text);
+	buf_free(&response);
+	unpack_free(&u);
+}
+
+static void serve_anonymous(struct web_gateway *g, const struct web_call *call)
+{
+	char secret[USERS_SECRET_BYTES_MAX];
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+
+	ctl_begin_result(&p);
+	if (call->operation == WEB_LOGOUT)
+		audit_http_logout(g->api, secret_of(call, secret), call->host);
+	if (call->operation == WEB_LOGOUT)
+		users_logout(g->api, secret_of(call, secret));
+	else if (call->operation == WEB_UPLOAD_ABORT)
+		drop_upload(g, find_upload(g, call->upload));
+	else
+		pack_kv_bool(&p, "ready", node_lease_valid(g->api->node) && node_knows(g->api->node));
+	reply_result(g, call, &p);
+}
+
+void web_gateway_call(struct web_gateway *g, const struct web_call *call)
+{
+	struct principal who = {0};
+
+	if (call->host[strspn(call->host, "0123456789abcdef.:")] != '\0')
+		reply_error(g, call, false, PROTO_E_INVALID, "invalid client address");
+	else if (call->operation == WEB_LOGIN && strcmp(call->method, "certificate") == 0)
+		exchange(g, call);
+	else if (call->operation == WEB_LOGIN)
+		(call->method[0] ? prepare_login : login)(g, call);
+	else if (call->operation != WEB_INVOKE && call->operation != WEB_AUTHORIZE)
+		serve_anonymous(g, call);
+	else if (!authenticate(g, call, &who) || !is_authorized(g, call, &who))
+		return;
+	else if (call->operation == WEB_INVOKE)
+		invoke(g, call, &who);
+	else
+		describe_caller(g, call, &who);
+}
+
+void web_gateway_reset(struct web_gateway *g)
+{
+	for (struct pending *p = g->pending; p; p = p->next)
+		p->id = 0;
+	for (size_t i = 0; i < UPLOADS_MAX; i++)
+		drop_upload(g, &g->uploads[i]);
+}
+
+struct web_gateway *web_gateway_new(struct api *api, struct ctl *ctl, struct web_link *link)
+{
+	struct web_gateway *g = xcalloc(1, sizeof *g);
+
+	g->api = api;
+	g->ctl = ctl;
+	g->link = link;
+	return g;
+}
+
+struct web_gateway *web_gateway_free(struct web_gateway *g)
+{
+	if (!g)
+		return NULL;
+	while (g->pending) {
+		struct pending *p = g->pending;
+
+		g->pending = p->next;
+		free(p);
+	}
+	for (size_t i = 0; i < CERTIFICATES_MAX; i++)
+		buf_free(&g->known[i].der);
+	free(g);
+	return NULL;
+}

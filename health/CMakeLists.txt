@@ -1,2 +1,0 @@
-# SPDX-License-Identifier: Apache-2.0
-kedge_library(health SOURCES console_owner.c panic.c policy.c service.c LINK kedge_base)

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What would keep guests from being heard in a network though they can be connected to it. They run there where nothing
+ * better is left. */
+#include "net/lan/lan_internal.h"
+
+#include "net/lan/bridge.h"
+#include "net/lan/passage.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+
+#define TRY_EVERY (60 * USEC_PER_SEC)
+#define TRY_AGAIN (10 * USEC_PER_SEC) /* where packets were dropped */
+
+/* ---- the firewall ---- */
+
+/* An address of the subnet that nobody has: the last ones are the nodes', by their numbers. False: all are taken. */
+static bool find_free(struct lan *lan, const char *subnet, char ret[INET_ADDRSTRLEN])
+{
+	uint32_t first, last, free_one = 0;
+	struct in_addr in;
+
+	if (!lan_subnet(subnet, &first, &last))
+		return false;
+	lan_lock(lan);
+	for (uint32_t i = 1; i < PROTECTED_MAX; i++)
+		if (lan->protected[i][0] == '\0')
+			free_one = last - i;
+	lan_unlock(lan);
+	in.s_addr = htonl(free_one);
+	return free_one && inet_ntop(AF_INET, &in, ret, INET_ADDRSTRLEN);
+}
+
+/* What was seen there before, or what was seen longest ago. */
+static struct tried *find_tried(struct lan *lan, const struct lan_place *place)
+{
+	struct tried *oldest = lan->tried;
+
+	for (size_t i = 0; i < ARRAY_LEN(lan->tried); i++) {
+		struct tried *t = &lan->tried[i];
+
+		if (strcmp(t->place.card, place->card) == 0 && t->place.vlan == place->vlan)
+			return t;
+		if (t->next < oldest->next)
+			oldest = t;
+	}
+	*oldest = (struct tried){.place = *place};
+	return oldest;
+}
+
+static bool is_dropped(struct lan *lan, const struct lan_network *n, const struct lan_place *place)
+{
+	struct tried *t = find_tried(lan, place);
+	usec_t now = clock_boottime();
+	struct lan_place outside;
+	struct passage p = {.cancel = &lan->stopping};
+	char from[INET_ADDRSTRLEN];
+
+	if (now < t->next || lan->stopping)
+		return t->is_dropped;
+	for (size_t i = 0; i < ARRAY_LEN(p.devices); i++)
+		lan_device(lan->run, "", i + 1, p.devices[i]);
+	t->is_dropped = !passage_through(&p, place->card, place->vlan);
+	if (!t->is_dropped && n->number && find_free(lan, n->subnet, from) &&
+	    lan_find(lan->listen, &outside, NULL) == 0)
+		t->is_dropped = !passage_out(&p, place->card, from, outside.card);
+	t->next = clock_boottime() + (t->is_dropped ? TRY_AGAIN : TRY_EVERY);
+	return t->is_dropped;
+}
+
+/* ---- guests that get no address ---- */
+
+#define ASKED_MAX 4 /* a client asks again after some seconds */
+
+/* Only the thread itself takes a card out of the list. */
+static bool is_unanswered(struct lan *lan, const struct lan_place *place)
+{
+	const struct card *card;
+	bool ret = false;
+
+	lan_lock(lan);
+	card = lan->cards;
+	lan_unlock(lan);
+	for (; card; card = card->next)
+		ret |= card->asked >= ASKED_MAX && strcmp(card->at, place->card) == 0;
+	return ret;
+}
+
+/* ---- as a whole ---- */
+
+void lan_doubt_place(struct lan *lan, const struct lan_network *n, const struct lan_place *place,
+		     char ret[REASON_BYTES_MAX])
+{
+	const char *card = place->card;
+
+	ret[0] = '\0';
+	if (place->is_bridge && n->is_lan && bridge_has_stp(card))
+		(void)snprintf(
+			ret, REASON_BYTES_MAX,
+			"bridge '%s' has STP enabled, which blocks a VM's traffic for 30 s after each start: ip link "
+			"set %s type bridge stp_state 0",
+			card, card);
+	else if (place->is_bridge && is_dropped(lan, n, place))
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "the host firewall drops traffic forwarded on '%s'; with Docker: iptables -I "
+			       "DOCKER-USER -i %s -j "
+			       "ACCEPT, and the same with -o",
+			       card, card);
+	else if (is_unanswered(lan, place))
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "DHCP requests from VMs on '%s' get no response; check the DHCP server, the VLAN and "
+			       "the switch port",
+			       card);
+}
+
+/* Where a guest's port is in another VLAN than the bridge itself, the node cannot call as a guest. */
+void lan_add_call(const struct lan_network *n, const struct lan_place *place, bool is_silent,
+		  struct calls_place *places, size_t *n_places)
+{
+	struct calls_place *p = &places[*n_places];
+
+	if (n->number || place->vlan)
+		return;
+	++*n_places;
+	memset(p, 0, sizeof *p);
+	(void)snprintf(p->network, sizeof p->network, "%s", n->name);
+	(void)snprintf(p->card, sizeof p->card, "%s", place->card);
+	p->index = if_nametoindex(place->card);
+	p->is_bridge = place->is_bridge;
+	p->is_lan = n->is_lan;
+	p->is_silent = is_silent;
+}

@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * nftables by libnftables, which takes its language as text. Debian 12's wants an end of line before each brace.
+ * Protocols are numbers (1: ICMP, 58: that of IPv6, 17: UDP), since a small machine lacks the file with their names. */
+#include "net/lan/filter.h"
+
+#include "net/lan/tables.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define GIVEN "_given" /* behind a device's name: its second table */
+
+/* Frees @body. */
+static int set_table(const char *family, const char *name, struct buf *body, struct err *e)
+{
+	int rc;
+
+	buf_append(body, "", 1);
+	rc = tables_set(family, name, (const char *)body->data, e);
+	buf_free(body);
+	return rc;
+}
+
+/* ---- a guest's ---- */
+
+/* No connections are known at this place, so what an answer is has to be told otherwise: of TCP all but the first
+ * segment, of UDP what comes from where something was sent to. */
+static void add_sets(struct buf *text, const char *name)
+{
+	for (int version = 4; version <= 6; version += 2)
+		buf_printf(text,
+			   "set %s%d {\ntype ipv%d_addr . inet_service . inet_service\nflags dynamic,timeout\n"
+			   "timeout 3m\nsize 65535\n}\n",
+			   name, version, version);
+}
+
+static void add_port(struct buf *text, const struct lan_rule *rule)
+{
+	if (rule->first)
+		buf_printf(text, " %s dport %u-%u", rule->is_udp ? "udp" : "tcp", rule->first, rule->last);
+}
+
+/* What goes @in, or out: the answers to what is in the set @asked, and what the rules name. */
+static void add_rules(struct buf *text, const struct lan_limits *limits, bool in, const char *asked)
+{
+	const char *end = in ? "saddr" : "daddr";
+
+	buf_printf(text, "ether type != { ip, ip6 } accept\n"
+			 "meta l4proto { 1, 58 } accept\n"
+			 "udp sport { 67, 68, 546, 547 } udp dport { 67, 68, 546, 547 } accept\n"
+			 "ip frag-off & 0x1fff != 0 accept\n"
+			 "tcp flags & (syn | ack) != syn accept\n");
+	for (int version = 4; version <= 6; version += 2)
+		buf_printf(text, "%s %s . udp sport . udp dport @%s%d accept\n", version == 4 ? "ip" : "ip6", end,
+			   asked, version);
+	for (const struct lan_rule *rule = limits->rules; rule < limits->rules + limits->n; rule++) {
+		if (rule->in != in)
+			continue;
+		if (rule->net[0])
+			buf_printf(text, "%s %s %s", strchr(rule->net, ':') ? "ip6" : "ip", end, rule->net);
+		add_port(text, rule);
+		buf_printf(text, " accept\n");
+	}
+	buf_printf(text, "drop\n");
+}
+
+/* What the other direction may answer to. */
+static void remember(struct buf *text, bool in, const char *set)
+{
+	const char *end = in ? "saddr" : "daddr";
+
+	buf_printf(text, "meta l4proto 17 update @%s4 { ip %s . udp dport . udp sport }\n", set, end);
+	buf_printf(text, "meta l4proto 17 update @%s6 { ip6 %s . udp dport . udp sport }\n", set, end);
+}
+
+static bool has_rules(const struct lan_limits *limits, bool in)
+{
+	for (size_t i = 0; i < limits->n; i++)
+		if (limits->rules[i].in == in)
+			return true;
+	return false;
+}
+
+/* A tagged frame would be in another VLAN. */
+static void add_sender(struct buf *text, const char *mac, const char *address)
+{
+	buf_printf(text, "ether saddr != %s drop\nether type { 8021q, 8021ad } drop\n", mac);
+	if (address[0] && strchr(address, ':'))
+		buf_printf(text, "ip6 saddr != { ::, fe80::/10, %s } drop\n", address);
+	else if (address[0])
+		buf_printf(text, "arp saddr ip != { 0.0.0.0, %s } drop\nip saddr != { 0.0.0.0, %s } drop\n", address,
+			   address);
+}
+
+static void add_bandwidth(struct buf *text, const struct lan_limits *limits)
+{
+	if (limits->bandwidth)
+		buf_printf(text, "limit rate over %llu bytes/second drop\n", (unsigned long long)limits->bandwidth);
+}
+
+int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits, struct err *e)
+{
+	bool in = has_rules(limits, true), out = has_rules(limits, false);
+	struct buf text = {0};
+
+	add_sets(&text, "asked");
+	add_sets(&text, "heard");
+	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
+		   is_tap ? "ingress" : "egress", device);
+	add_sender(&text, mac, limits->address);
+	add_bandwidth(&text, limits);
+	if (in)
+		remember(&text, false, "asked");
+	if (out)
+		add_rules(&text, limits, false, "heard");
+	buf_printf(&text, "}\nchain to {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
+		   is_tap ? "egress" : "ingress", device);
+	add_bandwidth(&text, limits);
+	if (out)
+		remember(&text, true, "heard");
+	if (in)
+		add_rules(&text, limits, true, "asked");
+	buf_printf(&text, "}\n");
+	return set_table("netdev", device, &text, e);
+}
+
+static void add_given(struct buf *text, const char *vm, const struct lan_given *given, size_t n, bool is_v6)
+{
+	const char *separator = "elements = { ";
+
+	buf_printf(text, "set %s {\ntype %s\n", is_v6 ? "v6" : "v4", is_v6 ? "ipv6_addr" : "ipv4_addr");
+	for (size_t i = 0; i < n; i++) {
+		if (strcmp(given[i].vm, vm) == 0 || (strchr(given[i].address, ':') != NULL) != is_v6)
+			continue;
+		buf_printf(text, "%s%s", separator, given[i].address);
+		separator = ", ";
+	}
+	buf_printf(text, "%s}\n", separator[0] == ',' ? " }\n" : "");
+}
+
+/* In a table of its own, since it changes with other VMs. */
+int filter_given(const char *device, bool is_tap, const char *vm, const struct lan_given *given, size_t n,
+		 struct err *e)
+{
+	char table[IFNAMSIZ + 8];
+	struct buf text = {0};
+
+	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
+	if (n == 0) {
+		tables_remove("netdev", table);
+		return 0;
+	}
+	add_given(&text, vm, given, n, false);
+	add_given(&text, vm, given, n, true);
+	buf_printf(&text,
+		   "chain from {\ntype filter hook %s device \"%s\" priority 1\npolicy accept\n"
+		   "arp saddr ip @v4 drop\nip saddr @v4 drop\nip6 saddr @v6 drop\n}\n",
+		   is_tap ? "ingress" : "egress", device);
+	return set_table("netdev", table, &text, e);
+}
+
+/* ---- the node's own device ---- */
+
+int filter_node(const char *device, const char *macs, struct err *e)
+{
+	struct buf text = {0};
+
+	buf_printf(&text,
+		   "set guests {\ntype ether_addr\nelements = { %s }\n}\n"
+		   "chain in {\ntype filter hook ingress device \"%s\" priority 0\npolicy accept\n"
+		   "ether saddr != @guests drop\n}\n"
+		   "chain out {\ntype filter hook egress device \"%s\" priority 0\npolicy accept\n"
+		   "ether daddr != @guests drop\n}\n",
+		   macs, device, device);
+	return set_table("netdev", device, &text, e);
+}
+
+void filter_remove(const char *device)
+{
+	char table[IFNAMSIZ + 8];
+
+	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
+	tables_remove("netdev", device);
+	tables_remove("netdev", table);
+}
+
+/* ---- networks of the cluster ---- */
+
+/* Of guests' TCP between the nodes. With all that is put around it, it fits into the 1280 bytes that every path lets
+ * through, as what the nodes themselves send: many a VPN loses more without a word. */
+#define SEGMENT_BYTES 1070
+
+static void add_addresses(struct buf *text, const char **nodes, bool is_v6)
+{
+	const char *separator = "";
+
+	for (; *nodes; nodes++) {
+		if ((strchr(*nodes, ':') != NULL) != is_v6)
+			continue;
+		buf_printf(text, "%s%s", separator, *nodes);
+		separator = ", ";
+	}
+}
+
+static bool has_version(const char **nodes, bool is_v6)
+{
+	for (; *nodes; nodes++)
+		if ((strchr(*nodes, ':') != NULL) == is_v6)
+			return true;
+	return false;
+}
+
+int filter_tunnel(const char *tunnel, const char *gateway, const char **nodes, uint16_t port, struct err *e)
+{
+	struct buf text = {0};
+	int rc;
+
+	for (int out = 0; out < 2; out++)
+		buf_printf(&text,
+			   "chain %s {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n"
+			   "arp saddr ip %s drop\narp daddr ip %s drop\nudp dport { 67, 68 } drop\n"
+			   "tcp flags syn tcp option maxseg size set %d\n}\n",
+			   out ? "to" : "from", out ? "egress" : "ingress", tunnel, gateway, gateway, SEGMENT_BYTES);
+	rc = set_table("netdev", tunnel, &text, e);
+	if (rc < 0)
+		return rc;
+	buf_printf(&text, "chain from {\ntype filter hook prerouting priority -300\npolicy accept\n");
+	for (int v6 = 0; v6 < 2; v6++) {
+		if (!has_version(nodes, v6)) {
+			buf_printf(&text, "meta nfproto ipv%d udp dport %u drop\n", v6 ? 6 : 4, port);
+			continue;
+		}
+		buf_printf(&text, "udp dport %u %s saddr != { ", port, v6 ? "ip6" : "ip");
+		add_addresses(&text, nodes, v6);
+		buf_printf(&text, " } drop\n");
+	}
+	buf_printf(&text, "}\n");
+	return set_table("inet", tunnel, &text, e);
+}
+
+void filter_tunnel_remove(const char *tunnel)
+{
+	tables_remove("netdev", tunnel);
+	tables_remove("inet", tunnel);
+}
+
+int filter_gateway(const char *bridge, const char *subnet, struct err *e)
+{
+	struct buf text = {0};
+
+	buf_printf(&text,
+		   "chain out {\ntype nat hook postrouting priority 100\npolicy accept\n"
+		   "ip saddr %s ip daddr != %s masquerade\n}\n",
+		   subnet, subnet);
+	buf_printf(&text,
+		   "chain in {\ntype filter hook input priority 0\npolicy accept\n"
+		   "ip daddr %s iifname != \"%s\" iifname != \"lo\" drop\niifname != \"%s\" accept\n"
+		   "ct state { established, related } accept\nudp dport { 53, 67 } accept\ntcp dport 53 accept\n"
+		   "ip protocol 1 accept\ndrop\n}\n",
+		   subnet, bridge, bridge);
+	buf_printf(&text,
+		   "chain through {\ntype filter hook forward priority 0\npolicy accept\n"
+		   "ct status dnat accept\niifname \"kp*\" accept\n" /* a VPN's own rules restrict its device */
+		   "iifname \"%s\" oifname \"kn*\" oifname != \"%s\" drop\n"
+		   "oifname != \"%s\" accept\niifname \"%s\" accept\n"
+		   "ct state { established, related } accept\ndrop\n}\n",
+		   bridge, bridge, bridge, bridge);
+	return set_table("ip", bridge, &text, e);
+}
+
+void filter_gateway_remove(const char *bridge)
+{
+	tables_remove("ip", bridge);
+}

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the thread of lan.h is made of. */
+#ifndef KEDGE_LAN_LAN_INTERNAL_H
+#define KEDGE_LAN_LAN_INTERNAL_H
+
+#include "net/lan/calls.h"
+#include "net/lan/cipher.h"
+#include "net/lan/forward.h"
+#include "net/lan/lan.h"
+#include "net/lan/managed.h"
+
+#include <pthread.h>
+
+#define CARD_ADDRESSES 8 /* that a card may have; more push out the oldest */
+#define PROTECTED_MAX  (NODES_MAX + 1)
+
+/* A guest's card. */
+struct card {
+	struct card *next;
+	char vm[NAME_BYTES_MAX];
+	char device[IFNAMSIZ];
+	char mac[18];
+	char addresses[CARD_ADDRESSES][LAN_ADDRESS_BYTES_MAX];
+	size_t n_addresses; /* heard; the last of them are there */
+	int fd;             /* -1: not open yet */
+	bool told;          /* that it cannot be opened */
+	bool ended;         /* under the lock */
+	uint64_t givens;    /* of struct lan, that its filter knows */
+	unsigned asked;     /* for an address, since it was answered last */
+	char at[IFNAMSIZ];  /* the card or the bridge that its device is on */
+	unsigned index;     /* of the device; 0 until lan_locate() */
+	uint32_t vlan;      /* of a bridge port */
+	bool is_port, is_ours, was_up, was_missing;
+	bool is_changing;                /* under the lock */
+	char expected[REASON_BYTES_MAX]; /* addresses that its VM had before */
+	unsigned solicitations;
+	usec_t next_solicitation;
+};
+
+/* Whether the firewall lets guests through there. */
+struct tried {
+	struct lan_place place;
+	usec_t next;
+	bool is_dropped;
+};
+
+/* The node's own device at a card with guests. */
+#define OWN_MAX   (NETWORKS_MAX + 1)
+#define OWN_ALIAS "kedge host-to-VM interface"
+struct own {
+	char card[IFNAMSIZ]; /* "": it is free */
+	char device[IFNAMSIZ];
+	bool is_needed, is_made, told;
+};
+
+struct entry {
+	struct entry *next;
+	struct lan_event event;
+};
+
+struct lan {
+	char listen[ADDRESS_BYTES_MAX];
+	struct own own[OWN_MAX];
+	bool is_clean, had_cards, look_now;
+	usec_t next_look;
+	usec_t next_tables_open; /* only the loop uses it */
+	void (*notify)(void *ctx);
+	void *ctx;
+	pthread_t thread;
+	int wake;
+	struct managed *managed[NETWORKS_MAX]; /* those that the cluster makes; NULL: none */
+	char run[PATH_BYTES_MAX];
+	struct calls *calls;
+	struct tried tried[NETWORKS_MAX + 1];
+	struct cipher cipher;
+	struct forward forward;
+	char vlans[NETWORKS_MAX + 1][IFNAMSIZ]; /* the VLAN device that each network last had */
+	char tables_problem[REASON_BYTES_MAX];
+	bool holder_failed;
+	struct card *departed; /* the NICs of guests that may just have migrated away */
+	bool knows_guests;     /* @has_guests, read before this iteration's cards */
+	pthread_mutex_t lock;  /* of what follows */
+	_Atomic bool stopping;
+	_Atomic bool is_balancing;
+	bool has_guests, has_networks; /* the agent has reported them since it started */
+	bool unplugged[NETWORKS_MAX + 1];
+	struct card *cards; /* the thread alone takes one out */
+	struct lan_given *given;
+	size_t n_given;
+	uint64_t givens; /* counts the changes of these */
+	char protected[PROTECTED_MAX][LAN_ADDRESS_BYTES_MAX];
+	char problem[REASON_BYTES_MAX];
+	struct buf secret;
+	size_t n_networks;
+	struct lan_network networks[NETWORKS_MAX];
+	char problems[NETWORKS_MAX][REASON_BYTES_MAX];   /* of these */
+	char doubts[NETWORKS_MAX + 1][REASON_BYTES_MAX]; /* of these, and of lan */
+	bool is_unused;                                  /* lan */
+	struct entry *events, **events_end;
+};
+
+void lan_lock(struct lan *lan);
+void lan_unlock(struct lan *lan);
+
+void lan_unlisten(struct card *card);
+/* Queue a copy of @event for lan_poll(). */
+void lan_emit(struct lan *lan, const struct lan_event *event);
+
+/* reconcile.c: emit LAN_RESTORED. */
+void lan_restored(struct lan *lan, const char *fmt, ...) KEDGE_PRINTF(2, 3);
+/* Record where the device of a new card is attached; lan_keep_device() keeps it there. */
+void lan_locate(struct card *card);
+void lan_keep_device(struct lan *lan, struct card *card);
+void lan_keep_routes(struct lan *lan, const struct own *own, const struct card *cards);
+void lan_keep_tables(struct lan *lan);
+
+/* own.c: the node has a device at each card with an address of its own and guests, and none elsewhere. */
+void lan_keep_own(struct lan *lan, struct card *cards);
+/* The device that reaches guests at @card; NULL: they are reached as all others are. */
+const char *lan_own_at(const struct lan *lan, const char *card);
+
+/* solicit.c: send the guest an ARP request for @address through the interface @from, if they share an IPv4 subnet. */
+void lan_solicit(const struct card *card, const char *from, const char *address);
+/* Ask for the expected addresses that none of @cards has. True: call it again after SOLICIT_EVERY_MS. */
+bool lan_solicit_expected(const struct lan *lan, const struct card *cards, struct card *card);
+/* The same for a guest that has left, which must learn the MAC address that other hosts use for this node. */
+void lan_note_departure(struct lan *lan, const struct card *card);
+bool lan_solicit_departed(struct lan *lan, const struct card *cards);
+#define SOLICIT_EVERY_MS 200
+
+/* networks.c: keep what the cluster makes, and say what is wrong with the others. */
+void lan_look_at_networks(struct lan *lan);
+/* doubts.c: why guests at @place would not be heard; "": they would, as far as this node alone can tell. */
+void lan_doubt_place(struct lan *lan, const struct lan_network *n, const struct lan_place *place,
+		     char ret[REASON_BYTES_MAX]);
+/* The nodes call each other there, if they can. */
+void lan_add_call(const struct lan_network *n, const struct lan_place *place, bool is_silent,
+		  struct calls_place *places, size_t *n_places);
+
+/* networks.c: when the thread has ended; devices stay. */
+void lan_close_networks(struct lan *lan);
+
+#endif

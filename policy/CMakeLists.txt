@@ -1,1 +1,0 @@
-kedge_library(policy SOURCES defaults.c packages.c policy.c LINK kedge_resource)

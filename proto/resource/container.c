@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a VM's container, and their rules. */
+#include "proto/resource/container.h"
+#include "proto/resource/table.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define DIGEST_DIGITS 64
+#define AT_START      .counts = COUNTS_NEXT_START
+
+#define S struct container_word
+static const struct field argument_fields[] = {
+	{"argument", "one word of the command", TEXT(text), .required = true, AT_START, .example = "--verbose"},
+};
+static const struct kind argument_kind = {"argument", "an argument", "an argument", FIELDS(argument_fields)};
+static const struct field variable_fields[] = {
+	{"variable", "NAME=VALUE", TEXT(text), .required = true, AT_START, .example = "TZ=UTC"},
+};
+static const struct kind variable_kind = {"variable", "a variable", "an environment variable", FIELDS(variable_fields)};
+#undef S
+
+#define S struct container_pair
+static const struct field secret_fields[] = {
+	{"secret", "NAME=SECRET for an environment variable, or SECRET for the file /run/secrets/SECRET", TEXT(text),
+	 .required = true, AT_START, .example = "PASSWORD=db-password"},
+};
+static const struct kind secret_use_kind = {"secret", "a secret", "the use of a secret", FIELDS(secret_fields)};
+static const struct field mount_fields[] = {
+	{"mount", "DISK:PATH", TEXT(text), .required = true, AT_START, .example = "data:/var/lib/app"},
+};
+static const struct kind mount_kind = {"mount", "a mount", "a data volume", FIELDS(mount_fields)};
+#undef S
+
+#define S struct vm_container
+static const struct field fields[] = {
+	{"image", "the image in a registry", TEXT(image), .required = true, AT_START,
+	 .example = "docker://docker.io/library/nginx:1.27"},
+	{"digest", "pins the image; if omitted, the tag is resolved once, and again by kedge vm pull", TEXT(digest),
+	 .is_computed = true, AT_START},
+	{"entrypoint", "a program that replaces the image's entry point and command", TEXT(entrypoint), AT_START,
+	 .example = "/bin/sh"},
+	{"command", "arguments that replace the image's command", LIST(command, argument_kind), .by_name = true,
+	 AT_START, .example = "[nginx, -g, daemon off;]"},
+	{"env", "environment variables, visible to viewers", LIST(env, variable_kind), .by_name = true, AT_START,
+	 .example = "[TZ=UTC]"},
+	{"secrets", "secrets, as environment variables or files", LIST(secrets, secret_use_kind), .by_name = true,
+	 AT_START, .example = "[PASSWORD=db-password]"},
+	{"mounts", "where the VM's disks are mounted; they outlive an image update", LIST(mounts, mount_kind),
+	 .by_name = true, AT_START, .example = "[data:/var/lib/app]"},
+	{"user", "USER or USER:GROUP, by name or number; the image's if omitted", TEXT(user), AT_START,
+	 .example = "1000"},
+	{"workdir", "the working directory; the image's if omitted", TEXT(workdir), AT_START, .example = "/srv"},
+	{"space", "free space in the root file system when an image is installed", SIZE(space), .min = 1 << 20,
+	 .max = 1ULL << 40, .preset = "512MiB", AT_START},
+};
+const struct kind container_kind = {"container", "a container", "a container image that runs as the VM",
+				    FIELDS(fields)};
+
+bool container_digest_is_valid(const char *digest)
+{
+	size_t n = strlen(CONTAINER_DIGEST_PREFIX);
+
+	return strncmp(digest, CONTAINER_DIGEST_PREFIX, n) == 0 && strlen(digest + n) == DIGEST_DIGITS &&
+	       strspn(digest + n, "0123456789abcdef") == DIGEST_DIGITS;
+}
+
+void container_root_name(const char *digest, char ret[NAME_BYTES_MAX])
+{
+	(void)snprintf(ret, NAME_BYTES_MAX, CONTAINER_ROOT_PREFIX "%.*s", CONTAINER_ROOT_DIGITS,
+		       digest + strlen(CONTAINER_DIGEST_PREFIX));
+}
+
+const char *container_secret_of(const struct container_pair *entry)
+{
+	const char *equals = strchr(entry->text, '=');
+
+	return equals ? equals + 1 : entry->text;
+}
+
+const char *container_mount_of(const struct container_pair *entry, char ret_disk[NAME_BYTES_MAX])
+{
+	size_t n = strcspn(entry->text, ":");
+
+	(void)snprintf(ret_disk, NAME_BYTES_MAX, "%.*s", (int)n, entry->text);
+	return entry->text[n] ? entry->text + n + 1 : "";
+}
+
+static bool is_reference(const char *image)
+{
+	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/:@";
+	size_t n = strlen(CONTAINER_SCHEME);
+
+	return strncmp(image, CONTAINER_SCHEME, n) == 0 && image[n] && image[n + strspn(image + n, allowed)] == '\0';
+}
+
+static int check_mount(const struct vm_container *c, size_t i, const struct msgpack_object *at, struct mistake *m)
+{
+	char disk[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
+	const char *path = container_mount_of(&c->mounts[i], disk);
+
+	if (!name_is_valid(disk) || strlen(disk) > CONTAINER_SERIAL_BYTES || path[0] != '/' ||
+	    !path[strspn(path, "/")] || strncmp(disk, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0 ||
+	    strcmp(disk, "cidata") == 0)
+		return mistake_set(m, at,
+				   "container.mounts: expected DISK:/PATH, with a disk name of at most %d characters "
+				   "that does not begin with " CONTAINER_ROOT_PREFIX,
+				   CONTAINER_SERIAL_BYTES);
+	for (size_t k = 0; k < i; k++)
+		if (strcmp(container_mount_of(&c->mounts[k], other), path) == 0 || strcmp(other, disk) == 0)
+			return mistake_set(m, at, "container.mounts: each disk and each path can be used once");
+	return 0;
+}
+
+static int check_lists(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m)
+{
+	int rc = 0;
+
+	for (size_t i = 0; i < c->n_env; i++)
+		if (c->env[i].text[0] == '=' || !strchr(c->env[i].text, '='))
+			return mistake_set(m, unpack_key(group, "env"), "container.env: entry %zu is not NAME=VALUE",
+					   i + 1);
+	for (size_t i = 0; i < c->n_secrets; i++)
+		if (c->secrets[i].text[0] == '=' || !name_is_valid(container_secret_of(&c->secrets[i])))
+			return mistake_set(m, unpack_key(group, "secrets"),
+					   "container.secrets: entry %zu is neither SECRET nor NAME=SECRET", i + 1);
+	for (size_t i = 0; i < c->n_mounts && rc == 0; i++)
+		rc = check_mount(c, i, unpack_key(group, "mounts"), m);
+	return rc;
+}
+
+int container_check(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m)
+{
+	if (!c->image[0] && !c->digest[0] && c->n_secrets == 0)
+		return 0;
+	if (!is_reference(c->image))
+		return mistake_set(m, unpack_key(group, "image"),
+				   "container.image: expected " CONTAINER_SCHEME "REGISTRY/NAME:TAG");
+	if (c->digest[0] && !container_digest_is_valid(c->digest))
+		return mistake_set(m, unpack_key(group, "digest"),
+				   "container.digest: expected " CONTAINER_DIGEST_PREFIX " and 64 hexadecimal digits");
+	if (c->workdir[0] && c->workdir[0] != '/')
+		return mistake_set(m, unpack_key(group, "workdir"), "container.workdir must be an absolute path");
+	return check_lists(c, group, m);
+}

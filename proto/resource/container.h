@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The group `container` of a VM. See docs/internals/containers.md. */
+#ifndef KEDGE_RESOURCE_CONTAINER_H
+#define KEDGE_RESOURCE_CONTAINER_H
+
+#include "proto/resource/kind.h"
+
+#define CONTAINER_SCHEME        "docker://"
+#define CONTAINER_DIGEST_PREFIX "sha256:"
+#define CONTAINER_ROOT_PREFIX   "image-" /* of the first disk's name, which continues with the start of the digest */
+#define CONTAINER_ROOT_DIGITS   12
+#define CONTAINER_SERIAL_BYTES  20 /* of a disk's name, the guest sees this much */
+
+struct container_word {
+	uint64_t said;
+	char text[512];
+};
+
+struct container_pair {
+	uint64_t said;
+	char text[192];
+};
+
+struct vm_container {
+	uint64_t said;
+	char image[256]; /* "": the VM is not a container */
+	char digest[72];
+	char entrypoint[256], user[NAME_BYTES_MAX], workdir[256];
+	uint64_t space;
+	uint32_t n_command, n_env, n_secrets, n_mounts;
+	struct container_word command[16], env[32];
+	struct container_pair secrets[16], mounts[VM_DISKS_MAX];
+};
+
+struct vm_spec;
+
+extern const struct kind container_kind;
+
+/* Everything is [any]. */
+bool container_digest_is_valid(const char *digest);
+/* The name of the disk that holds the image with the valid @digest. */
+void container_root_name(const char *digest, char ret[NAME_BYTES_MAX]);
+/* The secret that an entry of `secrets` names. */
+const char *container_secret_of(const struct container_pair *entry);
+/* The disk that an entry of `mounts` names. Returns its path. */
+const char *container_mount_of(const struct container_pair *entry, char ret_disk[NAME_BYTES_MAX]);
+/* The rules that concern only the group. 0 or mistake_set(). */
+int container_check(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m);
+
+#endif

@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What differs between two specs, field by field. Items of a list are the same when their names are. */
+#include "proto/resource/diff.h"
+
+#include "proto/resource/internal.h"
+#include "proto/resource/size.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define VALUE_BYTES   120
+#define PATH_BYTES    200
+#define CONTEXT_BYTES 30
+
+struct diff {
+	struct pack *p;
+	size_t n;
+	bool next_start;
+};
+
+static void add_names(const struct field *f, const void *spec, struct buf *ret)
+{
+	uint32_t n = MEMBER_AT(uint32_t, spec, f->count);
+
+	buf_printf(ret, "[");
+	for (uint32_t i = 0; i < n; i++)
+		buf_printf(ret, "%s%s", i ? ", " : "", &MEMBER_AT(char, spec, f->offset + i * NAME_BYTES_MAX));
+	buf_printf(ret, "]");
+}
+
+static void add_entries(const struct field *f, const void *spec, struct buf *ret)
+{
+	uint32_t n = MEMBER_AT(uint32_t, spec, f->count);
+
+	for (uint32_t i = 0; i < n; i++)
+		buf_printf(ret, "%s%s: %s", i ? ", " : "{", ENTRY_AT(f, spec, i)->name, ENTRY_AT(f, spec, i)->text);
+	buf_printf(ret, n > 0 ? "}" : "");
+}
+
+static void add_item(const struct kind *k, const void *spec, struct buf *ret);
+
+static void add_list(const struct field *f, const void *spec, struct buf *ret)
+{
+	uint32_t n = MEMBER_AT(uint32_t, spec, f->count);
+
+	for (uint32_t i = 0; i < n; i++) {
+		buf_printf(ret, i ? ", " : "[");
+		if (f->by_name && f->of->n == 1)
+			value_add(f->of->fields, ITEM_AT(f, spec, i), ret);
+		else
+			add_item(f->of, ITEM_AT(f, spec, i), ret);
+	}
+	buf_printf(ret, n > 0 ? "]" : "");
+}
+
+void value_add(const struct field *f, const void *spec, struct buf *ret)
+{
+	char size[32];
+
+	switch (f->type) {
+	case FIELD_U32:
+		buf_printf(ret, "%u", MEMBER_AT(uint32_t, spec, f->offset));
+		break;
+	case FIELD_SIZE:
+		size_write(MEMBER_AT(uint64_t, spec, f->offset), size, sizeof size);
+		buf_printf(ret, "%s", size);
+		break;
+	case FIELD_BOOL:
+		buf_printf(ret, "%s", MEMBER_AT(bool, spec, f->offset) ? "true" : "false");
+		break;
+	case FIELD_DURATION:
+		if (f->preset || MEMBER_AT(usec_t, spec, f->offset) > 0)
+			scalar_add_duration(MEMBER_AT(usec_t, spec, f->offset), ret);
+		break;
+	case FIELD_NAMES:
+		add_names(f, spec, ret);
+		break;
+	case FIELD_MAP:
+		add_entries(f, spec, ret);
+		break;
+	case FIELD_LIST:
+		add_list(f, spec, ret);
+		break;
+	case FIELD_GROUP:
+		if (value_is_set(f, spec))
+			add_item(f->of, &MEMBER_AT(char, spec, f->offset), ret);
+		break;
+	default:
+		buf_printf(ret, "%s", &MEMBER_AT(char, spec, f->offset));
+	}
+}
+
+/* An item of a list: {name: root, size: 4GiB}. */
+static void add_item(const struct kind *k, const void *spec, struct buf *ret)
+{
+	size_t begin = ret->len;
+
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
+		struct buf value = {0};
+
+		if (f->type != FIELD_BOOL || value_is_set(f, spec))
+			value_add(f, spec, &value);
+		if (value.len > 0 && !(f->type == FIELD_NAMES && MEMBER_AT(uint32_t, spec, f->count) == 0))
+			buf_printf(ret, "%s%s: %.*s", ret->len > begin ? ", " : "{", f->name, (int)value.len,
+				   (char *)value.data);
+		buf_free(&value);
+	}
+	buf_printf(ret, "}");
+}
+
+/* Long values are truncated, so their common beginning is skipped if it could hide the first difference. */
+static size_t bytes_to_skip(const struct buf *from, const struct buf *to)
+{
+	size_t n = 0;
+
+	while (n < from->len && n < to->len && from->data[n] == to->data[n])
+		n++;
+	if (n < VALUE_BYTES / 2 || (from->len <= VALUE_BYTES && to->len <= VALUE_BYTES))
+		return 0;
+	n -= CONTEXT_BYTES;
+	while ((to->data[n] & 0xc0) == 0x80 && n > 0)
+		n--;
+	return n;
+}
+
+static void pack_value(struct pack *p, const char *key, const struct buf *value, size_t skipped)
+{
+	char text[VALUE_BYTES] = "...";
+	size_t at = skipped ? strlen(text) : 0;
+
+	if (value->len > 0)
+		text_fit(text + at, sizeof text - at, (const char *)value->data + skipped);
+	pack_kv_str(p, key, value->len > 0 ? text : NULL);
+}
+
+/* Compare two values as texts, and tell them when they differ. */
+static void tell(struct diff *d, const char *path, enum field_counts counts, struct buf *from, struct buf *to)
+{
+	static const char *const words[] = {
+		[COUNTS_AT_ONCE] = "at once", [COUNTS_NEXT_START] = "next start", [COUNTS_NEVER] = "never"};
+
+	if (from->len != to->len || (to->len > 0 && memcmp(from->data, to->data, to->len) != 0)) {
+		buf_append(from, "", from->len > 0);
+		buf_append(to, "", to->len > 0);
+		pack_map(d->p);
+		pack_kv_str(d->p, "field", path);
+		pack_value(d->p, "from", from, bytes_to_skip(from, to));
+		pack_value(d->p, "to", to, bytes_to_skip(from, to));
+		pack_kv_str(d->p, "counts", words[counts]);
+		pack_end(d->p);
+		d->n++;
+		d->next_start |= counts == COUNTS_NEXT_START;
+	}
+	buf_free(from);
+	buf_free(to);
+}
+
+const char *item_name(const struct field *f, const void *spec, uint32_t i)
+{
+	return &MEMBER_AT(char, ITEM_AT(f, spec, i), f->of->fields[0].offset);
+}
+
+/* The item of @other that is the same as the @i-th of @spec: of several with one name, the first is the first. NULL:
+ * there is none. */
+static const void *find_item(const struct field *f, const void *other, const void *spec, uint32_t i)
+{
+	const char *name = item_name(f, spec, i);
+	uint32_t skip = 0;
+
+	for (uint32_t before = 0; before < i; before++)
+		skip += strcmp(item_name(f, spec, before), name) == 0;
+	for (uint32_t at = 0; at < MEMBER_AT(uint32_t, other, f->count); at++)
+		if (strcmp(item_name(f, other, at), name) == 0 && skip-- == 0)
+			return ITEM_AT(f, other, at);
+	return NULL;
+}
+
+static void compare(struct diff *d, const struct kind *k, const void *from, const void *to, const char *path);
+
+/* Those of @to that @from lacks are new; the others are compared. */
+static void compare_list(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
+{
+	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, to, f->count); i++) {
+		const void *item = ITEM_AT(f, to, i), *old = find_item(f, from, to, i);
+		struct buf nothing = {0}, text = {0};
+		char here[PATH_BYTES];
+
+		(void)snprintf(here, sizeof here, "%.100s.%.63s", path, item_name(f, to, i));
+		if (old) {
+			(void)snprintf(here + strlen(here), sizeof here - strlen(here), ".");
+			compare(d, f->of, old, item, here);
+			continue;
+		}
+		add_item(f->of, item, &text);
+		tell(d, here, f->counts, &nothing, &text);
+	}
+	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, from, f->count); i++) {
+		const void *item = ITEM_AT(f, from, i);
+		struct buf nothing = {0}, text = {0};
+		char here[PATH_BYTES];
+
+		if (find_item(f, to, from, i))
+			continue;
+		(void)snprintf(here, sizeof here, "%.100s.%.63s", path, item_name(f, from, i));
+		add_item(f->of, item, &text);
+		tell(d, here, f->counts, &text, &nothing);
+	}
+}
+
+/* Where the order counts, as with disks, and nothing else is told: "root, data" -> "data, root". */
+static void compare_order(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
+{
+	uint32_t n = MEMBER_AT(uint32_t, to, f->count);
+	struct buf a = {0}, b = {0};
+
+	if (f->counts != COUNTS_NEXT_START || n != MEMBER_AT(uint32_t, from, f->count))
+		return;
+	for (uint32_t i = 0; i < n; i++)
+		if (!find_item(f, from, to, i))
+			return;
+	for (uint32_t i = 0; i < n; i++) {
+		buf_printf(&a, "%s%s", i ? ", " : "", item_name(f, from, i));
+		buf_printf(&b, "%s%s", i ? ", " : "", item_name(f, to, i));
+	}
+	tell(d, path, f->counts, &a, &b);
+}
+
+static const struct named_text *find_entry(const struct field *f, const void *spec, const char *name)
+{
+	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, spec, f->count); i++)
+		if (strcmp(ENTRY_AT(f, spec, i)->name, name) == 0)
+			return ENTRY_AT(f, spec, i);
+	return NULL;
+}
+
+static void tell_entry(struct diff *d, const struct field *f, const struct named_text *from,
+		       const struct named_text *to, const char *path)
+{
+	struct buf a = {0}, b = {0};
+	char here[PATH_BYTES];
+
+	(void)snprintf(here, sizeof here, "%.100s.%.63s", path, from ? from->name : to->name);
+	if (from)
+		buf_printf(&a, "%s", from->text[0] ? from->text : "\"\"");
+	if (to)
+		buf_printf(&b, "%s", to->text[0] ? to->text : "\"\"");
+	tell(d, here, f->counts, &a, &b);
+}
+
+static void compare_map(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
+{
+	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, to, f->count); i++)
+		tell_entry(d, f, find_entry(f, from, ENTRY_AT(f, to, i)->name), ENTRY_AT(f, to, i), path);
+	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, from, f->count); i++)
+		if (!find_entry(f, to, ENTRY_AT(f, from, i)->name))
+			tell_entry(d, f, ENTRY_AT(f, from, i), NULL, path);
+}
+
+static void compare(struct diff *d, const struct kind *k, const void *from, const void *to, const char *path)
+{
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
+		struct buf a = {0}, b = {0};
+		char here[PATH_BYTES];
+
+		(void)snprintf(here, sizeof here, "%s%s%s", path, f->name, f->type == FIELD_GROUP ? "." : "");
+		if (f->type == FIELD_KIND || f->type == FIELD_LATER)
+			continue;
+		if (f->type == FIELD_GROUP) {
+			compare(d, f->of, &MEMBER_AT(char, from, f->offset), &MEMBER_AT(char, to, f->offset), here);
+		} else if (f->type == FIELD_LIST) {
+			compare_list(d, f, from, to, here);
+			compare_order(d, f, from, to, here);
+		} else if (f->type == FIELD_MAP) {
+			compare_map(d, f, from, to, here);
+		} else {
+			value_add(f, from, &a);
+			value_add(f, to, &b);
+			tell(d, here, f->counts, &a, &b);
+		}
+	}
+}
+
+size_t kind_diff(const struct kind *k, const void *from, const void *to, struct pack *p, bool *ret_next_start)
+{
+	struct diff d = {.p = p};
+
+	compare(&d, k, from, to, "");
+	*ret_next_start = d.next_start;
+	return d.n;
+}

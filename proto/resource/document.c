@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Documents of resource files: each by its kind's table, then as a whole, and beside the others. */
+#include "proto/resource/document.h"
+#include "features/fleet/kinds/fleet.h"
+#include "proto/resource/rollout.h"
+
+#include "proto/resource/yaml.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct reader {
+	const char *folder;
+	document_check check;
+	struct document *docs;
+	size_t n;
+};
+
+const char *document_name(const struct document *doc)
+{
+	return kind_spec_name(doc->kind, doc->spec);
+}
+
+const struct vm_spec *document_vm(const struct document *doc)
+{
+	return doc->kind == &vm_kind ? &doc->vm : doc->kind == &vm_set_kind ? &doc->vm_set.template : NULL;
+}
+
+/* The value at @key of @o, or @o itself. */
+static const struct msgpack_object *value_at(const struct msgpack_object *o, const char *key)
+{
+	return unpack_key(o, key) ? unpack_key(o, key) : o;
+}
+
+static int check_whole(const struct reader *r, const struct document *doc, const struct msgpack_object *root,
+		       struct mistake *m)
+{
+	const struct fleet_rollout_spec *rollout = (const void *)doc->spec;
+	struct err e = {0};
+	int rc = 0;
+
+	for (size_t i = 0; i < r->n; i++)
+		if (r->docs[i].kind == doc->kind && strcmp(document_name(&r->docs[i]), document_name(doc)) == 0)
+			return mistake_set(m, value_at(root, "name"), "%s '%s' is defined twice in this file",
+					   doc->kind->name, document_name(doc));
+	if (r->n == DOCUMENTS_MAX)
+		return mistake_set(m, root, "more than %d documents: split the file", DOCUMENTS_MAX);
+	if (doc->kind == &fleet_rollout_kind &&
+	    fleet_check_documents(rollout->documents, &e) < 0) /* needs YAML, unlike check() */
+		return mistake_set(m, value_at(root, "documents"), "%s", e.text);
+	if (doc->kind->check)
+		rc = doc->kind->check(doc->spec, root, m);
+	return rc == 0 && r->check ? r->check(doc, root, m) : rc;
+}
+
+static int take(void *arg, const struct yaml_value *v)
+{
+	const struct yaml_place place = yaml_find(v, v->root);
+	struct document *doc = xcalloc(1, sizeof *doc);
+	struct reader *r = arg;
+	struct mistake m = {0};
+	char kind[NAME_BYTES_MAX] = "";
+	int rc;
+
+	(void)unpack_str(unpack_key(v->root, "kind"), kind, sizeof kind);
+	doc->kind = kind_named(kind);
+	if (!doc->kind)
+		doc->kind = &vm_kind; /* whose table says what is wrong */
+	(void)snprintf(doc->where, sizeof doc->where, "%.900s:%zu:%zu", v->source->file, place.line + 1,
+		       place.column + 1);
+	CHECK(doc->kind->size <= sizeof doc->spec);
+	rc = kind_read(doc->kind, v->root, r->folder, doc->spec, &m);
+	if (rc == 0)
+		rc = check_whole(r, doc, v->root, &m);
+	if (rc < 0) {
+		free(doc);
+		return yaml_say(v->source, yaml_find(v, m.at), m.text);
+	}
+	if ((r->n & (r->n - 1)) == 0) /* 0 or a power of two: the array is full */
+		r->docs = xrealloc(r->docs, (r->n ? 2 * r->n : 1) * sizeof *r->docs);
+	r->docs[r->n++] = *doc;
+	free(doc);
+	return 0;
+}
+
+int documents_read(const char *file, const char *folder, const struct buf *text, document_check check,
+		   struct document **ret, size_t *ret_n, struct err *e)
+{
+	struct yaml_source source = {file, text, e};
+	struct reader r = {.folder = folder, .check = check};
+	int rc = yaml_each(&source, take, &r);
+
+	if (rc == 0 && r.n == 0)
+		rc = yaml_say(&source, (struct yaml_place){0, 0}, "the file contains no documents");
+	if (rc < 0) {
+		free(r.docs);
+		return rc;
+	}
+	*ret = r.docs;
+	*ret_n = r.n;
+	return 0;
+}

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Tables of fields: what a line of them can say, and reading a spec by them. */
+#ifndef KEDGE_RESOURCE_KIND_H
+#define KEDGE_RESOURCE_KIND_H
+
+#include "proto/proto.h"
+
+#define KIND_FIELDS_MAX       64 /* per table: a spec's first member has a bit for each. Groups have their own tables. */
+#define FIELD_LINES_BYTES_MAX (32u << 10)
+
+enum field_type {
+	FIELD_KIND,     /* the name of the kind itself */
+	FIELD_NAME,     /* of the thing itself, or of another one: refers_to */
+	FIELD_TEXT,     /* one line */
+	FIELD_PATH,     /* of a file; in the spec it is absolute */
+	FIELD_U32,      /* a number */
+	FIELD_SIZE,     /* bytes */
+	FIELD_BOOL,     /* */
+	FIELD_ENUM,     /* one of @choices, as a string */
+	FIELD_DURATION, /* usec_t, written as 500ms, 30s or 1h30m */
+	FIELD_URL,      /* absolute, without credentials; @choices lists the schemes */
+	FIELD_LINES,    /* multi-line text, kept byte for byte */
+	FIELD_GROUP,    /* a spec inside */
+	FIELD_LIST,     /* of specs */
+	FIELD_NAMES,    /* a list of names */
+	FIELD_MAP,      /* names, each with a text; in the order of the names */
+	FIELD_LATER,    /* a name that is taken: this release does not know it yet */
+};
+
+/* When does a change act on a VM that runs? */
+enum field_counts { COUNTS_AT_ONCE, COUNTS_NEXT_START, COUNTS_NEVER };
+
+/* An entry of FIELD_MAP. */
+struct named_text {
+	char name[NAME_BYTES_MAX];
+	char text[NAME_BYTES_MAX];
+};
+
+struct field {
+	const char *name, *help;
+	enum field_type type;
+	enum field_counts counts;
+	bool required;
+	const char *instead; /* required: the field of the same kind, if it has one, that can be said instead */
+	bool in_specs;  /* it decides nothing in the cluster: it stands in the table `specs` (proto/resource/note.h) */
+	bool is_live;   /* in_specs: lists show under its name how it is, not what the file says */
+	bool stays;     /* in_specs: a file that does not say it leaves it as it is */
+	bool is_secret; /* a write-only top-level string (proto/resource/write_only.h); instead of in_specs */
+	bool is_computed;      /* the server chooses a value if it is omitted; implied by @stays */
+	bool is_column;        /* shown by the generic `kedge KIND ls` */
+	bool by_name;          /* LIST: an item may be a text alone, which is its first field */
+	bool by_key;           /* LIST: written as a mapping from the first field to the others, as a list too */
+	const char *refers_to; /* NAME, NAMES: the kind of thing that is named, as in `kedge node ls` */
+	const char *preset;    /* the default, as one would write it */
+	const char *example;
+	const char *const *choices; /* ENUM, URL: NULL-terminated */
+	uint32_t level;             /* the cluster feature level that a value other than the default requires */
+	const uint32_t *levels;     /* U32, optional: instead, the level for each value up to @max */
+	size_t offset, size;        /* of the member */
+	size_t count;               /* LIST, NAMES, MAP: where it stands how many there are */
+	uint64_t min, max;          /* of a number, or how many a list may have */
+	uint64_t step;              /* SIZE: rounded up to a multiple */
+	const struct kind *of;      /* GROUP, LIST */
+};
+
+struct mistake;
+
+struct kind {
+	const char *name;    /* as in "kind: vm" */
+	const char *article; /* "a VM", for messages */
+	const char *help;
+	size_t size; /* of its struct */
+	size_t n;
+	const struct field *fields;
+	/* Optional: rules that span fields and need no cluster state. @root locates the mistake. 0 or mistake_set(). */
+	int (*check)(const void *spec, const struct msgpack_object *root, struct mistake *m);
+};
+
+/* What is wrong, and with which value; or with which key. */
+struct mistake {
+	const struct msgpack_object *at;
+	char text[300];
+};
+
+/* [any] Read a spec. Every scalar may be a text, as in a file. Paths are relative to @folder. -EINVAL, and @m says why.
+ */
+int kind_read(const struct kind *k, const struct msgpack_object *o, const char *folder, void *ret,
+	      struct mistake *m) KEDGE_MUST_CHECK;
+
+/* [any] Read of @o only the fields that stand in the table `specs`; the others of @ret have their defaults. @is_stored:
+ * it is what the table has: what only a newer release can read is left out. Else -EINVAL, and @m says why. */
+int kind_read_specs(const struct kind *k, const struct msgpack_object *o, bool is_stored, void *ret,
+		    struct mistake *m) KEDGE_MUST_CHECK;
+
+/* [any] Was this field of @spec said, or is it the default? @spec belongs to @k. */
+bool kind_said(const struct kind *k, const void *spec, const char *field);
+
+/* [any] The highest level that a field of @spec requires, or 0. Unless it is 0, @ret_field names that field. */
+uint32_t kind_level(const struct kind *k, const void *spec, const char **ret_field);
+
+/* [any] Pack the value that @f has in @spec. */
+void field_pack(const struct field *f, const void *spec, struct pack *p);
+
+/* [any] Initialize @ret with the defaults of @k. */
+void kind_defaults(const struct kind *k, void *ret);
+
+/* [any] The field of @k that is called so; NULL: it has none. */
+const struct field *kind_field(const struct kind *k, const char *name);
+
+/* [any] The kind that is called so, in whatever case; NULL: there is none. */
+const struct kind *kind_named(const char *name);
+
+/* [any] The @i-th kind; NULL past the last. */
+const struct kind *kind_at(size_t i);
+
+/* [any] Say what is wrong with @at; returns -EINVAL. */
+int mistake_set(struct mistake *m, const struct msgpack_object *at, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+
+#endif

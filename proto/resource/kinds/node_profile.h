@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The spec of a node profile: what placement rules select a node by. */
+#ifndef KEDGE_RESOURCE_KINDS_NODE_PROFILE_H
+#define KEDGE_RESOURCE_KINDS_NODE_PROFILE_H
+
+#include "proto/resource/spec.h"
+
+struct node_profile_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX];
+	char zone[NAME_BYTES_MAX];
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+#endif

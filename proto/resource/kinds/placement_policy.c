@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of the placement policy. */
+#include "proto/resource/kinds/placement_policy.h"
+#include "proto/resource/table.h"
+
+#include <string.h>
+
+#define S struct placement_policy_spec
+static const struct field fields[] = {
+	{"kind", "placement-policy", .type = FIELD_KIND, .required = true},
+	{"name", "always " PLACEMENT_POLICY_NAME, NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .level = FEATURE_PLACEMENT, .example = PLACEMENT_POLICY_NAME},
+	{"admission", "the response to a change that leaves too little capacity for the failure of one node",
+	 ENUM(admission, "warn", "enforce", "ignore"), .preset = "warn", .in_specs = true, .is_column = true},
+	{"spread-replicas", "apply placement.spread-replicas to all VMs; existing replicas are moved",
+	 BOOL(spread_replicas), .preset = "false", .in_specs = true, .is_column = true},
+	{"flap-limit", "consecutive failures after which a node only receives VMs that fit nowhere else; 0 is no limit",
+	 U32(flap_limit), .max = 100, .preset = "0", .in_specs = true, .is_column = true},
+	{"flap-period", "the time without a new failure after which a node's failures are forgotten",
+	 DURATION(flap_period), .min = 10 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "30m",
+	 .in_specs = true},
+	{"balancing", "whether live migrations that balance the load are made, or only shown by kedge balance",
+	 ENUM(balancing, "recommend", "automatic", "off"), .preset = "recommend", .in_specs = true,
+	 .level = FEATURE_BALANCING, .is_column = true},
+	{"balance-strategy", "pack also empties the nodes that could be switched off",
+	 ENUM(balance_strategy, "spread", "pack"), .preset = "spread", .in_specs = true, .level = FEATURE_BALANCING},
+	{"balance-threshold", "the load in percent above which a node gives up VMs", U32(balance_threshold), .min = 1,
+	 .max = 100, .preset = "70", .in_specs = true, .level = FEATURE_BALANCING},
+	{"balance-tolerance", "the difference in load between two nodes that is left alone, in percentage points",
+	 U32(balance_tolerance), .min = 2, .max = 100, .preset = "20", .in_specs = true, .level = FEATURE_BALANCING},
+	{"balance-period", "the time over which CPU use and temperature are averaged", DURATION(balance_period),
+	 .min = 10 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "5m", .in_specs = true,
+	 .level = FEATURE_BALANCING},
+	{"balance-cooldown", "the time after a migration of a VM, or an attempt, in which balancing leaves it alone",
+	 DURATION(balance_cooldown), .min = 10 * USEC_PER_SEC, .max = 7 * USEC_PER_SEC * 86400, .preset = "30m",
+	 .in_specs = true, .level = FEATURE_BALANCING},
+	{"max-temperature", "the CPU temperature in degrees Celsius at which a node is overheating",
+	 U32(max_temperature), .min = 40, .max = 150, .preset = "90", .in_specs = true, .level = FEATURE_BALANCING},
+	{"description", "free-form text", TEXT(description), .in_specs = true, .example = "required by the SLA"},
+	{"labels", "for filtering lists", MAP(labels), .in_specs = true, .example = "{shop: 12}"},
+};
+
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const S *policy = spec;
+
+	if (strcmp(policy->name, PLACEMENT_POLICY_NAME) != 0)
+		return mistake_set(m, unpack_key(root, "name"),
+				   "a cluster has one placement policy: name it " PLACEMENT_POLICY_NAME);
+	return 0;
+}
+
+const struct kind placement_policy_kind = {"placement-policy", "a placement policy",
+					   "the cluster-wide placement settings", FIELDS(fields), .check = check};

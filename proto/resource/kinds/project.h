@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Projects, which own VMs, volumes, images, networks, secrets and backups. */
+#ifndef KEDGE_RESOURCE_KINDS_PROJECT_H
+#define KEDGE_RESOURCE_KINDS_PROJECT_H
+
+#include "proto/resource/spec.h"
+
+#define PROJECT_NAME_LENGTH_MAX 32 /* it becomes part of the names of container images */
+#define PROJECT_SHARED_MAX      32 /* of each kind */
+
+/* 0 is no limit. */
+struct project_quota {
+	uint64_t said;
+	uint32_t vms, vcpus;
+	uint64_t memory, disk;
+};
+
+struct project_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX];
+	struct project_quota quota;
+	uint32_t n_networks, n_devices, n_images;
+	char networks[PROJECT_SHARED_MAX][NAME_BYTES_MAX];
+	char devices[PROJECT_SHARED_MAX][NAME_BYTES_MAX];
+	char images[PROJECT_SHARED_MAX][NAME_BYTES_MAX];
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+#endif

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What an administrator can wish for: a kind of resource is one table of fields, and all that reads or shows one walks
+ * it. */
+#ifndef KEDGE_RESOURCE_RESOURCE_H
+#define KEDGE_RESOURCE_RESOURCE_H
+
+#include "proto/resource/cloud_init.h"
+#include "proto/resource/diff.h"
+#include "proto/resource/document.h"
+#include "proto/resource/explain.h"
+#include "proto/resource/kind.h"
+#include "features/audit/kinds/audit_target.h"
+#include "features/backup/kinds/backup_policy.h"
+#include "features/backup/kinds/backup_target.h"
+#include "proto/resource/kinds/device.h"
+#include "features/encryption/kinds/encryption_policy.h"
+#include "features/fleet/kinds/fleet.h"
+#include "features/identity/kinds/identity_provider.h"
+#include "features/encryption/kinds/key_provider.h"
+#include "features/balancer/kinds/load_balancer.h"
+#include "features/metrics/kinds/metrics_target.h"
+#include "proto/resource/kinds/node_profile.h"
+#include "features/notification/kinds/notification.h"
+#include "proto/resource/kinds/placement_policy.h"
+#include "features/policy/kinds/policy.h"
+#include "features/planning/kinds/price_list.h"
+#include "proto/resource/kinds/project.h"
+#include "features/backup/kinds/recovery_plan.h"
+#include "proto/resource/kinds/secret.h"
+#include "features/identity/kinds/role_grant.h"
+#include "features/gitops/kinds/source.h"
+#include "features/identity/kinds/user.h"
+#include "features/sets/kinds/vm_set.h"
+#include "features/balancer/kinds/vpn.h"
+#include "features/web/kinds/web_server.h"
+#include "proto/resource/note.h"
+#include "proto/resource/rollout.h"
+#include "proto/resource/seed.h"
+#include "proto/resource/shape.h"
+#include "proto/resource/size.h"
+#include "proto/resource/spec.h"
+#include "proto/resource/write.h"
+#include "proto/resource/write_only.h"
+#include "proto/resource/yaml.h"
+
+#endif

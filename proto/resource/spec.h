@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The specs of all kinds, as plain structs. To add a field: a member here, a line in the kind's table, and the place
+ * that acts on it. */
+#ifndef KEDGE_RESOURCE_SPEC_H
+#define KEDGE_RESOURCE_SPEC_H
+
+#include "proto/resource/container.h"
+#include "proto/resource/kinds.h"
+#include "proto/resource/placement.h"
+#include "proto/resource/qos.h"
+
+/* The first member of every spec says which fields were said: kind_said(). The others have their defaults. */
+
+#define LABELS_MAX            16
+#define DESCRIPTION_BYTES_MAX 512
+
+/* A volume, or a disk of a VM. */
+struct volume_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+	uint64_t size;
+	uint32_t replicas;
+	bool encrypted;
+	uint32_t n_nodes; /* that shall have a replica */
+	char nodes[REPLICAS_MAX][NAME_BYTES_MAX];
+	char image[NAME_BYTES_MAX];  /* it is filled from; "": none */
+	char volume[NAME_BYTES_MAX]; /* of a disk: which one it is; "": VM.NAME */
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+struct vm_boot {
+	uint64_t said;
+	char kernel[PATH_BYTES_MAX];
+	char initrd[PATH_BYTES_MAX];
+	char cmdline[CMDLINE_BYTES_MAX];
+};
+
+#define CHECK_PATH_BYTES_MAX 256
+
+struct vm_check {
+	uint64_t said;
+	char type[8]; /* "": the VM has no check */
+	uint32_t port;
+	char path[CHECK_PATH_BYTES_MAX];
+	usec_t interval, timeout, start_period;
+	uint32_t failures;
+};
+
+struct vm_ha {
+	uint64_t said;
+	uint32_t priority;
+	struct vm_check check;
+};
+
+#define NETWORK_CONFIG_BYTES_MAX 4096
+
+struct vm_cloud_init {
+	uint64_t said;
+	char user_data[PATH_BYTES_MAX];
+	char meta_data[PATH_BYTES_MAX];
+	char network_config[NETWORK_CONFIG_BYTES_MAX];
+};
+
+#define SSH_KEYS_MAX      8
+#define SSH_KEY_BYTES_MAX 1024
+
+/* A line as in authorized_keys. */
+struct ssh_key {
+	uint64_t said;
+	char key[SSH_KEY_BYTES_MAX];
+};
+
+/* Who can log in to a guest that has cloud-init. */
+struct vm_login {
+	uint64_t said;
+	char user[NAME_BYTES_MAX];
+	uint32_t n_ssh_keys;
+	struct ssh_key ssh_keys[SSH_KEYS_MAX];
+};
+
+#define FIREWALL_RULES_MAX 16
+#define FIREWALL_PORTS_MAX 8
+#define NET_BYTES_MAX      50 /* "fd00::/8" */
+
+/* "443", "8000-8100", "53/udp" */
+struct firewall_port {
+	uint64_t said;
+	char port[20];
+};
+
+struct firewall_rule {
+	uint64_t said;
+	char from[NET_BYTES_MAX], to[NET_BYTES_MAX]; /* one of them: "any", an address, or a network */
+	uint32_t n_ports;
+	struct firewall_port ports[FIREWALL_PORTS_MAX];
+};
+
+#define DNS_ENTRIES_MAX 3
+
+/* A DNS server or a search domain. */
+struct dns_entry {
+	uint64_t said;
+	char text[NAME_BYTES_MAX];
+};
+
+/* A network card. */
+struct vm_card {
+	uint64_t said;
+	char network[NAME_BYTES_MAX];
+	char mac[18];  /* "": made of the VM's own */
+	uint32_t slot; /* from 1 on; 0: not chosen yet */
+	char address[NET_BYTES_MAX];
+	uint32_t prefix; /* length in bits; 0: the guest uses DHCP */
+	char gateway[NET_BYTES_MAX];
+	uint32_t n_dns, n_search;
+	struct dns_entry dns[DNS_ENTRIES_MAX], search[DNS_ENTRIES_MAX];
+};
+
+#define BOOT_DEVICES_MAX 3
+#define CDROM_EMPTY      "none"
+
+struct boot_device {
+	uint64_t said;
+	char device[8];
+};
+
+#define VM_HARDWARE_FIXED_LAYOUT 2 /* the first hardware version with reserved NIC slots and a network-config */
+#define VM_HARDWARE_ONE_SOCKET   3 /* the first whose vCPUs are cores; docs/guides/vms.md lists its other changes */
+#define VM_HARDWARE_LATEST       3
+
+/* [any] The hardware version of a new VM at the cluster feature level @level. */
+uint32_t vm_hardware_latest(uint32_t level);
+
+struct vm_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+	uint32_t vcpus;
+	char cpu[16];
+	uint64_t memory;
+	bool run;
+	uint32_t hardware; /* version */
+	char devices[12], firmware[8], clock[8], on_shutdown[8];
+	bool secure_boot, tpm, hyperv, rng;
+	uint32_t n_cdrom;
+	char cdrom[VM_CDROMS_MAX][NAME_BYTES_MAX]; /* an image or CDROM_EMPTY for each drive */
+	uint32_t n_boot_order;
+	struct boot_device boot_order[BOOT_DEVICES_MAX];
+	struct vm_boot boot;
+	struct vm_ha ha;
+	struct vm_placement placement;
+	char size[12];
+	struct vm_qos qos;
+	struct vm_scaling scaling;
+	struct vm_cloud_init cloud_init;
+	uint32_t n_disks;
+	struct volume_spec disks[VM_DISKS_MAX];
+	uint32_t n_networks;
+	struct vm_card networks[VM_CARDS_MAX];
+	uint32_t n_passthrough;
+	char passthrough[VM_DEVICES_MAX][NAME_BYTES_MAX];
+	uint32_t n_firewall;
+	struct firewall_rule firewall[FIREWALL_RULES_MAX];
+	struct vm_login login;
+	struct vm_container container;
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+#define VLAN_MAX         4094
+#define DEVICE_BYTES_MAX 16 /* the name of a network device, with its zero */
+
+/* What a network is on one node. */
+struct network_node {
+	uint64_t said;
+	char node[NAME_BYTES_MAX];
+	char bridge[DEVICE_BYTES_MAX];
+	char uplink[DEVICE_BYTES_MAX];
+	uint32_t vlan; /* 0: as it comes */
+};
+
+struct network_spec {
+	uint64_t said;
+	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+	char bridge[DEVICE_BYTES_MAX];
+	char uplink[DEVICE_BYTES_MAX];
+	uint32_t vlan;
+	bool managed;
+	char subnet[NET_BYTES_MAX];
+	bool encrypt;
+	uint32_t number; /* 0: not chosen yet, or it is not managed */
+	uint32_t n_nodes;
+	struct network_node nodes[NODES_MAX];
+	char description[DESCRIPTION_BYTES_MAX];
+	uint32_t n_labels;
+	struct named_text labels[LABELS_MAX];
+};
+
+extern const struct kind disk_kind;
+
+/* [any] The `check` of vm_kind. */
+int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m);
+
+#endif

@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a VM. */
+#include "proto/resource/table.h"
+
+#include "features/sets/kinds/vm_set.h"
+
+#define S struct vm_boot
+static const struct field boot_fields[] = {
+	{"kernel", "path of the kernel, relative to the resource file", PATH(kernel), .required = true,
+	 .counts = COUNTS_NEXT_START, .example = "./vmlinuz"},
+	{"initrd", "path of the initial RAM disk", PATH(initrd), .counts = COUNTS_NEXT_START,
+	 .example = "./initrd.img"},
+	{"cmdline", "kernel command line", TEXT(cmdline), .counts = COUNTS_NEXT_START, .example = "console=ttyS0"},
+};
+static const struct kind boot_kind = {"boot", "boot", "direct kernel boot", FIELDS(boot_fields)};
+#undef S
+
+#define S struct vm_check
+static const struct field check_fields[] = {
+	{"type", "what must respond: qemu-guest-agent, a TCP port or an HTTP server of the guest",
+	 ENUM(type, "agent", "tcp", "http"), .required = true, .example = "http"},
+	{"port", "required for tcp; http uses 80 if omitted", U32(port), .max = UINT16_MAX, .preset = "0"},
+	{"path", "the HTTP path, which must return a status from 200 to 399; / if omitted", TEXT(path),
+	 .example = "/healthz"},
+	{"interval", "time between probes", DURATION(interval), .min = USEC_PER_SEC, .max = 3600 * USEC_PER_SEC,
+	 .preset = "10s"},
+	{"timeout", "time limit of one probe", DURATION(timeout), .min = USEC_PER_SEC, .max = 60 * USEC_PER_SEC,
+	 .preset = "5s"},
+	{"failures", "consecutive failures that restart the VM", U32(failures), .min = 1, .max = 1000, .preset = "6"},
+	{"start-period", "time for the guest to boot; failures are ignored until it ends or the check first passes",
+	 DURATION(start_period), .min = USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "10m"},
+};
+static const struct kind check_kind = {"check", "a health check", "a health check", FIELDS(check_fields)};
+#undef S
+
+#define S struct vm_ha
+static const struct field ha_fields[] = {
+	{"priority", "VMs with a higher priority start first, and stop last in a site shutdown", U32(priority),
+	 .max = 1000, .preset = "100"},
+	{"check", "a health check that restarts the VM when it fails", GROUP(check, check_kind), .in_specs = true,
+	 .level = FEATURE_GUEST_CONFIG},
+	{"on-quorum-loss", .type = FIELD_LATER},
+};
+static const struct kind ha_kind = {"ha", "ha", "failover settings", FIELDS(ha_fields)};
+#undef S
+
+#define S struct vm_cloud_init
+static const struct field cloud_init_fields[] = {
+	{"user-data", "path of the user-data: #cloud-config, a script, or another format that cloud-init supports",
+	 PATH(user_data), .counts = COUNTS_NEXT_START, .example = "./user-data"},
+	{"meta-data", "path of the meta-data; if omitted, the instance ID and hostname are generated", PATH(meta_data),
+	 .counts = COUNTS_NEXT_START, .example = "./meta-data"},
+	{"network-config", "the text of a cloud-init network configuration that replaces the generated one",
+	 LINES(network_config), .in_specs = true, .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG},
+};
+static const struct kind cloud_init_kind = {"cloud-init", "cloud-init", "cloud-init data for the first boot",
+					    FIELDS(cloud_init_fields)};
+#undef S
+
+#define S struct ssh_key
+static const struct field ssh_key_fields[] = {
+	{"key", "one line in authorized_keys format", TEXT(key), .required = true, .counts = COUNTS_NEXT_START,
+	 .example = "ssh-ed25519 AAAAC3... otto"},
+};
+static const struct kind ssh_key_kind = {"ssh-key", "an SSH key", "a public key", FIELDS(ssh_key_fields)};
+#undef S
+
+#define S struct vm_login
+static const struct field login_fields[] = {
+	{"user", "user to create, with passwordless sudo", NAME(user), .preset = "admin", .counts = COUNTS_NEXT_START},
+	{"ssh-keys", "SSH public keys authorized for this user", LIST(ssh_keys, ssh_key_kind), .by_name = true,
+	 .counts = COUNTS_NEXT_START, .example = "[ssh-ed25519 AAAAC3... otto]"},
+};
+static const struct kind login_kind = {"login", "login", "login account", FIELDS(login_fields)};
+#undef S
+
+#define S struct dns_entry
+static const struct field dns_fields[] = {
+	{"server", "an IP address", TEXT(text), .required = true, .counts = COUNTS_NEXT_START,
+	 .example = "192.168.1.1"},
+};
+static const struct kind dns_kind = {"dns", "a DNS server", "a DNS server", FIELDS(dns_fields)};
+static const struct field search_fields[] = {
+	{"domain", "a domain name", NAME(text), .required = true, .counts = COUNTS_NEXT_START,
+	 .example = "example.org"},
+};
+static const struct kind search_kind = {"search", "a search domain", "a search domain", FIELDS(search_fields)};
+#undef S
+
+#define S struct vm_card
+static const struct field card_fields[] = {
+	{"network", "network name: lan (the node's own network) or one from kedge network ls", NAME(network),
+	 .required = true, .example = "lan"},
+	{"mac", "MAC address; if omitted, a stable address is generated", TEXT(mac), .example = "52:54:00:12:34:56"},
+	{"slot",
+	 "slot of the NIC in the guest; assigned when it is added, so that other NICs keep their interface names",
+	 U32(slot), .is_computed = true, .max = VM_CARDS_MAX, .preset = "0"},
+	{"address", "IP address; anti-spoofing rules restrict the NIC to it and keep other guests from using it",
+	 TEXT(address), .is_computed = true, .example = "192.168.1.50"},
+	{"prefix",
+	 "the prefix length, also accepted as address: 192.168.1.50/24; if set, cloud-init configures the address "
+	 "statically",
+	 U32(prefix), .max = 128, .preset = "0", .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG},
+	{"gateway", "the default gateway for a static address", TEXT(gateway), .counts = COUNTS_NEXT_START,
+	 .level = FEATURE_GUEST_CONFIG, .example = "192.168.1.1"},
+	{"dns", "DNS servers, configured by cloud-init", LIST(dns, dns_kind), .by_name = true,
+	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .example = "[192.168.1.1]"},
+	{"search", "DNS search domains, configured by cloud-init", LIST(search, search_kind), .by_name = true,
+	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .example = "[example.org]"},
+};
+static const struct kind card_kind = {"network", "a NIC", "a NIC", FIELDS(card_fields)};
+#undef S
+
+#define S struct firewall_port
+static const struct field port_fields[] = {
+	{"port", "TCP port or port range; append /udp for UDP", TEXT(port), .required = true, .example = "53/udp"},
+};
+static const struct kind port_kind = {"port", "a port", "ports", FIELDS(port_fields)};
+#undef S
+
+#define S struct firewall_rule
+static const struct field rule_fields[] = {
+	{"from", "allowed source of inbound traffic: an IP address, a subnet, or any", TEXT(from), .required = true,
+	 .instead = "to", .example = "192.168.1.0/24"},
+	{"to", "allowed destination of outbound traffic: an IP address, a subnet, or any", TEXT(to), .example = "any"},
+	{"ports", "allowed ports; all ports if omitted", LIST(ports, port_kind), .by_name = true,
+	 .example = "[22, 8000-8100, 53/udp]"},
+};
+static const struct kind rule_kind = {"rule", "a rule", "allowed traffic", FIELDS(rule_fields)};
+#undef S
+
+#define S struct boot_device
+static const struct field boot_device_fields[] = {
+	{"device", "the first disk, the first CD-ROM drive or the first NIC", ENUM(device, "disk", "cdrom", "network"),
+	 .required = true, .counts = COUNTS_NEXT_START, .example = "disk"},
+};
+static const struct kind boot_device_kind = {"boot-device", "a boot device", "a boot device",
+					     FIELDS(boot_device_fields)};
+#undef S
+
+static const uint32_t hardware_levels[VM_HARDWARE_LATEST + 1] = {
+	[VM_HARDWARE_FIXED_LAYOUT] = FEATURE_GUEST_CONFIG,
+	[VM_HARDWARE_ONE_SOCKET] = FEATURE_CPU_TOPOLOGY,
+};
+
+uint32_t vm_hardware_latest(uint32_t level)
+{
+	uint32_t version = VM_HARDWARE_LATEST;
+
+	while (hardware_levels[version] > level)
+		version--;
+	return version;
+}
+
+#define PLATFORM .in_specs = true, .level = FEATURE_PLATFORM
+
+#define S struct vm_spec
+static const struct field vm_fields[] = {
+	{"kind", "vm", .type = FIELD_KIND, .required = true},
+	{"name", "VM name, unique in the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
+	 .example = "till-7"},
+	PROJECT_FIELD,
+	{"vcpus", "number of virtual CPUs", U32(vcpus), .min = 1, .max = VCPUS_MAX, .preset = "1",
+	 .counts = COUNTS_NEXT_START},
+	{"cpu",
+	 "the CPU model: host is the node's own; baseline is x86-64-v2, for live migration between different CPUs",
+	 ENUM(cpu, "host", "baseline"), .preset = "host", .in_specs = true, .counts = COUNTS_NEXT_START,
+	 .level = FEATURE_MIGRATION},
+	{"memory", "guest memory size", SIZE(memory), .required = true, .instead = "size", .is_computed = true,
+	 .min = MEMORY_BYTES_MIN, .max = MEMORY_BYTES_MAX, .counts = COUNTS_NEXT_START, .example = "512MiB"},
+	{"size", "instead of vcpus and memory: nano has 512MiB, and each next one twice as much, with a vCPU per 2GiB",
+	 ENUM(size, VM_SIZE_NAMES), .in_specs = true, .level = FEATURE_QOS, .example = "small"},
+	{"run", "whether the VM should run; if omitted, a new VM starts and an existing VM keeps its setting",
+	 BOOL(run), .preset = "true"},
+	{"hardware",
+	 "the virtual hardware version; if omitted, a new VM gets the latest and an existing VM keeps its version",
+	 U32(hardware), .min = 1, .max = VM_HARDWARE_LATEST, .preset = "1", .in_specs = true, .stays = true,
+	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .levels = hardware_levels},
+	{"devices", "compatible provides SATA disks and Intel e1000e NICs, for guests without virtio drivers",
+	 ENUM(devices, "virtio", "compatible"), .preset = "virtio", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"firmware", "if omitted, a new VM gets uefi if its image requires it, and an existing VM keeps its firmware",
+	 ENUM(firmware, "bios", "uefi"), .preset = "bios", PLATFORM, .stays = true, .counts = COUNTS_NEXT_START},
+	{"secure-boot", "start only boot loaders signed by Microsoft or Debian; requires uefi", BOOL(secure_boot),
+	 .preset = "false", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"tpm", "provide a TPM 2.0 with replicated state; requires uefi", BOOL(tpm), .preset = "false", PLATFORM,
+	 .counts = COUNTS_NEXT_START},
+	{"clock", "the time in the hardware clock; local is the node's time zone, as Windows expects",
+	 ENUM(clock, "utc", "local"), .preset = "utc", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"hyperv", "provide Hyper-V enlightenments, which speed up Windows", BOOL(hyperv), .preset = "false", PLATFORM,
+	 .counts = COUNTS_NEXT_START},
+	{"rng", "provide a virtio random number generator", BOOL(rng), .preset = "false", PLATFORM,
+	 .counts = COUNTS_NEXT_START},
+	{"cdrom", "the image in each CD-ROM drive, or none; media change immediately, drives at the next start",
+	 NAMES(cdrom), .refers_to = "image", PLATFORM, .example = "[installer]"},
+	{"boot-order", "the devices to boot from; if omitted, the disk and then the CD-ROM",
+	 LIST(boot_order, boot_device_kind), .by_name = true, PLATFORM, .counts = COUNTS_NEXT_START,
+	 .example = "[cdrom, disk]"},
+	{"on-shutdown", "what happens when the guest powers itself off", ENUM(on_shutdown, "restart", "stop"),
+	 .preset = "restart", PLATFORM},
+	{"boot", "direct kernel boot; if omitted, the VM boots from its first disk", GROUP(boot, boot_kind)},
+	{"ha", "failover settings", GROUP(ha, ha_kind)},
+	{"disks",
+	 "replicated volumes in guest order, starting at /dev/vda; disk NAME is stored in volume VM.NAME. virtio disks "
+	 "are added and removed immediately",
+	 LIST(disks, disk_kind), .counts = COUNTS_NEXT_START},
+	{"networks",
+	 "NICs, each given by its network name; by default a new VM has one in lan, if available; [] means none",
+	 LIST(networks, card_kind), .in_specs = true, .stays = true, .by_name = true, .example = "[lan]"},
+	{"firewall",
+	 "firewall allow rules. With any from rule, other inbound connections are blocked; with any to rule, other "
+	 "outbound ones. Replies, ping, ARP and DHCP always pass",
+	 LIST(firewall, rule_kind), .in_specs = true, .example = "[{from: any, ports: [443]}]"},
+	{"passthrough",
+	 "USB and PCI devices from kedge device ls; the VM runs only where all of them are. Stop it to change them",
+	 NAMES(passthrough), .refers_to = "device", .in_specs = true, .counts = COUNTS_NEXT_START,
+	 .level = FEATURE_DEVICES, .example = "[dongle]"},
+	{"placement", "rules for starts, failovers and migrations; changing them does not move a running VM",
+	 GROUP(placement, placement_kind), .in_specs = true, .level = FEATURE_PLACEMENT},
+	{"qos", "resource limits and I/O tuning", GROUP(qos, qos_kind), .in_specs = true, .level = FEATURE_QOS},
+	{"scaling", "change vcpus and memory while the VM runs", GROUP(scaling, scaling_kind), .in_specs = true,
+	 .level = FEATURE_QOS},
+	{"cloud-init", "cloud-init data for the first boot", GROUP(cloud_init, cloud_init_kind)},
+	{"login", "login account that cloud-init creates at the first boot; users in user-data take precedence",
+	 GROUP(login, login_kind), .in_specs = true, .stays = true},
+	{"container", "run a container image; the command line then adds the kernel and the root disk",
+	 GROUP(container, container_kind), .in_specs = true, .level = FEATURE_CONTAINERS},
+	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"},
+	{"labels", "labels for filtering: kedge vm ls --label shop=12", MAP(labels), .in_specs = true,
+	 .example = "{shop: 12, zone: north}"},
+};
+const struct kind vm_kind = {"vm", "a VM", "a virtual machine", FIELDS(vm_fields), .check = vm_spec_check};
+
+const struct kind vm_template_kind = {"template",
+				      "a template",
+				      "the definition of each member",
+				      .size = sizeof(S),
+				      .fields = vm_fields + VM_TEMPLATE_SKIPS,
+				      .n = ARRAY_LEN(vm_fields) - VM_TEMPLATE_SKIPS};

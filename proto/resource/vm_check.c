@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The rules of a VM document that span several fields. */
+#include "proto/resource/cloud_init.h"
+#include "proto/resource/spec.h"
+
+#include <string.h>
+
+static int check_disks(const struct vm_spec *vm, const struct msgpack_object *disks, struct mistake *m)
+{
+	for (size_t i = 0; i < vm->n_disks; i++) {
+		if (strchr(vm->disks[i].name, '.'))
+			return mistake_set(m, unpack_key(unpack_at(disks, i), "name"),
+					   "invalid disk name '%s': use letters, digits, '_' and '-'",
+					   vm->disks[i].name);
+		for (size_t k = 0; k < i; k++)
+			if (strcmp(vm->disks[k].name, vm->disks[i].name) == 0)
+				return mistake_set(m, unpack_key(unpack_at(disks, i), "name"),
+						   "duplicate disk name '%s'", vm->disks[i].name);
+		if (strlen(vm->name) + strlen(vm->disks[i].name) + 2 > NAME_BYTES_MAX)
+			return mistake_set(m, disks, "the VM and disk names together exceed %d characters",
+					   NAME_BYTES_MAX - 2);
+	}
+	return 0;
+}
+
+/* The key is never quoted in the message: it may be a private one. */
+static int check_ssh_keys(const struct vm_login *login, const struct msgpack_object *group, struct mistake *m)
+{
+	for (size_t i = 0; i < login->n_ssh_keys; i++) {
+		const struct msgpack_object *at = unpack_at(unpack_key(group, "ssh-keys"), i);
+		const char *key = login->ssh_keys[i].key;
+
+		if (!ssh_key_is_valid(key))
+			return mistake_set(m, at ? at : group,
+					   "login.ssh-keys: entry %zu is %s: use a complete line of a file such as "
+					   "~/.ssh/id_ed25519.pub",
+					   i + 1,
+					   strstr(key, "PRIVATE KEY") ? "a private key"
+								      : "an invalid or truncated SSH public key");
+	}
+	return 0;
+}
+
+int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct vm_spec *vm = spec;
+	int rc = check_disks(vm, unpack_key(root, "disks"), m);
+
+	if (rc == 0)
+		rc = check_ssh_keys(&vm->login, unpack_key(root, "login"), m);
+	if (rc == 0)
+		rc = container_check(&vm->container, unpack_key(root, "container"), m);
+	if (rc == 0)
+		rc = qos_check(vm, vm_spec_vcpus(vm), vm_spec_memory(vm), root, m);
+	if (rc < 0 || vm->container.image[0])
+		return rc;
+	if (vm->run && vm->boot.kernel[0] == '\0' && vm->n_disks + vm->n_cdrom == 0)
+		return mistake_set(m, root,
+				   "a running VM needs boot.kernel or a disk to boot from (or set run: false)");
+	return 0;
+}

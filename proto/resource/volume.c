@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The fields of a volume, and of a VM's disk, which is one too. */
+#include "proto/resource/table.h"
+
+#define S struct volume_spec
+/* clang-format off */
+#define NAME_FIELD \
+	{"name", "a volume name is unique in the cluster, a disk name within its VM", NAME(name), .required = true, \
+	 .counts = COUNTS_NEVER, .example = "data"}
+#define COMMON_FIELDS \
+	{"size", "capacity; can grow while in use, but cannot shrink", SIZE(size), .required = true, \
+	 .instead = "volume", .min = 4096, .max = VOLUME_BYTES_MAX, .step = 4096, .example = "4GiB"}, \
+	{"replicas", "number of nodes that store a copy", U32(replicas), .min = 1, .max = REPLICAS_MAX, .preset = "2"}, \
+	{"nodes", "nodes to pin some or all replicas to; [] means any node", NAMES(nodes), .refers_to = "node", \
+	 .example = "[n1, n2]"}, \
+	{"image", "image to initialize the volume from at creation", NAME(image), .refers_to = "image", \
+	 .counts = COUNTS_NEVER, .example = "debian-12"}, \
+	{"encrypted", "encrypt the data (requires an encryption-policy); the default for disks added to an encrypted VM", \
+	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"}, \
+	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"}, \
+	{"labels", "labels for filtering: kedge volume ls --label shop=12", MAP(labels), .in_specs = true, \
+	 .example = "{shop: 12, zone: north}"}
+/* clang-format on */
+
+static const struct field volume_fields[] = {
+	{"kind", "volume", .type = FIELD_KIND, .required = true},
+	NAME_FIELD,
+	PROJECT_FIELD,
+	COMMON_FIELDS,
+};
+const struct kind volume_kind = {"volume", "a volume", "a replicated disk without a VM", FIELDS(volume_fields)};
+
+static const struct field disk_fields[] = {
+	NAME_FIELD,
+	COMMON_FIELDS,
+	{"volume", "existing unattached volume to attach with its data; if omitted, disk NAME uses volume VM.NAME",
+	 NAME(volume), .refers_to = "volume", .counts = COUNTS_NEXT_START, .example = "old.root"},
+};
+const struct kind disk_kind = {"disk", "a disk", "a replicated disk of a VM", FIELDS(disk_fields)};

@@ -1,4 +1,0 @@
-kedge_library(scheduler SOURCES devices.c disks.c first_start.c flapping.c forecast.c layout.c memory.c migration.c order.c
-  preempt.c rules.c rules_disks.c scheduler.c tolerance.c
-  holder.c set_scale.c set_steps.c
-  balance.c sizing.c trend.c LINK kedge_proto m)
