@@ -550,7 +550,7 @@ class Cluster:
         for a busy machine, so use wait_within() for a deadline that a guarantee sets."""
         began = time.monotonic()
         value = self.wait_within(condition, timeout + min(4 * timeout, LOAD_MARGIN_S), what, poll)
-        if time.monotonic() - began > timeout:
+        if time.monotonic() - began > timeout > 0:
             print("    late: %.1f s instead of %g s: %s" % (time.monotonic() - began, timeout, what), flush=True)
         return value
 
