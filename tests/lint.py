@@ -35,9 +35,11 @@ def tsc_flags():
 
 Tool = collections.namedtuple("Tool", "name suffix covers_tests argv faulty")
 TOOLS = [
-    # The package's _FORTIFY_SOURCE would hide calls of the C library behind macros.
+    # The package's _FORTIFY_SOURCE would hide calls of the C library behind macros. For a file outside the build, such
+    # as a fuzzer, clang-tidy borrows the flags of any similar one, so the common flags are repeated.
     Tool("clang-tidy", ".c", True, ["clang-tidy", "--quiet", "--config-file=.clang-tidy", "-p", BUILD,
-                                    "--extra-arg=-U_FORTIFY_SOURCE"],
+                                    "--extra-arg=-U_FORTIFY_SOURCE", "--extra-arg=-D_GNU_SOURCE",
+                                    "--extra-arg=-I" + ROOT],
          "int main(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
     Tool("flake8", ".py", True, ["/usr/bin/python3", "-m", "flake8", "--max-line-length=120"], "import os\n"),

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Supervises kedge-backup as kedged does (features/backup/repository/protocol.h), with nbdkit for disks and stock restic as judge."""
+"""Supervises kedge-backup as kedged does (features/backup/repository/protocol.h), with nbdkit for disks and stock
+restic as judge."""
 import contextlib
 import dataclasses
 import io

@@ -39,7 +39,8 @@ def basics(preset):
             setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2),
             setup("test-guest", "tests/guest/build.sh", "build/guest", "build/test-guest", needs=("guest",),
                   weight=FIRST + 1),
-            setup("container-kernel", "sh", "-c", "XDG_CACHE_HOME=$PWD/build/cache cli/container/kedge-container.sh kernel",
+            setup("container-kernel", "sh", "-c",
+                  "XDG_CACHE_HOME=$PWD/build/cache cli/container/kedge-container.sh kernel",
                   lane="disk", needs=("guest",))]
 
 
