@@ -79,6 +79,21 @@ def form(lab, package, _):
     wait_for(lambda: is_well(n1), 60, "all is well")
 
 
+def seed(lab: Lab, package: str, _: str) -> None:
+    """The sandboxed unit forms a cluster, and deletes its file. The machines are then new again."""
+    text = "cluster: shop\nsecret: %s\nnodes:\n%s" % (os.urandom(32).hex(), "".join(
+        '  - {name: %s, listen: "%s:7443"}\n' % (m.name, m.address) for m in lab.machines.values()))
+
+    def start(m: Machine) -> None:
+        install(m, package)
+        m.sh("mkdir -p /etc/kedge && umask 077 && echo '%s' >/etc/kedge/seed.yaml && systemctl start kedge-seed" % text)
+        wait_for(lambda: not m.sh("find /etc/kedge -name seed.yaml"), 30, m.name + " has used its seed")
+
+    lab.each(start)
+    wait_for(lambda: "Any one node may fail" in lab.machines[1].sh("kedge status", check=False), 30, "all have joined")
+    lab.each(lambda m: m.sh("apt-get purge -y kedge && rm -rf /var/lib/kedge /etc/kedge"))
+
+
 def units(lab: Lab, *_: str) -> None:
     said = lab.machines[1].sh("systemctl list-unit-files --no-legend 'kedge*' | cut -d' ' -f1 | xargs systemd-analyze verify --man=no")
     assert "kedge" not in said, said
@@ -292,7 +307,7 @@ def libvirtd(lab: Lab, *_: str) -> None:
 
 SHORT = (form, host_integration, download, follow_git, serve_web, start_guest, back_up, support_bundle, restart_all,
          upgrade_all, reboot_all, switch_off, pull_plug, shut_down_site, encrypt)
-ALL = (form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, back_up, restart, upgrade,
+ALL = (seed, form, download, serve_web, units, watchdog_unit, start_guest, own_files, own_disks, back_up, restart, upgrade,
        reboot_all, switch_off, reboot, pull_plug, shut_down_site, paste, purge, remove_frozen, libvirtd)
 
 
