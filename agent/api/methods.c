@@ -81,7 +81,8 @@ static int node_show(struct api *api, const struct msgpack_object *params, struc
 
 	if (rc < 0)
 		return rc;
-	return view_node(api, out, name) ? 0 : err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", name);
+	return view_node(api, out, name) ? 0
+					 : err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", name);
 }
 
 static int vm_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)

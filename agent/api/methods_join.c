@@ -17,7 +17,7 @@ int method_token_add(struct api *api, const struct msgpack_object *params, const
 		return 0;
 	if (!unpack_str(unpack_key(params, "replace"), replace.name, sizeof replace.name) ||
 	    !store_node_named(api->store, replace.name, &old))
-		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", replace.name);
+		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", replace.name);
 	if (strcmp(old.role, token->role) != 0)
 		return err_set(e, PROTO_E_INVALID, "token: replacing '%s' requires --role %s", old.name, old.role);
 	memcpy(replace.token, token->id, sizeof replace.token);

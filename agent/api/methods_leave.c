@@ -226,7 +226,9 @@ static int find_node(struct api *api, const struct msgpack_object *params, struc
 	char name[NAME_BYTES_MAX] = "";
 
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
-	return store_node_named(api->store, name, ret) ? 0 : err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", name);
+	return store_node_named(api->store, name, ret)
+		       ? 0
+		       : err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", name);
 }
 
 int method_node_evacuate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

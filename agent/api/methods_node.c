@@ -149,7 +149,7 @@ int method_node_remove(struct api *api, const struct msgpack_object *params, str
 	if (rc < 0)
 		return rc;
 	if (!store_node_named(api->store, body.name, &node))
-		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", body.name);
+		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", body.name);
 	change_add(c, &command_node_remove_type, &body);
 	if (node.leaving && method_node_is_up(api, node.node))
 		return method_check_emptied_node(api, &node, e);
@@ -201,7 +201,7 @@ int method_node_address(struct api *api, const struct msgpack_object *params, st
 		return rc;
 	node = method_find_node(api, name);
 	if (node == 0)
-		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found", name);
+		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", name);
 	if (!api->hint(api->ctx, node, address))
 		return err_set(e, PROTO_E_CONFLICT,
 			       "node '%s' is connected; to change its address, set listen in its kedge.conf", name);
