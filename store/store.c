@@ -30,6 +30,14 @@ __attribute__((constructor)) static void configure_sqlite(void)
 	(void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
 }
 
+/* chmod() always changes the ctime, so a crash before the next store_mark() would make the file look foreign. */
+static int make_private(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && (st.st_mode & 07777) == 0600 ? 0 : chmod(path, 0600);
+}
+
 static int open_db(const char *path, sqlite3 **ret, struct err *e)
 {
 	sqlite3 *db = NULL;
@@ -38,7 +46,7 @@ static int open_db(const char *path, sqlite3 **ret, struct err *e)
 
 	/* NORMAL: raft's log is the durable one; a power cut rolls back to an older state that replay brings forward.
 	 * Checkpoints run on a worker with a connection of their own. */
-	if (sqlite3_open_v2(path, &db, flags, NULL) != SQLITE_OK || (path[0] != ':' && chmod(path, 0600) < 0) ||
+	if (sqlite3_open_v2(path, &db, flags, NULL) != SQLITE_OK || (path[0] != ':' && make_private(path) < 0) ||
 	    sqlite3_busy_timeout(db, BUSY_MS) != SQLITE_OK ||
 	    sqlite3_exec(db,
 			 "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;"
