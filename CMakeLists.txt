@@ -15,7 +15,6 @@ include(deploy/cmake/dependencies.cmake)
 include(deploy/cmake/targets.cmake)
 
 enable_testing()
-# The features follow the core, because they add sources to its libraries.
 foreach(directory base proto net store consensus volume hypervisor agent cli features tests bench)
   add_subdirectory(${directory})
 endforeach()

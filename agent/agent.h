@@ -3,7 +3,7 @@
 #ifndef KEDGE_AGENT_AGENT_H
 #define KEDGE_AGENT_AGENT_H
 
-#include "agent/api/api.h"
+#include "agent/api/feature.h"
 #include "agent/config.h"
 #include "agent/refusals.h"
 #include "agent/host/host.h"
@@ -128,6 +128,9 @@ bool witness_read_hello(const struct agent *agent, node_id_t from, const uint8_t
 
 /* Node, guests, volumes and images, which need the net. */
 int rooms_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+
+/* Pass @event to the features. */
+void agent_publish(struct agent *agent, struct feature_event *event);
 
 /* ---- started.c: the file `started` ---- */
 
@@ -265,20 +268,6 @@ void slow_info(const struct agent *agent, struct peer_node_info *ret);
 /* ---- memory.c ---- */
 
 void memory_step(struct agent *agent, usec_t now);
-
-/* ---- audit.c ---- */
-
-void agent_audit_open(struct agent *agent);
-/* Record a refused connection. A witness has no trail. */
-void agent_audit_refused(struct agent *agent, const char *host, const char *why);
-
-/* ---- metrics.c ---- */
-
-/* After the other modules. */
-void agent_metrics_open(struct agent *agent);
-/* As struct consensus_callbacks and struct node_env describe them; @ctx is the agent. */
-void agent_committed_cb(void *ctx, usec_t latency);
-void agent_vm_fails_over_cb(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited);
 
 /* ---- founding.c: the first entry of a new cluster ---- */
 

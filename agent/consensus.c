@@ -28,6 +28,11 @@ static int raft_send_cb(void *ctx, node_id_t to, const void *p, size_t n)
 	return net_peer_send(((struct agent *)ctx)->net, to, p, n);
 }
 
+static void committed_cb(void *ctx, usec_t latency)
+{
+	agent_publish(ctx, &(struct feature_event){.type = EVENT_COMMITTED, .duration = latency});
+}
+
 int agent_open_consensus(struct agent *agent, struct err *e)
 {
 	char dir[PATH_BYTES_MAX + 32], watermark[PATH_BYTES_MAX + 32];
@@ -49,7 +54,7 @@ int agent_open_consensus(struct agent *agent, struct err *e)
 					       .speaks = speaks_cb,
 					       .server = server_cb,
 					       .is_witness = is_witness_cb,
-					       .committed = agent_committed_cb};
+					       .committed = committed_cb};
 	int rc;
 
 	folder_path(agent, "raft", dir);

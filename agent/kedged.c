@@ -3,7 +3,6 @@
 #include "agent/agent.h"
 #include "agent/crash.h"
 #include "agent/descriptors.h"
-#include "features/encryption/agent/encryption.h"
 #include "agent/storage.h"
 #include "agent/power/power.h"
 
@@ -174,7 +173,7 @@ static void check_cb(uv_check_t *check)
 {
 	struct agent *agent = check->data;
 	usec_t now = clock_boottime();
-	bool has_more;
+	bool has_more = false;
 
 	if (agent->stop_by && (!marks_wind_down(agent->marks) || now >= agent->stop_by)) {
 		stop(agent);
@@ -195,7 +194,6 @@ static void check_cb(uv_check_t *check)
 		marks_step(agent->marks);
 	disk_streams_step(&agent->api);
 	images_step(agent->images);
-	backups_step(agent->api.backups);
 	devices_step(agent->api.devices);
 	guests_step(agent->guests, agent->volumes);
 	migrations_step(agent->api.migrations);
@@ -205,28 +203,23 @@ static void check_cb(uv_check_t *check)
 	self_turn(agent);
 	address_step(agent);
 	cards_step(agent->cards);
-	has_more = web_step(agent->api.web);
-	has_more |= ctl_step(agent->ctl);
-	has_more |= fleet_step(&agent->api, agent->ctl);
-	if (sources_step(&agent->api) || has_more)
-		CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
-	web_flush(agent->api.web);
 	controllers_step(&agent->api);
+	FEATURES_WITH (core.step)
+		(*f)->core.step(&agent->api);
+	FEATURES_WITH (prepare)
+		has_more |= (*f)->prepare(&agent->api);
+	has_more |= ctl_step(agent->ctl);
+	FEATURES_WITH (step)
+		has_more |= (*f)->step(&agent->api);
+	if (has_more)
+		CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
 	founding_step(agent);
 	level_step(agent);
-	agent_encryption_step(agent);
 	alerts_step(agent->alerts);
-	notifier_step(agent->api.notifier);
-	key_providers_step(&agent->api);
-	providers_step(&agent->api);
-	role_grants_step(&agent->api, now);
-	compliance_step(&agent->api, now);
 	jobs_step(agent->api.jobs);
 	power_step(agent->api.power);
 	port_step(agent);
 	info_step(agent, now);
-	audit_step(agent->api.audit);
-	metrics_step(agent->api.metrics);
 	checkpoint_step(agent, now);
 	reserve_step(agent, now);
 	slow_step(agent, now);
@@ -244,23 +237,16 @@ static void part_closed_cb(void *ctx)
 
 static void close_rooms(struct agent *agent)
 {
-	backups_close(agent->api.backups);
-	web_close(agent->api.web);
+	features_close(&agent->api);
 	console_close(agent->console);
 	devices_close(agent->api.devices);
 	migrations_close(agent->api.migrations);
 	agent->marks = marks_close(agent->marks);
 	agent->is_libvirt_busy = !guests_close(agent->guests);
-	controllers_close(&agent->api);
+	FEATURES_WITH (core.close)
+		(*f)->core.close(&agent->api);
 	cards_close(agent->cards);
-	notifier_close(agent->api.notifier);
-	key_providers_close(&agent->api);
-	sources_close(&agent->api);
-	providers_close(&agent->api);
-	encryption_close(agent->api.encryption);
 	jobs_close(agent->api.jobs);
-	audit_close(agent->api.audit);
-	metrics_close(agent->api.metrics);
 	images_close(agent->images);
 	volumes_close(agent->volumes);
 }
@@ -305,26 +291,13 @@ static void release(struct agent *agent)
 	CHECK(uv_loop_close(&agent->loop) == 0);
 	controllers_free(&agent->api);
 	agent->ctl = ctl_free(agent->ctl);
-	agent->api.web = web_free(agent->api.web);
+	features_free(&agent->api);
 	agent->alerts = alerts_free(agent->alerts);
-	agent->api.notifier = notifier_free(agent->api.notifier);
-	key_providers_free(&agent->api);
-	policies_free(&agent->api);
-	sources_free(&agent->api);
-	fleet_free(&agent->api);
 	disk_streams_free(&agent->api);
-	providers_free(&agent->api);
-	logins_free(&agent->api);
-	agent->api.users = users_free(agent->api.users);
-	agent->api.role_grants = role_grants_free(agent->api.role_grants);
-	agent->api.backups = backups_free(agent->api.backups);
-	agent->api.encryption = encryption_free(agent->api.encryption);
 	agent->api.jobs = jobs_free(agent->api.jobs);
 	agent->api.migrations = migrations_free(agent->api.migrations);
 	agent->api.devices = devices_free(agent->api.devices);
 	agent->api.power = power_free(agent->api.power);
-	agent->api.metrics = metrics_free(agent->api.metrics);
-	agent->api.audit = audit_free(agent->api.audit);
 	agent->console = console_free(agent->console);
 	agent->logs = logs_free(agent->logs);
 	agent->cards = cards_free(agent->cards);
@@ -410,7 +383,8 @@ static int start(struct agent *agent, struct err *e)
 		rc = folder_lock(agent, e);
 	if (rc == 0) {
 		reserve_open(agent);
-		agent_wait_for_key(agent);
+		FEATURES_WITH (core.before_start)
+			(*f)->core.before_start(&agent->config, agent->guard);
 		rc = agent_open_storage(agent, e);
 	}
 	if (rc == 0)
@@ -428,11 +402,10 @@ static int start(struct agent *agent, struct err *e)
 	if (rc < 0)
 		return rc;
 	agent_attach_pki(agent);
-	agent->ctl = ctl_new(&agent->api);
-	agent->api.web = web_new(&agent->api, agent->ctl, agent->config.dir);
+	agent->ctl = agent->api.ctl = ctl_new(&agent->api);
 	agent->alerts = alerts_new(&agent->api);
-	agent->api.notifier = notifier_new(&agent->api);
-	agent_encryption_open(agent);
+	FEATURES_WITH (open)
+		(*f)->open(&agent->api);
 	agent_open_handles(agent, check_cb);
 	notify_say("READY=1");
 	log_info("kedged %s: node %s (%u) of cluster %s, listening on %s", version_own(), agent->config.name,

@@ -20,9 +20,10 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 			net_peer_drop(agent->net, from, "invalid Raft message");
 	} else if (!pki_frame(agent->pki, from, p, n) && !ctl_frame(agent->ctl, from, p, n) &&
 		   !volumes_frame(agent->volumes, p, n) && !images_frame(agent->images, from, p, n) &&
-		   !metrics_frame(agent->api.metrics, from, p, n) && !controllers_frame(&agent->api, from, p, n) &&
-		   !migrations_frame(agent->api.migrations, from, p, n)) {
-		(void)node_receive(agent->node, from, p, n); /* a newer release may know more kinds */
+		   !controllers_frame(&agent->api, from, p, n) &&
+		   !migrations_frame(agent->api.migrations, from, p, n) && !node_receive(agent->node, from, p, n)) {
+		FEATURES_WITH (on.frame)
+			(*f)->on.frame(&agent->api, from, p, n);
 	}
 }
 
@@ -41,8 +42,8 @@ static void peer_down_cb(void *ctx, node_id_t node, const char *reason)
 	ctl_link_down(agent->ctl, node);
 	pki_link_down(agent->pki, node);
 	images_link_down(agent->images, node);
-	audit_link_down(agent->api.audit, node);
-	metrics_link_down(agent->api.metrics, node);
+	FEATURES_WITH (on.link_down)
+		(*f)->on.link_down(&agent->api, node);
 }
 
 /* Numbers are given once, in turn: one that is not there and not above the highest was removed (P8). What is above it
@@ -83,6 +84,13 @@ void port_refused(struct agent *agent, const char *from, const char *what)
 
 	if (refusals_add(&agent->refusals, from, what, clock_boottime(), line))
 		log_warning("%s", line);
+}
+
+static void agent_audit_refused(struct agent *agent, const char *host, const char *why)
+{
+	FEATURES_WITH (on.refusal)
+		if (!agent->is_witness)
+			(*f)->on.refusal(&agent->api, host, why);
 }
 
 static void refused_cb(void *ctx, const char *host, const char *why)
@@ -196,7 +204,6 @@ static void tell_networks(struct agent *agent)
 	struct lan_given *given;
 	size_t n;
 
-	cards_set_balancing(agent->cards, balancers_exist(agent->store));
 	store_take_touched(agent->store, STORE_SPECS, &touched);
 	if (!touched.all && touched.n == 0)
 		return;
@@ -254,19 +261,29 @@ static void migration_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 	migrations_accept(((struct agent *)ctx)->api.migrations, fd, first, n);
 }
 
+static bool offer(struct agent *agent, const struct feature_client *client)
+{
+	bool is_taken = false;
+
+	FEATURES_WITH (on.client)
+		is_taken = is_taken || (*f)->on.client(&agent->api, client);
+	return is_taken;
+}
+
 static void snapshot_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 {
-	backups_accept(((struct agent *)ctx)->api.backups, fd, first, n);
+	(void)offer(ctx, &(struct feature_client){CLIENT_SNAPSHOT, fd, "", {first, n}});
+	(void)close(fd);
 }
 
 static void fleet_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 {
-	fleet_accept(&((struct agent *)ctx)->api, fd, first, n);
+	(void)offer(ctx, &(struct feature_client){CLIENT_FLEET, fd, "", {first, n}});
 }
 
 static bool http_cb(void *ctx, int fd, const char *host, const uint8_t *first, size_t n)
 {
-	return web_accept(((struct agent *)ctx)->api.web, fd, host, first, n);
+	return offer(ctx, &(struct feature_client){CLIENT_HTTP, fd, host, {first, n}});
 }
 
 int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e)

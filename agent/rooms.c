@@ -3,6 +3,7 @@
 #include "agent/agent.h"
 
 #include "agent/power/power.h"
+#include "agent/storage.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -75,6 +76,20 @@ static void freeze_cb(void *ctx, size_t slot)
 	guests_freeze(((struct agent *)ctx)->guests, slot);
 }
 
+void agent_publish(struct agent *agent, struct feature_event *event)
+{
+	event->at = clock_boottime();
+	FEATURES_WITH (on.event)
+		if (agent->ctl)
+			(*f)->on.event(&agent->api, event);
+}
+
+static void vm_fails_over_cb(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited)
+{
+	agent_publish(ctx, &(struct feature_event){
+				   .type = EVENT_VM_FAILS_OVER, .vm = *vm, .to = to, .wall = wall, .duration = waited});
+}
+
 static void vm_start_cb(void *ctx, const struct store_vm *vm)
 {
 	struct agent *agent = ctx;
@@ -86,7 +101,7 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	struct err e = {0};
 
 	if (vm->owner == agent->config.id) {
-		metrics_vm_starts(agent->api.metrics, vm);
+		agent_publish(agent, &(struct feature_event){.type = EVENT_VM_STARTS, .vm = *vm});
 	} else {
 		how.incoming = migrations_description(agent->api.migrations, vm->gen);
 		CHECK(how.incoming != NULL); /* it asked for this instance, and follows the same state */
@@ -141,9 +156,11 @@ static uint64_t changes_cb(void *ctx)
 static void vm_resume_cb(void *ctx, const char *vm, uint64_t gen)
 {
 	struct agent *agent = ctx;
+	struct feature_event event = {.type = EVENT_VM_RESUMES, .vm.gen = gen};
 
 	guests_resume(agent->guests, vm, gen);
-	metrics_vm_resumes(agent->api.metrics, vm, gen);
+	text_fit(event.vm.spec.name, sizeof event.vm.spec.name, vm);
+	agent_publish(agent, &event);
 }
 
 static void vm_shutdown_cb(void *ctx, const char *vm, uint64_t gen)
@@ -265,7 +282,7 @@ static int open_node(struct agent *agent, struct err *e)
 				     .vm_shutdown = vm_shutdown_cb,
 				     .vm_kill = vm_kill_cb,
 				     .vm_forget = vm_forget_cb,
-				     .vm_fails_over = agent_vm_fails_over_cb,
+				     .vm_fails_over = vm_fails_over_cb,
 				     .disks_serve = disks_serve_cb,
 				     .vm_lingers = vm_lingers_cb,
 				     .vm_may_migrate = vm_may_migrate_cb,
@@ -416,40 +433,6 @@ static struct devices *open_devices(struct agent *agent)
 	return devices_open(&config);
 }
 
-static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *params, submit_done done,
-			       void *done_ctx)
-{
-	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
-
-	ctl_submit_as(((struct agent *)ctx)->ctl, &drill, method, params, done, done_ctx);
-}
-
-static struct backups *open_backups(struct agent *agent)
-{
-	const struct backups_config config = {.dir = agent->config.dir,
-					      .cluster = agent->config.cluster,
-					      .self = agent->config.id,
-					      .settings = &agent->config.jobs,
-					      .listen = agent->config.listen,
-					      .ca_cert = agent->config.ca,
-					      .cert = agent->config.cert,
-					      .key = agent->config.key,
-					      .replace_after = agent->config.replace_after,
-					      .net = agent->net,
-					      .store = agent->store,
-					      .node = agent->node,
-					      .volumes = agent->volumes,
-					      .marks = agent->marks,
-					      .images = agent->images,
-					      .jobs = agent->api.jobs,
-					      .answer = ctl_answer,
-					      .ctx = agent,
-					      .submit = submit_cb,
-					      .submit_as_operator = submit_as_drill_cb};
-
-	return backups_open(&config);
-}
-
 static void addresses_cb(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX])
 {
 	struct store_vm row = {.gen = gen};
@@ -518,6 +501,16 @@ static bool is_founding_cb(void *ctx)
 	return ((const struct agent *)ctx)->founding != FOUNDING_OVER;
 }
 
+static int can_convert_cb(void *ctx, struct err *e)
+{
+	return agent_storage_can_convert(ctx, e);
+}
+
+static void restart_cb(void *ctx)
+{
+	agent_again(ctx);
+}
+
 static struct api api_of(struct agent *agent)
 {
 	return (struct api){.loop = &agent->loop,
@@ -542,6 +535,12 @@ static struct api api_of(struct agent *agent)
 			    .marks = agent->marks,
 			    .dir = agent->config.dir,
 			    .console = agent->console,
+			    .cards = agent->cards,
+			    .config = &agent->config,
+			    .page = agent->page,
+			    .number = agent->number,
+			    .can_convert = can_convert_cb,
+			    .restart = restart_cb,
 			    .ctx = agent,
 			    .refused = refused_cb,
 			    .out_problem = out_problem_cb,
@@ -572,11 +571,8 @@ int rooms_open(struct agent *agent, struct err *e)
 	agent->api = api_of(agent);
 	agent->api.jobs = open_jobs(agent);
 	agent->api.devices = open_devices(agent);
-	agent->api.backups = open_backups(agent);
 	if (rc == 0)
 		agent->api.migrations = open_migrations(agent);
 	agent->api.power = site_open_power(&agent->api);
-	agent_audit_open(agent);
-	agent_metrics_open(agent);
 	return rc;
 }

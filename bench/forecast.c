@@ -6,6 +6,7 @@
  * Each file has lines of "YYYY-MM-DD HH:MM:SS,VALUE" in ascending order. They are averaged per hour, and backtested at
  * the end of the series and at each earlier week, with at most the 60 days that kedged reads. */
 #include "agent/scheduler/scheduler.h"
+#include "features/planning/trend.h"
 
 #include <math.h>
 #include <stdio.h>

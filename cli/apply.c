@@ -4,12 +4,16 @@
 #include "cli/apply_files.h"
 #include "cli/container.h"
 #include "cli/command.h"
+#include "features/balancer/kinds/load_balancer.h"
+#include "features/balancer/kinds/vpn.h"
 #include "features/fleet/cli/fleet.h"
 #include "cli/placement.h"
 #include "cli/size.h"
+#include "features/fleet/kinds/fleet.h"
 #include "features/sets/cli/vm_set.h"
 #include "cli/wait_held.h"
 #include "features/gitops/gitops.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <limits.h>

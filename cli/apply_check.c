@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files that resource files name, before anything is sent. */
 #include "cli/apply_check.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <string.h>

@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/placement.h"
 #include "cli/size.h"
+#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Completes the documents of containers: the digest, the root disk, the data volumes' file systems and the kernel. */
 #include "cli/container.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -272,8 +273,8 @@ int containers_complete(const struct args *args, struct document *docs, size_t n
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (docs[i].kind == &vm_kind && docs[i].vm.container.image[0])
 			rc = complete(args, &docs[i].vm, update, e);
-		else if (docs[i].kind == &vm_set_kind && docs[i].vm_set.template.container.image[0])
-			rc = complete_template(args, &docs[i].vm_set, e);
+		else if (docs[i].kind == &vm_set_kind && document_vm(&docs[i])->container.image[0])
+			rc = complete_template(args, (void *)docs[i].spec, e);
 		update += update->vm[0] != '\0';
 	}
 	return rc;

@@ -3,6 +3,7 @@
 #include "features/encryption/cli/encryption.h"
 #include "cli/node_find.h"
 #include "cli/service.h"
+#include "features/encryption/kinds/encryption_policy.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge KIND ls|show|rm` for every registered kind that has no command of its own, and paginated reads. */
 #include "cli/command.h"
+#include "features/balancer/kinds/load_balancer.h"
+#include "features/balancer/kinds/vpn.h"
+#include "features/gitops/kinds/source.h"
+#include "features/identity/kinds/identity_provider.h"
+#include "features/planning/kinds/price_list.h"
+#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
 
 #include <ctype.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * apply --wait for fleet rollouts. */
 #include "features/fleet/cli/fleet.h"
+#include "features/fleet/kinds/fleet.h"
 
 #include <poll.h>
 #include <stdio.h>

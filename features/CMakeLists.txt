@@ -1,3 +1,26 @@
-foreach(feature audit backup balancer encryption fleet gitops identity metrics notification planning policy sets web)
-  add_subdirectory(${feature})
+# A feature may use only those above it.
+set(KEDGE_FEATURES
+  metrics
+  planning
+  backup
+  audit
+  identity
+  encryption
+  notification
+  policy
+  balancer
+  sets
+  fleet
+  gitops
+  web
+)
+
+kedge_feature_part(kinds kedge_resource kinds "struct kind_row" proto/resource/kinds.h)
+kedge_feature_part(files kedge_resource_files files "struct document_rule" proto/resource/document.h)
+kedge_feature_part(api kedge_api feature "struct feature" agent/api/feature.h)
+
+foreach(feature ${KEDGE_FEATURES})
+  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${feature}/CMakeLists.txt)
+    add_subdirectory(${feature})
+  endif()
 endforeach()

@@ -8,7 +8,6 @@ usage: tests/style.py              check the tree, after checking that each rule
 Prints one line per violation and ends with the counts, one case per rule and one per planted violation.
 """
 import concurrent.futures
-import fnmatch
 import os
 import re
 import shutil
@@ -25,14 +24,12 @@ LAYERS = {
     "storage": ["base"],
     "net": ["base", "proto", "storage"],
     "store": ["base", "proto", "storage"],
-    "policy": ["resource"],
     "scheduler": ["base", "proto"],
     "consensus": ["base", "proto", "storage", "net", "store"],
     "lan": ["base"],
     "health": ["base", "lan"],
     "hypervisor": ["base", "lan", "health"],
     "volume": ["base", "proto"],
-    "repository": ["base", "proto", "volume"],
     "firmware": ["base"],
     "guard": ["base"],
     "node": ["base", "proto", "resource", "store", "scheduler", "consensus"],
@@ -44,26 +41,14 @@ LAYERS = {
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
     "pki": ["storage", "net", "node"],
-    "backup": ["base", "proto", "storage", "resource", "net", "store", "node", "host", "image", "job", "repository"],
-    "keys": ["base", "resource", "store"],
-    "gitops": ["resource", "store", "host"],
-    "fleet": ["proto", "resource", "net", "host"],
-    "encryption": ["resource", "storage", "store", "keys"],
-    "auth": ["base", "net"],
-    "identity": ["base", "proto", "resource", "net", "auth", "worker", "job"],
-    "audit": ["base", "proto", "resource", "net", "job", "auth"],
-    "metrics": ["gitops", "encryption", "base", "proto", "resource", "lan", "store", "worker", "job", "audit"],
-    "notification": ["resource", "job"],
-    "api": ["fleet", "gitops", "encryption", "identity", "audit", "devices", "metrics", "backup", "migration", "power", "pki",
-            "keys", "auth", "notification", "base", "proto", "resource", "net", "lan", "store", "scheduler", "consensus", "hypervisor", "node",
-            "health", "host", "image", "job", "storage", "policy"],
-    "agent": ["encryption", "base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
+    "api": ["base", "proto", "resource", "storage", "net", "lan", "store", "scheduler", "consensus", "health", "hypervisor",
+            "node", "host", "devices", "migration", "image", "job", "power", "pki"],
+    "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
               "image", "api", "worker", "job", "power", "pki", "storage"],
-    "web": ["base", "proto", "resource", "net"],
     "container": [],
     "convert": ["base", "proto"],
     "support": ["proto", "resource"],
-    "cli": ["policy", "gitops", "encryption", "base", "proto", "resource", "net", "convert", "storage", "support"],
+    "cli": ["base", "proto", "resource", "net", "convert", "storage", "support"],
     "tests": None,
     "bench": None,
 }
@@ -71,20 +56,15 @@ LAYERS = {
 TOP_DIRECTORIES = ["agent", "base", "bench", "cli", "consensus", "debian", "deploy", "docs", "features", "hypervisor", "net",
                    "proto", "store", "tests", "volume", ".ci", ".github"]
 
-# A file's layer is the innermost of its directories that LAYERS names. These files are compiled into another library.
-LAYER_BY_PATTERN = {
-    "features/*/api/*": "api",
-    "features/*/cli/*": "cli",
-    "features/*/kinds/*": "resource",
-    "features/balancer/holder.*": "scheduler",
-    "features/planning/balance.c": "scheduler",
-    "features/planning/trend.*": "scheduler",
-    "features/planning/*": "metrics",
-    "features/sets/sets.c": "metrics",
-    "features/sets/*": "scheduler",
-    "features/web/web_link.*": "host",
-    "tests/*": "tests",
-}
+# Headers that are public too.
+PUBLIC_HEADERS = {"agent/api/feature.h": "agent", "agent/config.h": "api"}
+
+ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
+    FEATURES = re.search(r"set\(KEDGE_FEATURES(.*?)\)", listing.read(), re.S).group(1).split()
+
+# A file's layer is the innermost of its directories that is named here.
+LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 
 # A library that has an owner: only these folders include its headers.
 OWNED_LIBRARIES = {
@@ -95,7 +75,7 @@ OWNED_LIBRARIES = {
     "sqlite3": ["store", "repository"],
     "mbedtls": ["identity", "encryption", "storage", "net", "agent", "cli", "lan"],
     "uv": ["identity", "encryption", "repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
-           "metrics", "migration", "devices", "audit", "pki"],
+           "metrics", "migration", "devices", "audit", "pki", "web"],
     "png": ["cli"],
     "libwebsockets": ["web"],
     "libnbd": ["firmware", "repository"],
@@ -109,7 +89,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet"]
+                   "metrics", "planning", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",
@@ -135,9 +115,13 @@ TEXT_SUFFIXES = (".c", ".h", ".py", ".sh", ".cmake", ".txt", ".md", ".conf", ".y
 
 
 def layer_of(path):
-    by_pattern = [layer for pattern, layer in LAYER_BY_PATTERN.items() if fnmatch.fnmatchcase(path, pattern)]
-    by_directory = [name for name in reversed(path.split("/")[:-1]) if name in LAYERS]
-    return (by_pattern or by_directory or [os.path.dirname(path)])[0]
+    by_directory = [name for name in reversed(path.split("/")[:-1]) if name in LAYER_NAMES]
+    return "tests" if path.startswith("tests/") else (by_directory or [os.path.dirname(path)])[0]
+
+
+def rank_of(path):
+    """The position of a file's feature in the list; -1 for the core."""
+    return FEATURES.index(path.split("/")[1]) if path.startswith("features/") else -1
 
 
 class Source:
@@ -218,18 +202,23 @@ def rule_layer(tree):
         if "/" in s.path and s.path.split("/")[0] not in TOP_DIRECTORIES:
             yield s.path, 1, "is in a new top-level directory; a feature belongs in features/"
     for s in tree.c:
-        if s.folder not in LAYERS:
+        if s.folder not in LAYER_NAMES:
             yield s.path, 1, "folder %s/ is not in the table of layers" % s.folder
             continue
-        allowed = LAYERS[s.folder]
         for line, m in s.find(r'^\s*#\s*include\s*"([^"]*)"'):
-            why = include_is_wrong(s.folder, m.group(1), allowed)
+            why = include_is_wrong(s.path, m.group(1))
             if why:
                 yield s.path, line, "includes \"%s\": %s" % (m.group(1), why)
 
 
-def include_is_wrong(folder, name, allowed):
-    if allowed is None:
+def include_is_wrong(path, name):
+    folder = layer_of(path)
+    allowed = LAYERS.get(folder, [])
+    if allowed is None or PUBLIC_HEADERS.get(name) == folder:
+        return None
+    if rank_of(name) > rank_of(path) and folder not in ("cli", "worker"):
+        return "only a later feature may use a feature"
+    if rank_of(path) >= 0 or rank_of(name) >= 0:
         return None
     target = layer_of(name)
     if target == folder:

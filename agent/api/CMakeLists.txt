@@ -27,6 +27,7 @@ kedge_library(api SOURCES ${kinds}
   ctl_submit.c
   ctl_work.c
   disk_stream.c
+  feature.c
   firewall.c
   health_check.c
   hotplug.c
@@ -35,6 +36,7 @@ kedge_library(api SOURCES ${kinds}
   join.c
   kinds.c
   list_cache.c
+  member_status.c
   method_check.c
   method_table.c
   methods.c
@@ -67,4 +69,4 @@ kedge_library(api SOURCES ${kinds}
   views_image.c
   views_volume.c
   witness.c
-  LINK kedge_audit kedge_devices kedge_encryption kedge_migration kedge_auth kedge_backup kedge_fleet kedge_gitops kedge_identity kedge_image kedge_job kedge_keys kedge_lan_services kedge_metrics kedge_notification kedge_pki kedge_policy kedge_power kedge_resource)
+  LINK kedge_devices kedge_image kedge_job kedge_migration kedge_pki kedge_power kedge_resource)

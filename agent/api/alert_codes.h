@@ -7,7 +7,8 @@
 
 #define ALERT_REMEDY_BYTES_MAX 300
 
-enum alert_code {
+/* Indexes into core_alerts. */
+enum {
 	ALERT_NO_QUORUM,
 	ALERT_NODE_REJECTED,
 	ALERT_NODE_DOWN,
@@ -35,10 +36,6 @@ enum alert_code {
 	ALERT_PLACEMENT_VIOLATED,
 	ALERT_FAILOVER_CAPACITY_LOW,
 	ALERT_NODE_FLAPPING,
-	ALERT_NODE_OVERHEATING,
-	ALERT_BUDGET_WARNING,
-	ALERT_BUDGET_EXCEEDED,
-	ALERT_POLICY_VIOLATED,
 	ALERT_QOS_NOT_APPLIED,
 	ALERT_VM_ADDRESS_MISMATCH,
 	ALERT_DISK_NOT_RELEASED,
@@ -54,42 +51,9 @@ enum alert_code {
 	ALERT_VOLUME_UNREADABLE,
 	ALERT_STATE_NEARLY_FULL,
 	ALERT_EXPORT_UNAVAILABLE,
-	ALERT_METRICS_PUSH_FAILING,
-	ALERT_NOTIFICATION_FAILING,
-	ALERT_VM_SET_REFUSED,
-	ALERT_VM_SET_HALTED,
-	ALERT_VM_SET_DEGRADED,
-	ALERT_BALANCER_DOWN,
-	ALERT_BALANCER_DEGRADED,
-	ALERT_VPN_DOWN,
-	ALERT_SECRET_FETCH_FAILING,
-	ALERT_SOURCE_FAILING,
-	ALERT_SOURCE_DRIFT,
-	ALERT_FLEET_ROLLOUT_STOPPED,
-	ALERT_FLEET_SITES_OFFLINE,
-	ALERT_FLEET_SITES_CRITICAL,
-	ALERT_FLEET_HUB_UNREACHABLE,
-	ALERT_LOGIN_FAILURES,
-	ALERT_IDENTITY_PROVIDER_FAILING,
-	ALERT_AUDIT_WRITE_FAILING,
-	ALERT_AUDIT_FORWARD_FAILING,
 	ALERT_JOB_FAILED,
-	ALERT_SNAPSHOTS_DEGRADED,
-	ALERT_SNAPSHOTS_ORPHANED,
-	ALERT_BACKUP_OVERDUE,
-	ALERT_BACKUP_DAMAGED,
-	ALERT_BACKUP_PRUNE_FAILING,
-	ALERT_BACKUP_THAW_FAILING,
-	ALERT_BACKUP_KEY_NOT_EXPORTED,
-	ALERT_SITE_CONFLICT,
-	ALERT_SITE_NOT_READY,
-	ALERT_WEB_CERTIFICATE_EXPIRES,
-	ALERT_ACME_FAILING,
 	ALERT_CERTIFICATE_EXPIRES,
 	ALERT_CA_ROTATION_INCOMPLETE,
-	ALERT_ENCRYPTION_PENDING,
-	ALERT_KEY_PROVIDER_FAILING,
-	ALERT_UNLOCK_FAILING,
 
 	ALERT_CODES
 };
@@ -101,17 +65,21 @@ struct alert_type {
 	const char *cause;            /* Markdown sentences, for the reference page */
 	const char *remedy;           /* shown with the alert; NAME stands for its object */
 	const char *resolved;         /* event text when it clears; NULL: "resolved: " and the alert's text */
+	const char *object_kind;      /* members of a project see it for their objects of this kind; NULL: never */
 };
 
-extern const struct alert_type alert_types[ALERT_CODES];
+extern const struct alert_type core_alerts[];
+
+/* Of the core and all features. NULL past the last. */
+const struct alert_type *alert_type_at(size_t i);
 
 /* The key that identifies the alert @code about @instance in the replicated state. */
-void alert_key(enum alert_code code, const char *instance, char ret[ALERT_KEY_BYTES_MAX]);
+void alert_key(const struct alert_type *code, const char *instance, char ret[ALERT_KEY_BYTES_MAX]);
 
-/* The code of a stored key; ALERT_CODES if this release does not recognize it. */
-enum alert_code alert_code_of_key(const char *key);
+/* The code of a stored key; NULL if this release does not recognize it. */
+const struct alert_type *alert_code_of_key(const char *key);
 
 /* The remedy of @code, with @object in place of NAME. */
-void alert_remedy(enum alert_code code, const char *object, char ret[ALERT_REMEDY_BYTES_MAX]);
+void alert_remedy(const struct alert_type *code, const char *object, char ret[ALERT_REMEDY_BYTES_MAX]);
 
 #endif

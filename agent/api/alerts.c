@@ -98,22 +98,22 @@ static void begin(const struct trouble *t, struct command_head *head, struct buf
 	head->bodies++;
 }
 
-static bool is_offline(enum alert_code code)
+static bool is_offline(const struct alert_type *code)
 {
-	return code == ALERT_NODE_DOWN || code == ALERT_NODE_SHUT_DOWN;
+	return code == &core_alerts[ALERT_NODE_DOWN] || code == &core_alerts[ALERT_NODE_SHUT_DOWN];
 }
 
 /* A node that was removed is not back, and a VM that was stopped does not run again. */
 static bool is_wanted(struct api *api, const struct store_alert *known)
 {
-	enum alert_code code = alert_code_of_key(known->key);
+	const struct alert_type *code = alert_code_of_key(known->key);
 	const char *name = strchr(known->key, ':') + 1;
 	struct store_volume volume;
 	struct store_vm vm;
 
-	if (code == ALERT_VM_NOT_RUNNING)
+	if (code == &core_alerts[ALERT_VM_NOT_RUNNING])
 		return store_vm(api->store, name, &vm) && vm.spec.run;
-	if (code == ALERT_VOLUME_DEGRADED)
+	if (code == &core_alerts[ALERT_VOLUME_DEGRADED])
 		return store_volume(api->store, name, &volume);
 	return !is_offline(code) || method_find_node(api, name);
 }
@@ -121,9 +121,9 @@ static bool is_wanted(struct api *api, const struct store_alert *known)
 /* The words are those of the kind of trouble; it is not there any more to be asked. */
 static void end(struct api *api, const struct store_alert *known, struct command_head *head, struct buf *bodies)
 {
-	enum alert_code code = alert_code_of_key(known->key);
+	const struct alert_type *code = alert_code_of_key(known->key);
 	struct command_alert c = {.severity = known->severity, .over = true};
-	const char *words = code < ALERT_CODES && is_wanted(api, known) ? alert_types[code].resolved : NULL;
+	const char *words = code && is_wanted(api, known) ? code->resolved : NULL;
 
 	memcpy(c.key, known->key, sizeof c.key);
 	memcpy(c.object, known->object, sizeof c.object);

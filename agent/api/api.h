@@ -8,13 +8,11 @@
 #include "agent/api/health_check.h"
 #include "agent/api/platform.h"
 #include "agent/api/restart.h"
-#include "features/audit/audit.h"
-#include "features/backup/backup.h"
+#include "agent/config.h"
 #include "agent/devices/devices.h"
 #include "agent/host/host.h"
 #include "agent/image/image.h"
 #include "agent/job/job.h"
-#include "features/metrics/metrics.h"
 #include "agent/migration/migration.h"
 #include "net/net.h"
 #include "agent/node/node.h"
@@ -35,7 +33,6 @@ struct api {
 	const char *ca_fingerprint;
 	const struct buf *ca_cert, *ca_key; /* the key is empty on a node without it; a rotation changes them */
 	struct pki *pki;
-	struct encryption *encryption;
 	usec_t next_recheck; /* of open connections, for revoked certificates */
 
 	struct self *membership; /* NULL on a witness */
@@ -48,35 +45,20 @@ struct api {
 	struct images *images;
 	struct jobs *jobs;
 	struct power *power;
-	struct backups *backups;
 	struct marks *marks;
 	struct disk_stream *disk_streams;
 	const char *dir; /* the data directory */
 	struct console *console;
-	struct web *web;
 	struct list_cache *list_cache; /* NULL: empty */
-	struct metrics *metrics;
 	struct migrations *migrations;
 	struct devices *devices;
 	struct controllers *controllers;
-	struct users *users;               /* created on first use */
-	struct providers *providers;       /* of identities; created on first use */
-	struct directories *directories;   /* likewise */
-	struct throttle *device_throttles; /* likewise: per address and per node */
-	struct role_grants *role_grants;   /* created on first use */
-	struct policies *policies;         /* created on first use */
-	struct buf policy_metrics;         /* struct metrics_policy each */
-	struct audit *audit;
-	struct notifier *notifier;
-	struct notifier_test *notifier_test; /* in progress, or NULL */
-	struct vault_secrets *vault_secrets;
-	struct sources *sources;   /* created on first use */
-	uint64_t sources_sought;   /* store_changes() when there was none */
-	struct key_test *key_test; /* in progress, or NULL */
-
-	struct fleet *fleet;   /* created on first use */
-	uint64_t fleet_sought; /* store_changes() + 1 when its objects were last looked for */
-	struct metrics_fleet fleet_metrics;
+	struct cards *cards;
+	struct ctl *ctl;
+	const struct config *config;
+	const struct guard_page *page;
+	uint32_t number; /* in this node's certificate */
+	void **features; /* see feature_state() */
 
 	const struct principal *caller; /* while a method's handler runs; NULL otherwise */
 
@@ -98,6 +80,10 @@ struct api {
 	usec_t (*level_rises_at)(void *ctx);
 	/* A new cluster has not reached its feature level yet. Changes wait for that. */
 	bool (*is_founding)(void *ctx);
+	/* Is there enough free space to encrypt this node's files? */
+	int (*can_convert)(void *ctx, struct err *e);
+	/* Re-execute kedged. */
+	void (*restart)(void *ctx);
 };
 
 /* ---- certs.c ---- */
@@ -109,18 +95,14 @@ void certs_close_revoked(struct api *api, usec_t now);
 /* C6: the CA has changed. Fail the remote requests that are still on their way to another node. */
 void certs_abort_requests(struct ctl *ctl);
 
-/* ---- controller.c: VM sets, load balancers and VPNs ---- */
+/* ---- controller.c: the nodes' reports to the leader ---- */
 
 /* Once per turn, after node_step(). */
 void controllers_step(struct api *api);
 /* PEER_READINESS; true if it was one. */
 bool controllers_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n);
-/* Before cards_close(). */
-void controllers_close(struct api *api);
 /* After the loop has ended. */
 void controllers_free(struct api *api);
-/* kinds/load_balancer.c */
-bool balancers_exist(struct store *store);
 
 /* ---- disk_stream.c ---- */
 
@@ -150,6 +132,9 @@ void ctl_submit_as(struct ctl *ctl, const struct principal *who, const char *met
 /* A report of this node itself, as submit_fn has it. Only for internal methods. */
 void ctl_submit(struct ctl *ctl, const char *method, const struct buf *params, submit_done done, void *ctx);
 
+/* The same as a submit_fn, whose @api is a struct api. */
+void api_submit(void *api, const char *method, const struct buf *params, submit_done done, void *ctx);
+
 /* What images_request() asks for in the name of who sent @r, and its answer, as struct images_config has them. */
 void ctl_submit_for(struct request *r, const char *method, const struct buf *params, submit_done done, void *ctx);
 void ctl_answer(struct request *r, int code, const char *text, const struct buf *result);
@@ -170,94 +155,10 @@ void join_data(struct net_conn *conn, const uint8_t *p, size_t n);
 void join_closed(struct net_conn *conn);
 bool join_secret(struct store *store, const char *id, uint8_t ret[32]);
 
-/* ---- vault_secrets.c and key_test.c: calls of key providers ---- */
-
-void key_providers_step(struct api *api);
-/* Cancel all calls. Call key_providers_free() after the loop has ended. */
-void key_providers_close(struct api *api);
-void key_providers_free(struct api *api);
-
-/* ---- sources.c: applies resource files from git ---- */
-
-/* Once per turn. True: there is more to do immediately. */
-bool sources_step(struct api *api);
-/* Cancel the fetch. Call sources_free() after the loop has ended. */
-void sources_close(struct api *api);
-void sources_free(struct api *api);
-
-/* ---- fleet.c: this cluster as a hub or a site ---- */
-
-/* Once per turn. True: there is more to do immediately. */
-bool fleet_step(struct api *api, struct ctl *ctl);
-/* As struct net_callbacks has it. */
-void fleet_accept(struct api *api, int fd, const uint8_t *hello, size_t n);
-/* After ctl_free(). */
-void fleet_free(struct api *api);
-
-/* ---- notifier.c: sends alerts and heartbeats to the outside ---- */
-
-struct notifier *notifier_new(struct api *api);
-/* Once per turn. */
-void notifier_step(struct notifier *n);
-/* Cancel all deliveries. Call notifier_free() after the loop has ended; it accepts and returns NULL. */
-void notifier_close(struct notifier *n);
-struct notifier *notifier_free(struct notifier *n);
-
-/* ---- identity_providers.c ---- */
-
-/* Once per turn. */
-void providers_step(struct api *api);
-/* Cancel all calls to providers. Call providers_free() after the loop has ended. */
-void providers_close(struct api *api);
-void providers_free(struct api *api);
-
-/* ---- login_exchange.c ---- */
-
-/* After the loop has ended. */
-void logins_free(struct api *api);
-
-/* ---- users.c ---- */
-
-/* After the loop has ended. NULL is allowed; returns NULL. */
-struct users *users_free(struct users *users);
-
-/* [loop] role_grants.c: note the deadlines of new grants and, as leader, delete the expired ones. */
-void role_grants_step(struct api *api, usec_t now);
-struct role_grants *role_grants_free(struct role_grants *all);
-
-/* ---- web.c: HTTP, which kedge-web serves ---- */
-
-/* @dir must stay. */
-struct web *web_new(struct api *api, struct ctl *ctl, const char *dir);
-/* Once per turn: the first before ctl_step(), the second after it. True: there is more to do, at once. */
-bool web_step(struct web *w);
-void web_flush(struct web *w);
-/* As struct net_callbacks has it. */
-bool web_accept(struct web *w, int fd, const char *host, const uint8_t *hello, size_t n);
-/* Call web_free() after ctl_free(); it accepts and returns NULL. */
-void web_close(struct web *w);
-struct web *web_free(struct web *w);
-
 /* ---- power.c ---- */
 
 /* For api->power. */
 struct power *site_open_power(struct api *api);
-
-/* ---- metrics.c ---- */
-
-/* The public code of the alert that is stored under @key. */
-const char *alert_code_name(const char *key);
-
-/* ---- compliance.c and policies.c ---- */
-
-/* Once per turn. */
-void compliance_step(struct api *api, usec_t now);
-/* After the loop has ended. */
-void policies_free(struct api *api);
-
-/* ---- planning.c: as struct metrics_config has them ---- */
-
-void planning_move_vm(struct ctl *ctl, const char *vm, const char *to, const char *reason);
 
 /* ---- spec.c ---- */
 

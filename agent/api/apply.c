@@ -8,9 +8,9 @@
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
 #include "agent/api/apply_volume.h"
+#include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/networks.h"
-#include "features/policy/api/policies.h"
 #include "agent/api/spec.h"
 
 #include "hypervisor/hypervisor.h"
@@ -145,9 +145,28 @@ static int check_room(struct api *api, const struct command_vm_put *v, const cha
 static int admit(struct api *api, const struct msgpack_object *doc, const char *where, const struct command_vm_put *v,
 		 bool is_changed, const struct change *c, struct err *e)
 {
-	int rc = policies_admit_vm(api, c, doc, v, e);
+	struct vm_spec spec;
+	int rc = 0;
 
+	if (features_judge(api, c, &vm_kind)) {
+		spec_result_vm(api, doc, v, &spec);
+		rc = features_admit(api, c, &vm_ops, &spec, c->applying->places.project, e);
+	}
 	return rc == 0 && is_changed ? check_room(api, v, where, e) : rc;
+}
+
+/* The document of a volume can change a VM's disk. */
+static int admit_volume(struct api *api, const struct change *c, const struct msgpack_object *doc, const char *name,
+			struct err *e)
+{
+	struct volume_spec volume;
+	struct vm_spec vm;
+
+	if (!features_judge(api, c, &vm_kind) && !features_judge(api, c, &volume_kind))
+		return 0;
+	if (spec_result_volume(api, doc, name, &volume, &vm))
+		return features_admit(api, c, &vm_ops, &vm, NULL, e);
+	return features_admit(api, c, &volume_ops, &volume, c->applying->places.project, e);
 }
 
 static bool is_same(const struct command_vm_put *a, const struct command_vm_put *b)
@@ -318,5 +337,5 @@ int apply_volume_document(struct api *api, const struct msgpack_object *doc, con
 	if (store_volume(api->store, name, &old))
 		spec_tell_volume(api, doc, &old, &a->p);
 	pack_end(&a->p);
-	return policies_admit_volume(api, c, doc, name, e);
+	return admit_volume(api, c, doc, name, e);
 }

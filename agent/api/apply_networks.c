@@ -2,10 +2,10 @@
  * The part of apply that is about network cards. */
 #include "agent/api/apply_networks.h"
 
+#include "agent/api/feature.h"
 #include "agent/api/firewall.h"
 #include "agent/api/networks.h"
 #include "agent/api/scope.h"
-#include "features/balancer/api/services.h"
 #include "agent/api/spec.h"
 #include "agent/api/static_address.h"
 #include "proto/resource/resource.h"
@@ -207,13 +207,14 @@ static bool find_taken(struct api *api, struct apply_places *places, const char 
 {
 	struct nic_index *index = &places->existing;
 	char text[SCOPE_VM_TEXT_BYTES];
+	const char *user;
 
 	for (size_t k = 0; k < new->n_networks; k++) {
 		if (new->networks[k].address[0] == '\0')
 			continue;
-		if (service_value_is_taken(api, places->documents, &(struct resource_key){.kind = BALANCER_KIND},
-					   "address", new->networks[k].address)) {
-			(void)snprintf(ret, REASON_BYTES_MAX, "a load balancer already has the address %s",
+		user = features_address_user(api, places->documents, new->networks[k].address);
+		if (user) {
+			(void)snprintf(ret, REASON_BYTES_MAX, "%s already has the address %s", user,
 				       new->networks[k].address);
 			return true;
 		}

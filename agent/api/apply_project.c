@@ -6,9 +6,9 @@
  * an object of another project. */
 #include "agent/api/apply.h"
 #include "agent/api/apply_files.h"
+#include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/networks.h"
-#include "features/policy/api/policies.h"
 #include "agent/api/scope.h"
 
 #include <stdlib.h>
@@ -289,8 +289,9 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 	text_fit(places->project, sizeof places->project, PROJECT_DEFAULT);
 	if (ops->access.grants == ACCESS_OWNED)
 		rc = find_owner(api, &s, c, e);
-	if (rc == 0)
-		policies_fill_defaults(api, c, ops, doc, s.name, &filled);
+	FEATURES_WITH (objects.fill_defaults)
+		if (rc == 0 && filled.len == 0)
+			(*f)->objects.fill_defaults(api, c, ops, doc, s.name, &filled);
 	if (filled.len > 0)
 		s.doc = kind_open(&u, &filled);
 	if (rc == 0)

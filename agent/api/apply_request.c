@@ -4,7 +4,6 @@
 #include "agent/api/apply_networks.h"
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
-#include "features/identity/api/identity.h"
 #include "agent/api/placement.h"
 
 #include <stdlib.h>

@@ -2,7 +2,6 @@
  * The access policy. It depends on an object only through its project. */
 #include "agent/api/authorize.h"
 
-#include "features/identity/api/identity.h"
 #include "agent/api/kinds.h"
 
 #include <string.h>

@@ -82,4 +82,8 @@ enum net_role authorize_weakest_role(enum verb verb, const char *kind);
 const char *verb_name(enum verb verb);
 const char *role_name(enum net_role role);
 
+#define IDENTITY_SEPARATOR '/' /* between an identity provider and its user */
+
+bool identity_is_provider_user(const struct principal *who);
+
 #endif

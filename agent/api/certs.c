@@ -3,7 +3,7 @@
 #include "agent/api/certs.h"
 
 #include "agent/api/ctl_internal.h"
-#include "features/identity/api/logins.h"
+#include "agent/api/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,7 +68,8 @@ bool certs_admit(struct api *api, struct net_conn *conn)
 
 static bool is_revoked_cb(void *ctx, const struct net_identity *id)
 {
-	return !certs_is_valid(ctx, id->name, &id->proof) || (net_identity_is_login(id) && logins_has_ended(ctx, id));
+	return !certs_is_valid(ctx, id->name, &id->proof) ||
+	       (net_identity_is_login(id) && features_login_has_ended(ctx, id));
 }
 
 void certs_close_revoked(struct api *api, usec_t now)

@@ -135,10 +135,10 @@ static void add_expiry(struct trouble_list *l, const char *object, const char *w
 	struct trouble *t;
 
 	clock_format(expires, time, sizeof time);
-	t = trouble_add(l, ALERT_CERTIFICATE_EXPIRES, object, "%s%s%s is only valid until %.10s", what,
+	t = trouble_add(l, &core_alerts[ALERT_CERTIFICATE_EXPIRES], object, "%s%s%s is only valid until %.10s", what,
 			object[0] ? " " : "", object, time);
 	(void)snprintf(instance, sizeof instance, "%.10s:%s", what + strlen("the "), object);
-	alert_key(ALERT_CERTIFICATE_EXPIRES, instance, t->key);
+	alert_key(&core_alerts[ALERT_CERTIFICATE_EXPIRES], instance, t->key);
 	text_fit(t->remedy, sizeof t->remedy, remedy);
 }
 
@@ -152,7 +152,7 @@ static void find_of_members(struct trouble_list *l, const struct store_pki *reco
 		const struct store_pki_member *m = store_pki_member(record, row->number);
 
 		if (record->phase != PKI_STABLE && !pki_is_renewed(l->api->pki, record, row))
-			(void)trouble_add(l, ALERT_CA_ROTATION_INCOMPLETE, row->name,
+			(void)trouble_add(l, &core_alerts[ALERT_CA_ROTATION_INCOMPLETE], row->name,
 					  "%s has no certificate from the new CA yet", row->name);
 		if (m && m->expires < now + MEMBER_WARN_BEFORE)
 			add_expiry(l, row->name, "the certificate of", m->expires, remedy);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Runs the controllers, and carries the nodes' observations to the leader. */
+ * Carries the nodes' observations to the leader. */
 #include "agent/api/controller.h"
-
-#include "features/balancer/api/services.h"
-#include "features/sets/api/vm_sets.h"
+#include "agent/api/feature.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,19 +65,16 @@ static void send_report(struct api *api, node_id_t leader)
 {
 	struct buf report = {0}, frame = {0};
 	struct pack p = {.out = &report};
+	bool is_needed = false;
 
 	pack_map(&p);
-	if (api->controllers->has_sets) {
-		pack_key(&p, "vm");
-		guests_pack_health(api->guests, &p);
-	}
-	if (api->controllers->services)
-		services_pack_report(api, &p);
+	FEATURES_WITH (core.report)
+		is_needed |= (*f)->core.report(api, &p);
 	pack_end(&p);
 	message_encode(&readiness_type, &(struct peer_readiness){{report.data, report.len}}, &frame);
-	if (leader == api->self)
+	if (is_needed && leader == api->self)
 		(void)controllers_frame(api, leader, frame.data, frame.len);
-	else if (net_peer_send(api->net, leader, frame.data, frame.len) < 0)
+	else if (is_needed && net_peer_send(api->net, leader, frame.data, frame.len) < 0)
 		log_debug("node %u: readiness report dropped", leader);
 	buf_free(&report);
 	buf_free(&frame);
@@ -136,15 +131,6 @@ bool controller_propose(struct api *api, const struct resource_key *key, struct 
 
 /* ---- the step ---- */
 
-static void find_objects(struct api *api, struct controllers *all)
-{
-	all->has_services = services_exist(api) || (!all->changes && lan_services_remain(api->dir));
-	if (all->has_services && !all->services)
-		all->services = services_open(api);
-	all->changes = store_changes(api->store);
-	all->has_sets = vm_sets_exist(api);
-}
-
 void controllers_step(struct api *api)
 {
 	struct controllers *all = api->controllers ? api->controllers : xcalloc(1, sizeof *all);
@@ -157,22 +143,10 @@ void controllers_step(struct api *api)
 		all->term = node_leads(api->node) ? raft.term : 0;
 		all->term_since = now;
 	}
-	if (all->changes != store_changes(api->store))
-		find_objects(api, all);
-	if (all->services)
-		services_step(api);
-	if ((all->has_sets || all->has_services) && raft.leader && now >= all->next_report) {
+	if (raft.leader && now >= all->next_report) {
 		all->next_report = now + REPORT_EVERY;
 		send_report(api, raft.leader);
 	}
-	if (all->has_sets && controller_is_informed(api))
-		vm_sets_step(api);
-}
-
-void controllers_close(struct api *api)
-{
-	if (api->controllers && api->controllers->services)
-		api->controllers->services->lan = lan_services_close(api->controllers->services->lan);
 }
 
 void controllers_free(struct api *api)
@@ -183,8 +157,6 @@ void controllers_free(struct api *api)
 		return;
 	for (size_t i = 0; i < ARRAY_LEN(all->reports); i++)
 		forget_report(&all->reports[i]);
-	free(all->sets);
-	free(all->services);
 	free(all);
 	api->controllers = NULL;
 }

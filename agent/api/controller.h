@@ -9,12 +9,8 @@
 #include "agent/api/kinds.h"
 
 struct controllers {
-	uint64_t changes; /* of the store, when it was last searched for objects */
-	bool has_sets, has_services;
 	uint64_t term; /* that this node leads, or 0 */
 	usec_t term_since, next_report;
-	struct vm_sets *sets;
-	struct services *services;
 	struct node_report {
 		struct buf packed;
 		struct unpack parsed;

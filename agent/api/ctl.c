@@ -5,7 +5,7 @@
 #include "agent/api/ctl_internal.h"
 
 #include "agent/api/apply_spec.h"
-#include "features/audit/api/audit.h"
+#include "agent/api/feature.h"
 #include "agent/api/list_cache.h"
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
@@ -110,7 +110,8 @@ static void send_back(struct request *r)
 static void hand_out(struct request *r)
 {
 	CHECK(r->state == REQUEST_ANSWERED);
-	audit_request(r);
+	FEATURES_WITH (on.response)
+		(*f)->on.response(r);
 	if (r->conn && (net_conn_send(r->conn, r->response.data, r->response.len) < 0 || net_conn_is_surplus(r->conn)))
 		net_conn_close(r->conn);
 	if (r->from)

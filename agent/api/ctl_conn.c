@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Connections of administrators: bytes come in, requests are cut out of them. */
 #include "agent/api/ctl_internal.h"
-
-#include "features/identity/api/logins.h"
+#include "agent/api/feature.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -41,7 +40,7 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 
 		/* Once per call: the data may hold thousands of values, and the state does not change meanwhile. */
 		if ((at == 0 || admission != LOGIN_ADMITTED) && net_identity_is_login(net_conn_identity(conn)))
-			admission = logins_admit(ctl->api, conn, c->in.data + at, used, &who);
+			admission = features_admit_login(ctl->api, conn, c->in.data + at, used, &who);
 		if (admission == LOGIN_REFUSED)
 			return;
 		if (at == 0)

@@ -3,8 +3,6 @@
  * that is for those who have these rights anyway. */
 #include "agent/api/ctl_internal.h"
 
-#include "features/identity/api/identity.h"
-
 #include <string.h>
 
 /* The command sends the digest of each file that it finds. What a VM has already is nobody's new wish. */

@@ -36,6 +36,11 @@ void ctl_submit(struct ctl *ctl, const char *method, const struct buf *params, s
 	submit(ctl, &self, self.name, method, params, done, ctx);
 }
 
+void api_submit(void *api, const char *method, const struct buf *params, submit_done done, void *ctx)
+{
+	ctl_submit(((struct api *)api)->ctl, method, params, done, ctx);
+}
+
 void ctl_submit_as(struct ctl *ctl, const struct principal *who, const char *method, const struct buf *params,
 		   submit_done done, void *ctx)
 {

@@ -48,10 +48,10 @@ void findings_find_alerts(struct trouble_list *l, const struct store_volume *v)
 		return;
 	if (damage.unreadable) {
 		findings_describe(&damage, text);
-		trouble_add(l, ALERT_VOLUME_UNREADABLE, v->name, "volume %s: %s", v->name, text);
+		trouble_add(l, &core_alerts[ALERT_VOLUME_UNREADABLE], v->name, "volume %s: %s", v->name, text);
 	}
 	if (damage.undecided) {
 		findings_describe(&(struct engine_damage){.undecided = damage.undecided}, text);
-		trouble_add(l, ALERT_REPLICAS_DIFFER, v->name, "volume %s: %s", v->name, text);
+		trouble_add(l, &core_alerts[ALERT_REPLICAS_DIFFER], v->name, "volume %s: %s", v->name, text);
 	}
 }

@@ -128,7 +128,7 @@ void hotplug_find_alerts(struct trouble_list *l)
 		const struct store_volume *v = node_detaching(l->api->node, &vms[i], &n);
 
 		if (n > 0)
-			trouble_add(l, ALERT_DISK_NOT_RELEASED, v->vm, "vm %s has not released the removed disk %s yet",
-				    v->vm, v->name);
+			trouble_add(l, &core_alerts[ALERT_DISK_NOT_RELEASED], v->vm,
+				    "vm %s has not released the removed disk %s yet", v->vm, v->name);
 	}
 }

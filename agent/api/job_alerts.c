@@ -24,6 +24,6 @@ void jobs_find_alerts(struct trouble_list *l)
 
 	for (size_t i = 0; i < n; i++)
 		if (jobs[i].state == JOB_FAILED && !is_obsolete(l->api, &jobs[i], jobs + n))
-			(void)trouble_add(l, ALERT_JOB_FAILED, jobs[i].id, "job %s: %s of %s failed: %s", jobs[i].id,
-					  jobs[i].kind, jobs[i].object, jobs[i].error);
+			(void)trouble_add(l, &core_alerts[ALERT_JOB_FAILED], jobs[i].id, "job %s: %s of %s failed: %s",
+					  jobs[i].id, jobs[i].kind, jobs[i].object, jobs[i].error);
 }

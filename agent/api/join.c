@@ -27,7 +27,7 @@ struct join {
 	char name[NAME_BYTES_MAX]; /* "": the leader runs an older release */
 	char role[16];
 	char cluster_name[NAME_BYTES_MAX];
-	char recovery_public_key[RECOVERY_PUBLIC_TEXT_BYTES]; /* "": the cluster is not encrypted */
+	char recovery_public_key[REASON_BYTES_MAX]; /* "": the cluster is not encrypted */
 	uv_work_t work;
 	struct buf ca_cert, ca_key, cross; /* copies, because a rotation may replace them during the signing */
 	struct buf cert;

@@ -1,26 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Finding the operations of a kind, and loading its objects. */
 #include "agent/api/kinds.h"
+#include "agent/api/feature.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define ROW(name) &name##_ops,
-static const struct kind_ops *const registry[] = {KINDS(ROW)};
+static const struct kind_ops *find_in(const struct kind_ops *const *table, const struct kind *k)
+{
+	while (*table && (*table)->kind != k)
+		table++;
+	return *table;
+}
+
+static const struct kind_ops *find(const struct kind *k)
+{
+	static const struct kind_ops *const core[] = {&vm_ops,           &volume_ops,           &network_ops,
+						      &secret_ops,       &project_ops,          &device_ops,
+						      &node_profile_ops, &placement_policy_ops, NULL};
+	const struct kind_ops *ops = find_in(core, k);
+
+	FEATURES_WITH (kinds)
+		ops = ops ? ops : find_in((*f)->kinds, k);
+	CHECK(ops || !k);
+	return ops;
+}
 
 const struct kind_ops *kind_ops_at(size_t i)
 {
-	return i < ARRAY_LEN(registry) ? registry[i] : NULL;
+	return find(kind_at(i));
 }
 
 const struct kind_ops *kind_ops_named(const char *name)
 {
-	const struct kind *k = kind_named(name);
+	return find(kind_named(name));
+}
 
-	for (size_t i = 0; i < ARRAY_LEN(registry); i++)
-		if (registry[i]->kind == k)
-			return registry[i];
-	return NULL;
+bool kinds_own_vms(struct api *api)
+{
+	char name[1][NAME_BYTES_MAX];
+
+	for (size_t i = 0; kind_at(i); i++)
+		if (kind_at(i)->sample_vm && store_resource_names(api->store, kind_at(i)->name, "", name, 1) > 0)
+			return true;
+	return false;
 }
 
 const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err *e)

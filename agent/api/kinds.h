@@ -39,6 +39,8 @@ struct kind_ops {
 	int (*validate)(struct plan *plan, struct mistake *m);
 	/* Pack the references, which @validate has authorized, instead of those in the field table. */
 	void (*references)(const struct plan *plan, struct pack *p);
+	/* Refuse the deletion of an object for a reason other than references. */
+	int (*check_delete)(struct api *api, const struct resource_key *key, struct err *e);
 	/* Add the commands that must precede the deletion of an object. */
 	void (*release)(struct api *api, const char *name, struct change *c);
 	/* Pack the live status as one map. NULL: the stored status is shown. */
@@ -56,14 +58,16 @@ struct kind_ops {
 	void (*amend_yaml)(struct api *api, const void *spec, struct buf *text);
 };
 
-#define KIND_OPS_DECLARE(name) extern const struct kind_ops name##_ops;
-KINDS(KIND_OPS_DECLARE)
+extern const struct kind_ops vm_ops, volume_ops, network_ops, secret_ops, project_ops, device_ops, node_profile_ops,
+	placement_policy_ops;
 
 /* ---- kinds.c ---- */
 
 /* NULL: there is none. */
 const struct kind_ops *kind_ops_at(size_t i);
 const struct kind_ops *kind_ops_named(const char *name);
+/* Does an object exist that creates VMs? */
+bool kinds_own_vms(struct api *api);
 /* For the `kind` key of @map. NULL: @e says why. */
 const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err *e);
 

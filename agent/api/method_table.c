@@ -1,54 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0
- * All methods: the core methods of methods.c, and the rows that each feature declares in its header. */
-#include "features/audit/api/audit.h"
-#include "features/backup/api/backups.h"
+ * All methods: those of methods.c, those that other headers of the core declare, and those of the features. */
 #include "agent/api/certs.h"
 #include "agent/api/disk_stream.h"
-#include "features/encryption/api/encryption.h"
-#include "features/fleet/api/fleet.h"
-#include "features/identity/api/logins.h"
+#include "agent/api/feature.h"
 #include "agent/api/members.h"
-#include "features/metrics/api/metrics.h"
 #include "agent/api/migration.h"
 #include "agent/api/placement.h"
-#include "features/planning/api/planning.h"
-#include "features/policy/api/policies.h"
 #include "agent/api/power.h"
 #include "agent/api/qos.h"
-#include "features/backup/api/sites.h"
-#include "features/gitops/api/sources.h"
 #include "agent/api/witness.h"
 
+#include <pthread.h>
 #include <string.h>
 
 /* clang-format off */
-static const struct method feature_methods[] = {
-	AUDIT_METHODS,
-	BACKUP_METHODS,
+static const struct method further_methods[] = {
 	CERTS_METHODS,
 	DISK_STREAM_METHODS,
-	ENCRYPTION_METHODS,
-	FLEET_METHODS,
-	LOGIN_METHODS,
 	MEMBERS_METHODS,
-	METRICS_METHODS,
 	MIGRATION_METHODS,
 	PLACEMENT_METHODS,
-	PLANNING_METHODS,
-	POLICY_METHODS,
 	POWER_METHODS,
 	QOS_METHODS,
-	SITE_METHODS,
-	SOURCE_METHODS,
 	TIMING_METHODS,
+	{0},
 };
 /* clang-format on */
 
+static struct registry methods;
+
+static void register_table(const struct method *table)
+{
+	for (const struct method *m = table; m->name; m++)
+		registry_add(&methods, m, m->name, m->after);
+	registry_end_table(&methods);
+}
+
+static void register_all(void)
+{
+	register_table(core_methods);
+	register_table(further_methods);
+	FEATURES_WITH (methods)
+		register_table((*f)->methods);
+	registry_sort(&methods);
+}
+
 const struct method *method_at(size_t i)
 {
-	if (i < n_core_methods)
-		return &core_methods[i];
-	return i - n_core_methods < ARRAY_LEN(feature_methods) ? &feature_methods[i - n_core_methods] : NULL;
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	CHECK(pthread_once(&once, register_all) == 0);
+	return registry_at(&methods, i);
 }
 
 const struct method *method_find(const char *name)

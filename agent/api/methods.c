@@ -12,16 +12,11 @@
 #include "agent/api/migration.h"
 #include "agent/api/networks.h"
 #include "agent/api/kinds.h"
-#include "features/notification/api/notifier.h"
-#include "features/encryption/api/vault_secrets.h"
 #include "agent/api/passthrough.h"
 #include "agent/api/placement.h"
 #include "agent/api/scope.h"
 #include "agent/api/screen.h"
-#include "features/identity/api/users.h"
 #include "agent/api/views.h"
-#include "features/sets/api/vm_sets.h"
-#include "features/web/api/web.h"
 #include "agent/api/witness.h"
 
 #include <stdio.h>
@@ -533,23 +528,12 @@ const struct method core_methods[] = {
 	{"upload.begin", METHOD_LOCAL, VERB_WRITE, "image", .params = NULL, .scope = SCOPE_FILTERED},
 	{"upload.data", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_data, .scope = SCOPE_FILTERED},
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED},
-	{"web.show", METHOD_NODE, VERB_READ, "web-server", params_node, .is_strict = true, .read = method_web_show},
 	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events, .scope = SCOPE_FILTERED},
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
 	 .applied = token_created},
-	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
-	 .local = method_notification_test},
-	{"key-provider.test", METHOD_LOCAL, VERB_OPERATE, KEY_PROVIDER_KIND, params_name, .is_strict = true,
-	 .local = method_key_provider_test},
-	{"user.link", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_link,
-	 .scope = SCOPE_FILTERED},
-	{"user.token", METHOD_LOCAL, VERB_WRITE, "user", params_user_token, .is_strict = true,
-	 .local = method_user_token},
-	{"user.password", METHOD_LOCAL, VERB_WRITE, "user", params_user_password, .is_strict = true,
-	 .local = method_user_password},
 	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED},
 	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete,
-	 .is_derived = vm_sets_exist, .scope = SCOPE_FILTERED},
+	 .is_derived = kinds_own_vms, .scope = SCOPE_FILTERED},
 	{"vm.console", METHOD_GUEST, VERB_OPERATE, "vm", params_console, .local = method_vm_console,
 	 .scope = SCOPE_NAMED},
 	{"vm.agent", METHOD_GUEST, VERB_OPERATE, "vm", .params = params_agent, .scope = SCOPE_NAMED},
@@ -566,5 +550,5 @@ const struct method core_methods[] = {
 	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved},
 	{"node.add", METHOD_DERIVED, VERB_JOIN, "node", .is_internal = true, .change = method_node_add,
 	 .applied = method_node_added},
+	{0},
 };
-const size_t n_core_methods = ARRAY_LEN(core_methods);

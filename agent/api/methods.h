@@ -94,10 +94,10 @@ struct method {
 	/* METHOD_LOCAL, METHOD_GUEST or METHOD_NODE: runs on the node that answers, and calls ctl_answer() now or later
 	 */
 	void (*local)(struct api *api, struct request *r);
+	const char *after; /* see registry_add() */
 };
 
 extern const struct method core_methods[];
-extern const size_t n_core_methods;
 
 /* NULL when there is none. */
 const struct method *method_find(const char *name);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Adds the node that came with a token, possibly in the place of a dead one (docs/MEMBERS.md, M17 and M24). */
 #include "agent/api/members.h"
-
-#include "features/encryption/api/encryption.h"
+#include "agent/api/feature.h"
 
 #include <string.h>
 
@@ -61,7 +60,8 @@ static int replace_node(struct api *api, uint32_t number, const struct command_n
 	if (body.add.zone[0] == '\0')
 		memcpy(body.add.zone, old.zone, sizeof body.add.zone);
 	change_add(c, &command_node_replace_type, &body);
-	encryption_admit(api, &body.add, c);
+	FEATURES_WITH (nodes.admit)
+		(*f)->nodes.admit(api, &body.add, c);
 	change_require_level(c, FEATURE_MEMBERS);
 	return method_check_dead_node(api, &old, e);
 }
@@ -93,7 +93,8 @@ int method_node_add(struct api *api, const struct msgpack_object *params, struct
 		return replace_node(api, replaced, &body, c, e);
 	method_node_make_way(api, &body, c);
 	change_add(c, &command_node_add_type, &body);
-	encryption_admit(api, &body, c);
+	FEATURES_WITH (nodes.admit)
+		(*f)->nodes.admit(api, &body, c);
 	return 0;
 }
 
@@ -103,7 +104,6 @@ int method_node_added(struct api *api, const struct msgpack_object *params, stru
 	struct store_node nodes[NODES_MAX];
 	size_t n = store_nodes(api->store, nodes, NODES_MAX);
 	char address[ADDRESS_BYTES_MAX] = "";
-	struct encryption_policy_spec policy;
 	struct store_cluster cluster;
 
 	(void)unpack_str(unpack_key(params, "address"), address, sizeof address);
@@ -117,8 +117,8 @@ int method_node_added(struct api *api, const struct msgpack_object *params, stru
 		pack_kv_str(out, "role", nodes[i].role);
 		pack_kv_str(out, "cluster", cluster.cluster);
 		pack_kv_str(out, "cluster_name", cluster.name);
-		if (encryption_policy_load(api->store, &policy))
-			pack_kv_str(out, "recovery_public_key", policy.recovery_public_key);
+		FEATURES_WITH (nodes.pack_welcome)
+			(*f)->nodes.pack_welcome(api, out);
 		pack_end(out);
 		return 0;
 	}

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Removing a running node: what it still holds, and whether it can go (docs/MEMBERS.md, M25). */
-#include "features/backup/api/backups.h"
 #include "agent/api/members.h"
+#include "agent/api/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -180,7 +180,7 @@ static bool votes(struct api *api, node_id_t node)
 /* The next step of the removal, and in @ret_text what it waits for. */
 static const char *step_of(const struct removal *r, char ret_text[ANSWER_BYTES_MAX])
 {
-	const char *snapshots_of = snapshots_need_node(r->api, r->node->node, r->others);
+	const char *snapshots_of = features_need_node(r->api, r->node->node, r->others);
 	struct node_peer_status s;
 
 	node_peer_status(r->api->node, r->node->node, &s);

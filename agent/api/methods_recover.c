@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Recovery from a lost majority, as this node sees it: what it would cost, and the order to begin (M19). */
-#include "features/encryption/api/encryption.h"
 #include "agent/api/members.h"
+#include "agent/api/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -111,7 +111,7 @@ static void pack_members(struct api *api, struct pack *p, uint64_t survivors)
 	for (size_t i = 0; i < n; i++) {
 		all |= node_set_of(rows[i].node);
 		witnesses |= strcmp(rows[i].role, "witness") == 0 ? node_set_of(rows[i].node) : 0;
-		encrypted |= encryption_may_be_locked(api, &rows[i]) ? node_set_of(rows[i].node) : 0;
+		encrypted |= features_lock_of(api->store, &rows[i]).may_be_locked ? node_set_of(rows[i].node) : 0;
 	}
 	pack_nodes(api, p, "survivors", survivors);
 	pack_nodes(api, p, "lost", all & ~survivors & ~witnesses);

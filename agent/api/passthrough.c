@@ -103,8 +103,8 @@ static void find_of_device(struct trouble_list *l, const struct store_device *d)
 	}
 	if (!vm || !first[0])
 		return;
-	t = trouble_add(l, ALERT_DEVICE_UNAVAILABLE, d->name, "device %s of vm %s is not available on node %s: %s",
-			d->name, d->vm, named.name, first);
+	t = trouble_add(l, &core_alerts[ALERT_DEVICE_UNAVAILABLE], d->name,
+			"device %s of vm %s is not available on node %s: %s", d->name, d->vm, named.name, first);
 	if (named.node == vm->owner)
 		t->severity = ALERT_CRITICAL;
 }

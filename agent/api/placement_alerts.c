@@ -14,8 +14,9 @@ static void find_violations(struct trouble_list *l, const struct scheduler_view 
 	scheduler_violations(view, violations);
 	for (size_t i = 0; i < view->n_vms; i++)
 		if (violations[i] != OBSTACLE_NONE)
-			(void)trouble_add(l, ALERT_PLACEMENT_VIOLATED, view->vms[i].name, "vm %s runs on %s, which %s",
-					  view->vms[i].name, node_profile(l->api->node, view->vms[i].owner)->name,
+			(void)trouble_add(l, &core_alerts[ALERT_PLACEMENT_VIOLATED], view->vms[i].name,
+					  "vm %s runs on %s, which %s", view->vms[i].name,
+					  node_profile(l->api->node, view->vms[i].owner)->name,
 					  scheduler_obstacle_text(violations[i]));
 }
 
@@ -30,7 +31,7 @@ static void find_shortfalls(struct trouble_list *l, const struct scheduler_view 
 
 		size_format(bytes, size, sizeof size);
 		if (bytes > 0)
-			(void)trouble_add(l, ALERT_FAILOVER_CAPACITY_LOW, name,
+			(void)trouble_add(l, &core_alerts[ALERT_FAILOVER_CAPACITY_LOW], name,
 					  "if node %s fails, the other nodes have no capacity for %s of its VMs", name,
 					  size);
 	}
@@ -51,7 +52,7 @@ void placement_find_alerts(struct trouble_list *l)
 
 		is_complete &= node->is_up && !node->is_draining;
 		if (node->is_flapping)
-			(void)trouble_add(l, ALERT_NODE_FLAPPING, name,
+			(void)trouble_add(l, &core_alerts[ALERT_NODE_FLAPPING], name,
 					  "node %s has failed repeatedly; VMs are placed elsewhere if possible", name);
 	}
 	/* Otherwise the reserve is in use, another alert says so, and a failover may be due. */

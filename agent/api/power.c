@@ -2,7 +2,7 @@
  * Requests that start and end a site shutdown or a rolling reboot, and what is shown of them. */
 #include "agent/api/power.h"
 
-#include "features/encryption/api/encryption.h"
+#include "agent/api/feature.h"
 #include "agent/api/migration.h"
 #include "agent/api/troubles.h"
 #include "agent/power/power.h"
@@ -47,13 +47,9 @@ static bool can_migrate_cb(void *ctx, const struct store_vm *vm, char ret_reason
 static bool would_stay_locked_cb(void *ctx, node_id_t node)
 {
 	const struct api *api = ctx;
-	struct encryption_report report;
 	struct store_node row;
 
-	if (!store_node(api->store, node, &row))
-		return false;
-	encryption_report_load(api->store, &row, &report);
-	return report.state >= ENCRYPTION_JOINED && report.cannot_unlock;
+	return store_node(api->store, node, &row) && features_lock_of(api->store, &row).cannot_unlock;
 }
 
 struct power *site_open_power(struct api *api)
@@ -146,9 +142,9 @@ void site_find_alerts(struct trouble_list *l)
 
 	store_power(l->api->store, &r);
 	if (store_power_holds_vms(&r))
-		(void)trouble_add(l, ALERT_SITE_SHUTDOWN, "", "a site shutdown keeps all VMs stopped");
+		(void)trouble_add(l, &core_alerts[ALERT_SITE_SHUTDOWN], "", "a site shutdown keeps all VMs stopped");
 	else if (r.state == POWER_FAILED)
-		trouble_add(l, ALERT_REBOOT_FAILED, "", "%s", r.outcome)->at_once = true;
+		trouble_add(l, &core_alerts[ALERT_REBOOT_FAILED], "", "%s", r.outcome)->at_once = true;
 }
 
 /* ---- changes ---- */

@@ -112,3 +112,8 @@ void principal_read_grants(struct principal *who, const struct message_bin *pack
 	}
 	unpack_free(&u);
 }
+
+bool identity_is_provider_user(const struct principal *who)
+{
+	return strchr(who->name, IDENTITY_SEPARATOR) != NULL;
+}

@@ -2,7 +2,7 @@
  * The limits and the automatic resizing of VMs. */
 #include "agent/api/qos.h"
 
-#include "features/policy/api/policies.h"
+#include "agent/api/feature.h"
 #include "agent/api/troubles.h"
 #include "proto/resource/resource.h"
 
@@ -115,7 +115,7 @@ int method_vm_resize(struct api *api, const struct msgpack_object *params, struc
 	(void)kind_load(api, &vm_ops, name, &spec);
 	spec.vcpus = v.vcpus;
 	spec.memory = v.memory_bytes;
-	return policies_admit(api, c, &vm_ops, &spec, NULL, e) < 0 ? e->code : admit(api, vm, &v, e);
+	return features_admit(api, c, &vm_ops, &spec, NULL, e) < 0 ? e->code : admit(api, vm, &v, e);
 }
 
 void qos_find_alerts(struct trouble_list *l)
@@ -131,6 +131,7 @@ void qos_find_alerts(struct trouble_list *l)
 			node_wait(l->api->node, vm->owner, vm->spec.name, pending);
 		problem = strstr(pending, GUEST_QOS_FAILED);
 		if (problem)
-			(void)trouble_add(l, ALERT_QOS_NOT_APPLIED, vm->spec.name, "vm %s: %s", vm->spec.name, problem);
+			(void)trouble_add(l, &core_alerts[ALERT_QOS_NOT_APPLIED], vm->spec.name, "vm %s: %s",
+					  vm->spec.name, problem);
 	}
 }

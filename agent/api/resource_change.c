@@ -2,18 +2,14 @@
  * Creating, updating and deleting objects of any kind. */
 #include "agent/api/apply.h"
 #include "agent/api/apply_spec.h"
-#include "features/encryption/api/encryption.h"
+#include "agent/api/feature.h"
 #include "agent/api/kinds.h"
-#include "features/policy/api/policies.h"
 #include "agent/api/scope.h"
-#include "features/gitops/api/source_inventory.h"
 #include "agent/api/spec.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define DEPENDENTS_MAX (USER_TOKENS_MAX + ROLE_GRANTS_MAX)
 
 bool plan_has(const struct plan *plan, const char *field)
 {
@@ -172,7 +168,7 @@ static int prepare(const struct kind_ops *ops, struct plan *plan, const struct m
 
 	/* Networks allow such changes while they are unused, and check that themselves. A set replaces its members. */
 	if (merge(ops, plan, doc, ret_changed, &m) < 0 ||
-	    (plan->old && !ops->legacy_level && ops != &vm_set_ops && check_immutable(plan, &m) < 0))
+	    (plan->old && !ops->legacy_level && !ops->kind->sample_vm && check_immutable(plan, &m) < 0))
 		return err_set(e, plan->is_denied ? PROTO_E_DENIED : PROTO_E_INVALID, "%s", m.text);
 	level = kind_level(plan->kind, plan->spec, &field);
 	if (level > plan->level) {
@@ -256,7 +252,7 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 	else
 		rc = apply_check_level(api, plan.level, k->name, name, plan.feature, where, e);
 	if (rc == 0)
-		rc = policies_admit(api, c, ops, spec, plan.places->project, e);
+		rc = features_admit(api, c, ops, spec, plan.places->project, e);
 	if (rc == 0)
 		report(&plan, changed, &c->applying->p);
 	if (rc == 0 && changed)
@@ -316,10 +312,20 @@ int resource_expect(struct api *api, const struct msgpack_object *condition, boo
 	return 0;
 }
 
+static size_t dependents_max(void)
+{
+	const struct kind_ops *ops;
+	size_t n = 1;
+
+	for (size_t i = 0; (ops = kind_ops_at(i)); i++)
+		n += ops->deleted_with ? ops->limit : 0;
+	return n;
+}
+
 static void delete_dependents(struct api *api, const struct resource_key *key, struct change *c)
 {
-	struct resource_key *users = xcalloc(DEPENDENTS_MAX, sizeof *users);
-	size_t n = store_resource_users(api->store, key->kind, key->name, users, DEPENDENTS_MAX);
+	struct resource_key *users = xcalloc(dependents_max(), sizeof *users);
+	size_t n = store_resource_users(api->store, key->kind, key->name, users, dependents_max());
 
 	for (size_t i = 0; i < n; i++) {
 		const struct kind_ops *ops = kind_ops_named(users[i].kind);
@@ -342,12 +348,11 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 	if (ops->remove) {
 		ops->remove(body.key.name, c);
 	} else if (level >= FEATURE_RESOURCES) {
-		if (encryption_check_delete(api, &body.key, e) < 0)
+		if (ops->check_delete && ops->check_delete(api, &body.key, e) < 0)
 			return e->code;
 		if (ops->release)
 			ops->release(api, body.key.name, c);
 		delete_dependents(api, &body.key, c);
-		inventory_delete(api, &body.key, c);
 		change_add(c, &command_resource_delete_type, &body);
 		change_require_level(c, FEATURE_RESOURCES);
 	} else if (ops->legacy_level && level >= ops->legacy_level) {

@@ -28,7 +28,7 @@ bool routine_node_is_joining(const struct store_node *node, const struct node_pe
 	return routine_node_is_new(node) && is_within(node->joined, status->silent);
 }
 
-static bool is_recorded(struct api *api, enum alert_code code, const char *object)
+static bool is_recorded(struct api *api, const struct alert_type *code, const char *object)
 {
 	char key[ALERT_KEY_BYTES_MAX];
 
@@ -44,13 +44,14 @@ bool routine_node_was_shut_down(struct api *api, const struct store_node *node)
 	/* A new leader clears info.wall, so this is a report from the current term. */
 	if (node_leads(api->node) && status.heard && status.info.wall)
 		return status.info.draining;
-	return is_recorded(api, ALERT_NODE_DRAINED, node->name) || is_recorded(api, ALERT_NODE_SHUT_DOWN, node->name);
+	return is_recorded(api, &core_alerts[ALERT_NODE_DRAINED], node->name) ||
+	       is_recorded(api, &core_alerts[ALERT_NODE_SHUT_DOWN], node->name);
 }
 
 bool routine_drain_is_unrecorded(struct api *api)
 {
 	return node_is_draining(api->node) && store_level(api->store) >= FEATURE_NODE_HEALTH &&
-	       !is_recorded(api, ALERT_NODE_DRAINED, api->name);
+	       !is_recorded(api, &core_alerts[ALERT_NODE_DRAINED], api->name);
 }
 
 static bool replica_is_healthy(struct api *api, const struct store_volume *volume, const struct store_replica *replica)

@@ -5,33 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The alerts that a project sees, with the kind of their object. */
-static const char *const alert_kinds[ALERT_CODES] = {
-	[ALERT_NETWORK_UNAVAILABLE] = "network",
-	[ALERT_NETWORK_UNENCRYPTED] = "network",
-	[ALERT_VM_NOT_RUNNING] = "vm",
-	[ALERT_VM_RESTARTING] = "vm",
-	[ALERT_VM_NO_FAILOVER] = "vm",
-	[ALERT_VM_ADDRESS_MISMATCH] = "vm",
-	[ALERT_DISK_NOT_RELEASED] = "vm",
-	[ALERT_VOLUME_DEGRADED] = "volume",
-	[ALERT_REPLICA_KEPT] = "volume",
-	[ALERT_REPLICAS_DIFFER] = "volume",
-	[ALERT_VOLUME_UNREADABLE] = "volume",
-	[ALERT_JOB_FAILED] = "job",
-	[ALERT_BACKUP_OVERDUE] = "vm",
-	[ALERT_BACKUP_PRUNE_FAILING] = "vm",
-	[ALERT_BACKUP_THAW_FAILING] = "vm",
-	[ALERT_SECRET_FETCH_FAILING] = "secret",
-	[ALERT_PLACEMENT_VIOLATED] = "vm",
-	[ALERT_QOS_NOT_APPLIED] = "vm",
-	[ALERT_VM_SET_REFUSED] = "vm-set",
-	[ALERT_VM_SET_HALTED] = "vm-set",
-	[ALERT_VM_SET_DEGRADED] = "vm-set",
-	[ALERT_BALANCER_DOWN] = "load-balancer",
-	[ALERT_BALANCER_DEGRADED] = "load-balancer",
-};
-
 /* ---- seeing ---- */
 
 bool scope_is_member(const struct principal *who)
@@ -71,11 +44,11 @@ bool scope_shows(struct api *api, const struct principal *who, const char *kind,
 	return false;
 }
 
-bool scope_shows_alert(struct api *api, const struct principal *who, enum alert_code code, const char *object)
+bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object)
 {
-	if (sees_all(who) || code == ALERT_NO_QUORUM)
+	if (sees_all(who) || code == &core_alerts[ALERT_NO_QUORUM])
 		return true;
-	return code < ALERT_CODES && alert_kinds[code] && scope_shows(api, who, alert_kinds[code], object);
+	return code && code->object_kind && scope_shows(api, who, code->object_kind, object);
 }
 
 void scope_pack_project(struct api *api, const char *kind, const char *name, struct pack *p)

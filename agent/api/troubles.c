@@ -2,35 +2,20 @@
  * What is wrong, found from what the leader was told, or elsewhere from the applied state and the own links. */
 #include "agent/api/troubles.h"
 
-#include "features/audit/api/audit.h"
-#include "features/backup/api/backups.h"
 #include "agent/api/certs.h"
-#include "features/encryption/api/encryption.h"
+#include "agent/api/feature.h"
 #include "agent/api/findings.h"
-#include "features/fleet/api/fleet.h"
-#include "features/identity/api/directory.h"
 #include "agent/api/hotplug.h"
-#include "features/backup/api/sites.h"
-#include "features/identity/api/identity.h"
 #include "agent/api/jobs.h"
-#include "features/metrics/api/metrics.h"
-#include "features/notification/api/notifier.h"
-#include "features/balancer/api/services.h"
-#include "features/gitops/api/sources.h"
-#include "features/sets/api/vm_sets.h"
-#include "features/encryption/api/vault_secrets.h"
 #include "agent/api/networks.h"
 #include "agent/api/passthrough.h"
 #include "agent/api/placement.h"
-#include "features/planning/api/planning.h"
-#include "features/policy/api/policies.h"
 #include "agent/api/qos.h"
 #include "agent/api/power.h"
 #include "agent/api/routine.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "agent/api/views.h"
-#include "features/web/api/web.h"
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
 
@@ -43,7 +28,8 @@
 #define ROOM_LOW  (256ULL << 20) /* bytes, of the file system with a node's folder: log and state need some of it */
 #define ROOM_NONE (80ULL << 20)  /* volumes leave the last 64 MiB alone */
 
-struct trouble *trouble_add(struct trouble_list *l, enum alert_code code, const char *object, const char *fmt, ...)
+struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *code, const char *object, const char *fmt,
+			    ...)
 {
 	struct trouble *t;
 	va_list ap;
@@ -53,7 +39,7 @@ struct trouble *trouble_add(struct trouble_list *l, enum alert_code code, const 
 		l->v = xrealloc(l->v, l->cap * sizeof *l->v);
 	}
 	t = &l->v[l->n++];
-	*t = (struct trouble){.code = code, .severity = alert_types[code].severity};
+	*t = (struct trouble){.code = code, .severity = code->severity};
 	alert_key(code, object, t->key);
 	alert_remedy(code, object, t->remedy);
 	(void)snprintf(t->object, sizeof t->object, "%s", object);
@@ -79,25 +65,25 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	struct trouble *t;
 
 	if (is_outdated(api, node->node)) {
-		trouble_add(l, ALERT_NODE_OUTDATED, node->name,
+		trouble_add(l, &core_alerts[ALERT_NODE_OUTDATED], node->name,
 			    "node %s runs a release that does not support cluster feature level %u", node->name,
 			    store_level(api->store));
 		return;
 	}
 	if (api->peer_problem(api->ctx, node->node)) {
-		trouble_add(l, ALERT_NODE_QUARANTINED, node->name, "node %s is quarantined: %s", node->name,
-			    api->peer_problem(api->ctx, node->node));
+		trouble_add(l, &core_alerts[ALERT_NODE_QUARANTINED], node->name, "node %s is quarantined: %s",
+			    node->name, api->peer_problem(api->ctx, node->node));
 		return;
 	}
 	if (api->out_problem(api->ctx) &&
 	    (net_peer_refuses(api->net, node->node) || (api->membership && api->membership->removed)))
 		return; /* it is up: this node is what is wrong */
 	if (routine_node_was_shut_down(api, node)) {
-		t = trouble_add(l, ALERT_NODE_SHUT_DOWN, node->name, "node %s was shut down", node->name);
+		t = trouble_add(l, &core_alerts[ALERT_NODE_SHUT_DOWN], node->name, "node %s was shut down", node->name);
 		t->begins = "was shut down";
 	} else {
-		t = trouble_add(l, ALERT_NODE_DOWN, node->name, "node %s is %s%s%s%s", node->name, v->state,
-				why ? " (" : "", why ? why : "", why ? ")" : "");
+		t = trouble_add(l, &core_alerts[ALERT_NODE_DOWN], node->name, "node %s is %s%s%s%s", node->name,
+				v->state, why ? " (" : "", why ? why : "", why ? ")" : "");
 		t->begins = "is unreachable";
 		t->is_expected = routine_node_is_joining(node, &v->status);
 	}
@@ -105,7 +91,7 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	if (!l->quorum)                          /* removing a node needs a quorum */
 		text_fit(t->remedy, sizeof t->remedy,
 			 "power it on, or check the network and firewalls between the nodes");
-	if (encryption_may_be_locked(api, node)) {
+	if (features_lock_of(api->store, node).may_be_locked) {
 		size_t n = strlen(t->remedy);
 
 		text_fit(t->remedy + n, sizeof t->remedy - n,
@@ -125,14 +111,14 @@ static void find_of_room(struct trouble_list *l, const struct store_node *node, 
 
 	lacking = s->info.disk_room && s->promised > s->info.disk_room ? s->promised - s->info.disk_room : 0;
 	if (home < ROOM_LOW) {
-		struct trouble *t =
-			trouble_add(l, ALERT_DISK_SPACE_LOW, node->name, "node %s: disk is nearly full (%llu MiB free)",
-				    node->name, (unsigned long long)(home >> 20));
+		struct trouble *t = trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
+						"node %s: disk is nearly full (%llu MiB free)", node->name,
+						(unsigned long long)(home >> 20));
 
 		if (home < ROOM_NONE)
 			t->severity = ALERT_CRITICAL;
 	} else if (lacking && s->info.disk_free < s->info.disk_room / 10) {
-		trouble_add(l, ALERT_DISK_SPACE_LOW, node->name,
+		trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
 			    "node %s: disk is nearly full (%llu MiB free) and overprovisioned by %llu MiB", node->name,
 			    (unsigned long long)(s->info.disk_free >> 20), (unsigned long long)(lacking >> 20));
 	}
@@ -145,8 +131,8 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 	const struct store_vm *vms = node_vms(l->api->node, &n);
 
 	if (info->no_kvm[0] && info->runs_vms)
-		trouble_add(l, ALERT_KVM_UNAVAILABLE, node->name, "node %s emulates its guests (%s)", node->name,
-			    info->no_kvm);
+		trouble_add(l, &core_alerts[ALERT_KVM_UNAVAILABLE], node->name, "node %s emulates its guests (%s)",
+			    node->name, info->no_kvm);
 	for (size_t i = 0; i < n; i++)
 		if (vms[i].owner == node->node && !vms[i].is_export) {
 			bytes += vms[i].spec.memory_bytes + vms[i].excess_memory_bytes;
@@ -154,7 +140,7 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 		}
 	bytes = scheduler_memory_needed(bytes, guests);
 	if (budget > 0 && bytes > budget)
-		trouble_add(l, ALERT_MEMORY_OVERCOMMITTED, node->name,
+		trouble_add(l, &core_alerts[ALERT_MEMORY_OVERCOMMITTED], node->name,
 			    "node %s: its VMs need %llu MiB of memory, but its budget is %llu MiB", node->name,
 			    (unsigned long long)(bytes >> 20), (unsigned long long)(budget >> 20));
 }
@@ -164,10 +150,12 @@ static void find_of_readiness(struct trouble_list *l, const struct store_node *n
 	struct trouble *t;
 
 	if (v->status.info.draining) {
-		t = trouble_add(l, ALERT_NODE_DRAINED, node->name, "node %s is drained and accepts no VMs", node->name);
+		t = trouble_add(l, &core_alerts[ALERT_NODE_DRAINED], node->name,
+				"node %s is drained and accepts no VMs", node->name);
 		t->at_once = true; /* the next leader recognizes a shutdown by this record */
 	} else if (!v->status.info.runs_vms && shall_run_vms(v)) {
-		t = trouble_add(l, ALERT_HYPERVISOR_NOT_READY, node->name, "node %s cannot run VMs: %s", node->name,
+		t = trouble_add(l, &core_alerts[ALERT_HYPERVISOR_NOT_READY], node->name, "node %s cannot run VMs: %s",
+				node->name,
 				v->status.info.no_kvm[0] ? v->status.info.no_kvm : "the hypervisor is not ready");
 		t->is_expected = routine_node_is_new(node);
 	}
@@ -180,7 +168,7 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 
 	view_look_at(l->api, node, raft, &v);
 	if (node->leaving)
-		trouble_add(l, ALERT_NODE_LEAVING, node->name, "node %s is being removed", node->name);
+		trouble_add(l, &core_alerts[ALERT_NODE_LEAVING], node->name, "node %s is being removed", node->name);
 	if (strcmp(v.state, "up") != 0 && strcmp(v.state, "draining") != 0) {
 		silent_node(l, node, &v);
 		return;
@@ -193,19 +181,19 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 		find_of_room(l, node, &v.status);
 	node_peer_status(l->api->node, node->node, &told);
 	if (told.info.disk_hangs)
-		trouble_add(l, ALERT_DISK_UNRESPONSIVE, node->name, "node %s: disk is unresponsive; its VMs may stall",
-			    node->name);
+		trouble_add(l, &core_alerts[ALERT_DISK_UNRESPONSIVE], node->name,
+			    "node %s: disk is unresponsive; its VMs may stall", node->name);
 	if (told.info.slow_sync_ms)
-		trouble_add(l, ALERT_DISK_SLOW, node->name,
+		trouble_add(l, &core_alerts[ALERT_DISK_SLOW], node->name,
 			    "node %s: disk is slow (%u ms per sync); VMs may freeze during a leader election",
 			    node->name, told.info.slow_sync_ms);
-	backups_find_unthawed(l, &told.info);
 	if (told.info.other_name[0])
-		trouble_add(l, ALERT_NODE_NAME_MISMATCH, node->name,
+		trouble_add(l, &core_alerts[ALERT_NODE_NAME_MISMATCH], node->name,
 			    "node %s: the name '%s' in its kedge.conf is ignored because nodes cannot be renamed",
 			    node->name, told.info.other_name);
 	if (v.status.info.engine_unsound)
-		trouble_add(l, ALERT_ENGINE_UNHEALTHY, node->name, "node %s: %s", node->name, TROUBLE_UNSOUND);
+		trouble_add(l, &core_alerts[ALERT_ENGINE_UNHEALTHY], node->name, "node %s: %s", node->name,
+			    TROUBLE_UNSOUND);
 }
 
 /* ---- links ---- */
@@ -221,11 +209,11 @@ static void slow_link(struct trouble_list *l, const struct store_node *a, const 
 		return;
 	}
 	(void)snprintf(pair, sizeof pair, "%u-%u", a->node, b->node);
-	alert_key(ALERT_LINK_SLOW, pair, key);
+	alert_key(&core_alerts[ALERT_LINK_SLOW], pair, key);
 	for (size_t i = 0; i < l->n; i++)
 		if (strcmp(l->v[i].key, key) == 0)
 			return;
-	trouble = trouble_add(l, ALERT_LINK_SLOW, pair,
+	trouble = trouble_add(l, &core_alerts[ALERT_LINK_SLOW], pair,
 			      "the link between %s and %s is too slow: round-trip time is %llu ms, but timing profile "
 			      "%s allows %llu ms; VMs may freeze and elections may fail",
 			      a->name, b->name, (unsigned long long)(takes / USEC_PER_MS), t->profile,
@@ -278,8 +266,8 @@ static void find_of_lan(struct trouble_list *l, const struct store_node *nodes, 
 
 	for (size_t i = 0; i < n && is_used(l->api, LAN); i++)
 		if (lacks(l->api, &nodes[i], LAN, problem))
-			trouble_add(l, ALERT_LAN_UNAVAILABLE, nodes[i].name, "guests have no network on node %s: %s",
-				    nodes[i].name, problem);
+			trouble_add(l, &core_alerts[ALERT_LAN_UNAVAILABLE], nodes[i].name,
+				    "guests have no network on node %s: %s", nodes[i].name, problem);
 }
 
 /* VMs with cards in it do not run on these nodes. */
@@ -301,8 +289,8 @@ static void find_of_network(struct trouble_list *l, const char *network, const s
 		return;
 	if (count > 1)
 		(void)snprintf(more, sizeof more, " and %zu more", count - 1);
-	trouble_add(l, ALERT_NETWORK_UNAVAILABLE, network, "guests cannot use network %s on node %s%s: %s", network,
-		    node, more, first);
+	trouble_add(l, &core_alerts[ALERT_NETWORK_UNAVAILABLE], network,
+		    "guests cannot use network %s on node %s%s: %s", network, node, more, first);
 }
 
 /* Said once, for whoever thinks that nobody listens between the nodes. */
@@ -311,8 +299,8 @@ static void find_of_cipher(struct trouble_list *l, const char *network, const ch
 	struct lan_network n;
 
 	if (network_on(l->api->store, network, node, &n) && n.number && !n.encrypt && is_used(l->api, network))
-		trouble_add(l, ALERT_NETWORK_UNENCRYPTED, network, "network %s is not encrypted between the nodes",
-			    network);
+		trouble_add(l, &core_alerts[ALERT_NETWORK_UNENCRYPTED], network,
+			    "network %s is not encrypted between the nodes", network);
 }
 
 /* Of @answers, those of the same version as @given; 0: that is among them. */
@@ -349,7 +337,7 @@ static void find_of_addresses(struct trouble_list *l)
 			continue;
 		spec_of_vm(store, given[i].vm, &spec);
 		if (others >= spec.n_networks) /* or it may be that of another card */
-			trouble_add(l, ALERT_VM_ADDRESS_MISMATCH, given[i].vm,
+			trouble_add(l, &core_alerts[ALERT_VM_ADDRESS_MISMATCH], given[i].vm,
 				    "vm %s uses the address %s, but its NIC only allows %s", given[i].vm, answers,
 				    given[i].address);
 	}
@@ -366,7 +354,7 @@ static void find_of_state(struct trouble_list *l, const struct store_node *node)
 	if (!s.heard || s.info.hash_version != STORE_HASH_VERSION || s.info.applied != store_applied(store) ||
 	    s.info.state_hash == store_hash(store))
 		return;
-	trouble_add(l, ALERT_STATE_DIVERGED, node->name,
+	trouble_add(l, &core_alerts[ALERT_STATE_DIVERGED], node->name,
 		    "the state of node %s has diverged from the leader's at log index %llu", node->name,
 		    (unsigned long long)s.info.applied);
 }
@@ -396,20 +384,22 @@ static void find_of_vm(struct trouble_list *l, const struct store_vm *vm)
 	if (!vm->spec.run || routine_vm_is_starting(l->api, vm, state, waits))
 		return;
 	if (keeps_restarting(vm, state))
-		trouble_add(l, ALERT_VM_RESTARTING, name, "vm %s has failed %u times in a row: %s", name, vm->fails,
-			    vm->reason);
+		trouble_add(l, &core_alerts[ALERT_VM_RESTARTING], name, "vm %s has failed %u times in a row: %s", name,
+			    vm->fails, vm->reason);
 	if (strcmp(state, "running") != 0) {
 		const char *why = !waits[0] && vm->fails > 0 ? vm->reason : waits;
-		struct trouble *t = trouble_add(l, vm->is_export ? ALERT_EXPORT_UNAVAILABLE : ALERT_VM_NOT_RUNNING,
-						name, "%s %s should be running but is %s%s%s",
-						vm->is_export ? "export" : "vm", name, state, why[0] ? ": " : "", why);
+		struct trouble *t = trouble_add(
+			l, vm->is_export ? &core_alerts[ALERT_EXPORT_UNAVAILABLE] : &core_alerts[ALERT_VM_NOT_RUNNING],
+			name, "%s %s should be running but is %s%s%s", vm->is_export ? "export" : "vm", name, state,
+			why[0] ? ": " : "", why);
 
 		t->severity = severity_of(l->api, vm, state, waits);
 		return;
 	}
 	node_disks_apart(l->api->node, vm, waits);
 	if (waits[0] && !vm->is_export && !routine_vm_is_provisioning(l->api, vm))
-		trouble_add(l, ALERT_VM_NO_FAILOVER, name, "vm %s cannot run on any other node: %s", name, waits);
+		trouble_add(l, &core_alerts[ALERT_VM_NO_FAILOVER], name, "vm %s cannot run on any other node: %s", name,
+			    waits);
 }
 
 /* Returns whether @v has a kept replica (V36). */
@@ -426,7 +416,7 @@ static bool find_kept(struct trouble_list *l, const struct store_volume *v)
 	if (!kept.node)
 		return false;
 	(void)store_node(l->api->store, v->primary, &primary);
-	t = trouble_add(l, ALERT_REPLICA_KEPT, v->name,
+	t = trouble_add(l, &core_alerts[ALERT_REPLICA_KEPT], v->name,
 			"volume %s: the replica on %s is kept and not in use: it may hold writes that %s lacks",
 			v->name, kept.name, primary.name);
 	length = snprintf(remedy, sizeof remedy,
@@ -450,7 +440,7 @@ static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 	if (problem[0] == '\0' || routine_volume_is_provisioning(l->api, v))
 		return;
 	clock_format(v->degraded, since, sizeof since);
-	trouble_add(l, ALERT_VOLUME_DEGRADED, v->name, "volume %s: %s%s%s", v->name, problem,
+	trouble_add(l, &core_alerts[ALERT_VOLUME_DEGRADED], v->name, "volume %s: %s%s%s", v->name, problem,
 		    v->degraded ? ", since " : "", v->degraded ? since : "");
 }
 
@@ -478,32 +468,18 @@ static void find_all(struct trouble_list *l)
 		find_of_cipher(l, networks[i], api->name);
 	}
 	if (quota)
-		trouble_add(l, ALERT_STATE_NEARLY_FULL, "", "the cluster state is near its limit of %s", quota);
+		trouble_add(l, &core_alerts[ALERT_STATE_NEARLY_FULL], "", "the cluster state is near its limit of %s",
+			    quota);
 	find_of_addresses(l);
-	audit_find_alerts(l);
-	metrics_find_alerts(l);
-	notifier_find_alerts(l);
-	providers_find_alerts(l);
-	vault_secrets_find_alerts(l);
-	vm_sets_find_alerts(l);
-	services_find_alerts(l);
-	sources_find_alerts(l);
-	fleet_find_alerts(l);
-	directory_find_alerts(l);
+	FEATURES_WITH (find_alerts)
+		(*f)->find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);
-	backups_find_alerts(l);
-	sites_find_alerts(l);
-	snapshots_find_alerts(l);
 	hotplug_find_alerts(l);
 	passthrough_find_alerts(l);
 	placement_find_alerts(l);
-	planning_find_alerts(l);
-	compliance_find_alerts(l);
 	qos_find_alerts(l);
-	web_server_find_alerts(l);
 	certs_find_alerts(l);
-	encryption_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)
 		find_of_state(l, &nodes[i]);
 	for (size_t i = 0; i < n_vms && !node_holds_vms(api->node); i++)
@@ -518,9 +494,9 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 	struct trouble_list l = {.api = api, .quorum = quorum};
 
 	if (api->out_problem(api->ctx))
-		trouble_add(&l, ALERT_NODE_REJECTED, api->name, "%s", api->out_problem(api->ctx));
+		trouble_add(&l, &core_alerts[ALERT_NODE_REJECTED], api->name, "%s", api->out_problem(api->ctx));
 	else if (!quorum)
-		trouble_add(&l, ALERT_NO_QUORUM, "", "no quorum: changes are refused and VMs are frozen");
+		trouble_add(&l, &core_alerts[ALERT_NO_QUORUM], "", "no quorum: changes are refused and VMs are frozen");
 	if (!api->membership || !api->membership->removed) /* its copy of the state is obsolete */
 		find_all(&l);
 	*ret = l.v;
@@ -537,7 +513,7 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 		if (strcmp(known[i].key, t->key) == 0)
 			clock_format(known[i].since, since, sizeof since);
 	pack_map(p);
-	pack_kv_str(p, "code", alert_types[t->code].code);
+	pack_kv_str(p, "code", t->code->code);
 	pack_kv_str(p, "severity", t->severity == ALERT_CRITICAL ? "critical" : "warning");
 	pack_kv_str(p, "object", t->object);
 	pack_kv_str(p, "text", t->text);

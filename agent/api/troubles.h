@@ -15,7 +15,7 @@
 
 struct trouble {
 	char key[ALERT_KEY_BYTES_MAX]; /* the same trouble has the same key */
-	enum alert_code code;
+	const struct alert_type *code;
 	enum alert_severity severity;
 	char object[NAME_BYTES_MAX]; /* whose name `kedge` commands take; "": the cluster */
 	char text[400];
@@ -33,8 +33,8 @@ struct trouble_list {
 };
 
 /* Append an alert with the severity and remedy of @code. The caller may adjust the result until the next call. */
-struct trouble *trouble_add(struct trouble_list *l, enum alert_code code, const char *object, const char *fmt, ...)
-	KEDGE_PRINTF(4, 5);
+struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *code, const char *object, const char *fmt,
+			    ...) KEDGE_PRINTF(4, 5);
 
 /* In a fixed order; the caller free()s @ret. */
 size_t troubles_find(struct api *api, bool quorum, struct trouble **ret);

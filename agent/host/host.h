@@ -15,6 +15,5 @@
 #include "agent/host/strays.h"
 #include "agent/host/submit.h"
 #include "agent/host/volumes.h"
-#include "features/web/web_link.h"
 
 #endif

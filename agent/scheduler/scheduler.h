@@ -7,11 +7,8 @@
 
 #include "base/base.h"
 #include "proto/proto.h"
-#include "features/balancer/holder.h"
 #include "agent/scheduler/rules.h"
-#include "features/sets/sets.h"
 #include "agent/scheduler/sizing.h"
-#include "features/planning/trend.h"
 
 /* How a node runs guests, best first. */
 enum scheduler_host { SCHEDULER_KVM, SCHEDULER_EMULATED, SCHEDULER_VOTE_ONLY };

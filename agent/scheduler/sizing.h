@@ -5,6 +5,9 @@
 
 #include "base/base.h"
 
+#define TREND_DAY  24
+#define TREND_WEEK 168
+
 #define SIZING_HOURS_MIN 24
 
 /* The averages of one hour. @cpus is NaN if the VM did not run. */

@@ -53,3 +53,31 @@ function(kedge_test_objects name)
   target_link_libraries(${name} PRIVATE kedge_flags ${A_LINK} PkgConfig::CMOCKA)
   set(${name} $<TARGET_OBJECTS:${name}> PARENT_SCOPE)
 endfunction()
+
+# Write registered_SUFFIX.c into the current build directory. It defines the NULL-terminated array registered_SUFFIX of
+# each feature's table NAME_SUFFIX: kedge_registry(kinds "struct kind_row" proto/resource/kinds.h backup web)
+function(kedge_registry suffix type header)
+  set(text "#include \"${header}\"\n")
+  foreach(name ${ARGN})
+    string(APPEND text "extern const ${type} ${name}_${suffix}[];\n")
+    string(APPEND rows "${name}_${suffix}, ")
+  endforeach()
+  file(CONFIGURE OUTPUT registered_${suffix}.c CONTENT "${text}const ${type} *const registered_${suffix}[] = {${rows}0};\n")
+endfunction()
+
+# Compile the directory PART of every feature, and its registry, into the library kedge_features_PART. The core library
+# CORE refers only to the registry.
+function(kedge_feature_part part core suffix type header)
+  foreach(name ${KEDGE_FEATURES})
+    file(GLOB_RECURSE found CONFIGURE_DEPENDS ${name}/${part}/*.c)
+    if(found)
+      list(APPEND sources ${found})
+      list(APPEND names ${name})
+    endif()
+  endforeach()
+  kedge_registry(${suffix} "${type}" ${header} ${names})
+  kedge_library(features_${part} SOURCES ${sources} registered_${suffix}.c LINK ${core})
+  target_link_libraries(${core} PUBLIC kedge_features_${part})
+  set_target_properties(kedge_features_${part} PROPERTIES LINK_INTERFACE_MULTIPLICITY 4
+    KEDGE_REGISTRY "${suffix};${type};${header};${names}")
+endfunction()

@@ -8,6 +8,7 @@
 
 #include "features/audit/event.h"
 #include "agent/job/job.h"
+#include "features/metrics/metrics.h"
 
 #define AUDIT_TARGET_KIND          "audit-target"
 #define AUDIT_LOGIN_WINDOW_MINUTES 10
@@ -29,15 +30,6 @@ struct audit_config {
 						      struct err *e);
 	void *ctx;
 	submit_fn submit;
-};
-
-/* The counts are since kedged started. */
-struct audit_status {
-	bool is_known; /* false from earlier releases */
-	uint64_t entries, refusals, lost, failed_logins;
-	uint32_t recent_failed_logins; /* within AUDIT_LOGIN_WINDOW_MINUTES */
-	char failed_login_source[ADDRESS_BYTES_MAX];
-	char write_problem[REASON_BYTES_MAX], forward_problem[REASON_BYTES_MAX];
 };
 
 struct audit *audit_open(const struct audit_config *config);

@@ -5,6 +5,7 @@
  * across outages of the receiver and restarts of kedged. */
 #include "features/audit/internal.h"
 
+#include "features/audit/kinds/audit_target.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>

@@ -5,7 +5,7 @@
 
 #include "features/audit/audit.h"
 #include "features/audit/files.h"
-#include "features/identity/auth/auth.h"
+#include "net/throttle.h"
 
 #include <uv.h>
 

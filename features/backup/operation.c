@@ -3,6 +3,7 @@
  * requests. */
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <ctype.h>
 #include <errno.h>

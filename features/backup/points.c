@@ -5,6 +5,7 @@
  * for, are the targets searched: clusters that share a target may use the same VM names. */
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -4,6 +4,7 @@
 #define KEDGE_BACKUP_SPEC_H
 
 #include "proto/resource/resource.h"
+#include "features/backup/kinds/backup_policy.h"
 #include "store/store.h"
 
 #define BACKUP_JOB_TAKE     BACKUP_JOB_PREFIX

@@ -5,6 +5,7 @@
 #define KEDGE_ENCRYPTION_RECOVERY_H
 
 #include "proto/resource/resource.h"
+#include "features/encryption/kinds/encryption_policy.h"
 
 #define RECOVERY_TEXT_BYTES 48 /* eight groups of five characters */
 

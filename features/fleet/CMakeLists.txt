@@ -8,6 +8,5 @@ kedge_program(kedge-fleet SOURCES main.c hub.c hub_connections.c hub_rollouts.c 
 kedge_install_beside(kedge-fleet)
 add_dependencies(kedge_fleet kedge-fleet)
 
-target_sources(kedge_api PRIVATE api/fleet.c api/fleet_methods.c api/fleet_requests.c api/kinds/fleet.c)
+target_link_libraries(kedge_features_api PUBLIC kedge_fleet)
 target_sources(kedge_cli PRIVATE cli/fleet.c cli/fleet_status.c cli/seed.c)
-target_sources(kedge_resource PRIVATE kinds/fleet.c)

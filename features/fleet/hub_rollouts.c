@@ -2,6 +2,7 @@
  * Drives rollouts. The log has only the state and the ring of each; sites remember their own results. Documents are
  * sent to a ring only after the log has opened it, and no longer once any site has reported a failure. */
 #include "features/fleet/hub.h"
+#include "features/fleet/files/rollout.h"
 
 #include <endian.h>
 #include <openssl/sha.h>

@@ -4,6 +4,7 @@
 #define KEDGE_FLEET_PROTOCOL_H
 
 #include "proto/proto.h"
+#include "features/fleet/kinds/fleet.h"
 #include "proto/resource/resource.h"
 
 #define FLEET_PROGRAM         "kedge-fleet"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Summarizes a site for its hub, with the rights of a viewer. Only a changed report is sent. */
 #include "features/fleet/uplink.h"
+#include "features/backup/kinds/backup_policy.h"
 
 #include <stdio.h>
 #include <string.h>

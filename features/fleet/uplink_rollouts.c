@@ -2,6 +2,8 @@
  * Applies and judges rollouts at a site. Each state is committed to the site's own log before it is reported:
  *   pending (the alerts are noted) -> refused | soaking -> passed | alerted */
 #include "features/fleet/uplink.h"
+#include "features/fleet/files/rollout.h"
+#include "features/policy/kinds/policy.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -5,6 +5,5 @@ kedge_program(kedge-git SOURCES git.c main.c protocol.c LINK kedge_gitops_files)
 kedge_install_beside(kedge-git)
 add_dependencies(kedge_gitops kedge-git)
 
-target_sources(kedge_api PRIVATE api/kinds/source.c api/source_inventory.c api/source_plan.c api/sources.c)
+target_link_libraries(kedge_features_api PUBLIC kedge_gitops)
 target_sources(kedge_cli PRIVATE cli/gitops.c)
-target_sources(kedge_resource PRIVATE kinds/source.c)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Turns a directory of resource files into the documents of one apply. It reads files only through the tree. */
 #include "features/gitops/gitops.h"
+#include "features/backup/kinds/backup_target.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <fnmatch.h>

@@ -5,6 +5,7 @@
 #define KEDGE_GITOPS_GITOPS_H
 
 #include "proto/resource/resource.h"
+#include "features/gitops/kinds/source.h"
 
 #define GITOPS_DOCUMENTS_MAX    512
 #define GITOPS_BUNDLE_BYTES_MAX APPLY_BYTES_MAX

@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The kinds that sources must leave alone, whatever their role. */
 #include "features/gitops/gitops.h"
+#include "features/backup/kinds/backup_target.h"
+#include "features/encryption/kinds/encryption_policy.h"
+#include "features/encryption/kinds/key_provider.h"
+#include "features/fleet/kinds/fleet.h"
+#include "features/identity/kinds/identity_provider.h"
+#include "features/identity/kinds/role_grant.h"
+#include "features/identity/kinds/user.h"
 
 /* These give lasting access, or control the keys of the nodes. */
 bool gitops_may_define(const char *kind)

@@ -5,12 +5,13 @@
 #define KEDGE_IDENTITY_IDENTITY_H
 
 #include "features/identity/cache.h"
+#include "agent/api/authorize.h"
+#include "features/identity/kinds/identity_provider.h"
 #include "features/identity/run.h"
 #include "features/identity/ticket.h"
 #include "proto/resource/resource.h"
 
 /* A principal's name is "PROVIDER/USER". No other name contains a slash, so it cannot collide. */
-#define IDENTITY_SEPARATOR      '/'
 #define IDENTITY_USER_BYTES_MAX (PRINCIPAL_BYTES_MAX - NAME_BYTES_MAX)
 
 enum identity_groups { IDENTITY_GROUPS_LISTED, IDENTITY_GROUPS_MISSING, IDENTITY_GROUPS_OVERAGE };

@@ -13,11 +13,9 @@ kedge_library(metrics SOURCES
   sample.c
   series.c
   view.c
-  LINK kedge_metrics_history kedge_encryption kedge_gitops kedge_job kedge_resource)
+  LINK kedge_metrics_history kedge_api)
 
 target_sources(kedge-worker PRIVATE worker/remote_write.c)
-target_sources(kedge_api PRIVATE api/kinds/metrics_target.c api/metrics.c)
+target_link_libraries(kedge_features_api PUBLIC kedge_metrics)
 target_sources(kedge_cli PRIVATE cli/metrics.c)
-target_sources(kedge_resource PRIVATE kinds/metrics_target.c)
 target_sources(kedge_worker PRIVATE worker/push.c)
-target_sources(kedged PRIVATE agent/metrics.c)

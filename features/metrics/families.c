@@ -5,17 +5,52 @@
 #include "features/metrics/view.h"
 
 #include <math.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define FAMILY_ID(name, ...)              M_##name,
-#define FAMILY_ROW(name, type, help, ...) {"kedge_" #name, #type, help, {__VA_ARGS__}},
+#define FAMILY_ROW(name, type, help, ...) {"kedge_" #name, #type, help, .labels = {__VA_ARGS__}},
 
-enum family { FAMILIES(FAMILY_ID) N_FAMILIES };
+enum family { FAMILIES(FAMILY_ID) };
 
-static const struct {
-	const char *name, *type, *help, *labels[PUSH_LABELS_MAX];
-} families[] = {FAMILIES(FAMILY_ROW)};
+static const struct metric families[] = {FAMILIES(FAMILY_ROW){0}};
+static struct registry registry;
+
+_Static_assert(METRIC_LABELS_MAX == PUSH_LABELS_MAX, "every label can be pushed");
+
+static void register_table(const struct metric *table)
+{
+	for (const struct metric *m = table; m->name; m++)
+		registry_add(&registry, m, m->name, m->after);
+	registry_end_table(&registry);
+}
+
+static void register_all(void)
+{
+	register_table(families);
+	FEATURES_WITH (metrics)
+		register_table((*f)->metrics);
+	registry_sort(&registry);
+}
+
+const struct metric *metrics_family_at(size_t i)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	CHECK(pthread_once(&once, register_all) == 0);
+	return registry_at(&registry, i);
+}
+
+static size_t position_of(const struct metric *family)
+{
+	size_t i = 0;
+
+	while (registry.rows[i].item != family)
+		i++;
+	return i;
+}
 
 const usec_t view_commit_bounds[COMMIT_BUCKETS] = {1000,  2500,   5000,   10000,  25000,
 						   50000, 100000, 250000, 500000, 1000000};
@@ -52,23 +87,29 @@ static void write_line(const struct push_sample *s, double value, struct buf *re
 }
 
 /* @values are those of the family's labels. An empty or missing one must be the last. */
-static void put_series(struct out *o, enum family f, const char *suffix, const char *const values[PUSH_LABELS_MAX],
-		       double value)
+static void put_sample(struct out *o, const struct metric *f, const char *suffix,
+		       const char *const values[PUSH_LABELS_MAX], double value)
 {
 	struct push_sample s = {0};
 
 	if (isnan(value))
 		return;
-	(void)snprintf(s.name, sizeof s.name, "%s%s", families[f].name, suffix);
+	(void)snprintf(s.name, sizeof s.name, "%s%s", f->name, suffix);
 	for (size_t i = 0; i < PUSH_LABELS_MAX && values[i] && values[i][0]; i++) {
-		text_fit(s.labels[i].name, sizeof s.labels[i].name, families[f].labels[i]);
+		text_fit(s.labels[i].name, sizeof s.labels[i].name, f->labels[i]);
 		text_fit(s.labels[i].value, sizeof s.labels[i].value, values[i]);
 	}
 	memcpy(&s.bits, &value, sizeof s.bits);
 	if (o->lines)
-		write_line(&s, value, &o->lines[f]);
+		write_line(&s, value, &o->lines[position_of(f)]);
 	else
 		message_encode(&push_sample_type, &s, o->samples);
+}
+
+static void put_series(struct out *o, enum family f, const char *suffix, const char *const values[PUSH_LABELS_MAX],
+		       double value)
+{
+	put_sample(o, &families[f], suffix, values, value);
 }
 
 #define LABELS(...) ((const char *const[PUSH_LABELS_MAX]){__VA_ARGS__})
@@ -78,11 +119,6 @@ static void put(struct out *o, enum family f, const char *label, double value)
 	put_series(o, f, "", LABELS(label), value);
 }
 
-static double seconds(uint64_t us)
-{
-	return (double)us / (double)USEC_PER_SEC;
-}
-
 static bool is_repeated(const struct view_alert *first, const struct view_alert *alert)
 {
 	for (const struct view_alert *a = first; a < alert; a++)
@@ -90,62 +126,6 @@ static bool is_repeated(const struct view_alert *first, const struct view_alert 
 		    strcmp(a->object, alert->object) == 0)
 			return true;
 	return false;
-}
-
-static void put_encryption(struct out *o, const struct view *v)
-{
-	if (v->n_encryption == 0 || v->is_narrow)
-		return;
-	put(o, M_encryption_active, NULL, v->is_encryption_active);
-	for (const struct view_encryption *n = v->encryption; n < v->encryption + v->n_encryption; n++) {
-		const struct encryption_report *r = &n->report;
-
-		put(o, M_node_encrypted, n->node, r->state == ENCRYPTION_ENCRYPTED);
-		if (r->state == ENCRYPTION_ENCRYPTED)
-			put(o, M_node_can_unlock, n->node, !r->cannot_unlock);
-		for (size_t i = 0; i < r->n_providers; i++)
-			put_series(o, M_key_provider_up, "", LABELS(n->node, r->providers[i].name),
-				   r->providers[i].state == PROVIDER_OK);
-	}
-}
-
-static void put_fleet(struct out *o, const struct view *v)
-{
-	if (v->is_narrow || !v->fleet.is_hub)
-		return;
-	put(o, M_fleet_sites, "online", v->fleet.online);
-	put(o, M_fleet_sites, "offline", v->fleet.offline);
-}
-
-static void put_sets(struct out *o, const struct view *v)
-{
-	for (size_t i = 0; i < v->n_sets; i++) {
-		const struct view_set *s = &v->sets[i];
-
-		put(o, M_vm_set_desired_members, s->name, (double)s->status.desired);
-		put(o, M_vm_set_ready_members, s->name, (double)s->status.ready);
-		put(o, M_vm_set_updated_members, s->name, (double)s->status.updated);
-	}
-}
-
-static void put_services(struct out *o, const struct view *v)
-{
-	for (const struct view_service *s = v->balancers; s < v->balancers + v->n_balancers; s++) {
-		put(o, M_load_balancer_backends_up, s->name, (double)s->status.up);
-		put(o, M_load_balancer_backends_down, s->name, (double)s->status.down);
-	}
-	for (const struct view_service *s = v->vpns; s < v->vpns + v->n_vpns; s++) {
-		put(o, M_vpn_peers_up, s->name, (double)s->status.up);
-		put(o, M_vpn_peers_down, s->name, (double)s->status.down);
-	}
-}
-
-static void put_sources(struct out *o, const struct view *v)
-{
-	for (const struct view_source *s = v->sources; !v->is_narrow && s < v->sources + v->n_sources; s++) {
-		put(o, M_source_failing, s->name, s->state >= GITOPS_UNREACHABLE);
-		put(o, M_source_drifted_objects, s->name, (double)s->drifted);
-	}
 }
 
 static void put_cluster(struct out *o, const struct view *v)
@@ -164,15 +144,10 @@ static void put_cluster(struct out *o, const struct view *v)
 	put(o, M_site_shutdown, NULL, v->is_shut_down);
 	put(o, M_rolling_reboot, NULL, v->is_rebooting);
 	put(o, M_ca_rotation, NULL, v->is_rotating_ca);
-	put_encryption(o, v);
-	put_sets(o, v);
-	put_services(o, v);
-	put_sources(o, v);
-	put_fleet(o, v);
 	for (size_t i = 0; i < v->n_certificates && !v->is_narrow; i++)
 		put_series(o, M_certificate_expiry_timestamp_seconds, "",
 			   LABELS(v->certificates[i].kind, v->certificates[i].name),
-			   seconds(v->certificates[i].expires));
+			   metric_seconds(v->certificates[i].expires));
 	for (size_t i = 0; i < v->n_alerts; i++) {
 		const struct view_alert *a = &v->alerts[i];
 
@@ -190,11 +165,11 @@ static void put_commits(struct out *o, const char *node, const struct report *r)
 	char bound[16];
 
 	for (size_t i = 0; i < COMMIT_BUCKETS; i++) {
-		(void)snprintf(bound, sizeof bound, "%g", seconds(view_commit_bounds[i]));
+		(void)snprintf(bound, sizeof bound, "%g", metric_seconds(view_commit_bounds[i]));
 		put_series(o, f, "_bucket", LABELS(node, bound), (double)r->commit_buckets[i]);
 	}
 	put_series(o, f, "_bucket", LABELS(node, "+Inf"), (double)r->commits);
-	put_series(o, f, "_sum", LABELS(node), seconds(r->commit_us));
+	put_series(o, f, "_sum", LABELS(node), metric_seconds(r->commit_us));
 	put_series(o, f, "_count", LABELS(node), (double)r->commits);
 }
 
@@ -214,23 +189,17 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 	put_series(o, M_node_info, "", LABELS(name, r->version), 1);
 	put(o, M_node_applied_index, name, (double)r->applied);
 	if (r->lease_margin_us != USEC_INFINITY)
-		put(o, M_node_lease_margin_seconds, name, seconds(r->lease_margin_us));
+		put(o, M_node_lease_margin_seconds, name, metric_seconds(r->lease_margin_us));
 	put(o, M_node_lease_expirations_total, name, (double)r->lease_expirations);
-	put(o, M_node_sync_duration_seconds, name, r->sync_ms ? seconds(r->sync_ms * USEC_PER_MS) : NAN);
+	put(o, M_node_sync_duration_seconds, name, r->sync_ms ? metric_seconds(r->sync_ms * USEC_PER_MS) : NAN);
 	put(o, M_node_cpus, name, r->cpus);
 	put(o, M_node_temperature_celsius, name, r->temperature ? (double)r->temperature : NAN);
-	put(o, M_node_cpu_seconds_total, name, seconds(r->cpu_us));
+	put(o, M_node_cpu_seconds_total, name, metric_seconds(r->cpu_us));
 	put(o, M_node_memory_bytes, name, (double)r->memory_bytes);
 	put(o, M_node_memory_used_bytes, name, (double)r->memory_used_bytes);
 	if (r->disk_bytes) {
 		put(o, M_node_disk_bytes, name, (double)r->disk_bytes);
 		put(o, M_node_disk_free_bytes, name, (double)r->disk_free_bytes);
-	}
-	if (r->audit.is_known) {
-		put(o, M_node_audit_entries_total, name, (double)r->audit.entries);
-		put(o, M_node_audit_lost_entries_total, name, (double)r->audit.lost);
-		put(o, M_node_refusals_total, name, (double)r->audit.refusals);
-		put(o, M_node_failed_logins_total, name, (double)r->audit.failed_logins);
 	}
 	put_commits(o, name, r);
 }
@@ -254,14 +223,14 @@ static void put_vm(struct out *o, const struct view *v, const struct view_vm *vm
 	if (vm->migration > VIEW_MOVING)
 		put(o, M_vm_last_migration_success, name, vm->migration == VIEW_MOVED);
 	if (vm->migration == VIEW_MOVED)
-		put(o, M_vm_last_migration_pause_seconds, name, seconds(vm->migration_pause));
+		put(o, M_vm_last_migration_pause_seconds, name, metric_seconds(vm->migration_pause));
 	if (vm->failover_wall) {
-		put(o, M_vm_last_failover_timestamp_seconds, name, seconds(vm->failover_wall));
-		put(o, M_vm_last_failover_duration_seconds, name, seconds(vm->failover_us));
+		put(o, M_vm_last_failover_timestamp_seconds, name, metric_seconds(vm->failover_wall));
+		put(o, M_vm_last_failover_duration_seconds, name, metric_seconds(vm->failover_us));
 	}
 	if (!r->measured)
 		return;
-	put(o, M_vm_cpu_seconds_total, name, seconds(r->totals[VM_CPU_US]));
+	put(o, M_vm_cpu_seconds_total, name, metric_seconds(r->totals[VM_CPU_US]));
 	put(o, M_vm_memory_resident_bytes, name, (double)r->memory_bytes);
 	put(o, M_vm_disk_read_bytes_total, name, (double)r->totals[VM_DISK_READ]);
 	put(o, M_vm_disk_written_bytes_total, name, (double)r->totals[VM_DISK_WRITE]);
@@ -282,7 +251,8 @@ static void put_volume(struct out *o, const struct view *v, const struct view_vo
 	put(o, M_volume_unreadable_blocks, name, (double)volume->findings.damage.unreadable);
 	put(o, M_volume_repaired_blocks_total, name, (double)volume->findings.repaired);
 	put(o, M_volume_degraded_seconds, name,
-	    volume->degraded_wall && v->wall > volume->degraded_wall ? seconds(v->wall - volume->degraded_wall) : 0);
+	    volume->degraded_wall && v->wall > volume->degraded_wall ? metric_seconds(v->wall - volume->degraded_wall)
+								     : 0);
 	if (!r->measured)
 		return;
 	for (struct message_bin rest = r->peers; messages_next(&engine_peer_type, &rest, &peer);) {
@@ -297,38 +267,6 @@ static void put_volume(struct out *o, const struct view *v, const struct view_vo
 	put(o, M_volume_writes_total, name, (double)r->totals[VOLUME_WRITES]);
 }
 
-static void put_standby(struct out *o, const struct view_standby *standby)
-{
-	const char *const *labels = LABELS(standby->vm);
-
-	if (standby->point_time)
-		put_series(o, M_site_standby_point_timestamp_seconds, "", labels, seconds(standby->point_time));
-	if (!standby->test_time)
-		return;
-	put_series(o, M_site_last_test_timestamp_seconds, "", labels, seconds(standby->test_time));
-	put_series(o, M_site_last_test_duration_seconds, "", labels, seconds(standby->test_duration));
-}
-
-static void put_backup(struct out *o, const struct store_repository *row)
-{
-	const char *const *labels = LABELS(row->vm, row->key.target);
-
-	put_series(o, M_backup_points, "", labels, row->points);
-	put_series(o, M_backup_stored_bytes, "", labels, (double)row->stored_bytes);
-	put_series(o, M_backup_consecutive_failures, "", labels, row->failures);
-	if (row->newest)
-		put_series(o, M_backup_last_point_timestamp_seconds, "", labels, seconds(row->newest));
-	put_series(o, M_backup_consecutive_prune_failures, "", labels, row->prune_failures);
-	if (row->verified || row->sampled)
-		put_series(o, M_backup_last_verification_timestamp_seconds, "", labels,
-			   seconds(row->verified > row->sampled ? row->verified : row->sampled));
-	if (!row->drill.passed)
-		return;
-	put_series(o, M_backup_last_drill_timestamp_seconds, "", labels, seconds(row->drill.passed));
-	put_series(o, M_backup_last_drill_duration_seconds, "", labels,
-		   seconds(row->drill.restore_time + row->drill.boot_time));
-}
-
 static void put_project(struct out *o, const struct store_project *project)
 {
 	for (enum quota q = 0; q < QUOTAS; q++) {
@@ -339,28 +277,13 @@ static void put_project(struct out *o, const struct store_project *project)
 	}
 }
 
-static void put_policies(struct out *o, const struct view *v)
-{
-	const struct metrics_policy *all = (struct metrics_policy *)v->policies.data;
-
-	for (size_t i = 0; i < v->policies.len / sizeof *all && !v->is_narrow; i++)
-		put(o, M_policy_violations, all[i].name, all[i].violations);
-}
-
-static void put_budgets(struct out *o, const struct view *v)
-{
-	const struct budget_status *all = (struct budget_status *)v->budgets.data;
-
-	for (size_t i = 0; i < v->budgets.len / sizeof *all && !v->is_narrow; i++) {
-		put(o, M_budget_amount, all[i].name, all[i].amount);
-		put(o, M_budget_spent, all[i].name, all[i].spent);
-	}
-}
-
 static void put_all(struct out *o, const struct view *v)
 {
-	put_budgets(o, v);
-	put_policies(o, v);
+	const struct metric_sample *samples = (const void *)v->samples.data;
+
+	for (size_t i = 0; i < v->samples.len / sizeof *samples; i++)
+		put_sample(o, samples[i].metric, "", LABELS(samples[i].labels[0], samples[i].labels[1]),
+			   samples[i].value);
 	put_cluster(o, v);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
 		if (v->nodes[id].name[0] && !v->is_narrow)
@@ -371,10 +294,6 @@ static void put_all(struct out *o, const struct view *v)
 		put_vm(o, v, &v->vms[i]);
 	for (size_t i = 0; i < v->n_volumes; i++)
 		put_volume(o, v, &v->volumes[i]);
-	for (size_t i = 0; i < v->n_backups; i++)
-		put_backup(o, &v->backups[i]);
-	for (size_t i = 0; i < v->n_standbys; i++)
-		put_standby(o, &v->standbys[i]);
 	for (size_t i = 0; i < v->n_devices; i++) {
 		const struct view_device *d = &v->devices[i];
 
@@ -384,17 +303,18 @@ static void put_all(struct out *o, const struct view *v)
 
 void view_write_text(const struct view *v, struct buf *ret)
 {
-	struct buf lines[N_FAMILIES] = {0};
+	const struct metric *f = metrics_family_at(0);
+	struct buf *lines = xcalloc(registry.n, sizeof *lines);
 
 	put_all(&(struct out){.lines = lines}, v);
-	for (size_t f = 0; f < N_FAMILIES; f++) {
-		if (lines[f].len == 0)
+	for (size_t i = 0; f; f = metrics_family_at(++i)) {
+		if (lines[i].len == 0)
 			continue;
-		buf_printf(ret, "# HELP %s %s\n# TYPE %s %s\n", families[f].name, families[f].help, families[f].name,
-			   families[f].type);
-		buf_append(ret, lines[f].data, lines[f].len);
-		buf_free(&lines[f]);
+		buf_printf(ret, "# HELP %s %s\n# TYPE %s %s\n", f->name, f->help, f->name, f->type);
+		buf_append(ret, lines[i].data, lines[i].len);
+		buf_free(&lines[i]);
 	}
+	free(lines);
 }
 
 void view_write_samples(const struct view *v, struct buf *ret)

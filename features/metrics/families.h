@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The exported metrics, from which docs/reference/metrics.md is generated. Names and labels are a stable interface. */
+ * The metrics of the core. Names and labels are a stable interface. */
 #ifndef KEDGE_METRICS_FAMILIES_H
 #define KEDGE_METRICS_FAMILIES_H
 
@@ -17,20 +17,6 @@
 	X(rolling_reboot, gauge, "1 while the cluster is rebooting nodes.", NULL) \
 	X(certificate_expiry_timestamp_seconds, gauge, "When a certificate expires, in Unix time. The kind is ca, node, witness, admin (named by its node), user (the newest of each name) or acme.", "kind", "name") \
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
-	X(vm_set_desired_members, gauge, "Members that the VM set should have.", "vm_set") \
-	X(vm_set_ready_members, gauge, "Members that run and pass their checks.", "vm_set") \
-	X(vm_set_updated_members, gauge, "Members with the current template.", "vm_set") \
-	X(load_balancer_backends_up, gauge, "Backends that get new connections.", "load_balancer") \
-	X(load_balancer_backends_down, gauge, "Backends that fail their check.", "load_balancer") \
-	X(vpn_peers_up, gauge, "Peers with a handshake in the last three minutes.", "vpn") \
-	X(vpn_peers_down, gauge, "Peers without one.", "vpn") \
-	X(source_failing, gauge, "1 if the branch of the source could not be fetched or applied.", "source") \
-	X(source_drifted_objects, gauge, "Objects that differ from the applied commit.", "source") \
-	X(fleet_sites, gauge, "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.", "state") \
-	X(encryption_active, gauge, "1 once every node is encrypted. Absent without an encryption policy.", NULL) \
-	X(node_encrypted, gauge, "1 if the node's files are encrypted.", "node") \
-	X(node_can_unlock, gauge, "1 if an encrypted node could unlock at its last check.", "node") \
-	X(key_provider_up, gauge, "1 if the key provider worked at the node's last check.", "node", "provider") \
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \
 	X(node_up, gauge, "1 if the exporting node is connected to the node.", "node") \
@@ -50,15 +36,8 @@
 	X(node_memory_used_bytes, gauge, "Memory in use, excluding reclaimable caches.", "node") \
 	X(node_disk_bytes, gauge, "Capacity for volumes.", "node") \
 	X(node_disk_free_bytes, gauge, "Free space for volumes.", "node") \
-	X(node_audit_entries_total, counter, "Entries added to the node's audit trail.", "node") \
-	X(node_audit_lost_entries_total, counter, "Audit entries that were dropped because they could not be written.", "node") \
-	X(node_refusals_total, counter, "Refused connections, invalid credentials and denied requests.", "node") \
-	X(node_failed_logins_total, counter, "Refused logins and bearer tokens.", "node") \
 	X(project_used, gauge, "What the project uses of vms, vcpus, memory or disk; the last two in bytes. Absent until a project is defined.", "project", "resource") \
 	X(project_quota, gauge, "The project's quota for the resource, if it has one.", "project", "resource") \
-	X(policy_violations, gauge, "Objects that violate the policy without an exemption. Only the leader exports it.", "policy") \
-	X(budget_amount, gauge, "The budget's monthly amount.", "budget") \
-	X(budget_spent, gauge, "The cost that counts against the budget this month.", "budget") \
 	X(vm_project_info, gauge, "Always 1. Gives the VM's project. Absent until a project is defined.", "vm", "project") \
 	X(vm_info, gauge, "Always 1. Gives the node on which the VM is placed, if any.", "vm", "node") \
 	X(vm_wanted, gauge, "1 if the VM should run.", "vm") \
@@ -79,17 +58,6 @@
 	X(vm_network_receive_bytes_total, counter, "Data received on all NICs.", "vm") \
 	X(vm_network_transmit_bytes_total, counter, "Data sent on all NICs.", "vm") \
 	X(device_available, gauge, "1 if the passthrough device can be used on the node. Only the leader exports it for other nodes than itself. The label `vm` names the VM that lists it, if any.", "device", "node", "vm") \
-	X(site_standby_point_timestamp_seconds, gauge, "The instant that a standby's disks last showed, in Unix time.", "vm") \
-	X(site_last_test_timestamp_seconds, gauge, "When the VM last started in a test failover, in Unix time.", "vm") \
-	X(site_last_test_duration_seconds, gauge, "Time from the request for that test until the VM ran.", "vm") \
-	X(backup_points, gauge, "The number of points and snapshots of the VM on the target.", "vm", "target") \
-	X(backup_last_point_timestamp_seconds, gauge, "The instant that the newest point shows, in Unix time.", "vm", "target") \
-	X(backup_stored_bytes, gauge, "The size of the VM's repository on the target.", "vm", "target") \
-	X(backup_consecutive_failures, gauge, "Failed backups since the last successful one.", "vm", "target") \
-	X(backup_consecutive_prune_failures, gauge, "Failed attempts to apply the retention since the last successful one.", "vm", "target") \
-	X(backup_last_verification_timestamp_seconds, gauge, "When a verification, of all data or of a sample, last found no damage, in Unix time.", "vm", "target") \
-	X(backup_last_drill_timestamp_seconds, gauge, "When a drill last passed, in Unix time.", "vm", "target") \
-	X(backup_last_drill_duration_seconds, gauge, "Time from the start of that drill until the restored guest responded.", "vm", "target") \
 	X(volume_size_bytes, gauge, "The size of the volume.", "volume") \
 	X(volume_replicas_wanted, gauge, "The configured number of replicas.", "volume") \
 	X(volume_replicas_in_sync, gauge, "The number of replicas that are in sync.", "volume") \

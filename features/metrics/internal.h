@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #define SAMPLE_EVERY   (5 * USEC_PER_SEC)
+#define REPORT_VALID   (4 * SAMPLE_EVERY)
 #define MARGIN_SLOTS   12 /* samples over which the lowest lease margin is kept */
 #define LANE_TASKS_MAX 32
 
@@ -135,13 +136,5 @@ void failovers_add_to_view(const struct metrics *m, struct view *v);
 
 void targets_step(struct metrics *m, usec_t now);
 void targets_close(struct metrics *m);
-
-/* ---- planning/planning.c ---- */
-
-struct planning *planning_new(void);
-void planning_step(struct metrics *m, usec_t now);
-void planning_receive(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
-void planning_close(struct metrics *m);
-void planning_free(struct planning *p);
 
 #endif

@@ -3,7 +3,7 @@
 #ifndef KEDGE_METRICS_MESSAGES_H
 #define KEDGE_METRICS_MESSAGES_H
 
-#include "features/audit/audit.h"
+#include "features/metrics/metrics.h"
 #include "proto/proto.h"
 
 #define COMMIT_BUCKETS 10

@@ -13,7 +13,6 @@ struct metrics *metrics_open(const struct metrics_config *config)
 	struct metrics *m = xcalloc(1, sizeof *m);
 
 	m->config = *config;
-	m->planning = planning_new();
 	(void)snprintf(m->history.dir, sizeof m->history.dir, "%s/metrics", config->dir);
 	for (size_t i = 0; i < MARGIN_SLOTS; i++)
 		m->sampler.margins[i] = USEC_INFINITY;
@@ -102,7 +101,6 @@ void metrics_step(struct metrics *m)
 	peers_step(m);
 	queries_step(m, now);
 	targets_step(m, now);
-	planning_step(m, now);
 }
 
 bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n)
@@ -123,10 +121,13 @@ bool metrics_frame(struct metrics *m, node_id_t from, const uint8_t *p, size_t n
 		queries_receive_values(m, from, p, n);
 	} else if (id == PEER_FAILOVERS) {
 		failovers_receive(m, p, n);
-	} else if (id == PEER_USAGE_REQUEST || id == PEER_USAGE_DAY) {
-		planning_receive(m, from, p, n);
 	}
 	return true;
+}
+
+void metrics_report_audit(struct metrics *m, const struct audit_status *own)
+{
+	m->config.audit = own;
 }
 
 bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret)
@@ -134,10 +135,32 @@ bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_
 	struct message_bin encoded = m ? messages_in(&m->peers[node].report) : (struct message_bin){0};
 	struct report report;
 
-	if (!messages_next(&report_type, &encoded, &report) || !report.audit.is_known)
+	if (!messages_next(&report_type, &encoded, &report) || !report.audit.is_known ||
+	    clock_boottime() - m->peers[node].heard >= REPORT_VALID)
 		return false;
 	*ret = report.audit;
 	return true;
+}
+
+bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, double *ret)
+{
+	const struct peer *peer = &m->peers[vm->owner];
+	struct message_bin frame = messages_in(&peer->report);
+	struct report report;
+	struct report_vm guest;
+
+	if (clock_boottime() - peer->heard > 2 * SAMPLE_EVERY || !messages_next(&report_type, &frame, &report))
+		return false;
+	while (messages_next(&report_vm_type, &report.vms, &guest)) {
+		if (guest.gen == vm->gen && guest.measured == MEASURED_RATES &&
+		    strcmp(guest.name, vm->spec.name) == 0) {
+			double load = (double)guest.rates[VM_CPU_US] / RATE_SCALE / USEC_PER_SEC / vm->spec.vcpus;
+
+			*ret = load < 1 ? load : 1; /* QEMU's own threads count too */
+			return true;
+		}
+	}
+	return false;
 }
 
 void metrics_close(struct metrics *m)
@@ -146,7 +169,6 @@ void metrics_close(struct metrics *m)
 	m->history.is_stopping = true;
 	sampler_save_minute(m);
 	failovers_save(m);
-	planning_close(m);
 	queries_step(m, USEC_INFINITY);
 	targets_close(m);
 }
@@ -160,7 +182,6 @@ struct metrics *metrics_free(struct metrics *m)
 	free(m->sampler.minute.rows);
 	failovers_free(&m->failovers);
 	buf_free(&m->sampler.extra_rows);
-	planning_free(m->planning);
 	free(m);
 	return NULL;
 }

@@ -7,9 +7,8 @@
 #ifndef KEDGE_METRICS_METRICS_H
 #define KEDGE_METRICS_METRICS_H
 
-#include "features/audit/audit.h"
+#include "agent/api/feature.h"
 #include "agent/job/job.h"
-#include "features/planning/planning.h"
 
 #define METRICS_RANGE_SEC_MAX (400u * 86400)
 #define METRICS_TARGET_KIND   "metrics-target"
@@ -17,14 +16,13 @@
 struct ctl;
 struct metrics;
 
-struct metrics_fleet {
-	bool is_hub; /* and its leader */
-	uint32_t online, offline;
-};
-
-struct metrics_policy {
-	char name[NAME_BYTES_MAX];
-	uint32_t violations;
+/* The audit trail's part of a node's report. The counts are since kedged started. */
+struct audit_status {
+	bool is_known; /* false from earlier releases */
+	uint64_t entries, refusals, lost, failed_logins;
+	uint32_t recent_failed_logins; /* within AUDIT_LOGIN_WINDOW_MINUTES */
+	char failed_login_source[ADDRESS_BYTES_MAX];
+	char write_problem[REASON_BYTES_MAX], forward_problem[REASON_BYTES_MAX];
 };
 
 /* All pointers must outlive the metrics. */
@@ -40,13 +38,9 @@ struct metrics_config {
 	struct node *node;
 	struct net *net;
 	const struct guard_page *page;
-	const struct audit_status *audit;  /* NULL: none */
-	const struct metrics_fleet *fleet; /* NULL: none */
-	const struct buf *policies;        /* struct metrics_policy each; NULL: none */
+	const struct audit_status *audit; /* NULL: none */
 	guests_answer answer;
-	const char *(*alert_code)(const char *key); /* of a stored alert */
-	struct ctl *const *ctl;                     /* is set before the first step */
-	void (*move_vm)(struct ctl *ctl, const char *vm, const char *to, const char *reason);
+	struct api *api;
 };
 
 struct metrics *metrics_open(const struct metrics_config *config);
@@ -83,10 +77,13 @@ void metrics_history(struct metrics *m, struct request *r, const char *kind, con
 void metrics_pack_failovers(const struct metrics *m, const char *vm, struct request *r,
 			    const struct metrics_filter *filter, struct pack *out);
 
+/* [any] Of the core and all features. NULL past the last. */
+const struct metric *metrics_family_at(size_t i);
+
+/* Include @own in this node's reports. */
+void metrics_report_audit(struct metrics *m, const struct audit_status *own);
 /* As @node last reported it. False: unknown. @m may be NULL. */
 bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret);
-
-/* ---- sets.c ---- */
 
 /* The current CPU load of @vm, from 0 to 1. False: unknown. */
 bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, double *ret);

@@ -26,6 +26,18 @@ static size_t keep_shown(const struct metrics_filter *filter, struct request *r,
 	return kept;
 }
 
+static void narrow_samples(struct buf *all, const struct metrics_filter *filter, struct request *r)
+{
+	struct metric_sample *samples = (void *)all->data;
+	size_t kept = 0;
+
+	for (size_t i = 0; i < all->len / sizeof *samples; i++)
+		if (samples[i].metric->object_kind &&
+		    filter->shows(r, samples[i].metric->object_kind, samples[i].labels[0]))
+			samples[kept++] = samples[i];
+	all->len = kept * sizeof *samples;
+}
+
 void view_narrow(struct view *v, const struct metrics_filter *filter, struct request *r)
 {
 	size_t n_alerts = 0;
@@ -35,15 +47,7 @@ void view_narrow(struct view *v, const struct metrics_filter *filter, struct req
 	v->n_vms = keep_shown(filter, r, "vm", v->vms, v->n_vms, sizeof *v->vms, offsetof(struct view_vm, name));
 	v->n_volumes = keep_shown(filter, r, "volume", v->volumes, v->n_volumes, sizeof *v->volumes,
 				  offsetof(struct view_volume, name));
-	v->n_backups = keep_shown(filter, r, "vm", v->backups, v->n_backups, sizeof *v->backups,
-				  offsetof(struct store_repository, vm));
-	v->n_vpns = 0;
-	v->n_balancers = keep_shown(filter, r, BALANCER_KIND, v->balancers, v->n_balancers, sizeof *v->balancers,
-				    offsetof(struct view_service, name));
-	v->n_sets = keep_shown(filter, r, VM_SET_KIND, v->sets, v->n_sets, sizeof *v->sets,
-			       offsetof(struct view_set, name));
-	v->n_standbys = keep_shown(filter, r, "vm", v->standbys, v->n_standbys, sizeof *v->standbys,
-				   offsetof(struct view_standby, vm));
+	narrow_samples(&v->samples, filter, r);
 	v->n_projects = keep_shown(filter, r, PROJECT_KIND, v->projects, v->n_projects, sizeof *v->projects,
 				   offsetof(struct store_project, name));
 	for (size_t i = 0; i < v->n_alerts; i++)

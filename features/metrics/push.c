@@ -5,6 +5,7 @@
  * collect the same samples without sending them: after an election they know which series to mark as stale. */
 #include "features/metrics/internal.h"
 
+#include "features/metrics/kinds/metrics_target.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>

@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REPORT_VALID (4 * SAMPLE_EVERY)
-
 static void take_nodes(struct metrics *m, const struct consensus_view *raft, struct view *v)
 {
 	struct store_node *rows = xcalloc(NODES_MAX, sizeof *rows);
@@ -126,36 +124,6 @@ void view_take(struct metrics *m, struct view *ret)
 	failovers_add_to_view(m, ret);
 }
 
-static void take_backups(struct metrics *m, struct view *v)
-{
-	size_t n = store_repositories(m->config.store, &v->backups);
-
-	for (size_t i = 0; i < n; i++) {
-		const struct store_vm *vm = node_find_vm(m->config.node, v->backups[i].vm);
-
-		if (vm && strcmp(vm->spec.uuid, v->backups[i].key.uuid) == 0)
-			v->backups[v->n_backups++] = v->backups[i];
-	}
-}
-
-static void take_standbys(struct metrics *m, struct view *v)
-{
-	size_t n = 0;
-	const struct store_vm *vms = store_plans_stamp(m->config.store).count ? node_vms(m->config.node, &n) : NULL;
-
-	v->standbys = xcalloc(n + 1, sizeof *v->standbys);
-	for (size_t i = 0; i < n; i++) {
-		struct view_standby *standby = &v->standbys[v->n_standbys];
-		struct site_vm row;
-
-		store_site_vm(m->config.store, vms[i].spec.name, &row);
-		*standby = (struct view_standby){
-			.point_time = row.point_time, .test_time = row.test.time, .test_duration = row.test.duration};
-		memcpy(standby->vm, row.vm, sizeof standby->vm);
-		v->n_standbys += row.role >= SITE_STANDBY;
-	}
-}
-
 /* Nodes report their devices only to the leader. */
 static void take_devices(struct metrics *m, struct view *v)
 {
@@ -228,34 +196,11 @@ static void take_certificates(struct metrics *m, struct view *v)
 	take_orders(m, v);
 }
 
-static void take_sources(struct metrics *m, struct view *v)
+static const char *alert_code_name(const char *key)
 {
-	char names[SOURCES_MAX][NAME_BYTES_MAX];
+	const struct alert_type *code = alert_code_of_key(key);
 
-	v->n_sources = store_resource_names(m->config.store, SOURCE_KIND, "", names, SOURCES_MAX);
-	for (size_t i = 0; i < v->n_sources; i++) {
-		struct gitops_status status;
-
-		gitops_status_load(m->config.store, names[i], &status);
-		v->sources[i] = (struct view_source){.state = status.state, .drifted = status.drifted};
-		memcpy(v->sources[i].name, names[i], NAME_BYTES_MAX);
-	}
-}
-
-static void take_encryption(struct metrics *m, struct view *v)
-{
-	struct encryption_policy_spec policy;
-	struct store_node nodes[NODES_MAX];
-
-	if (!encryption_policy_load(m->config.store, &policy))
-		return;
-	v->is_encryption_active = store_encryption_is_active(m->config.store);
-	v->n_encryption = store_hosts(m->config.store, nodes, NODES_MAX);
-	v->encryption = xcalloc(v->n_encryption + 1, sizeof *v->encryption);
-	for (size_t i = 0; i < v->n_encryption; i++) {
-		memcpy(v->encryption[i].node, nodes[i].name, NAME_BYTES_MAX);
-		encryption_report_load(m->config.store, &nodes[i], &v->encryption[i].report);
-	}
+	return code ? code->code : "unknown";
 }
 
 void view_take_alerts(struct metrics *m, struct view *v)
@@ -265,27 +210,18 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	v->n_alerts = store_alerts(m->config.store, rows, ALERTS_MAX);
 	v->alerts = xcalloc(v->n_alerts + 1, sizeof *v->alerts);
 	for (size_t i = 0; i < v->n_alerts; i++) {
-		v->alerts[i].code = m->config.alert_code(rows[i].key);
+		v->alerts[i].code = alert_code_name(rows[i].key);
 		v->alerts[i].is_critical = rows[i].severity == ALERT_CRITICAL;
 		memcpy(v->alerts[i].object, rows[i].object, NAME_BYTES_MAX);
 	}
 	if (!v->has_quorum)
 		v->alerts[v->n_alerts++] = (struct view_alert){.code = "no-quorum", .is_critical = true};
 	free(rows);
-	take_backups(m, v);
-	take_standbys(m, v);
 	take_devices(m, v);
 	view_take_projects(m, v);
 	take_certificates(m, v);
-	take_encryption(m, v);
-	view_take_sets(m, v);
-	take_sources(m, v);
-	if (m->config.policies)
-		buf_append(&v->policies, m->config.policies->data, m->config.policies->len);
-	for (size_t i = 0; planning_budget(m, i); i++)
-		buf_append(&v->budgets, planning_budget(m, i), sizeof(struct budget_status));
-	if (m->config.fleet)
-		v->fleet = *m->config.fleet;
+	FEATURES_WITH (collect)
+		(*f)->collect(m->config.api, &v->samples);
 }
 
 /* VMs begin with their name, and volumes with their ID. */
@@ -367,14 +303,9 @@ void view_free(struct view *v)
 	free(v->vms);
 	free(v->volumes);
 	free(v->alerts);
-	free(v->backups);
-	free(v->standbys);
 	free(v->devices);
-	free(v->sets);
 	free(v->projects);
 	free(v->certificates);
-	free(v->encryption);
-	buf_free(&v->budgets);
-	buf_free(&v->policies);
+	buf_free(&v->samples);
 	*v = (struct view){0};
 }

@@ -4,8 +4,6 @@
 #define KEDGE_METRICS_VIEW_H
 
 #include "features/metrics/metrics.h"
-#include "features/encryption/encryption.h"
-#include "features/gitops/gitops.h"
 #include "features/metrics/history.h"
 #include "features/metrics/messages.h"
 #include "agent/worker/worker.h"
@@ -59,11 +57,6 @@ struct view_alert {
 	char object[NAME_BYTES_MAX];
 };
 
-struct view_standby {
-	char vm[NAME_BYTES_MAX];
-	usec_t point_time, test_time, test_duration;
-};
-
 /* A passthrough device on one node. */
 struct view_device {
 	char name[NAME_BYTES_MAX], vm[NAME_BYTES_MAX];
@@ -75,27 +68,6 @@ struct view_certificate {
 	const char *kind; /* static */
 	char name[NAME_BYTES_MAX];
 	usec_t expires;
-};
-
-struct view_set {
-	char name[NAME_BYTES_MAX];
-	struct vm_set_status status;
-};
-
-struct view_service {
-	char name[NAME_BYTES_MAX];
-	struct service_status status;
-};
-
-struct view_source {
-	char name[NAME_BYTES_MAX];
-	enum gitops_state state;
-	uint64_t drifted;
-};
-
-struct view_encryption {
-	char node[NAME_BYTES_MAX];
-	struct encryption_report report;
 };
 
 struct view {
@@ -110,37 +82,22 @@ struct view {
 	struct view_vm *vms;         /* by name */
 	struct view_volume *volumes; /* by ID, after view_decode() */
 	struct view_alert *alerts;
-	size_t n_backups;
-	struct store_repository *backups; /* of existing VMs */
-	size_t n_standbys;
-	struct view_standby *standbys;
 	size_t n_devices;
 	struct view_device *devices;
-	size_t n_sets;
-	struct view_set *sets;
-	size_t n_balancers, n_vpns;
-	struct view_service balancers[BALANCERS_MAX], vpns[VPNS_MAX];
 	size_t n_projects; /* 0 until one is defined */
 	struct store_project *projects;
 	bool is_narrow; /* it has only what some projects may see */
 	bool is_rotating_ca;
 	size_t n_certificates;
 	struct view_certificate *certificates;
-	bool is_encryption_active;
-	size_t n_encryption; /* 0: there is no policy */
-	struct view_encryption *encryption;
-	size_t n_sources;
-	struct view_source sources[SOURCES_MAX];
-	struct buf policies; /* struct metrics_policy each */
-	struct buf budgets;  /* struct budget_status each */
-	struct metrics_fleet fleet;
+	struct buf samples; /* struct metric_sample each, from the features */
 };
 
 /* ---- view.c ---- */
 
 /* [loop] */
 void view_take(struct metrics *m, struct view *ret);
-/* [loop] Add the alerts, backups and devices, which only the export needs. */
+/* [loop] Add the alerts, the devices and the features' samples, which only the export needs. */
 void view_take_alerts(struct metrics *m, struct view *v);
 /* [worker] Fill in the reports. Call it before any of the functions below. */
 void view_decode(struct view *v);
@@ -154,11 +111,6 @@ struct view_volume *view_find_volume(const struct view *v, const char *id);
 const struct view_node *view_node_by_id(const struct view *v, node_id_t id);
 /* [any] 1, 0, or NaN if this node cannot tell. */
 float view_vm_up(const struct view *v, const struct view_vm *vm);
-
-/* ---- sets.c ---- */
-
-/* [loop] */
-void view_take_sets(struct metrics *m, struct view *v);
 
 /* ---- projects.c ---- */
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Renders a notification as plain text and as JSON. */
 #include "features/notification/notification.h"
+#include "features/notification/kinds/notification.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -5,6 +5,7 @@
 #define KEDGE_NOTIFICATION_NOTIFICATION_H
 
 #include "agent/job/job.h"
+#include "features/notification/kinds/notification.h"
 #include "proto/resource/resource.h"
 
 #define NOTICE_ALERTS_MAX 50 /* listed in one message */

@@ -1,6 +1,5 @@
-target_sources(kedge_api PRIVATE api/kinds/budget.c api/kinds/price_list.c api/planning.c)
+kedge_library(planning_rules SOURCES balance.c trend.c LINK kedge_scheduler)
+kedge_library(planning SOURCES advice.c balancer.c forecast.c ledger.c load.c planning.c study.c subjects.c usage.c
+  LINK kedge_metrics kedge_planning_rules)
+target_link_libraries(kedge_features_api PUBLIC kedge_planning)
 target_sources(kedge_cli PRIVATE cli/planning.c)
-target_sources(kedge_metrics PRIVATE advice.c balancer.c forecast.c ledger.c load.c planning.c study.c subjects.c
-  usage.c)
-target_sources(kedge_resource PRIVATE kinds/budget.c kinds/price_list.c)
-target_sources(kedge_scheduler PRIVATE balance.c trend.c)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Answers capacity.forecast from the cluster's row in the history. */
 #include "features/planning/internal.h"
+#include "features/planning/trend.h"
 
 #include <math.h>
 #include <stdlib.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The measured and the predicted load of VMs, of their owners and of the cluster. */
 #include "features/planning/internal.h"
+#include "features/planning/trend.h"
 
 #include <math.h>
 #include <stdlib.h>

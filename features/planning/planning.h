@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Planning from measurements: forecasts, advice, usage, budgets and balancing. Everything is [loop]; the work runs on
- * the worker thread of the history. Include features/metrics/metrics.h. */
+ * the worker thread of the history. */
 #ifndef KEDGE_METRICS_PLANNING_PLANNING_H
 #define KEDGE_METRICS_PLANNING_PLANNING_H
 
-#include "store/store.h"
+#include "features/metrics/metrics.h"
 
 #define USAGE_DAYS_MAX 400
 
@@ -43,5 +43,13 @@ bool planning_is_overheating(const struct metrics *m, node_id_t node);
 /* The CPUs that all VMs owned by this object are expected to keep busy: the higher of this hour's and the next hour's
  * forecast. NaN: the history is too short, or this node has not been the leader for long enough to read it. */
 double planning_predicted_cpus(const struct metrics *m, const char *owner_kind, const char *owner_name);
+
+struct planning *planning_new(void);
+void planning_step(struct metrics *m, usec_t now);
+void planning_receive(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
+void planning_close(struct metrics *m);
+void planning_free(struct planning *p);
+
+void planning_move_vm(struct ctl *ctl, const char *vm, const char *to, const char *reason);
 
 #endif

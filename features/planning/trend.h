@@ -4,9 +4,8 @@
 #define KEDGE_SCHEDULER_TREND_H
 
 #include "base/base.h"
+#include "agent/scheduler/scheduler.h"
 
-#define TREND_DAY       24
-#define TREND_WEEK      168
 #define TREND_HOURS_MIN 72 /* with values */
 
 struct trend {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Feeds the usage ledger, and prices it for reports and budgets. */
 #include "features/planning/internal.h"
+#include "features/planning/kinds/price_list.h"
 
 #include <math.h>
 #include <stdlib.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Fills the omitted fields of a flat document. */
 #include "features/policy/policy.h"
+#include "features/policy/kinds/policy.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Selects objects, and judges them by a policy's conditions. */
 #include "features/policy/policy.h"
+#include "features/policy/kinds/policy.h"
 
 #include <string.h>
 

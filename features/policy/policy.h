@@ -4,6 +4,7 @@
 #define KEDGE_POLICY_POLICY_H
 
 #include "proto/resource/resource.h"
+#include "features/policy/kinds/policy.h"
 
 #define PACKAGES_RELEASE_PATH   "/etc/os-release"
 #define PACKAGES_STATUS_PATH    "/var/lib/dpkg/status"

@@ -4,6 +4,7 @@
 #define KEDGE_SCHEDULER_SETS_H
 
 #include "base/base.h"
+#include "agent/api/member_status.h"
 
 /* ---- set_scale.c ---- */
 
@@ -35,9 +36,6 @@ struct set_pressure {
 uint32_t set_scale(const struct set_demand *d, struct set_pressure *pressure, char ret_reason[REASON_BYTES_MAX]);
 
 /* ---- set_steps.c ---- */
-
-/* Stored in the log.  NEW -> PROVEN -> DRAINING; either of the first two -> HALTED or DRAINING; HALTED -> DRAINING. */
-enum set_phase { SET_NEW, SET_PROVEN, SET_HALTED, SET_DRAINING };
 
 enum set_condition {
 	SET_EXCUSED, /* stopped, failing over or waiting for the cluster: this says nothing about the guest */

@@ -10,10 +10,9 @@ target_compile_definitions(kedge-web PRIVATE KEDGE_UI_INSTALLED="${ui_installed}
 kedge_install_beside(kedge-web)
 
 target_sources(kedge-worker PRIVATE worker/acme.c)
-target_sources(kedge_api PRIVATE api/acme.c api/kinds/web_server.c api/web.c api/web_gateway.c)
+kedge_library(web_link SOURCES web_link.c LINK kedge_host)
+target_link_libraries(kedge_features_api PUBLIC kedge_web_link)
 target_sources(kedge_cli PRIVATE cli/ui.c cli/ui_proxy.c cli/ui_request.c)
-target_sources(kedge_host PRIVATE web_link.c)
-target_sources(kedge_resource PRIVATE kinds/web_server.c)
 target_sources(kedge_worker PRIVATE worker/acme_protocol.c)
 
 add_subdirectory(ui)

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Documents of resource files: each by its kind's table, then as a whole, and beside the others. */
 #include "proto/resource/document.h"
-#include "features/fleet/kinds/fleet.h"
-#include "proto/resource/rollout.h"
 
 #include "proto/resource/yaml.h"
 
@@ -23,9 +21,13 @@ const char *document_name(const struct document *doc)
 	return kind_spec_name(doc->kind, doc->spec);
 }
 
+extern const struct document_rule *const registered_files[];
+
 const struct vm_spec *document_vm(const struct document *doc)
 {
-	return doc->kind == &vm_kind ? &doc->vm : doc->kind == &vm_set_kind ? &doc->vm_set.template : NULL;
+	if (doc->kind->sample_vm)
+		return (const void *)(doc->spec + kind_field(doc->kind, "template")->offset);
+	return doc->kind == &vm_kind ? &doc->vm : NULL;
 }
 
 /* The value at @key of @o, or @o itself. */
@@ -37,8 +39,6 @@ static const struct msgpack_object *value_at(const struct msgpack_object *o, con
 static int check_whole(const struct reader *r, const struct document *doc, const struct msgpack_object *root,
 		       struct mistake *m)
 {
-	const struct fleet_rollout_spec *rollout = (const void *)doc->spec;
-	struct err e = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < r->n; i++)
@@ -47,10 +47,10 @@ static int check_whole(const struct reader *r, const struct document *doc, const
 					   doc->kind->name, document_name(doc));
 	if (r->n == DOCUMENTS_MAX)
 		return mistake_set(m, root, "more than %d documents: split the file", DOCUMENTS_MAX);
-	if (doc->kind == &fleet_rollout_kind &&
-	    fleet_check_documents(rollout->documents, &e) < 0) /* needs YAML, unlike check() */
-		return mistake_set(m, value_at(root, "documents"), "%s", e.text);
-	if (doc->kind->check)
+	for (const struct document_rule *const *rule = registered_files; *rule && rc == 0; rule++)
+		if ((*rule)->kind == doc->kind)
+			rc = (*rule)->check(doc->spec, root, m);
+	if (rc == 0 && doc->kind->check)
 		rc = doc->kind->check(doc->spec, root, m);
 	return rc == 0 && r->check ? r->check(doc, root, m) : rc;
 }

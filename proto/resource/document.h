@@ -4,7 +4,6 @@
 #define KEDGE_RESOURCE_DOCUMENT_H
 
 #include "proto/resource/kind.h"
-#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/spec.h"
 
 #define DOCUMENTS_MAX 1024
@@ -14,7 +13,6 @@ struct document {
 	const struct kind *kind;
 	union {
 		struct vm_spec vm;
-		struct vm_set_spec vm_set;
 		struct volume_spec volume;
 		struct network_spec network;
 		char spec[sizeof(struct vm_spec) + FIELD_LINES_BYTES_MAX]; /* of any kind */
@@ -36,5 +34,12 @@ const char *document_name(const struct document *doc);
 
 /* [any] The spec of a VM, the template of a VM set, or NULL. */
 const struct vm_spec *document_vm(const struct document *doc);
+
+/* A check that needs the YAML parser, which kedged does not link. A feature with a directory files/ defines NAME_files.
+ */
+struct document_rule {
+	const struct kind *kind;
+	int (*check)(const void *spec, const struct msgpack_object *root, struct mistake *m);
+};
 
 #endif

@@ -3,8 +3,8 @@
 #include "proto/resource/explain.h"
 
 #include "proto/resource/internal.h"
-#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/size.h"
+#include "proto/resource/spec.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -65,6 +65,8 @@ struct field {
 
 struct mistake;
 
+struct vm_spec;
+
 struct kind {
 	const char *name;    /* as in "kind: vm" */
 	const char *article; /* "a VM", for messages */
@@ -74,6 +76,9 @@ struct kind {
 	const struct field *fields;
 	/* Optional: rules that span fields and need no cluster state. @root locates the mistake. 0 or mistake_set(). */
 	int (*check)(const void *spec, const struct msgpack_object *root, struct mistake *m);
+	/* Only for a kind that creates VMs from its field `template`: the spec of such a VM. free() it. */
+	struct vm_spec *(*sample_vm)(const void *spec);
+	bool writes_blocks; /* its multi-line fields are written as YAML block scalars */
 };
 
 /* What is wrong, and with which value; or with which key. */

@@ -5,42 +5,14 @@
 
 #include "proto/resource/kind.h"
 
-/* X(NAME) registers the field table NAME_kind and the server operations NAME_ops. */
-#define KINDS(X)             \
-	X(vm)                \
-	X(volume)            \
-	X(network)           \
-	X(vm_set)            \
-	X(load_balancer)     \
-	X(vpn)               \
-	X(secret)            \
-	X(project)           \
-	X(web_server)        \
-	X(user)              \
-	X(identity_provider) \
-	X(user_token)        \
-	X(role_grant)        \
-	X(notification)      \
-	X(backup_target)     \
-	X(backup_policy)     \
-	X(recovery_plan)     \
-	X(device)            \
-	X(node_profile)      \
-	X(placement_policy)  \
-	X(price_list)        \
-	X(budget)            \
-	X(policy)            \
-	X(encryption_policy) \
-	X(key_provider)      \
-	X(source)            \
-	X(fleet_site)        \
-	X(fleet_rollout)     \
-	X(fleet_link)        \
-	X(audit_target)      \
-	X(metrics_target)
+extern const struct kind vm_kind, volume_kind, network_kind, secret_kind, project_kind, device_kind, node_profile_kind,
+	placement_policy_kind;
 
-#define KIND_DECLARE(name) extern const struct kind name##_kind;
-KINDS(KIND_DECLARE)
+/* A feature with a directory kinds/ defines the table NAME_kinds, which ends with an empty row. */
+struct kind_row {
+	const struct kind *kind;
+	const char *after; /* see registry_add() */
+};
 
 /* [any] The name in a spec of a registered kind. */
 char *kind_spec_name(const struct kind *k, const void *spec);

@@ -2,7 +2,6 @@
  * Specs in the flat shape. */
 #include "proto/resource/internal.h"
 #include "proto/resource/kinds.h"
-#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/note.h"
 #include "proto/resource/shape.h"
 #include "proto/resource/spec.h"
@@ -13,7 +12,7 @@
 
 bool shape_has_flat(const struct kind *k)
 {
-	return k == &vm_kind || k == &volume_kind || k == &network_kind || k == &vm_set_kind;
+	return k == &vm_kind || k == &volume_kind || k == &network_kind || k->sample_vm;
 }
 
 /* Does @o have a group, a size with a unit or an unknown key? */
@@ -43,7 +42,7 @@ bool shape_is_flat(const struct kind *k, const struct msgpack_object *doc)
 	static const char *const flat_keys[] = {"where",   "kernel",   "kernel_digest", "initrd",   "initrd_digest",
 						"cmdline", "priority", "user_data",     "meta_data"};
 
-	if (k == &vm_set_kind)
+	if (k->sample_vm)
 		return unpack_key(doc, "member") != NULL;
 	if (!shape_has_flat(k))
 		return false;
@@ -129,9 +128,10 @@ static int pack_seed(struct pack *p, const char *key, const char *path, const st
 }
 
 /* A sample member carries the template's files, and shows which of its fields were omitted. */
-static int pack_member(const struct vm_set_spec *set, const struct shape_files *files, struct pack *p, struct err *e)
+static int pack_member(const struct kind *k, const void *spec, const struct shape_files *files, struct pack *p,
+		       struct err *e)
 {
-	struct vm_spec *vm = vm_set_member(set, 0, 0);
+	struct vm_spec *vm = k->sample_vm(spec);
 	int rc;
 
 	pack_key(p, "member");
@@ -166,5 +166,5 @@ int shape_pack_flat(const struct kind *k, const void *spec, const struct shape_f
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
 		if (f->is_secret)
 			pack_kv_str(p, f->name, &MEMBER_AT(char, spec, f->offset));
-	return k == &vm_set_kind ? pack_member(spec, files, p, e) : 0;
+	return k->sample_vm ? pack_member(k, spec, files, p, e) : 0;
 }

@@ -203,4 +203,7 @@ extern const struct kind disk_kind;
 /* [any] The `check` of vm_kind. */
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m);
 
+#define VM_TEMPLATE_SKIPS 3 /* a template has the fields of a VM after kind, name and project */
+extern const struct kind vm_template_kind;
+
 #endif

@@ -2,8 +2,6 @@
  * The fields of a VM. */
 #include "proto/resource/table.h"
 
-#include "features/sets/kinds/vm_set.h"
-
 #define S struct vm_boot
 static const struct field boot_fields[] = {
 	{"kernel", "path of the kernel, relative to the resource file", PATH(kernel), .required = true,

@@ -3,7 +3,6 @@
 #include "proto/resource/write.h"
 
 #include "proto/resource/internal.h"
-#include "features/fleet/kinds/fleet.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -224,7 +223,7 @@ static void write_fields(const struct kind *k, const void *spec, const char *ind
 		} else if (f->type == FIELD_LIST) {
 			buf_printf(ret, "\n");
 			write_items(f, spec, indent, ret);
-		} else if (k == &fleet_rollout_kind && f->type == FIELD_LINES &&
+		} else if (k->writes_blocks && f->type == FIELD_LINES &&
 			   fits_block(&MEMBER_AT(char, spec, f->offset))) {
 			write_block(&MEMBER_AT(char, spec, f->offset),
 				    ret); /* other kinds keep their released format */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Templates, seed files, address lists and the results of sites: whatever is accepted is valid text. */
 #include "features/fleet/rules.h"
+#include "features/fleet/files/rollout.h"
+#include "features/fleet/files/seed.h"
 #include "tests/fuzz/fuzz.h"
 
 bool fuzz_seed(unsigned i, struct buf *ret)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Conditions and defaults on arbitrary paths, CPU lists, and a guest's package files. The input is "FIELD VALUE". */
 #include "features/policy/policy.h"
+#include "features/policy/kinds/policy.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>

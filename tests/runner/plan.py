@@ -53,6 +53,7 @@ def static_checks():
     return [python("count", "tests/count.py", "--self-test"),
             python("runner", "tests/runner/selftest.py"),
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
+            python("symbols", "tests/symbols.py", needs=("build",)),
             python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, **FILLER)]
 
 

@@ -1,3 +1,3 @@
 kedge_test(unit_reference SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_reference.c ${CMAKE_SOURCE_DIR}/agent/config.c
-  ${CMAKE_SOURCE_DIR}/agent/api/alert_codes.c LINK kedge_net kedge_store PkgConfig::INIH)
+  LINK kedge_api PkgConfig::INIH)
 target_compile_definitions(unit_reference PRIVATE PAGES="${CMAKE_SOURCE_DIR}/docs/reference")

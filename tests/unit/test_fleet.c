@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Seeded properties of rings and templates. */
 #include "features/fleet/rules.h"
+#include "features/fleet/files/rollout.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,6 +2,8 @@
  * The rules for registered kinds, the access policy, and what a new kind gets without code of its own. */
 #include "agent/api/apply.h"
 #include "agent/api/kinds.h"
+#include "features/fleet/kinds/fleet.h"
+#include "agent/api/feature.h"
 #include "proto/resource/table.h"
 #include "proto/resource/yaml.h"
 #include "tests/unit/store_help.h"
@@ -47,7 +49,7 @@ static int plan_and_commit(void *arg KEDGE_UNUSED, const struct yaml_value *v)
 	c.applying->p.out = &c.result;
 	text_fit(c.applying->places.project, NAME_BYTES_MAX, PROJECT_DEFAULT);
 	result.code = resource_plan(&api, planned, v->root, "", &c, v->source->e);
-	policies_free(&api);
+	features_free(&api);
 	if (result.code == 0) {
 		command_begin(&(struct command_head){.level = c.level, .bodies = c.n_bodies}, &entry);
 		buf_append(&entry, c.bodies.data, c.bodies.len);

@@ -53,8 +53,10 @@ static void alerts_page_is_current(void **state KEDGE_UNUSED)
 		   "10 MiB of its image to initialize and sync. For 60 s after a node joins, its startup is shown\n"
 		   "but not recorded.\n\n"
 		   "| Code | Severity | Cause | Remedy |\n|---|---|---|---|\n",
-		   "agent/api/alert_codes.c");
-	for (const struct alert_type *t = alert_types; t < alert_types + ALERT_CODES; t++)
+		   "the files alert_codes.c");
+	const struct alert_type *t;
+
+	for (size_t i = 0; (t = alert_type_at(i)); i++)
 		buf_printf(&page, "| `%s` | %s | %s | %s |\n", t->code,
 			   t->severity == ALERT_CRITICAL ? "critical" : "warning", t->cause, t->remedy);
 	assert_current(PAGES "/alerts.md", &page);
@@ -66,19 +68,22 @@ static void alerts_are_unique_and_fit_the_longest_name(void **state KEDGE_UNUSED
 	char name[NAME_BYTES_MAX] = "", key[ALERT_KEY_BYTES_MAX], remedy[ALERT_REMEDY_BYTES_MAX];
 
 	memset(name, 'x', sizeof name - 1);
-	for (enum alert_code code = 0; code < ALERT_CODES; code++) {
-		assert_non_null(alert_types[code].cause);
-		for (enum alert_code other = 0; other < code; other++)
-			assert_string_not_equal(alert_types[code].code, alert_types[other].code);
+	for (size_t i = 0; alert_type_at(i); i++) {
+		const struct alert_type *code = alert_type_at(i);
+
+		assert_non_null(code->cause);
+		for (size_t other = 0; other < i; other++)
+			assert_string_not_equal(code->code, alert_type_at(other)->code);
 		alert_key(code, name, key);
 		assert_non_null(strstr(key, name));
-		assert_int_equal(alert_code_of_key(key), code);
+		assert_ptr_equal(alert_code_of_key(key), code);
 		alert_remedy(code, name, remedy);
 		assert_null(strstr(remedy, "NAME"));
 		assert_in_range(strlen(remedy), 1, sizeof remedy - 2);
 	}
-	assert_int_equal(alert_code_of_key("down:n1"), ALERT_NODE_DOWN); /* as earlier releases store it */
-	assert_int_equal(alert_code_of_key("download:n1"), ALERT_CODES);
+	assert_ptr_equal(alert_code_of_key("down:n1"),
+			 &core_alerts[ALERT_NODE_DOWN]); /* as earlier releases store it */
+	assert_ptr_equal(alert_code_of_key("download:n1"), NULL);
 }
 
 static void configuration_page_is_current(void **state KEDGE_UNUSED)

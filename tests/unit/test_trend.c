@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Forecasts of generated series, and advice on sizes. */
 #include "agent/scheduler/scheduler.h"
+#include "features/planning/trend.h"
 
 #include <math.h>
 #include <setjmp.h>

@@ -2,8 +2,8 @@
  * However much is asked for, a turn of the loop works for a few milliseconds on it. The clock here moves by the work
  * alone. */
 #include "agent/api/apply_spec.h"
-#include "features/audit/api/audit.h"
 #include "agent/api/ctl_internal.h"
+#include "agent/api/feature.h"
 #include "agent/api/list_cache.h"
 #include "agent/api/placement.h"
 #include "agent/api/views.h"
@@ -28,6 +28,7 @@ static size_t queued, n_frames; /* on the link to node 2 */
 static unsigned n_documents;
 static unsigned n_answers, n_of_nodes, n_errors, n_proposed, n_begun, rows_told;
 static struct api api;
+const struct feature *const registered_feature[] = {NULL};
 static struct ctl *ctl;
 static consensus_done proposed;
 static void *proposed_ctx;
@@ -263,10 +264,6 @@ void principal_pack_grants(const struct principal *who KEDGE_UNUSED, struct buf 
 }
 
 void principal_read_grants(struct principal *who KEDGE_UNUSED, const struct message_bin *packed KEDGE_UNUSED)
-{
-}
-
-void audit_request(const struct request *r KEDGE_UNUSED)
 {
 }
 

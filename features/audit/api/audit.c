@@ -4,6 +4,9 @@
 
 #include "agent/api/ctl_internal.h"
 #include "agent/api/troubles.h"
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
+#include "features/metrics/api/feature.h"
 
 #define FAILED_LOGINS_ALERT 10
 
@@ -22,27 +25,27 @@ const struct param params_audit_list[] = {
 
 void method_audit_list(struct api *api, struct request *r)
 {
-	audit_list(api->audit, r, r->params);
+	audit_list(audit_state(api)->audit, r, r->params);
 }
 
 void method_audit_verify(struct api *api, struct request *r)
 {
-	audit_verify(api->audit, r);
+	audit_verify(audit_state(api)->audit, r);
 }
 
 void method_audit_search(struct api *api, struct request *r)
 {
-	audit_serve_search(api->audit, r, r->params);
+	audit_serve_search(audit_state(api)->audit, r, r->params);
 }
 
 void method_audit_check(struct api *api, struct request *r)
 {
-	audit_serve_check(api->audit, r, r->params);
+	audit_serve_check(audit_state(api)->audit, r, r->params);
 }
 
 void method_audit_copy(struct api *api, struct request *r)
 {
-	audit_serve_copy(api->audit, r, r->from, r->params);
+	audit_serve_copy(audit_state(api)->audit, r, r->from, r->params);
 }
 
 void audit_find_alerts(struct trouble_list *l)
@@ -53,7 +56,7 @@ void audit_find_alerts(struct trouble_list *l)
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		struct store_node node;
 
-		if (!metrics_audit_status(l->api->metrics, id, &status))
+		if (!metrics_audit_status(metrics_state(l->api)->metrics, id, &status))
 			continue;
 		failed_logins += status.recent_failed_logins;
 		if (status.recent_failed_logins > worst.recent_failed_logins)
@@ -61,15 +64,16 @@ void audit_find_alerts(struct trouble_list *l)
 		if ((!status.write_problem[0] && !status.forward_problem[0]) || !store_node(l->api->store, id, &node))
 			continue;
 		if (status.write_problem[0])
-			(void)trouble_add(l, ALERT_AUDIT_WRITE_FAILING, node.name,
+			(void)trouble_add(l, &audit_alerts[ALERT_AUDIT_WRITE_FAILING], node.name,
 					  "node %s: cannot write the audit trail: %s", node.name, status.write_problem);
 		if (status.forward_problem[0])
-			(void)trouble_add(l, ALERT_AUDIT_FORWARD_FAILING, node.name,
+			(void)trouble_add(l, &audit_alerts[ALERT_AUDIT_FORWARD_FAILING], node.name,
 					  "node %s: cannot forward the audit trail to %s", node.name,
 					  status.forward_problem);
 	}
 	if (failed_logins >= FAILED_LOGINS_ALERT)
-		(void)trouble_add(l, ALERT_LOGIN_FAILURES, "", "%llu failed logins within %d minutes, such as from %s",
+		(void)trouble_add(l, &audit_alerts[ALERT_LOGIN_FAILURES], "",
+				  "%llu failed logins within %d minutes, such as from %s",
 				  (unsigned long long)failed_logins, AUDIT_LOGIN_WINDOW_MINUTES,
 				  worst.failed_login_source);
 }

@@ -11,11 +11,13 @@ struct trouble_list;
 
 /* Record the answered request @r, if its method or its outcome calls for that. */
 void audit_request(const struct request *r);
+/* Does that record a change which this node has logged? */
+bool audit_is_applied(const struct request *r);
 
 /* kedge-web's calls that never become requests. */
 void audit_http_denied(struct api *api, const struct principal *who, const struct method *m);
 void audit_http_invalid(struct api *api, const struct web_call *call);
-void audit_http_logout(struct api *api, const char *secret, const char *source);
+void audit_http_logout(struct api *api, const struct principal *who);
 /* The user that a login names; empty unless there is such a user. */
 void audit_login_user(struct api *api, const struct msgpack_object *params, char ret[NAME_BYTES_MAX]);
 /* @response is that of users_login(). */
@@ -30,17 +32,6 @@ void method_audit_verify(struct api *api, struct request *r);
 void method_audit_search(struct api *api, struct request *r);
 void method_audit_check(struct api *api, struct request *r);
 void method_audit_copy(struct api *api, struct request *r);
-
-/* The rows of the method table. No role is registered for the kind "audit", so only administrators may read it. */
-/* clang-format off */
-#define AUDIT_METHODS \
-	{"audit.list", METHOD_LOCAL, VERB_READ, "audit", params_audit_list, .is_strict = true, \
-	 .local = method_audit_list}, \
-	{"audit.verify", METHOD_LOCAL, VERB_READ, "audit", .is_strict = true, .local = method_audit_verify}, \
-	{"audit.search", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_search}, \
-	{"audit.check", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_check}, \
-	{"audit.copy", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_copy}
-/* clang-format on */
 
 void audit_find_alerts(struct trouble_list *l);
 

@@ -7,8 +7,8 @@
 
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
-#include "features/identity/api/role_grants.h"
-#include "features/identity/api/users.h"
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
 #include "features/backup/backup.h"
 
 #include <stdio.h>
@@ -225,8 +225,16 @@ static void record_objects(const struct request *r, enum audit_class class, stru
 			add_target(r, objects);
 		while (i < unpack_count(documents) && strlen(objects) + 2 * NAME_BYTES_MAX < sizeof objects)
 			add_object(unpack_at(documents, i++), NULL, objects);
-		audit_record(r->ctl->api->audit, class, &event);
+		audit_record(audit_state(r->ctl->api)->audit, class, &event);
 	} while (i < unpack_count(documents) && class != AUDIT_DENIAL);
+}
+
+bool audit_is_applied(const struct request *r)
+{
+	enum audit_class class;
+
+	return r->change.n_bodies > 0 && r->who.role != NET_ROLE_NODE &&
+	       outcome_of(r->response.data, r->response.len) == 0 && classify(r, 0, &class) && class == AUDIT_CHANGE;
 }
 
 void audit_request(const struct request *r)
@@ -246,8 +254,6 @@ void audit_request(const struct request *r)
 	event = event_of(&r->who, via_of(r, via), r->method->name, code);
 	event.text[AUDIT_DETAIL] = detail;
 	record_objects(r, class, event);
-	if (code == 0 && class == AUDIT_CHANGE && r->change.n_bodies > 0)
-		role_grants_audit(r->ctl->api, &r->who, unpack_key(r->params, "documents"));
 }
 
 /* ---- HTTP ---- */
@@ -257,7 +263,7 @@ void audit_http_denied(struct api *api, const struct principal *who, const struc
 	struct audit_event event = event_of(who, "http", m->name, PROTO_E_DENIED);
 
 	event.text[AUDIT_OBJECT] = m->target;
-	audit_record(api->audit, AUDIT_DENIAL, &event);
+	audit_record(audit_state(api)->audit, AUDIT_DENIAL, &event);
 }
 
 static void record_invalid(struct api *api, const char *action, const char *user, const char *source,
@@ -268,7 +274,7 @@ static void record_invalid(struct api *api, const char *action, const char *user
 	event.text[AUDIT_USER] = user;
 	event.text[AUDIT_SOURCE] = source;
 	event.text[AUDIT_DETAIL] = detail;
-	audit_record(api->audit, AUDIT_CREDENTIAL, &event);
+	audit_record(audit_state(api)->audit, AUDIT_CREDENTIAL, &event);
 }
 
 /* A browser presents its cookie after every restart of the node, so only tokens count as failed logins. */
@@ -280,19 +286,14 @@ void audit_http_invalid(struct api *api, const struct web_call *call)
 
 	record_invalid(api, "authenticate", "", call->host, detail, PROTO_E_DENIED);
 	if (call->credential == WEB_TOKEN)
-		audit_count_failed_login(api->audit, call->host);
+		audit_count_failed_login(audit_state(api)->audit, call->host);
 }
 
-void audit_http_logout(struct api *api, const char *secret, const char *source)
+void audit_http_logout(struct api *api, const struct principal *who)
 {
-	struct principal who = {0};
-	struct audit_event event;
+	struct audit_event event = event_of(who, "http", "logout", 0);
 
-	if (users_authenticate(api, secret, source, &who, NULL) < 0)
-		return;
-	text_fit(who.source, sizeof who.source, source);
-	event = event_of(&who, "http", "logout", 0);
-	audit_record(api->audit, AUDIT_ACCESS, &event);
+	audit_record(audit_state(api)->audit, AUDIT_ACCESS, &event);
 }
 
 /* Any other name may be a password that was typed into the wrong field. */
@@ -300,7 +301,7 @@ void audit_login_user(struct api *api, const struct msgpack_object *params, char
 {
 	struct store_resource row;
 
-	if (!get_name(params, "user", ret) || !store_resource(api->store, user_kind.name, ret, &row))
+	if (!get_name(params, "user", ret) || !store_resource(api->store, "user", ret, &row))
 		ret[0] = '\0';
 }
 
@@ -318,7 +319,7 @@ void audit_http_login(struct api *api, const char *user, const char *source, con
 		(void)unpack_str(unpack_key(session, "role"), role, sizeof role);
 		event.text[AUDIT_ROLE] = role;
 		event.text[AUDIT_SOURCE] = source;
-		audit_record(api->audit, AUDIT_ACCESS, &event);
+		audit_record(audit_state(api)->audit, AUDIT_ACCESS, &event);
 	} else {
 		const struct msgpack_object *refusal = unpack_at(opened.root, 3); /* from users_refuse() */
 		char detail[sizeof e.text] = "";
@@ -327,7 +328,7 @@ void audit_http_login(struct api *api, const char *user, const char *source, con
 		(void)unpack_str(unpack_key(refusal, "detail"), detail, sizeof detail);
 		record_invalid(api, "login", unpack_is_map(refusal) ? who.name : user, source, detail, e.code);
 		if (e.code != PROTO_E_UNREACHABLE)
-			audit_count_failed_login(api->audit, source);
+			audit_count_failed_login(audit_state(api)->audit, source);
 	}
 	unpack_free(&opened);
 }

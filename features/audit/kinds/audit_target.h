@@ -18,4 +18,6 @@ struct audit_target_spec {
 	struct named_text labels[LABELS_MAX];
 };
 
+extern const struct kind audit_target_kind;
+
 #endif

@@ -3,6 +3,8 @@
 #include "features/backup/api/backups.h"
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -91,7 +93,7 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	if (read_source(api, params, &job.source, e) < 0 || choose_row(api, &job.source, &row, e) < 0 ||
-	    backups_check_destroy(api->backups, id, &row, e) < 0)
+	    backups_check_destroy(backup_state(api)->backups, id, &row, e) < 0)
 		return e->code;
 	job.source.key = row.key;
 	scope_enter(api, row.project, c);

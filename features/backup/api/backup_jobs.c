@@ -4,6 +4,8 @@
 
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -116,7 +118,7 @@ static int ambiguous(const char *vm, struct err *e)
 /* The only target of the VM's policies, or else of the cluster. */
 static int choose_target(struct api *api, struct backup_source *source, struct err *e)
 {
-	const struct backup_plan *plan = backups_plan(api->backups);
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	char names[2][NAME_BYTES_MAX];
 	size_t n = 0;
 
@@ -329,7 +331,7 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 	jobs_derive_id(params, id);
 	set_result(id, c);
 	scope_enter(api, row.project, c);
-	backups_begin_drill(api->backups, id, &row, console, &c->bodies);
+	backups_begin_drill(backup_state(api)->backups, id, &row, console, &c->bodies);
 	c->n_bodies += 2;
 	return 0;
 }

@@ -3,6 +3,7 @@
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply.h"
+#include "features/backup/backup.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,6 +6,9 @@
 #include "agent/api/kinds.h"
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -70,7 +73,7 @@ void method_backup_points(struct api *api, struct request *r)
 	if (read_query(api, r->params, &query, &e) < 0)
 		ctl_answer(r, e.code, e.text, NULL);
 	else
-		backups_query(api->backups, r, &query);
+		backups_query(backup_state(api)->backups, r, &query);
 }
 
 static void pack_time(struct pack *p, const char *key, usec_t wall)
@@ -116,7 +119,8 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_kv_str(p, "target", row->key.target);
 	pack_kv_str(p, "repository", path);
 	pack_kv_bool(p, "scheduled", duty != NULL);
-	pack_kv_bool(p, "overdue", duty && backup_is_overdue(backups_plan(api->backups), duty, clock_cluster()));
+	pack_kv_bool(p, "overdue",
+		     duty && backup_is_overdue(backups_plan(backup_state(api)->backups), duty, clock_cluster()));
 	pack_kv_u64(p, "points", row->points);
 	pack_time(p, "newest", row->newest);
 	pack_kv_u64(p, "stored_bytes", row->stored_bytes);
@@ -135,7 +139,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 /* Rows come from the store, so that the list reflects a job that has just ended. */
 static bool list_rows(struct api *api, struct listing *l)
 {
-	const struct backup_plan *plan = backups_plan(api->backups);
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	struct store_repository *rows;
 	size_t n = store_repositories(api->store, &rows);
 	usec_t until = l->until == USEC_INFINITY ? l->until : clock_boottime() + 3 * USEC_PER_MS;
@@ -148,7 +152,7 @@ static bool list_rows(struct api *api, struct listing *l)
 
 int method_backup_list(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)
 {
-	const struct backup_plan *plan = backups_plan(api->backups);
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 
 	(void)params;
 	(void)e;
@@ -226,9 +230,10 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 		if (!backup_is_overdue(plan, duty, wall) || has_alert(l, l->n > first ? l->n - 1 : first, duty->vm))
 			continue;
 		clock_format(row->newest, newest, sizeof newest);
-		(void)trouble_add(l, ALERT_BACKUP_OVERDUE, duty->vm, "vm %s has no backup on %s %s%s%s%s", duty->vm,
-				  duty->key.target, row->newest ? "since " : "yet", row->newest ? newest : "",
-				  row->error[0] ? ": " : "", row->error);
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_OVERDUE], duty->vm,
+				  "vm %s has no backup on %s %s%s%s%s", duty->vm, duty->key.target,
+				  row->newest ? "since " : "yet", row->newest ? newest : "", row->error[0] ? ": " : "",
+				  row->error);
 	}
 }
 
@@ -241,7 +246,7 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 
 		if (row->prune_failures >= PRUNE_FAILURES_ALERT && backup_plan_duty(plan, &row->key) &&
 		    !has_alert(l, first, row->vm))
-			(void)trouble_add(l, ALERT_BACKUP_PRUNE_FAILING, row->vm,
+			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_PRUNE_FAILING], row->vm,
 					  "vm %s: its backups on %s cannot be pruned: %s", row->vm, row->key.target,
 					  row->prune_error);
 	}
@@ -255,7 +260,7 @@ void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *
 	for (const char *vm; (vm = strsep(&rest, " "));)
 		if (name_is_valid(vm))
 			(void)trouble_add(
-				l, ALERT_BACKUP_THAW_FAILING, vm,
+				l, &backup_alerts[ALERT_BACKUP_THAW_FAILING], vm,
 				"vm %s: its file systems may still be frozen after a backup, because its guest "
 				"agent has not confirmed the thaw",
 				vm);
@@ -267,12 +272,12 @@ void backups_find_alerts(struct trouble_list *l)
 	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX), first;
 	const struct backup_plan *plan;
 
-	if (n == 0 || !l->api->backups)
+	if (n == 0 || !backup_state(l->api)->backups)
 		return;
-	plan = backups_plan(l->api->backups);
+	plan = backups_plan(backup_state(l->api)->backups);
 	for (size_t i = 0; i < n; i++)
 		if (store_target_key_is_unsaved(l->api->store, targets[i]))
-			(void)trouble_add(l, ALERT_BACKUP_KEY_NOT_EXPORTED, targets[i],
+			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_KEY_NOT_EXPORTED], targets[i],
 					  "backup target %s: only this cluster has the key to the backups", targets[i]);
 	find_overdue(l, plan);
 	find_unpruned(l, plan);
@@ -281,7 +286,7 @@ void backups_find_alerts(struct trouble_list *l)
 		const struct store_repository *row = &plan->rows[i];
 
 		if (row->damage[0] && !has_alert(l, first, row->vm))
-			(void)trouble_add(l, ALERT_BACKUP_DAMAGED, row->vm, "vm %s has damaged backups on %s: %s",
-					  row->vm, row->key.target, row->damage);
+			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_DAMAGED], row->vm,
+					  "vm %s has damaged backups on %s: %s", row->vm, row->key.target, row->damage);
 	}
 }

@@ -67,34 +67,4 @@ extern const struct param params_volume_unlock[];
 
 int method_volume_unlock(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
-/* The rows of the method table. */
-/* clang-format off */
-#define BACKUP_JOB_METHOD(name, verb, how, params) \
-	{"backup." #name, METHOD_CHANGE, verb, "vm", params, .is_strict = true, .scope = SCOPE_##how, \
-	 .change = method_backup_##name}
-#define BACKUP_METHODS \
-	BACKUP_JOB_METHOD(run, VERB_OPERATE, NAMED, params_backup_run), \
-	BACKUP_JOB_METHOD(verify, VERB_OPERATE, FILTERED, params_backup_verify), \
-	BACKUP_JOB_METHOD(prune, VERB_ADMINISTER, CLUSTER, params_backup_prune), \
-	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, CLUSTER, params_backup_destroy), \
-	BACKUP_JOB_METHOD(drill, VERB_OPERATE, FILTERED, params_backup_drill), \
-	BACKUP_JOB_METHOD(restore, VERB_WRITE, FILTERED, params_backup_restore), \
-	BACKUP_JOB_METHOD(clone, VERB_WRITE, NAMED, params_backup_clone), \
-	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_point), \
-	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, params_backup_point), \
-	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, params_backup_export), \
-	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true, \
-	 .list = method_backup_list, .scope = SCOPE_FILTERED}, \
-	{"backup.points", METHOD_LOCAL, VERB_READ, "vm", params_backup_points, .is_strict = true, \
-	 .local = method_backup_points, .scope = SCOPE_FILTERED}, \
-	{"backup.export_key", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true, \
-	 .change = method_backup_key, .applied = method_backup_key_applied}, \
-	{"volume.unlock", METHOD_CHANGE, VERB_ADMINISTER, "volume", params_volume_unlock, .is_strict = true, \
-	 .change = method_volume_unlock}, \
-	{"backup.report", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_report, \
-	 .applied = method_backup_applied}, \
-	{"backup.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_define, \
-	 .applied = method_backup_applied}
-/* clang-format on */
-
 #endif

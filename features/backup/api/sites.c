@@ -6,6 +6,9 @@
 #include "features/backup/api/backups.h"
 #include "agent/api/jobs.h"
 #include "agent/api/troubles.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+#include "features/backup/kinds/recovery_plan.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -37,7 +40,7 @@ static bool has_policy(struct api *api, const struct recovery_plan_spec *plan, c
 {
 	struct repository_key key = repository_key(plan->target, row->uuid);
 
-	return backup_plan_duty(backups_plan(api->backups), &key) ||
+	return backup_plan_duty(backups_plan(backup_state(api)->backups), &key) ||
 	       (row->term > 0 && backup_age(row->since, clock_cluster()) < DUTIES_DELAY);
 }
 
@@ -134,19 +137,19 @@ static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *
 
 	site_view_load(l->api->store, l->api->node, name, &v);
 	if (v.state == SITE_IS_IN_CONFLICT)
-		(void)trouble_add(l, ALERT_SITE_CONFLICT, name,
+		(void)trouble_add(l, &backup_alerts[ALERT_SITE_CONFLICT], name,
 				  "vm %s of recovery plan %s is active here, but the other site has taken it over",
 				  name, plan->name);
 	else if (find_problem(l->api, plan, &v, problem))
-		(void)trouble_add(l, ALERT_SITE_NOT_READY, name, "vm %s of recovery plan %s: %s", name, plan->name,
-				  problem);
+		(void)trouble_add(l, &backup_alerts[ALERT_SITE_NOT_READY], name, "vm %s of recovery plan %s: %s", name,
+				  plan->name, problem);
 }
 
 void sites_find_alerts(struct trouble_list *l)
 {
 	struct site_plans plans = {0};
 
-	if (l->api->backups)
+	if (backup_state(l->api)->backups)
 		(void)site_plans_refresh(&plans, l->api->store);
 	for (size_t i = 0; i < plans.n; i++)
 		for (size_t k = 0; k < plans.v[i].n_vms; k++)

@@ -19,20 +19,4 @@ int method_site_define(struct api *api, const struct msgpack_object *params, str
 
 void sites_find_alerts(struct trouble_list *l);
 
-/* The rows of the method table. */
-/* clang-format off */
-#define SITE_JOB_METHOD(name, params) \
-	{"site." #name, METHOD_CHANGE, VERB_ADMINISTER, "recovery-plan", params, .is_strict = true, \
-	 .change = method_site_##name}
-#define SITE_METHODS \
-	{"site.vms", METHOD_READ, VERB_READ, "recovery-plan", .is_strict = true, .read = method_site_vms}, \
-	SITE_JOB_METHOD(handover, params_site_plan), \
-	SITE_JOB_METHOD(failover, params_site_failover), \
-	SITE_JOB_METHOD(test, params_site_test), \
-	SITE_JOB_METHOD(end_test, params_site_plan), \
-	SITE_JOB_METHOD(sync, params_site_plan), \
-	{"site.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_site_define, \
-	 .applied = method_backup_applied}
-/* clang-format on */
-
 #endif

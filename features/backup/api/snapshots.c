@@ -2,6 +2,8 @@
  * The alerts of the built-in snapshot storage, and its part in the removal of a node. */
 #include "features/backup/api/backups.h"
 #include "agent/api/troubles.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
 
 #include <string.h>
 
@@ -10,7 +12,7 @@ static bool has_snapshots(const struct store_repository *row)
 	return row->points > 0 && store_target_is_builtin(row->key.target);
 }
 
-static bool has_alert(const struct trouble_list *l, size_t first, enum alert_code code, const char *vm)
+static bool has_alert(const struct trouble_list *l, size_t first, const struct alert_type *code, const char *vm)
 {
 	for (size_t i = first; i < l->n; i++)
 		if (l->v[i].code == code && strcmp(l->v[i].object, vm) == 0)
@@ -23,10 +25,11 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 	struct builtin_holders holders;
 	struct trouble *alert;
 
-	builtin_holders(l->api->backups, row->key.uuid, &holders);
-	if (holders.n_available >= holders.wanted || has_alert(l, first, ALERT_SNAPSHOTS_DEGRADED, row->vm))
+	builtin_holders(backup_state(l->api)->backups, row->key.uuid, &holders);
+	if (holders.n_available >= holders.wanted ||
+	    has_alert(l, first, &backup_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm))
 		return;
-	alert = trouble_add(l, ALERT_SNAPSHOTS_DEGRADED, row->vm,
+	alert = trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm,
 			    "vm %s: %zu of %zu copies of its snapshots are available%s%s", row->vm, holders.n_available,
 			    holders.wanted, row->error[0] ? ": " : "", row->error);
 	if (holders.n_available == 0)
@@ -35,7 +38,8 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 
 void snapshots_find_alerts(struct trouble_list *l)
 {
-	const struct backup_plan *plan = l->api->backups ? backups_plan(l->api->backups) : NULL;
+	const struct backup_plan *plan =
+		backup_state(l->api)->backups ? backups_plan(backup_state(l->api)->backups) : NULL;
 	size_t first = l->n;
 
 	for (size_t i = 0; plan && i < plan->n_rows; i++) {
@@ -47,8 +51,8 @@ void snapshots_find_alerts(struct trouble_list *l)
 		find_degraded(l, first, row);
 		vm = node_find_vm(l->api->node, row->vm);
 		if ((!vm || strcmp(vm->spec.uuid, row->key.uuid) != 0) &&
-		    !has_alert(l, first, ALERT_SNAPSHOTS_ORPHANED, row->vm))
-			(void)trouble_add(l, ALERT_SNAPSHOTS_ORPHANED, row->vm,
+		    !has_alert(l, first, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm))
+			(void)trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
 					  "vm %s was deleted, but its snapshots still take %llu MiB per copy", row->vm,
 					  (unsigned long long)(row->stored_bytes >> 20));
 	}
@@ -56,7 +60,7 @@ void snapshots_find_alerts(struct trouble_list *l)
 
 const char *snapshots_need_node(struct api *api, node_id_t node, uint64_t others)
 {
-	const struct backup_plan *plan = backups_plan(api->backups);
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 
 	for (size_t i = 0; i < plan->n_rows; i++) {
 		struct builtin_holders holders = {0};
@@ -64,7 +68,7 @@ const char *snapshots_need_node(struct api *api, node_id_t node, uint64_t others
 		bool holds = false;
 
 		if (has_snapshots(&plan->rows[i]))
-			builtin_holders(api->backups, plan->rows[i].key.uuid, &holders);
+			builtin_holders(backup_state(api)->backups, plan->rows[i].key.uuid, &holders);
 		for (size_t k = 0; k < holders.n; k++) {
 			holds |= holders.of[k].node == node;
 			elsewhere += holders.of[k].is_available && (others & node_set_of(holders.of[k].node));

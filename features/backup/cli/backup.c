@@ -3,6 +3,7 @@
 #include "features/backup/cli/backup.h"
 
 #include "cli/job.h"
+#include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>

@@ -3,6 +3,7 @@
 #include "features/backup/cli/backup.h"
 
 #include "cli/size.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -52,4 +52,6 @@ struct backup_window {
 /* [any] Parse "22:00-06:00". An empty or invalid @text yields the whole day; the latter returns false. */
 bool backup_window_parse(const char *text, struct backup_window *ret);
 
+extern const struct kind backup_policy_kind;
+
 #endif

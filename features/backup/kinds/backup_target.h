@@ -26,4 +26,6 @@ struct backup_target_spec {
 	struct named_text labels[LABELS_MAX];
 };
 
+extern const struct kind backup_target_kind;
+
 #endif

@@ -36,4 +36,6 @@ struct recovery_plan_spec {
 /* [any] */
 bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *vm);
 
+extern const struct kind recovery_plan_kind;
+
 #endif

@@ -7,6 +7,7 @@
 #define KEDGE_BACKUP_SITE_INTERNAL_H
 
 #include "features/backup/internal.h"
+#include "features/backup/kinds/recovery_plan.h"
 
 #define SITE_PASS_KIND "site-pass" /* in task.job, whose object is the VM */
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads recovery plans and the state of their VMs from the store. */
 #include "features/backup/site/site.h"
+#include "features/backup/kinds/recovery_plan.h"
 
 #include <stdlib.h>
 #include <string.h>

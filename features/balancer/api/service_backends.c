@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Selects the backends of a load balancer. */
 #include "features/balancer/api/services.h"
-#include "features/sets/api/vm_sets.h"
+#include "agent/api/member_status.h"
+#include "features/balancer/api/feature.h"
+#include "features/balancer/kinds/load_balancer.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -111,7 +113,7 @@ static bool selects(const struct lan_service *plan, const char *vm)
 
 struct backend_verdict backend_verdict(struct api *api, const char *vm)
 {
-	const struct services *all = api->controllers ? api->controllers->services : NULL;
+	const struct services *all = balancer_state(api)->services;
 	struct backend_verdict verdict = {0};
 
 	for (size_t i = 0; all && i < all->n; i++) {

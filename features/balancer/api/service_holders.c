@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader assigns each service to a node (L52 to L54), and logs its health. */
 #include "features/balancer/api/services.h"
+#include "features/balancer/api/feature.h"
+#include "features/balancer/holder.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -33,7 +35,7 @@ bool service_target_is(const struct msgpack_object *report, const char *target, 
 static struct holder_node describe_node(struct api *api, const struct resource_key *key, node_id_t node)
 {
 	const struct msgpack_object *report = controller_report(api, node, key->kind, key->name);
-	const struct services *all = api->controllers->services;
+	const struct services *all = balancer_state(api)->services;
 	struct holder_node ret = {0};
 	struct node_peer_status peer;
 

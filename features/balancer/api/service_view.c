@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The status and the alerts of load balancers and VPNs, and their unique fields. */
 #include "agent/api/apply.h"
+#include "features/balancer/api/feature.h"
 #include "features/balancer/api/services.h"
 #include "agent/api/troubles.h"
+#include "features/balancer/kinds/vpn.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -55,15 +57,15 @@ void service_pack_status(struct api *api, const char *kind, const char *name, st
 
 void services_find_alerts(struct trouble_list *l)
 {
-	const struct services *all = l->api->controllers ? l->api->controllers->services : NULL;
+	const struct services *all = balancer_state(l->api)->services;
 
 	for (size_t i = 0; all && i < all->n; i++) {
 		const struct resource_key *key = &all->entries[i].key;
 		const struct service_status *s = &all->entries[i].status;
 		bool is_vpn = all->plans[i].is_vpn;
-		enum alert_code code = is_vpn      ? ALERT_VPN_DOWN
-				       : s->up > 0 ? ALERT_BALANCER_DEGRADED
-						   : ALERT_BALANCER_DOWN;
+		const struct alert_type *code = is_vpn      ? &balancer_alerts[ALERT_VPN_DOWN]
+						: s->up > 0 ? &balancer_alerts[ALERT_BALANCER_DEGRADED]
+							    : &balancer_alerts[ALERT_BALANCER_DOWN];
 
 		if (s->error[0])
 			(void)trouble_add(l, code, key->name, "%s %s: %s", key->kind, key->name, s->error);
@@ -72,7 +74,7 @@ void services_find_alerts(struct trouble_list *l)
 					  (unsigned)s->down, (unsigned)(s->up + s->down),
 					  is_vpn ? "peers" : "backends");
 		else if (!is_vpn && s->holder && s->up == 0)
-			(void)trouble_add(l, ALERT_BALANCER_DEGRADED, key->name,
+			(void)trouble_add(l, &balancer_alerts[ALERT_BALANCER_DEGRADED], key->name,
 					  "%s %s: no ready VM has its match-labels", key->kind, key->name);
 	}
 }

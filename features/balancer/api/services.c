@@ -3,6 +3,9 @@
 #include "features/balancer/api/services.h"
 
 #include "agent/api/networks.h"
+#include "features/balancer/api/feature.h"
+#include "features/balancer/kinds/load_balancer.h"
+#include "features/balancer/kinds/vpn.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -145,7 +148,7 @@ static void select_next(struct api *api, struct services *all)
 
 void services_step(struct api *api)
 {
-	struct services *all = api->controllers->services;
+	struct services *all = balancer_state(api)->services;
 
 	if (all->changes != store_changes(api->store))
 		reload(api, all);
@@ -186,7 +189,7 @@ void services_pack_report(struct api *api, struct pack *p)
 	for (int is_vpn = 0; is_vpn < 2; is_vpn++) {
 		pack_key(p, is_vpn ? VPN_KIND : BALANCER_KIND);
 		pack_map(p);
-		for (size_t i = 0; lan_services_state(api->controllers->services->lan, i, &state); i++)
+		for (size_t i = 0; lan_services_state(balancer_state(api)->services->lan, i, &state); i++)
 			if (state.is_vpn == is_vpn)
 				pack_state(&state, p);
 		pack_end(p);

@@ -35,4 +35,6 @@ struct balancer_spec {
 /* [any] Parse "80", "80/tcp" or "53/udp". 0: invalid. */
 uint16_t balancer_port_parse(const char *text, bool *ret_is_udp);
 
+extern const struct kind load_balancer_kind;
+
 #endif

@@ -34,4 +34,6 @@ bool vpn_key_is_valid(const char *text);
 /* The first subnet of a peer that has only addresses from @first to @last, or NULL. */
 const char *vpn_subnet_within(const struct vpn_spec *vpn, uint32_t first, uint32_t last);
 
+extern const struct kind vpn_kind;
+
 #endif

@@ -19,27 +19,11 @@ int method_encryption_status(struct api *api, const struct msgpack_object *param
 int method_encryption_rewrap(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_encryption_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
-/* The rows of the method table. */
-/* clang-format off */
-#define ENCRYPTION_METHODS \
-	{"encryption.status", METHOD_READ, VERB_READ, ENCRYPTION_POLICY_KIND, .is_strict = true, \
-	 .read = method_encryption_status}, \
-	{"encryption.rewrap", METHOD_DERIVED, VERB_ADMINISTER, ENCRYPTION_POLICY_KIND, .is_strict = true, \
-	 .change = method_encryption_rewrap}, \
-	{"encryption.recovery_key", METHOD_DERIVED, VERB_ADMINISTER, ENCRYPTION_POLICY_KIND, params_recovery_key, \
-	 .is_strict = true, .change = method_encryption_recovery_key}, \
-	{"encryption.report", METHOD_DERIVED, VERB_REPORT, ENCRYPTION_POLICY_KIND, .is_internal = true, \
-	 .change = method_encryption_report}
-/* clang-format on */
-
 /* If there is a policy, record in @c that the joining node depends on it. */
 void encryption_admit(struct api *api, const struct command_node_add *add, struct change *c);
 
 /* On the leader: why must @node not restart to convert now? False: it may. */
 bool encryption_must_wait(struct api *api, node_id_t node, char ret[REASON_BYTES_MAX]);
-
-/* Whether @node needs its key providers to start. To the other nodes, a locked node looks down. */
-bool encryption_may_be_locked(struct api *api, const struct store_node *node);
 
 void encryption_find_alerts(struct trouble_list *l);
 

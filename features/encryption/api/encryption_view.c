@@ -3,6 +3,7 @@
 #include "features/encryption/api/encryption.h"
 
 #include "agent/api/troubles.h"
+#include "features/encryption/api/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -130,14 +131,6 @@ int method_encryption_status(struct api *api, const struct msgpack_object *param
 
 /* ---- alerts ---- */
 
-bool encryption_may_be_locked(struct api *api, const struct store_node *node)
-{
-	struct encryption_report report;
-
-	encryption_report_load(api->store, node, &report);
-	return report.state >= ENCRYPTION_CONVERTING;
-}
-
 static const struct provider_report *first_failure(const struct encryption_report *report, bool must_be_closed)
 {
 	for (const struct provider_report *r = report->providers; r < report->providers + report->n_providers; r++)
@@ -153,16 +146,17 @@ static void find_of_node(struct trouble_list *l, const char *node, const struct 
 	const char *colon = reason[0] ? ": " : "";
 
 	if (report->state < ENCRYPTION_JOINED)
-		trouble_add(l, ALERT_ENCRYPTION_PENDING, node, "%s is not encrypted yet%s%s", node, colon, reason)
+		trouble_add(l, &encryption_alerts[ALERT_ENCRYPTION_PENDING], node, "%s is not encrypted yet%s%s", node,
+			    colon, reason)
 			->is_expected = report->state != ENCRYPTION_PLAINTEXT;
 	else if (report->cannot_unlock)
-		(void)trouble_add(l, ALERT_UNLOCK_FAILING, node, "%s would stay locked after a reboot%s%s", node, colon,
-				  reason);
+		(void)trouble_add(l, &encryption_alerts[ALERT_UNLOCK_FAILING], node,
+				  "%s would stay locked after a reboot%s%s", node, colon, reason);
 	else if (!report->follows_policy)
-		(void)trouble_add(l, ALERT_ENCRYPTION_PENDING, node, "%s still uses its previous key slots%s%s", node,
-				  colon, reason);
+		(void)trouble_add(l, &encryption_alerts[ALERT_ENCRYPTION_PENDING], node,
+				  "%s still uses its previous key slots%s%s", node, colon, reason);
 	else if (failure)
-		(void)trouble_add(l, ALERT_KEY_PROVIDER_FAILING, node, "%s: %s", node, reason);
+		(void)trouble_add(l, &encryption_alerts[ALERT_KEY_PROVIDER_FAILING], node, "%s: %s", node, reason);
 }
 
 void encryption_find_alerts(struct trouble_list *l)

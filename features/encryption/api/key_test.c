@@ -4,6 +4,7 @@
 
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
+#include "features/encryption/api/feature.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -48,7 +49,7 @@ static void finish(struct key_test *t, int code)
 	(void)snprintf(text, sizeof text, "node %s: %.400s", t->api->name, t->error.text);
 	ctl_answer(t->request, code, text, &result);
 	buf_free(&result);
-	t->api->key_test = NULL;
+	encryption_state(t->api)->key_test = NULL;
 	explicit_bzero(&t->provider, sizeof t->provider);
 	free(t);
 }
@@ -88,7 +89,7 @@ static void start(struct key_test *t)
 /* An outdated credential would count as a failed login, so the node first catches up with the leader. */
 void key_test_step(struct api *api, bool is_closing)
 {
-	struct key_test *t = api->key_test;
+	struct key_test *t = encryption_state(api)->key_test;
 
 	if (t && is_closing)
 		t->cancel = true;
@@ -118,11 +119,11 @@ void method_key_provider_test(struct api *api, struct request *r)
 	struct pack p = {.out = &params};
 	struct key_test *t;
 
-	if (api->key_test) {
+	if (encryption_state(api)->key_test) {
 		ctl_answer(r, PROTO_E_TOO_MANY, "this node is already testing a key provider: try again", NULL);
 		return;
 	}
-	t = api->key_test = xcalloc(1, sizeof *t);
+	t = encryption_state(api)->key_test = xcalloc(1, sizeof *t);
 	t->api = api;
 	t->request = r;
 	(void)unpack_str(unpack_key(r->params, "name"), t->name, sizeof t->name);

@@ -7,6 +7,7 @@
 
 #include "agent/api/kinds.h"
 #include "agent/api/troubles.h"
+#include "features/encryption/api/feature.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -60,9 +61,9 @@ struct vault_secrets {
 	_Atomic bool is_closing;
 };
 
-static struct entry *find_entry(const struct api *api, const char *name)
+static struct entry *find_entry(struct api *api, const char *name)
 {
-	struct entry *e = api->vault_secrets ? api->vault_secrets->entries : NULL;
+	struct entry *e = encryption_state(api)->vault_secrets ? encryption_state(api)->vault_secrets->entries : NULL;
 
 	while (e && strcmp(e->name, name) != 0)
 		e = e->next;
@@ -142,10 +143,10 @@ static int check_rejections(const struct vault_secrets *v, const struct keys_pro
 
 void vault_secrets_retry(struct api *api, const char *provider)
 {
-	if (!api->vault_secrets)
+	if (!encryption_state(api)->vault_secrets)
 		return;
-	forget_rejections(api->vault_secrets, provider, clock_boottime());
-	for (struct entry *e = api->vault_secrets->entries; e; e = e->next)
+	forget_rejections(encryption_state(api)->vault_secrets, provider, clock_boottime());
+	for (struct entry *e = encryption_state(api)->vault_secrets->entries; e; e = e->next)
 		if (strcmp(e->from.provider, provider) == 0)
 			e->not_before = 0;
 }
@@ -174,7 +175,7 @@ static void finish(struct fetch *f)
 
 	if (e && e->revision == f->revision)
 		record(e, &f->error);
-	f->api->vault_secrets->is_fetching = false;
+	encryption_state(f->api)->vault_secrets->is_fetching = false;
 	keys_buf_wipe(&f->value);
 	explicit_bzero(&f->provider, sizeof f->provider);
 	free(f);
@@ -258,15 +259,15 @@ static void fetched_cb(uv_work_t *work, int status)
 
 	(void)status;
 	if (f->error.code == -EKEYREJECTED)
-		add_rejection(api->vault_secrets, f);
-	if (f->error.code < 0 || api->vault_secrets->is_closing || !node_leads(api->node) ||
+		add_rejection(encryption_state(api)->vault_secrets, f);
+	if (f->error.code < 0 || encryption_state(api)->vault_secrets->is_closing || !node_leads(api->node) ||
 	    !is_current(api, f->name, f->revision) || !store_value(f))
 		finish(f);
 }
 
 static void start_fetch(struct api *api, const struct entry *e)
 {
-	struct vault_secrets *v = api->vault_secrets;
+	struct vault_secrets *v = encryption_state(api)->vault_secrets;
 	struct fetch *f = xcalloc(1, sizeof *f);
 
 	f->api = api;
@@ -307,7 +308,7 @@ static bool is_same_source(const struct secret_vault *a, const struct secret_vau
 
 static void track(struct api *api, const char *name)
 {
-	struct vault_secrets *v = api->vault_secrets;
+	struct vault_secrets *v = encryption_state(api)->vault_secrets;
 	struct entry *e = find_entry(api, name);
 	struct secret_vault from;
 	struct store_resource row;
@@ -333,7 +334,7 @@ static void track(struct api *api, const char *name)
 /* Each scan looks at the next few secrets. */
 static void scan(struct api *api)
 {
-	struct vault_secrets *v = api->vault_secrets;
+	struct vault_secrets *v = encryption_state(api)->vault_secrets;
 	char names[SCAN_BATCH][NAME_BYTES_MAX];
 	size_t n = 0;
 
@@ -350,7 +351,7 @@ static void fetch_next(struct api *api, usec_t now)
 {
 	struct entry *first = NULL;
 
-	for (struct entry *e = api->vault_secrets->entries; e; e = e->next)
+	for (struct entry *e = encryption_state(api)->vault_secrets->entries; e; e = e->next)
 		if (e->not_before <= now && (!first || e->not_before < first->not_before))
 			first = e;
 	if (first)
@@ -359,12 +360,12 @@ static void fetch_next(struct api *api, usec_t now)
 
 void key_providers_step(struct api *api)
 {
-	struct vault_secrets *v = api->vault_secrets;
+	struct vault_secrets *v = encryption_state(api)->vault_secrets;
 	usec_t now = clock_boottime();
 
 	key_test_step(api, false);
 	if (!v)
-		v = api->vault_secrets = xcalloc(1, sizeof *v);
+		v = encryption_state(api)->vault_secrets = xcalloc(1, sizeof *v);
 	if (now < v->next_scan || v->is_closing)
 		return;
 	v->next_scan = now + SCAN_EVERY;
@@ -381,18 +382,18 @@ void key_providers_step(struct api *api)
 void key_providers_close(struct api *api)
 {
 	key_test_step(api, true);
-	if (api->vault_secrets)
-		api->vault_secrets->is_closing = true;
+	if (encryption_state(api)->vault_secrets)
+		encryption_state(api)->vault_secrets->is_closing = true;
 }
 
 void key_providers_free(struct api *api)
 {
-	if (api->vault_secrets) {
-		drop_entries(api->vault_secrets, UINT64_MAX);
-		forget_rejections(api->vault_secrets, NULL, UINT64_MAX);
+	if (encryption_state(api)->vault_secrets) {
+		drop_entries(encryption_state(api)->vault_secrets, UINT64_MAX);
+		forget_rejections(encryption_state(api)->vault_secrets, NULL, UINT64_MAX);
 	}
-	free(api->vault_secrets);
-	api->vault_secrets = NULL;
+	free(encryption_state(api)->vault_secrets);
+	encryption_state(api)->vault_secrets = NULL;
 }
 
 /* ---- status ---- */
@@ -415,13 +416,13 @@ void vault_secrets_pack_status(struct api *api, const char *name, struct pack *p
 
 void vault_secrets_find_alerts(struct trouble_list *l)
 {
-	const struct vault_secrets *v = l->api->vault_secrets;
+	const struct vault_secrets *v = encryption_state(l->api)->vault_secrets;
 	size_t n = 0;
 
 	for (const struct entry *e = v ? v->entries : NULL; e && n < ALERTS_SHOWN; e = e->next) {
 		if (e->failures < FAILURES_TOLD)
 			continue;
-		(void)trouble_add(l, ALERT_SECRET_FETCH_FAILING, e->name,
+		(void)trouble_add(l, &encryption_alerts[ALERT_SECRET_FETCH_FAILING], e->name,
 				  "secret %s: node %s cannot read it from Vault", e->name, l->api->name);
 		n++;
 	}

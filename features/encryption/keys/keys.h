@@ -12,6 +12,7 @@
 #define KEDGE_KEYS_KEYS_H
 
 #include "proto/resource/resource.h"
+#include "features/encryption/kinds/key_provider.h"
 
 #include <stdatomic.h>
 

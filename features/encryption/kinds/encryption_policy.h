@@ -37,4 +37,6 @@ extern const struct kind encryption_policy_kind;
 void recovery_public_format(const uint8_t key[RECOVERY_PUBLIC_BYTES], char ret[RECOVERY_PUBLIC_TEXT_BYTES]);
 bool recovery_public_parse(const char *text, uint8_t ret[RECOVERY_PUBLIC_BYTES]);
 
+extern const struct kind encryption_policy_kind;
+
 #endif

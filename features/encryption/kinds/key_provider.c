@@ -26,19 +26,6 @@ bool key_provider_can_wrap(const struct key_provider_spec *p)
 	return strcmp(p->type, KEY_PROVIDER_VAULT) != 0 || p->key[0];
 }
 
-bool key_provider_is_path(const char *text)
-{
-	for (;;) {
-		size_t n = strspn(text, ALPHANUMERIC "._-@+=");
-
-		if (strspn(text, ".") == n)
-			return false;
-		if (text[n] != '/')
-			return text[n] == '\0';
-		text += n + 1;
-	}
-}
-
 static bool is_https(const char *url)
 {
 	return strncasecmp(url, "https:", strlen("https:")) == 0;
@@ -84,7 +71,7 @@ static int check_vault(const struct key_provider_spec *p, const struct msgpack_o
 		{"key", p->key}, {"mount", p->mount}, {"auth-mount", p->auth_mount}, {"namespace", p->vault_namespace}};
 
 	for (size_t i = 0; i < ARRAY_LEN(paths); i++)
-		if (paths[i][1][0] && !key_provider_is_path(paths[i][1]))
+		if (paths[i][1][0] && !secret_is_path(paths[i][1]))
 			return mistake_set(m, unpack_key(root, paths[i][0]),
 					   "invalid %s: use letters, digits and ._-@+=, without a '/' at either end",
 					   paths[i][0]);

@@ -4,6 +4,7 @@
 #define KEDGE_RESOURCE_KINDS_KEY_PROVIDER_H
 
 #include "proto/resource/kind.h"
+#include "proto/resource/kinds/secret.h"
 #include "proto/resource/spec.h"
 
 #define KEY_PROVIDER_KIND           "key-provider"
@@ -49,7 +50,6 @@ bool key_provider_is_on_node(const struct key_provider_spec *p);
 /* [any] False for a connection to Vault that only reads secrets. */
 bool key_provider_can_wrap(const struct key_provider_spec *p);
 
-/* [any] Whether @text is a relative path that is safe in a URL: segments of letters, digits and "._-@+=". */
-bool key_provider_is_path(const char *text);
+extern const struct kind key_provider_kind;
 
 #endif

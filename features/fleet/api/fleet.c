@@ -2,6 +2,7 @@
  * Runs kedge-fleet on the leader while the cluster is a hub or a site, and keeps its copy of the fleet's objects
  * current. Connections and reports stay in that process. */
 #include "features/fleet/api/fleet.h"
+#include "features/fleet/api/feature.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -90,7 +91,7 @@ static void dispatch(struct fleet_side *side, struct message_bin frame)
 	} else if (fleet_decode(&fleet_save_type, frame, &save)) {
 		fleet_serve_save(side, &save);
 	} else if (side->is_hub && fleet_decode(&fleet_reply_type, frame, &reply)) {
-		fleet_answer(side->api->fleet, &reply);
+		fleet_answer(fleet_state(side->api)->fleet, &reply);
 	} else if (!side->is_hub && fleet_decode(&fleet_call_type, frame, &call)) {
 		fleet_serve_call(side, &call);
 	}
@@ -172,15 +173,16 @@ static void find_roles(struct api *api, struct ctl *ctl)
 	bool is_hub = has_any(api, FLEET_SITE_KIND) || has_any(api, FLEET_ROLLOUT_KIND);
 	bool is_site = has_any(api, FLEET_LINK_KIND);
 
-	api->fleet_sought = store_changes(api->store) + 1;
-	if (!api->fleet && (is_hub || is_site)) {
-		api->fleet = xcalloc(1, sizeof *api->fleet);
-		api->fleet->hub = (struct fleet_side){.api = api, .ctl = ctl, .is_hub = true};
-		api->fleet->site = (struct fleet_side){.api = api, .ctl = ctl, .connected = clock_boottime()};
+	fleet_state(api)->fleet_sought = store_changes(api->store) + 1;
+	if (!fleet_state(api)->fleet && (is_hub || is_site)) {
+		fleet_state(api)->fleet = xcalloc(1, sizeof *fleet_state(api)->fleet);
+		fleet_state(api)->fleet->hub = (struct fleet_side){.api = api, .ctl = ctl, .is_hub = true};
+		fleet_state(api)->fleet->site =
+			(struct fleet_side){.api = api, .ctl = ctl, .connected = clock_boottime()};
 	}
-	if (api->fleet) {
-		api->fleet->hub.is_wanted = is_hub;
-		api->fleet->site.is_wanted = is_site;
+	if (fleet_state(api)->fleet) {
+		fleet_state(api)->fleet->hub.is_wanted = is_hub;
+		fleet_state(api)->fleet->site.is_wanted = is_site;
 	}
 }
 
@@ -189,29 +191,30 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 	struct fleet_side *hub;
 	bool has_more;
 
-	if (api->fleet_sought != store_changes(api->store) + 1 && node_leads(api->node))
+	if (fleet_state(api)->fleet_sought != store_changes(api->store) + 1 && node_leads(api->node))
 		find_roles(api, ctl);
-	if (!api->fleet)
+	if (!fleet_state(api)->fleet)
 		return false;
-	hub = &api->fleet->hub;
+	hub = &fleet_state(api)->fleet->hub;
 	has_more = step_side(hub);
-	fleet_expire(api->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
-	api->fleet_metrics = (struct metrics_fleet){hub->process.is_running, hub->summary.online, hub->summary.offline};
-	return step_side(&api->fleet->site) || has_more;
+	fleet_expire(fleet_state(api)->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
+	fleet_state(api)->fleet_metrics =
+		(struct metrics_fleet){hub->process.is_running, hub->summary.online, hub->summary.offline};
+	return step_side(&fleet_state(api)->fleet->site) || has_more;
 }
 
 void fleet_accept(struct api *api, int fd, const uint8_t *hello, size_t n)
 {
-	if (api->fleet && api->fleet->hub.process.is_running && n <= FLEET_HELLO_BYTES_MAX)
-		(void)!fdpass_send(api->fleet->hub.process.sockets, hello, n, fd); /* the site retries */
+	if (fleet_state(api)->fleet && fleet_state(api)->fleet->hub.process.is_running && n <= FLEET_HELLO_BYTES_MAX)
+		(void)!fdpass_send(fleet_state(api)->fleet->hub.process.sockets, hello, n, fd); /* the site retries */
 }
 
 void fleet_free(struct api *api)
 {
-	if (!api->fleet)
+	if (!fleet_state(api)->fleet)
 		return;
-	fleet_process_stop(&api->fleet->hub.process);
-	fleet_process_stop(&api->fleet->site.process);
-	free(api->fleet);
-	api->fleet = NULL;
+	fleet_process_stop(&fleet_state(api)->fleet->hub.process);
+	fleet_process_stop(&fleet_state(api)->fleet->site.process);
+	free(fleet_state(api)->fleet);
+	fleet_state(api)->fleet = NULL;
 }

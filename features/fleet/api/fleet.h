@@ -8,18 +8,6 @@
 
 struct trouble_list;
 
-/* clang-format off */
-#define FLEET_METHODS \
-	{"fleet.status", METHOD_READ, VERB_READ, FLEET_SITE_KIND, params_fleet_status, .is_strict = true, \
-	 .local = method_fleet_status}, \
-	{"fleet-site.call", METHOD_READ, VERB_USE, FLEET_SITE_KIND, params_fleet_call, .is_strict = true, \
-	 .local = method_fleet_call}, \
-	{"fleet-site.token", METHOD_DERIVED, VERB_WRITE, FLEET_SITE_KIND, params_fleet_token, .is_strict = true, \
-	 .change = method_fleet_token, .applied = method_fleet_token_created}, \
-	{"token.seed", METHOD_DERIVED, VERB_WRITE, "token", params_token_seed, .is_strict = true, \
-	 .change = method_token_seed}
-/* clang-format on */
-
 /* One kedge-fleet. A cluster can be both a hub and a site. */
 struct fleet_side {
 	struct api *api;

@@ -3,6 +3,7 @@
 #include "features/fleet/api/fleet.h"
 
 #include "agent/api/ctl_internal.h"
+#include "features/fleet/api/feature.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -99,8 +100,8 @@ void method_fleet_status(struct api *api, struct request *r)
 		ctl_answer(r, PROTO_E_INVALID, "only the leader has the reports of sites: omit 'stale'", NULL);
 		return;
 	}
-	if (api->fleet && api->fleet->hub.is_wanted) {
-		relay(api->fleet, r, &(struct fleet_call){0}, r->params);
+	if (fleet_state(api)->fleet && fleet_state(api)->fleet->hub.is_wanted) {
+		relay(fleet_state(api)->fleet, r, &(struct fleet_call){0}, r->params);
 		return;
 	}
 	pack_map(&p);
@@ -126,7 +127,7 @@ void method_fleet_call(struct api *api, struct request *r)
 	(void)unpack_str(unpack_key(r->params, "method"), call.method, sizeof call.method);
 	(void)snprintf(text, sizeof text, "site '%s' not found (kedge fleet status)", call.site);
 	if (store_resource(api->store, FLEET_SITE_KIND, call.site, &row))
-		relay(api->fleet, r, &call, unpack_key(r->params, "params"));
+		relay(fleet_state(api)->fleet, r, &call, unpack_key(r->params, "params"));
 	else
 		ctl_answer(r, PROTO_E_NOT_FOUND, text, NULL);
 }

@@ -2,6 +2,9 @@
  * What kedge-fleet asks of kedged. The role that a site has granted is enforced here, not in that process. */
 #include "features/fleet/api/fleet.h"
 
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
+#include "features/fleet/api/feature.h"
 #include "features/identity/api/users.h"
 
 #include <stdio.h>
@@ -134,7 +137,7 @@ static void saved_cb(void *ctx, int status, const struct store_result *result)
 
 	(void)snprintf(object, sizeof object, FLEET_SITE_KIND "/%s", t->enrols);
 	if (code == 0 && t->enrols[0])
-		audit_record(t->side->api->audit, AUDIT_CHANGE, &event);
+		audit_record(audit_state(t->side->api)->audit, AUDIT_CHANGE, &event);
 	finish(t, code, "", NULL);
 }
 

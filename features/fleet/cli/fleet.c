@@ -2,6 +2,7 @@
  * kedge fleet token, kedge fleet enrol and --site. */
 #include "features/fleet/cli/fleet.h"
 #include "cli/size.h"
+#include "features/fleet/kinds/fleet.h"
 
 #include <poll.h>
 #include <stdio.h>

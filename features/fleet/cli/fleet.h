@@ -4,6 +4,7 @@
 #define KEDGE_CLI_FLEET_H
 
 #include "cli/command.h"
+#include "features/fleet/kinds/fleet.h"
 #include "proto/resource/resource.h"
 
 /* fleet.c: route the requests of @c through the hub, unless it needs a direct connection. */

@@ -70,7 +70,7 @@ static const struct field rollout_fields[] = {
 };
 const struct kind fleet_rollout_kind = {FLEET_ROLLOUT_KIND, "a fleet rollout",
 					"documents that the sites of this hub apply, ring by ring",
-					FIELDS(rollout_fields)};
+					FIELDS(rollout_fields), .writes_blocks = true};
 #undef S
 
 static int check_link(const void *spec, const struct msgpack_object *root, struct mistake *m)

@@ -55,4 +55,10 @@ size_t fleet_addresses_parse(const char *text, struct fleet_address ret[FLEET_AD
 /* [any] Is @text 64 hexadecimal digits? */
 bool fleet_is_key(const char *text);
 
+extern const struct kind fleet_site_kind;
+
+extern const struct kind fleet_rollout_kind;
+
+extern const struct kind fleet_link_kind;
+
 #endif

@@ -62,11 +62,11 @@ void inventory_put(struct api *api, const char *source, const struct inventory *
 	buf_free(&packed);
 }
 
-void inventory_delete(struct api *api, const struct resource_key *key, struct change *c)
+void inventory_delete(struct api *api, const char *source, struct change *c)
 {
 	struct store_resource row;
 
-	if (kind_named(key->kind) == &source_kind && store_resource(api->store, INVENTORY_KIND, key->name, &row))
+	if (store_resource(api->store, INVENTORY_KIND, source, &row))
 		change_add(c, &command_resource_delete_type,
-			   &(struct command_resource_delete){resource_key(INVENTORY_KIND, key->name)});
+			   &(struct command_resource_delete){resource_key(INVENTORY_KIND, source)});
 }

@@ -20,6 +20,6 @@ struct inventory *inventory_load(struct api *api, const char *source);
 /* Store it, on the condition that the stored one still has inventory->revision. */
 void inventory_put(struct api *api, const char *source, const struct inventory *inventory, struct change *c);
 /* Delete it, if @key is a source that has one. */
-void inventory_delete(struct api *api, const struct resource_key *key, struct change *c);
+void inventory_delete(struct api *api, const char *source, struct change *c);
 
 #endif

@@ -4,6 +4,8 @@
 
 #include "agent/api/apply.h"
 #include "agent/api/scope.h"
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -243,7 +245,7 @@ static void audit_objects(const struct source_plan *plan, const char *action, co
 			n += (size_t)snprintf(objects + n, sizeof objects - n, "%s%s/%s", n > 0 ? " " : "", key.kind,
 					      key.name);
 		}
-		audit_record(plan->api->audit, AUDIT_CHANGE, &event);
+		audit_record(audit_state(plan->api)->audit, AUDIT_CHANGE, &event);
 	}
 }
 

@@ -7,6 +7,7 @@
  * applies nothing. Documents and the schedule are in memory: a new leader fetches every source. */
 #include "features/gitops/api/sources.h"
 
+#include "features/gitops/api/feature.h"
 #include "features/gitops/api/source_plan.h"
 
 #include <stdio.h>
@@ -75,9 +76,9 @@ static uint64_t leading_term(struct api *api)
 
 static struct source *find(struct api *api, const char *name)
 {
-	for (size_t i = 0; api->sources && i < SOURCES_MAX; i++)
-		if (strcmp(api->sources->all[i].name, name) == 0)
-			return &api->sources->all[i];
+	for (size_t i = 0; gitops_state(api)->sources && i < SOURCES_MAX; i++)
+		if (strcmp(gitops_state(api)->sources->all[i].name, name) == 0)
+			return &gitops_state(api)->sources->all[i];
 	return NULL;
 }
 
@@ -85,8 +86,8 @@ static bool is_current(struct api *api, const struct source *s)
 {
 	struct store_resource row;
 
-	return leading_term(api) == api->sources->term && store_resource(api->store, SOURCE_KIND, s->name, &row) &&
-	       row.revision == s->revision;
+	return leading_term(api) == gitops_state(api)->sources->term &&
+	       store_resource(api->store, SOURCE_KIND, s->name, &row) && row.revision == s->revision;
 }
 
 static void forget_commit(struct source_commit *commit)
@@ -317,7 +318,7 @@ static void start_fetch(struct check *k)
 
 static void start_check(struct api *api, struct source *s)
 {
-	struct check *k = api->sources->check = xcalloc(1, sizeof *k);
+	struct check *k = gitops_state(api)->sources->check = xcalloc(1, sizeof *k);
 	struct source_spec *spec = &k->request.spec;
 
 	CHECK(kind_load(api, &source_ops, s->name, spec));
@@ -365,7 +366,7 @@ static bool continue_check(struct check *k)
 	if (k->phase == CHECK_WAITING)
 		return false;
 	if (k->cancel || k->phase == CHECK_DONE)
-		end_check(k->api->sources);
+		end_check(gitops_state(k->api)->sources);
 	else if (k->phase == CHECK_REPORTING)
 		report(k);
 	else if (node_is_settled(k->api->node) && !node_failover_is_near(k->api->node))
@@ -399,11 +400,11 @@ static void scan(struct api *api, uint64_t term)
 	struct source *first = NULL;
 	struct store_resource row;
 
-	for (struct source *s = api->sources->all; s < api->sources->all + SOURCES_MAX; s++)
-		if (s->name[0] && (term != api->sources->term ||
+	for (struct source *s = gitops_state(api)->sources->all; s < gitops_state(api)->sources->all + SOURCES_MAX; s++)
+		if (s->name[0] && (term != gitops_state(api)->sources->term ||
 				   !store_resource(api->store, SOURCE_KIND, s->name, &row) || row.uid != s->uid))
 			forget(s);
-	api->sources->term = term;
+	gitops_state(api)->sources->term = term;
 	for (size_t i = 0; i < n; i++) {
 		struct source *s = track(api, names[i]);
 
@@ -420,22 +421,23 @@ static bool is_used(struct api *api)
 {
 	char name[1][NAME_BYTES_MAX];
 
-	if (!api->sources && api->sources_sought != store_changes(api->store) && node_leads(api->node)) {
-		api->sources_sought = store_changes(api->store);
+	if (!gitops_state(api)->sources && gitops_state(api)->sources_sought != store_changes(api->store) &&
+	    node_leads(api->node)) {
+		gitops_state(api)->sources_sought = store_changes(api->store);
 		if (store_resource_names(api->store, SOURCE_KIND, "", name, 1) > 0)
-			api->sources = xcalloc(1, sizeof *api->sources);
+			gitops_state(api)->sources = xcalloc(1, sizeof *gitops_state(api)->sources);
 	}
-	return api->sources != NULL;
+	return gitops_state(api)->sources != NULL;
 }
 
 bool sources_step(struct api *api)
 {
 	if (!is_used(api))
 		return false;
-	if (api->sources->check)
-		return continue_check(api->sources->check);
-	if (clock_boottime() >= api->sources->next_scan) {
-		api->sources->next_scan = clock_boottime() + SCAN_EVERY;
+	if (gitops_state(api)->sources->check)
+		return continue_check(gitops_state(api)->sources->check);
+	if (clock_boottime() >= gitops_state(api)->sources->next_scan) {
+		gitops_state(api)->sources->next_scan = clock_boottime() + SCAN_EVERY;
 		scan(api, leading_term(api));
 	}
 	return false;
@@ -443,20 +445,20 @@ bool sources_step(struct api *api)
 
 void sources_close(struct api *api)
 {
-	if (api->sources && api->sources->check)
-		api->sources->check->cancel = true;
+	if (gitops_state(api)->sources && gitops_state(api)->sources->check)
+		gitops_state(api)->sources->check->cancel = true;
 }
 
 void sources_free(struct api *api)
 {
-	if (!api->sources)
+	if (!gitops_state(api)->sources)
 		return;
-	if (api->sources->check)
-		end_check(api->sources);
+	if (gitops_state(api)->sources->check)
+		end_check(gitops_state(api)->sources);
 	for (size_t i = 0; i < SOURCES_MAX; i++)
-		forget(&api->sources->all[i]);
-	free(api->sources);
-	api->sources = NULL;
+		forget(&gitops_state(api)->sources->all[i]);
+	free(gitops_state(api)->sources);
+	gitops_state(api)->sources = NULL;
 }
 
 /* ---- requests ---- */
@@ -486,7 +488,7 @@ int method_source_sync(struct api *api, const struct msgpack_object *params, str
 
 static bool is_syncing(struct api *api, const struct source *s)
 {
-	const struct check *k = s ? api->sources->check : NULL;
+	const struct check *k = s ? gitops_state(api)->sources->check : NULL;
 
 	return node_leads(api->node) &&
 	       (!s || s->due == 0 || !is_current(api, s) || (k && k->source == s && k->is_requested));

@@ -7,13 +7,6 @@
 
 struct trouble_list;
 
-/* For the table in methods.c. */
-#define SOURCE_METHODS                                                                                                \
-	{                                                                                                             \
-		"source.sync", METHOD_READ, VERB_OPERATE, SOURCE_KIND, params_source_sync, .is_strict = true,         \
-											   .read = method_source_sync \
-	}
-
 /* ---- sources.c ---- */
 
 extern const struct param params_source_sync[];

@@ -39,4 +39,6 @@ bool source_is_commit(const char *text);
  * key. */
 bool source_allowed_signers(const char *signers, struct buf *ret);
 
+extern const struct kind source_kind;
+
 #endif

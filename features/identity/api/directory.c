@@ -3,6 +3,7 @@
 #include "features/identity/api/directory.h"
 
 #include "agent/api/troubles.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
 
@@ -66,13 +67,13 @@ static struct directory *directory_of(struct api *api, const struct identity_pro
 {
 	struct directory *d, *end;
 
-	if (!api->directories)
-		api->directories = xcalloc(1, sizeof *api->directories);
-	end = api->directories->v + IDENTITY_PROVIDERS_MAX;
-	for (d = api->directories->v; d < end; d++)
+	if (!identity_state(api)->directories)
+		identity_state(api)->directories = xcalloc(1, sizeof *identity_state(api)->directories);
+	end = identity_state(api)->directories->v + IDENTITY_PROVIDERS_MAX;
+	for (d = identity_state(api)->directories->v; d < end; d++)
 		if (d->revision == p->revision && strcmp(d->name, p->spec.name) == 0)
 			return d;
-	for (d = api->directories->v; d + 1 < end && is_current(api, d);)
+	for (d = identity_state(api)->directories->v; d + 1 < end && is_current(api, d);)
 		d++;
 	*d = (struct directory){.revision = p->revision};
 	memcpy(d->name, p->spec.name, sizeof d->name);
@@ -81,8 +82,8 @@ static struct directory *directory_of(struct api *api, const struct identity_pro
 
 void directory_free(struct api *api)
 {
-	free(api->directories);
-	api->directories = NULL;
+	free(identity_state(api)->directories);
+	identity_state(api)->directories = NULL;
 }
 
 /* ---- queries ---- */
@@ -331,7 +332,7 @@ static void probed_cb(void *ctx, const struct buf *output KEDGE_UNUSED, const st
 {
 	struct query *q = ctx;
 
-	q->api->directories->is_checking = false;
+	identity_state(q->api)->directories->is_checking = false;
 	(void)note_outcome(q, error);
 	free(q);
 }
@@ -353,7 +354,8 @@ void directory_step(struct api *api)
 	size_t controller = 0;
 	struct query *q;
 
-	if (!node_leads(api->node) || (api->directories && api->directories->is_checking))
+	if (!node_leads(api->node) ||
+	    (identity_state(api)->directories && identity_state(api)->directories->is_checking))
 		return;
 	for (size_t i = 0; (p = providers_at(api, i)); i++)
 		for (size_t k = 0; is_directory(p) && k < p->spec.ldap.n_urls; k++) {
@@ -369,8 +371,8 @@ void directory_step(struct api *api)
 		return;
 	q = query_new(api, chosen);
 	q->controller = controller;
-	api->directories->is_checking = run(q, chosen, probed_cb, NULL) == 0;
-	if (!api->directories->is_checking)
+	identity_state(api)->directories->is_checking = run(q, chosen, probed_cb, NULL) == 0;
+	if (!identity_state(api)->directories->is_checking)
 		free(q);
 }
 
@@ -406,7 +408,8 @@ void directory_find_alerts(struct trouble_list *l)
 {
 	const struct identity_provider *p;
 
-	for (size_t i = 0; l->api->directories && node_leads(l->api->node) && (p = providers_at(l->api, i)); i++) {
+	for (size_t i = 0;
+	     identity_state(l->api)->directories && node_leads(l->api->node) && (p = providers_at(l->api, i)); i++) {
 		const struct controller *all;
 		size_t n_failing = 0;
 
@@ -416,7 +419,7 @@ void directory_find_alerts(struct trouble_list *l)
 		for (size_t k = 0; k < p->spec.ldap.n_urls; k++)
 			n_failing += all[k].failures >= ALERT_FAILURES;
 		if (n_failing == p->spec.ldap.n_urls)
-			(void)trouble_add(l, ALERT_IDENTITY_PROVIDER_FAILING, p->spec.name,
+			(void)trouble_add(l, &identity_alerts[ALERT_IDENTITY_PROVIDER_FAILING], p->spec.name,
 					  "identity provider %s: no domain controller is available, so new logins fail",
 					  p->spec.name);
 	}

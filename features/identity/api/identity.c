@@ -29,8 +29,3 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 	*ret = who;
 	return 0;
 }
-
-bool identity_is_provider_user(const struct principal *who)
-{
-	return strchr(who->name, IDENTITY_SEPARATOR) != NULL;
-}

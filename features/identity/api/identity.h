@@ -15,9 +15,6 @@ struct trouble_list;
 int identity_principal(struct api *api, const struct identity *id, const char *source, struct principal *ret,
 		       struct err *e) KEDGE_MUST_CHECK;
 
-/* Is @who the user of a provider? */
-bool identity_is_provider_user(const struct principal *who);
-
 /* ---- identity_providers.c ---- */
 
 /* The provider as applied, even if it is disabled; NULL: there is none. Valid until the next entry is applied. */

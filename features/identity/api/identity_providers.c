@@ -6,6 +6,7 @@
 #include "features/identity/api/directory.h"
 #include "agent/api/kinds.h"
 #include "agent/api/troubles.h"
+#include "features/identity/api/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,7 +74,7 @@ static void save(struct provider *p, bool is_removed)
 {
 	struct save *s = xcalloc(1, sizeof *s);
 
-	*s = (struct save){.work.data = s, .all = p->api->providers};
+	*s = (struct save){.work.data = s, .all = identity_state(p->api)->providers};
 	(void)snprintf(s->directory, sizeof s->directory, "%s/" CACHE_DIRECTORY, p->api->dir);
 	cache_path(p->api, p->applied.spec.name, s->path);
 	if (!is_removed)
@@ -87,12 +88,14 @@ static void save(struct provider *p, bool is_removed)
 
 static struct providers *providers_of(struct api *api)
 {
-	if (!api->providers) {
-		api->providers = xcalloc(1, sizeof *api->providers);
-		api->providers->runs = (struct identity_runs){.loop = api->loop, .settings = jobs_settings(api->jobs)};
-		random_bytes(api->providers->ticket_key, sizeof api->providers->ticket_key);
+	if (!identity_state(api)->providers) {
+		identity_state(api)->providers = xcalloc(1, sizeof *identity_state(api)->providers);
+		identity_state(api)->providers->runs =
+			(struct identity_runs){.loop = api->loop, .settings = jobs_settings(api->jobs)};
+		random_bytes(identity_state(api)->providers->ticket_key,
+			     sizeof identity_state(api)->providers->ticket_key);
 	}
-	return api->providers;
+	return identity_state(api)->providers;
 }
 
 /* A changed definition may be the remedy, so it is checked immediately. */
@@ -127,8 +130,8 @@ struct provider *providers_load(struct api *api, const char *name)
 	if (!p) {
 		p = xcalloc(1, sizeof *p);
 		p->api = api;
-		p->next = api->providers->first;
-		api->providers->first = p;
+		p->next = identity_state(api)->providers->first;
+		identity_state(api)->providers->first = p;
 	}
 	if (p->applied.revision != row.revision)
 		reload(p, name, &row);
@@ -179,7 +182,8 @@ static void drop_removed(struct api *api)
 {
 	struct store_resource row;
 
-	for (struct provider **at = &api->providers->first; *at && !api->providers->is_saving;) {
+	for (struct provider **at = &identity_state(api)->providers->first;
+	     *at && !identity_state(api)->providers->is_saving;) {
 		if ((*at)->n_users > 0 ||
 		    store_resource(api->store, identity_provider_kind.name, (*at)->applied.spec.name, &row)) {
 			at = &(*at)->next;
@@ -220,19 +224,19 @@ void providers_step(struct api *api)
 void providers_close(struct api *api)
 {
 	providers_of(api)->is_closed = true;
-	identity_runs_cancel(&api->providers->runs);
+	identity_runs_cancel(&identity_state(api)->providers->runs);
 }
 
 void providers_free(struct api *api)
 {
 	directory_free(api);
-	if (!api->providers)
+	if (!identity_state(api)->providers)
 		return;
-	while (api->providers->first)
-		drop(&api->providers->first);
-	explicit_bzero(api->providers, sizeof *api->providers);
-	free(api->providers);
-	api->providers = NULL;
+	while (identity_state(api)->providers->first)
+		drop(&identity_state(api)->providers->first);
+	explicit_bzero(identity_state(api)->providers, sizeof *identity_state(api)->providers);
+	free(identity_state(api)->providers);
+	identity_state(api)->providers = NULL;
 }
 
 /* ---- status ---- */
@@ -267,7 +271,7 @@ void providers_find_alerts(struct trouble_list *l)
 
 		if (is_checked(p) && p->failures >= FAILURES_TOLD)
 			(void)trouble_add(
-				l, ALERT_IDENTITY_PROVIDER_FAILING, applied->spec.name,
+				l, &identity_alerts[ALERT_IDENTITY_PROVIDER_FAILING], applied->spec.name,
 				"identity provider %s is unreachable or misconfigured, so new logins may fail",
 				applied->spec.name);
 	}

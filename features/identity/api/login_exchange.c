@@ -6,6 +6,7 @@
 
 #include "features/audit/api/audit.h"
 #include "features/identity/api/directory.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/api/oidc.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
@@ -269,11 +270,11 @@ static int charge_device_step(struct api *api, const char *from, struct err *e)
 	usec_t now = clock_boottime();
 	struct throttle *t;
 
-	if (!api->device_throttles) {
-		api->device_throttles = xcalloc(2, sizeof *t);
-		api->device_throttles->seed = random_u64();
+	if (!identity_state(api)->device_throttles) {
+		identity_state(api)->device_throttles = xcalloc(2, sizeof *t);
+		identity_state(api)->device_throttles->seed = random_u64();
 	}
-	t = api->device_throttles;
+	t = identity_state(api)->device_throttles;
 	if (throttle_delay(&t[0], per_address, from, now) > 0 || throttle_delay(&t[1], per_node, "", now) > 0)
 		return err_set(e, PROTO_E_TOO_MANY, "too many login requests: try again in a few seconds");
 	throttle_charge(&t[0], per_address, from, now);
@@ -283,8 +284,8 @@ static int charge_device_step(struct api *api, const char *from, struct err *e)
 
 void logins_free(struct api *api)
 {
-	free(api->device_throttles);
-	api->device_throttles = NULL;
+	free(identity_state(api)->device_throttles);
+	identity_state(api)->device_throttles = NULL;
 }
 
 static int call_provider(struct exchange *x, const char *provider, const struct msgpack_object *device_code,

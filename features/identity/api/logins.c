@@ -8,6 +8,8 @@
 
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
 #include "features/identity/auth/auth.h"
 
 #include <ctype.h>
@@ -179,7 +181,7 @@ static void audit_refusal(struct api *api, struct net_conn *conn, const char *re
 	(void)parse_name(net_conn_identity(conn), id);
 	(void)load_row(api, id, &row);
 	api->refused(api->ctx, net_conn_host(conn), "a login has ended or gives no rights");
-	audit_record(api->audit, AUDIT_CREDENTIAL,
+	audit_record(audit_state(api)->audit, AUDIT_CREDENTIAL,
 		     &(struct audit_event){{[AUDIT_USER] = row.user,
 					    [AUDIT_SOURCE] = net_conn_host(conn),
 					    [AUDIT_VIA] = "tls",
@@ -474,7 +476,7 @@ static void ended_cb(void *ctx, const uint8_t *response, size_t n)
 	struct err e = {0};
 	int code = ctl_open_response(&opened, response, n, &e) || e.code == PROTO_E_NOT_FOUND ? 0 : e.code;
 
-	audit_record(r->ctl->api->audit, AUDIT_ACCESS,
+	audit_record(audit_state(r->ctl->api)->audit, AUDIT_ACCESS,
 		     &(struct audit_event){{[AUDIT_USER] = r->who.name,
 					    [AUDIT_ROLE] = role_name(r->who.role),
 					    [AUDIT_SOURCE] = r->who.source,

@@ -18,12 +18,6 @@
 int logins_authenticate(struct api *api, const struct net_identity *certificate, const char *source,
 			struct principal *ret, struct err *e) KEDGE_MUST_CHECK;
 
-enum login_admission {
-	LOGIN_REFUSED,     /* the client was told why, and the connection is closing */
-	LOGIN_LOGOUT_ONLY, /* the login gives no rights now, and the principal is only for this login.end request */
-	LOGIN_ADMITTED,
-};
-
 /* The same for the @n bytes of @request on @conn. */
 enum login_admission logins_admit(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
 				  struct principal *ret);
@@ -48,20 +42,6 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 int method_login_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_login_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 void method_login_end(struct api *api, struct request *r);
-
-/* The rows of the method table. Anyone with a role may log in and out, hence VERB_READ on the cluster. */
-/* clang-format off */
-#define LOGIN_METHODS \
-	{"login.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_login_list}, \
-	{"login.revoke", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_login_revoke, .is_strict = true, \
-	 .change = method_login_revoke}, \
-	{"login.end", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_login_end, \
-	 .scope = SCOPE_FILTERED}, \
-	{"login.add", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_add, \
-	 .applied = method_login_added, .scope = SCOPE_FILTERED}, \
-	{"login.delete", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_revoke, \
-	 .scope = SCOPE_FILTERED}
-/* clang-format on */
 
 /* ---- login_exchange.c ---- */
 

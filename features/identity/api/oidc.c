@@ -2,6 +2,7 @@
  * Calls to OpenID Connect providers: prepares the worker's input, and applies its output to the provider's cache. */
 #include "features/identity/api/oidc.h"
 
+#include "features/identity/api/feature.h"
 #include "features/identity/api/identity_provider.h"
 #include "agent/api/kinds.h"
 #include "features/identity/auth/auth.h"
@@ -191,7 +192,7 @@ static int start(struct provider *p, const struct oidc_request *request, oidc_do
 	memcpy(c->binding, p->applied.binding, sizeof c->binding);
 	encode_input(p, request, &input);
 	rc = done ? providers_run(p->api, WORKER_OIDC, &input, ran_cb, c, e)
-		  : identity_run(&p->api->providers->runs, WORKER_OIDC, &input, ran_cb, c, e);
+		  : identity_run(&identity_state(p->api)->providers->runs, WORKER_OIDC, &input, ran_cb, c, e);
 	if (rc < 0)
 		free(c);
 	else

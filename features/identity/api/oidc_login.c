@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Logins over HTTP: by authorization code with PKCE, or with an ID token that the client has obtained. */
 #include "features/identity/api/identity_provider.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/api/oidc.h"
 #include "features/identity/api/users.h"
 
@@ -95,7 +96,7 @@ int oidc_authorize(struct api *api, const struct msgpack_object *params, struct 
 			       "this node has not reached identity provider '%s': try again, or use a certificate or a "
 			       "local user",
 			       name);
-	CHECK(identity_ticket_open(api->providers->ticket_key, ticket, now, &t));
+	CHECK(identity_ticket_open(identity_state(api)->providers->ticket_key, ticket, now, &t));
 	pack_url(&p->applied.spec, m.authorization_endpoint, &t, out);
 	pack_kv_str(out, "ticket", ticket);
 	explicit_bzero(&t, sizeof t);
@@ -157,8 +158,8 @@ static int check_response(struct login *l, const struct msgpack_object *params, 
 	const struct provider *p;
 
 	if (!unpack_str(unpack_key(params, "ticket"), ticket, sizeof ticket) ||
-	    !unpack_str(unpack_key(params, "state"), state, sizeof state) || !l->api->providers ||
-	    !identity_ticket_open(l->api->providers->ticket_key, ticket, clock_boottime(), ret) ||
+	    !unpack_str(unpack_key(params, "state"), state, sizeof state) || !identity_state(l->api)->providers ||
+	    !identity_ticket_open(identity_state(l->api)->providers->ticket_key, ticket, clock_boottime(), ret) ||
 	    !identity_ticket_has_state(ret, state))
 		return err_set(e, PROTO_E_DENIED,
 			       "the login has expired, or began in another browser or on another node: log in again");

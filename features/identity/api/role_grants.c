@@ -5,9 +5,13 @@
  * deletes the grant. A node that has restarted has lost its deadlines, and honours no grant until it has caught up. */
 #include "features/identity/api/role_grants.h"
 
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/api/identity.h"
 #include "agent/api/kinds.h"
 #include "features/identity/api/users.h"
+#include "features/identity/kinds/role_grant.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -97,10 +101,10 @@ static void update_deadlines(struct role_grants *all)
 
 static struct role_grants *current(struct api *api)
 {
-	struct role_grants *all = api->role_grants;
+	struct role_grants *all = identity_state(api)->role_grants;
 
 	if (!all) {
-		all = api->role_grants = xcalloc(1, sizeof *all);
+		all = identity_state(api)->role_grants = xcalloc(1, sizeof *all);
 		all->api = api;
 	}
 	if (!all->has_caught_up) {
@@ -182,7 +186,7 @@ static void record(struct api *api, const struct principal *who, const char *act
 		       g->user[0] ? g->user : g->provider, g->user[0] ? "" : "/",
 		       g->provider_group[0] ? g->provider_group : g->provider_user);
 	(void)snprintf(detail, sizeof detail, "role=%.8s expires=%.20s reason=%s", g->role, g->expires, g->reason);
-	audit_record(api->audit, AUDIT_CHANGE, &event);
+	audit_record(audit_state(api)->audit, AUDIT_CHANGE, &event);
 }
 
 void role_grants_audit(struct api *api, const struct principal *who, const struct msgpack_object *documents)
@@ -232,7 +236,7 @@ static void propose_deletion(struct role_grants *all, const struct grant *g)
 
 void role_grants_step(struct api *api, usec_t now)
 {
-	struct role_grants *all = api->role_grants;
+	struct role_grants *all = identity_state(api)->role_grants;
 
 	if (all && (all->is_deleting || now < all->next_look))
 		return;

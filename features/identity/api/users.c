@@ -5,6 +5,7 @@
 #include "agent/api/certs.h"
 #include "agent/api/ctl_internal.h"
 #include "features/identity/api/directory.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/api/identity.h"
 #include "agent/api/kinds.h"
 #include "features/identity/api/logins.h"
@@ -42,12 +43,12 @@ struct login {
 
 static struct users *users_of(struct api *api)
 {
-	if (!api->users) {
-		api->users = xcalloc(1, sizeof *api->users);
-		api->users->addresses.seed = random_u64();
-		api->users->names.seed = random_u64();
+	if (!identity_state(api)->users) {
+		identity_state(api)->users = xcalloc(1, sizeof *identity_state(api)->users);
+		identity_state(api)->users->addresses.seed = random_u64();
+		identity_state(api)->users->names.seed = random_u64();
 	}
-	return api->users;
+	return identity_state(api)->users;
 }
 
 struct users *users_free(struct users *users)
@@ -62,13 +63,13 @@ bool users_begin_hash(struct api *api)
 {
 	if (users_of(api)->n_hashes >= HASHES_MAX)
 		return false;
-	api->users->n_hashes++;
+	identity_state(api)->users->n_hashes++;
 	return true;
 }
 
 void users_end_hash(struct api *api)
 {
-	api->users->n_hashes--;
+	identity_state(api)->users->n_hashes--;
 }
 
 bool users_exist(struct api *api)
@@ -179,14 +180,14 @@ int users_authenticate(struct api *api, const char *secret, const char *from, st
 	bool is_valid;
 
 	if (s && s->identity && logins_session_has_ended(api, s->user, s->created, s->index)) {
-		auth_sessions_remove(&api->users->sessions, s);
+		auth_sessions_remove(&identity_state(api)->users->sessions, s);
 		return err_set(e, PROTO_E_DENIED, "the session was revoked or has expired: log in again");
 	}
 	if (s && s->identity)
 		return identity_principal(api, s->identity, from, ret, e);
 	is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
 	if (s && !is_valid)
-		auth_sessions_remove(&api->users->sessions, s);
+		auth_sessions_remove(&identity_state(api)->users->sessions, s);
 	if (!is_valid)
 		return err_set(e, PROTO_E_DENIED, "%s",
 			       is_token ? "the token is unknown, expired or revoked: create one with kedge user token"
@@ -200,13 +201,13 @@ void users_logout(struct api *api, const char *secret)
 	const struct auth_session *s = find_session(api, secret, false);
 
 	if (s)
-		auth_sessions_remove(&api->users->sessions, s);
+		auth_sessions_remove(&identity_state(api)->users->sessions, s);
 }
 
 void users_end_sessions(struct api *api)
 {
-	if (api->users)
-		auth_sessions_free(&api->users->sessions);
+	if (identity_state(api)->users)
+		auth_sessions_free(&identity_state(api)->users->sessions);
 }
 
 /* ---- logging in ---- */
@@ -297,7 +298,7 @@ static void redeem_code(struct api *api, const struct msgpack_object *value, sub
 		return;
 	}
 	session = *found;
-	auth_sessions_remove(&api->users->sessions, found);
+	auth_sessions_remove(&identity_state(api)->users->sessions, found);
 	admit(api, session, done, ctx);
 }
 
@@ -360,7 +361,7 @@ void users_refund(struct api *api, const char *from, const char *user)
 {
 	throttle_refund(&users_of(api)->addresses, per_address, from);
 	if (user)
-		throttle_refund(&api->users->names, per_user, user);
+		throttle_refund(&identity_state(api)->users->names, per_user, user);
 }
 
 void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx)

@@ -6,6 +6,7 @@
 #define KEDGE_API_USERS_H
 
 #include "agent/api/methods.h"
+#include "features/identity/kinds/user.h"
 #include "proto/resource/resource.h"
 
 #define USERS_SECRET_BYTES_MAX 160 /* of a token or a session, terminated */

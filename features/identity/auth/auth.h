@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The building blocks of user authentication: random secrets, password hashes, sessions and rate limits. */
+ * The building blocks of user authentication: random secrets, password hashes and sessions. */
 #ifndef KEDGE_AUTH_AUTH_H
 #define KEDGE_AUTH_AUTH_H
 
 #include "net/net.h"
+#include "net/throttle.h"
 
 /* ---- secret.c ---- */
 
@@ -24,27 +25,6 @@ void auth_digest(const char *secret, char ret[DIGEST_BYTES_MAX]);
 int password_hash(const char *password, char ret[PASSWORD_HASH_BYTES_MAX]) KEDGE_MUST_CHECK;
 /* [worker] An empty or too expensive @hash never matches, but takes as long as a wrong password. */
 bool password_matches(const char *hash, const char *password);
-
-/* ---- throttle.c ---- */
-
-#define THROTTLE_SLOTS 512
-
-struct throttle_rate {
-	usec_t interval;
-	unsigned burst;
-};
-
-/* A rate limit per key, in constant memory. Keys that collide share a limit. Zero-initialize; @seed should be random.
- */
-struct throttle {
-	uint64_t seed;
-	usec_t clear_at[THROTTLE_SLOTS];
-};
-
-/* [any] How long @key must wait before its next attempt; 0: not at all. */
-usec_t throttle_delay(const struct throttle *t, struct throttle_rate rate, const char *key, usec_t now);
-void throttle_charge(struct throttle *t, struct throttle_rate rate, const char *key, usec_t now);
-void throttle_refund(struct throttle *t, struct throttle_rate rate, const char *key);
 
 /* ---- sessions.c ---- */
 

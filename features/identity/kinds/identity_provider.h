@@ -83,4 +83,6 @@ bool identity_network_contains(const struct identity_network *network, const cha
 /* [any] Is @word one of the @words, which spaces separate? */
 bool identity_has_word(const char *words, const char *word);
 
+extern const struct kind identity_provider_kind;
+
 #endif

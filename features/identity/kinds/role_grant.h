@@ -26,4 +26,6 @@ struct role_grant_spec {
 /* [any] The expiry as a wall time; 0 if it is not valid. */
 usec_t role_grant_expiry(const struct role_grant_spec *grant);
 
+extern const struct kind role_grant_kind;
+
 #endif

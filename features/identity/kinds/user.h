@@ -40,4 +40,8 @@ struct user_token_spec {
 	char description[DESCRIPTION_BYTES_MAX];
 };
 
+extern const struct kind user_kind;
+
+extern const struct kind user_token_kind;
+
 #endif

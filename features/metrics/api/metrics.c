@@ -5,6 +5,8 @@
 #include "agent/api/ctl_internal.h"
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
+#include "features/metrics/api/feature.h"
+#include "features/metrics/metrics.h"
 
 #include <string.h>
 
@@ -30,10 +32,11 @@ static bool shows(struct request *r, const char *kind, const char *name)
 
 static bool shows_alert(struct request *r, const char *name, const char *object)
 {
-	enum alert_code code = 0;
+	const struct alert_type *code;
 
-	while (code < ALERT_CODES && strcmp(alert_types[code].code, name) != 0)
-		code++;
+	for (size_t i = 0; (code = alert_type_at(i)); i++)
+		if (strcmp(code->code, name) == 0)
+			break;
 	return scope_shows_alert(r->ctl->api, &r->who, code, object);
 }
 
@@ -48,12 +51,12 @@ static const struct metrics_filter *filter_of(const struct request *r)
 
 void method_metrics(struct api *api, struct request *r)
 {
-	metrics_export(api->metrics, r, filter_of(r));
+	metrics_export(metrics_state(api)->metrics, r, filter_of(r));
 }
 
 void method_metrics_top(struct api *api, struct request *r)
 {
-	metrics_top(api->metrics, r, filter_of(r));
+	metrics_top(metrics_state(api)->metrics, r, filter_of(r));
 }
 
 void method_metrics_history(struct api *api, struct request *r)
@@ -68,7 +71,7 @@ void method_metrics_history(struct api *api, struct request *r)
 	if (filter_of(r) && scope_check(api, &r->who, VERB_READ, kind, name, &e) < 0)
 		ctl_answer(r, e.code, e.text, NULL);
 	else
-		metrics_history(api->metrics, r, kind, name, range_sec);
+		metrics_history(metrics_state(api)->metrics, r, kind, name, range_sec);
 }
 
 void method_failover_list(struct api *api, struct request *r)
@@ -81,7 +84,8 @@ void method_failover_list(struct api *api, struct request *r)
 	if (given && (!unpack_str(given, vm, sizeof vm) || !node_find_vm(api->node, vm) || !shows(r, "vm", vm)))
 		(void)err_set(&e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", vm);
 	else
-		metrics_pack_failovers(api->metrics, vm, r, filter_of(r), &(struct pack){.out = &result});
+		metrics_pack_failovers(metrics_state(api)->metrics, vm, r, filter_of(r),
+				       &(struct pack){.out = &result});
 	ctl_answer(r, e.code, e.text, &result);
 	buf_free(&result);
 }
@@ -91,19 +95,14 @@ void metrics_find_alerts(struct trouble_list *l)
 {
 	const struct metrics_push_status *s;
 
-	for (size_t i = 0; (s = metrics_push_status(l->api->metrics, i)) && node_leads(l->api->node); i++) {
+	for (size_t i = 0; (s = metrics_push_status(metrics_state(l->api)->metrics, i)) && node_leads(l->api->node);
+	     i++) {
 		char key[ALERT_KEY_BYTES_MAX];
 
-		alert_key(ALERT_METRICS_PUSH_FAILING, s->name, key);
+		alert_key(&metrics_alerts[ALERT_METRICS_PUSH_FAILING], s->name, key);
 		if (s->failures >= PUSH_FAILURES_ALERT || (!s->succeeded_wall && store_has_alert(l->api->store, key)))
-			(void)trouble_add(l, ALERT_METRICS_PUSH_FAILING, s->name, "metrics target %s: %s", s->name,
+			(void)trouble_add(l, &metrics_alerts[ALERT_METRICS_PUSH_FAILING], s->name,
+					  "metrics target %s: %s", s->name,
 					  s->error[0] ? s->error : "no push has succeeded yet");
 	}
-}
-
-const char *alert_code_name(const char *key)
-{
-	enum alert_code code = alert_code_of_key(key);
-
-	return code < ALERT_CODES ? alert_types[code].code : "unknown";
 }

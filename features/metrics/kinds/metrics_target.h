@@ -31,4 +31,6 @@ struct metrics_target_spec {
 	struct named_text labels[LABELS_MAX];
 };
 
+extern const struct kind metrics_target_kind;
+
 #endif

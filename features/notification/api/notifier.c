@@ -9,6 +9,8 @@
 
 #include "agent/api/kinds.h"
 #include "agent/api/troubles.h"
+#include "features/notification/api/feature.h"
+#include "features/notification/kinds/notification.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -145,7 +147,7 @@ static uint64_t hash_text(uint64_t hash, const char *text)
 static void add_due(const struct notification_spec *to, const struct store_alert *from, struct notice *due,
 		    uint64_t *digest)
 {
-	enum alert_code code = alert_code_of_key(from->key);
+	const struct alert_type *code = alert_code_of_key(from->key);
 	uint64_t hash = hash_text(hash_text(hash_text(from->severity, from->key), to->url), to->to);
 	struct notice_alert *a;
 
@@ -153,13 +155,13 @@ static void add_due(const struct notification_spec *to, const struct store_alert
 	if (due->n_firing++ >= NOTICE_ALERTS_MAX)
 		return;
 	a = alerts_add(&due->firing);
-	*a = (struct notice_alert){.code = code < ALERT_CODES ? alert_types[code].code : "unknown",
+	*a = (struct notice_alert){.code = code ? code->code : "unknown",
 				   .is_critical = from->severity == ALERT_CRITICAL,
 				   .since = from->since};
 	memcpy(a->key, from->key, sizeof a->key);
 	memcpy(a->object, from->object, sizeof a->object);
 	memcpy(a->text, from->text, sizeof a->text);
-	if (code < ALERT_CODES)
+	if (code)
 		alert_remedy(code, from->object, a->remedy);
 }
 
@@ -213,7 +215,7 @@ static void send_alerts(struct notifier *n, struct target *t, const struct store
 	char own[ALERT_KEY_BYTES_MAX];
 	uint64_t digest = 0;
 
-	alert_key(ALERT_NOTIFICATION_FAILING, t->spec.name, own);
+	alert_key(&notification_alerts[ALERT_NOTIFICATION_FAILING], t->spec.name, own);
 	for (uint32_t severity = ALERT_CRITICAL; severity >= lowest; severity--)
 		for (const struct store_alert *a = alerts; a < alerts + n_alerts; a++)
 			if (a->severity == severity && a->since + t->spec.delay <= clock_cluster() &&
@@ -289,7 +291,7 @@ static void report_quorum(struct notifier *n, struct target *t, usec_t lost_for)
 		      !api->out_problem(api->ctx);
 
 	if (is_new || (lost_for > 0 && c->digest != 0)) {
-		alert_key(ALERT_NO_QUORUM, "", lost.key);
+		alert_key(&core_alerts[ALERT_NO_QUORUM], "", lost.key);
 		memcpy(lost.object, api->name, strlen(api->name));
 		(void)snprintf(lost.text, sizeof lost.text,
 			       "no quorum: this node refuses changes, and its VMs are frozen if they can fail over");
@@ -435,7 +437,8 @@ static void pack_channel(struct pack *p, const char *time_key, const char *error
 void notifier_pack_status(struct api *api, const char *name, struct pack *p)
 {
 	static const struct channel unused[CHANNELS];
-	const struct target *t = api->notifier ? find_target(api->notifier, name) : NULL;
+	const struct target *t =
+		notification_state(api)->notifier ? find_target(notification_state(api)->notifier, name) : NULL;
 	const struct channel *channels = t ? t->channels : unused;
 
 	pack_map(p);
@@ -448,13 +451,13 @@ void notifier_pack_status(struct api *api, const char *name, struct pack *p)
 /* The error is not quoted: viewers read alerts, and it may contain the URL. */
 void notifier_find_alerts(struct trouble_list *l)
 {
-	const struct notifier *n = l->api->notifier;
+	const struct notifier *n = notification_state(l->api)->notifier;
 
 	for (const struct target *t = n && node_leads(l->api->node) ? n->targets : NULL; t; t = t->next) {
 		bool has_alerts = t->channels[CHANNEL_CLUSTER].failures >= FAILURES_TOLD;
 
 		if (!t->is_deleted && (has_alerts || t->channels[CHANNEL_HEARTBEAT].failures >= FAILURES_TOLD))
-			(void)trouble_add(l, ALERT_NOTIFICATION_FAILING, t->spec.name,
+			(void)trouble_add(l, &notification_alerts[ALERT_NOTIFICATION_FAILING], t->spec.name,
 					  "notification %s: node %s cannot deliver %s", t->spec.name, l->api->name,
 					  has_alerts ? "alerts" : "the heartbeat");
 	}

@@ -4,6 +4,8 @@
 
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
+#include "features/notification/api/feature.h"
+#include "features/notification/kinds/notification.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +35,7 @@ static void finish(struct notifier_test *t, int code, const char *text)
 	pack_end(&p);
 	ctl_answer(t->request, code, text, &result);
 	buf_free(&result);
-	t->api->notifier_test = NULL;
+	notification_state(t->api)->notifier_test = NULL;
 	free(t);
 }
 
@@ -64,7 +66,7 @@ static void send_next(struct notifier_test *t, bool is_heartbeat)
 
 void notifier_test_step(struct api *api, bool is_closing)
 {
-	struct notifier_test *t = api->notifier_test;
+	struct notifier_test *t = notification_state(api)->notifier_test;
 	struct store_resource row;
 	char name[NAME_BYTES_MAX];
 
@@ -103,11 +105,11 @@ void method_notification_test(struct api *api, struct request *r)
 	struct pack p = {.out = &params};
 	struct notifier_test *t;
 
-	if (api->notifier_test) {
+	if (notification_state(api)->notifier_test) {
 		ctl_answer(r, PROTO_E_TOO_MANY, "this node is already testing a notification: try again", NULL);
 		return;
 	}
-	t = api->notifier_test = xcalloc(1, sizeof *t);
+	t = notification_state(api)->notifier_test = xcalloc(1, sizeof *t);
 	*t = (struct notifier_test){.api = api, .request = r, .deadline = clock_boottime() + TEST_TIME};
 	(void)unpack_str(unpack_key(r->params, "name"), t->spec.name, sizeof t->spec.name);
 	pack_map(&p);

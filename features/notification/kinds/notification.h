@@ -28,4 +28,6 @@ struct notification_spec {
 /* [any] Is @url that of a mail server rather than a webhook? */
 bool notification_is_mail(const char *url);
 
+extern const struct kind notification_kind;
+
 #endif

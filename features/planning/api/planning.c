@@ -6,6 +6,10 @@
 #include "agent/api/migration.h"
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
+#include "features/metrics/api/feature.h"
+#include "features/planning/api/feature.h"
+#include "features/planning/kinds/price_list.h"
+#include "features/planning/planning.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -26,12 +30,12 @@ const struct param params_usage[] = {
 
 void method_capacity_forecast(struct api *api, struct request *r)
 {
-	planning_forecast(api->metrics, r);
+	planning_forecast(metrics_state(api)->metrics, r);
 }
 
 void method_balance_show(struct api *api, struct request *r)
 {
-	planning_balance(api->metrics, r);
+	planning_balance(metrics_state(api)->metrics, r);
 }
 
 void method_advice_list(struct api *api, struct request *r)
@@ -39,7 +43,7 @@ void method_advice_list(struct api *api, struct request *r)
 	struct project_set projects;
 
 	scope_projects(&r->who, &projects);
-	planning_advise(api->metrics, r, &projects);
+	planning_advise(metrics_state(api)->metrics, r, &projects);
 }
 
 /* False: @value is present and no valid date. */
@@ -109,7 +113,7 @@ void method_usage_report(struct api *api, struct request *r)
 	if (read_query(r->params, &q, &e) < 0)
 		ctl_answer(r, e.code, e.text, NULL);
 	else
-		planning_usage(api->metrics, r, &q);
+		planning_usage(metrics_state(api)->metrics, r, &q);
 }
 
 /* The texts contain no changing figures, so that they are logged once. */
@@ -117,23 +121,24 @@ void planning_find_alerts(struct trouble_list *l)
 {
 	const struct budget_status *b;
 
-	for (size_t i = 0; (b = planning_budget(l->api->metrics, i)); i++)
+	for (size_t i = 0; (b = planning_budget(metrics_state(l->api)->metrics, i)); i++)
 		if (!b->has_prices)
-			(void)trouble_add(l, ALERT_BUDGET_WARNING, b->name,
+			(void)trouble_add(l, &planning_alerts[ALERT_BUDGET_WARNING], b->name,
 					  "budget %s cannot be checked without a price list", b->name);
 		else if (b->spent > b->amount)
-			(void)trouble_add(l, ALERT_BUDGET_EXCEEDED, b->name,
+			(void)trouble_add(l, &planning_alerts[ALERT_BUDGET_EXCEEDED], b->name,
 					  "budget %s: this month's cost exceeds %.2f", b->name, b->amount);
 		else if (b->spent >= b->warn_at)
-			(void)trouble_add(l, ALERT_BUDGET_WARNING, b->name,
+			(void)trouble_add(l, &planning_alerts[ALERT_BUDGET_WARNING], b->name,
 					  "budget %s: this month's cost is at least %.2f of %.2f", b->name, b->warn_at,
 					  b->amount);
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
-		const struct node_profile_spec *node =
-			planning_is_overheating(l->api->metrics, id) ? node_profile(l->api->node, id) : NULL;
+		const struct node_profile_spec *node = planning_is_overheating(metrics_state(l->api)->metrics, id)
+							       ? node_profile(l->api->node, id)
+							       : NULL;
 
 		if (node)
-			(void)trouble_add(l, ALERT_NODE_OVERHEATING, node->name,
+			(void)trouble_add(l, &planning_alerts[ALERT_NODE_OVERHEATING], node->name,
 					  "the CPU of node %s has reached %u degrees Celsius", node->name,
 					  node_policy(l->api->node)->max_temperature);
 	}

@@ -34,4 +34,8 @@ struct budget_spec {
 /* [any] The value of digits with an optional decimal point; 0 for "", and negative for anything else. */
 double decimal_value(const char *text);
 
+extern const struct kind price_list_kind;
+
+extern const struct kind budget_kind;
+
 #endif

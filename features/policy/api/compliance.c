@@ -4,6 +4,7 @@
 
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
+#include "features/policy/api/feature.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -151,31 +152,19 @@ int method_compliance_results(struct api *api, const struct msgpack_object *para
 
 /* ---- the leader's counts ---- */
 
-static void publish(struct api *api, struct policies *all)
-{
-	api->policy_metrics.len = 0;
-	for (size_t i = 0; i < all->n; i++) {
-		struct metrics_policy m = {.violations = all->v[i]->counts[COMPLIANCE_VIOLATED]};
-
-		all->v[i]->is_counted &= node_leads(api->node);
-		memcpy(m.name, all->v[i]->spec.name, sizeof m.name);
-		if (all->v[i]->is_counted)
-			buf_append(&api->policy_metrics, &m, sizeof m);
-	}
-}
-
 void compliance_step(struct api *api, usec_t now)
 {
 	static const struct principal self = {.role = NET_ROLE_ADMIN};
 	struct policies *all;
 	struct policy *p;
 
-	if ((api->policies && now < api->policies->next_step) ||
+	if ((policy_state(api)->policies && now < policy_state(api)->policies->next_step) ||
 	    (node_leads(api->node) && node_failover_is_near(api->node)))
 		return;
 	all = policies_of(api);
 	if (all->scan.policy >= all->n || !node_leads(api->node)) {
-		publish(api, all);
+		for (size_t i = 0; i < all->n; i++)
+			all->v[i]->is_counted &= node_leads(api->node);
 		all->scan = (struct compliance_scan){0};
 		all->next_step = now + SCAN_EVERY;
 		return;
@@ -231,9 +220,9 @@ void compliance_find_alerts(struct trouble_list *l)
 		const struct policy *p = all->v[i];
 		char key[ALERT_KEY_BYTES_MAX];
 
-		alert_key(ALERT_POLICY_VIOLATED, p->spec.name, key);
+		alert_key(&policy_alerts[ALERT_POLICY_VIOLATED], p->spec.name, key);
 		if (p->is_counted ? p->counts[COMPLIANCE_VIOLATED] > 0 : store_has_alert(l->api->store, key))
-			(void)trouble_add(l, ALERT_POLICY_VIOLATED, p->spec.name, "policy %s is violated",
-					  p->spec.name);
+			(void)trouble_add(l, &policy_alerts[ALERT_POLICY_VIOLATED], p->spec.name,
+					  "policy %s is violated", p->spec.name);
 	}
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Answers node.packages from a worker thread. */
 #include "features/policy/api/policies.h"
+#include "features/policy/api/feature.h"
 
 #include <stdlib.h>
 #include <uv.h>
@@ -44,7 +45,7 @@ static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
 {
 	struct reading *r = CONTAINER_OF(work, struct reading, work);
 
-	r->api->policies->is_reading_packages = false;
+	policy_state(r->api)->policies->is_reading_packages = false;
 	ctl_answer(r->request, r->error.code, r->error.text, &r->result);
 	buf_free(&r->result);
 	free(r);
@@ -59,7 +60,7 @@ void method_node_packages(struct api *api, struct request *request)
 		ctl_answer(request, PROTO_E_TOO_MANY, "the package list is being read: try again", NULL);
 		return;
 	}
-	api->policies->is_reading_packages = true;
+	policy_state(api)->policies->is_reading_packages = true;
 	r = xcalloc(1, sizeof *r);
 	r->api = api;
 	r->request = request;

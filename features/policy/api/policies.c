@@ -4,6 +4,7 @@
 
 #include "agent/api/apply.h"
 #include "agent/api/spec.h"
+#include "features/policy/api/feature.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -30,13 +31,13 @@ static struct policy *take_or_load(struct api *api, struct policies *old, const 
 struct policies *policies_of(struct api *api)
 {
 	char names[POLICIES_MAX][NAME_BYTES_MAX];
-	struct policies *all = api->policies, old;
+	struct policies *all = policy_state(api)->policies, old;
 	bool has_changed;
 
 	if (all && all->changes == store_changes(api->store))
 		return all;
 	if (!all)
-		all = api->policies = xcalloc(1, sizeof *all);
+		all = policy_state(api)->policies = xcalloc(1, sizeof *all);
 	old = *all;
 	all->changes = store_changes(api->store);
 	all->n = store_resource_names(api->store, policy_kind.name, "", names, POLICIES_MAX);
@@ -56,10 +57,9 @@ struct policies *policies_of(struct api *api)
 
 void policies_free(struct api *api)
 {
-	for (size_t i = 0; api->policies && i < api->policies->n; i++)
-		free(api->policies->v[i]);
-	free(api->policies);
-	buf_free(&api->policy_metrics);
+	for (size_t i = 0; policy_state(api)->policies && i < policy_state(api)->policies->n; i++)
+		free(policy_state(api)->policies->v[i]);
+	free(policy_state(api)->policies);
 }
 
 struct policy *policies_find(struct api *api, const char *name)
@@ -121,35 +121,10 @@ int policies_admit(struct api *api, const struct change *c, const struct kind_op
 	old = policies_load(api, ops, kind_spec_name(ops->kind, spec), &row, stored);
 	o = as_changed(old, c, spec, project);
 	set_project(ops->kind, spec, o.project);
-	for (size_t i = 0; i < api->policies->n && rc == 0; i++)
-		rc = policy_admit(&api->policies->v[i]->spec, &old, &o, clock_cluster(), e);
+	for (size_t i = 0; i < policy_state(api)->policies->n && rc == 0; i++)
+		rc = policy_admit(&policy_state(api)->policies->v[i]->spec, &old, &o, clock_cluster(), e);
 	free(stored);
 	return rc;
-}
-
-int policies_admit_vm(struct api *api, const struct change *c, const struct msgpack_object *doc,
-		      const struct command_vm_put *v, struct err *e)
-{
-	struct vm_spec spec;
-
-	if (!policies_apply(api, c, &vm_kind, "deny"))
-		return 0;
-	spec_result_vm(api, doc, v, &spec);
-	return policies_admit(api, c, &vm_ops, &spec, c->applying->places.project, e);
-}
-
-/* The document of a volume can change a VM's disk. */
-int policies_admit_volume(struct api *api, const struct change *c, const struct msgpack_object *doc, const char *name,
-			  struct err *e)
-{
-	struct volume_spec volume;
-	struct vm_spec vm;
-
-	if (policies_of(api)->n == 0)
-		return 0;
-	if (spec_result_volume(api, doc, name, &volume, &vm))
-		return policies_admit(api, c, &vm_ops, &vm, NULL, e);
-	return policies_admit(api, c, &volume_ops, &volume, c->applying->places.project, e);
 }
 
 /* A restore, which a node submits, must get the hardware that its disks were written with. */
@@ -168,8 +143,8 @@ void policies_fill_defaults(struct api *api, const struct change *c, const struc
 	note_read(k, doc, specs + k->size);
 	o = as_changed(old, c, specs + k->size, c->applying->places.project);
 	unpack_copy(doc, ret);
-	for (size_t i = 0; i < api->policies->n; i++) {
-		const struct policy_spec *p = &api->policies->v[i]->spec;
+	for (size_t i = 0; i < policy_state(api)->policies->n; i++) {
+		const struct policy_spec *p = &policy_state(api)->policies->v[i]->spec;
 
 		if (strcmp(p->effect, "default") == 0 && policy_selects(p, &o) &&
 		    !policy_exemption_of(p, &o, clock_cluster()))

@@ -4,6 +4,7 @@
 #define KEDGE_API_POLICIES_H
 
 #include "agent/api/kinds.h"
+#include "features/policy/kinds/policy.h"
 #include "features/policy/policy.h"
 
 struct trouble_list;
@@ -44,11 +45,6 @@ bool policies_apply(struct api *api, const struct change *c, const struct kind *
 /* PROTO_E_DENIED if a policy refuses @spec, which is completed with @project. NULL is the project that it has. */
 int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
 		   struct err *e) KEDGE_MUST_CHECK;
-/* The same for the flat document of a VM or a volume. */
-int policies_admit_vm(struct api *api, const struct change *c, const struct msgpack_object *doc,
-		      const struct command_vm_put *v, struct err *e) KEDGE_MUST_CHECK;
-int policies_admit_volume(struct api *api, const struct change *c, const struct msgpack_object *doc, const char *name,
-			  struct err *e) KEDGE_MUST_CHECK;
 
 /* Pack @doc with its defaults into @ret, or nothing if no policy sets any. */
 void policies_fill_defaults(struct api *api, const struct change *c, const struct kind_ops *ops,
@@ -70,15 +66,5 @@ void compliance_find_alerts(struct trouble_list *l);
 /* ---- packages.c ---- */
 
 void method_node_packages(struct api *api, struct request *r);
-
-/* clang-format off */
-#define POLICY_METHODS \
-	{"compliance.summary", METHOD_READ, VERB_READ, "policy", .is_strict = true, \
-	 .read = method_compliance_summary}, \
-	{"compliance.results", METHOD_READ, VERB_READ, "policy", params_compliance, .is_strict = true, \
-	 .read = method_compliance_results}, \
-	{"node.packages", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, \
-	 .local = method_node_packages}
-/* clang-format on */
 
 #endif

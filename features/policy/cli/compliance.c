@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge compliance report`: collects the results of all policies. */
 #include "features/policy/cli/compliance.h"
+#include "features/policy/kinds/policy.h"
 #include "proto/resource/resource.h"
 
 #include <string.h>

@@ -37,4 +37,6 @@ struct policy_spec {
 /* [any] The wall time at which it ends; 0: the text is invalid. */
 usec_t policy_exemption_end(const struct policy_exemption *exemption);
 
+extern const struct kind policy_kind;
+
 #endif

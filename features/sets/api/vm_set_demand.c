@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Collects the inputs for scaling a VM set. */
 #include "features/sets/api/vm_sets.h"
+#include "features/backup/kinds/backup_policy.h"
+#include "features/metrics/api/feature.h"
+#include "features/planning/planning.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <math.h>
 
@@ -20,7 +24,9 @@ static uint32_t scheduled_minimum(const struct vm_set_scale *scale, usec_t wall)
 
 double vm_set_forecast(struct api *api, const char *set, const struct member_vm *members, size_t n)
 {
-	return n > 0 ? planning_predicted_cpus(api->metrics, VM_SET_KIND, set) / members[n - 1].vm->spec.vcpus : NAN;
+	return n > 0 ? planning_predicted_cpus(metrics_state(api)->metrics, VM_SET_KIND, set) /
+			       members[n - 1].vm->spec.vcpus
+		     : NAN;
 }
 
 void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct member_vm *members, size_t n,
@@ -42,7 +48,7 @@ void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct 
 
 		/* A guest that boots is busy without serving anyone. */
 		if (m->status.phase == SET_PROVEN && m->condition == SET_PASSING &&
-		    metrics_member_load(api->metrics, m->vm, &load)) {
+		    metrics_member_load(metrics_state(api)->metrics, m->vm, &load)) {
 			ret->load += load;
 			ret->measured++;
 		}

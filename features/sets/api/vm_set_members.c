@@ -3,6 +3,7 @@
  */
 #include "features/balancer/api/services.h"
 #include "features/sets/api/vm_sets.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,25 +12,12 @@
 #define CRASH_RECENT (120 * USEC_PER_SEC) /* twice the longest pause before a restart */
 #define DISKS_MAX    ((size_t)GROUP_VMS_MAX * VM_DISKS_MAX)
 
-#define F(field) MESSAGE_FIELD(struct member_status, U64, field)
-static const struct message_field status_fields[] = {F(number), F(version), F(phase)};
-static const struct message_type status_type = {0, "member_status", sizeof(struct member_status),
-						ARRAY_LEN(status_fields), status_fields};
-
-struct member_status member_status_of(struct api *api, const char *vm)
-{
-	struct member_status status;
-
-	store_status_load(api->store, "vm", vm, &status_type, &status);
-	return status;
-}
-
 void member_add_status(struct change *c, const struct resource_key *set, const char *vm,
 		       const struct member_status *status)
 {
 	struct buf packed = {0};
 
-	store_status_pack(&status_type, status, &packed);
+	store_status_pack(&member_status_type, status, &packed);
 	change_add(c, &command_resource_own_type,
 		   &(struct command_resource_own){resource_key("vm", vm), *set, {packed.data, packed.len}});
 	buf_free(&packed);

@@ -4,6 +4,7 @@
 #include "agent/api/networks.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/identity/auth/auth.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -2,7 +2,11 @@
  * The controller of VM sets. It visits at most one set per event loop iteration, and takes one step per visit. */
 #include "features/sets/api/vm_sets.h"
 
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
 #include "features/balancer/api/services.h"
+#include "features/sets/api/feature.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -62,7 +66,7 @@ bool vm_sets_exist(struct api *api)
 
 static struct set_timers *find_timers(struct api *api, const char *name)
 {
-	struct set_timers *all = api->controllers->sets->all, *t = NULL;
+	struct set_timers *all = sets_state(api)->sets->all, *t = NULL;
 	struct store_resource row;
 
 	for (size_t i = 0; i < VM_SETS_MAX && !t; i++)
@@ -161,7 +165,7 @@ static void scale(struct visit *v)
 
 static void create(struct visit *v, const char *reason)
 {
-	struct vm_sets *sets = v->api->controllers->sets;
+	struct vm_sets *sets = sets_state(v->api)->sets;
 	uint32_t number = member_next_number(v->api, v->key.name, (uint32_t)v->status.last_number);
 
 	if (vm_set_plan_member(v->api, &v->spec, number, &v->change, &v->timers->refusal) < 0) {
@@ -188,7 +192,7 @@ static void advance(struct visit *v, const struct set_step *step)
 	struct member_vm *m = &v->members[step->member];
 
 	if (step->action == SET_DELETE) {
-		v->api->controllers->sets->object = resource_key("vm", m->vm->spec.name);
+		sets_state(v->api)->sets->object = resource_key("vm", m->vm->spec.name);
 		member_add_deletion(v->api, &v->spec, m->vm, &v->change);
 		return;
 	}
@@ -208,7 +212,7 @@ static bool act(struct visit *v, const struct set_step *step)
 		return false;
 	t->is_blocked = false;
 	if (v->change.n_bodies > 0 ||
-	    vm_set_erase_disk(v->api, &v->spec, &v->change, &v->api->controllers->sets->object) ||
+	    vm_set_erase_disk(v->api, &v->spec, &v->change, &sets_state(v->api)->sets->object) ||
 	    step->action == SET_WAIT)
 		return true;
 	if (step->action != SET_CREATE)
@@ -253,13 +257,13 @@ static void audit(struct api *api, const struct vm_sets *sets, int code)
 
 	(void)snprintf(user, sizeof user, VM_SET_KIND ":%s", sets->pending->name);
 	(void)snprintf(object, sizeof object, "%s/%s", sets->object.kind, sets->object.name);
-	audit_record(api->audit, AUDIT_CHANGE, &event);
+	audit_record(audit_state(api)->audit, AUDIT_CHANGE, &event);
 }
 
 static void applied_cb(void *ctx, int status, const struct store_result *result)
 {
 	struct api *api = ctx;
-	struct vm_sets *sets = api->controllers->sets;
+	struct vm_sets *sets = sets_state(api)->sets;
 
 	if (sets->object.name[0])
 		audit(api, sets, status ? status : result->code);
@@ -273,7 +277,7 @@ static void applied_cb(void *ctx, int status, const struct store_result *result)
 
 static void visit(struct api *api, const char *name)
 {
-	struct vm_sets *sets = api->controllers->sets;
+	struct vm_sets *sets = sets_state(api)->sets;
 	struct visit *v = xcalloc(1, sizeof *v);
 
 	v->api = api;
@@ -292,10 +296,10 @@ static void visit(struct api *api, const char *name)
 
 void vm_sets_step(struct api *api)
 {
-	struct vm_sets *sets = api->controllers->sets ? api->controllers->sets : xcalloc(1, sizeof *sets);
+	struct vm_sets *sets = sets_state(api)->sets ? sets_state(api)->sets : xcalloc(1, sizeof *sets);
 	char name[1][NAME_BYTES_MAX] = {""};
 
-	api->controllers->sets = sets;
+	sets_state(api)->sets = sets;
 	if (sets->pending || clock_boottime() < sets->next || !node_is_settled(api->node) ||
 	    node_failover_is_near(api->node) || node_holds_vms(api->node))
 		return;

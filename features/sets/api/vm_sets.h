@@ -4,6 +4,8 @@
 #define KEDGE_API_VM_SETS_H
 
 #include "agent/api/controller.h"
+#include "features/sets/kinds/vm_set.h"
+#include "features/sets/sets.h"
 
 struct trouble_list;
 
@@ -27,11 +29,6 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 
 /* ---- vm_set_members.c ---- */
 
-/* The stored status of a member. */
-struct member_status {
-	uint64_t number, version, phase;
-};
-
 struct member_vm {
 	const struct store_vm *vm; /* valid until the next node_step() */
 	struct member_status status;
@@ -41,8 +38,6 @@ struct member_vm {
 };
 
 size_t vm_set_members(struct api *api, const char *set, struct member_vm ret[GROUP_VMS_MAX]);
-/* Zero for a VM that is in no set. */
-struct member_status member_status_of(struct api *api, const char *vm);
 void member_add_status(struct change *c, const struct resource_key *set, const char *vm,
 		       const struct member_status *status);
 /* The next number after @last that neither a VM nor a volume uses. */

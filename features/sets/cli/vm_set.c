@@ -3,6 +3,7 @@
 #include "features/sets/cli/vm_set.h"
 
 #include "cli/placement.h"
+#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
 
 #include <ctype.h>
@@ -140,11 +141,11 @@ static int command_scale(const struct args *args, struct err *e)
 	rc = edit_fetch(&conditional, VM_SET_KIND, args->words[0], &text, e);
 	if (rc == 0 && documents_read("<vm-set>", "/", &text, NULL, &doc, &n, e) < 0)
 		rc = PROTO_E_INVALID;
-	if (rc == 0 && doc->vm_set.scale.max)
+	if (rc == 0 && ((struct vm_set_spec *)(void *)doc->spec)->scale.max)
 		rc = err_set(e, PROTO_E_CONFLICT,
 			     "the set scales automatically: change scale with kedge edit vm-set %s", args->words[0]);
 	if (rc == 0) {
-		doc->vm_set.count = (uint32_t)count;
+		((struct vm_set_spec *)(void *)doc->spec)->count = (uint32_t)count;
 		text.len = 0;
 		kind_write(&vm_set_kind, doc->spec, &text);
 		rc = edit_apply(&conditional, "<vm-set>", &text, e);

@@ -179,6 +179,11 @@ static const struct field fields[] = {
 	{"labels", "for filtering lists; members get template.labels", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
 };
-const struct kind vm_set_kind = {VM_SET_KIND, "a VM set",
-				 "identical VMs that are scaled, replaced and updated together", FIELDS(fields),
-				 .check = check};
+static struct vm_spec *sample_vm(const void *spec)
+{
+	return vm_set_member(spec, 0, 0);
+}
+
+const struct kind vm_set_kind = {
+	VM_SET_KIND,    "a VM set",     "identical VMs that are scaled, replaced and updated together",
+	FIELDS(fields), .check = check, .sample_vm = sample_vm};

@@ -12,7 +12,6 @@
 #define VM_SET_NAME_MAX    32
 #define VM_SET_PERIODS_MAX 8
 #define VM_SET_NUMBER_MAX  9999999u
-#define VM_TEMPLATE_SKIPS  3 /* a template has the fields of a VM after kind, name and project */
 
 struct vm_set_period {
 	uint64_t said;
@@ -44,12 +43,12 @@ struct vm_set_spec {
 	struct named_text labels[LABELS_MAX];
 };
 
-extern const struct kind vm_template_kind;
-
 /* The spec of the member with this @number. free() it. */
 struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version);
 
 /* One bit for each day, from Monday; 0 if a name is invalid. */
 unsigned vm_set_period_days(const struct vm_set_period *period);
+
+extern const struct kind vm_set_kind;
 
 #endif

@@ -4,6 +4,8 @@
 #include "features/web/api/web.h"
 
 #include "agent/api/troubles.h"
+#include "features/web/api/feature.h"
+#include "features/web/kinds/web_server.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -319,7 +321,7 @@ void acme_find_alert(struct trouble_list *l, const char *name)
 
 	store_acme(l->api->store, name, &last, &bytes);
 	if (last.failures > 0)
-		(void)trouble_add(l, ALERT_ACME_FAILING, name, "web-server %s: cannot obtain a certificate: %s", name,
-				  last.error);
+		(void)trouble_add(l, &web_alerts[ALERT_ACME_FAILING], name,
+				  "web-server %s: cannot obtain a certificate: %s", name, last.error);
 	buf_free(&bytes);
 }

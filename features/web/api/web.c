@@ -2,8 +2,13 @@
  * Decides whether this node serves HTTP, and gives kedge-web its certificates and the description of the API. */
 #include "features/web/api/web.h"
 
+#include "features/identity/api/feature.h"
 #include "features/identity/api/users.h"
 #include "base/storage/storage.h"
+#include "features/identity/kinds/identity_provider.h"
+#include "features/web/api/feature.h"
+#include "features/web/kinds/web_server.h"
+#include "features/web/web_link.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -281,7 +286,7 @@ static void pack_certificate(const struct web *w, struct pack *out)
 
 int method_web_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
-	struct web *w = api->web;
+	struct web *w = web_state(api)->web;
 	const char *problem = w->problem[0] ? w->problem : web_link_problem(w->link);
 	char address[ADDRESS_BYTES_MAX];
 

@@ -4,6 +4,7 @@
 #define KEDGE_API_WEB_H
 
 #include "agent/api/kinds.h"
+#include "features/web/web_link.h"
 
 struct acme;
 struct trouble_list;

@@ -9,6 +9,7 @@
 #include "features/identity/api/logins.h"
 #include "features/identity/api/oidc.h"
 #include "features/identity/api/users.h"
+#include "features/web/web_link.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -305,6 +306,17 @@ static void prepare_login(struct web_gateway *g, const struct web_call *call)
 	unpack_free(&u);
 }
 
+static void log_out(struct api *api, const char *secret, const char *source)
+{
+	struct principal who = {0};
+
+	if (users_authenticate(api, secret, source, &who, NULL) == 0) {
+		text_fit(who.source, sizeof who.source, source);
+		audit_http_logout(api, &who);
+	}
+	users_logout(api, secret);
+}
+
 static void serve_anonymous(struct web_gateway *g, const struct web_call *call)
 {
 	char secret[USERS_SECRET_BYTES_MAX];
@@ -313,9 +325,7 @@ static void serve_anonymous(struct web_gateway *g, const struct web_call *call)
 
 	ctl_begin_result(&p);
 	if (call->operation == WEB_LOGOUT)
-		audit_http_logout(g->api, secret_of(call, secret), call->host);
-	if (call->operation == WEB_LOGOUT)
-		users_logout(g->api, secret_of(call, secret));
+		log_out(g->api, secret_of(call, secret), call->host);
 	else if (call->operation == WEB_UPLOAD_ABORT)
 		drop_upload(g, find_upload(g, call->upload));
 	else

@@ -2,6 +2,7 @@
  * kedge ui: turns HTTP on or off, sets its certificate, and prints a login link. */
 #include "features/web/cli/ui.h"
 
+#include "features/web/kinds/web_server.h"
 #include "proto/resource/resource.h"
 
 #include <ctype.h>

@@ -42,4 +42,6 @@ static inline bool web_server_is_dns_name(const char *name)
 	return name[strspn(name, "0123456789.")] != '\0';
 }
 
+extern const struct kind web_server_kind;
+
 #endif

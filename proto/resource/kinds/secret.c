@@ -2,7 +2,6 @@
  * The fields of a secret. */
 #include "proto/resource/kinds/secret.h"
 
-#include "features/encryption/kinds/key_provider.h"
 #include "proto/resource/table.h"
 #include "proto/resource/write.h"
 
@@ -16,7 +15,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return 0;
 	if (s->value[0] && strcmp(s->value, VALUE_KEPT) != 0)
 		return mistake_set(m, unpack_key(root, "vault"), "value and vault exclude each other: remove one");
-	if (!key_provider_is_path(s->vault.mount) || !key_provider_is_path(s->vault.path))
+	if (!secret_is_path(s->vault.mount) || !secret_is_path(s->vault.path))
 		return mistake_set(
 			m, unpack_key(root, "vault"),
 			"invalid mount or path: use letters, digits and ._-@+=, without a '/' at either end");
@@ -26,7 +25,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 #define S struct secret_vault
 static const struct field vault_fields[] = {
 	{"provider", "a key provider of the type vault, for its server and login", NAME(provider), .required = true,
-	 .refers_to = KEY_PROVIDER_KIND, .example = "head-office"},
+	 .refers_to = "key-provider", .example = "head-office"},
 	{"mount", "the path of the KV version 2 engine", TEXT(mount), .preset = "secret"},
 	{"path", "as in `vault kv get -mount=MOUNT PATH`, without data/", TEXT(path), .required = true,
 	 .example = "shop-12/database"},
@@ -55,3 +54,16 @@ static const struct field fields[] = {
 };
 const struct kind secret_kind = {"secret", "a secret", "a write-only password, token or key", FIELDS(fields),
 				 .check = check};
+
+bool secret_is_path(const char *text)
+{
+	for (;;) {
+		size_t n = strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@+=");
+
+		if (strspn(text, ".") == n)
+			return false;
+		if (text[n] != '/')
+			return text[n] == '\0';
+		text += n + 1;
+	}
+}

@@ -25,4 +25,7 @@ struct secret_spec {
 	struct named_text labels[LABELS_MAX];
 };
 
+/* [any] Is @text a relative path that is safe in a URL? */
+bool secret_is_path(const char *text);
+
 #endif

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for audit targets. */
 #include "agent/api/kinds.h"
+#include "features/audit/api/feature.h"
+#include "features/audit/kinds/audit_target.h"
 
 const struct kind_ops audit_target_ops = {
 	.kind = &audit_target_kind,

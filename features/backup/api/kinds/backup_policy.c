@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for backup policies. */
 #include "agent/api/kinds.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/kinds/backup_policy.h"
 
 /* Retention deletes backups, so only administrators may define it. */
 const struct kind_ops backup_policy_ops = {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for backup targets, and the life of their keys. */
 #include "agent/api/kinds.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for recovery plans. */
 #include "agent/api/kinds.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+#include "features/backup/kinds/recovery_plan.h"
 
 #include <string.h>
 

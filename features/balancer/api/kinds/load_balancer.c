@@ -2,7 +2,9 @@
  * Server operations for load balancers. */
 #include "agent/api/apply.h"
 #include "agent/api/apply_networks.h"
+#include "features/balancer/api/feature.h"
 #include "features/balancer/api/services.h"
+#include "features/balancer/kinds/load_balancer.h"
 
 #include <stdio.h>
 #include <string.h>

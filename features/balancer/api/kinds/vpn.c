@@ -2,7 +2,9 @@
  * Server operations for VPNs. */
 #include "agent/api/apply.h"
 #include "agent/api/networks.h"
+#include "features/balancer/api/feature.h"
 #include "features/balancer/api/services.h"
+#include "features/balancer/kinds/vpn.h"
 
 #include <stdio.h>
 #include <stdlib.h>

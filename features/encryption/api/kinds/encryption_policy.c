@@ -4,6 +4,7 @@
 
 #include "agent/api/apply_volume.h"
 #include "agent/api/kinds.h"
+#include "features/encryption/api/feature.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -87,4 +88,5 @@ const struct kind_ops encryption_policy_ops = {
 	.limit = 1,
 	.validate = validate,
 	.status = status,
+	.check_delete = encryption_check_delete,
 };

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for key providers. */
 #include "agent/api/kinds.h"
+#include "features/encryption/api/encryption.h"
+#include "features/encryption/api/feature.h"
 
 #include <stdlib.h>
 
@@ -21,4 +23,5 @@ const struct kind_ops key_provider_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
 	.limit = KEY_PROVIDERS_MAX,
 	.status = status,
+	.check_delete = encryption_check_delete,
 };

@@ -2,6 +2,7 @@
  * Server operations and alerts for fleet sites, rollouts and links. */
 #include "features/fleet/api/fleet.h"
 #include "agent/api/troubles.h"
+#include "features/fleet/api/feature.h"
 
 #include <string.h>
 
@@ -30,7 +31,8 @@ static void pack_site(struct api *api, const char *name, struct pack *p)
 
 static void pack_link(struct api *api, const char *name KEDGE_UNUSED, struct pack *p)
 {
-	struct fleet_summary s = api->fleet ? api->fleet->site.summary : (struct fleet_summary){0};
+	struct fleet_summary s =
+		fleet_state(api)->fleet ? fleet_state(api)->fleet->site.summary : (struct fleet_summary){0};
 
 	pack_map(p);
 	pack_kv_str(p, "state", s.is_connected ? "connected" : node_leads(api->node) ? "connecting" : "unknown");
@@ -47,7 +49,8 @@ static void find_stopped(struct trouble_list *l, const char *name)
 	(void)store_resource_part(l->api->store, FLEET_ROLLOUT_KIND, name, RESOURCE_STATUS, &stored);
 	if (unpack_str(unpack_key(kind_open(&u, &stored), "state"), state, sizeof state) &&
 	    strcmp(state, "stopped") == 0 && unpack_str(unpack_key(u.root, "reason"), reason, sizeof reason))
-		fleet_mask(trouble_add(l, ALERT_FLEET_ROLLOUT_STOPPED, name, "rollout %s has stopped: %s", name, reason)
+		fleet_mask(trouble_add(l, &fleet_alerts[ALERT_FLEET_ROLLOUT_STOPPED], name,
+				       "rollout %s has stopped: %s", name, reason)
 				   ->text,
 			   "");
 	unpack_free(&u);
@@ -57,7 +60,7 @@ static void find_stopped(struct trouble_list *l, const char *name)
 void fleet_find_alerts(struct trouble_list *l)
 {
 	char names[FLEET_ROLLOUTS_MAX][NAME_BYTES_MAX];
-	const struct fleet *f = l->api->fleet;
+	const struct fleet *f = fleet_state(l->api)->fleet;
 	size_t n;
 
 	if (!f)
@@ -66,13 +69,13 @@ void fleet_find_alerts(struct trouble_list *l)
 	for (size_t i = 0; i < n; i++)
 		find_stopped(l, names[i]);
 	if (f->hub.summary.offline > 0)
-		(void)trouble_add(l, ALERT_FLEET_SITES_OFFLINE, "", "sites that are offline: %u",
+		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_OFFLINE], "", "sites that are offline: %u",
 				  f->hub.summary.offline);
 	if (f->hub.summary.critical > 0)
-		(void)trouble_add(l, ALERT_FLEET_SITES_CRITICAL, "", "sites with a critical alert: %u",
+		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_CRITICAL], "", "sites with a critical alert: %u",
 				  f->hub.summary.critical);
 	if (f->site.is_wanted && clock_boottime() > f->site.connected + UNREACHABLE_AFTER)
-		(void)trouble_add(l, ALERT_FLEET_HUB_UNREACHABLE, "", "no connection to the hub: %s",
+		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_HUB_UNREACHABLE], "", "no connection to the hub: %s",
 				  f->site.summary.problem);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations and alerts for sources. */
 #include "features/gitops/api/source_inventory.h"
+#include "features/gitops/api/feature.h"
 #include "features/gitops/api/sources.h"
 #include "agent/api/troubles.h"
 
@@ -32,11 +33,11 @@ void sources_find_alerts(struct trouble_list *l)
 
 		gitops_status_load(l->api->store, names[i], &status);
 		if (status.state >= GITOPS_UNREACHABLE)
-			(void)trouble_add(l, ALERT_SOURCE_FAILING, names[i],
+			(void)trouble_add(l, &gitops_alerts[ALERT_SOURCE_FAILING], names[i],
 					  "source %s: the branch is not applied (%s)", names[i],
 					  gitops_state_name(status.state));
 		if (status.drifted > 0)
-			(void)trouble_add(l, ALERT_SOURCE_DRIFT, names[i],
+			(void)trouble_add(l, &gitops_alerts[ALERT_SOURCE_DRIFT], names[i],
 					  "source %s: the cluster differs from the applied commit", names[i]);
 	}
 }
@@ -47,4 +48,5 @@ const struct kind_ops source_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = SOURCES_MAX,
 	.status = pack_status,
+	.release = inventory_delete,
 };

@@ -2,6 +2,7 @@
  * Server operations for identity providers, which only administrators can see. */
 #include "features/identity/api/directory.h"
 #include "agent/api/kinds.h"
+#include "features/identity/api/feature.h"
 
 static void status(struct api *api, const char *name, struct pack *p)
 {

@@ -2,7 +2,9 @@
  * Server operations for role grants, which only administrators can see. */
 #include "features/identity/api/identity.h"
 #include "agent/api/kinds.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/api/role_grants.h"
+#include "features/identity/kinds/role_grant.h"
 
 #include <string.h>
 

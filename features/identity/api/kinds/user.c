@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for users and their tokens, which only administrators can see. */
 #include "agent/api/kinds.h"
+#include "features/identity/api/feature.h"
+#include "features/identity/kinds/user.h"
 
 #include <string.h>
 

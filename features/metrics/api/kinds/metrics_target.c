@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for metrics targets. */
 #include "agent/api/kinds.h"
+#include "features/metrics/api/feature.h"
+#include "features/metrics/kinds/metrics_target.h"
+#include "features/metrics/metrics.h"
 
 #include <string.h>
 
@@ -10,7 +13,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 	char succeeded[32];
 
 	pack_map(p);
-	for (size_t i = 0; (s = metrics_push_status(api->metrics, i)) && node_leads(api->node); i++) {
+	for (size_t i = 0; (s = metrics_push_status(metrics_state(api)->metrics, i)) && node_leads(api->node); i++) {
 		if (strcmp(s->name, name) != 0)
 			continue;
 		clock_format(s->succeeded_wall, succeeded, sizeof succeeded);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for policies. */
 #include "features/policy/api/policies.h"
+#include "features/policy/api/feature.h"
 
 const struct kind_ops policy_ops = {
 	.kind = &policy_kind,

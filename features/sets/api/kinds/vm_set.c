@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations and alerts for VM sets. */
 #include "agent/api/troubles.h"
+#include "features/sets/api/feature.h"
 #include "features/sets/api/vm_sets.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <math.h>
 #include <string.h>
@@ -71,13 +73,15 @@ void vm_sets_find_alerts(struct trouble_list *l)
 	for (size_t i = 0; i < n; i++) {
 		store_status_load(l->api->store, VM_SET_KIND, names[i], &vm_set_status_type, &s);
 		if (s.error[0])
-			(void)trouble_add(l, ALERT_VM_SET_REFUSED, names[i], "vm-set %s: %s", names[i], s.error);
+			(void)trouble_add(l, &sets_alerts[ALERT_VM_SET_REFUSED], names[i], "vm-set %s: %s", names[i],
+					  s.error);
 		else if (strcmp(s.state, "halted") == 0)
-			(void)trouble_add(l, ALERT_VM_SET_HALTED, names[i],
+			(void)trouble_add(l, &sets_alerts[ALERT_VM_SET_HALTED], names[i],
 					  "vm-set %s: a new member failed, and the update is halted", names[i]);
 		else if (strcmp(s.state, "degraded") == 0 && s.ready < s.desired)
-			(void)trouble_add(l, ALERT_VM_SET_DEGRADED, names[i], "vm-set %s: %u of %u members are ready",
-					  names[i], (unsigned)s.ready, (unsigned)s.desired);
+			(void)trouble_add(l, &sets_alerts[ALERT_VM_SET_DEGRADED], names[i],
+					  "vm-set %s: %u of %u members are ready", names[i], (unsigned)s.ready,
+					  (unsigned)s.desired);
 	}
 }
 

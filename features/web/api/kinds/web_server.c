@@ -3,6 +3,8 @@
 #include "features/web/api/web.h"
 
 #include "agent/api/troubles.h"
+#include "features/web/api/feature.h"
+#include "features/web/kinds/web_server.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -53,7 +55,7 @@ void web_server_find_alerts(struct trouble_list *l)
 		    expires > clock_cluster() + WARN_BEFORE)
 			continue;
 		clock_format(expires, time, sizeof time);
-		(void)trouble_add(l, ALERT_WEB_CERTIFICATE_EXPIRES, names[i],
+		(void)trouble_add(l, &web_alerts[ALERT_WEB_CERTIFICATE_EXPIRES], names[i],
 				  "web-server %s: the certificate is only valid until %.10s", names[i], time);
 	}
 	free(spec);

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * How a feature joins kedged: features/NAME/api defines NAME_feature. See docs/internals/adding-a-feature.md. */
+#ifndef KEDGE_AGENT_API_FEATURE_H
+#define KEDGE_AGENT_API_FEATURE_H
+
+#include "agent/api/kinds.h"
+#include "agent/api/metric.h"
+#include "agent/api/troubles.h"
+
+/* A client whose ClientHello asks for a feature's protocol. It has proved nothing yet. */
+struct feature_client {
+	enum { CLIENT_HTTP, CLIENT_FLEET, CLIENT_SNAPSHOT } protocol;
+	int fd; /* borrowed */
+	const char *host;
+	struct message_bin hello;
+};
+
+/* What the core has done, as struct node_env and struct consensus_callbacks describe it. */
+struct feature_event {
+	enum { EVENT_COMMITTED, EVENT_VM_FAILS_OVER, EVENT_VM_STARTS, EVENT_VM_RESUMES } type;
+	usec_t at; /* clock_boottime() */
+	usec_t wall, duration;
+	node_id_t to;
+	struct store_vm vm; /* for EVENT_VM_RESUMES, only the name and the generation */
+};
+
+enum login_admission {
+	LOGIN_REFUSED,     /* the client was told why, and the connection is closing */
+	LOGIN_LOGOUT_ONLY, /* the login gives no rights now, and the principal is only for this login.end request */
+	LOGIN_ADMITTED,
+};
+
+/* Will a node get at its files after a reboot? */
+struct node_lock {
+	bool may_be_locked, cannot_unlock;
+};
+
+/* Everything is optional. Each table ends with an empty row. */
+struct feature {
+	size_t state_bytes; /* for feature_state() */
+	const struct kind_ops *const *kinds;
+	const struct method *methods;
+	const struct alert_type *alerts;
+	const struct metric *metrics;
+	void (*find_alerts)(struct trouble_list *l);
+	void (*collect)(struct api *api, struct buf *out); /* with metric_put() */
+
+	/* The controller. Features open in the order of their list, and close in reverse. */
+	void (*open)(struct api *api);
+	/* In each loop iteration, before and after the requests. True: there is more to do immediately. */
+	bool (*prepare)(struct api *api);
+	bool (*step)(struct api *api);
+	void (*close)(struct api *api); /* cancel all work */
+	void (*free)(struct api *api);  /* after the loop has ended */
+
+	struct {
+		void (*frame)(struct api *api, node_id_t from, const uint8_t *p,
+			      size_t n); /* any that the core ignores */
+		void (*link_down)(struct api *api, node_id_t node);
+		bool (*client)(struct api *api, const struct feature_client *client); /* true: it is dealt with */
+		void (*refusal)(struct api *api, const char *host, const char *why);  /* of a connection */
+		void (*response)(const struct request *r);
+		void (*event)(struct api *api, const struct feature_event *event);
+	} on;
+
+	struct {
+		/* May @admit refuse an object of @k in this change? */
+		bool (*judges)(struct api *api, const struct change *c, const struct kind *k);
+		/* @project: NULL for the one that the object has. */
+		int (*admit)(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec,
+			     const char *project, struct err *e);
+		/* Leave @ret empty to keep @doc. */
+		void (*fill_defaults)(struct api *api, const struct change *c, const struct kind_ops *ops,
+				      const struct msgpack_object *doc, const char *name, struct buf *ret);
+		/* What has this IP address, in the store or in @documents, such as "a load balancer"; or NULL. */
+		const char *(*address_user)(struct api *api, const struct msgpack_object *documents,
+					    const char *address);
+		/* For a secret whose value is fetched from outside. */
+		int (*check_secret)(struct plan *plan, struct mistake *m);
+		void (*pack_secret_status)(struct api *api, const char *name, struct pack *p);
+	} objects;
+
+	/* For certificates with net_identity_is_login(). */
+	struct {
+		enum login_admission (*admit)(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
+					      struct principal *ret);
+		bool (*has_ended)(struct api *api, const struct net_identity *certificate);
+	} logins;
+
+	struct {
+		void (*admit)(struct api *api, const struct command_node_add *add, struct change *c);
+		void (*pack_welcome)(struct api *api, struct pack *p);
+		/* A VM whose data keeps @node from leaving @others, or NULL. */
+		const char *(*needed_by)(struct api *api, node_id_t node, uint64_t others);
+	} nodes;
+
+	/* These run beside Raft and the leases. Use them only for what must fail over, and bound their work. */
+	struct {
+		/* Before the node's files are opened. It may block. */
+		void (*before_start)(const struct config *config, struct guard_link *guard);
+		void (*step)(struct api *api);
+		/* Add to this node's report to the leader (agent/api/controller.h). False: there is nothing. */
+		bool (*report)(struct api *api, struct pack *p);
+		void (*close)(struct api *api);
+		void (*find_lock)(struct store *store, const struct store_node *node, struct node_lock *ret);
+	} core;
+};
+
+/* Generated from the list in features/CMakeLists.txt. It ends with NULL. */
+extern const struct feature *const registered_feature[];
+
+/* Run the next statement with *f pointing to each feature that has @hook. */
+#define FEATURES_WITH(hook)                                                \
+	for (const struct feature *const *f = registered_feature; *f; f++) \
+		if ((*f)->hook)
+
+/* The state of @feature, which is zero at first. */
+void *feature_state(struct api *api, const struct feature *feature);
+
+void features_close(struct api *api);
+void features_free(struct api *api);
+
+bool features_judge(struct api *api, const struct change *c, const struct kind *k);
+int features_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
+		   struct err *e) KEDGE_MUST_CHECK;
+const char *features_address_user(struct api *api, const struct msgpack_object *documents, const char *address);
+enum login_admission features_admit_login(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
+					  struct principal *ret);
+bool features_login_has_ended(struct api *api, const struct net_identity *certificate);
+const char *features_need_node(struct api *api, node_id_t node, uint64_t others);
+struct node_lock features_lock_of(struct store *store, const struct store_node *node);
+
+#endif

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The alerts of backups and recovery sites. After a change, run `unit_reference --write`. */
+#include "features/backup/api/feature.h"
+
+/* clang-format off */
+const struct alert_type backup_alerts[] = {
+	[ALERT_SNAPSHOTS_DEGRADED] = {
+		.code = "snapshots-degraded", .severity = ALERT_WARNING,
+		.cause = "Fewer than two nodes with a copy of the VM's [snapshots](../guides/snapshots.md) are up; critical "
+			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed.",
+		.remedy = "start or remove the node that is down, or free space (kedge snapshot ls NAME)",
+		.resolved = "has all copies of its snapshots again",
+	},
+	[ALERT_SNAPSHOTS_ORPHANED] = {
+		.code = "snapshots-orphaned", .severity = ALERT_WARNING,
+		.cause = "The VM was deleted. Its snapshots stay in the cluster until they are deleted too.",
+		.remedy = "restore the VM, or run `kedge backup rm NAME --target builtin`",
+		.resolved = "no longer has snapshots without a VM",
+	},
+	[ALERT_BACKUP_OVERDUE] = {
+		.code = "backup-overdue", .severity = ALERT_WARNING,
+		.cause = "The VM's newest point is older than the `max-age` of its backup policy. The text gives the "
+			 "last error, if a backup has failed. Backups are retried at least every five minutes.",
+		.remedy = "correct the cause, then check with `kedge backup run NAME`",
+		.resolved = "has a current backup again",
+		.object_kind = "vm",
+	},
+	[ALERT_BACKUP_DAMAGED] = {
+		.code = "backup-damaged", .severity = ALERT_WARNING,
+		.cause = "Data is missing or corrupt in the VM's repository, so some points cannot be restored. The "
+			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
+		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
+	},
+	[ALERT_BACKUP_PRUNE_FAILING] = {
+		.code = "backup-prune-failing", .severity = ALERT_WARNING,
+		.cause = "The retention could not be applied three times in a row, so the VM's repository keeps growing. "
+			 "A restore or export that delays it counts only after a day.",
+		.remedy = "correct the cause, then check with `kedge backup prune NAME`",
+		.resolved = "has its backups pruned again",
+		.object_kind = "vm",
+	},
+	[ALERT_BACKUP_THAW_FAILING] = {
+		.code = "backup-thaw-failing", .severity = ALERT_CRITICAL,
+		.cause = "A backup froze the guest's file systems, and its agent has not confirmed the thaw. The guest may "
+			 "be unable to write, and does not migrate. The thaw is repeated at least every 15 s.",
+		.remedy = "check qemu-guest-agent in the guest, or run `kedge vm kill NAME` and start it again",
+		.resolved = "no longer has frozen file systems",
+		.object_kind = "vm",
+	},
+	[ALERT_BACKUP_KEY_NOT_EXPORTED] = {
+		.code = "backup-key-not-exported", .severity = ALERT_WARNING,
+		.cause = "The target's key exists only in this cluster. If the cluster is lost, its backups cannot be read.",
+		.remedy = "store the output of `kedge backup key export NAME` outside the cluster",
+		.resolved = "no longer has an unexported key",
+	},
+	[ALERT_SITE_CONFLICT] = {
+		.code = "site-conflict", .severity = ALERT_CRITICAL,
+		.cause = "The other site of a recovery plan has taken the VM over without a handover, so both may be "
+			 "running it. See [failback](../guides/second-site.md#failback).",
+		.remedy = "choose a version with `kedge site failback PLAN` or `kedge site failover PLAN --keep-local`",
+		.resolved = "is no longer in conflict with the other site",
+	},
+	[ALERT_SITE_NOT_READY] = {
+		.code = "site-not-ready", .severity = ALERT_WARNING,
+		.cause = "A standby is missing or older than the `max-age` of its recovery plan, or an active VM is not "
+			 "backed up to the plan's target. The text gives the reason.",
+		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
+		.resolved = "is ready for a failover between sites again",
+	},
+	{0},
+};
+/* clang-format on */

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The metrics of backups and recovery sites. */
+#include "features/backup/api/feature.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+	M_site_standby_point_timestamp_seconds,
+	M_site_last_test_timestamp_seconds,
+	M_site_last_test_duration_seconds,
+	M_backup_points,
+	M_backup_last_point_timestamp_seconds,
+	M_backup_stored_bytes,
+	M_backup_consecutive_failures,
+	M_backup_consecutive_prune_failures,
+	M_backup_last_verification_timestamp_seconds,
+	M_backup_last_drill_timestamp_seconds,
+	M_backup_last_drill_duration_seconds
+};
+
+const struct metric backup_metrics[] = {
+	[M_site_standby_point_timestamp_seconds] = {"kedge_site_standby_point_timestamp_seconds", "gauge",
+						    "The instant that a standby's disks last showed, in Unix time.",
+						    .labels = {"vm"}, .object_kind = "vm",
+						    .after = "kedge_device_available"},
+	[M_site_last_test_timestamp_seconds] = {"kedge_site_last_test_timestamp_seconds", "gauge",
+						"When the VM last started in a test failover, in Unix time.",
+						.labels = {"vm"}, .object_kind = "vm"},
+	[M_site_last_test_duration_seconds] = {"kedge_site_last_test_duration_seconds", "gauge",
+					       "Time from the request for that test until the VM ran.",
+					       .labels = {"vm"}, .object_kind = "vm"},
+	[M_backup_points] = {"kedge_backup_points", "gauge",
+			     "The number of points and snapshots of the VM on the target.", .labels = {"vm", "target"},
+			     .object_kind = "vm"},
+	[M_backup_last_point_timestamp_seconds] = {"kedge_backup_last_point_timestamp_seconds", "gauge",
+						   "The instant that the newest point shows, in Unix time.",
+						   .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_stored_bytes] = {"kedge_backup_stored_bytes", "gauge",
+				   "The size of the VM's repository on the target.", .labels = {"vm", "target"},
+				   .object_kind = "vm"},
+	[M_backup_consecutive_failures] = {"kedge_backup_consecutive_failures", "gauge",
+					   "Failed backups since the last successful one.", .labels = {"vm", "target"},
+					   .object_kind = "vm"},
+	[M_backup_consecutive_prune_failures] =
+		{"kedge_backup_consecutive_prune_failures", "gauge",
+		 "Failed attempts to apply the retention since the last successful one.", .labels = {"vm", "target"},
+		 .object_kind = "vm"},
+	[M_backup_last_verification_timestamp_seconds] =
+		{"kedge_backup_last_verification_timestamp_seconds", "gauge",
+		 "When a verification, of all data or of a sample, last found no damage, in Unix time.",
+		 .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_last_drill_timestamp_seconds] = {"kedge_backup_last_drill_timestamp_seconds", "gauge",
+						   "When a drill last passed, in Unix time.",
+						   .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_last_drill_duration_seconds] =
+		{"kedge_backup_last_drill_duration_seconds", "gauge",
+		 "Time from the start of that drill until the restored guest responded.", .labels = {"vm", "target"},
+		 .object_kind = "vm"},
+	{0},
+};
+
+static void put_repository(struct buf *out, const struct store_repository *row)
+{
+	const char *vm = row->vm, *target = row->key.target;
+
+	metric_put(out, &backup_metrics[M_backup_points], vm, target, row->points);
+	metric_put(out, &backup_metrics[M_backup_stored_bytes], vm, target, (double)row->stored_bytes);
+	metric_put(out, &backup_metrics[M_backup_consecutive_failures], vm, target, row->failures);
+	if (row->newest)
+		metric_put(out, &backup_metrics[M_backup_last_point_timestamp_seconds], vm, target,
+			   metric_seconds(row->newest));
+	metric_put(out, &backup_metrics[M_backup_consecutive_prune_failures], vm, target, row->prune_failures);
+	if (row->verified || row->sampled)
+		metric_put(out, &backup_metrics[M_backup_last_verification_timestamp_seconds], vm, target,
+			   metric_seconds(row->verified > row->sampled ? row->verified : row->sampled));
+	if (!row->drill.passed)
+		return;
+	metric_put(out, &backup_metrics[M_backup_last_drill_timestamp_seconds], vm, target,
+		   metric_seconds(row->drill.passed));
+	metric_put(out, &backup_metrics[M_backup_last_drill_duration_seconds], vm, target,
+		   metric_seconds(row->drill.restore_time + row->drill.boot_time));
+}
+
+static void put_standby(struct api *api, struct buf *out, const char *vm)
+{
+	struct site_vm row;
+
+	store_site_vm(api->store, vm, &row);
+	if (row.role < SITE_STANDBY)
+		return;
+	if (row.point_time)
+		metric_put(out, &backup_metrics[M_site_standby_point_timestamp_seconds], vm, "",
+			   metric_seconds(row.point_time));
+	if (!row.test.time)
+		return;
+	metric_put(out, &backup_metrics[M_site_last_test_timestamp_seconds], vm, "", metric_seconds(row.test.time));
+	metric_put(out, &backup_metrics[M_site_last_test_duration_seconds], vm, "", metric_seconds(row.test.duration));
+}
+
+void backup_collect(struct api *api, struct buf *out)
+{
+	struct store_repository *rows = NULL;
+	size_t n = store_repositories(api->store, &rows), n_vms = 0;
+	const struct store_vm *vms = store_plans_stamp(api->store).count ? node_vms(api->node, &n_vms) : NULL;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_vm *vm = node_find_vm(api->node, rows[i].vm);
+
+		if (vm && strcmp(vm->spec.uuid, rows[i].key.uuid) == 0)
+			put_repository(out, &rows[i]);
+	}
+	for (size_t i = 0; i < n_vms; i++)
+		put_standby(api, out, vms[i].spec.name);
+	free(rows);
+}

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers backups and recovery sites with kedged. */
+#include "features/backup/api/feature.h"
+#include "features/backup/api/backups.h"
+#include "features/backup/api/sites.h"
+#include "features/backup/backup.h"
+
+#include <fcntl.h>
+
+static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_policy_ops, &recovery_plan_ops, NULL};
+
+/* clang-format off */
+#define BACKUP_JOB_METHOD(name, verb, how, ...) \
+	{"backup." #name, METHOD_CHANGE, verb, "vm", __VA_ARGS__, .is_strict = true, .scope = SCOPE_##how, \
+	 .change = method_backup_##name}
+#define SITE_JOB_METHOD(name, params) \
+	{"site." #name, METHOD_CHANGE, VERB_ADMINISTER, "recovery-plan", params, .is_strict = true, \
+	 .change = method_site_##name}
+static const struct method methods[] = {
+	BACKUP_JOB_METHOD(run, VERB_OPERATE, NAMED, params_backup_run, .after = "audit.copy"),
+	BACKUP_JOB_METHOD(verify, VERB_OPERATE, FILTERED, params_backup_verify),
+	BACKUP_JOB_METHOD(prune, VERB_ADMINISTER, CLUSTER, params_backup_prune),
+	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, CLUSTER, params_backup_destroy),
+	BACKUP_JOB_METHOD(drill, VERB_OPERATE, FILTERED, params_backup_drill),
+	BACKUP_JOB_METHOD(restore, VERB_WRITE, FILTERED, params_backup_restore),
+	BACKUP_JOB_METHOD(clone, VERB_WRITE, NAMED, params_backup_clone),
+	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_point),
+	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, params_backup_point),
+	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, params_backup_export),
+	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,
+	 .list = method_backup_list, .scope = SCOPE_FILTERED},
+	{"backup.points", METHOD_LOCAL, VERB_READ, "vm", params_backup_points, .is_strict = true,
+	 .local = method_backup_points, .scope = SCOPE_FILTERED},
+	{"backup.export_key", METHOD_CHANGE, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_name, .is_strict = true,
+	 .change = method_backup_key, .applied = method_backup_key_applied},
+	{"volume.unlock", METHOD_CHANGE, VERB_ADMINISTER, "volume", params_volume_unlock, .is_strict = true,
+	 .change = method_volume_unlock},
+	{"backup.report", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_report,
+	 .applied = method_backup_applied},
+	{"backup.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_define,
+	 .applied = method_backup_applied},
+	{"site.vms", METHOD_READ, VERB_READ, "recovery-plan", .is_strict = true, .read = method_site_vms,
+	 .after = "vm.resize"},
+	SITE_JOB_METHOD(handover, params_site_plan),
+	SITE_JOB_METHOD(failover, params_site_failover),
+	SITE_JOB_METHOD(test, params_site_test),
+	SITE_JOB_METHOD(end_test, params_site_plan),
+	SITE_JOB_METHOD(sync, params_site_plan),
+	{"site.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_site_define,
+	 .applied = method_backup_applied},
+	{0},
+};
+/* clang-format on */
+
+static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *params, submit_done done,
+			       void *done_ctx)
+{
+	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
+
+	ctl_submit_as(((struct api *)ctx)->ctl, &drill, method, params, done, done_ctx);
+}
+
+static void open_feature(struct api *api)
+{
+	const struct backups_config config = {.dir = api->config->dir,
+					      .cluster = api->config->cluster,
+					      .self = api->self,
+					      .settings = &api->config->jobs,
+					      .listen = api->config->listen,
+					      .ca_cert = api->config->ca,
+					      .cert = api->config->cert,
+					      .key = api->config->key,
+					      .replace_after = api->config->replace_after,
+					      .net = api->net,
+					      .store = api->store,
+					      .node = api->node,
+					      .volumes = api->volumes,
+					      .marks = api->marks,
+					      .images = api->images,
+					      .jobs = api->jobs,
+					      .answer = ctl_answer,
+					      .ctx = api,
+					      .submit = api_submit,
+					      .submit_as_operator = submit_as_drill_cb};
+
+	backup_state(api)->backups = backups_open(&config);
+}
+
+static void close_feature(struct api *api)
+{
+	backups_close(backup_state(api)->backups);
+}
+
+static void release(struct api *api)
+{
+	(void)backups_free(backup_state(api)->backups);
+}
+
+static bool prepare(struct api *api)
+{
+	backups_step(backup_state(api)->backups);
+	return false;
+}
+
+static bool on_client(struct api *api, const struct feature_client *client)
+{
+	int fd = client->protocol == CLIENT_SNAPSHOT ? fcntl(client->fd, F_DUPFD_CLOEXEC, 0) : -1;
+
+	if (fd >= 0)
+		backups_accept(backup_state(api)->backups, fd, client->hello.p, client->hello.n);
+	return fd >= 0;
+}
+
+static void find_unthawed(struct trouble_list *l)
+{
+	struct node_peer_status s;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++) {
+		node_peer_status(l->api->node, node, &s);
+		if (s.heard && (node == l->api->self || net_peer_is_up(l->api->net, node)))
+			backups_find_unthawed(l, &s.info);
+	}
+}
+
+static void find_alerts(struct trouble_list *l)
+{
+	backups_find_alerts(l);
+	sites_find_alerts(l);
+	snapshots_find_alerts(l);
+	find_unthawed(l);
+}
+
+const struct feature backup_feature[] = {{
+	.state_bytes = sizeof(struct backup_feature_state),
+	.kinds = kinds,
+	.methods = methods,
+	.alerts = backup_alerts,
+	.find_alerts = find_alerts,
+	.metrics = backup_metrics,
+	.collect = backup_collect,
+	.open = open_feature,
+	.close = close_feature,
+	.free = release,
+	.prepare = prepare,
+	.on.client = on_client,
+	.nodes.needed_by = snapshots_need_node,
+}};

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The state and the tables of backups and recovery sites in kedged. [loop] */
+#ifndef KEDGE_FEATURES_BACKUP_API_FEATURE_H
+#define KEDGE_FEATURES_BACKUP_API_FEATURE_H
+
+#include "agent/api/feature.h"
+
+struct backup_feature_state {
+	struct backups *backups;
+};
+
+/* Indexes into backup_alerts. */
+enum {
+	ALERT_SNAPSHOTS_DEGRADED,
+	ALERT_SNAPSHOTS_ORPHANED,
+	ALERT_BACKUP_OVERDUE,
+	ALERT_BACKUP_DAMAGED,
+	ALERT_BACKUP_PRUNE_FAILING,
+	ALERT_BACKUP_THAW_FAILING,
+	ALERT_BACKUP_KEY_NOT_EXPORTED,
+	ALERT_SITE_CONFLICT,
+	ALERT_SITE_NOT_READY
+};
+
+extern const struct feature backup_feature[];
+extern const struct kind_ops backup_target_ops, backup_policy_ops, recovery_plan_ops;
+extern const struct alert_type backup_alerts[];
+extern const struct metric backup_metrics[];
+
+void backup_collect(struct api *api, struct buf *out);
+
+static inline struct backup_feature_state *backup_state(struct api *api)
+{
+	return feature_state(api, backup_feature);
+}
+
+#endif

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers load balancers and VPNs with kedged. */
+#include "features/balancer/api/feature.h"
+#include "features/balancer/api/services.h"
+#include "features/balancer/kinds/load_balancer.h"
+
+#include <stdlib.h>
+
+static const struct kind_ops *const kinds[] = {&load_balancer_ops, &vpn_ops, NULL};
+
+static void release(struct api *api)
+{
+	free(balancer_state(api)->services);
+}
+
+static void core_step(struct api *api)
+{
+	struct balancer_feature_state *s = balancer_state(api);
+
+	if (s->services_sought != store_changes(api->store)) {
+		s->has_services = services_exist(api) || (!s->services_sought && lan_services_remain(api->dir));
+		s->services_sought = store_changes(api->store);
+		cards_set_balancing(api->cards, balancers_exist(api->store));
+	}
+	if (s->has_services && !s->services)
+		s->services = services_open(api);
+	if (s->services)
+		services_step(api);
+}
+
+static bool core_report(struct api *api, struct pack *p)
+{
+	if (balancer_state(api)->has_services)
+		services_pack_report(api, p);
+	return balancer_state(api)->has_services;
+}
+
+static void core_close(struct api *api)
+{
+	struct services *all = balancer_state(api)->services;
+
+	if (all)
+		all->lan = lan_services_close(all->lan);
+}
+
+static const char *address_user(struct api *api, const struct msgpack_object *documents, const char *address)
+{
+	const struct resource_key none = {.kind = BALANCER_KIND};
+
+	return service_value_is_taken(api, documents, &none, "address", address) ? "a load balancer" : NULL;
+}
+
+const struct feature balancer_feature[] = {{
+	.state_bytes = sizeof(struct balancer_feature_state),
+	.kinds = kinds,
+	.alerts = balancer_alerts,
+	.find_alerts = services_find_alerts,
+	.metrics = balancer_metrics,
+	.collect = balancer_collect,
+	.free = release,
+	.objects.address_user = address_user,
+	.core.step = core_step,
+	.core.report = core_report,
+	.core.close = core_close,
+}};

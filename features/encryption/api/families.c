@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The metrics of encryption and key providers. */
+#include "features/encryption/api/feature.h"
+#include "features/encryption/kinds/encryption_policy.h"
+
+enum { M_encryption_active, M_node_encrypted, M_node_can_unlock, M_key_provider_up };
+
+const struct metric encryption_metrics[] = {
+	[M_encryption_active] = {"kedge_encryption_active", "gauge",
+				 "1 once every node is encrypted. Absent without an encryption policy.",
+				 .labels = {NULL}, .after = "kedge_fleet_sites"},
+	[M_node_encrypted] = {"kedge_node_encrypted", "gauge", "1 if the node's files are encrypted.",
+			      .labels = {"node"}},
+	[M_node_can_unlock] = {"kedge_node_can_unlock", "gauge",
+			       "1 if an encrypted node could unlock at its last check.", .labels = {"node"}},
+	[M_key_provider_up] = {"kedge_key_provider_up", "gauge",
+			       "1 if the key provider worked at the node's last check.",
+			       .labels = {"node", "provider"}},
+	{0},
+};
+
+void encryption_collect(struct api *api, struct buf *out)
+{
+	struct encryption_policy_spec policy;
+	struct store_node nodes[NODES_MAX];
+	struct encryption_report r;
+
+	if (!encryption_policy_load(api->store, &policy))
+		return;
+	metric_put(out, &encryption_metrics[M_encryption_active], "", "", store_encryption_is_active(api->store));
+	for (size_t i = 0, n = store_hosts(api->store, nodes, NODES_MAX); i < n; i++) {
+		encryption_report_load(api->store, &nodes[i], &r);
+		metric_put(out, &encryption_metrics[M_node_encrypted], nodes[i].name, "",
+			   r.state == ENCRYPTION_ENCRYPTED);
+		if (r.state == ENCRYPTION_ENCRYPTED)
+			metric_put(out, &encryption_metrics[M_node_can_unlock], nodes[i].name, "", !r.cannot_unlock);
+		for (size_t k = 0; k < r.n_providers; k++)
+			metric_put(out, &encryption_metrics[M_key_provider_up], nodes[i].name, r.providers[k].name,
+				   r.providers[k].state == PROVIDER_OK);
+	}
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The metrics of fleets. */
+#include "features/fleet/api/feature.h"
+
+enum { M_fleet_sites };
+
+const struct metric fleet_metrics[] = {
+	[M_fleet_sites] = {"kedge_fleet_sites", "gauge",
+			   "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.",
+			   .labels = {"state"}, .after = "kedge_source_drifted_objects"},
+	{0},
+};
+
+void fleet_collect(struct api *api, struct buf *out)
+{
+	const struct metrics_fleet *sites = &fleet_state(api)->fleet_metrics;
+
+	if (!sites->is_hub)
+		return;
+	metric_put(out, &fleet_metrics[M_fleet_sites], "online", "", sites->online);
+	metric_put(out, &fleet_metrics[M_fleet_sites], "offline", "", sites->offline);
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers fleets with kedged. */
+#include "features/fleet/api/feature.h"
+#include "features/fleet/api/fleet.h"
+
+static const struct kind_ops *const kinds[] = {&fleet_site_ops, &fleet_rollout_ops, &fleet_link_ops, NULL};
+
+/* clang-format off */
+static const struct method methods[] = {
+	{"fleet.status", METHOD_READ, VERB_READ, FLEET_SITE_KIND, params_fleet_status, .is_strict = true,
+	 .local = method_fleet_status,
+	 .after = "encryption.report"},
+	{"fleet-site.call", METHOD_READ, VERB_USE, FLEET_SITE_KIND, params_fleet_call, .is_strict = true,
+	 .local = method_fleet_call},
+	{"fleet-site.token", METHOD_DERIVED, VERB_WRITE, FLEET_SITE_KIND, params_fleet_token, .is_strict = true,
+	 .change = method_fleet_token, .applied = method_fleet_token_created},
+	{"token.seed", METHOD_DERIVED, VERB_WRITE, "token", params_token_seed, .is_strict = true,
+	 .change = method_token_seed},
+	{0},
+};
+/* clang-format on */
+
+static bool step(struct api *api)
+{
+	return fleet_step(api, api->ctl);
+}
+
+/* Sites try every node to find the leader, so a connection that nothing takes is not a refusal. */
+static bool on_client(struct api *api, const struct feature_client *client)
+{
+	if (client->protocol == CLIENT_FLEET)
+		fleet_accept(api, client->fd, client->hello.p, client->hello.n);
+	return client->protocol == CLIENT_FLEET;
+}
+
+const struct feature fleet_feature[] = {{
+	.state_bytes = sizeof(struct fleet_feature_state),
+	.kinds = kinds,
+	.methods = methods,
+	.alerts = fleet_alerts,
+	.find_alerts = fleet_find_alerts,
+	.metrics = fleet_metrics,
+	.collect = fleet_collect,
+	.step = step,
+	.free = fleet_free,
+	.on.client = on_client,
+}};

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers users and identity providers with kedged. */
+#include "features/identity/api/feature.h"
+#include "agent/api/ctl_internal.h"
+#include "features/audit/api/audit.h"
+#include "features/identity/api/directory.h"
+#include "features/identity/api/logins.h"
+#include "features/identity/api/role_grants.h"
+#include "features/identity/api/users.h"
+
+static const struct kind_ops *const kinds[] = {&user_ops, &identity_provider_ops, &user_token_ops, &role_grant_ops,
+					       NULL};
+
+/* clang-format off */
+/* Anyone with a role may log in and out, hence VERB_READ on the cluster. */
+static const struct method methods[] = {
+	{"user.link", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_link,
+	 .scope = SCOPE_FILTERED,
+	 .after = "key-provider.test"},
+	{"user.token", METHOD_LOCAL, VERB_WRITE, "user", params_user_token, .is_strict = true,
+	 .local = method_user_token},
+	{"user.password", METHOD_LOCAL, VERB_WRITE, "user", params_user_password, .is_strict = true,
+	 .local = method_user_password},
+	{"login.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_login_list,
+	 .after = "token.seed"},
+	{"login.revoke", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_login_revoke, .is_strict = true,
+	 .change = method_login_revoke},
+	{"login.end", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_login_end,
+	 .scope = SCOPE_FILTERED},
+	{"login.add", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_add,
+	 .applied = method_login_added, .scope = SCOPE_FILTERED},
+	{"login.delete", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_revoke,
+	 .scope = SCOPE_FILTERED},
+	{0},
+};
+/* clang-format on */
+
+static bool step(struct api *api)
+{
+	providers_step(api);
+	role_grants_step(api, clock_boottime());
+	return false;
+}
+
+static void release(struct api *api)
+{
+	providers_free(api);
+	logins_free(api);
+	(void)users_free(identity_state(api)->users);
+	(void)role_grants_free(identity_state(api)->role_grants);
+}
+
+static void on_response(const struct request *r)
+{
+	if (audit_is_applied(r))
+		role_grants_audit(r->ctl->api, &r->who, unpack_key(r->params, "documents"));
+}
+
+static void find_alerts(struct trouble_list *l)
+{
+	providers_find_alerts(l);
+	directory_find_alerts(l);
+}
+
+const struct feature identity_feature[] = {{
+	.state_bytes = sizeof(struct identity_feature_state),
+	.kinds = kinds,
+	.methods = methods,
+	.alerts = identity_alerts,
+	.find_alerts = find_alerts,
+	.step = step,
+	.free = release,
+	.close = providers_close,
+	.on.response = on_response,
+	.logins.admit = logins_admit,
+	.logins.has_ended = logins_has_ended,
+}};

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The state and the tables of users and identity providers in kedged. [loop] */
+#ifndef KEDGE_FEATURES_IDENTITY_API_FEATURE_H
+#define KEDGE_FEATURES_IDENTITY_API_FEATURE_H
+
+#include "agent/api/feature.h"
+
+struct identity_feature_state {
+	/* Each is created on first use. */
+	struct users *users;
+	struct providers *providers;
+	struct directories *directories;
+	struct throttle *device_throttles; /* per address and per node */
+	struct role_grants *role_grants;
+};
+
+/* Indexes into identity_alerts. */
+enum { ALERT_IDENTITY_PROVIDER_FAILING };
+
+extern const struct feature identity_feature[];
+extern const struct kind_ops user_ops, identity_provider_ops, user_token_ops, role_grant_ops;
+extern const struct alert_type identity_alerts[];
+
+static inline struct identity_feature_state *identity_state(struct api *api)
+{
+	return feature_state(api, identity_feature);
+}
+
+/* ---- identity_providers.c ---- */
+
+/* Once per turn. */
+void providers_step(struct api *api);
+/* Cancel all calls to providers. Call providers_free() after the loop has ended. */
+void providers_close(struct api *api);
+void providers_free(struct api *api);
+
+/* ---- login_exchange.c ---- */
+
+/* After the loop has ended. */
+void logins_free(struct api *api);
+
+/* ---- users.c ---- */
+
+/* After the loop has ended. NULL is allowed; returns NULL. */
+struct users *users_free(struct users *users);
+
+/* [loop] role_grants.c: note the deadlines of new grants and, as leader, delete the expired ones. */
+void role_grants_step(struct api *api, usec_t now);
+struct role_grants *role_grants_free(struct role_grants *all);
+
+#endif

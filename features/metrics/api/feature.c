@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers metrics with kedged. */
+#include "features/metrics/api/feature.h"
+#include "features/metrics/api/metrics.h"
+#include "features/metrics/metrics.h"
+
+static const struct kind_ops *const kinds[] = {&metrics_target_ops, NULL};
+
+/* clang-format off */
+static const struct method methods[] = {
+	{"metrics", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true,
+	 .local = method_metrics, .scope = SCOPE_FILTERED,
+	 .after = "recovery.run"},
+	{"metrics.top", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true,
+	 .local = method_metrics_top, .scope = SCOPE_FILTERED},
+	{"metrics.history", METHOD_LOCAL, VERB_READ, "cluster", params_history, .is_strict = true,
+	 .local = method_metrics_history, .scope = SCOPE_FILTERED},
+	{"failover.list", METHOD_LOCAL, VERB_READ, "event", params_failovers, .is_strict = true,
+	 .local = method_failover_list, .scope = SCOPE_FILTERED},
+	{0},
+};
+/* clang-format on */
+
+static void open_feature(struct api *api)
+{
+	const struct metrics_config config = {.loop = api->loop,
+					      .dir = api->config->dir,
+					      .self = api->self,
+					      .records_history = !api->config->has_no_history,
+					      .timing = node_timing(api->node),
+					      .settings = &api->config->jobs,
+					      .store = api->store,
+					      .consensus = api->consensus,
+					      .node = api->node,
+					      .net = api->net,
+					      .page = api->page,
+					      .answer = ctl_answer,
+					      .api = api};
+
+	metrics_state(api)->metrics = metrics_open(&config);
+}
+
+static bool step(struct api *api)
+{
+	metrics_step(metrics_state(api)->metrics);
+	return false;
+}
+
+static void close_feature(struct api *api)
+{
+	metrics_close(metrics_state(api)->metrics);
+}
+
+static void release(struct api *api)
+{
+	(void)metrics_free(metrics_state(api)->metrics);
+}
+
+static void on_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n)
+{
+	(void)metrics_frame(metrics_state(api)->metrics, from, p, n);
+}
+
+static void on_link_down(struct api *api, node_id_t node)
+{
+	metrics_link_down(metrics_state(api)->metrics, node);
+}
+
+static void on_event(struct api *api, const struct feature_event *event)
+{
+	struct metrics *m = metrics_state(api)->metrics;
+
+	if (event->type == EVENT_COMMITTED)
+		metrics_committed(m, event->duration);
+	else if (event->type == EVENT_VM_FAILS_OVER)
+		metrics_vm_fails_over(m, &event->vm, event->to, event->wall, event->duration);
+	else if (event->type == EVENT_VM_STARTS)
+		metrics_vm_starts(m, &event->vm);
+	else
+		metrics_vm_resumes(m, event->vm.spec.name, event->vm.gen);
+}
+
+const struct feature metrics_feature[] = {{
+	.state_bytes = sizeof(struct metrics_feature_state),
+	.kinds = kinds,
+	.methods = methods,
+	.alerts = metrics_alerts,
+	.find_alerts = metrics_find_alerts,
+	.open = open_feature,
+	.step = step,
+	.close = close_feature,
+	.free = release,
+	.on.frame = on_frame,
+	.on.link_down = on_link_down,
+	.on.event = on_event,
+}};

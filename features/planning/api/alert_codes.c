@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The alerts of planning. After a change, run `unit_reference --write`. */
+#include "features/planning/api/feature.h"
+
+/* clang-format off */
+const struct alert_type planning_alerts[] = {
+	[ALERT_NODE_OVERHEATING] = {
+		.code = "node-overheating", .severity = ALERT_WARNING,
+		.cause = "The node's CPU has reached the placement policy's [`max-temperature`](../guides/balancing.md#overheating-nodes).",
+		.remedy = "check the fans and the ventilation of NAME; `kedge balance` shows which VMs to move",
+	},
+	[ALERT_BUDGET_WARNING] = {
+		.code = "budget-warning", .severity = ALERT_WARNING,
+		.cause = "This month's cost has reached the [budget's](../guides/planning.md#budgets) `warn-at`, or there is no price list.",
+		.remedy = "see `kedge usage` and `kedge advise`",
+	},
+	[ALERT_BUDGET_EXCEEDED] = {
+		.code = "budget-exceeded", .severity = ALERT_WARNING,
+		.cause = "This month's cost is above the budget's amount. Nothing is stopped.",
+		.remedy = "see `kedge usage`, or raise the amount with `kedge edit budget NAME`",
+	},
+	{0},
+};
+/* clang-format on */

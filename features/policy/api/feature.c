@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers policies with kedged. */
+#include "features/policy/api/feature.h"
+#include "features/policy/api/policies.h"
+
+static const struct kind_ops *const kinds[] = {&policy_ops, NULL};
+
+/* clang-format off */
+static const struct method methods[] = {
+	{"compliance.summary", METHOD_READ, VERB_READ, "policy", .is_strict = true,
+	 .read = method_compliance_summary,
+	 .after = "balance.show"},
+	{"compliance.results", METHOD_READ, VERB_READ, "policy", params_compliance, .is_strict = true,
+	 .read = method_compliance_results},
+	{"node.packages", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true,
+	 .local = method_node_packages},
+	{0},
+};
+/* clang-format on */
+
+static bool step(struct api *api)
+{
+	compliance_step(api, clock_boottime());
+	return false;
+}
+
+static bool judges(struct api *api, const struct change *c, const struct kind *k)
+{
+	return policies_apply(api, c, k, "deny");
+}
+
+const struct feature policy_feature[] = {{
+	.state_bytes = sizeof(struct policy_feature_state),
+	.kinds = kinds,
+	.methods = methods,
+	.alerts = policy_alerts,
+	.find_alerts = compliance_find_alerts,
+	.metrics = policy_metrics,
+	.collect = policy_collect,
+	.step = step,
+	.free = policies_free,
+	.objects.judges = judges,
+	.objects.admit = policies_admit,
+	.objects.fill_defaults = policies_fill_defaults,
+}};

@@ -1,0 +1,15 @@
+# kedged and kedge as they would be if features/CMakeLists.txt listed this directory. Only the registries differ.
+function(example_program program)
+  foreach(part ${ARGN})
+    get_target_property(registry kedge_features_${part} KEDGE_REGISTRY)
+    kedge_registry(${registry} example)
+    list(GET registry 0 suffix)
+    file(GLOB found CONFIGURE_DEPENDS ${part}/*.c)
+    list(APPEND sources ${found} registered_${suffix}.c)
+  endforeach()
+  get_target_property(libraries ${program} LINK_LIBRARIES)
+  kedge_program(example-${program} SOURCES ${sources} $<TARGET_OBJECTS:${program}> LINK ${libraries})
+endfunction()
+
+example_program(kedged kinds api)
+example_program(kedge kinds)

@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Checks which object files of a build refer to which symbols. Unlike includes, this sees every dependency."""
+import collections
+import json
+import os
+import re
+import subprocess
+import unittest
+
+import harness
+import style
+
+# Each may use only those before it. The core reaches the features through the generated registries alone.
+ORDER = ["base", "proto", "net", "store", "consensus", "volume", "hypervisor", "agent", "cli",
+         *("features/" + name for name in style.FEATURES)]
+UNREGISTERED = ("cli/", "agent/worker/")
+
+
+def rank(path):
+    return next((i for i, top in enumerate(ORDER) if path.startswith(top + "/")), None)
+
+
+def read_build():
+    """The source files that define each symbol, and the symbols that each source file refers to."""
+    with open(os.path.join(harness.BUILD, "compile_commands.json")) as f:
+        sources = {re.search(r" -o (\S+)", c["command"]).group(1): os.path.relpath(c["file"], harness.ROOT)
+                   for c in json.load(f)}
+    objects = [o for o, source in sources.items() if rank(source) is not None and not o.startswith(("tests", "bench"))]
+    definers, uses = collections.defaultdict(set), collections.defaultdict(set)
+    for line in subprocess.check_output(["nm", "-gAP", *objects], cwd=harness.BUILD, text=True).splitlines():
+        path, symbol, kind = line.split()[:3]
+        if kind == "U":
+            uses[sources[path[:-1]]].add(symbol)
+        else:
+            definers[symbol].add(sources[path[:-1]])
+    for symbol in ("posix_fallocate", "posix_fallocate64"):  # kedged replaces the C library's
+        definers.pop(symbol, None)
+    return dict(definers), uses
+
+
+class Symbols(unittest.TestCase):
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls):
+        cls.definers, cls.uses = read_build()
+
+    def check(self, is_wrong, *controls):
+        for source, symbol in controls:
+            self.assertTrue(is_wrong(source, symbol), "the rule misses %s in %s" % (symbol, source))
+        self.assertEqual([(source, symbol) for source, symbols in self.uses.items() for symbol in sorted(symbols)
+                          if is_wrong(source, symbol)], [])
+
+    def test_nothing_uses_a_later_directory(self):
+        def is_wrong(source, symbol):
+            return min(map(rank, self.definers.get(symbol, [source]))) > rank(source) and \
+                not source.startswith(UNREGISTERED)
+
+        self.check(is_wrong, ("agent/api/ctl.c", "audit_request"), ("store/store.c", "node_step"),
+                   ("features/audit/audit.c", "users_login"))
+
+
+if __name__ == "__main__":
+    harness.main()
