@@ -3,12 +3,12 @@
 #include "base/child.h"
 
 #include "base/clock.h"
+#include "base/spawn.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -17,29 +17,15 @@
 #define REAP_MAX   (5 * USEC_PER_SEC) /* a process that hangs inside the kernel may not even die */
 #define OUTPUT_MAX (256u << 10)
 
-/* After fork() in a process with threads: nothing that takes a lock. */
-static _Noreturn void become(const char *const *argv, int out, pid_t parent)
-{
-	int null = open("/dev/null", O_RDWR);
-
-	(void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* with our thread, that is, which waits for it */
-	if (getppid() == parent && null >= 0 && dup2(null, 0) >= 0 && dup2(out, 1) >= 0 && dup2(out, 2) >= 0) {
-		(void)close_range(3, ~0U, 0);
-		(void)execvp(argv[0], (char *const *)argv);
-	}
-	_exit(127);
-}
-
 static pid_t start(const char *const *argv, int *ret_out)
 {
-	pid_t parent = getpid(), pid;
+	pid_t pid;
 	int fds[2];
 
 	if (pipe2(fds, O_CLOEXEC) < 0)
-		return -1;
-	pid = fork();
-	if (pid == 0)
-		become(argv, fds[1], parent);
+		return -EAGAIN;
+	pid = spawn_start(&(struct spawn){
+		.argv = argv, .fds = {SPAWN_NULL, SPAWN_FD(fds[1]), SPAWN_FD(fds[1])}, .dies_with_thread = true});
 	(void)close(fds[1]);
 	if (pid < 0)
 		(void)close(fds[0]);
@@ -81,11 +67,15 @@ static int reap(pid_t pid)
 int child_run(const struct child *c, struct buf *text)
 {
 	usec_t end = clock_boottime() + c->patience;
-	int out, rc = 0;
+	int out = -1, rc = 0;
 	pid_t pid = start(c->argv, &out);
 
-	if (pid < 0)
+	if (pid == -EAGAIN || pid == -ENOMEM || pid == -EMFILE)
 		return -EAGAIN;
+	if (pid < 0) {
+		buf_append(text, "", 1);
+		return 127;
+	}
 	while (rc == 0 && !read_some(c, out, text)) {
 		if (c->cancel && *c->cancel)
 			rc = -ECANCELED;

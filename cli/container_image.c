@@ -2,6 +2,7 @@
  * Runs kedge-container, and uploads the file systems that it makes. */
 #include "cli/container.h"
 
+#include "base/helper.h"
 #include "cli/upload.h"
 
 #include <errno.h>
@@ -15,16 +16,8 @@
 
 int container_helper_path(char ret[PATH_MAX], struct err *e)
 {
-	static const char *const places[] = {".", KEDGE_CONTAINER_DIRECTORY};
-	char directory[PATH_MAX / 2] = "", *slash;
-
-	if (readlink("/proc/self/exe", directory, sizeof directory - 1) > 0 && (slash = strrchr(directory, '/')))
-		*slash = '\0';
-	for (size_t i = 0; i < ARRAY_LEN(places); i++) {
-		(void)snprintf(ret, PATH_MAX, "%s/%.200s/" HELPER, directory, places[i]);
-		if (access(ret, X_OK) == 0)
-			return 0;
-	}
+	if (helper_find(HELPER, KEDGE_CONTAINER_DIRECTORY "/" HELPER, ret, NULL) == 0)
+		return 0;
 	return err_set(e, PROTO_E_INVALID, HELPER " is missing; use the package kedge or kedge-client");
 }
 

@@ -66,6 +66,9 @@ with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
 # A file's layer is the innermost of its directories that is named here.
 LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 
+# Any layer includes these directly. They are not in base/base.h, so that a change does not rebuild everything.
+UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "date", "helper", "spawn")]
+
 # A library that has an owner: only these folders include its headers.
 OWNED_LIBRARIES = {
     "raft": ["consensus"],
@@ -214,7 +217,7 @@ def rule_layer(tree):
 def include_is_wrong(path, name):
     folder = layer_of(path)
     allowed = LAYERS.get(folder, [])
-    if allowed is None or PUBLIC_HEADERS.get(name) == folder:
+    if allowed is None or name in UTILITY_HEADERS or PUBLIC_HEADERS.get(name) == folder:
         return None
     if rank_of(name) > rank_of(path) and folder not in ("cli", "worker"):
         return "only a later feature may use a feature"

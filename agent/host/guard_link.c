@@ -3,6 +3,7 @@
 #include "agent/host/guard_link.h"
 
 #include "agent/host/spawn.h"
+#include "base/helper.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -297,7 +298,7 @@ static bool can_spawn(void)
 {
 	char path[PATH_BYTES_MAX];
 
-	return spawn_beside("kedge-guard", path, NULL) == 0 && access(path, X_OK) == 0;
+	return helper_path("kedge-guard", path, NULL) == 0 && access(path, X_OK) == 0;
 }
 
 void guard_link_renew(struct guard_link *g)

@@ -5,6 +5,7 @@
 #include "agent/host/spawn.h"
 #include "agent/host/strays.h"
 #include "agent/host/volumes.h"
+#include "base/helper.h"
 
 #ifdef __x86_64__
 #include <cpuid.h>
@@ -28,7 +29,7 @@ static void notify(void *ctx)
 static int load_module(struct guests *g, struct err *e)
 {
 	char path[PATH_BYTES_MAX];
-	int rc = spawn_beside(HYPERVISOR_MODULE, path, e);
+	int rc = helper_path(HYPERVISOR_MODULE, path, e);
 
 	if (rc < 0)
 		return rc;
@@ -44,7 +45,7 @@ static int load_module(struct guests *g, struct err *e)
 static int connect_hypervisor(struct guests *g, const struct guests_config *config, struct err *e)
 {
 	struct hypervisor_config hc = {0};
-	int rc = spawn_beside(HYPERVISOR_FIRMWARE_PROGRAM, hc.firmware_program, e);
+	int rc = helper_path(HYPERVISOR_FIRMWARE_PROGRAM, hc.firmware_program, e);
 
 	if (rc < 0)
 		return rc;

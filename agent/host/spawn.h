@@ -16,7 +16,4 @@ int spawn_detached(const char *program, const char *dir, const char *const *opti
 /* [any] Become @program, with the same arguments. Returns only when that cannot be. */
 int spawn_instead(const char *program, const char *dir, const char *const *options, struct err *e) KEDGE_MUST_CHECK;
 
-/* [any] The path of @file in the folder of this program. */
-int spawn_beside(const char *file, char ret[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
-
 #endif

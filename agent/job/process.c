@@ -2,44 +2,16 @@
  * Starts and supervises kedge-worker from another thread, so that kedged's loop never waits for it. */
 #include "agent/job/process.h"
 
-#include "agent/host/host.h"
+#include "base/helper.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#define POLL_MS     100
 #define CHUNK_BYTES (64u << 10)
 #define SILENCE_MAX (180 * USEC_PER_SEC)
-
-/* The worker inherits neither descriptors nor the environment. Its process group includes its own children. */
-static int spawn(int control, int data, int input, pid_t *ret, struct err *e)
-{
-	char path[PATH_BYTES_MAX], search[] = "PATH=/usr/bin:/bin";
-	char *const argv[] = {path, NULL}, *const environment[] = {search, NULL};
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	int rc = spawn_beside(WORKER_PROGRAM, path, e);
-
-	if (rc < 0)
-		return rc;
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 && posix_spawnattr_init(&attributes) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, control, STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, data, STDOUT_FILENO) == 0);
-	if (input >= 0)
-		CHECK(posix_spawn_file_actions_adddup2(&actions, input, WORKER_INPUT_FD) == 0);
-	CHECK(posix_spawn_file_actions_addclosefrom_np(&actions, WORKER_INPUT_FD + (input >= 0)) == 0);
-	CHECK(posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
-	rc = posix_spawn(ret, path, &actions, &attributes, argv, environment);
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0 && posix_spawnattr_destroy(&attributes) == 0);
-	return rc ? err_set(e, -EAGAIN, "start %s: %s", path, strerror(rc)) : 0;
-}
 
 static int send_request(const struct job_process *p, int control, struct err *e)
 {
@@ -47,7 +19,7 @@ static int send_request(const struct job_process *p, int control, struct err *e)
 	int rc = 0;
 
 	message_encode(&worker_request_type, &p->request, &message);
-	if (send(control, message.data, message.len, MSG_NOSIGNAL) < 0)
+	if (helper_send(control, message.data, message.len) < 0)
 		rc = err_set(e, -EAGAIN, "send a request to the worker: %s", strerror(errno));
 	buf_free(&message);
 	return rc;
@@ -89,45 +61,34 @@ static int read_data(const struct job_process *p, struct pollfd *data, struct er
 static int supervise(const struct job_process *p, int control, int data, struct err *e)
 {
 	struct pollfd fds[] = {{.fd = control, .events = POLLIN}, {.fd = data, .events = POLLIN}};
-	usec_t heard = clock_boottime();
 	int rc = send_request(p, control, e);
 
 	while (rc == 0 && (fds[0].fd >= 0 || fds[1].fd >= 0)) {
-		if (p->control->cancel)
-			return err_set(e, -ECANCELED, "cancelled");
-		if (poll(fds, ARRAY_LEN(fds), POLL_MS) > 0) {
-			rc = fds[0].revents ? read_report(p, &fds[0], e) : read_data(p, &fds[1], e);
-			heard = clock_boottime();
-		} else if (clock_boottime() - heard > SILENCE_MAX) {
-			rc = err_set(e, -EAGAIN, "the worker stopped responding");
-		}
+		rc = helper_poll(fds, ARRAY_LEN(fds), clock_boottime() + SILENCE_MAX, &p->control->cancel);
+		if (rc == -ECANCELED)
+			return err_set(e, rc, "cancelled");
+		if (rc < 0)
+			return err_set(e, -EAGAIN, "the worker stopped responding");
+		rc = fds[0].revents ? read_report(p, &fds[0], e) : read_data(p, &fds[1], e);
 	}
 	return rc;
 }
 
 int job_run_worker(const struct job_process *p, struct err *e)
 {
-	int control[2], data[2], rc;
-	pid_t pid = 0;
+	struct helper_spec spec = {.program = WORKER_PROGRAM, .fds[WORKER_INPUT_FD] = SPAWN_FD(p->input)};
+	struct helper worker;
+	int data[2], rc;
 
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, control) < 0)
-		return err_set(e, -EAGAIN, "create a socket: %s", strerror(errno));
-	if (pipe2(data, O_CLOEXEC) < 0) {
-		rc = err_set(e, -EAGAIN, "create a pipe: %s", strerror(errno));
-		(void)close(control[0]);
-		(void)close(control[1]);
-		return rc;
-	}
-	rc = spawn(control[1], data[1], p->input, &pid, e);
-	(void)close(control[1]);
+	if (pipe2(data, O_CLOEXEC) < 0)
+		return err_set(e, -EAGAIN, "create a pipe: %s", strerror(errno));
+	spec.fds[STDOUT_FILENO] = SPAWN_FD(data[1]);
+	rc = helper_start(&spec, &worker, e);
 	(void)close(data[1]);
 	if (rc == 0) {
-		CHECK(pid > 1);
-		rc = supervise(p, control[0], data[0], e);
-		(void)kill(-pid, SIGKILL);
-		(void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+		rc = supervise(p, worker.socket, data[0], e);
+		helper_stop(&worker);
 	}
-	(void)close(control[0]);
 	(void)close(data[0]);
 	return rc;
 }

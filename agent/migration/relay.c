@@ -2,6 +2,7 @@
  * kedge-migrate: encrypts one migration stream, so that guest memory never passes through kedged. */
 #include "agent/migration/relay.h"
 
+#include "base/confine.h"
 #include "proto/proto.h"
 #include "volume/volume.h"
 
@@ -191,6 +192,7 @@ static int carry(struct relay *r, struct err *e)
 	return rc;
 }
 
+/* Only root can read the node's key. No byte from the network is parsed as root. */
 static int open_session(struct relay *r, struct err *e)
 {
 	struct bulk_handover *keys = xcalloc(1, sizeof *keys);
@@ -198,6 +200,8 @@ static int open_session(struct relay *r, struct err *e)
 	struct net_bulk_identity *id = NULL;
 	int rc = net_bulk_identity_load(r->request.ca_cert, r->request.cert, r->request.key, &id, e);
 
+	if (rc == 0)
+		rc = confine(&(struct confinement){.program = RELAY_PROGRAM, .death_signal = SIGKILL}, e);
 	if (rc == 0)
 		rc = handshake(r, id, keys, e);
 	if (rc == 0)

@@ -3,20 +3,16 @@
 #include "agent/migration/internal.h"
 
 #include "agent/migration/relay.h"
+#include "base/helper.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
 
-#define POLL_MS  50
 #define RUNS_MAX 4 /* connections that the target authenticates at a time */
 
 struct relay_run {
@@ -58,35 +54,13 @@ void stream_close(struct stream *s)
 
 /* ---- [worker] ---- */
 
-static int spawn(const struct relay_run *run, int control, pid_t *ret, struct err *e)
-{
-	char path[PATH_BYTES_MAX];
-	char *const argv[] = {path, NULL}, *const environment[] = {NULL};
-	posix_spawn_file_actions_t actions;
-	int rc = spawn_beside(RELAY_PROGRAM, path, e);
-
-	if (rc < 0)
-		return rc;
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, control, STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, run->qemu_fd, RELAY_QEMU_FD) == 0);
-	if (run->peer_fd >= 0)
-		CHECK(posix_spawn_file_actions_adddup2(&actions, run->peer_fd, RELAY_PEER_FD) == 0);
-	CHECK(posix_spawn_file_actions_addclosefrom_np(&actions, RELAY_PEER_FD + (run->peer_fd >= 0)) == 0);
-	rc = posix_spawn(ret, path, &actions, NULL, argv, environment);
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0);
-	return rc ? err_set(e, -rc, "start %s: %s", path, strerror(rc)) : 0;
-}
-
 static void supervise(struct relay_run *run, int control)
 {
 	struct pollfd fd = {.fd = control, .events = POLLIN};
 	struct relay_report report;
 
-	(void)send(control, &run->request, sizeof run->request, MSG_NOSIGNAL);
-	while (!run->is_cancelled) {
-		if (poll(&fd, 1, POLL_MS) <= 0)
-			continue;
+	(void)helper_send(control, &run->request, sizeof run->request);
+	while (helper_poll(&fd, 1, UINT64_MAX, &run->is_cancelled) == 0) {
 		if (recv(control, &report, sizeof report, 0) != sizeof report)
 			return;
 		if (report.error[0])
@@ -99,22 +73,17 @@ static void supervise(struct relay_run *run, int control)
 static void run_cb(uv_work_t *work)
 {
 	struct relay_run *run = CONTAINER_OF(work, struct relay_run, work);
-	int control[2], rc;
-	pid_t pid = 0;
+	const struct helper_spec spec = {
+		.program = RELAY_PROGRAM,
+		.fds = {[RELAY_QEMU_FD] = SPAWN_FD(run->qemu_fd), [RELAY_PEER_FD] = SPAWN_FD(run->peer_fd)}};
+	struct helper relay;
 
-	if (run->qemu_fd < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, control) < 0) {
+	if (run->qemu_fd < 0) {
 		(void)err_set(&run->e, -EMFILE, "out of file descriptors");
-		return;
+	} else if (helper_start(&spec, &relay, &run->e) == 0) {
+		supervise(run, relay.socket);
+		helper_stop(&relay);
 	}
-	rc = spawn(run, control[1], &pid, &run->e);
-	(void)close(control[1]);
-	if (rc == 0) {
-		CHECK(pid > 1);
-		supervise(run, control[0]);
-		(void)kill(pid, SIGKILL);
-		(void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
-	}
-	(void)close(control[0]);
 }
 
 /* ---- [loop] ---- */

@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge-worker: reads one request, drops its privileges, runs the request and reports the outcome. */
 #include "agent/worker/internal.h"
+#include "base/confine.h"
 #include "features/metrics/worker/remote_write.h"
 
 #include <errno.h>
-#include <grp.h>
-#include <pwd.h>
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -54,46 +50,14 @@ void worker_progress(uint64_t done, uint64_t total)
 	send_report(&(struct worker_report){.done = done, .total = total});
 }
 
-/* The worker inherits kedged's priorities, but must yield to it and to guests. */
-static void limit_resources(void)
-{
-	FILE *oom = fopen("/proc/self/oom_score_adj", "we");
-
-	if (oom) {
-		(void)fputs("1000", oom);
-		(void)fclose(oom);
-	}
-	(void)setpriority(PRIO_PROCESS, 0, NICENESS);
-#ifndef KEDGE_SANITIZED
-	(void)setrlimit(RLIMIT_DATA, &(struct rlimit){MEMORY_MAX, MEMORY_MAX});
-#endif
-}
-
-static int drop_privileges(struct err *e)
-{
-	const struct passwd *user = getpwnam(WORKER_PROGRAM);
-
-	if (!user)
-		user = getpwnam("nobody");
-	if (!user || user->pw_uid == 0)
-		return err_set(e, -EPERM, "create the unprivileged system user " WORKER_PROGRAM);
-	if (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(user->pw_gid) < 0 || setuid(user->pw_uid) < 0))
-		return err_set(e, -EPERM, "switch to user %s: %s", user->pw_name, strerror(errno));
-	/* A change of user clears the parent-death signal, so it is set afterwards. */
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || prctl(PR_SET_DUMPABLE, 0) < 0 ||
-	    prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || chdir("/") < 0)
-		return err_set(e, -EPERM, "confine the worker: %s", strerror(errno));
-	return 0;
-}
-
 static int run(struct worker *w, struct err *e)
 {
 	const char *ca_file = w->request.settings.ca_file;
 
 	if (ca_file[0] && file_read(ca_file, CA_BYTES_MAX, &w->ca, e) < 0)
 		return err_wrap(e, -EIO, "[jobs] ca-file");
-	limit_resources();
-	if (drop_privileges(e) < 0)
+	confine_resources(CONFINE_OOM_JOB, NICENESS, MEMORY_MAX);
+	if (confine(&(struct confinement){.program = WORKER_PROGRAM, .death_signal = SIGKILL}, e) < 0)
 		return -EPERM;
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
 		if (strcmp(kinds[i].name, w->request.kind) == 0)

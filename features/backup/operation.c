@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Starts and supervises kedge-backup (features/backup/repository/protocol.h), and performs the commits that it
  * requests. */
+#include "base/helper.h"
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
@@ -9,12 +10,10 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define POLL_MS            100
@@ -123,37 +122,21 @@ static int prepare_cb(struct task *t, void *arg)
 /* The process inherits neither descriptors nor the environment, except for the sign of the service's sandbox. */
 static int spawn(struct operation *op, struct err *e)
 {
-	char path[PATH_BYTES_MAX], managed[] = "KEDGE_MANAGED=1";
-	char *const argv[] = {path, NULL}, *const environment[] = {getenv("KEDGE_MANAGED") ? managed : NULL, NULL};
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	int pair[2], rc = spawn_beside(REPOSITORY_PROGRAM, path, e);
+	const struct helper_spec spec = {.program = REPOSITORY_PROGRAM,
+					 .variable = getenv("KEDGE_MANAGED") ? "KEDGE_MANAGED=1" : NULL};
+	struct helper backup = {.socket = -1};
+	int rc = helper_start(&spec, &backup, e);
 
-	if (rc < 0)
-		return -EAGAIN;
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0)
-		return err_set(e, -EAGAIN, "create a socket: %s", strerror(errno));
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 && posix_spawnattr_init(&attributes) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, pair[1], STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1) == 0);
-	CHECK(posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
-	rc = posix_spawn(&op->pid, path, &actions, &attributes, argv, environment);
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0 && posix_spawnattr_destroy(&attributes) == 0);
-	(void)close(pair[1]);
-	if (rc == 0) {
-		op->socket = pair[0];
-		return 0;
-	}
-	(void)close(pair[0]);
-	op->pid = 0;
-	return err_set(e, -EAGAIN, "start %s: %s", path, strerror(rc));
+	op->pid = backup.pid;
+	op->socket = backup.socket;
+	return rc;
 }
 
-static bool await_exit(const struct operation *op)
+static bool await_exit(struct operation *op)
 {
 	for (usec_t end = clock_boottime() + EXIT_WAIT; clock_boottime() < end && !op->task->backups->is_closing;
 	     (void)usleep(EXIT_POLL))
-		if (waitpid(op->pid, NULL, WNOHANG) != 0)
+		if (helper_reap(&op->pid))
 			return true;
 	return false;
 }
@@ -165,7 +148,7 @@ void operation_close(struct operation *op)
 	if (op->pid > 0) {
 		(void)close(op->socket);
 		if (!await_exit(op)) {
-			(void)kill(op->pid, SIGKILL);
+			helper_signal(op->pid, SIGKILL);
 			(void)await_exit(op);
 		}
 	}

@@ -2,58 +2,29 @@
  * Runs kedge-git for one request, and waits for its response. */
 #include "features/gitops/protocol.h"
 
-#include "agent/host/host.h"
+#include "base/helper.h"
 
 #include <errno.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #define CLEANUP_TIME (2 * USEC_PER_SEC)
 
-static int spawn(int control, pid_t *ret, struct err *e)
+static int exchange(const struct buf *request, const _Atomic bool *cancel, struct buf *ret, struct err *e)
 {
-	char path[PATH_BYTES_MAX], search[] = "PATH=/usr/bin:/bin";
-	char *const argv[] = {path, NULL}, *const environment[] = {search, NULL};
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	int rc = spawn_beside(GITOPS_PROGRAM, path, e);
+	struct helper git;
+	int rc = helper_start(&(struct helper_spec){.program = GITOPS_PROGRAM, .is_stream = true}, &git, e);
 
 	if (rc < 0)
 		return rc;
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 && posix_spawnattr_init(&attributes) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, control, STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1) == 0);
-	CHECK(posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
-	rc = posix_spawn(ret, path, &actions, &attributes, argv, environment);
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0 && posix_spawnattr_destroy(&attributes) == 0);
-	return rc ? err_set(e, -EAGAIN, "start %s: %s", path, strerror(rc)) : 0;
-}
-
-static int exchange(const struct buf *request, const _Atomic bool *cancel, struct buf *ret, struct err *e)
-{
-	int control[2], rc;
-	pid_t pid = 0;
-
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, control) < 0)
-		return err_set(e, -EAGAIN, "create a socket: %s", strerror(errno));
-	rc = spawn(control[1], &pid, e);
-	(void)close(control[1]);
-	if (rc == 0) {
-		CHECK(pid > 1);
-		if (!gitops_send(control[0], request) || shutdown(control[0], SHUT_WR) < 0 ||
-		    !gitops_receive(control[0], GITOPS_TIMEOUT, cancel, ret)) {
-			rc = err_set(e, -EAGAIN, "the fetch did not finish in time: check the link to the server");
-			(void)kill(-pid, SIGTERM);
-			(void)gitops_receive(control[0], CLEANUP_TIME, NULL, ret);
-		}
-		(void)kill(-pid, SIGKILL);
-		(void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+	if (!gitops_send(git.socket, request) || shutdown(git.socket, SHUT_WR) < 0 ||
+	    !gitops_receive(git.socket, GITOPS_TIMEOUT, cancel, ret)) {
+		rc = err_set(e, -EAGAIN, "the fetch did not finish in time: check the link to the server");
+		helper_signal(git.pid, SIGTERM);
+		(void)gitops_receive(git.socket, CLEANUP_TIME, NULL, ret);
 	}
-	(void)close(control[0]);
+	helper_stop(&git);
 	return rc;
 }
 

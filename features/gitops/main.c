@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge-git: reads one request, drops its privileges, and runs git in a directory in memory, which it then removes. */
+#include "base/confine.h"
 #include "features/gitops/git.h"
 #include "features/gitops/protocol.h"
 
 #include <errno.h>
 #include <ftw.h>
 #include <glob.h>
-#include <grp.h>
-#include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -31,33 +29,9 @@ static void cancel(int number KEDGE_UNUSED)
 /* kedged's priorities are inherited, but git must yield to it. */
 static void limit_resources(void)
 {
-	FILE *oom = fopen("/proc/self/oom_score_adj", "we");
-
-	if (oom) {
-		(void)fputs("1000", oom);
-		(void)fclose(oom);
-	}
-	(void)setpriority(PRIO_PROCESS, 0, NICENESS);
+	confine_resources(CONFINE_OOM_JOB, NICENESS, MEMORY_MAX);
 	(void)signal(SIGXFSZ, SIG_IGN);
 	(void)setrlimit(RLIMIT_FSIZE, &(struct rlimit){GIT_PACK_BYTES_MAX, GIT_PACK_BYTES_MAX});
-#ifndef KEDGE_SANITIZED
-	(void)setrlimit(RLIMIT_DATA, &(struct rlimit){MEMORY_MAX, MEMORY_MAX});
-#endif
-}
-
-static int drop_privileges(struct err *e)
-{
-	const struct passwd *user = getpwnam(GITOPS_PROGRAM);
-
-	if (!user)
-		user = getpwnam("nobody");
-	if (!user || user->pw_uid == 0)
-		return err_set(e, -EPERM, "create the unprivileged system user " GITOPS_PROGRAM);
-	if (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(user->pw_gid) < 0 || setuid(user->pw_uid) < 0))
-		return err_set(e, -EPERM, "switch to user %s: %s", user->pw_name, strerror(errno));
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || prctl(PR_SET_PDEATHSIG, SIGTERM) < 0)
-		return err_set(e, -EPERM, "confine " GITOPS_PROGRAM ": %s", strerror(errno));
-	return 0;
 }
 
 static int remove_entry(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
@@ -96,7 +70,7 @@ static int serve(const struct gitops_request *r, struct buf *ca, struct gitops_r
 	else if (r->ca_file[0] && file_read(r->ca_file, CA_BYTES_MAX, ca, &ret->error) < 0)
 		return err_wrap(&ret->error, -EIO, "[jobs] ca-file");
 	limit_resources();
-	if (drop_privileges(&ret->error) < 0)
+	if (confine(&(struct confinement){.program = GITOPS_PROGRAM, .death_signal = SIGTERM}, &ret->error) < 0)
 		return -EPERM;
 	if (!mkdtemp(scratch) || chdir(scratch) < 0)
 		return err_set(&ret->error, -EIO, "create a directory in /dev/shm: %s", strerror(errno));
@@ -112,7 +86,6 @@ int main(void)
 	static struct gitops_request request;
 	struct gitops_response response = {.state = GITOPS_UNREACHABLE};
 	struct buf message = {0}, ca = {0};
-	sigset_t none;
 	bool is_sent;
 
 	if (getsid(0) != getpid() || !gitops_receive(STDIN_FILENO, GITOPS_TIMEOUT, NULL, &message) ||
@@ -120,8 +93,6 @@ int main(void)
 		log_error(GITOPS_PROGRAM " is started by kedged; see `kedge source --help`");
 		return 2;
 	}
-	(void)sigemptyset(&none);
-	(void)sigprocmask(SIG_SETMASK, &none, NULL);
 	(void)signal(SIGTERM, cancel);
 	(void)serve(&request, &ca, &response);
 	message.len = 0;

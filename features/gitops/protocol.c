@@ -2,12 +2,10 @@
  * The messages of kedge-git. */
 #include "features/gitops/protocol.h"
 
-#include <errno.h>
-#include <poll.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include "base/helper.h"
 
-#define POLL_MS     100
+#include <sys/socket.h>
+
 #define CHUNK_BYTES (64u << 10)
 
 #define F(kind, field) MESSAGE_FIELD(T, kind, field)
@@ -27,26 +25,17 @@ TYPE(gitops_response, 2, F(U32, state), F(STR, head), F(STR, error.text));
 
 bool gitops_send(int fd, const struct buf *message)
 {
-	for (size_t at = 0; at < message->len;) {
-		ssize_t n = TEMP_FAILURE_RETRY(send(fd, message->data + at, message->len - at, MSG_NOSIGNAL));
-
-		if (n < 0)
-			return false;
-		at += (size_t)n;
-	}
-	return true;
+	return helper_send(fd, message->data, message->len) == 0;
 }
 
 bool gitops_receive(int fd, usec_t timeout, const _Atomic bool *cancel, struct buf *ret)
 {
 	usec_t deadline = clock_boottime() + timeout;
 
-	while (!(cancel && *cancel) && clock_boottime() < deadline && ret->len <= FRAME_BYTES_MAX) {
-		ssize_t n;
+	while (clock_boottime() < deadline && ret->len <= FRAME_BYTES_MAX &&
+	       helper_poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, deadline, cancel) == 0) {
+		ssize_t n = recv(fd, buf_reserve(ret, CHUNK_BYTES), CHUNK_BYTES, 0);
 
-		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS) <= 0)
-			continue;
-		n = recv(fd, buf_reserve(ret, CHUNK_BYTES), CHUNK_BYTES, 0);
 		if (n <= 0)
 			return n == 0;
 		ret->len += (size_t)n;

@@ -2,6 +2,8 @@
  * Serves the files of the UI from one flat directory. */
 #include "features/web/internal.h"
 
+#include "base/helper.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,18 +16,12 @@ static int directory = -1;
 
 void files_open(void)
 {
-	static const char *const places[] = {"ui", KEDGE_UI_INSTALLED}; /* relative to the program */
-	char program[PATH_BYTES_MAX] = "", path[2 * PATH_BYTES_MAX];
+	char path[PATH_BYTES_MAX];
 
-	if (readlink("/proc/self/exe", program, sizeof program - 1) <= 0)
-		return;
-	for (size_t i = 0; directory < 0 && i < ARRAY_LEN(places); i++) {
-		(void)snprintf(path, sizeof path, "%.*s/%s", (int)(strrchr(program, '/') - program), program,
-			       places[i]);
+	if (helper_find("ui", KEDGE_UI_INSTALLED, path, NULL) == 0)
 		directory = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	}
-	if (directory < 0)
-		log_warning("the web UI is not installed: copy the build's directory ui next to %s", program);
+	if (directory < 0 && helper_path(WEB_PROGRAM, path, NULL) == 0)
+		log_warning("the web UI is not installed: copy the build's directory ui next to %s", path);
 }
 
 /* NULL: files of this type are not served. */

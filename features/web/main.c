@@ -3,13 +3,12 @@
  * port, and exits when kedged closes the link. */
 #include "features/web/internal.h"
 
+#include "base/confine.h"
+
 #include <errno.h>
-#include <grp.h>
-#include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -39,34 +38,11 @@ const char *server_setup(const struct web_setup *setup)
 	return tls_setup(setup);
 }
 
-/* As kedged's child it would inherit kedged's protection from the OOM killer. */
 static void limit_resources(void)
 {
-	FILE *oom = fopen("/proc/self/oom_score_adj", "we");
-
-	if (oom) {
-		(void)fputs("500", oom);
-		(void)fclose(oom);
-	}
+	confine_resources(CONFINE_OOM_SERVER, 0, 0);
 	if (setrlimit(RLIMIT_NOFILE, &(struct rlimit){DESCRIPTORS_MAX, DESCRIPTORS_MAX}) < 0)
 		log_warning(WEB_PROGRAM ": cannot raise the limit on open files: %s", strerror(errno));
-}
-
-static int drop_privileges(struct err *e)
-{
-	if (geteuid() == 0) {
-		const struct passwd *user = getpwnam(WEB_PROGRAM);
-
-		if (!user)
-			user = getpwnam("nobody");
-		if (!user || user->pw_uid == 0)
-			return err_set(e, -EPERM, "create the unprivileged system user " WEB_PROGRAM);
-		if (setgroups(0, NULL) < 0 || setgid(user->pw_gid) < 0 || setuid(user->pw_uid) < 0)
-			return err_set(e, -EPERM, "switch to user %s: %s", user->pw_name, strerror(errno));
-	}
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || prctl(PR_SET_DUMPABLE, 0) < 0 || chdir("/") < 0)
-		return err_set(e, -EPERM, "confine the process: %s", strerror(errno));
-	return 0;
 }
 
 /* systemd passes a listening socket, and kedged a connected one. -1: neither did. */
@@ -128,7 +104,7 @@ int main(void)
 	lws_set_log_level(0, NULL); /* it would log each malformed request */
 	limit_resources();
 	files_open();
-	if (drop_privileges(&e) < 0 || serve(control, &e) < 0) {
+	if (confine(&(struct confinement){.program = WEB_PROGRAM}, &e) < 0 || serve(control, &e) < 0) {
 		log_error(WEB_PROGRAM ": %s", e.text);
 		return 1;
 	}

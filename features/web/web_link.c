@@ -2,7 +2,7 @@
  * kedged's end of kedge-web. */
 #include "features/web/web_link.h"
 
-#include "agent/host/spawn.h"
+#include "base/helper.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -11,7 +11,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -74,8 +73,7 @@ static void disconnect(struct web_link *l)
 	(void)close(c->pipe.fd);
 	if (c->pidfd >= 0)
 		(void)close(c->pidfd);
-	if (l->child)
-		(void)kill(l->child, SIGKILL);
+	helper_signal(l->child, SIGKILL);
 	web_pipe_free(&c->pipe);
 	l->cb.closed(l->cb.ctx);
 }
@@ -93,41 +91,18 @@ static void fail(struct web_link *l, const char *why)
 
 /* ---- starting ---- */
 
-/* In the child: only async-signal-safe calls. */
-static _Noreturn void become(const char *const *argv, int control)
-{
-	sigset_t none;
-
-	(void)setsid();
-	(void)sigemptyset(&none);
-	(void)sigprocmask(SIG_SETMASK, &none, NULL);
-	if (dup2(control, STDIN_FILENO) >= 0 && close_range(STDERR_FILENO + 1, ~0U, 0) == 0)
-		(void)execv(argv[0], (char *const *)argv);
-	_exit(127);
-}
-
 /* These two return the control socket, or a negative errno. */
 static int spawn(struct web_link *l, struct err *e)
 {
-	char path[PATH_BYTES_MAX];
-	const char *const argv[] = {path, "--dir", l->dir, NULL};
-	int pair[2], rc = spawn_beside(WEB_PROGRAM, path, e);
-	pid_t pid;
+	const struct helper_spec spec = {
+		.program = WEB_PROGRAM, .args = {"--dir", l->dir}, .inherits_environment = true};
+	struct err cause = {0};
+	struct helper web;
 
-	if (rc < 0)
-		return rc;
-	if (access(path, X_OK) < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0)
-		return err_set(e, -errno, "cannot start %s: %s", path, strerror(errno));
-	pid = fork();
-	if (pid == 0)
-		become(argv, pair[1]);
-	rc = pid < 0 ? err_set(e, -errno, "cannot start %s: %s", path, strerror(errno)) : pair[0];
-	(void)close(pair[1]);
-	if (pid < 0)
-		(void)close(pair[0]);
-	else
-		l->child = pid;
-	return rc;
+	if (helper_start(&spec, &web, &cause) < 0)
+		return err_set(e, cause.code, "cannot %s", cause.text);
+	l->child = web.pid;
+	return web.socket;
 }
 
 static int activate(const char *path, struct err *e)
@@ -324,8 +299,8 @@ bool web_link_step(struct web_link *l, bool is_wanted)
 {
 	usec_t now;
 
-	if (!l->channel && l->child && waitpid(l->child, NULL, WNOHANG) != 0)
-		l->child = 0;
+	if (!l->channel)
+		(void)helper_reap(&l->child);
 	if (!is_wanted) {
 		if (l->channel)
 			log_info("HTTP is off");

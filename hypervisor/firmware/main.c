@@ -6,6 +6,8 @@
  * Exits with 0 once its detached child is ready for QEMU, or prints one line. The child exits with QEMU. */
 #include "hypervisor/firmware/firmware.h"
 
+#include "base/confine.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -76,7 +78,7 @@ static int drop_privileges(uid_t uid, gid_t group, struct err *e)
 
 		uid = user ? user->pw_uid : NOBODY;
 	}
-	if (setgroups(0, NULL) < 0 || setgid(group) < 0 || setuid(uid) < 0)
+	if (confine_user(uid, group) < 0)
 		return err_set(e, -EPERM, "drop privileges: %s", strerror(errno));
 	return 0;
 }

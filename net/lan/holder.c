@@ -2,16 +2,16 @@
  * kedged's side of the holder process. */
 #include "net/lan/holder.h"
 
+#include "base/helper.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define TIMEOUT_MS 2000
@@ -84,27 +84,18 @@ int holder_fetch(const char *root, int *ret_connection)
 /* The program detaches once it listens, or exits with an errno. Returns 0 or a positive errno. */
 static int spawn(const char *root, int fd, int client)
 {
-	char self[PATH_BYTES_MAX] = "", path[PATH_BYTES_MAX + 32], argument[PATH_BYTES_MAX];
-	char *const argv[] = {path, argument, NULL};
-	posix_spawn_file_actions_t actions;
-	int rc, status = 0;
-	pid_t pid;
+	char path[PATH_BYTES_MAX];
+	const char *const argv[] = {path, root, NULL};
+	const struct spawn holder = {.argv = argv,
+				     .fds = {[HOLDER_SOCKET_FD] = SPAWN_FD(fd),
+					     [HOLDER_CLIENT_FD] = SPAWN_FD(client),
+					     [STDERR_FILENO] = SPAWN_NULL},
+				     .is_vital = true};
+	int rc = helper_path(HOLDER_PROGRAM, path, NULL);
 
-	if (readlink("/proc/self/exe", self, sizeof self - 1) < 0)
-		return errno;
-	(void)snprintf(path, sizeof path, "%s/" HOLDER_PROGRAM, dirname(self));
-	(void)snprintf(argument, sizeof argument, "%s", root);
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	(void)posix_spawn_file_actions_adddup2(&actions, fd, HOLDER_SOCKET_FD);
-	(void)posix_spawn_file_actions_adddup2(&actions, client, HOLDER_CLIENT_FD);
-	(void)posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-	rc = posix_spawn(&pid, path, &actions, NULL, argv, environ);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	if (rc != 0)
-		return rc;
-	while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
-		;
-	return WIFEXITED(status) ? WEXITSTATUS(status) : EINTR;
+	if (rc == 0)
+		rc = spawn_run(&holder);
+	return rc == -ECHILD ? EINTR : abs(rc);
 }
 
 int holder_keep(const char *root, int fd, int *connection, struct err *e)

@@ -137,6 +137,22 @@ class Migration(harness.ClusterCase):
         self.assertIn("cancel", failed["reason"])
         guest.check_undisturbed(self.source)
 
+    def test_relays_have_no_privileges(self):
+        with moves.throttled(self.c, self.source):
+            self.assertEqual(self.guest.command("--to", "n%d" % self.target, "--no-wait").returncode, 0)
+            self.c.wait_for(lambda: self.wait_state("copying")["percent"] > 0, 60, "progress is reported")
+            statuses = []
+            for relay in moves.relays(self.c):
+                with open("/proc/%d/status" % relay.pid, encoding="utf-8") as f:
+                    statuses.append(f.read())
+            self.assertEqual(self.guest.command("--cancel").returncode, 0)
+            self.wait_state("failed")
+        self.assertEqual(len(statuses), 2)
+        for status in statuses:
+            for line in (r"Uid:(\t[1-9]\d*){4}", r"Gid:(\t[1-9]\d*){4}", r"CapPrm:\t0+\n", r"NoNewPrivs:\t1"):
+                self.assertRegex(status, line)
+        self.guest.check_undisturbed(self.source)
+
     def test_deadline_on_a_slow_link(self):
         with moves.throttled(self.c, self.source):
             done = self.guest.command("--to", "n%d" % self.target, "--deadline", "2s")

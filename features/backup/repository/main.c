@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge-backup: receives one request, opens its directories, drops its privileges, and runs the operation. */
+#include "base/confine.h"
 #include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -19,6 +17,9 @@
 #define NICENESS     10
 #define PATIENCE_SEC 60
 #define CACHE_TRIES  3
+
+static const struct confinement confinement = {
+	.program = REPOSITORY_PROGRAM, .id = TARGET_USER, .keeps_directory = true};
 
 static const struct operation {
 	enum repository_operation id;
@@ -33,18 +34,6 @@ static const struct operation {
 	{REPOSITORY_BROWSE, browse_run, false, false},  {REPOSITORY_MIRROR, mirror_run, true, false},
 	{REPOSITORY_SERVE, serve_run, false, false},
 };
-
-/* The process inherits kedged's priorities, but must yield to it and to guests. */
-static void lower_priority(void)
-{
-	FILE *oom = fopen("/proc/self/oom_score_adj", "we");
-
-	if (oom) {
-		(void)fputs("1000", oom);
-		(void)fclose(oom);
-	}
-	(void)setpriority(PRIO_PROCESS, 0, NICENESS);
-}
 
 /* The lock lasts until the process exits, and keeps kedged from removing the directory.
  * -ENOENT: kedged has just removed it. */
@@ -77,15 +66,6 @@ static int enter_cache(const char *path, bool locks, struct err *e)
 		rc = enter_directory(path, locks);
 	}
 	return rc < 0 ? err_set(e, -EIO, "cannot use the cache directory %s: %s", path, strerror(-rc)) : 0;
-}
-
-static int drop_privileges(struct err *e)
-{
-	if (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(TARGET_USER) < 0 || setuid(TARGET_USER) < 0))
-		return err_set(e, -EPERM, "cannot switch to user ID %d: %s", TARGET_USER, strerror(errno));
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || prctl(PR_SET_DUMPABLE, 0) < 0)
-		return err_set(e, -EPERM, "cannot confine " REPOSITORY_PROGRAM ": %s", strerror(errno));
-	return 0;
 }
 
 static int open_target(struct repository *r, struct err *e)
@@ -122,7 +102,7 @@ static int run(struct repository *r, struct err *e)
 		rc = open_target(r, e);
 	/* Only root can read the directories above repositories. */
 	if (rc == 0 && (op->id != REPOSITORY_BROWSE || r->location.target != REPOSITORY_DIRECTORY))
-		rc = drop_privileges(e);
+		rc = confine(&confinement, e);
 	if (rc < 0)
 		return rc;
 	supervisor_watch(r->request.bytes_per_sec, lock_refresh_cb, lock_release_cb, r);
@@ -155,7 +135,7 @@ int main(void)
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)signal(SIGHUP, SIG_IGN); /* `restic unlock` sends it to find out whether a lock's process exists */
 	(void)umask(022);
-	lower_priority();
+	confine_resources(CONFINE_OOM_JOB, NICENESS, 0);
 	if (receive(&repository_request_type, &request, &r.request) &&
 	    receive(&repository_location_type, &location, &r.location))
 		rc = run(&r, &e);

@@ -2,55 +2,22 @@
  * Runs kedge-keys for one request, and waits for its response. */
 #include "features/encryption/keys/protocol.h"
 
+#include "base/helper.h"
+
 #include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
-#include <signal.h>
-#include <spawn.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
-
-#define POLL_MS 100
-
-/* The environment is inherited: it configures the node's TPM and PKCS#11 modules. */
-static int spawn(int control, pid_t *ret, struct err *e)
-{
-	char self[PATH_BYTES_MAX] = "", path[PATH_BYTES_MAX + sizeof KEYS_PROGRAM];
-	char *const argv[] = {path, NULL};
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	int rc;
-
-	if (readlink("/proc/self/exe", self, sizeof self - 1) < 0 || !strrchr(self, '/'))
-		return err_set(e, -EAGAIN, "find the program directory: %s", strerror(errno));
-	*strrchr(self, '/') = '\0';
-	(void)snprintf(path, sizeof path, "%s/" KEYS_PROGRAM, self);
-	CHECK(posix_spawn_file_actions_init(&actions) == 0 && posix_spawnattr_init(&attributes) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, control, STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0);
-	CHECK(posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1) == 0);
-	CHECK(posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
-	rc = posix_spawn(ret, path, &actions, &attributes, argv, environ);
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0 && posix_spawnattr_destroy(&attributes) == 0);
-	return rc ? err_set(e, -EAGAIN, "start %s: %s", path, strerror(rc)) : 0;
-}
 
 static int await_response(int control, const struct keys_options *o, struct err *e)
 {
-	usec_t timeout = o->timeout ? o->timeout : KEYS_TIMEOUT, deadline = clock_boottime() + timeout;
-	struct pollfd fd = {.fd = control, .events = POLLIN};
+	usec_t timeout = o->timeout ? o->timeout : KEYS_TIMEOUT;
+	int rc = helper_poll(&(struct pollfd){.fd = control, .events = POLLIN}, 1, clock_boottime() + timeout,
+			     o->cancel);
 
-	while (poll(&fd, 1, POLL_MS) <= 0) {
-		if (o->cancel && *o->cancel)
-			return err_set(e, -ECANCELED, "cancelled");
-		if (clock_boottime() >= deadline)
-			return err_set(e, -EAGAIN, "no response within %u s", (unsigned)(timeout / USEC_PER_SEC));
-	}
-	return 0;
+	if (rc == -ETIME)
+		return err_set(e, -EAGAIN, "no response within %u s", (unsigned)(timeout / USEC_PER_SEC));
+	return rc < 0 ? err_set(e, rc, "cancelled") : 0;
 }
 
 static int read_response(int control, struct buf *ret, struct err *e)
@@ -75,24 +42,22 @@ static int read_response(int control, struct buf *ret, struct err *e)
 
 static int exchange(const struct buf *message, const struct keys_options *o, struct buf *ret, struct err *e)
 {
-	int control[2], rc;
-	pid_t pid = 0;
+	/* The environment configures the node's TPM and PKCS#11 modules. */
+	const struct helper_spec spec = {
+		.program = KEYS_PROGRAM, .inherits_environment = true, .fds[STDOUT_FILENO] = SPAWN_NULL};
+	struct helper keys;
+	int rc = helper_start(&spec, &keys, e);
 
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, control) < 0)
-		return err_set(e, -EAGAIN, "create a socket: %s", strerror(errno));
-	rc = spawn(control[1], &pid, e);
-	(void)close(control[1]);
-	if (rc == 0 && send(control[0], message->data, message->len, MSG_NOSIGNAL) < 0)
-		rc = err_set(e, -EAGAIN, "send a request to " KEYS_PROGRAM ": %s", strerror(errno));
+	if (rc < 0)
+		return rc;
+	rc = helper_send(keys.socket, message->data, message->len);
+	if (rc < 0)
+		rc = err_set(e, -EAGAIN, "send a request to " KEYS_PROGRAM ": %s", strerror(-rc));
 	if (rc == 0)
-		rc = await_response(control[0], o, e);
+		rc = await_response(keys.socket, o, e);
 	if (rc == 0)
-		rc = read_response(control[0], ret, e);
-	if (pid > 1) {
-		(void)kill(-pid, SIGKILL);
-		(void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
-	}
-	(void)close(control[0]);
+		rc = read_response(keys.socket, ret, e);
+	helper_stop(&keys);
 	return rc;
 }
 

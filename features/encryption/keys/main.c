@@ -2,30 +2,25 @@
  * kedge-keys: reads one request, drops its privileges, calls the provider and responds. */
 #include "features/encryption/keys/internal.h"
 
+#include "base/confine.h"
+
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #define CA_BYTES_MAX (1u << 20)
 
-static int join_no_group(const struct passwd *user)
-{
-	(void)user;
-	return setgroups(0, NULL);
-}
-
-static int join_tpm_group(const struct passwd *user)
+static int join_tpm_group(const struct passwd *user KEDGE_UNUSED)
 {
 	const struct group *tss = getgrnam("tss");
 
-	return tss ? setgroups(1, &tss->gr_gid) : join_no_group(user);
+	return tss ? setgroups(1, &tss->gr_gid) : setgroups(0, NULL);
 }
 
 /* The administrator adds the user to the groups that a module needs. */
@@ -39,34 +34,29 @@ static const struct type {
 	int (*join_groups)(const struct passwd *user);
 	int (*run)(struct task *t, struct err *e);
 } types[] = {
-	{KEY_PROVIDER_TPM2, join_tpm_group, tpm2_run},  {KEY_PROVIDER_PKCS11, join_own_groups, pkcs11_run},
-	{KEY_PROVIDER_TANG, join_no_group, tang_run},   {KEY_PROVIDER_VAULT, join_no_group, vault_run},
-	{KEY_PROVIDER_AZURE, join_no_group, azure_run},
+	{KEY_PROVIDER_TPM2, join_tpm_group, tpm2_run}, {KEY_PROVIDER_PKCS11, join_own_groups, pkcs11_run},
+	{KEY_PROVIDER_TANG, NULL, tang_run},           {KEY_PROVIDER_VAULT, NULL, vault_run},
+	{KEY_PROVIDER_AZURE, NULL, azure_run},
 };
 
-/* A change of user clears the parent-death signal, so this comes afterwards. */
-static bool confine(const struct passwd *user)
+/* For the modules and tools that it runs. */
+static bool prepare_environment(void)
 {
-	sigset_t none;
+	const struct passwd *user = getpwuid(getuid());
 
-	return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 && prctl(PR_SET_DUMPABLE, 0) == 0 &&
-	       prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) == 0 &&
-	       sigemptyset(&none) == 0 && sigprocmask(SIG_SETMASK, &none, NULL) == 0 && chdir("/") == 0 &&
-	       setenv("HOME", user->pw_dir, 1) == 0 && setenv("PATH", "/usr/bin:/bin", 0) == 0 &&
+	return setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) == 0 &&
+	       setenv("HOME", user ? user->pw_dir : "/", 1) == 0 && setenv("PATH", "/usr/bin:/bin", 0) == 0 &&
 	       unsetenv("NOTIFY_SOCKET") == 0 && unsetenv("SSLKEYLOGFILE") == 0;
 }
 
 static int drop_privileges(const struct type *type, struct err *e)
 {
-	const struct passwd *user = getpwnam(KEYS_PROGRAM);
+	const struct confinement c = {
+		.program = KEYS_PROGRAM, .join_groups = type->join_groups, .death_signal = SIGKILL};
 
-	if (!user)
-		user = getpwnam("nobody");
-	if (!user || user->pw_uid == 0)
-		return err_set(e, -EINVAL, "create the unprivileged system user " KEYS_PROGRAM);
-	if (geteuid() == 0 && (type->join_groups(user) < 0 || setgid(user->pw_gid) < 0 || setuid(user->pw_uid) < 0))
-		return err_set(e, -EINVAL, "switch to user %s: %s", user->pw_name, strerror(errno));
-	if (!confine(user))
+	if (confine(&c, e) < 0)
+		return -EINVAL;
+	if (!prepare_environment())
 		return err_set(e, -EINVAL, "confine " KEYS_PROGRAM ": %s", strerror(errno));
 	return 0;
 }

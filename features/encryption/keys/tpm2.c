@@ -5,14 +5,14 @@
  * hierarchy's seed each time, so nothing is stored in the TPM. */
 #include "features/encryption/keys/internal.h"
 
+#include "base/spawn.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define TCTI_DEFAULT   "device:/dev/tpmrm0"
@@ -71,22 +71,17 @@ static int explain(const struct tpm *tpm, const char *tool, struct err *e)
 
 static int spawn_tool(const struct tpm *tpm, const char *const *argv, struct err *e)
 {
-	posix_spawn_file_actions_t actions;
-	int status = 0, rc;
-	pid_t pid;
+	const struct spawn tool = {
+		.argv = argv, .fds = {SPAWN_NULL, SPAWN_NULL, SPAWN_FD(tpm->fd[MESSAGES])}, .inherits_fds = true};
+	int rc;
 
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	CHECK(posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0) == 0);
-	CHECK(posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, tpm->fd[MESSAGES], STDERR_FILENO) == 0);
 	CHECK(ftruncate(tpm->fd[MESSAGES], 0) == 0 && lseek(tpm->fd[MESSAGES], 0, SEEK_SET) == 0);
-	rc = posix_spawnp(&pid, argv[0], &actions, NULL, (char *const *)(uintptr_t)argv, environ);
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0);
-	if (rc == ENOENT || rc == EACCES)
+	rc = spawn_run(&tool);
+	if (rc == -ENOENT || rc == -EACCES)
 		return err_set(e, -EINVAL, "%s is missing: install the package tpm2-tools", argv[0]);
-	if (rc != 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) != pid)
-		return err_set(e, -EAGAIN, "run %s: %s", argv[0], strerror(rc ? rc : errno));
-	return status == 0 ? 0 : explain(tpm, argv[0], e);
+	if (rc < 0 && rc != -ECHILD)
+		return err_set(e, -EAGAIN, "run %s: %s", argv[0], strerror(-rc));
+	return rc == 0 ? 0 : explain(tpm, argv[0], e);
 }
 
 /* Without the kernel's resource manager, each tool leaves its objects and sessions in the TPM's few slots. */

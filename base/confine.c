@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The helper's side of privilege separation. */
+#include "base/confine.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+static int set_ids(uid_t uid, gid_t gid)
+{
+	return setgid(gid) < 0 || setuid(uid) < 0 ? -errno : 0;
+}
+
+int confine_user(uid_t uid, gid_t gid)
+{
+	return setgroups(0, NULL) < 0 ? -errno : set_ids(uid, gid);
+}
+
+static int leave_root(const struct confinement *c, struct err *e)
+{
+	const struct passwd *user;
+
+	if (c->id && confine_user(c->id, c->id) < 0)
+		return err_set(e, -EPERM, "cannot switch to user ID %u: %s", c->id, strerror(errno));
+	if (c->id)
+		return 0;
+	user = getpwnam(c->program);
+	if (!user)
+		user = getpwnam("nobody");
+	if (!user || user->pw_uid == 0)
+		return err_set(e, -EPERM, "create the unprivileged system user %s", c->program);
+	if ((c->join_groups ? c->join_groups(user) : setgroups(0, NULL)) < 0 || set_ids(user->pw_uid, user->pw_gid) < 0)
+		return err_set(e, -EPERM, "switch to user %s: %s", user->pw_name, strerror(errno));
+	return 0;
+}
+
+/* A change of user clears the parent-death signal, so it is set afterwards. */
+int confine(const struct confinement *c, struct err *e)
+{
+	pid_t parent = getppid();
+
+	if (geteuid() == 0 && leave_root(c, e) < 0)
+		return -EPERM;
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || prctl(PR_SET_DUMPABLE, 0) < 0 ||
+	    prctl(PR_SET_PDEATHSIG, c->death_signal) < 0 || (!c->keeps_directory && chdir("/") < 0))
+		return err_set(e, -EPERM, "confine %s: %s", c->program, strerror(errno));
+	if (c->death_signal && getppid() != parent)
+		return err_set(e, -EPERM, "the parent of %s has exited", c->program);
+	return 0;
+}
+
+void confine_resources(int oom_score, int niceness, size_t memory_bytes KEDGE_UNUSED)
+{
+	FILE *oom = oom_score ? fopen("/proc/self/oom_score_adj", "we") : NULL;
+
+	if (oom) {
+		(void)fprintf(oom, "%d", oom_score);
+		(void)fclose(oom);
+	}
+	if (niceness)
+		(void)setpriority(PRIO_PROCESS, 0, niceness);
+#ifndef KEDGE_SANITIZED
+	if (memory_bytes)
+		(void)setrlimit(RLIMIT_DATA, &(struct rlimit){memory_bytes, memory_bytes});
+#endif
+}
