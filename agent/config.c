@@ -8,6 +8,7 @@
 
 #include "hypervisor/hypervisor.h"
 
+#include "base/codec.h"
 #include "net/net.h"
 
 #include <ctype.h>
@@ -494,9 +495,7 @@ static void default_uri(struct config *c)
 {
 	struct buf root = {0};
 
-	for (const unsigned char *p = (const unsigned char *)c->dir; *p; p++)
-		buf_printf(&root, isalnum(*p) || strchr("/._-", *p) ? "%c" : "%%%02X", *p);
-	buf_append(&root, "", 1);
+	percent_append(c->dir, PERCENT_PATH, &root);
 	(void)snprintf(c->uri, sizeof c->uri, "qemu:///embed?root=%.900s/libvirt", (char *)root.data);
 	buf_free(&root);
 }

@@ -4,6 +4,7 @@
  * time; what was noted of a peer is on the disk before the peer is answered. */
 #include "agent/agent.h"
 #include "agent/raft_log.h"
+#include "base/codec.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -52,14 +53,13 @@ static uint64_t machine(bool or_boot)
 {
 	static const char *const files[] = {"/sys/class/dmi/id/product_uuid", "/proc/device-tree/serial-number",
 					    "/proc/sys/kernel/random/boot_id"};
-	uint64_t hash = 0xcbf29ce484222325ULL;
+	uint64_t hash = FNV64_START;
 	struct buf name = {0};
 
 	for (size_t i = 0; i < ARRAY_LEN(files) - !or_boot && name.len == 0; i++)
 		if (file_read(files[i], MARK_BYTES, &name, NULL) < 0)
 			name.len = 0; /* there is none, or it is no name */
-	for (size_t i = 0; i < name.len; i++)
-		hash = (hash ^ name.data[i]) * 0x100000001b3ULL;
+	hash = fnv64(hash, name.data, name.len);
 	hash = name.len ? hash : 0;
 	buf_free(&name);
 	return hash;

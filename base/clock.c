@@ -3,6 +3,7 @@
 #include "base/clock.h"
 
 #include "base/check.h"
+#include "base/date.h"
 
 #include <stdatomic.h>
 #include <stdio.h>
@@ -59,13 +60,10 @@ usec_t clock_wall(void)
 
 void clock_format(usec_t wall, char *ret, size_t size)
 {
-	time_t secs = (time_t)(wall / USEC_PER_SEC);
-	struct tm tm;
 	char day[24];
 
 	CHECK(size >= 32);
-	CHECK(gmtime_r(&secs, &tm) != NULL);
-	(void)strftime(day, sizeof day, "%Y-%m-%dT%H:%M:%S", &tm);
+	CHECK(date_format(wall, DATE_SECOND, day, sizeof day) > 0);
 	(void)snprintf(ret, size, "%s.%03uZ", day, (unsigned)(wall / USEC_PER_MS % 1000));
 }
 

@@ -3,11 +3,12 @@
  * JSON, which nodes only hand on. */
 #include "cli/command.h"
 
-#include "features/policy/cli/compliance.h"
+#include "base/backoff.h"
+#include "base/codec.h"
 #include "cli/size.h"
+#include "features/policy/cli/compliance.h"
 
 #include <jansson.h>
-#include <mbedtls/base64.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -70,19 +71,16 @@ static int read_part(const struct guest *g, json_t *handle, struct buf *ret, str
 	json_t *part =
 		ask_guest(g, "guest-file-read", json_pack("{s:O, s:i}", "handle", handle, "count", READ_BYTES), e);
 	const char *text = json_string_value(json_object_get(part, "buf-b64"));
-	size_t n = 0;
-	int rc;
+	size_t before = ret->len;
+	bool is_valid;
 
 	if (!part)
 		return e->code ? e->code : PROTO_E_INVALID;
-	rc = text ? mbedtls_base64_decode(buf_reserve(ret, READ_BYTES), READ_BYTES, &n, (const uint8_t *)text,
-					  strlen(text))
-		  : 0;
+	is_valid = !text || base64_decode(text, strlen(text), ret);
 	json_decref(part);
-	if (rc != 0)
+	if (!is_valid || ret->len - before > READ_BYTES)
 		return err_set(e, PROTO_E_INVALID, "vm %s: the guest agent sent invalid data", g->vm);
-	ret->len += n;
-	return n == READ_BYTES;
+	return ret->len - before == READ_BYTES;
 }
 
 int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
@@ -110,15 +108,14 @@ int guest_read_file(const struct args *args, const char *vm, const char *path, s
 static void write_said(const json_t *status, const char *key, FILE *to)
 {
 	const char *text = json_string_value(json_object_get(status, key));
-	size_t n = text ? strlen(text) : 0, length = 0;
-	unsigned char *said = xcalloc(1, n + 1);
+	struct buf said = {0};
 
-	if (text && mbedtls_base64_decode(said, n, &length, (const unsigned char *)text, n) == 0) {
+	if (text && base64_decode(text, strlen(text), &said)) {
 		if (isatty(fileno(to)))
-			text_mask_c1((char *)said, length, NULL);
-		(void)fwrite(said, 1, length, to);
+			text_mask_c1((char *)said.data, said.len, NULL);
+		(void)fwrite(said.data, 1, said.len, to);
 	}
-	free(said);
+	buf_free(&said);
 	if (json_is_true(json_object_get(status, to == stdout ? "out-truncated" : "err-truncated")))
 		(void)fprintf(stderr, "kedge: the guest agent truncated the output\n");
 }
@@ -169,7 +166,7 @@ static int wait_for(const struct guest *g, json_int_t pid, struct err *e)
 				       "vm %s: timed out; the command is still running in the guest", g->vm);
 		if (code < 0)
 			(void)usleep(pause_ms * 1000);
-		pause_ms = 2 * pause_ms < LOOK_LAST_MS ? 2 * pause_ms : LOOK_LAST_MS;
+		pause_ms = (unsigned)backoff_delay(pause_ms, LOOK_LAST_MS, 1);
 	}
 	return code;
 }

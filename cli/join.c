@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge join: make an own key, show the token, get a certificate; trust the CA only by the token's fingerprint. */
-#include "features/encryption/cli/encryption.h"
+#include "base/codec.h"
 #include "cli/node_find.h"
 #include "cli/service.h"
+#include "features/encryption/cli/encryption.h"
 #include "features/encryption/kinds/encryption_policy.h"
 #include "proto/resource/resource.h"
 
@@ -23,18 +24,6 @@ struct token {
 	char fingerprint[65];
 	bool is_relayed; /* @address is this machine's, and `kedge token` connects to it */
 };
-
-static bool parse_hex(const char *hex, uint8_t *ret, size_t n)
-{
-	for (size_t i = 0; i < n; i++) {
-		unsigned byte;
-
-		if (strspn(hex + 2 * i, "0123456789abcdef") < 2 || sscanf(hex + 2 * i, "%2x", &byte) != 1)
-			return false;
-		ret[i] = (uint8_t)byte;
-	}
-	return hex[2 * n] == '\0';
-}
 
 /* Cut the last part off, at a colon. */
 static char *last_part(char *text)
@@ -60,11 +49,11 @@ static bool parse_token(const char *text, struct token *ret)
 		return false;
 	memcpy(copy, text + strlen(prefix), strlen(text + strlen(prefix)) + 1);
 	part = last_part(copy);
-	if (!part || strlen(part) != 64 || !parse_hex(part, ignored, 32))
+	if (!part || strlen(part) != 64 || !hex_decode(part, 32, ignored))
 		return false;
 	memcpy(ret->fingerprint, part, 65);
 	part = last_part(copy);
-	if (!part || !parse_hex(part, ret->secret, 32))
+	if (!part || !hex_decode(part, 32, ret->secret))
 		return false;
 	part = last_part(copy);
 	if (!part || part[0] == '\0' || strlen(part) >= sizeof ret->id)

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge support-bundle`: collects whatever is available, because it is needed when parts of a cluster have failed. */
-#include "cli/support/support.h"
+#include "base/date.h"
 #include "cli/convert.h"
+#include "cli/support/support.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #define EVENTS_LIMIT    1000
@@ -159,13 +159,11 @@ int command_support_bundle(const struct args *args, struct err *e)
 {
 	char directory[NAME_BYTES_MAX], default_path[2 * NAME_BYTES_MAX];
 	const char *path = args->to ? args->to : default_path;
-	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
 	struct buf archive = {0}, errors = {0};
 	struct support_bundle *b;
-	struct tm utc;
 	int rc;
 
-	CHECK(strftime(directory, sizeof directory, "kedge-support-%Y%m%d-%H%M%S", gmtime_r(&now, &utc)) > 0);
+	CHECK(date_format(clock_wall(), "kedge-support-%Y%m%d-%H%M%S", directory, sizeof directory) > 0);
 	(void)snprintf(default_path, sizeof default_path, "%s.tar.gz", directory);
 	rc = check_output(args, path, e);
 	if (rc < 0)

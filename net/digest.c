@@ -2,6 +2,8 @@
  * SHA-256 of what comes piece by piece. */
 #include "net/digest.h"
 
+#include "base/codec.h"
+
 #include <mbedtls/sha256.h>
 #include <mbedtls/version.h>
 #include <stdio.h>
@@ -36,8 +38,7 @@ void net_digest_end(struct net_digest *d, char ret[DIGEST_BYTES_MAX])
 	uint8_t hash[32];
 
 	CHECK(mbedtls_sha256_finish(&d->sha, hash) == 0);
-	for (size_t i = 0; i < sizeof hash; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
+	hex_encode(hash, sizeof hash, ret);
 }
 
 struct net_digest *net_digest_free(struct net_digest *d)

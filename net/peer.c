@@ -5,6 +5,7 @@
  * So a process that was started anew takes the place of the one before at once, and a copy of a node's folder on
  * another machine does not take the node's. Whoever dialled may refuse after the other one's welcome. The first release
  * has no greeting. */
+#include "base/backoff.h"
 #include "net/internal.h"
 #include "proto/proto.h"
 
@@ -416,7 +417,7 @@ static bool is_refusal(const uint8_t *p, size_t n)
 static void wait_to_dial(struct net_peer *p)
 {
 	p->next_dial = clock_boottime() + p->backoff;
-	p->backoff = p->backoff * 2 > REDIAL_MAX ? REDIAL_MAX : p->backoff * 2;
+	p->backoff = backoff_delay(p->backoff, REDIAL_MAX, 1);
 }
 
 static const char *dialled(const struct net_peer *p)

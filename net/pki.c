@@ -2,6 +2,8 @@
  * The cluster's own certificates: P-256 keys, requests, and a CA that any full node can sign with. */
 #include "net/x509.h"
 
+#include "base/codec.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <mbedtls/ecp.h>
@@ -371,8 +373,7 @@ int net_pki_fingerprint(const struct buf *cert_pem, char ret[65], struct err *e)
 	mbedtls_x509_crt_free(&cert);
 	if (rc != 0)
 		return failed(e, rc, "read the certificate");
-	for (size_t i = 0; i < sizeof hash; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
+	hex_encode(hash, sizeof hash, ret);
 	return 0;
 }
 

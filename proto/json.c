@@ -2,6 +2,8 @@
  * Showing a msgpack value as JSON (RFC 8259). */
 #include "proto/unpack.h"
 
+#include "base/codec.h"
+
 #include <inttypes.h>
 #include <msgpack.h>
 #include <string.h>
@@ -118,26 +120,15 @@ static void json_map(const msgpack_object *o, int indent, struct buf *ret)
 static void json_bin(const msgpack_object *o, struct buf *ret)
 {
 	buf_append(ret, "\"", 1);
-	for (uint32_t i = 0; i < o->via.bin.size; i++)
-		buf_printf(ret, "%02x", (unsigned char)o->via.bin.ptr[i]);
+	hex_encode(o->via.bin.ptr, o->via.bin.size, (char *)buf_reserve(ret, 2 * (size_t)o->via.bin.size + 1));
+	ret->len += 2 * (size_t)o->via.bin.size;
 	buf_append(ret, "\"", 1);
 }
 
 static void json_base64(const msgpack_object *o, struct buf *ret)
 {
-	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	const uint8_t *p = (const uint8_t *)o->via.bin.ptr;
-
 	buf_append(ret, "\"", 1);
-	for (size_t i = 0; i < o->via.bin.size; i += 3) {
-		size_t n = o->via.bin.size - i;
-		uint32_t bits = (uint32_t)p[i] << 16 | (n > 1 ? (uint32_t)p[i + 1] << 8 : 0) | (n > 2 ? p[i + 2] : 0);
-		char group[] = "====";
-
-		for (size_t k = 0; k < 4 && k <= n; k++)
-			group[k] = digits[bits >> (18 - 6 * k) & 63];
-		buf_append(ret, group, 4);
-	}
+	base64_append(o->via.bin.ptr, o->via.bin.size, ret);
 	buf_append(ret, "\"", 1);
 }
 

@@ -2,6 +2,7 @@
  * The store as a whole: opening, images, the state's hash. */
 #include "store/store.h"
 
+#include "base/codec.h"
 #include "store/internal.h"
 
 #include <errno.h>
@@ -191,27 +192,17 @@ uint64_t store_changes(const struct store *s)
 	return s->changes;
 }
 
-/* FNV-1a, 64 bits (Fowler, Noll, Vo). */
-static uint64_t fold(uint64_t hash, const void *p, size_t n)
-{
-	const uint8_t *at = p;
-
-	for (size_t i = 0; i < n; i++)
-		hash = (hash ^ at[i]) * 0x100000001b3ULL;
-	return hash;
-}
-
 static uint64_t fold_column(uint64_t hash, sqlite3_stmt *st, int column)
 {
 	int type = sqlite3_column_type(st, column);
 	uint64_t v = sql_u64(st, column);
 
-	hash = fold(hash, &type, sizeof type);
+	hash = fnv64(hash, &type, sizeof type);
 	if (type == SQLITE_INTEGER)
-		return fold(hash, &v, sizeof v);
+		return fnv64(hash, &v, sizeof v);
 	if (type == SQLITE_NULL)
 		return hash;
-	return fold(hash, sqlite3_column_text(st, column), (size_t)sqlite3_column_bytes(st, column) + 1);
+	return fnv64(hash, sqlite3_column_text(st, column), (size_t)sqlite3_column_bytes(st, column) + 1);
 }
 
 static uint64_t fold_tables(struct store *s, uint64_t hash, const char *const *queries)
@@ -219,7 +210,7 @@ static uint64_t fold_tables(struct store *s, uint64_t hash, const char *const *q
 	for (size_t t = 0; queries[t]; t++) {
 		sqlite3_stmt *st = sql_query(&s->q, queries[t], "");
 
-		hash = fold(hash, &t, sizeof t);
+		hash = fnv64(hash, &t, sizeof t);
 		while (sql_row(&s->q, st))
 			for (int c = 0; c < sqlite3_column_count(st); c++)
 				hash = fold_column(hash, st, c);
@@ -229,9 +220,9 @@ static uint64_t fold_tables(struct store *s, uint64_t hash, const char *const *q
 
 static uint64_t hash_all(struct store *s)
 {
-	uint64_t hash = fold(0xcbf29ce484222325ULL, &s->level, sizeof s->level);
+	uint64_t hash = fnv64(FNV64_START, &s->level, sizeof s->level);
 
-	hash = fold(hash, &s->n_sessions, sizeof s->n_sessions);
+	hash = fnv64(hash, &s->n_sessions, sizeof s->n_sessions);
 	hash = fold_tables(s, hash, store_hashed);
 	hash = s->level >= FEATURE_RESOURCES ? fold_tables(s, hash, store_hashed_6) : hash;
 	hash = s->level >= FEATURE_MIGRATION ? fold_tables(s, hash, store_hashed_7) : hash;

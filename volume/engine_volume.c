@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * One volume of the engine: its replica opened and closed, the effects of its core performed. */
+#include "base/backoff.h"
 #include "volume/engine_internal.h"
 #include "volume/pages.h"
 #include "volume/view.h"
@@ -126,9 +127,7 @@ static void mark_done(struct job *j)
 /* Nothing the @n-th time, then OPEN_AGAIN, doubling up to @max. */
 static usec_t back_off(unsigned n, usec_t max)
 {
-	usec_t wait = n == 0 ? 0 : n > 10 ? max : OPEN_AGAIN << (n - 1);
-
-	return wait < max ? wait : max;
+	return n ? backoff_delay(OPEN_AGAIN, max, n - 1) : 0;
 }
 
 /* V13. The mark comes first: what opens it anew may be another process. A disk that fails again and again is not asked

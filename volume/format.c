@@ -2,6 +2,8 @@
  * The bytes of the pages: little endian, zeroed first, checked before anything in them is believed. */
 #include "volume/format.h"
 
+#include "base/codec.h"
+
 #include <endian.h>
 #include <string.h>
 
@@ -9,25 +11,12 @@
 
 void volume_id_text(const uint8_t id[VOLUME_ID_BYTES], char ret[VOLUME_ID_TEXT])
 {
-	static const char digits[] = "0123456789abcdef";
-
-	for (size_t i = 0; i < VOLUME_ID_BYTES; i++) {
-		ret[2 * i] = digits[id[i] >> 4];
-		ret[2 * i + 1] = digits[id[i] & 15];
-	}
-	ret[VOLUME_ID_TEXT - 1] = '\0';
+	hex_encode(id, VOLUME_ID_BYTES, ret);
 }
 
 bool volume_id_parse(const char *text, uint8_t ret[VOLUME_ID_BYTES])
 {
-	static const char digits[] = "0123456789abcdef";
-
-	if (strlen(text) != 2 * VOLUME_ID_BYTES || strspn(text, digits) != 2 * VOLUME_ID_BYTES)
-		return false;
-	for (size_t i = 0; i < VOLUME_ID_BYTES; i++)
-		ret[i] = (uint8_t)((strchr(digits, text[2 * i]) - digits) << 4 |
-				   (strchr(digits, text[2 * i + 1]) - digits));
-	return true;
+	return hex_decode(text, VOLUME_ID_BYTES, ret);
 }
 
 /* ---- pages ---- */

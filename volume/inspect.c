@@ -2,6 +2,7 @@
  * The inspector: reads every page of a replica's metadata, and says what it found and what is damaged. */
 #include "volume/inspect.h"
 
+#include "base/codec.h"
 #include "volume/replica_internal.h"
 
 #include <errno.h>
@@ -245,8 +246,7 @@ static void print_id(struct inspector *in, const char *label, const uint8_t *id)
 {
 	char hex[2 * VOLUME_ID_BYTES + 1];
 
-	for (size_t i = 0; i < VOLUME_ID_BYTES; i++)
-		(void)snprintf(hex + 2 * i, 3, "%02x", id[i]);
+	hex_encode(id, VOLUME_ID_BYTES, hex);
 	(void)fprintf(in->out, in->json ? "\"%s\": \"%s\", " : "%-14s %s\n", label, hex);
 }
 

@@ -9,6 +9,8 @@
  * namespace or container is then a loss too, which costs a comparison and is never wrong. */
 #include "volume/replica_internal.h"
 
+#include "base/codec.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -20,13 +22,6 @@
 #ifndef STATX_MNT_ID_UNIQUE
 #define STATX_MNT_ID_UNIQUE 0x00004000U /* of Linux 6.8; older kernels leave it out of the answer */
 #endif
-
-static int hex_digit(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 static bool parse_boot(const char *text, size_t n, uint8_t ret[16])
 {

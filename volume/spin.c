@@ -2,13 +2,15 @@
  * Adaptive polling of a libuv loop. */
 #include "volume/spin.h"
 
+#include "base/backoff.h"
+
 #include <sched.h>
 
 #define SHORT     (150 * 1000u)         /* ns: an answer over a network nearby */
 #define OFTEN     4                     /* of the last eight waits */
 #define CONTESTED (300 * 1000u)         /* ns: a yield takes so long only where somebody else computes */
 #define PAUSE_MIN (20ull * 1000 * 1000) /* ns */
-#define PAUSE_MAX (2000ull * 1000 * 1000)
+#define PAUSE_MAX (128 * PAUSE_MIN)
 
 static void awake_cb(uv_idle_t *idle)
 {
@@ -39,7 +41,7 @@ static void give_way(struct spin *s, uint64_t now)
 	(void)sched_yield();
 	later = uv_hrtime();
 	if (later - now > CONTESTED) {
-		s->pause = s->pause == 0 ? PAUSE_MIN : s->pause < PAUSE_MAX ? 2 * s->pause : s->pause;
+		s->pause = backoff_next(PAUSE_MIN, PAUSE_MAX, s->pause);
 		s->not_until = later + s->pause;
 	} else if (now - s->not_until > PAUSE_MIN) {
 		s->pause = 0;

@@ -8,6 +8,7 @@
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "agent/api/static_address.h"
+#include "base/codec.h"
 #include "proto/resource/resource.h"
 
 #include <arpa/inet.h>
@@ -274,7 +275,7 @@ static uint64_t number_of(const char *mac)
 
 	for (; *mac; mac++)
 		if (*mac != ':')
-			ret = ret << 4 | (uint64_t)(isdigit((unsigned char)*mac) ? *mac - '0' : *mac - 'a' + 10);
+			ret = ret << 4 | (uint64_t)hex_digit(*mac);
 	return ret;
 }
 

@@ -7,6 +7,7 @@
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
 #include "agent/api/hotplug.h"
+#include "base/codec.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,8 +29,7 @@ static void random_id(char ret[VOLUME_NAME_ID])
 	uint8_t bytes[(VOLUME_NAME_ID - 1) / 2];
 
 	random_bytes(bytes, sizeof bytes);
-	for (size_t i = 0; i < sizeof bytes; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
+	hex_encode(bytes, sizeof bytes, ret);
 }
 
 /* The store looks once more: this is for a message with its place, and for --dry-run. */

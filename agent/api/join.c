@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Who came with a token: the leader logs the new node, this node signs its certificate. */
 #include "agent/api/ctl_internal.h"
+#include "base/codec.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>
@@ -266,22 +267,9 @@ void join_closed(struct net_conn *conn)
 	join_free(j);
 }
 
-/* 64 hexadecimal digits. */
-static bool parse_secret(const char *hex, uint8_t ret[32])
-{
-	for (size_t i = 0; i < 32; i++) {
-		unsigned byte;
-
-		if (sscanf(hex + 2 * i, "%2x", &byte) != 1)
-			return false;
-		ret[i] = (uint8_t)byte;
-	}
-	return hex[64] == '\0';
-}
-
 bool join_secret(struct store *store, const char *id, uint8_t ret[32])
 {
 	struct command_token_add token;
 
-	return store_token(store, id, clock_cluster(), &token) && parse_secret(token.secret, ret);
+	return store_token(store, id, clock_cluster(), &token) && hex_decode(token.secret, 32, ret);
 }

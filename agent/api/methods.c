@@ -8,16 +8,17 @@
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
 #include "agent/api/jobs.h"
+#include "agent/api/kinds.h"
 #include "agent/api/members.h"
 #include "agent/api/migration.h"
 #include "agent/api/networks.h"
-#include "agent/api/kinds.h"
 #include "agent/api/passthrough.h"
 #include "agent/api/placement.h"
 #include "agent/api/scope.h"
 #include "agent/api/screen.h"
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
+#include "base/codec.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -169,8 +170,7 @@ static int token_create(struct api *api, const struct msgpack_object *params, st
 			       TOKEN_SECONDS_MAX / (24 * 3600));
 	token_id(params, body.id); /* a request that is sent again finds the secret of the first */
 	random_bytes(secret, sizeof secret);
-	for (size_t i = 0; i < sizeof secret; i++)
-		(void)snprintf(body.secret + 2 * i, 3, "%02x", secret[i]);
+	hex_encode(secret, sizeof secret, body.secret);
 	body.expires = clock_cluster() + seconds * USEC_PER_SEC;
 	return method_token_add(api, params, &body, c, e);
 }

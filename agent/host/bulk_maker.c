@@ -2,6 +2,8 @@
  * Makes the bulk links between volume engines. */
 #include "agent/host/bulk_maker.h"
 
+#include "base/backoff.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -134,7 +136,7 @@ static void attempt_free(struct attempt *a)
 static void back_off(struct peer *p, usec_t now)
 {
 	p->next_dial = now + p->backoff;
-	p->backoff = p->backoff * 2 < BACK_OFF_MAX ? p->backoff * 2 : BACK_OFF_MAX;
+	p->backoff = backoff_delay(p->backoff, BACK_OFF_MAX, 1);
 }
 
 /* ---- the handshake ---- */

@@ -7,6 +7,7 @@
 #include "agent/host/fsfreeze.h"
 
 #include "agent/host/guests.h"
+#include "base/backoff.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -129,9 +130,7 @@ static void thawed(struct fsfreeze *f, const char *value, const char *reason)
 		if (f->retry_after == 0)
 			log_warning("vm %s: cannot thaw its file systems, retrying: %s", f->vm, reason);
 		fail(f, THAW, reason);
-		f->retry_after = f->retry_after ? 2 * f->retry_after : RETRY_FIRST;
-		if (f->retry_after > RETRY_MAX)
-			f->retry_after = RETRY_MAX;
+		f->retry_after = backoff_next(RETRY_FIRST, RETRY_MAX, f->retry_after);
 		f->retry_at = clock_boottime() + f->retry_after;
 	}
 }

@@ -4,6 +4,7 @@
 #include "agent/host/guests_internal.h"
 
 #include "agent/host/volumes.h"
+#include "base/backoff.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -104,13 +105,6 @@ static uint32_t all_of(uint32_t n)
 	return (1U << n) - 1;
 }
 
-static usec_t longer(usec_t delay)
-{
-	if (delay == 0)
-		return RETRY_FIRST;
-	return 2 * delay < RETRY_MAX ? 2 * delay : RETRY_MAX;
-}
-
 static void note_missing(struct guest *guest, const struct hypervisor_event *ev)
 {
 	struct guest_disks *d = &guest->disks;
@@ -149,7 +143,7 @@ void guest_disks_event(struct guests *g, const struct hypervisor_event *ev)
 		d->may_eject = true;
 	d->is_unplugging = ev->released != all_of(d->set.n_detaching);
 	repeats = d->set.n_detaching > 0 || d->may_eject || (ev->code < 0 && ev->code != -ENOTSUP);
-	d->delay = repeats ? longer(d->delay) : 0;
+	d->delay = repeats ? backoff_next(RETRY_FIRST, RETRY_MAX, d->delay) : 0;
 	d->next_retry = clock_boottime() + d->delay;
 }
 

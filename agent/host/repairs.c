@@ -2,6 +2,7 @@
  * Events for repairs of the host's network state. */
 #include "agent/host/repairs.h"
 
+#include "base/backoff.h"
 #include "proto/proto.h"
 
 #include <stdio.h>
@@ -58,9 +59,7 @@ void repairs_step(struct repairs *r, usec_t now)
 
 	if (r->n == 0 || r->n_submitted > 0 || now < r->not_before)
 		return;
-	r->pause = r->pause == 0 || now > r->not_before + QUIET ? PAUSE_MIN : 2 * r->pause;
-	if (r->pause > PAUSE_MAX)
-		r->pause = PAUSE_MAX;
+	r->pause = backoff_next(PAUSE_MIN, PAUSE_MAX, now > r->not_before + QUIET ? 0 : r->pause);
 	r->not_before = now + r->pause;
 	r->n_submitted = describe(r, text);
 	pack_map(&p);

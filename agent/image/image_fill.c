@@ -5,6 +5,8 @@
  * written to the volume before, what an earlier try wrote is right. */
 #include "agent/image/images_internal.h"
 
+#include "base/codec.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -117,12 +119,12 @@ static void thread_cb(void *ctx)
 static void make_uri(struct images *im, const struct store_volume *v, char ret[URI_BYTES])
 {
 	char sock[PATH_BYTES_MAX];
-	int n = snprintf(ret, URI_BYTES, "nbd+unix:///%s?socket=", v->name);
+	struct buf encoded = {0};
 
 	volumes_socket(im->config.dir, sock);
-	for (const char *c = sock; *c; c++)
-		n += snprintf(ret + n, URI_BYTES - (size_t)n,
-			      isalnum((unsigned char)*c) || strchr("/._-", *c) ? "%c" : "%%%02X", (unsigned char)*c);
+	percent_append(sock, PERCENT_PATH, &encoded);
+	(void)snprintf(ret, URI_BYTES, "nbd+unix:///%s?socket=%s", v->name, (char *)encoded.data);
+	buf_free(&encoded);
 }
 
 static void begin(struct images *im, const struct store_volume *v)

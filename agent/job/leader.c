@@ -2,13 +2,13 @@
  * The leader's decisions about jobs. */
 #include "agent/job/leader.h"
 
+#include "base/backoff.h"
+
 #include <string.h>
 
 usec_t job_due(const struct store_job *job)
 {
-	usec_t backoff = job->attempt ? USEC_PER_SEC << job->attempt : 0;
-
-	return job->updated + (backoff < JOB_BACKOFF_MAX ? backoff : JOB_BACKOFF_MAX);
+	return job->updated + (job->attempt ? backoff_delay(USEC_PER_SEC, JOB_BACKOFF_MAX, job->attempt) : 0);
 }
 
 /* A clock that was set back must not postpone a job. */

@@ -3,6 +3,8 @@
  * owner of a VM, whether its disks are still good. */
 #include "agent/node/node_internal.h"
 
+#include "base/backoff.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -515,7 +517,7 @@ static void back_off(struct leader_volume *m, usec_t now)
 	if (m->changes > MEMBER_CHANGES) {
 		unsigned doubled = m->changes - MEMBER_CHANGES - 1;
 
-		m->next_change = now + (doubled < 10 ? USEC_PER_SEC << doubled : MEMBER_WAIT_MAX);
+		m->next_change = now + backoff_delay(USEC_PER_SEC, MEMBER_WAIT_MAX, doubled);
 	}
 }
 

@@ -5,6 +5,8 @@
  * the package's kedge-power.socket provides. Without the variable, nothing happens to the host. */
 #include "agent/power/internal.h"
 
+#include "base/codec.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +22,7 @@
 /* Never 0. */
 static uint64_t read_boot(void)
 {
-	uint64_t hash = 0xcbf29ce484222325ULL;
+	uint64_t hash = FNV64_START;
 	struct buf id = {0};
 	struct err e = {0};
 
@@ -28,8 +30,7 @@ static uint64_t read_boot(void)
 		log_warning("%s; a restart of kedged will be taken for a reboot", e.text);
 		hash = random_u64();
 	}
-	for (size_t i = 0; i < id.len; i++)
-		hash = (hash ^ id.data[i]) * 0x100000001b3ULL;
+	hash = fnv64(hash, id.data, id.len);
 	buf_free(&id);
 	return hash | 1;
 }

@@ -2,6 +2,8 @@
  * Where VMs run. */
 #include "agent/scheduler/internal.h"
 
+#include "base/backoff.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -9,7 +11,7 @@ usec_t scheduler_backoff(uint32_t fails)
 {
 	if (fails <= 1)
 		return 0;
-	return fails >= 8 ? 60 * USEC_PER_SEC : USEC_PER_SEC << (fails - 2);
+	return backoff_delay(USEC_PER_SEC, 60 * USEC_PER_SEC, fails - 2);
 }
 
 enum scheduler_host scheduler_host_of(const struct peer_node_info *info)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The client credentials grant of OAuth 2.0 (RFC 6749, section 4.4). */
+#include "base/codec.h"
 #include "features/identity/worker/oidc.h"
 #include "features/metrics/worker/remote_write.h"
 
@@ -36,13 +37,13 @@ static int request_token(const struct worker *w, const struct push_input *in, co
 
 	buf_printf(&form, "grant_type=client_credentials");
 	if (in->scope[0])
-		oidc_form_add(&form, "scope", in->scope);
+		form_add(&form, "scope", in->scope);
 	if (uses_basic) {
-		oidc_form_encode(&user, in->user);
-		oidc_form_encode(&password, secret);
+		percent_append(in->user, PERCENT_COMPONENT, &user);
+		percent_append(secret, PERCENT_COMPONENT, &password);
 	} else {
-		oidc_form_add(&form, "client_id", in->user);
-		oidc_form_add(&form, "client_secret", secret);
+		form_add(&form, "client_id", in->user);
+		form_add(&form, "client_secret", secret);
 	}
 	post->user = (const char *)user.data;
 	post->password = (const char *)password.data;

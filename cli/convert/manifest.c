@@ -2,6 +2,8 @@
  * The manifest of an OVF package: one line "SHA256(FILE)= DIGEST" per file. */
 #include "cli/convert/package.h"
 
+#include "base/codec.h"
+
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,12 +17,6 @@ static int digest_sink(void *ctx, const uint8_t *data, size_t n, struct err *e K
 	return 0;
 }
 
-static void to_hex(const uint8_t *sum, size_t n, char ret[HEX_BYTES])
-{
-	for (size_t i = 0; i < n; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", sum[i]);
-}
-
 static int digest(const EVP_MD *type, const struct part *file, watch_fn watch, char ret[HEX_BYTES], struct err *e)
 {
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
@@ -32,7 +28,7 @@ static int digest(const EVP_MD *type, const struct part *file, watch_fn watch, c
 	rc = part_stream(file, digest_sink, ctx, watch, e);
 	CHECK(EVP_DigestFinal(ctx, sum, &n) == 1);
 	EVP_MD_CTX_free(ctx);
-	to_hex(sum, n, ret);
+	hex_encode(sum, n, ret);
 	return rc;
 }
 
@@ -107,6 +103,6 @@ void manifest_add_text(const char *name, const struct buf *text, struct buf *ret
 	unsigned n = 0;
 
 	CHECK(EVP_Digest(text->data, text->len, sum, &n, EVP_sha256(), NULL) == 1);
-	to_hex(sum, n, hex);
+	hex_encode(sum, n, hex);
 	buf_printf(ret, "SHA256(%s)= %s\n", name, hex);
 }

@@ -2,6 +2,8 @@
  * SOAP calls and datastore downloads over libcurl. */
 #include "cli/convert/vsphere.h"
 
+#include "base/codec.h"
+
 #include <ctype.h>
 #include <curl/curl.h>
 #include <openssl/ssl.h>
@@ -159,12 +161,6 @@ static int request(struct vsphere *v, const char *path, const struct buf *body, 
 	return err_set(e, PROTO_E_INVALID, "%s", v->problem[0] ? v->problem : curl_easy_strerror(code));
 }
 
-static void append_url_text(const char *text, struct buf *ret)
-{
-	for (const unsigned char *c = (const unsigned char *)text; *c; c++)
-		buf_printf(ret, isalnum(*c) || strchr("/-._", *c) ? "%c" : "%%%02X", *c);
-}
-
 int vsphere_download(struct vsphere *v, const char *datacenter, const char *datastore, const char *path,
 		     struct part *to, struct err *e)
 {
@@ -172,11 +168,11 @@ int vsphere_download(struct vsphere *v, const char *datacenter, const char *data
 	int status;
 
 	buf_printf(&url, "/folder/");
-	append_url_text(path, &url);
+	percent_append(path, PERCENT_PATH, &url);
 	buf_printf(&url, "?dcPath=");
-	append_url_text(datacenter, &url);
+	percent_append(datacenter, PERCENT_PATH, &url);
 	buf_printf(&url, "&dsName=");
-	append_url_text(datastore, &url);
+	percent_append(datastore, PERCENT_PATH, &url);
 	buf_append(&url, "", 1);
 	status = request(v, (char *)url.data, NULL, part_append, to, e);
 	buf_free(&url);

@@ -2,6 +2,7 @@
  * Keeps the data of encrypted volumes out of plain volumes and out of repositories with a public password. */
 #include "features/backup/internal.h"
 
+#include "base/codec.h"
 #include "base/storage/storage.h"
 
 #include <errno.h>
@@ -58,8 +59,7 @@ int encrypted_password_cb(struct task *t, void *location)
 		return 0;
 	}
 	storage_derive(data_key, "kedge snapshot password", uuid, strlen(uuid), key, sizeof key);
-	for (size_t i = 0; i < sizeof key; i++)
-		(void)snprintf(ret->password + 2 * i, 3, "%02x", key[i]);
+	hex_encode(key, sizeof key, ret->password);
 	explicit_bzero(data_key, sizeof data_key);
 	explicit_bzero(key, sizeof key);
 	return 0;

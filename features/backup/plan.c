@@ -2,6 +2,8 @@
  * Matches VMs with backup policies, and decides when a backup, a verification or a drill is due. */
 #include "features/backup/plan.h"
 
+#include "base/backoff.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -248,7 +250,7 @@ static bool applies(const struct backup_plan *plan, const struct backup_duty *du
 bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
-	usec_t backoff = row->failures < 9 ? USEC_PER_SEC << row->failures : BACKOFF_MAX;
+	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
 
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		usec_t interval = plan->policies[i].interval;

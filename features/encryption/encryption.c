@@ -6,8 +6,9 @@
  * Before the turn, the key and the file exist only in memory. */
 #include "features/encryption/encryption.h"
 
-#include "features/encryption/wrap.h"
+#include "base/backoff.h"
 #include "base/storage/storage.h"
+#include "features/encryption/wrap.h"
 #include "store/store.h"
 
 #include <errno.h>
@@ -150,7 +151,7 @@ static void schedule_round(struct encryption *enc, usec_t interval)
 		enc->retry = RETRY_MIN;
 	} else {
 		interval = enc->retry < interval ? enc->retry : interval;
-		enc->retry = enc->retry < RETRY_MAX / 2 ? 2 * enc->retry : RETRY_MAX;
+		enc->retry = backoff_delay(enc->retry, RETRY_MAX, 1);
 	}
 	enc->next_round = clock_boottime() + interval;
 }

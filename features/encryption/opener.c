@@ -2,6 +2,7 @@
  * Opens the groups of DIR/unlock in order, each with the first provider that responds. */
 #include "features/encryption/opener.h"
 
+#include "base/backoff.h"
 #include "features/encryption/slot.h"
 
 #include <errno.h>
@@ -51,8 +52,7 @@ static void *ask_cb(void *ctx)
 {
 	struct asker *a = ctx;
 
-	for (usec_t retry = RETRY_MIN; !a->opener->is_cancelled;
-	     retry = retry < RETRY_MAX / 2 ? 2 * retry : RETRY_MAX) {
+	for (usec_t retry = RETRY_MIN; !a->opener->is_cancelled; retry = backoff_next(RETRY_MIN, RETRY_MAX, retry)) {
 		struct err e = {0};
 		int rc = slot_ask(a->opener->dir, a->slot, &a->opener->options, a->slot->key, &e);
 		usec_t next = clock_boottime() + (rc == -EINVAL ? RETRY_REFUSED : retry);

@@ -2,6 +2,7 @@
  * Reads the encryption policy and its providers from the store. */
 #include "features/encryption/plan.h"
 
+#include "base/codec.h"
 #include "features/encryption/seal.h"
 #include "store/store.h"
 
@@ -32,8 +33,7 @@ static void digest(uint64_t generation, const void *p, size_t n, char ret[UNLOCK
 
 	memcpy(key, &generation, sizeof generation);
 	seal_derive(key, "digest", p, n, hash);
-	for (size_t i = 0; i < UNLOCK_DIGEST_BYTES / 2; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", hash[i]);
+	hex_encode(hash, UNLOCK_DIGEST_BYTES / 2, ret);
 }
 
 static void load_provider(struct store *store, const char *name, const char *node, uint64_t generation,

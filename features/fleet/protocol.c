@@ -2,6 +2,8 @@
  * The field tables of the fleet's messages. */
 #include "features/fleet/protocol.h"
 
+#include "base/codec.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -94,8 +96,7 @@ void fleet_key_new(char ret[FLEET_KEY_BYTES])
 	uint8_t bytes[FLEET_KEY_BYTES / 2];
 
 	random_bytes(bytes, sizeof bytes);
-	for (size_t i = 0; i < sizeof bytes; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
+	hex_encode(bytes, sizeof bytes, ret);
 }
 
 struct fleet_reply fleet_failure(uint64_t id, int code, const char *text)

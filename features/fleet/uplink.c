@@ -3,6 +3,8 @@
  * before the token, so an enrolment survives a crash of either end. */
 #include "features/fleet/uplink.h"
 
+#include "base/backoff.h"
+
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
@@ -136,7 +138,7 @@ void uplink_run(void)
 			buf_free(&u.offers);
 		if (is_due) {
 			reconnect(&u);
-			backoff = u.hub.is_open ? REDIAL_MIN : backoff < REDIAL_MAX ? 2 * backoff : backoff;
+			backoff = u.hub.is_open ? REDIAL_MIN : backoff_delay(backoff, REDIAL_MAX, 1);
 			pause = 0;
 		}
 		if (is_due || u.hub.is_open) /* at random, because all sites lose their hub together */

@@ -2,9 +2,9 @@
  * A ticket is "EXPIRY RANDOM PROVIDER REDIRECT_URI". Each secret is an HMAC of it. */
 #include "features/identity/ticket.h"
 
+#include "base/codec.h"
 #include "features/identity/auth/auth.h"
 
-#include <mbedtls/base64.h>
 #include <mbedtls/constant_time.h>
 #include <mbedtls/md.h>
 #include <stdio.h>
@@ -37,10 +37,8 @@ bool identity_ticket_new(const char *provider, const char *redirect_uri, usec_t 
 
 static void encode(const uint8_t hash[HASH_BYTES], char ret[IDENTITY_DERIVED_BYTES])
 {
-	size_t n;
-
-	CHECK(mbedtls_base64_encode((uint8_t *)ret, IDENTITY_DERIVED_BYTES, &n, hash, HASH_BYTES) == 0);
-	for (char *c = ret; c < ret + n; c++)
+	base64_encode(hash, HASH_BYTES, ret);
+	for (char *c = ret; *c; c++)
 		*c = *c == '+' ? '-' : *c == '/' ? '_' : *c == '=' ? '\0' : *c;
 }
 

@@ -3,6 +3,8 @@
  * per object in the order of the keys. */
 #include "features/metrics/history.h"
 
+#include "base/codec.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -49,13 +51,7 @@ static const struct tier coarse = {"hours-", HISTORY_COARSE_SEC, 7 * DAY_SEC, 59
 
 uint64_t history_key(const char *kind, const char *id)
 {
-	const char *const parts[] = {kind, "/", id};
-	uint64_t hash = 0xcbf29ce484222325u; /* FNV-1a */
-
-	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
-		for (const char *c = parts[i]; *c; c++)
-			hash = (hash ^ (uint8_t)*c) * 0x100000001b3u;
-	return hash;
+	return fnv64(fnv64(fnv64(FNV64_START, kind, strlen(kind)), "/", 1), id, strlen(id));
 }
 
 static void add_value(struct history_mean *mean, size_t i, float sum, unsigned weight)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Feeds the usage ledger, and prices it for reports and budgets. */
+#include "base/date.h"
 #include "features/planning/internal.h"
 #include "features/planning/kinds/price_list.h"
 
@@ -118,10 +119,9 @@ struct usage_report {
 
 static void pack_date(struct pack *p, const char *key, uint32_t day)
 {
-	struct tm date = date_of(day);
 	char text[32];
 
-	(void)strftime(text, sizeof text, "%Y-%m-%d", &date);
+	(void)date_format(USEC_PER_SEC * DAY_SEC * day, DATE_DAY, text, sizeof text);
 	pack_kv_str(p, key, text);
 }
 

@@ -2,7 +2,8 @@
  * From HTTP to the parameters of a method. */
 #include "features/web/input.h"
 
-#include <openssl/evp.h>
+#include "base/codec.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -287,15 +288,14 @@ static int pack_value(json_t *value, struct pack *p, struct err *e)
 
 static bool pack_base64(const json_t *value, struct pack *p)
 {
-	const char *text = json_string_value(value);
-	size_t n = json_string_length(value), padding = text ? n - strcspn(text, "=") : 0;
-	uint8_t *bytes = xcalloc(1, n + 1);
-	int length = text && n % 4 == 0 && padding <= 2 ? EVP_DecodeBlock(bytes, (const uint8_t *)text, (int)n) : -1;
+	struct buf bytes = {0};
+	bool is_valid =
+		json_is_string(value) && base64_decode(json_string_value(value), json_string_length(value), &bytes);
 
-	if (length >= (int)padding)
-		pack_bin(p, bytes, (size_t)length - padding);
-	free(bytes);
-	return length >= (int)padding;
+	if (is_valid)
+		pack_bin(p, bytes.data, bytes.len);
+	buf_free(&bytes);
+	return is_valid;
 }
 
 static const char *type_of(const json_t *value)

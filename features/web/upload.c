@@ -2,6 +2,8 @@
  * Passes an uploaded body to kedged one chunk at a time, while the next chunk arrives. */
 #include "features/web/internal.h"
 
+#include "base/codec.h"
+
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,8 +47,7 @@ static void finish(struct request *r)
 	struct pack p = {.out = &params};
 
 	CHECK(EVP_DigestFinal_ex(u->digest, hash, NULL) == 1);
-	for (size_t i = 0; i < DIGEST_BYTES_MAX / 2; i++)
-		(void)snprintf(digest + 2 * i, 3, "%02x", hash[i]);
+	hex_encode(hash, DIGEST_BYTES_MAX / 2, digest);
 	pack_map(&p);
 	pack_kv_str(&p, "digest", json_object_get(r->params, "digest") ? expected : digest);
 	if (r->name[0])

@@ -2,6 +2,7 @@
  * kedged's end of kedge-web. */
 #include "features/web/web_link.h"
 
+#include "base/backoff.h"
 #include "base/helper.h"
 
 #include <errno.h>
@@ -83,9 +84,7 @@ static void fail(struct web_link *l, const char *why)
 	text_fit(l->problem, sizeof l->problem, why);
 	log_warning("%s; retrying", why);
 	disconnect(l);
-	l->backoff = l->backoff ? 2 * l->backoff : RETRY_MIN;
-	if (l->backoff > RETRY_MAX)
-		l->backoff = RETRY_MAX;
+	l->backoff = backoff_next(RETRY_MIN, RETRY_MAX, l->backoff);
 	l->next_try = clock_boottime() + l->backoff;
 }
 

@@ -2,12 +2,12 @@
  * Encryption between the nodes. */
 #include "net/lan/cipher.h"
 
+#include "base/codec.h"
 #include "net/lan/inspect.h"
 #include "net/lan/links.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <mbedtls/base64.h>
 #include <mbedtls/ecp.h>
 #include <mbedtls/md.h>
 #include <stdio.h>
@@ -69,9 +69,7 @@ static void public_key(const uint8_t key[KEY_BYTES], uint8_t ret[KEY_BYTES])
 
 static void encode(const uint8_t key[KEY_BYTES], char ret[KEY_LETTERS])
 {
-	size_t n;
-
-	CHECK(mbedtls_base64_encode((uint8_t *)ret, KEY_LETTERS, &n, key, KEY_BYTES) == 0);
+	base64_encode(key, KEY_BYTES, ret);
 }
 
 /* ---- the device ---- */

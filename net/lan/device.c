@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The devices of guests. */
+#include "base/codec.h"
 #include "net/lan/bridge.h"
 #include "net/lan/filter.h"
 #include "net/lan/lan.h"
@@ -17,14 +18,8 @@
 
 void lan_device(const char *root, const char *vm, size_t i, char ret[IFNAMSIZ])
 {
-	uint64_t hash = 0xcbf29ce484222325u; /* FNV-1a */
+	uint64_t hash = fnv64(fnv64(FNV64_START, root, strlen(root) + 1), vm, strlen(vm) + 1);
 
-	for (const char *part = root; part; part = part == root ? vm : NULL)
-		for (const char *c = part;; c++) {
-			hash = (hash ^ (uint8_t)*c) * 0x100000001b3u;
-			if (*c == '\0')
-				break;
-		}
 	(void)snprintf(ret, IFNAMSIZ, "k%010llxn%zu", (unsigned long long)(hash >> 24), i % 100);
 }
 

@@ -2,6 +2,7 @@
  * kedged's side of the holder process. */
 #include "net/lan/holder.h"
 
+#include "base/codec.h"
 #include "base/helper.h"
 
 #include <errno.h>
@@ -18,11 +19,7 @@
 
 uint32_t holder_id(const char *root)
 {
-	uint32_t hash = 0x811c9dc5U; /* FNV-1a */
-
-	for (; *root; root++)
-		hash = (hash ^ (uint8_t)*root) * 0x01000193U;
-	return hash;
+	return fnv32(root, strlen(root));
 }
 
 struct sockaddr_un holder_address(const char *root)

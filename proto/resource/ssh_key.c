@@ -4,31 +4,11 @@
  * The decoded key is a sequence of length-prefixed fields, the first of which repeats the type (RFC 4253, 6.6). */
 #include "proto/resource/cloud_init.h"
 
+#include "base/codec.h"
+
 #include <string.h>
 
 #define BLANKS " \t"
-#define BASE64 "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-
-static bool decode_base64(const char *text, size_t length, struct buf *ret)
-{
-	static const char alphabet[] = BASE64;
-	size_t digits = strspn(text, alphabet), padding = strspn(text + digits, "=");
-	unsigned bits = 0, value = 0;
-
-	if (length % 4 != 0 || padding > 2 || digits + padding != length)
-		return false;
-	for (size_t i = 0; i < digits; i++) {
-		value = (value << 6 | (unsigned)(strchr(alphabet, text[i]) - alphabet)) & 0xffffu;
-		bits += 6;
-		if (bits >= 8) {
-			uint8_t byte = (uint8_t)(value >> (bits - 8));
-
-			buf_append(ret, &byte, 1);
-			bits -= 8;
-		}
-	}
-	return true;
-}
 
 /* Includes the type field. Types that are not listed, such as future ones, need at least one more. */
 static size_t fields_required(const char *type)
@@ -67,7 +47,7 @@ static bool starts_with_key(const char *text)
 	size_t n = strcspn(type, BLANKS);
 	const char *encoded = type + n + strspn(type + n, BLANKS);
 	struct buf key = {0};
-	bool valid = decode_base64(encoded, strcspn(encoded, BLANKS "\r\n"), &key) && is_complete(&key, type, n);
+	bool valid = base64_decode(encoded, strcspn(encoded, BLANKS "\r\n"), &key) && is_complete(&key, type, n);
 
 	buf_free(&key);
 	return valid;

@@ -4,6 +4,8 @@
  * A repository has an owner from a claim until it has been tidied, so no crash can make that be forgotten. */
 #include "features/backup/builtin/builtin.h"
 
+#include "base/backoff.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -288,7 +290,7 @@ static struct task *background_task(void (*run)(struct task *t))
 /* The first holder that is up does it, or else the leader. */
 static bool is_due(const struct backups *b, const struct store_repository *row)
 {
-	usec_t backoff = row->failures < 9 ? USEC_PER_SEC << row->failures : BACKOFF_MAX;
+	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
 	struct builtin_view view;
 	struct census census;
 

@@ -43,27 +43,13 @@ struct id_text id_format(const struct id *id)
 {
 	struct id_text ret = {{0}};
 
-	for (size_t i = 0; i < sizeof id->bytes; i++) {
-		ret.text[2 * i] = "0123456789abcdef"[id->bytes[i] >> 4];
-		ret.text[2 * i + 1] = "0123456789abcdef"[id->bytes[i] & 15];
-	}
+	hex_encode(id->bytes, sizeof id->bytes, ret.text);
 	return ret;
-}
-
-static unsigned digit_value(char c)
-{
-	return ((unsigned)c & 15) + 9 * ((unsigned)c >> 6);
 }
 
 bool id_parse(const char *text, struct id *ret)
 {
-	size_t digits = 2 * sizeof ret->bytes;
-
-	if (!text || strspn(text, "0123456789abcdef") != digits || text[digits])
-		return false;
-	for (size_t i = 0; i < sizeof ret->bytes; i++)
-		ret->bytes[i] = (uint8_t)(digit_value(text[2 * i]) << 4 | digit_value(text[2 * i + 1]));
-	return true;
+	return text && hex_decode(text, sizeof ret->bytes, ret->bytes);
 }
 
 bool id_equal(const struct id *a, const struct id *b)
@@ -166,23 +152,12 @@ int codec_decompress(struct codec *c, const void *p, size_t n, size_t bytes_max,
 	return 0;
 }
 
-void base64_append(const void *p, size_t n, struct buf *ret)
-{
-	ret->len += (size_t)EVP_EncodeBlock(buf_reserve(ret, (n + 2) / 3 * 4 + 1), p, (int)n);
-}
-
 bool base64_parse(const char *text, struct buf *ret)
 {
-	size_t n = text ? strlen(text) : 0;
-	int written;
+	const char *start = text ? text + strspn(text, " \t") : "";
+	size_t n = strlen(start);
 
-	if (n == 0 || n > PLAIN_BYTES_MAX)
-		return false;
-	written = EVP_DecodeBlock(buf_reserve(ret, n + 3), (const uint8_t *)text, (int)n);
-	if (written < 3)
-		return false;
-	ret->len += (size_t)written - (text[n - 1] == '=') - (text[n - 2] == '=');
-	return true;
+	return n > 0 && n <= PLAIN_BYTES_MAX && base64_decode(start, n, ret);
 }
 
 void hmac_sha256(const struct buf *key, const struct buf *text, uint8_t ret[32])

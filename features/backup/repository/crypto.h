@@ -4,6 +4,7 @@
 #define KEDGE_REPOSITORY_CRYPTO_H
 
 #include "base/base.h"
+#include "base/codec.h"
 
 #define SEAL_BYTES      32 /* the nonce before a ciphertext and the MAC behind it */
 #define PLAIN_BYTES_MAX (64u << 20)
@@ -48,7 +49,6 @@ void codec_compress(struct codec *c, const void *p, size_t n, struct buf *ret);
 int codec_decompress(struct codec *c, const void *p, size_t n, size_t bytes_max, struct buf *ret) KEDGE_MUST_CHECK;
 
 /* Appends terminated text. */
-void base64_append(const void *p, size_t n, struct buf *ret);
 bool base64_parse(const char *text, struct buf *ret) KEDGE_MUST_CHECK; /* @text may be NULL */
 
 void hmac_sha256(const struct buf *key, const struct buf *text, uint8_t ret[32]);

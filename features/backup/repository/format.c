@@ -2,6 +2,8 @@
  * Encodes and parses the documents and blobs of a repository. */
 #include "features/backup/repository/format.h"
 
+#include "base/date.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -9,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define ENCODING_ZSTD   2
 #define MANIFEST_FORMAT 1
@@ -76,21 +77,7 @@ void document_print(json_t *json, struct buf *ret)
 
 bool document_time(const char *text, usec_t *ret)
 {
-	struct tm tm = {0}, zone = {0};
-	const char *at = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &tm) : NULL;
-	usec_t fraction = 0, unit = USEC_PER_SEC;
-	time_t seconds;
-
-	if (at && *at == '.')
-		for (at++; *at >= '0' && *at <= '9'; at++) {
-			unit /= 10;
-			fraction += unit * (usec_t)(*at - '0');
-		}
-	if (!at || !strptime(at, "%z", &zone))
-		return false;
-	seconds = timegm(&tm) - zone.tm_gmtoff;
-	*ret = seconds < 0 ? 0 : (usec_t)seconds * USEC_PER_SEC + fraction;
-	return true;
+	return text && date_parse_rfc3339(text, ret);
 }
 
 void blob_seal(const struct key *key, struct codec *c, const void *p, size_t n, struct blob *b, struct buf *ret)
@@ -340,9 +327,7 @@ int point_print(const struct point *p, struct buf *ret)
 	json_t *tags = json_pack("[sooo]", "kedge", json_sprintf("point=%" PRIu64, info->number),
 				 json_sprintf("bytes=%" PRIu64, info->bytes),
 				 json_sprintf("added=%" PRIu64, info->added_bytes));
-	time_t seconds = (time_t)(info->time / USEC_PER_SEC);
 	char date[32] = "";
-	struct tm tm;
 	json_t *json;
 	int rc = 0;
 
@@ -354,7 +339,7 @@ int point_print(const struct point *p, struct buf *ret)
 		rc |= json_array_append_new(tags, json_string("frozen"));
 	if (info->freeze_failed)
 		rc |= json_array_append_new(tags, json_string("freeze-failed"));
-	if (!gmtime_r(&seconds, &tm) || strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &tm) != 19)
+	if (date_format(info->time, DATE_SECOND, date, sizeof date) != 19)
 		rc = -1;
 	json = json_pack("{so ss s[s] ss ss so}", "time",
 			 json_sprintf("%s.%06" PRIu64 "Z", date, info->time % USEC_PER_SEC), "tree",

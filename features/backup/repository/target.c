@@ -2,6 +2,7 @@
  * What all targets share: names, retries and sorted listings. */
 #include "features/backup/repository/target.h"
 
+#include "base/backoff.h"
 #include "features/backup/repository/supervisor.h"
 
 #include <errno.h>
@@ -10,7 +11,7 @@
 #include <string.h>
 
 #define PAUSE_FIRST (100 * USEC_PER_MS)
-#define PAUSE_MAX   (8 * USEC_PER_SEC)
+#define PAUSE_MAX   (64 * PAUSE_FIRST)
 
 bool target_path_is_valid(const char *path)
 {
@@ -64,8 +65,7 @@ bool target_retries(struct target *t, struct target_retry *retry, int rc)
 	if (next > retry->deadline)
 		return false;
 	supervisor_sleep(next - now);
-	if (retry->pause < PAUSE_MAX / 2)
-		retry->pause *= 2;
+	retry->pause = backoff_next(PAUSE_FIRST, PAUSE_MAX, retry->pause);
 	return true;
 }
 

@@ -3,6 +3,7 @@
  *
  * URLs are canonical (sorted parameters, upper-case escapes), because older libcurl signs them as they are. Redirects
  * are errors: they would carry credentials to another server. */
+#include "base/date.h"
 #include "features/backup/repository/supervisor.h"
 #include "features/backup/repository/target.h"
 
@@ -14,7 +15,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #define AZURE_VERSION   "2021-08-06"
 #define ERROR_BYTES_MAX (16u << 10)
@@ -196,11 +196,9 @@ static void authorize_azure(struct request *q, const char *path)
 static void sign_azure(struct request *q, const char *url)
 {
 	const char *path = strchr(strstr(url, "://") + 3, '/');
-	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
 	char date[40];
-	struct tm tm;
 
-	CHECK(gmtime_r(&now, &tm) && strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S GMT", &tm) > 0);
+	CHECK(date_format(clock_wall(), DATE_RFC5322 " GMT", date, sizeof date) > 0);
 	if (q->body)
 		add_header(q, "x-ms-blob-type:BlockBlob");
 	add_header(q, "x-ms-date:%s", date);

@@ -2,13 +2,13 @@
  * Vault's transit and KV version 2 engines, with an AppRole or a token. */
 #include "features/encryption/keys/internal.h"
 
+#include "base/codec.h"
+
 #include <errno.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define REVOKE_MS         2000
-#define SHARE_BASE64_SIZE 44
+#define REVOKE_MS 2000
 
 struct vault {
 	struct task *task;
@@ -113,11 +113,11 @@ static int call(struct vault *v, struct http_request *r, json_t **ret, struct er
 
 static json_t *base64(const void *p, size_t n)
 {
-	unsigned char *text = xcalloc(1, 2 * n + 4);
+	char *text = xcalloc(1, BASE64_LENGTH(n) + 1);
 	json_t *ret;
 
-	(void)EVP_EncodeBlock(text, p, (int)n);
-	ret = json_string((const char *)text);
+	base64_encode(p, n, text);
+	ret = json_string(text);
 	free(text);
 	return ret;
 }
@@ -163,14 +163,12 @@ static int unwrap(struct vault *v, struct err *e)
 	json_auto_t *response = NULL;
 	int rc = transit(v, "decrypt", "ciphertext", json_stringn((const char *)input->p, input->n), &response, e);
 	const char *text = json_text_at(response, "data", "plaintext", NULL);
-	unsigned char share[SHARE_BASE64_SIZE];
+	struct buf *share = &v->task->output;
 
 	if (rc < 0)
 		return rc;
-	if (!text || strlen(text) != SHARE_BASE64_SIZE ||
-	    EVP_DecodeBlock(share, (const unsigned char *)text, SHARE_BASE64_SIZE) < KEYS_SHARE_BYTES)
+	if (!text || !base64_decode(text, strlen(text), share) || share->len != KEYS_SHARE_BYTES)
 		return err_set(e, -EAGAIN, "the response has no key: check url");
-	buf_append(&v->task->output, share, KEYS_SHARE_BYTES);
 	return 0;
 }
 

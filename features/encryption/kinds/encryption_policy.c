@@ -2,6 +2,7 @@
  * The fields of the encryption policy. */
 #include "features/encryption/kinds/encryption_policy.h"
 
+#include "base/codec.h"
 #include "proto/resource/table.h"
 
 #include <stdio.h>
@@ -12,8 +13,7 @@
 
 void recovery_public_format(const uint8_t key[RECOVERY_PUBLIC_BYTES], char ret[RECOVERY_PUBLIC_TEXT_BYTES])
 {
-	for (size_t i = 0; i < RECOVERY_PUBLIC_BYTES; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", key[i]);
+	hex_encode(key, RECOVERY_PUBLIC_BYTES, ret);
 	(void)snprintf(ret + KEY_DIGITS, RECOVERY_PUBLIC_TEXT_BYTES - KEY_DIGITS, "%08x",
 		       (unsigned)crc32c(0, key, RECOVERY_PUBLIC_BYTES));
 }

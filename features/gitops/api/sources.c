@@ -7,6 +7,7 @@
  * applies nothing. Documents and the schedule are in memory: a new leader fetches every source. */
 #include "features/gitops/api/sources.h"
 
+#include "base/backoff.h"
 #include "features/gitops/api/feature.h"
 #include "features/gitops/api/source_plan.h"
 
@@ -199,10 +200,8 @@ static void plan_succeeded(struct check *k)
 /* The cause is often temporary, such as a VM that is still being deleted. */
 static void back_off(struct source_commit *commit, const struct store_result *refusal)
 {
-	usec_t backoff = commit->backoff ? 2 * commit->backoff : RETRY_FIRST;
-
 	(void)err_set(&commit->refusal, refusal->code, "%s", refusal->text);
-	commit->backoff = backoff < BACKOFF_MAX ? backoff : BACKOFF_MAX;
+	commit->backoff = backoff_next(RETRY_FIRST, BACKOFF_MAX, commit->backoff);
 	commit->retry_at = clock_boottime() + commit->backoff;
 }
 

@@ -4,6 +4,7 @@
  * The client holds the device code, so any node can serve any step of the flow. */
 #include "features/identity/api/logins.h"
 
+#include "base/codec.h"
 #include "features/audit/api/audit.h"
 #include "features/identity/api/directory.h"
 #include "features/identity/api/feature.h"
@@ -302,8 +303,8 @@ static int call_provider(struct exchange *x, const char *provider, const struct 
 	if (charge_device_step(x->api, x->from, e) < 0)
 		return PROTO_E_TOO_MANY;
 	if (device_code) {
-		oidc_form_add(&form, "grant_type", DEVICE_GRANT);
-		oidc_form_add(&form, "device_code", code);
+		form_add(&form, "grant_type", DEVICE_GRANT);
+		form_add(&form, "device_code", code);
 	}
 	buf_append(&form, "", 1);
 	request.form = (const char *)form.data;

@@ -2,9 +2,10 @@
  * Calls to OpenID Connect providers: prepares the worker's input, and applies its output to the provider's cache. */
 #include "features/identity/api/oidc.h"
 
+#include "agent/api/kinds.h"
+#include "base/codec.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/identity_provider.h"
-#include "agent/api/kinds.h"
 #include "features/identity/auth/auth.h"
 
 #include <stdio.h>
@@ -65,7 +66,7 @@ static void encode_input(const struct provider *p, const struct oidc_request *re
 	in.secret = (struct message_bin){(const uint8_t *)secret, strcspn(secret, "\r\n")};
 	buf_printf(&form, "%s", request->form ? request->form : "");
 	if (request->op == OIDC_DEVICE)
-		oidc_form_add(&form, "scope", spec->oidc.scopes);
+		form_add(&form, "scope", spec->oidc.scopes);
 	in.argument = request->op == OIDC_VERIFY ? view(request->id_token) : (struct message_bin){form.data, form.len};
 	message_encode(&oidc_input_type, &in, ret);
 	explicit_bzero(secret, sizeof secret);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Logins over HTTP: by authorization code with PKCE, or with an ID token that the client has obtained. */
-#include "features/identity/api/identity_provider.h"
+#include "base/codec.h"
 #include "features/identity/api/feature.h"
+#include "features/identity/api/identity_provider.h"
 #include "features/identity/api/oidc.h"
 #include "features/identity/api/users.h"
 
@@ -62,15 +63,15 @@ static void pack_url(const struct identity_provider_spec *spec, const char *endp
 	struct buf url = {0};
 
 	buf_printf(&url, "%s%cresponse_type=code", endpoint, strchr(endpoint, '?') ? '&' : '?');
-	oidc_form_add(&url, "client_id", spec->oidc.client_id);
-	oidc_form_add(&url, "redirect_uri", t->redirect_uri);
-	oidc_form_add(&url, "scope", spec->oidc.scopes);
-	oidc_form_add(&url, "state", t->state);
-	oidc_form_add(&url, "nonce", t->nonce);
-	oidc_form_add(&url, "code_challenge", t->challenge);
-	oidc_form_add(&url, "code_challenge_method", "S256");
+	form_add(&url, "client_id", spec->oidc.client_id);
+	form_add(&url, "redirect_uri", t->redirect_uri);
+	form_add(&url, "scope", spec->oidc.scopes);
+	form_add(&url, "state", t->state);
+	form_add(&url, "nonce", t->nonce);
+	form_add(&url, "code_challenge", t->challenge);
+	form_add(&url, "code_challenge_method", "S256");
 	if (spec->conditions.mfa && strcmp(spec->oidc.mfa_claim, "acr") == 0)
-		oidc_form_add(&url, "acr_values", spec->oidc.mfa_values);
+		form_add(&url, "acr_values", spec->oidc.mfa_values);
 	pack_kv_str(out, "url", (const char *)url.data);
 	buf_free(&url);
 }
@@ -183,10 +184,10 @@ static int redeem_code(struct login *l, const struct msgpack_object *params, cha
 	if (rc == 0) {
 		struct oidc_request request = {OIDC_TOKEN, .nonce = t.nonce, .needs_nonce = true};
 
-		oidc_form_add(&form, "grant_type", "authorization_code");
-		oidc_form_add(&form, "code", code);
-		oidc_form_add(&form, "redirect_uri", t.redirect_uri);
-		oidc_form_add(&form, "code_verifier", t.verifier);
+		form_add(&form, "grant_type", "authorization_code");
+		form_add(&form, "code", code);
+		form_add(&form, "redirect_uri", t.redirect_uri);
+		form_add(&form, "code_verifier", t.verifier);
 		request.form = (const char *)form.data;
 		rc = oidc_call(l->api, t.provider, &request, verified_cb, l, e);
 	}

@@ -2,6 +2,8 @@
  * Random secrets and their digests. */
 #include "features/identity/auth/auth.h"
 
+#include "base/codec.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -10,8 +12,7 @@ void auth_secret_new(char ret[AUTH_SECRET_BYTES])
 	uint8_t bytes[AUTH_SECRET_BYTES / 2];
 
 	random_bytes(bytes, sizeof bytes);
-	for (size_t i = 0; i < sizeof bytes; i++)
-		(void)snprintf(ret + 2 * i, 3, "%02x", bytes[i]);
+	hex_encode(bytes, sizeof bytes, ret);
 }
 
 void auth_digest(const char *secret, char ret[DIGEST_BYTES_MAX])

@@ -2,24 +2,19 @@
  * The fields of a time-limited role. */
 #include "features/identity/kinds/role_grant.h"
 
+#include "base/date.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
-#include <time.h>
 
-#define TIME_FORMAT "%Y-%m-%dT%H:%M:%SZ"
-
-/* timegm() normalizes a date such as February 30, which then differs from the text. */
 usec_t role_grant_expiry(const struct role_grant_spec *grant)
 {
 	char canonical[sizeof grant->expires] = "";
-	struct tm tm = {0};
-	time_t seconds = strptime(grant->expires, TIME_FORMAT, &tm) ? timegm(&tm) : 0;
+	usec_t expiry = date_parse(grant->expires, DATE_UTC);
 
-	if (seconds <= 0 || strftime(canonical, sizeof canonical, TIME_FORMAT, &tm) == 0 ||
-	    strcmp(canonical, grant->expires) != 0)
-		return 0;
-	return (usec_t)seconds * USEC_PER_SEC;
+	return date_format(expiry, DATE_UTC, canonical, sizeof canonical) && strcmp(canonical, grant->expires) == 0
+		       ? expiry
+		       : 0;
 }
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)

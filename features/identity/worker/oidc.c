@@ -2,8 +2,9 @@
  * WORKER_OIDC: discovery, requests to a provider's endpoints, and the ID tokens that they return.
  *
  * -EACCES means that the provider or a check refused the login. Any other error means that the provider is unusable. */
-#include "features/identity/worker/id_token.h"
 #include "agent/worker/internal.h"
+#include "base/codec.h"
+#include "features/identity/worker/id_token.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -209,12 +210,12 @@ static int post_form(struct exchange *x, const char *url, struct err *e)
 	int rc;
 
 	buf_append(&form, x->in.argument.p, x->in.argument.n);
-	oidc_form_add(&form, "client_id", x->in.policy.client_id);
+	form_add(&form, "client_id", x->in.policy.client_id);
 	if (x->secret[0] && x->metadata.uses_basic) {
-		oidc_form_encode(&user, x->in.policy.client_id);
-		oidc_form_encode(&password, x->secret);
+		percent_append(x->in.policy.client_id, PERCENT_COMPONENT, &user);
+		percent_append(x->secret, PERCENT_COMPONENT, &password);
 	} else if (x->secret[0]) {
-		oidc_form_add(&form, "client_secret", x->secret);
+		form_add(&form, "client_secret", x->secret);
 	}
 	post.user = (const char *)user.data;
 	post.password = (const char *)password.data;

@@ -68,9 +68,4 @@ enum oidc_outcome { OIDC_UNREACHABLE, OIDC_REFUSED, OIDC_SUCCEEDED };
 
 extern const struct message_type oidc_metadata_type, oidc_input_type, oidc_output_type;
 
-/* [any] Append a field to a URL-encoded form or query. @form stays terminated. */
-void oidc_form_add(struct buf *form, const char *name, const char *value);
-/* [any] Append @text with percent-encoding, likewise. */
-void oidc_form_encode(struct buf *ret, const char *text);
-
 #endif

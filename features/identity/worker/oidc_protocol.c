@@ -2,9 +2,6 @@
  * The formats of the messages of WORKER_OIDC. */
 #include "features/identity/worker/oidc.h"
 
-#include <ctype.h>
-#include <string.h>
-
 #define F(kind, field) MESSAGE_FIELD(T, kind, field)
 #define TYPE(var, number, ...)                                            \
 	static const struct message_field var##_fields[] = {__VA_ARGS__}; \
@@ -27,16 +24,3 @@ TYPE(oidc_output, 42, F(U32, outcome), F(STR, reason), F(BOOL, has_fetched), F(B
      F(STR, user), F(BIN, groups), F(BIN, roles), F(BIN, methods), F(BOOL, lacks_groups), F(BOOL, has_overage),
      F(U64, issued_sec), F(BIN, signed_part));
 #undef T
-
-void oidc_form_encode(struct buf *ret, const char *text)
-{
-	for (const unsigned char *c = (const unsigned char *)text; *c; c++)
-		buf_printf(ret, isalnum(*c) || strchr("-._~", *c) ? "%c" : "%%%02X", *c);
-	*buf_reserve(ret, 1) = '\0';
-}
-
-void oidc_form_add(struct buf *form, const char *name, const char *value)
-{
-	buf_printf(form, "%s%s=", form->len ? "&" : "", name);
-	oidc_form_encode(form, value);
-}

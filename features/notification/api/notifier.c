@@ -9,6 +9,8 @@
 
 #include "agent/api/kinds.h"
 #include "agent/api/troubles.h"
+#include "base/backoff.h"
+#include "base/codec.h"
 #include "features/notification/api/feature.h"
 #include "features/notification/kinds/notification.h"
 
@@ -90,7 +92,7 @@ static void sent_cb(void *ctx, const char *error)
 	c->delivery = NULL;
 	c->failures = error ? c->failures + 1 : 0;
 	text_fit(c->error, sizeof c->error, error ? error : "");
-	pause = c->failures > 6 ? RETRY_MAX : MESSAGE_GAP << (c->failures ? c->failures - 1 : 0);
+	pause = backoff_delay(MESSAGE_GAP, RETRY_MAX, c->failures ? c->failures - 1 : 0);
 	c->not_before = clock_boottime() + pause;
 	if (error) {
 		alerts_clear(&c->pending);
@@ -138,9 +140,7 @@ static void update(struct api *api, struct target *t, struct channel *c, struct 
 
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
-	for (; *text; text++)
-		hash = (hash ^ (uint8_t)*text) * 0x100000001b3ULL;
-	return hash;
+	return fnv64(hash, text, strlen(text));
 }
 
 /* The digest includes the receiver, so a new one is told of the alerts that are already firing. */

@@ -2,11 +2,12 @@
  * Delivers one notification by webhook or SMTP. */
 #include "agent/worker/internal.h"
 
+#include "base/date.h"
+
 #include <curl/curl.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define MAIL_SECONDS 30L
@@ -63,12 +64,10 @@ static struct curl_slist *split_recipients(const char *to)
 static void compose(const struct worker_notify *n, const struct curl_slist *recipients, const struct buf *body,
 		    struct buf *ret)
 {
-	time_t now = (time_t)(clock_wall() / USEC_PER_SEC);
 	const char *domain = strchr(n->from, '@');
 	char date[64], id[40];
-	struct tm tm;
 
-	(void)strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S +0000", gmtime_r(&now, &tm));
+	(void)date_format(clock_wall(), DATE_RFC5322 " +0000", date, sizeof date);
 	random_uuid(id);
 	buf_printf(ret, "Date: %s\r\nFrom: Kedge <%s>\r\nTo:", date, n->from);
 	for (const struct curl_slist *r = recipients; r; r = r->next)

@@ -6,6 +6,7 @@
 #include "agent/api/migration.h"
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
+#include "base/date.h"
 #include "features/metrics/api/feature.h"
 #include "features/planning/api/feature.h"
 #include "features/planning/kinds/price_list.h"
@@ -14,7 +15,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #define DAY_SEC      86400
 #define LABEL_PREFIX "label:"
@@ -49,13 +49,10 @@ void method_advice_list(struct api *api, struct request *r)
 /* False: @value is present and no valid date. */
 static bool read_day(const struct msgpack_object *value, const char *format, uint32_t *ret)
 {
-	struct tm date = {.tm_mday = 1};
 	char text[16];
-	const char *end = unpack_str(value, text, sizeof text) ? strptime(text, format, &date) : NULL;
-	int day_of_month = date.tm_mday;
-	time_t sec = timegm(&date);
+	uint64_t sec = unpack_str(value, text, sizeof text) ? date_parse(text, format) / USEC_PER_SEC : 0;
 
-	if (!end || *end || sec < DAY_SEC || date.tm_mday != day_of_month)
+	if (sec < DAY_SEC)
 		return !value;
 	*ret = (uint32_t)(sec / DAY_SEC);
 	return true;

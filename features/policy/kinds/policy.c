@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a policy. */
+#include "base/date.h"
 #include "features/policy/kinds/policy.h"
 #include "proto/resource/table.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #define S struct policy_exemption
 static const struct field exemption_fields[] = {
@@ -53,13 +53,7 @@ static const struct field fields[] = {
 
 usec_t policy_exemption_end(const struct policy_exemption *exemption)
 {
-	struct tm date = {0};
-	const char *end = strptime(exemption->expires,
-				   strchr(exemption->expires, 'T') ? "%Y-%m-%dT%H:%M:%SZ" : "%Y-%m-%d", &date);
-	int day = date.tm_mday;
-	time_t sec = timegm(&date);
-
-	return end && !*end && sec > 0 && date.tm_mday == day ? (usec_t)sec * USEC_PER_SEC : 0;
+	return date_parse(exemption->expires, strchr(exemption->expires, 'T') ? DATE_UTC : DATE_DAY);
 }
 
 /* Clients fill in the other fields of a VM before they send it, so the server cannot tell that one was omitted. */

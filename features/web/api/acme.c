@@ -4,6 +4,7 @@
 #include "features/web/api/web.h"
 
 #include "agent/api/troubles.h"
+#include "base/backoff.h"
 #include "features/web/api/feature.h"
 #include "features/web/kinds/web_server.h"
 
@@ -13,11 +14,11 @@
 #include <string.h>
 #include <uv.h>
 
-#define LOOK_EVERY   USEC_PER_SEC
-#define RETRY_MIN    (5 * USEC_PER_SEC)
-#define RETRY_MAX    (USEC_PER_SEC * 6 * 3600)
-#define RETRY_FACTOR 4
-#define CLOCK_SLACK  (USEC_PER_SEC * 3600)
+#define LOOK_EVERY  USEC_PER_SEC
+#define RETRY_MIN   (5 * USEC_PER_SEC)
+#define RETRY_MAX   (USEC_PER_SEC * 6 * 3600)
+#define DOUBLINGS   2ULL /* for each failure */
+#define CLOCK_SLACK (USEC_PER_SEC * 3600)
 
 _Static_assert(WEB_SERVER_TEXT_BYTES_MAX == ACME_TEXT_BYTES_MAX && WEB_SERVER_NAMES_MAX == ACME_NAMES_MAX,
 	       "the spec is copied");
@@ -192,11 +193,7 @@ static struct order *order_new(struct acme *a, const struct web_server_spec *spe
 
 static usec_t retry_delay(uint32_t failures)
 {
-	usec_t delay = RETRY_MIN;
-
-	for (uint32_t i = 1; i < failures && delay < RETRY_MAX; i++)
-		delay *= RETRY_FACTOR;
-	return delay < RETRY_MAX ? delay : RETRY_MAX;
+	return backoff_delay(RETRY_MIN, RETRY_MAX, failures ? DOUBLINGS * (failures - 1) : 0);
 }
 
 /* A certificate is renewed after two thirds of its lifetime. Changed settings end a back-off. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for backup targets, and the life of their keys. */
 #include "agent/api/kinds.h"
+#include "base/codec.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
@@ -17,8 +18,7 @@ static void generate_key(struct buf *ret)
 	struct pack p = {.out = ret};
 
 	random_bytes(bytes, sizeof bytes);
-	for (size_t i = 0; i < sizeof bytes; i++)
-		(void)snprintf(key + 2 * i, 3, "%02x", bytes[i]);
+	hex_encode(bytes, sizeof bytes, key);
 	pack_map(&p);
 	pack_kv_str(&p, "key", key);
 	pack_kv_bool(&p, BACKUP_KEY_GENERATED, true);
