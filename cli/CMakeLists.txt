@@ -15,7 +15,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   convert_image.c transfer.c
   cert_manage.c
   move.c local_peer.c power.c screen.c screenshot.c
-  LINK kedge_cli_apply kedge_convert_disk kedge_gitops_files kedge_policy kedge_unlock kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
+  LINK kedge_cli_apply kedge_convert_disk kedge_gitops_files kedge_policy kedge_unlock kedge_http kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
 

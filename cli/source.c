@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Downloading and unpacking are done by the programs that every Debian has for it, joined by pipes. */
+ * Downloading, verifying and unpacking each run in a process, joined by pipes. */
 #include "cli/source.h"
 
+#include "base/spawn.h"
 #include "cli/upload.h"
+#include "net/http/http.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -17,49 +18,59 @@
 
 #define EXIT_MISMATCH 200 /* of the copying process; no other program here uses it */
 
-extern char **environ;
-
-/* The first of @argvs that is installed, from @in to a new pipe. Returns the pipe's end to read from. @in is closed. */
-static int run(struct source *s, const char *const *const *argvs, int in, struct err *e)
+/* Run @argv from @in to a new pipe. Returns the pipe's end to read from. @in is closed. */
+static int run(struct source *s, const char *const *argv, int in, struct err *e)
 {
-	posix_spawn_file_actions_t actions;
-	int ends[2], rc = ENOENT;
-	pid_t pid = 0;
+	int ends[2];
+	pid_t pid;
 
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return err_set(e, PROTO_E_INTERNAL, "create a pipe: %s", strerror(errno));
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	if (in >= 0)
-		CHECK(posix_spawn_file_actions_adddup2(&actions, in, STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO) == 0);
-	for (; *argvs && rc == ENOENT; argvs++) {
-		rc = posix_spawnp(&pid, **argvs, &actions, NULL, (char *const *)(uintptr_t)*argvs, environ);
-		if (rc == 0)
-			s->programs[s->n++] = (struct source_program){pid, **argvs};
-		else
-			(void)err_set(e, PROTO_E_INVALID, "%s: run %s: %s (install this program)", s->label, **argvs,
-				      strerror(rc));
-	}
-	CHECK(posix_spawn_file_actions_destroy(&actions) == 0);
+	pid = spawn_start(&(struct spawn){.argv = argv, .fds = {SPAWN_FD(in), SPAWN_FD(ends[1])}});
 	(void)close(ends[1]);
-	if (in > STDIN_FILENO)
-		(void)close(in);
-	if (rc == 0)
-		return ends[0];
-	(void)close(ends[0]);
-	return PROTO_E_INVALID;
+	(void)close(in);
+	if (pid < 0) {
+		(void)close(ends[0]);
+		return err_set(e, PROTO_E_INVALID, "%s: run %s: %s (install this program)", s->label, *argv,
+			       strerror(-pid));
+	}
+	s->programs[s->n++] = (struct source_program){pid, *argv};
+	return ends[0];
+}
+
+/* True in the new process, which writes to @ret_fd. The parent reads from it. */
+static bool fork_stage(struct source *s, const char *name, int *ret_fd)
+{
+	int ends[2];
+	pid_t pid;
+
+	CHECK(pipe2(ends, O_CLOEXEC) == 0);
+	pid = fork();
+	CHECK(pid >= 0);
+	if (pid > 0)
+		s->programs[s->n++] = (struct source_program){pid, name};
+	else
+		(void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* --timeout can terminate the parent while a read blocks */
+	(void)close(ends[pid > 0]);
+	*ret_fd = ends[pid == 0];
+	return pid == 0;
 }
 
 static int download(struct source *s, const char *url, struct err *e)
 {
-	char seconds[16]; /* 0 is no limit */
-	const char *const curl[] = {"curl", "-fsSL", "--globoff", "--max-time", seconds, url, NULL};
-	const char *const wget[] = {"wget",      "-qO-",  url, deadline_seconds() ? "--tries=1" : NULL,
-				    "--timeout", seconds, NULL};
-	const char *const *const argvs[] = {curl, wget, NULL};
+	const struct http_settings settings = {.protocols = "http,https,ftp,ftps",
+					       .timeout_ms = deadline_seconds() * 1000L};
+	FILE *to;
+	int fd;
 
-	(void)snprintf(seconds, sizeof seconds, "%u", deadline_seconds());
-	return run(s, argvs, -1, e);
+	if (!fork_stage(s, "curl", &fd))
+		return fd;
+	to = fdopen(fd, "w");
+	CHECK(to != NULL);
+	if (http_download(url, &settings, to, e) == 0)
+		_exit(0);
+	(void)fprintf(stderr, "%s\n", e->text);
+	_exit(1);
 }
 
 /* ---- packed ---- */
@@ -77,26 +88,18 @@ static int put_back(struct source *s, const uint8_t *p, size_t n, int in)
 {
 	uint8_t room[65536];
 	struct net_digest *sum;
-	int ends[2];
-	pid_t pid;
+	int fd;
 
-	CHECK(pipe2(ends, O_CLOEXEC) == 0);
-	pid = fork();
-	CHECK(pid >= 0);
-	if (pid > 0) {
-		s->programs[s->n++] = (struct source_program){pid, "copying"};
-		(void)close(ends[1]);
+	if (!fork_stage(s, "copying", &fd)) {
 		(void)close(in);
-		return ends[0];
+		return fd;
 	}
-	(void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* --timeout can terminate the parent while this read blocks */
-	(void)close(ends[0]);
 	sum = net_digest_new();
 	for (ssize_t got = (ssize_t)n; got > 0; got = read(in, room, sizeof room)) {
 		if (s->sha256)
 			net_digest_add(sum, p, (size_t)got);
 		for (ssize_t done = 0, put; done < got; done += put) {
-			put = write(ends[1], p + done, (size_t)(got - done));
+			put = write(fd, p + done, (size_t)(got - done));
 			if (put < 0)
 				_exit(1);
 		}
@@ -122,9 +125,8 @@ static int unpack(struct source *s, int in, struct err *e)
 		in = put_back(s, magic, n, in);
 	if (program) {
 		const char *const argv[] = {program, "-dc", NULL};
-		const char *const *const argvs[] = {argv, NULL};
 
-		in = run(s, argvs, in, e);
+		in = run(s, argv, in, e);
 	}
 	return in;
 }

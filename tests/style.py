@@ -26,6 +26,7 @@ LAYERS = {
     "store": ["base", "proto", "storage"],
     "scheduler": ["base", "proto"],
     "consensus": ["base", "proto", "storage", "net", "store"],
+    "http": ["base"],
     "lan": ["base"],
     "health": ["base", "lan"],
     "hypervisor": ["base", "lan", "health"],
@@ -37,7 +38,7 @@ LAYERS = {
     "devices": ["base", "proto", "resource", "store", "hypervisor", "node"],
     "migration": ["base", "proto", "net", "store", "volume", "hypervisor", "node", "host"],
     "image": ["base", "proto", "resource", "net", "store", "consensus", "node", "host"],
-    "worker": ["base", "proto", "net"],
+    "worker": ["base", "http", "proto", "net"],
     "job": ["base", "proto", "store", "consensus", "node", "host", "image", "worker"],
     "power": ["base", "node"],
     "pki": ["storage", "net", "node"],
@@ -46,9 +47,9 @@ LAYERS = {
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
               "image", "api", "worker", "job", "power", "pki", "storage"],
     "container": [],
-    "convert": ["base", "proto"],
+    "convert": ["base", "http", "proto"],
     "support": ["proto", "resource"],
-    "cli": ["base", "proto", "resource", "net", "convert", "storage", "support"],
+    "cli": ["base", "http", "proto", "resource", "net", "convert", "storage", "support"],
     "tests": None,
     "bench": None,
 }
@@ -83,7 +84,7 @@ OWNED_LIBRARIES = {
     "libwebsockets": ["web"],
     "libnbd": ["firmware", "repository"],
     "openssl": ["fleet", "keys", "web", "repository", "convert"],
-    "curl": ["keys", "worker", "repository", "convert"],
+    "curl": ["http"],
     "archive": ["convert", "support"],
     "seccomp": ["convert", "firmware"],
     "zstd": ["repository"],
@@ -110,6 +111,18 @@ LONG_FILES = {  # path: why it is better long than cut
 BANNED_CALLS = ["sprintf", "vsprintf", "strcpy", "strcat", "strtok", "atoi", "atol", "atof", "alloca", "rand", "srand",
                 "random", "gets", "gettimeofday", "time",
                 "virDomainDetachDevice", "virDomainDetachDeviceAlias", "virDomainDetachDeviceFlags"]  # docs/PLATFORM.md
+# A pattern, the file that implements it, and the files or directories that need their own.
+SINGLE_IMPLEMENTATIONS = [
+    (r"(?:= |\()v?fork\(\)|posix_spawnp?\([^)]", "base/spawn.c",  # these run their own code in the child
+     ["agent/guard/spare.c", "cli/container/init/", "cli/convert/tool.c", "cli/edit.c", "cli/source.c", "hypervisor/firmware/"]),
+    (r'"/proc/self/exe"', "base/helper.c", []),
+    (r"\bset(?:res?)?uid\(", "base/confine.c", ["cli/container/init/"]),
+    (r'2 \* \w+, (?:3, )?"%0?2x"|"%%%02X"|(?i:0x0*100000001b3|0x0?1000193)|EVP_(?:En|De)codeBlock|mbedtls_base64_',
+     "base/codec.c", ["net/cipher.c"]),  # PEM has line breaks
+    (r"\bstrptime\(", "base/date.c", ["features/identity/kinds/user_token.c"]),  # it accepts February 30
+    (r"\b2 \* [\w>.-]*(?:backoff|retry|pause|delay)|(?:backoff|retry|pause|delay) \*=? 2\b", "base/backoff.h", []),
+    (r"\bcurl_easy_init\b", "net/http/http.c", []),
+]
 WALL_CLOCK_FILE = "base/clock.c"
 CLANG_FORMAT_MAJOR = 14  # other releases format a little differently
 
@@ -322,6 +335,14 @@ def rule_banned(tree):
                 yield s.path, line, "volatile does not order threads: use <stdatomic.h>"
 
 
+def rule_copy(tree):
+    for pattern, owner, exceptions in SINGLE_IMPLEMENTATIONS:
+        for s in tree.c:
+            if not s.is_test and not s.path.startswith((owner, *exceptions)):
+                for line, m in s.find(pattern, s.text):
+                    yield s.path, line, "'%s': use %s" % (m.group(0), owner)
+
+
 def rule_compiler(tree):
     """What the compiler sees better than a pattern does: the flags must be on."""
     flags = next((s for s in tree.sources if s.path == "deploy/cmake/targets.cmake"), None)
@@ -380,7 +401,7 @@ def rule_guard(tree):
 
 
 RULES = [rule_format, rule_layer, rule_library, rule_sentence, rule_alone, rule_length, rule_complexity, rule_banned,
-         rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
+         rule_copy, rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
 
 # --- positive controls: a tree that no rule objects to, and single changes of it that one rule must catch ----------
 
@@ -428,6 +449,8 @@ def planted():
     yield rule_banned, "the wall clock", {"base/x.c": function("base_x", "\ta = CLOCK_REALTIME;\n")}
     yield rule_banned, "volatile", {"base/x.c": HEAD + "static volatile int stop;\n"}
     yield rule_banned, "a banned call in a test", {"tests/x.c": function("test_x", "\ta = atoi(s);\n")}
+    for copy in ("fork()", '"/proc/self/exe"', "setuid(1)", "0x100000001B3", "strptime(s)", "2 * p->backoff", "curl_easy_init()"):
+        yield rule_copy, copy, {"net/x.c": function("net_x", "\ta = %s;\n" % copy)}
     yield rule_compiler, "no -Wvla", {"deploy/cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wshadow)\n"}
     yield rule_leftover, "a note to oneself", {"base/x.c": HEAD + "/* TODO: all of it */\n"}
     yield rule_leftover, "a note in a script", {"deploy/x.sh": "# FIXME\n"}

@@ -2,7 +2,8 @@
  * HTTP and HTTPS through libcurl: proxies, certificate authorities, timeouts, redirects and resumption. */
 #include "agent/worker/internal.h"
 
-#include <curl/curl.h>
+#include "net/http/http.h"
+
 #include <errno.h>
 #include <ifaddrs.h>
 #include <netinet/in.h>
@@ -129,24 +130,22 @@ static int progress_cb(void *ctx, curl_off_t down_total, curl_off_t down, curl_o
 	return 0;
 }
 
-#define SET(option, value) CHECK(curl_easy_setopt(t->curl, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) HTTP_SET(t->curl, option, value)
 
-static void configure(struct transfer *t, const struct worker *w, const char *url)
+/* @ca is trusted in addition, and may be NULL. */
+static void open_transfer(struct transfer *t, const struct worker *w, const char *url, const char *ca)
 {
-	struct curl_blob ca = {w->ca.data, w->ca.len, CURL_BLOB_COPY};
-
+	t->curl = http_open(&(struct http_settings){.proxy = w->request.settings.proxy,
+						    .no_proxy = w->request.settings.no_proxy,
+						    .node_ca = {w->ca.data, w->ca.len},
+						    .server_ca = {ca, ca ? strlen(ca) : 0},
+						    .connect_sec = CONNECT_SECONDS,
+						    .stall_sec = STALL_SECONDS,
+						    .error = t->error});
 	SET(URL, url);
-	SET(USERAGENT, "kedge");
-	SET(PROTOCOLS_STR, "http,https");
 	SET(FOLLOWLOCATION, 1L);
 	SET(MAXREDIRS, REDIRECTS_MAX);
 	SET(FAILONERROR, 1L);
-	SET(CONNECTTIMEOUT, CONNECT_SECONDS);
-	SET(LOW_SPEED_LIMIT, 1L);
-	SET(LOW_SPEED_TIME, STALL_SECONDS);
-	SET(PROXY, w->request.settings.proxy);
-	SET(NOPROXY, w->request.settings.no_proxy);
-	SET(ERRORBUFFER, t->error);
 	SET(OPENSOCKETFUNCTION, open_socket_cb);
 	SET(OPENSOCKETDATA, t);
 	SET(WRITEFUNCTION, write_cb);
@@ -154,21 +153,17 @@ static void configure(struct transfer *t, const struct worker *w, const char *ur
 	SET(XFERINFOFUNCTION, progress_cb);
 	SET(XFERINFODATA, t);
 	SET(NOPROGRESS, 0L);
-	if (ca.len > 0) { /* the system's certificate directory stays trusted */
-		SET(CAINFO_BLOB, &ca);
-		SET(PROXY_CAINFO_BLOB, &ca);
-	}
 }
 
 static int explain(const struct transfer *t, CURLcode code)
 {
-	const char *text = t->error[0] ? t->error : curl_easy_strerror(code);
+	const char *text = http_reason(code, t->error);
 	long status = info(t, CURLINFO_RESPONSE_CODE);
 
 	if (t->refused_redirect && code == CURLE_COULDNT_CONNECT)
 		return err_set(t->e, -EINVAL, "refused a redirect to a local address: use the final URL");
-	if (strstr(text, "Unsupported proxy")) /* libcurl quotes the setting, with its password */
-		return err_set(t->e, -EAGAIN, "invalid proxy: correct [jobs] proxy in this node's kedge.conf");
+	if (http_blames_proxy(text))
+		return err_set(t->e, -EAGAIN, HTTP_INVALID_PROXY);
 	switch (code) {
 	case CURLE_HTTP_RETURNED_ERROR:
 		return err_set(t->e, status >= 500 || status == 408 || status == 429 ? -EAGAIN : -EINVAL,
@@ -204,13 +199,11 @@ static int request(struct transfer *t)
 
 int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e)
 {
-	struct transfer t = {
-		.curl = curl_easy_init(), .sink = sink, .ctx = ctx, .delivered = w->request.offset, .e = e};
+	struct transfer t = {.sink = sink, .ctx = ctx, .delivered = w->request.offset, .e = e};
 	unsigned resumes = 0;
 	int rc;
 
-	CHECK(t.curl != NULL);
-	configure(&t, w, url);
+	open_transfer(&t, w, url, NULL);
 	/* Before the first byte nothing is lost by letting another node try. */
 	while ((rc = request(&t)) == -EAGAIN && t.delivered > 0) {
 		if (t.delivered > t.offset)
@@ -236,19 +229,6 @@ static size_t response_cb(char *p, size_t size, size_t count, void *ctx)
 	return n;
 }
 
-static void trust(struct transfer *t, const struct worker *w, const char *pem)
-{
-	struct buf all = {0};
-	struct curl_blob blob;
-
-	if (w->ca.len > 0)
-		buf_append(&all, w->ca.data, w->ca.len);
-	buf_printf(&all, "\n%s", pem);
-	blob = (struct curl_blob){all.data, all.len, CURL_BLOB_COPY};
-	SET(CAINFO_BLOB, &blob);
-	buf_free(&all);
-}
-
 static void configure_post(struct transfer *t, const struct http_post *post, struct curl_slist *headers)
 {
 	SET(FOLLOWLOCATION, 0L);
@@ -269,19 +249,17 @@ static void configure_post(struct transfer *t, const struct http_post *post, str
 
 int http_post(const struct worker *w, struct http_post *post, struct err *e)
 {
-	struct transfer t = {.curl = curl_easy_init(), .e = e};
+	struct transfer t = {.e = e};
 	struct curl_slist *headers = curl_slist_append(NULL, "Expect:");
 	CURLcode code;
 	int rc;
 
-	CHECK(t.curl != NULL && headers != NULL);
+	CHECK(headers != NULL);
 	for (const char *const *header = post->headers; header && *header; header++)
 		CHECK(curl_slist_append(headers, *header) != NULL);
-	configure(&t, w, post->url);
+	open_transfer(&t, w, post->url, post->ca);
 	configure_post(&t, post, headers);
 	t.ca_setting = post->ca_setting;
-	if (post->ca && post->ca[0])
-		trust(&t, w, post->ca);
 	code = curl_easy_perform(t.curl);
 	post->status = info(&t, CURLINFO_RESPONSE_CODE);
 	if (code == CURLE_OK && post->status / 100 != 2)

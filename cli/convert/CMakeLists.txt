@@ -6,4 +6,4 @@ pkg_check_modules(SSL REQUIRED IMPORTED_TARGET openssl>=3.0)
 kedge_library(convert_disk SOURCES disk.c format.c package.c part.c tool.c vmdk.c
   LINK kedge_proto PkgConfig::SECCOMP PkgConfig::ZLIB)
 kedge_library(convert SOURCES esxi.c machine.c manifest.c output.c ova.c ovf.c ovf_write.c vmx.c vsphere.c xml.c
-  LINK kedge_convert_disk PkgConfig::ARCHIVE PkgConfig::CURL PkgConfig::SSL PkgConfig::XML)
+  LINK kedge_convert_disk PkgConfig::ARCHIVE kedge_http PkgConfig::CURL PkgConfig::SSL PkgConfig::XML)

@@ -3,9 +3,9 @@
 #include "cli/convert/vsphere.h"
 
 #include "base/codec.h"
+#include "net/http/http.h"
 
 #include <ctype.h>
-#include <curl/curl.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <stdio.h>
@@ -93,25 +93,21 @@ static int progress_cb(void *ctx, curl_off_t total, curl_off_t done, curl_off_t 
 struct vsphere *vsphere_new(const struct esxi_source *source, watch_fn watch)
 {
 	struct vsphere *v = xcalloc(1, sizeof *v);
-	CURL *c = curl_easy_init();
+	CURL *c = http_open(
+		&(struct http_settings){.connect_sec = CONNECT_SEC, .stall_sec = STALL_SEC, .error = v->problem});
 
 	*v = (struct vsphere){.source = *source, .watch = watch, .curl = c};
 	v->headers = curl_slist_append(NULL, "Content-Type: text/xml; charset=utf-8");
 	v->headers = curl_slist_append(v->headers, "SOAPAction: \"urn:vim25/6.0\"");
-	CHECK(c && v->headers);
-	(void)curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
-	(void)curl_easy_setopt(c, CURLOPT_ERRORBUFFER, v->problem);
-	(void)curl_easy_setopt(c, CURLOPT_COOKIEFILE, "");
-	(void)curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, CONNECT_SEC);
-	(void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, 1L);
-	(void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_SEC);
-	(void)curl_easy_setopt(c, CURLOPT_WRITEFUNCTION, write_cb);
-	(void)curl_easy_setopt(c, CURLOPT_WRITEDATA, v);
-	(void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, progress_cb);
-	(void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, v);
-	(void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
-	(void)curl_easy_setopt(c, CURLOPT_SSL_VERIFYHOST, source->fingerprint ? 0L : 2L);
-	(void)curl_easy_setopt(c, CURLOPT_SSL_CTX_DATA, v);
+	CHECK(v->headers != NULL);
+	HTTP_SET(c, COOKIEFILE, "");
+	HTTP_SET(c, WRITEFUNCTION, write_cb);
+	HTTP_SET(c, WRITEDATA, v);
+	HTTP_SET(c, XFERINFOFUNCTION, progress_cb);
+	HTTP_SET(c, XFERINFODATA, v);
+	HTTP_SET(c, NOPROGRESS, 0L);
+	HTTP_SET(c, SSL_VERIFYHOST, source->fingerprint ? 0L : 2L);
+	HTTP_SET(c, SSL_CTX_DATA, v);
 	CHECK(curl_easy_setopt(c, CURLOPT_SSL_CTX_FUNCTION, tls_cb) == CURLE_OK);
 	return v;
 }
@@ -137,12 +133,12 @@ static int request(struct vsphere *v, const char *path, const struct buf *body, 
 
 	buf_printf(&url, "https://%s%s", v->source.host, path);
 	buf_append(&url, "", 1);
-	(void)curl_easy_setopt(v->curl, CURLOPT_URL, (char *)url.data);
-	(void)curl_easy_setopt(v->curl, CURLOPT_HTTPHEADER, body ? v->headers : NULL);
-	(void)curl_easy_setopt(v->curl, CURLOPT_HTTPGET, 1L);
+	HTTP_SET(v->curl, URL, (char *)url.data);
+	HTTP_SET(v->curl, HTTPHEADER, body ? v->headers : NULL);
+	HTTP_SET(v->curl, HTTPGET, 1L);
 	if (body) {
-		(void)curl_easy_setopt(v->curl, CURLOPT_POSTFIELDSIZE, (long)body->len);
-		(void)curl_easy_setopt(v->curl, CURLOPT_POSTFIELDS, (char *)body->data);
+		HTTP_SET(v->curl, POSTFIELDSIZE, (long)body->len);
+		HTTP_SET(v->curl, POSTFIELDS, (char *)body->data);
 	}
 	v->sink = sink;
 	v->sink_ctx = ctx;
@@ -158,7 +154,7 @@ static int request(struct vsphere *v, const char *path, const struct buf *body, 
 			       "the server's certificate %s; compare its SHA-256 with the server's console, then use "
 			       "--fingerprint %s",
 			       v->source.fingerprint ? "has another fingerprint" : "is not trusted", v->rejected);
-	return err_set(e, PROTO_E_INVALID, "%s", v->problem[0] ? v->problem : curl_easy_strerror(code));
+	return err_set(e, PROTO_E_INVALID, "%s", http_reason(code, v->problem));
 }
 
 int vsphere_download(struct vsphere *v, const char *datacenter, const char *datastore, const char *path,
@@ -289,7 +285,7 @@ void vsphere_logout(struct vsphere *v)
 	if (v->has_session) /* a session also expires */
 		(void)call(v, &v->sessions, "Logout", &(struct buf){0}, &ignored, &(struct err){0});
 	v->has_session = false;
-	(void)curl_easy_setopt(v->curl, CURLOPT_COOKIELIST, "ALL");
+	HTTP_SET(v->curl, COOKIELIST, "ALL");
 }
 
 static int retrieve(struct vsphere *v, const struct vsphere_object *object, const char *type, const char *selection,

@@ -15,7 +15,7 @@ kedge_library(metrics SOURCES
   view.c
   LINK kedge_metrics_history kedge_api)
 
-target_sources(kedge-worker PRIVATE worker/remote_write.c)
+target_sources(kedge-worker PRIVATE worker/oauth2.c worker/remote_write.c)
 target_link_libraries(kedge_features_api PUBLIC kedge_metrics)
 target_sources(kedge_cli PRIVATE cli/metrics.c)
 target_sources(kedge_worker PRIVATE worker/push.c)

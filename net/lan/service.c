@@ -84,21 +84,38 @@ static size_t receive(int fd, usec_t deadline, char *ret, size_t size)
 	return have;
 }
 
-/* HTTP/1.0 rules out interim responses. The body is read so that the server does not log a reset connection. */
+/* HTTP/1.0 rules out interim responses. */
+int health_http_send(int fd, const char *address, uint16_t port, const char *path)
+{
+	bool is_v6 = strchr(address, ':') != NULL;
+	struct buf request = {0};
+	int rc;
+
+	buf_printf(&request, "GET %s HTTP/1.0\r\nHost: %s%s%s:%u\r\nUser-Agent: kedge-check\r\n\r\n", path,
+		   is_v6 ? "[" : "", address, is_v6 ? "]" : "", port);
+	rc = send(fd, request.data, request.len, MSG_NOSIGNAL) < 0 ? -errno : 0;
+	buf_free(&request);
+	return rc;
+}
+
+bool health_http_passes(unsigned status)
+{
+	return status >= 200 && status < 400;
+}
+
+/* The body is read so that the server does not log a reset connection. */
 static int get(int fd, const struct health_check *check, const char *address, usec_t deadline, struct err *e)
 {
-	char request[HEALTH_PATH_BYTES_MAX + 160], response[DRAIN_BYTES_MAX];
-	bool is_v6 = strchr(address, ':') != NULL;
+	int rc = health_http_send(fd, address, check->port, check->path);
+	char response[DRAIN_BYTES_MAX];
 	unsigned status;
 
-	(void)snprintf(request, sizeof request, "GET %s HTTP/1.0\r\nHost: %s%s%s:%u\r\nUser-Agent: kedge-check\r\n\r\n",
-		       check->path, is_v6 ? "[" : "", address, is_v6 ? "]" : "", check->port);
-	if (send(fd, request, strlen(request), MSG_NOSIGNAL) < 0)
-		return err_set(e, -EIO, "%s", strerror(errno));
+	if (rc < 0)
+		return err_set(e, -EIO, "%s", strerror(-rc));
 	status = health_http_status(response, receive(fd, deadline, response, sizeof response));
 	if (status == 0)
 		return err_set(e, -EPROTO, "no HTTP response");
-	return status >= 200 && status < 400 ? 0 : err_set(e, -EPROTO, "HTTP status %u", status);
+	return health_http_passes(status) ? 0 : err_set(e, -EPROTO, "HTTP status %u", status);
 }
 
 enum health_result health_probe_service(const struct health_check *check, const char *interface, const char *address,

@@ -27,6 +27,10 @@ enum health_result {
 	HEALTH_CRASHED, /* independent of any check */
 };
 
+/* [any] Send a probe's request on the connected @fd. 0 or a negative errno. */
+int health_http_send(int fd, const char *address, uint16_t port, const char *path) KEDGE_MUST_CHECK;
+/* [any] */
+bool health_http_passes(unsigned status);
 /* [any] The status code at the start of an HTTP response, or 0. */
 unsigned health_http_status(const char *response, size_t n);
 /* [worker] Perform @check against @address, an on-link neighbour of @interface. Blocks for at most its timeout.

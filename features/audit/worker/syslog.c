@@ -5,7 +5,8 @@
  * close the other, which a server does only after it has read everything. */
 #include "agent/worker/internal.h"
 
-#include <curl/curl.h>
+#include "net/http/http.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -20,7 +21,7 @@
 #define STALL_TIME      (30 * USEC_PER_SEC)
 #define POLL_MS         500
 
-#define SET(option, value) CHECK(curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) HTTP_SET(curl, option, value)
 
 /* libcurl has no scheme for plain streams. With CONNECT_ONLY, those of HTTP stop after the handshake. */
 static void set_url(CURL *curl, struct message_bin url)
@@ -38,30 +39,18 @@ static void set_url(CURL *curl, struct message_bin url)
 		SET(PORT, is_tls ? 6514L : 514L);
 }
 
-static int connect_to(CURL *curl, const struct worker *w, const struct syslog_input *in, struct err *e)
+static int connect_to(CURL *curl, const char *error, const struct syslog_input *in, struct err *e)
 {
-	static char error[CURL_ERROR_SIZE];
-	struct buf ca = {0};
 	CURLcode code;
 
-	if (w->ca.len > 0)
-		buf_append(&ca, w->ca.data, w->ca.len);
-	if (in->ca.n > 0)
-		buf_printf(&ca, "\n%.*s", (int)in->ca.n, (const char *)in->ca.p);
-	if (ca.len > 0)
-		SET(CAINFO_BLOB, (&(struct curl_blob){ca.data, ca.len, CURL_BLOB_COPY}));
-	buf_free(&ca);
 	set_url(curl, in->url);
 	SET(CONNECT_ONLY, 1L);
 	SET(SSL_ENABLE_ALPN, 0L);
 	SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
-	SET(PROXY, "");
-	SET(CONNECTTIMEOUT, CONNECT_SECONDS);
-	SET(ERRORBUFFER, error);
 	code = curl_easy_perform(curl);
 	if (code == CURLE_OK)
 		return 0;
-	return err_set(e, -EAGAIN, "%s%s", error[0] ? error : curl_easy_strerror(code),
+	return err_set(e, -EAGAIN, "%s%s", http_reason(code, error),
 		       code == CURLE_PEER_FAILED_VERIFICATION ? " (for a private CA, set the field ca)" : "");
 }
 
@@ -114,12 +103,16 @@ static int wait_for_close(int fd, struct err *e)
 
 static int deliver(const struct worker *w, const struct syslog_input *in, struct err *e)
 {
-	CURL *curl = curl_easy_init();
+	char error[CURL_ERROR_SIZE] = "";
+	CURL *curl = http_open(&(struct http_settings){.proxy = "",
+						       .node_ca = {w->ca.data, w->ca.len},
+						       .server_ca = {in->ca.p, in->ca.n},
+						       .connect_sec = CONNECT_SECONDS,
+						       .error = error});
 	curl_socket_t active = CURL_SOCKET_BAD;
 	int rc, fd = -1;
 
-	CHECK(curl != NULL);
-	rc = connect_to(curl, w, in, e);
+	rc = connect_to(curl, error, in, e);
 	if (rc == 0 && (curl_easy_getinfo(curl, CURLINFO_ACTIVESOCKET, &active) != CURLE_OK ||
 			(fd = fcntl(active, F_DUPFD_CLOEXEC, 0)) < 0))
 		rc = err_set(e, -EAGAIN, "the server closed the connection");

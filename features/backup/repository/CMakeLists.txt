@@ -10,5 +10,5 @@ kedge_program(kedge-backup SOURCES backup.c cache.c collect.c deletion.c device.
   lock.c main.c marks.c open.c points.c reader.c restore.c spool.c state.c supervisor.c target.c target_directory.c
   target_http.c verify.c writer.c
   copies/copy.c copies/link.c copies/mirror.c
-  LINK kedge_repository_format kedge_volume_nbd kedge_volume_record PkgConfig::CURL PkgConfig::NBD PkgConfig::SQLITE)
+  LINK kedge_repository_format kedge_volume_nbd kedge_volume_record kedge_http PkgConfig::CURL PkgConfig::NBD PkgConfig::SQLITE)
 kedge_install_beside(kedge-backup)

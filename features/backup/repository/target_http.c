@@ -6,8 +6,8 @@
 #include "base/date.h"
 #include "features/backup/repository/supervisor.h"
 #include "features/backup/repository/target.h"
+#include "net/http/http.h"
 
-#include <curl/curl.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <libxml/parser.h>
@@ -52,9 +52,8 @@ static CURL *take_handle(void)
 	CURL *curl;
 
 	(void)pthread_mutex_lock(&idle_mutex);
-	curl = n_idle > 0 ? idle[--n_idle] : curl_easy_init();
+	curl = n_idle > 0 ? idle[--n_idle] : http_open(&(struct http_settings){0});
 	(void)pthread_mutex_unlock(&idle_mutex);
-	CHECK(curl != NULL);
 	return curl;
 }
 
@@ -134,7 +133,7 @@ static KEDGE_PRINTF(2, 3) void add_header(struct request *q, const char *format,
 	CHECK(q->headers != NULL);
 }
 
-#define SET(option, value) CHECK(curl_easy_setopt(q->curl, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) HTTP_SET(q->curl, option, value)
 
 /* Buckets with a default Object Lock retention require it. OpenSSL in FIPS mode has no MD5. */
 static void add_content_md5(struct request *q)
@@ -245,22 +244,15 @@ static void address(struct request *q)
 static void configure_transport(struct request *q)
 {
 	const struct repository_location *l = q->target->location;
-	struct curl_blob ca = {(void *)l->ca.p, l->ca.n, CURL_BLOB_NOCOPY};
 	long patience = (long)(q->target->patience / USEC_PER_SEC);
 
-	SET(USERAGENT, "kedge");
-	SET(PROTOCOLS_STR, "http,https");
+	http_configure(q->curl, &(struct http_settings){.proxy = l->proxy,
+							.no_proxy = l->no_proxy,
+							.node_ca = {l->ca.p, l->ca.n},
+							.connect_sec = patience,
+							.stall_sec = patience,
+							.error = q->error});
 	SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-	SET(NOSIGNAL, 1L);
-	SET(CONNECTTIMEOUT, patience);
-	SET(LOW_SPEED_LIMIT, 1L);
-	SET(LOW_SPEED_TIME, patience);
-	SET(PROXY, l->proxy);
-	SET(NOPROXY, l->no_proxy);
-	if (ca.len > 0) { /* the system's certificate directory stays trusted */
-		SET(CAINFO_BLOB, &ca);
-		SET(PROXY_CAINFO_BLOB, &ca);
-	}
 }
 
 /* There is no seek callback, so libcurl cannot repeat an upload by itself (B12). */
@@ -268,7 +260,6 @@ static void configure(struct request *q)
 {
 	address(q);
 	SET(HTTPHEADER, q->headers);
-	SET(ERRORBUFFER, q->error);
 	SET(WRITEFUNCTION, write_cb);
 	SET(WRITEDATA, q);
 	SET(XFERINFOFUNCTION, progress_cb);
@@ -331,7 +322,7 @@ static int explain_status(const struct request *q, long status, struct err *e)
 
 static int explain(const struct request *q, CURLcode code, struct err *e)
 {
-	const char *text = q->error[0] ? q->error : curl_easy_strerror(code);
+	const char *text = http_reason(code, q->error);
 	long status = status_of(q);
 
 	if (status >= 300)
@@ -340,7 +331,7 @@ static int explain(const struct request *q, CURLcode code, struct err *e)
 		return err_set(e, -EIO, "the server sent more than was requested");
 	if (code == CURLE_OK)
 		return 0;
-	if (strstr(text, "Unsupported proxy")) /* libcurl quotes the setting, with its password */
+	if (http_blames_proxy(text))
 		return err_set(e, -EINVAL, "invalid proxy: correct it in this node's kedge.conf");
 	if (code == CURLE_PEER_FAILED_VERIFICATION)
 		return err_set(e, -EACCES, "%s; for a private CA, give its certificate", text);

@@ -5,8 +5,6 @@
 
 #include <errno.h>
 #include <netinet/in.h>
-#include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #define BODY_BYTES_MAX 65536
@@ -44,17 +42,14 @@ static void start(struct probe *p, const struct lan_check *check)
 
 static void connected(struct probe *p, const struct lan_check *check)
 {
-	char request[sizeof check->path + 128];
 	int error = 0;
 
 	(void)getsockopt(p->fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error});
-	(void)snprintf(request, sizeof request, "GET %s HTTP/1.0\r\nHost: %s:%u\r\nUser-Agent: kedge-check\r\n\r\n",
-		       check->path, ip_text(p->address).text, check->port);
 	if (error)
 		finish(p, check, error == ECONNREFUSED ? "connection refused" : "unreachable");
 	else if (!check->path[0])
 		finish(p, check, NULL);
-	else if (send(p->fd, request, strlen(request), MSG_NOSIGNAL) < 0)
+	else if (health_http_send(p->fd, ip_text(p->address).text, check->port, check->path) < 0)
 		finish(p, check, "connection closed");
 	else
 		p->phase = PROBE_READING;
@@ -73,7 +68,7 @@ static void receive(struct probe *p, const struct lan_check *check)
 	if ((n > 0 || (n < 0 && errno == EAGAIN)) && p->received < BODY_BYTES_MAX && clock_boottime() < p->due)
 		return;
 	status = p->received < sizeof p->response ? 0 : health_http_status(p->response, sizeof p->response);
-	finish(p, check, status >= 200 && status < 400 ? NULL : status ? "HTTP error status" : "no HTTP response");
+	finish(p, check, health_http_passes(status) ? NULL : status ? "HTTP error status" : "no HTTP response");
 }
 
 bool probe_step(struct probe *p, const struct lan_check *check, struct pollfd *ret)

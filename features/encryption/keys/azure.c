@@ -2,6 +2,8 @@
  * Azure Key Vault, with the client credentials of an application. The ciphertext is JSON: {version, value}. */
 #include "features/encryption/keys/internal.h"
 
+#include "net/http/http.h"
+
 #include <errno.h>
 #include <jose/b64.h>
 #include <stdio.h>
@@ -12,7 +14,7 @@
 #define ALGORITHM   "RSA-OAEP-256"
 
 /* Each cloud, and Managed HSM, has its own scope: the vault's domain. */
-static void add_scope(const char *url, struct buf *form)
+static void begin_grant(const char *url, struct oauth2_request *ret)
 {
 	const char *host = strstr(url, "//"), *domain = host ? host + strcspn(host + 2, "./") + 2 : "";
 	char scope[KEY_PROVIDER_TEXT_BYTES_MAX + 32];
@@ -21,16 +23,15 @@ static void add_scope(const char *url, struct buf *form)
 	    strncmp(domain, ".managedhsm.", strlen(".managedhsm.")) != 0)
 		domain = ".vault.azure.net";
 	(void)snprintf(scope, sizeof scope, "https://%.*s/.default", (int)strcspn(domain + 1, ":/"), domain + 1);
-	http_add_field(form, "scope", scope);
+	oauth2_grant_client(ret, scope);
 }
 
 static int explain_login(const struct task *t, long status, const json_t *response, struct err *e)
 {
-	const char *code = json_text_at(response, "error", NULL);
-	const char *reason = json_text_at(response, "error_description", NULL);
-	int rc = http_error(t, status, reason ? reason : code, e);
+	struct oauth2_response r = oauth2_parse(response);
+	int rc = http_error(t, status, r.reason, e);
 
-	if (rc == -EINVAL && code && strcmp(code, "invalid_client") == 0)
+	if (rc == -EINVAL && r.error && strcmp(r.error, "invalid_client") == 0)
 		rc = -EKEYREJECTED;
 	(void)err_wrap(e, rc, "get an access token");
 	return rc;
@@ -41,22 +42,19 @@ static int log_in(const struct task *t, struct buf *ret, struct err *e)
 {
 	struct http_request r = {0};
 	json_auto_t *response = NULL;
-	struct buf form = {0};
+	struct oauth2_request grant = {0};
 	const char *token;
 	int rc;
 
 	memcpy(r.url, t->provider.token_url, sizeof t->provider.token_url);
-	http_add_field(&form, "grant_type", "client_credentials");
-	http_add_field(&form, "client_id", t->provider.client_id);
-	http_add_field(&form, "client_secret", t->provider.credential);
-	add_scope(t->provider.url, &form);
-	buf_append(&form, "", 1);
-	r.form = (const char *)form.data;
+	begin_grant(t->provider.url, &grant);
+	oauth2_authenticate(&grant, t->provider.client_id, t->provider.credential, false);
+	r.form = (const char *)grant.form.data;
 	rc = http_send(t, &r, &response, e);
-	buf_free(&form);
+	oauth2_request_free(&grant);
 	if (rc < 0 || r.status != 200)
 		return rc < 0 ? rc : explain_login(t, r.status, response, e);
-	token = json_text_at(response, "access_token", NULL);
+	token = oauth2_parse(response).token;
 	if (!token)
 		return err_set(e, -EAGAIN, "the response has no access token: check token-url");
 	buf_printf(ret, "Bearer %s", token);

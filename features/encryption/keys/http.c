@@ -2,7 +2,8 @@
  * JSON over HTTP and HTTPS, through libcurl. */
 #include "features/encryption/keys/internal.h"
 
-#include <curl/curl.h>
+#include "net/http/http.h"
+
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,7 +12,7 @@
 
 #define RESPONSE_BYTES_MAX (2u << 20)
 
-#define SET(option, value) CHECK(curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) HTTP_SET(curl, option, value)
 
 const char *json_text_at(const json_t *json, ...)
 {
@@ -22,15 +23,6 @@ const char *json_text_at(const json_t *json, ...)
 		json = json_object_get(json, key);
 	va_end(keys);
 	return json_string_value(json);
-}
-
-void http_add_field(struct buf *form, const char *name, const char *value)
-{
-	char *escaped = curl_easy_escape(NULL, value, 0);
-
-	CHECK(escaped != NULL);
-	buf_printf(form, "%s%s=%s", form->len ? "&" : "", name, escaped);
-	curl_free(escaped);
 }
 
 void http_set_path(const struct task *t, struct http_request *r, const char *fmt, ...)
@@ -56,34 +48,21 @@ static size_t write_cb(char *p, size_t size, size_t count, void *ctx)
 	return size * count;
 }
 
-/* The provider's CA replaces the system's; that of kedge.conf is trusted in addition to them. */
-static void trust(CURL *curl, const struct task *t)
+static CURL *open_request(const struct task *t, const struct http_request *r, const char *body, char *error)
 {
-	struct curl_blob own = {(void *)(uintptr_t)t->provider.ca, strlen(t->provider.ca), CURL_BLOB_COPY};
-	struct curl_blob node = {t->ca.data, t->ca.len, CURL_BLOB_COPY};
+	CURL *curl = http_open(&(struct http_settings){.proxy = t->request.proxy,
+						       .no_proxy = t->request.no_proxy,
+						       .node_ca = {t->ca.data, t->ca.len},
+						       .server_ca = {t->provider.ca, strlen(t->provider.ca)},
+						       .only_server_ca = true,
+						       .timeout_ms = r->timeout_ms,
+						       .error = error});
 
-	if (own.len > 0) {
-		SET(CAINFO_BLOB, &own);
-		SET(CAPATH, NULL);
-	} else if (node.len > 0) {
-		SET(CAINFO_BLOB, &node);
-	}
-	if (node.len > 0)
-		SET(PROXY_CAINFO_BLOB, &node);
-}
-
-static void configure(CURL *curl, const struct task *t, const struct http_request *r, const char *body)
-{
 	SET(URL, r->url);
-	SET(USERAGENT, "kedge");
-	SET(PROTOCOLS_STR, "http,https");
-	SET(TIMEOUT_MS, (long)r->timeout_ms);
-	SET(PROXY, t->request.proxy);
-	SET(NOPROXY, t->request.no_proxy);
 	SET(WRITEFUNCTION, write_cb);
 	if (body)
 		SET(POSTFIELDS, body);
-	trust(curl, t);
+	return curl;
 }
 
 static int add_headers(const struct http_request *r, struct curl_slist *list, struct err *e)
@@ -105,10 +84,10 @@ static int add_headers(const struct http_request *r, struct curl_slist *list, st
 /* A certificate error is worth a retry too: the node's clock may not be set yet. */
 static int explain(CURLcode code, const char *detail, struct err *e)
 {
-	const char *text = detail[0] ? detail : curl_easy_strerror(code);
+	const char *text = http_reason(code, detail);
 
-	if (strstr(text, "Unsupported proxy")) /* libcurl quotes the setting, with its password */
-		return err_set(e, -EINVAL, "invalid proxy: correct [jobs] proxy in this node's kedge.conf");
+	if (http_blames_proxy(text))
+		return err_set(e, -EINVAL, HTTP_INVALID_PROXY);
 	if (code == CURLE_PEER_FAILED_VERIFICATION)
 		return err_set(e, -EAGAIN, "%s (check the field ca and this node's clock)", text);
 	if (code == CURLE_SSL_CACERT_BADFILE)
@@ -123,15 +102,13 @@ int http_send(const struct task *t, struct http_request *r, json_t **ret, struct
 	struct curl_slist *headers = curl_slist_append(NULL, "Expect:");
 	char *json = r->json ? json_dumps(r->json, JSON_COMPACT) : NULL;
 	char detail[CURL_ERROR_SIZE] = "";
-	CURL *curl = curl_easy_init();
+	CURL *curl = open_request(t, r, json ? json : r->form, detail);
 	struct buf body = {0};
 	CURLcode code;
 	int rc;
 
-	CHECK(curl && headers);
-	configure(curl, t, r, json ? json : r->form);
+	CHECK(headers != NULL);
 	SET(HTTPHEADER, headers);
-	SET(ERRORBUFFER, detail);
 	SET(WRITEDATA, &body);
 	rc = add_headers(r, headers, e);
 	if (rc == 0 && (code = curl_easy_perform(curl)) != CURLE_OK)

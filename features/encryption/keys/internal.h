@@ -46,9 +46,6 @@ int http_send(const struct task *t, struct http_request *r, json_t **ret, struct
 /* The error for a status other than 2xx. @reason is the server's explanation, or NULL. */
 int http_error(const struct task *t, long status, const char *reason, struct err *e);
 
-/* Append a field to a form. */
-void http_add_field(struct buf *form, const char *name, const char *value);
-
 /* The string at a path of keys, which ends with NULL; NULL if there is none. */
 const char *json_text_at(const json_t *json, ...) __attribute__((sentinel));
 

@@ -5,6 +5,7 @@
 #include "agent/worker/internal.h"
 #include "base/codec.h"
 #include "features/identity/worker/id_token.h"
+#include "net/http/http.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -205,27 +206,21 @@ static int explain_refusal(const json_t *body, struct err *e)
 
 static int post_form(struct exchange *x, const char *url, struct err *e)
 {
-	struct buf form = {0}, user = {0}, password = {0};
+	struct oauth2_request r = {0};
 	struct http_post post = {.url = url};
 	int rc;
 
-	buf_append(&form, x->in.argument.p, x->in.argument.n);
-	form_add(&form, "client_id", x->in.policy.client_id);
-	if (x->secret[0] && x->metadata.uses_basic) {
-		percent_append(x->in.policy.client_id, PERCENT_COMPONENT, &user);
-		percent_append(x->secret, PERCENT_COMPONENT, &password);
-	} else if (x->secret[0]) {
-		form_add(&form, "client_secret", x->secret);
-	}
-	post.user = (const char *)user.data;
-	post.password = (const char *)password.data;
-	post.body = form.data;
-	post.body_bytes = form.len;
+	buf_append(&r.form, x->in.argument.p, x->in.argument.n);
+	oauth2_authenticate(&r, x->in.policy.client_id, x->secret, x->secret[0] && x->metadata.uses_basic);
+	if (r.user.data) /* device endpoints need it in either case */
+		form_add(&r.form, "client_id", x->in.policy.client_id);
+	post.user = (const char *)r.user.data;
+	post.password = (const char *)r.password.data;
+	post.body = r.form.data;
+	post.body_bytes = r.form.len;
 	rc = send_request(x, &post, &x->body, e);
 	pack_response(x->body, &x->response);
-	buf_free(&form);
-	buf_free(&user);
-	buf_free(&password);
+	oauth2_request_free(&r);
 	if (post.status / 100 == 4 && id_token_text(x->body, "error")[0])
 		return explain_refusal(x->body, e);
 	return rc < 0 ? -EIO : 0;

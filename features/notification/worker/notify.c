@@ -3,8 +3,8 @@
 #include "agent/worker/internal.h"
 
 #include "base/date.h"
+#include "net/http/http.h"
 
-#include <curl/curl.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -82,23 +82,16 @@ static void compose(const struct worker_notify *n, const struct curl_slist *reci
 	}
 }
 
-#define SET(option, value) CHECK(curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) HTTP_SET(curl, option, value)
 
 /* [jobs] proxy is not used: HTTP proxies usually refuse the mail ports. */
-static void configure(CURL *curl, const struct worker *w, const struct worker_notify *n)
+static void configure(CURL *curl, const struct worker_notify *n)
 {
-	struct curl_blob ca = {w->ca.data, w->ca.len, CURL_BLOB_COPY};
-
 	SET(URL, n->url);
-	SET(PROTOCOLS_STR, "smtp,smtps");
-	SET(PROXY, "");
-	SET(TIMEOUT, MAIL_SECONDS);
 	SET(USE_SSL, (long)(n->starttls ? CURLUSESSL_ALL : CURLUSESSL_NONE));
 	SET(MAIL_FROM, n->from);
 	SET(MAIL_RCPT_ALLLOWFAILS, (long)!n->needs_all_recipients);
 	SET(UPLOAD, 1L);
-	if (ca.len > 0)
-		SET(CAINFO_BLOB, &ca);
 	if (n->user[0]) {
 		SET(USERNAME, n->user);
 		SET(PASSWORD, n->secret);
@@ -123,18 +116,21 @@ static int send_mail(const struct worker *w, const struct worker_notify *n, cons
 {
 	struct curl_slist *recipients = split_recipients(n->to);
 	char error[CURL_ERROR_SIZE] = "";
-	CURL *curl = curl_easy_init();
+	CURL *curl = http_open(&(struct http_settings){.protocols = "smtp,smtps",
+						       .proxy = "",
+						       .node_ca = {w->ca.data, w->ca.len},
+						       .timeout_ms = MAIL_SECONDS * 1000,
+						       .error = error});
 	struct buf message = {0};
 	CURLcode code;
 	FILE *input;
 
 	compose(n, recipients, body, &message);
 	input = fmemopen(message.data, message.len, "r");
-	CHECK(curl != NULL && input != NULL);
-	configure(curl, w, n);
+	CHECK(input != NULL);
+	configure(curl, n);
 	SET(MAIL_RCPT, recipients);
 	SET(READDATA, input);
-	SET(ERRORBUFFER, error);
 	code = curl_easy_perform(curl);
 	curl_easy_cleanup(curl);
 	curl_slist_free_all(recipients);
@@ -142,7 +138,7 @@ static int send_mail(const struct worker *w, const struct worker_notify *n, cons
 	buf_free(&message);
 	if (code == CURLE_OK)
 		return 0;
-	return err_set(e, -EAGAIN, "%.180s%s", error[0] ? error : curl_easy_strerror(code), remedy(code));
+	return err_set(e, -EAGAIN, "%.180s%s", http_reason(code, error), remedy(code));
 }
 
 int mail_run(const struct worker *w, struct err *e)

@@ -152,7 +152,7 @@ const struct command compliance_commands[] = {
 	 "check all objects against the policies, with evidence",
 	 "  kedge compliance report --vulnerabilities --html >report.html\n"
 	 "--label selects policies. --vulnerabilities also checks the packages of nodes and Debian guests.\n"
-	 "That needs debsecan and curl on this machine, and Debian's feed or a copy of it at --source.",
+	 "That needs debsecan on this machine, and Debian's feed or a copy of it at --source.",
 	 "--html --csv --label --vulnerabilities --source", 0, command_report},
 	{0},
 };

@@ -3,6 +3,7 @@
  */
 #include "features/policy/cli/compliance.h"
 #include "features/policy/policy.h"
+#include "net/http/http.h"
 
 #include <errno.h>
 #include <ftw.h>
@@ -39,20 +40,33 @@ static int run(const char *const *argv, struct buf *ret, struct err *e)
 	return rc ? err_set(e, PROTO_E_UNREACHABLE, "%s failed: %.200s", argv[0], text_line((char *)ret->data)) : 0;
 }
 
+static int download(const char *url, const char *path, struct err *e)
+{
+	const struct http_settings settings = {
+		.protocols = "all", .connect_sec = 20, .timeout_ms = TIMEOUT / USEC_PER_MS};
+	FILE *to = fopen(path, "we");
+	int rc;
+
+	if (!to)
+		return err_set(e, PROTO_E_INTERNAL, "create %s: %s", path, strerror(errno));
+	rc = http_download(url, &settings, to, e);
+	(void)fclose(to);
+	if (rc == 0)
+		return 0;
+	(void)unlink(path);
+	return err_wrap(e, rc == -ENOENT ? PROTO_E_NOT_FOUND : PROTO_E_UNREACHABLE, "curl failed");
+}
+
 static int fetch_feed(const struct scan *s, const char *suite, struct err *e)
 {
 	const char *source = s->args->source ? s->args->source : FEED;
 	char path[PATH_BYTES_MAX], url[2 * PATH_BYTES_MAX];
-	struct buf output = {0};
 	int rc = 0;
 
 	(void)snprintf(path, sizeof path, "%s/%s", s->dir, suite);
 	(void)snprintf(url, sizeof url, "%s%s/%s", source[0] == '/' ? "file://" : "", source, suite);
 	if (access(path, F_OK) != 0)
-		rc = run((const char *const[]){"curl", "-fsSLg", "--connect-timeout", "20", "--remove-on-error", "-o",
-					       path, "--url", url, NULL},
-			 &output, e);
-	buf_free(&output);
+		rc = download(url, path, e);
 	return rc < 0 ? err_wrap(e, rc, "no feed for %s (see --source)", suite) : 0;
 }
 
