@@ -5,17 +5,16 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   service.c show.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   cdrom.c
-  commands_access.c
+  feature.c options.c
   devices.c
   csv.c
   project.c
-  wait_held.c wait_rollout.c
   recover.c remove.c
   container.c container_commands.c container_image.c
   convert_image.c transfer.c
   cert_manage.c
   move.c local_peer.c power.c screen.c screenshot.c
-  LINK kedge_cli_apply kedge_convert_disk kedge_gitops_files kedge_policy kedge_unlock kedge_http kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
+  LINK kedge_cli_apply kedge_convert_disk kedge_http kedge_net kedge_proto PkgConfig::JSON PkgConfig::PNG)
 kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
 

@@ -2,18 +2,11 @@
  * `kedge apply`: make the cluster what a file says. */
 #include "cli/apply_check.h"
 #include "cli/apply_files.h"
-#include "cli/container.h"
 #include "cli/command.h"
-#include "features/balancer/kinds/load_balancer.h"
-#include "features/balancer/kinds/vpn.h"
-#include "features/fleet/cli/fleet.h"
+#include "cli/container.h"
+#include "cli/feature.h"
 #include "cli/placement.h"
 #include "cli/size.h"
-#include "features/fleet/kinds/fleet.h"
-#include "features/sets/cli/vm_set.h"
-#include "cli/wait_held.h"
-#include "features/gitops/gitops.h"
-#include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -212,12 +205,8 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 
 		if (strcmp(text_of(c, "kind", kind, sizeof kind), "vm") == 0 || strcmp(kind, "volume") == 0)
 			rc = wait_until_so(args, kind, text_of(c, "name", name, sizeof name), e);
-		else if (strcmp(kind, VM_SET_KIND) == 0)
-			rc = vm_set_wait(args, text_of(c, "name", name, sizeof name), e);
-		else if (strcmp(kind, FLEET_ROLLOUT_KIND) == 0)
-			rc = wait_for_rollout(args, text_of(c, "name", name, sizeof name), e);
-		else if (strcmp(kind, BALANCER_KIND) == 0 || strcmp(kind, VPN_KIND) == 0)
-			rc = wait_until_held(args, kind, text_of(c, "name", name, sizeof name), e);
+		else if (cli_kind_of(kind_named(kind))->wait)
+			rc = cli_kind_of(kind_named(kind))->wait(args, text_of(c, "name", name, sizeof name), e);
 	}
 	return rc;
 }
@@ -413,7 +402,7 @@ static int apply_directory(const struct args *args, bool *ret_changed, struct er
 		return err_set(e, PROTO_E_CONFLICT,
 			       "a directory requires cluster feature level %d: name a file, or upgrade all nodes",
 			       FEATURE_GITOPS);
-	if (gitops_bundle_directory(args->file, &bundle, e) < 0)
+	if (cli_read_directory(args->file, &bundle, e) < 0)
 		return PROTO_E_INVALID;
 	ask_begin(&p, &params);
 	pack_key(&p, "documents");
@@ -484,7 +473,7 @@ int command_validate(const struct args *args, struct err *e)
 
 	if (!args->file)
 		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
-	n = is_directory(args->file) ? gitops_bundle_directory(args->file, &packed, e)
+	n = is_directory(args->file) ? cli_read_directory(args->file, &packed, e)
 				     : validate_file(args->file, &packed, e);
 	buf_free(&packed);
 	if (n < 0)

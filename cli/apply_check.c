@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The files that resource files name, before anything is sent. */
 #include "cli/apply_check.h"
-#include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <string.h>
@@ -45,7 +44,7 @@ static int check_seed(const struct vm_cloud_init *c, const struct msgpack_object
 
 int apply_check_files(const struct document *doc, const struct msgpack_object *root, struct mistake *m)
 {
-	const struct msgpack_object *at = doc->kind == &vm_set_kind ? unpack_key(root, "template") : root;
+	const struct msgpack_object *at = doc->kind->sample_vm ? unpack_key(root, "template") : root;
 	const struct msgpack_object *boot = unpack_key(at, "boot");
 	const struct vm_spec *vm = document_vm(doc);
 	int rc;

@@ -67,6 +67,19 @@ int ask_change(const struct args *args, const char *method, struct pack *p, stru
 	return ask(args, method, p, ret, e);
 }
 
+int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct ask_param *params,
+	     struct rpc_answer *ret, struct err *e)
+{
+	struct buf packed = {0};
+	struct pack p;
+
+	ask_begin(&p, &packed);
+	for (; params && params->key; params++)
+		if (params->value)
+			pack_kv_str(&p, params->key, params->value);
+	return mode == ASK_CHANGE ? ask_change(args, method, &p, ret, e) : ask_read(args, method, &p, ret, e);
+}
+
 int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	struct buf params = {0};

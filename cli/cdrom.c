@@ -21,13 +21,8 @@ static int read_drives(const struct args *args, struct drives *ret, struct err *
 {
 	const struct msgpack_object *list;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "vm.show", &p, &answer, e);
 	list = unpack_key(unpack_key(answer.result, "vm"), "cdrom");
 	for (ret->n = 0; ret->n < unpack_count(list) && ret->n < VM_CDROMS_MAX; ret->n++)
 		(void)text_copy(unpack_at(list, ret->n), ret->media[ret->n], NAME_BYTES_MAX);

@@ -24,13 +24,9 @@ struct issue {
 static int ask_cluster(const struct args *args, struct issue *i, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	const struct msgpack_object *nodes;
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "status", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "status", &p, &answer, e);
 	nodes = unpack_key(answer.result, "nodes");
 	i->has_quorum = flag_of(answer.result, "quorum");
 	i->is_recorded = number_of(answer.result, "level") >= FEATURE_PKI;

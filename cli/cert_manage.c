@@ -13,11 +13,7 @@
 
 static int ask_list(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	return ask_read(args, "cert.list", &p, ret, e);
+	return ask_call(args, ASK_READ, "cert.list", NULL, ret, e);
 }
 
 static bool has(const struct msgpack_object *map, const char *key, const char *value)

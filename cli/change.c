@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that change something: delete, a VM's life, tokens. */
 #include "cli/command.h"
+#include "cli/feature.h"
 #include "cli/placement.h"
 #include "cli/size.h"
-#include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -53,10 +53,8 @@ int command_vm_restart(const struct args *args, struct err *e)
 int command_delete(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	const struct kind *named = kind_named(args->words[0]);
 	const char *kind;
-	struct pack p;
 	int rc;
 
 	if (!named) {
@@ -66,16 +64,13 @@ int command_delete(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "delete: %s", m.text);
 	}
 	kind = named->name;
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", kind);
-	pack_kv_str(&p, "name", args->words[1]);
-	rc = ask_change(args, "delete", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "delete", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("%s %s: deleted%s\n", kind, args->words[1],
 			     strcmp(kind, "vm") == 0 ? " (a running VM is shut down first; its disks remain as volumes)"
-			     : named == &vm_set_kind ? " with its members (their disks remain as volumes)"
+			     : cli_kind_of(named)->deleted ? cli_kind_of(named)->deleted
 			     : strcmp(kind, "volume") == 0 ? " with its data"
 							   : "");
 	rpc_free(&answer);
@@ -87,15 +82,11 @@ int command_node_address(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct args local = *args;
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	local.stale = true;
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_str(&p, "address", args->words[1]);
-	rc = ask_read(&local, "node.address", &p, &answer, e);
+	rc = ask_call(&local, ASK_READ, "node.address", PARAMS({"name", args->words[0]}, {"address", args->words[1]}),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

@@ -24,37 +24,30 @@ struct repeated {
 struct args {
 	const char *words[ARGS_MAX]; /* after the command's own words */
 	size_t n_words;
-	bool json, stale, check, wait, dry_run, hard, follow, primary_wins, yes, force, accept_data_loss, detach, off;
+	bool json, stale, check, wait, dry_run, hard, follow, primary_wins, yes, force, accept_data_loss, detach;
 	const char *dir, *context, *name, *listen, *zone, *cluster, *file, *expires, *role, *timeout, *limit, *node,
 		*copies, *image, *disk, *memory, *vcpus, *network, *ssh_key, *sha256, *download, *user;
 	const char *project; /* sent with every request */
 	const char *site;    /* the hub relays every request to it */
-	const char *certificate, *key;
-	const char *reason;
-	bool group;
-	const char *target, *as, *console;
 	bool freeze;
 	bool encrypt, decrypt;
-	const char *from; /* the context of the other site */
-	bool unplanned, skip_sync, keep_local, test, end_test, no_start;
 	const char *to, *deadline, *replace;
 	bool no_wait, cancel;
 	bool all, keep_on;
 	const char *address; /* of a witness */
 	bool windows;
-	bool forecast, csv, html, vulnerabilities;
-	const char *by, *size;
+	bool forecast;
+	const char *size;
 	const char *cdroms[VM_CDROMS_MAX];
 	size_t n_cdroms; /* as given; may exceed VM_CDROMS_MAX */
 	const char *entrypoint;
 	struct repeated env, secrets, volumes;
 	bool pull; /* resolve the tag of a container, or of @image instead, again */
-	const char *source, *action, *object, *outcome, *since, *before; /* filters of the audit trail */
 	const char *configuration, *fingerprint;
-	const char *ca, *provider; /* of kedge login */
-	char **argv;               /* as given to main() */
-	bool is_quiet;             /* apply_text() neither prints nor waits */
-	bool must_be_new;          /* apply_text() refuses to change an existing resource */
+	struct repeated option_names, option_values; /* of features: see option_value() */
+	char **argv;                                 /* as given to main() */
+	bool is_quiet;                               /* apply_text() neither prints nor waits */
+	bool must_be_new;                            /* apply_text() refuses to change an existing resource */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
 	const struct kind *kind; /* named by the first word of the command, or NULL */
@@ -72,17 +65,9 @@ struct command {
 	int (*run)(const struct args *args, struct err *e);
 };
 
-/* X(NAME) registers the table NAME_commands, which ends with an empty row. Help, the manual page,
- * docs/reference/cli.md and shell completion are generated from the tables, in this order. */
-/* clang-format off */
-#define COMMAND_TABLES(X) \
-	X(core) \
-	X(vm_set) \
-	X(planning) \
-	X(compliance) \
-	X(fleet) \
-	X(access)
-/* clang-format on */
+/* Ends with an empty row. Help, the manual page, docs/reference/cli.md and shell completion are generated from this
+ * table and those of the features. */
+extern const struct command core_commands[];
 
 /* kinds.c: the fixed commands and those generated for each kind. Call commands_init() first. */
 extern const struct command *commands;
@@ -92,9 +77,14 @@ void commands_init(void);
 int ask_all_pages(const struct args *args, const char *method, const char *kind, const char *key,
 		  struct rpc_answer *ret, struct err *e);
 
-/* main.c: the name of option number @i of all commands; NULL: there are no more. */
+/* options.c: the name of option number @i of all commands; NULL: there are no more. */
 const char *option_at(size_t i, bool *ret_has_value);
 bool option_is_accepted(const struct command *c, size_t option);
+/* The value of an option that a feature declares, or NULL; and whether it was given. */
+const char *option_value(const struct args *args, const char *name);
+bool option_flag(const struct args *args, const char *name);
+/* False: there are too many options. */
+bool option_set(struct args *args, const char *name, const char *value);
 
 /* help.c: help for all commands, for one, and for a group such as "vm". */
 extern const char help_options[]; /* those of every command */
@@ -117,6 +107,8 @@ void markdown_print(void);
 const char *context_dir(const struct args *args);
 /* Whom the options name. */
 int context_find(const struct args *args, struct rpc_target *t, struct err *e);
+/* The name or file of the selected context; NULL: the local node. @saved may hold the result. */
+const char *context_selected(const struct args *args, char saved[NAME_BYTES_MAX]);
 bool context_is_remote(const struct args *args);
 /* Parse the context file @path. */
 int context_read(const char *path, struct rpc_target *t, struct err *e);
@@ -125,6 +117,8 @@ int context_read(const char *path, struct rpc_target *t, struct err *e);
 #define CONTEXT_LOCAL "local"
 int context_store_find(const char *name, char ret[PATH_BYTES_MAX], struct err *e);
 void context_store_default(char ret[NAME_BYTES_MAX]);
+int context_store_save(const char *name, const struct buf *text, struct err *e) KEDGE_MUST_CHECK;
+int context_store_select(const char *name, struct err *e) KEDGE_MUST_CHECK;
 
 /* edit.c: append a resource's YAML to @ret; apply YAML whose paths are relative to the current directory. */
 int edit_fetch(struct args *args, const char *kind, const char *name, struct buf *ret, struct err *e);
@@ -140,6 +134,16 @@ bool confirmed(const struct args *args, const char *word);
 void ask_begin(struct pack *p, struct buf *params);
 int ask_read(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e);
 int ask_change(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e);
+
+enum ask_mode { ASK_READ, ASK_CHANGE };
+struct ask_param {
+	const char *key, *value; /* it is omitted if the value is NULL */
+};
+#define PARAMS(...) ((const struct ask_param[]){__VA_ARGS__, {0}})
+/* The same in one call, if all parameters are strings. @params is PARAMS({"name", name}), or NULL. */
+int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct ask_param *params,
+	     struct rpc_answer *ret, struct err *e);
+
 /* The status as the contacted node knows it. Needs no quorum. */
 int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err *e);
 
@@ -160,6 +164,9 @@ int pack_deadline(const struct args *args, struct pack *p, struct err *e);
 
 /* exec.c: print what the agent inside the VM says of it, if there is one. */
 void print_inside(const struct args *args);
+/* Append a file of a guest to @ret as a string, through its agent. */
+int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
+		    struct err *e);
 
 /* A connection to the agent that the options name, for rpc_exchange(). */
 int ask_connect(const struct args *args, struct net_client **ret, struct err *e);
@@ -228,7 +235,6 @@ int command_node_show(const struct args *args, struct err *e);
 int command_apply(const struct args *args, struct err *e);
 int command_diff(const struct args *args, struct err *e);
 int command_validate(const struct args *args, struct err *e);
-int command_source_sync(const struct args *args, struct err *e);
 int command_get(const struct args *args, struct err *e);
 int command_delete(const struct args *args, struct err *e);
 int command_network_ls(const struct args *args, struct err *e);
@@ -248,7 +254,6 @@ int command_volume_show(const struct args *args, struct err *e);
 int command_volume_export(const struct args *args, struct err *e);
 int command_volume_unexport(const struct args *args, struct err *e);
 int command_volume_force(const struct args *args, struct err *e);
-int command_volume_unlock(const struct args *args, struct err *e);
 int command_node_fence_ack(const struct args *args, struct err *e);
 int command_node_address(const struct args *args, struct err *e);
 int command_node_remove(const struct args *args, struct err *e);
@@ -271,10 +276,6 @@ int command_vm_rm(const struct args *args, struct err *e);
 int command_volume_rm(const struct args *args, struct err *e);
 int command_network_rm(const struct args *args, struct err *e);
 int command_node_reset(const struct args *args, struct err *e);
-int command_notify_test(const struct args *args, struct err *e);
-int command_grant(const struct args *args, struct err *e);
-int command_user_token(const struct args *args, struct err *e);
-int command_user_password(const struct args *args, struct err *e);
 int command_context_add(const struct args *args, struct err *e);
 int command_context_ls(const struct args *args, struct err *e);
 int command_context_use(const struct args *args, struct err *e);

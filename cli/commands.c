@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The commands for nodes, VMs, storage and resource files. */
-#include "features/audit/cli/audit.h"
-#include "features/backup/cli/backup.h"
-#include "features/backup/cli/backup_rm.h"
-#include "cli/container.h"
-#include "features/backup/cli/site.h"
+ * The commands of the core. Features add theirs through cli/feature.h. */
 #include "cli/cdrom.h"
+#include "cli/cert_manage.h"
 #include "cli/command.h"
+#include "cli/container.h"
 #include "cli/convert.h"
 #include "cli/devices.h"
 #include "cli/job.h"
-#include "features/encryption/cli/key_provider.h"
-#include "features/metrics/cli/metrics.h"
 #include "cli/placement.h"
 #include "cli/power.h"
 #include "cli/screen.h"
@@ -58,28 +53,6 @@ const struct command core_commands[] = {
 	 "Prints the last 50 events, or up to 1000 with --limit. --follow continues until Ctrl-C or\n"
 	 "--timeout.",
 	 "--follow --limit --stale", 0, command_events},
-	{"audit ls", "[FILTER...] [--limit N]", "show who did what from where",
-	 "Prints the last 50 entries of all nodes, or up to 1000 with --limit. Needs no quorum. The filters:\n"
-	 "  --user NAME  --source ADDRESS  --node NODE  --outcome ok|denied|ERROR\n"
-	 "  --action PREFIX  --object PART  --since TIME  --before TIME\n"
-	 "A time is in UTC, such as 2026-03-01T08:00Z, or a duration before now.\n"
-	 "  kedge audit ls --object vm/web --since 7d",
-	 "--user --source --node --outcome --action --object --since --before --limit", 0, command_audit_ls},
-	{"audit verify", "", "check the audit trail for changed, missing and reordered entries",
-	 "Checks each node's hash chains, and compares them with the copies on other nodes. Exits with 1 if\n"
-	 "it finds a problem, or else with 13 if a node could not be asked.",
-	 "", 0, command_audit_verify},
-	{"top", "", "show the current load of nodes and VMs",
-	 "The busiest VMs are first. A VM's CPU is relative to its vCPUs. Nodes measure every 5 s. On a\n"
-	 "terminal the display refreshes until Ctrl-C or --timeout.",
-	 "", 0, command_top},
-	{"history", "vm|node|volume NAME [RANGE]", "show the past load of a VM, node or volume",
-	 "RANGE is 1h by default, and at most 400d. Up to 24h, each row is the average of a minute.\n"
-	 "  kedge history vm web 7d",
-	 "", 3 | MAY_LACK_LAST, command_history},
-	{"failovers", "[VM]", "list recent failovers and the duration of their phases", "", "", 1 | MAY_LACK_LAST,
-	 command_failovers},
-	{"metrics", "", "print the cluster's metrics in the Prometheus text format", "", "", 0, command_metrics},
 	{"support-bundle", "[--to FILE|-] [--stale]",
 	 "collect logs and cluster state for a bug report, without secrets",
 	 "Writes a .tar.gz file, by default in the current directory. It needs neither a quorum nor kedged.\n"
@@ -142,32 +115,6 @@ const struct command core_commands[] = {
 	{"site resume", "", "cancel a site shutdown and start the VMs again", "", "", 0, command_site_resume},
 	{"site status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
 	 "--wait follows it, and fails unless it succeeds.", "--wait --stale", 0, command_site_status},
-	{"site vms", "[--stale]", "list the VMs of recovery plans and their state at this site",
-	 "It also prints the cluster's ID, which the other site's plan needs as its peer.", "--stale", 0,
-	 command_site_vms},
-	{"site sync", "PLAN [--detach]", "update the standbys of a recovery plan now",
-	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach", 1,
-	 command_site_sync},
-	{"site handover", "PLAN [--yes] [--detach]", "stop a recovery plan's VMs so that the other site can take over",
-	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
-	 "standbys for the other site, where kedge site failover starts them.",
-	 "--yes --detach", 1, command_site_handover},
-	{"site failover", "PLAN [--from CONTEXT | --unplanned | --test | --end-test | --keep-local]",
-	 "start a recovery plan's VMs at this site",
-	 "  kedge site failover shop --from shop12    # planned: stops them at the other site first\n"
-	 "  kedge site failover shop                  # planned, after kedge site handover there\n"
-	 "  kedge site failover shop --unplanned      # the other site is lost\n"
-	 "  kedge site failover shop --test           # on the test networks, until --end-test\n"
-	 "A planned failover loses no write. An unplanned one starts the newest points; with --skip-sync,\n"
-	 "those that this site already has. --keep-local continues with the version that this site has\n"
-	 "written, after a conflict or a handover. --no-start leaves the VMs stopped.",
-	 "--from --unplanned --skip-sync --test --end-test --keep-local --no-start --yes --detach", 1,
-	 command_site_failover},
-	{"site failback", "PLAN [--from CONTEXT | --unplanned]", "return a recovery plan's VMs to this site",
-	 "  kedge site failback shop --from headquarters\n"
-	 "It is a failover to this site. If the VMs are still active here, they are first shut down and\n"
-	 "kept as snapshots handover-*. Only the blocks that differ are copied.",
-	 "--from --unplanned --skip-sync --no-start --yes --detach", 1, command_site_failback},
 	{"vm ls", "[--label NAME[=VALUE]] [--stale]", "list the VMs",
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
@@ -208,18 +155,6 @@ const struct command core_commands[] = {
 	 "--image --cdrom --windows --disk --size --memory --vcpus --network --ssh-key --user --encrypt --dry-run "
 	 "--wait",
 	 1, command_vm_create},
-	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt]",
-	 "copy a VM, or one of its snapshots",
-	 "  kedge vm clone web web-test\n"
-	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
-	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.\n"
-	 "Each volume is encrypted if its source is; --encrypt and --decrypt override that.\n"
-	 "The copy keeps the UEFI variables and the TPM with its keys, because its disks may be encrypted\n"
-	 "with them. To replace both, first turn off such encryption (BitLocker) in the copy and stop it:\n"
-	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
-	 "  kedge volume rm web-test.firmware\n"
-	 "  kedge vm set web-test firmware=uefi secure-boot=true tpm=true",
-	 "--target --network --freeze --encrypt --decrypt", 2, command_vm_clone},
 	{"vm set", "NAME FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
 	 "  kedge vm set web disks.root.size=20GiB labels.shop=12 'networks=[lan, back]'\n"
@@ -312,9 +247,6 @@ const struct command core_commands[] = {
 	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
 	 "unreadable sectors with zeroes.",
 	 "--primary-wins --accept-data-loss", 1, command_volume_verify},
-	{"volume unlock", "NAME --accept-data-loss", "use a volume whose rollback cannot be completed",
-	 "The volume may hold parts of two points, so check its file systems. Prefer another rollback.",
-	 "--accept-data-loss", 1, command_volume_unlock},
 	{"volume force", "NAME --node NODE --accept-data-loss [--yes]",
 	 "choose the replica to continue with (discards data)",
 	 "Use this when every in-sync replica is permanently lost. It shows what would be lost and asks\n"
@@ -336,70 +268,6 @@ const struct command core_commands[] = {
 	{"image ls", "[--stale]", "list the images and the nodes that store them", "", "--stale", 0, command_image_ls},
 	{"image rm", "NAME", "remove an image", "Volumes created from the image are unaffected.", "", 1,
 	 command_image_rm},
-	{"backup run", "VM [--target NAME] [--freeze] [--detach]", "back up a VM now",
-	 "Stores all disks as of one instant, with the VM's definition. --freeze first freezes the guest's\n"
-	 "file systems through the guest agent. --target is needed if several targets are possible. --detach\n"
-	 "does not wait for the job. To begin, see kedge explain backup-target.",
-	 "--target --freeze --detach", 1, command_backup_run},
-	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
-	 "  kedge backup ls                 # this cluster's backups and their state\n"
-	 "  kedge backup ls web             # the points of a VM\n"
-	 "  kedge backup ls --target nas    # the VMs on a target, also those of other clusters",
-	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
-	{"backup verify", "VM [--target NAME] [--detach]", "read and check all backups of a VM", "",
-	 "--target --detach", 1, command_backup_verify},
-	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach]",
-	 "apply the retention to a VM's backups now",
-	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
-	 "damaged; --accept-data-loss forgets those points.",
-	 "--target --accept-data-loss --detach", 1, command_backup_prune},
-	{"backup rm", "VM|REPOSITORY [--target NAME] [--yes] [--detach]", "delete all backups of a deleted VM",
-	 "This deletes the VM's points and snapshots from one target, and cannot be undone. If several\n"
-	 "deleted VMs had the name, give the repository that kedge backup ls --json shows.",
-	 "--target --yes --detach", 1, command_backup_rm},
-	{"backup drill", "VM [--target NAME] [--console TEXT] [--detach]", "test that a VM's newest point boots",
-	 "Restores a temporary copy without NICs, and waits until it prints TEXT on its serial console, or\n"
-	 "else until its guest agent responds. kedge backup ls and kedge events show the measured times.",
-	 "--target --console --detach", 1, command_backup_drill},
-	{"backup export", "VM[@POINT] --node NODE [--target NAME] [--cluster ID]",
-	 "serve a point read-only over NBD, to fetch single files",
-	 "The disks are served as vda, vdb and so on, on a socket of NODE, until kedge job cancel.",
-	 "--node --target --cluster", 1, command_backup_export},
-	{"backup key", "export TARGET", "print the key of a backup target",
-	 "  kedge backup key export nas >nas.key\n"
-	 "Store it outside the cluster. Another cluster needs it as the field key of the target, and restic\n"
-	 "as its password.",
-	 "", 2, command_backup_key},
-	{"restore",
-	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] [--detach]",
-	 "recreate a VM from a backup",
-	 "  kedge restore web\n"
-	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
-	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
-	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
-	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
-	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.",
-	 "--as --network --target --cluster --encrypt --decrypt --detach", 1, command_restore},
-	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
-	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
-	 "deleted, also after kedge vm rm.",
-	 "--target --freeze --detach", 2, command_snapshot_create},
-	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
-	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--detach]",
-	 "return the disks of a stopped VM to a snapshot or point",
-	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
-	 "not change.",
-	 "--target --cluster --detach", 2, command_snapshot_rollback},
-	{"snapshot rm", "VM NAME [--target NAME] [--detach]", "delete a snapshot",
-	 "An administrator can also delete any other point by its ID.", "--target --detach", 2, command_snapshot_rm},
-	{"notify test", "NAME", "send a test message through a notification",
-	 "The node that receives the command sends the message, and a heartbeat if one is configured. To\n"
-	 "define a notification, see kedge explain notification.",
-	 "", 1, command_notify_test},
-	{"key-provider test", "NAME", "wrap and unwrap a random key with a key provider",
-	 "The node that receives the command runs the test, with its own TPM, token or Vault role. A wrong\n"
-	 "PIN or secret ID counts as one failed login. A Vault provider without a key only logs in.",
-	 "", 1, command_key_provider_test},
 	{"job ls", "[--stale]", "list the background jobs", "", "--stale", 0, command_job_ls},
 	{"job show", "JOB [--wait] [--stale]", "show a job",
 	 "--wait waits for the job to finish, and fails unless it succeeds.", "--wait --stale", 1, command_job_show},
@@ -435,9 +303,6 @@ const struct command core_commands[] = {
 	 "A directory is read by the rules of a source. References, roles and capacity are checked\n"
 	 "only by kedge diff.",
 	 "-f", 0, command_validate},
-	{"source sync", "NAME [--force]", "check the repository of a source now",
-	 "Waits for the result, and fails if the branch is not applied. --force also corrects drift.", "--force", 1,
-	 command_source_sync},
 	{"diff", "-f FILE|DIRECTORY|-", "show what apply would change",
 	 "Exits with 0 (no changes), 2 (changes) or 1 (error).", "-f", 0, command_diff},
 	{"list", "[KIND]", "list the resources of one kind (default: vm)", "Same as kedge KIND ls.", "--stale --label",
@@ -464,5 +329,56 @@ const struct command core_commands[] = {
 	 "For editors that use the YAML language server, start each file with:\n"
 	 "  # yaml-language-server: $schema=kedge.schema.json",
 	 "", 0, command_schema},
+	{"cert issue", "NAME [--role viewer|operator|admin] [--expires 365d] [-f FILE|-]",
+	 "create a context file for remote access",
+	 "  kedge cert issue otto --role operator    # on a node; writes otto.kedge\n"
+	 "  kedge vm ls --context otto.kedge         # on the other computer\n"
+	 "A viewer has read-only access, an operator can also change VMs and volumes, and an admin has\n"
+	 "full access.",
+	 "--role --expires -f", 1, command_cert_issue},
+	{"cert ls", "[--stale]", "list the CA and the certificates of members and users",
+	 "Certificates that an earlier release issued are not listed, but can be revoked.", "--stale", 0,
+	 command_cert_ls},
+	{"cert revoke", "[ID] [--name NAME] [-f FILE]", "revoke a user's certificate, and end its connections",
+	 "  kedge cert revoke --name otto\n"
+	 "Specify an ID from kedge cert ls, a context file or PEM certificate, or a name. A name revokes\n"
+	 "all its existing certificates, including unlisted ones; those that you issue later are valid.",
+	 "--name -f", 1 | MAY_LACK_LAST, command_cert_revoke},
+	{"cert rotate-ca", "[--force] [--no-wait] [--yes]", "replace the cluster's CA while VMs keep running",
+	 "Run it on a node, after removing any stolen node. All context files and join tokens stop working\n"
+	 "immediately. --force proceeds although members are down; they get the new CA when they return.",
+	 "--force --no-wait --yes", 0, command_cert_rotate_ca},
+	{"cert pin", "NODE -f FILE", "readmit an unpinned member that missed a CA rotation",
+	 "FILE is a copy of the member's pki/node.crt. Only a member that has not been connected since the\n"
+	 "upgrade to this release, or since it joined, needs this.",
+	 "-f", 1, command_cert_pin},
+	{"project ls", "[--label NAME[=VALUE]] [--stale]", "list the projects with their usage and quotas",
+	 "To define one, apply a document of the kind project (kedge explain project). To give somebody a\n"
+	 "role in it, add --project to kedge cert issue, kedge user password or kedge user token.",
+	 "--label --stale", 0, command_project_ls},
+	{"project show", "NAME [--stale]", "show a project's usage, quotas and shared objects", "", "--stale", 1,
+	 command_project_show},
+	{"context add", "NAME FILE [--force]", "save a context file under a name",
+	 "  kedge context add shop-12 otto.kedge\n"
+	 "  kedge status --context shop-12\n"
+	 "Copies the addresses, certificates and key to ~/.config/kedge/contexts, or below\n"
+	 "XDG_CONFIG_HOME. --force replaces an existing context.",
+	 "--force", 2, command_context_add},
+	{"context ls", "", "list the saved contexts", "", "", 0, command_context_ls},
+	{"context use", "NAME", "select the default context",
+	 "The context \"local\" is the node on this machine. The order of precedence is --context, --dir,\n"
+	 "KEDGE_DIR, KEDGE_CONTEXT, then this default. init, join and node reset always act on this\n"
+	 "machine.",
+	 "", 1, command_context_use},
+	{"context rm", "NAME", "delete a saved context", "", "", 1, command_context_rm},
+	{"version", "", "print the version of this program",
+	 "kedge node show NODE prints the versions that a node runs.", "", 0, command_version},
+	{"completion", "[bash|zsh]", "print a shell completion script",
+	 "The Debian package installs both. Otherwise:\n"
+	 "  source <(kedge completion bash)    # in ~/.bashrc\n"
+	 "  source <(kedge completion zsh)     # in ~/.zshrc, after compinit",
+	 "", 1 | MAY_LACK_LAST, command_completion},
+	{"manual", "[man|markdown]", "print the command reference", "  kedge manual | man -l -", "", 1 | MAY_LACK_LAST,
+	 command_manual},
 	{0},
 };

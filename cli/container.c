@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Completes the documents of containers: the digest, the root disk, the data volumes' file systems and the kernel. */
 #include "cli/container.h"
-#include "features/sets/kinds/vm_set.h"
+
+#include "cli/feature.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,18 +59,13 @@ static int find_existing(const struct args *args, const char *name, struct exist
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
 }
 
-static int find_template(const struct args *args, const char *set, struct existing *ret, struct err *e)
+static int find_template(const struct args *args, const char *kind, const char *set, struct existing *ret,
+			 struct err *e)
 {
 	const struct msgpack_object *container;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", kind}, {"name", set}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", VM_SET_KIND);
-	pack_kv_str(&p, "name", set);
-	rc = ask_read(args, "resource.get", &p, &answer, e);
 	container = unpack_key(unpack_key(unpack_key(answer.result, "spec"), "template"), "container");
 	(void)text_of(container, "image", ret->image, sizeof ret->image);
 	(void)text_of(container, "digest", ret->digest, sizeof ret->digest);
@@ -244,16 +240,16 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 }
 
 /* A template has no name, so none of its volumes exists. */
-static int complete_template(const struct args *given, struct vm_set_spec *set, struct err *e)
+int container_complete_template(const struct args *given, const char *kind, const char *name, const char *project,
+				struct vm_spec *vm, struct err *e)
 {
 	struct args args = *given;
-	struct vm_spec *vm = &set->template;
 	struct existing old;
 	bool keeps_image;
-	int rc = find_template(&args, set->name, &old, e);
+	int rc = find_template(&args, kind, name, &old, e);
 
 	if (rc == 0)
-		rc = enter_project(&args, set->project, old.project, e);
+		rc = enter_project(&args, project, old.project, e);
 	if (rc == 0)
 		rc = choose_digest(&args, &old, &vm->container, e);
 	keeps_image = strcmp(old.digest, vm->container.digest) == 0;
@@ -273,8 +269,8 @@ int containers_complete(const struct args *args, struct document *docs, size_t n
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (docs[i].kind == &vm_kind && docs[i].vm.container.image[0])
 			rc = complete(args, &docs[i].vm, update, e);
-		else if (docs[i].kind == &vm_set_kind && document_vm(&docs[i])->container.image[0])
-			rc = complete_template(args, (void *)docs[i].spec, e);
+		else if (cli_kind_of(docs[i].kind)->complete)
+			rc = cli_kind_of(docs[i].kind)->complete(args, (void *)docs[i].spec, e);
 		update += update->vm[0] != '\0';
 	}
 	return rc;

@@ -47,4 +47,8 @@ int command_vm_pull(const struct args *args, struct err *e);
 int command_vm_logs(const struct args *args, struct err *e);
 int command_registry_login(const struct args *args, struct err *e);
 
+/* As containers_complete(), for the template @vm of the resource @kind @name. */
+int container_complete_template(const struct args *given, const char *kind, const char *name, const char *project,
+				struct vm_spec *vm, struct err *e);
+
 #endif

@@ -91,13 +91,8 @@ static void write_document(const struct args *args, struct buf *ret)
 static int refuse_existing(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "vm.show", &p, &answer, e);
 	rpc_free(&answer);
 	if (rc == 0)
 		return err_set(e, PROTO_E_EXISTS,
@@ -200,13 +195,9 @@ static int find_last_node(const struct args *args, struct position *ret, struct 
 {
 	struct rpc_answer status = {0};
 	const struct msgpack_object *nodes;
-	struct buf params = {0};
 	uint64_t newest = 0;
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "node.list", NULL, &status, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "node.list", &p, &status, e);
 	nodes = unpack_key(status.result, "nodes");
 	for (size_t i = 0; i < unpack_count(nodes); i++) {
 		struct position at = {.node = number_node((uint32_t)number_of(unpack_at(nodes, i), "id")),

@@ -81,12 +81,8 @@ void container_image_name(const char *project, const char *digest, char ret[NAME
 int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "image.list", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "image.list", &p, &answer, e);
 	(void)text_of(answer.result, "upload_project", ret, NAME_BYTES_MAX);
 	rpc_free(&answer);
 	return rc;
@@ -97,12 +93,8 @@ static int find_image(const struct args *args, const char *wanted, uint64_t *ret
 	const struct msgpack_object *images;
 	struct rpc_answer answer = {0};
 	char name[NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "image.list", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "image.list", &p, &answer, e);
 	images = unpack_key(answer.result, "images");
 	*ret_size = 0;
 	for (size_t i = 0; i < unpack_count(images); i++)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which agent a command asks: that of a node's folder, or one over the network by a context file. */
-#include "features/identity/cli/login.h"
 #include "base/storage/storage.h"
+
+#include "cli/command.h"
 
 #include <errno.h>
 #include <libgen.h>

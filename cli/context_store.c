@@ -2,8 +2,9 @@
  * Named contexts: self-contained context files in the user's configuration directory.
  *
  * contexts/NAME.kedge is a context. contexts/current contains the name of the default one. */
-#include "features/identity/cli/login.h"
 #include "base/storage/storage.h"
+
+#include "cli/command.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -26,14 +26,9 @@
 static int check_name(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	bool deleting;
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "vm.show", &p, &answer, e);
 	deleting = flag_of(unpack_key(answer.result, "vm"), "deleting");
 	rpc_free(&answer);
 	if (rc == 0)
@@ -47,14 +42,10 @@ static int check_name(const struct args *args, struct err *e)
 static int image_size(const struct args *args, uint64_t *ret, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	char name[NAME_BYTES_MAX];
 	const struct msgpack_object *images;
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "image.list", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "image.list", &p, &answer, e);
 	images = unpack_key(answer.result, "images");
 	for (size_t i = 0; rc == 0 && i < unpack_count(images); i++)
 		if (strcmp(text_of(unpack_at(images, i), "name", name, sizeof name), args->image) == 0)

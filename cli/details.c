@@ -97,12 +97,8 @@ int print_vm_disks(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *volumes;
 	const char *title = "disks";
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "volume.list", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "volume.list", &p, &answer, e);
 	volumes = unpack_key(answer.result, "volumes");
 	for (size_t i = 0; i < unpack_count(volumes); i++) {
 		const struct msgpack_object *v = unpack_at(volumes, i);

@@ -87,12 +87,8 @@ static int read_result(const struct args *args, const char *node, struct rpc_ans
 	const struct msgpack_object *images;
 	struct rpc_answer answer = {0};
 	char name[NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "image.list", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "image.list", &p, &answer, e);
 	images = unpack_key(answer.result, "images");
 	for (size_t i = 0; i < unpack_count(images) && !ret->result; i++)
 		if (strcmp(text_of(unpack_at(images, i), "name", name, sizeof name), args->words[0]) == 0)

@@ -85,15 +85,11 @@ static void show_migrated(const struct args *args, const struct msgpack_object *
 static int check_placement(const struct args *args, const char *name, bool can_force, struct err *e)
 {
 	const struct msgpack_object *blockers;
-	struct buf params = {0}, names = {0};
+	struct buf names = {0};
 	struct rpc_answer answer = {0};
 	char text[REASON_BYTES_MAX];
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "node.show", PARAMS({"name", name}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", name);
-	rc = ask_read(args, "node.show", &p, &answer, e);
 	blockers = unpack_key(answer.result, "drain_blockers");
 	for (size_t i = 0; i < unpack_count(blockers); i++)
 		buf_printf(&names, "%s%s", i ? ", " : "", text_of(unpack_at(blockers, i), "vm", text, sizeof text));

@@ -43,16 +43,11 @@ int edit_fetch(struct args *args, const char *kind, const char *name, struct buf
 	char *text = (char *)buf_reserve(ret, FRAME_BYTES_MAX);
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *documents;
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (!name_is_valid(name))
 		return err_set(e, PROTO_E_INVALID, "invalid name '%.80s'", name);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", kind);
-	pack_kv_str(&p, "name", name);
-	rc = ask_read(args, "get", &p, &answer, e);
+	rc = ask_call(args, ASK_READ, "get", PARAMS({"kind", kind}, {"name", name}), &answer, e);
 	documents = unpack_key(answer.result, "documents");
 	args->revision = number_of(unpack_at(documents, 0), "revision");
 	if (rc == 0 && unpack_str(unpack_key(unpack_at(documents, 0), "text"), text, FRAME_BYTES_MAX))

@@ -6,7 +6,6 @@
 #include "base/backoff.h"
 #include "base/codec.h"
 #include "cli/size.h"
-#include "features/policy/cli/compliance.h"
 
 #include <jansson.h>
 #include <stdio.h>

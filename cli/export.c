@@ -100,14 +100,9 @@ static int read_status(struct export_job *x, struct err *e)
 	const struct msgpack_object *vm, *nics;
 	struct rpc_answer answer = {0};
 	struct machine *m = &x->machine;
-	struct buf params = {0};
 	char state[16];
-	struct pack p;
-	int rc;
+	int rc = ask_call(x->args, ASK_READ, "vm.show", PARAMS({"name", m->name}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", m->name);
-	rc = ask_read(x->args, "vm.show", &p, &answer, e);
 	vm = unpack_key(answer.result, "vm");
 	nics = unpack_key(vm, "networks");
 	x->is_running = strcmp(text_of(vm, "state", state, sizeof state), "stopped") != 0;

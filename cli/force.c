@@ -92,14 +92,10 @@ static void describe_loss(const struct msgpack_object *v, const char *node, stru
 static int say_what_is_lost(const struct args *args, struct buf *ret_done, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0}, list = {0}, loss = {0};
+	struct buf list = {0}, loss = {0};
 	const struct msgpack_object *v;
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "volume.show", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "volume.show", &p, &answer, e);
 	if (rc == 0) {
 		v = unpack_key(answer.result, "volume");
 		describe_replicas(unpack_key(v, "replicas"), &list);

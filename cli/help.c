@@ -2,6 +2,7 @@
  * What `kedge --help` prints, from the table of commands. */
 #include "base/base.h"
 #include "cli/command.h"
+#include "cli/feature.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -27,24 +28,23 @@ const char help_conventions[] =
 static const struct {
 	const char *title, *first_words;
 } sections[] = {
-	{"Cluster", " init token join recover timing status events job notify notification "},
-	{"Monitoring", " top history failovers metrics metrics-target audit audit-target support-bundle "},
+	{"Cluster", " init token join recover timing status events job "},
+	{"Monitoring", " support-bundle "},
 	{"Virtual machines", " vm "},
 	{"Storage", " volume image "},
 	{"Containers", " run registry "},
-	{"VM sets", " vm-set "},
+	{"VM sets", ""},
 	{"Import and export", " import export "},
-	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
-	{"Networks", " network load-balancer vpn "},
+	{"Backups", ""},
+	{"Networks", " network "},
 	{"Nodes", " node site device "},
-	{"Placement", " capacity simulate balance node-profile placement-policy "},
-	{"Planning", " advise usage price-list budget "},
-	{"Policies", " compliance policy "},
-	{"Resources", " apply diff validate source list get edit delete explain schema secret project "},
-	{"Encryption", " encryption encryption-policy key-provider "},
-	{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "},
-	{"Remote access",
-	 " ui web-server cert context login logout user user-token grant role-grant identity-provider "},
+	{"Placement", " capacity simulate node-profile placement-policy "},
+	{"Planning", ""},
+	{"Policies", ""},
+	{"Resources", " apply diff validate list get edit delete explain schema secret project "},
+	{"Encryption", ""},
+	{"Fleet", ""},
+	{"Remote access", " cert context "},
 	{"Other commands", ""},
 };
 
@@ -59,7 +59,8 @@ size_t help_section_of(const struct command *c)
 	size_t i = 0;
 
 	(void)snprintf(word, sizeof word, " %.*s ", (int)strcspn(c->words, " "), c->words);
-	while (i + 1 < ARRAY_LEN(sections) && !strstr(sections[i].first_words, word))
+	while (i + 1 < ARRAY_LEN(sections) && !strstr(sections[i].first_words, word) &&
+	       !cli_section_has(sections[i].title, word))
 		i++;
 	return i;
 }

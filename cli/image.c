@@ -31,8 +31,6 @@ static int check_name(const struct args *args, struct err *e)
 	const char *name = args->words[0];
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *images;
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (!name_is_valid(name))
@@ -41,8 +39,7 @@ static int check_name(const struct args *args, struct err *e)
 			"invalid image name '%.80s': use at most %d letters, digits, '.', '_' and '-', starting with a "
 			"letter or digit",
 			name, NAME_BYTES_MAX - 1);
-	ask_begin(&p, &params);
-	rc = ask_read(args, "image.list", &p, &answer, e);
+	rc = ask_call(args, ASK_READ, "image.list", NULL, &answer, e);
 	images = rc < 0 ? NULL : unpack_key(answer.result, "images");
 	for (size_t i = 0; i < unpack_count(images) && rc == 0; i++) {
 		char taken[NAME_BYTES_MAX];
@@ -156,13 +153,8 @@ int command_image_ls(const struct args *args, struct err *e)
 int command_image_rm(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, "image.rm", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_change(args, "image.rm", &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

@@ -24,13 +24,8 @@ struct placement {
 
 static int show(const struct import *im, const char *method, const char *name, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
 	rpc_free(ret);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", name);
-	return ask_read(&im->args, method, &p, ret, e);
+	return ask_call(&im->args, ASK_READ, method, PARAMS({"name", name}), ret, e);
 }
 
 /* @key may be NULL. */

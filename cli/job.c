@@ -72,13 +72,8 @@ int command_job_show(const struct args *args, struct err *e)
 int command_job_cancel(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, "job.cancel", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_change(args, "job.cancel", &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

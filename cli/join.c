@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge join: make an own key, show the token, get a certificate; trust the CA only by the token's fingerprint. */
 #include "base/codec.h"
+#include "cli/feature.h"
 #include "cli/node_find.h"
 #include "cli/service.h"
-#include "features/encryption/cli/encryption.h"
-#include "features/encryption/kinds/encryption_policy.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>
@@ -108,7 +107,7 @@ struct joining {
 	char cluster[40];
 	char name[NAME_BYTES_MAX]; /* given by the cluster; "": the requested one */
 	uint64_t node;
-	char recovery_public_key[RECOVERY_PUBLIC_TEXT_BYTES]; /* "": the node is not encrypted */
+	char recovery_public_key[CLI_RECOVERY_KEY_BYTES]; /* "": the node is not encrypted */
 };
 
 static int take_result(struct joining *j, const struct msgpack_object *result, const struct token *token, struct err *e)
@@ -222,7 +221,7 @@ static int finish(const struct args *args, const struct joining *j, struct err *
 		(void)printf("node %s joined the cluster %s\n  start it:  %s\n", args->name, j->cluster,
 			     service_how(args->dir, how));
 	if (j->recovery_public_key[0])
-		encryption_confirm_join(args, is_service && rc == 0);
+		cli_confirm_join(args, is_service && rc == 0);
 	rpc_free(&status);
 	return rc;
 }
@@ -247,7 +246,7 @@ static int make_node(struct args *args, const struct token *token, struct joinin
 	if (name_is_valid(j->name))
 		files.name = args->name = j->name;
 	if (rc == 0 && j->recovery_public_key[0])
-		rc = encryption_prepare_join(args->dir, j->recovery_public_key, e);
+		rc = cli_prepare_join(args->dir, j->recovery_public_key, e);
 	if (rc == 0)
 		rc = node_files_write(&files, e);
 	if (rc < 0)

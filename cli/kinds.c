@@ -1,12 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge KIND ls|show|rm` for every registered kind that has no command of its own, and paginated reads. */
 #include "cli/command.h"
-#include "features/balancer/kinds/load_balancer.h"
-#include "features/balancer/kinds/vpn.h"
-#include "features/gitops/kinds/source.h"
-#include "features/identity/kinds/identity_provider.h"
-#include "features/planning/kinds/price_list.h"
-#include "features/sets/kinds/vm_set.h"
+#include "cli/feature.h"
 #include "proto/resource/resource.h"
 
 #include <ctype.h>
@@ -116,18 +111,6 @@ static void add_cell(struct table *t, const struct msgpack_object *value)
 	buf_free(&text);
 }
 
-static const struct {
-	const struct kind *kind;
-	const char *keys[5];
-} status_columns[] = {
-	{&identity_provider_kind, {"type", "state"}},
-	{&source_kind, {"state"}},
-	{&budget_kind, {"spent"}},
-	{&vm_set_kind, {"state", "desired", "ready", "updated"}},
-	{&load_balancer_kind, {"state", "node", "up", "down"}},
-	{&vpn_kind, {"state", "node", "up", "down"}},
-};
-
 static void print_table(const struct kind *k, const struct msgpack_object *objects)
 {
 	const char *keys[TABLE_COLUMNS_MAX] = {"name"}, *titles[TABLE_COLUMNS_MAX];
@@ -135,9 +118,8 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	struct table t;
 	size_t n = 1, n_status;
 
-	for (size_t i = 0; i < ARRAY_LEN(status_columns); i++)
-		for (const char *const *key = status_columns[i].keys; status_columns[i].kind == k && *key; key++)
-			keys[n++] = *key;
+	for (const char *const *key = cli_kind_of(k)->columns; *key; key++)
+		keys[n++] = *key;
 	n_status = n - 1; /* these columns follow the name */
 	for (const struct field *f = k->fields; f < k->fields + k->n && n < TABLE_COLUMNS_MAX; f++)
 		if (f->is_column)
@@ -199,14 +181,9 @@ static void print_map(const struct msgpack_object *map)
 static int show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", args->kind->name}, {"name", args->words[0]}),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", args->kind->name);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "resource.get", &p, &answer, e);
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {
@@ -265,26 +242,18 @@ static void add_command(struct command *table, const struct kind *k, struct comm
 	table[at] = c;
 }
 
-#define COMMAND_TABLE_DECLARE(name) extern const struct command name##_commands[];
-#define COMMAND_TABLE_ENTRY(name)   name##_commands,
-
 void commands_init(void)
 {
-	COMMAND_TABLES(COMMAND_TABLE_DECLARE)
-	static const struct command *const fixed[] = {COMMAND_TABLES(COMMAND_TABLE_ENTRY)};
+	struct buf fixed = {0};
 	struct command *table;
-	size_t n_kinds = 0, n_fixed = 0;
+	size_t n_kinds = 0;
 
 	while (kind_at(n_kinds))
 		n_kinds++;
-	for (size_t t = 0; t < ARRAY_LEN(fixed); t++)
-		for (const struct command *c = fixed[t]; c->words; c++)
-			n_fixed++;
-	commands = table = xcalloc(n_fixed + n_kinds * ARRAY_LEN(templates), sizeof *table);
-	n_commands = 0;
-	for (size_t t = 0; t < ARRAY_LEN(fixed); t++)
-		for (const struct command *c = fixed[t]; c->words; c++)
-			table[n_commands++] = *c;
+	cli_collect_commands(&fixed);
+	(void)buf_reserve(&fixed, n_kinds * sizeof templates);
+	commands = table = (struct command *)(void *)fixed.data;
+	n_commands = fixed.len / sizeof *table;
 	for (size_t k = 0; k < n_kinds; k++)
 		for (size_t i = 0; i < ARRAY_LEN(templates); i++)
 			add_command(table, kind_at(k), templates[i]);

@@ -2,6 +2,7 @@
  * `kedge vm explain`, `kedge capacity` and `kedge simulate fail`. */
 #include "cli/placement.h"
 
+#include "cli/feature.h"
 #include "cli/size.h"
 
 #include <inttypes.h>
@@ -147,7 +148,7 @@ static void print_capacity(const struct msgpack_object *result)
 int command_capacity(const struct args *args, struct err *e)
 {
 	if (args->forecast)
-		return command_capacity_forecast(args, e);
+		return cli_forecast(args, e);
 	return ask_and_print(args, "capacity.show", NULL, NULL, print_capacity, e);
 }
 

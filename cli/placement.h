@@ -18,7 +18,4 @@ int ask_and_print(const struct args *args, const char *method, const char *key, 
 /* The text under @key in @row, or "-". */
 void table_text_cell(struct table *t, const struct msgpack_object *row, const char *key);
 
-/* planning.c */
-int command_capacity_forecast(const struct args *args, struct err *e);
-
 #endif

@@ -13,11 +13,7 @@
 
 static int ask_power(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	return ask_read(args, "site.show", &p, ret, e);
+	return ask_call(args, ASK_READ, "site.show", NULL, ret, e);
 }
 
 static bool has(const struct msgpack_object *power, const char *key, const char *value)
@@ -175,12 +171,8 @@ int command_site_shutdown(const struct args *args, struct err *e)
 static int cancel(const struct args *args, const char *method, const char *nothing, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, method, NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_change(args, method, &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0 && !flag_of(answer.result, "cancelled"))

@@ -17,13 +17,10 @@ static int check_level(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct args plain = *args;
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	plain.project = NULL;
-	ask_begin(&p, &params);
-	rc = ask_read(&plain, "status", &p, &answer, e);
+	rc = ask_call(&plain, ASK_READ, "status", NULL, &answer, e);
 	if (rc == 0 && number_of(answer.result, "level") < FEATURE_PROJECTS)
 		rc = err_set(
 			e, PROTO_E_CONFLICT,
@@ -143,12 +140,8 @@ int command_project_show(const struct args *args, struct err *e)
 	const struct msgpack_object *projects, *found = NULL;
 	struct rpc_answer answer = {0};
 	char name[NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "project.list", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_read(args, "project.list", &p, &answer, e);
 	projects = unpack_key(answer.result, "projects");
 	for (size_t i = 0; i < unpack_count(projects); i++)
 		if (strcmp(text_of(unpack_at(projects, i), "name", name, sizeof name), args->words[0]) == 0)

@@ -12,12 +12,7 @@
 
 static int ask_removal(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	return ask_read(args, "node.removal", &p, ret, e);
+	return ask_call(args, ASK_READ, "node.removal", PARAMS({"name", args->words[0]}), ret, e);
 }
 
 /* Whether the node is running decides how it is removed. */

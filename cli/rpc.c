@@ -2,7 +2,7 @@
  * Asking an agent. */
 #include "cli/rpc.h"
 
-#include "features/identity/cli/login.h"
+#include "cli/feature.h"
 #include "cli/service.h"
 
 #include <errno.h>
@@ -164,7 +164,7 @@ static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_
 	}
 	if (rc < 0 && refusal.code)
 		*e = refusal;
-	return rc < 0 ? login_explain_failure(to, refusal.code != 0, e) : 0;
+	return rc < 0 ? cli_explain_failure(to, refusal.code != 0, e) : 0;
 }
 
 int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)

@@ -16,13 +16,8 @@ static int find(const struct args *args, char *ret_to, size_t size, char *ret_al
 	char at[REASON_BYTES_MAX], user[NAME_BYTES_MAX], state[16], uuid[40];
 	const struct msgpack_object *vm;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "vm.show", &p, &answer, e);
 	vm = unpack_key(answer.result, "vm");
 	(void)text_of(vm, "answers_at", at, sizeof at);
 	(void)text_of(vm, "state", state, sizeof state);

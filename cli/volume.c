@@ -104,15 +104,8 @@ int command_volume_show(const struct args *args, struct err *e)
 static int change(const struct args *args, const char *method, const char *done, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, method, PARAMS({"name", args->words[0]}, {"node", args->node}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->node)
-		pack_kv_str(&p, "node", args->node);
-	rc = ask_change(args, method, &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

@@ -63,13 +63,8 @@ static int look(const struct args *args, const char *kind, const char *name, cha
 {
 	bool is_vm = strcmp(kind, "vm") == 0;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, is_vm ? "vm.show" : "volume.show", PARAMS({"name", name}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", name);
-	rc = ask_read(args, is_vm ? "vm.show" : "volume.show", &p, &answer, e);
 	if (rc == 0)
 		rc = is_vm ? vm_is_so(answer.result, ret_state, size)
 			   : volume_is_so(unpack_key(answer.result, "volume"), ret_state, size);

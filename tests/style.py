@@ -232,7 +232,7 @@ def include_is_wrong(path, name):
     allowed = LAYERS.get(folder, [])
     if allowed is None or name in UTILITY_HEADERS or PUBLIC_HEADERS.get(name) == folder:
         return None
-    if rank_of(name) > rank_of(path) and folder not in ("cli", "worker"):
+    if rank_of(name) > rank_of(path):
         return "only a later feature may use a feature"
     if rank_of(path) >= 0 or rank_of(name) >= 0:
         return None

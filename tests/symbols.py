@@ -14,7 +14,6 @@ import style
 # Each may use only those before it. The core reaches the features through the generated registries alone.
 ORDER = ["base", "proto", "net", "store", "consensus", "volume", "hypervisor", "agent", "cli",
          *("features/" + name for name in style.FEATURES)]
-UNREGISTERED = ("cli/", "agent/worker/")
 
 
 def rank(path):
@@ -54,10 +53,10 @@ class Symbols(unittest.TestCase):
 
     def test_nothing_uses_a_later_directory(self):
         def is_wrong(source, symbol):
-            return min(map(rank, self.definers.get(symbol, [source]))) > rank(source) and \
-                not source.startswith(UNREGISTERED)
+            return min(map(rank, self.definers.get(symbol, [source]))) > rank(source)
 
         self.check(is_wrong, ("agent/api/ctl.c", "audit_request"), ("store/store.c", "node_step"),
+                   ("cli/commands.c", "command_backup_ls"), ("agent/worker/main.c", "ldap_run"),
                    ("features/audit/audit.c", "users_login"))
 
 

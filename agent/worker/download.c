@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The two steps of a download, which both write to standard output: fetching and decompressing. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
 
 #include "base/spawn.h"
 

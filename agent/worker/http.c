@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * HTTP and HTTPS through libcurl: proxies, certificate authorities, timeouts, redirects and resumption. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
 
 #include "net/http/http.h"
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge-worker: reads one request, drops its privileges, runs the request and reports the outcome. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
 #include "base/confine.h"
-#include "features/metrics/worker/remote_write.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -15,20 +14,22 @@
 #define NICENESS       10
 #define PROGRESS_EVERY (500 * USEC_PER_MS)
 
-static const struct {
-	const char *name;
-	int (*run)(const struct worker *w, struct err *e);
-} kinds[] = {
-	{WORKER_ACME, acme_run},
-	{WORKER_LDAP, ldap_run},
-	{WORKER_OIDC, oidc_run},
-	{WORKER_MAIL, mail_run},
-	{WORKER_WEBHOOK, webhook_run},
+static const struct worker_task core_tasks[] = {
 	{WORKER_IMAGE_DOWNLOAD, download_run},
 	{WORKER_DECOMPRESS, decompress_run},
-	{WORKER_REMOTE_WRITE, remote_write_run},
-	{WORKER_SYSLOG, syslog_run},
+	{0},
 };
+
+static const struct worker_task *find_task(const char *name)
+{
+	const struct worker_task *const *next = registered_tasks;
+
+	for (const struct worker_task *table = core_tasks; table; table = *next++)
+		for (const struct worker_task *task = table; task->name; task++)
+			if (strcmp(task->name, name) == 0)
+				return task;
+	return NULL;
+}
 
 static void send_report(const struct worker_report *report)
 {
@@ -52,6 +53,7 @@ void worker_progress(uint64_t done, uint64_t total)
 
 static int run(struct worker *w, struct err *e)
 {
+	const struct worker_task *task = find_task(w->request.kind);
 	const char *ca_file = w->request.settings.ca_file;
 
 	if (ca_file[0] && file_read(ca_file, CA_BYTES_MAX, &w->ca, e) < 0)
@@ -59,9 +61,8 @@ static int run(struct worker *w, struct err *e)
 	confine_resources(CONFINE_OOM_JOB, NICENESS, MEMORY_MAX);
 	if (confine(&(struct confinement){.program = WORKER_PROGRAM, .death_signal = SIGKILL}, e) < 0)
 		return -EPERM;
-	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		if (strcmp(kinds[i].name, w->request.kind) == 0)
-			return kinds[i].run(w, e);
+	if (task)
+		return task->run(w, e);
 	return err_set(e, -ENOTSUP, "the worker does not support '%s': upgrade this node", w->request.kind);
 }
 

@@ -16,15 +16,6 @@ TYPE(worker_request, 1, F(STR, kind), F(BIN, spec), F(STR, settings.proxy), F(ST
 TYPE(worker_report, 2, F(U32, outcome), F(U64, done), F(U64, total), F(STR, error));
 #undef T
 
-#define T struct worker_notify
-TYPE(worker_notify, 10, F(STR, url), F(STR, user), F(STR, secret), F(STR, from), F(STR, to), F(STR, subject),
-     F(BOOL, starttls), F(BOOL, needs_all_recipients));
-#undef T
-
 #define T struct worker_download
 TYPE(worker_download, 3, F(STR, url), F(STR, sha256), F(U32, copies));
-#undef T
-
-#define T struct syslog_input
-TYPE(syslog_input, 24, F(BIN, url), F(BIN, ca), F(BIN, messages));
 #undef T

@@ -7,12 +7,6 @@
 #define KEDGE_WORKER_WORKER_H
 
 #include "proto/proto.h"
-#include "features/web/worker/acme.h"
-#include "features/identity/worker/ldap.h"
-#include "features/notification/worker/notify.h"
-#include "features/identity/worker/oidc.h"
-#include "features/metrics/worker/push.h"
-#include "features/audit/worker/syslog.h"
 
 #define WORKER_PROGRAM           "kedge-worker"
 #define WORKER_MESSAGE_BYTES_MAX 16384

@@ -2,6 +2,8 @@ kedge_library(audit_files SOURCES check.c copy.c entry.c search.c segment.c writ
 kedge_library(audit SOURCES audit.c followers.c forward.c gather.c record.c serve.c
   LINK kedge_audit_files kedge_job kedge_resource)
 
-target_sources(kedge-worker PRIVATE worker/syslog.c)
 target_link_libraries(kedge_features_api PUBLIC kedge_audit)
-target_sources(kedge_cli PRIVATE cli/audit.c)
+
+kedge_library(audit_worker_protocol SOURCES worker_protocol.c LINK kedge_proto)
+target_link_libraries(kedge_audit PUBLIC kedge_audit_worker_protocol)
+target_link_libraries(kedge_features_worker PUBLIC kedge_audit_worker_protocol)

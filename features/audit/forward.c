@@ -6,6 +6,7 @@
 #include "features/audit/internal.h"
 
 #include "features/audit/kinds/audit_target.h"
+#include "features/audit/worker/syslog.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>

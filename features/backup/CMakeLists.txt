@@ -30,6 +30,5 @@ kedge_library(backup SOURCES
 add_dependencies(kedge_backup kedge-backup)
 
 target_link_libraries(kedge_features_api PUBLIC kedge_backup)
-target_sources(kedge_cli PRIVATE cli/backup.c cli/backup_rm.c cli/backup_show.c cli/site.c cli/volume_unlock.c)
 
 add_subdirectory(repository)

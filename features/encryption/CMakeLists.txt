@@ -4,6 +4,6 @@ kedge_library(encryption SOURCES encryption.c opener.c plan.c report.c slot.c wr
   LINK kedge_unlock kedge_keys kedge_store PkgConfig::UV Threads::Threads)
 
 target_link_libraries(kedge_features_api PUBLIC kedge_encryption)
-target_sources(kedge_cli PRIVATE cli/encryption.c cli/encryption_local.c cli/key_provider.c)
+target_link_libraries(kedge_features_cli PUBLIC kedge_unlock)
 
 add_subdirectory(keys)

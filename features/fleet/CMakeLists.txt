@@ -9,4 +9,3 @@ kedge_install_beside(kedge-fleet)
 add_dependencies(kedge_fleet kedge-fleet)
 
 target_link_libraries(kedge_features_api PUBLIC kedge_fleet)
-target_sources(kedge_cli PRIVATE cli/fleet.c cli/fleet_status.c cli/seed.c)

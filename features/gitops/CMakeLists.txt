@@ -6,4 +6,4 @@ kedge_install_beside(kedge-git)
 add_dependencies(kedge_gitops kedge-git)
 
 target_link_libraries(kedge_features_api PUBLIC kedge_gitops)
-target_sources(kedge_cli PRIVATE cli/gitops.c)
+target_link_libraries(kedge_features_cli PUBLIC kedge_gitops_files)

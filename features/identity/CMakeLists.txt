@@ -5,10 +5,11 @@ kedge_library(identity SOURCES
   ticket.c
   LINK kedge_auth kedge_job kedge_resource)
 
-target_sources(kedge-worker PRIVATE worker/ldap.c worker/oidc.c)
 target_link_libraries(kedge_features_api PUBLIC kedge_identity)
-target_sources(kedge_cli PRIVATE cli/grant.c cli/login.c cli/login_manage.c cli/login_server.c cli/user.c)
-target_sources(kedge_id_token PRIVATE worker/id_token.c)
-target_sources(kedge_worker PRIVATE worker/oidc_protocol.c)
 
 add_subdirectory(auth)
+
+kedge_library(identity_worker_protocol SOURCES worker_protocol.c LINK kedge_proto)
+target_link_libraries(kedge_identity PUBLIC kedge_identity_worker_protocol)
+pkg_check_modules(IDENTITY_WORKER REQUIRED IMPORTED_TARGET GLOBAL jose>=11 ldap>=2.5)
+target_link_libraries(kedge_features_worker PUBLIC kedge_identity_worker_protocol PkgConfig::IDENTITY_WORKER)

@@ -5,6 +5,7 @@
 #define KEDGE_IDENTITY_CACHE_H
 
 #include "agent/worker/worker.h"
+#include "features/identity/worker/oidc.h"
 
 #define IDENTITY_KEYS_SEC_MAX (30ULL * 86400) /* the provider may have withdrawn older keys */
 #define IDENTITY_USED_MAX     64

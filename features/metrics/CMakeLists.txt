@@ -15,7 +15,9 @@ kedge_library(metrics SOURCES
   view.c
   LINK kedge_metrics_history kedge_api)
 
-target_sources(kedge-worker PRIVATE worker/oauth2.c worker/remote_write.c)
 target_link_libraries(kedge_features_api PUBLIC kedge_metrics)
-target_sources(kedge_cli PRIVATE cli/metrics.c)
-target_sources(kedge_worker PRIVATE worker/push.c)
+
+kedge_library(metrics_worker_protocol SOURCES worker_protocol.c LINK kedge_proto)
+target_link_libraries(kedge_metrics PUBLIC kedge_metrics_worker_protocol)
+pkg_check_modules(METRICS_WORKER REQUIRED IMPORTED_TARGET GLOBAL snappy>=1.1.9)
+target_link_libraries(kedge_features_worker PUBLIC kedge_metrics_worker_protocol PkgConfig::METRICS_WORKER)

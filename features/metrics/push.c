@@ -6,6 +6,7 @@
 #include "features/metrics/internal.h"
 
 #include "features/metrics/kinds/metrics_target.h"
+#include "features/metrics/worker/push.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>

@@ -3,10 +3,11 @@
 #ifndef KEDGE_METRICS_VIEW_H
 #define KEDGE_METRICS_VIEW_H
 
-#include "features/metrics/metrics.h"
+#include "agent/worker/worker.h"
 #include "features/metrics/history.h"
 #include "features/metrics/messages.h"
-#include "agent/worker/worker.h"
+#include "features/metrics/metrics.h"
+#include "features/metrics/worker/push.h"
 
 struct metrics;
 struct metrics_filter;

@@ -1,5 +1,7 @@
 kedge_library(notification SOURCES delivery.c message.c LINK kedge_job kedge_resource)
 
-target_sources(kedge-worker PRIVATE worker/notify.c)
 target_link_libraries(kedge_features_api PUBLIC kedge_notification)
-target_sources(kedge_cli PRIVATE cli/notify.c)
+
+kedge_library(notification_worker_protocol SOURCES worker_protocol.c LINK kedge_proto)
+target_link_libraries(kedge_notification PUBLIC kedge_notification_worker_protocol)
+target_link_libraries(kedge_features_worker PUBLIC kedge_notification_worker_protocol)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Runs kedge-worker for one message, on a pool thread. */
-#include "features/notification/notification.h"
 #include "features/notification/kinds/notification.h"
+#include "features/notification/notification.h"
+#include "features/notification/worker/notify.h"
 
 #include <errno.h>
 #include <fcntl.h>

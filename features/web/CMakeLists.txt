@@ -9,10 +9,11 @@ file(RELATIVE_PATH ui_installed ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge ${CMAKE_I
 target_compile_definitions(kedge-web PRIVATE KEDGE_UI_INSTALLED="${ui_installed}")
 kedge_install_beside(kedge-web)
 
-target_sources(kedge-worker PRIVATE worker/acme.c)
 kedge_library(web_link SOURCES web_link.c LINK kedge_host)
 target_link_libraries(kedge_features_api PUBLIC kedge_web_link)
-target_sources(kedge_cli PRIVATE cli/ui.c cli/ui_proxy.c cli/ui_request.c)
-target_sources(kedge_worker PRIVATE worker/acme_protocol.c)
 
 add_subdirectory(ui)
+
+kedge_library(web_worker_protocol SOURCES worker_protocol.c LINK kedge_proto)
+target_link_libraries(kedge_features_api PUBLIC kedge_web_worker_protocol)
+target_link_libraries(kedge_features_worker PUBLIC kedge_web_worker_protocol)

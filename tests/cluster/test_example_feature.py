@@ -34,6 +34,9 @@ class Example(harness.ClusterCase):
             self.kedge("apply", "-f", "-", text="{kind: chore, name: dust, done: %s}" % done)
             self.assertEqual([r["name"] for r in self.kedge("chore", "ls")["resources"]], ["dust"])
             self.assertEqual(client.call("chore.count"), [None, {"open": count}])
+            self.assertEqual(self.kedge("chore", "count"), {"open": count})
+            bare = [os.path.join(harness.BUILD, "example-kedge"), "chore", "count", "--bare", "--dir", node.dir]
+            self.assertEqual(subprocess.check_output(bare, text=True), "%d\n" % count)
             self.assertEqual([a["code"] for a in self.c.status()["alerts"]].count("chores-open"), count)
             self.assertIn("\nkedge_chores_open %d\n" % count, self.c.command(1, "metrics").stdout)
 

@@ -12,4 +12,4 @@ function(example_program program)
 endfunction()
 
 example_program(kedged kinds api)
-example_program(kedge kinds)
+example_program(kedge kinds cli)

@@ -1,1 +1,1 @@
-kedge_test(unit_identity SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_identity.c LINK kedge_identity kedge_id_token)
+kedge_test(unit_identity SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_identity.c LINK kedge_identity kedge_features_worker)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge audit ls` and `kedge audit verify`. */
-#include "features/audit/cli/audit.h"
+#include "cli/feature.h"
 
 #include "cli/size.h"
 
@@ -42,9 +42,12 @@ static void warn_of_unknown_outcome(const char *outcome)
 
 static int ask_entries(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	const char *const filters[][2] = {{"node", args->node},     {"user", args->user},
-					  {"source", args->source}, {"action", args->action},
-					  {"object", args->object}, {"outcome", args->outcome}};
+	const char *const filters[][2] = {{"node", args->node},
+					  {"user", args->user},
+					  {"source", option_value(args, "--source")},
+					  {"action", option_value(args, "--action")},
+					  {"object", option_value(args, "--object")},
+					  {"outcome", option_value(args, "--outcome")}};
 	struct buf params = {0};
 	struct pack p;
 	char *end = NULL;
@@ -56,8 +59,8 @@ static int ask_entries(const struct args *args, struct rpc_answer *ret, struct e
 	for (size_t i = 0; i < ARRAY_LEN(filters); i++)
 		if (filters[i][1])
 			pack_kv_str(&p, filters[i][0], filters[i][1]);
-	pack_time(&p, "since", args->since);
-	pack_time(&p, "before", args->before);
+	pack_time(&p, "since", option_value(args, "--since"));
+	pack_time(&p, "before", option_value(args, "--before"));
 	if (limit)
 		pack_kv_u64(&p, "limit", limit);
 	return ask_read(args, "audit.list", &p, ret, e);
@@ -96,7 +99,7 @@ static void add_row(struct table *t, const struct msgpack_object *entry)
 	buf_free(&rest);
 }
 
-int command_audit_ls(const struct args *args, struct err *e)
+static int command_audit_ls(const struct args *args, struct err *e)
 {
 	static const char *const titles[] = {"TIME", "NODE", "USER", "SOURCE", "VIA", "ACTION", "OUTCOME", "OBJECT"};
 	struct rpc_answer answer = {0};
@@ -108,8 +111,8 @@ int command_audit_ls(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	} else if (rc == 0 && unpack_count(entries) == 0) {
 		(void)printf("no entries\n");
-		if (args->outcome)
-			warn_of_unknown_outcome(args->outcome);
+		if (option_value(args, "--outcome"))
+			warn_of_unknown_outcome(option_value(args, "--outcome"));
 	} else if (rc == 0) {
 		table_begin(&t, ARRAY_LEN(titles), titles);
 		for (size_t i = 0; i < unpack_count(entries); i++)
@@ -149,7 +152,7 @@ static void print_verdict(const struct msgpack_object *result)
 			     unpack_count(unpack_key(result, "unreachable")) > 0 ? " on the nodes that responded" : "");
 }
 
-int command_audit_verify(const struct args *args, struct err *e)
+static int command_audit_verify(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = ask_and_maybe_print(args, "audit.verify", &answer, e);
@@ -163,3 +166,38 @@ int command_audit_verify(const struct args *args, struct err *e)
 	rpc_free(&answer);
 	return rc;
 }
+
+static const struct command audit_commands[] = {
+	{"audit ls", "[FILTER...] [--limit N]", "show who did what from where",
+	 "Prints the last 50 entries of all nodes, or up to 1000 with --limit. Needs no quorum. The filters:\n"
+	 "  --user NAME  --source ADDRESS  --node NODE  --outcome ok|denied|ERROR\n"
+	 "  --action PREFIX  --object PART  --since TIME  --before TIME\n"
+	 "A time is in UTC, such as 2026-03-01T08:00Z, or a duration before now.\n"
+	 "  kedge audit ls --object vm/web --since 7d",
+	 "--user --source --node --outcome --action --object --since --before --limit", 0, command_audit_ls},
+	{"audit verify", "", "check the audit trail for changed, missing and reordered entries",
+	 "Checks each node's hash chains, and compares them with the copies on other nodes. Exits with 1 if\n"
+	 "it finds a problem, or else with 13 if a node could not be asked.",
+	 "", 0, command_audit_verify},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {{audit_commands, .before = "top"}, {0}};
+
+static const struct cli_option cli_options[] = {
+	{.name = "--source", .has_value = true, .before = "--since"},
+	{.name = "--action", .has_value = true, .before = "--since"},
+	{.name = "--object", .has_value = true, .before = "--since"},
+	{.name = "--outcome", .has_value = true, .before = "--since"},
+	{.name = "--since", .has_value = true},
+	{.name = "--before", .has_value = true},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {{"Monitoring", " audit audit-target "}, {0}};
+
+const struct cli_feature audit_cli[] = {{
+	.groups = cli_groups,
+	.options = cli_options,
+	.sections = cli_sections,
+}};

@@ -3,8 +3,9 @@
  *
  * Syslog has no acknowledgements. The worker therefore closes its half of the connection and waits for the server to
  * close the other, which a server does only after it has read everything. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
 
+#include "features/audit/worker/syslog.h"
 #include "net/http/http.h"
 
 #include <errno.h>
@@ -126,7 +127,7 @@ static int deliver(const struct worker *w, const struct syslog_input *in, struct
 	return rc;
 }
 
-int syslog_run(const struct worker *w, struct err *e)
+static int syslog_run(const struct worker *w, struct err *e)
 {
 	struct stat st = {0};
 	void *input = fstat(WORKER_INPUT_FD, &st) < 0
@@ -141,3 +142,5 @@ int syslog_run(const struct worker *w, struct err *e)
 	(void)munmap(input, (size_t)st.st_size);
 	return rc;
 }
+
+const struct worker_task audit_tasks[] = {{WORKER_SYSLOG, syslog_run}, {0}};

@@ -89,7 +89,7 @@ static void begin_for_vm(const struct args *args, struct pack *p, struct buf *pa
 {
 	ask_begin(p, params);
 	pack_kv_str(p, "name", args->words[0]);
-	pack_optional(p, "target", args->target);
+	pack_optional(p, "target", option_value(args, "--target"));
 }
 
 static int take(const struct args *args, const char *snapshot, struct err *e)
@@ -138,7 +138,7 @@ int command_backup_drill(const struct args *args, struct err *e)
 	struct pack p;
 
 	begin_for_vm(args, &p, &params);
-	pack_optional(&p, "console", args->console);
+	pack_optional(&p, "console", option_value(args, "--console"));
 	return run_job(args, "backup.drill", &p, args->words[0], "drill passed (kedge backup ls)", e);
 }
 
@@ -166,8 +166,8 @@ static int find_point(const struct args *args, const char *vm, const char *at, s
 	struct args builtin = *args;
 	struct err ignored = {0};
 
-	builtin.target = BACKUP_TARGET_BUILTIN;
-	if (!args->target && !args->cluster && strcmp(at, "latest") != 0 &&
+	CHECK(option_set(&builtin, "--target", BACKUP_TARGET_BUILTIN));
+	if (!option_value(args, "--target") && !args->cluster && strcmp(at, "latest") != 0 &&
 	    ask_point(&builtin, vm, at, ret, &ignored) == 0 && strcmp(ret->snapshot, at) == 0)
 		return 0;
 	return ask_point(args, vm, at, ret, e);
@@ -219,7 +219,7 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 int command_restore(const struct args *args, struct err *e)
 {
 	struct buf warnings = {0};
-	int rc = restore(args, args->as, &warnings, e);
+	int rc = restore(args, option_value(args, "--as"), &warnings, e);
 
 	buf_free(&warnings);
 	return rc;
@@ -251,7 +251,8 @@ int command_vm_clone(const struct args *args, struct err *e)
 	int rc = 0;
 
 	if (!strchr(args->words[0], '@')) {
-		if (!args->target || strcmp(args->target, BACKUP_TARGET_BUILTIN) == 0)
+		if (!option_value(args, "--target") ||
+		    strcmp(option_value(args, "--target"), BACKUP_TARGET_BUILTIN) == 0)
 			return clone_inside(args, e);
 		begin_for_vm(args, &p, &params);
 		pack_kv_bool(&p, "freeze", args->freeze);
@@ -307,14 +308,9 @@ static int poll_export(const struct args *args, const char *id, struct err *e)
 	const struct msgpack_object *job;
 	struct rpc_answer answer = {0};
 	char state[16], node[NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
 	bool is_ready;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "job.show", PARAMS({"name", id}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", id);
-	rc = ask_read(args, "job.show", &p, &answer, e);
 	job = unpack_key(answer.result, "job");
 	(void)text_of(job, "state", state, sizeof state);
 	is_ready = number_of(job, "total_bytes") > 0;

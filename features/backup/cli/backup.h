@@ -25,4 +25,7 @@ int command_snapshot_ls(const struct args *args, struct err *e);
 /* Call backup.points with --target and --cluster. @vm and @at may be NULL. */
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e);
 
+int command_volume_unlock(const struct args *args, struct err *e);
+int command_backup_rm(const struct args *args, struct err *e);
+
 #endif

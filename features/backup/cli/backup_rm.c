@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge backup rm. */
-#include "features/backup/cli/backup_rm.h"
-
 #include "cli/job.h"
+#include "features/backup/cli/backup.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -23,8 +22,8 @@ int command_backup_rm(const struct args *args, struct err *e)
 			       "backup rm: not confirmed, nothing was changed (use --yes to confirm)");
 	ask_begin(&p, &params);
 	pack_kv_str(&p, strchr(word, '/') ? "repository" : "name", word);
-	if (args->target)
-		pack_kv_str(&p, "target", args->target);
+	if (option_value(args, "--target"))
+		pack_kv_str(&p, "target", option_value(args, "--target"));
 	rc = ask_change(args, "backup.destroy", &p, &answer, e);
 	(void)text_of(answer.result, "id", id, sizeof id);
 	rpc_free(&answer);

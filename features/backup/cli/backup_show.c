@@ -11,7 +11,7 @@
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
 	const char *const optional[][2] = {
-		{"name", vm}, {"at", at}, {"target", args->target}, {"cluster", args->cluster}};
+		{"name", vm}, {"at", at}, {"target", option_value(args, "--target")}, {"cluster", args->cluster}};
 	const struct msgpack_object *warnings;
 	struct buf params = {0};
 	struct pack p;
@@ -172,7 +172,7 @@ int command_backup_ls(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	int rc;
 
-	if (!vm && !args->target && !args->cluster)
+	if (!vm && !option_value(args, "--target") && !args->cluster)
 		return list_summary(args, e);
 	rc = backup_ask_points(args, vm, NULL, &answer, e);
 	rows = unpack_key(answer.result, vm ? "points" : "repositories");
@@ -265,15 +265,11 @@ int command_backup_key(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	char key[BACKUP_KEY_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (strcmp(args->words[0], "export") != 0)
 		return err_set(e, PROTO_E_INVALID, "usage: kedge backup key export TARGET");
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[1]);
-	rc = ask_change(args, "backup.export_key", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "backup.export_key", PARAMS({"name", args->words[1]}), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

@@ -11,11 +11,7 @@
 
 static int ask_vms(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	return ask_read(args, "site.vms", &p, ret, e);
+	return ask_call(args, ASK_READ, "site.vms", NULL, ret, e);
 }
 
 static bool has_text(const struct msgpack_object *map, const char *key, const char *wanted)
@@ -156,11 +152,11 @@ static int run_step(const struct args *args, const char *method, const char *pro
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "name", args->words[0]);
 	if (strcmp(method, "site.failover") == 0) {
-		pack_kv_bool(&p, "unplanned", args->unplanned);
-		pack_kv_bool(&p, "skip_sync", args->skip_sync);
-		pack_kv_bool(&p, "keep_local", args->keep_local);
+		pack_kv_bool(&p, "unplanned", option_flag(args, "--unplanned"));
+		pack_kv_bool(&p, "skip_sync", option_flag(args, "--skip-sync"));
+		pack_kv_bool(&p, "keep_local", option_flag(args, "--keep-local"));
 	}
-	if (args->no_start && is_last)
+	if (option_flag(args, "--no-start") && is_last)
 		pack_kv_bool(&p, "no_start", true);
 	rc = ask_change(args, method, &p, &answer, e);
 	(void)text_of(answer.result, "id", id, sizeof id);
@@ -200,14 +196,15 @@ int command_site_handover(const struct args *args, struct err *e)
 
 static int check_options(const struct args *args, struct err *e)
 {
-	int modes = !!args->from + args->unplanned + args->keep_local + args->test + args->end_test;
+	int modes = !!option_value(args, "--from") + option_flag(args, "--unplanned") +
+		    option_flag(args, "--keep-local") + option_flag(args, "--test") + option_flag(args, "--end-test");
 
 	if (modes > 1)
 		return err_set(e, PROTO_E_INVALID,
 			       "choose one of --from, --unplanned, --keep-local, --test and --end-test");
-	if (args->skip_sync && !args->unplanned)
+	if (option_flag(args, "--skip-sync") && !option_flag(args, "--unplanned"))
 		return err_set(e, PROTO_E_INVALID, "--skip-sync requires --unplanned");
-	if (args->no_start && args->end_test)
+	if (option_flag(args, "--no-start") && option_flag(args, "--end-test"))
 		return err_set(e, PROTO_E_INVALID, "--end-test starts nothing; remove --no-start");
 	return 0;
 }
@@ -217,18 +214,14 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 {
 	struct rpc_answer other = {0}, plan = {0};
 	char cluster[NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
 	int rc = ask_plan(there, &other, e);
 
 	if (rc < 0) {
 		rpc_free(&other);
 		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
 	}
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", "recovery-plan");
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, "resource.get", &p, &plan, e);
+	rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", "recovery-plan"}, {"name", args->words[0]}),
+		      &plan, e);
 	if (rc == 0 && !has_text(unpack_key(plan.result, "spec"), "peer",
 				 text_of(other.result, "cluster", cluster, sizeof cluster)))
 		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
@@ -244,15 +237,15 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 
 static const char *consequence_of(const struct args *args, bool gives_way)
 {
-	if (args->keep_local)
+	if (option_flag(args, "--keep-local"))
 		return "This site's version of the VMs will run. Make sure that the other site does not run them.";
-	if (args->unplanned)
+	if (option_flag(args, "--unplanned"))
 		return "The VMs will start from their newest points, without later writes. Make sure that the other "
 		       "site\n"
 		       "does not run them: Kedge cannot stop them there.";
 	if (gives_way)
 		return "The VMs will be shut down here, kept as snapshots, and replaced by the other site's version.";
-	return args->from ? "The VMs will be shut down at the other site, and started here." : NULL;
+	return option_value(args, "--from") ? "The VMs will be shut down at the other site, and started here." : NULL;
 }
 
 /* @ret_gives_way: this site's version must be stopped first. */
@@ -265,10 +258,10 @@ static int prepare(const struct args *args, const struct args *there, bool is_fa
 
 	has_conflict = count(args, &here, "conflict", NULL) > 0;
 	*ret_gives_way = has_conflict && is_failback;
-	if (rc == 0 && args->from)
+	if (rc == 0 && option_value(args, "--from"))
 		rc = check_peer(args, &here, there, e);
 	rpc_free(&here);
-	if (rc == 0 && has_conflict && !is_failback && !args->keep_local)
+	if (rc == 0 && has_conflict && !is_failback && !option_flag(args, "--keep-local"))
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the VMs are active at both sites; take the other site's version with `kedge site "
 			       "failback %s`, or "
@@ -283,18 +276,20 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
 	struct args there = *args;
 	bool gives_way = false;
-	int rc = is_failback && !args->skip_sync ? run_step(args, "site.sync", "checking the other site", false, e) : 0;
+	int rc = is_failback && !option_flag(args, "--skip-sync")
+			 ? run_step(args, "site.sync", "checking the other site", false, e)
+			 : 0;
 
-	there.context = args->from;
+	there.context = option_value(args, "--from");
 	there.dir = NULL;
 	if (rc == 0)
 		rc = prepare(args, &there, is_failback, &gives_way, e);
 	if (rc == 0 && gives_way)
 		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
 			      e);
-	if (rc == 0 && args->from)
+	if (rc == 0 && option_value(args, "--from"))
 		rc = run_step(args, "site.sync", "updating the standbys", false, e);
-	if (rc == 0 && args->from)
+	if (rc == 0 && option_value(args, "--from"))
 		rc = run_step(&there, "site.handover", "stopping the VMs at the other site", false, e);
 	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
 }
@@ -305,9 +300,9 @@ int command_site_failover(const struct args *args, struct err *e)
 
 	if (rc < 0)
 		return rc;
-	if (args->test)
+	if (option_flag(args, "--test"))
 		return run_step(args, "site.test", "starting the test; to end it, use --end-test", true, e);
-	if (args->end_test)
+	if (option_flag(args, "--end-test"))
 		return run_step(args, "site.end_test", "stopping the test and resetting the disks", true, e);
 	return take_over(args, false, e);
 }

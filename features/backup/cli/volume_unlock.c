@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge volume unlock. */
-#include "cli/command.h"
+
+#include "features/backup/cli/backup.h"
 
 #include <stdio.h>
 

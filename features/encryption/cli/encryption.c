@@ -18,12 +18,8 @@
 
 static int ask_status(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
 	rpc_free(ret);
-	ask_begin(&p, &params);
-	return ask_read(args, "encryption.status", &p, ret, e);
+	return ask_call(args, ASK_READ, "encryption.status", NULL, ret, e);
 }
 
 static bool has(const struct msgpack_object *map, const char *key, const char *value)
@@ -237,12 +233,8 @@ static int follow(const struct args *args, enum goal goal, struct err *e)
 int command_encryption_rewrap(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, "encryption.rewrap", NULL, &answer, e);
 
-	ask_begin(&p, &params);
-	rc = ask_change(args, "encryption.rewrap", &p, &answer, e);
 	rpc_free(&answer);
 	return rc < 0 ? rc : follow(args, GOAL_WRAPPED, e);
 }

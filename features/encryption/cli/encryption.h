@@ -16,4 +16,6 @@ int encryption_prepare_join(const char *dir, const char *recovery_public_key, st
 /* Warn unless the new node's providers have wrapped its key. Waits for that if @is_running. */
 void encryption_confirm_join(const struct args *args, bool is_running);
 
+int command_key_provider_test(const struct args *args, struct err *e);
+
 #endif

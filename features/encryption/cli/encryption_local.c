@@ -2,8 +2,9 @@
  * What the CLI does with a node's storage key: kedge encryption unlock, and the first key of a node that joins. */
 #include "features/encryption/cli/encryption.h"
 
-#include "features/encryption/encryption.h"
 #include "base/storage/storage.h"
+#include "cli/feature.h"
+#include "features/encryption/encryption.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -165,3 +166,5 @@ int command_encryption_unlock(const struct args *args, struct err *e)
 	buf_free(&file);
 	return rc;
 }
+
+_Static_assert(RECOVERY_PUBLIC_TEXT_BYTES <= CLI_RECOVERY_KEY_BYTES, "kedge join passes the whole key");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge key-provider test. */
-#include "features/encryption/cli/key_provider.h"
+#include "features/encryption/cli/encryption.h"
 
 #include <stdio.h>
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge fleet token, kedge fleet enrol and --site. */
-#include "features/fleet/cli/fleet.h"
+#include "cli/feature.h"
 #include "cli/size.h"
+#include "features/fleet/cli/fleet.h"
 #include "features/fleet/kinds/fleet.h"
 
 #include <poll.h>
@@ -18,7 +19,7 @@ int fleet_select_site(const struct command *c, const struct args *args, struct e
 		"init",           "join",       "seed",       "recover", "ui",
 		"login",          "logout",     "context",    "import",  "export",
 		"support-bundle", "cert issue", "node reset", "vm ssh",  "encryption unlock"};
-	bool is_direct = args->from || args->address;
+	bool is_direct = option_value(args, "--from") || args->address;
 
 	for (size_t i = 0; i < ARRAY_LEN(direct); i++) {
 		size_t n = strlen(direct[i]);
@@ -165,7 +166,7 @@ static int command_fleet_enrol(const struct args *args, struct err *e)
 	return rc;
 }
 
-const struct command fleet_commands[] = {
+static const struct command fleet_commands[] = {
 	{"fleet status", "[SITE] [--label NAME=VALUE]", "show the sites and rollouts of this hub",
 	 "For an offline site, the last report is shown. To run a command at a site:\n"
 	 "  kedge --site shop-12 vm ls",
@@ -187,3 +188,16 @@ const struct command fleet_commands[] = {
 	 "--dir --name --dry-run", 1, command_seed},
 	{0},
 };
+
+static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert issue"}, {0}};
+
+static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
+
+static const struct cli_kind cli_kinds[] = {{&fleet_rollout_kind, .wait = wait_for_rollout}, {0}};
+
+const struct cli_feature fleet_cli[] = {{
+	.groups = cli_groups,
+	.sections = cli_sections,
+	.kinds = cli_kinds,
+	.select_site = fleet_select_site,
+}};

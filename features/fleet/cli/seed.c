@@ -92,18 +92,13 @@ static int invite(const struct args *args, const struct seed_file *s, const char
 {
 	char id[ID_BYTES], secret[DIGEST_BYTES_MAX], name[NAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	for (size_t i = 0; i < unpack_count(members); i++)
 		if (strcmp(text_of(unpack_at(members, i), "name", name, sizeof name), node) == 0)
 			return 0;
 	derive(s, node, id, secret);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "id", id);
-	pack_kv_str(&p, "secret", secret);
-	rc = ask_change(args, "token.seed", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "token.seed", PARAMS({"id", id}, {"secret", secret}), &answer, e);
 	rpc_free(&answer);
 	return rc;
 }

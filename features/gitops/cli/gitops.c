@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge source sync. */
-#include "cli/command.h"
-
+#include "cli/feature.h"
 #include "features/gitops/gitops.h"
+#include "features/gitops/kinds/source.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -70,7 +70,7 @@ static int print_outcome(const struct args *args, const struct msgpack_object *s
 	return 0;
 }
 
-int command_source_sync(const struct args *args, struct err *e)
+static int command_source_sync(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = request_sync(args, e);
@@ -84,3 +84,23 @@ int command_source_sync(const struct args *args, struct err *e)
 	rpc_free(&answer);
 	return rc;
 }
+
+static const struct command gitops_commands[] = {
+	{"source sync", "NAME [--force]", "check the repository of a source now",
+	 "Waits for the result, and fails if the branch is not applied. --force also corrects drift.", "--force", 1,
+	 command_source_sync},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {{gitops_commands, .before = "diff"}, {0}};
+
+static const struct cli_section cli_sections[] = {{"Resources", " source "}, {0}};
+
+static const struct cli_kind cli_kinds[] = {{&source_kind, .columns = {"state"}}, {0}};
+
+const struct cli_feature gitops_cli[] = {{
+	.groups = cli_groups,
+	.sections = cli_sections,
+	.kinds = cli_kinds,
+	.read_directory = gitops_bundle_directory,
+}};

@@ -6,6 +6,7 @@
 #include "features/identity/api/feature.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
+#include "features/identity/worker/ldap.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -3,10 +3,11 @@
  * because any node may have to verify a login while it is cut off. */
 #include "features/identity/api/identity_provider.h"
 
-#include "features/identity/api/directory.h"
 #include "agent/api/kinds.h"
 #include "agent/api/troubles.h"
+#include "features/identity/api/directory.h"
 #include "features/identity/api/feature.h"
+#include "features/identity/worker/oidc.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,6 +4,7 @@
 #define KEDGE_API_OIDC_H
 
 #include "features/identity/api/identity.h"
+#include "features/identity/worker/oidc.h"
 
 /* ---- oidc.c ---- */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge grant: creates a role-grant resource. */
-#include "cli/command.h"
 #include "cli/size.h"
+#include "features/identity/cli/login.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -31,16 +31,16 @@ static int read_terms(const struct args *args, struct terms *t, struct err *e)
 	uint64_t seconds = 0;
 	char time[32];
 
-	if (!args->role || !args->expires || !args->reason)
+	if (!args->role || !args->expires || !option_value(args, "--reason"))
 		return err_set(e, PROTO_E_INVALID,
 			       "a grant requires a role, a duration and a reason, such as "
 			       "--role operator --expires 2h --reason 'ticket 4711'");
 	if (!duration_parse(args->expires, &seconds) || seconds == 0 || seconds > SECONDS_MAX)
 		return err_set(e, PROTO_E_INVALID, "--expires: invalid duration '%.40s': use a value such as 30m or 2d",
 			       args->expires);
-	if (slash ? slash == word || slash - word >= NAME_BYTES_MAX || !slash[1] : args->group)
+	if (slash ? slash == word || slash - word >= NAME_BYTES_MAX || !slash[1] : option_flag(args, "--group"))
 		return err_set(e, PROTO_E_INVALID, "invalid name '%.80s': expected %s", word,
-			       args->group ? "PROVIDER/GROUP" : "USER or PROVIDER/USER");
+			       option_flag(args, "--group") ? "PROVIDER/GROUP" : "USER or PROVIDER/USER");
 	t->subject = slash ? slash + 1 : word;
 	(void)snprintf(t->provider, sizeof t->provider, "%.*s", slash ? (int)(slash - word) : 0, word);
 	clock_format(clock_wall() + (seconds + 1) * USEC_PER_SEC, time, sizeof time);
@@ -56,12 +56,16 @@ static void pack_document(const struct args *args, const struct terms *t, struct
 	pack_kv_str(p, "name", t->name);
 	if (t->provider[0])
 		pack_kv_str(p, "provider", t->provider);
-	pack_kv_str(p, !t->provider[0] ? "user" : args->group ? "provider-group" : "provider-user", t->subject);
+	pack_kv_str(p,
+		    !t->provider[0]                ? "user"
+		    : option_flag(args, "--group") ? "provider-group"
+						   : "provider-user",
+		    t->subject);
 	pack_kv_str(p, "role", args->role);
 	if (args->project)
 		pack_kv_str(p, "in-project", args->project);
 	pack_kv_str(p, "expires", t->expires);
-	pack_kv_str(p, "reason", args->reason);
+	pack_kv_str(p, "reason", option_value(args, "--reason"));
 	pack_end(p);
 }
 
@@ -72,7 +76,7 @@ static void print_grant(const struct args *args, const struct terms *t)
 
 	if (!args->json) {
 		(void)printf("%s %s: role %s in %s%s until %s\nTo end it earlier: kedge role-grant rm %s\n",
-			     args->group ? "group" : "user", args->words[0], args->role,
+			     option_flag(args, "--group") ? "group" : "user", args->words[0], args->role,
 			     args->project ? "project " : "the whole cluster", args->project ? args->project : "",
 			     t->expires, t->name);
 		return;
@@ -132,7 +136,7 @@ int command_grant(const struct args *args, struct err *e)
 	rc = ask_change(&cluster_wide, "resource.apply", &p, &answer, e);
 	if (rc == 0)
 		print_grant(args, &terms);
-	if (rc == 0 && terms.provider[0] && !args->group)
+	if (rc == 0 && terms.provider[0] && !option_flag(args, "--group"))
 		warn_of_changeable_names(&cluster_wide, terms.provider);
 	rpc_free(&answer);
 	return rc;

@@ -50,12 +50,12 @@ static int find_cluster(struct login *l, struct err *e)
 {
 	const struct args *args = l->args;
 	int rc = args->n_words > 0 ? login_server_resolve(&l->server, args->words[0], e) : use_context(l, e);
-	const char *ca_file = args->ca ? args->ca : l->server.target.ca;
+	const char *ca_file = option_value(args, "--ca") ? option_value(args, "--ca") : l->server.target.ca;
 	json_t *empty;
 
 	if (rc < 0)
 		return rc;
-	if (args->ca && args->fingerprint)
+	if (option_value(args, "--ca") && args->fingerprint)
 		return err_set(e, PROTO_E_INVALID, "specify only one of --ca and --fingerprint");
 	if (args->fingerprint)
 		rc = login_server_fetch_ca(&l->server, args->fingerprint, e);
@@ -109,8 +109,8 @@ static const json_t *choose_provider(const struct login *l, struct err *e)
 		const char *name = login_text(provider, "name");
 
 		buf_printf(&names, "%s%s", i > 0 ? ", " : "", name);
-		if (l->args->provider ? strcmp(name, l->args->provider) == 0
-				      : !l->args->user || is_directory(provider)) {
+		if (option_value(l->args, "--provider") ? strcmp(name, option_value(l->args, "--provider")) == 0
+							: !l->args->user || is_directory(provider)) {
 			chosen = provider;
 			n++;
 		}

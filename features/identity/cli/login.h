@@ -48,16 +48,12 @@ int login_server_call(const struct login_server *s, const struct json_t *request
 /* A string member, or "". */
 const char *login_text(const struct json_t *object, const char *key);
 
-/* ---- context_store.c ---- */
-
-int context_store_save(const char *name, const struct buf *text, struct err *e) KEDGE_MUST_CHECK;
-int context_store_select(const char *name, struct err *e) KEDGE_MUST_CHECK;
-
-/* context.c: the name or file of the selected context; NULL: the local node. @saved may hold the result. */
-const char *context_selected(const struct args *args, char saved[NAME_BYTES_MAX]);
-
 /* user.c: read one line from standard input. A terminal shows @prompt, and echoes the line unless @is_secret. */
 #define PASSWORD_LINE_BYTES 1100 /* more than the server accepts, so that it refuses a truncated line */
 void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES]);
+
+int command_grant(const struct args *args, struct err *e);
+int command_user_token(const struct args *args, struct err *e);
+int command_user_password(const struct args *args, struct err *e);
 
 #endif

@@ -2,7 +2,9 @@
  * Checks a password with an Active Directory domain controller over LDAPS, and reads the user's groups.
  *
  * All searches run with the user's own bind, so Kedge needs no service account. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
+
+#include "features/identity/worker/ldap.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -11,4 +11,9 @@
 
 #define WORKER_LDAP "ldap"
 
+struct err;
+struct worker;
+
+int ldap_run(const struct worker *w, struct err *e);
+
 #endif

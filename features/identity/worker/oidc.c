@@ -2,9 +2,10 @@
  * WORKER_OIDC: discovery, requests to a provider's endpoints, and the ID tokens that they return.
  *
  * -EACCES means that the provider or a check refused the login. Any other error means that the provider is unusable. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
 #include "base/codec.h"
 #include "features/identity/worker/id_token.h"
+#include "features/identity/worker/ldap.h"
 #include "net/http/http.h"
 
 #include <ctype.h>
@@ -280,7 +281,7 @@ static int write_output(const struct oidc_output *out, struct err *e)
 	return is_written ? 0 : err_set(e, -EIO, "write the result: %s", strerror(errno));
 }
 
-int oidc_run(const struct worker *w, struct err *e)
+static int oidc_run(const struct worker *w, struct err *e)
 {
 	struct exchange x = {.worker = w};
 	struct buf input = {0};
@@ -306,3 +307,5 @@ int oidc_run(const struct worker *w, struct err *e)
 	free(x.ca);
 	return rc;
 }
+
+const struct worker_task identity_tasks[] = {{WORKER_LDAP, ldap_run}, {WORKER_OIDC, oidc_run}, {0}};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands top, metrics, history and failovers. */
-#include "features/metrics/cli/metrics.h"
+#include "cli/feature.h"
 
 #include "cli/size.h"
 
@@ -120,7 +120,7 @@ static void print_top(const struct msgpack_object *top, bool is_screen)
 		(void)puts("no running VMs");
 }
 
-int command_top(const struct args *args, struct err *e)
+static int command_top(const struct args *args, struct err *e)
 {
 	bool is_screen = !args->json && isatty(STDOUT_FILENO);
 
@@ -142,7 +142,7 @@ int command_top(const struct args *args, struct err *e)
 
 /* ---- the others ---- */
 
-int command_metrics(const struct args *args, struct err *e)
+static int command_metrics(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf packed = {0};
@@ -197,7 +197,7 @@ static void print_history(const struct msgpack_object *history)
 	table_print(&t, "");
 }
 
-int command_history(const struct args *args, struct err *e)
+static int command_history(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
@@ -247,7 +247,7 @@ static void print_failovers(const struct msgpack_object *failovers)
 	table_print(&t, "");
 }
 
-int command_failovers(const struct args *args, struct err *e)
+static int command_failovers(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
@@ -267,3 +267,30 @@ int command_failovers(const struct args *args, struct err *e)
 	rpc_free(&answer);
 	return rc;
 }
+
+static const struct command metrics_commands[] = {
+	{"top", "", "show the current load of nodes and VMs",
+	 "The busiest VMs are first. A VM's CPU is relative to its vCPUs. Nodes measure every 5 s. On a\n"
+	 "terminal the display refreshes until Ctrl-C or --timeout.",
+	 "", 0, command_top},
+	{"history", "vm|node|volume NAME [RANGE]", "show the past load of a VM, node or volume",
+	 "RANGE is 1h by default, and at most 400d. Up to 24h, each row is the average of a minute.\n"
+	 "  kedge history vm web 7d",
+	 "", 3 | MAY_LACK_LAST, command_history},
+	{"failovers", "[VM]", "list recent failovers and the duration of their phases", "", "", 1 | MAY_LACK_LAST,
+	 command_failovers},
+	{"metrics", "", "print the cluster's metrics in the Prometheus text format", "", "", 0, command_metrics},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {{metrics_commands, .before = "support-bundle"}, {0}};
+
+static const struct cli_section cli_sections[] = {
+	{"Monitoring", " top history failovers metrics metrics-target "},
+	{0},
+};
+
+const struct cli_feature metrics_cli[] = {{
+	.groups = cli_groups,
+	.sections = cli_sections,
+}};

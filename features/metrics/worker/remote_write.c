@@ -260,7 +260,7 @@ static void return_token(const struct sender *s)
 	buf_free(&message);
 }
 
-int remote_write_run(const struct worker *w, struct err *e)
+static int remote_write_run(const struct worker *w, struct err *e)
 {
 	struct sender s = {.w = w};
 	struct stat st = {0};
@@ -284,3 +284,5 @@ int remote_write_run(const struct worker *w, struct err *e)
 	(void)munmap(input, (size_t)st.st_size);
 	return rc;
 }
+
+const struct worker_task metrics_tasks[] = {{WORKER_REMOTE_WRITE, remote_write_run}, {0}};

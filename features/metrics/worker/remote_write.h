@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Prometheus remote write and its authentication. Errors are as in agent/worker/internal.h. */
+ * Prometheus remote write and its authentication. Errors are as in agent/worker/task.h. */
 #ifndef KEDGE_WORKER_REMOTE_WRITE_H
 #define KEDGE_WORKER_REMOTE_WRITE_H
 
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
+#include "features/metrics/worker/push.h"
 
-/* remote_write.c */
-int remote_write_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-/* Append the first line of a server's explanation to @e, in printable ASCII. */
+/* remote_write.c: append the first line of a server's explanation to @e, in printable ASCII. */
 void remote_write_add_reason(const char *reason, size_t n, struct err *e);
 
 /* oauth2.c: replace @ret with a new access token. */

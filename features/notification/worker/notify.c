@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Delivers one notification by webhook or SMTP. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
 
 #include "base/date.h"
+#include "features/notification/worker/notify.h"
 #include "net/http/http.h"
 
 #include <errno.h>
@@ -23,7 +24,7 @@ static int read_request(const struct worker *w, struct worker_notify *ret, struc
 	return n < 0 ? err_set(e, -EAGAIN, "read the message: %s", strerror(errno)) : 0;
 }
 
-int webhook_run(const struct worker *w, struct err *e)
+static int webhook_run(const struct worker *w, struct err *e)
 {
 	struct worker_notify n;
 	char bearer[sizeof n.secret + 32];
@@ -141,7 +142,7 @@ static int send_mail(const struct worker *w, const struct worker_notify *n, cons
 	return err_set(e, -EAGAIN, "%.180s%s", http_reason(code, error), remedy(code));
 }
 
-int mail_run(const struct worker *w, struct err *e)
+static int mail_run(const struct worker *w, struct err *e)
 {
 	struct worker_notify n;
 	struct buf body = {0};
@@ -152,3 +153,5 @@ int mail_run(const struct worker *w, struct err *e)
 	buf_free(&body);
 	return rc;
 }
+
+const struct worker_task notification_tasks[] = {{WORKER_MAIL, mail_run}, {WORKER_WEBHOOK, webhook_run}, {0}};

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge capacity --forecast`, `kedge balance`, `kedge advise` and `kedge usage`. */
 #include "cli/csv.h"
+#include "cli/feature.h"
 #include "cli/placement.h"
+#include "features/planning/kinds/price_list.h"
 
 #include <inttypes.h>
 #include <math.h>
@@ -116,7 +118,7 @@ static void print_forecast(const struct msgpack_object *result)
 				     : " The history is too short for weekly patterns, which need 14 days.");
 }
 
-int command_capacity_forecast(const struct args *args, struct err *e)
+static int command_capacity_forecast(const struct args *args, struct err *e)
 {
 	return ask_and_print(args, "capacity.forecast", NULL, NULL, print_forecast, e);
 }
@@ -279,16 +281,16 @@ static void print_usage_csv(const struct msgpack_object *result)
 static int command_usage(const struct args *args, struct err *e)
 {
 	const char *const options[][2] = {{"month", args->n_words ? args->words[0] : NULL},
-					  {"since", args->since},
-					  {"before", args->before},
-					  {"by", args->by},
-					  {"target", args->target}};
+					  {"since", option_value(args, "--since")},
+					  {"before", option_value(args, "--before")},
+					  {"by", option_value(args, "--by")},
+					  {"target", option_value(args, "--target")}};
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
 	struct pack p;
 	int rc;
 
-	if (args->csv && args->json)
+	if (option_flag(args, "--csv") && args->json)
 		return err_set(e, PROTO_E_INVALID, "specify either --csv or --json");
 	ask_begin(&p, &params);
 	for (size_t i = 0; i < ARRAY_LEN(options); i++)
@@ -298,12 +300,12 @@ static int command_usage(const struct args *args, struct err *e)
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		(args->csv ? print_usage_csv : print_usage)(answer.result);
+		(option_flag(args, "--csv") ? print_usage_csv : print_usage)(answer.result);
 	rpc_free(&answer);
 	return rc;
 }
 
-const struct command planning_commands[] = {
+static const struct command planning_commands[] = {
 	{"balance", "", "show the load of the nodes, and the migrations that would balance it",
 	 "Changes nothing. The placement policy selects the strategy, and can make the moves automatic.", "", 0,
 	 command_balance},
@@ -316,3 +318,30 @@ const struct command planning_commands[] = {
 	 "--since --before --by --target --csv", 1 | MAY_LACK_LAST, command_usage},
 	{0},
 };
+
+static const struct cli_group cli_groups[] = {{planning_commands, .before = "cert issue"}, {0}};
+
+static const struct cli_option cli_options[] = {
+	{.name = "--csv"},
+	{.name = "--by", .has_value = true, .before = "--size"},
+	{.name = "--since", .has_value = true, .before = "--copies"},
+	{.name = "--before", .has_value = true, .before = "--copies"},
+	{.name = "--target", .has_value = true, .before = "--configuration"},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {
+	{"Placement", " balance "},
+	{"Planning", " advise usage price-list budget "},
+	{0},
+};
+
+static const struct cli_kind cli_kinds[] = {{&budget_kind, .columns = {"spent"}}, {0}};
+
+const struct cli_feature planning_cli[] = {{
+	.groups = cli_groups,
+	.options = cli_options,
+	.sections = cli_sections,
+	.kinds = cli_kinds,
+	.forecast = command_capacity_forecast,
+}};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge compliance report`: collects the results of all policies. */
+#include "cli/feature.h"
 #include "features/policy/cli/compliance.h"
 #include "features/policy/kinds/policy.h"
 #include "proto/resource/resource.h"
@@ -99,7 +100,7 @@ static int collect(const struct args *args, const struct msgpack_object *status,
 	pack_array(p);
 	for (size_t i = 0; rc == 0 && (policy = unpack_at(unpack_key(policies.result, "resources"), i)); i++)
 		rc = add_policy(args, unpack_key(policy, "spec"), p, e);
-	if (rc == 0 && args->vulnerabilities)
+	if (rc == 0 && option_flag(args, "--vulnerabilities"))
 		rc = add_vulnerabilities(args, status, p, e);
 	pack_end(p);
 	pack_end(p);
@@ -115,9 +116,9 @@ static int print_report(const struct args *args, const struct buf *packed, struc
 		return err_set(e, PROTO_E_INVALID, "the cluster sent results that are nested too deeply");
 	if (args->json)
 		print_json(report.root, 0);
-	else if (args->csv)
+	else if (option_flag(args, "--csv"))
 		compliance_print_csv(report.root);
-	else if (args->html)
+	else if (option_flag(args, "--html"))
 		compliance_print_html(report.root);
 	else
 		compliance_print_table(report.root);
@@ -127,17 +128,15 @@ static int print_report(const struct args *args, const struct buf *packed, struc
 
 static int command_report(const struct args *args, struct err *e)
 {
-	struct buf params = {0}, report = {0};
+	struct buf report = {0};
 	struct rpc_answer status = {0};
-	struct pack p;
 	int rc;
 
-	if (args->json + args->csv + args->html > 1)
+	if (args->json + option_flag(args, "--csv") + option_flag(args, "--html") > 1)
 		return err_set(e, PROTO_E_INVALID, "specify only one of --html, --csv and --json");
-	if (args->source && !args->vulnerabilities)
+	if (option_value(args, "--source") && !option_flag(args, "--vulnerabilities"))
 		return err_set(e, PROTO_E_INVALID, "--source requires --vulnerabilities");
-	ask_begin(&p, &params);
-	rc = ask_read(args, "status", &p, &status, e);
+	rc = ask_call(args, ASK_READ, "status", NULL, &status, e);
 	if (rc == 0)
 		rc = collect(args, status.result, &(struct pack){.out = &report}, e);
 	if (rc == 0)
@@ -147,7 +146,7 @@ static int command_report(const struct args *args, struct err *e)
 	return rc;
 }
 
-const struct command compliance_commands[] = {
+static const struct command compliance_commands[] = {
 	{"compliance report", "[--html|--csv] [--label NAME[=TEXT]] [--vulnerabilities [--source URL]]",
 	 "check all objects against the policies, with evidence",
 	 "  kedge compliance report --vulnerabilities --html >report.html\n"
@@ -156,3 +155,21 @@ const struct command compliance_commands[] = {
 	 "--html --csv --label --vulnerabilities --source", 0, command_report},
 	{0},
 };
+
+static const struct cli_group cli_groups[] = {{compliance_commands, .before = "cert issue"}, {0}};
+
+static const struct cli_option cli_options[] = {
+	{.name = "--csv"},
+	{.name = "--html"},
+	{.name = "--vulnerabilities"},
+	{.name = "--source", .has_value = true},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {{"Policies", " compliance policy "}, {0}};
+
+const struct cli_feature policy_cli[] = {{
+	.groups = cli_groups,
+	.options = cli_options,
+	.sections = cli_sections,
+}};

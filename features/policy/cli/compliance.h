@@ -13,8 +13,4 @@ void compliance_print_table(const struct msgpack_object *report);
 void compliance_print_csv(const struct msgpack_object *report);
 void compliance_print_html(const struct msgpack_object *report);
 
-/* exec.c: append a file of a guest to @ret as a string, through its agent. */
-int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
-		    struct err *e);
-
 #endif

@@ -59,7 +59,7 @@ static int download(const char *url, const char *path, struct err *e)
 
 static int fetch_feed(const struct scan *s, const char *suite, struct err *e)
 {
-	const char *source = s->args->source ? s->args->source : FEED;
+	const char *source = option_value(s->args, "--source") ? option_value(s->args, "--source") : FEED;
 	char path[PATH_BYTES_MAX], url[2 * PATH_BYTES_MAX];
 	int rc = 0;
 
@@ -96,13 +96,8 @@ static int scan_node(const struct scan *s, const char *name, struct buf *ret, st
 {
 	char *release = xcalloc(2, FRAME_BYTES_MAX), *packages = release + FRAME_BYTES_MAX;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(s->args, ASK_READ, "node.packages", PARAMS({"node", name}), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "node", name);
-	rc = ask_read(s->args, "node.packages", &p, &answer, e);
 	(void)unpack_str(unpack_key(answer.result, "release"), release, FRAME_BYTES_MAX);
 	(void)unpack_str(unpack_key(answer.result, "packages"), packages, FRAME_BYTES_MAX);
 	if (rc == 0)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge vm-set show, scale and wait. */
-#include "features/sets/cli/vm_set.h"
+#include "cli/feature.h"
 
+#include "cli/container.h"
 #include "cli/placement.h"
 #include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
@@ -18,13 +19,7 @@
 
 static int fetch(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", VM_SET_KIND);
-	pack_kv_str(&p, "name", name);
-	return ask_read(args, "resource.get", &p, ret, e);
+	return ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", VM_SET_KIND}, {"name", name}), ret, e);
 }
 
 static void describe_progress(const struct msgpack_object *status, char ret[CELL_BYTES])
@@ -98,7 +93,8 @@ static int look(const struct args *args, const char *name, char ret_progress[CEL
 	return rc < 0 ? rc : strcmp(state, "ready") == 0 || strcmp(state, "paused") == 0;
 }
 
-int vm_set_wait(const struct args *args, const char *name, struct err *e)
+/* Until all members are ready and updated, with progress on a terminal. Fails if the set is halted or refused. */
+static int vm_set_wait(const struct args *args, const char *name, struct err *e)
 {
 	char progress[CELL_BYTES], shown[CELL_BYTES] = "";
 	usec_t end = wait_end(args, WAIT_USUAL);
@@ -155,7 +151,16 @@ static int command_scale(const struct args *args, struct err *e)
 	return rc;
 }
 
-const struct command vm_set_commands[] = {
+static int complete(const struct args *args, void *spec, struct err *e)
+{
+	struct vm_set_spec *set = spec;
+
+	if (!set->template.container.image[0])
+		return 0;
+	return container_complete_template(args, VM_SET_KIND, set->name, set->project, &set->template, e);
+}
+
+static const struct command vm_set_commands[] = {
 	{"vm-set show", "NAME [--stale]", "show the state of a VM set and its members", "", "--stale", 1, show},
 	{"vm-set scale", "NAME COUNT [--wait] [--dry-run]", "change the number of members",
 	 "The disks of removed members are erased, unless the set has keep-disks.", "--wait --dry-run", 2,
@@ -164,3 +169,19 @@ const struct command vm_set_commands[] = {
 	 "Fails if the update is halted or a member is refused.", "", 1, command_wait},
 	{0},
 };
+
+static const struct cli_group cli_groups[] = {{vm_set_commands, .before = "balance"}, {0}};
+
+static const struct cli_section cli_sections[] = {{"VM sets", " vm-set "}, {0}};
+
+static const struct cli_kind cli_kinds[] = {
+	{&vm_set_kind, .columns = {"state", "desired", "ready", "updated"},
+	 .deleted = " with its members (their disks remain as volumes)", .complete = complete, .wait = vm_set_wait},
+	{0},
+};
+
+const struct cli_feature sets_cli[] = {{
+	.groups = cli_groups,
+	.sections = cli_sections,
+	.kinds = cli_kinds,
+}};

@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "features/web/api/feature.h"
 #include "features/web/kinds/web_server.h"
+#include "features/web/worker/acme.h"
 
 #include <errno.h>
 #include <stdio.h>

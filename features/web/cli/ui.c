@@ -2,6 +2,7 @@
  * kedge ui: turns HTTP on or off, sets its certificate, and prints a login link. */
 #include "features/web/cli/ui.h"
 
+#include "cli/feature.h"
 #include "features/web/kinds/web_server.h"
 #include "proto/resource/resource.h"
 
@@ -84,11 +85,7 @@ static int apply_update(const struct args *args, const struct update *u, struct 
 
 static int ask_plain(const struct args *args, const char *method, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	return ask_read(args, method, &p, ret, e);
+	return ask_call(args, ASK_READ, method, NULL, ret, e);
 }
 
 static int set_certificate(const struct args *args, struct err *e)
@@ -96,12 +93,12 @@ static int set_certificate(const struct args *args, struct err *e)
 	struct update u = {.name = args->node ? args->node : WEB_SERVER_DEFAULT};
 	usec_t expires = 0;
 	char time[32];
-	int rc = file_read(args->certificate, PEM_BYTES_MAX, &u.cert, e);
+	int rc = file_read(option_value(args, "--certificate"), PEM_BYTES_MAX, &u.cert, e);
 
 	if (rc == 0)
-		rc = file_read(args->key, PEM_BYTES_MAX, &u.key, e);
+		rc = file_read(option_value(args, "--key"), PEM_BYTES_MAX, &u.key, e);
 	if (rc == 0 && net_pki_inspect(&u.cert, &u.key, &expires, e) < 0)
-		rc = err_wrap(e, PROTO_E_INVALID, "%.200s", args->certificate);
+		rc = err_wrap(e, PROTO_E_INVALID, "%.200s", option_value(args, "--certificate"));
 	buf_append(&u.cert, "", 1);
 	buf_append(&u.key, "", 1);
 	if (rc == 0)
@@ -182,25 +179,26 @@ static int print_link(const struct args *args, const struct msgpack_object *serv
 
 static int check_options(const struct args *args, struct err *e)
 {
-	if (!args->certificate != !args->key || (args->node && !args->key))
+	if (!option_value(args, "--certificate") != !option_value(args, "--key") ||
+	    (args->node && !option_value(args, "--key")))
 		return err_set(e, PROTO_E_INVALID, "to set a certificate, specify both --certificate and --key");
-	if (args->off + !!args->key + !!args->listen > 1)
+	if (option_flag(args, "--off") + !!option_value(args, "--key") + !!args->listen > 1)
 		return err_set(e, PROTO_E_INVALID, "specify only one of --off, --certificate and --listen");
 	if (args->listen && !context_is_remote(args))
 		return err_set(e, PROTO_E_INVALID, "--listen is for the proxy, which needs --context");
 	return 0;
 }
 
-int command_ui(const struct args *args, struct err *e)
+static int command_ui(const struct args *args, struct err *e)
 {
 	struct rpc_answer server = {0};
 	int rc = check_options(args, e);
 
 	if (rc < 0)
 		return rc;
-	if (args->off)
+	if (option_flag(args, "--off"))
 		return turn_off(args, e);
-	if (args->certificate)
+	if (option_value(args, "--certificate"))
 		return set_certificate(args, e);
 	rc = turn_on(args, &server, e);
 	if (rc == 0)
@@ -208,3 +206,32 @@ int command_ui(const struct args *args, struct err *e)
 	rpc_free(&server);
 	return rc;
 }
+
+static const struct command web_commands[] = {
+	{"ui", "[--listen 127.0.0.1:PORT] [--off] [--certificate FILE --key FILE [--node NODE]]",
+	 "print a login link for the web UI",
+	 "  kedge ui                      # on a node: a one-time HTTPS link to that node\n"
+	 "  kedge ui --context shop-12    # elsewhere: a proxy on 127.0.0.1, until Ctrl-C\n"
+	 "The proxy causes no certificate warning, and switches to another node if one fails. If HTTP is\n"
+	 "off, an admin's kedge ui turns it on for the whole cluster; --off turns it off. --certificate and\n"
+	 "--key set your own PEM server certificate, for all nodes or for NODE.",
+	 "--listen --off --certificate --key --node", 0, command_ui},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {{web_commands, .before = "cert issue"}, {0}};
+
+static const struct cli_option cli_options[] = {
+	{.name = "--off"},
+	{.name = "--certificate", .has_value = true, .before = "--to"},
+	{.name = "--key", .has_value = true, .before = "--to"},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {{"Remote access", " ui web-server "}, {0}};
+
+const struct cli_feature web_cli[] = {{
+	.groups = cli_groups,
+	.options = cli_options,
+	.sections = cli_sections,
+}};

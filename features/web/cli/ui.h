@@ -8,8 +8,6 @@
 #define UI_HEAD_BYTES_MAX (32U << 10) /* a browser also sends the cookies of every other port on the host */
 #define UI_SECRET_BYTES   33
 
-int command_ui(const struct args *args, struct err *e);
-
 /* ui_proxy.c: [worker] Serve the UI on the loopback address until --timeout, with the context's certificate. */
 int ui_proxy(const struct args *args, struct err *e) KEDGE_MUST_CHECK;
 

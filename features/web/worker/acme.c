@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Obtains a certificate with lego and a DNS challenge. lego needs files, so it gets a temporary directory. */
-#include "agent/worker/internal.h"
+#include "agent/worker/task.h"
+
+#include "features/web/worker/acme.h"
 
 #include <errno.h>
 #include <ftw.h>
@@ -148,7 +150,7 @@ static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int t
 	return 0;
 }
 
-int acme_run(const struct worker *w, struct err *e)
+static int acme_run(const struct worker *w, struct err *e)
 {
 	char directory[] = "/dev/shm/kedge-acme-XXXXXX"; /* private keys must not reach a disk */
 	struct worker_acme spec;
@@ -169,3 +171,5 @@ int acme_run(const struct worker *w, struct err *e)
 	(void)nftw(directory, remove_cb, 8, FTW_DEPTH | FTW_PHYS);
 	return rc;
 }
+
+const struct worker_task web_tasks[] = {{WORKER_ACME, acme_run}, {0}};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the files of kedge-worker share. The error -EINVAL is permanent; any other is worth another attempt. */
-#ifndef KEDGE_WORKER_INTERNAL_H
-#define KEDGE_WORKER_INTERNAL_H
+ * What a task of kedge-worker can use. The error -EINVAL is permanent; any other is worth another attempt. */
+#ifndef KEDGE_WORKER_TASK_H
+#define KEDGE_WORKER_TASK_H
 
 #include "agent/worker/worker.h"
 
@@ -9,6 +9,15 @@ struct worker {
 	struct worker_request request;
 	struct buf ca; /* the content of settings.ca_file */
 };
+
+/* features/NAME/worker/ defines the table NAME_tasks, which ends with an empty row. */
+struct worker_task {
+	const char *name; /* the kind of a request */
+	int (*run)(const struct worker *w, struct err *e);
+};
+
+/* Generated from features/CMakeLists.txt; ends with NULL. */
+extern const struct worker_task *const registered_tasks[];
 
 /* main.c: rate-limited. It also tells kedged that the worker is alive. */
 void worker_progress(uint64_t done, uint64_t total);
@@ -37,22 +46,6 @@ struct http_post {
 /* http.c: one request. It succeeds with a 2xx status. Redirects are errors, because they would
  * carry credentials to another server. */
 int http_post(const struct worker *w, struct http_post *post, struct err *e) KEDGE_MUST_CHECK;
-
-/* notify.c */
-int webhook_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-int mail_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-
-/* syslog.c */
-int syslog_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-
-/* ldap.c */
-int ldap_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-
-/* oidc.c */
-int oidc_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
-
-/* acme.c */
-int acme_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 
 /* download.c */
 int download_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * apply --wait for load balancers and VPNs. */
-#include "cli/wait_held.h"
+ * Load balancers and VPNs in the commands for all kinds. */
+#include "cli/feature.h"
+
+#include "features/balancer/kinds/load_balancer.h"
+#include "features/balancer/kinds/vpn.h"
 
 #include <poll.h>
 
@@ -8,7 +11,8 @@
 #define WAIT_USUAL (120 * USEC_PER_SEC)
 #define ERROR_LAG  (10 * USEC_PER_SEC) /* the error may predate the change, or its network may be starting */
 
-int wait_until_held(const struct args *args, const char *kind, const char *name, struct err *e)
+/* Fails if no node can hold it. Backends and peers may be set up later, so they do not count. */
+static int wait_until_held(const struct args *args, const char *kind, const char *name, struct err *e)
 {
 	usec_t end = wait_end(args, WAIT_USUAL), errors_count = clock_boottime() + ERROR_LAG;
 	char node[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
@@ -35,3 +39,26 @@ int wait_until_held(const struct args *args, const char *kind, const char *name,
 	return err_set(e, PROTO_E_NOT_YET, "%s %s has no node yet (timed out; kedge %s show %s)", kind, name, kind,
 		       name);
 }
+
+static int wait_for_balancer(const struct args *args, const char *name, struct err *e)
+{
+	return wait_until_held(args, BALANCER_KIND, name, e);
+}
+
+static int wait_for_vpn(const struct args *args, const char *name, struct err *e)
+{
+	return wait_until_held(args, VPN_KIND, name, e);
+}
+
+static const struct cli_section cli_sections[] = {{"Networks", " load-balancer vpn "}, {0}};
+
+static const struct cli_kind cli_kinds[] = {
+	{&load_balancer_kind, .columns = {"state", "node", "up", "down"}, .wait = wait_for_balancer},
+	{&vpn_kind, .columns = {"state", "node", "up", "down"}, .wait = wait_for_vpn},
+	{0},
+};
+
+const struct cli_feature balancer_cli[] = {{
+	.sections = cli_sections,
+	.kinds = cli_kinds,
+}};

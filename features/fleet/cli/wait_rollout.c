@@ -14,14 +14,9 @@
 static int read_revision(const struct args *args, const char *name, uint64_t *ret, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", FLEET_ROLLOUT_KIND}, {"name", name}), &answer,
+			  e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", FLEET_ROLLOUT_KIND);
-	pack_kv_str(&p, "name", name);
-	rc = ask_read(args, "resource.get", &p, &answer, e);
 	*ret = number_of(answer.result, "revision");
 	rpc_free(&answer);
 	return rc;

@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The options of the core and of the features, and their parser. */
+#include "cli/options.h"
+
+#include "cli/feature.h"
+
+#include <string.h>
+
+enum option_type { OPTION_FLAG, OPTION_VALUE, OPTION_LABEL, OPTION_CDROM, OPTION_REPEATED };
+
+struct option_slot {
+	const char *name;
+	size_t offset;
+	enum option_type type;
+	bool is_of_feature; /* it has no offset */
+	bool is_used;
+};
+
+#define SLOT(option, field, kind)                                    \
+	{                                                            \
+		option, offsetof(struct args, field), .type = (kind) \
+	}
+#define VALUE(option, field) SLOT(option, field, OPTION_VALUE)
+#define FLAG(option, field)  SLOT(option, field, OPTION_FLAG)
+
+static const struct option_slot core_options[] = {
+	FLAG("--json", json),
+	VALUE("--dir", dir),
+	VALUE("--context", context),
+	VALUE("--timeout", timeout),
+	VALUE("--project", project),
+	VALUE("--site", site),
+	VALUE("--name", name),
+	VALUE("--listen", listen),
+	VALUE("--zone", zone),
+	VALUE("--cluster", cluster),
+	VALUE("-f", file),
+	VALUE("--expires", expires),
+	VALUE("--role", role),
+	VALUE("--replace", replace),
+	VALUE("--address", address),
+	VALUE("--limit", limit),
+	FLAG("--stale", stale),
+	FLAG("--dry-run", dry_run),
+	FLAG("--hard", hard),
+	FLAG("--follow", follow),
+	VALUE("--node", node),
+	FLAG("--primary-wins", primary_wins),
+	FLAG("--check", check),
+	FLAG("--wait", wait),
+	FLAG("--yes", yes),
+	FLAG("--force", force),
+	FLAG("--accept-data-loss", accept_data_loss),
+	VALUE("--image", image),
+	SLOT("--cdrom", cdroms, OPTION_CDROM),
+	FLAG("--windows", windows),
+	FLAG("--forecast", forecast),
+	VALUE("--size", size),
+	VALUE("--disk", disk),
+	VALUE("--memory", memory),
+	VALUE("--vcpus", vcpus),
+	VALUE("--network", network),
+	VALUE("--ssh-key", ssh_key),
+	VALUE("--entrypoint", entrypoint),
+	SLOT("--env", env, OPTION_REPEATED),
+	SLOT("--secret", secrets, OPTION_REPEATED),
+	SLOT("--volume", volumes, OPTION_REPEATED),
+	VALUE("--user", user),
+	VALUE("--copies", copies),
+	VALUE("--sha256", sha256),
+	VALUE("--download", download),
+	FLAG("--detach", detach),
+	FLAG("--all", all),
+	FLAG("--keep-on", keep_on),
+	FLAG("--freeze", freeze),
+	FLAG("--encrypt", encrypt),
+	FLAG("--decrypt", decrypt),
+	VALUE("--configuration", configuration),
+	VALUE("--fingerprint", fingerprint),
+	VALUE("--to", to),
+	VALUE("--deadline", deadline),
+	FLAG("--no-wait", no_wait),
+	FLAG("--cancel", cancel),
+	SLOT("--label", labels, OPTION_LABEL),
+};
+
+#define COMMON_OPTIONS 6 /* the first ones */
+
+static struct option_slot *options;
+static size_t n_options;
+
+const char *option_at(size_t i, bool *ret_has_value)
+{
+	if (i >= n_options)
+		return NULL;
+	*ret_has_value = options[i].type != OPTION_FLAG;
+	return options[i].name;
+}
+
+bool option_is_accepted(const struct command *c, size_t option)
+{
+	const char *name = options[option].name, *at;
+
+	if (option < COMMON_OPTIONS)
+		return true;
+	for (at = strstr(c->options, name); at; at = strstr(at + 1, name))
+		if ((at == c->options || at[-1] == ' ') && (at[strlen(name)] == ' ' || at[strlen(name)] == '\0'))
+			return true;
+	return false;
+}
+
+static size_t find_option(const char *name)
+{
+	size_t i = 0;
+
+	while (i < n_options && strcmp(options[i].name, name) != 0)
+		i++;
+	return i;
+}
+
+static bool repeat(struct repeated *values, const char *value)
+{
+	if (values->n == ARRAY_LEN(values->v))
+		return false;
+	values->v[values->n++] = value;
+	return true;
+}
+
+bool option_set(struct args *args, const char *name, const char *value)
+{
+	for (size_t i = 0; i < args->option_names.n; i++)
+		if (strcmp(args->option_names.v[i], name) == 0) {
+			args->option_values.v[i] = value;
+			return true;
+		}
+	return repeat(&args->option_names, name) && repeat(&args->option_values, value);
+}
+
+const char *option_value(const struct args *args, const char *name)
+{
+	for (size_t i = 0; i < args->option_names.n; i++)
+		if (strcmp(args->option_names.v[i], name) == 0)
+			return args->option_values.v[i];
+	return NULL;
+}
+
+bool option_flag(const struct args *args, const char *name)
+{
+	return option_value(args, name) != NULL;
+}
+
+static void add_option(const struct cli_option *o)
+{
+	enum option_type type = o->has_value ? OPTION_VALUE : OPTION_FLAG;
+	size_t at = find_option(o->name);
+
+	if (at < n_options) {
+		CHECK(options[at].is_of_feature && options[at].type == type);
+		return;
+	}
+	if (o->before)
+		at = find_option(o->before);
+	CHECK(at >= COMMON_OPTIONS);
+	options = xrealloc(options, (n_options + 1) * sizeof *options);
+	memmove(options + at + 1, options + at, (n_options++ - at) * sizeof *options);
+	options[at] = (struct option_slot){o->name, .type = type, .is_of_feature = true};
+}
+
+static void collect_options(void)
+{
+	options = xcalloc(1, sizeof core_options);
+	memcpy(options, core_options, sizeof core_options);
+	n_options = ARRAY_LEN(core_options);
+	for (const struct cli_feature *const *f = registered_cli; *f; f++)
+		for (const struct cli_option *o = (*f)->options; o && o->name; o++)
+			add_option(o);
+}
+
+/* The option at argv[*at], with its value. */
+static void take_option(int argc, char **argv, int *at, struct args *args, struct line *line)
+{
+	size_t i = find_option(argv[*at]);
+	char *member;
+
+	if (i == n_options) {
+		line->unknown = line->unknown ? line->unknown : argv[*at];
+		return;
+	}
+	options[i].is_used = true;
+	member = (char *)args + options[i].offset;
+	if (options[i].type != OPTION_FLAG && *at + 1 >= argc)
+		line->no_value = argv[*at];
+	else if (options[i].is_of_feature)
+		line->too_many |= !option_set(args, options[i].name, options[i].type == OPTION_FLAG ? "" : argv[++*at]);
+	else if (options[i].type == OPTION_FLAG)
+		*(bool *)member = true;
+	else if (options[i].type == OPTION_VALUE)
+		*(const char **)(void *)member = argv[++*at];
+	else if (options[i].type == OPTION_CDROM)
+		args->cdroms[args->n_cdroms++ % VM_CDROMS_MAX] = argv[++*at];
+	else if (options[i].type == OPTION_REPEATED)
+		line->too_many |= !repeat((struct repeated *)(void *)member, argv[++*at]);
+	else if (args->n_labels == LABELS_ASKED)
+		line->too_many = true;
+	else
+		args->labels[args->n_labels++] = argv[++*at];
+}
+
+void options_parse(int argc, char **argv, struct args *args, struct line *line)
+{
+	bool only_words = false; /* behind -- */
+
+	collect_options();
+	for (int i = 0; i < argc; i++) {
+		if (!only_words && strcmp(argv[i], "--") == 0)
+			only_words = true;
+		else if (!only_words && (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0))
+			line->help = true;
+		else if (!only_words && argv[i][0] == '-' && argv[i][1])
+			take_option(argc, argv, &i, args, line);
+		else if (args->n_words == ARGS_MAX)
+			line->too_many = true;
+		else
+			args->words[args->n_words++] = argv[i];
+	}
+}
+
+const char *options_refused(const struct command *c)
+{
+	for (size_t i = 0; i < n_options; i++)
+		if (options[i].is_used && !option_is_accepted(c, i))
+			return options[i].name;
+	return NULL;
+}

@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands and options for backups, snapshots and second sites. */
+#include "cli/feature.h"
+#include "features/backup/cli/backup.h"
+#include "features/backup/cli/site.h"
+
+static const struct command site_commands[] = {
+	{"site vms", "[--stale]", "list the VMs of recovery plans and their state at this site",
+	 "It also prints the cluster's ID, which the other site's plan needs as its peer.", "--stale", 0,
+	 command_site_vms},
+	{"site sync", "PLAN [--detach]", "update the standbys of a recovery plan now",
+	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach", 1,
+	 command_site_sync},
+	{"site handover", "PLAN [--yes] [--detach]", "stop a recovery plan's VMs so that the other site can take over",
+	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
+	 "standbys for the other site, where kedge site failover starts them.",
+	 "--yes --detach", 1, command_site_handover},
+	{"site failover", "PLAN [--from CONTEXT | --unplanned | --test | --end-test | --keep-local]",
+	 "start a recovery plan's VMs at this site",
+	 "  kedge site failover shop --from shop12    # planned: stops them at the other site first\n"
+	 "  kedge site failover shop                  # planned, after kedge site handover there\n"
+	 "  kedge site failover shop --unplanned      # the other site is lost\n"
+	 "  kedge site failover shop --test           # on the test networks, until --end-test\n"
+	 "A planned failover loses no write. An unplanned one starts the newest points; with --skip-sync,\n"
+	 "those that this site already has. --keep-local continues with the version that this site has\n"
+	 "written, after a conflict or a handover. --no-start leaves the VMs stopped.",
+	 "--from --unplanned --skip-sync --test --end-test --keep-local --no-start --yes --detach", 1,
+	 command_site_failover},
+	{"site failback", "PLAN [--from CONTEXT | --unplanned]", "return a recovery plan's VMs to this site",
+	 "  kedge site failback shop --from headquarters\n"
+	 "It is a failover to this site. If the VMs are still active here, they are first shut down and\n"
+	 "kept as snapshots handover-*. Only the blocks that differ are copied.",
+	 "--from --unplanned --skip-sync --no-start --yes --detach", 1, command_site_failback},
+	{0},
+};
+
+static const struct command vm_commands[] = {
+	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt]",
+	 "copy a VM, or one of its snapshots",
+	 "  kedge vm clone web web-test\n"
+	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
+	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.\n"
+	 "Each volume is encrypted if its source is; --encrypt and --decrypt override that.\n"
+	 "The copy keeps the UEFI variables and the TPM with its keys, because its disks may be encrypted\n"
+	 "with them. To replace both, first turn off such encryption (BitLocker) in the copy and stop it:\n"
+	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
+	 "  kedge volume rm web-test.firmware\n"
+	 "  kedge vm set web-test firmware=uefi secure-boot=true tpm=true",
+	 "--target --network --freeze --encrypt --decrypt", 2, command_vm_clone},
+	{0},
+};
+
+static const struct command volume_commands[] = {
+	{"volume unlock", "NAME --accept-data-loss", "use a volume whose rollback cannot be completed",
+	 "The volume may hold parts of two points, so check its file systems. Prefer another rollback.",
+	 "--accept-data-loss", 1, command_volume_unlock},
+	{0},
+};
+
+static const struct command backup_commands[] = {
+	{"backup run", "VM [--target NAME] [--freeze] [--detach]", "back up a VM now",
+	 "Stores all disks as of one instant, with the VM's definition. --freeze first freezes the guest's\n"
+	 "file systems through the guest agent. --target is needed if several targets are possible. --detach\n"
+	 "does not wait for the job. To begin, see kedge explain backup-target.",
+	 "--target --freeze --detach", 1, command_backup_run},
+	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
+	 "  kedge backup ls                 # this cluster's backups and their state\n"
+	 "  kedge backup ls web             # the points of a VM\n"
+	 "  kedge backup ls --target nas    # the VMs on a target, also those of other clusters",
+	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
+	{"backup verify", "VM [--target NAME] [--detach]", "read and check all backups of a VM", "",
+	 "--target --detach", 1, command_backup_verify},
+	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach]",
+	 "apply the retention to a VM's backups now",
+	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
+	 "damaged; --accept-data-loss forgets those points.",
+	 "--target --accept-data-loss --detach", 1, command_backup_prune},
+	{"backup rm", "VM|REPOSITORY [--target NAME] [--yes] [--detach]", "delete all backups of a deleted VM",
+	 "This deletes the VM's points and snapshots from one target, and cannot be undone. If several\n"
+	 "deleted VMs had the name, give the repository that kedge backup ls --json shows.",
+	 "--target --yes --detach", 1, command_backup_rm},
+	{"backup drill", "VM [--target NAME] [--console TEXT] [--detach]", "test that a VM's newest point boots",
+	 "Restores a temporary copy without NICs, and waits until it prints TEXT on its serial console, or\n"
+	 "else until its guest agent responds. kedge backup ls and kedge events show the measured times.",
+	 "--target --console --detach", 1, command_backup_drill},
+	{"backup export", "VM[@POINT] --node NODE [--target NAME] [--cluster ID]",
+	 "serve a point read-only over NBD, to fetch single files",
+	 "The disks are served as vda, vdb and so on, on a socket of NODE, until kedge job cancel.",
+	 "--node --target --cluster", 1, command_backup_export},
+	{"backup key", "export TARGET", "print the key of a backup target",
+	 "  kedge backup key export nas >nas.key\n"
+	 "Store it outside the cluster. Another cluster needs it as the field key of the target, and restic\n"
+	 "as its password.",
+	 "", 2, command_backup_key},
+	{"restore",
+	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] [--detach]",
+	 "recreate a VM from a backup",
+	 "  kedge restore web\n"
+	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
+	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
+	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
+	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
+	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.",
+	 "--as --network --target --cluster --encrypt --decrypt --detach", 1, command_restore},
+	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
+	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
+	 "deleted, also after kedge vm rm.",
+	 "--target --freeze --detach", 2, command_snapshot_create},
+	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
+	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--detach]",
+	 "return the disks of a stopped VM to a snapshot or point",
+	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
+	 "not change.",
+	 "--target --cluster --detach", 2, command_snapshot_rollback},
+	{"snapshot rm", "VM NAME [--target NAME] [--detach]", "delete a snapshot",
+	 "An administrator can also delete any other point by its ID.", "--target --detach", 2, command_snapshot_rm},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {
+	{site_commands, .before = "vm ls"},
+	{vm_commands, .before = "vm set"},
+	{volume_commands, .before = "volume force"},
+	{backup_commands, .before = "job ls"},
+	{0},
+};
+
+static const struct cli_option cli_options[] = {
+	{.name = "--from", .has_value = true, .before = "--image"},
+	{.name = "--unplanned"},
+	{.name = "--skip-sync"},
+	{.name = "--keep-local"},
+	{.name = "--test"},
+	{.name = "--end-test"},
+	{.name = "--no-start"},
+	{.name = "--target", .has_value = true},
+	{.name = "--as", .has_value = true, .before = "--configuration"},
+	{.name = "--console", .has_value = true, .before = "--configuration"},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {
+	{"Backups", " backup restore snapshot backup-target backup-policy recovery-plan "},
+	{0},
+};
+
+const struct cli_feature backup_cli[] = {{
+	.groups = cli_groups,
+	.options = cli_options,
+	.sections = cli_sections,
+}};

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands and options for encryption and key providers. */
+#include "cli/feature.h"
+#include "features/encryption/cli/encryption.h"
+
+static const struct command key_provider_commands[] = {
+	{"key-provider test", "NAME", "wrap and unwrap a random key with a key provider",
+	 "The node that receives the command runs the test, with its own TPM, token or Vault role. A wrong\n"
+	 "PIN or secret ID counts as one failed login. A Vault provider without a key only logs in.",
+	 "", 1, command_key_provider_test},
+	{0},
+};
+
+static const struct command encryption_commands[] = {
+	{"encryption enable", "PROVIDER[,PROVIDER...]... [-f FILE] [--no-wait] [--yes]",
+	 "encrypt the state and the keys on every node",
+	 "  kedge encryption enable tpm tang-site,vault-hq\n"
+	 "Each argument is a group of key providers. After a reboot, a node needs one provider of every\n"
+	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.",
+	 "-f --no-wait --yes", 1 | MAY_LACK_REST, command_encryption_enable},
+	{"encryption status", "[--stale]", "show whether each node is encrypted and could unlock", "", "--stale", 0,
+	 command_encryption_status},
+	{"encryption unlock", "[-f FILE]", "unlock this machine's node with the recovery key",
+	 "Reads the key from the terminal, standard input or FILE. On a node that is not locked, it only\n"
+	 "checks the key.",
+	 "-f", 0, command_encryption_unlock},
+	{"encryption rewrap", "[--no-wait]", "wrap every node's key with the providers' current keys",
+	 "Run it after rotating a provider's key, and retire the old key only after it has succeeded. It\n"
+	 "also makes the nodes try a rejected credential once more.",
+	 "--no-wait", 0, command_encryption_rewrap},
+	{"encryption recovery-key", "[-f FILE] [--no-wait] [--yes]", "replace the recovery key",
+	 "The new key is printed once, or written to FILE. A node that is down needs the old key until it\n"
+	 "has returned.",
+	 "-f --no-wait --yes", 0, command_encryption_recovery_key},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {
+	{key_provider_commands, .before = "job ls"},
+	{encryption_commands, .before = "project ls"},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {{"Encryption", " encryption encryption-policy key-provider "}, {0}};
+
+const struct cli_feature encryption_cli[] = {{
+	.groups = cli_groups,
+	.sections = cli_sections,
+	.prepare_join = encryption_prepare_join,
+	.confirm_join = encryption_confirm_join,
+}};

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The commands and options for users and logins. */
+#include "cli/feature.h"
+#include "features/identity/cli/login.h"
+#include "features/identity/kinds/identity_provider.h"
+
+static const struct command identity_commands[] = {
+	{"user password", "NAME [--role viewer|operator|admin]", "set a user's password for the web UI",
+	 "  kedge user password anna --role admin\n"
+	 "  kedge user password otto --role operator --project shop\n"
+	 "Prompts for the password, or reads one line from standard input. Creates the user if necessary,\n"
+	 "by default as a viewer, and ends the user's sessions. The first user turns on HTTP.",
+	 "--role", 1, command_user_password},
+	{"user token", "NAME [--role viewer|operator|admin] [--expires 90d]", "print a bearer token for the REST API",
+	 "  kedge user token prometheus --role viewer --expires 365d\n"
+	 "Creates the user if necessary, by default as a viewer. A token cannot exceed its user's role.\n"
+	 "To list and revoke tokens: kedge user-token ls, kedge user-token rm ID.",
+	 "--role --expires", 1, command_user_token},
+	{"login ls", "[--stale]", "list the active logins, and print the command that users log in with",
+	 "Sessions of the web UI are not listed.", "--stale", 0, command_login_ls},
+	{"login rm", "[ID] [--user NAME]", "revoke one login, or all logins and web sessions of a user",
+	 "The user can log in again, unless the identity provider or its rules prevent that.", "--user",
+	 1 | MAY_LACK_LAST, command_login_rm},
+	/* After its subcommands, because the first match is used. */
+	{"login",
+	 "[ADDRESS] [--fingerprint SHA256 | --ca FILE] [--provider NAME] [--user NAME] [--expires 8h] "
+	 "[--name CONTEXT] [--force]",
+	 "log in with OpenID Connect or Active Directory",
+	 "  kedge login 10.0.0.11 --fingerprint 5d41...    # the first time\n"
+	 "  kedge login --context shop-12                  # afterwards\n"
+	 "OpenID Connect shows a code to enter in a browser. Active Directory prompts for the password, or\n"
+	 "reads one line from standard input. The login is saved as a context, named after the cluster\n"
+	 "unless you specify --name. --force replaces a context that is not a login to this cluster.",
+	 "--fingerprint --ca --provider --user --expires --name --force", 1 | MAY_LACK_LAST, command_login},
+	{"logout", "", "revoke the selected context's login, and delete its key", "", "", 0, command_logout},
+	{"grant", "[PROVIDER/]NAME [--group] --role viewer|operator|admin --expires 2h --reason TEXT",
+	 "give a user or a group a role for a limited time",
+	 "  kedge grant anna --role admin --expires 2h --reason 'ticket 4711'\n"
+	 "  kedge grant entra/on-call --group --role operator --project shop --expires 7d --reason holidays\n"
+	 "NAME is a local user, or a user or group of an identity provider. Open sessions get the role too.\n"
+	 "To list and end grants: kedge role-grant ls, kedge role-grant rm ID.",
+	 "--group --role --expires --reason", 1, command_grant},
+	{0},
+};
+
+static const struct cli_group cli_groups[] = {{identity_commands, .before = "context add"}, {0}};
+
+static const struct cli_option cli_options[] = {
+	{.name = "--reason", .has_value = true, .before = "--replace"},
+	{.name = "--group"},
+	{.name = "--ca", .has_value = true, .before = "--to"},
+	{.name = "--provider", .has_value = true, .before = "--to"},
+	{0},
+};
+
+static const struct cli_section cli_sections[] = {
+	{"Remote access", " login logout user user-token grant role-grant identity-provider "},
+	{0},
+};
+
+static const struct cli_kind cli_kinds[] = {{&identity_provider_kind, .columns = {"type", "state"}}, {0}};
+
+const struct cli_feature identity_cli[] = {{
+	.groups = cli_groups,
+	.options = cli_options,
+	.sections = cli_sections,
+	.kinds = cli_kinds,
+	.explain_failure = login_explain_failure,
+}};
