@@ -123,6 +123,7 @@ int http_download(const char *url, const struct http_settings *s, FILE *to, stru
 	curl = http_open(s);
 	trust_environment(curl);
 	SET(URL, url);
+	SET(USERAGENT, "curl/" LIBCURL_VERSION); /* tells a user's download from the cluster's */
 	SET(ERRORBUFFER, error);
 	SET(FOLLOWLOCATION, 1L);
 	SET(MAXREDIRS, REDIRECTS_MAX);
