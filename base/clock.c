@@ -67,7 +67,7 @@ void clock_format(usec_t wall, char *ret, size_t size)
 	(void)snprintf(ret, size, "%s.%03uZ", day, (unsigned)(wall / USEC_PER_MS % 1000));
 }
 
-static usec_t offset; /* from clock_boottime(), modulo 2^64; 0: not known yet */
+static _Atomic usec_t offset; /* from clock_boottime(), modulo 2^64; 0: not known yet */
 
 usec_t clock_cluster(void)
 {

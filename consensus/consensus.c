@@ -217,6 +217,8 @@ int consensus_propose(struct consensus *c, const void *entry, size_t n, consensu
 	int rv;
 
 	CHECK(n > 0 && n <= ENTRY_BYTES_MAX);
+	if (c->proxy)
+		return c->proxy->propose(c->proxy->ctx, (struct message_bin){entry, n}, false, done, ctx);
 	if (raft_state(&c->raft) != RAFT_LEADER)
 		return PROTO_E_NO_LEADER;
 	if (c->bytes_in_flight + padded > APPLY_IN_FLIGHT_BYTES)
@@ -233,7 +235,7 @@ int consensus_propose(struct consensus *c, const void *entry, size_t n, consensu
 
 bool consensus_is_idle(const struct consensus *c)
 {
-	return c->proposals == NULL;
+	return c->proxy ? c->proxy->is_idle : c->proposals == NULL;
 }
 
 int consensus_barrier(struct consensus *c, consensus_done done, void *ctx)
@@ -353,6 +355,10 @@ void consensus_view(struct consensus *c, struct consensus_view *ret)
 	raft_id leader = 0;
 	const char *address;
 
+	if (c->proxy) {
+		*ret = c->proxy->view;
+		return;
+	}
 	memset(ret, 0, sizeof *ret);
 	if (!c->started) /* raft's memory may be gone: the last proposals call back while it closes */
 		return;

@@ -46,6 +46,8 @@ struct consensus_callbacks {
 	bool (*is_witness)(void *ctx, node_id_t node);
 	/* An entry that this node proposed was applied after @latency. May be NULL. */
 	void (*committed)(void *ctx, usec_t latency);
+	/* The store has applied @entry. May be NULL. */
+	void (*applied)(void *ctx, uint64_t index, const void *entry, size_t n);
 };
 
 enum consensus_role { CONSENSUS_NONE, CONSENSUS_SPARE, CONSENSUS_STANDBY, CONSENSUS_VOTER };
@@ -100,6 +102,22 @@ void consensus_step(struct consensus *c);
  * PROTO_E_NO_LEADER: not the leader, and @done is not called. */
 int consensus_propose(struct consensus *c, const void *entry, size_t n, consensus_done done,
 		      void *ctx) KEDGE_MUST_CHECK;
+
+/* The same for an entry that was derived from a settled state. Through a proxy, it is logged only if that state is
+ * still current (S3). */
+int consensus_propose_derived(struct consensus *c, const void *entry, size_t n, consensus_done done,
+			      void *ctx) KEDGE_MUST_CHECK;
+
+/* Stands in for the log on another thread. It supports the view, consensus_is_idle() and proposals. */
+struct consensus_proxy {
+	struct consensus_view view;
+	bool is_idle;
+	int (*propose)(void *ctx, struct message_bin entry, bool is_derived, consensus_done done, void *done_ctx);
+	void *ctx;
+};
+
+/* @proxy must outlive the result. free() it. */
+struct consensus *consensus_new_proxy(const struct consensus_proxy *proxy);
 
 /* Is everything that was proposed here over? On a leader after its barrier the applied state is then what the next
  * entry will be applied to. */

@@ -37,6 +37,8 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 		(void)snprintf(what, sizeof what, "Raft log entry %llu", (unsigned long long)index);
 		fsm_too_new(c, what);
 	}
+	if (is_new && c->cb.applied)
+		c->cb.applied(c->cb.ctx, index, buf->base, buf->len);
 	for (struct proposal *p = c->proposals; p; p = p->next)
 		if (!p->is_barrier && p->req.apply.index == index) {
 			CHECK(is_new);

@@ -69,6 +69,7 @@ struct election {
 };
 
 struct consensus {
+	const struct consensus_proxy *proxy; /* if it is set, nothing else is */
 	struct raft raft;
 	struct raft_fsm fsm;
 	struct raft_io *io;

@@ -355,6 +355,8 @@ static void replace_memory(struct store *s, const void *p, size_t n)
 	sql_close(&s->q);
 	s->q.db = open_image(p, n);
 	CHECK(s->q.db != NULL);
+	/* A temporary file would hold the state unencrypted. */
+	CHECK(sqlite3_exec(s->q.db, "PRAGMA temp_store=MEMORY", NULL, NULL, NULL) == SQLITE_OK);
 	CHECK(sqlite3_exec(s->q.db, store_schema, NULL, NULL, NULL) == SQLITE_OK);
 }
 

@@ -10,6 +10,7 @@ kedge_library(node SOURCES
   node_leader.c node_status.c
   node_lease.c
   node_migration.c
+  node_mirror.c
   node_movable.c
   node_networks.c
   node_own.c

@@ -192,7 +192,7 @@ static bool refresh_vms(struct node *n, bool is_first)
 	return true;
 }
 
-static void refresh(struct node *n)
+void node_refresh(struct node *n)
 {
 	struct store_cluster cluster = {0};
 	bool is_first = n->changes == 0, vms_are_new;
@@ -273,7 +273,7 @@ void node_step(struct node *n)
 		return;
 	}
 	node_explained(n);
-	refresh(n);
+	node_refresh(n);
 	consensus_view(n->config.consensus, &raft);
 	node_leader_step(n, &raft);
 	consensus_view(n->config.consensus, &raft);
@@ -312,7 +312,8 @@ bool node_read_begin(struct node *n, struct node_read *ret)
 	if (!node_leads(n))
 		return false;
 	consensus_view(n->config.consensus, &raft);
-	*ret = (struct node_read){raft.term, lease_leader_read(&n->leader), raft.commit};
+	*ret = (struct node_read){raft.term, n->mirror.reads ? ++n->mirror.reads->begun : lease_leader_read(&n->leader),
+				  raft.commit};
 	return true;
 }
 
@@ -323,6 +324,9 @@ enum node_read_state node_read_poll(struct node *n, const struct node_read *read
 	consensus_view(n->config.consensus, &raft);
 	if (!node_leads(n) || raft.term != read->term)
 		return NODE_READ_LOST;
+	if (n->mirror.reads) /* S2 */
+		return n->mirror.reads->confirmed >= read->round || PLANTED(mirror_read) ? NODE_READ_READY
+											 : NODE_READ_WAIT;
 	if (raft.applied < read->index || n->changes != store_changes(n->config.store) ||
 	    !lease_leader_read_good(&n->leader, &raft, n->config.self, read->round))
 		return NODE_READ_WAIT;

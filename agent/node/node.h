@@ -175,6 +175,23 @@ void node_step(struct node *n);
 /* The highest generation begun per VM, for the file. Returns false past the end. */
 bool node_started(const struct node *n, size_t i, const char **ret_vm, uint64_t *ret_gen);
 
+/* ---- node_mirror.c: a copy for another thread, which answers every query and is never stepped ---- */
+
+/* Linearizable reads on a mirror, numbered from 1. Its owner has the original confirm them. */
+struct node_mirror_reads {
+	uint64_t begun, confirmed;
+};
+
+/* @store is a copy of the original's, and @consensus a proxy. The clocks of the original must be thread-safe. */
+struct node *node_mirror_new(const struct node *original, struct store *store, struct consensus *consensus,
+			     struct node_mirror_reads *reads);
+/* Append what @n knows beyond its store. */
+void node_mirror_save(struct node *n, struct buf *ret);
+/* The mirror's store must have the state that the original's had then. */
+void node_mirror_load(struct node *mirror, const struct buf *saved);
+/* Changes when a node loses its lease, or gets one again. */
+uint64_t node_absences(const struct node *n);
+
 /* ---- asking ---- */
 
 /* The timing in effect. The pointer stays valid, and follows the cluster's profile. */

@@ -146,7 +146,14 @@ struct node_rules {
 	usec_t losses_until;
 };
 
+struct node_mirror {
+	struct node_mirror_reads *reads; /* NULL: this is no mirror */
+	struct node_env original;
+	usec_t now, lease_deadline; /* when it was saved */
+};
+
 struct node {
+	struct node_mirror mirror;
 	struct node_config config;
 	struct node_env env;
 	struct {
@@ -218,6 +225,8 @@ struct node {
 };
 
 /* node.c */
+/* Read what has changed in the store. */
+void node_refresh(struct node *n);
 void node_send(struct node *n, node_id_t to, const struct message_type *type, const void *msg);
 
 /* node_timing.c */

@@ -16,12 +16,12 @@ bool node_guard_lives(const struct node *n)
 
 bool node_lease_valid(const struct node *n)
 {
-	return node_page_now(n) < atomic_load(&n->config.page->deadline);
+	return node_page_now(n) < node_lease_deadline(n);
 }
 
 usec_t node_lease_deadline(const struct node *n)
 {
-	return atomic_load(&n->config.page->deadline);
+	return n->mirror.reads ? n->mirror.lease_deadline : atomic_load(&n->config.page->deadline);
 }
 
 usec_t node_lease_length(const struct node *n)

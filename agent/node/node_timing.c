@@ -13,7 +13,7 @@ static void use_state(struct node *n, enum timing_state state)
 {
 	const struct timing *profile = state == TIMING_WAN ? &timing_wan : n->timing.lan;
 
-	if (profile->election_ms != n->timing.now.election_ms)
+	if (profile->election_ms != n->timing.now.election_ms && !n->mirror.reads)
 		consensus_set_timing(n->config.consensus, profile);
 	n->timing.now = *profile;
 	if (state == TIMING_LEAVING_WAN && !PLANTED(onestep)) /* L42 */

@@ -71,6 +71,7 @@ def simulations(preset, seeds, volume_seeds, **options):
             simulation("migration-simulation", preset, "--seed", 1000000, "--seeds", max(seeds // 4, 4), **options),
             simulation("witness-simulation", preset, "--seed", 2000000, "--seeds", max(seeds // 2, 8), **options),
             simulation("slow-sync-simulation", preset, "--seed", 3000000, "--seeds", seeds, **options),
+            simulation("service-simulation", preset, "--seed", 4000000, "--seeds", max(seeds // 6, 2), **options),
             simulation("wan-simulation", preset, "--wan", "--seeds", max(seeds // 50, 3), **options),
             simulation("volume-simulation", preset, "--seeds", volume_seeds, **options)]
 

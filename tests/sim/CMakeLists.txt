@@ -2,7 +2,8 @@
 set(planted_sources
   consensus/election.c consensus/lease_leader.c consensus/lease_node.c consensus/self.c agent/guard/core.c
   agent/node/node.c agent/node/node_instance.c agent/node/node_leader.c agent/node/node_migration.c agent/node/node_movable.c agent/node/node_started.c
-  agent/node/node_timing.c agent/scheduler/disks.c store/apply_kept.c store/apply_vm.c store/job.c)
+  agent/node/node_timing.c agent/scheduler/disks.c agent/service/core_end.c agent/service/service_end.c
+  store/apply_kept.c store/apply_vm.c store/job.c)
 list(TRANSFORM planted_sources PREPEND ${CMAKE_SOURCE_DIR}/)
-kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c slow_syncs.c stories.c witness.c world.c ${planted_sources}
+kedge_program(kedge-sim SOURCES main.c acts.c acts_disks.c asking.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c services.c slow_syncs.c stories.c witness.c world.c ${planted_sources}
   LINK kedge_simulated_volume kedge_job kedge_node kedge_volume)

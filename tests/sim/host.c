@@ -158,6 +158,7 @@ static void open_consensus(struct world *w, struct host *h, bool found)
 	config.is_witness = h->id == w->witness;
 	config.ca_key = w->witness && !config.is_witness ? &sim_ca_key : NULL;
 	cb.is_witness = sim_is_witness;
+	cb.applied = sim_service_applied;
 	config.server = w->folders ? h->folder.self->server : 0;
 	h->io = sim_io_new(w, h->id);
 	CHECK(consensus_open_on(&config, &cb, h->io, sim_io_free, &h->consensus, &e) == 0);
@@ -262,6 +263,7 @@ static void start(struct world *w, unsigned node, bool found)
 		node_started_load(h->node, h->disk.started[i].vm, h->disk.started[i].gen);
 	sim_guard_ensure(w, node);
 	adopt(w, h);
+	sim_service_start(w, h);
 	sim_after(w, 0, poll_event, OWNER_AGENT, node);
 	sim_after(w, w->acts ? WRITE_BACK : USEC_PER_SEC, image_event, OWNER_AGENT, node);
 }
@@ -292,6 +294,7 @@ static void agent_end(struct world *w, struct host *h, bool keep_image)
 	h->agent_up = false;
 	h->agent_life++;
 	consensus_close(h->consensus, nothing, NULL); /* synchronous on this backend */
+	sim_service_end(h);
 	h->node = node_free(h->node);
 	h->store = store_close(h->store);
 	h->consensus = NULL;
@@ -372,6 +375,7 @@ void sim_turn(struct world *w, unsigned node)
 	sim_engines_turn(w, node);
 	sim_check_copy(w, node);
 	sim_check_agreement(w, node);
+	sim_service_turn(h);
 }
 
 /* ---- guard ---- */

@@ -56,6 +56,11 @@ static const char *const bugs[] = {
 	"cut_primary_leads",
 	"rows_only",
 	"unsettled",
+	"mirror_read",
+	"mirror_stale",
+	"mirror_unsettled",
+	"mirror_absent",
+	"mirror_early",
 	"rude_guard",
 	"drop_blindly",
 	"fork_by_map",
@@ -116,6 +121,8 @@ static void end(struct world *w)
 static void choose_kind(struct world *w, uint64_t seed)
 {
 	w->faults.behind = seed % 5 == 0;
+	if (seed >= SIM_SERVICE_SEEDS)
+		return;
 	if (seed >= SIM_SLOW_SYNC_SEEDS) {
 		w->witness = seed % 7 == 0 ? 3 : 0;
 		return;
@@ -215,7 +222,7 @@ static void run_faults(struct world *w)
 static bool run(uint64_t seed, bool verbose, struct world *w)
 {
 	begin(w, seed, verbose);
-	if (seed >= SIM_SLOW_SYNC_SEEDS)
+	if (seed >= SIM_SLOW_SYNC_SEEDS && seed < SIM_SERVICE_SEEDS)
 		sim_slow_syncs_run(w);
 	else
 		run_faults(w);
@@ -324,6 +331,7 @@ static int usage(FILE *to)
 		"       kedge-sim --wan [--seed N] [--seeds COUNT]   an hour at 500 ms and 5 %% loss per seed\n"
 		"From seed 2000000 on, one node is a witness, and the timing profile changes at random.\n"
 		"From seed 3000000 on, the leader fails while syncs take up to 1 s.\n"
+		"From seed 4000000 on, each agent has a service loop that stalls.\n"
 		"Each seed is a cluster of three nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SECONDS, HEAL);

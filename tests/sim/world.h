@@ -15,6 +15,7 @@
 
 #define SIM_WITNESS_SEEDS   2000000 /* from here on, node 3 is a witness and the timing profile changes */
 #define SIM_SLOW_SYNC_SEEDS 3000000 /* from here on, slow_syncs.c */
+#define SIM_SERVICE_SEEDS   4000000 /* and from here on, services.c instead */
 
 struct world;
 struct event;
@@ -116,6 +117,7 @@ struct host {
 	struct raft_io *io;
 	struct consensus *consensus;
 	struct node *node;
+	struct sim_service *service; /* may be NULL */
 	bool in_turn;
 	uint64_t saving_seq;
 
@@ -353,6 +355,14 @@ void sim_witness_check_end(struct world *w);
 usec_t sim_wan_delay(struct world *w);
 /* Run @seconds with the profile wan, and node @w->dead without power. No lease may expire. */
 void sim_wan_run(struct world *w, unsigned seconds);
+
+/* ---- services.c ---- */
+
+void sim_service_start(struct world *w, struct host *h);
+void sim_service_end(struct host *h);
+void sim_service_applied(void *host, uint64_t index, const void *entry, size_t n);
+/* The core's part, at the end of its turn. */
+void sim_service_turn(struct host *h);
 
 /* ---- slow_syncs.c ---- */
 /* The agent of @node syncs on its loop. Until that is over, its frames do not leave and its events wait. */
