@@ -6,12 +6,9 @@
 #include <fcntl.h>
 
 /* A bulk link is no stream of ours: its socket goes on by a descriptor of its own, which closing ours does not end. */
-void session_hand_on(struct session *s)
+static void hand_to(struct session *s, void (*take)(void *, int, const uint8_t *, size_t))
 {
 	const struct net_callbacks *cb = &s->net->cb;
-	void (*take)(void *, int, const uint8_t *, size_t) = s->protocol == TLS_BULK      ? cb->bulk
-							     : s->protocol == TLS_MIGRATE ? cb->migration
-											  : cb->snapshot;
 	uv_os_fd_t fd;
 	int own;
 
@@ -23,6 +20,18 @@ void session_hand_on(struct session *s)
 	session_close(s, own < 0 ? -EMFILE : -ESHUTDOWN, own < 0 ? "out of file descriptors" : "handed over");
 	if (own >= 0)
 		take(cb->ctx, own, s->tls.in.data, s->tls.in.len);
+}
+
+void session_hand_on(struct session *s)
+{
+	const struct net_callbacks *cb = &s->net->cb;
+
+	hand_to(s, s->protocol == TLS_BULK ? cb->bulk : s->protocol == TLS_MIGRATE ? cb->migration : cb->snapshot);
+}
+
+void session_hand_to_front(struct session *s)
+{
+	hand_to(s, s->net->cb.client);
 }
 
 /* HTTP clients may offer no ALPN at all. The callee passes on a duplicate of the socket. */

@@ -109,6 +109,16 @@ struct net_conn {
 	void *data;
 };
 
+/* What a front knows of a peer. */
+struct net_link {
+	node_id_t node;
+	bool is_up, refuses;
+	unsigned level;
+	uint32_t number;
+	size_t queued;
+	char problem[sizeof((struct net_peer){0}.problem)];
+};
+
 struct net {
 	uv_loop_t *loop;
 	struct net_config config;
@@ -128,6 +138,7 @@ struct net {
 	bool is_witness, greeter_is_witness;
 	struct session *sessions;
 	struct net_peer *peers;
+	struct net_link links[NODES_MAX + 1]; /* of a front */
 	uint8_t read_buffer[READ_BYTES];
 	bool closing;
 	unsigned handles; /* listener, local, timer */
@@ -156,6 +167,7 @@ enum { ALERT_HANDSHAKE_FAILURE = 40, ALERT_NO_PROTOCOL = 120 };
 void session_refuse(struct session *s, uint8_t alert, const char *why);
 /* handover.c: each closes the session. */
 void session_hand_on(struct session *s);
+void session_hand_to_front(struct session *s);
 void session_hand_to_web(struct session *s);
 void session_hand_to_fleet(struct session *s);
 void session_close(struct session *s, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
@@ -168,6 +180,9 @@ void peer_session_data(struct session *s, const uint8_t *p, size_t n);
 void peer_session_closed(struct session *s);
 void peer_tick(struct net_peer *peer, usec_t now, bool was_late);
 void peer_free(struct net_peer *peer);
+
+/* links.c */
+int front_send(struct net *net, node_id_t node, const void *p, size_t n);
 
 /* conn.c */
 void conn_session_open(struct session *s, bool is_surplus);

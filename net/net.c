@@ -103,6 +103,8 @@ int net_new(struct uv_loop_s *loop, const struct net_config *config, const struc
 	tls_global_init();
 	net->loop = loop;
 	net->cb = *cb;
+	if (!cb->queue_work)
+		net->cb.queue_work = uv_queue_work;
 	net->config = *config;
 	net->instance = random_u64() | 1;
 	net->since = clock_boottime();
@@ -195,7 +197,7 @@ int net_listen(struct net *net, struct err *e)
 	      uv_timer_init(net->loop, &net->timer) == 0);
 	net->listener.data = net->local.data = net->timer.data = net;
 	net->handles = 3;
-	rc = listen_tcp(net, e);
+	rc = net->cb.relay ? 0 : listen_tcp(net, e);
 	if (rc == 0 && net->config.ctl_sock)
 		rc = listen_local(net, e);
 	if (rc == 0)

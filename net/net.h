@@ -15,6 +15,7 @@
 #include "net/trust.h"
 
 struct uv_loop_s;
+struct uv_work_s;
 struct net;
 struct net_conn;
 
@@ -161,6 +162,15 @@ struct net_callbacks {
 	bool (*http)(void *ctx, int fd, const char *host, const uint8_t *first, size_t n);
 	/* The same for kedge-fleet/1; @fd is only borrowed. May be NULL. */
 	void (*fleet)(void *ctx, int fd, const uint8_t *first, size_t n);
+	/* If set, it gets every connection except peer links, bulk links and migrations, for net_adopt(). @fd is the
+	 * callee's. */
+	void (*client)(void *ctx, int fd, const uint8_t *first, size_t n);
+	/* If set, this is a front: it serves the clients of another struct net on another loop. It has no TCP listener
+	 * and no links. net_peer_send() calls this, and the queries of peers answer from net_set_links(). */
+	void (*relay)(void *ctx, node_id_t to, const void *p, size_t n);
+	/* Runs handshakes. NULL: uv_queue_work(). */
+	int (*queue_work)(struct uv_loop_s *loop, struct uv_work_s *work, void (*run)(struct uv_work_s *work),
+			  void (*done)(struct uv_work_s *work, int status));
 };
 
 struct net_config {
@@ -186,6 +196,12 @@ int net_new(struct uv_loop_s *loop, const struct net_config *config, const struc
 
 /* [loop] Bind and listen (TCP, and the local socket, whose stale file is replaced). */
 int net_listen(struct net *net, struct err *e) KEDGE_MUST_CHECK;
+
+/* [loop] Serve the accepted socket @fd, from which @first has been read. */
+void net_adopt(struct net *front, int fd, const uint8_t *first, size_t n);
+/* [loop] Append the state of all links, for a front. */
+void net_get_links(const struct net *net, struct buf *ret);
+void net_set_links(struct net *front, const uint8_t *p, size_t n);
 
 /* [loop] Keep a link with @node at @address ("host:port"). Of a pair the lower id dials, with back-off; the higher one
  * does so too where no link comes (a firewall may let only it out). Calling it again with another address re-dials. */

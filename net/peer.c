@@ -84,20 +84,6 @@ void net_peer_hint(struct net *net, node_id_t node, const char *address)
 	p->next_dial = 0;
 }
 
-const char *net_peer_problem(const struct net *net, node_id_t node)
-{
-	const struct net_peer *p = peer_find(net, node);
-
-	return p && !p->active && p->problem[0] ? p->problem : NULL;
-}
-
-bool net_peer_refuses(const struct net *net, node_id_t node)
-{
-	const struct net_peer *p = peer_find(net, node);
-
-	return p && !p->active && p->refuses;
-}
-
 void net_peer_remove(struct net *net, node_id_t node)
 {
 	struct net_peer **at = &net->peers;
@@ -110,20 +96,6 @@ void net_peer_remove(struct net *net, node_id_t node)
 		*at = p->next;
 		peer_free(p);
 	}
-}
-
-bool net_peer_is_up(const struct net *net, node_id_t node)
-{
-	const struct net_peer *p = peer_find(net, node);
-
-	return p && p->active && p->active->state == SESSION_OPEN;
-}
-
-uint32_t net_peer_number(const struct net *net, node_id_t node)
-{
-	const struct net_peer *p = peer_find(net, node);
-
-	return p && p->active ? p->active->identity.number : 0;
 }
 
 const struct net_identity *net_peer_identity(const struct net *net, node_id_t node)
@@ -163,24 +135,10 @@ usec_t net_peer_round_trip(const struct net *net, node_id_t node)
 	return info.tcpi_rtt;
 }
 
-unsigned net_peer_level(const struct net *net, node_id_t node)
-{
-	const struct net_peer *p = peer_find(net, node);
-
-	return p ? p->level : 0;
-}
-
 static void put_head(uint8_t head[FRAME_HEAD], size_t n)
 {
 	for (int i = 0; i < FRAME_HEAD; i++)
 		head[i] = (uint8_t)(n >> 8 * (FRAME_HEAD - 1 - i));
-}
-
-size_t net_peer_queued(const struct net *net, node_id_t node)
-{
-	const struct net_peer *peer = peer_find(net, node);
-
-	return peer && peer->active ? peer->active->tls.out.len + peer->active->writing.len : 0;
 }
 
 int net_peer_send(struct net *net, node_id_t node, const void *p, size_t n)
@@ -192,6 +150,8 @@ int net_peer_send(struct net *net, node_id_t node, const void *p, size_t n)
 
 	if (n > FRAME_BYTES_MAX)
 		return -EMSGSIZE;
+	if (net->cb.relay)
+		return front_send(net, node, p, n);
 	if (!peer || !peer->active || (peer->is_witness && !peer_frame_suits_witness(p, n, false)))
 		return -ENOTCONN;
 	at = buf_reserve(&frame, FRAME_HEAD + n); /* one record for head and body */

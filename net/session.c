@@ -345,7 +345,7 @@ static void handshake_continue(struct session *s)
 		return;
 	s->work.data = s;
 	s->working = true;
-	CHECK(uv_queue_work(s->net->loop, &s->work, work_cb, after_work_cb) == 0);
+	CHECK(s->net->cb.queue_work(s->net->loop, &s->work, work_cb, after_work_cb) == 0);
 }
 
 static void begin_tls(struct session *s)
@@ -362,12 +362,21 @@ static void begin_tls(struct session *s)
 	handshake_continue(s);
 }
 
+static bool tls_is_for_core(enum tls_protocol protocol)
+{
+	return protocol == TLS_PEER || protocol == TLS_BULK || protocol == TLS_MIGRATE;
+}
+
 static void hello_continue(struct session *s)
 {
 	int rc = hello_protocol(s->tls.in.data, s->tls.in.len, &s->protocol);
 
 	if (rc == -EAGAIN)
 		return;
+	if (s->net->cb.client && (rc < 0 || !tls_is_for_core(s->protocol))) {
+		session_hand_to_front(s);
+		return;
+	}
 	if (rc == -ENOPROTOOPT || (rc == 0 && s->protocol == TLS_HTTP)) {
 		session_hand_to_web(s);
 		return;
@@ -484,6 +493,19 @@ void session_accept(struct net *net, uv_stream_t *listener, bool plain)
 		name_host(s);
 		admission_stranger(s);
 	}
+	if (s->state != SESSION_CLOSING)
+		start_reading(s);
+}
+
+void net_adopt(struct net *front, int fd, const uint8_t *first, size_t n)
+{
+	struct session *s = session_new(front, false);
+
+	CHECK(uv_tcp_open(&s->tcp, fd) == 0);
+	name_host(s);
+	received(s, first, n);
+	if (s->state != SESSION_CLOSING)
+		admission_stranger(s);
 	if (s->state != SESSION_CLOSING)
 		start_reading(s);
 }
