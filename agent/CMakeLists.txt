@@ -20,9 +20,13 @@ kedge_program(kedged SOURCES
   reserve.c
   rooms.c
   self.c
+  service_loop.c
+  service_port.c
+  service_status.c
   slow.c
   started.c
   storage.c
+  vitals.c
   witness.c
   LINK kedge_api PkgConfig::INIH)
 kedge_install_beside(kedged)

@@ -13,7 +13,6 @@
 
 #include <uv.h>
 
-struct alerts;
 struct cards;
 struct console;
 struct ctl;
@@ -27,6 +26,17 @@ struct hung {
 	uv_work_t work;
 	usec_t since;
 	bool is_probing;
+};
+
+/* The last minute of the core loop. */
+struct vitals_window {
+	struct vitals_slot {
+		bool has_margin;
+		usec_t margin, longest;
+	} slots[12];
+	size_t slot;
+	usec_t next_slot, busy, deadline;
+	bool has_lease;
 };
 
 struct agent {
@@ -55,20 +65,23 @@ struct agent {
 	struct refusals refusals;
 	struct hung hung;
 	struct pki *pki;
-	char ca_id[NET_KEY_ID_BYTES]; /* that requests were last checked against */
-	uint64_t peers_known;         /* store_changes() when the links were last set up */
+	uint64_t peers_known; /* store_changes() when the links were last set up */
 	usec_t next_links, next_address;
 	bool is_telling_address;
 	usec_t level_ready; /* since when all nodes know a higher level than the cluster's; 0: they do not */
 	usec_t next_slow, slow[NODES_MAX + 1]; /* round trips that are too long, by node */
-	struct alerts *alerts;
-	bool recovery_logged;         /* the entry of a recovery is in flight */
-	bool level_logged;            /* an entry that lets it rise is in flight */
-	enum net_refusal out;         /* why the others want no links with this node; NET_WELCOME: they do */
+	struct core core;
+	struct service *service; /* NULL on a witness */
+	struct vitals_window vitals;
+	uint64_t link_lives[NODES_MAX + 1]; /* each rises when frames for that node are lost */
+	bool recovery_logged;               /* the entry of a recovery is in flight */
+	bool level_logged;                  /* an entry that lets it rise is in flight */
+	enum net_refusal out;               /* why the others want no links with this node; NET_WELCOME: they do */
 	usec_t twin_first, twin_last; /* since when, and when last, another machine was said to run as this node */
 	enum founding founding;
 	uv_check_t check;
 	uv_timer_t timer;
+	uv_async_t wake;
 	uv_signal_t signals[2];
 	uv_work_t saving, checkpointing, reserving;
 	struct buf started; /* the file's next content, while saving */
@@ -129,8 +142,31 @@ bool witness_read_hello(const struct agent *agent, node_id_t from, const uint8_t
 /* Node, guests, volumes and images, which need the net. */
 int rooms_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 
-/* Pass @event to the features. */
-void agent_publish(struct agent *agent, struct feature_event *event);
+/* ---- service_loop.c, service_port.c, service_status.c: the service loop, as the core sees it ---- */
+
+/* After rooms_open(). */
+int service_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+/* Start its thread, after agent_open_handles(). */
+void service_start(struct agent *agent);
+/* Once per turn, at its end. */
+void service_step(struct agent *agent);
+/* Call it in each turn until it returns true: the service has ended, or is given up. */
+bool service_stop(struct agent *agent);
+/* After the core loop has ended. False: the thread is still running. */
+bool service_free(struct agent *agent);
+
+/* Each passes on what has happened, and does nothing on a witness. The second takes @fd. */
+void service_frame(struct agent *agent, node_id_t from, const uint8_t *p, size_t n);
+void service_client(void *agent, int fd, const uint8_t *first, size_t n);
+void service_link_down(struct agent *agent, node_id_t node);
+void service_refusal(struct agent *agent, const char *host, const char *why);
+void service_event(struct agent *agent, const struct feature_event *event);
+void service_ca_changed(struct agent *agent);
+
+/* ---- vitals.c ---- */
+
+/* Once per turn, at its end: update agent->api.vitals. */
+void vitals_step(struct agent *agent);
 
 /* ---- started.c: the file `started` ---- */
 
@@ -145,6 +181,9 @@ int started_load(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 int port_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 /* The same with other callbacks. Those for greetings and refusals are filled in. */
 int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e) KEDGE_MUST_CHECK;
+/* Create another struct net with this node's identity. @is_local: it has the control socket. */
+int port_new_net(const struct agent *agent, uv_loop_t *loop, const struct net_callbacks *cb, bool is_local,
+		 struct net **ret, struct err *e) KEDGE_MUST_CHECK;
 /* Log that somebody at @from was refused @what, unless that was just said of others there. */
 void port_refused(struct agent *agent, const char *from, const char *what);
 /* Once per turn: links follow the members in the store. */

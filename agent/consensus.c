@@ -30,7 +30,15 @@ static int raft_send_cb(void *ctx, node_id_t to, const void *p, size_t n)
 
 static void committed_cb(void *ctx, usec_t latency)
 {
-	agent_publish(ctx, &(struct feature_event){.type = EVENT_COMMITTED, .duration = latency});
+	service_event(ctx, &(struct feature_event){.type = EVENT_COMMITTED, .duration = latency});
+}
+
+static void applied_cb(void *ctx, uint64_t index, const void *entry, size_t n)
+{
+	struct bridge *bridge = ((struct agent *)ctx)->core.bridge;
+
+	if (bridge)
+		bridge_applied(bridge, index, entry, n);
 }
 
 int agent_open_consensus(struct agent *agent, struct err *e)
@@ -54,7 +62,8 @@ int agent_open_consensus(struct agent *agent, struct err *e)
 					       .speaks = speaks_cb,
 					       .server = server_cb,
 					       .is_witness = is_witness_cb,
-					       .committed = committed_cb};
+					       .committed = committed_cb,
+					       .applied = applied_cb};
 	int rc;
 
 	folder_path(agent, "raft", dir);

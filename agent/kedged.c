@@ -21,7 +21,7 @@
 #define GUARD_PATIENCE    (5 * USEC_PER_SEC)
 #define THAW_PATIENCE     (40 * USEC_PER_SEC) /* at a stop; a freeze may take 30 s */
 #define THAW_STOP_TIMEOUT "EXTEND_TIMEOUT_USEC=50000000"
-#define WORKERS           "48" /* more than all uploads, jobs, pushes and notifications together */
+#define WORKERS           "48" /* more than all uploads and peer handshakes together */
 
 _Noreturn void agent_fatal(void *ctx, const char *why)
 {
@@ -173,9 +173,8 @@ static void check_cb(uv_check_t *check)
 {
 	struct agent *agent = check->data;
 	usec_t now = clock_boottime();
-	bool has_more = false;
 
-	if (agent->stop_by && (!marks_wind_down(agent->marks) || now >= agent->stop_by)) {
+	if (agent->stop_by && (!marks_wind_down(agent->marks) || now >= agent->stop_by) && service_stop(agent)) {
 		stop(agent);
 		return;
 	}
@@ -185,6 +184,7 @@ static void check_cb(uv_check_t *check)
 	if (node_lease_valid(agent->node) && node_knows(agent->node))
 		guard_link_renew(agent->guard);
 	consensus_step(agent->consensus);
+	bridge_begin_reads(agent->core.bridge);
 	node_step(agent->node);
 	clock_step(agent);
 	pki_step(agent->pki);
@@ -192,7 +192,6 @@ static void check_cb(uv_check_t *check)
 		volumes_step(agent->volumes);
 	if (!agent->stop_by)
 		marks_step(agent->marks);
-	disk_streams_step(&agent->api);
 	images_step(agent->images);
 	devices_step(agent->api.devices);
 	guests_step(agent->guests, agent->volumes);
@@ -206,17 +205,11 @@ static void check_cb(uv_check_t *check)
 	controllers_step(&agent->api);
 	FEATURES_WITH (core.step)
 		(*f)->core.step(&agent->api);
-	FEATURES_WITH (prepare)
-		has_more |= (*f)->prepare(&agent->api);
-	has_more |= ctl_step(agent->ctl);
-	FEATURES_WITH (step)
-		has_more |= (*f)->step(&agent->api);
-	if (has_more)
-		CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
+	bridge_serve(agent->core.bridge);
+	if (ctl_step(agent->ctl))
+		CHECK(uv_async_send(&agent->wake) == 0);
 	founding_step(agent);
 	level_step(agent);
-	alerts_step(agent->alerts);
-	jobs_step(agent->api.jobs);
 	power_step(agent->api.power);
 	port_step(agent);
 	info_step(agent, now);
@@ -225,6 +218,8 @@ static void check_cb(uv_check_t *check)
 	slow_step(agent, now);
 	memory_step(agent, now);
 	tell_leadership(agent);
+	vitals_step(agent);
+	service_step(agent);
 	store_let_go(agent->store);
 }
 
@@ -237,7 +232,6 @@ static void part_closed_cb(void *ctx)
 
 static void close_rooms(struct agent *agent)
 {
-	features_close(&agent->api);
 	console_close(agent->console);
 	devices_close(agent->api.devices);
 	migrations_close(agent->api.migrations);
@@ -246,7 +240,6 @@ static void close_rooms(struct agent *agent)
 	FEATURES_WITH (core.close)
 		(*f)->core.close(&agent->api);
 	cards_close(agent->cards);
-	jobs_close(agent->api.jobs);
 	images_close(agent->images);
 	volumes_close(agent->volumes);
 }
@@ -256,6 +249,7 @@ static void stop(struct agent *agent)
 	agent->stopping = true;
 	uv_close((uv_handle_t *)&agent->check, NULL);
 	uv_close((uv_handle_t *)&agent->timer, NULL);
+	uv_close((uv_handle_t *)&agent->wake, NULL);
 	for (size_t i = 0; i < ARRAY_LEN(agent->signals); i++)
 		uv_close((uv_handle_t *)&agent->signals[i], NULL);
 	agent->closing = 2;
@@ -276,13 +270,15 @@ static void signal_cb(uv_signal_t *handle, int number)
 	notify_say("STOPPING=1");
 	log_info("signal %d: stopping%s", number,
 		 agent->is_witness ? "" : "; VMs keep running until the lease expires");
-	if (agent->is_witness || agent->stop_by || !marks_wind_down(agent->marks)) {
+	if (agent->is_witness || agent->stop_by) {
 		stop(agent);
 		return;
 	}
+	agent->stop_by = clock_boottime() + THAW_PATIENCE;
+	if (!marks_wind_down(agent->marks))
+		return;
 	log_info("waiting for guests to thaw their file systems");
 	notify_say(THAW_STOP_TIMEOUT);
-	agent->stop_by = clock_boottime() + THAW_PATIENCE;
 }
 
 static void release(struct agent *agent)
@@ -292,9 +288,6 @@ static void release(struct agent *agent)
 	controllers_free(&agent->api);
 	agent->ctl = ctl_free(agent->ctl);
 	features_free(&agent->api);
-	agent->alerts = alerts_free(agent->alerts);
-	disk_streams_free(&agent->api);
-	agent->api.jobs = jobs_free(agent->api.jobs);
 	agent->api.migrations = migrations_free(agent->api.migrations);
 	agent->api.devices = devices_free(agent->api.devices);
 	agent->api.power = power_free(agent->api.power);
@@ -354,6 +347,7 @@ void agent_open_handles(struct agent *agent, uv_check_cb turn)
 	static const int numbers[] = {SIGTERM, SIGINT};
 
 	CHECK(uv_check_init(&agent->loop, &agent->check) == 0 && uv_timer_init(&agent->loop, &agent->timer) == 0);
+	CHECK(uv_async_init(&agent->loop, &agent->wake, NULL) == 0);
 	agent->check.data = agent;
 	CHECK(uv_check_start(&agent->check, turn) == 0);
 	CHECK(uv_timer_start(&agent->timer, timer_cb, 0, TURN_MS) == 0);
@@ -402,11 +396,11 @@ static int start(struct agent *agent, struct err *e)
 	if (rc < 0)
 		return rc;
 	agent_attach_pki(agent);
-	agent->ctl = agent->api.ctl = ctl_new(&agent->api);
-	agent->alerts = alerts_new(&agent->api);
-	FEATURES_WITH (open)
-		(*f)->open(&agent->api);
 	agent_open_handles(agent, check_cb);
+	rc = service_open(agent, e);
+	if (rc < 0)
+		return rc;
+	service_start(agent);
 	notify_say("READY=1");
 	log_info("kedged %s: node %s (%u) of cluster %s, listening on %s", version_own(), agent->config.name,
 		 agent->config.id, agent->config.cluster, agent->config.listen);
@@ -478,7 +472,7 @@ static int run(char **argv, const char *path, bool only_check)
 		return witness_run(&agent);
 	(void)setenv("UV_THREADPOOL_SIZE", WORKERS,
 		     0); /* before the first: long work must not keep short work waiting */
-	CHECK(uv_loop_init(&agent.loop) == 0);
+	CHECK(uv_loop_init(&agent.loop) == 0 && uv_loop_configure(&agent.loop, UV_METRICS_IDLE_TIME) == 0);
 	if (start(&agent, &e) < 0) {
 		log_error("%s", e.text);
 		if (reserve_helps_start(&agent, &e))
@@ -486,6 +480,10 @@ static int run(char **argv, const char *path, bool only_check)
 		return 1;
 	}
 	(void)uv_run(&agent.loop, UV_RUN_DEFAULT);
+	if (!service_free(&agent)) {
+		(void)store_close(agent.store);
+		_exit(0);
+	}
 	release(&agent);
 	if (agent.is_libvirt_busy)
 		_exit(0); /* the libraries' destructors would free what that thread uses */

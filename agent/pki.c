@@ -2,8 +2,6 @@
  * Connects the certificates and CA keys to the modules that depend on them. */
 #include "agent/agent.h"
 
-#include <string.h>
-
 static void changed_cb(void *ctx)
 {
 	struct agent *agent = ctx;
@@ -17,9 +15,7 @@ static void changed_cb(void *ctx)
 		n++;
 	consensus_set_keys(agent->consensus, &ca->secret, keys, n);
 	cards_take_secret(agent->cards);
-	if (agent->ctl && strcmp(agent->ca_id, ca->id) != 0)
-		certs_abort_requests(agent->ctl);
-	memcpy(agent->ca_id, ca->id, sizeof agent->ca_id);
+	service_ca_changed(agent);
 }
 
 int agent_open_pki(struct agent *agent, struct err *e)

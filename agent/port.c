@@ -18,12 +18,12 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 	} else if (id >= PEER_RAFT_FIRST) {
 		if (consensus_receive(agent->consensus, from, p, n) < 0)
 			net_peer_drop(agent->net, from, "invalid Raft message");
-	} else if (!pki_frame(agent->pki, from, p, n) && !ctl_frame(agent->ctl, from, p, n) &&
-		   !volumes_frame(agent->volumes, p, n) && !images_frame(agent->images, from, p, n) &&
-		   !controllers_frame(&agent->api, from, p, n) &&
+	} else if (ctl_frame_is_for_core(p, n)) {
+		(void)ctl_frame(agent->ctl, from, p, n);
+	} else if (!pki_frame(agent->pki, from, p, n) && !volumes_frame(agent->volumes, p, n) &&
+		   !images_frame(agent->images, from, p, n) && !controllers_frame(&agent->api, from, p, n) &&
 		   !migrations_frame(agent->api.migrations, from, p, n) && !node_receive(agent->node, from, p, n)) {
-		FEATURES_WITH (on.frame)
-			(*f)->on.frame(&agent->api, from, p, n);
+		service_frame(agent, from, p, n);
 	}
 }
 
@@ -42,8 +42,7 @@ static void peer_down_cb(void *ctx, node_id_t node, const char *reason)
 	ctl_link_down(agent->ctl, node);
 	pki_link_down(agent->pki, node);
 	images_link_down(agent->images, node);
-	FEATURES_WITH (on.link_down)
-		(*f)->on.link_down(&agent->api, node);
+	service_link_down(agent, node);
 }
 
 /* Numbers are given once, in turn: one that is not there and not above the highest was removed (P8). What is above it
@@ -86,54 +85,10 @@ void port_refused(struct agent *agent, const char *from, const char *what)
 		log_warning("%s", line);
 }
 
-static void agent_audit_refused(struct agent *agent, const char *host, const char *why)
-{
-	FEATURES_WITH (on.refusal)
-		if (!agent->is_witness)
-			(*f)->on.refusal(&agent->api, host, why);
-}
-
 static void refused_cb(void *ctx, const char *host, const char *why)
 {
 	port_refused(ctx, host, why);
-	agent_audit_refused(ctx, host, why);
-}
-
-static void conn_open_cb(void *ctx, struct net_conn *conn, enum net_protocol protocol)
-{
-	struct agent *agent = ctx;
-
-	if (protocol == NET_JOIN)
-		join_open(agent->ctl, conn);
-	else
-		ctl_open(agent->ctl, conn);
-}
-
-static bool is_join(const struct net_conn *conn)
-{
-	return net_conn_protocol(conn) == NET_JOIN;
-}
-
-static void conn_data_cb(void *ctx, struct net_conn *conn, const uint8_t *p, size_t n)
-{
-	struct agent *agent = ctx;
-
-	if (is_join(conn))
-		join_data(conn, p, n);
-	else if (certs_admit(&agent->api, conn))
-		ctl_data(agent->ctl, conn, p, n);
-	else
-		agent_audit_refused(agent, net_conn_host(conn), "the certificate is revoked");
-}
-
-static void conn_closed_cb(void *ctx, struct net_conn *conn)
-{
-	struct agent *agent = ctx;
-
-	if (is_join(conn))
-		join_closed(conn);
-	else
-		ctl_closed(agent->ctl, conn);
+	service_refusal(ctx, host, why);
 }
 
 static bool join_secret_cb(void *ctx, const char *id, uint8_t ret[32])
@@ -229,7 +184,6 @@ void port_step(struct agent *agent)
 		return;
 	agent->peers_known = store_changes(agent->store);
 	agent->next_links = now + LINKS_EVERY;
-	certs_close_revoked(&agent->api, now);
 	while (refusals_due(&agent->refusals, now, line))
 		log_warning("%s", line);
 	store_cluster(agent->store, &cluster);
@@ -261,32 +215,8 @@ static void migration_cb(void *ctx, int fd, const uint8_t *first, size_t n)
 	migrations_accept(((struct agent *)ctx)->api.migrations, fd, first, n);
 }
 
-static bool offer(struct agent *agent, const struct feature_client *client)
-{
-	bool is_taken = false;
-
-	FEATURES_WITH (on.client)
-		is_taken = is_taken || (*f)->on.client(&agent->api, client);
-	return is_taken;
-}
-
-static void snapshot_cb(void *ctx, int fd, const uint8_t *first, size_t n)
-{
-	(void)offer(ctx, &(struct feature_client){CLIENT_SNAPSHOT, fd, "", {first, n}});
-	(void)close(fd);
-}
-
-static void fleet_cb(void *ctx, int fd, const uint8_t *first, size_t n)
-{
-	(void)offer(ctx, &(struct feature_client){CLIENT_FLEET, fd, "", {first, n}});
-}
-
-static bool http_cb(void *ctx, int fd, const char *host, const uint8_t *first, size_t n)
-{
-	return offer(ctx, &(struct feature_client){CLIENT_HTTP, fd, host, {first, n}});
-}
-
-int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e)
+int port_new_net(const struct agent *agent, uv_loop_t *loop, const struct net_callbacks *cb, bool is_local,
+		 struct net **ret, struct err *e)
 {
 	char sock[PATH_BYTES_MAX + 32];
 	const struct config *c = &agent->config;
@@ -296,9 +226,15 @@ int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e)
 					  .ca_cert = c->ca,
 					  .cert = c->cert,
 					  .key = c->key,
-					  .ctl_sock = sock,
+					  .ctl_sock = is_local ? sock : NULL,
 					  .eager = self_is_out(agent)};
 
+	(void)snprintf(sock, sizeof sock, "%s/run/ctl.sock", c->dir);
+	return net_new(loop, &config, cb, ret, e);
+}
+
+int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e)
+{
 	cb.ctx = agent;
 	cb.peer_up = peer_up_cb;
 	cb.peer_refusal = peer_refusal_cb;
@@ -307,22 +243,16 @@ int port_open_with(struct agent *agent, struct net_callbacks cb, struct err *e)
 	cb.peer_refused = peer_refused_cb;
 	cb.refused = refused_cb;
 	cb.join_secret = join_secret_cb;
-	(void)snprintf(sock, sizeof sock, "%s/run/ctl.sock", c->dir);
-	return net_new(&agent->loop, &config, &cb, &agent->net, e);
+	return port_new_net(agent, &agent->loop, &cb, !cb.client, &agent->net, e);
 }
 
 int port_open(struct agent *agent, struct err *e)
 {
 	const struct net_callbacks cb = {.peer_frame = peer_frame_cb,
 					 .peer_down = peer_down_cb,
-					 .conn_open = conn_open_cb,
-					 .conn_data = conn_data_cb,
-					 .conn_closed = conn_closed_cb,
 					 .bulk = bulk_cb,
 					 .migration = migration_cb,
-					 .snapshot = snapshot_cb,
-					 .fleet = fleet_cb,
-					 .http = http_cb};
+					 .client = service_client};
 
 	return port_open_with(agent, cb, e);
 }

@@ -3,7 +3,6 @@
 #include "agent/agent.h"
 
 #include "agent/power/power.h"
-#include "agent/storage.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -76,18 +75,10 @@ static void freeze_cb(void *ctx, size_t slot)
 	guests_freeze(((struct agent *)ctx)->guests, slot);
 }
 
-void agent_publish(struct agent *agent, struct feature_event *event)
-{
-	event->at = clock_boottime();
-	FEATURES_WITH (on.event)
-		if (agent->ctl)
-			(*f)->on.event(&agent->api, event);
-}
-
 static void vm_fails_over_cb(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited)
 {
-	agent_publish(ctx, &(struct feature_event){
-				   .type = EVENT_VM_FAILS_OVER, .vm = *vm, .to = to, .wall = wall, .duration = waited});
+	service_event(ctx, &(struct feature_event){
+				   .type = EVENT_VM_FAILS_OVER, .vm = vm, .to = to, .wall = wall, .duration = waited});
 }
 
 static void vm_start_cb(void *ctx, const struct store_vm *vm)
@@ -101,7 +92,7 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	struct err e = {0};
 
 	if (vm->owner == agent->config.id) {
-		agent_publish(agent, &(struct feature_event){.type = EVENT_VM_STARTS, .vm = *vm});
+		service_event(agent, &(struct feature_event){.type = EVENT_VM_STARTS, .vm = vm});
 	} else {
 		how.incoming = migrations_description(agent->api.migrations, vm->gen);
 		CHECK(how.incoming != NULL); /* it asked for this instance, and follows the same state */
@@ -156,11 +147,11 @@ static uint64_t changes_cb(void *ctx)
 static void vm_resume_cb(void *ctx, const char *vm, uint64_t gen)
 {
 	struct agent *agent = ctx;
-	struct feature_event event = {.type = EVENT_VM_RESUMES, .vm.gen = gen};
+	struct store_vm row = {.gen = gen};
 
 	guests_resume(agent->guests, vm, gen);
-	text_fit(event.vm.spec.name, sizeof event.vm.spec.name, vm);
-	agent_publish(agent, &event);
+	text_fit(row.spec.name, sizeof row.spec.name, vm);
+	service_event(agent, &(struct feature_event){.type = EVENT_VM_RESUMES, .vm = &row});
 }
 
 static void vm_shutdown_cb(void *ctx, const char *vm, uint64_t gen)
@@ -387,21 +378,6 @@ static struct images *open_images(struct agent *agent)
 	return images_open(&config);
 }
 
-static struct jobs *open_jobs(struct agent *agent)
-{
-	const struct jobs_config config = {.loop = &agent->loop,
-					   .self = agent->config.id,
-					   .settings = &agent->config.jobs,
-					   .store = agent->store,
-					   .consensus = agent->consensus,
-					   .node = agent->node,
-					   .images = agent->images,
-					   .ctx = agent,
-					   .submit = submit_cb};
-
-	return jobs_open(&config);
-}
-
 static struct migrations *open_migrations(struct agent *agent)
 {
 	const struct migrations_config config = {.loop = &agent->loop,
@@ -471,24 +447,9 @@ static const char *out_problem_cb(void *ctx)
 	return out_problem(ctx);
 }
 
-static const char *peer_problem_cb(void *ctx, node_id_t node)
-{
-	return self_peer_problem(ctx, node);
-}
-
 static bool hint_cb(void *ctx, node_id_t node, const char *address)
 {
 	return address_hint(ctx, node, address);
-}
-
-static bool was_heard_cb(void *ctx, node_id_t node)
-{
-	return self_has_heard(ctx, node);
-}
-
-static usec_t slow_link_cb(void *ctx, node_id_t node)
-{
-	return slow_link(ctx, node);
 }
 
 static usec_t level_rises_at_cb(void *ctx)
@@ -499,16 +460,6 @@ static usec_t level_rises_at_cb(void *ctx)
 static bool is_founding_cb(void *ctx)
 {
 	return ((const struct agent *)ctx)->founding != FOUNDING_OVER;
-}
-
-static int can_convert_cb(void *ctx, struct err *e)
-{
-	return agent_storage_can_convert(ctx, e);
-}
-
-static void restart_cb(void *ctx)
-{
-	agent_again(ctx);
 }
 
 static struct api api_of(struct agent *agent)
@@ -532,22 +483,17 @@ static struct api api_of(struct agent *agent)
 			    .guests = agent->guests,
 			    .volumes = agent->volumes,
 			    .images = agent->images,
-			    .marks = agent->marks,
+			    .core = &agent->core,
 			    .dir = agent->config.dir,
 			    .console = agent->console,
 			    .cards = agent->cards,
 			    .config = &agent->config,
-			    .page = agent->page,
+			    .ca = pki_ca(agent->pki),
 			    .number = agent->number,
-			    .can_convert = can_convert_cb,
-			    .restart = restart_cb,
 			    .ctx = agent,
 			    .refused = refused_cb,
 			    .out_problem = out_problem_cb,
-			    .peer_problem = peer_problem_cb,
 			    .hint = hint_cb,
-			    .was_heard = was_heard_cb,
-			    .slow_link = slow_link_cb,
 			    .level_rises_at = level_rises_at_cb,
 			    .is_founding = is_founding_cb};
 }
@@ -568,8 +514,9 @@ int rooms_open(struct agent *agent, struct err *e)
 		agent->marks = open_marks(agent);
 	if (rc == 0)
 		agent->images = open_images(agent);
+	agent->core = (struct core){.images = agent->images, .volumes = agent->volumes, .marks = agent->marks};
 	agent->api = api_of(agent);
-	agent->api.jobs = open_jobs(agent);
+	agent->ctl = agent->api.ctl = ctl_new(&agent->api);
 	agent->api.devices = open_devices(agent);
 	if (rc == 0)
 		agent->api.migrations = open_migrations(agent);

@@ -15,6 +15,18 @@ import style
 ORDER = ["base", "proto", "net", "store", "consensus", "volume", "hypervisor", "agent", "cli",
          *("features/" + name for name in style.FEATURES)]
 
+# What only the core loop may call: libuv's pool, the modules that act on this node, and all that steps or changes Raft,
+# the node or the links.
+CORE_ONLY = re.compile(
+    r"uv_queue_work|uv_getaddrinfo|uv_fs_|(guests|cards|migrations|power|pki|self|guard_link|engine_link)_|"
+    r"console_(?!find_vm)|volumes_(?!socket)|images_(?!folder)|marks_(?!node)|consensus_(?!view|propose|is_idle)|"
+    r"node_(step|receive|set_|drain$|incoming|vm_(started|ended))|net_peer_(add|drop|hint|remove|identity|round_trip)|"
+    r"store_(apply|restore|snapshot|checkpoint)$")
+# The hooks in feature.core.
+ON_CORE = {("features/balancer/api/feature.c", "cards_set_balancing"),
+           ("features/encryption/api/locked.c", "guard_link_step"),
+           ("features/sets/api/feature.c", "guests_pack_health")}
+
 
 def rank(path):
     return next((i for i, top in enumerate(ORDER) if path.startswith(top + "/")), None)
@@ -58,6 +70,16 @@ class Symbols(unittest.TestCase):
         self.check(is_wrong, ("agent/api/ctl.c", "audit_request"), ("store/store.c", "node_step"),
                    ("cli/commands.c", "command_backup_ls"), ("agent/worker/main.c", "ldap_run"),
                    ("features/audit/audit.c", "users_login"))
+
+    def test_the_service_loop_leaves_the_core_alone(self):
+        def is_wrong(source, symbol):
+            if source.startswith("agent/api/"):  # it runs on both loops
+                return symbol == "uv_queue_work"
+            return (source.startswith(("features/", "agent/job/")) and CORE_ONLY.match(symbol) and
+                    not any(path.startswith(("features/", "cli/")) for path in self.definers.get(symbol, [])) and
+                    (source, symbol) not in ON_CORE)
+
+        self.check(is_wrong, ("features/backup/take.c", "marks_begin"), ("agent/api/join.c", "uv_queue_work"))
 
 
 if __name__ == "__main__":

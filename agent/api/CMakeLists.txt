@@ -23,6 +23,8 @@ kedge_library(api SOURCES ${kinds}
   ctl.c
   ctl_conn.c
   ctl_files.c
+  ctl_handover.c
+  ctl_peer.c
   ctl_response.c
   ctl_submit.c
   ctl_work.c

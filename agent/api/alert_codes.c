@@ -18,6 +18,13 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.remedy = "start a majority of the voters and check the network between them; if they are lost "
 			  "permanently, run `kedge recover`",
 	},
+	[ALERT_LEADER_UNRESPONSIVE] = {
+		.code = "leader-unresponsive", .severity = ALERT_WARNING,
+		.cause = "The leader did not respond to this status request in time, although it grants leases and "
+			 "fails over VMs. Only `kedge status` on another node shows this. A kedged whose requests "
+			 "are stalled restarts after two minutes.",
+		.remedy = "try again; if it lasts, see `journalctl -u kedged` on the leader",
+	},
 	[ALERT_NODE_REJECTED] = {
 		.code = "node-rejected", .legacy_key = "out", .severity = ALERT_CRITICAL,
 		.cause = "The other nodes reject this node: it was removed, needs an upgrade, or is a restored or "

@@ -14,6 +14,7 @@
 #include "agent/image/image.h"
 #include "agent/job/job.h"
 #include "agent/migration/migration.h"
+#include "agent/service/service.h"
 #include "net/net.h"
 #include "agent/node/node.h"
 #include "agent/pki/pki.h"
@@ -21,8 +22,22 @@
 struct alerts;
 struct ctl;
 
-/* What requests are answered from, and what they set going. All of it must stay. */
+/* What the core measures of itself. */
+struct vitals {
+	usec_t lease_margin; /* the lowest of the last minute; USEC_INFINITY: there has been no lease */
+	usec_t longest_turn; /* of the last minute */
+	uint64_t lease_expirations;
+	unsigned sync_ms;
+	bool is_removed;
+};
+
+/* What requests are answered from, and what they set going. All of it must stay.
+ *
+ * Each of the two loops has one. On the service loop, @store, @consensus, @node and @net are copies and proxies. */
 struct api {
+	enum bridge_side side;
+	const struct core *core;
+	struct vitals vitals;
 	struct uv_loop_s *loop;
 	node_id_t self;
 	const char *name;    /* of this node */
@@ -32,33 +47,37 @@ struct api {
 	usec_t way_back; /* after an upgrade, before the cluster's level rises */
 	const char *ca_fingerprint;
 	const struct buf *ca_cert, *ca_key; /* the key is empty on a node without it; a rotation changes them */
-	struct pki *pki;
+	const struct pki_ca *ca;
 	usec_t next_recheck; /* of open connections, for revoked certificates */
 
-	struct self *membership; /* NULL on a witness */
+	const struct config *config;
+	const char *dir; /* the data directory */
+	uint32_t number; /* in this node's certificate */
 	struct store *store;
 	struct consensus *consensus;
 	struct node *node;
 	struct net *net;
+	struct ctl *ctl;
+	struct controllers *controllers;
+	void **features; /* see feature_state() */
+
+	/* Only on the core loop; NULL on the other. */
+	struct self *membership;
+	struct pki *pki;
 	struct guests *guests;
 	struct volumes *volumes;
 	struct images *images;
-	struct jobs *jobs;
 	struct power *power;
-	struct marks *marks;
-	struct disk_stream *disk_streams;
-	const char *dir; /* the data directory */
 	struct console *console;
-	struct list_cache *list_cache; /* NULL: empty */
 	struct migrations *migrations;
 	struct devices *devices;
-	struct controllers *controllers;
 	struct cards *cards;
-	struct ctl *ctl;
-	const struct config *config;
-	const struct guard_page *page;
-	uint32_t number; /* in this node's certificate */
-	void **features; /* see feature_state() */
+
+	/* Only on the service loop. */
+	struct jobs *jobs;
+	struct disk_stream *disk_streams;
+	struct list_cache *list_cache; /* NULL: empty */
+	bool is_leader_silent;         /* while a status is answered here in place of a leader that grants leases */
 
 	const struct principal *caller; /* while a method's handler runs; NULL otherwise */
 
@@ -80,11 +99,20 @@ struct api {
 	usec_t (*level_rises_at)(void *ctx);
 	/* A new cluster has not reached its feature level yet. Changes wait for that. */
 	bool (*is_founding)(void *ctx);
-	/* Is there enough free space to encrypt this node's files? */
+	/* [any] Is there enough free space to encrypt this node's files? */
 	int (*can_convert)(void *ctx, struct err *e);
 	/* Re-execute kedged. */
 	void (*restart)(void *ctx);
 };
+
+/* core_call() from either loop. */
+static inline void api_call_core(struct api *api, void (*function)(void *core_api, void *arg), void *arg)
+{
+	if (api->side == BRIDGE_CORE)
+		function(api, arg);
+	else
+		core_call(api->core, function, arg);
+}
 
 /* ---- certs.c ---- */
 
@@ -108,7 +136,7 @@ void controllers_free(struct api *api);
 
 /* Once per turn: close idle streams. */
 void disk_streams_step(struct api *api);
-/* After marks_close(). */
+/* After the loop has ended. */
 void disk_streams_free(struct api *api);
 
 /* ---- ctl.c: requests from administrators and from other nodes ---- */
@@ -121,6 +149,10 @@ void ctl_data(struct ctl *ctl, struct net_conn *conn, const uint8_t *p, size_t n
 void ctl_closed(struct ctl *ctl, struct net_conn *conn);
 /* PEER_FORWARD and PEER_ANSWER; true when it was one. */
 bool ctl_frame(struct ctl *ctl, node_id_t from, const uint8_t *p, size_t n);
+/* [core] Is this such a frame, and one for the core's own requests? */
+bool ctl_frame_is_for_core(const uint8_t *p, size_t n);
+/* [service] Discard the upload of a client that is gone. */
+void ctl_end_upload(struct api *api, const void *uploader);
 void ctl_link_down(struct ctl *ctl, node_id_t node);
 /* Once per turn, after node_step(). True: there is more to do, at once. */
 bool ctl_step(struct ctl *ctl);

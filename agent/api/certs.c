@@ -85,8 +85,9 @@ void certs_abort_requests(struct ctl *ctl)
 {
 	for (struct request *r = ctl->requests; r; r = r->next) {
 		bool is_local = r->conn && !net_conn_identity(r->conn)->proof.key[0];
-		bool is_pending = r->state == REQUEST_LOOKING ||
-				  (r->state == REQUEST_FORWARDED && r->method->change != method_cert_rotate);
+		bool is_pending =
+			r->state == REQUEST_LOOKING || (r->state == REQUEST_FORWARDED && r->asked != ctl->api->self &&
+							r->method->change != method_cert_rotate);
 
 		if (is_local || !is_pending || r->who.role == NET_ROLE_NODE)
 			continue;

@@ -24,7 +24,8 @@ int method_cert_pin(struct api *api, const struct msgpack_object *params, struct
 	{"cert.revoke", METHOD_DERIVED, VERB_ADMINISTER, "certificate", params_cert_revoke, .is_strict = true, \
 	 .change = method_cert_revoke}, \
 	{"cert.rotate_ca", METHOD_DERIVED, VERB_ADMINISTER, "certificate", params_cert_rotate, .is_strict = true, \
-	 .change = method_cert_rotate}, \
+	 .change = method_cert_rotate, \
+	 .on_core = true}, \
 	{"cert.pin", METHOD_DERIVED, VERB_ADMINISTER, "certificate", params_cert_pin, .is_strict = true, \
 	 .change = method_cert_pin}
 /* clang-format on */

@@ -59,7 +59,7 @@ static const char *state_of_user(bool is_revoked, usec_t expires)
 static void pack_member(struct api *api, const struct store_pki *record, const struct store_node *row, struct pack *p)
 {
 	const struct store_pki_member *m = store_pki_member(record, row->number);
-	bool is_renewed = pki_is_renewed(api->pki, record, row);
+	bool is_renewed = pki_is_renewed(api->ca, record, row);
 	struct entry entry = {row->role, .name = row->name, .node = row->name, .state = "unpinned"};
 
 	if (m) {
@@ -102,7 +102,7 @@ int method_cert_list(struct api *api, const struct msgpack_object *params KEDGE_
 	pack_map(out);
 	pack_key(out, "ca");
 	pack_map(out);
-	pack_kv_str(out, "id", or_null(pki_ca(api->pki)->id));
+	pack_kv_str(out, "id", or_null(api->ca->id));
 	pack_time(out, "expires", record.ca_expires);
 	pack_kv_u64(out, "rotations", record.rotations);
 	pack_kv_str(out, "rotation", record.rotations ? phases[record.phase] : NULL);
@@ -151,7 +151,7 @@ static void find_of_members(struct trouble_list *l, const struct store_pki *reco
 	for (const struct store_node *row = rows; row < rows + n; row++) {
 		const struct store_pki_member *m = store_pki_member(record, row->number);
 
-		if (record->phase != PKI_STABLE && !pki_is_renewed(l->api->pki, record, row))
+		if (record->phase != PKI_STABLE && !pki_is_renewed(l->api->ca, record, row))
 			(void)trouble_add(l, &core_alerts[ALERT_CA_ROTATION_INCOMPLETE], row->name,
 					  "%s has no certificate from the new CA yet", row->name);
 		if (m && m->expires < now + MEMBER_WARN_BEFORE)
@@ -186,7 +186,7 @@ void certs_find_alerts(struct trouble_list *l)
 	struct store_pki record;
 
 	store_pki(l->api->store, &record);
-	if (record.revision == 0 || !l->api->pki)
+	if (record.revision == 0 || !l->api->ca)
 		return;
 	if (record.ca_expires && record.ca_expires < now + CA_WARN_BEFORE)
 		add_expiry(l, "", "the CA certificate", record.ca_expires,

@@ -27,21 +27,39 @@ static void forget_report(struct node_report *r)
 	*r = (struct node_report){0};
 }
 
+struct arrival {
+	node_id_t from;
+	usec_t at;
+};
+
+static void keep_report(void *recipient, const void *head, struct message_bin packed)
+{
+	const struct arrival *arrival = head;
+	struct api *api = recipient;
+	struct node_report *r;
+
+	if (!api->controllers)
+		return;
+	r = &api->controllers->reports[arrival->from];
+	forget_report(r);
+	buf_append(&r->packed, packed.p, packed.n);
+	if (unpack_open(&r->parsed, r->packed.data, r->packed.len) == 0)
+		r->received = arrival->at;
+}
+
 bool controllers_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n)
 {
+	const struct arrival arrival = {from, clock_boottime()};
 	struct peer_readiness frame;
-	struct node_report *r;
 	uint32_t id;
 
 	if (message_id(p, n, &id) < 0 || id != PEER_READINESS)
 		return false;
-	if (!api->controllers || from > NODES_MAX || message_decode(&readiness_type, p, n, &frame, NULL) < 0)
+	if (from > NODES_MAX || message_decode(&readiness_type, p, n, &frame, NULL) < 0)
 		return true;
-	r = &api->controllers->reports[from];
-	forget_report(r);
-	buf_append(&r->packed, frame.report.p, frame.report.n);
-	if (unpack_open(&r->parsed, r->packed.data, r->packed.len) == 0)
-		r->received = clock_boottime();
+	keep_report(api, &arrival, frame.report);
+	if (!bridge_is_congested(api->core->bridge))
+		bridge_post(api->core->bridge, BRIDGE_SERVICE, keep_report, &arrival, sizeof arrival, frame.report);
 	return true;
 }
 
@@ -122,7 +140,7 @@ bool controller_propose(struct api *api, const struct resource_key *key, struct 
 		(void)snprintf(head.actor, sizeof head.actor, "%.16s:%.40s", key->kind, key->name);
 		command_begin(&head, &entry);
 		buf_append(&entry, c->bodies.data, c->bodies.len);
-		is_proposed = consensus_propose(api->consensus, entry.data, entry.len, done, ctx) == 0;
+		is_proposed = consensus_propose_derived(api->consensus, entry.data, entry.len, done, ctx) == 0;
 	}
 	buf_free(&entry);
 	change_free(c);
@@ -143,7 +161,7 @@ void controllers_step(struct api *api)
 		all->term = node_leads(api->node) ? raft.term : 0;
 		all->term_since = now;
 	}
-	if (raft.leader && now >= all->next_report) {
+	if (api->side == BRIDGE_CORE && raft.leader && now >= all->next_report) {
 		all->next_report = now + REPORT_EVERY;
 		send_report(api, raft.leader);
 	}

@@ -28,7 +28,8 @@ void controller_add_event(struct change *c, const struct resource_key *key, cons
 /* Adds nothing if @status equals the stored one. */
 void controller_add_status(struct api *api, struct change *c, const struct resource_key *key,
 			   const struct message_type *type, const void *status);
-/* Log @c in the name of @key, and free it. False: it is empty or the log accepts nothing, and @done is not called. */
+/* Log @c in the name of @key, and free it. False: it is empty or the log accepts nothing, and @done is not called.
+ * @done gets PROTO_E_NO_LEADER if the state has changed meanwhile. */
 bool controller_propose(struct api *api, const struct resource_key *key, struct change *c,
 			void (*done)(void *ctx, int status, const struct store_result *result), void *ctx);
 

@@ -17,11 +17,9 @@
 
 #define REQUEST_MAX_TIME    (10 * USEC_PER_SEC)
 #define STATUS_MAX_TIME     (1500 * USEC_PER_MS) /* then this node tells what it knows itself */
-#define RESEND_EVERY        (100 * USEC_PER_MS)
 #define REQUESTS_MAX        1024
-#define CLIENT_REQUESTS_MAX 256                   /* of one connection */
-#define PART_BYTES          (FRAME_BYTES_MAX / 2) /* of an answer to another node */
-#define TURN_TIME           (3 * USEC_PER_MS)     /* for requests; one more may begin just before it is over */
+#define CLIENT_REQUESTS_MAX 256               /* of one connection */
+#define TURN_TIME           (3 * USEC_PER_MS) /* for requests; one more may begin just before it is over */
 
 /* ---- the life of a request ---- */
 
@@ -30,7 +28,7 @@ struct request *ctl_request_new(struct ctl *ctl, const struct principal *who, co
 	struct request *r = xcalloc(1, sizeof *r);
 
 	r->ctl = ctl;
-	r->number = ++ctl->numbers;
+	r->number = ctl->numbers += 2;
 	r->who = *who;
 	text_fit(r->actor, sizeof r->actor, actor);
 	*ctl->end = r; /* in the order in which they came: a report never overtakes an older one */
@@ -43,13 +41,15 @@ static struct client *client_of(const struct request *r)
 	return r->conn ? net_conn_data(r->conn) : NULL;
 }
 
-/* One who asks without waiting for answers leaves room for others, and everybody for the nodes themselves. */
+/* One who asks without waiting for answers leaves room for others. The nodes' own requests neither need a place nor
+ * take one. */
 static bool take_place(struct request *r)
 {
 	struct client *c = client_of(r);
 
-	if (r->who.role != NET_ROLE_NODE && !r->who.is_relayed &&
-	    (r->ctl->n_requests >= REQUESTS_MAX || (c && c->n_requests >= CLIENT_REQUESTS_MAX)))
+	if (r->who.role == NET_ROLE_NODE || r->who.is_relayed || r->is_routed)
+		return true;
+	if (r->ctl->n_requests >= REQUESTS_MAX || (c && c->n_requests >= CLIENT_REQUESTS_MAX))
 		return false;
 	r->has_place = true;
 	r->ctl->n_requests++;
@@ -87,35 +87,16 @@ static void request_free(struct request *r)
 	free(r);
 }
 
-static void send_back(struct request *r)
-{
-	size_t most = r->in_parts ? PART_BYTES : r->response.len, at = 0;
-	int rc = 0;
-
-	do {
-		size_t left = r->response.len - at, n = left < most ? left : most;
-		struct peer_answer part = {
-			.id = r->from_number, .response = {r->response.data + at, n}, .more = n < left};
-		struct buf frame = {0};
-
-		message_encode(&peer_answer_type, &part, &frame);
-		rc = net_peer_send(r->ctl->api->net, r->from, frame.data, frame.len);
-		buf_free(&frame);
-		at += n;
-	} while (rc == 0 && at < r->response.len);
-	if (rc < 0)
-		log_debug("dropped a response to node %u; it will retry", r->from);
-}
-
 static void hand_out(struct request *r)
 {
 	CHECK(r->state == REQUEST_ANSWERED);
 	FEATURES_WITH (on.response)
-		(*f)->on.response(r);
+		if (r->ctl->api->side == BRIDGE_SERVICE)
+			(*f)->on.response(r);
 	if (r->conn && (net_conn_send(r->conn, r->response.data, r->response.len) < 0 || net_conn_is_surplus(r->conn)))
 		net_conn_close(r->conn);
 	if (r->from)
-		send_back(r);
+		ctl_send_back(r);
 	if (r->done)
 		r->done(r->ctx, r->response.data, r->response.len);
 }
@@ -209,7 +190,7 @@ static bool parse(struct request *r)
 /* Only for who is connected here: what is uploaded belongs to the connection. */
 static void run_local(struct request *r)
 {
-	if (!ctl_admit(r))
+	if (!ctl_admit(r) || ctl_leave_to_core(r))
 		return;
 	if (r->method->local) {
 		ctl_move(r, REQUEST_LOCAL);
@@ -241,7 +222,10 @@ void ctl_request_begin(struct request *r)
 		return;
 	}
 	r->deadline = clock_boottime() + (r->method->kind == METHOD_STATUS ? STATUS_MAX_TIME : REQUEST_MAX_TIME);
-	if (r->method->kind == METHOD_LOCAL)
+	r->lease = node_lease_valid(r->ctl->api->node) ? node_lease_deadline(r->ctl->api->node) : 0;
+	if (r->ctl->api->side == BRIDGE_CORE && !r->is_routed && !(r->method->on_core && r->who.role == NET_ROLE_NODE))
+		ctl_hand_over(r);
+	else if (r->method->kind == METHOD_LOCAL)
 		run_local(r);
 }
 
@@ -260,31 +244,6 @@ static void reading(struct request *r)
 }
 
 /* ---- elsewhere ---- */
-
-static bool forward(struct request *r, node_id_t leader)
-{
-	struct peer_forward f = {.id = r->number,
-				 .role = r->who.is_relayed ? NET_ROLE_NODE : r->who.role,
-				 .is_relayed = r->who.is_relayed,
-				 .relayed_role = r->who.role,
-				 .request = {r->raw.data, r->raw.len},
-				 .parts = true};
-	struct buf frame = {0}, grants = {0};
-	int rc;
-
-	if (ctl_must_yield(r, leader))
-		return false;
-	memcpy(f.principal, r->who.name, sizeof f.principal);
-	memcpy(f.actor, r->actor, sizeof f.actor);
-	memcpy(f.source, r->who.source, sizeof f.source);
-	principal_pack_grants(&r->who, &grants);
-	f.grants = (struct message_bin){grants.data, grants.len};
-	message_encode(&peer_forward_type, &f, &frame);
-	buf_free(&grants);
-	rc = net_peer_send(r->ctl->api->net, leader, frame.data, frame.len);
-	buf_free(&frame);
-	return rc == 0;
-}
 
 static void look_for_leader(struct request *r)
 {
@@ -305,7 +264,7 @@ static void look_for_leader(struct request *r)
 			ctl_move(r, REQUEST_READING);
 		return;
 	}
-	if (r->from) { /* forwarded once already: its sender looks further */
+	if (r->from || r->is_routed) { /* forwarded once already: its sender looks further */
 		ctl_fail(r, PROTO_E_NO_LEADER, "");
 		return;
 	}
@@ -314,9 +273,8 @@ static void look_for_leader(struct request *r)
 		return;
 	if (apply_check_leader(api, raft.leader, r->params, &e) < 0) {
 		ctl_fail(r, e.code, e.text);
-	} else if (forward(r, raft.leader)) {
-		r->asked = raft.leader;
-		ctl_move(r, REQUEST_FORWARDED);
+	} else {
+		ctl_forward(r, raft.leader);
 	}
 }
 
@@ -334,19 +292,20 @@ static void look_for_guest(struct request *r)
 		(void)snprintf(text, sizeof text, "VM '%s' not found", name);
 		ctl_fail(r, PROTO_E_NOT_FOUND, text);
 	} else if (vm.owner == api->self) {
+		if (ctl_leave_to_core(r))
+			return;
 		ctl_move(r, REQUEST_LOCAL);
 		if (r->method->local)
 			r->method->local(api, r);
 		else
 			guests_ask_agent(api->guests, r, &vm, r->params);
-	} else if (r->from) { /* its sender looks further */
+	} else if (r->from || r->is_routed) { /* its sender looks further */
 		ctl_fail(r, PROTO_E_NO_LEADER, "");
 	} else if (vm.owner == 0) {
 		(void)snprintf(text, sizeof text, "%s is stopped: kedge vm start %s", name, name);
 		ctl_fail(r, PROTO_E_CONFLICT, text);
-	} else if (forward(r, vm.owner)) {
-		r->asked = vm.owner;
-		ctl_move(r, REQUEST_FORWARDED);
+	} else {
+		ctl_forward(r, vm.owner);
 	}
 }
 
@@ -361,9 +320,8 @@ static void look_for_node(struct request *r)
 		ctl_fail(r, PROTO_E_NOT_FOUND, "node not found (kedge node ls)");
 	} else if (witness_is(api, node)) {
 		ctl_fail(r, PROTO_E_CONFLICT, "the request does not apply to a witness, which only votes");
-	} else if (forward(r, node)) {
-		r->asked = node;
-		ctl_move(r, REQUEST_FORWARDED);
+	} else {
+		ctl_forward(r, node);
 	}
 }
 
@@ -377,6 +335,8 @@ static void time_out(struct request *r)
 	buf_consume(&r->response, r->response.len); /* a part of an answer */
 	if (r->method->kind == METHOD_STATUS)
 		ctl_answer_locally(r);
+	else if (r->state == REQUEST_LOOKING && r->interrupted > 0 && node_leads(r->ctl->api->node))
+		ctl_fail(r, PROTO_E_TOO_MANY, CTL_TOO_BUSY);
 	else if (r->method->kind == METHOD_NODE)
 		ctl_fail(r, PROTO_E_TIMED_OUT, words[REQUEST_FORWARDED]);
 	else
@@ -396,6 +356,16 @@ static void look(struct request *r)
 		look_for_leader(r);
 }
 
+/* The core responds in any case. */
+static bool can_time_out(const struct request *r)
+{
+	const struct api *api = r->ctl->api;
+
+	if (r->state == REQUEST_FORWARDED)
+		return r->asked != api->self || api->side == BRIDGE_CORE;
+	return (r->state == REQUEST_LOOKING || r->state == REQUEST_READING) && !r->goes_on;
+}
+
 static void request_tick(struct request *r)
 {
 	enum request_state before;
@@ -410,8 +380,7 @@ static void request_tick(struct request *r)
 		else if (r->state == REQUEST_READING)
 			reading(r);
 	} while (r->state != before && r->state != REQUEST_ANSWERED);
-	if (r->state != REQUEST_ANSWERED && r->state != REQUEST_PROPOSED && r->state != REQUEST_LOCAL && !r->goes_on &&
-	    clock_boottime() >= r->deadline)
+	if (can_time_out(r) && clock_boottime() >= r->deadline)
 		time_out(r);
 }
 
@@ -436,6 +405,8 @@ static void step_some(struct ctl *ctl, bool of_nodes)
 
 bool ctl_step(struct ctl *ctl)
 {
+	bool had_waited = ctl->waits_since != 0;
+
 	ctl->waits = ctl->goes_on = false;
 	list_cache_step(ctl->api);
 	step_some(ctl, true); /* first: guests may wait for what their nodes ask */
@@ -443,87 +414,9 @@ bool ctl_step(struct ctl *ctl)
 	step_some(ctl, false);
 	if (!ctl->waits && !ctl->goes_on)
 		ctl->waits_since = 0;
+	if (had_waited || ctl->waits_since)
+		ctl_claim_log(ctl);
 	return ctl->goes_on;
-}
-
-/* ---- other nodes ---- */
-
-static void receive_forward(struct ctl *ctl, node_id_t from, const struct peer_forward *f)
-{
-	struct principal who = {.role = (enum net_role)(f->is_relayed ? f->relayed_role : f->role),
-				.is_relayed = f->is_relayed};
-	struct request *r;
-
-	(void)snprintf(who.name, sizeof who.name, "%s", f->principal[0] ? f->principal : f->actor);
-	memcpy(who.source, f->source, sizeof who.source);
-	principal_read_grants(&who, &f->grants);
-	r = ctl_request_new(ctl, &who, f->actor);
-	r->from = from;
-	r->from_number = f->id;
-	r->in_parts = f->parts;
-	buf_append(&r->raw, f->request.p, f->request.n);
-	ctl_request_begin(r);
-}
-
-/* "No leader" from whom we took for one is no answer yet. */
-static bool says_no_leader(const struct peer_answer *a)
-{
-	struct unpack u;
-	int64_t code = 0;
-
-	if (unpack_open(&u, a->response.p, a->response.n) == 0)
-		(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
-	unpack_free(&u);
-	return code == PROTO_E_NO_LEADER;
-}
-
-static void receive_answer(struct ctl *ctl, node_id_t from, const struct peer_answer *a)
-{
-	for (struct request *r = ctl->requests; r; r = r->next) {
-		if (r->number != a->id || r->state != REQUEST_FORWARDED || r->asked != from)
-			continue;
-		if (a->more || r->response.len > 0) {
-			buf_append(&r->response, a->response.p, a->response.n);
-			if (!a->more)
-				ctl_move(r, REQUEST_ANSWERED);
-			return;
-		}
-		if (says_no_leader(a) || a->response.n == 0) {
-			r->not_before = clock_boottime() + RESEND_EVERY;
-			ctl_move(r, REQUEST_LOOKING);
-			return;
-		}
-		buf_append(&r->response, a->response.p, a->response.n);
-		ctl_move(r, REQUEST_ANSWERED);
-		return;
-	}
-}
-
-bool ctl_frame(struct ctl *ctl, node_id_t from, const uint8_t *p, size_t n)
-{
-	struct peer_forward forward_msg;
-	struct peer_answer answer;
-	uint32_t id;
-
-	if (message_id(p, n, &id) < 0 || (id != PEER_FORWARD && id != PEER_ANSWER))
-		return false;
-	if (id == PEER_FORWARD && message_decode(&peer_forward_type, p, n, &forward_msg, NULL) == 0)
-		receive_forward(ctl, from, &forward_msg);
-	else if (id == PEER_ANSWER && message_decode(&peer_answer_type, p, n, &answer, NULL) == 0)
-		receive_answer(ctl, from, &answer);
-	return true;
-}
-
-void ctl_link_down(struct ctl *ctl, node_id_t node)
-{
-	for (struct request *r = ctl->requests; r; r = r->next) {
-		if (r->from == node)
-			r->from = 0; /* nobody waits for it any more */
-		if (r->state == REQUEST_FORWARDED && r->asked == node) {
-			buf_consume(&r->response, r->response.len); /* a part of an answer */
-			ctl_move(r, REQUEST_LOOKING);
-		}
-	}
 }
 
 /* ---- as a whole ---- */
@@ -544,6 +437,7 @@ struct ctl *ctl_new(struct api *api)
 	struct ctl *ctl = xcalloc(1, sizeof *ctl);
 
 	ctl->api = api;
+	ctl->numbers = api->side;
 	ctl->end = &ctl->requests;
 	return ctl;
 }

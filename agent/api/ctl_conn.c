@@ -63,7 +63,7 @@ void ctl_closed(struct ctl *ctl, struct net_conn *conn)
 	for (struct request *r = ctl->requests; r; r = r->next)
 		if (r->conn == conn)
 			r->conn = NULL; /* what is logged is logged; the answer goes nowhere */
-	images_conn_closed(ctl->api->images, conn);
+	ctl_end_upload(ctl->api, conn);
 	buf_free(&c->in);
 	free(c);
 }

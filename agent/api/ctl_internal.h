@@ -5,11 +5,14 @@
 
 #include "agent/api/methods.h"
 
+#define RESEND_EVERY (100 * USEC_PER_MS)
+#define CTL_TOO_BUSY "the change is too large to plan while the cluster is busy: retry, or split the file"
+
 enum request_state {
 	REQUEST_LOOKING,   /* for a leader */
 	REQUEST_READING,   /* this node leads; a majority has to confirm it */
 	REQUEST_PROPOSED,  /* the entry is logged; request_applied() follows in any case */
-	REQUEST_FORWARDED, /* the leader answers, or its link breaks */
+	REQUEST_FORWARDED, /* another node answers, or its link breaks; or the other loop answers */
 	REQUEST_LOCAL,     /* ctl_answer() follows in any case */
 	REQUEST_ANSWERED,
 	REQUEST_STATES,
@@ -24,7 +27,9 @@ struct request {
 	struct net_conn *conn;
 	node_id_t from;
 	uint64_t from_number;
-	bool in_parts; /* it takes a long answer in parts */
+	uint64_t handed_number; /* on the other loop */
+	bool is_routed;         /* the service loop has found that this node serves it */
+	bool in_parts;          /* it takes a long answer in parts */
 	submit_done done;
 	void *ctx;
 	const char *host;     /* with @done: the address of an HTTP client, for the log; or NULL */
@@ -45,7 +50,8 @@ struct request {
 	bool goes_on;         /* there is more to do in the next turn: it is not late */
 	struct node_read read;
 	node_id_t asked;
-	usec_t deadline, not_before, refuse_at;
+	usec_t deadline, not_before, refuse_at, forwarded_at;
+	usec_t lease;        /* its deadline when the request began; 0: there was none */
 	struct buf response; /* REQUEST_ANSWERED */
 	bool has_place;      /* it counts among the requests that wait */
 };
@@ -60,12 +66,12 @@ struct client {
 struct ctl {
 	struct api *api;
 	struct request *requests, **end; /* where the next one goes */
-	size_t n_requests;               /* that were not refused at once */
-	uint64_t numbers;
-	bool waits;         /* a derived change does, in this turn */
-	usec_t waits_since; /* since when, or since the last one got through */
-	usec_t until;       /* when this turn has worked enough */
-	bool goes_on;       /* there is more to do than this turn had time for */
+	size_t n_requests;               /* of clients, that were not refused at once */
+	uint64_t numbers;                /* even on the core loop, odd on the other */
+	bool waits;                      /* a derived change does, in this turn */
+	usec_t waits_since;              /* since when, or since the last one got through */
+	usec_t until;                    /* when this turn has worked enough */
+	bool goes_on;                    /* there is more to do than this turn had time for */
 };
 
 /* Then say whose it is and what it says, and begin it. It is freed when its answer was handed out. */
@@ -78,6 +84,16 @@ void ctl_request_submit(struct request *r, const char *method, const struct buf 
 bool ctl_must_yield(const struct request *r, node_id_t node);
 /* ctl_work.c: authorize @r for its object, by the state that is about to serve it. False: it has been refused. */
 bool ctl_admit(struct request *r);
+/* ctl_handover.c: pass @r to the other loop, which responds through ctl_take_answer(). */
+void ctl_hand_over(struct request *r);
+/* Do that if this is the service loop, and the core runs the method. */
+bool ctl_leave_to_core(struct request *r);
+/* ctl_peer.c. The first leaves @r as it is if the link cannot take it now. */
+void ctl_forward(struct request *r, node_id_t to);
+void ctl_send_back(struct request *r);
+void ctl_take_answer(struct ctl *ctl, node_id_t from, const struct peer_answer *a);
+/* ctl_work.c: tell the other loop whether a derived change has waited for too long. */
+void ctl_claim_log(struct ctl *ctl);
 /* ctl_conn.c: how events name a client. */
 void ctl_name_actor(const char *name, const char *host, char ret[NAME_BYTES_MAX]);
 

@@ -10,8 +10,11 @@ void ctl_move(struct request *r, enum request_state to)
 				     [REQUEST_FORWARDED] = true,
 				     [REQUEST_LOCAL] = true,
 				     [REQUEST_ANSWERED] = true},
-		[REQUEST_READING] = {[REQUEST_LOCAL] = true, [REQUEST_LOOKING] = true, [REQUEST_ANSWERED] = true},
-		[REQUEST_PROPOSED] = {[REQUEST_ANSWERED] = true},
+		[REQUEST_READING] = {[REQUEST_LOCAL] = true,
+				     [REQUEST_FORWARDED] = true,
+				     [REQUEST_LOOKING] = true,
+				     [REQUEST_ANSWERED] = true},
+		[REQUEST_PROPOSED] = {[REQUEST_LOOKING] = true, [REQUEST_ANSWERED] = true},
 		[REQUEST_LOCAL] = {[REQUEST_ANSWERED] = true},
 		[REQUEST_FORWARDED] = {[REQUEST_LOOKING] = true, [REQUEST_ANSWERED] = true},
 	};

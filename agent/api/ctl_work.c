@@ -4,17 +4,15 @@
 #include "agent/api/ctl_internal.h"
 
 #include "agent/api/apply.h"
-#include "agent/api/placement.h"
 #include "agent/api/views.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define RESEND_EVERY    (100 * USEC_PER_MS)
 #define PATIENCE        (20 * USEC_PER_MS) /* of a derived change: then others let it through */
 #define REPORT_WAIT     (4 * USEC_PER_SEC) /* for unavailable nodes, before a change that needs them is refused */
 #define INTERRUPTED_MAX 3
-#define LONG_TURN       (500 * USEC_PER_MS) /* for the last attempt at a change; well below a lease */
+#define LONG_TURN       (500 * USEC_PER_MS) /* for the later attempts at a change */
 #define LINK_SHARE      (256u << 10)        /* bytes of the queue to another node */
 
 /* Nodes exchange the audit trail on their own authority, but nothing waits for it. */
@@ -97,7 +95,7 @@ static void run_list(struct request *r)
 
 void ctl_answer_now(struct request *r)
 {
-	if (placement_defers(r->ctl->api, r->method) || !ctl_admit(r))
+	if (!ctl_admit(r) || ctl_leave_to_core(r))
 		return;
 	if (r->method->local) {
 		ctl_move(r, REQUEST_LOCAL);
@@ -109,12 +107,19 @@ void ctl_answer_now(struct request *r)
 	}
 }
 
+/* A leader that has renewed the lease meanwhile has a quorum, although it has not responded. */
 void ctl_answer_locally(struct request *r)
 {
+	struct api *api = r->ctl->api;
+
+	api->is_leader_silent = r->state == REQUEST_FORWARDED && r->lease &&
+				r->forwarded_at + USEC_PER_SEC < r->deadline &&
+				node_lease_deadline(api->node) >= r->lease + USEC_PER_SEC;
 	forget_list(r);
 	r->listing.until = USEC_INFINITY;
 	r->ctl->api->caller = &r->who;
-	CHECK(view_status(r->ctl->api, &r->listing, true, false));
+	CHECK(view_status(r->ctl->api, &r->listing, true, api->is_leader_silent));
+	api->is_leader_silent = false;
 	r->ctl->api->caller = NULL;
 	ctl_succeed(r, &r->listed);
 }
@@ -134,11 +139,36 @@ void ctl_forget_change(struct request *r)
 	change_free(&r->change);
 }
 
+/* Two files for one new VM, each made an entry while there was none, would both be applied, and the VM would have the
+ * disks of both (P4). What a project limits waits too: an earlier entry could give the name to another project. */
+static bool is_derived(const struct request *r)
+{
+	return r->method->kind != METHOD_CHANGE || r->who.n_grants > 0 || r->who.project[0] ||
+	       (r->method->is_derived && r->method->is_derived(r->ctl->api));
+}
+
+/* It was not logged: another entry came first (S3), the log is full, or this node no longer leads. */
+static void plan_again(struct request *r)
+{
+	usec_t now = clock_boottime();
+
+	ctl_forget_change(r);
+	ctl_move(r, REQUEST_LOOKING);
+	if (now >= r->deadline)
+		ctl_fail(r, PROTO_E_NO_LEADER, "the leader is too busy to accept the change; retry");
+	else if (is_derived(r))
+		r->ctl->waits_since = now - PATIENCE;
+	else
+		r->not_before = now + RESEND_EVERY;
+}
+
 static void request_applied(void *ctx, int status, const struct store_result *result)
 {
 	struct request *r = ctx;
 
-	if (status != 0)
+	if (status == PROTO_E_NO_LEADER)
+		plan_again(r);
+	else if (status != 0)
 		ctl_fail(r, status, "");
 	else if (result->code != 0)
 		ctl_fail(r, result->code, result->text);
@@ -165,7 +195,7 @@ static void begin_entry(const struct request *r, struct command_head head, struc
 	message_encode(&command_principal_type, &principal, ret);
 }
 
-static void propose(struct request *r)
+static void propose(struct request *r, bool derived)
 {
 	struct api *api = r->ctl->api;
 	struct command_head head = {.level = r->change.level, .wall = clock_cluster(), .bodies = r->change.n_bodies};
@@ -179,7 +209,8 @@ static void propose(struct request *r)
 	begin_entry(r, head, &entry);
 	buf_append(&entry, r->change.bodies.data, r->change.bodies.len);
 	rc = entry.len > ENTRY_BYTES_MAX ? PROTO_E_TOO_MANY
-					 : consensus_propose(api->consensus, entry.data, entry.len, request_applied, r);
+					 : (derived ? consensus_propose_derived : consensus_propose)(
+						   api->consensus, entry.data, entry.len, request_applied, r);
 	buf_free(&entry);
 	if (rc == 0)
 		ctl_move(r, REQUEST_PROPOSED);
@@ -206,7 +237,7 @@ static bool awaits_node(struct request *r)
 }
 
 /* False: it goes on in the next turn. */
-static bool change(struct request *r)
+static bool change(struct request *r, bool derived)
 {
 	struct err e = {0};
 	usec_t until;
@@ -216,9 +247,8 @@ static bool change(struct request *r)
 		return true;
 	if (!may_go_on(r, r->change.applying != NULL, &until))
 		ctl_forget_change(r);
-	if (r->interrupted > INTERRUPTED_MAX) {
-		ctl_reject(r, PROTO_E_TOO_MANY,
-			   "the change is too large to plan while the cluster is busy: retry, or split the file");
+	if (r->interrupted > INTERRUPTED_MAX && !r->change.applying && clock_boottime() >= r->deadline) {
+		ctl_reject(r, PROTO_E_TOO_MANY, CTL_TOO_BUSY);
 		return true;
 	}
 	r->change.until = until == USEC_INFINITY ? clock_boottime() + LONG_TURN : until;
@@ -237,28 +267,45 @@ static bool change(struct request *r)
 	else if (r->change.n_bodies == 0)
 		ctl_succeed(r, &r->change.result);
 	else
-		propose(r);
+		propose(r, derived);
 	return true;
 }
 
-/* Two files for one new VM, each made an entry while there was none, would both be applied, and the VM would have the
- * disks of both (P4). What a project limits waits too: an earlier entry could give the name to another project. */
+static bool is_impatient(const struct ctl *ctl)
+{
+	return ctl->waits_since != 0 && clock_boottime() >= ctl->waits_since + PATIENCE;
+}
+
+void ctl_claim_log(struct ctl *ctl)
+{
+	bridge_claim_log(ctl->api->core->bridge, ctl->api->side, is_impatient(ctl));
+}
+
+/* S5 */
+static bool yields_to_other_loop(const struct request *r)
+{
+	const struct api *api = r->ctl->api;
+
+	if (api->side == BRIDGE_CORE && (r->method->is_urgent || node_failover_is_near(api->node)))
+		return false;
+	return bridge_must_yield(api->core->bridge, api->side);
+}
+
 void ctl_change(struct request *r)
 {
 	struct ctl *ctl = r->ctl;
 	usec_t now = clock_boottime();
 
-	if (ctl->api->is_founding(ctl->api->ctx))
+	if (ctl->api->is_founding(ctl->api->ctx) || ctl_leave_to_core(r))
 		return;
-	if (placement_defers(ctl->api, r->method)) {
-		r->not_before = now + RESEND_EVERY;
+	if (!is_derived(r)) {
+		if (!is_impatient(ctl) && !yields_to_other_loop(r))
+			(void)change(r, false);
 		return;
 	}
-	if (r->method->kind == METHOD_CHANGE && r->who.n_grants == 0 && !r->who.project[0] &&
-	    !(r->method->is_derived && r->method->is_derived(ctl->api))) {
-		if (ctl->waits_since == 0 || now < ctl->waits_since + PATIENCE)
-			(void)change(r);
-	} else if (node_is_settled(ctl->api->node) && change(r)) {
+	if (is_impatient(ctl))
+		ctl_claim_log(ctl);
+	if (node_is_settled(ctl->api->node) && change(r, true)) {
 		ctl->waits_since = 0;
 	} else {
 		ctl->waits = true;

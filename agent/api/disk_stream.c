@@ -184,7 +184,7 @@ static int open_vm(struct api *api, const struct mark_request *request, struct p
 	log_info("vm %s: disks opened for reading by %s", request->vm, api->caller->name);
 	s = add(api);
 	s->is_marking = true;
-	marks_begin(api->marks, request, marked_cb, s);
+	core_begin_mark(api->core, request, marked_cb, s);
 	pack_opened(api, node, s->id, out);
 	return 0;
 }
@@ -267,8 +267,8 @@ int method_disk_io(struct api *api, const struct msgpack_object *params, struct 
 		return err_set(e, PROTO_E_INVALID, "disk.io: the stream is not ready, or has no such disk");
 	if (get_number(params, "call") != s->calls)
 		return err_set(e, PROTO_E_CONFLICT, "a response of the disk stream was lost between nodes; try again");
-	if (marks_why_broken(api->marks, s->mark.id))
-		return err_set(e, PROTO_E_CONFLICT, "%s", marks_why_broken(api->marks, s->mark.id));
+	if (s->mark.id && core_check_mark(api->core, s->mark.id, PROTO_E_CONFLICT, e) < 0)
+		return PROTO_E_CONFLICT;
 	s->calls++;
 	(void)unpack_bin(unpack_key(params, "input"), &input, &n);
 	relay(s->mark.views[0][disk].fd, input, n, out);

@@ -18,10 +18,9 @@ struct feature_client {
 /* What the core has done, as struct node_env and struct consensus_callbacks describe it. */
 struct feature_event {
 	enum { EVENT_COMMITTED, EVENT_VM_FAILS_OVER, EVENT_VM_STARTS, EVENT_VM_RESUMES } type;
-	usec_t at; /* clock_boottime() */
 	usec_t wall, duration;
 	node_id_t to;
-	struct store_vm vm; /* for EVENT_VM_RESUMES, only the name and the generation */
+	const struct store_vm *vm; /* for EVENT_VM_RESUMES, only the name and the generation */
 };
 
 enum login_admission {
@@ -35,7 +34,7 @@ struct node_lock {
 	bool may_be_locked, cannot_unlock;
 };
 
-/* Everything is optional. Each table ends with an empty row. */
+/* Everything is optional, and runs on the service loop unless it is in @core. Each table ends with an empty row. */
 struct feature {
 	size_t state_bytes; /* for feature_state() */
 	const struct kind_ops *const *kinds;
@@ -94,7 +93,8 @@ struct feature {
 		const char *(*needed_by)(struct api *api, node_id_t node, uint64_t others);
 	} nodes;
 
-	/* These run beside Raft and the leases. Use them only for what must fail over, and bound their work. */
+	/* These run beside Raft and the leases, with a state of their own. Use them only for what must fail over, and
+	 * bound their work. */
 	struct {
 		/* Before the node's files are opened. It may block. */
 		void (*before_start)(const struct config *config, struct guard_link *guard);
@@ -102,7 +102,8 @@ struct feature {
 		/* Add to this node's report to the leader (agent/api/controller.h). False: there is nothing. */
 		bool (*report)(struct api *api, struct pack *p);
 		void (*close)(struct api *api);
-		void (*find_lock)(struct store *store, const struct store_node *node, struct node_lock *ret);
+		void (*find_lock)(struct store *store, const struct store_node *node,
+				  struct node_lock *ret); /* on both */
 	} core;
 };
 

@@ -151,7 +151,7 @@ static void added(void *ctx, const uint8_t *response, size_t n)
 				 sizeof j->recovery_public_key);
 		j->state = JOIN_SIGNING;
 		j->work.data = j;
-		CHECK(uv_queue_work(j->ctl->api->loop, &j->work, sign_cb, signed_cb) == 0);
+		CHECK(service_queue_work(j->ctl->api->loop, &j->work, sign_cb, signed_cb) == 0);
 	} else {
 		(void)unpack_i64(unpack_key(error, "code"), &code);
 		(void)unpack_str(unpack_key(error, "text"), text, sizeof text);
@@ -220,7 +220,7 @@ static void take_request(struct join *j, size_t n)
 	} else if (j->ctl->api->ca_key->len == 0) {
 		refuse(j, PROTO_E_CONFLICT, "this node has no CA key; join through another node");
 	} else {
-		const struct buf *cross = &pki_ca(j->ctl->api->pki)->cross;
+		const struct buf *cross = &j->ctl->api->ca->cross;
 
 		buf_append(&j->request, pem, pem_n);
 		buf_append(&j->cross, cross->data, cross->len);

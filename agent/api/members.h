@@ -33,9 +33,11 @@ int method_recovery_run(struct api *api, const struct msgpack_object *params, st
 	{"node.removal", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_node_removal}, \
 	{"node.evacuate", METHOD_DERIVED, VERB_DELETE, "node", params_evacuate, .is_strict = true, \
 	 .change = method_node_evacuate}, \
-	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan}, \
+	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan, \
+	 .on_core = true}, \
 	{"recovery.run", METHOD_NODE, VERB_ADMINISTER, "cluster", params_recover, .is_strict = true, \
-	 .read = method_recovery_run}
+	 .read = method_recovery_run, \
+	 .on_core = true}
 /* clang-format on */
 
 #endif

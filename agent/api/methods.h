@@ -85,6 +85,9 @@ struct method {
 	bool is_internal; /* only a node can compose it; @params is not documented */
 	bool is_strict;   /* @params is enforced; earlier methods ignore unknown parameters */
 	enum method_scope scope;
+	/* Its handler runs on the core loop: guests depend on it, or it uses the core's modules. It must be short. */
+	bool on_core;
+	bool is_urgent; /* a guest waits for it, so it does not yield to derived changes */
 	method_read read;
 	method_change change;
 	/* METHOD_CHANGE: must it wait like METHOD_DERIVED at present? May be NULL. */

@@ -12,26 +12,27 @@ int method_vm_moving(struct api *api, const struct msgpack_object *params, struc
 int method_vm_cancel_move(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_vm_evacuate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
-#define MIGRATION_METHODS                                                                                           \
-	{"vm.move",                                                                                                 \
-	 METHOD_DERIVED,                                                                                            \
-	 VERB_OPERATE,                                                                                              \
-	 "vm",                                                                                                      \
-	 params_move,                                                                                               \
-	 .is_strict = true,                                                                                         \
-	 .change = method_vm_move,                                                                                  \
-	 .applied = method_vm_moving,                                                                               \
-	 .scope = SCOPE_NAMED},                                                                                     \
-		{"vm.cancel_move",                                                                                  \
-		 METHOD_DERIVED,                                                                                    \
-		 VERB_OPERATE,                                                                                      \
-		 "vm",                                                                                              \
-		 params_name,                                                                                       \
-		 .is_strict = true,                                                                                 \
-		 .change = method_vm_cancel_move,                                                                   \
-		 .scope = SCOPE_NAMED},                                                                             \
-	{                                                                                                           \
-		"vm.evacuate", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_evacuate \
+#define MIGRATION_METHODS                                                                                            \
+	{"vm.move",                                                                                                  \
+	 METHOD_DERIVED,                                                                                             \
+	 VERB_OPERATE,                                                                                               \
+	 "vm",                                                                                                       \
+	 params_move,                                                                                                \
+	 .is_strict = true,                                                                                          \
+	 .change = method_vm_move,                                                                                   \
+	 .applied = method_vm_moving,                                                                                \
+	 .scope = SCOPE_NAMED},                                                                                      \
+		{"vm.cancel_move",                                                                                   \
+		 METHOD_DERIVED,                                                                                     \
+		 VERB_OPERATE,                                                                                       \
+		 "vm",                                                                                               \
+		 params_name,                                                                                        \
+		 .is_strict = true,                                                                                  \
+		 .change = method_vm_cancel_move,                                                                    \
+		 .scope = SCOPE_NAMED},                                                                              \
+	{                                                                                                            \
+		"vm.evacuate", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_evacuate, \
+								  .on_core = true                                    \
 	}
 
 /* Leader only: could a drain of its node migrate @vm live now? If not, @ret_reason says why. */

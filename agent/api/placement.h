@@ -37,8 +37,6 @@ int placement_admit_start(struct api *api, const struct msgpack_object *params, 
 			  struct err *e) KEDGE_MUST_CHECK;
 /* Then starts are serialized, so that two are not admitted to the same capacity. */
 bool placement_is_enforced(struct api *api);
-/* Must a request for @m wait a moment, because its simulation of failures would delay a failover? */
-bool placement_defers(struct api *api, const struct method *m);
 
 /* ---- placement_alerts.c ---- */
 

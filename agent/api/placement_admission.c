@@ -13,16 +13,6 @@ bool placement_is_enforced(struct api *api)
 	return strcmp(node_policy(api->node)->admission, "enforce") == 0;
 }
 
-bool placement_defers(struct api *api, const struct method *m)
-{
-	bool checks_capacity = m->is_derived == placement_is_enforced || m->params == params_apply;
-	bool simulates =
-		m->read == method_capacity_show || m->read == method_capacity_simulate || m->read == method_vm_explain;
-
-	return (simulates || (checks_capacity && placement_is_enforced(api))) && node_leads(api->node) &&
-	       node_failover_is_near(api->node);
-}
-
 /* The amount includes the VMs of other projects, so members do not get it. */
 static void describe(struct api *api, const struct admission *a, char ret[ANSWER_BYTES_MAX])
 {

@@ -95,6 +95,18 @@ static void pack_id(struct pack *p, uint64_t id)
 	pack_kv_str(p, "id", text);
 }
 
+struct description {
+	const struct store_power *record;
+	char *text;
+};
+
+static void describe_cb(void *core, void *arg)
+{
+	const struct description *d = arg;
+
+	power_describe(((struct api *)core)->power, d->record, d->text);
+}
+
 void site_pack_power(struct api *api, struct pack *p)
 {
 	static const char *const states[POWER_STATES] = {
@@ -108,11 +120,11 @@ void site_pack_power(struct api *api, struct pack *p)
 
 	store_power(api->store, &r);
 	pack_key(p, "power");
-	if (r.state == POWER_NONE || !api->power) {
+	if (r.state == POWER_NONE) {
 		pack_nil(p);
 		return;
 	}
-	power_describe(api->power, &r, text);
+	api_call_core(api, describe_cb, &(struct description){&r, text});
 	pack_map(p);
 	pack_id(p, r.id);
 	pack_kv_str(p, "operation", r.is_reboot ? "reboot" : "shutdown");

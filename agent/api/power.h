@@ -21,14 +21,17 @@ int method_cancel_reboot(struct api *api, const struct msgpack_object *params, s
 #define POWER_METHODS \
 	{"site.show", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_site_show}, \
 	{"site.shutdown", METHOD_DERIVED, VERB_ADMINISTER, "cluster", params_site_shutdown, .is_strict = true, \
-	 .change = method_site_shutdown}, \
+	 .change = method_site_shutdown, \
+	 .on_core = true}, \
 	{"site.resume", METHOD_DERIVED, VERB_ADMINISTER, "cluster", .is_strict = true, .change = method_site_resume}, \
 	{"site.reboot", METHOD_DERIVED, VERB_ADMINISTER, "cluster", params_site_reboot, .is_strict = true, \
-	 .change = method_site_reboot}, \
+	 .change = method_site_reboot, \
+	 .on_core = true}, \
 	{"site.cancel_reboot", METHOD_DERIVED, VERB_ADMINISTER, "cluster", .is_strict = true, \
 	 .change = method_cancel_reboot}, \
 	{"node.reboot", METHOD_DERIVED, VERB_ADMINISTER, "node", params_node_reboot, .is_strict = true, \
-	 .change = method_node_reboot}
+	 .change = method_node_reboot, \
+	 .on_core = true}
 /* clang-format on */
 
 /* "power": the current or last operation, or nil, inside a map. */

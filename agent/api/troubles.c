@@ -61,6 +61,7 @@ static bool is_outdated(const struct api *api, node_id_t node)
 static void silent_node(struct trouble_list *l, const struct store_node *node, const struct node_view *v)
 {
 	struct api *api = l->api;
+	const char *problem = l->api->peer_problem(l->api->ctx, node->node);
 	const char *why = net_peer_problem(api->net, node->node);
 	struct trouble *t;
 
@@ -70,13 +71,12 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 			    store_level(api->store));
 		return;
 	}
-	if (api->peer_problem(api->ctx, node->node)) {
+	if (problem) {
 		trouble_add(l, &core_alerts[ALERT_NODE_QUARANTINED], node->name, "node %s is quarantined: %s",
-			    node->name, api->peer_problem(api->ctx, node->node));
+			    node->name, problem);
 		return;
 	}
-	if (api->out_problem(api->ctx) &&
-	    (net_peer_refuses(api->net, node->node) || (api->membership && api->membership->removed)))
+	if (api->out_problem(api->ctx) && (net_peer_refuses(api->net, node->node) || api->vitals.is_removed))
 		return; /* it is up: this node is what is wrong */
 	if (routine_node_was_shut_down(api, node)) {
 		t = trouble_add(l, &core_alerts[ALERT_NODE_SHUT_DOWN], node->name, "node %s was shut down", node->name);
@@ -497,7 +497,10 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 		trouble_add(&l, &core_alerts[ALERT_NODE_REJECTED], api->name, "%s", api->out_problem(api->ctx));
 	else if (!quorum)
 		trouble_add(&l, &core_alerts[ALERT_NO_QUORUM], "", "no quorum: changes are refused and VMs are frozen");
-	if (!api->membership || !api->membership->removed) /* its copy of the state is obsolete */
+	else if (api->is_leader_silent)
+		trouble_add(&l, &core_alerts[ALERT_LEADER_UNRESPONSIVE], "",
+			    "the leader grants leases but is not responding to requests; VMs are unaffected");
+	if (!api->vitals.is_removed) /* its copy of the state is obsolete */
 		find_all(&l);
 	*ret = l.v;
 	return l.n;

@@ -50,14 +50,19 @@ static const char *role_of(const struct store_node *node, const struct consensus
 	return "standby";
 }
 
+static void own_info_cb(void *core, void *info)
+{
+	guests_info(((struct api *)core)->guests, info);
+	volumes_info(((struct api *)core)->volumes, info);
+}
+
 void view_look_at(struct api *api, const struct store_node *node, const struct consensus_view *raft,
 		  struct node_view *ret)
 {
 	node_peer_status(api->node, node->node, &ret->status);
 	ret->role = role_of(node, raft);
 	if (node->node == api->self) {
-		guests_info(api->guests, &ret->status.info);
-		volumes_info(api->volumes, &ret->status.info);
+		api_call_core(api, own_info_cb, &ret->status.info);
 		ret->status.info.applied = store_applied(api->store);
 		ret->status.info.draining = node_is_draining(api->node);
 		ret->status.heard = true;
@@ -350,7 +355,7 @@ static void pack_cluster(struct api *api, struct pack *p, bool quorum)
 	pack_kv_u64(p, "term", raft.term);
 	pack_kv_str(p, "leader", quorum ? node_name(api, raft.leader, &room) : NULL);
 	pack_kv_bool(p, "quorum", quorum);
-	pack_kv_bool(p, "removed", api->membership && api->membership->removed);
+	pack_kv_bool(p, "removed", api->vitals.is_removed);
 	pack_node_list(api, p);
 }
 

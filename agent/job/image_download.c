@@ -55,7 +55,7 @@ static int run_worker(struct job_attempt *a, const char *kind, int input, struct
 static int fetch(struct job_attempt *a, const char *path, const char *sha256, struct image_writer **writer,
 		 struct err *e)
 {
-	int rc = image_writer_resume(images_folder(a->config->images), path, &a->control.cancel, writer, e);
+	int rc = image_writer_resume(images_folder(a->config->core->images), path, &a->control.cancel, writer, e);
 	uint64_t kept, before;
 
 	if (rc < 0)
@@ -83,7 +83,7 @@ static int decompress(struct job_attempt *a, const char *path, struct image_writ
 		return err_set(e, -EIO, "read %s: %s", path, strerror(errno));
 	if (pread(fd, magic, sizeof magic, 0) == sizeof magic && compression_program(magic, sizeof magic)) {
 		*writer = image_writer_free(*writer);
-		rc = image_writer_open(images_folder(a->config->images), writer, e);
+		rc = image_writer_open(images_folder(a->config->core->images), writer, e);
 		if (rc == 0)
 			rc = run_worker(a, WORKER_DECOMPRESS, fd, *writer, e);
 		if (rc == 0)
@@ -103,7 +103,7 @@ static int run(struct job_attempt *a, struct err *e)
 
 	if (message_decode(&worker_download_type, a->spec.data, a->spec.len, &spec, NULL) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
-	(void)snprintf(path, sizeof path, "%.1000s/%s" SUFFIX, images_folder(a->config->images), a->job.id);
+	(void)snprintf(path, sizeof path, "%.1000s/%s" SUFFIX, images_folder(a->config->core->images), a->job.id);
 	rc = fetch(a, path, spec.sha256, &writer, e);
 	if (rc == -ESTALE) {
 		writer = image_writer_free(writer);
@@ -141,7 +141,7 @@ static void finish(struct job_attempt *a)
 	struct command_image_add add;
 
 	CHECK(message_decode(&command_image_add_type, a->effect.data, a->effect.len, &add, NULL) == 0);
-	images_adopt(a->config->images, add.digest);
+	core_adopt_image(a->config->core, add.digest);
 }
 
 const struct job_kind job_image_download = {WORKER_IMAGE_DOWNLOAD, run, finish};

@@ -6,6 +6,7 @@
 #include "agent/image/image.h"
 #include "agent/job/leader.h"
 #include "agent/job/process.h"
+#include "agent/service/service.h"
 #include "agent/worker/worker.h"
 
 struct jobs;
@@ -17,7 +18,7 @@ struct jobs_config {
 	struct store *store;
 	struct consensus *consensus;
 	struct node *node;
-	struct images *images;
+	const struct core *core;
 	void *ctx;
 	submit_fn submit;
 };

@@ -4,6 +4,7 @@
  * A slot is free, then working, then reporting. It repeats its report until the applied state shows that the attempt
  * is over, so a lost request or response needs no special handling. */
 #include "agent/job/attempt.h"
+#include "agent/service/service.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -121,7 +122,7 @@ static void ensure_started(struct jobs *jobs, const struct store_job *job)
 			s->kind = kinds[i];
 	store_job_spec(jobs->config.store, job->id, &s->attempt.spec);
 	log_info("job %s: starting %s of %s, attempt %u", job->id, job->kind, job->object, job->attempt);
-	CHECK(uv_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
+	CHECK(service_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
 }
 
 static void progress_sent_cb(void *ctx, const uint8_t *response, size_t n)
@@ -219,7 +220,7 @@ static void sweep_cb(uv_work_t *work)
 {
 	const struct jobs *jobs = work->data;
 
-	job_sweep_downloads(images_folder(jobs->config.images), (const char *)jobs->kept.data);
+	job_sweep_downloads(images_folder(jobs->config.core->images), (const char *)jobs->kept.data);
 }
 
 static void swept_cb(uv_work_t *work, int status)
@@ -248,7 +249,7 @@ static void sweep(struct jobs *jobs)
 	jobs->kept = keep;
 	jobs->is_sweeping = true;
 	jobs->sweep.data = jobs;
-	CHECK(uv_queue_work(jobs->config.loop, &jobs->sweep, sweep_cb, swept_cb) == 0);
+	CHECK(service_queue_work(jobs->config.loop, &jobs->sweep, sweep_cb, swept_cb) == 0);
 }
 
 void jobs_step(struct jobs *jobs)

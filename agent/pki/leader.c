@@ -18,11 +18,11 @@ void pki_encode_command(const struct store_pki *record, const char *event, struc
 	buf_free(&bytes);
 }
 
-bool pki_is_renewed(const struct pki *p, const struct store_pki *record, const struct store_node *row)
+bool pki_is_renewed(const struct pki_ca *ca, const struct store_pki *record, const struct store_node *row)
 {
 	const struct store_pki_member *m = store_pki_member(record, row->number);
 
-	return m && p->ca.id[0] && strcmp(m->issuer, p->ca.id) == 0;
+	return m && ca->id[0] && strcmp(m->issuer, ca->id) == 0;
 }
 
 /* A full list loses its oldest key except the first CA's. */
@@ -138,7 +138,7 @@ static const char *advance(struct pki *p, const struct store_node *rows, size_t 
 		return "";
 	}
 	for (size_t i = 0; i < n; i++) {
-		if (pki_is_renewed(p, next, &rows[i]))
+		if (pki_is_renewed(&p->ca, next, &rows[i]))
 			continue;
 		all = false;
 		nodes &= store_node_is_witness(&rows[i]);

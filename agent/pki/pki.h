@@ -60,7 +60,7 @@ int pki_check_rotation(const struct pki *p, const struct store_pki *record, stru
 /* Turn the current @record into the one that starts a rotation. */
 void pki_begin_rotation(const struct pki *p, struct store_pki *record);
 /* Does @row have a certificate from the CA that this node trusts, according to @record? */
-bool pki_is_renewed(const struct pki *p, const struct store_pki *record, const struct store_node *row);
+bool pki_is_renewed(const struct pki_ca *ca, const struct store_pki *record, const struct store_node *row);
 /* Append a COMMAND_PKI. */
 void pki_encode_command(const struct store_pki *record, const char *event, struct buf *ret);
 

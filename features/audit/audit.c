@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The life cycle of the audit trail, and the queue between the loop and the disk. */
 #include "features/audit/internal.h"
+#include "agent/service/service.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -156,7 +157,7 @@ static void write_step(struct audit *a, usec_t now)
 	}
 	w->is_busy = true;
 	w->began = clock_boottime();
-	CHECK(uv_queue_work(a->config.loop, &w->work, write_cb, written_cb) == 0);
+	CHECK(service_queue_work(a->config.loop, &w->work, write_cb, written_cb) == 0);
 }
 
 /* ---- as a whole ---- */

@@ -2,6 +2,7 @@
  * Sends this node's durable entries to its followers: the next two nodes by ID. Each response has the length
  * of the copy, from which the transfer continues. */
 #include "features/audit/internal.h"
+#include "agent/service/service.h"
 
 #include <string.h>
 
@@ -133,7 +134,7 @@ static void follower_step(struct audit *a, struct follower *f)
 		f->end = a->chains[stream].durable.end;
 		f->is_busy = true;
 		f->work.data = f;
-		CHECK(uv_queue_work(a->config.loop, &f->work, read_cb, was_read_cb) == 0);
+		CHECK(service_queue_work(a->config.loop, &f->work, read_cb, was_read_cb) == 0);
 	}
 }
 

@@ -5,6 +5,7 @@
  * across outages of the receiver and restarts of kedged. */
 #include "features/audit/internal.h"
 
+#include "agent/service/service.h"
 #include "features/audit/kinds/audit_target.h"
 #include "features/audit/worker/syslog.h"
 #include "proto/resource/resource.h"
@@ -174,7 +175,7 @@ static void free_cb(uv_work_t *work, int status)
 static void release(struct target *t)
 {
 	if (t->is_deleted)
-		CHECK(uv_queue_work(t->audit->config.loop, &t->work, remove_position_cb, free_cb) == 0);
+		CHECK(service_queue_work(t->audit->config.loop, &t->work, remove_position_cb, free_cb) == 0);
 	else
 		free(t);
 }
@@ -288,7 +289,7 @@ void forward_step(struct audit *a, usec_t now)
 		for (enum stream s = 0; s < STREAMS; s++)
 			t->ends[s] = a->chains[s].durable.end;
 		t->is_busy = true;
-		CHECK(uv_queue_work(a->config.loop, &t->work, send_cb, sent_cb) == 0);
+		CHECK(service_queue_work(a->config.loop, &t->work, send_cb, sent_cb) == 0);
 	}
 }
 

@@ -2,6 +2,7 @@
  * Answers what other nodes, and this one, ask about the files here. The number of tasks is limited, because a disk that
  * hangs keeps their threads. */
 #include "features/audit/internal.h"
+#include "agent/service/service.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -69,7 +70,7 @@ static void start(struct task *t, uv_work_cb run)
 		a->copying |= node_set_of(t->from);
 	else
 		a->n_reads++;
-	CHECK(uv_queue_work(a->config.loop, &t->work, run, done_cb) == 0);
+	CHECK(service_queue_work(a->config.loop, &t->work, run, done_cb) == 0);
 }
 
 /* ---- audit.search ---- */

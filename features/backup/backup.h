@@ -26,9 +26,7 @@ struct backups_config {
 	struct net *net;
 	struct store *store;
 	struct node *node;
-	struct volumes *volumes;
-	struct marks *marks;
-	struct images *images;
+	const struct core *core;
 	struct jobs *jobs;
 	guests_answer answer;
 	void *ctx;

@@ -70,14 +70,14 @@ static int as_permanent(int rc)
 
 static int adopt_cb(struct task *t, void *arg)
 {
-	images_adopt(t->backups->config.images, arg);
+	core_adopt_image(t->backups->config.core, arg);
 	return 0;
 }
 
 static int copy_file(struct task *t, int fd, const char *digest)
 {
 	struct image_writer *writer = NULL;
-	int rc = image_writer_open(images_folder(t->backups->config.images), &writer, &t->error);
+	int rc = image_writer_open(images_folder(t->backups->config.core->images), &writer, &t->error);
 	uint8_t chunk[COPY_BYTES];
 	ssize_t n;
 
@@ -201,7 +201,7 @@ static int fill_cb(struct task *t, void *arg)
 		if (!store_volume_by_id(config->store, rows[i].volume, &v) || strcmp(v.vm, rows[i].vm) != 0)
 			return err_set(&t->error, -EINVAL, "the VM was deleted, or a disk was detached");
 		if (v.filling && v.primary == config->self) {
-			is_served &= volumes_serve_one(config->volumes, &v);
+			is_served &= core_serves_volume(config->core, &v);
 			add_disk(t, &rows[i], &v, fill);
 		} else {
 			fill->has_others |= v.filling;

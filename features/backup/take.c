@@ -90,7 +90,7 @@ static int begin_mark(struct task *t, struct capture *c, const struct store_vm *
 		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(disks[i].size);
 	c->is_begun = true;
 	t->capture = c;
-	marks_begin(t->backups->config.marks, &c->request, marked_cb, t);
+	core_begin_mark(t->backups->config.core, &c->request, marked_cb, t);
 	return CALL_AGAIN;
 }
 
@@ -132,9 +132,8 @@ static int mark_cb(struct task *t, void *arg)
 
 static int explain_cb(struct task *t, void *arg)
 {
-	const char *why = marks_why_broken(t->backups->config.marks, ((const struct capture *)arg)->mark.id);
-
-	return why ? err_set(&t->error, -EAGAIN, "%s", why) : -EAGAIN;
+	(void)core_check_mark(t->backups->config.core, ((const struct capture *)arg)->mark.id, -EAGAIN, &t->error);
+	return -EAGAIN;
 }
 
 /* ---- in the task's thread ---- */
@@ -197,7 +196,7 @@ static int send_definition(struct operation *op, const struct buf *definition)
 /* A restore checks the digest, so a damaged file would make the point useless. */
 static int send_boot_file(struct operation *op, const char *name, const char *digest)
 {
-	const char *folder = images_folder(op->task->backups->config.images);
+	const char *folder = images_folder(op->task->backups->config.core->images);
 	char path[IMAGE_PATH_MAX];
 	int rc = digest[0] ? image_verify(folder, digest, &op->task->control.cancel) : 0;
 

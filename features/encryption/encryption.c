@@ -6,6 +6,7 @@
  * Before the turn, the key and the file exist only in memory. */
 #include "features/encryption/encryption.h"
 
+#include "agent/service/service.h"
 #include "base/backoff.h"
 #include "base/storage/storage.h"
 #include "features/encryption/wrap.h"
@@ -209,7 +210,7 @@ static void start_task(struct encryption *enc, struct task *t, uv_work_cb work, 
 	t->enc = enc;
 	t->work.data = t;
 	enc->is_working = true;
-	CHECK(uv_queue_work(enc->config.loop, &t->work, work, done) == 0);
+	CHECK(service_queue_work(enc->config.loop, &t->work, work, done) == 0);
 }
 
 static size_t count_rejections(struct encryption *enc, const struct plan_provider *provider)

@@ -192,6 +192,7 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 		put(o, M_node_lease_margin_seconds, name, metric_seconds(r->lease_margin_us));
 	put(o, M_node_lease_expirations_total, name, (double)r->lease_expirations);
 	put(o, M_node_sync_duration_seconds, name, r->sync_ms ? metric_seconds(r->sync_ms * USEC_PER_MS) : NAN);
+	put(o, M_node_longest_iteration_seconds, name, r->longest_turn_us ? metric_seconds(r->longest_turn_us) : NAN);
 	put(o, M_node_cpus, name, r->cpus);
 	put(o, M_node_temperature_celsius, name, r->temperature ? (double)r->temperature : NAN);
 	put(o, M_node_cpu_seconds_total, name, metric_seconds(r->cpu_us));

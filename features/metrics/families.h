@@ -29,6 +29,7 @@
 	X(node_lease_margin_seconds, gauge, "The least time that was left on the node's lease in the last minute. At 0, its VMs were frozen.", "node") \
 	X(node_lease_expirations_total, counter, "How often the node's lease has expired.", "node") \
 	X(node_sync_duration_seconds, gauge, "The median time of the last three syncs on the disk with the Raft log.", "node") \
+	X(node_longest_iteration_seconds, gauge, "The longest iteration, in the last minute, of the loop that runs Raft, leases and failover.", "node") \
 	X(node_cpus, gauge, "The number of logical CPUs.", "node") \
 	X(node_cpu_seconds_total, counter, "Time that all CPUs together were busy.", "node") \
 	X(node_temperature_celsius, gauge, "The temperature of the hottest CPU. Absent without a supported sensor.", "node") \

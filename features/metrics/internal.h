@@ -10,7 +10,6 @@
 
 #define SAMPLE_EVERY   (5 * USEC_PER_SEC)
 #define REPORT_VALID   (4 * SAMPLE_EVERY)
-#define MARGIN_SLOTS   12 /* samples over which the lowest lease margin is kept */
 #define LANE_TASKS_MAX 32
 
 /* ---- lane.c: tasks that run on a worker thread, one after the other ---- */
@@ -51,10 +50,6 @@ struct sampler {
 	usec_t next, next_early, measured_at;
 	bool has_news;        /* a guest has started since the last report */
 	struct report counts; /* only the counters that the loop keeps */
-	usec_t deadline;      /* of the lease, in the previous turn */
-	bool has_lease;
-	usec_t margins[MARGIN_SLOTS]; /* the lowest of each sample interval */
-	size_t slot;
 	uint64_t minute_sec;
 	struct history_table minute; /* its means so far */
 	struct buf extra_rows;       /* struct history_row each, from planning */

@@ -2,6 +2,7 @@
  * Queues of tasks. A lane occupies at most one worker thread, so a hung disk or a flood of requests cannot use up the
  * threads that Raft and the start of guests need. */
 #include "features/metrics/internal.h"
+#include "agent/service/service.h"
 
 #define BLOCKED_AFTER (20 * USEC_PER_SEC)
 
@@ -37,7 +38,7 @@ static void start(struct lane *lane)
 		t->begin(t);
 	lane->since = clock_boottime();
 	lane->work.data = t;
-	CHECK(uv_queue_work(t->m->config.loop, &lane->work, run_cb, done_cb) == 0);
+	CHECK(service_queue_work(t->m->config.loop, &lane->work, run_cb, done_cb) == 0);
 }
 
 void lane_add(struct metrics *m, struct lane *lane, struct task *t)

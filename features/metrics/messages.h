@@ -31,8 +31,9 @@ struct report {
 	struct message_bin vms;                  /* struct report_vm each */
 	struct message_bin volumes;              /* struct report_volume each: those that it leads */
 	struct audit_status audit;
-	uint32_t temperature; /* of the hottest CPU, in degrees Celsius; 0: unknown */
-	uint32_t sync_ms;     /* on the disk with the Raft log, rounded up; 0: unknown */
+	uint32_t temperature;     /* of the hottest CPU, in degrees Celsius; 0: unknown */
+	uint32_t sync_ms;         /* on the disk with the Raft log, rounded up; 0: unknown */
+	uint64_t longest_turn_us; /* of the core loop, in the last minute; 0: unknown */
 };
 
 struct report_vm {

@@ -14,8 +14,6 @@ struct metrics *metrics_open(const struct metrics_config *config)
 
 	m->config = *config;
 	(void)snprintf(m->history.dir, sizeof m->history.dir, "%s/metrics", config->dir);
-	for (size_t i = 0; i < MARGIN_SLOTS; i++)
-		m->sampler.margins[i] = USEC_INFINITY;
 	for (size_t i = 0; i < ARRAY_LEN(m->peers); i++)
 		m->peers[i].lost = clock_boottime();
 	failovers_load(m);

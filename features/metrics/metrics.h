@@ -37,7 +37,6 @@ struct metrics_config {
 	struct consensus *consensus;
 	struct node *node;
 	struct net *net;
-	const struct guard_page *page;
 	const struct audit_status *audit; /* NULL: none */
 	guests_answer answer;
 	struct api *api;

@@ -214,16 +214,6 @@ void sampler_save_minute(struct metrics *m)
 
 /* ---- on the loop ---- */
 
-static usec_t lowest_margin(const struct sampler *sampler)
-{
-	usec_t lowest = USEC_INFINITY;
-
-	for (size_t i = 0; i < MARGIN_SLOTS; i++)
-		if (sampler->margins[i] < lowest)
-			lowest = sampler->margins[i];
-	return lowest;
-}
-
 static void begin_regular(struct metrics *m, struct sample *s)
 {
 	const struct peer_node_info *info = node_own_info(m->config.node);
@@ -241,10 +231,10 @@ static void begin_regular(struct metrics *m, struct sample *s)
 	s->report.disk_bytes = info->disk_room;
 	s->report.disk_free_bytes = info->disk_free < info->disk_room ? info->disk_free : info->disk_room;
 	s->report.applied = store_applied(m->config.store);
-	s->report.sync_ms = consensus_sync_ms(m->config.consensus) + 1;
-	s->report.lease_margin_us = lowest_margin(sampler);
-	sampler->slot = (sampler->slot + 1) % MARGIN_SLOTS;
-	sampler->margins[sampler->slot] = USEC_INFINITY;
+	s->report.sync_ms = m->config.api->vitals.sync_ms + 1;
+	s->report.lease_margin_us = m->config.api->vitals.lease_margin;
+	s->report.lease_expirations = m->config.api->vitals.lease_expirations;
+	s->report.longest_turn_us = m->config.api->vitals.longest_turn;
 	buf_append(&s->statuses, statuses->data, statuses->len);
 	s->extra_rows = sampler->extra_rows;
 	sampler->extra_rows = (struct buf){0};
@@ -292,27 +282,12 @@ static void sample_done(struct task *t)
 	free(s);
 }
 
-/* By the deadline of the previous turn, because this turn may already have renewed the lease. */
-static void watch_lease(struct sampler *sampler, usec_t deadline, usec_t now)
-{
-	usec_t margin = sampler->deadline > now ? sampler->deadline - now : 0;
-
-	if (sampler->deadline && margin < sampler->margins[sampler->slot])
-		sampler->margins[sampler->slot] = margin;
-	if (sampler->has_lease && margin == 0)
-		sampler->counts.lease_expirations++;
-	sampler->has_lease = deadline > now;
-	if (sampler->has_lease)
-		sampler->deadline = deadline;
-}
-
 void sampler_step(struct metrics *m, usec_t now)
 {
 	struct sampler *sampler = &m->sampler;
 	bool is_due = now >= sampler->next;
 	struct sample *s;
 
-	watch_lease(sampler, atomic_load(&m->config.page->deadline), now);
 	if (sampler->lane.n > 0 || !(is_due || (sampler->has_news && now >= sampler->next_early)))
 		return;
 	if (is_due) /* without drift, so that scrapes see the same number of samples each time */

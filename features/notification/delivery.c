@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Runs kedge-worker for one message, on a pool thread. */
 #include "features/notification/kinds/notification.h"
+#include "agent/service/service.h"
 #include "features/notification/notification.h"
 #include "features/notification/worker/notify.h"
 
@@ -100,7 +101,7 @@ struct delivery *delivery_start(const struct delivery_request *r)
 	d->done = r->done;
 	d->ctx = r->ctx;
 	d->work.data = d;
-	CHECK(uv_queue_work(r->loop, &d->work, deliver_work, delivered_cb) == 0);
+	CHECK(service_queue_work(r->loop, &d->work, deliver_work, delivered_cb) == 0);
 	return d;
 }
 

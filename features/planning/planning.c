@@ -100,8 +100,7 @@ void planning_step(struct metrics *m, usec_t now)
 	struct planning *p = m->planning;
 	struct tick *t;
 
-	if (now < p->next_tick || p->is_ticking || m->is_closed ||
-	    (node_leads(m->config.node) && node_failover_is_near(m->config.node)))
+	if (now < p->next_tick || p->is_ticking || m->is_closed)
 		return;
 	p->next_tick = now + SAMPLE_EVERY;
 	p->is_ticking = true;

@@ -5,7 +5,6 @@
 #include "agent/api/ctl_internal.h"
 #include "agent/api/feature.h"
 #include "agent/api/list_cache.h"
-#include "agent/api/placement.h"
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
 
@@ -23,11 +22,13 @@
 
 static usec_t now;
 static uint64_t changes;
-static bool is_follower, is_failover_near;
+static bool is_follower, is_log_claimed;
+static unsigned n_overtaken;    /* proposals that the core refuses */
 static size_t queued, n_frames; /* on the link to node 2 */
 static unsigned n_documents;
 static unsigned n_answers, n_of_nodes, n_errors, n_proposed, n_begun, rows_told;
-static struct api api;
+static const struct core core;
+static struct api api = {.side = BRIDGE_SERVICE, .core = &core};
 const struct feature *const registered_feature[] = {NULL};
 static struct ctl *ctl;
 static consensus_done proposed;
@@ -61,11 +62,6 @@ bool node_is_settled(const struct node *n KEDGE_UNUSED)
 	return true;
 }
 
-bool placement_defers(struct api *a KEDGE_UNUSED, const struct method *m KEDGE_UNUSED)
-{
-	return is_failover_near;
-}
-
 bool node_read_begin(struct node *n KEDGE_UNUSED, struct node_read *ret KEDGE_UNUSED)
 {
 	return true;
@@ -88,6 +84,46 @@ int consensus_propose(struct consensus *c KEDGE_UNUSED, const void *entry KEDGE_
 	proposed = done;
 	proposed_ctx = ctx;
 	return 0;
+}
+
+int consensus_propose_derived(struct consensus *c, const void *entry, size_t n, consensus_done done, void *ctx)
+{
+	return consensus_propose(c, entry, n, done, ctx);
+}
+
+bool node_failover_is_near(const struct node *n KEDGE_UNUSED)
+{
+	return false;
+}
+
+bool node_lease_valid(const struct node *n KEDGE_UNUSED)
+{
+	return false;
+}
+
+usec_t node_lease_deadline(const struct node *n KEDGE_UNUSED)
+{
+	return 0;
+}
+
+void bridge_claim_log(struct bridge *b KEDGE_UNUSED, enum bridge_side side KEDGE_UNUSED, bool claims)
+{
+	is_log_claimed = claims;
+}
+
+bool bridge_must_yield(const struct bridge *b KEDGE_UNUSED, enum bridge_side side KEDGE_UNUSED)
+{
+	return false;
+}
+
+void ctl_hand_over(struct request *r KEDGE_UNUSED)
+{
+	fail();
+}
+
+bool ctl_leave_to_core(struct request *r KEDGE_UNUSED)
+{
+	return false;
 }
 
 int apply_check_leader(struct api *a KEDGE_UNUSED, node_id_t leader, const struct msgpack_object *params KEDGE_UNUSED,
@@ -355,7 +391,7 @@ static usec_t turn(bool *ret_goes_on)
 
 	*ret_goes_on = ctl_step(ctl) || proposed;
 	if (proposed)
-		proposed(proposed_ctx, 0, &ok);
+		proposed(proposed_ctx, n_proposed <= n_overtaken ? PROTO_E_NO_LEADER : 0, &ok);
 	proposed = NULL;
 	return now - began;
 }
@@ -382,7 +418,7 @@ static int set_up(void **state KEDGE_UNUSED)
 {
 	now = USEC_PER_SEC;
 	n_documents = ROWS;
-	n_answers = n_of_nodes = n_errors = n_proposed = n_begun = rows_told = 0;
+	n_answers = n_of_nodes = n_errors = n_proposed = n_begun = n_overtaken = rows_told = 0;
 	is_follower = false;
 	queued = n_frames = 0;
 	api.is_founding = is_founding;
@@ -413,30 +449,17 @@ static void a_long_change_becomes_one_entry(void **state KEDGE_UNUSED)
 	assert_int_equal(n_begun, 1);
 }
 
-static void a_deferred_change_is_planned_after_the_failover(void **state KEDGE_UNUSED)
+static void an_overtaken_change_is_planned_again(void **state KEDGE_UNUSED)
 {
-	is_failover_near = true;
+	n_overtaken = 1;
 	ask(NET_ROLE_OPERATOR, "change");
+	while (n_begun < 2 && n_answers == 0)
+		(void)turn(&(bool){false});
+	assert_true(is_log_claimed);
 	(void)finish();
-	is_failover_near = false;
-	assert_int_equal(n_begun, 0);
-	now += USEC_PER_SEC;
-	(void)finish();
-	assert_int_equal(n_proposed, 1);
-	assert_int_equal(n_errors, 0);
-}
-
-static void a_deferred_read_is_answered_after_the_failover(void **state KEDGE_UNUSED)
-{
-	is_failover_near = true;
-	ask(NET_ROLE_OPERATOR, "list");
-	(void)finish();
-	is_failover_near = false;
-	assert_int_equal(n_begun, 0);
-	now += USEC_PER_SEC;
-	(void)finish();
-	assert_int_equal(rows_told, ROWS);
-	assert_int_equal(n_errors, 0);
+	assert_false(is_log_claimed);
+	assert_int_equal(n_proposed, 2);
+	assert_int_equal(n_answers - n_errors, 1);
 }
 
 static void a_change_waits_for_the_barrier_of_a_new_leader(void **state KEDGE_UNUSED)
@@ -479,10 +502,10 @@ static void a_change_that_cannot_finish_is_refused(void **state KEDGE_UNUSED)
 
 	n_documents = 5 * USEC_PER_SEC / ROW;
 	ask(NET_ROLE_OPERATOR, "change");
-	for (unsigned turns = 0; goes_on; turns++) {
+	while (goes_on) {
 		changes++;
 		assert_in_range(turn(&goes_on), 0, USEC_PER_SEC / 2 + ROW);
-		assert_in_range(turns, 0, 5);
+		assert_in_range(now, 0, 12 * USEC_PER_SEC);
 	}
 	assert_int_equal(n_errors, 1);
 	assert_int_equal(n_proposed, 0);
@@ -511,9 +534,9 @@ static void nobody_takes_all_places(void **state KEDGE_UNUSED)
 
 	for (unsigned i = 0; i < 2000; i++)
 		ask_on(greedy, NET_ROLE_VIEWER, "look");
-	ask_on(other, NET_ROLE_VIEWER, "look");
 	for (unsigned i = 0; i < 2000; i++)
 		ask(NET_ROLE_NODE, "look");
+	ask_on(other, NET_ROLE_VIEWER, "look");
 	(void)turn(&(bool){false});
 	assert_int_equal(n_of_nodes, 2000);
 	(void)finish();
@@ -554,9 +577,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_long_list_takes_several_turns),
 		TEST(a_long_change_becomes_one_entry),
-		TEST(a_deferred_change_is_planned_after_the_failover),
+		TEST(an_overtaken_change_is_planned_again),
 		TEST(a_change_waits_for_the_barrier_of_a_new_leader),
-		TEST(a_deferred_read_is_answered_after_the_failover),
 		TEST(a_new_state_is_told_from_its_beginning),
 		TEST(a_change_that_cannot_finish_is_refused),
 		TEST(many_requests_share_a_turn),

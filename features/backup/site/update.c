@@ -32,7 +32,7 @@ static int destination_cb(struct task *t, void *arg)
 		return err_set(&t->error, -EREMOTE, "the VM's disks have moved to another node");
 	disks = node_disks(config->node, vm, &d->n);
 	for (size_t i = 0; i < d->n; i++) {
-		is_ready &= disks[i].filling && !disks[i].grow_to && volumes_serve_one(config->volumes, &disks[i]);
+		is_ready &= disks[i].filling && !disks[i].grow_to && core_serves_volume(config->core, &disks[i]);
 		operation_disk_name(i, d->disks[i].name);
 		text_fit(d->disks[i].export, sizeof d->disks[i].export, disks[i].name);
 	}

@@ -13,19 +13,26 @@ static void release(struct api *api)
 	free(balancer_state(api)->services);
 }
 
-static void core_step(struct api *api)
+static void follow(struct api *api)
 {
 	struct balancer_feature_state *s = balancer_state(api);
 
 	if (s->services_sought != store_changes(api->store)) {
 		s->has_services = services_exist(api) || (!s->services_sought && lan_services_remain(api->dir));
 		s->services_sought = store_changes(api->store);
-		cards_set_balancing(api->cards, balancers_exist(api->store));
+		if (api->side == BRIDGE_CORE)
+			cards_set_balancing(api->cards, balancers_exist(api->store));
 	}
 	if (s->has_services && !s->services)
 		s->services = services_open(api);
 	if (s->services)
 		services_step(api);
+}
+
+static bool step(struct api *api)
+{
+	follow(api);
+	return false;
 }
 
 static bool core_report(struct api *api, struct pack *p)
@@ -57,9 +64,10 @@ const struct feature balancer_feature[] = {{
 	.find_alerts = services_find_alerts,
 	.metrics = balancer_metrics,
 	.collect = balancer_collect,
+	.step = step,
 	.free = release,
 	.objects.address_user = address_user,
-	.core.step = core_step,
+	.core.step = follow,
 	.core.report = core_report,
 	.core.close = core_close,
 }};

@@ -21,7 +21,8 @@ struct services *services_open(struct api *api)
 {
 	struct services *all = xcalloc(1, sizeof *all);
 
-	all->lan = lan_services_open(api->dir, api->listen, api->self);
+	if (api->side == BRIDGE_CORE)
+		all->lan = lan_services_open(api->dir, api->listen, api->self);
 	return all;
 }
 
@@ -153,6 +154,8 @@ void services_step(struct api *api)
 	if (all->changes != store_changes(api->store))
 		reload(api, all);
 	select_next(api, all);
+	if (api->side != BRIDGE_CORE)
+		return;
 	if (node_knows(api->node)) { /* L50 */
 		lan_services_set(all->lan, all->is_sent ? NULL : all->plans, all->n, node_lease_deadline(api->node));
 		all->is_sent = true;

@@ -19,7 +19,7 @@ struct service_entry {
 	usec_t seen_since, next_status;
 };
 
-/* A copy of the applied state. */
+/* A copy of the applied state. The core loop's drives the kernel and fails over; the service loop's is for views. */
 struct services {
 	struct lan_services *lan;
 	uint64_t changes;

@@ -83,7 +83,7 @@ static void start(struct key_test *t)
 	t->options.timeout = CALL_TIME;
 	t->is_running = true;
 	t->work.data = t;
-	CHECK(uv_queue_work(t->api->loop, &t->work, test_work, tested_cb) == 0);
+	CHECK(service_queue_work(t->api->loop, &t->work, test_work, tested_cb) == 0);
 }
 
 /* An outdated credential would count as a failed login, so the node first catches up with the leader. */

@@ -282,7 +282,7 @@ static void start_fetch(struct api *api, const struct entry *e)
 	}
 	f->options = key_options(api, &v->is_closing);
 	f->work.data = f;
-	CHECK(uv_queue_work(api->loop, &f->work, fetch_work, fetched_cb) == 0);
+	CHECK(service_queue_work(api->loop, &f->work, fetch_work, fetched_cb) == 0);
 }
 
 /* ---- the schedule ---- */

@@ -130,8 +130,7 @@ static void start(struct fleet_side *side, usec_t now)
 	struct err e = {0};
 
 	fleet_process_stop(&side->process);
-	if (side->process.pid || now < side->next_start || !node_is_settled(side->api->node) ||
-	    node_failover_is_near(side->api->node))
+	if (side->process.pid || now < side->next_start || !node_is_settled(side->api->node))
 		return;
 	side->starts++;
 	side->heard = now;

@@ -121,7 +121,8 @@ static void propose(struct check *k, const struct change *c,
 	message_encode(&command_resource_expect_type, &unchanged, &entry);
 	buf_append(&entry, c->bodies.data, c->bodies.len);
 	k->phase = CHECK_WAITING;
-	if (consensus_propose(k->api->consensus, entry.data, entry.len, done, k) != 0) {
+	if ((c == &k->plan.change ? consensus_propose_derived : consensus_propose)(k->api->consensus, entry.data,
+										   entry.len, done, k) != 0) {
 		k->cancel = true;
 		k->phase = CHECK_DONE;
 	}
@@ -205,10 +206,23 @@ static void back_off(struct source_commit *commit, const struct store_result *re
 	commit->retry_at = clock_boottime() + commit->backoff;
 }
 
+static void restart_plan(struct check *k)
+{
+	begin_plan(k, k->plan.commit);
+	if (++k->restarts > RESTARTS_MAX)
+		plan_failed(k, "too large to plan while the cluster is busy: wait, or split the directory");
+	else
+		bridge_claim_log(k->api->core->bridge, BRIDGE_SERVICE, true);
+}
+
 static void applied_cb(void *ctx, int status, const struct store_result *result)
 {
 	struct check *k = ctx;
 
+	if (status == PROTO_E_NO_LEADER) { /* it was not logged */
+		restart_plan(k);
+		return;
+	}
 	source_plan_audit(&k->plan, status ? status : result->code);
 	if (status != 0) {
 		forget_commit(&k->source->applied); /* it may have been replaced */
@@ -231,11 +245,8 @@ static void continue_plan(struct check *k)
 	int rc;
 
 	if (c->applying && k->changes != store_changes(k->api->store)) {
-		source_plan_reset(&k->plan);
-		if (++k->restarts > RESTARTS_MAX) {
-			plan_failed(k, "too large to plan while the cluster is busy: wait, or split the directory");
-			return;
-		}
+		restart_plan(k);
+		return;
 	}
 	k->changes = store_changes(k->api->store);
 	rc = source_plan_step(&k->plan, clock_boottime() + PLAN_SLICE, &e);
@@ -310,7 +321,7 @@ static void start_fetch(struct check *k)
 	memcpy(r->no_proxy, settings->no_proxy, sizeof r->no_proxy);
 	memcpy(r->ca_file, settings->ca_file, sizeof r->ca_file);
 	k->work.data = k;
-	CHECK(uv_queue_work(k->api->loop, &k->work, fetch_work, fetched_cb) == 0);
+	CHECK(service_queue_work(k->api->loop, &k->work, fetch_work, fetched_cb) == 0);
 }
 
 /* ---- the schedule ---- */
@@ -368,7 +379,7 @@ static bool continue_check(struct check *k)
 		end_check(gitops_state(k->api)->sources);
 	else if (k->phase == CHECK_REPORTING)
 		report(k);
-	else if (node_is_settled(k->api->node) && !node_failover_is_near(k->api->node))
+	else if (node_is_settled(k->api->node))
 		continue_plan(k);
 	else
 		return false;

@@ -82,7 +82,7 @@ static void save(struct provider *p, bool is_removed)
 		identity_cache_encode(&p->cache, &s->content);
 	p->is_dirty = false;
 	s->all->is_saving = true;
-	CHECK(uv_queue_work(p->api->loop, &s->work, save_work, saved_cb) == 0);
+	CHECK(service_queue_work(p->api->loop, &s->work, save_work, saved_cb) == 0);
 }
 
 /* ---- definitions ---- */

@@ -151,7 +151,7 @@ static void added_cb(void *ctx, const uint8_t *response, size_t n)
 		buf_append(&x->ca_cert, x->api->ca_cert->data, x->api->ca_cert->len);
 		buf_append(&x->ca_key, x->api->ca_key->data, x->api->ca_key->len);
 		x->work.data = x;
-		CHECK(uv_queue_work(x->api->loop, &x->work, sign_work, signed_cb) == 0);
+		CHECK(service_queue_work(x->api->loop, &x->work, sign_work, signed_cb) == 0);
 	} else {
 		/* A client would poll again after PROTO_E_TOO_MANY, but its device code is used up. */
 		(void)err_wrap(&x->error, x->error.code, "the cluster cannot record the login");

@@ -54,7 +54,7 @@ static bool load_row(struct api *api, const char *id, struct row *ret)
 	(void)unpack_str(unpack_key(spec, "source"), ret->source, sizeof ret->source);
 	(void)unpack_u64(unpack_key(spec, "created"), &ret->created);
 	(void)unpack_u64(unpack_key(spec, "bytes"), &ret->bytes);
-	if (unpack_str(unpack_key(spec, "ca"), ca, sizeof ca) && strcmp(ca, pki_ca(api->pki)->id) == 0)
+	if (unpack_str(unpack_key(spec, "ca"), ca, sizeof ca) && strcmp(ca, api->ca->id) == 0)
 		(void)unpack_u64(unpack_key(spec, "expires"), &ret->expires);
 	unpack_free(&u);
 	buf_free(&stored);
@@ -311,7 +311,7 @@ int method_login_add(struct api *api, const struct msgpack_object *params, struc
 	pack_kv_str(&p, "source", api->caller->source);
 	pack_kv_u64(&p, "created", now);
 	pack_kv_u64(&p, "expires", now + lifetime);
-	pack_kv_str(&p, "ca", pki_ca(api->pki)->id);
+	pack_kv_str(&p, "ca", api->ca->id);
 	pack_kv_u64(&p, "bytes", secret.len);
 	pack_end(&p);
 	body.spec = (struct message_bin){spec.data, spec.len};

@@ -309,5 +309,5 @@ void method_user_password(struct api *api, struct request *r)
 	else if (!users_begin_hash(api))
 		finish(u, PROTO_E_TOO_MANY, "this node is busy checking other passwords: try again");
 	else
-		CHECK(uv_queue_work(api->loop, &u->work, hash_work, hashed_cb) == 0);
+		CHECK(service_queue_work(api->loop, &u->work, hash_work, hashed_cb) == 0);
 }

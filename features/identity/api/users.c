@@ -384,7 +384,7 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 			      NAME_BYTES_MAX - 1, PASSWORD_BYTES_MAX - 1);
 	} else if (charge(api, l->from, l->session.user, true, &e) == 0) {
 		describe_password(api, &l->session, l->hash);
-		CHECK(uv_queue_work(api->loop, &l->work, verify_work, verified_cb) == 0);
+		CHECK(service_queue_work(api->loop, &l->work, verify_work, verified_cb) == 0);
 		return;
 	}
 	free(l);

@@ -33,7 +33,7 @@ static void open_feature(struct api *api)
 					      .consensus = api->consensus,
 					      .node = api->node,
 					      .net = api->net,
-					      .page = api->page,
+
 					      .answer = ctl_answer,
 					      .api = api};
 
@@ -73,11 +73,11 @@ static void on_event(struct api *api, const struct feature_event *event)
 	if (event->type == EVENT_COMMITTED)
 		metrics_committed(m, event->duration);
 	else if (event->type == EVENT_VM_FAILS_OVER)
-		metrics_vm_fails_over(m, &event->vm, event->to, event->wall, event->duration);
+		metrics_vm_fails_over(m, event->vm, event->to, event->wall, event->duration);
 	else if (event->type == EVENT_VM_STARTS)
-		metrics_vm_starts(m, &event->vm);
+		metrics_vm_starts(m, event->vm);
 	else
-		metrics_vm_resumes(m, event->vm.spec.name, event->vm.gen);
+		metrics_vm_resumes(m, event->vm->spec.name, event->vm->gen);
 }
 
 const struct feature metrics_feature[] = {{

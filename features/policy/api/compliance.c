@@ -158,8 +158,7 @@ void compliance_step(struct api *api, usec_t now)
 	struct policies *all;
 	struct policy *p;
 
-	if ((policy_state(api)->policies && now < policy_state(api)->policies->next_step) ||
-	    (node_leads(api->node) && node_failover_is_near(api->node)))
+	if (policy_state(api)->policies && now < policy_state(api)->policies->next_step)
 		return;
 	all = policies_of(api);
 	if (all->scan.policy >= all->n || !node_leads(api->node)) {

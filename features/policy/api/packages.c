@@ -64,5 +64,5 @@ void method_node_packages(struct api *api, struct request *request)
 	r = xcalloc(1, sizeof *r);
 	r->api = api;
 	r->request = request;
-	CHECK(uv_queue_work(api->loop, &r->work, read_cb, done_cb) == 0);
+	CHECK(service_queue_work(api->loop, &r->work, read_cb, done_cb) == 0);
 }

@@ -265,7 +265,7 @@ static void applied_cb(void *ctx, int status, const struct store_result *result)
 	struct api *api = ctx;
 	struct vm_sets *sets = sets_state(api)->sets;
 
-	if (sets->object.name[0])
+	if (sets->object.name[0] && status != PROTO_E_NO_LEADER)
 		audit(api, sets, status ? status : result->code);
 	if (status == 0 && result->code != 0) {
 		(void)err_set(&sets->pending->refusal, result->code, "%s", result->text);

@@ -234,7 +234,7 @@ static void consider(struct acme *a, const struct web_server_spec *spec)
 		buf_append(&o->account_key, last.account_key.p, last.account_key.n);
 		load_environment(o, spec->acme.secret);
 		a->order = o;
-		CHECK(uv_queue_work(a->api->loop, &o->work, order_cb, ordered_cb) == 0);
+		CHECK(service_queue_work(a->api->loop, &o->work, order_cb, ordered_cb) == 0);
 	} else {
 		order_free(o);
 	}

@@ -259,7 +259,7 @@ static void renew(struct web *w, usec_t now)
 	r->web = w;
 	w->is_renewing = true;
 	w->next_renewal = now + RENEW_EVERY;
-	CHECK(uv_queue_work(w->api->loop, &r->work, renew_cb, renewed_cb) == 0);
+	CHECK(service_queue_work(w->api->loop, &r->work, renew_cb, renewed_cb) == 0);
 }
 
 /* ---- the method ---- */

@@ -118,7 +118,7 @@ static const struct known *verify(struct web_gateway *g, struct message_bin der)
 			return k;
 	if (net_pki_identify(g->api->ca_cert, der.p, der.n, &found.identity, &found.expires) < 0)
 		return NULL;
-	memcpy(found.identity.proof.ca_id, pki_ca(g->api->pki)->id, NET_KEY_ID_BYTES);
+	memcpy(found.identity.proof.ca_id, g->api->ca->id, NET_KEY_ID_BYTES);
 	k = &g->known[g->n_verified++ % CERTIFICATES_MAX];
 	buf_free(&k->der);
 	*k = found;
@@ -185,7 +185,7 @@ static uint64_t *find_upload(struct web_gateway *g, uint64_t id)
 static void drop_upload(struct web_gateway *g, uint64_t *slot)
 {
 	if (slot && *slot) {
-		images_conn_closed(g->api->images, slot);
+		ctl_end_upload(g->api, slot);
 		*slot = 0;
 	}
 }

@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Leases, Raft and failover do not depend on the loop that serves requests and features (P2, P3, P6)."""
+import contextlib
+import re
+import signal
+import time
+
+import disks
+import harness
+import stalls
+
+STALL_S = 60
+
+
+def metric(c, i, name):
+    return float(re.search(r'^kedge_%s{node="n%d"} (.*)$' % (name, i), c.command(i, "metrics").stdout, re.M).group(1))
+
+
+def lease_left(c, i):
+    with open(c.node(i).dir + "/run/guard.page", "rb") as page:
+        now = time.clock_gettime(time.CLOCK_BOOTTIME)
+        return int.from_bytes(page.read(24)[16:], "little") / 1e6 - now
+
+
+class Failover(harness.ClusterCase):
+    def test_with_all_services_stalled(self):
+        c = self.c
+        c.wait_for(c.has_room, 60, "all nodes have reported their disks")
+        owner = c.create("till", extra="disks: [{name: root, size: 8MiB, replicas: 3}]\n")
+        c.wait_for(lambda: disks.is_whole(c, None, "till.root"), 60, "all replicas are in sync", poll=0.25)
+        c.wait_for(lambda: c.status()["may_fail"] == "Any one node may fail.", 30, "failover is ready", poll=0.25)
+        if owner == c.leader():  # on a busy machine, an election can outlast the leases
+            c.command(owner, "vm", "move", "till", timeout=120)
+            owner = c.wait_for(lambda: c.runs_on("till", but=(owner,)), 60, "the guest has moved")
+        last = c.wait_for(lambda: disks.last_written(c, "till", owner), harness.BOOT_S, "the guest writes")
+        survivors = [node.number for node in c.nodes if node.number != owner]
+        expirations = c.wait_for(lambda: [metric(c, i, "node_lease_expirations_total") for i in survivors], 30,
+                                 "the first samples", poll=0.5)
+
+        with contextlib.ExitStack() as stack:
+            for i in survivors:
+                stack.enter_context(stalls.service(c.agent(i)))
+            began = time.monotonic()
+            self.assertNotEqual(c.command(owner, "vm", "ls", "--timeout", "1s", check=False).returncode, 0)
+            c.kill_node(owner)
+            killed = time.monotonic()
+            c.wait_started("till", harness.FAILOVER_S, but=(owner,))
+            print("    QEMU exists after %.1f s" % (time.monotonic() - killed))
+            c.wait_for(lambda: any(disks.last_written(c, "till", i) > last for i in survivors), 40, "it writes again")
+            c.holds_for(lambda: min(lease_left(c, i) for i in survivors) > 0, began + STALL_S - time.monotonic(),
+                        "the survivors have their leases")
+
+        to = c.wait_for(lambda: c.runs_on("till"), 30, "the guest runs")
+        c.wait_for(lambda: c.vm(to, "till")["node"] == "n%d" % to, 30, "the services have caught up")
+        self.assertGreater(disks.check_log(c, "till", disks.data(c, to, "till.root")), 0)
+        self.assertEqual(c.wait_for(lambda: [metric(c, i, "node_lease_expirations_total") for i in survivors], 30,
+                                    "new samples", poll=0.5), expirations)
+        self.assertTrue(0 < metric(c, to, "node_longest_iteration_seconds") < STALL_S / 2)
+
+
+class Stalls(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = harness.NoGuests(3, name=cls.__name__)
+
+    def setUp(self):
+        super().setUp()
+        self.c.wait_formed()
+        self.leader = self.c.leader()
+        self.follower = self.leader % 3 + 1
+
+    def test_status_tells_a_stalled_leader_from_a_lost_quorum(self):
+        def is_told():
+            status = self.c.status(self.follower)
+            return status["quorum"] and "leader-unresponsive" in [alert["code"] for alert in status["alerts"]]
+
+        with stalls.service(self.c.agent(self.leader)):
+            self.c.wait_for(is_told, 10, "the status names the cause")
+        self.c.wait_for(lambda: not is_told(), 10, "the alert clears")
+
+    def test_a_stalled_follower_catches_up(self):
+        with stalls.service(self.c.agent(self.follower)):
+            self.c.apply(self.leader, "kind: secret\nname: late\nvalue: v\n")
+        self.c.wait_for(lambda: self.c.command(self.follower, "secret", "show", "late", "--stale"), 10,
+                        "it has the change")
+
+    def test_kedged_stops_although_its_service_is_stalled(self):
+        with stalls.service(self.c.agent(self.follower)) as thread:
+            self.c.signal(self.follower, "kedged", signal.SIGTERM)
+            self.c.wait_for(lambda: stalls.has_ended(thread), 15, "kedged exits")
+        self.assertEqual(self.c.node(self.follower).kedged.wait(), 0)
+        self.c.start(self.follower)
+
+    def test_kedged_restarts_after_two_minutes(self):
+        if not harness.LONG:
+            self.skipTest("it only waits; run it with --long")
+        with stalls.service(self.c.agent(self.follower)) as thread:
+            self.c.wait_for(lambda: stalls.has_ended(thread), 130, "kedged restarts")
+        self.c.wait_for(lambda: self.c.is_formed(self.follower), 30, "it serves requests again")
+
+
+if __name__ == "__main__":
+    harness.main()
