@@ -35,7 +35,7 @@ struct reading {
 	const uint8_t *rest; /* of the file */
 	size_t rest_bytes;
 	int line;
-	uint32_t seen; /* a bit for each of keys[] */
+	bool *seen; /* one for each of keys[] */
 	struct err *e;
 	int rc; /* negative after the first mistake: nothing more is read then */
 };
@@ -392,7 +392,6 @@ static const struct key keys[] = {
 	 "`no` stops this node from writing the metrics history once a minute; it then queries other nodes for it."},
 	{"log", "level", set_level, FIELD(level), "info", "`error`, `warning`, `info` or `debug`."},
 };
-_Static_assert(ARRAY_LEN(keys) <= 32, "struct reading has a bit for each");
 
 bool config_describe(size_t index, struct config_key *ret)
 {
@@ -412,9 +411,9 @@ static int key_cb(void *ctx, const char *section, const char *name, const char *
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		if (strcmp(section, keys[i].section) != 0 || strcmp(name, keys[i].name) != 0)
 			continue;
-		if (r->seen & 1u << i)
+		if (r->seen[i])
 			return refuse(r, &keys[i], value, "duplicate key");
-		r->seen |= 1u << i;
+		r->seen[i] = true;
 		return keys[i].set(r, &keys[i], value);
 	}
 	return refuse(r, &unknown, value, "unknown key");
@@ -526,7 +525,7 @@ static int parse(struct reading *r)
 	if (line < 0)
 		return err_set(r->e, -ENOMEM, "read '%.200s': out of memory", r->path);
 	for (size_t i = 0; i < ARRAY_LEN(keys) && r->rc == 0; i++)
-		if (!keys[i].default_value && !(r->seen & 1u << i))
+		if (!keys[i].default_value && !r->seen[i])
 			r->rc = err_set(r->e, -EINVAL, "%.200s: [%s] %s is missing", r->path, keys[i].section,
 					keys[i].name);
 	return r->rc;
@@ -535,7 +534,8 @@ static int parse(struct reading *r)
 int config_load(const char *path, struct config *ret, struct err *e)
 {
 	struct config config = {0};
-	struct reading r = {.config = &config, .path = path, .e = e};
+	bool seen[ARRAY_LEN(keys)] = {0};
+	struct reading r = {.config = &config, .seen = seen, .path = path, .e = e};
 	struct buf text = {0};
 	int rc = config_folder(path, config.dir, e);
 

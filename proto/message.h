@@ -8,8 +8,7 @@
 
 #include "base/base.h"
 
-#define MESSAGE_VERSION    1
-#define MESSAGE_FIELDS_MAX 40
+#define MESSAGE_VERSION 1
 
 enum message_kind {
 	MESSAGE_U64,  /* uint64_t */

@@ -54,9 +54,11 @@ TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, res
      F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven));
 #undef S
 
+#define LATER_FIELDS_MAX 80 /* that a later release may add to a message */
+
 bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret)
 {
-	struct unpack_progress seen = {.values_max = 2 * MESSAGE_FIELDS_MAX};
+	struct unpack_progress seen = {.values_max = (uint32_t)type->n_fields + LATER_FIELDS_MAX};
 	size_t used;
 
 	return frame.n > 0 && unpack_scan_on(&seen, frame.p, frame.n, &used) == 0 &&

@@ -177,6 +177,52 @@ static void garbage_is_survived(void **state KEDGE_UNUSED)
 	assert_true(read > 0); /* the control: some are still messages */
 }
 
+static void a_message_has_any_number_of_fields(void **state KEDGE_UNUSED)
+{
+	uint64_t sent[64], got[64];
+	struct message_field fields[64];
+	const struct message_type type = {1, "wide", sizeof sent, ARRAY_LEN(fields), fields};
+	struct buf b = {0};
+
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
+		fields[i] = (struct message_field){"n", MESSAGE_U64, i * sizeof *sent, sizeof *sent};
+		sent[i] = 1ULL << i;
+	}
+	message_encode(&type, sent, &b);
+	assert_int_equal(message_decode_whole(&type, b.data, b.len, got, NULL), 0);
+	assert_memory_equal(sent, got, sizeof sent);
+	buf_free(&b);
+}
+
+static void every_form_is_read_as_msgpack_reads_it(void **state KEDGE_UNUSED)
+{
+	for (unsigned i = 0; i < 5 * 0x10000; i++) {
+		const uint8_t bytes[300] = {0x93, 1, 1, (uint8_t)(i >> 8), (uint8_t)i, 1, 'x'};
+		union {
+			uint64_t number;
+			bool flag;
+			struct message_bin bin;
+			char text[16];
+		} got, expected = {.text = ""};
+		const struct message_field field = {"f", (enum message_kind)(i >> 16), 0, sizeof got};
+		const struct message_type type = {1, "one", sizeof got, 1, &field};
+		struct unpack u;
+		const struct msgpack_object *o =
+			unpack_open(&u, bytes, sizeof bytes) == 0 ? unpack_at(u.root, 2) : NULL;
+		const bool is[] = {[MESSAGE_U64] = unpack_u64(o, &expected.number),
+				   [MESSAGE_BOOL] = unpack_bool(o, &expected.flag),
+				   [MESSAGE_STR] = unpack_str(o, expected.text, sizeof got),
+				   [MESSAGE_BIN] = unpack_bin(o, &expected.bin.p, &expected.bin.n)};
+		bool fits =
+			field.kind == MESSAGE_U32 ? is[MESSAGE_U64] && expected.number <= UINT32_MAX : is[field.kind];
+
+		assert_int_equal(message_decode(&type, bytes, sizeof bytes, &got, NULL) == 0, fits);
+		if (fits && (field.kind != MESSAGE_BIN || got.bin.n + expected.bin.n > 0))
+			assert_memory_equal(&got, &expected, sizeof got);
+		unpack_free(&u);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -187,6 +233,8 @@ int main(void)
 		cmocka_unit_test(nesting_has_an_end),
 		cmocka_unit_test(a_scan_goes_on_where_it_stopped),
 		cmocka_unit_test(garbage_is_survived),
+		cmocka_unit_test(a_message_has_any_number_of_fields),
+		cmocka_unit_test(every_form_is_read_as_msgpack_reads_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
