@@ -65,15 +65,14 @@ static void fill_map(const struct kind *k, const struct msgpack_object *map, con
 
 static bool is_due(const struct condition *c, const struct kind *k, const void *old)
 {
-	struct buf passed = {0}, failed = {0};
+	struct buf failed = {0};
 	bool has_it;
 
 	if (!condition_spec_path(c) || condition_check(c, k, NULL, &(struct mistake){0}) < 0)
 		return false;
 	if (old)
-		condition_test(c, k, old, NULL, &passed, &failed);
+		condition_test(c, k, old, NULL, NULL, &failed);
 	has_it = failed.len == 0;
-	buf_free(&passed);
 	buf_free(&failed);
 	return has_it;
 }

@@ -47,7 +47,8 @@ static char *test_all(const struct policy_spec *p, const struct policy_object *o
 {
 	for (size_t i = 0; i < p->n_conditions; i++)
 		condition_test(&p->conditions[i], o->kind, o->spec, o->status, passed, failed);
-	buf_append(passed, "", 1);
+	if (passed)
+		buf_append(passed, "", 1);
 	buf_append(failed, "", 1);
 	return (char *)failed->data;
 }
@@ -55,12 +56,13 @@ static char *test_all(const struct policy_spec *p, const struct policy_object *o
 bool policy_is_met(const struct policy_spec *p, const struct policy_object *o, struct buf *ret)
 {
 	struct buf passed = {0}, failed = {0};
-	bool is_met = test_all(p, o, &passed, &failed)[0] == '\0';
+	bool is_met = test_all(p, o, ret ? &passed : NULL, &failed)[0] == '\0';
 	char *rest = (char *)(is_met ? passed : failed).data;
 
-	for (const char *separator = ""; rest[0]; separator = "; ")
+	for (const char *separator = ""; ret && rest[0]; separator = "; ")
 		buf_printf(ret, "%s%s", separator, strsep(&rest, "\n"));
-	buf_append(ret, "", 1);
+	if (ret)
+		buf_append(ret, "", 1);
 	buf_free(&passed);
 	buf_free(&failed);
 	return is_met;
@@ -82,14 +84,14 @@ static bool take_line(char *lines, const char *line)
 int policy_admit(const struct policy_spec *p, const struct policy_object *old, const struct policy_object *o,
 		 usec_t wall, struct err *e)
 {
-	struct buf passed = {0}, failed = {0}, failed_before = {0};
+	struct buf failed = {0}, failed_before = {0};
 	char *rest, *known;
 	int rc = 0;
 
 	if (strcmp(p->effect, "deny") != 0 || !policy_selects(p, o) || policy_exemption_of(p, o, wall))
 		return 0;
-	rest = test_all(p, o, &passed, &failed);
-	known = rest[0] && policy_selects(p, old) ? test_all(p, old, &passed, &failed_before) : NULL;
+	rest = test_all(p, o, NULL, &failed);
+	known = rest[0] && policy_selects(p, old) ? test_all(p, old, NULL, &failed_before) : NULL;
 	while (rest[0] && rc == 0) {
 		const char *line = strsep(&rest, "\n");
 
@@ -97,7 +99,6 @@ int policy_admit(const struct policy_spec *p, const struct policy_object *old, c
 			rc = err_set(e, PROTO_E_DENIED, "policy '%s' denies %s '%s': %s%s%s", p->name, o->kind->name,
 				     o->name, line, p->description[0] ? ": " : "", p->description);
 	}
-	buf_free(&passed);
 	buf_free(&failed);
 	buf_free(&failed_before);
 	return rc;

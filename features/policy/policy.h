@@ -26,7 +26,7 @@ bool policy_selects(const struct policy_spec *p, const struct policy_object *o);
 const struct policy_exemption *policy_exemption_of(const struct policy_spec *p, const struct policy_object *o,
 						   usec_t wall);
 
-/* Append the evidence as one string: the values that fail, or all if none does. */
+/* Append the evidence as one string: the values that fail, or all if none does. @ret may be NULL. */
 bool policy_is_met(const struct policy_spec *p, const struct policy_object *o, struct buf *ret);
 
 /* PROTO_E_DENIED if @p refuses the change. A violation that @old has already is no reason. */

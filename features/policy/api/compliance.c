@@ -9,10 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SLICE          USEC_PER_MS
-#define SLICE_EVERY    (20 * USEC_PER_MS)
-#define SCAN_EVERY     (10 * USEC_PER_SEC)
-#define EVIDENCE_BYTES 2048
+#define SLICE       USEC_PER_MS
+#define SLICE_EVERY (20 * USEC_PER_MS)
+#define SCAN_EVERY  (10 * USEC_PER_SEC)
+#define PAGE_TIME   (20 * USEC_PER_MS)
+#define PAGE_BYTES  (128U << 10)
 
 static const char *const result_names[] = {"passed", "violated", "exempted"};
 
@@ -57,7 +58,7 @@ static void pack_status(struct api *api, const struct kind_ops *ops, const char 
 static void pack_result(const struct policy_object *o, enum compliance_result result, const struct policy_exemption *x,
 			const struct buf *evidence, struct pack *p)
 {
-	char text[EVIDENCE_BYTES];
+	char text[CONDITION_EVIDENCE_BYTES];
 
 	text_fit(text, sizeof text, (const char *)evidence->data);
 	pack_map(p);
@@ -84,7 +85,7 @@ static enum compliance_result judge(struct api *api, const struct policy_spec *p
 		if (!condition_spec_path(&p->conditions[i]))
 			pack_status(api, kind_ops_named(o.kind->name), o.name, &(struct pack){.out = &status});
 	o.status = kind_open(&u, &status);
-	if (policy_is_met(p, &o, &evidence))
+	if (policy_is_met(p, &o, out ? &evidence : NULL))
 		result = COMPLIANCE_PASSED;
 	if (out)
 		pack_result(&o, result, exemption, &evidence, out);
@@ -106,7 +107,7 @@ static bool is_judged(struct api *api, const struct kind_ops *ops, const char *n
 static bool advance(struct api *api, const struct policy_spec *p, struct compliance_scan *scan, struct pack *out)
 {
 	const struct kind_ops *ops = kind_ops_named(p->applies_to);
-	usec_t until = clock_boottime() + SLICE;
+	usec_t until = clock_boottime() + (out ? PAGE_TIME : SLICE);
 	char name[1][NAME_BYTES_MAX];
 
 	while (ops && strcmp(p->effect, "default") != 0 &&
@@ -120,7 +121,7 @@ static bool advance(struct api *api, const struct policy_spec *p, struct complia
 			scan->counts[judge(api, p, o, out)]++;
 		free(spec);
 		memcpy(scan->after, name[0], sizeof scan->after);
-		if (clock_boottime() >= until)
+		if (clock_boottime() >= until || (out && out->out->len >= PAGE_BYTES))
 			return false;
 	}
 	return true;

@@ -9,8 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LABEL_BYTES 512
-#define TEXT_BYTES  256 /* longer values are cut, and then equal no value of a condition */
+#define TEXT_BYTES 256 /* longer values are cut, and then equal no value of a condition */
 
 #define S struct condition_value
 static const struct field value_fields[] = {
@@ -54,7 +53,9 @@ static const char *split(const char *path, char ret[CONDITION_TEXT_BYTES])
 {
 	size_t n = strcspn(path, ".");
 
-	(void)snprintf(ret, CONDITION_TEXT_BYTES, "%.*s", (int)n, path);
+	CHECK(n < CONDITION_TEXT_BYTES);
+	memcpy(ret, path, n);
+	ret[n] = '\0';
 	return path + n + (path[n] != '\0');
 }
 
@@ -174,44 +175,75 @@ void condition_pack_value(const struct condition *c, const struct kind *k, struc
 
 /* ---- testing ---- */
 
+/* A condition, prepared once for all values of an object. */
 struct test {
 	const struct condition *c;
 	struct field type;
+	bool is_string;
+	const struct operands {
+		struct scalar equals, at_least, at_most, one_of[CONDITION_VALUES_MAX], none_of[CONDITION_VALUES_MAX];
+	} * operands;
 	struct buf *passed, *failed;
+	struct buf description, value;
 	size_t n_values, n_set;
 };
 
-static int compare(const struct test *t, const struct scalar *value, const char *text)
-{
-	struct scalar other;
+/* Where a value is. Few values get a line, so the text is built on demand. */
+struct label {
+	const struct label *parent;
+	const char *name, *item;
+};
 
-	(void)read_scalar(&t->type, text, &other, &(struct mistake){0});
-	if (field_is_string(&t->type))
-		return strcmp(value->text, other.text);
-	return (value->number > other.number) - (value->number < other.number);
+static void read_operand(const struct field *type, const char *text, struct scalar *ret)
+{
+	struct mistake ignored;
+
+	ret->number = 0;
+	if (text[0])
+		(void)read_scalar(type, text, ret, &ignored);
 }
 
-static bool is_among(const struct test *t, const struct scalar *value, const struct condition_value *list, size_t n)
+static void read_operands(const struct condition *c, const struct field *type, struct operands *ret)
+{
+	read_operand(type, c->equals, &ret->equals);
+	read_operand(type, c->at_least, &ret->at_least);
+	read_operand(type, c->at_most, &ret->at_most);
+	for (size_t i = 0; i < CONDITION_VALUES_MAX; i++) {
+		read_operand(type, c->one_of[i].value, &ret->one_of[i]);
+		read_operand(type, c->none_of[i].value, &ret->none_of[i]);
+	}
+}
+
+static int compare(const struct test *t, const struct scalar *value, const struct scalar *other)
+{
+	if (t->is_string)
+		return strcmp(value->text, other->text);
+	return (value->number > other->number) - (value->number < other->number);
+}
+
+static bool is_among(const struct test *t, const struct scalar *value, const struct scalar *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		if (compare(t, value, list[i].value) == 0)
+		if (compare(t, value, &list[i]) == 0)
 			return true;
 	return false;
 }
 
 static bool passes(const struct test *t, const char *text)
 {
+	const struct operands *o = t->operands;
 	const struct condition *c = t->c;
+	struct mistake ignored;
 	struct scalar v;
 
 	if (text[0] && strcmp(c->is, "unset") == 0)
 		return false;
-	if (!text[0] || !read_scalar(&t->type, text, &v, &(struct mistake){0}))
+	if (!text[0] || !read_scalar(&t->type, text, &v, &ignored))
 		return !needs_value(c);
-	return (!c->equals[0] || compare(t, &v, c->equals) == 0) &&
-	       (!c->at_least[0] || compare(t, &v, c->at_least) >= 0) &&
-	       (!c->at_most[0] || compare(t, &v, c->at_most) <= 0) &&
-	       (!c->n_one_of || is_among(t, &v, c->one_of, c->n_one_of)) && !is_among(t, &v, c->none_of, c->n_none_of);
+	return (!c->equals[0] || compare(t, &v, &o->equals) == 0) &&
+	       (!c->at_least[0] || compare(t, &v, &o->at_least) >= 0) &&
+	       (!c->at_most[0] || compare(t, &v, &o->at_most) <= 0) &&
+	       (!c->n_one_of || is_among(t, &v, o->one_of, c->n_one_of)) && !is_among(t, &v, o->none_of, c->n_none_of);
 }
 
 static void describe(const struct condition *c, struct buf *ret)
@@ -227,16 +259,32 @@ static void describe(const struct condition *c, struct buf *ret)
 	}
 }
 
-static void add_line(struct test *t, bool has_passed, const char *label, const char *text)
+static void add_label(const struct label *label, struct buf *ret)
+{
+	if (label->parent) {
+		add_label(label->parent, ret);
+		buf_append(ret, ".", 1);
+	}
+	buf_append(ret, label->name, strlen(label->name));
+	if (label->item)
+		buf_printf(ret, "[%.63s]", label->item);
+}
+
+static void add_line(struct test *t, bool has_passed, const struct label *label, const char *text)
 {
 	struct buf *out = has_passed ? t->passed : t->failed;
 
-	buf_printf(out, "%s is %s (", label, text[0] ? text : "not set");
-	describe(t->c, out);
-	buf_printf(out, ")\n");
+	if (!out || (has_passed && out->len > CONDITION_EVIDENCE_BYTES))
+		return;
+	if (t->description.len == 0)
+		describe(t->c, &t->description);
+	add_label(label, out);
+	buf_printf(out, " is %s (", text[0] ? text : "not set");
+	buf_append(out, t->description.data, t->description.len);
+	buf_append(out, ")\n", 2);
 }
 
-static void test_value(struct test *t, const char *label, const char *value)
+static void test_value(struct test *t, const struct label *label, const char *value)
 {
 	char text[TEXT_BYTES];
 
@@ -247,39 +295,39 @@ static void test_value(struct test *t, const char *label, const char *value)
 }
 
 /* @key selects the entry of a map. */
-static void test_member(struct test *t, const struct field *f, const void *spec, const char *key, const char *label)
+static void test_member(struct test *t, const struct field *f, const void *spec, const char *key,
+			const struct label *label)
 {
-	struct buf text = {0};
-
+	t->value.len = 0;
 	for (size_t i = 0; f->type == FIELD_MAP && i < MEMBER_AT(uint32_t, spec, f->count); i++)
 		if (strcmp(ENTRY_AT(f, spec, i)->name, key) == 0)
-			buf_printf(&text, "%s", ENTRY_AT(f, spec, i)->text);
+			buf_printf(&t->value, "%s", ENTRY_AT(f, spec, i)->text);
 	if (f->type != FIELD_MAP && (!t->c->is[0] || value_is_used(f, spec)))
-		value_add(f, spec, &text);
-	buf_append(&text, "", 1);
-	test_value(t, label, (char *)text.data);
-	buf_free(&text);
+		value_add(f, spec, &t->value);
+	buf_append(&t->value, "", 1);
+	test_value(t, label, (char *)t->value.data);
 }
 
-static void walk_spec(struct test *t, const struct kind *k, const void *spec, const char *path, const char *parent)
+static void walk_spec(struct test *t, const struct kind *k, const void *spec, const char *path,
+		      const struct label *parent)
 {
-	char name[CONDITION_TEXT_BYTES], label[LABEL_BYTES];
+	char name[CONDITION_TEXT_BYTES];
 	const char *rest = split(path, name);
 	const struct field *f = kind_field(k, name);
 	uint32_t n = f->count ? MEMBER_AT(uint32_t, spec, f->count) : 1;
+	struct label label = {parent, f->of ? name : path, NULL};
 
-	(void)snprintf(label, sizeof label, "%.300s.%s", parent, f->of ? name : path);
 	if (f->type != FIELD_NAMES && !(f->of && rest[0])) {
-		test_member(t, f, spec, rest, label);
+		test_member(t, f, spec, rest, &label);
 		return;
 	}
 	for (uint32_t i = 0; i < n; i++) {
 		if (f->type == FIELD_LIST && strcmp(f->of->fields->name, "name") == 0)
-			(void)snprintf(label, sizeof label, "%.300s.%s[%.63s]", parent, name, item_name(f, spec, i));
+			label.item = item_name(f, spec, i);
 		if (f->of)
-			walk_spec(t, f->of, ITEM_AT(f, spec, i), rest, label);
+			walk_spec(t, f->of, ITEM_AT(f, spec, i), rest, &label);
 		else
-			test_value(t, label, &MEMBER_AT(char, spec, f->offset + (size_t)i * NAME_BYTES_MAX));
+			test_value(t, &label, &MEMBER_AT(char, spec, f->offset + (size_t)i * NAME_BYTES_MAX));
 	}
 }
 
@@ -295,11 +343,11 @@ static void walk_status(struct test *t, const struct msgpack_object *o, const ch
 	} else if (path[0]) {
 		walk_status(t, unpack_key(o, name), rest);
 	} else if (!o || unpack_is_nil(o) || unpack_str(o, string, sizeof string)) {
-		test_value(t, t->c->field, string);
+		test_value(t, &(struct label){.name = t->c->field}, string);
 	} else {
 		unpack_json(o, -1, &text);
 		buf_printf(&text, "%s%c", t->type.type == FIELD_DURATION ? "s" : "", '\0');
-		test_value(t, t->c->field, (char *)text.data);
+		test_value(t, &(struct label){.name = t->c->field}, (char *)text.data);
 		buf_free(&text);
 	}
 }
@@ -310,13 +358,19 @@ void condition_test(const struct condition *c, const struct kind *k, const void 
 	struct test t = {.c = c, .type = type_of(c, k), .passed = ret_passed, .failed = ret_failed};
 	const char *path = condition_spec_path(c);
 	char first[CONDITION_TEXT_BYTES];
+	struct operands operands;
 
+	read_operands(c, &t.type, &operands);
+	t.operands = &operands;
+	t.is_string = field_is_string(&t.type);
 	if (!path)
 		walk_status(&t, status, split(c->field, first));
 	else if (find_field(k, path)) /* unless only a later release knows it */
-		walk_spec(&t, k, spec, path, "spec");
+		walk_spec(&t, k, spec, path, &(struct label){.name = "spec"});
 	if (t.n_set == 0 && strcmp(c->is, "set") == 0)
-		add_line(&t, false, c->field, "");
+		add_line(&t, false, &(struct label){.name = c->field}, "");
 	else if (t.n_values == 0)
-		add_line(&t, true, c->field, "in an empty list");
+		add_line(&t, true, &(struct label){.name = c->field}, "in an empty list");
+	buf_free(&t.description);
+	buf_free(&t.value);
 }

@@ -5,8 +5,9 @@
 
 #include "proto/resource/kind.h"
 
-#define CONDITION_VALUES_MAX 8
-#define CONDITION_TEXT_BYTES 128
+#define CONDITION_VALUES_MAX     8
+#define CONDITION_TEXT_BYTES     128
+#define CONDITION_EVIDENCE_BYTES 2048 /* beyond this, values that pass get no line */
 
 struct condition_value {
 	uint64_t said;
@@ -34,7 +35,8 @@ bool condition_is_list(const struct condition *c, const struct kind *k);
 int condition_check(const struct condition *c, const struct kind *k, const struct msgpack_object *at,
 		    struct mistake *m);
 
-/* Append a line for each value to @ret_passed or to @ret_failed. @spec belongs to @k; @status may be NULL. */
+/* Append a line for each value to @ret_passed or to @ret_failed. @spec belongs to @k. @status and
+ * @ret_passed may be NULL. */
 void condition_test(const struct condition *c, const struct kind *k, const void *spec,
 		    const struct msgpack_object *status, struct buf *ret_passed, struct buf *ret_failed);
 
