@@ -72,7 +72,8 @@ static int start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_
 	struct consensus *c = consensus_of_io(io);
 
 	c->recv = recv;
-	return c->io_start(io, msecs, tick, recv);
+	c->tick = tick;
+	return c->io_start(io, msecs, election_tick, recv);
 }
 
 int consensus_open_on(const struct consensus_config *config, const struct consensus_callbacks *cb, struct raft_io *io,

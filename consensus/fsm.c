@@ -39,6 +39,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 	}
 	if (is_new && c->cb.applied)
 		c->cb.applied(c->cb.ctx, index, buf->base, buf->len);
+	election_note_entry(c, buf);
 	for (struct proposal *p = c->proposals; p; p = p->next)
 		if (!p->is_barrier && p->req.apply.index == index) {
 			CHECK(is_new);

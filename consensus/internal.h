@@ -65,6 +65,7 @@ struct election {
 	bool yields;        /* that campaign has a rival with a lower ID */
 	struct raft_request_vote request;
 	raft_time repeat_at;
+	raft_time busy_until;        /* the nodes may be applying a large entry */
 	bool is_lost[NODES_MAX + 1]; /* by node: the request or its response may be lost */
 };
 
@@ -92,6 +93,7 @@ struct consensus {
 	int (*io_snapshot_get)(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
 	raft_term got_term; /* of the snapshot that is being handed to libraft, else 0 */
 	raft_io_recv_cb recv;
+	raft_io_tick_cb tick;
 
 	struct proposal *proposals;
 	size_t bytes_in_flight;
@@ -132,6 +134,9 @@ static inline struct consensus *consensus_of_io(struct raft_io *io)
 
 /* election.c */
 void election_attach(struct consensus *c);
+/* @entry is being logged, or has just been applied. */
+void election_note_entry(struct consensus *c, const struct raft_buffer *entry);
+void election_tick(struct raft_io *io);
 void election_step(struct consensus *c);
 void election_sent(struct consensus *c, node_id_t to, const struct raft_message *m, bool is_queued);
 void election_received(struct consensus *c, const struct raft_message *m);

@@ -52,6 +52,8 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 
 	*w = (struct watched){
 		.c = consensus_of_io(io), .req.append = {.data = w}, .asked.append = req, .cb.append = cb};
+	for (unsigned i = 0; i < n; i++)
+		election_note_entry(w->c, &entries[i].buf);
 	rv = check(w->c, "the Raft log", w->c->io_append(io, &w->req.append, entries, n, append_cb));
 	if (rv != 0)
 		free(w);

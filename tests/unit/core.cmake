@@ -20,3 +20,4 @@ kedge_test(unit_member SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_member.c ${store_h
   LINK kedge_store kedge_scheduler kedge_volume_engine)
 kedge_test(unit_self SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_self.c LINK kedge_consensus)
 kedge_test(unit_self_members SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_self_members.c LINK kedge_consensus)
+kedge_test(unit_large_entry SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_large_entry.c LINK kedge_consensus)
