@@ -162,9 +162,17 @@ static void tell_networks(struct agent *agent)
 	store_take_touched(agent->store, STORE_SPECS, &touched);
 	if (!touched.all && touched.n == 0)
 		return;
+	cards_set_unused(agent->cards, network_lan_is_unused(agent->store));
+	for (size_t i = 0; i < touched.n; i++) {
+		struct lan_given own[VM_CARDS_MAX];
+
+		cards_set_given_to(agent->cards, touched.keys[i], own,
+				   networks_given_to(agent->store, touched.keys[i], own));
+	}
+	if (!touched.all)
+		return;
 	n = networks_on(agent->store, agent->config.name, networks);
 	cards_set_networks(agent->cards, networks, n);
-	cards_set_unused(agent->cards, network_lan_is_unused(agent->store));
 	given = networks_given(agent->store, &n);
 	cards_set_given(agent->cards, given, n);
 	free(given);

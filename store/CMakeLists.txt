@@ -12,3 +12,4 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   apply_project.c project.c
   devices.c hotplug.c
   LINK kedge_proto kedge_storage PkgConfig::SQLITE)
+set_source_files_properties(touched.c PROPERTIES COMPILE_DEFINITIONS SQLITE_ENABLE_PREUPDATE_HOOK)

@@ -204,6 +204,12 @@ static void begin(struct store *s)
 	s->uncommitted++;
 }
 
+static void roll_back(struct store *s)
+{
+	CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
+	store_forget_totals(s);
+}
+
 static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store_result *r)
 {
 	struct command_head head;
@@ -231,7 +237,9 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 	store_project_check(s, r);
 	store_bounds_check(s, r);
 	if (r->code)
-		CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
+		roll_back(s);
+	else
+		store_project_accept(s);
 	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
 	store_session_answer(s, &head, r);
 	store_sessions_trim(s);
@@ -286,23 +294,24 @@ void store_commit(struct store *s)
 /* Other bodies are skipped and other refusals dropped, because a dry run has uploaded no file and stopped no VM. */
 void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
 {
-	struct store_touched touched[STORE_LISTS];
+	struct store_touched *touched = xcalloc(1, sizeof s->touched);
 	struct store_result other = {0};
 
 	*ret = (struct store_result){0};
-	memcpy(touched, s->touched, sizeof touched);
+	memcpy(touched, s->touched, sizeof s->touched);
 	begin(s);
 	s->entry = (struct store_entry){.index = s->applied + 1, .is_dry_run = true};
 	s->actor = "";
 	CHECK(sql_run(&s->q, "SAVEPOINT command", "") == 0);
 	if (apply_bodies(s, n, bodies->data, bodies->len, &other) == 0 && other.code == 0)
 		store_project_check_quotas(s, ret);
-	CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
+	roll_back(s);
 	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
 	free(s->entry.usage_before);
 	s->entry = (struct store_entry){.index = s->applied};
 	s->actor = NULL;
-	memcpy(s->touched, touched, sizeof touched);
+	memcpy(s->touched, touched, sizeof s->touched);
+	free(touched);
 	if (--s->uncommitted > 0)
 		return;
 	CHECK(sql_run(&s->q, "ROLLBACK", "") == 0);

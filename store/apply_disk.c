@@ -28,13 +28,12 @@ static bool is_renumbering(const struct store *s, const struct store_volume *v, 
 void store_apply_disk(struct store *s, const struct command_disk *c, struct store_result *r)
 {
 	struct store_volume v;
-	struct store_vm vm;
 
 	if (!store_volume_must_find(s, c->volume, &v, r))
 		return;
 	if (strcmp(v.vm, c->vm) == 0 && v.disk == c->disk)
 		return;
-	if (c->vm[0] && !store_vm(s, c->vm, &vm)) {
+	if (c->vm[0] && !store_has_vm(s, c->vm, true)) {
 		store_refuse(r, PROTO_E_NOT_FOUND, "VM '%s' not found", c->vm);
 		return;
 	}
@@ -53,9 +52,10 @@ void store_apply_disk(struct store *s, const struct command_disk *c, struct stor
 
 bool store_disks_are_led(struct store *s, const char *vm, uint32_t node)
 {
-	sqlite3_stmt *st =
-		sql_query(&s->q, "SELECT count(*) FROM volumes WHERE tenant='default' AND vm=? AND primary_node<>?",
-			  "su", vm, (uint64_t)node);
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT count(*) FROM volumes INDEXED BY volumes_vm WHERE tenant='default' AND "
+				     "vm=? AND primary_node<>?",
+				     "su", vm, (uint64_t)node);
 	uint64_t others = 0;
 
 	while (sql_row(&s->q, st))
@@ -67,7 +67,8 @@ void store_disks_release(struct store *s, const char *vm, uint64_t since)
 {
 	if (s->level >= 2)
 		CHECK(sql_run(&s->q,
-			      "INSERT OR REPLACE INTO idle SELECT id, ? FROM volumes WHERE tenant='default' AND vm=?",
+			      "INSERT OR REPLACE INTO idle SELECT id, ? FROM volumes INDEXED BY volumes_vm WHERE "
+			      "tenant='default' AND vm=?",
 			      "us", since, vm) == 0);
 	CHECK(sql_run(&s->q, "UPDATE volumes SET vm='', disk=0, version=version+1 WHERE tenant='default' AND vm=?", "s",
 		      vm) == 0);

@@ -154,28 +154,30 @@ static char *text_of(const struct message_bin *b)
 	return text;
 }
 
+#define SEED_BYTES "SELECT sum(length(CAST(user_data || meta_data AS BLOB))) FROM vm_files"
+
 static void put_files(struct store *s, const struct command_vm_files *c, const char *user_data, const char *meta_data,
 		      struct store_result *r)
 {
 	store_vm_files_release(s, c->vm);
-	if (c->user_data.n + c->meta_data.n +
-		    count(s, sql_query(&s->q, "SELECT sum(length(CAST(user_data || meta_data AS BLOB))) FROM vm_files",
-				       "")) >
-	    SEED_BYTES_TOTAL) {
+	if (!s->totals.knows_seeds)
+		s->totals.seed_bytes = count(s, sql_query(&s->q, SEED_BYTES, ""));
+	s->totals.knows_seeds = true;
+	if (c->user_data.n + c->meta_data.n + s->totals.seed_bytes > SEED_BYTES_TOTAL) {
 		store_refuse(r, PROTO_E_TOO_MANY, "VM '%s': total user-data in a cluster is limited to %u MiB", c->vm,
 			     SEED_BYTES_TOTAL >> 20);
 		return;
 	}
 	CHECK(sql_run(&s->q, "INSERT INTO vm_files VALUES('default',?,?,?,?,?)", "sssss", c->vm, c->kernel, c->initrd,
 		      user_data, meta_data) == 0);
+	s->totals.seed_bytes += c->user_data.n + c->meta_data.n;
 }
 
 void store_apply_vm_files(struct store *s, const struct command_vm_files *c, struct store_result *r)
 {
 	char *user_data = text_of(&c->user_data), *meta_data = text_of(&c->meta_data);
-	struct store_vm vm;
 
-	if (!store_vm(s, c->vm, &vm))
+	if (!store_has_vm(s, c->vm, true))
 		store_refuse(r, PROTO_E_NOT_FOUND, "VM '%s' not found", c->vm);
 	else if (!user_data || !meta_data || c->user_data.n + c->meta_data.n > SEED_BYTES_MAX)
 		store_refuse(r, PROTO_E_INVALID, "VM '%s': user-data and meta-data must be strings of at most %u KiB",
@@ -188,6 +190,9 @@ void store_apply_vm_files(struct store *s, const struct command_vm_files *c, str
 
 void store_vm_files_release(struct store *s, const char *vm)
 {
+	if (s->totals.knows_seeds)
+		s->totals.seed_bytes -=
+			count(s, sql_query(&s->q, SEED_BYTES " WHERE tenant='default' AND vm=?", "s", vm));
 	CHECK(sql_run(&s->q, "DELETE FROM vm_files WHERE tenant='default' AND vm=?", "s", vm) == 0);
 }
 

@@ -195,31 +195,76 @@ void store_project_watch(struct store *s, uint32_t command, const void *body, st
 	e->ignores_quotas |= command == COMMAND_SITE_PUT && has_site_job(s);
 }
 
+#define MISSING_OWNERS                               \
+	" FROM resources r WHERE project<>'default'" \
+	" AND NOT EXISTS(SELECT 1 FROM resources p WHERE p.kind='project' AND p.name=r.project)"
+
+/* Other resources of the cluster, such as a recovery plan, may refer to anything but a project's secrets. */
+#define FOREIGN_REFERENCES                                                                                          \
+	" coalesce(t.project, o.project, 'default') AS owner"                                                       \
+	" FROM refs x JOIN resources f ON f.kind=x.kind AND f.name=x.name"                                          \
+	" LEFT JOIN resources t ON t.kind=to_kind AND t.name=to_name"                                               \
+	" LEFT JOIN project_objects o ON o.kind=to_kind AND o.name=to_name"                                         \
+	" WHERE (x.kind IN ('vm', 'load-balancer') OR to_kind='secret' OR (x.kind='project' AND to_kind<>'image'))" \
+	" AND owner<>f.project AND NOT (owner='default' AND EXISTS(SELECT 1 FROM refs p WHERE p.kind='project'"     \
+	" AND p.name=f.project AND p.to_kind=x.to_kind AND p.to_name=x.to_name))"
+
+#define FOREIGN_DISKS                                                                 \
+	" FROM volumes v CROSS JOIN resources a ON a.kind='volume' AND a.name=v.name" \
+	" CROSS JOIN resources b ON b.kind='vm' AND b.name=v.vm WHERE a.project<>b.project"
+
+void store_project_suspect(struct store *s, const char *kind, const char *name)
+{
+	for (size_t i = 0; i < s->suspects.n && !s->suspects.all; i++)
+		if (strcmp(s->suspects.keys[i].name, name) == 0 && strcmp(s->suspects.keys[i].kind, kind) == 0)
+			return;
+	s->suspects.all |= s->suspects.n == ARRAY_LEN(s->suspects.keys) || strcmp(kind, PROJECT_KIND) == 0;
+	if (!s->suspects.all)
+		s->suspects.keys[s->suspects.n++] = resource_key(kind, name);
+}
+
+void store_project_accept(struct store *s)
+{
+	if (!s->entry.defines)
+		return;
+	s->suspects.all = false;
+	s->suspects.n = 0;
+}
+
+/* This only saves the checks of whole tables, which decide. So nodes with different suspects have the same result. */
+static bool may_violate(struct store *s)
+{
+	bool found = s->suspects.all;
+
+	for (size_t i = 0; i < s->suspects.n && !found; i++) {
+		sqlite3_stmt *st = sql_query(&s->q,
+					     "SELECT 1" MISSING_OWNERS " AND kind=?1 AND name=?2"
+					     " UNION ALL SELECT" FOREIGN_REFERENCES " AND x.kind=?1 AND x.name=?2"
+					     " UNION ALL SELECT" FOREIGN_REFERENCES " AND to_kind=?1 AND to_name=?2"
+					     " UNION ALL SELECT 1" FOREIGN_DISKS " AND v.name=?2"
+					     " UNION ALL SELECT 1" FOREIGN_DISKS " AND v.tenant='default' AND v.vm=?2",
+					     "ss", s->suspects.keys[i].kind, s->suspects.keys[i].name);
+
+		while (sql_row(&s->q, st))
+			found = true;
+	}
+	return found;
+}
+
 static void check_owners(struct store *s, struct store_result *r)
 {
-	sqlite3_stmt *st = sql_query(&s->q,
-				     "SELECT project FROM resources WHERE project<>'default' AND project NOT IN"
-				     " (SELECT name FROM resources WHERE kind='project') ORDER BY 1 LIMIT 1",
-				     "");
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT project" MISSING_OWNERS " ORDER BY 1 LIMIT 1", "");
 
 	while (sql_row(&s->q, st))
 		refuse_missing(r, (const char *)sqlite3_column_text(st, 0));
 }
 
-/* Other resources of the cluster, such as a recovery plan, may refer to anything but a project's secrets. */
 static void check_references(struct store *s, struct store_result *r)
 {
-	sqlite3_stmt *st = sql_query(
-		&s->q,
-		"SELECT x.kind, x.name, f.project, to_kind, to_name, coalesce(t.project, o.project, 'default') AS owner"
-		" FROM refs x JOIN resources f ON f.kind=x.kind AND f.name=x.name"
-		" LEFT JOIN resources t ON t.kind=to_kind AND t.name=to_name"
-		" LEFT JOIN project_objects o ON o.kind=to_kind AND o.name=to_name"
-		" WHERE (x.kind IN ('vm', 'load-balancer') OR to_kind='secret'"
-		" OR (x.kind='project' AND to_kind<>'image'))"
-		" AND owner<>f.project AND NOT (owner='default' AND EXISTS(SELECT 1 FROM refs p WHERE p.kind='project'"
-		" AND p.name=f.project AND p.to_kind=x.to_kind AND p.to_name=x.to_name)) ORDER BY 1, 2, 4, 5 LIMIT 1",
-		"");
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT x.kind, x.name, f.project, to_kind, to_name," FOREIGN_REFERENCES
+				     " ORDER BY 1, 2, 4, 5 LIMIT 1",
+				     "");
 
 	while (sql_row(&s->q, st))
 		if (strcmp((const char *)sqlite3_column_text(st, 0), "vm") == 0)
@@ -239,12 +284,7 @@ static void check_references(struct store *s, struct store_result *r)
 
 static void check_disks(struct store *s, struct store_result *r)
 {
-	sqlite3_stmt *st =
-		sql_query(&s->q,
-			  "SELECT v.name, v.vm FROM volumes v JOIN resources a ON a.kind='volume' AND a.name=v.name"
-			  " JOIN resources b ON b.kind='vm' AND b.name=v.vm WHERE a.project<>b.project"
-			  " ORDER BY 1 LIMIT 1",
-			  "");
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT v.name, v.vm" FOREIGN_DISKS " ORDER BY 1 LIMIT 1", "");
 
 	while (sql_row(&s->q, st))
 		store_refuse(r, PROTO_E_DENIED, "volume '%s' and VM '%s' would belong to different projects",
@@ -289,10 +329,10 @@ void store_project_check_quotas(struct store *s, struct store_result *r)
 
 void store_project_check(struct store *s, struct store_result *r)
 {
-	const struct store_entry *e = &s->entry;
-	bool checks_references = r->code == 0 && e->defines && store_has_projects(s);
+	bool checks = r->code == 0 && s->entry.defines && may_violate(s);
+	bool checks_references = checks && store_has_projects(s);
 
-	if (r->code == 0 && e->defines)
+	if (checks)
 		check_owners(s, r);
 	if (r->code == 0 && checks_references)
 		check_references(s, r);

@@ -24,7 +24,7 @@ void store_resource_create(struct store *s, const char *kind, const char *name)
 {
 	CHECK(sql_run(&s->q,
 		      "INSERT INTO resources(kind, name, uid, revision, project) VALUES(?1,?2,?3,?3,?4)"
-		      " ON CONFLICT(kind, name) DO UPDATE SET revision=?3",
+		      " ON CONFLICT(kind, name) DO UPDATE SET revision=?3 WHERE revision<>?3",
 		      "ssus", kind, name, s->entry.index,
 		      s->entry.project[0] ? s->entry.project : PROJECT_DEFAULT) == 0);
 }

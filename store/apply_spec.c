@@ -82,10 +82,9 @@ static bool may_change_network(struct store *s, const struct command_spec *c, st
 static bool is_there(struct store *s, const struct command_spec *c)
 {
 	struct store_volume volume;
-	struct store_vm vm;
 
 	if (strcmp(c->kind, "vm") == 0)
-		return store_vm(s, c->name, &vm) && !vm.is_export;
+		return store_has_vm(s, c->name, false);
 	return strcmp(c->kind, "volume") == 0 && store_volume(s, c->name, &volume);
 }
 

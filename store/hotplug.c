@@ -33,9 +33,10 @@ void store_apply_disk_released(struct store *s, const struct command_disk_releas
 
 static bool find_detaching(struct store *s, const char *vm, struct store_volume *ret)
 {
-	sqlite3_stmt *st = sql_query(
-		&s->q, "SELECT id FROM volumes WHERE tenant='default' AND vm=? AND disk=? ORDER BY name LIMIT 1", "su",
-		vm, (uint64_t)VM_DETACHING_DISK);
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT id FROM volumes INDEXED BY volumes_vm WHERE tenant='default' AND vm=? AND "
+				     "disk=? ORDER BY name LIMIT 1",
+				     "su", vm, (uint64_t)VM_DETACHING_DISK);
 	char id[VOLUME_NAME_ID] = "";
 
 	while (sql_row(&s->q, st))

@@ -46,6 +46,21 @@ struct store {
 	const char *actor;             /* of the entry being applied */
 	struct store_entry entry;
 	struct store_touched touched[STORE_LISTS];
+	struct {
+		uint64_t last, lists[STORE_LISTS];
+		uint64_t vms[VMS_MAX], others; /* the former by a hash of the name */
+	} stamps;
+	struct { /* the only objects that can violate the rules of projects */
+		bool all;
+		size_t n;
+		struct resource_key keys[32];
+	} suspects;
+	struct {                             /* over whole tables */
+		struct store_project *usage; /* NULL: not known */
+		size_t n_usage;
+		bool knows_seeds;
+		uint64_t seed_bytes;
+	} totals;
 };
 
 #define STORE_COMMIT_ENTRIES 64
@@ -184,6 +199,8 @@ void store_read_meta(struct store *s);
 int store_look(const char *path, struct err *e) KEDGE_MUST_CHECK;
 /* look.c: the file @path was written to by this process, and is to be known again. */
 void store_mark(const char *path);
+/* Before this process writes to the file @path or @replaces it, because it may be killed before store_mark(). */
+void store_announce(const char *path, bool replaces);
 
 /* Before @path is replaced by an equivalent file. A mark that does not match stays, and so does its verdict. */
 int store_unmark(const char *path, struct err *e) KEDGE_MUST_CHECK;
@@ -194,6 +211,16 @@ int store_write_image(const char *path, const void *p, size_t n, struct err *e) 
 /* touched.c: notice what is changed from now on; all may have been before. */
 void store_watch(struct store *s);
 void store_touch_all(struct store *s);
+/* After a rollback, which changes rows unnoticed. */
+void store_forget_totals(struct store *s);
+/* project.c: the result of store_projects() may change. */
+void store_usage_forget(struct store *s);
+/* apply_project.c: the object's existence, project, references or VM may change. */
+void store_project_suspect(struct store *s, const char *kind, const char *name);
+/* The entry was accepted, so what store_project_check() has seen stays. */
+void store_project_accept(struct store *s);
+/* query.c: cheaper than store_vm(). */
+bool store_has_vm(struct store *s, const char *name, bool or_export);
 
 /* level.c: that of an open database. */
 uint32_t store_level_of(sqlite3 *db);

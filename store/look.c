@@ -3,13 +3,17 @@
  * is damaged or somebody else has written to it. The log and the other nodes bring the state back.
  *
  * The file beside it, with the end -mark, says which file the state was, and when it was last changed. No copy can set
- * the change time, so a backup that was put over the state, maybe beside a newer write-ahead log, does not fit. */
+ * the change time, so a backup that was put over the state, maybe beside a newer write-ahead log, does not fit.
+ *
+ * While this process writes to the state, the mark is "writing INODE UNTIL". It fits every change time up to UNTIL, so
+ * the state survives a kill, and a later copy is still noticed. The inode is 0 while the file is being replaced. */
 #include "store/internal.h"
 #include "base/storage/storage.h"
 
 #include <errno.h>
 #include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,6 +21,8 @@
 #define ASIDE          "damaged"
 #define MARK           "-mark"
 #define MARK_BYTES_MAX 128
+#define WRITING        "writing "
+#define WRITING_SEC    120
 
 static int first_text(sqlite3 *db, const char *query, char *ret, size_t size)
 {
@@ -53,13 +59,48 @@ static bool mark_of(const char *path, char ret[MARK_BYTES_MAX])
 	return true;
 }
 
-void store_mark(const char *path)
+static void put_mark(const char *path, const char *text)
 {
-	char now[MARK_BYTES_MAX], file[PATH_BYTES_MAX + 16];
+	char file[PATH_BYTES_MAX + 16];
 
 	(void)snprintf(file, sizeof file, "%s" MARK, path);
-	if (path[0] != ':' && mark_of(path, now) && file_replace_vital(file, now, strlen(now), 0600, NULL) < 0)
+	if (file_replace_vital(file, text, strlen(text), 0600, NULL) < 0)
 		return; /* an older mark does not fit, and the state is made anew */
+}
+
+void store_mark(const char *path)
+{
+	char now[MARK_BYTES_MAX];
+
+	if (path[0] != ':' && mark_of(path, now))
+		put_mark(path, now);
+}
+
+void store_announce(const char *path, bool replaces)
+{
+	uint64_t from = clock_wall() / USEC_PER_SEC;
+	char text[MARK_BYTES_MAX];
+	struct stat st;
+
+	if (path[0] == ':' || stat(path, &st) < 0)
+		return;
+	if (from < (uint64_t)st.st_ctim.tv_sec) /* the clock was set back */
+		from = (uint64_t)st.st_ctim.tv_sec;
+	(void)snprintf(text, sizeof text, WRITING "%llu %llu\n", replaces ? 0 : (unsigned long long)st.st_ino,
+		       (unsigned long long)from + WRITING_SEC);
+	put_mark(path, text);
+}
+
+static bool was_announced(const char *path, const char *mark)
+{
+	unsigned long long inode;
+	struct stat st;
+	char *rest;
+
+	if (strncmp(mark, WRITING, strlen(WRITING)) != 0 || stat(path, &st) < 0)
+		return false;
+	inode = strtoull(mark + strlen(WRITING), &rest, 10);
+	return (inode == 0 || inode == st.st_ino) && st.st_ctim.tv_sec <= strtoll(rest, NULL, 10);
 }
 
 /* The first release made no marks: its state is taken as it is. */
@@ -73,6 +114,8 @@ static bool is_foreign(const char *path)
 	if (file_read(file, MARK_BYTES_MAX, &mark, NULL) == -ENOENT)
 		return false;
 	differs = !mark_of(path, now) || mark.len != strlen(now) || memcmp(mark.data, now, mark.len) != 0;
+	buf_append(&mark, "", 1);
+	differs = differs && !was_announced(path, (const char *)mark.data);
 	buf_free(&mark);
 	return differs;
 }

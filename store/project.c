@@ -2,6 +2,7 @@
  * Projects: command formats and queries. */
 #include "store/internal.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static const struct message_field enter_fields[] = {MESSAGE_FIELD(struct command_project_enter, STR, project)};
@@ -77,7 +78,7 @@ static void add_usage(struct store *s, sqlite3_stmt *st, struct store_project *p
 				p->used[q] += sql_u64(st, q + 1);
 }
 
-size_t store_projects(struct store *s, struct store_project **ret)
+static size_t read_projects(struct store *s, struct store_project **ret)
 {
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT name, spec FROM resources WHERE kind='project' ORDER BY name", "");
 	struct store_project *all = xcalloc(1, sizeof *all);
@@ -105,6 +106,21 @@ size_t store_projects(struct store *s, struct store_project **ret)
 	add_usage(s, st, all, n);
 	*ret = all;
 	return n;
+}
+
+size_t store_projects(struct store *s, struct store_project **ret)
+{
+	if (!s->totals.usage)
+		s->totals.n_usage = read_projects(s, &s->totals.usage);
+	*ret = xcalloc(s->totals.n_usage, sizeof **ret);
+	memcpy(*ret, s->totals.usage, s->totals.n_usage * sizeof **ret);
+	return s->totals.n_usage;
+}
+
+void store_usage_forget(struct store *s)
+{
+	free(s->totals.usage);
+	s->totals.usage = NULL;
 }
 
 /* ---- owners ---- */

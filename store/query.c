@@ -145,6 +145,17 @@ bool store_vm(struct store *s, const char *name, struct store_vm *ret)
 	return found;
 }
 
+bool store_has_vm(struct store *s, const char *name, bool or_export)
+{
+	sqlite3_stmt *st =
+		sql_query(&s->q, "SELECT is_export FROM vms WHERE tenant = 'default' AND name = ?", "s", name);
+	bool found = false;
+
+	while (sql_row(&s->q, st))
+		found = or_export || !sql_u64(st, 0);
+	return found;
+}
+
 uint64_t store_vms_on(struct store *s, uint32_t node)
 {
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT count(*) FROM placements WHERE owner = ?", "u", (uint64_t)node);

@@ -90,12 +90,13 @@ void store_resource_migrate(struct store *s)
 /* A disk is part of its VM's definition. */
 static void revise(struct store *s, const char *kind, const char *name)
 {
-	struct store_volume volume;
-
-	CHECK(sql_run(&s->q, "UPDATE resources SET revision=? WHERE kind=? AND name=?", "uss", s->entry.index, kind,
-		      name) == 0);
-	if (strcmp(kind, "volume") == 0 && store_volume(s, name, &volume))
-		revise(s, "vm", volume.vm);
+	CHECK(sql_run(&s->q, "UPDATE resources SET revision=?1 WHERE kind=?2 AND name=?3 AND revision<>?1", "uss",
+		      s->entry.index, kind, name) == 0);
+	if (strcmp(kind, "volume") == 0)
+		CHECK(sql_run(&s->q,
+			      "UPDATE resources SET revision=? WHERE kind='vm'"
+			      " AND name=(SELECT vm FROM volumes WHERE tenant='default' AND name=?)",
+			      "us", s->entry.index, name) == 0);
 }
 
 /* Removing a node removes it from the `nodes` field of volumes. */

@@ -17,11 +17,14 @@ static _Noreturn void fatal(struct sql *q, const char *text)
 
 static sqlite3_stmt *prepare(struct sql *q, const char *text)
 {
+	uint16_t *at = &q->recent[((uintptr_t)text * 0x9e3779b97f4a7c15ULL >> 40) % ARRAY_LEN(q->recent)];
 	sqlite3_stmt *stmt;
 
-	for (size_t i = 0; i < q->n; i++)
-		if (q->cache[i].text == text)
-			return q->cache[i].stmt;
+	if (*at < q->n && q->cache[*at].text == text)
+		return q->cache[*at].stmt;
+	for (*at = 0; *at < q->n; (*at)++)
+		if (q->cache[*at].text == text)
+			return q->cache[*at].stmt;
 	q->cache = xrealloc(q->cache, (q->n + 1) * sizeof *q->cache);
 	if (sqlite3_prepare_v3(q->db, text, -1, SQLITE_PREPARE_PERSISTENT, &stmt, NULL) != SQLITE_OK)
 		fatal(q, text);
@@ -30,22 +33,22 @@ static sqlite3_stmt *prepare(struct sql *q, const char *text)
 	return stmt;
 }
 
-static void bind_bin(sqlite3_stmt *stmt, int at, const struct message_bin *v)
+static void bind_bin(sqlite3_stmt *stmt, int at, const struct message_bin *v, sqlite3_destructor_type life)
 {
-	CHECK(sqlite3_bind_blob64(stmt, at, v->p, v->n, SQLITE_TRANSIENT) == SQLITE_OK);
+	CHECK(sqlite3_bind_blob64(stmt, at, v->p, v->n, life) == SQLITE_OK);
 }
 
-static void bind_all(sqlite3_stmt *stmt, const char *types, va_list ap)
+static void bind_all(sqlite3_stmt *stmt, const char *types, sqlite3_destructor_type life, va_list ap)
 {
 	int at = 1;
 
 	for (const char *t = types; *t; t++, at++) {
 		if (*t == 's') {
-			CHECK(sqlite3_bind_text(stmt, at, va_arg(ap, const char *), -1, SQLITE_TRANSIENT) == SQLITE_OK);
+			CHECK(sqlite3_bind_text(stmt, at, va_arg(ap, const char *), -1, life) == SQLITE_OK);
 			continue;
 		}
 		if (*t == 'b') {
-			bind_bin(stmt, at, va_arg(ap, const struct message_bin *));
+			bind_bin(stmt, at, va_arg(ap, const struct message_bin *), life);
 			continue;
 		}
 		CHECK(*t == 'u');
@@ -61,7 +64,7 @@ sqlite3_stmt *sql_query(struct sql *q, const char *text, const char *types, ...)
 
 	(void)sqlite3_reset(stmt);
 	va_start(ap, types);
-	bind_all(stmt, types, ap);
+	bind_all(stmt, types, SQLITE_TRANSIENT, ap);
 	va_end(ap);
 	return stmt;
 }
@@ -86,7 +89,7 @@ int sql_run(struct sql *q, const char *text, const char *types, ...)
 
 	(void)sqlite3_reset(stmt);
 	va_start(ap, types);
-	bind_all(stmt, types, ap);
+	bind_all(stmt, types, SQLITE_STATIC, ap); /* each run binds all again */
 	va_end(ap);
 	rc = sqlite3_step(stmt);
 	if (rc == SQLITE_CONSTRAINT) {

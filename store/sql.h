@@ -10,6 +10,7 @@
 struct sql {
 	sqlite3 *db;
 	size_t n;
+	uint16_t recent[1024]; /* by a hash of the address: where in @cache it may be */
 	struct {
 		const char *text; /* a string literal: compared by address */
 		sqlite3_stmt *stmt;

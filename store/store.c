@@ -145,8 +145,8 @@ void store_keep_wal_short(struct store *s)
 	if (s->wal_bytes < WAL_BYTES_MAX)
 		return;
 	CHECK(pthread_mutex_lock(&checkpointing) == 0);
+	store_announce(s->path, false); /* the worker's next checkpoint marks the file */
 	(void)sqlite3_wal_checkpoint_v2(s->q.db, NULL, SQLITE_CHECKPOINT_RESTART, NULL, NULL);
-	store_mark(s->path);
 	CHECK(pthread_mutex_unlock(&checkpointing) == 0);
 }
 
@@ -176,6 +176,8 @@ struct store *store_close(struct store *s)
 	if (!s)
 		return NULL;
 	store_commit(s);
+	store_forget_totals(s);
+	store_announce(s->path, false);
 	sql_close(&s->q); /* writes what the log has into the file */
 	store_mark(s->path);
 	free(s);
@@ -365,6 +367,7 @@ static void close_and_unlink_log(struct store *s)
 {
 	char side[PATH_BYTES_MAX + 8];
 
+	store_announce(s->path, true);
 	sql_close(&s->q);
 	(void)snprintf(side, sizeof side, "%s-wal", s->path);
 	(void)unlink(side);
@@ -427,6 +430,7 @@ int store_checkpoint(const char *path)
 	int rc;
 
 	CHECK(pthread_mutex_lock(&checkpointing) == 0);
+	store_announce(path, false);
 	rc = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_exec(db, "SELECT applied FROM meta", NULL, NULL, NULL);

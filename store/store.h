@@ -256,11 +256,11 @@ uint64_t store_applied(const struct store *s);
 /* [loop] Counts up with each entry that changed anything; equal numbers mean an equal view. */
 uint64_t store_changes(const struct store *s);
 
-/* What may have changed, for one that keeps a copy of a list: rows with these names (volumes: ids), or any and the list
- * itself. STORE_SPECS: networks, and what is said of VMs; a VM that comes or goes counts. STORE_RULES: the spec or the
- * project of a VM; all after a change of the nodes, their profiles or the placement policy. */
+/* What may have changed, appeared or gone, for one that keeps a copy of a list: rows with these names (volumes: ids),
+ * or any. STORE_SPECS: the spec or the MAC address of a VM; all after a change of a network. STORE_RULES: the spec or
+ * the project of a VM; all after a change of the nodes, their profiles or the placement policy. */
 enum store_list { STORE_VMS, STORE_VOLUMES, STORE_SPECS, STORE_RULES, STORE_LISTS };
-#define STORE_TOUCHED_MAX 64
+#define STORE_TOUCHED_MAX 256
 struct store_touched {
 	bool all;
 	size_t n;
@@ -269,6 +269,11 @@ struct store_touched {
 
 /* [loop] All that was touched since the last call. */
 void store_take_touched(struct store *s, enum store_list list, struct store_touched *ret);
+
+/* [loop] For any number of caches: a number above 0 that grows whenever something in @list is touched. */
+uint64_t store_list_stamp(const struct store *s, enum store_list list);
+/* [loop] One that grows with every change, except those of events, sessions and most other VMs. */
+uint64_t store_vm_stamp(const struct store *s, const char *vm);
 
 /* What store_hash() covers, and how. Only hashes of the same version are compared. */
 #define STORE_HASH_VERSION 4

@@ -1,92 +1,269 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Which VMs and volumes were changed. Triggers of the connection tell, so no change can be forgotten, and the file has
+ * Which rows were changed. SQLite's pre-update hook reports each, so no change can be forgotten, and the file has
  * nothing of it. */
 #include "store/internal.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#define RULE_KINDS "('vm', 'node-profile', 'placement-policy')"
+/* Positions of columns in schema.c. */
+enum { VMS_VCPUS = 2, VMS_MEMORY = 3, VMS_MAC = 10 };
+enum { VOLUMES_NAME = 1, VOLUMES_SIZE = 3, VOLUMES_VM = 5, VOLUMES_DELETING = 14 };
+enum { RESOURCES_KIND = 0, RESOURCES_PROJECT = 4, RESOURCES_SPEC = 8 };
 
-/* A change that may alter the list itself, or its order, names nobody. */
-static const char triggers[] =
-	"CREATE TEMP TRIGGER vms_i AFTER INSERT ON main.vms BEGIN SELECT touch(0, NULL), touch(2, NULL); END;"
-	"CREATE TEMP TRIGGER vms_d AFTER DELETE ON main.vms BEGIN SELECT touch(0, NULL), touch(2, NULL); END;"
-	"CREATE TEMP TRIGGER specs_i AFTER INSERT ON main.specs BEGIN SELECT touch(2, NEW.name); END;"
-	"CREATE TEMP TRIGGER specs_d AFTER DELETE ON main.specs BEGIN SELECT touch(2, OLD.name); END;"
-	"CREATE TEMP TRIGGER specs_u AFTER UPDATE ON main.specs BEGIN SELECT touch(2, NEW.name); END;"
-	"CREATE TEMP TRIGGER resources_d AFTER DELETE ON main.resources BEGIN SELECT touch(2, OLD.name); END;"
-	"CREATE TEMP TRIGGER resources_u AFTER UPDATE OF spec ON main.resources BEGIN SELECT touch(2, NEW.name); END;"
-	"CREATE TEMP TRIGGER rules_u AFTER UPDATE OF spec, project ON main.resources WHEN NEW.kind IN " RULE_KINDS
-	" BEGIN SELECT touch(3, CASE NEW.kind WHEN 'vm' THEN NEW.name END); END;"
-	"CREATE TEMP TRIGGER rules_d AFTER DELETE ON main.resources WHEN OLD.kind IN " RULE_KINDS
-	" BEGIN SELECT touch(3, CASE OLD.kind WHEN 'vm' THEN OLD.name END); END;"
-	"CREATE TEMP TRIGGER nodes_i AFTER INSERT ON main.nodes BEGIN SELECT touch(3, NULL); END;"
-	"CREATE TEMP TRIGGER nodes_d AFTER DELETE ON main.nodes BEGIN SELECT touch(3, NULL); END;"
-	"CREATE TEMP TRIGGER nodes_u AFTER UPDATE OF name, zone ON main.nodes BEGIN SELECT touch(3, NULL); END;"
-	"CREATE TEMP TRIGGER vms_u AFTER UPDATE ON main.vms BEGIN SELECT touch(0, NEW.name); END;"
-	"CREATE TEMP TRIGGER placements_i AFTER INSERT ON main.placements BEGIN SELECT touch(0, NEW.vm); END;"
-	"CREATE TEMP TRIGGER placements_d AFTER DELETE ON main.placements BEGIN SELECT touch(0, OLD.vm); END;"
-	"CREATE TEMP TRIGGER placements_u AFTER UPDATE ON main.placements BEGIN SELECT touch(0, NEW.vm); END;"
-	"CREATE TEMP TRIGGER vm_files_i AFTER INSERT ON main.vm_files BEGIN SELECT touch(0, NEW.vm); END;"
-	"CREATE TEMP TRIGGER vm_files_d AFTER DELETE ON main.vm_files BEGIN SELECT touch(0, OLD.vm); END;"
-	"CREATE TEMP TRIGGER vm_files_u AFTER UPDATE ON main.vm_files BEGIN SELECT touch(0, NEW.vm); END;"
-	"CREATE TEMP TRIGGER migrations_i AFTER INSERT ON main.migrations BEGIN SELECT touch(0, NEW.vm); END;"
-	"CREATE TEMP TRIGGER migrations_u AFTER UPDATE ON main.migrations BEGIN SELECT touch(0, NEW.vm); END;"
-	"CREATE TEMP TRIGGER volumes_i AFTER INSERT ON main.volumes BEGIN SELECT touch(1, NULL); END;"
-	"CREATE TEMP TRIGGER volumes_d AFTER DELETE ON main.volumes BEGIN SELECT touch(1, NULL); END;"
-	"CREATE TEMP TRIGGER volumes_u AFTER UPDATE ON main.volumes BEGIN SELECT touch(1,"
-	" CASE WHEN NEW.vm = OLD.vm AND NEW.disk = OLD.disk THEN NEW.id END); END;";
+/* The row that is about to change. No statement updates a key. */
+struct row {
+	struct store *s;
+	int op;
+	const char *key;
+};
 
-/* All that else is said of a volume, by its id. */
-static const char *const parts[] = {"replicas", "growing", "rooms", "idle", "wanted", "sources", "seals", "openings"};
-
-static void touch_cb(sqlite3_context *context, int n, sqlite3_value **values)
+static const char *text_at(const struct row *r, int column)
 {
-	struct store *s = sqlite3_user_data(context);
-	struct store_touched *t = &s->touched[sqlite3_value_int(values[0])];
-	const char *key = (const char *)sqlite3_value_text(values[1]);
+	sqlite3_value *v = NULL;
 
-	CHECK(n == 2);
-	for (size_t i = 0; key && i < t->n; i++)
-		if (strcmp(t->keys[i], key) == 0)
+	CHECK((r->op == SQLITE_INSERT ? sqlite3_preupdate_new : sqlite3_preupdate_old)(r->s->q.db, column, &v) ==
+	      SQLITE_OK);
+	return (const char *)sqlite3_value_text(v);
+}
+
+static bool alters(const struct row *r, int column)
+{
+	sqlite3_value *a = NULL, *b = NULL;
+	int n;
+
+	if (r->op != SQLITE_UPDATE)
+		return true;
+	CHECK(sqlite3_preupdate_old(r->s->q.db, column, &a) == SQLITE_OK);
+	CHECK(sqlite3_preupdate_new(r->s->q.db, column, &b) == SQLITE_OK);
+	if (sqlite3_value_type(a) == SQLITE_INTEGER)
+		return sqlite3_value_int64(a) != sqlite3_value_int64(b);
+	n = sqlite3_value_bytes(a);
+	return n != sqlite3_value_bytes(b) ||
+	       (n > 0 && memcmp(sqlite3_value_blob(a), sqlite3_value_blob(b), (size_t)n) != 0);
+}
+
+/* Without @key: any row. */
+static void touch(struct store *s, enum store_list list, const char *key)
+{
+	struct store_touched *t = &s->touched[list];
+
+	s->stamps.lists[list] = s->stamps.last;
+	if (t->all)
+		return;
+	for (size_t i = t->n; key && i > 0; i--)
+		if (strcmp(t->keys[i - 1], key) == 0)
 			return;
-	if (!key || t->n == STORE_TOUCHED_MAX)
-		t->all = true;
-	else if (!t->all)
+	t->all = !key || t->n == STORE_TOUCHED_MAX;
+	if (t->all)
+		t->n = 0;
+	else
 		(void)snprintf(t->keys[t->n++], sizeof *t->keys, "%s", key);
+}
+
+static size_t bucket_of(const char *vm)
+{
+	return crc32c(0, vm, strlen(vm)) % VMS_MAX;
+}
+
+/* ---- by table. True: the row belongs to the VM that its key names. ---- */
+
+static bool on_vm_part(const struct row *r)
+{
+	touch(r->s, STORE_VMS, r->key);
+	return true;
+}
+
+static bool on_vm(const struct row *r)
+{
+	if (alters(r, VMS_MAC))
+		touch(r->s, STORE_SPECS, r->key);
+	if (alters(r, VMS_VCPUS) || alters(r, VMS_MEMORY))
+		store_usage_forget(r->s);
+	return on_vm_part(r);
+}
+
+static bool on_guest_size(const struct row *r)
+{
+	store_usage_forget(r->s);
+	return on_vm_part(r);
+}
+
+static bool on_address(const struct row *r KEDGE_UNUSED)
+{
+	return true;
+}
+
+static bool on_volume_part(const struct row *r)
+{
+	touch(r->s, STORE_VOLUMES, r->key);
+	return false;
+}
+
+static bool on_volume(const struct row *r)
+{
+	if (alters(r, VOLUMES_VM))
+		store_project_suspect(r->s, "volume", text_at(r, VOLUMES_NAME));
+	if (alters(r, VOLUMES_SIZE) || alters(r, VOLUMES_DELETING))
+		store_usage_forget(r->s);
+	return on_volume_part(r);
+}
+
+static bool on_growth(const struct row *r)
+{
+	store_usage_forget(r->s);
+	return on_volume_part(r);
+}
+
+static bool on_image(const struct row *r)
+{
+	store_usage_forget(r->s);
+	return false;
+}
+
+static bool on_project_object(const struct row *r)
+{
+	store_project_suspect(r->s, text_at(r, RESOURCES_KIND), r->key);
+	return on_image(r);
+}
+
+static bool on_node(const struct row *r)
+{
+	touch(r->s, STORE_RULES, NULL);
+	return false;
+}
+
+static bool on_old_spec(const struct row *r)
+{
+	touch(r->s, STORE_SPECS, NULL);
+	return false;
+}
+
+static bool on_reference(const struct row *r)
+{
+	const char *kind = text_at(r, RESOURCES_KIND);
+
+	store_project_suspect(r->s, kind, r->key);
+	return strcmp(kind, "vm") == 0;
+}
+
+static bool on_resource(const struct row *r)
+{
+	const char *kind = text_at(r, RESOURCES_KIND);
+	bool is_vm = strcmp(kind, "vm") == 0, moves = alters(r, RESOURCES_PROJECT);
+
+	if (!moves && !alters(r, RESOURCES_SPEC))
+		return is_vm;
+	if (moves)
+		store_project_suspect(r->s, kind, r->key);
+	if (moves || strcmp(kind, PROJECT_KIND) == 0)
+		store_usage_forget(r->s);
+	if (is_vm || strcmp(kind, "network") == 0)
+		touch(r->s, STORE_SPECS, is_vm ? r->key : NULL);
+	if (is_vm || strcmp(kind, "node-profile") == 0 || strcmp(kind, "placement-policy") == 0)
+		touch(r->s, STORE_RULES, is_vm ? r->key : NULL);
+	return is_vm;
+}
+
+/* Sorted by name. */
+static const struct table {
+	const char *name;
+	int key;
+	bool (*on_change)(const struct row *r); /* NULL: it describes no object */
+} tables[] = {
+	{"addresses", 1, on_address},
+	{"answers", 0, NULL},
+	{"encrypted_volumes", 0, on_volume_part},
+	{"events", 0, NULL},
+	{"findings", 0, on_volume_part},
+	{"growing", 0, on_growth},
+	{"guest_sizes", 0, on_guest_size},
+	{"idle", 0, on_volume_part},
+	{"images", 1, on_image},
+	{"meta", 0, NULL},
+	{"migrations", 0, on_vm_part},
+	{"nodes", 1, on_node},
+	{"openings", 0, on_volume_part},
+	{"placements", 1, on_vm_part},
+	{"project_objects", 1, on_project_object},
+	{"refs", 1, on_reference},
+	{"replicas", 0, on_volume_part},
+	{"resources", 1, on_resource},
+	{"rooms", 0, on_volume_part},
+	{"seals", 0, on_volume_part},
+	{"sessions", 0, NULL},
+	{"sources", 0, on_volume_part},
+	{"specs", 2, on_old_spec},
+	{"vm_files", 1, on_vm_part},
+	{"vms", 1, on_vm},
+	{"volumes", 2, on_volume},
+	{"wanted", 0, on_volume_part},
+	{"windows", 0, NULL},
+};
+
+static int compare_table(const void *name, const void *table)
+{
+	return strcmp(name, ((const struct table *)table)->name);
+}
+
+static void change_cb(void *ctx, sqlite3 *db KEDGE_UNUSED, int op, const char *schema, const char *table,
+		      sqlite3_int64 old_rowid KEDGE_UNUSED, sqlite3_int64 new_rowid KEDGE_UNUSED)
+{
+	const struct table *t = bsearch(table, tables, ARRAY_LEN(tables), sizeof *tables, compare_table);
+	struct store *s = ctx;
+	struct row r = {.s = s, .op = op};
+
+	if ((t && !t->on_change) || strcmp(schema, "main") != 0) /* VACUUM fills another one */
+		return;
+	s->stamps.last++;
+	r.key = t ? text_at(&r, t->key) : NULL;
+	if (t && t->on_change(&r))
+		s->stamps.vms[bucket_of(r.key)] = s->stamps.last;
+	else
+		s->stamps.others = s->stamps.last;
+}
+
+void store_forget_totals(struct store *s)
+{
+	store_usage_forget(s);
+	s->totals.knows_seeds = false;
 }
 
 void store_touch_all(struct store *s)
 {
-	for (size_t i = 0; i < ARRAY_LEN(s->touched); i++)
-		s->touched[i] = (struct store_touched){.all = true};
+	s->stamps.others = ++s->stamps.last;
+	for (enum store_list list = 0; list < STORE_LISTS; list++)
+		touch(s, list, NULL);
+	s->suspects.all = true;
+	store_forget_totals(s);
 }
 
 void store_watch(struct store *s)
 {
-	static const struct {
-		const char *when, *row;
-	} events[] = {{"INSERT", "NEW"}, {"DELETE", "OLD"}, {"UPDATE", "NEW"}};
-	struct buf text = {0};
-
-	buf_append(&text, triggers, strlen(triggers));
-	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
-		for (size_t k = 0; k < ARRAY_LEN(events); k++)
-			buf_printf(&text,
-				   "CREATE TEMP TRIGGER %s_%zu AFTER %s ON main.%s BEGIN SELECT touch(1, %s.volume); "
-				   "END;",
-				   parts[i], k, events[k].when, parts[i], events[k].row);
-	buf_append(&text, "", 1);
-	CHECK(sqlite3_create_function(s->q.db, "touch", 2, SQLITE_UTF8 | SQLITE_INNOCUOUS, s, touch_cb, NULL, NULL) ==
-	      SQLITE_OK);
-	CHECK(sqlite3_exec(s->q.db, (const char *)text.data, NULL, NULL, NULL) == SQLITE_OK);
-	buf_free(&text);
+	(void)sqlite3_preupdate_hook(s->q.db, change_cb, s);
 	store_touch_all(s);
 }
 
 void store_take_touched(struct store *s, enum store_list list, struct store_touched *ret)
 {
-	*ret = s->touched[list];
-	s->touched[list] = (struct store_touched){0};
+	struct store_touched *t = &s->touched[list];
+
+	ret->all = t->all;
+	ret->n = t->n;
+	memcpy(ret->keys, t->keys, t->n * sizeof *t->keys);
+	t->all = false;
+	t->n = 0;
+}
+
+uint64_t store_list_stamp(const struct store *s, enum store_list list)
+{
+	return s->stamps.lists[list];
+}
+
+uint64_t store_vm_stamp(const struct store *s, const char *vm)
+{
+	uint64_t own = s->stamps.vms[bucket_of(vm)];
+
+	return own > s->stamps.others ? own : s->stamps.others;
 }

@@ -403,13 +403,17 @@ bool network_lan_is_unused(struct store *store)
 }
 
 /* The VM's own address is for the first card; the others have one that follows from it. */
+static void mac_of_slot(const char *mac, uint32_t slot, char ret[18])
+{
+	(void)snprintf(ret, 18, "%02x%.15s", (unsigned)(strtoul(mac, NULL, 16) + 4 * slot) & 0xff, mac + 2);
+}
+
 static void card_on(struct store *store, const struct vm_card *c, const char *mac, const char *node,
 		    struct hypervisor_card *ret)
 {
 	ret->slot = c->slot - 1;
 	(void)network_on(store, c->network, node, &ret->network);
-	(void)snprintf(ret->mac, sizeof ret->mac, "%02x%.15s",
-		       (unsigned)(strtoul(mac, NULL, 16) + 4 * ret->slot) & 0xff, mac + 2);
+	mac_of_slot(mac, ret->slot, ret->mac);
 	if (c->mac[0])
 		memcpy(ret->mac, c->mac, sizeof ret->mac);
 	(void)snprintf(ret->address, sizeof ret->address, "%.45s", c->address);
@@ -433,29 +437,43 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 		ret->v[i].queues = qos_nic_queues(&spec, row.spec.vcpus);
 }
 
+/* Reads the packed NICs directly: parsing the whole spec, with its firewall, costs many times as much. */
+size_t networks_given_to(struct store *store, const char *vm, struct lan_given ret[VM_CARDS_MAX])
+{
+	const struct msgpack_object *nic;
+	struct buf note = {0};
+	struct unpack u = {0};
+	struct store_vm row;
+	size_t n = 0;
+
+	if (store_vm(store, vm, &row) && store_spec(store, "vm", vm, &note))
+		CHECK(unpack_open(&u, note.data, note.len) == 0);
+	for (size_t i = 0; i < VM_CARDS_MAX && (nic = unpack_at(unpack_key(u.root, "networks"), i)); i++) {
+		struct lan_given g = {0};
+		uint64_t slot = 0;
+
+		if (!unpack_str(unpack_key(nic, "address"), g.address, sizeof g.address) || !g.address[0])
+			continue;
+		memcpy(g.vm, row.spec.name, sizeof g.vm);
+		(void)unpack_str(unpack_key(nic, "network"), g.network, sizeof g.network);
+		(void)unpack_u64(unpack_key(nic, "slot"), &slot);
+		if (!unpack_str(unpack_key(nic, "mac"), g.mac, sizeof g.mac) || !g.mac[0])
+			mac_of_slot(row.mac, (uint32_t)slot - 1, g.mac);
+		ret[n++] = g;
+	}
+	unpack_free(&u);
+	buf_free(&note);
+	return n;
+}
+
 struct lan_given *networks_given(struct store *store, size_t *ret_n)
 {
 	char(*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
 	size_t n_vms = store_vms_saying(store, "address", vms, VMS_MAX), n = 0;
 	struct lan_given *ret = xcalloc(n_vms * VM_CARDS_MAX + 1, sizeof *ret);
-	struct hypervisor_cards *cards = xcalloc(1, sizeof *cards);
 
-	for (size_t i = 0; i < n_vms; i++) {
-		cards_on(store, vms[i], "", cards);
-		for (size_t k = 0; k < cards->n; k++) {
-			const struct hypervisor_card *card = &cards->v[k];
-			struct lan_given *g = &ret[n];
-
-			if (card->address[0] == '\0')
-				continue;
-			n++;
-			memcpy(g->vm, vms[i], sizeof g->vm);
-			memcpy(g->network, card->network.name, sizeof g->network);
-			memcpy(g->mac, card->mac, sizeof g->mac);
-			memcpy(g->address, card->address, sizeof g->address);
-		}
-	}
-	free(cards);
+	for (size_t i = 0; i < n_vms; i++)
+		n += networks_given_to(store, vms[i], ret + n);
 	free(vms);
 	*ret_n = n;
 	return ret;

@@ -321,9 +321,13 @@ static size_t count_others(const char *answers, const char *given)
 static void find_of_addresses(struct trouble_list *l)
 {
 	struct store *store = l->api->store;
-	size_t n, others;
-	struct lan_given *given = networks_given(store, &n);
+	size_t n = 0, n_vms, others;
+	const struct store_vm *vms = node_vms(l->api->node, &n_vms);
+	struct lan_given *given = xcalloc(n_vms * VM_CARDS_MAX + 1, sizeof *given);
 
+	for (size_t i = 0; i < n_vms; i++)
+		if (vms[i].spec.run)
+			n += networks_given_to(store, vms[i].spec.name, given + n);
 	for (size_t i = 0; i < n; i++) {
 		char answers[REASON_BYTES_MAX];
 		struct vm_spec spec;

@@ -49,6 +49,7 @@ struct cards {
 	bool has_stepped;
 	size_t n_networks;
 	struct lan_network networks[NETWORKS_MAX];
+	struct buf given; /* struct lan_given, in the order of the VMs' names */
 };
 
 static struct watched *find(struct cards *c, const char *vm)
@@ -220,7 +221,29 @@ void cards_set_networks(struct cards *c, const struct lan_network *networks, siz
 
 void cards_set_given(struct cards *c, const struct lan_given *given, size_t n)
 {
+	c->given.len = 0;
+	buf_append(&c->given, given, n * sizeof *given);
 	lan_set_given(c->lan, given, n);
+}
+
+void cards_set_given_to(struct cards *c, const char *vm, const struct lan_given *given, size_t n)
+{
+	size_t count = c->given.len / sizeof *given, from = 0, to;
+	struct lan_given *all;
+
+	(void)buf_reserve(&c->given, (n + 1) * sizeof *given);
+	all = (void *)c->given.data;
+	while (from < count && strcmp(all[from].vm, vm) < 0)
+		from++;
+	for (to = from; to < count && strcmp(all[to].vm, vm) == 0;)
+		to++;
+	if (to - from == n && memcmp(all + from, given, n * sizeof *given) == 0)
+		return;
+	memmove(all + from + n, all + to, (count - to) * sizeof *all);
+	memcpy(all + from, given, n * sizeof *given);
+	count = count - (to - from) + n;
+	c->given.len = count * sizeof *given;
+	lan_set_given(c->lan, all, count);
 }
 
 void cards_problems(struct cards *c, struct buf *ret)
@@ -438,6 +461,8 @@ struct cards *cards_free(struct cards *c)
 		c->list = w->next;
 		free(w);
 	}
+	if (c)
+		buf_free(&c->given);
 	free(c);
 	return NULL;
 }

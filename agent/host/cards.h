@@ -63,6 +63,8 @@ void cards_set_unused(struct cards *c, bool lan_is_unused);
 void cards_set_balancing(struct cards *c, bool is_balancing);
 /* The addresses that VMs of the cluster were given. */
 void cards_set_given(struct cards *c, const struct lan_given *given, size_t n);
+/* Replace those of @vm. */
+void cards_set_given_to(struct cards *c, const char *vm, const struct lan_given *given, size_t n);
 /* Why guests cannot use them: struct peer_wait, one after the other, for node_set_networks(). */
 void cards_problems(struct cards *c, struct buf *ret);
 /* Likewise why they would not be heard, in `lan` too, for node_set_doubts(). */

@@ -90,6 +90,7 @@ static void connected_cb(void *ctx)
 	for (size_t i = 0; i < v->n_locals; i++) {
 		v->locals[i]->is_told = v->locals[i]->has_status = false;
 		v->locals[i]->reported_at = 0;
+		v->locals[i]->deferred.report = v->locals[i]->deferred.seal = false;
 	}
 	v->behind = true;
 }
@@ -324,7 +325,9 @@ static void tell_leader(struct volumes *v, usec_t now)
 
 void volumes_step(struct volumes *v)
 {
-	uint64_t changes = store_changes(v->config.store);
+	const struct store *s = v->config.store;
+	uint64_t changes =
+		store_list_stamp(s, STORE_VOLUMES) + store_list_stamp(s, STORE_VMS) + store_list_stamp(s, STORE_RULES);
 
 	engine_link_step(v->link);
 	if (v->again_at && clock_boottime() >= v->again_at) {
@@ -335,6 +338,7 @@ void volumes_step(struct volumes *v)
 		v->changes = changes;
 		tell_all(v);
 	}
+	volumes_submit_deferred(v);
 	tell_leader(v, clock_boottime());
 }
 

@@ -32,6 +32,9 @@ struct local {
 	bool sealing;                   /* a SEAL is on its way */
 	struct store_findings findings; /* as the state has them */
 	usec_t findings_at;             /* of the last report */
+	struct {
+		bool report, seal, erased;
+	} deferred; /* until fewer requests are in flight */
 };
 
 struct volumes {
@@ -42,12 +45,15 @@ struct volumes {
 	uint64_t changes; /* of the store, when it was read last */
 	bool behind;      /* something could not be told: the socket is full */
 	usec_t next_tell, again_at;
+	unsigned n_in_flight;
+	bool has_deferred;
 };
 
 /* NULL: the volume @id has no replica here. */
 struct local *volumes_local(const struct volumes *v, const char *id);
 
 /* volumes_submit.c */
+void volumes_submit_deferred(struct volumes *v);
 void volumes_opened_cb(void *ctx, const struct engine_opened *m);
 void volumes_propose_cb(void *ctx, const struct engine_propose *m);
 void volumes_dropped_cb(void *ctx, const struct engine_drop *m);

@@ -8,6 +8,7 @@
 
 #define REFUSALS_MAX  6                   /* twice as late after each, up to a minute */
 #define REPAIRS_EVERY (10 * USEC_PER_SEC) /* each report of repairs is an event */
+#define IN_FLIGHT_MAX 32
 
 struct asked {
 	struct volumes *v;
@@ -42,6 +43,7 @@ static void answered(void *ctx, const uint8_t *response, size_t n)
 	struct asked *a = ctx;
 	struct local *l = volumes_local(a->v, a->id);
 
+	a->v->n_in_flight--;
 	if (a->seq && a->v->link)
 		engine_link_proposed(a->v->link, a->seq, outcome_of(response, n));
 	if (l && a->report) {
@@ -77,27 +79,29 @@ static struct asked *submit(struct volumes *v, const char *method, struct pack *
 	pack_end(p);
 	*a = (struct asked){.v = v, .seq = seq};
 	memcpy(a->id, id, sizeof a->id);
+	v->n_in_flight++;
 	v->config.submit(v->config.ctx, method, p->out, answered, a);
 	buf_free(p->out);
 	return a;
 }
 
-/* REPORT: again only when something changed, or it was not taken for a while. */
-void volumes_opened_cb(void *ctx, const struct engine_opened *m)
+/* A thousand new volumes must not fill the leader's queue or its loop. One that a guest needs here never waits. */
+static bool defer(struct volumes *v, const struct local *l, bool *ret_deferred)
 {
-	struct volumes *v = ctx;
-	struct local *l = volumes_local(v, m->id);
-	usec_t now = clock_boottime();
+	*ret_deferred = v->n_in_flight >= IN_FLIGHT_MAX && l->serve == ENGINE_SERVE_NOBODY;
+	v->has_deferred |= *ret_deferred;
+	return *ret_deferred;
+}
+
+static void report(struct volumes *v, struct local *l)
+{
+	const struct engine_opened *m = &l->opened;
 	struct buf params = {0};
 	struct pack p;
 
-	if (!l || l->is_apart)
+	if (defer(v, l, &l->deferred.report) || l->is_apart)
 		return;
-	if (l->opened.incarnation == m->incarnation && strcmp(l->opened.replica, m->replica) == 0 &&
-	    l->opened.size == m->size && now - l->reported_at < AGAIN_AFTER << l->refusals)
-		return;
-	l->opened = *m;
-	l->reported_at = now;
+	l->reported_at = clock_boottime();
 	begin(&p, &params, m->id);
 	pack_kv_u64(&p, "node", v->config.self);
 	pack_kv_str(&p, "replica", m->replica);
@@ -110,6 +114,22 @@ void volumes_opened_cb(void *ctx, const struct engine_opened *m)
 		pack_kv_u64(&p, "closed_seal", m->found.closed_seal);
 	}
 	submit(v, "volume.report", &p, m->id, 0)->report = true;
+}
+
+/* REPORT: again only when something changed, or it was not taken for a while. */
+void volumes_opened_cb(void *ctx, const struct engine_opened *m)
+{
+	struct volumes *v = ctx;
+	struct local *l = volumes_local(v, m->id);
+	usec_t now = clock_boottime();
+
+	if (!l || l->is_apart)
+		return;
+	if (l->opened.incarnation == m->incarnation && strcmp(l->opened.replica, m->replica) == 0 &&
+	    l->opened.size == m->size && now - l->reported_at < AGAIN_AFTER << l->refusals)
+		return;
+	l->opened = *m;
+	report(v, l);
 }
 
 /* V36: the store checks an orderly shutdown against the previous seal, so that REPORT must commit first. */
@@ -126,10 +146,11 @@ void volumes_submit_seal(struct volumes *v, struct local *l)
 	struct buf params = {0};
 	struct pack p;
 
+	l->deferred.seal = false;
 	if (s->incarnation == 0 && s->seal == 0) /* the files may come yet */
 		return;
 	if (l->sealing || awaits_report(l) || store_level(v->config.store) < COMMAND_SEAL_LEVEL ||
-	    !store_seal_changes(&l->seal, s->seal, s->seal_state))
+	    !store_seal_changes(&l->seal, s->seal, s->seal_state) || defer(v, l, &l->deferred.seal))
 		return;
 	l->sealing = true;
 	begin(&p, &params, l->id);
@@ -183,17 +204,41 @@ void volumes_propose_cb(void *ctx, const struct engine_propose *m)
 	submit(v, "volume.change", &p, m->id, m->seq);
 }
 
-void volumes_dropped_cb(void *ctx, const struct engine_drop *m)
+static void report_erased(struct volumes *v, struct local *l)
 {
-	struct volumes *v = ctx;
-	struct local *l = volumes_local(v, m->id);
 	struct buf params = {0};
 	struct pack p;
+
+	if (defer(v, l, &l->deferred.erased))
+		return;
+	begin(&p, &params, l->id);
+	pack_kv_u64(&p, "node", v->config.self);
+	submit(v, "volume.erased", &p, l->id, 0)->erased = true;
+}
+
+void volumes_dropped_cb(void *ctx, const struct engine_drop *m)
+{
+	struct local *l = volumes_local(ctx, m->id);
 
 	if (!l || l->erasing)
 		return;
 	l->erasing = true;
-	begin(&p, &params, m->id);
-	pack_kv_u64(&p, "node", v->config.self);
-	submit(v, "volume.erased", &p, m->id, 0)->erased = true;
+	report_erased(ctx, l);
+}
+
+void volumes_submit_deferred(struct volumes *v)
+{
+	if (!v->has_deferred || v->n_in_flight > IN_FLIGHT_MAX / 2)
+		return;
+	v->has_deferred = false;
+	for (size_t i = 0; i < v->n_locals; i++) {
+		struct local *l = v->locals[i];
+
+		if (l->deferred.report)
+			report(v, l);
+		if (l->deferred.seal)
+			volumes_submit_seal(v, l);
+		if (l->deferred.erased)
+			report_erased(v, l);
+	}
 }

@@ -170,24 +170,46 @@ void node_set_waits(struct node *n, const void *p, size_t len)
 	node_told_changed(n, n->config.self);
 }
 
+/* True: the VM has appeared or gone. */
+static bool reread_vm(struct node *n, const char *name, bool *ret_overflows)
+{
+	struct store_vm *row = bsearch(name, n->vms, n->n_vms, sizeof *n->vms, compare_name), fresh;
+	struct store_vm *end = n->vms + n->n_vms;
+
+	if (store_vm(n->config.store, name, row ? row : &fresh) == (row != NULL))
+		return false;
+	if (row) {
+		memmove(row, row + 1, (size_t)(end - row - 1) * sizeof *row);
+		n->n_vms--;
+	} else if (n->n_vms == VMS_MAX) { /* a later name has made room */
+		*ret_overflows = true;
+	} else {
+		for (row = end; row > n->vms && compare_name(name, row - 1) < 0; row--)
+			*row = row[-1];
+		*row = fresh;
+		n->n_vms++;
+	}
+	return true;
+}
+
 /* Only what was changed is read again: a change must not cost more where there are many VMs. True: so is the list. */
 static bool refresh_vms(struct node *n, bool is_first)
 {
 	struct store_touched t;
-	size_t n_old = n->n_vms;
+	size_t n_old = n->n_vms, shifts = 0;
 
 	store_take_touched(n->config.store, STORE_VMS, &t);
 	t.all |= is_first;
-	if (PLANTED(unread))
-		t.n = 0;
 	for (size_t i = 0; i < t.n && !t.all; i++) {
-		struct store_vm *row = bsearch(t.keys[i], n->vms, n->n_vms, sizeof *n->vms, compare_name);
-
-		t.all = !row || !store_vm(n->config.store, t.keys[i], row);
+		if (PLANTED(unread) && node_find_vm(n, t.keys[i]))
+			continue;
+		shifts += reread_vm(n, t.keys[i], &t.all);
+		t.all |= shifts > SHIFTS_MAX;
 	}
-	if (!t.all)
+	if (t.all)
+		n->n_vms = store_vms(n->config.store, n->vms, VMS_MAX);
+	else if (shifts == 0)
 		return false;
-	n->n_vms = store_vms(n->config.store, n->vms, VMS_MAX);
 	node_leader_refresh(n, n->leader_vms, n_old);
 	return true;
 }
@@ -210,7 +232,7 @@ void node_refresh(struct node *n)
 	n->gen_max = cluster.gen_max;
 	n->next_plan = 0;
 	node_volumes_refresh(n, is_first, vms_are_new);
-	node_networks_refresh(n);
+	node_networks_refresh(n, is_first || vms_are_new);
 	node_devices_refresh(n);
 	node_rules_refresh(n, is_first, vms_are_new);
 }

@@ -13,6 +13,8 @@
 #define KILL_WAIT      (5 * USEC_PER_SEC) /* a process that is there still hangs in the kernel */
 #define PLAN_EVERY     (10 * USEC_PER_MS)
 #define PLAN_CALM      (50 * USEC_PER_MS)
+#define PLAN_REST_ROWS 128        /* so many VMs and volumes earn the planner a rest of 1 ms */
+#define SHIFTS_MAX     32         /* rows that come or go at once; for more, reading the whole list is cheaper */
 #define GVER_LOST      UINT64_MAX /* in a slot that was made anew: the one before may have asked (L20) */
 /* A file of which nothing came for so long: another node may have it. */
 #define FILES_WAIT (30 * USEC_PER_SEC)
@@ -181,6 +183,7 @@ struct node {
 	struct store_volume *volumes;
 	struct disk_range *disks; /* one per VM, in the order of vms */
 
+	uint64_t networks_stamp;
 	size_t n_networks;
 	char networks[NETWORKS_MAX][NAME_BYTES_MAX];
 	network_set_t networks_known; /* for which networks the next one is right */
@@ -215,7 +218,7 @@ struct node {
 
 	struct leader_vm *leader_vms;         /* one per VM, in the order of vms */
 	struct leader_volume *leader_volumes; /* one per volume, in the order of their ids */
-	usec_t next_plan;
+	usec_t next_plan, plan_rests_until;
 	uint64_t busy_count;
 	struct leader_node leader_nodes[NODES_MAX + 1];
 	usec_t next_members;
@@ -292,6 +295,8 @@ void node_volumes_step(struct node *n, const struct consensus_view *raft, const 
 /* node_told.c */
 /* What @node, which may be this one, told last of the volume @id. False: nothing. */
 bool node_told_find(const struct node *n, node_id_t node, const char *id, struct engine_status *ret);
+/* Only its incarnation, or 0. */
+uint64_t node_told_incarnation(const struct node *n, node_id_t node, const char *id);
 /* @node has told anew, or is forgotten. */
 void node_told_changed(struct node *n, node_id_t node);
 
@@ -326,7 +331,7 @@ void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new);
 void node_rules_link(const struct vm_rules *vms, size_t n, struct scheduler_rules *ret);
 
 /* node_networks.c */
-void node_networks_refresh(struct node *n);
+void node_networks_refresh(struct node *n, bool vms_are_new);
 /* The networks that @node lacks, a bit each. */
 network_set_t node_lacks(const struct node *n, node_id_t node);
 /* Those in which its guests would not be heard. */

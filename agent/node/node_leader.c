@@ -523,6 +523,9 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 		node_volumes_step(n, raft, &view);
 	node_movable_plan(n, &view);
 	n->next_plan = now_of(n) + (count > 0 || is_urgent(n, raft, &view) ? PLAN_EVERY : PLAN_CALM);
+	/* A plan visits every VM and volume, so a stream of changes shares one. A failover does not rest. */
+	if (count == 0 && !is_urgent(n, raft, &view))
+		n->plan_rests_until = now_of(n) + (n->n_vms + n->n_volumes) / PLAN_REST_ROWS * USEC_PER_MS;
 	free(nodes);
 	free(vms);
 }
@@ -551,7 +554,7 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 	if (!n->leader.barrier_done) /* L5 */
 		return;
 	node_timing_settle(n, raft);
-	if (now_of(n) >= n->next_plan)
+	if (now_of(n) >= n->next_plan && now_of(n) >= n->plan_rests_until)
 		moves_step(n, raft);
 	node_drain_leader_step(n, raft);
 	if (now_of(n) < n->next_members)

@@ -62,8 +62,11 @@ static const char *name_of(const struct node *n, size_t bit)
 	return bit == 0 ? LAN : n->networks[bit - 1];
 }
 
-void node_networks_refresh(struct node *n)
+void node_networks_refresh(struct node *n, bool vms_are_new)
 {
+	if (!vms_are_new && n->networks_stamp == store_list_stamp(n->config.store, STORE_SPECS))
+		return;
+	n->networks_stamp = store_list_stamp(n->config.store, STORE_SPECS);
 	n->n_networks = store_networks(n->config.store, n->networks, NETWORKS_MAX);
 	n->networks_known = 0;
 	memset(n->vm_networks, 0, VMS_MAX * sizeof *n->vm_networks);

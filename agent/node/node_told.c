@@ -9,6 +9,7 @@
 struct told {
 	char of[NAME_BYTES_MAX]; /* a volume's id, or a VM's name */
 	size_t at;
+	uint64_t incarnation; /* of a volume: each plan asks for it */
 };
 
 _Static_assert((int)VOLUME_NAME_ID <= (int)NAME_BYTES_MAX, "an id has room");
@@ -26,26 +27,24 @@ static int compare_name(const void *name, const void *told)
 	return strcmp(name, ((const struct told *)told)->of);
 }
 
-static void add(struct told_index *index, const char *of, size_t at)
+static void add(struct told_index *index, const char *of, size_t at, uint64_t incarnation)
 {
 	if (index->n == index->cap) {
 		index->cap = index->cap ? 2 * index->cap : 64;
 		index->v = xrealloc(index->v, index->cap * sizeof *index->v);
 	}
-	index->v[index->n] = (struct told){.at = at};
+	index->v[index->n] = (struct told){.at = at, .incarnation = incarnation};
 	memcpy(index->v[index->n++].of, of, strlen(of) + 1);
 }
 
-/* The last message about @of, which begins at *@ret. */
-static bool find(const struct told_index *index, const char *of, size_t *ret)
+/* The last message about @of, or NULL. */
+static const struct told *find(const struct told_index *index, const char *of)
 {
 	const struct told *found = index->n ? bsearch(of, index->v, index->n, sizeof *found, compare_name) : NULL;
 
 	while (found && found + 1 < index->v + index->n && strcmp(found[1].of, of) == 0)
 		found++;
-	if (found)
-		*ret = found->at;
-	return found != NULL;
+	return found;
 }
 
 static void made(struct told_index *index)
@@ -62,7 +61,7 @@ static void index_volumes(struct told_index *index, const struct buf *b)
 
 	for (; at < b->len && message_decode(&engine_status_type, b->data + at, b->len - at, &s, &used) == 0;
 	     at += used)
-		add(index, s.id, at);
+		add(index, s.id, at, s.incarnation);
 	made(index);
 }
 
@@ -72,7 +71,7 @@ static void index_waits(struct told_index *index, const struct buf *b)
 	size_t at = 0, used;
 
 	for (; at < b->len && message_decode(&peer_wait_type, b->data + at, b->len - at, &w, &used) == 0; at += used)
-		add(index, w.object, at);
+		add(index, w.object, at, 0);
 	made(index);
 }
 
@@ -88,16 +87,34 @@ void node_told_changed(struct node *n, node_id_t node)
 	forget(&n->told_waits[node]);
 }
 
-bool node_told_find(const struct node *n, node_id_t node, const char *id, struct engine_status *ret)
+static const struct buf *volumes_of(const struct node *n, node_id_t node)
 {
-	const struct buf *b = node == n->config.self ? &n->volumes_told : &n->leader_nodes[node].volumes;
+	return node == n->config.self ? &n->volumes_told : &n->leader_nodes[node].volumes;
+}
+
+static const struct told *find_volume(const struct node *n, node_id_t node, const char *id)
+{
 	struct told_index *index = &((struct node *)n)->told[node]; /* for who asks, nothing changes */
-	size_t at, used;
 
 	CHECK(node <= NODES_MAX);
 	if (!index->good)
-		index_volumes(index, b);
-	return find(index, id, &at) && message_decode(&engine_status_type, b->data + at, b->len - at, ret, &used) == 0;
+		index_volumes(index, volumes_of(n, node));
+	return find(index, id);
+}
+
+bool node_told_find(const struct node *n, node_id_t node, const char *id, struct engine_status *ret)
+{
+	const struct told *t = find_volume(n, node, id);
+	const struct buf *b = volumes_of(n, node);
+
+	return t && message_decode(&engine_status_type, b->data + t->at, b->len - t->at, ret, NULL) == 0;
+}
+
+uint64_t node_told_incarnation(const struct node *n, node_id_t node, const char *id)
+{
+	const struct told *t = find_volume(n, node, id);
+
+	return t ? t->incarnation : 0;
 }
 
 void node_wait(const struct node *n, node_id_t node, const char *object, char ret[REASON_BYTES_MAX])
@@ -105,12 +122,13 @@ void node_wait(const struct node *n, node_id_t node, const char *object, char re
 	const struct buf *b = node == n->config.self ? &n->waits_told : &n->leader_nodes[node].waits;
 	struct told_index *index = &((struct node *)n)->told_waits[node];
 	struct peer_wait w;
-	size_t at, used;
+	const struct told *t;
 
 	CHECK(node <= NODES_MAX);
 	ret[0] = '\0';
 	if (!index->good)
 		index_waits(index, b);
-	if (find(index, object, &at) && message_decode(&peer_wait_type, b->data + at, b->len - at, &w, &used) == 0)
+	t = find(index, object);
+	if (t && message_decode(&peer_wait_type, b->data + t->at, b->len - t->at, &w, NULL) == 0)
 		memcpy(ret, w.text, sizeof w.text);
 }

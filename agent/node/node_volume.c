@@ -95,28 +95,57 @@ static void find_disks(struct node *n)
 	}
 }
 
-static bool read_one(struct node *n, const char *id)
+/* The order of store_volumes(). */
+static int compare_rows(const struct store_volume *a, const struct store_volume *b)
 {
-	for (size_t i = 0; i < n->n_volumes; i++)
-		if (strcmp(n->volumes[i].id, id) == 0)
-			return store_volume_by_id(n->config.store, id, &n->volumes[i]);
-	return false;
+	int order = strcmp(a->vm, b->vm);
+
+	if (order == 0)
+		order = (a->disk > b->disk) - (a->disk < b->disk);
+	return order ? order : strcmp(a->name, b->name);
+}
+
+/* True: the volume has appeared, gone or changed its place. */
+static bool reread(struct node *n, const char *id, bool *ret_overflows)
+{
+	struct store_volume *row = n->volumes, *end = row + n->n_volumes, fresh;
+	bool exists = store_volume_by_id(n->config.store, id, &fresh);
+
+	while (row < end && strcmp(row->id, id) != 0)
+		row++;
+	if (row < end && exists && compare_rows(row, &fresh) == 0) {
+		*row = fresh;
+		return false;
+	}
+	if (row < end) {
+		memmove(row, row + 1, (size_t)(end - row - 1) * sizeof *row);
+		n->n_volumes--;
+	}
+	*ret_overflows = n->n_volumes == VOLUMES_MAX;
+	if (!exists || *ret_overflows)
+		return true;
+	for (row = n->volumes + n->n_volumes++; row > n->volumes && compare_rows(&fresh, row - 1) < 0; row--)
+		*row = row[-1];
+	*row = fresh;
+	return true;
 }
 
 void node_volumes_refresh(struct node *n, bool is_first, bool vms_are_new)
 {
 	struct store_touched t;
-	size_t n_old = n->n_volumes;
+	size_t n_old = n->n_volumes, shifts = 0;
 
 	store_take_touched(n->config.store, STORE_VOLUMES, &t);
 	t.all |= is_first;
-	for (size_t i = 0; i < t.n && !t.all; i++)
-		t.all = !read_one(n, t.keys[i]);
-	if (t.all) {
-		n->n_volumes = store_volumes(n->config.store, n->volumes, VOLUMES_MAX);
-		refresh_memory(n, n_old);
+	for (size_t i = 0; i < t.n && !t.all; i++) {
+		shifts += reread(n, t.keys[i], &t.all);
+		t.all |= shifts > SHIFTS_MAX;
 	}
-	if (t.all || vms_are_new)
+	if (t.all)
+		n->n_volumes = store_volumes(n->config.store, n->volumes, VOLUMES_MAX);
+	if (t.all || shifts > 0)
+		refresh_memory(n, n_old);
+	if (t.all || shifts > 0 || vms_are_new)
 		find_disks(n);
 	if (t.all || t.n > 0)
 		count_replicas(n);

@@ -13,10 +13,9 @@ static void doubt_unopened(struct scheduler_disk *d)
 /* Its engine has it open in the incarnation that the store knows. Old engines report no incarnation. */
 static bool is_confirmed(const struct node *n, const struct store_volume *v, const struct scheduler_replica *r)
 {
-	struct engine_status s = {0};
+	uint64_t told = node_told_incarnation(n, r->node, v->id);
 
-	(void)node_told_find(n, r->node, v->id, &s);
-	return !r->closed && (!s.incarnation || s.incarnation == store_volume_on(v, r->node)->incarnation);
+	return !r->closed && (!told || told == store_volume_on(v, r->node)->incarnation);
 }
 
 /* V36: a replica whose REPORT of a power loss is still in flight must not take over. The cold start that follows would

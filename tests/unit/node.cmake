@@ -23,3 +23,7 @@ kedge_test(unit_turns SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_turns.c ${CMAKE_SOU
 target_link_options(unit_turns PRIVATE -Wl,--wrap=clock_boottime)
 kedge_test(unit_node_rows SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_rows.c ${store_help} LINK kedge_node)
 target_link_options(unit_node_rows PRIVATE -Wl,--wrap=sql_row -Wl,--wrap=consensus_view)
+kedge_test(unit_store_work SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_work.c ${store_help} LINK kedge_node)
+target_link_options(unit_store_work PRIVATE -Wl,--wrap=consensus_view)
+kedge_test(unit_store_kill SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_kill.c ${store_help} LINK kedge_store)
+target_link_options(unit_store_kill PRIVATE -Wl,--wrap=file_replace_vital)

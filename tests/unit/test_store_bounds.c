@@ -138,7 +138,7 @@ static void the_answers_of_an_older_release_leave_the_snapshot(void **state KEDG
 	store_take_touched(f.s, STORE_VMS, &touched);
 	assert_int_equal(apply(&f, &command_vm_put_type, &put_vm), 0);
 	store_take_touched(f.s, STORE_VMS, &touched);
-	assert_true(touched.all); /* the triggers have survived */
+	assert_int_equal(touched.n, 1); /* the hook has survived */
 	assert_int_equal(store_restore(f.s, image, n), 0);
 	assert_int_equal(store_hash(f.s), hash);
 	free(image);

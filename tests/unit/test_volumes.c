@@ -488,6 +488,46 @@ static void an_encrypted_row_is_sent_only_with_its_key(void **state KEDGE_UNUSED
 	assert_memory_equal(key_told, expected, ENGINE_KEY_BYTES);
 }
 
+#define MANY 200
+static struct {
+	submit_done done;
+	void *ctx;
+} requests[MANY];
+
+static void submit_many(void *ctx KEDGE_UNUSED, const char *method KEDGE_UNUSED, const struct buf *params KEDGE_UNUSED,
+			submit_done cb, void *cb_ctx)
+{
+	assert_true(n_submits < MANY);
+	requests[n_submits].done = cb;
+	requests[n_submits++].ctx = cb_ctx;
+}
+
+static void many_reports_are_sent_a_few_at_a_time(void **state KEDGE_UNUSED)
+{
+	const struct volumes_config config = {.dir = ".", .self = 1, .memfd = -1, .store = f.s, .submit = submit_many};
+
+	close_volumes();
+	assert_int_equal(volumes_open(&config, &volumes, NULL), 0);
+	for (unsigned i = 0; i < MANY; i++) {
+		struct command_volume_create c = {.size = 1 << 20, .replicas = 1, .nodes = {1}};
+		struct engine_opened m = {.incarnation = 2};
+
+		(void)snprintf(c.name, sizeof c.name, "v%u", i);
+		(void)snprintf(c.id, sizeof c.id, "%032u", i);
+		memcpy(m.id, c.id, sizeof m.id);
+		assert_int_equal(apply(&f, &command_volume_create_type, &c), 0);
+		volumes_step(volumes);
+		engine.opened(engine.ctx, &m);
+	}
+	for (unsigned i = 0; i < MANY; i++) {
+		assert_in_range(n_submits - i, 1, 32);
+		done = requests[i].done;
+		done_ctx = requests[i].ctx;
+		answer(true);
+		volumes_step(volumes);
+	}
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -495,6 +535,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		T(files_are_erased_only_by_a_state_that_is_not_old),
 		T(erased_is_said_again),
+		T(many_reports_are_sent_a_few_at_a_time),
 		T(and_then_no_more),
 		T(the_last_copy_is_not_erased),
 		T(what_is_kept_is_left_alone),
