@@ -19,3 +19,7 @@ add_library(bench_simple_replies MODULE simple_replies.c)
 target_link_libraries(bench_simple_replies PRIVATE PkgConfig::NBD ${CMAKE_DL_LIBS})
 target_compile_definitions(bench_simple_replies PRIVATE _GNU_SOURCE)
 set_target_properties(bench_simple_replies PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+
+add_library(bench_iterations MODULE iterations.c)
+set_target_properties(bench_iterations PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+target_compile_definitions(bench_iterations PRIVATE _GNU_SOURCE)

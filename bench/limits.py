@@ -1,0 +1,133 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The heaviest requests at the documented limits: three nodes, 64 policies, and 1000 stopped VMs with a disk each.
+
+Goals: each request takes at most 10 s, without an election or a refused read, and no iteration of a core loop takes
+more than 30 ms."""
+import contextlib
+import importlib
+import json
+import os
+import pathlib
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
+measure = importlib.import_module("measure")
+harness = importlib.import_module("harness")
+git_server = importlib.import_module("git_server")
+
+GOAL_S, GOAL_MS, DEADLINE_S = 10, 30, 300
+READ_EVERY_S = 0.2
+SOURCE_VMS = 500  # a source has at most 512 documents
+CONDITIONS = [{"field": "spec.disks.replicas", "at-least": "2"}, {"field": "spec.memory", "at-most": "4GiB"},
+              {"field": "spec.vcpus", "one-of": ["1", "2", "4"]}, {"field": "spec.labels.team", "is": "set"}]
+
+
+def document(kind: str, name: str, fields: dict[str, Any]) -> str:
+    return "---\n" + json.dumps({"kind": kind, "name": name, **fields}) + "\n"
+
+
+def vm(i: int) -> str:
+    return document("vm", f"vm{i:04}", {"memory": "64MiB", "run": False, "networks": [], "labels": {"team": "shop"},
+                                        "disks": [{"name": "root", "size": "1MiB", "replicas": 2}]})
+
+
+class Limits:
+    def __init__(self, cluster: Any, iterations: pathlib.Path) -> None:
+        self.c, self.iterations = cluster, iterations
+        self.report: dict[str, dict[str, float]] = {}
+
+    def kedge(self, *args: str, text: str = "") -> Any:
+        done = self.c.command(1, *args, "--json", "--timeout", f"{DEADLINE_S}s", text=text, timeout=DEADLINE_S + 10)
+        return json.loads(done.stdout)
+
+    def apply(self, text: str) -> None:
+        self.kedge("apply", "-f", "-", text=text)
+
+    def read(self, done: threading.Event, refusals: list[str]) -> None:
+        while not done.wait(READ_EVERY_S):
+            result = self.c.command(2, "image", "ls", check=False)
+            if result.returncode:
+                refusals.append(result.stderr.strip())
+
+    def step(self, name: str, work: Callable[[], object], goal_s: float = GOAL_S) -> None:
+        term, done = self.kedge("status", "--stale")["term"], threading.Event()
+        refusals: list[str] = []
+        reader = threading.Thread(target=self.read, args=(done, refusals))
+        began = time.monotonic()
+        reader.start()
+        try:
+            work()
+            took = time.monotonic() - began
+            time.sleep(0.5)  # followers apply the entry later
+        finally:
+            done.set()
+            reader.join()
+        times = [int(word) for word in self.iterations.read_text().split()] or [0, 0]
+        self.iterations.write_text("")
+        wall, cpu = max(times[::2]), max(times[1::2])
+        elections = self.kedge("status", "--stale")["term"] - term
+        self.report[name] = {"seconds": took, "elections": elections, "refused": len(refusals), "cpu_ms": cpu,
+                             "wall_ms": wall}
+        print(f"{name:18} {took:5.1f} s, {elections} elections, {len(refusals)} refused reads: "
+              f"{measure.verdict(took <= goal_s and not elections and not refusals):6}  longest iteration {cpu:3} ms "
+              f"of CPU, {wall:4} ms in all: {measure.verdict(cpu <= GOAL_MS)}", *refusals[:1], flush=True)
+
+    def wait_in_sync(self) -> None:
+        self.c.wait_for(lambda: all(r["state"] == "in-sync" for v in self.kedge("volume", "ls")["volumes"]
+                                    for r in v["replicas"]), DEADLINE_S, "all replicas are in sync", poll=1)
+
+    def comply(self, expected: int) -> None:
+        assert sum(len(p["results"]) for p in self.kedge("compliance", "report")["policies"]) == expected
+
+    def prune(self, repo: Any, vms: list[str]) -> None:
+        parts = {f"part{at}": "".join(vms[at:at + SOURCE_VMS]) for at in range(0, len(vms), SOURCE_VMS)}
+
+        def sync() -> None:
+            for name in parts:
+                self.kedge("source", "sync", name)
+
+        repo.commit({f"{name}/vms.yaml": text for name, text in parts.items()})
+        fields = {"url": repo.url, "ca": repo.ca, "signers": repo.signers, "interval": "24h", "prune": True}
+        self.apply("".join(document("source", name, {**fields, "directory": name}) for name in parts))
+        self.step("adopt by sources", sync)
+        repo.commit({f"{name}/vms.yaml": document("network", name, {"bridge": "br0"}) for name in parts})
+        self.step("prune", lambda: (sync(), self.c.wait_for(lambda: not self.kedge("vm", "ls")["vms"], DEADLINE_S,
+                                                            "the VMs are pruned")))
+
+    def run(self, n_vms: int, n_policies: int) -> None:
+        vms = [vm(i) for i in range(n_vms)]
+        self.c.wait_for(lambda: all(n["engine"] for n in self.c.status(1)["nodes"]), 60, "all nodes have engines")
+        self.apply("".join(document("policy", f"p{i}", {"applies-to": "vm", "effect": "deny", "conditions": CONDITIONS})
+                           for i in range(n_policies)))
+        self.iterations.write_text("")
+        self.step("apply", lambda: self.apply("".join(vms)))
+        self.step("apply again", lambda: self.apply("".join(vms)))
+        self.step("replicas in sync", self.wait_in_sync, DEADLINE_S)
+        self.step("compliance report", lambda: self.comply(n_vms * n_policies))
+        with contextlib.closing(git_server.Repository()) as repo:
+            self.prune(repo, vms)
+
+
+def main() -> int:
+    parser = measure.parser(__doc__)
+    parser.add_argument("--vms", type=int, default=1000, metavar="N")
+    parser.add_argument("--policies", type=int, default=64, metavar="N")
+    args = measure.parse(parser)
+    harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
+    with measure.Folder() as folder:
+        iterations = pathlib.Path(folder.path, "iterations")
+        os.environ.update(LD_PRELOAD=harness.BUILD + "/bench_iterations.so", KEDGE_ITERATIONS=str(iterations))
+        with harness.NoGuests(3, name="limits") as cluster:
+            cluster.witness.stop()
+            limits = Limits(cluster, iterations)
+            limits.run(args.vms, args.policies)
+    return int(measure.keep(args, limits.report))
+
+
+if __name__ == "__main__":
+    measure.run(main)
