@@ -24,9 +24,9 @@ etcd = importlib.import_module("etcd")
 harness = importlib.import_module("harness")
 web = importlib.import_module("web")
 
-VMS = 1000
-REPEATS = 20
-SETTLE_S = 3
+VMS = measure.scaled(1000, 4)
+REPEATS = measure.scaled(20, 2)
+SETTLE_S = measure.scaled(3, 0)
 
 
 def memory_mb(pid: int) -> dict[str, float]:
@@ -50,7 +50,8 @@ class Kedge:
         self.client, self.connection = client, client.connection()
         for first in range(0, VMS, 250):
             client.ok("POST", "/v1/apply", [{"kind": "vm", "name": f"vm{i:04}", "memory": "64MiB", "run": False,
-                                             "description": f"till {i}"} for i in range(first, first + 250)])
+                                             "description": f"till {i}"}
+                                            for i in range(first, min(first + 250, VMS))])
 
     def pages(self) -> list[bytes]:
         pages, after = [], b""
@@ -63,7 +64,7 @@ class Kedge:
             after = more[1]
 
     def change(self) -> None:
-        self.client.ok("PUT", "/v1/vms/vm0500", {"memory": "64MiB", "run": False, "description": str(time.monotonic())})
+        self.client.ok("PUT", "/v1/vms/vm0002", {"memory": "64MiB", "run": False, "description": str(time.monotonic())})
 
 
 class Etcd:

@@ -24,7 +24,7 @@ network = importlib.import_module("network")
 harness: Any = importlib.import_module("harness")
 traffic = importlib.import_module("traffic")
 
-GOAL, GOAL_S, FAULTS = 0.9, 4, 5
+GOAL, GOAL_S, FAULTS = 0.9, 4, measure.scaled(5, 1)
 SIDES = {"kedge": "10.77.0.80", "by hand": "10.77.0.81"}
 BACKENDS = ("10.77.0.61", "10.77.0.62")
 BY_HAND = """table ip hand {

@@ -49,7 +49,7 @@ def main():
         for clients in CLIENTS:
             if args.only and args.only != str(clients):
                 continue
-            seen = measure.in_turn(args.rounds, sides, lambda side: side.changes(clients, args.seconds))  # noqa: B023
+            seen = measure.in_turn(args.rounds, sides, lambda side: side.changes(clients, max(args.seconds, 1)))  # noqa: B023
             ratio = statistics.median(a / b for a, b in zip(seen["kedge"], seen["etcd"]))
             report[clients] = {**seen, "ratio": ratio}
             print("%-12d %10.0f %10.0f %6.2f" % (clients, statistics.median(seen["kedge"]), statistics.median(seen["etcd"]), ratio),

@@ -20,8 +20,8 @@ fleets = importlib.import_module("fleets")
 processes = importlib.import_module("processes")
 rpc = importlib.import_module("rpc")
 
-SITES = 2500
-IDLE_S = 60
+SITES = measure.scaled(2500, 3)
+IDLE_S = measure.scaled(60, 1)
 HEADER_BYTES = 66  # Ethernet, IPv4, and TCP with timestamps
 
 
@@ -76,13 +76,13 @@ def run(hub: Any, site: Any, empty: float) -> bool:
     hub.kill_node(old)
     timed(hub, "new leader", lambda: hub.leader() not in (None, old))
     timed(hub, "then all sites online", all_online)
-    return all(value < target for _, value, target in figures)
+    return harness.IS_SMOKE or all(value < target for _, value, target in figures)
 
 
 def main() -> int:
     measure.parse(measure.parser(__doc__))
     harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (2 * SITES, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (SITES + 2500, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     with harness.NoGuests(3, name="hub") as hub, harness.NoGuests(1, name="site") as site:
         empty = usage(hub)[0]
         site.command(1, "fleet", "enrol", "--role", "operator", fleets.token(hub, "real"))

@@ -4,7 +4,7 @@
 follower, how long it takes until a dead node's VMs run elsewhere, and what the agents need while nothing happens. Real
 agents; guests are small programs in QEMU's place (bench/many/).
 
-usage: bench/many.py [--nodes N] [--vms N]"""
+usage: bench/many.py [--nodes N] [--vms N] [--disks]"""
 import argparse
 import os
 import shutil
@@ -28,7 +28,7 @@ TICK = os.sysconf("SC_CLK_TCK")
 def programs():
     """A folder like a build, with the small programs in the place of the large ones."""
     folder = tempfile.mkdtemp(prefix="kedge-many-")
-    for name in ("kedged", "kedge", "kedge-guard", "kedge-vol", *PLACES):
+    for name in ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-firewall", *PLACES):
         shutil.copy(os.path.join(FROM, name), os.path.join(folder, PLACES.get(name, name)))
     return folder
 
@@ -39,6 +39,9 @@ os.environ["LD_PRELOAD"] = os.path.join(FROM, "bench_machine.so")
 import harness  # noqa: E402
 import processes  # noqa: E402
 
+if harness.IS_SMOKE:
+    IDLE_S = SETTLE_S = 1
+
 
 class Cluster(harness.Cluster):
     def is_formed(self, i=1):
@@ -47,9 +50,9 @@ class Cluster(harness.Cluster):
         return status["quorum"] and sum(n["state"] == "up" for n in status["nodes"]) == self.size
 
 
-def text(first, n):
-    return "".join("---\nkind: vm\nname: vm%04d\nmemory: 32MiB\nnetworks: []\nboot: {kernel: %s}\ndescription: %s\n"
-                   % (i, harness.GUEST + "/vmlinuz", "shop %d, " % i + "x" * 60) for i in range(first, first + n))
+def text(first, n, extra):
+    return "".join("---\nkind: vm\nname: vm%04d\nmemory: 32MiB\nnetworks: []\nboot: {kernel: %s}\ndescription: %s\n%s"
+                   % (i, harness.GUEST + "/vmlinuz", "shop %d, " % i + "x" * 60, extra) for i in range(first, first + n))
 
 
 def running(cluster):
@@ -101,10 +104,10 @@ def show_commands(cluster):
 
 
 def show_death(cluster, n):
-    """A node that does not lead dies. Those that the others have no place for wait."""
+    """A node with VMs dies, if possible not the leader. Those that the others have no place for wait."""
     n = min(n, PLACES_MAX * (cluster.size - 1))
     leader = cluster.leader()
-    dead = next(node for node in cluster.nodes if node.number != leader)
+    dead = next(node for node in sorted(cluster.nodes, key=lambda x: x.number == leader) if running(cluster)[node.name])
     lost = running(cluster)[dead.name]
     began = time.monotonic()
     cluster.kill_node(dead.number)
@@ -122,18 +125,21 @@ def show_death(cluster, n):
           % (len(lost), first, time.monotonic() - began), flush=True)
 
 
-def measure(nodes, n):
+def measure(nodes, n, extra):
     print("%d nodes, %d VMs" % (nodes, n), flush=True)
     with Cluster(nodes, name="many") as cluster:
         cluster.witness.stop()
         cluster.wait_for(lambda: all(node["accel"] for node in cluster.status(1)["nodes"]), 60, "all can run guests")
+        cluster.wait_for(cluster.has_room, 60, "all have reported their disks")
         began = time.monotonic()
         for first in range(1, n + 1, AT_ONCE):
-            cluster.apply(cluster.leader(), text(first, min(AT_ONCE, n + 1 - first)))
+            cluster.apply(cluster.leader(), text(first, min(AT_ONCE, n + 1 - first), extra))
         applied = time.monotonic() - began
         cluster.wait_for(lambda: count(running(cluster)) == n, WAIT_S, "all run", poll=0.2)
         print("  applied in %.1f s, all run after %.1f s, at most %d on a node"
               % (applied, time.monotonic() - began, max(len(names) for names in running(cluster).values())), flush=True)
+        cluster.wait_for(lambda: not any(v["problem"] for v in cluster.kedge(1, "volume", "ls")["volumes"]), WAIT_S,
+                         "all replicas are in sync", poll=0.2)
         time.sleep(SETTLE_S)
         show_idle(cluster)
         show_commands(cluster)
@@ -144,10 +150,11 @@ def main():
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--nodes", type=int, default=8, metavar="N")
     p.add_argument("--vms", type=int, default=1000, metavar="N")
+    p.add_argument("--disks", action="store_true", help="each VM has a disk with two replicas")
     args = p.parse_args()
     try:
-        measure(args.nodes, 10)
-        measure(args.nodes, args.vms)
+        for n in sorted({10, args.vms}):
+            measure(args.nodes, n, "disks: [{name: root, size: 1MiB, replicas: 2}]\n" if args.disks else "")
     finally:
         harness.close_all()
         shutil.rmtree(BUILD)

@@ -23,7 +23,7 @@ views = importlib.import_module("views")
 
 SIDES = ("no view", "incremental", "full")
 TARGET = 0.7
-MARKS = 20
+MARKS = measure.scaled(20, 1)
 
 
 def open_view(engines: Any, side: str, size: int) -> Any:

@@ -13,7 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
 measure = importlib.import_module("measure")
 harness = importlib.import_module("harness")
 
-SETTLE_S = 15  # kedged returns freed memory every 10 s
+SETTLE_S = measure.scaled(15, 0)  # kedged returns freed memory every 10 s
 
 
 def pss_mb(pid: int) -> float:

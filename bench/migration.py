@@ -24,7 +24,7 @@ moves = importlib.import_module("moves")
 Message = dict[str, Any]
 PAUSE_GOAL_MS = 50
 TOTAL_GOAL = 1.2
-REST_S = 2  # after a move, the emulator translates the guest's code again
+REST_S = measure.scaled(2, 0)  # after a move, the emulator translates the guest's code again
 MONITOR_LINE = re.compile(r"QEMU_MONITOR_(?:RECV_EVENT|SEND_MSG): \S+ (?:event|msg)=(\{.*\})")
 KEPT_OPTIONS = ("-machine", "-accel", "-cpu", "-m", "-smp", "-rtc", "-kernel", "-initrd", "-append",
                 "-device", "-global")

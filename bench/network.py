@@ -178,7 +178,7 @@ def deaths(args, _folder):
         cluster.wait_for(lambda: all(n["accel"] for n in cluster.status(1)["nodes"]), 60, "every node can run guests")
         sides = {"without": None, "with": address}
         for vm, has in sides.items():
-            cluster.create(vm, cmdline="console=ttyS0 quiet" + (" kedge.ip=%s/24" % has if has else ""),
+            cluster.create(vm, cmdline=measure.scaled("console=ttyS0 quiet", harness.CMDLINE) + (" kedge.ip=%s/24" % has if has else ""),
                            extra="networks: [%s]\n" % ("lan" if has else ""))
         seen = {vm: [] for vm in sides}
         for _ in range(args.rounds):

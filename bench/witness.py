@@ -14,8 +14,8 @@ measure = importlib.import_module("measure")
 harness = importlib.import_module("harness")
 rpc = importlib.import_module("rpc")
 
-SETTLE_S = 12  # kedged returns freed memory every 10 s
-CHANGES = 6000
+SETTLE_S = measure.scaled(12, 0)  # kedged returns freed memory every 10 s
+CHANGES = measure.scaled(6000, 5)
 TARGET_MB = 12
 
 
@@ -58,7 +58,7 @@ def main() -> int:
         c.start(3)
         start_nodes()
         read("restarted")
-    return int(measure.keep(args, seen)) or int(any(sizes[0] > TARGET_MB for sizes in seen.values()))
+    return int(measure.keep(args, seen)) or int(not harness.IS_SMOKE and max(seen.values())[0] > TARGET_MB)
 
 
 if __name__ == "__main__":

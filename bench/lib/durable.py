@@ -13,7 +13,7 @@ import measure
 from syncs import Witness, set_intents
 
 SIZE_MIB = 64
-WRITES = 4000
+WRITES = measure.scaled(4000, 100)
 TRACEPOINTS = {"ext4": "ext4:ext4_sync_file_enter", "xfs": "xfs:xfs_file_fsync", "btrfs": "btrfs:btrfs_sync_file"}
 
 

@@ -84,3 +84,7 @@ class Etcd:
         if not took:
             raise Failed("h2load: %s" % done.stdout[-300:])
         return (self.revision() - before) / (float(took[1]) / (1000 if took[2] == "ms" else 1))
+
+
+if __name__ == "__main__":
+    fetch()

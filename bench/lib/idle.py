@@ -7,10 +7,10 @@ import engines
 import measure
 
 GOAL_MIB = 1.0
-COUNTS = (1, 10, 50)
+COUNTS = measure.scaled((1, 10, 50), (1, 2))
 SIZES = {"1GiB": 1, "64GiB": 64}
 MAP_MIB = 0.125  # of each GiB, if all of its map is resident: 8 bytes for 64 KiB
-SETTLE_S = 1.0
+SETTLE_S = measure.scaled(1.0, 0)
 
 
 def private_kib(pid):

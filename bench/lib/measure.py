@@ -123,6 +123,11 @@ def parser(text):
     return p
 
 
+def scaled(full, smallest):
+    """With KEDGE_BENCH_SMOKE, the figures mean nothing."""
+    return smallest if harness.IS_SMOKE else full
+
+
 def keep(args, report):
     """Write what was measured where --json says. Returns the exit code."""
     if args.json:
@@ -133,7 +138,7 @@ def keep(args, report):
 
 def parse(p):
     args = p.parse_args()
-    args.rounds = max(args.rounds, 3)
+    args.rounds, args.seconds = scaled((max(args.rounds, 3), args.seconds), (1, 0.1))
     if args.build:
         engines.BUILD = os.path.abspath(args.build)
     for program in ("kedge-vol", "kedge-bulk-helper"):
@@ -150,7 +155,7 @@ Speed = collections.namedtuple("Speed", "iops mean_us p99_us")
 
 def fio(where, row, size, seconds):
     """One fio job of @size MiB: requests per second, and what one takes until it is answered, its fsync included."""
-    done = subprocess.run(["fio", "--name=b", "--output-format=json", "--time_based", "--runtime=%d" % seconds,
+    done = subprocess.run(["fio", "--name=b", "--output-format=json", "--time_based", "--runtime=%dms" % (1000 * seconds),
                            "--size=%dm" % size, "--randrepeat=1", "--group_reporting", *where, *row],
                           capture_output=True, text=True, check=True, timeout=seconds + FIO_LIMIT_S)
     job = json.loads(done.stdout[done.stdout.index("{"):])["jobs"][0]
@@ -197,7 +202,8 @@ def in_turn(rounds, sides, measure):
     seen = {name: [] for name in sides}
     for _ in range(rounds):
         for name, side in sides.items():
-            os.sync()
+            if not harness.IS_SMOKE:
+                os.sync()
             seen[name].append(measure(side))
     return seen
 

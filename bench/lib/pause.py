@@ -9,7 +9,7 @@ import engines
 import measure
 
 GOAL_S = 1.0
-AROUND_S = 2.0  # is watched before and after
+AROUND_S = measure.scaled(2.0, 0.2)  # is watched before and after
 DEPTH = 4
 
 

@@ -197,6 +197,7 @@ static void know(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t 
 	struct hypervisor_event e = {.kind = kind, .gen = gen, .cards = vm->cards};
 
 	(void)snprintf(e.vm, sizeof e.vm, "%s", vm->name);
+	e.plugged = (1U << vm->n_disks) - 1;
 	for (size_t i = 0; i < vm->n_disks; i++)
 		e.sizes[i] = vm->disks[i].size;
 	tell(h, &e);
@@ -210,6 +211,11 @@ static void resize(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_
 static void cards(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
 {
 	know(h, vm, gen, HYPERVISOR_CARDS);
+}
+
+static void disks(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
+{
+	know(h, vm, gen, HYPERVISOR_DISKS);
 }
 
 static void examine(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
@@ -251,6 +257,7 @@ const struct hypervisor_ops kedge_hypervisor = {.version = HYPERVISOR_VERSION,
 						.shutdown = press,
 						.resize = resize,
 						.cards = cards,
+						.disks = disks,
 						.agent = agent,
 						.examine = examine,
 						.forget = forget,

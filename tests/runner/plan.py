@@ -110,6 +110,8 @@ def functional(**options):
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE,
                   lane="disk"),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
+            setup("etcd", "sh", "-c", '"$0" bench/lib/etcd.py || echo "its benchmarks will be skipped"', sys.executable,
+                  lane="disk"),
             setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk"),
             setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/package/kedge", "--mirror",
                   "build/terraform", needs=("build",), **LATE_SETUP),
@@ -160,7 +162,8 @@ def long():
              on_host("quickstart", "sh", "-c", quickstart, kind="check")]
     if machines.own_release() != "trixie":
         steps.append(on_host("systemd-trixie", "tests/install.py", "--release", "trixie"))
-    return steps + [on_host("bench-" + os.path.basename(path)[:-3], sys.executable, path, "--runs", "20",
+    return steps + [on_host("bench-" + os.path.basename(path)[:-3], sys.executable, path,
+                            *([] if path == "bench/many.py" else ["--runs", "20"]),
                             kind="check", timeout_s=7200) for path in sorted(glob.glob("bench/*.py"))]
 
 

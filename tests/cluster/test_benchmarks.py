@@ -1,0 +1,85 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Every benchmark runs to its end at its smallest size. No figure is judged."""
+import datetime
+import glob
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import harness
+
+DEADLINE_S = 900
+ETCD = harness.ROOT + "/build/etcd/usr/bin/etcd"
+ONE_ROW = ("--size", "8", "--only", "1m sequential write")
+
+
+def run(*argv):
+    environment = {**os.environ, "KEDGE_BUILD": harness.BUILD, "KEDGE_BENCH_SMOKE": "1"}
+    with subprocess.Popen(argv, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+        try:
+            output = process.communicate(timeout=DEADLINE_S)[0]
+        finally:
+            process.terminate()  # so that it cleans up
+    assert process.returncode == 0 and output, "exit code %d\n%s" % (process.returncode, output[-4000:])
+
+
+def benchmark(*args, rivals=()):
+    """The case test_NAME runs bench/NAME.py."""
+    def case(self):
+        for rival in rivals:
+            if not shutil.which(rival):
+                self.skipTest("%s is missing" % rival)
+        run(sys.executable, "%s/bench/%s.py" % (harness.ROOT, self.id().rpartition(".test_")[2]), *args)
+    return case
+
+
+class Agents(unittest.TestCase):
+    step_needs = ("etcd",)
+    test_api = benchmark(rivals=[ETCD])
+    test_changes = benchmark("--only", "1", rivals=[ETCD])
+    test_fleet = benchmark()
+    test_limits = benchmark("--vms", "2", "--policies", "2")
+    test_many = benchmark("--nodes", "3", "--vms", "10", "--disks")
+    test_witness = benchmark()
+
+    def test_programs(self):
+        run(harness.BUILD + "/bench_placement")
+        run(harness.BUILD + "/bench_record")
+        with tempfile.NamedTemporaryFile("w") as series:
+            for hour in range(24 * 21):
+                print("%s,%d" % (datetime.datetime(2024, 1, 1) + datetime.timedelta(hours=hour), hour % 23), file=series)
+            series.flush()
+            run(harness.BUILD + "/bench_forecast", series.name)
+
+    def test_none_is_left_out(self):
+        scripts = {"test_" + os.path.basename(path)[:-3] for path in glob.glob(harness.ROOT + "/bench/*.py")}
+        self.assertEqual(scripts - {*vars(Agents), *vars(Disks), *vars(Guests)}, set())
+
+
+class Disks(unittest.TestCase):
+    step_lane = "disk"
+    test_backup = benchmark("--size", "8", "--rounds", "1", "--only", "speed", rivals=["restic", "nbdkit"])
+    test_convert = benchmark("--size", "8", "--rounds", "1")
+    test_encryption = benchmark(*ONE_ROW, rivals=["qemu-nbd"])
+    test_marks = benchmark(*ONE_ROW)
+    test_replicas = benchmark(*ONE_ROW, "--resync-size", "8", rivals=["qemu-nbd", "nbdcopy"])
+    test_volume = benchmark(*ONE_ROW, rivals=["qemu-nbd", "nbdkit"])
+
+
+class Guests(unittest.TestCase):
+    step_needs = ("container-kernel",)
+    test_balancer = benchmark()
+    test_containers = benchmark()
+    test_failover = benchmark("--runs", "1", "--only", "disks")
+    test_memory = benchmark()
+    test_migration = benchmark()
+    test_network = benchmark()
+    test_ui = benchmark("--runs", "1", "--vms", "2", "--only", "load", rivals=["chromium"])
+
+
+if __name__ == "__main__":
+    harness.main()
