@@ -11,7 +11,7 @@ import guest_log  # noqa: E402
 
 def told(cluster, vm, i):
     """What the guest told on node @i, in order."""
-    return guest_log.told("%s/console/%s.log" % (cluster.node(i).dir, vm))
+    return guest_log.told(cluster.node(i).console_log(vm))
 
 
 def last_written(cluster, vm, i):

@@ -26,6 +26,7 @@ RELEASES = (COMMIT, PREVIOUS, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
 LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
 LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup", "kedge-firmware")
+LEVEL_9_PROGRAMS = (*LATER_PROGRAMS, "kedge-keys", "kedge-web", "kedge-fleet")
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
@@ -46,7 +47,8 @@ def folder(commit=COMMIT):
 
 
 def _build(commit, built):
-    programs = PROGRAMS + {COMMIT: (), PREVIOUS: (), LEVEL_6: LEVEL_6_PROGRAMS}.get(commit, LATER_PROGRAMS)
+    programs = PROGRAMS + {COMMIT: (), PREVIOUS: (), LEVEL_6: LEVEL_6_PROGRAMS,
+                           LEVEL_9: LEVEL_9_PROGRAMS}.get(commit, LATER_PROGRAMS)
     cached = "%s/releases/%s-%s" % (cache.DIRECTORY, platform.freedesktop_os_release()["VERSION_CODENAME"], commit)
     if not _has(built, programs):
         if not _has(cached, programs):
@@ -99,8 +101,8 @@ def current_level():
 
 def install(node, source):
     """As a package does: new files take the names of the old ones, which go on running."""
-    for name in PROGRAMS + LATER_PROGRAMS:
-        if name in LATER_PROGRAMS and not os.path.exists(os.path.join(source, name)):
+    for name in PROGRAMS + LEVEL_9_PROGRAMS:
+        if name in LEVEL_9_PROGRAMS and not os.path.exists(os.path.join(source, name)):
             pathlib.Path(node.bin, name).unlink(missing_ok=True)
             continue
         shutil.copy2(os.path.join(source, name), node.bin + "/.new")

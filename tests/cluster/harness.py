@@ -121,6 +121,13 @@ class Node:
     def has_hypervisor(self):
         return not any(re.match(r"uri\s*=\s*none", line) for line in tail(self.dir + "/kedge.conf", 1000))
 
+    def console_log(self, vm):
+        """On an encrypted node it is in memory, unless the guest is older than the encryption."""
+        plain = "%s/console/%s.log" % (self.dir, vm)
+        if os.path.exists(plain) or not os.path.exists(self.dir + "/unlock"):
+            return plain
+        return "%s/console/%s.log" % (storage_key.private_dir(self.dir), vm)
+
     def wait_listening(self):
         """After a start: returns when kedged accepts local connections, or has exited."""
         deadline = time.monotonic() + COMMAND_S
@@ -452,7 +459,7 @@ class Cluster:
     def console(self, vm, i):
         """The counted lines of @vm's console on node @i, complete ones only."""
         try:
-            with open("%s/console/%s.log" % (self.node(i).dir, vm), encoding="utf-8", errors="replace", newline="") as f:
+            with open(self.node(i).console_log(vm), encoding="utf-8", errors="replace", newline="") as f:
                 return [Line(*m.groups()) for m in CONSOLE_LINE.finditer(f.read())]
         except FileNotFoundError:
             return []
