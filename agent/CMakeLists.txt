@@ -30,6 +30,7 @@ kedge_program(kedged SOURCES
   witness.c
   LINK kedge_api PkgConfig::INIH)
 kedge_install_beside(kedged)
+add_dependencies(kedged kedge-records)
 
 add_subdirectory(api)
 add_subdirectory(devices)

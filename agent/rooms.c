@@ -3,6 +3,7 @@
 #include "agent/agent.h"
 
 #include "agent/power/power.h"
+#include "net/records.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -323,6 +324,7 @@ static int open_node(struct agent *agent, struct err *e)
 
 static int open_volumes(struct agent *agent, struct err *e)
 {
+	struct err missing = {0};
 	struct volumes_config config = {.loop = &agent->loop,
 					.dir = agent->config.dir,
 					.self = agent->config.id,
@@ -340,6 +342,8 @@ static int open_volumes(struct agent *agent, struct err *e)
 					.submit = submit_cb,
 					.ctx = agent};
 
+	if (net_records_load(&missing) < 0)
+		log_info("remote imports and exports will be slower: %s", missing.text);
 	for (size_t i = 0; i < agent->config.n_engine_options; i++)
 		config.options[i] = agent->config.engine_options[i];
 	return volumes_open(&config, &agent->volumes, e);

@@ -3,6 +3,7 @@
 #include "cli/disk_stream.h"
 
 #include "cli/transfer.h"
+#include "net/records.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -15,6 +16,8 @@
 #define CLOSE_MAX   (5 * USEC_PER_SEC)
 #define OPEN_MAX    (90 * USEC_PER_SEC) /* a freeze can take 30 s */
 #define IDLE_MS_MAX 32
+#define WINDOW_MAX  16
+#define CARRIED_MAX (64ULL << 30) /* then the connection is replaced: see net/records.h */
 
 static void begin(const struct disk_stream *s, struct pack *p, struct buf *params)
 {
@@ -87,11 +90,30 @@ static int advance(struct disk_stream *s, const char *kind, const char *name, st
 	return rc;
 }
 
+/* Only the stream's own node finds it without "node". Calls that are forwarded share a link with leases, and go one at
+ * a time. So do those to an earlier release. */
+static void choose_window(struct disk_stream *s)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	uint64_t window;
+	struct pack p;
+
+	ask_begin(&p, &params);
+	pack_kv_u64(&p, "stream", s->id);
+	(void)call(s, "disk.status", &p, CALL_MAX, &answer, NULL);
+	window = number_of(answer.result, "window");
+	s->window = window > WINDOW_MAX ? WINDOW_MAX : window ? window : 1;
+	rpc_free(&answer);
+}
+
 int disk_stream_open(struct disk_stream *s, const char *kind, const char *name, struct err *e)
 {
 	usec_t end = clock_boottime() + OPEN_MAX;
-	int rc = ask_connect_bulk(s->args, &s->client, e);
+	int rc;
 
+	net_records_use(&kedge_records);
+	rc = ask_connect_bulk(s->args, &s->client, e);
 	if (rc == 0) /* unless the node gives a reason */
 		(void)err_set(e, PROTO_E_TIMED_OUT, "the disks did not become available (kedge volume ls)");
 	while (rc == 0 && (rc = advance(s, kind, name, e)) != 1) {
@@ -100,6 +122,8 @@ int disk_stream_open(struct disk_stream *s, const char *kind, const char *name, 
 		if (rc == 0 || rc == PROTO_E_NOT_YET)
 			rc = transfer_pause(end, e);
 	}
+	if (rc > 0)
+		choose_window(s);
 	return rc < 0 ? rc : 0;
 }
 
@@ -112,58 +136,144 @@ void disk_stream_close(struct disk_stream *s)
 
 /* ---- the thread ---- */
 
-/* Sends @pending and delivers the response. 1: data moved; 0: none did; -EPIPE: the session is over. */
-static int exchange(struct disk_stream *s, struct buf *pending)
+/* The node takes input only in order. After a call of which it took less than all, the calls in flight are awaited, and
+ * the rest is sent again, one call at a time until one is taken completely. */
+struct relay {
+	struct disk_stream *stream;
+	struct buf input, unread;
+	size_t confirmed, sent;   /* positions in @input */
+	size_t sizes[WINDOW_MAX]; /* of the calls in flight, by number */
+	size_t in_flight;
+	bool is_behind;
+	int idle_ms;
+};
+
+static int reconnect(struct disk_stream *s)
 {
-	struct rpc_answer answer = {0};
-	const uint8_t *data = NULL;
+	struct net_client *client = NULL;
+	int rc = ask_connect_bulk(s->args, &client, &s->error);
+
+	if (rc < 0)
+		return rc;
+	(void)net_client_close(s->client);
+	s->client = client;
+	s->carried = 0;
+	s->error = (struct err){0}; /* of an address that was tried first */
+	choose_window(s);
+	return 0;
+}
+
+static int send_call(struct relay *r)
+{
+	size_t n = r->input.len - r->sent < FETCH_CHUNK_BYTES ? r->input.len - r->sent : FETCH_CHUNK_BYTES;
+	struct disk_stream *s = r->stream;
 	struct buf params = {0};
-	size_t taken, n = 0;
 	struct pack p;
 	int rc;
 
 	begin(s, &p, &params);
 	pack_kv_u64(&p, "disk", s->disk);
-	pack_kv_u64(&p, "call", s->calls++);
+	pack_kv_u64(&p, "call", s->calls);
+	if (s->window > 1)
+		pack_kv_u64(&p, "offset", s->taken + r->sent - r->confirmed);
 	pack_key(&p, "input");
-	pack_bin(&p, pending->data, pending->len);
-	rc = call(s, "disk.io", &p, CALL_MAX, &answer, &s->error);
-	taken = number_of(answer.result, "taken");
+	pack_bin(&p, r->input.data + r->sent, n);
+	pack_end(&p);
+	rc = rpc_send(s->client, "disk.io", &params, &s->error);
+	s->carried += params.len;
+	buf_free(&params);
+	r->sizes[s->calls++ % WINDOW_MAX] = n;
+	r->sent += n;
+	r->in_flight++;
+	return rc;
+}
+
+static void confirm(struct relay *r, uint64_t taken)
+{
+	struct disk_stream *s = r->stream;
+
+	r->is_behind = taken < r->sizes[(s->calls - r->in_flight) % WINDOW_MAX];
+	if (taken > r->sent - r->confirmed)
+		taken = r->sent - r->confirmed;
+	s->taken += taken;
+	r->confirmed += taken;
+	if (--r->in_flight == 0)
+		r->sent = r->confirmed;
+	if (r->confirmed >= r->input.len - r->confirmed) { /* no byte is moved often */
+		buf_consume(&r->input, r->confirmed);
+		r->sent -= r->confirmed;
+		r->confirmed = 0;
+	}
+}
+
+/* -EPIPE: the session is over. */
+static int receive_response(struct relay *r)
+{
+	struct disk_stream *s = r->stream;
+	struct rpc_answer answer = {0};
+	int rc = rpc_receive(s->client, &r->unread, clock_boottime() + CALL_MAX, &answer, &s->error);
+	uint64_t taken = number_of(answer.result, "taken");
+	const uint8_t *data = NULL;
+	size_t n = 0;
+
 	(void)unpack_bin(unpack_key(answer.result, "data"), &data, &n);
-	buf_consume(pending, taken < pending->len ? taken : pending->len);
+	s->carried += answer.bytes.len;
+	confirm(r, taken);
+	if (taken > 0 || n > 0)
+		r->idle_ms = 0;
+	else if (r->in_flight == 0 && r->idle_ms < IDLE_MS_MAX)
+		r->idle_ms++;
 	if (rc == 0 && n > 0 && send(s->ends[1], data, n, MSG_NOSIGNAL) != (ssize_t)n)
 		rc = -EPIPE;
 	if (flag_of(answer.result, "ended"))
 		rc = -EPIPE;
 	rpc_free(&answer);
-	return rc < 0 ? rc : taken > 0 || n > 0;
+	return rc;
+}
+
+/* Waits for input or a response. False at the end of the input. */
+static bool read_input(struct relay *r)
+{
+	const struct disk_stream *s = r->stream;
+	size_t unsent = r->input.len - r->sent, space = unsent < FETCH_CHUNK_BYTES ? FETCH_CHUNK_BYTES - unsent : 0;
+	struct pollfd fds[] = {{.fd = s->ends[1], .events = space ? POLLIN : 0},
+			       {.fd = net_client_fd(s->client), .events = POLLIN}};
+	int timeout_ms = r->in_flight == 0 ? r->idle_ms : unsent || r->unread.len ? 0 : IDLE_MS_MAX;
+	ssize_t n;
+
+	if (poll(fds, ARRAY_LEN(fds), timeout_ms) <= 0 || !fds[0].revents)
+		return true;
+	n = recv(fds[0].fd, buf_reserve(&r->input, space), space, MSG_DONTWAIT);
+	r->input.len += n > 0 ? (size_t)n : 0;
+	return n > 0;
+}
+
+static int relay_step(struct relay *r)
+{
+	struct disk_stream *s = r->stream;
+
+	if (s->carried >= CARRIED_MAX)
+		return r->in_flight ? receive_response(r) : reconnect(s);
+	if (r->in_flight >= (r->is_behind ? 1 : s->window))
+		return receive_response(r);
+	if (!read_input(r))
+		return -EPIPE;
+	return r->in_flight == 0 || r->sent < r->input.len ? send_call(r) : receive_response(r);
 }
 
 static void *relay_main(void *ctx)
 {
 	struct disk_stream *s = ctx;
-	struct buf pending = {0};
-	int rc = 0, idle_ms = 0;
+	struct relay r = {.stream = s};
 
-	while (rc >= 0) {
-		size_t space = FETCH_CHUNK_BYTES - pending.len;
-		struct pollfd local = {.fd = s->ends[1], .events = space ? POLLIN : 0};
-
-		if (poll(&local, 1, idle_ms) > 0) {
-			ssize_t n = recv(local.fd, buf_reserve(&pending, space), space, MSG_DONTWAIT);
-
-			if (n <= 0)
-				break;
-			pending.len += (size_t)n;
-		}
-		rc = exchange(s, &pending);
-		if (rc > 0)
-			idle_ms = 0;
-		else if (idle_ms < IDLE_MS_MAX)
-			idle_ms++;
-	}
+	(void)buf_reserve(&r.input, FETCH_CHUNK_BYTES);
+	while (relay_step(&r) == 0)
+		;
 	(void)shutdown(s->ends[1], SHUT_RDWR);
-	buf_free(&pending);
+	while (r.in_flight > 0 && s->error.code == 0) /* the connection is used again */
+		(void)receive_response(&r);
+	buf_free(&r.input);
+	buf_free(&r.unread);
 	return NULL;
 }
 

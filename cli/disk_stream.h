@@ -16,6 +16,9 @@ struct disk_stream {
 	/* private */
 	struct net_client *client;
 	uint64_t id, calls;
+	uint64_t taken;   /* bytes of input that the node has confirmed */
+	uint64_t carried; /* bytes through @client */
+	size_t window;    /* calls in flight, at most */
 	size_t disk;
 	int ends[2]; /* the caller's and the thread's */
 	pthread_t thread;

@@ -102,8 +102,7 @@ static void pack_call(struct pack *p, const char *method, const struct buf *para
 	pack_end(p);
 }
 
-static int exchange(struct net_client *client, const char *method, const struct buf *params, struct waiting *w,
-		    struct rpc_answer *ret, struct err *e)
+int rpc_send(struct net_client *client, const char *method, const struct buf *params, struct err *e)
 {
 	struct buf request = {0};
 	struct pack p = {.out = &request};
@@ -123,15 +122,40 @@ static int exchange(struct net_client *client, const char *method, const struct 
 	buf_free(&request);
 	if (rc < 0)
 		return err_set(e, PROTO_E_UNREACHABLE, "kedged closed the connection");
-	rc = receive(client, w, &ret->bytes, e);
-	if (rc < 0)
-		return rc;
+	return 0;
+}
+
+static int decode(struct rpc_answer *ret, struct err *e)
+{
 	if (unpack_open(&ret->unpacked, ret->bytes.data, ret->bytes.len) < 0 || unpack_count(ret->unpacked.root) != 4)
 		return err_set(e, PROTO_E_INTERNAL, "invalid response from kedged");
 	if (!unpack_is_nil(unpack_at(ret->unpacked.root, 2)))
 		return take_error(unpack_at(ret->unpacked.root, 2), e);
 	ret->result = unpack_at(ret->unpacked.root, 3);
 	return 0;
+}
+
+int rpc_receive(struct net_client *client, struct buf *unread, usec_t deadline, struct rpc_answer *ret, struct err *e)
+{
+	int rc = receive(client, &(struct waiting){.deadline = deadline}, unread, e);
+	size_t used = 0;
+
+	if (rc < 0)
+		return rc;
+	CHECK(unpack_scan_on(&(struct unpack_progress){0}, unread->data, unread->len, &used) == 0);
+	buf_append(&ret->bytes, unread->data, used);
+	buf_consume(unread, used);
+	return decode(ret, e);
+}
+
+static int exchange(struct net_client *client, const char *method, const struct buf *params, struct waiting *w,
+		    struct rpc_answer *ret, struct err *e)
+{
+	int rc = rpc_send(client, method, params, e);
+
+	if (rc == 0)
+		rc = receive(client, w, &ret->bytes, e);
+	return rc < 0 ? rc : decode(ret, e);
 }
 
 int rpc_exchange(struct net_client *client, const char *method, const struct buf *params, usec_t deadline,

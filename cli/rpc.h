@@ -42,4 +42,9 @@ int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client 
 int rpc_exchange(struct net_client *client, const char *method, const struct buf *params, usec_t deadline,
 		 struct rpc_answer *ret, struct err *e) KEDGE_MUST_CHECK;
 
+/* [worker] Its two halves, for several requests in flight. @unread keeps what follows a response for the next call. */
+int rpc_send(struct net_client *client, const char *method, const struct buf *params, struct err *e) KEDGE_MUST_CHECK;
+int rpc_receive(struct net_client *client, struct buf *unread, usec_t deadline, struct rpc_answer *ret,
+		struct err *e) KEDGE_MUST_CHECK;
+
 #endif

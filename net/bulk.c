@@ -256,7 +256,7 @@ static void cut_up(const uint8_t *block, size_t n_key, struct bulk_handover *h)
 	memcpy(h->is_client ? h->read_iv : h->write_iv, salts + SALT_BYTES, SALT_BYTES);
 }
 
-static int fill(const struct tls *t, bool is_client, node_id_t peer, struct bulk_handover *ret, struct err *e)
+int tls_export_keys(const struct tls *t, node_id_t peer, struct bulk_handover *ret, struct err *e)
 {
 	uint8_t block[2 * (KEY_MAX + SALT_BYTES)];
 	enum bulk_cipher cipher = 0;
@@ -267,20 +267,28 @@ static int fill(const struct tls *t, bool is_client, node_id_t peer, struct bulk
 		return rc;
 	if (tls_key_block(t, block, 2 * (n_key + SALT_BYTES)) < 0)
 		return err_set(e, -EPROTO, "TLS handshake: key derivation failed");
-	CHECK(t->in.len <= sizeof ret->early);
 	memset(ret, 0, sizeof *ret);
 	ret->magic = BULK_MAGIC;
 	ret->version = BULK_VERSION;
 	ret->peer = peer;
 	ret->cipher = cipher;
-	ret->is_client = is_client;
+	ret->is_client = t->is_client;
 	ret->write_seq = ret->read_seq = AFTER_FINISH;
-	ret->n_early = (uint32_t)t->in.len;
-	if (t->in.len > 0)
-		memcpy(ret->early, t->in.data, t->in.len);
 	cut_up(block, n_key, ret);
 	explicit_bzero(block, sizeof block);
 	return 0;
+}
+
+static int fill(const struct tls *t, node_id_t peer, struct bulk_handover *ret, struct err *e)
+{
+	int rc = tls_export_keys(t, peer, ret, e);
+
+	CHECK(t->in.len <= sizeof ret->early);
+	if (rc == 0 && t->in.len > 0) {
+		ret->n_early = (uint32_t)t->in.len;
+		memcpy(ret->early, t->in.data, t->in.len);
+	}
+	return rc;
 }
 
 int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_handshake *h, struct bulk_handover *ret,
@@ -306,7 +314,7 @@ int net_bulk_handshake(struct net_bulk_identity *id, const struct net_bulk_hands
 	if (rc == 0)
 		rc = check_peer(id, &t, h->expected, &peer, e);
 	if (rc == 0)
-		rc = fill(&t, h->is_client, number_node(peer), ret, e);
+		rc = fill(&t, number_node(peer), ret, e);
 	if (rc == 0 && h->ret_number)
 		*h->ret_number = peer;
 	tls_free(&t);

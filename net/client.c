@@ -5,6 +5,7 @@
 #include "net/x509.h"
 
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -198,8 +199,11 @@ static int connect_tls(enum tls_protocol protocol, const char *address, const ch
 		c->is_tls = true;
 		rc = tls_init(&c->tls, protocol, true, &c->identity, e);
 	}
-	if (rc == 0 && mss != NET_MSS_MIN)
+	if (rc == 0 && mss != NET_MSS_MIN) {
+		(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+		tls_records_request(&c->tls);
 		rc = net_probe_path(&c->tls, fd, deadline, e);
+	}
 	if (rc == 0) /* kedge-web has a server certificate, not a node's */
 		rc = protocol == TLS_HTTP ? handshake(c, deadline, e) : start_tls(c, deadline, e);
 	if (rc < 0) {

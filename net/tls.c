@@ -305,6 +305,7 @@ int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct t
 
 	CHECK((id == NULL) == (protocol == TLS_JOIN));
 	t->protocol = protocol;
+	t->is_client = is_client;
 	mbedtls_ssl_init(&t->ssl);
 	mbedtls_ssl_config_init(&t->conf);
 	mbedtls_x509_crt_init(&t->trust.ca);
@@ -315,7 +316,7 @@ int tls_init(struct tls *t, enum tls_protocol protocol, bool is_client, struct t
 		tls_error(rc, text, sizeof text);
 		return err_set(e, -ENOMEM, "set up TLS: %s", text);
 	}
-	if (tls_is_bulk(protocol))
+	if (tls_is_bulk(protocol) || protocol == TLS_CTL)
 		export_secrets(t);
 	mbedtls_ssl_set_bio(&t->ssl, t, bio_send, bio_recv, NULL);
 	return 0;
@@ -337,6 +338,7 @@ void tls_pad_hello(struct tls *t)
 
 void tls_free(struct tls *t)
 {
+	tls_records_free(t);
 	mbedtls_ssl_free(&t->ssl);
 	mbedtls_ssl_config_free(&t->conf);
 	mbedtls_x509_crt_free(&t->trust.ca);
@@ -368,6 +370,10 @@ int tls_handshake(struct tls *t, struct err *e)
 
 	buf_consume(&t->in, t->in_used);
 	t->in_used = 0;
+	if (rc == 0 && t->protocol == TLS_CTL) {
+		tls_records_begin(t);
+		explicit_bzero(&t->secrets, sizeof t->secrets);
+	}
 	if (rc == 0)
 		return check_alpn(t, e);
 	if (rc == MBEDTLS_ERR_SSL_WANT_READ || rc == MBEDTLS_ERR_SSL_WANT_WRITE)
@@ -378,8 +384,11 @@ int tls_handshake(struct tls *t, struct err *e)
 
 long tls_read(struct tls *t, uint8_t *p, size_t n)
 {
-	int rc = mbedtls_ssl_read(&t->ssl, p, n);
+	int rc;
 
+	if (t->records)
+		return tls_records_read(t, p, n);
+	rc = mbedtls_ssl_read(&t->ssl, p, n);
 	if (rc >= 0)
 		return rc;
 	if (rc == MBEDTLS_ERR_SSL_WANT_READ || rc == MBEDTLS_ERR_SSL_WANT_WRITE)
@@ -391,6 +400,8 @@ int tls_write(struct tls *t, const void *p, size_t n)
 {
 	const uint8_t *at = p;
 
+	if (t->records)
+		return tls_records_write(t, p, n);
 	while (n > 0) {
 		int rc = mbedtls_ssl_write(&t->ssl, at, n);
 
@@ -404,7 +415,10 @@ int tls_write(struct tls *t, const void *p, size_t n)
 
 void tls_close_notify(struct tls *t)
 {
-	(void)mbedtls_ssl_close_notify(&t->ssl);
+	if (t->records)
+		tls_records_close_notify(t);
+	else
+		(void)mbedtls_ssl_close_notify(&t->ssl);
 }
 
 /* ---- who is there ---- */

@@ -62,15 +62,17 @@ struct tls {
 	mbedtls_ssl_context ssl;
 	mbedtls_ssl_config conf;
 	enum tls_protocol protocol;
-	unsigned level; /* TLS_PEER, after the handshake: the highest cluster level that both ends know */
-	struct buf in;  /* from the wire */
+	bool is_client;
+	struct tls_records *records; /* NULL: mbedTLS does them */
+	unsigned level;              /* TLS_PEER, after the handshake: the highest cluster level that both ends know */
+	struct buf in;               /* from the wire */
 	size_t in_used; /* of that, what mbedTLS has read; 0 after each tls_handshake(), or when it has read all */
 	struct buf out; /* for the wire */
 	char psk_id[40];
 	uint8_t psk[32];
 	bool psk_known; /* psk belongs to psk_id */
 	struct tls_trust trust;
-	struct tls_secrets secrets; /* TLS_BULK only, from the handshake on */
+	struct tls_secrets secrets; /* TLS_BULK: from the handshake on; TLS_CTL: during it */
 	const char *padded_alpn[1 + TLS_PADDING_NAMES + 1];
 };
 
@@ -121,6 +123,21 @@ int tls_key_block(const struct tls *t, uint8_t *ret, size_t n) KEDGE_MUST_CHECK;
 
 /* [any] mbedTLS's words for @code. */
 void tls_error(int code, char *ret, size_t size);
+
+/* [any] bulk.c: the keys of an AES-GCM session that has sent and read nothing since its handshake. -EPROTO. */
+int tls_export_keys(const struct tls *t, node_id_t peer, struct bulk_handover *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- the faster record layer (records.c) ---- */
+
+/* [any] A TLS_CTL client asks for it before the handshake, if this program has it. */
+void tls_records_request(struct tls *t);
+
+/* [any] Set t->records at the end of the handshake, if possible. The others then replace mbedTLS's functions. */
+void tls_records_begin(struct tls *t);
+long tls_records_read(struct tls *t, uint8_t *p, size_t n);
+int tls_records_write(struct tls *t, const void *p, size_t n);
+void tls_records_close_notify(struct tls *t);
+void tls_records_free(struct tls *t);
 
 /* ---- whom to accept (trust.c) ---- */
 

@@ -74,7 +74,8 @@ class Package(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
                          ["kedge-backup", "kedge-container", "kedge-convert", "kedge-firewall", "kedge-firmware", "kedge-fleet",
                           "kedge-git", "kedge-guard",
-                          "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-migrate", "kedge-vol", "kedge-watchdog",
+                          "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-migrate", "kedge-records.so",
+                          "kedge-vol", "kedge-watchdog",
                           "kedge-web", "kedge-worker", "kedged"])
 
     def test_units_start_what_is_there(self):

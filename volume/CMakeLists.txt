@@ -4,7 +4,12 @@ kedge_library(volume SOURCES core.c core_clear.c core_copy.c core_disk.c core_fl
   LINK kedge_base Threads::Threads)
 kedge_library(volume_nbd SOURCES nbd.c nbd_command.c nbd_conn.c nbd_op.c nbd_option.c nbd_order.c nbd_pool.c nbd_reply.c
   LINK kedge_volume PkgConfig::UV)
-kedge_library(volume_record SOURCES record.c LINK kedge_base PkgConfig::GNUTLS)
+kedge_library(volume_record SOURCES record.c record_module.c LINK kedge_base PkgConfig::GNUTLS)
+# For kedged, which does not load GnuTLS on a witness.
+add_library(kedge-records MODULE record_module.c)
+target_link_libraries(kedge-records PRIVATE kedge_volume_record)
+set_target_properties(kedge-records PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+kedge_install_beside(kedge-records)
 kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c engine_agent.c engine_ask.c engine_closed.c engine_direct.c engine_erase.c
   engine_guests.c engine_links.c engine_loss.c engine_meta.c engine_room.c engine_scrub.c engine_seal.c engine_sock.c engine_static.c engine_tell.c engine_volume.c
   cipher.c engine_key.c gate.c mark.c scratch.c view.c view_copy.c view_export.c

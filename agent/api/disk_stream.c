@@ -10,11 +10,13 @@
 #include <unistd.h>
 
 #define STREAMS_MAX 16
+#define WINDOW      16 /* calls that a client of this node may have in flight */
 #define IDLE_MAX    (120 * USEC_PER_SEC)
 
 struct disk_stream {
 	struct disk_stream *next;
 	uint64_t id, calls;
+	uint64_t taken;          /* bytes of input */
 	usec_t expires;          /* 0: closed */
 	bool is_marking;         /* marks_begin() still refers to it */
 	struct mark_result mark; /* a volume's socket is its only view */
@@ -43,6 +45,7 @@ const struct param params_disk_io[] = {
 	{"disk", PARAM_INTEGER, .help = "an index into the disks of disk.status"},
 	{"call", PARAM_INTEGER, .help = "the number of earlier calls, to detect a repetition", .required = true},
 	{"input", PARAM_BINARY, .help = "NBD data for the server"},
+	{"offset", PARAM_INTEGER, .help = "of the input in the stream; it is ignored unless all before it was taken"},
 	{0},
 };
 
@@ -147,6 +150,7 @@ static int open_volume(struct api *api, const char *name, struct pack *out, stru
 	fd = connect_engine(api->dir);
 	if (fd < 0)
 		return err_set(e, PROTO_E_NOT_YET, "the volume engine on %s is not ready", api->name);
+	(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &(int){WINDOW * FETCH_CHUNK_BYTES}, sizeof(int));
 	log_info("volume %s: opened for reading and writing by %s", name, api->caller->name);
 	s = add(api);
 	s->mark.n_disks = 1;
@@ -223,6 +227,7 @@ int method_disk_status(struct api *api, const struct msgpack_object *params, str
 	pack_map(out);
 	pack_kv_bool(out, "ready", !s->is_marking);
 	pack_kv_bool(out, "frozen", s->mark.is_frozen);
+	pack_kv_u64(out, "window", WINDOW);
 	pack_key(out, "disks");
 	pack_array(out);
 	for (size_t i = 0; i < s->mark.n_disks; i++) {
@@ -236,8 +241,8 @@ int method_disk_status(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-/* The chunks are those of image transfers, because they share the peer links with leases. */
-static void relay(int fd, const uint8_t *input, size_t n, struct pack *out)
+/* The chunks are those of image transfers, because they share the peer links with leases. Returns what was taken. */
+static size_t relay(int fd, const uint8_t *input, size_t n, struct pack *out)
 {
 	ssize_t taken =
 		n ? send(fd, input, n < FETCH_CHUNK_BYTES ? n : FETCH_CHUNK_BYTES, MSG_DONTWAIT | MSG_NOSIGNAL) : 0;
@@ -252,12 +257,14 @@ static void relay(int fd, const uint8_t *input, size_t n, struct pack *out)
 	pack_kv_bool(out, "ended", has_ended);
 	pack_end(out);
 	free(data);
+	return taken > 0 ? (size_t)taken : 0;
 }
 
 int method_disk_io(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	struct disk_stream *s = find(api, params, e);
-	uint64_t disk = get_number(params, "disk");
+	uint64_t disk = get_number(params, "disk"), offset = 0;
+	bool has_offset = unpack_u64(unpack_key(params, "offset"), &offset);
 	const uint8_t *input = NULL;
 	size_t n = 0;
 
@@ -265,13 +272,14 @@ int method_disk_io(struct api *api, const struct msgpack_object *params, struct 
 		return PROTO_E_NOT_FOUND;
 	if (s->mark.rc < 0 || disk >= s->mark.n_disks)
 		return err_set(e, PROTO_E_INVALID, "disk.io: the stream is not ready, or has no such disk");
-	if (get_number(params, "call") != s->calls)
+	if (!has_offset && get_number(params, "call") != s->calls)
 		return err_set(e, PROTO_E_CONFLICT, "a response of the disk stream was lost between nodes; try again");
 	if (s->mark.id && core_check_mark(api->core, s->mark.id, PROTO_E_CONFLICT, e) < 0)
 		return PROTO_E_CONFLICT;
 	s->calls++;
-	(void)unpack_bin(unpack_key(params, "input"), &input, &n);
-	relay(s->mark.views[0][disk].fd, input, n, out);
+	if (!has_offset || offset == s->taken)
+		(void)unpack_bin(unpack_key(params, "input"), &input, &n);
+	s->taken += relay(s->mark.views[0][disk].fd, input, n, out);
 	return 0;
 }
 

@@ -62,12 +62,14 @@ def unpack(read):
 class Client:
     """A connection; @cert and @key are files, or None for somebody without a certificate."""
 
-    def __init__(self, address, cert=None, key=None, timeout=10):
+    def __init__(self, address, cert=None, key=None, timeout=10, ciphers=None):
         host, port = address.rsplit(":", 1)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
         context.set_alpn_protocols(["kedge-ctl/1"])
+        if ciphers:
+            context.set_ciphers(ciphers)
         if cert:
             context.load_cert_chain(cert, key or cert)
         self.socket = context.wrap_socket(socket.create_connection((host, int(port)), timeout=timeout))

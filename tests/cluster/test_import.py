@@ -9,6 +9,7 @@ import os
 import pathlib
 import pty
 import queue
+import random
 import select
 import shutil
 import signal
@@ -27,6 +28,7 @@ import yaml
 import appliances
 import disks
 import harness
+import processes
 import rpc
 from appliances import MIB, content, convert, descriptor, ovf, tar
 
@@ -487,6 +489,50 @@ class Remote(WithCluster):
         self.assertEqual(client.call("disk.io", call=0, **stream)[0]["symbol"], "conflict")
         client.call("disk.close", **stream)
         self.assertEqual(client.call("disk.io", call=1, **stream)[0]["symbol"], "not-found")
+
+
+class Pipelined(WithCluster):
+    context = Remote.context
+
+    def test_input_is_sent_again_while_the_engine_stalls(self):
+        data, done = random.Random(17).randbytes(48 * MIB), threading.Event()
+        self.write("a.ovf", ovf("stalled", [self.write("a.img", data)], len(data)))
+        remote = ("--context", str(self.context("admin")))
+        engine, = (p.pid for p in processes.below(self.c.node(1).dir) if p.program == "kedge-vol")
+
+        def stall():
+            while not done.wait(0.01):
+                os.kill(engine, signal.SIGSTOP)
+                done.wait(0.05)
+                os.kill(engine, signal.SIGCONT)
+
+        thread = threading.Thread(target=stall)
+        thread.start()
+        try:
+            imported = self.run_kedge("import", "a.ovf", "--yes", *remote)
+        finally:
+            done.set()
+            thread.join()
+        self.assertEqual(imported.returncode, 0, imported.stderr)
+        self.assertNotIn("starting again", imported.stderr)
+        self.assert_volume("stalled.disk0", data)
+        self.kedge("export", "stalled", "--to", "a.qcow2", *remote)
+        self.assert_same(appliances.to_raw(self.dir / "a.qcow2", "qcow2"), data, "a.qcow2")
+
+    def test_offsets_and_records_with_another_tls_library(self):
+        agent, = (p.pid for p in processes.below(self.c.node(1).dir) if p.program == "kedged")
+        self.assertIn("kedge-records.so", pathlib.Path("/proc/%d/maps" % agent).read_text())
+        client = rpc.Client(self.c.node(1).listen, str(self.context("admin")), timeout=120,
+                            ciphers="ECDHE-ECDSA-AES128-GCM-SHA256")
+        self.addCleanup(client.close)
+        self.c.apply(1, "kind: volume\nname: open\nsize: 4MiB\nreplicas: 1\n")
+        self.kedge("volume", "export", "open", "--node", "n1", "--wait")
+        stream = self.c.wait_for(lambda: client.call("disk.open", volume="open")[1], 60, "a stream is open")
+        self.assertEqual([client.call("disk.io", call=0, offset=offset, input=b"\0", **stream)[1]["taken"]
+                          for offset in (1, 0, 0, 2, 1)], [0, 1, 0, 0, 1])
+        os.write(client.socket.fileno(), b"\x17\3\3\0\x20" + bytes(32))  # a damaged record
+        self.assertRaises(OSError, client.call, "disk.status", **stream)
+        self.assertIn("open", self.names("volume"))
 
 
 class VMware(WithCluster):
