@@ -16,7 +16,10 @@
 #define CLOSE_MAX   (5 * USEC_PER_SEC)
 #define OPEN_MAX    (90 * USEC_PER_SEC) /* a freeze can take 30 s */
 #define IDLE_MS_MAX 32
-#define WINDOW_MAX  16
+#define WINDOW_MAX  8
+#define INPUT_BYTES (256u << 10) /* of a call with an offset */
+#define WRITE_BYTES 4096         /* more input than this is disk data, of which more will follow */
+#define GATHER_MS   1
 #define CARRIED_MAX (64ULL << 30) /* then the connection is replaced: see net/records.h */
 
 static void begin(const struct disk_stream *s, struct pack *p, struct buf *params)
@@ -144,9 +147,14 @@ struct relay {
 	size_t confirmed, sent;   /* positions in @input */
 	size_t sizes[WINDOW_MAX]; /* of the calls in flight, by number */
 	size_t in_flight;
-	bool is_behind;
+	bool is_behind, is_writing;
 	int idle_ms;
 };
+
+static size_t chunk_bytes(const struct disk_stream *s)
+{
+	return s->window > 1 ? INPUT_BYTES : FETCH_CHUNK_BYTES;
+}
 
 static int reconnect(struct disk_stream *s)
 {
@@ -165,8 +173,8 @@ static int reconnect(struct disk_stream *s)
 
 static int send_call(struct relay *r)
 {
-	size_t n = r->input.len - r->sent < FETCH_CHUNK_BYTES ? r->input.len - r->sent : FETCH_CHUNK_BYTES;
 	struct disk_stream *s = r->stream;
+	size_t unsent = r->input.len - r->sent, n = unsent < chunk_bytes(s) ? unsent : chunk_bytes(s);
 	struct buf params = {0};
 	struct pack p;
 	int rc;
@@ -220,7 +228,7 @@ static int receive_response(struct relay *r)
 	s->carried += answer.bytes.len;
 	confirm(r, taken);
 	if (taken > 0 || n > 0)
-		r->idle_ms = 0;
+		r->idle_ms = taken > WRITE_BYTES && r->sent == r->input.len ? GATHER_MS : 0;
 	else if (r->in_flight == 0 && r->idle_ms < IDLE_MS_MAX)
 		r->idle_ms++;
 	if (rc == 0 && n > 0 && send(s->ends[1], data, n, MSG_NOSIGNAL) != (ssize_t)n)
@@ -231,21 +239,37 @@ static int receive_response(struct relay *r)
 	return rc;
 }
 
-/* Waits for input or a response. False at the end of the input. */
+/* Waits for input or a response. Disk data is gathered, because each call costs the node as much as many kilobytes.
+ * False at the end of the input. */
 static bool read_input(struct relay *r)
 {
 	const struct disk_stream *s = r->stream;
-	size_t unsent = r->input.len - r->sent, space = unsent < FETCH_CHUNK_BYTES ? FETCH_CHUNK_BYTES - unsent : 0;
-	struct pollfd fds[] = {{.fd = s->ends[1], .events = space ? POLLIN : 0},
+	size_t unsent = r->input.len - r->sent, full = chunk_bytes(s), before = r->input.len;
+	struct pollfd fds[] = {{.fd = s->ends[1], .events = unsent < full ? POLLIN : 0},
 			       {.fd = net_client_fd(s->client), .events = POLLIN}};
-	int timeout_ms = r->in_flight == 0 ? r->idle_ms : unsent || r->unread.len ? 0 : IDLE_MS_MAX;
-	ssize_t n;
+	int timeout_ms = r->in_flight == 0 ? r->idle_ms : unsent ? 0 : IDLE_MS_MAX;
 
 	if (poll(fds, ARRAY_LEN(fds), timeout_ms) <= 0 || !fds[0].revents)
 		return true;
-	n = recv(fds[0].fd, buf_reserve(&r->input, space), space, MSG_DONTWAIT);
-	r->input.len += n > 0 ? (size_t)n : 0;
-	return n > 0;
+	do {
+		ssize_t n =
+			unsent < full ? recv(fds[0].fd, buf_reserve(&r->input, full), full - unsent, MSG_DONTWAIT) : 0;
+
+		if (n <= 0) /* what has just been read is still sent */
+			return r->input.len > before;
+		r->input.len += (size_t)n;
+		unsent += (size_t)n;
+	} while (unsent < full && (unsent > WRITE_BYTES || r->is_writing) && poll(fds, 1, GATHER_MS) > 0);
+	r->is_writing = unsent > WRITE_BYTES;
+	return true;
+}
+
+/* qemu-img stops after a few unanswered writes, so responses go first. */
+static bool has_response(const struct relay *r)
+{
+	struct pollfd node = {.fd = net_client_fd(r->stream->client), .events = POLLIN};
+
+	return r->in_flight > 0 && (r->unread.len > 0 || poll(&node, 1, 0) > 0);
 }
 
 static int relay_step(struct relay *r)
@@ -254,7 +278,7 @@ static int relay_step(struct relay *r)
 
 	if (s->carried >= CARRIED_MAX)
 		return r->in_flight ? receive_response(r) : reconnect(s);
-	if (r->in_flight >= (r->is_behind ? 1 : s->window))
+	if (r->in_flight >= (r->is_behind ? 1 : s->window) || has_response(r))
 		return receive_response(r);
 	if (!read_input(r))
 		return -EPIPE;

@@ -113,6 +113,7 @@ int command_import(const struct args *args, struct err *e)
 	int rc;
 
 	im->args = *args;
+	rpc_keep_connection(true);
 	rc = import_read(im, source, e);
 	if (rc == 0)
 		rc = import_adapt(im, e);
@@ -130,6 +131,7 @@ int command_import(const struct args *args, struct err *e)
 	(void)package_free(im->package);
 	buf_free(&im->appliance.left_out);
 	explicit_bzero(im->password, sizeof im->password);
+	rpc_keep_connection(false);
 	free(im);
 	return transfer_end(rc, e);
 }

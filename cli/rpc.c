@@ -6,6 +6,7 @@
 #include "cli/service.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +14,8 @@
 
 #define AGAIN_AFTER      (200 * USEC_PER_MS)
 #define ADDRESS_PATIENCE (2 * USEC_PER_SEC)
-#define PATIENCE         (3 * USEC_PER_SEC) /* then it is told what is waited for */
+#define KEEP_MAX         (500 * USEC_PER_MS) /* short, because a node without power closes nothing */
+#define PATIENCE         (3 * USEC_PER_SEC)  /* then it is told what is waited for */
 #define STATUS_TIMEOUT   (2 * USEC_PER_SEC)
 
 void rpc_free(struct rpc_answer *a)
@@ -243,6 +245,41 @@ static void tell_site(usec_t *at, int rc)
 	(void)fprintf(stderr, "kedge: cannot reach site %s, retrying\n", relay_site);
 }
 
+static struct {
+	bool is_wanted;
+	struct net_client *client;
+	usec_t until;
+} kept;
+
+void rpc_keep_connection(bool keeps)
+{
+	kept.is_wanted = keeps;
+	kept.client = net_client_close(kept.client);
+}
+
+/* An idle connection is readable only if the node has closed it. */
+static int connect_or_reuse(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)
+{
+	if (kept.client && (clock_boottime() >= kept.until ||
+			    poll(&(struct pollfd){.fd = net_client_fd(kept.client), .events = POLLIN}, 1, 0) != 0))
+		kept.client = net_client_close(kept.client);
+	if (!kept.client)
+		return rpc_connect(to, deadline, ret, e);
+	*ret = kept.client;
+	kept.client = NULL;
+	return 0;
+}
+
+static void close_or_keep(struct net_client *client, int rc)
+{
+	if (kept.is_wanted && (rc == 0 || rc == PROTO_E_NOT_FOUND)) {
+		kept.client = client;
+		kept.until = clock_boottime() + KEEP_MAX;
+	} else {
+		(void)net_client_close(client);
+	}
+}
+
 int rpc_call(const struct rpc_target *to, const char *method, const struct buf *params, usec_t timeout,
 	     struct rpc_answer *ret, struct err *e)
 {
@@ -257,14 +294,14 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 		struct net_client *client = NULL;
 
 		rpc_free(ret);
-		rc = rpc_connect(to, w.deadline, &client, e);
+		rc = connect_or_reuse(to, w.deadline, &client, e);
 		if (rc < 0 && !was_connected)
 			return rc;
 		if (rc == 0) {
 			was_connected = true;
 			rc = exchange(client, method, params, &w, ret, e);
 		}
-		client = net_client_close(client);
+		close_or_keep(client, rc);
 		if (rc == PROTO_E_NO_LEADER || (rc == PROTO_E_UNREACHABLE && relay_site))
 			no_leader = *e;
 		if (rc == PROTO_E_TIMED_OUT && no_leader.code)

@@ -32,6 +32,9 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 	     struct rpc_answer *ret, struct err *e) KEDGE_MUST_CHECK;
 void rpc_free(struct rpc_answer *a);
 
+/* While @keeps, calls in quick succession share a connection. They must have the same target and thread. */
+void rpc_keep_connection(bool keeps);
+
 /* From now on, the contacted cluster relays every request to its fleet site @site, which must stay. */
 void rpc_relay_to(const char *site);
 

@@ -10,7 +10,8 @@
 #include <unistd.h>
 
 #define STREAMS_MAX 16
-#define WINDOW      16 /* calls that a client of this node may have in flight */
+#define WINDOW      8            /* calls that a client of this node may have in flight */
+#define INPUT_BYTES (256u << 10) /* of each of them */
 #define IDLE_MAX    (120 * USEC_PER_SEC)
 
 struct disk_stream {
@@ -150,7 +151,7 @@ static int open_volume(struct api *api, const char *name, struct pack *out, stru
 	fd = connect_engine(api->dir);
 	if (fd < 0)
 		return err_set(e, PROTO_E_NOT_YET, "the volume engine on %s is not ready", api->name);
-	(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &(int){WINDOW * FETCH_CHUNK_BYTES}, sizeof(int));
+	(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &(int){WINDOW * INPUT_BYTES}, sizeof(int));
 	log_info("volume %s: opened for reading and writing by %s", name, api->caller->name);
 	s = add(api);
 	s->mark.n_disks = 1;
@@ -244,8 +245,7 @@ int method_disk_status(struct api *api, const struct msgpack_object *params, str
 /* The chunks are those of image transfers, because they share the peer links with leases. Returns what was taken. */
 static size_t relay(int fd, const uint8_t *input, size_t n, struct pack *out)
 {
-	ssize_t taken =
-		n ? send(fd, input, n < FETCH_CHUNK_BYTES ? n : FETCH_CHUNK_BYTES, MSG_DONTWAIT | MSG_NOSIGNAL) : 0;
+	ssize_t taken = n ? send(fd, input, n, MSG_DONTWAIT | MSG_NOSIGNAL) : 0;
 	uint8_t *data = xrealloc(NULL, FETCH_CHUNK_BYTES);
 	ssize_t got = recv(fd, data, FETCH_CHUNK_BYTES, MSG_DONTWAIT);
 	bool has_ended = got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR);
@@ -265,8 +265,8 @@ int method_disk_io(struct api *api, const struct msgpack_object *params, struct 
 	struct disk_stream *s = find(api, params, e);
 	uint64_t disk = get_number(params, "disk"), offset = 0;
 	bool has_offset = unpack_u64(unpack_key(params, "offset"), &offset);
+	size_t n = 0, most = has_offset ? INPUT_BYTES : FETCH_CHUNK_BYTES;
 	const uint8_t *input = NULL;
-	size_t n = 0;
 
 	if (!s)
 		return PROTO_E_NOT_FOUND;
@@ -279,7 +279,7 @@ int method_disk_io(struct api *api, const struct msgpack_object *params, struct 
 	s->calls++;
 	if (!has_offset || offset == s->taken)
 		(void)unpack_bin(unpack_key(params, "input"), &input, &n);
-	s->taken += relay(s->mark.views[0][disk].fd, input, n, out);
+	s->taken += relay(s->mark.views[0][disk].fd, input, n < most ? n : most, out);
 	return 0;
 }
 

@@ -266,8 +266,8 @@ int disk_to_qcow2(const struct disk *d, int fd, struct err *e)
 int disk_to_nbd(const struct disk *d, int fd, const char *volume, struct err *e)
 {
 	char target[TOOL_NAME_BYTES];
-	const char *const argv[] = {"qemu-img", "convert", "-p",    "-n",   "-W", "--target-is-zero",
-				    "-O",       "raw",     d->name, target, NULL};
+	const char *const argv[] = {"qemu-img",         "convert", "-p",  "-n",    "-W",   "-m16",
+				    "--target-is-zero", "-O",      "raw", d->name, target, NULL};
 
 	tool_nbd_name(fd, volume, target);
 	return run(d, argv, fd, NULL, e);
