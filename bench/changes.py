@@ -44,12 +44,14 @@ def main():
     etcd.fetch()
     report = {}
     with measure.Folder() as folder, harness.Cluster(name="changes") as cluster:
+        cluster.witness.stop()
         sides = {"kedge": Kedge(cluster), "etcd": etcd.Etcd(folder, harness.free_port(3))}
         print("%-12s %10s %10s %6s" % ("clients", "kedge", "etcd", "ratio"))
         for clients in CLIENTS:
             if args.only and args.only != str(clients):
                 continue
-            seen = measure.in_turn(args.rounds, sides, lambda side: side.changes(clients, max(args.seconds, 1)))  # noqa: B023
+            seconds = max(args.seconds, 1 + clients // 64)  # all must have connected well before the end
+            seen = measure.in_turn(args.rounds, sides, lambda side: side.changes(clients, seconds))  # noqa: B023
             ratio = statistics.median(a / b for a, b in zip(seen["kedge"], seen["etcd"]))
             report[clients] = {**seen, "ratio": ratio}
             print("%-12d %10.0f %10.0f %6.2f" % (clients, statistics.median(seen["kedge"]), statistics.median(seen["etcd"]), ratio),

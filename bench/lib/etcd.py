@@ -79,7 +79,8 @@ class Etcd:
         before = self.revision()
         done = subprocess.run([
             tool("h2load"), "-D", str(seconds), "-c", str(clients), "-m", "1", "-d", self.body, "-H", "content-type: application/grpc",
-            "-H", "te: trailers", self.leader() + "/etcdserverpb.KV/Put"], env=environment(), capture_output=True, text=True, check=True)
+            "-H", "te: trailers", self.leader() + "/etcdserverpb.KV/Put"], env=environment(), capture_output=True, text=True, check=True,
+            timeout=seconds + 30)  # it never stops a client that connects after its time is over
         took = re.search(r"finished in ([0-9.]+)(m?s)", done.stdout)
         if not took:
             raise Failed("h2load: %s" % done.stdout[-300:])

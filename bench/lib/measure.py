@@ -99,7 +99,7 @@ def run(main):
         signal.signal(number, interrupted)
     try:
         code = main()
-    except (Failed, AssertionError, subprocess.CalledProcessError) as e:
+    except (Failed, AssertionError, subprocess.SubprocessError) as e:
         print("%s: %s%s" % (os.path.basename(sys.argv[0]), e, getattr(e, "stderr", None) or ""), file=sys.stderr)
         code = 1
     finally:
