@@ -10,13 +10,13 @@
 
 struct entry {
 	struct resource_key key;
+	uint64_t stamp;
 	size_t live_bytes, object_bytes;
 	uint8_t bytes[]; /* the live state, then the object */
 };
 
 struct list_cache {
-	uint64_t changes;
-	bool is_settled; /* node_step() has run since then, so its rows match the store */
+	uint64_t full_at; /* store_changes() when an object did not fit; it may hold deleted ones */
 	usec_t used;
 	struct entry **entries; /* sorted by key */
 	size_t n, bytes;
@@ -39,10 +39,8 @@ void list_cache_step(struct api *api)
 {
 	struct list_cache *c = api->list_cache;
 
-	if (c && (c->changes != store_changes(api->store) || clock_boottime() > c->used + IDLE_TIME))
+	if (c && (clock_boottime() > c->used + IDLE_TIME || (c->full_at && c->full_at != store_changes(api->store))))
 		list_cache_clear(api);
-	else if (c)
-		c->is_settled = true;
 }
 
 /* NULL: it cannot be used in this turn. */
@@ -50,12 +48,10 @@ static struct list_cache *usable(struct api *api)
 {
 	struct list_cache *c = api->list_cache;
 
-	if (!c) {
+	if (!c)
 		c = api->list_cache = xcalloc(1, sizeof *c);
-		c->changes = store_changes(api->store);
-	}
 	c->used = clock_boottime();
-	return c->is_settled && c->changes == store_changes(api->store) ? c : NULL;
+	return node_changes(api->node) == store_changes(api->store) ? c : NULL;
 }
 
 /* @ret_at is where the entry is, or belongs. */
@@ -89,7 +85,8 @@ bool list_cache_get(struct api *api, const struct resource_key *key, const struc
 	size_t at;
 	const struct entry *e = c ? find(c, key, &at) : NULL;
 
-	if (!e || e->live_bytes != live->len || memcmp(e->bytes, live->data, live->len) != 0)
+	if (!e || e->stamp != store_vm_stamp(api->store, key->name) || e->live_bytes != live->len ||
+	    memcmp(e->bytes, live->data, live->len) != 0)
 		return false;
 	pack_raw(p, e->bytes + e->live_bytes, e->object_bytes);
 	return true;
@@ -102,8 +99,12 @@ void list_cache_put(struct api *api, const struct resource_key *key, const struc
 	struct entry *e;
 	size_t at;
 
-	if (!c || c->bytes + live->len + n > BYTES_MAX)
+	if (!c)
 		return;
+	if (c->bytes + live->len + n > BYTES_MAX) {
+		c->full_at = store_changes(api->store);
+		return;
+	}
 	e = find(c, key, &at);
 	if (e) {
 		c->bytes -= e->live_bytes + e->object_bytes;
@@ -115,6 +116,7 @@ void list_cache_put(struct api *api, const struct resource_key *key, const struc
 	}
 	e = c->entries[at] = xcalloc(1, sizeof *e + live->len + n);
 	e->key = *key;
+	e->stamp = store_vm_stamp(api->store, key->name);
 	e->live_bytes = live->len;
 	e->object_bytes = n;
 	memcpy(e->bytes, live->data, live->len);

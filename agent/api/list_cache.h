@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Packed objects from earlier lists, so that polling a long list costs little. Everything is [loop].
  *
- * An object is a function of the store and of its live state. The cache is emptied by any change of the store, and an
- * entry is only used if the live state is byte for byte the same, so results never differ from uncached ones. */
+ * A VM is a function of the store and of its live state. An entry is only used if store_vm_stamp() and the live state
+ * are the same, so results never differ from uncached ones. */
 #ifndef KEDGE_API_LIST_CACHE_H
 #define KEDGE_API_LIST_CACHE_H
 

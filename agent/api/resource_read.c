@@ -196,15 +196,21 @@ static int end_page(struct listing *l, const char *next)
 static int fill_page(struct api *api, const struct kind_ops *ops, const struct format *format, uint64_t limit,
 		     struct listing *l, struct err *e)
 {
-	char name[1][NAME_BYTES_MAX];
+	char names[32][NAME_BYTES_MAX];
 
-	while (store_resource_names(api->store, ops->kind->name, l->after, name, 1) > 0) {
+	for (size_t i = 0, n = 0;; i++) {
+		if (i == n) {
+			n = store_resource_names(api->store, ops->kind->name, l->after, names, ARRAY_LEN(names));
+			i = 0;
+		}
+		if (n == 0)
+			break;
 		/* A full page ends right after its last object, so `next` is never a hidden name. */
 		if (limit && (l->next >= limit || l->p.out->len >= PAGE_BYTES))
 			return end_page(l, l->after);
-		if (is_listed(api, ops, name[0], format))
-			l->next += pack_listed(api, ops, name[0], format, &l->p);
-		memcpy(l->after, name[0], sizeof l->after);
+		if (is_listed(api, ops, names[i], format))
+			l->next += pack_listed(api, ops, names[i], format, &l->p);
+		memcpy(l->after, names[i], sizeof l->after);
 		if (l->p.out->len >= FRAME_BYTES_MAX)
 			return err_set(e, PROTO_E_TOO_MANY, "the result is too large: specify a name or a limit");
 		if (clock_boottime() >= l->until)
