@@ -91,7 +91,7 @@ struct agent {
 	bool is_checkpointing, is_hashing;
 	bool is_reserving, is_trimming;
 	uv_work_t trimming;
-	usec_t next_checkpoint, next_info, next_reserve, next_making, next_trim;
+	usec_t next_checkpoint, next_hash, next_info, next_reserve, next_making, next_trim;
 	uint64_t checkpointed; /* store_applied() then */
 	uint64_t wal_moved;    /* store_wal_bytes() then */
 	usec_t next_clock;

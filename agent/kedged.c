@@ -17,6 +17,7 @@
 #define TURN_MS           20
 #define INFO_EVERY        USEC_PER_SEC
 #define CHECKPOINT_EVERY  (10 * USEC_PER_SEC)
+#define REHASH_EVERY      (600 * USEC_PER_SEC) /* an unchanged state; opening it writes an inode */
 #define EXIT_FATAL        70
 #define GUARD_PATIENCE    (5 * USEC_PER_SEC)
 #define THAW_PATIENCE     (40 * USEC_PER_SEC) /* at a stop; a freeze may take 30 s */
@@ -72,12 +73,13 @@ static void hashed_cb(uv_work_t *work, int status)
 }
 
 /* Nodes compare their states. */
-static void hash_step(struct agent *agent)
+static void hash_step(struct agent *agent, usec_t now)
 {
 	struct hashing *h;
 
-	if (agent->is_hashing)
+	if (agent->is_hashing || (now < agent->next_hash && store_hash_known(agent->store, &(uint64_t){0})))
 		return;
+	agent->next_hash = now + REHASH_EVERY;
 	agent->is_hashing = true;
 	h = xcalloc(1, sizeof *h);
 	h->work.data = h;
@@ -99,7 +101,7 @@ static void info_step(struct agent *agent, usec_t now)
 	info.applied = store_applied(agent->store);
 	if (store_hash_known(agent->store, &info.state_hash))
 		info.hash_version = STORE_HASH_VERSION;
-	hash_step(agent);
+	hash_step(agent, now);
 	slow_info(agent, &info);
 	power_info(agent->api.power, &info);
 	marks_info(agent->marks, &info);
@@ -221,6 +223,7 @@ static void check_cb(uv_check_t *check)
 	vitals_step(agent);
 	service_step(agent);
 	store_let_go(agent->store);
+	CHECK(uv_timer_again(&agent->timer) == 0); /* it is only needed if nothing else wakes the loop */
 }
 
 /* ---- stopping: guests go on, and are frozen unless the agent comes back within the lease ---- */

@@ -207,7 +207,7 @@ static void begin(struct store *s)
 static void roll_back(struct store *s)
 {
 	CHECK(sql_run(&s->q, "ROLLBACK TO command", "") == 0);
-	store_forget_totals(s);
+	store_forget_cached(s);
 }
 
 static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store_result *r)

@@ -61,6 +61,12 @@ struct store {
 		bool knows_seeds;
 		uint64_t seed_bytes;
 	} totals;
+	struct { /* what every loop iteration reads */
+		bool has_nodes;
+		size_t n_nodes;
+		struct store_node nodes[NODES_MAX];
+		uint64_t pki_stamp, pki_revision;
+	} cache;
 };
 
 #define STORE_COMMIT_ENTRIES 64
@@ -212,7 +218,7 @@ int store_write_image(const char *path, const void *p, size_t n, struct err *e) 
 void store_watch(struct store *s);
 void store_touch_all(struct store *s);
 /* After a rollback, which changes rows unnoticed. */
-void store_forget_totals(struct store *s);
+void store_forget_cached(struct store *s);
 /* project.c: the result of store_projects() may change. */
 void store_usage_forget(struct store *s);
 /* apply_project.c: the object's existence, project, references or VM may change. */

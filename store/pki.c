@@ -91,11 +91,19 @@ const struct store_pki_member *store_pki_member(const struct store_pki *pki, uin
 	return NULL;
 }
 
-uint64_t store_pki_revision(struct store *s)
+static uint64_t read_revision(struct store *s)
 {
 	struct store_resource row;
 
 	return s->level >= FEATURE_PKI && store_resource(s, KIND, NAME, &row) ? row.revision : 0;
+}
+
+uint64_t store_pki_revision(struct store *s)
+{
+	if (s->cache.pki_stamp != s->stamps.others)
+		s->cache.pki_revision = read_revision(s);
+	s->cache.pki_stamp = s->stamps.others;
+	return s->cache.pki_revision;
 }
 
 void store_pki(struct store *s, struct store_pki *ret)
@@ -188,8 +196,8 @@ bool store_certificate_is_newest(const struct store_certificate *rows, size_t n,
 bool store_certificate_is_revoked(struct store *s, const char *id, const char *name)
 {
 	sqlite3_stmt *st = sql_query(&s->q,
-				     "SELECT revoked FROM certificates WHERE id=? OR (id='' AND name=?)"
-				     " ORDER BY id='', revoked DESC LIMIT 1",
+				     "SELECT coalesce((SELECT max(revoked) FROM certificates WHERE id=?),"
+				     " (SELECT revoked FROM certificates WHERE id='' AND name=?))",
 				     "ss", id, name);
 	bool ret = false;
 

@@ -35,27 +35,39 @@ static void read_node(sqlite3_stmt *st, struct store_node *ret)
 	ret->leaving = sql_u64(st, 8);
 }
 
+static void load_nodes(struct store *s)
+{
+	sqlite3_stmt *st;
+
+	if (s->cache.has_nodes)
+		return;
+	s->cache.has_nodes = true;
+	s->cache.n_nodes = 0;
+	st = sql_query(&s->q, NODE_COLUMNS "ORDER BY node", "");
+	while (sql_row(&s->q, st))
+		if (s->cache.n_nodes < NODES_MAX)
+			read_node(st, &s->cache.nodes[s->cache.n_nodes++]);
+}
+
 size_t store_nodes(struct store *s, struct store_node *ret, size_t max)
 {
-	sqlite3_stmt *st = sql_query(&s->q, NODE_COLUMNS "ORDER BY node", "");
-	size_t n = 0;
+	size_t n;
 
-	while (sql_row(&s->q, st))
-		if (n < max)
-			read_node(st, &ret[n++]);
+	load_nodes(s);
+	for (n = 0; n < s->cache.n_nodes && n < max; n++)
+		ret[n] = s->cache.nodes[n];
 	return n;
 }
 
 bool store_node(struct store *s, uint32_t node, struct store_node *ret)
 {
-	sqlite3_stmt *st = sql_query(&s->q, NODE_COLUMNS "WHERE node = ?", "u", (uint64_t)node);
-	bool found = false;
-
-	while (sql_row(&s->q, st)) {
-		read_node(st, ret);
-		found = true;
-	}
-	return found;
+	load_nodes(s);
+	for (size_t i = 0; i < s->cache.n_nodes; i++)
+		if (s->cache.nodes[i].node == node) {
+			*ret = s->cache.nodes[i];
+			return true;
+		}
+	return false;
 }
 
 #define VM_COLUMNS                                                                                                \

@@ -20,6 +20,10 @@ static sqlite3_stmt *prepare(struct sql *q, const char *text)
 	uint16_t *at = &q->recent[((uintptr_t)text * 0x9e3779b97f4a7c15ULL >> 40) % ARRAY_LEN(q->recent)];
 	sqlite3_stmt *stmt;
 
+	if (q->hold == SQL_HOLD_WANTED) {
+		q->hold = SQL_HELD;
+		CHECK(sql_run(q, "BEGIN", "") == 0);
+	}
 	if (*at < q->n && q->cache[*at].text == text)
 		return q->cache[*at].stmt;
 	for (*at = 0; *at < q->n; (*at)++)

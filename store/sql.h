@@ -9,6 +9,7 @@
 
 struct sql {
 	sqlite3 *db;
+	enum { SQL_UNHELD, SQL_HOLD_WANTED, SQL_HELD } hold; /* wanted: the next statement begins a transaction */
 	size_t n;
 	uint16_t recent[1024]; /* by a hash of the address: where in @cache it may be */
 	struct {

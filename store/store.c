@@ -98,13 +98,14 @@ static void opened(struct store *s)
 void store_reads_begin(struct store *s)
 {
 	if (s->held && s->uncommitted == 0)
-		CHECK(sql_run(&s->q, "BEGIN", "") == 0);
+		s->q.hold = SQL_HOLD_WANTED; /* an idle iteration reads nothing */
 }
 
 void store_reads_end(struct store *s)
 {
-	if (s->held && s->uncommitted == 0)
+	if (s->q.hold == SQL_HELD)
 		CHECK(sql_run(&s->q, "COMMIT", "") == 0);
+	s->q.hold = SQL_UNHELD;
 }
 
 void store_hold(struct store *s)
@@ -176,7 +177,7 @@ struct store *store_close(struct store *s)
 	if (!s)
 		return NULL;
 	store_commit(s);
-	store_forget_totals(s);
+	store_forget_cached(s);
 	store_announce(s->path, false);
 	sql_close(&s->q); /* writes what the log has into the file */
 	store_mark(s->path);

@@ -130,6 +130,7 @@ static bool on_project_object(const struct row *r)
 
 static bool on_node(const struct row *r)
 {
+	r->s->cache.has_nodes = false;
 	touch(r->s, STORE_RULES, NULL);
 	return false;
 }
@@ -181,8 +182,10 @@ static const struct table {
 	{"guest_sizes", 0, on_guest_size},
 	{"idle", 0, on_volume_part},
 	{"images", 1, on_image},
+	{"leaving_nodes", 0, on_node},
 	{"meta", 0, NULL},
 	{"migrations", 0, on_vm_part},
+	{"node_numbers", 0, on_node},
 	{"nodes", 1, on_node},
 	{"openings", 0, on_volume_part},
 	{"placements", 1, on_vm_part},
@@ -224,10 +227,11 @@ static void change_cb(void *ctx, sqlite3 *db KEDGE_UNUSED, int op, const char *s
 		s->stamps.others = s->stamps.last;
 }
 
-void store_forget_totals(struct store *s)
+void store_forget_cached(struct store *s)
 {
 	store_usage_forget(s);
-	s->totals.knows_seeds = false;
+	s->totals.knows_seeds = s->cache.has_nodes = false;
+	s->cache.pki_stamp = 0;
 }
 
 void store_touch_all(struct store *s)
@@ -236,7 +240,7 @@ void store_touch_all(struct store *s)
 	for (enum store_list list = 0; list < STORE_LISTS; list++)
 		touch(s, list, NULL);
 	s->suspects.all = true;
-	store_forget_totals(s);
+	store_forget_cached(s);
 }
 
 void store_watch(struct store *s)

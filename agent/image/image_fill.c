@@ -149,12 +149,20 @@ static bool is_mine(struct images *im, const struct store_volume *v)
 /* The one behind the last, in the order of the list. */
 static void look_for_work(struct images *im)
 {
+	uint64_t stamp = store_list_stamp(im->config.store, STORE_VOLUMES);
+	bool is_any_filling = false;
 	size_t n, start = 0;
 	const struct store_volume *v = node_volumes(im->config.node, &n);
 
-	for (size_t i = 0; i < n; i++)
+	if (im->unfilled_stamp == stamp)
+		return;
+	for (size_t i = 0; i < n; i++) {
+		is_any_filling |= v[i].filling;
 		if (strcmp(v[i].id, im->filled_last) == 0)
 			start = i + 1;
+	}
+	if (!is_any_filling && node_changes(im->config.node) == store_changes(im->config.store))
+		im->unfilled_stamp = stamp;
 	for (size_t k = 0; k < n; k++) {
 		const struct store_volume *next = &v[(start + k) % n];
 

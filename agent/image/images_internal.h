@@ -49,6 +49,7 @@ struct images {
 	size_t n_uploads;
 	struct image_fetch *fetch;        /* one at a time */
 	struct image_fill *fill;          /* likewise */
+	uint64_t unfilled_stamp;          /* of the volumes, when none was being filled */
 	char filled_last[VOLUME_NAME_ID]; /* so that one that cannot be filled does not keep others from it */
 	size_t serving;                   /* pieces that are being read for others */
 	usec_t next_look;

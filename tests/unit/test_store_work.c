@@ -146,6 +146,38 @@ static void other_vms_add_no_cost(void **state KEDGE_UNUSED)
 	assert_in_range(cost_of_an_edit_with_projects(), 100, edit + 500);
 }
 
+static void a_vm_stamp_follows_the_vm_and_its_disks(void **state KEDGE_UNUSED)
+{
+	uint64_t stamp;
+
+	open_node();
+	define(1, true);
+	define(2, true);
+	stamp = store_vm_stamp(f.s, "vm1");
+	define(2, false);
+	assert_int_equal(store_vm_stamp(f.s, "vm1"), stamp);
+	APPLY(vm_want, .name = "vm1");
+	assert_true(store_vm_stamp(f.s, "vm1") > stamp);
+	stamp = store_vm_stamp(f.s, "vm1");
+	APPLY(volume_set, .name = "vm1", .replicas = 2);
+	assert_true(store_vm_stamp(f.s, "vm1") > stamp);
+}
+
+static void a_refused_entry_leaves_no_cached_node(void **state KEDGE_UNUSED)
+{
+	const struct body bodies[] = {
+		BODY(node_add, .node = 2, .name = "n2", .address = "a2", .role = "node", .token = "t"),
+		BODY(node_fence, .name = "n2"), BODY(vm_delete, .name = "missing")};
+	struct store_node row;
+
+	open_node();
+	APPLY(token_add, .id = "t", .role = "node", .expires = 2ULL * WALL);
+	assert_int_equal(apply_all(&f, bodies, 3), PROTO_E_NOT_FOUND);
+	assert_false(store_node(f.s, 2, &row));
+	assert_int_equal(apply_all(&f, bodies, 2), 0);
+	assert_true(store_node(f.s, 2, &row));
+}
+
 /* ---- results ---- */
 
 static unsigned draw(unsigned n)
@@ -232,8 +264,11 @@ static void shortcuts_change_no_result(void **state KEDGE_UNUSED)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(other_vms_add_no_cost, tear_down),
-					   cmocka_unit_test_teardown(shortcuts_change_no_result, tear_down)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(other_vms_add_no_cost, tear_down),
+		cmocka_unit_test_teardown(a_vm_stamp_follows_the_vm_and_its_disks, tear_down),
+		cmocka_unit_test_teardown(a_refused_entry_leaves_no_cached_node, tear_down),
+		cmocka_unit_test_teardown(shortcuts_change_no_result, tear_down)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
