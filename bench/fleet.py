@@ -20,7 +20,7 @@ fleets = importlib.import_module("fleets")
 processes = importlib.import_module("processes")
 rpc = importlib.import_module("rpc")
 
-SITES = measure.scaled(2500, 3)
+SITES: int = measure.scaled(2500, 3)
 IDLE_S = measure.scaled(60, 1)
 HEADER_BYTES = 66  # Ethernet, IPv4, and TCP with timestamps
 
@@ -76,7 +76,7 @@ def run(hub: Any, site: Any, empty: float) -> bool:
     hub.kill_node(old)
     timed(hub, "new leader", lambda: hub.leader() not in (None, old))
     timed(hub, "then all sites online", all_online)
-    return harness.IS_SMOKE or all(value < target for _, value, target in figures)
+    return bool(harness.IS_SMOKE) or all(value < target for _, value, target in figures)
 
 
 def main() -> int:

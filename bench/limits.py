@@ -91,13 +91,16 @@ class Limits:
             for name in parts:
                 self.kedge("source", "sync", name)
 
+        def sync_and_wait() -> None:
+            sync()
+            self.c.wait_for(lambda: not self.kedge("vm", "ls")["vms"], DEADLINE_S, "the VMs are pruned")
+
         repo.commit({f"{name}/vms.yaml": text for name, text in parts.items()})
         fields = {"url": repo.url, "ca": repo.ca, "signers": repo.signers, "interval": "24h", "prune": True}
         self.apply("".join(document("source", name, {**fields, "directory": name}) for name in parts))
         self.step("adopt by sources", sync)
         repo.commit({f"{name}/vms.yaml": document("network", name, {"bridge": "br0"}) for name in parts})
-        self.step("prune", lambda: (sync(), self.c.wait_for(lambda: not self.kedge("vm", "ls")["vms"], DEADLINE_S,
-                                                            "the VMs are pruned")))
+        self.step("prune", sync_and_wait)
 
     def run(self, n_vms: int, n_policies: int) -> None:
         vms = [vm(i) for i in range(n_vms)]

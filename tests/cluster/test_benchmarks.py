@@ -19,12 +19,12 @@ ONE_ROW = ("--size", "8", "--only", "1m sequential write")
 
 def run(*argv):
     environment = {**os.environ, "KEDGE_BUILD": harness.BUILD, "KEDGE_BENCH_SMOKE": "1"}
-    with subprocess.Popen(argv, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+    with subprocess.Popen(argv, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as child:
         try:
-            output = process.communicate(timeout=DEADLINE_S)[0]
+            output = child.communicate(timeout=DEADLINE_S)[0]
         finally:
-            process.terminate()  # so that it cleans up
-    assert process.returncode == 0 and output, "exit code %d\n%s" % (process.returncode, output[-4000:])
+            child.terminate()  # so that it cleans up
+    assert child.returncode == 0 and output, "exit code %d\n%s" % (child.returncode, output[-4000:])
 
 
 def benchmark(*args, rivals=()):
@@ -49,11 +49,11 @@ class Agents(unittest.TestCase):
     def test_programs(self):
         run(harness.BUILD + "/bench_placement")
         run(harness.BUILD + "/bench_record")
-        with tempfile.NamedTemporaryFile("w") as series:
+        with tempfile.NamedTemporaryFile("w") as f:
             for hour in range(24 * 21):
-                print("%s,%d" % (datetime.datetime(2024, 1, 1) + datetime.timedelta(hours=hour), hour % 23), file=series)
-            series.flush()
-            run(harness.BUILD + "/bench_forecast", series.name)
+                print("%s,%d" % (datetime.datetime(2024, 1, 1) + datetime.timedelta(hours=hour), hour % 23), file=f)
+            f.flush()
+            run(harness.BUILD + "/bench_forecast", f.name)
 
     def test_none_is_left_out(self):
         scripts = {"test_" + os.path.basename(path)[:-3] for path in glob.glob(harness.ROOT + "/bench/*.py")}
