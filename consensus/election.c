@@ -16,7 +16,8 @@
 #define SLOW_AFTER_MS      15000
 #define LARGE_ENTRY_BYTES  4096
 #define LARGE_ENTRY_BODIES 256
-#define LARGE_ENTRY_MS     500
+#define LARGE_ENTRY_MS     500 /* at most */
+#define BODIES_PER_MS      5
 
 static unsigned lesser(unsigned a, unsigned b)
 {
@@ -214,7 +215,7 @@ void election_note_entry(struct consensus *c, const struct raft_buffer *entry)
 	if (entry->len >= LARGE_ENTRY_BYTES &&
 	    message_decode(&command_head_type, entry->base, entry->len, &head, NULL) == 0 &&
 	    head.bodies >= LARGE_ENTRY_BODIES)
-		c->election.busy_until = c->io->time(c->io) + LARGE_ENTRY_MS;
+		c->election.busy_until = c->io->time(c->io) + lesser(head.bodies / BODIES_PER_MS, LARGE_ENTRY_MS);
 }
 
 void election_tick(struct raft_io *io)

@@ -40,8 +40,8 @@ static raft_time delay_ms(unsigned short state, uint32_t bodies)
 
 static void only_a_large_entry_delays_an_election(void **state KEDGE_UNUSED)
 {
-	assert_in_range(delay_ms(RAFT_FOLLOWER, 1000), 400, 500);
-	assert_in_range(delay_ms(RAFT_LEADER, 1000), 400, 500);
+	assert_in_range(delay_ms(RAFT_FOLLOWER, 1000), 150, 200);
+	assert_in_range(delay_ms(RAFT_LEADER, 4000), 400, 500);
 	assert_int_equal(delay_ms(RAFT_CANDIDATE, 1000), 0);
 	assert_int_equal(delay_ms(RAFT_FOLLOWER, 100), 0);
 }
