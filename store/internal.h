@@ -49,6 +49,7 @@ struct store {
 	struct {
 		uint64_t last, lists[STORE_LISTS];
 		uint64_t vms[VMS_MAX], others; /* the former by a hash of the name */
+		uint64_t any_vm;
 	} stamps;
 	struct { /* the only objects that can violate the rules of projects */
 		bool all;

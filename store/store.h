@@ -274,6 +274,8 @@ void store_take_touched(struct store *s, enum store_list list, struct store_touc
 uint64_t store_list_stamp(const struct store *s, enum store_list list);
 /* [loop] One that grows with every change, except those of events, sessions and most other VMs. */
 uint64_t store_vm_stamp(const struct store *s, const char *vm);
+/* [loop] One that grows with every change of a VM, a network or a node. */
+uint64_t store_any_vm_stamp(const struct store *s);
 
 /* What store_hash() covers, and how. Only hashes of the same version are compared. */
 #define STORE_HASH_VERSION 4

@@ -222,7 +222,7 @@ static void change_cb(void *ctx, sqlite3 *db KEDGE_UNUSED, int op, const char *s
 	s->stamps.last++;
 	r.key = t ? text_at(&r, t->key) : NULL;
 	if (t && t->on_change(&r))
-		s->stamps.vms[bucket_of(r.key)] = s->stamps.last;
+		s->stamps.any_vm = s->stamps.vms[bucket_of(r.key)] = s->stamps.last;
 	else
 		s->stamps.others = s->stamps.last;
 }
@@ -270,4 +270,9 @@ uint64_t store_vm_stamp(const struct store *s, const char *vm)
 	uint64_t own = s->stamps.vms[bucket_of(vm)];
 
 	return own > s->stamps.others ? own : s->stamps.others;
+}
+
+uint64_t store_any_vm_stamp(const struct store *s)
+{
+	return s->stamps.any_vm + s->stamps.lists[STORE_SPECS] + s->stamps.lists[STORE_RULES];
 }

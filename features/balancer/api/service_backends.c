@@ -90,13 +90,15 @@ void backends_select(struct api *api, struct service_entry *entry, struct lan_ba
 	b->n_backends = entry->n_selected = 0;
 	for (size_t i = 0; i < n && entry->n_selected <= BACKENDS_MAX; i++) {
 		struct buf stored = {0};
-		struct store_vm vm;
+		const struct store_vm *vm = node_find_vm(api->node, s->names[i]);
 		struct unpack u;
 
+		if (!vm || !vm->spec.run)
+			continue;
 		(void)store_spec(api->store, "vm", s->names[i], &stored);
 		if (matches(s, s->names[i], unpack_key(kind_open(&u, &stored), "labels")) &&
-		    store_vm(api->store, s->names[i], &vm) && vm.spec.run && entry->n_selected++ < BACKENDS_MAX)
-			describe(s, &vm, unpack_key(u.root, "networks"), &b->backends[b->n_backends++]);
+		    entry->n_selected++ < BACKENDS_MAX)
+			describe(s, vm, unpack_key(u.root, "networks"), &b->backends[b->n_backends++]);
 		unpack_free(&u);
 		buf_free(&stored);
 	}

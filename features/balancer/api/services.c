@@ -93,7 +93,7 @@ static void add_missing(struct api *api, struct services *all, const char *kind,
 		if (at < all->n)
 			continue;
 		CHECK(all->n < SERVICES_MAX && store_resource(api->store, kind, key.name, &row));
-		all->entries[all->n++] = (struct service_entry){.key = key, .uid = row.uid};
+		all->entries[all->n++] = (struct service_entry){.key = key, .uid = row.uid, .revision = row.revision};
 		memset(&all->plans[at], 0, sizeof all->plans[at]);
 		memcpy(all->plans[at].name, key.name, sizeof key.name);
 		all->plans[at].is_vpn = strcmp(kind, VPN_KIND) == 0;
@@ -110,6 +110,9 @@ static void reload(struct api *api, struct services *all)
 			all->entries[i] = all->entries[--all->n];
 			all->plans[i] = all->plans[all->n];
 			all->is_sent = false;
+		} else if (row.revision != all->entries[i].revision) {
+			all->entries[i].revision = row.revision;
+			all->entries[i].selected_at = 0;
 		}
 	}
 	add_missing(api, all, BALANCER_KIND, BALANCERS_MAX);
@@ -137,10 +140,10 @@ static void select_next(struct api *api, struct services *all)
 		size_t i = all->cursor++ % all->n;
 		struct lan_service *plan = &all->plans[i];
 
-		if (!plan->is_vpn && all->entries[i].selected_at != all->changes &&
+		if (!plan->is_vpn && all->entries[i].selected_at != store_any_vm_stamp(api->store) &&
 		    (plan->holder == api->self || node_leads(api->node))) {
 			backends_select(api, &all->entries[i], &plan->balancer);
-			all->entries[i].selected_at = all->changes;
+			all->entries[i].selected_at = store_any_vm_stamp(api->store);
 			all->is_sent = false;
 			return;
 		}
@@ -153,7 +156,8 @@ void services_step(struct api *api)
 
 	if (all->changes != store_changes(api->store))
 		reload(api, all);
-	select_next(api, all);
+	if (node_changes(api->node) == all->changes)
+		select_next(api, all);
 	if (api->side != BRIDGE_CORE)
 		return;
 	if (node_knows(api->node)) { /* L50 */

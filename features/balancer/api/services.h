@@ -9,10 +9,10 @@ struct trouble_list;
 
 struct service_entry {
 	struct resource_key key;
-	uint64_t uid;
+	uint64_t uid, revision;
 	struct service_status status;
 	usec_t drain;
-	uint64_t selected_at; /* store_changes() when the backends were selected */
+	uint64_t selected_at; /* store_any_vm_stamp() when the backends were selected for @revision, or 0 */
 	size_t n_selected;    /* may exceed BACKENDS_MAX */
 	/* On the leader: */
 	uint64_t seen_term, seen_epoch;
