@@ -150,6 +150,7 @@ int service_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 void service_start(struct agent *agent);
 /* Once per turn, at its end. */
 void service_step(struct agent *agent);
+bool service_is_stalled(const struct agent *agent);
 /* Call it in each turn until it returns true: the service has ended, or is given up. */
 bool service_stop(struct agent *agent);
 /* After the core loop has ended. False: the thread is still running. */

@@ -28,9 +28,10 @@ static void close_all(struct service *s)
 	uv_unref((uv_handle_t *)&s->wake);
 	uv_close((uv_handle_t *)&s->check, NULL);
 	uv_close((uv_handle_t *)&s->timer, NULL);
+	bridge_close(s->api.core->bridge);
+	(void)ctl_step(s->api.ctl); /* responds to the changes in flight, and audits them */
 	features_close(&s->api);
 	jobs_close(s->api.jobs);
-	bridge_close(s->api.core->bridge);
 	net_close(s->api.net, net_closed_cb, NULL);
 }
 
@@ -40,12 +41,15 @@ static void check_cb(uv_check_t *check)
 	struct api *api = &s->api;
 	bool has_more = false, is_last = s->must_stop;
 
+	service_note_time(s);
+	FEATURES_WITH (prepare) {
+		bridge_catch_up(api->core->bridge); /* it may authenticate clients */
+		has_more |= (*f)->prepare(api);
+	}
 	bridge_take(api->core->bridge);
 	store_hold(api->store);
 	disk_streams_step(api);
 	controllers_step(api);
-	FEATURES_WITH (prepare)
-		has_more |= (*f)->prepare(api);
 	has_more |= ctl_step(api->ctl);
 	FEATURES_WITH (step)
 		has_more |= (*f)->step(api);
@@ -166,6 +170,11 @@ void service_step(struct agent *agent)
 		log_error("requests and features have been stalled for %u s", (unsigned)(stall / USEC_PER_SEC));
 		agent_again(agent);
 	}
+}
+
+bool service_is_stalled(const struct agent *agent)
+{
+	return agent->service->of_core.is_stalled;
 }
 
 bool service_stop(struct agent *agent)

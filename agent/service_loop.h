@@ -30,6 +30,7 @@ struct service {
 	uv_async_t wake;
 	uv_check_t check;
 	uv_timer_t timer;
+	usec_t active_at, resumed_at; /* when the loop last ran, and last did so after a stall */
 	struct api api;
 	struct alerts *alerts;
 	struct refusals refusals;
@@ -46,6 +47,8 @@ void service_open_api(struct service *s);
 
 /* service_port.c */
 int service_open_port(struct service *s, struct err *e) KEDGE_MUST_CHECK;
+/* Update s->active_at and s->resumed_at. */
+void service_note_time(struct service *s);
 void service_port_step(struct service *s);
 /* As struct api has it. */
 void service_refused_cb(void *service, const char *from, const char *what);

@@ -6,7 +6,8 @@
 #include <unistd.h>
 
 #define FRAME_AGE_MAX (10 * USEC_PER_SEC) /* its sender has given up by then */
-#define SOCKETS_MAX   256                 /* that the service has not adopted yet */
+#define STALL_MIN     USEC_PER_SEC
+#define SOCKETS_MAX   256 /* that the service has not adopted yet */
 
 struct frame {
 	node_id_t node;
@@ -144,11 +145,30 @@ static bool is_join(const struct net_conn *conn)
 	return net_conn_protocol(conn) == NET_JOIN;
 }
 
+void service_note_time(struct service *s)
+{
+	usec_t now = clock_boottime();
+
+	if (now - s->active_at >= STALL_MIN)
+		s->resumed_at = now;
+	s->active_at = now;
+}
+
+/* What a client sent during a stall, and then gave up on, could overwrite a later change. */
+static bool is_abandoned(struct service *s, const struct net_conn *conn)
+{
+	service_note_time(s);
+	return s->active_at - s->resumed_at < STALL_MIN && net_conn_has_hung_up(conn);
+}
+
 static void conn_data_cb(void *ctx, struct net_conn *conn, const uint8_t *p, size_t n)
 {
 	struct api *api = ctx;
 
-	if (is_join(conn))
+	bridge_catch_up(api->core->bridge);
+	if (is_abandoned(api->ctx, conn))
+		net_conn_close(conn);
+	else if (is_join(conn))
 		join_data(conn, p, n);
 	else if (certs_admit(api, conn))
 		ctl_data(api->ctl, conn, p, n);

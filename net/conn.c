@@ -3,6 +3,7 @@
 #include "net/internal.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,6 +41,13 @@ int net_conn_send(struct net_conn *conn, const void *p, size_t n)
 void net_conn_close(struct net_conn *conn)
 {
 	session_drain(conn->session);
+}
+
+bool net_conn_has_hung_up(const struct net_conn *conn)
+{
+	struct pollfd end = {.events = POLLRDHUP};
+
+	return uv_fileno(&conn->session->handle, &end.fd) < 0 || poll(&end, 1, 0) > 0;
 }
 
 void net_conn_set_data(struct net_conn *conn, void *data)

@@ -267,6 +267,9 @@ int net_conn_send(struct net_conn *conn, const void *p, size_t n) KEDGE_MUST_CHE
 /* [loop] Send what is queued, then close; conn_closed() follows. Any number of calls. */
 void net_conn_close(struct net_conn *conn);
 
+/* [loop] Has the client closed its end, possibly behind data that is still unread? */
+bool net_conn_has_hung_up(const struct net_conn *conn);
+
 void net_conn_set_data(struct net_conn *conn, void *data);
 void *net_conn_data(const struct net_conn *conn);
 enum net_protocol net_conn_protocol(const struct net_conn *conn);

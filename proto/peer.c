@@ -75,7 +75,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(BOOL, can_power),
 							     F(STR, unthawed),
 							     F(BIN, devices),
-							     F(U32, slow_sync_ms)};
+							     F(U32, slow_sync_ms),
+							     F(BOOL, is_stalled)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

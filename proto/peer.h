@@ -185,6 +185,7 @@ struct peer_node_info {
 		devices; /* struct peer_wait for each passthrough device that is mapped there; no text: usable */
 	char unthawed[4 * NAME_BYTES_MAX]; /* VMs whose thaw is failing, as many as fit, each followed by a space */
 	uint32_t slow_sync_ms;             /* see consensus_slow_sync_ms() */
+	bool is_stalled;                   /* its service loop is */
 };
 
 /* What the owner sees of an instance. */

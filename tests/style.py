@@ -94,7 +94,7 @@ OWNED_LIBRARIES = {
 }
 
 LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
-                   "metrics", "planning", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet"]
+                   "metrics", "planning", "service", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet"]
 PRINTING_FILES = {
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",

@@ -21,9 +21,15 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_LEADER_UNRESPONSIVE] = {
 		.code = "leader-unresponsive", .severity = ALERT_WARNING,
 		.cause = "The leader did not respond to this status request in time, although it grants leases and "
-			 "fails over VMs. Only `kedge status` on another node shows this. A kedged whose requests "
-			 "are stalled restarts after two minutes.",
+			 "fails over VMs. Only `kedge status` on another node shows this. A leader that is stalled "
+			 "for 10 s hands over.",
 		.remedy = "try again; if it lasts, see `journalctl -u kedged` on the leader",
+	},
+	[ALERT_REQUESTS_STALLED] = {
+		.code = "requests-stalled", .severity = ALERT_WARNING,
+		.cause = "The node's [service loop](../internals/two-loops.md#a-stalled-service) has not run for 10 s. "
+			 "Its kedged restarts after two minutes.",
+		.remedy = "send requests to another node, and see `journalctl -u kedged` on NAME",
 	},
 	[ALERT_NODE_REJECTED] = {
 		.code = "node-rejected", .legacy_key = "out", .severity = ALERT_CRITICAL,

@@ -183,6 +183,10 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 	if (told.info.disk_hangs)
 		trouble_add(l, &core_alerts[ALERT_DISK_UNRESPONSIVE], node->name,
 			    "node %s: disk is unresponsive; its VMs may stall", node->name);
+	if (told.info.is_stalled)
+		trouble_add(l, &core_alerts[ALERT_REQUESTS_STALLED], node->name,
+			    "node %s: requests, backups and other background work are stalled; its VMs are unaffected",
+			    node->name);
 	if (told.info.slow_sync_ms)
 		trouble_add(l, &core_alerts[ALERT_DISK_SLOW], node->name,
 			    "node %s: disk is slow (%u ms per sync); VMs may freeze during a leader election",

@@ -81,7 +81,8 @@ bool job_next_entry(struct node *node, const struct store_job *jobs, size_t n, u
 
 		node_peer_status(node, id, &peer);
 		nodes[id].is_lost = !peer.lease && peer.silent >= JOB_LOST_AFTER;
-		nodes[id].is_available = peer.lease && peer.heard && !peer.info.draining && !peer.info.disk_hangs;
+		nodes[id].is_available = peer.lease && peer.heard && !peer.info.draining && !peer.info.disk_hangs &&
+					 !peer.info.is_stalled;
 		nodes[id].runs_vms = peer.info.runs_vms;
 	}
 	if (!job_decide(jobs, n, nodes, wall, &update))

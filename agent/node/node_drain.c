@@ -36,7 +36,8 @@ static uint64_t successor_of(const struct node *n, const struct consensus_view *
 		if (!node_lease_is_fresh(n, m->node)) {
 			if (!lease_leader_may_take(&n->leader, raft, m->node, n->env.now(n->env.ctx)))
 				return 0;
-		} else if (!server && m->role == CONSENSUS_VOTER && info->has_engine && !info->draining) {
+		} else if (!server && m->role == CONSENSUS_VOTER && info->has_engine && !info->draining &&
+			   !info->is_stalled) {
 			server = m->server;
 		}
 	}
@@ -48,7 +49,8 @@ void node_drain_leader_step(struct node *n, const struct consensus_view *raft)
 	usec_t now = n->env.now(n->env.ctx);
 	uint64_t successor;
 
-	if (!n->draining || now < n->next_transfer || raft->changing || !consensus_is_idle(n->config.consensus))
+	if (!(n->draining || n->info.is_stalled) || now < n->next_transfer || raft->changing ||
+	    !consensus_is_idle(n->config.consensus))
 		return;
 	successor = successor_of(n, raft);
 	if (successor && consensus_transfer(n->config.consensus, successor))

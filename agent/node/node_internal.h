@@ -318,7 +318,7 @@ void node_migration_receive(struct node *n, node_id_t from, const struct peer_mi
 void node_migrations_step(struct node *n, const struct scheduler_view *view);
 
 /* node_drain.c */
-/* As leader: a draining node passes the leadership on. */
+/* As leader: a draining or stalled node passes the leadership on. */
 void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
 
 /* node_rules.c */

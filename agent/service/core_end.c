@@ -75,6 +75,7 @@ static bool complete_feed(struct bridge *b, struct batch *batch)
 		b->core.takes_at_overflow = b->takes;
 	}
 	b->core.needs_image |= b->core.changes != store_changes(store); /* a snapshot has replaced the state */
+	b->core.needs_image |= atomic_exchange(&b->wants_image, false);
 	if (!b->core.needs_image)
 		return true;
 	buf_free(&batch->entries);
@@ -206,12 +207,15 @@ void bridge_publish(struct bridge *b)
 	store_commit(b->config.core.store);
 	batch = gather(b);
 	b->core.is_congested = batch->message_bytes > b->config.backlog_bytes_max;
-	if (!complete_feed(b, batch))
+	if (!complete_feed(b, batch)) {
+		b->changes = store_changes(b->config.core.store);
 		return;
+	}
 	describe(b, batch);
 	b->core.open = NULL;
 	b->core.next_publish = now + PUBLISH_EVERY;
 	b->ready = batch;
+	b->changes = b->core.changes;
 	b->config.wake(b->config.ctx, BRIDGE_SERVICE);
 }
 

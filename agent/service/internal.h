@@ -57,6 +57,8 @@ struct bridge {
 	_Atomic(struct batch *) ready, spare;
 	_Atomic(struct bridge_message *) to_core; /* the newest first */
 	_Atomic uint64_t reads_begun, takes;
+	_Atomic uint64_t changes; /* of the core's store, at the end of its last iteration */
+	_Atomic bool wants_image;
 	_Atomic usec_t claimed_until[2];
 
 	struct {
@@ -76,7 +78,7 @@ struct bridge {
 		struct node_mirror_reads reads;
 		struct bridge_proposal *proposals;
 		uint64_t changes; /* of the core's store */
-		usec_t at;
+		usec_t at, next_check;
 		bool core_is_idle, is_closed;
 	} service;
 };

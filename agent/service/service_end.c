@@ -4,8 +4,11 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define SETTLED_AGE_MAX (250 * USEC_PER_MS) /* below the election timeout */
+#define CHECK_EVERY     (60 * USEC_PER_SEC)
+#define RETRY_AFTER_US  200
 
 void bridge_send_to_core(struct bridge *b, struct bridge_message *m)
 {
@@ -95,8 +98,22 @@ static void update_store(struct store *store, const struct batch *batch)
 		      0);
 	}
 	store_commit(store);
-	if (batch->has_hash)
-		store_know_hash(store, store_applied(store), batch->hash);
+}
+
+/* Nodes compare the hash of the core's store, which vouches for the copy only if that is compared too. */
+static void adopt_hash(struct bridge *b, const struct batch *batch)
+{
+	struct store *store = b->service.copy.store;
+
+	if (batch->at >= b->service.next_check) {
+		b->service.next_check = batch->at + CHECK_EVERY;
+		store_know_hash(store, 0, 0);
+		if (store_hash(store) != batch->hash) {
+			log_warning("the copy of the state in memory differs from state.db; reloading it");
+			b->wants_image = true;
+		}
+	}
+	store_know_hash(store, store_applied(store), batch->hash);
 }
 
 static void adopt(struct bridge *b, struct batch *batch)
@@ -106,6 +123,8 @@ static void adopt(struct bridge *b, struct batch *batch)
 	while (messages && PLANTED(mirror_early))
 		bridge_messages_handle(&messages);
 	update_store(b->service.copy.store, batch);
+	if (batch->has_hash)
+		adopt_hash(b, batch);
 	b->service.proxy.view = batch->view;
 	b->service.proxy.is_idle = false;
 	b->service.core_is_idle = batch->is_idle;
@@ -129,6 +148,14 @@ void bridge_take(struct bridge *b)
 		adopt(b, batch);
 	b->service.proxy.is_idle = b->service.core_is_idle && !b->service.proposals &&
 				   b->config.now(b->config.ctx) - b->service.at < SETTLED_AGE_MAX;
+}
+
+void bridge_catch_up(struct bridge *b)
+{
+	uint64_t changes = b->changes;
+
+	for (bridge_take(b); b->service.changes < changes; bridge_take(b))
+		(void)usleep(RETRY_AFTER_US); /* the core is adding to the batch, or preparing an image */
 }
 
 void bridge_flush(struct bridge *b)

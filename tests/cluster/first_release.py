@@ -101,8 +101,8 @@ def current_level():
 
 def install(node, source):
     """As a package does: new files take the names of the old ones, which go on running."""
-    for name in PROGRAMS + LEVEL_9_PROGRAMS:
-        if name in LEVEL_9_PROGRAMS and not os.path.exists(os.path.join(source, name)):
+    for name in (*PROGRAMS, *LEVEL_9_PROGRAMS, "kedge-records.so"):
+        if name not in PROGRAMS and not os.path.exists(os.path.join(source, name)):
             pathlib.Path(node.bin, name).unlink(missing_ok=True)
             continue
         shutil.copy2(os.path.join(source, name), node.bin + "/.new")

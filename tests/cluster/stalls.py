@@ -6,7 +6,7 @@ import os
 import pathlib
 import time
 
-SEIZE, INTERRUPT, DETACH, WAIT_ALL = 0x4206, 0x4207, 17, 0x40000000
+SEIZE, INTERRUPT, SYSCALL, DETACH, WAIT_ALL = 0x4206, 0x4207, 24, 17, 0x40000000
 EPOLL_WAITS = {"x86_64": ("232", "281"), "aarch64": ("22",)}[os.uname().machine]
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -18,7 +18,7 @@ def ptrace(request, thread):
 
 @contextlib.contextmanager
 def service(pid):
-    """It is stopped in epoll_wait(), because elsewhere it could hold a lock of the C library."""
+    """It is stopped as if a handler had just taken that long, at a point where it holds no lock of the C library."""
     task = next(comm.parent for comm in pathlib.Path("/proc/%d/task" % pid).glob("*/comm")
                 if name_in(comm) == "service")
     thread = int(task.name)
@@ -30,6 +30,11 @@ def service(pid):
             break
         ptrace(DETACH, thread)
         time.sleep(0.01)
+    while True:  # the interrupted call fails, so continue to the entry of the next one
+        ptrace(SYSCALL, thread)
+        os.waitpid(thread, WAIT_ALL)
+        if (task / "syscall").read_text().split()[0] in EPOLL_WAITS:
+            break
     try:
         yield thread
     finally:

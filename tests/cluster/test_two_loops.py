@@ -2,12 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Leases, Raft and failover do not depend on the loop that serves requests and features (P2, P3, P6)."""
 import contextlib
+import json
 import re
 import signal
 import time
 
 import disks
 import harness
+import rpc
 import stalls
 
 STALL_S = 60
@@ -78,6 +80,36 @@ class Stalls(harness.ClusterCase):
         with stalls.service(self.c.agent(self.leader)):
             self.c.wait_for(is_told, 10, "the status names the cause")
         self.c.wait_for(lambda: not is_told(), 10, "the alert clears")
+
+    def secrets(self):
+        self.c.apply(self.follower, "kind: secret\nname: barrier\nvalue: v\n")
+        return [secret["name"] for secret in self.c.kedge(self.follower, "secret", "ls")["resources"]]
+
+    def test_a_stalled_leader_hands_over_and_is_reported(self):
+        with stalls.service(self.c.agent(self.leader)):
+            self.c.wait_for(lambda: ("requests-stalled", "n%d" % self.leader) in
+                            [(a["code"], a["object"]) for a in self.c.status(self.follower)["alerts"]], 20, "the alert")
+            self.assertIn("barrier", self.secrets())
+
+    def test_a_certificate_revoked_during_a_stall_is_refused(self):
+        c, path = self.c, self.c.root + "/eve.pem"
+        c.command(self.leader, "cert", "issue", "eve", "--role", "admin", "-f", path)
+        client = self.enterContext(contextlib.closing(rpc.Client(c.node(self.follower).listen, path)))
+        client.call("status")
+        params = {"session": 7, "num": 1, "documents": [{"kind": "secret", "name": "revoked", "value": "v"}]}
+        with stalls.service(c.agent(self.follower)):
+            c.command(self.leader, "cert", "revoke", "--name", "eve")
+            index = c.status(self.leader)["applied"]
+            c.wait_for(lambda: c.status(self.leader)["nodes"][self.follower - 1]["applied"] >= index, 10, "its core")
+            client.socket.sendall(rpc.pack([0, 1, "resource.apply", [params]]))
+        self.assertNotIn("revoked", self.secrets())
+
+    def test_a_request_abandoned_during_a_stall_is_dropped(self):
+        text = json.dumps({"kind": "secret", "name": "abandoned", "value": "v"})
+        with stalls.service(self.c.agent(self.follower)):
+            done = self.c.command(self.follower, "apply", "-f", "-", "--timeout", "2s", text=text, check=False)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertNotIn("abandoned", self.secrets())
 
     def test_a_stalled_follower_catches_up(self):
         with stalls.service(self.c.agent(self.follower)):
