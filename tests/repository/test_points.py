@@ -271,6 +271,13 @@ class Collections(Case):
         r.backup({"vda": self.vda}, start={"time": 2 * EPOCH * 10**6})
         self.assertEqual(r.run("collect", within_sec=3600).forgotten, 0)
 
+    def test_a_clock_that_is_set_back_erases_no_history(self):
+        r, disk = self.repository, self.disk(CHUNK, data_bytes=1)
+        days = [0, 1, 2, 3, -900, 3, -800, 3, -700]
+        ids = [r.backup({"vda": disk}, start={"time": (EPOCH + day * 86400) * 10**6}).point for day in days]
+        r.run("collect", daily=3)
+        self.assertEqual([ids.index(p.id) for p in r.points()], [1, 2, 6, 7, 8])
+
     def test_space_is_freed_in_batches(self):
         r, disk = self.repository, self.disk(4 * MIB, data_bytes=0)
         for i in range(4):

@@ -2,6 +2,7 @@
  * Decides which points a retention policy keeps. It reads no clock, so points do not expire while backups fail. */
 #include "features/backup/repository/internal.h"
 
+#include <stdlib.h>
 #include <time.h>
 
 enum period { EACH, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
@@ -24,16 +25,46 @@ static bool is_scheduled(const struct point *p)
 	return p->info.number && !p->info.name[0];
 }
 
+/* A point, and the period that it falls in. */
+struct dated {
+	uint64_t period;
+	size_t index;
+};
+
+static int by_commit(const void *a, const void *b)
+{
+	const struct dated *x = a, *y = b;
+
+	return (x->index < y->index) - (x->index > y->index);
+}
+
+static int by_period(const void *a, const void *b)
+{
+	const struct dated *x = a, *y = b;
+
+	return x->period == y->period ? by_commit(a, b) : x->period < y->period ? 1 : -1;
+}
+
+/* The latest periods of the calendar stay, and so do those that were written last. They differ only if a clock was
+ * wrong, and nothing shows which one was. */
 static void keep_periods(const struct point *points, size_t n, enum period period, uint32_t count, bool *ret)
 {
-	uint64_t previous = UINT64_MAX;
+	struct dated *v = xcalloc(n + 1, sizeof *v);
+	size_t all = 0, distinct = 0;
 
-	for (size_t i = n; i-- > 0 && count > 0;)
-		if (is_scheduled(&points[i]) && period_of(&points[i], period) != previous) {
-			previous = period_of(&points[i], period);
-			ret[i] = true;
-			count--;
-		}
+	for (size_t i = 0; i < n; i++)
+		if (is_scheduled(&points[i]))
+			v[all++] = (struct dated){period_of(&points[i], period), i};
+	qsort(v, all, sizeof *v, by_period);
+	for (size_t i = 0; i < all; i++)
+		if (distinct == 0 || v[i].period != v[distinct - 1].period)
+			v[distinct++] = v[i];
+	for (size_t i = 0; i < distinct && i < count; i++)
+		ret[v[i].index] = true;
+	qsort(v, distinct, sizeof *v, by_commit);
+	for (size_t i = 0; i < distinct && i < count; i++)
+		ret[v[i].index] = true;
+	free(v);
 }
 
 void retention_select(const struct point *points, size_t n, const struct repository_keep *keep, bool *ret)
