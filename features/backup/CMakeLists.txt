@@ -5,6 +5,7 @@ kedge_library(backup SOURCES
   builtin/links.c
   builtin/upkeep.c
   caches.c
+  catalog.c
   definition.c
   destroy.c
   drill.c

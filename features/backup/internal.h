@@ -9,6 +9,7 @@
 
 #include "features/backup/backup.h"
 #include "features/backup/builtin/state.h"
+#include "features/backup/catalog.h"
 #include "features/backup/repository/repository.h"
 
 #include <pthread.h>
@@ -17,7 +18,6 @@
 #define FILE_DEFINITION "definition.msgpack"
 #define FILE_KERNEL     "kernel"
 #define FILE_INITRD     "initrd"
-#define SAFETY_PREFIX   "before-rollback-"
 
 struct capture;
 struct sites;

@@ -134,6 +134,15 @@ static bool add_frozen(struct table *t, const struct msgpack_object *point)
 	return has_failed;
 }
 
+/* Several VMs may have had the name. */
+static void add_identity(struct table *t, const struct msgpack_object *point)
+{
+	if (flag_of(point, "vm_exists"))
+		table_cell(t, "current");
+	else
+		add_text(t, point, "uuid", 8);
+}
+
 static void print_table(struct table *t, bool has_failed_freeze)
 {
 	table_print(t, "");
@@ -144,8 +153,8 @@ static void print_table(struct table *t, bool has_failed_freeze)
 
 static void print_points(const struct msgpack_object *points)
 {
-	static const char *const titles[] = {"POINT", "TIME",  "SNAPSHOT", "FROZEN",
-					     "SIZE",  "ADDED", "TARGET",   "CLUSTER"};
+	static const char *const titles[] = {"POINT", "TIME",   "SNAPSHOT", "FROZEN", "SIZE",
+					     "ADDED", "TARGET", "CLUSTER",  "VM"};
 	bool has_failed = false;
 	struct table t;
 
@@ -161,6 +170,7 @@ static void print_points(const struct msgpack_object *points)
 		add_size(&t, point, "added_bytes");
 		add_text(&t, point, "target", CELL_BYTES);
 		add_text(&t, point, "cluster", 8);
+		add_identity(&t, point);
 	}
 	print_table(&t, has_failed);
 }
@@ -219,7 +229,7 @@ static void add_holders(struct table *t, const struct msgpack_object *holders)
 
 static void print_snapshots(const struct msgpack_object *points)
 {
-	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "TARGET", "COPIES"};
+	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "VM", "TARGET", "COPIES"};
 	bool has_failed = false;
 	struct table t;
 
@@ -232,6 +242,7 @@ static void print_snapshots(const struct msgpack_object *points)
 		has_failed |= add_frozen(&t, point);
 		add_size(&t, point, "bytes");
 		add_size(&t, point, "added_bytes");
+		add_identity(&t, point);
 		add_text(&t, point, "target", CELL_BYTES);
 		add_holders(&t, unpack_key(point, "holders"));
 	}

@@ -264,6 +264,23 @@ static int resume_creation(struct repository *r, struct buf *found, struct err *
 	return 0;
 }
 
+/* A listing skips a path without a repository, but must not skip points that have lost their `config`. */
+static int explain_absence(struct repository *r, struct err *e)
+{
+	struct buf points = {0};
+	int rc = r->request.operation == REPOSITORY_LIST ? target_list(&r->target, "snapshots", &points, e) : 0;
+	bool has_points = points.len > 0;
+
+	buf_free(&points);
+	if (rc < 0 && rc != -ENOENT)
+		return rc;
+	if (has_points)
+		return err_set(e, -EBADMSG, "the repository %s/%s has lost its file 'config'", r->location.url,
+			       r->location.path);
+	return err_set(e, -ENOENT, "there is no repository at %s/%s; is its storage mounted?", r->location.url,
+		       r->location.path);
+}
+
 static int read_config(struct repository *r, struct buf *ret, struct err *e)
 {
 	int rc = r->is_owner && r->state.config.len > 0 ? resume_creation(r, ret, e) : 0;
@@ -275,10 +292,7 @@ static int read_config(struct repository *r, struct buf *ret, struct err *e)
 		if (rc == 0)
 			rc = target_get(&r->target, "config", 0, 0, ret, e);
 	}
-	if (rc == -ENOENT)
-		return err_set(e, rc, "there is no repository at %s/%s; is its storage mounted?", r->location.url,
-			       r->location.path);
-	return rc;
+	return rc == -ENOENT ? explain_absence(r, e) : rc;
 }
 
 int repository_open(struct repository *r, struct err *e)
