@@ -311,6 +311,12 @@ size_t apply_disks_count(const struct msgpack_object *doc)
 	return unpack_count(unpack_key(doc, "disks"));
 }
 
+/* A restore creates an attached volume under its former name, in the entry that defines the VM. */
+static bool is_recreated(const struct api *api, const struct msgpack_object *disk)
+{
+	return api->caller->role == NET_ROLE_NODE && unpack_key(disk, "recreate");
+}
+
 static int read_disk(struct api *api, const struct apply_places *places, const struct msgpack_object *disk,
 		     const char *where, const char *vm, struct wanted *ret, struct err *e)
 {
@@ -328,7 +334,8 @@ static int read_disk(struct api *api, const struct apply_places *places, const s
 		memcpy(own, ret->name, sizeof own);
 		if (!unpack_str(unpack_key(disk, "volume"), ret->name, sizeof ret->name) || !name_is_valid(ret->name))
 			return wanted_refuse(e, where, own, "volume must be the name of a volume (kedge volume ls)");
-		if (strcmp(own, ret->name) != 0 && apply_find_given(api, places, where, ret->name, &ret->size, e) < 0)
+		if (strcmp(own, ret->name) != 0 && !is_recreated(api, disk) &&
+		    apply_find_given(api, places, where, ret->name, &ret->size, e) < 0)
 			return e->code;
 	}
 	wrong = read_wanted(api, disk, ret);

@@ -6,6 +6,7 @@ kedge_library(backup SOURCES
   builtin/upkeep.c
   caches.c
   catalog.c
+  conflicts.c
   definition.c
   destroy.c
   drill.c

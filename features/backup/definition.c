@@ -28,6 +28,29 @@ void definition_copy(const struct msgpack_object *map, const char *skip, struct 
 	}
 }
 
+void definition_copy_key(const struct msgpack_object *map, const char *key, struct pack *p)
+{
+	if (!unpack_key(map, key))
+		return;
+	pack_key(p, key);
+	pack_copy(p, unpack_key(map, key));
+}
+
+bool definition_has_text(const struct msgpack_object *map, const char *key, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+const struct msgpack_object *definition_open_spec(struct store *store, const char *kind, const char *name,
+						  struct buf *stored, struct unpack *u)
+{
+	if (store_spec(store, kind, name, stored))
+		CHECK(unpack_open(u, stored->data, stored->len) == 0);
+	return u->root;
+}
+
 /* ---- writing ---- */
 
 static void pack_stored(struct store *store, const char *kind, const char *name, struct pack *p)
@@ -35,9 +58,7 @@ static void pack_stored(struct store *store, const char *kind, const char *name,
 	struct buf spec = {0};
 	struct unpack u = {0};
 
-	if (store_spec(store, kind, name, &spec))
-		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
-	definition_copy(u.root, "", p);
+	definition_copy(definition_open_spec(store, kind, name, &spec, &u), "", p);
 	unpack_free(&u);
 	buf_free(&spec);
 }
@@ -140,10 +161,66 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 
 /* ---- restoring ---- */
 
+/* False: the disk's volume is VM.DISK. */
+static bool find_attached(const struct msgpack_object *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX])
+{
+	char owner[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "", own[2 * NAME_BYTES_MAX];
+
+	(void)unpack_str(unpack_key(vm, "name"), owner, sizeof owner);
+	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	(void)snprintf(own, sizeof own, "%s.%s", owner, name);
+	return unpack_str(unpack_key(disk, "volume"), ret, NAME_BYTES_MAX) && strcmp(ret, own) != 0;
+}
+
+/* The guest sees the last part of a volume's name as the disk's serial number. */
+static const char *serial_of(const char *volume)
+{
+	const char *dot = strrchr(volume, '.');
+
+	return dot ? dot + 1 : volume;
+}
+
+static size_t count_serials(const struct msgpack_object *disks, const char *serial)
+{
+	char volume[NAME_BYTES_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; i < unpack_count(disks); i++)
+		n += unpack_str(unpack_key(unpack_at(disks, i), "volume"), volume, sizeof volume) &&
+		     strcmp(serial_of(volume), serial) == 0;
+	return n;
+}
+
+/* An attached volume gets its name back. In a @copy it becomes an ordinary disk, with its serial number if possible. */
+static void restore_disk_name(const struct msgpack_object *vm, size_t i, const char *copy, struct pack *p)
+{
+	const struct msgpack_object *disks = unpack_key(vm, "disks"), *disk = unpack_at(disks, i);
+	char volume[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+
+	if (!find_attached(vm, disk, volume)) {
+		definition_copy_key(disk, "name", p);
+		return;
+	}
+	text_fit(name, sizeof name, serial_of(volume));
+	if (!copy[0] || !name_is_valid(name) || count_serials(disks, name) > 1 ||
+	    strlen(copy) + 1 + strlen(name) >= NAME_BYTES_MAX) {
+		do {
+			(void)snprintf(name, sizeof name, "attached-%zu", i);
+			i += VM_DISKS_MAX;
+		} while (count_serials(disks, name) > 0);
+	}
+	pack_kv_str(p, "name", name);
+	if (copy[0])
+		return;
+	pack_kv_str(p, "volume", volume);
+	pack_kv_bool(p, "recreate", true);
+}
+
 /* The replica count is left to the default where the cluster is too small for it, and pinned nodes are dropped. */
-static void restore_disks(const struct msgpack_object *disks, const struct definition_changes *changes, struct pack *p,
+static void restore_disks(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p,
 			  struct buf *ret_images)
 {
+	const struct msgpack_object *disks = unpack_key(vm, "disks");
 	struct pack images = {.out = ret_images};
 
 	pack_key(p, "disks");
@@ -158,7 +235,8 @@ static void restore_disks(const struct msgpack_object *disks, const struct defin
 		(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
 		pack_str(&images, name_is_valid(image) ? image : "");
 		pack_map(p);
-		definition_copy(disk, " replicas image volume nodes encrypted ", p);
+		restore_disk_name(vm, i, changes->name, p);
+		definition_copy(disk, " name replicas image volume nodes encrypted ", p);
 		if (changes->encryption == BACKUP_ENCRYPT ||
 		    (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
 			pack_kv_bool(p, "encrypted", true);
@@ -174,15 +252,16 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 {
 	bool has_nics = strcmp(changes->network, BACKUP_NO_NETWORK) != 0;
 	bool keeps_addresses = !changes->name[0] && !changes->network[0];
+	uint32_t taken = changes->taken_addresses;
 	char skip[80];
 
 	(void)snprintf(skip, sizeof skip, "%s%s%s", keeps_addresses ? "" : " address prefix gateway ",
 		       changes->name[0] ? " mac " : "", changes->network[0] ? " network " : "");
 	pack_key(p, "networks");
 	pack_array(p);
-	for (size_t i = 0; has_nics && i < unpack_count(nics); i++) {
+	for (size_t i = 0; has_nics && i < unpack_count(nics); i++, taken >>= 1) {
 		pack_map(p);
-		definition_copy(unpack_at(nics, i), skip, p);
+		definition_copy(unpack_at(nics, i), taken & 1 ? " address " : skip, p);
 		if (changes->network[0])
 			pack_kv_str(p, "network", changes->network);
 		pack_end(p);
@@ -194,12 +273,31 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 static void restore_placement(const struct msgpack_object *placement, const struct definition_changes *changes,
 			      struct pack *p)
 {
-	if (!placement)
+	const struct msgpack_object *own = unpack_key(changes->own, "placement");
+
+	if (!placement && !unpack_key(own, "nodes") && !unpack_key(own, "zones"))
 		return;
 	pack_key(p, "placement");
 	pack_map(p);
+	definition_copy_key(own, "nodes", p);
+	definition_copy_key(own, "zones", p);
 	definition_copy(placement, changes->name[0] ? " nodes zones affinity anti-affinity after " : " nodes zones ",
 			p);
+	pack_end(p);
+}
+
+static void restore_labels(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
+{
+	if (!changes->is_drill && !unpack_key(vm, "labels"))
+		return;
+	pack_key(p, "labels");
+	pack_map(p);
+	if (changes->is_drill) {
+		pack_key(p, BACKUP_DRILL_LABEL);
+		pack_copy(p, unpack_key(vm, "name"));
+	} else {
+		definition_copy(unpack_key(vm, "labels"), changes->dropped_labels, p);
+	}
 	pack_end(p);
 }
 
@@ -209,23 +307,19 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 {
 	char skip[160];
 
-	(void)snprintf(skip, sizeof skip, " kind name run disks networks cdrom passthrough placement %s%s%s%s",
-		       changes->name[0] ? "meta_data " : "",
-		       changes->name[0] || changes->network[0] ? "network-config " : "",
-		       strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
-		       changes->is_drill ? "labels priority " : "");
+	(void)snprintf(
+		skip, sizeof skip, " kind name run disks networks cdrom passthrough placement labels %s%s%s%s",
+		changes->name[0] ? "meta_data " : "", changes->name[0] || changes->network[0] ? "network-config " : "",
+		strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "", changes->is_drill ? "priority " : "");
 	definition_copy(vm, skip, p);
+	definition_copy_key(changes->own, "cdrom", p);
+	definition_copy_key(changes->own, "passthrough", p);
 	restore_placement(unpack_key(vm, "placement"), changes, p);
 	if (!unpack_key(vm, "hardware"))
 		pack_kv_u64(p, "hardware", 1);
-	if (!changes->is_drill)
-		return;
-	pack_kv_u64(p, "priority", 0);
-	pack_key(p, "labels");
-	pack_map(p);
-	pack_key(p, BACKUP_DRILL_LABEL);
-	pack_copy(p, unpack_key(vm, "name"));
-	pack_end(p);
+	if (changes->is_drill)
+		pack_kv_u64(p, "priority", 0);
+	restore_labels(vm, changes, p);
 }
 
 static bool read_identity(const struct msgpack_object *definition, struct command_restore_begin *ret)
@@ -261,7 +355,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 	pack_kv_bool(p, "run", false);
 	restore_fields(vm, changes, p);
 	restore_nics(unpack_key(vm, "networks"), changes, p);
-	restore_disks(unpack_key(vm, "disks"), changes, p, ret_images);
+	restore_disks(vm, changes, p, ret_images);
 	pack_end(p);
 	ret->images = (struct message_bin){ret_images->data, ret_images->len};
 	return 0;

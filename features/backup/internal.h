@@ -93,6 +93,8 @@ int task_call(struct task *t, task_function function, void *arg) KEDGE_MUST_CHEC
 int task_sleep(struct task *t, usec_t duration);
 /* [any] Set the error of a cancelled task. */
 int task_cancelled(struct task *t);
+/* [any] Add to the warning that is reported with a job's success. */
+void task_warn(struct task *t, const char *format, ...) KEDGE_PRINTF(2, 3);
 /* Send one request. Returns 0 or a PROTO_E_*. @ret_result is valid until the next request; unpack_free() @u. */
 int task_request(struct task *t, submit_fn submit, const char *method, const struct buf *params, struct unpack *u,
 		 const struct msgpack_object **ret_result) KEDGE_MUST_CHECK;
@@ -194,6 +196,14 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 /* [any] Copy the pairs of @map, except those whose key appears in @skip as " KEY ". */
 void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p);
 
+/* [any] Copy one pair, if @map has it. */
+void definition_copy_key(const struct msgpack_object *map, const char *key, struct pack *p);
+/* [any] */
+bool definition_has_text(const struct msgpack_object *map, const char *key, const char *wanted);
+/* [loop] A stored spec, or NULL. The caller frees @stored and @u, which begin zeroed. */
+const struct msgpack_object *definition_open_spec(struct store *store, const char *kind, const char *name,
+						  struct buf *stored, struct unpack *u);
+
 /* How a restored VM differs from the one in the point. */
 struct definition_changes {
 	const char *name;    /* of a copy, which gets a new identity; "": the original is recreated */
@@ -201,12 +211,21 @@ struct definition_changes {
 	bool is_drill;
 	size_t nodes; /* that can hold a replica */
 	enum backup_encryption encryption;
+	const struct msgpack_object *own; /* the stored spec of a standby, which keeps what belongs to its site */
+	char dropped_labels[(LABELS_MAX + 1) * NAME_BYTES_MAX]; /* as definition_copy() skips them */
+	uint32_t taken_addresses;                               /* a bit for each NIC that needs a new one */
 };
 
 /* [any] Pack the document for apply, and fill in the VM's part of @ret, whose images are stored in @ret_images. */
 int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
 		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
 		       struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- conflicts.c ---- */
+
+/* Add to @changes what the VM of @definition must give up in this cluster, and say so in the task's warning. */
+int conflicts_find(struct task *t, const struct msgpack_object *definition,
+		   struct definition_changes *changes) KEDGE_MUST_CHECK;
 
 /* ---- encrypted.c ---- */
 

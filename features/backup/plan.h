@@ -9,6 +9,7 @@
 
 #define BACKUP_DRILL_PREFIX "drill-"      /* of the name of a drill's VM */
 #define BACKUP_DRILL_LABEL  "kedge-drill" /* of that VM; its value is the original's name */
+#define BACKUP_SET_KIND     "vm-set"      /* also the label of a member */
 
 /* A VM and a target that at least one policy connects. */
 struct backup_duty {

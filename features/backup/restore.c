@@ -142,7 +142,7 @@ static int submit_definition(struct task *t, const struct opened_point *point, c
 	return rc;
 }
 
-static int create_vm(struct task *t, const struct definition_changes *changes, bool can_encrypt)
+static int create_vm(struct task *t, struct definition_changes *changes, bool can_encrypt)
 {
 	struct buf files = {0};
 	struct opened_point point;
@@ -152,11 +152,25 @@ static int create_vm(struct task *t, const struct definition_changes *changes, b
 		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
 					     "restore to plain volumes with --decrypt", &t->error);
 	if (rc == 0)
+		rc = conflicts_find(t, point.definition.root, changes);
+	if (rc == 0)
 		rc = point_import_files(t, &point, "", "", &files);
 	if (rc == 0)
 		rc = submit_definition(t, &point, changes, &files);
 	point_close(&point);
 	buf_free(&files);
+	return rc;
+}
+
+/* The attempt that has created the VM took its warnings with it. */
+static int recall_conflicts(struct task *t, struct definition_changes *changes)
+{
+	struct opened_point point;
+	int rc = point_open(t, &point);
+
+	if (rc == 0)
+		rc = conflicts_find(t, point.definition.root, changes);
+	point_close(&point);
 	return rc;
 }
 
@@ -291,6 +305,8 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 		all.nodes = situation.nodes;
 		all.encryption = t->spec.encryption;
 		rc = create_vm(t, &all, situation.can_encrypt);
+	} else if (rc == 0 && !all.is_drill) {
+		rc = recall_conflicts(t, &all);
 	}
 	return rc < 0 ? rc : fill_disks(t, &(struct fill){0});
 }
@@ -298,7 +314,6 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 /* A copy keeps the TPM, because its disks may be encrypted with it. */
 static int warn_of_tpm_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
-	size_t used = strlen(t->warning);
 	struct buf spec = {0};
 	struct unpack u = {0};
 	bool has_tpm = false;
@@ -307,9 +322,7 @@ static int warn_of_tpm_cb(struct task *t, void *arg KEDGE_UNUSED)
 	    unpack_open(&u, spec.data, spec.len) == 0)
 		(void)unpack_bool(unpack_key(u.root, "tpm"), &has_tpm);
 	if (has_tpm)
-		(void)snprintf(t->warning + used, sizeof t->warning - used,
-			       "%sthe copy has the same TPM keys as its original (kedge vm clone --help)",
-			       used ? "; " : "");
+		task_warn(t, "the copy has the same TPM keys as its original (kedge vm clone --help)");
 	unpack_free(&u);
 	buf_free(&spec);
 	return 0;

@@ -3,7 +3,10 @@
 #include "features/backup/internal.h"
 
 #include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #define SLEEP_STEP   (50 * USEC_PER_MS)
@@ -53,6 +56,18 @@ void tasks_serve(struct backups *b)
 int task_cancelled(struct task *t)
 {
 	return err_set(&t->error, -ECANCELED, "cancelled");
+}
+
+void task_warn(struct task *t, const char *format, ...)
+{
+	size_t used = strlen(t->warning);
+	va_list ap;
+
+	text_fit(t->warning + used, sizeof t->warning - used, used ? "; " : "");
+	used = strlen(t->warning);
+	va_start(ap, format);
+	(void)vsnprintf(t->warning + used, sizeof t->warning - used, format, ap);
+	va_end(ap);
 }
 
 int task_call(struct task *t, task_function function, void *arg)

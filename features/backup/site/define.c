@@ -11,8 +11,11 @@
 struct local {
 	size_t nodes, n_disks;
 	bool can_encrypt;
+	bool was_active; /* otherwise all of its settings are from the other site */
 	struct store_volume disks[VM_DISKS_MAX];
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
+	struct buf stored;
+	struct unpack spec;
 };
 
 static int local_cb(struct task *t, void *arg)
@@ -27,6 +30,7 @@ static int local_cb(struct task *t, void *arg)
 	ret->can_encrypt = store_encryption_is_active(config->store);
 	if (!vm)
 		return 0;
+	(void)definition_open_spec(config->store, "vm", vm->spec.name, &ret->stored, &ret->spec);
 	disks = node_disks(config->node, vm, &ret->n_disks);
 	for (size_t i = 0; i < ret->n_disks; i++)
 		ret->disks[i] = disks[i];
@@ -50,9 +54,28 @@ static struct network_mapping mapping_of(const struct recovery_plan_spec *plan, 
 	return m;
 }
 
+/* The address that @nic has had in @network at this site. */
+static void pack_own_address(const struct local *local, const struct msgpack_object *nic, const char *network,
+			     struct pack *p)
+{
+	const struct msgpack_object *nics = unpack_key(local->spec.root, "networks");
+
+	for (size_t i = 0; i < unpack_count(nics); i++) {
+		const struct msgpack_object *own = unpack_at(nics, i);
+		uint64_t slot, own_slot;
+
+		if (!unpack_u64(unpack_key(nic, "slot"), &slot) || !unpack_u64(unpack_key(own, "slot"), &own_slot) ||
+		    slot != own_slot || !definition_has_text(own, "network", network))
+			continue;
+		definition_copy_key(own, "address", p);
+		definition_copy_key(own, "prefix", p);
+		definition_copy_key(own, "gateway", p);
+	}
+}
+
 /* Returns whether every NIC was kept. */
-static bool pack_nics(const struct recovery_plan_spec *plan, const struct msgpack_object *nics, bool is_test,
-		      struct pack *p)
+static bool pack_nics(const struct recovery_plan_spec *plan, const struct local *local,
+		      const struct msgpack_object *nics, bool is_test, struct pack *p)
 {
 	bool has_all = true;
 
@@ -69,6 +92,8 @@ static bool pack_nics(const struct recovery_plan_spec *plan, const struct msgpac
 		definition_copy(unpack_at(nics, i), m.keep_addresses ? " network " : " network address prefix gateway ",
 				p);
 		pack_kv_str(p, "network", is_test ? m.test : m.to);
+		if (!m.keep_addresses && local->was_active)
+			pack_own_address(local, unpack_at(nics, i), is_test ? m.test : m.to, p);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -85,7 +110,7 @@ static const char *own_name(const struct store_volume *v)
 	return strncmp(v->name, v->vm, n) == 0 && v->name[n] == '.' ? v->name + n + 1 : NULL;
 }
 
-/* A point names an attached volume only by its position. */
+/* Either site may have an attached volume as the disk attached-POSITION, which is how release 0.6 restored it. */
 static const struct store_volume *find_disk(const struct local *local, const struct msgpack_object *disk,
 					    size_t position)
 {
@@ -94,9 +119,13 @@ static const struct store_volume *find_disk(const struct local *local, const str
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
 	(void)snprintf(attached, sizeof attached, "attached-%zu", position);
 	for (size_t i = 0; i < local->n_disks; i++)
+		if (definition_has_text(disk, "volume", local->disks[i].name))
+			return &local->disks[i];
+	for (size_t i = 0; i < local->n_disks; i++)
 		if (own_name(&local->disks[i]) && strcmp(own_name(&local->disks[i]), name) == 0)
 			return &local->disks[i];
-	if (strcmp(name, attached) == 0 && position < local->n_disks && !own_name(&local->disks[position]))
+	if (!unpack_key(disk, "recreate") && strcmp(name, attached) == 0 && position < local->n_disks &&
+	    !own_name(&local->disks[position]))
 		return &local->disks[position];
 	return NULL;
 }
@@ -143,7 +172,7 @@ static void pack_disks(const struct local *local, const struct msgpack_object *d
 		uint64_t size = 0;
 
 		pack_map(p);
-		definition_copy(disk, v ? " replicas size encrypted " : "", p);
+		definition_copy(disk, v ? " replicas size encrypted volume recreate " : "", p);
 		if (is_new_plain_disk(local, v, disk))
 			pack_kv_bool(p, "encrypted", false);
 		if (v && unpack_u64(unpack_key(disk, "size"), &size) && size > v->size && size > v->grow_to)
@@ -183,6 +212,7 @@ static int pack_document(struct pass *pass, const struct local *local, bool is_t
 	const struct definition_changes changes = {.name = "",
 						   .network = "",
 						   .nodes = local->nodes,
+						   .own = local->spec.root,
 						   .encryption =
 							   local->can_encrypt ? BACKUP_AS_SOURCE : BACKUP_DECRYPT};
 	struct buf restored = {0};
@@ -202,7 +232,7 @@ static int pack_document(struct pass *pass, const struct local *local, bool is_t
 		bool has_nics;
 
 		pack_map(p);
-		has_nics = pack_nics(&pass->plan, unpack_key(u.root, "networks"), is_test, p);
+		has_nics = pack_nics(&pass->plan, local, unpack_key(u.root, "networks"), is_test, p);
 		pack_disks(local, unpack_key(u.root, "disks"), p);
 		definition_copy(u.root, has_nics ? " networks disks " : " networks disks check ", p);
 		if (!has_nics && unpack_key(u.root, "check"))
@@ -251,6 +281,7 @@ int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
 	struct buf files = {0};
 	int rc = task_call(p->task, local_cb, local);
 
+	local->was_active = p->row.snapshot[0] != '\0';
 	if (rc == 0)
 		rc = check_encryption(p, local);
 	if (rc == 0)
@@ -262,6 +293,8 @@ int define_standby(struct pass *p, struct command_site_put *put, bool is_test)
 	else
 		p->row = p->view.row;
 	buf_free(&files);
+	unpack_free(&local->spec);
+	buf_free(&local->stored);
 	free(local);
 	return rc;
 }

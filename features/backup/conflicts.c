@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds what a restored VM cannot keep: the labels that would send clients to a copy, and the addresses that a managed
+ * network has since given to other VMs. */
+#include "features/backup/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SELECTING_KIND "load-balancer"
+
+struct inquiry {
+	const struct msgpack_object *vm;
+	struct definition_changes *changes;
+};
+
+static void drop_label(struct definition_changes *changes, const char *name)
+{
+	char word[NAME_BYTES_MAX + 2], *list = changes->dropped_labels;
+	size_t end = list[0] ? strlen(list) - 1 : 0;
+
+	(void)snprintf(word, sizeof word, " %s ", name);
+	if (!strstr(list, word))
+		text_fit(list + end, sizeof changes->dropped_labels - end, word);
+}
+
+static void evade(const struct msgpack_object *selector, const struct inquiry *q)
+{
+	const struct msgpack_object *key, *value;
+	char name[NAME_BYTES_MAX], text[NAME_BYTES_MAX];
+
+	for (size_t i = 0; unpack_pair(selector, i, &key, &value); i++)
+		if (!unpack_str(key, name, sizeof name) || !unpack_str(value, text, sizeof text) ||
+		    !definition_has_text(unpack_key(q->vm, "labels"), name, text))
+			return;
+	for (size_t i = 0; unpack_pair(selector, i, &key, &value); i++)
+		if (unpack_str(key, name, sizeof name))
+			drop_label(q->changes, name);
+}
+
+static int labels_cb(struct task *t, void *arg)
+{
+	char after[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX], project[NAME_BYTES_MAX] = "", other[NAME_BYTES_MAX];
+	struct store *store = t->backups->config.store;
+	const struct inquiry *q = arg;
+
+	(void)store_project_of(store, "job", t->job.id, project);
+	if (unpack_key(unpack_key(q->vm, "labels"), BACKUP_SET_KIND))
+		drop_label(q->changes, BACKUP_SET_KIND);
+	while (store_resource_names(store, SELECTING_KIND, after, next, 1) > 0) {
+		struct buf stored = {0};
+		struct unpack u = {0};
+
+		memcpy(after, next[0], sizeof after);
+		if (!project[0] || !store_project_of(store, SELECTING_KIND, after, other) ||
+		    strcmp(project, other) == 0)
+			evade(unpack_key(definition_open_spec(store, SELECTING_KIND, after, &stored, &u),
+					 "match-labels"),
+			      q);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	if (q->changes->dropped_labels[0])
+		task_warn(t, "the copy lacks the labels%sso that it gets no clients of its original",
+			  q->changes->dropped_labels);
+	return 0;
+}
+
+static bool is_managed(struct store *store, const struct msgpack_object *nic)
+{
+	char network[NAME_BYTES_MAX];
+	struct buf stored = {0};
+	struct unpack u = {0};
+	bool managed = false;
+
+	if (unpack_str(unpack_key(nic, "network"), network, sizeof network))
+		(void)unpack_bool(unpack_key(definition_open_spec(store, "network", network, &stored, &u), "managed"),
+				  &managed);
+	unpack_free(&u);
+	buf_free(&stored);
+	return managed;
+}
+
+static bool is_taken(struct store *store, const char *vm, const char *address)
+{
+	char(*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
+	size_t n = store_vms_saying(store, address, names, VMS_MAX);
+	bool taken = false;
+
+	for (size_t i = 0; i < n && !taken; i++) {
+		struct buf stored = {0};
+		struct unpack u = {0};
+		const struct msgpack_object *nics =
+			unpack_key(definition_open_spec(store, "vm", names[i], &stored, &u), "networks");
+
+		for (size_t k = 0; k < unpack_count(nics) && strcmp(names[i], vm) != 0; k++)
+			taken |= definition_has_text(unpack_at(nics, k), "address", address);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	free(names);
+	return taken;
+}
+
+static int addresses_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	const struct inquiry *q = arg;
+	const struct msgpack_object *nics = unpack_key(q->vm, "networks");
+	uint32_t bit = 1;
+
+	for (size_t i = 0; bit && i < unpack_count(nics); i++, bit <<= 1) {
+		char address[NAME_BYTES_MAX];
+
+		if (!unpack_str(unpack_key(unpack_at(nics, i), "address"), address, sizeof address) ||
+		    !is_managed(store, unpack_at(nics, i)) || !is_taken(store, t->spec.source.vm, address))
+			continue;
+		q->changes->taken_addresses |= bit;
+		task_warn(t, "the VM has a new address, because another VM has %s", address);
+	}
+	return 0;
+}
+
+int conflicts_find(struct task *t, const struct msgpack_object *definition, struct definition_changes *changes)
+{
+	struct inquiry q = {unpack_key(definition, "vm"), changes};
+
+	if (changes->name[0])
+		return changes->is_drill ? 0 : task_call(t, labels_cb, &q);
+	return changes->network[0] ? 0 : task_call(t, addresses_cb, &q);
+}
