@@ -8,6 +8,7 @@
 #include <string.h>
 
 #define MINUTE       (60 * USEC_PER_SEC)
+#define DAY          (MINUTES_PER_DAY * MINUTE)
 #define BACKOFF_MAX  (5 * MINUTE)
 #define SAMPLE_RETRY (60 * MINUTE)
 
@@ -133,6 +134,13 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 	}
 }
 
+void backup_plan_note_rollback(struct backup_plan *plan, const char *vm, usec_t when)
+{
+	for (size_t i = 0; i < plan->n_duties; i++)
+		if (strcmp(plan->duties[i].vm, vm) == 0)
+			plan->duties[i].rolled_back = when;
+}
+
 void backup_plan_free(struct backup_plan *plan)
 {
 	free(plan->policies);
@@ -247,15 +255,32 @@ static bool applies(const struct backup_plan *plan, const struct backup_duty *du
 	return (minute + MINUTES_PER_DAY - window.start) % MINUTES_PER_DAY < window.length;
 }
 
+/* A point counts for the window that opened before it, so a late or manual one does not cost the next window its own.
+ */
+static bool has_expired(const struct backup_policy_spec *policy, usec_t newest, usec_t wall)
+{
+	struct backup_window window;
+	usec_t shift;
+
+	if (backup_age(newest, wall) >= policy->interval)
+		return true;
+	(void)backup_window_parse(policy->window, &window);
+	shift = DAY - window.start * MINUTE;
+	return window.length < MINUTES_PER_DAY &&
+	       (wall + shift) / DAY * DAY >= (newest + shift) / DAY * DAY + policy->interval;
+}
+
 bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
+	bool is_discarded = row->newest < duty->rolled_back && duty->rolled_back <= wall;
 
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		usec_t interval = plan->policies[i].interval;
 
-		if (applies(plan, duty, i, wall) && backup_age(row->newest, wall) >= interval &&
+		if (applies(plan, duty, i, wall) &&
+		    (is_discarded || has_expired(&plan->policies[i], row->newest, wall)) &&
 		    backup_age(row->attempted, wall) >= stricter(backoff, interval))
 			return true;
 	}

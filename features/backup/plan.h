@@ -15,7 +15,8 @@
 struct backup_duty {
 	struct repository_key key;
 	char vm[NAME_BYTES_MAX];
-	uint32_t policies; /* a bit for each index in the plan */
+	uint32_t policies;  /* a bit for each index in the plan */
+	usec_t rolled_back; /* when the VM last was; 0: not recently */
 };
 
 /* Zero-initialize. */
@@ -42,6 +43,8 @@ struct backup_rules {
 
 /* Call it right after node_step(), while the node's copy of the VMs matches the store. */
 void backup_plan_refresh(struct backup_plan *plan, struct store *store, const struct node *node);
+/* The points of @vm from before @when may hold what a rollback has discarded, so a new one is due. */
+void backup_plan_note_rollback(struct backup_plan *plan, const char *vm, usec_t when);
 void backup_plan_free(struct backup_plan *plan);
 
 /* NULL: there is none. */

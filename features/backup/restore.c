@@ -396,7 +396,7 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, t->backups->config.cluster);
 	rc = take_point(t, name);
 	memcpy(t->spec.source.cluster, source.cluster, sizeof source.cluster);
-	return rc;
+	return rc == -EINVAL ? err_wrap(&t->error, rc, "save the current content (--accept-data-loss skips that)") : rc;
 }
 
 /* @ret_were_intact: no earlier rollback has left the disks incomplete. */
@@ -410,7 +410,7 @@ static int lock_disks(struct task *t, bool *ret_were_intact)
 	if (rc == 0)
 		rc = task_call(t, compare_cb, &c);
 	point_close(&point);
-	if (rc == 0 && !c.is_incomplete)
+	if (rc == 0 && !c.is_incomplete && !t->spec.accept_loss)
 		rc = take_safety_snapshot(t, c.begin.gen);
 	if (rc < 0)
 		return rc;

@@ -202,6 +202,8 @@ static bool run_jobs(struct backups *b)
 		const struct store_job *job = &jobs[i];
 		struct backup_job spec;
 
+		if (job->state == JOB_SUCCEEDED && strcmp(job->kind, BACKUP_JOB_ROLLBACK) == 0)
+			backup_plan_note_rollback(&b->plan, job->object, job->updated);
 		if (job->state > JOB_RUNNING || !store_job_is_backup(job->kind))
 			continue;
 		has_drill |= strcmp(job->kind, BACKUP_JOB_DRILL) == 0;

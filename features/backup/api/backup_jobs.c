@@ -45,6 +45,12 @@ const struct param params_backup_drill[] = {
 
 const struct param params_backup_point[] = {POINT_PARAMS, {0}};
 
+const struct param params_backup_rollback[] = {
+	POINT_PARAMS,
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "do not save the current content as a snapshot first"},
+	{0},
+};
+
 const struct param params_backup_restore[] = {
 	POINT_PARAMS,
 	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},
@@ -395,6 +401,7 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, s
 
 	if (read_point(api, params, ret, e) < 0)
 		return e->code;
+	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
 	vm = node_find_vm(api->node, name);
 	if (!vm)
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found; recreate it with `kedge restore %s`", name,

@@ -10,7 +10,7 @@ struct trouble_list;
 /* ---- backup_jobs.c: each creates a job ---- */
 
 extern const struct param params_backup_run[], params_backup_verify[], params_backup_prune[], params_backup_drill[],
-	params_backup_point[], params_backup_restore[], params_backup_export[];
+	params_backup_point[], params_backup_rollback[], params_backup_restore[], params_backup_export[];
 
 int method_backup_run(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_verify(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

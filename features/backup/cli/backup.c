@@ -294,9 +294,11 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 
 	if (rc < 0)
 		return rc;
-	(void)snprintf(done, sizeof done, "rolled back to %s; the snapshot before-rollback-* has the previous content",
-		       point.time);
+	(void)snprintf(done, sizeof done, "rolled back to %s%s", point.time,
+		       args->accept_data_loss ? "" : "; the snapshot before-rollback-* has the previous content");
 	begin_for_point(&point, &p, &params);
+	if (args->accept_data_loss)
+		pack_kv_bool(&p, "accept_data_loss", true);
 	return run_job(args, "backup.rollback", &p, point.vm, done, e);
 }
 

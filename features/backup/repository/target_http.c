@@ -315,6 +315,10 @@ static int explain_status(const struct request *q, long status, struct err *e)
 			remedy = refusals[i].remedy;
 			break;
 		}
+	if (rc == -ENOENT && !q->name) {
+		rc = -EINVAL;
+		remedy = "; url must end at the bucket or container, and a directory in it belongs in prefix";
+	}
 	if (curl_easy_getinfo(q->curl, CURLINFO_RETRY_AFTER, &seconds) == CURLE_OK && seconds > 0 && seconds < 3600)
 		q->target->not_before = clock_boottime() + (usec_t)seconds * USEC_PER_SEC;
 	return err_set(e, rc, "HTTP status %ld%s%s%s", status, code[0] ? " " : "", code, remedy);

@@ -98,6 +98,8 @@ static int consider_repository(struct pass *p, const char *directory, struct bac
 	rc = operation_run(&op);
 	if (op.result.outcome == REPOSITORY_NOT_FOUND && strcmp(source->key.uuid, p->row.uuid) != 0)
 		rc = 0; /* a bucket with versions still lists the path of a deleted repository */
+	while (op.n_points > 0 && catalog_is_discarded(&op.points[op.n_points - 1]))
+		op.n_points--;
 	if (rc == 0 && op.n_points > 0) {
 		const struct repository_point *last = &op.points[op.n_points - 1];
 		bool is_past = strcmp(source->key.uuid, p->row.uuid) != 0 && last->time < p->row.since;
