@@ -62,8 +62,8 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_SITE_NOT_READY] = {
 		.code = "site-not-ready", .severity = ALERT_WARNING,
-		.cause = "A standby is missing or older than the `max-age` of its recovery plan, or an active VM is not "
-			 "backed up to the plan's target. The text gives the reason.",
+		.cause = "A standby is missing, would not start, or is older than the `max-age` of its recovery plan, "
+			 "or an active VM is not backed up to the plan's target. The text gives the reason.",
 		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
 		.resolved = "is ready for a failover between sites again",
 	},

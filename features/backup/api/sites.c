@@ -11,6 +11,7 @@
 #include "features/backup/kinds/recovery_plan.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DUTIES_DELAY (2 * USEC_PER_SEC) /* until the policies select a VM that has become active */
@@ -44,6 +45,52 @@ static bool has_policy(struct api *api, const struct recovery_plan_spec *plan, c
 	       (row->term > 0 && backup_age(row->since, clock_cluster()) < DUTIES_DELAY);
 }
 
+/* Why each VM of a plan would not start after a failover; "": it would, or is no standby. */
+struct obstacles {
+	char of[RECOVERY_VMS_MAX][REASON_BYTES_MAX];
+};
+
+/* The index of a standby in the scheduler's view, or -1. */
+static ptrdiff_t find_standby(struct api *api, const char *name)
+{
+	const struct store_vm *vm = node_find_vm(api->node, name);
+	size_t n;
+
+	return vm && store_site_role(api->store, name) == SITE_STANDBY ? vm - node_vms(api->node, &n) : -1;
+}
+
+/* The standbys are placed together, because they compete for capacity. Only the leader can tell. */
+static void find_obstacles(struct api *api, const struct recovery_plan_spec *plan, struct obstacles *ret)
+{
+	ptrdiff_t standbys[RECOVERY_VMS_MAX];
+	struct scheduler_forecast *forecast;
+	struct scheduler_view view;
+	struct scheduler_vm *vms;
+	size_t n = plan->n_vms;
+	bool has_any = false;
+
+	*ret = (struct obstacles){0};
+	for (size_t i = 0; i < n; i++) {
+		standbys[i] = find_standby(api, plan->vms[i]);
+		has_any |= standbys[i] >= 0;
+	}
+	if (!has_any || !node_leads(api->node))
+		return;
+	view = *node_view_to_explain(api->node);
+	vms = xcalloc(view.n_vms, sizeof *vms);
+	view.vms = memcpy(vms, view.vms, view.n_vms * sizeof *vms);
+	for (size_t i = 0; i < n; i++)
+		if (standbys[i] >= 0)
+			vms[standbys[i]].run = true;
+	forecast = xrealloc(NULL, sizeof *forecast);
+	scheduler_forecast(&view, forecast);
+	for (size_t i = 0; i < n; i++)
+		if (standbys[i] >= 0)
+			scheduler_explain(&forecast->view, (size_t)standbys[i], ret->of[i]);
+	free(forecast);
+	free(vms);
+}
+
 /* Returns whether it deserves an alert. A standby's errors do so only once its point is too old. */
 static bool find_problem(struct api *api, const struct recovery_plan_spec *plan, const struct site_view *v,
 			 char ret[BACKUP_TEXT_BYTES_MAX])
@@ -67,6 +114,17 @@ static bool find_problem(struct api *api, const struct recovery_plan_spec *plan,
 	return is_old && ret[0];
 }
 
+/* An error of the sync is shown first, but must not hide the alert. */
+static bool add_obstacle(const char *obstacle, char problem[BACKUP_TEXT_BYTES_MAX])
+{
+	size_t used = strlen(problem);
+
+	if (obstacle[0])
+		(void)snprintf(problem + used, BACKUP_TEXT_BYTES_MAX - used, "%sit would not start here: %s",
+			       used ? "; " : "", obstacle);
+	return obstacle[0] != '\0';
+}
+
 static void pack_time(struct pack *p, const char *key, usec_t wall)
 {
 	char text[32];
@@ -88,13 +146,15 @@ static void pack_record(struct pack *p, const char *key, const struct site_recor
 	pack_end(p);
 }
 
-static void pack_vm(struct api *api, const struct recovery_plan_spec *plan, const char *name, struct pack *p)
+static void pack_vm(struct api *api, const struct recovery_plan_spec *plan, const char *name, const char *obstacle,
+		    struct pack *p)
 {
 	char problem[BACKUP_TEXT_BYTES_MAX];
 	struct site_view v;
 
 	site_view_load(api->store, api->node, name, &v);
 	(void)find_problem(api, plan, &v, problem);
+	(void)add_obstacle(obstacle, problem);
 	pack_map(p);
 	pack_kv_str(p, "plan", plan->name);
 	pack_kv_str(p, "name", name);
@@ -105,6 +165,7 @@ static void pack_vm(struct api *api, const struct recovery_plan_spec *plan, cons
 	pack_kv_bool(p, "diverged", v.row.has_diverged);
 	pack_kv_str(p, "snapshot", v.row.snapshot[0] ? v.row.snapshot : NULL);
 	pack_kv_str(p, "problem", problem[0] ? problem : NULL);
+	pack_kv_str(p, "obstacle", obstacle[0] ? obstacle : NULL);
 	pack_record(p, "last_test", &v.row.test);
 	pack_record(p, "last_failover", &v.row.failover);
 	pack_end(p);
@@ -121,16 +182,21 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 	pack_kv_str(out, "cluster", api->cluster);
 	pack_key(out, "vms");
 	pack_array(out);
-	for (size_t i = 0; i < plans.n; i++)
+	for (size_t i = 0; i < plans.n; i++) {
+		struct obstacles obstacles;
+
+		find_obstacles(api, &plans.v[i], &obstacles);
 		for (size_t k = 0; k < plans.v[i].n_vms; k++)
-			pack_vm(api, &plans.v[i], plans.v[i].vms[k], out);
+			pack_vm(api, &plans.v[i], plans.v[i].vms[k], obstacles.of[k], out);
+	}
 	pack_end(out);
 	pack_end(out);
 	site_plans_free(&plans);
 	return 0;
 }
 
-static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, const char *name)
+static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, const char *name,
+		       const char *obstacle)
 {
 	char problem[BACKUP_TEXT_BYTES_MAX];
 	struct site_view v;
@@ -140,7 +206,7 @@ static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *
 		(void)trouble_add(l, &backup_alerts[ALERT_SITE_CONFLICT], name,
 				  "vm %s of recovery plan %s is active here, but the other site has taken it over",
 				  name, plan->name);
-	else if (find_problem(l->api, plan, &v, problem))
+	else if (find_problem(l->api, plan, &v, problem) || add_obstacle(obstacle, problem))
 		(void)trouble_add(l, &backup_alerts[ALERT_SITE_NOT_READY], name, "vm %s of recovery plan %s: %s", name,
 				  plan->name, problem);
 }
@@ -151,9 +217,13 @@ void sites_find_alerts(struct trouble_list *l)
 
 	if (backup_state(l->api)->backups)
 		(void)site_plans_refresh(&plans, l->api->store);
-	for (size_t i = 0; i < plans.n; i++)
+	for (size_t i = 0; i < plans.n; i++) {
+		struct obstacles obstacles;
+
+		find_obstacles(l->api, &plans.v[i], &obstacles);
 		for (size_t k = 0; k < plans.v[i].n_vms; k++)
-			find_alert(l, &plans.v[i], plans.v[i].vms[k]);
+			find_alert(l, &plans.v[i], plans.v[i].vms[k], obstacles.of[k]);
+	}
 	site_plans_free(&plans);
 }
 

@@ -271,6 +271,26 @@ static int prepare(const struct args *args, const struct args *there, bool is_fa
 							       : rc;
 }
 
+static int check_obstacles(const struct args *args, struct err *e)
+{
+	struct rpc_answer here = {0};
+	int rc = ask_vms(args, &here, e);
+	const struct msgpack_object *rows = unpack_key(here.result, "vms");
+
+	for (size_t i = 0; rc == 0 && i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+		char name[NAME_BYTES_MAX], obstacle[CELL_BYTES];
+
+		if (is_listed(args, row) && *text_of(row, "obstacle", obstacle, sizeof obstacle))
+			rc = err_set(e, PROTO_E_CONFLICT,
+				     "VM '%s' would not start here, so nothing was stopped at the other site: %s; "
+				     "correct that, or use --no-start",
+				     text_of(row, "name", name, sizeof name), obstacle);
+	}
+	rpc_free(&here);
+	return rc;
+}
+
 /* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
 static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
@@ -289,6 +309,8 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 			      e);
 	if (rc == 0 && option_value(args, "--from"))
 		rc = run_step(args, "site.sync", "updating the standbys", false, e);
+	if (rc == 0 && there.context && !option_flag(args, "--no-start"))
+		rc = check_obstacles(args, e);
 	if (rc == 0 && option_value(args, "--from"))
 		rc = run_step(&there, "site.handover", "stopping the VMs at the other site", false, e);
 	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);

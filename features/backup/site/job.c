@@ -20,6 +20,9 @@ struct move {
 	usec_t reachable; /* when the node with its disks was last up */
 	char reason[REASON_BYTES_MAX];
 	struct err late; /* about the first VM that did not start */
+	bool is_partial; /* a VM that fails is left behind, and the others continue */
+	bool is_left[RECOVERY_VMS_MAX];
+	size_t n_left;
 };
 
 void site_job_create(const char *id, const char *plan, enum site_action action, bool no_start, struct buf *ret)
@@ -117,17 +120,37 @@ static int await_pass(struct move *m)
 	return 0;
 }
 
-/* Run @step for each VM until one fails. */
+static void leave_behind(struct move *m, size_t vm)
+{
+	m->is_left[vm] = true;
+	if (m->n_left++ > 0)
+		return;
+	m->late = m->task->error;
+	m->late.code = -EINVAL;
+	if (m->action == SITE_FAIL_OVER_UNPLANNED && m->view.state == SITE_IS_READY)
+		(void)err_wrap(&m->late, -EINVAL, "cannot update the standby (--skip-sync starts it as it is)");
+}
+
+/* Run @step for each VM. A failure ends that, unless the move is partial. */
 static int for_each(struct move *m, bool is_reversed, int (*step)(struct move *m))
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->plan.n_vms; i++) {
-		m->vm = m->plan.vms[is_reversed ? m->plan.n_vms - 1 - i : i];
+		size_t vm = is_reversed ? m->plan.n_vms - 1 - i : i;
+
+		if (m->is_left[vm])
+			continue;
+		m->vm = m->plan.vms[vm];
 		m->reachable = clock_boottime();
 		rc = look(m);
-		if (rc == 0)
-			rc = step(m);
+		if (rc < 0)
+			return rc;
+		rc = step(m);
+		if (rc == -EINVAL && m->is_partial) {
+			leave_behind(m, vm);
+			rc = 0;
+		}
 	}
 	return rc;
 }
@@ -449,15 +472,19 @@ static int fail_over(struct move *m)
 {
 	int rc = for_each(m, true, stop_test);
 
+	m->is_partial = m->action == SITE_FAIL_OVER_UNPLANNED || m->action == SITE_FAIL_OVER_WITHOUT_SYNC;
 	if (rc == 0)
 		rc = ask_all(m, ask_for_failover);
-	if (rc == -EINVAL && m->action == SITE_FAIL_OVER_UNPLANNED && m->view.state == SITE_IS_READY)
-		return err_wrap(&m->task->error, rc, "cannot update the standby (--skip-sync starts it as it is)");
 	if (rc == 0)
 		rc = for_each(m, false, check);
 	if (rc == 0)
 		rc = for_each(m, false, check_ready);
-	return rc < 0 ? rc : start_all(m, activate);
+	if (rc == 0)
+		rc = start_all(m, activate);
+	if (rc == -EINVAL && m->n_left > 0 && m->n_left < m->plan.n_vms)
+		return err_wrap(&m->task->error, rc, "%zu of %u VMs were left behind (kedge site vms)", m->n_left,
+				m->plan.n_vms);
+	return rc;
 }
 
 static int run(struct move *m)
