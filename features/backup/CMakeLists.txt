@@ -16,6 +16,7 @@ kedge_library(backup SOURCES
   operation.c
   plan.c
   points.c
+  probe.c
   repository.c
   restore.c
   runner.c

@@ -59,6 +59,16 @@ const struct backup_plan *backups_plan(const struct backups *b);
 /* The method backup.points. @r is answered once, through config.answer. */
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query);
 
+/* The methods backup-target.test and backup.probe, which are answered in the same way. For the latter, query.at is the
+ * content of the file that this node must see. */
+void backups_test_target(struct backups *b, struct request *r, const struct backup_query *query);
+void backups_probe(struct backups *b, struct request *r, const struct backup_query *query);
+/* Why a target that policies use has failed the leader's last test, or NULL. */
+const char *backups_target_error(const struct backups *b, const char *target);
+
+/* False: a newer release has written it. */
+bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
+
 /* Check that the repository of @row may be deleted by the job @id. */
 int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
 			  struct err *e) KEDGE_MUST_CHECK;

@@ -10,6 +10,7 @@
 #include "features/backup/backup.h"
 #include "features/backup/builtin/state.h"
 #include "features/backup/catalog.h"
+#include "features/backup/kinds/backup_target.h"
 #include "features/backup/repository/repository.h"
 
 #include <pthread.h>
@@ -23,6 +24,15 @@ struct capture;
 struct sites;
 struct task;
 
+/* What the leader knows of a target that policies use. */
+struct target_health {
+	char name[NAME_BYTES_MAX]; /* "": the slot is free */
+	uint64_t revision;
+	node_set_t nodes; /* that were up for the last test */
+	usec_t next;
+	char error[BACKUP_TEXT_BYTES_MAX];
+};
+
 struct backups {
 	struct backups_config config;
 	struct backup_plan plan;
@@ -31,11 +41,12 @@ struct backups {
 	pthread_mutex_t mutex; /* guards the calls of all tasks */
 	pthread_cond_t called;
 	_Atomic bool is_closing;
-	usec_t next_step, next_lead, next_sweep;
+	usec_t next_step, next_lead, next_sweep, next_probes;
 	size_t swept_rows; /* the number of repositories at the last step */
 	bool is_proposing;
 	struct sites *sites; /* NULL until there is a recovery plan */
 	uint64_t plans_checked;
+	struct target_health targets[BACKUP_TARGETS_MAX];
 };
 
 /* ---- task.c ---- */
@@ -165,6 +176,8 @@ int repository_row(struct task *t, struct store_repository *ret) KEDGE_MUST_CHEC
 void repository_note(struct task *t, enum backup_event event, const char *text);
 /* Record the damage that @op has found, if any. */
 void repository_note_damage(struct task *t, const struct operation *op);
+/* Extend the Object Lock of its files. A failure is added to the task's warning. */
+int repository_protect(struct task *t);
 void repository_repair(struct task *t);
 int repository_verify(struct task *t);
 /* The `run` of a scheduled verification. */
@@ -273,8 +286,6 @@ int export_run(struct task *t);
 void backup_job_run(struct task *t);
 /* [any] Whether jobs of @kind may become the owner of their repository. */
 bool backup_job_writes(const char *kind);
-/* [loop] False: a newer release has written it. */
-bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
 
 /* ---- site/ ---- */
 
@@ -286,8 +297,13 @@ void sites_tidy(const struct backups *b, struct buf *ret);
 void sites_free(struct backups *b);
 int site_job_run(struct task *t);
 
-/* ---- points.c ---- */
+/* ---- runner.c, probe.c, points.c ---- */
 
+/* [loop] Start a task with a deadline, which answers @r unless that is NULL. */
+void backups_start_query(struct backups *b, struct request *r, const struct backup_query *query,
+			 void (*run)(struct task *t));
+/* [loop] As the leader, start the tests of targets that are due. */
+void probes_step(struct backups *b, usec_t now);
 /* The `run` of a query. */
 void points_run(struct task *t);
 

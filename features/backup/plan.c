@@ -11,6 +11,7 @@
 #define DAY          (MINUTES_PER_DAY * MINUTE)
 #define BACKOFF_MAX  (5 * MINUTE)
 #define SAMPLE_RETRY (60 * MINUTE)
+#define CHECK_GRACE  (2 * DAY) /* a verification or drill waits for its window, and for those of other VMs */
 
 _Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
 
@@ -226,6 +227,7 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		rules.bandwidth = stricter(rules.bandwidth, policy->bandwidth);
 		rules.max_age = stricter(rules.max_age, max_age_of(policy));
 		rules.prune_interval = stricter(rules.prune_interval, policy->prune_interval);
+		rules.verify_interval = stricter(rules.verify_interval, policy->verify_interval);
 		if (policy->verify_interval)
 			rules.verify_percent = (uint32_t)larger(rules.verify_percent, policy->verify_percent);
 		rules.freeze |= policy->freeze;
@@ -298,7 +300,8 @@ bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_du
 	for (size_t i = 0; i < plan->n_policies && row->points > 0 && !row->damage[0]; i++) {
 		usec_t interval = plan->policies[i].verify_interval;
 
-		if (interval && applies(plan, duty, i, wall) && backup_age(checked, wall) >= interval &&
+		if (interval && applies(plan, duty, i, wall) &&
+		    (backup_age(checked, wall) >= interval || backup_verification_has_failed(row, wall)) &&
 		    backup_age(row->sample_started, wall) >= stricter(SAMPLE_RETRY, interval))
 			return true;
 	}
@@ -316,6 +319,44 @@ bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_dut
 			return true;
 	}
 	return false;
+}
+
+/* A date in the future proves nothing. */
+static usec_t if_past(usec_t then, usec_t wall)
+{
+	return backup_age(then, wall) == USEC_INFINITY ? 0 : then;
+}
+
+static usec_t last_verified(const struct store_repository *row, usec_t wall)
+{
+	return larger(if_past(row->verified, wall), if_past(row->sampled, wall));
+}
+
+/* The start of a verification is recorded only once it has failed. */
+bool backup_verification_has_failed(const struct store_repository *row, usec_t wall)
+{
+	return if_past(row->sample_started, wall) > last_verified(row, wall);
+}
+
+bool backup_drill_is_open(const struct store_repository *row, usec_t wall)
+{
+	return if_past(row->drill.started, wall) > if_past(row->drill.passed, wall);
+}
+
+static bool is_stale(const struct store_repository *row, usec_t passed, usec_t interval, usec_t wall)
+{
+	return interval && row->points > 0 &&
+	       backup_age(larger(passed, if_past(row->created, wall)), wall) > interval + CHECK_GRACE;
+}
+
+bool backup_verification_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall)
+{
+	return is_stale(row, last_verified(row, wall), rules->verify_interval, wall);
+}
+
+bool backup_drill_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall)
+{
+	return is_stale(row, if_past(row->drill.passed, wall), rules->drill.interval, wall);
 }
 
 bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)

@@ -36,7 +36,7 @@ struct backup_rules {
 	struct backup_keep keep;
 	uint64_t bandwidth;
 	bool freeze;
-	usec_t max_age, prune_interval;
+	usec_t max_age, prune_interval, verify_interval;
 	uint32_t verify_percent;
 	struct backup_drill drill; /* of the policy that drills most often */
 };
@@ -59,6 +59,12 @@ bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_du
 bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 /* The newest point, or the wait for the first one, is older than the policies allow. */
 bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+/* [any] The last one did not succeed. For a drill, that includes one that is still running. */
+bool backup_verification_has_failed(const struct store_repository *row, usec_t wall);
+bool backup_drill_is_open(const struct store_repository *row, usec_t wall);
+/* [any] None has succeeded for two days more than the @rules allow. */
+bool backup_verification_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall);
+bool backup_drill_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall);
 
 /* [any] The time since @then. It is infinite if @then is 0, or if the clock has been set back since. */
 usec_t backup_age(usec_t then, usec_t wall);

@@ -8,7 +8,7 @@
 
 #define CLAIM_TRIES  3
 #define LOCKED_GRACE (86400 * USEC_PER_SEC) /* for readers that delay a collection */
-#define NOTE_BACKOFF (2 * USEC_PER_SEC)
+#define NOTE_BACKOFF (500 * USEC_PER_MS)
 
 /* ---- the row ---- */
 
@@ -70,6 +70,33 @@ void repository_note_damage(struct task *t, const struct operation *op)
 		repository_note(t, BACKUP_DAMAGED, op->result.error);
 }
 
+static int is_bucket_cb(struct task *t, void *arg)
+{
+	struct buf stored = {0};
+	struct unpack u = {0};
+
+	*(bool *)arg = definition_has_text(definition_open_spec(t->backups->config.store, BACKUP_TARGET_KIND,
+								t->spec.source.key.target, &stored, &u),
+					   "type", "s3");
+	unpack_free(&u);
+	buf_free(&stored);
+	return 0;
+}
+
+int repository_protect(struct task *t)
+{
+	struct operation op = {.task = t, .request.operation = REPOSITORY_PROTECT};
+	bool is_bucket = false;
+	int rc = task_call(t, is_bucket_cb, &is_bucket);
+
+	if (rc == 0 && is_bucket)
+		rc = operation_run(&op);
+	operation_close(&op);
+	if (rc < 0)
+		task_warn(t, "the Object Lock was not extended: %s", t->error.text);
+	return rc;
+}
+
 /* ---- verification ---- */
 
 /* Points that a concurrent collection deletes look lost, so damage that was found beside the owner is confirmed. */
@@ -85,10 +112,11 @@ static int verify(struct task *t, uint32_t percent, uint64_t bandwidth)
 		int rc = operation_run(&op);
 
 		operation_close(&op);
-		if (is_first && op.result.outcome == REPOSITORY_DAMAGED && repository_row(t, &row) == 0 &&
-		    row.revision != op.row.revision)
+		if (is_first && rc < 0 && repository_row(t, &row) == 0 && row.revision != op.row.revision)
 			continue;
 		repository_note_damage(t, &op);
+		if (rc < 0 && op.result.outcome != REPOSITORY_DAMAGED && !t->control.cancel)
+			repository_note(t, BACKUP_SAMPLE_STARTED, ""); /* see backup_verification_has_failed() */
 		return rc;
 	}
 }
@@ -105,14 +133,12 @@ int repository_verify(struct task *t)
 void repository_sample(struct task *t)
 {
 	const struct backup_source *source = &t->spec.source;
-	struct command_backup_note start = {.key = source->key, .event = BACKUP_SAMPLE_STARTED};
 
-	if (task_commit_one(t, &command_backup_note_type, &start) < 0)
-		(void)task_sleep(t, NOTE_BACKOFF);
-	else if (verify(t, t->rules.verify_percent, t->rules.bandwidth) == 0)
+	if (verify(t, t->rules.verify_percent, t->rules.bandwidth) == 0)
 		repository_note(t, BACKUP_SAMPLED, "");
 	else if (!t->control.cancel)
 		log_warning("vm %s: verification of %s failed: %s", source->vm, source->key.target, t->error.text);
+	(void)task_sleep(t, NOTE_BACKOFF); /* until the plan shows the outcome */
 }
 
 /* B13: damaged data leaves the index, and the next backup sends what the disks still have of it. */

@@ -253,6 +253,13 @@ static const struct backup_duty *choose_duty(const struct backups *b)
 	return best;
 }
 
+static usec_t last_sample(const struct backup_plan *plan, const struct backup_duty *duty)
+{
+	const struct store_repository *row = backup_plan_row(plan, &duty->key);
+
+	return row->sampled > row->sample_started ? row->sampled : row->sample_started;
+}
+
 /* One at a time for each target. It is no writer, so backups continue meanwhile. */
 static const struct backup_duty *choose_sample(const struct backups *b)
 {
@@ -266,8 +273,7 @@ static const struct backup_duty *choose_sample(const struct backups *b)
 		if (!backup_sample_is_due(plan, duty, wall) || !can_mark(b, duty->vm) ||
 		    count_tasks(b, repository_sample, duty->key.target) > 0)
 			continue;
-		if (!best || backup_plan_row(plan, &duty->key)->sample_started <
-				     backup_plan_row(plan, &best->key)->sample_started)
+		if (!best || last_sample(plan, duty) < last_sample(plan, best))
 			best = duty;
 	}
 	return best;
@@ -350,6 +356,7 @@ void backups_step(struct backups *b)
 	start_duty(b, choose_duty(b), take_scheduled);
 	start_duty(b, choose_sample(b), repository_sample);
 	caches_step(b, now);
+	probes_step(b, now);
 	builtin_step(b, now);
 	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
 		b->next_lead = now + USEC_PER_SEC;
@@ -357,21 +364,28 @@ void backups_step(struct backups *b)
 	}
 }
 
-void backups_query(struct backups *b, struct request *r, const struct backup_query *query)
+void backups_start_query(struct backups *b, struct request *r, const struct backup_query *query,
+			 void (*run)(struct task *t))
 {
 	struct task *t;
 
-	if (b->is_closing ||
-	    count_tasks(b, points_run, NULL) >= (query->is_viewer ? VIEWER_QUERIES_MAX : QUERIES_MAX)) {
-		b->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent listings of backups: try again", NULL);
+	if (b->is_closing || count_tasks(b, run, NULL) >= (query->is_viewer ? VIEWER_QUERIES_MAX : QUERIES_MAX)) {
+		if (r)
+			b->config.answer(r, PROTO_E_TOO_MANY, "too many concurrent listings of backups: try again",
+					 NULL);
 		return;
 	}
 	t = xcalloc(1, sizeof *t);
-	t->run = points_run;
+	t->run = run;
 	t->request = r;
 	t->query = *query;
 	t->deadline = clock_boottime() + QUERY_TIME_MAX;
 	task_start(b, t);
+}
+
+void backups_query(struct backups *b, struct request *r, const struct backup_query *query)
+{
+	backups_start_query(b, r, query, points_run);
 }
 
 const struct backup_plan *backups_plan(const struct backups *b)

@@ -293,6 +293,15 @@ static int find_snapshot(struct task *t, const char *name)
 	return rc;
 }
 
+/* The text of a success says what the point lacks. A handover does not wait for locks, because its VM is down. */
+static void note_success(struct task *t)
+{
+	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0;
+
+	if (!t->control.cancel)
+		repository_note(t, BACKUP_SUCCEEDED, is_unlocked || t->rules.freeze ? t->warning : "");
+}
+
 static int take_as_owner(struct task *t, const char *name, const struct store_repository *row)
 {
 	bool may_use_base = !row->needs_repair && backup_age(row->read_fully, row->attempted) < READ_FULLY_EVERY;
@@ -303,8 +312,10 @@ static int take_as_owner(struct task *t, const char *name, const struct store_re
 	rc = take(t, name, may_use_base ? row->base : "");
 	if (rc == -ESTALE)
 		rc = take(t, name, "");
-	if (rc != -EREMOTE && !t->control.cancel)
-		repository_note(t, rc == 0 ? BACKUP_SUCCEEDED : BACKUP_FAILED, rc == 0 ? "" : t->error.text);
+	if (rc == 0)
+		note_success(t);
+	else if (rc != -EREMOTE && !t->control.cancel)
+		repository_note(t, BACKUP_FAILED, t->error.text);
 	return rc;
 }
 

@@ -31,6 +31,28 @@ const struct alert_type backup_alerts[] = {
 			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
 		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
 	},
+	[ALERT_BACKUP_AT_RISK] = {
+		.code = "backup-at-risk", .severity = ALERT_WARNING,
+		.cause = "The last verification or drill of the VM's backups failed or is two days overdue, the freeze "
+			 "that its policy requires failed, or the Object Lock could not be extended.",
+		.remedy = "correct the cause, then repeat `kedge backup verify`, `drill` or `run` for the VM",
+		.resolved = "no longer has backups at risk",
+		.object_kind = "vm",
+	},
+	[ALERT_BACKUP_TARGET_FAILING] = {
+		.code = "backup-target-failing", .severity = ALERT_WARNING,
+		.cause = "A node cannot write, read or list a target that a policy uses, or does not see the files of "
+			 "another node. The test is repeated every minute.",
+		.remedy = "correct the cause, then check with `kedge backup-target test NAME`",
+		.resolved = "no longer fails its test",
+	},
+	[ALERT_BACKUP_ORPHANED] = {
+		.code = "backup-orphaned", .severity = ALERT_WARNING,
+		.cause = "A VM set has erased members that were backed up. Retention does not apply to deleted VMs.",
+		.remedy = "delete them with `kedge backup rm VM`, and limit the policy to VMs that keep data",
+		.resolved = "no longer has backups of erased members",
+		.object_kind = "vm-set",
+	},
 	[ALERT_BACKUP_PRUNE_FAILING] = {
 		.code = "backup-prune-failing", .severity = ALERT_WARNING,
 		.cause = "The retention could not be applied three times in a row, so the VM's repository keeps growing. "

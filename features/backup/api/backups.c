@@ -105,6 +105,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	struct backup_source source = {.key = row->key};
 	char path[BACKUP_PATH_BYTES];
 	struct project_set projects;
+	struct err problem;
 
 	scope_projects(api->caller, &projects);
 	if (!project_set_has(&projects, row->project))
@@ -125,7 +126,11 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_time(p, "newest", row->newest);
 	pack_kv_u64(p, "stored_bytes", row->stored_bytes);
 	pack_kv_u64(p, "failures", row->failures);
-	pack_kv_str(p, "error", row->error[0] ? row->error : NULL);
+	pack_kv_str(p, "error", row->failures ? row->error : NULL);
+	pack_kv_str(p, "problem",
+		    backup_find_problem(api, row, duty, &problem)
+			    ? problem.text
+			    : backups_target_error(backup_state(api)->backups, row->key.target));
 	pack_kv_str(p, "damage", row->damage[0] ? row->damage : NULL);
 	pack_time(p, "verified", row->verified);
 	pack_time(p, "sampled", row->sampled);
@@ -232,8 +237,8 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 		clock_format(row->newest, newest, sizeof newest);
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_OVERDUE], duty->vm,
 				  "vm %s has no backup on %s %s%s%s%s", duty->vm, duty->key.target,
-				  row->newest ? "since " : "yet", row->newest ? newest : "", row->error[0] ? ": " : "",
-				  row->error);
+				  row->newest ? "since " : "yet", row->newest ? newest : "", row->failures ? ": " : "",
+				  row->failures ? row->error : "");
 	}
 }
 
@@ -281,6 +286,7 @@ void backups_find_alerts(struct trouble_list *l)
 					  "backup target %s: only this cluster has the key to the backups", targets[i]);
 	find_overdue(l, plan);
 	find_unpruned(l, plan);
+	backup_health_find_alerts(l);
 	first = l->n;
 	for (size_t i = 0; i < plan->n_rows; i++) {
 		const struct store_repository *row = &plan->rows[i];

@@ -5,6 +5,7 @@
 
 #include "agent/api/methods.h"
 
+struct backup_duty;
 struct trouble_list;
 
 /* ---- backup_jobs.c: each creates a job ---- */
@@ -39,6 +40,15 @@ int backup_check_target(struct api *api, const char *name, struct err *e);
 
 void backups_find_alerts(struct trouble_list *l);
 void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info);
+
+/* ---- backup_health.c ---- */
+
+void method_backup_target_test(struct api *api, struct request *r);
+void method_backup_probe(struct api *api, struct request *r);
+/* The worst reason to doubt the points of @row, other than their age and known damage. @duty may be NULL. */
+bool backup_find_problem(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
+			 struct err *ret);
+void backup_health_find_alerts(struct trouble_list *l);
 
 /* ---- backup_destroy.c ---- */
 

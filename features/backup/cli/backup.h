@@ -20,6 +20,7 @@ int command_vm_clone(const struct args *args, struct err *e);
 /* backup_show.c */
 int command_backup_ls(const struct args *args, struct err *e);
 int command_backup_key(const struct args *args, struct err *e);
+int command_backup_target_test(const struct args *args, struct err *e);
 int command_snapshot_ls(const struct args *args, struct err *e);
 
 /* Call backup.points with --target and --cluster. @vm and @at may be NULL. */

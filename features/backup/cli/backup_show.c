@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Lists backups and snapshots, and prints a target's key. */
+ * Lists backups and snapshots, tests a target, and prints its key. */
 #include "features/backup/cli/backup.h"
 
 #include "cli/size.h"
@@ -58,6 +58,8 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "damaged: %s", text);
 	else if (!flag_of(row, "vm_exists"))
 		table_cell(t, "VM deleted");
+	else if (*text_of(row, "problem", text, sizeof text))
+		table_cell(t, "%s: %s", flag_of(row, "overdue") ? "overdue" : "at risk", text);
 	else if (*text_of(row, "prune_error", text, sizeof text) && !flag_of(row, "overdue"))
 		table_cell(t, "not pruned: %s", text);
 	else if (strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) == 0)
@@ -270,7 +272,21 @@ int command_snapshot_ls(const struct args *args, struct err *e)
 	return rc;
 }
 
-/* ---- the key ---- */
+/* ---- targets ---- */
+
+int command_backup_target_test(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_and_maybe_print(args, "backup-target.test", &answer, e);
+	const struct msgpack_object *nodes = unpack_key(answer.result, "nodes");
+	char name[NAME_BYTES_MAX];
+
+	for (size_t i = 0; rc > 0 && i < unpack_count(nodes); i++)
+		(void)printf("node %s: %s\n", text_of(unpack_at(nodes, i), "node", name, sizeof name),
+			     flag_of(unpack_at(nodes, i), "tested") ? "ok" : "not tested: down, or not upgraded");
+	rpc_free(&answer);
+	return rc < 0 ? rc : 0;
+}
 
 int command_backup_key(const struct args *args, struct err *e)
 {

@@ -92,6 +92,9 @@ static const struct command backup_commands[] = {
 	 "Store it outside the cluster. Another cluster needs it as the field key of the target, and restic\n"
 	 "as its password.",
 	 "", 2, command_backup_key},
+	{"backup-target test", "NAME", "check a backup target from every node",
+	 "Each node that is up writes, reads, lists and deletes a file, and must see the file of another node.", "", 1,
+	 command_backup_target_test},
 	{"restore",
 	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] [--detach]",
 	 "recreate a VM from a backup",

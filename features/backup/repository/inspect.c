@@ -86,6 +86,18 @@ int browse_run(struct repository *r, struct err *e)
 	return r->target.driver->list(&r->target, NULL, entry_cb, NULL, e);
 }
 
+static int find_other_probe(struct repository *r, struct buf *seen, struct err *e)
+{
+	struct id id = id_of(r->request.previous, strlen(r->request.previous));
+	int rc = repository_get(r, "locks", &id, seen, e);
+
+	if (rc == -ENOENT)
+		return err_set(e, -EIO,
+			       "%s lacks a file that another node has written; mount the same storage on every node",
+			       r->location.url);
+	return rc;
+}
+
 int probe_run(struct repository *r, struct err *e)
 {
 	struct buf content = {0}, seen = {0};
@@ -93,7 +105,10 @@ int probe_run(struct repository *r, struct err *e)
 	int rc, removed;
 
 	random_bytes(&id, sizeof id);
-	buf_append(&content, &id, sizeof id);
+	if (r->request.point[0])
+		buf_append(&content, r->request.point, strlen(r->request.point));
+	else
+		buf_append(&content, &id, sizeof id);
 	id = id_of(content.data, content.len);
 	rc = repository_put(r, "locks", &content, e);
 	buf_free(&content);
@@ -104,6 +119,10 @@ int probe_run(struct repository *r, struct err *e)
 		rc = target_list(&r->target, "locks", &seen, e);
 	if (rc == 0 && !target_find(&seen, &id))
 		rc = err_set(e, -EIO, "%s does not list a file that was just written", r->location.url);
+	if (rc == 0 && r->request.previous[0])
+		rc = find_other_probe(r, &seen, e);
+	if (rc == 0 && r->request.point[0])
+		rc = inputs_receive((struct repository_ready){0}, &(struct inputs){0}, e);
 	removed = target_remove(&r->target, target_name("locks", &id).text, rc == 0 ? e : NULL);
 	buf_free(&seen);
 	return rc < 0 ? rc : removed;

@@ -198,6 +198,7 @@ int destroy_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int export_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int list_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int probe_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int protect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int restore_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int show_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int verify_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;

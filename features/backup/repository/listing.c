@@ -99,6 +99,17 @@ int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool
 	return 0;
 }
 
+void listing_text(const struct buf *xml, const char *const *path, char *ret, size_t size)
+{
+	xmlDoc *document = parse(xml);
+	const xmlNode *node = document ? xmlDocGetRootElement(document) : NULL;
+
+	for (; path[1]; path++)
+		node = child(node, path[0]);
+	(void)snprintf(ret, size, "%s", text(node, path[0]));
+	xmlFreeDoc(document);
+}
+
 void listing_error_code(const struct buf *xml, char *ret, size_t size)
 {
 	xmlDoc *document = parse(xml);

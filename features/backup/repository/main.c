@@ -32,7 +32,7 @@ static const struct operation {
 	{REPOSITORY_RESTORE, restore_run, false, true}, {REPOSITORY_VERIFY, verify_run, false, true},
 	{REPOSITORY_EXPORT, export_run, false, true},   {REPOSITORY_PROBE, probe_run, false, false},
 	{REPOSITORY_BROWSE, browse_run, false, false},  {REPOSITORY_MIRROR, mirror_run, true, false},
-	{REPOSITORY_SERVE, serve_run, false, false},
+	{REPOSITORY_SERVE, serve_run, false, false},    {REPOSITORY_PROTECT, protect_run, false, false},
 };
 
 /* The lock lasts until the process exits, and keeps kedged from removing the directory.

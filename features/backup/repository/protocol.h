@@ -56,6 +56,8 @@ enum repository_operation {
 	/* Only for REPOSITORY_COPIES. */
 	REPOSITORY_MIRROR, /* as the owner: fences the copies, and gives each the files of the others */
 	REPOSITORY_SERVE,  /* answers another node on the link of its only `copy`, until that closes */
+	/* Needs no password. */
+	REPOSITORY_PROTECT, /* extends the S3 Object Lock of all files, if the bucket has a default retention */
 };
 
 /* The newest point of each of so many hours, days and so on, in UTC. All zero: keep everything. Named points and the
@@ -71,9 +73,10 @@ struct repository_request {
 	uint64_t generation, revision;
 	struct message_bin state;
 	/* BACKUP: the base; empty: none. COLLECT: a point to forget, even a named one or the newest.
-	 * SHOW, RESTORE, EXPORT: empty means the newest. */
+	 * SHOW, RESTORE, EXPORT: empty means the newest.
+	 * PROBE: the content of its file, which then stays from `ready` until `start`. */
 	char point[REPOSITORY_ID_BYTES];
-	char previous[REPOSITORY_ID_BYTES];  /* RESTORE: see REPOSITORY_HOLDS_PREVIOUS */
+	char previous[REPOSITORY_ID_BYTES];  /* RESTORE: see REPOSITORY_HOLDS_PREVIOUS. PROBE: another's `point` */
 	char spare[8 * REPOSITORY_ID_BYTES]; /* COLLECT: points to keep, separated by spaces */
 	struct repository_keep keep;
 	/* COLLECT: forget missing and damaged points instead of applying `keep` (B13). MIRROR: do not check the points.

@@ -61,6 +61,10 @@ int target_get(struct target *t, const char *name, uint64_t offset, size_t lengt
 /* Succeeds if the file is missing. */
 int target_remove(struct target *t, const char *name, struct err *e);
 
+/* S3 only: replace @ret by the @subresource of the file @name, or of the bucket for NULL. With a @body, set it. */
+int target_subresource(struct target *t, const char *name, const char *subresource, const struct buf *body,
+		       struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+
 struct target_file {
 	struct id id;
 	uint64_t bytes;
@@ -74,6 +78,8 @@ const struct target_file *target_find(const struct buf *files, const struct id *
  * the next page, or empties it. Calls @found only if the page is valid. */
 int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool wants_directories, target_found found,
 		  void *ctx, struct buf *ret_next) KEDGE_MUST_CHECK;
+/* The text at @path below the root, or "". @path ends with NULL. */
+void listing_text(const struct buf *xml, const char *const *path, char *ret, size_t size);
 /* The `Code` of an error response, or "". */
 void listing_error_code(const struct buf *xml, char *ret, size_t size);
 

@@ -299,6 +299,7 @@ static const struct {
 	{408, "", -EAGAIN, ""},
 	{416, "", -EBADMSG, ": the file is truncated"},
 	{429, "", -EAGAIN, ""},
+	{501, "", -EIO, ""},
 };
 
 static int explain_status(const struct request *q, long status, struct err *e)
@@ -379,6 +380,26 @@ static int get_object(struct target *t, const char *name, uint64_t offset, size_
 static int remove_object(struct target *t, const char *name, struct err *e)
 {
 	return perform((struct request){.target = t, .method = "DELETE", .name = name}, e);
+}
+
+int target_subresource(struct target *t, const char *name, const char *subresource, const struct buf *body,
+		       struct buf *ret, struct err *e)
+{
+	const struct request q = {.target = t,
+				  .method = body ? "PUT" : "GET",
+				  .name = name,
+				  .query = {{subresource, ""}},
+				  .n_query = 1,
+				  .body = body,
+				  .response = ret};
+	struct target_retry retry = {0};
+	int rc;
+
+	do {
+		ret->len = 0;
+		rc = perform(q, e);
+	} while (target_retries(t, &retry, rc));
+	return rc;
 }
 
 static struct request page_request(struct target *t, const char *prefix, bool wants_directories, const char *marker)

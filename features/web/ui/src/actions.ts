@@ -83,6 +83,7 @@ const WORDINGS: Record<string, Wording> = {
   'user.token': { label: 'Create token', isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
   'user.password': { label: 'Set password' },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
+  'backup-target.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'key-provider.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'notification.test': { label: 'Send test', isUnrepeatable: true, isImmediate: true },
 };

@@ -21,6 +21,7 @@ export interface Backups {
   vm: string; vm_exists: boolean; target: string; repository: string; scheduled: boolean; overdue: boolean;
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
   verified: string | null; sampled?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
+  problem?: string | null;
 }
 
 /** `repository` is CLUSTER/VM.UUID. */
@@ -69,6 +70,7 @@ export function stateOf(row: Backups): State {
     return ['warn', 'degraded'];
   }
   if (!row.vm_exists) return ['off', 'VM deleted'];
+  if (row.problem) return ['warn', 'at risk'];
   if (row.prune_error && row.scheduled) return ['warn', 'not pruned'];
   if (row.target === BUILTIN) return ['off', 'snapshots'];
   if (!row.scheduled) return ['off', row.points > 0 ? 'no policy' : 'no backups'];

@@ -22,7 +22,7 @@ function targetLink(name: string): Child {
 /** Includes the age of the newest point where a narrow screen hides its column. */
 function stateCell(row: Backups, showsAge: boolean): Child {
   return [stateBadge(stateOf(row)), ' ', showsAge && row.newest && h('small.soft.narrow', {}, ago(row.newest)),
-    [row.damage, row.error, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
+    [row.damage, row.error, row.problem, row.prune_error].map(text => text && h('small.detail', { title: text }, capitalize(withLocalTimes(text))))];
 }
 
 function lastCheck({ verified, sampled }: Backups): number {

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What speaks against backups that are current: failed or missing verifications, drills, freezes and target tests. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/troubles.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+#include "features/backup/kinds/backup_target.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ---- tests of targets ---- */
+
+void method_backup_target_test(struct api *api, struct request *r)
+{
+	struct backup_query query = {0};
+	struct err e = {0};
+
+	if (backup_read_name(r->params, "name", query.target, sizeof query.target, &e) < 0 ||
+	    backup_check_target(api, query.target, &e) < 0)
+		ctl_answer(r, e.code, e.text, NULL);
+	else
+		backups_test_target(backup_state(api)->backups, r, &query);
+}
+
+void method_backup_probe(struct api *api, struct request *r)
+{
+	struct backup_query query = {0};
+
+	if (!unpack_str(unpack_key(r->params, "name"), query.target, sizeof query.target) ||
+	    !unpack_str(unpack_key(r->params, "token"), query.at, sizeof query.at) ||
+	    store_target_is_builtin(query.target))
+		ctl_answer(r, PROTO_E_INVALID, "malformed request", NULL);
+	else
+		backups_probe(backup_state(api)->backups, r, &query);
+}
+
+/* ---- one repository ---- */
+
+static const struct store_job *last_drill(struct api *api, const struct store_repository *row)
+{
+	size_t n;
+	const struct store_job *jobs = jobs_all(api->jobs, &n);
+	struct backup_job spec;
+
+	while (n-- > 0)
+		if (strcmp(jobs[n].kind, BACKUP_JOB_DRILL) == 0 && strcmp(jobs[n].object, row->vm) == 0 &&
+		    backup_job_load(api->store, jobs[n].id, &spec) &&
+		    strcmp(spec.source.key.target, row->key.target) == 0)
+			return &jobs[n];
+	return NULL;
+}
+
+/* Without scheduled drills, cancelling the job dismisses its failure. */
+static const char *drill_failure(struct api *api, const struct store_repository *row, bool is_scheduled)
+{
+	const struct store_job *job = last_drill(api, row);
+
+	if (job && job->state == JOB_FAILED)
+		return job->error;
+	return is_scheduled && (!job || job->state == JOB_CANCELLED) ? "see kedge events" : NULL;
+}
+
+bool backup_find_problem(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
+			 struct err *ret)
+{
+	struct backup_rules rules = backup_plan_rules(backups_plan(backup_state(api)->backups), duty);
+	usec_t wall = clock_cluster();
+	const char *drill = backup_drill_is_open(row, wall) ? drill_failure(api, row, rules.drill.interval > 0) : NULL;
+	const char *what, *why = "";
+
+	if (row->points == 0 || row->damage[0])
+		return false;
+	if (backup_verification_has_failed(row, wall)) {
+		what = "the last verification could not read the backups (kedge backup verify)";
+	} else if (drill) {
+		what = "the last drill failed: ";
+		why = drill;
+	} else if (row->error[0] && row->failures == 0) {
+		what = row->error;
+	} else if (backup_verification_is_overdue(row, &rules, wall)) {
+		what = "the verification is overdue (kedge backup verify)";
+	} else if (backup_drill_is_overdue(row, &rules, wall)) {
+		what = "the drill is overdue (kedge backup drill)";
+	} else {
+		return false;
+	}
+	(void)err_set(ret, PROTO_E_CONFLICT, "%s%s", what, why);
+	return true;
+}
+
+/* ---- alerts ---- */
+
+static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
+{
+	const char *reported = "";
+	struct err problem;
+
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		const struct backup_duty *duty = &plan->duties[i];
+
+		if (strcmp(duty->vm, reported) == 0 ||
+		    !backup_find_problem(l->api, backup_plan_row(plan, &duty->key), duty, &problem))
+			continue;
+		reported = duty->vm;
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_AT_RISK], duty->vm, "vm %s on target %s: %s", duty->vm,
+				  duty->key.target, problem.text);
+	}
+}
+
+/* The members of a set are named SET-NUMBER. */
+static bool is_erased_member(struct api *api, const struct store_repository *row, const char *set)
+{
+	size_t n = strlen(set);
+	const char *rest = row->vm + n;
+
+	return strncmp(row->vm, set, n) == 0 && rest[0] == '-' && rest[1] &&
+	       !rest[1 + strspn(rest + 1, "0123456789")] && !store_target_is_builtin(row->key.target) &&
+	       !node_find_vm(api->node, row->vm);
+}
+
+static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
+{
+	char set[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX];
+
+	while (plan->n_rows > 0 && store_resource_names(l->api->store, BACKUP_SET_KIND, set, next, 1) > 0) {
+		size_t n = 0;
+
+		memcpy(set, next[0], sizeof set);
+		for (size_t i = 0; i < plan->n_rows; i++)
+			n += is_erased_member(l->api, &plan->rows[i], set);
+		if (n > 0)
+			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_ORPHANED], set,
+					  "vm-set %s: the backups of erased members never expire (repositories: %zu)",
+					  set, n);
+	}
+}
+
+void backup_health_find_alerts(struct trouble_list *l)
+{
+	const struct backups *backups = backup_state(l->api)->backups;
+	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX);
+
+	for (size_t i = 0; i < n; i++)
+		if (backups_target_error(backups, targets[i]))
+			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_FAILING], targets[i],
+					  "backup target %s: %s", targets[i],
+					  backups_target_error(backups, targets[i]));
+	find_at_risk(l, backups_plan(backups));
+	find_orphans(l, backups_plan(backups));
+}

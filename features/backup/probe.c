@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Tests a target from every node. One node keeps a file there while the others look for it, which reveals a directory
+ * that is not shared. The leader repeats the test for the targets that policies use, and remembers the outcome. */
+#include "features/backup/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define TEST_EVERY  (3600 * USEC_PER_SEC)
+#define RETRY_AFTER (60 * USEC_PER_SEC)
+
+struct hosts {
+	struct store_node v[NODES_MAX];
+	size_t n;
+	node_set_t up;
+};
+
+static void load_hosts(const struct backups_config *config, struct hosts *ret)
+{
+	ret->n = store_hosts(config->store, ret->v, NODES_MAX);
+	ret->up = 0;
+	for (size_t i = 0; i < ret->n; i++)
+		if (ret->v[i].node == config->self || net_peer_is_up(config->net, ret->v[i].node))
+			ret->up |= node_set_of(ret->v[i].node);
+}
+
+/* BACKUP_TARGETS_MAX: there is none. */
+static size_t slot_of(const struct backups *b, const char *target)
+{
+	size_t i = 0;
+
+	while (i < BACKUP_TARGETS_MAX && strcmp(b->targets[i].name, target) != 0)
+		i++;
+	return i;
+}
+
+/* ---- one test ---- */
+
+static void probe_run(struct task *t)
+{
+	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
+	struct pack p = {.out = &t->answer};
+
+	t->spec.source.key = repository_key(t->query.target, "");
+	text_fit(op.request.previous, sizeof op.request.previous, t->query.at);
+	if (operation_run(&op) == 0) {
+		pack_map(&p);
+		pack_end(&p);
+	} else {
+		t->error.code = PROTO_E_CONFLICT;
+	}
+	operation_close(&op);
+}
+
+static int hosts_cb(struct task *t, void *arg)
+{
+	struct hosts *hosts = arg;
+
+	load_hosts(&t->backups->config, hosts);
+	if (!(hosts->up & node_set_of(t->backups->config.self)))
+		return err_set(&t->error, PROTO_E_CONFLICT, "a witness uses no backup targets; ask another node");
+	return 0;
+}
+
+static int ask_node(struct task *t, const char *node, const char *token)
+{
+	const struct msgpack_object *result;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+	struct unpack u = {0};
+	int rc;
+
+	pack_map(&p);
+	pack_kv_str(&p, "node", node);
+	pack_kv_str(&p, "name", t->query.target);
+	pack_kv_str(&p, "token", token);
+	pack_end(&p);
+	rc = task_request(t, t->backups->config.submit, "backup.probe", &params, &u, &result);
+	unpack_free(&u);
+	buf_free(&params);
+	return rc;
+}
+
+/* Nodes of an earlier release leave hosts->up. */
+static int ask_others(struct task *t, struct hosts *hosts, const char *token)
+{
+	for (const struct store_node *host = hosts->v; host < hosts->v + hosts->n; host++) {
+		bool is_asked = host->node != t->backups->config.self && hosts->up & node_set_of(host->node);
+		int rc = is_asked ? ask_node(t, host->name, token) : 0;
+
+		if (rc == PROTO_E_UNKNOWN_METHOD)
+			hosts->up &= ~node_set_of(host->node);
+		else if (rc < 0)
+			return err_wrap(&t->error, PROTO_E_CONFLICT, "node %s", host->name);
+	}
+	return 0;
+}
+
+static int test(struct task *t, struct hosts *hosts)
+{
+	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
+	int rc, others = 0;
+
+	t->spec.source.key = repository_key(t->query.target, "");
+	(void)snprintf(op.request.point, sizeof op.request.point, "%016llx", (unsigned long long)random_u64());
+	rc = operation_open(&op);
+	if (rc == 0)
+		rc = operation_await_ready(&op);
+	if (rc == 0) {
+		others = ask_others(t, hosts, op.request.point);
+		rc = operation_send(&op, &repository_start_type, &(struct repository_point){0}, -1);
+	}
+	if (rc == 0)
+		rc = operation_finish(&op);
+	operation_close(&op);
+	if (rc == -ECANCELED)
+		(void)err_set(&t->error, rc, "the test timed out");
+	for (size_t i = 0; rc < 0 && i < hosts->n; i++)
+		if (hosts->v[i].node == t->backups->config.self)
+			(void)err_wrap(&t->error, rc, "node %s", hosts->v[i].name);
+	return rc < 0 ? rc : others;
+}
+
+static int record_cb(struct task *t, void *arg)
+{
+	size_t slot = slot_of(t->backups, t->query.target);
+	struct target_health *health = t->backups->targets + slot;
+	bool has_failed = *(const int *)arg < 0;
+
+	if (slot == BACKUP_TARGETS_MAX)
+		return 0;
+	text_fit(health->error, sizeof health->error, has_failed ? t->error.text : "");
+	health->next = clock_boottime() + (has_failed ? RETRY_AFTER : TEST_EVERY);
+	return 0;
+}
+
+static void test_run(struct task *t)
+{
+	struct pack p = {.out = &t->answer};
+	struct hosts hosts;
+	int rc = task_call(t, hosts_cb, &hosts);
+
+	if (rc < 0)
+		return;
+	rc = test(t, &hosts);
+	if (task_call(t, record_cb, &rc) < 0 || rc < 0) {
+		(void)err_wrap(&t->error, PROTO_E_CONFLICT, "backup-target '%s'", t->query.target);
+		t->error.code = PROTO_E_CONFLICT;
+		return;
+	}
+	pack_map(&p);
+	pack_key(&p, "nodes");
+	pack_array(&p);
+	for (size_t i = 0; i < hosts.n; i++) {
+		pack_map(&p);
+		pack_kv_str(&p, "node", hosts.v[i].name);
+		pack_kv_bool(&p, "tested", hosts.up & node_set_of(hosts.v[i].node));
+		pack_end(&p);
+	}
+	pack_end(&p);
+	pack_end(&p);
+}
+
+void backups_test_target(struct backups *b, struct request *r, const struct backup_query *query)
+{
+	backups_start_query(b, r, query, test_run);
+}
+
+void backups_probe(struct backups *b, struct request *r, const struct backup_query *query)
+{
+	backups_start_query(b, r, query, probe_run);
+}
+
+/* ---- the leader's schedule ---- */
+
+const char *backups_target_error(const struct backups *b, const char *target)
+{
+	size_t slot = slot_of(b, target);
+
+	return slot < BACKUP_TARGETS_MAX && b->targets[slot].error[0] ? b->targets[slot].error : NULL;
+}
+
+static bool is_watched(const struct backups *b, const char *target)
+{
+	for (size_t i = 0; target[0] && i < b->plan.n_duties; i++)
+		if (strcmp(b->plan.duties[i].key.target, target) == 0)
+			return node_leads(b->config.node);
+	return false;
+}
+
+static bool is_being_tested(const struct backups *b, const char *target)
+{
+	for (const struct task *t = b->tasks; t; t = t->next)
+		if (t->run == test_run && strcmp(t->query.target, target) == 0)
+			return true;
+	return false;
+}
+
+/* A changed target is tested immediately, and so is a node that joins or returns, perhaps without its mount. */
+static void consider(struct backups *b, const char *target, usec_t now)
+{
+	size_t slot = slot_of(b, target) < BACKUP_TARGETS_MAX ? slot_of(b, target) : slot_of(b, "");
+	struct target_health *health = b->targets + slot;
+	struct backup_query query = {0};
+	struct store_resource resource;
+	struct hosts hosts;
+
+	if (slot == BACKUP_TARGETS_MAX || is_being_tested(b, target) ||
+	    !store_resource(b->config.store, BACKUP_TARGET_KIND, target, &resource))
+		return;
+	load_hosts(&b->config, &hosts);
+	health->nodes &= hosts.up;
+	if (now < health->next && health->revision == resource.revision && health->nodes == hosts.up)
+		return;
+	text_fit(health->name, sizeof health->name, target);
+	health->revision = resource.revision;
+	health->nodes = hosts.up;
+	health->next = now + RETRY_AFTER;
+	text_fit(query.target, sizeof query.target, target);
+	backups_test_target(b, NULL, &query);
+}
+
+void probes_step(struct backups *b, usec_t now)
+{
+	if (now < b->next_probes)
+		return;
+	b->next_probes = now + USEC_PER_SEC;
+	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++)
+		if (!is_watched(b, b->targets[i].name))
+			b->targets[i] = (struct target_health){0};
+	for (size_t i = 0; i < b->plan.n_policies; i++)
+		if (is_watched(b, b->plan.policies[i].target))
+			consider(b, b->plan.policies[i].target, now);
+}
