@@ -107,24 +107,17 @@ static const char *check_address(struct api *api, const char *address)
 	return NULL;
 }
 
-static bool find_missing(struct api *api, const struct msgpack_object *documents, const struct vm_spec *new,
-			 char ret[REASON_BYTES_MAX])
-{
-	for (size_t i = 0; i < new->n_networks; i++) {
-		if (is_network(api, documents, new->networks[i].network))
-			continue;
-		(void)snprintf(ret, REASON_BYTES_MAX, "'%s': network not found (kedge network ls)",
-			       new->networks[i].network);
-		return true;
-	}
-	return false;
-}
-
-static const char *check(struct api *api, const struct vm_spec *new)
+static const char *check(struct api *api, const struct msgpack_object *documents, const struct vm_spec *new,
+			 char text[REASON_BYTES_MAX])
 {
 	for (size_t i = 0; i < new->n_networks; i++) {
 		const struct vm_card *c = &new->networks[i];
 
+		if (!is_network(api, documents, c->network)) {
+			(void)snprintf(text, REASON_BYTES_MAX, "'%s': network not found (kedge network ls)",
+				       c->network);
+			return text;
+		}
 		if (c->address[0] && check_address(api, c->address))
 			return check_address(api, c->address);
 		if (c->mac[0] && !is_mac(c->mac))
@@ -398,7 +391,7 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	tidy(&new);
 	spec_of_vm(api->store, vm, &old);
 	choose_slots(&old, &new);
-	wrong = find_missing(api, places->documents, &new, taken) ? taken : check(api, &new);
+	wrong = check(api, places->documents, &new, taken);
 	if (!wrong)
 		wrong = check_static(api, places, &new);
 	if (!wrong && (find_taken(api, places, vm, &new, taken) || find_user(api, places, vm, &old, &new, taken) ||

@@ -68,6 +68,31 @@ class Upkeep(test_backups.StoppedVms):
         self.wait_alert("backup-damaged", "frail", False)
         self.check_repository("frail")
 
+    def test_unreadable_data_and_a_failed_drill_are_not_ok(self):
+        self.define("dark")
+        self.run_kedge("backup", "run", "dark")
+        pack = self.largest_pack("dark")
+        os.chmod(pack, 0)
+        self.set_policy("dark", "interval: 1d\nverify-interval: 1s\nverify-percent: 100\n")
+        self.wait_alert("backup-at-risk", "dark")
+        self.assertIn("at risk: the last verification", self.run_kedge("backup", "ls"))
+        os.chmod(pack, 0o644)
+        self.wait_alert("backup-at-risk", "dark", False)
+        self.set_policy("dark", "interval: 1d\ndrill: {interval: 1d, timeout: 1s}\n")
+        self.wait_alert("backup-at-risk", "dark")
+        self.assertIn("drill failed: no node could start", self.summary("dark")["problem"])
+        self.end_policy("dark")
+
+    def test_backups_of_erased_members_are_reported(self):
+        self.define("pool-7")
+        self.run_kedge("backup", "run", "pool-7")
+        self.erase("pool-7")
+        self.c.apply(1, "{kind: vm-set, name: pool, count: 0, template: {memory: 64MiB, "
+                        "disks: [{name: root, size: 4MiB, image: noise}]}}")
+        self.wait_alert("backup-orphaned", "pool")
+        self.run_kedge("backup", "rm", "pool-7", "--yes")
+        self.wait_alert("backup-orphaned", "pool", False)
+
     def test_a_full_target_loses_nothing(self):
         c = self.c
         self.nas = c.root + "/small"
@@ -91,18 +116,12 @@ class Upkeep(test_backups.StoppedVms):
         self.assertEqual([self.dump(point)["vda"] for point in self.points("fat")[:2]], [self.image, changed])
         self.check_repository("fat")
 
-    def remove_vm(self, vm):
-        self.c.delete(vm)
-        for volume in (vm + ".root", vm + ".data"):
-            self.c.command(1, "volume", "rm", volume)
-            self.c.wait_for(lambda name=volume: disks.volume(self.c, 1, name) is None, 30, "the volume is deleted")
-
     def test_deleting_the_backups_of_a_deleted_vm(self):
         c = self.c
         paths = []
         for _ in range(3):
             if paths:
-                self.remove_vm("gone")
+                self.erase("gone")
             self.define("gone")
             self.run_kedge("snapshot", "create", "gone", "kept", "--target", "nas")
             paths.append(self.points("gone")[-1]["repository"])
@@ -204,7 +223,7 @@ class Upkeep(test_backups.StoppedVms):
                                                 args=(1, "backup", "ls", "--target", "hung", *viewer)))
                 viewers[-1].start()
             return len(waiting) >= 12 and "too many" in c.command(1, "backup", "ls", "shown", *viewer,
-                                                                  check=False).stderr
+                                                                  "--target", "nas", check=False).stderr
         c.wait_for(is_refused, 60, "viewers have used up their listings", poll=0.5)
         self.assertEqual(len(self.points("shown")), 1)
         is_released.set()
@@ -217,6 +236,27 @@ class SplitDisks(test_backups.StoppedVms):
 
     def primaries(self, *volumes):
         return {disks.volume(self.c, None, name)["primary"] for name in volumes}
+
+    def test_a_target_that_the_nodes_do_not_share(self):
+        c = self.c
+        self.assertEqual([n["tested"] for n in c.kedge(2, "backup-target", "test", "nas")["nodes"]], [True] * 3)
+        server, read = self.add_scripted_target("apart"), set()
+
+        def show_only_to_its_writer(method, name):
+            if method == "GET" and name.startswith(".probe/"):
+                if name in read:
+                    raise stores.Response(404, code="NoSuchKey")
+                read.add(name)
+        server.hook = show_only_to_its_writer
+        self.assertRegex(self.refused("backup-target", "test", "apart"), "node n2: .*same storage")
+        self.define("web")
+        c.apply(1, "{kind: backup-policy, name: web, target: apart, vms: [web]}")
+        self.addCleanup(c.command, None, "backup-policy", "rm", "web")
+        c.wait_for(lambda: ("backup-target-failing", "apart") in alerts(c) and self.summary("web")["problem"], 60,
+                   "the leader reports it")
+        server.reset()
+        self.run_kedge("backup-target", "set", "apart", "description=repaired")
+        c.wait_for(lambda: ("backup-target-failing", "apart") not in alerts(c), 60, "the alert has cleared")
 
     def test_the_disks_of_a_stopped_vm_get_one_primary(self):
         c = self.c

@@ -5,6 +5,7 @@ import glob
 import io
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -178,6 +179,14 @@ class StoppedVms(Backups):
         c.command(1, "volume", "unexport", vm + ".root")
         c.wait_for(lambda: self.define(vm), 30, "the disks are attached again")
 
+    def erase(self, vm, c=None):
+        c = c or self.c
+        volumes = [v["name"] for v in c.kedge(1, "volume", "ls")["volumes"] if v["vm"] == vm]
+        c.delete(vm)
+        for volume in volumes:
+            c.command(1, "volume", "rm", volume)
+        c.wait_for(lambda: not any(disks.volume(c, 1, name) for name in volumes), 30, "the volumes are deleted")
+
     def assert_empty(self, c):
         c.wait_for(lambda: not c.kedge(1, "vm", "ls")["vms"] and not c.kedge(1, "volume", "ls")["volumes"], 30,
                    "the restore has left nothing behind")
@@ -325,6 +334,7 @@ class Directory(StoppedVms):
         c.command(1, "backup-policy", "rm", "gold")
         self.run_kedge("backup", "run", "gold")  # waits for the last scheduled one
         self.assertEqual(self.points("tin"), [])
+        self.assertRegex(self.run_kedge("backup", "ls"), "tin .* scheduled")
         self.check_repository("gold")
 
     def test_keys_and_roles(self):
@@ -364,6 +374,72 @@ class Directory(StoppedVms):
                                ("kind: backup-policy\nname: x\ntarget: nas\nvms: [[a]]\n", "names"),
                                ("kind: backup-policy\nname: x\ntarget: missing\n", "not found")):
             self.assertIn(expected, self.c.apply(1, text, False).stderr)
+
+
+class Identity(StoppedVms):
+    def test_a_rebuilt_cluster_does_not_guess(self):
+        self.define("web")
+        self.run_kedge("backup", "run", "web")
+        point, = self.points("web")
+        with harness.NoGuests(1, name="rebuilt") as new:
+            wait_ready(new)
+            new.apply(1, "kind: vm\nname: web\nmemory: 64MiB\nrun: false\ndisks: [{name: root, size: 4MiB}]\n" +
+                      target_yaml("nas", self.nas))
+            new.command(1, "snapshot", "create", "web", "blank", timeout=300)
+            self.erase("web", new)
+            self.assertIn("wrong key", self.refused("restore", "web", cluster=new))
+            new.apply(1, target_yaml("nas", self.nas, "key: '%s'\n" % self.key))
+            self.assertIn(point["id"][:12], self.refused("restore", "web", cluster=new))
+            new.command(1, "restore", "web@" + point["id"][:12], timeout=300)
+            self.assertEqual(self.content_of(new, "web.root"), self.image)
+            self.assertEqual([p["vm_exists"] for p in new.kedge(1, "backup", "ls", "web")["points"]], [True, False])
+
+    def test_a_deleted_repository_blocks_no_restore(self):
+        self.add_scripted_target("bucket")
+        self.define("again")
+        self.run_kedge("backup", "run", "again", "--target", "bucket")
+        point, = self.points("again")
+        self.erase("again")
+        leftover = "%s/%s/again.%s/snapshots" % (self.nas, point["cluster"], "0" * 36)
+        shutil.copytree("%s/%s/snapshots" % (self.nas, point["repository"]), leftover)
+        self.assertIn("lost its file", self.refused("restore", "again"))
+        shutil.rmtree(leftover)
+        self.run_kedge("restore", "again", "--cluster", point["cluster"])
+
+    def test_an_attached_volume_keeps_its_name(self):
+        c = self.c
+        volume = "kind: volume\nname: orders\nsize: 4MiB\nimage: noise\nreplicas: 1\n"
+        vm = ("kind: vm\nname: db\nmemory: 64MiB\nrun: false\n"
+              "disks: [{name: attached-1, size: 1MiB}, {name: orders, volume: orders}]\n")
+        for text in (volume, vm):
+            c.apply(1, text)
+        c.wait_for(lambda: not disks.volume(c, 1, "orders")["filling"], 60, "the volume is initialized")
+        self.run_kedge("backup", "run", "db")
+        self.run_kedge("restore", "db", "--as", "copy")
+        self.erase("db")
+        self.run_kedge("restore", "db")
+        self.assertEqual([self.content_of(c, name) for name in ("orders", "copy.orders")], [self.image] * 2)
+        for text in (volume, vm):
+            c.command(1, "diff", "-f", "-", text=text)
+
+    def test_a_copy_joins_no_load_balancer(self):
+        self.c.apply(1, "{kind: network, name: front, bridge: br7}\n---\n{kind: load-balancer, name: shop, "
+                        "network: front, address: 192.0.2.80, ports: [80], match-labels: {app: shop}}")
+        self.define("shop", "labels: {app: shop, owner: ada}\n")
+        self.assertIn("labels app ", self.c.kedge(1, "vm", "clone", "shop", "trial", timeout=300)["warning"])
+        self.assertEqual(self.c.kedge(1, "vm", "show", "trial")["vm"]["labels"], {"owner": "ada"})
+
+    def test_a_network_that_has_changed(self):
+        network = "{kind: network, name: back, managed: true, encrypt: false, subnet: 10.213.0.0/24}"
+        self.c.apply(1, network)
+        self.define("first", "networks: [back]\n")
+        self.run_kedge("backup", "run", "first")
+        self.erase("first")
+        self.run_kedge("network", "rm", "back")
+        self.assertIn("'back'", self.refused("restore", "first"))
+        self.c.apply(1, network)
+        self.define("second", "networks: [back]\n")
+        self.assertIn("new address", self.c.kedge(1, "restore", "first", timeout=300)["warning"])
 
 
 class NodeLoss(StoppedVms):
@@ -409,6 +485,7 @@ class ObjectStores(StoppedVms):
         self.c.apply(1, secret % server.location["secret"])
         self.run_kedge("backup", "run", name, "--target", name)
         self.run_kedge("backup", "verify", name)
+        self.run_kedge("backup-target", "test", name)
         key = self.run_kedge("backup", "key", "export", name).strip()
         with harness.NoGuests(1, name="empty") as new:
             wait_ready(new)
@@ -420,6 +497,25 @@ class ObjectStores(StoppedVms):
     def test_s3(self):
         server, path, key = self.round_trip("minio", "s3", stores.Minio)
         subprocess.run(server.restic_argv(path, key, "check", "--read-data"), stdout=subprocess.DEVNULL, check=True)
+
+    def test_object_lock_is_extended(self):
+        if not stores.is_installed("minio"):
+            self.skipTest("minio is not installed: run tests/install-servers.sh")
+        server = stores.Minio()
+        self.addCleanup(server.close)
+        server.url += "-locked"
+        server.curl("PUT", "", "--header", "x-amz-bucket-object-lock-enabled: true")
+        self.add_second_target("locked", "{kind: secret, name: locked, value: '%s'}\n---\n{kind: backup-target, name: "
+                               "locked, type: s3, url: '%s', account: kedge, secret: locked}" % (server.SECRET, server.url))
+        self.define("kept")
+        for days in (1, 30):
+            server.curl("PUT", "?object-lock=", body="<ObjectLockConfiguration><ObjectLockEnabled>Enabled"
+                        "</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>%d</Days>"
+                        "</DefaultRetention></Rule></ObjectLockConfiguration>" % days)
+            self.assertNotIn("warning", self.c.kedge(1, "backup", "run", "kept", "--target", "locked", timeout=300))
+        dates = [re.search("<RetainUntilDate>(.*?)<", server.curl("GET", "/%s?retention=" % name))[1]
+                 for name in re.findall("<Key>(.*?)<", server.curl("GET", "?list-type=2"))]
+        self.assertGreater(min(dates), time.strftime("%F", time.gmtime(time.time() + 28 * 86400)))
 
     def test_azure(self):
         server, path, key = self.round_trip("azurite", "azure", stores.Azurite)

@@ -196,6 +196,12 @@ class Guests(harness.ClusterCase):
             listed = c.command(1, noun, "ls", "till")
             self.assertRegex(listed.stdout, r"tried .* failed .*\n.*plain .* no ")
             self.assertIn("only crash-consistent", listed.stderr)
+        pathlib.Path(c.root, "nas").mkdir()
+        c.apply(1, "{kind: backup-target, name: nas, type: directory, path: %s/nas}\n---\n"
+                   "{kind: backup-policy, name: frozen, target: nas, vms: [till], freeze: true}" % c.root)
+        c.wait_for(lambda: "backup-at-risk" in [a["code"] for a in c.status(1)["alerts"]], 120, "the alert is raised")
+        self.assertIn("at risk: the freeze failed", c.command(1, "backup", "ls").stdout)
+        c.command(1, "backup-policy", "rm", "frozen")
 
     def test_only_the_guests_own_shutdown_stops_the_vm(self):
         c = self.c

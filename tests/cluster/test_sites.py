@@ -160,7 +160,8 @@ class StoppedVms(Sites):
         definition = run(b, "get", "vm", "web")
         self.assertRegex(definition, "(?s)hall.*192.168.7.7.*yard")
         self.assertNotIn("192.168.8.8", definition)
-        b.wait_for(lambda: ("site-not-ready", "web") not in alerts(b), 30, "the alert has cleared")
+        b.wait_for(lambda: states(b)["web"]["problem"].startswith("it would not start"), 30,
+                   "only a hypervisor is missing")
         self.assertIn('kedge_site_standby_point_timestamp_seconds{vm="web"}', run(b, "metrics"))
 
         for words in ("vm start web", "vm set web vcpus=2", "vm set web disks=[]", "backup run web --target nas"):
@@ -323,6 +324,43 @@ class StoppedVms(Sites):
             self.assertRegex(run(c, "get", "vm", "uefi"), "firmware: uefi\ntpm: true")
             self.assertEqual(disks.volume(c, None, "uefi.firmware")["vm"], "uefi")
 
+    def test_a_failback_keeps_the_settings_of_its_site(self):
+        a, b = self.a, self.b
+        a.apply(1, "{kind: device, name: dongle, type: usb, nodes: {n1: {id: '0529:0001'}}}\n---\n"
+                   "{kind: volume, name: orders, size: 1MiB}")
+        for c in (a, b):
+            c.apply(None, "{kind: network, name: office, bridge: br9}")
+        self.define("erp", "{name: attached-1, size: 1MiB}, {name: orders, volume: orders}",
+                    "networks: [{network: office, address: 192.168.9.9}]\nplacement: {nodes: [n1]}\n"
+                    "cdrom: [none]\npassthrough: [dongle]\n")
+        definition = run(a, "get", "vm", "erp")
+        run(a, "backup", "run", "erp")
+        for c in (a, b):
+            self.plan(c, "erp", "erp", "interval: 1h\nnetworks: [{from: office, keep-addresses: false}]\n")
+        site(b, "failover", "erp", "--from", a.context, "--no-start", "--yes")
+        self.assertEqual(disks.volume(b, None, "orders")["vm"], "erp")
+        site(a, "failback", "erp", "--from", b.context, "--no-start", "--yes")
+        self.assertEqual(run(a, "get", "vm", "erp"), definition)
+
+    def test_a_standby_follows_a_rollback(self):
+        a, b = self.a, self.b
+        good = self.protect("undo")
+        first = a.kedge(1, "backup", "ls", "undo")["points"][0]["id"]
+        later, _ = self.new_point("undo")
+        self.write(a, "undo", 0)
+        run(a, "snapshot", "rollback", "undo", first)
+        site(b, "sync", "undo")
+        self.assertEqual(content(b, "undo.root"), later)
+        a.apply(1, "{kind: backup-policy, name: undo, target: nas, vms: [undo], interval: 1d}")
+        b.wait_for(lambda: site(b, "sync", "undo") and content(b, "undo.root") == good, 60, "the policy takes a point")
+
+    def test_an_unplanned_failover_takes_what_it_can(self):
+        self.protect("most")
+        self.plan(self.b, "most", "absent, most")
+        self.assertRegex(self.refused(self.b, "site", "failover", "most", "--unplanned", "--no-start", "--yes"),
+                         "1 of 2 VMs.*'absent'")
+        self.assertEqual(states(self.b)["most"]["state"], "active")
+
     def test_nothing_that_exists_is_overwritten(self):
         a, b = self.a, self.b
         b.apply(None, "kind: volume\nname: mine.root\nsize: 4MiB\n")
@@ -393,6 +431,20 @@ class WithGuests(Sites):
 
     def writes(self, c, vm, beyond=0):
         c.wait_for(lambda: disks.last_written(c, vm, 1) > beyond + 3, 120, "the guest writes")
+
+    def test_a_standby_that_would_not_start_stops_nothing(self):
+        a, b = self.a, self.b
+        profile = "{kind: node-profile, name: n1, labels: {disk: nvme}}"
+        a.apply(1, profile + "\n---\n{kind: vm, name: picky, memory: 64MiB, run: false, networks: [], "
+                             "disks: [{name: root, size: 1MiB}], placement: {node-labels: {disk: nvme}}}")
+        run(a, "backup", "run", "picky")
+        for c in (a, b):
+            self.plan(c, "picky", "picky")
+        self.assertIn("would not start", self.refused(b, "site", "failover", "picky", "--from", a.context, "--yes"))
+        self.assertEqual(states(a)["picky"]["state"], "active")
+        b.wait_for(lambda: ("site-not-ready", "picky") in alerts(b), 30, "the alert is raised")
+        b.apply(1, profile)
+        b.wait_for(lambda: ("site-not-ready", "picky") not in alerts(b), 60, "the alert has cleared")
 
     def test_from_a_test_to_a_failback(self):
         a, b = self.a, self.b

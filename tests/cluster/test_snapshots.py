@@ -206,6 +206,8 @@ class OneNode(Snapshots):
         self.until(lambda: self.packs(uuid, 1) == before, "its uploads are deleted")
         self.assertIn("not enough space", self.refused("snapshot", "rollback", "big", "fits"))
         self.assert_content("big", noise(5, 40 * MIB))
+        self.run_kedge("snapshot", "rollback", "big", "fits", "--accept-data-loss")
+        self.assertEqual(self.names("big"), ["fits"])
 
         os.remove(filler)
         filler = self.fill(1, 30 * MIB)

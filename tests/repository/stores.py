@@ -84,10 +84,10 @@ class Minio(Server):
 
     def curl(self, method, path, *args, body=""):
         """@path may have one of curl's ranges, such as [1-10]."""
-        subprocess.run(["curl", "--silent", "--show-error", "--fail", "--retry", "20", "--noproxy", "*", "--aws-sigv4",
-                        "aws:amz:us-east-1:s3", "--user", self.ACCOUNT + ":" + self.SECRET, "--request", method,
-                        "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--data-binary", body, *args,
-                        self.url + path], check=True, stdout=subprocess.DEVNULL)
+        argv = ["curl", "--silent", "--show-error", "--fail", "--retry", "20", "--noproxy", "*", "--aws-sigv4",
+                "aws:amz:us-east-1:s3", "--user", self.ACCOUNT + ":" + self.SECRET, "--request", method,
+                "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--data-binary", body, *args, self.url + path]
+        return subprocess.check_output(argv, text=True)
 
     def restic_argv(self, path, password, *args):
         return ["env", "AWS_ACCESS_KEY_ID=" + self.ACCOUNT, "AWS_SECRET_ACCESS_KEY=" + self.SECRET,
@@ -203,7 +203,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def list(self, query):
         root, marker = self.server.root, query.get("continuation-token", "").removeprefix("after= +")
-        names = [os.path.relpath(path, root) for path in supervisor.files_below(root + "/" + query["prefix"])]
+        prefix = query.get("prefix", "")
+        if "list-type" not in query:
+            return Response(501, code="NotImplemented")
+        if "delimiter" in query:  # with the empty directories, as in a bucket with versions
+            found = next(os.walk(root + "/" + prefix), ("", []))[1]
+            body = "".join("<CommonPrefixes><Prefix>%s%s/</Prefix></CommonPrefixes>" % (prefix, name) for name in found)
+            return Response(200, EMPTY_LISTING.replace(b"<IsT", body.encode() + b"<IsT"))
+        names = [os.path.relpath(path, root) for path in supervisor.files_below(root + "/" + prefix)]
         names = [name for name in names if name > marker]
         body = "".join("<Contents><Key>%s</Key><Size>%d</Size></Contents>" % (name, os.path.getsize(root + "/" + name))
                        for name in names[:self.PAGE])

@@ -393,6 +393,7 @@ class Minio(StoreCase):
         self.exercise(r)
         self.assertIn("SignatureDoesNotMatch", r.stranger(secret="wrong").run("list", "denied").error)
         self.assertIn("create the bucket", r.stranger(url=self.store.url + "-missing").run("list", "invalid").error)
+        self.assertIn("prefix", r.stranger(url=self.store.url + "/directory").run("list", "invalid").error)
 
     def test_default_object_lock_retention(self):
         rule = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"

@@ -64,6 +64,8 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "not pruned: %s", text);
 	else if (strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) == 0)
 		table_cell(t, "snapshots");
+	else if (flag_of(row, "scheduled") && !flag_of(row, "overdue") && number_of(row, "points") == 0)
+		table_cell(t, "scheduled");
 	else
 		table_cell(t, "%s",
 			   flag_of(row, "overdue")     ? "overdue"

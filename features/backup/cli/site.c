@@ -57,18 +57,20 @@ static void add_note(struct table *t, const struct msgpack_object *row)
 static void print_table(const struct args *args, const struct msgpack_object *rows)
 {
 	static const char *const titles[] = {"PLAN", "VM", "STATE", "POINT", "LAST TEST", "LAST FAILOVER", "NOTE"};
-	static const char *const keys[] = {"plan", "name", "state", "point_time"};
 	struct table t;
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; i < unpack_count(rows); i++) {
 		const struct msgpack_object *row = unpack_at(rows, i);
+		bool is_blocked = has_text(row, "state", "ready") && unpack_is_str(unpack_key(row, "obstacle"));
 		char text[NAME_BYTES_MAX];
 
 		if (!is_listed(args, row))
 			continue;
-		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
-			table_cell(&t, "%s", *text_of(row, keys[k], text, sizeof text) ? text : "-");
+		table_cell(&t, "%s", text_of(row, "plan", text, sizeof text));
+		table_cell(&t, "%s", text_of(row, "name", text, sizeof text));
+		table_cell(&t, "%s", is_blocked ? "blocked" : text_of(row, "state", text, sizeof text));
+		table_cell(&t, "%s", *text_of(row, "point_time", text, sizeof text) ? text : "-");
 		add_record(&t, unpack_key(row, "last_test"));
 		add_record(&t, unpack_key(row, "last_failover"));
 		add_note(&t, row);
