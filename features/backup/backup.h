@@ -66,9 +66,6 @@ void backups_probe(struct backups *b, struct request *r, const struct backup_que
 /* Why a target that policies use has failed the leader's last test, or NULL. */
 const char *backups_target_error(const struct backups *b, const char *target);
 
-/* False: a newer release has written it. */
-bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
-
 /* Check that the repository of @row may be deleted by the job @id. */
 int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
 			  struct err *e) KEDGE_MUST_CHECK;

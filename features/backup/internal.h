@@ -286,6 +286,8 @@ int export_run(struct task *t);
 void backup_job_run(struct task *t);
 /* [any] Whether jobs of @kind may become the owner of their repository. */
 bool backup_job_writes(const char *kind);
+/* [loop] False: a newer release has written it. */
+bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
 
 /* ---- site/ ---- */
 

@@ -80,3 +80,10 @@ void backup_job_create(const char *id, const char *kind, const struct backup_job
 	message_encode(&command_job_create_type, &create, ret);
 	buf_free(&spec);
 }
+
+bool backup_job_has_target(const struct store_job *job, const char *target)
+{
+	const char *last_word = strrchr(job->summary, ' ');
+
+	return last_word && strcmp(last_word + 1, target) == 0;
+}

@@ -57,5 +57,7 @@ bool backup_path_parse(const char *path, struct backup_source *ret);
 
 /* Append the command that creates a job. */
 void backup_job_create(const char *id, const char *kind, const struct backup_job *job, struct buf *ret);
+/* It also works for a job that has ended, whose spec is gone. */
+bool backup_job_has_target(const struct store_job *job, const char *target);
 
 #endif

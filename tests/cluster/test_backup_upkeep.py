@@ -255,7 +255,7 @@ class SplitDisks(test_backups.StoppedVms):
         c.wait_for(lambda: ("backup-target-failing", "apart") in alerts(c) and self.summary("web")["problem"], 60,
                    "the leader reports it")
         server.reset()
-        self.run_kedge("backup-target", "set", "apart", "description=repaired")
+        c.apply(1, self.run_kedge("get", "backup-target", "apart") + "description: repaired\n")
         c.wait_for(lambda: ("backup-target-failing", "apart") not in alerts(c), 60, "the alert has cleared")
 
     def test_the_disks_of_a_stopped_vm_get_one_primary(self):

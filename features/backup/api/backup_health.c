@@ -8,7 +8,6 @@
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
 
-#include <stdio.h>
 #include <string.h>
 
 /* ---- tests of targets ---- */
@@ -43,12 +42,10 @@ static const struct store_job *last_drill(struct api *api, const struct store_re
 {
 	size_t n;
 	const struct store_job *jobs = jobs_all(api->jobs, &n);
-	struct backup_job spec;
 
 	while (n-- > 0)
 		if (strcmp(jobs[n].kind, BACKUP_JOB_DRILL) == 0 && strcmp(jobs[n].object, row->vm) == 0 &&
-		    backup_job_load(api->store, jobs[n].id, &spec) &&
-		    strcmp(spec.source.key.target, row->key.target) == 0)
+		    backup_job_has_target(&jobs[n], row->key.target))
 			return &jobs[n];
 	return NULL;
 }
