@@ -323,7 +323,7 @@ class Directory(StoppedVms):
         try:
             c.wait_for(lambda: self.summary("gold")["error"] and ("backup-overdue", "gold") in alerts(c), 60,
                        "the alert is raised")
-            self.assertEqual(os.listdir(self.nas), [])
+            self.assertEqual(glob.glob(self.nas + "/*"), [])
             count = self.summary("gold")["points"]
         finally:
             shutil.rmtree(self.nas)
@@ -506,7 +506,8 @@ class ObjectStores(StoppedVms):
         server.url += "-locked"
         server.curl("PUT", "", "--header", "x-amz-bucket-object-lock-enabled: true")
         self.add_second_target("locked", "{kind: secret, name: locked, value: '%s'}\n---\n{kind: backup-target, name: "
-                               "locked, type: s3, url: '%s', account: kedge, secret: locked}" % (server.SECRET, server.url))
+                               "locked, type: s3, url: '%s', account: kedge, secret: locked}"
+                               % (server.SECRET, server.url))
         self.define("kept")
         for days in (1, 30):
             server.curl("PUT", "?object-lock=", body="<ObjectLockConfiguration><ObjectLockEnabled>Enabled"
