@@ -142,6 +142,28 @@ static int check_room(struct api *api, const struct command_vm_put *v, const cha
 		       where[0] ? ": " : "", v->name, (unsigned long long)(v->memory_bytes >> 20), v->vcpus);
 }
 
+/* A volume that the request creates is not in the store yet. The plan has its values with the policies' defaults. */
+static void describe_new_volume(struct api *api, const struct apply_places *places, const struct msgpack_object *disk,
+				struct volume_spec *ret)
+{
+	char volume[NAME_BYTES_MAX], text[NAME_BYTES_MAX];
+	const struct new_volume *v =
+		unpack_str(unpack_key(disk, "volume"), volume, sizeof volume) ? apply_new_volume(places, volume) : NULL;
+	const struct msgpack_object *doc;
+	struct vm_spec unused;
+
+	if (!v)
+		return;
+	for (size_t i = 0; (doc = unpack_at(places->documents, i)); i++)
+		if (unpack_str(unpack_key(doc, "kind"), text, sizeof text) && kind_named(text) == &volume_kind &&
+		    unpack_str(unpack_key(doc, "name"), text, sizeof text) && strcmp(text, volume) == 0)
+			(void)spec_result_volume(api, doc, volume, ret, &unused);
+	(void)unpack_str(unpack_key(disk, "name"), ret->name, sizeof ret->name);
+	memcpy(ret->volume, volume, sizeof volume);
+	ret->replicas = v->replicas;
+	ret->encrypted = v->encrypted;
+}
+
 static int admit(struct api *api, const struct msgpack_object *doc, const char *where, const struct command_vm_put *v,
 		 bool is_changed, const struct change *c, struct err *e)
 {
@@ -150,6 +172,9 @@ static int admit(struct api *api, const struct msgpack_object *doc, const char *
 
 	if (features_judge(api, c, &vm_kind)) {
 		spec_result_vm(api, doc, v, &spec);
+		for (size_t i = 0; i < spec.n_disks; i++)
+			describe_new_volume(api, &c->applying->places, unpack_at(unpack_key(doc, "disks"), i),
+					    &spec.disks[i]);
 		rc = features_admit(api, c, &vm_ops, &spec, c->applying->places.project, e);
 	}
 	return rc == 0 && is_changed ? check_room(api, v, where, e) : rc;

@@ -53,6 +53,7 @@ static bool can_take(struct api *api, const struct apply_places *places, node_id
 	node_peer_status(api->node, node, &s);
 	if (!is_available(&s) || (store_node(api->store, node, &row) && row.leaving))
 		return false;
+	s.unpromised += places->freed[node];
 	*ret_full |= s.unpromised < places->bytes[node] + size;
 	return s.unpromised >= places->bytes[node] + size;
 }

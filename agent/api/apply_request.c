@@ -13,7 +13,7 @@
 #define CONVERTED_BYTES_MAX ((size_t)2 * FRAME_BYTES_MAX) /* many documents can name the same attached file */
 
 /* Each pass visits every document. */
-enum pass { PASS_READ, PASS_PLAN, PASS_PLAN_LAST, PASSES };
+enum pass { PASS_READ, PASS_PLAN, PASS_PLAN_ATTACHED, PASS_PLAN_LAST, PASSES };
 
 size_t apply_count(const struct msgpack_object *documents, const char *kind, const char *name)
 {
@@ -86,13 +86,33 @@ static int read_document(const struct msgpack_object *params, size_t i, bool all
 	return 0;
 }
 
-static int plan_document(struct api *api, size_t i, bool is_last_pass, struct change *c, struct err *e)
+/* Is @doc a new volume that a VM of the request attaches? */
+static bool is_attached_volume(struct api *api, const struct msgpack_object *documents,
+			       const struct msgpack_object *doc)
+{
+	char name[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
+	const struct msgpack_object *disk;
+	struct store_volume stored;
+
+	if (!unpack_str(unpack_key(doc, "name"), name, sizeof name) || store_volume(api->store, name, &stored))
+		return false;
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		for (size_t k = 0; (disk = unpack_at(unpack_key(unpack_at(documents, i), "disks"), k)); k++)
+			if (unpack_str(unpack_key(disk, "volume"), other, sizeof other) && strcmp(other, name) == 0)
+				return true;
+	return false;
+}
+
+static int plan_document(struct api *api, size_t i, enum pass pass, struct change *c, struct err *e)
 {
 	const struct msgpack_object *documents = c->applying->places.documents, *doc = unpack_at(documents, i);
 	char where[PATH_BYTES_MAX + 40] = "", name[NAME_BYTES_MAX] = "";
 	const struct kind_ops *ops = kind_ops_of(doc, e);
+	enum pass own = ops->is_planned_last ? PASS_PLAN_LAST : PASS_PLAN;
 
-	if (ops->is_planned_last != is_last_pass)
+	if (pass != PASS_PLAN && ops == &volume_ops && is_attached_volume(api, documents, doc))
+		own = PASS_PLAN_ATTACHED;
+	if (pass != own)
 		return 0;
 	(void)unpack_str(unpack_key(doc, "where"), where, sizeof where);
 	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
@@ -172,7 +192,7 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 		if (pass == PASS_READ)
 			rc = read_document(params, step, allow_flat, c, e);
 		else
-			rc = plan_document(api, step % n, pass == PASS_PLAN_LAST, c, e);
+			rc = plan_document(api, step % n, (enum pass)pass, c, e);
 		if (rc == 0 && step + 1 == PASSES * n)
 			return finish(api, c, e);
 		if (rc == 0 && clock_boottime() >= c->until)

@@ -28,6 +28,14 @@ static bool is_given(const struct apply_places *places, const char *name)
 	return false;
 }
 
+struct new_volume *apply_new_volume(const struct apply_places *places, const char *name)
+{
+	for (size_t i = 0; i < places->n_given; i++)
+		if (places->new_volumes[i].size && strcmp(places->given[i], name) == 0)
+			return (struct new_volume *)&places->new_volumes[i];
+	return NULL;
+}
+
 int apply_give(struct apply_places *places, const char name[NAME_BYTES_MAX], const char *where, struct err *e)
 {
 	if (is_given(places, name) || places->n_given == VOLUMES_MAX)
@@ -45,6 +53,10 @@ int apply_find_given(struct api *api, const struct apply_places *places, const c
 
 	if (apply_check_level(api, 2, "volume", name, DISK_VOLUME, where, e) < 0)
 		return e->code;
+	if (apply_new_volume(places, name)) {
+		*ret_size = apply_new_volume(places, name)->size;
+		return 0;
+	}
 	if (!store_volume(api->store, name, &old))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s%svolume '%s' does not exist %s", where, where[0] ? ": " : "",
 			       name,

@@ -300,6 +300,12 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 	exists = store_volume(api->store, w.name, &old);
 	rc = exists ? change_with_firmware(api, &w, where, &old, places, c, e)
 		    : create(api, &w, where, beside, places, c, e);
+	if (rc == 0 && !exists) {
+		struct new_volume *v = &places->new_volumes[places->n_given - 1];
+
+		*v = (struct new_volume){.size = w.size, .replicas = w.replicas, .encrypted = w.encrypted};
+		memcpy(v->nodes, beside, sizeof v->nodes);
+	}
 	*ret_action = !exists ? "create" : c->n_bodies > before ? "update" : "none";
 	return rc;
 }
@@ -315,6 +321,21 @@ size_t apply_disks_count(const struct msgpack_object *doc)
 static bool is_recreated(const struct api *api, const struct msgpack_object *disk)
 {
 	return api->caller->role == NET_ROLE_NODE && unpack_key(disk, "recreate");
+}
+
+/* Take the properties of a volume that the request creates. Returns what is wrong, or NULL. */
+static const char *inherit(const struct new_volume *v, struct wanted *w)
+{
+	if (v->is_attached || !unpack_key(w->doc, "volume"))
+		return "another document in this file creates or attaches it";
+	if (w->size != v->size || (w->has_replicas && w->replicas != v->replicas) ||
+	    (w->has_encrypted && w->encrypted != v->encrypted) || w->image[0] || w->has_nodes ||
+	    unpack_key(w->doc, "labels") || unpack_key(w->doc, "description"))
+		return "another document in this file creates it; give the disk only name and volume";
+	w->replicas = v->replicas;
+	w->encrypted = v->encrypted;
+	w->has_encrypted = true;
+	return NULL;
 }
 
 static int read_disk(struct api *api, const struct apply_places *places, const struct msgpack_object *disk,
@@ -339,6 +360,8 @@ static int read_disk(struct api *api, const struct apply_places *places, const s
 			return e->code;
 	}
 	wrong = read_wanted(api, disk, ret);
+	if (!wrong && apply_new_volume(places, ret->name))
+		wrong = inherit(apply_new_volume(places, ret->name), ret);
 	return wrong ? wanted_refuse(e, where, ret->name, wrong) : 0;
 }
 
@@ -355,11 +378,14 @@ static void attach(const char *volume, const char *from, const char *vm, size_t 
 static int apply_disk(struct api *api, const struct wanted *w, const char *where, const char *vm, size_t number,
 		      uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e)
 {
+	struct new_volume *created = number == VM_FIRMWARE_DISK ? NULL : apply_new_volume(places, w->name);
 	struct store_volume old;
 	int rc;
 
+	if (created)
+		created->is_attached = true;
 	if (!store_volume(api->store, w->name, &old)) {
-		rc = create(api, w, where, beside, places, c, e);
+		rc = created ? 0 : create(api, w, where, beside, places, c, e);
 		if (rc == 0)
 			attach(w->name, "", vm, number, c);
 		return rc;
@@ -400,10 +426,13 @@ static int detach_rest(struct api *api, const char *where, const char *vm, const
 }
 
 /* Where it is; its primary first. */
-static void add_nodes_of(struct api *api, const char *volume, uint32_t ret[REPLICAS_MAX])
+static void add_nodes_of(struct api *api, const char *volume, const struct new_volume *created,
+			 uint32_t ret[REPLICAS_MAX])
 {
 	struct store_volume v;
 
+	for (size_t i = 0; created && i < REPLICAS_MAX; i++)
+		add_beside(ret, created->nodes[i]);
 	if (!store_volume(api->store, volume, &v))
 		return;
 	add_beside(ret, v.primary);
@@ -426,7 +455,7 @@ static void find_beside(struct api *api, const char *vm, uint32_t ret[REPLICAS_M
 		return;
 	if (row.owner)
 		add_beside(ret, row.owner);
-	add_nodes_of(api, v->name, ret);
+	add_nodes_of(api, v->name, NULL, ret);
 }
 
 static int read_disks(struct api *api, const struct apply_places *places, const struct msgpack_object *disks,
@@ -462,7 +491,7 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 	rc = hotplug_check_list(api, vm, w, n, where, e);
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
-		add_nodes_of(api, w[i].name, beside);
+		add_nodes_of(api, w[i].name, apply_new_volume(places, w[i].name), beside);
 	for (size_t i = 0; i < n && rc == 0; i++)
 		rc = apply_disk(api, &w[i], where, vm, has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : i, beside,
 				places, c, e);

@@ -14,11 +14,18 @@
 struct apply_places {
 	uint32_t replicas[NODES_MAX + 1];
 	uint64_t bytes[NODES_MAX + 1];
+	uint64_t freed[NODES_MAX + 1]; /* bytes that a trial assumes to be erased first */
 	size_t created;
 	char given[VOLUMES_MAX][NAME_BYTES_MAX]; /* volumes that its documents make or give to a VM */
+	struct new_volume {                      /* for each of @given */
+		uint64_t size;                   /* 0: no volume document creates it */
+		uint32_t replicas, nodes[REPLICAS_MAX];
+		bool encrypted, is_attached;
+	} new_volumes[VOLUMES_MAX];
 	size_t n_given;
 	const struct msgpack_object *documents; /* all of the request */
-	char project[NAME_BYTES_MAX];           /* of the one that is being planned */
+	const struct buf *deleted;    /* the struct resource_key of what the same entry deletes; may be NULL */
+	char project[NAME_BYTES_MAX]; /* of the one that is being planned */
 	/* hardware addresses that its cards were given, their others, and the networks that it defines */
 	uint64_t macs[APPLY_ADDRESSES_MAX];
 	size_t n_macs;
@@ -59,6 +66,9 @@ int apply_check_idle(struct api *api, const struct store_volume *v, const char *
 
 /* Set the error for attaching @v while an export or another VM has it. */
 int apply_refuse_used(struct api *api, const struct store_volume *v, const char *where, struct err *e);
+
+/* [loop] The volume @name, if its own document in this request has created it; otherwise NULL. */
+struct new_volume *apply_new_volume(const struct apply_places *places, const char *name);
 
 /* [loop] A disk is said to be the volume @name: it must be there, and has its size unless another one is said. */
 int apply_find_given(struct api *api, const struct apply_places *places, const char *where, const char *name,
