@@ -128,6 +128,7 @@ struct set_step set_next_step(const struct set_member *members, size_t n, uint32
 		step.action = SET_DRAIN;
 		step.member = (size_t)(victim - members);
 		step.reason = reason_to_remove(victim);
+		step.precedes_replacement = !may_remove(victim, &c, desired, 1);
 	} else if (!c.halted && c.wanted < desired && c.present < desired + surge && n < GROUP_VMS_MAX) {
 		step.action = SET_CREATE;
 		step.reason = c.active < desired ? "the set has too few members"

@@ -66,6 +66,7 @@ struct set_step {
 	const char *reason; /* static */
 	const char *state;  /* ready, scaling, updating, degraded or halted */
 	uint32_t ready, updated;
+	bool precedes_replacement; /* SET_DRAIN: the set needs the member, and makes way for its successor */
 };
 
 struct set_step set_next_step(const struct set_member *members, size_t n, uint32_t desired, uint32_t surge);

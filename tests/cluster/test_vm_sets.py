@@ -3,6 +3,7 @@
 """VM sets with real guests. test_load_balancers.py scales and updates them under load."""
 import json
 import pathlib
+import time
 
 import first_release
 import harness
@@ -144,6 +145,23 @@ class Scaling(Sets):
         self.assertEqual(list(self.members("till")), ["till-1", "till-2"])
         self.assertEqual(c.vm(1, "till-2")["project"], "shop")
         self.assertIn("cannot leave", c.command(1, "vm", "set", "till-1", "project=default", check=False).stderr)
+        self.assertIn("unchanged", apply(vm_set("till", template())).stdout, "an omitted count stays")
+        self.kedge("vm-set", "scale", "till", "1", "--wait")
+
+        self.apply({"kind": "project", "name": "shop", "quota": {"memory": "64MiB", "disk": "1MiB"}})
+        for fields, error in (({"memory": "96MiB"}, "quota for memory"), ({"disks": DISKS}, "quota for disk"),
+                              ({"placement": {"zones": ["none"]}}, "no node matches")):
+            self.apply(vm_set("till", template(**fields), surge=0))
+            self.assertRegex(self.reach("till", "refused", ready=1)["error"], "cannot replace till-1: .*" + error)
+        self.apply(vm_set("till", template(description="fits"), surge=0))
+        self.until(lambda: "removing till-1: the template has changed" in self.events("till"), "it makes way")
+
+    def test_scale_replaces_count(self):
+        later = {"min": 1, "days": [time.strftime("%a", time.gmtime(time.time() + 3 * 86400)).lower()]}
+        self.addCleanup(self.remove, "idle")
+        for fields in ({"count": 0}, {"scale": {"min": 0, "max": 1, "schedule": [later]}}, {}):
+            self.apply(vm_set("idle", template(), **fields))
+            self.reach("idle", desired=0)
 
     def test_invalid_sets_are_refused(self):
         for fields, member, error in (

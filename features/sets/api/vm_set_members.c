@@ -110,15 +110,21 @@ uint32_t member_next_number(struct api *api, const char *set, uint32_t last)
 }
 
 /* A disk that was created by the same entry as its VM came from the template. */
+bool member_disk_is_disposable(struct api *api, const struct vm_set_spec *set, const struct store_volume *disk)
+{
+	struct store_resource member, volume;
+
+	return !set->keep_disks && store_resource(api->store, "vm", disk->vm, &member) &&
+	       store_resource(api->store, "volume", disk->name, &volume) && volume.uid == member.uid;
+}
+
 void member_add_deletion(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm, struct change *c)
 {
 	size_t n;
 	const struct store_volume *disks = node_disks(api->node, vm, &n);
-	struct store_resource member, disk;
 
-	CHECK(store_resource(api->store, "vm", vm->spec.name, &member));
-	for (size_t i = 0; i < n && !set->keep_disks; i++)
-		if (store_resource(api->store, "volume", disks[i].name, &disk) && disk.uid == member.uid)
+	for (size_t i = 0; i < n; i++)
+		if (member_disk_is_disposable(api, set, &disks[i]))
 			change_add(c, &command_resource_own_type,
 				   &(struct command_resource_own){.key = resource_key("volume", disks[i].name),
 								  .owner = resource_key(VM_SET_KIND, set->name)});

@@ -2,6 +2,7 @@
  * The template of a VM set: its files, its author, and the documents of its members. */
 #include "agent/api/apply.h"
 #include "agent/api/networks.h"
+#include "agent/api/placement.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/identity/auth/auth.h"
 #include "features/sets/kinds/vm_set.h"
@@ -111,9 +112,21 @@ static void pack_member(const struct vm_set_spec *set, const struct vm_set_priva
 	free(vm);
 }
 
-int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t number, struct change *c, struct err *e)
+static struct principal author_of(struct api *api, const struct vm_set_spec *set, const struct vm_set_private *private,
+				  char ret_project[NAME_BYTES_MAX])
 {
 	struct principal author = {.role = NET_ROLE_MEMBER, .is_temporary = true};
+
+	CHECK(store_project_of(api->store, VM_SET_KIND, set->name, ret_project));
+	(void)snprintf(author.name, sizeof author.name, VM_SET_KIND ":%s", set->name);
+	(void)principal_grant(&author, NULL, (enum net_role) private->cluster_role);
+	(void)principal_grant(&author, ret_project, (enum net_role) private->project_role);
+	return author;
+}
+
+int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t number, struct change *c, struct err *e)
+{
+	struct principal author;
 	struct store_result quotas = {0};
 	struct vm_set_private private;
 	struct buf params = {0};
@@ -122,10 +135,7 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 	int rc;
 
 	vm_set_load_private(api, set->name, &private);
-	CHECK(store_project_of(api->store, VM_SET_KIND, set->name, c->project));
-	(void)snprintf(author.name, sizeof author.name, VM_SET_KIND ":%s", set->name);
-	(void)principal_grant(&author, NULL, (enum net_role) private.cluster_role);
-	(void)principal_grant(&author, c->project, (enum net_role) private.project_role);
+	author = author_of(api, set, &private, c->project);
 	pack_map(&p);
 	pack_key(&p, "documents");
 	pack_array(&p);
@@ -143,6 +153,99 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 	buf_free(&params);
 	buf_free(&private.user_data);
 	return quotas.code ? err_set(e, quotas.code, "%s", quotas.text) : rc;
+}
+
+/* ---- the trial of a replacement ---- */
+
+static void count_freed(struct api *api, const struct vm_set_spec *set, const struct store_vm *old,
+			struct apply_places *places, uint64_t ret[QUOTAS])
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(api->node, old, &n);
+
+	ret[QUOTA_VMS] = 1;
+	ret[QUOTA_VCPUS] = old->spec.vcpus;
+	ret[QUOTA_MEMORY] = old->spec.memory_bytes;
+	ret[QUOTA_DISK] = 0;
+	for (size_t i = 0; i < n; i++) {
+		if (!member_disk_is_disposable(api, set, &disks[i]))
+			continue;
+		ret[QUOTA_DISK] += disks[i].size;
+		for (size_t k = 0; k < disks[i].n_members; k++)
+			places->freed[disks[i].members[k].node] += disks[i].size;
+	}
+}
+
+/* The store cannot try this, because a deleted VM counts until it has stopped. */
+static int check_quotas(struct api *api, const struct applying *a, const uint64_t freed[QUOTAS], struct err *e)
+{
+	uint64_t needed[QUOTAS] = {
+		[QUOTA_VMS] = 1, [QUOTA_VCPUS] = a->proposals->vcpus, [QUOTA_MEMORY] = a->proposals->memory_bytes};
+	struct store_project *all;
+	size_t n = store_projects(api->store, &all);
+	int rc = 0;
+
+	for (size_t node = 0; node <= NODES_MAX; node++) /* one node has all its disks, including the firmware's */
+		if (a->places.bytes[node] > needed[QUOTA_DISK])
+			needed[QUOTA_DISK] = a->places.bytes[node];
+	for (const struct store_project *p = all; p < all + n; p++)
+		for (enum quota q = 0; q < QUOTAS && strcmp(p->name, a->places.project) == 0; q++)
+			if (p->quota[q] && needed[q] && p->used[q] + needed[q] > p->quota[q] + freed[q])
+				rc = err_set(e, PROTO_E_TOO_MANY,
+					     "project '%s' would exceed its quota for %s; free some, or have the quota "
+					     "raised",
+					     p->name, quota_name(q));
+	free(all);
+	return rc;
+}
+
+static int check_placement(struct api *api, const struct vm_proposal *next, const struct store_vm *old, struct err *e)
+{
+	struct vm_proposal both[] = {node_proposal_of(api->node, old), *next};
+	struct admission a;
+
+	both[0].run = false;
+	if (node_matches_none(api->node, &next->rules))
+		return err_set(e, PROTO_E_CONFLICT,
+			       "no node matches template.placement; check nodes, zones and node-labels");
+	if (node_admit(api->node, both, ARRAY_LEN(both), &a, e) < 0)
+		return e->code;
+	if (a.shortfall_bytes > 0 && (!a.failed || placement_is_enforced(api)))
+		return err_set(e, PROTO_E_CONFLICT,
+			       "too little capacity for the new member; stop or shrink a VM, or add a node");
+	return 0;
+}
+
+int vm_set_try_replacement(struct api *api, const struct vm_set_spec *set, uint32_t number, const struct store_vm *old,
+			   struct err *e)
+{
+	struct change c = {.applying = xcalloc(1, sizeof *c.applying), .owner = set->name};
+	struct vm_set_private private;
+	struct principal author;
+	uint64_t freed[QUOTAS];
+	struct buf doc = {0};
+	struct unpack u;
+	int rc;
+
+	vm_set_load_private(api, set->name, &private);
+	author = author_of(api, set, &private, c.project);
+	c.applying->p.out = &c.result;
+	c.applying->proposals = xcalloc(1, sizeof *c.applying->proposals);
+	apply_places_begin(api, &c.applying->places);
+	count_freed(api, set, old, &c.applying->places, freed);
+	pack_member(set, &private, number, &(struct pack){.out = &doc});
+	api->caller = &author;
+	rc = apply_in_project(api, &vm_ops, kind_open(&u, &doc), "", &c, e);
+	api->caller = NULL;
+	if (rc == 0)
+		rc = check_quotas(api, c.applying, freed, e);
+	if (rc == 0)
+		rc = check_placement(api, c.applying->proposals, old, e);
+	unpack_free(&u);
+	buf_free(&doc);
+	buf_free(&private.user_data);
+	change_free(&c);
+	return rc;
 }
 
 /* ---- defining a set ---- */
@@ -245,14 +348,30 @@ static int take_template(struct plan *plan, struct vm_set_private *private, stru
 	return 0;
 }
 
+/* Without count, a set keeps its members, even if it no longer scales automatically. */
+static void complete_count(struct plan *plan)
+{
+	const struct vm_set_spec *old = plan->old;
+	struct vm_set_spec *set = plan->spec;
+	struct vm_set_status status;
+
+	if (!old || unpack_key(plan->doc, "count") || !set->scale.max == !old->scale.max)
+		return;
+	store_status_load(plan->api->store, VM_SET_KIND, plan->name, &vm_set_status_type, &status);
+	set->count = set->scale.max ? 1 : (uint32_t)status.desired;
+	plan_set(plan, "count");
+}
+
 int vm_set_validate(struct plan *plan, struct mistake *m)
 {
 	const struct principal *caller = plan->api->caller;
 	char project[NAME_BYTES_MAX];
 	struct vm_set_private private;
 	uint64_t old_version;
-	int rc = vm_set_kind.check(plan->spec, NULL, m); /* the flat shape has not been checked */
+	int rc;
 
+	complete_count(plan);
+	rc = vm_set_kind.check(plan->spec, NULL, m); /* the flat shape has not been checked */
 	if (rc < 0)
 		return rc;
 	if (store_project_of(plan->api->store, VM_SET_KIND, plan->name, project) &&

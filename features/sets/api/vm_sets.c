@@ -202,6 +202,18 @@ static void advance(struct visit *v, const struct set_step *step)
 			     step->reason);
 }
 
+static bool is_replaceable(struct visit *v, const struct store_vm *old)
+{
+	uint32_t number = member_next_number(v->api, v->key.name, (uint32_t)v->status.last_number);
+	int rc = vm_set_try_replacement(v->api, &v->spec, number, old, &v->timers->refusal);
+
+	if (rc < 0) {
+		(void)err_wrap(&v->timers->refusal, rc, "cannot replace %s", old->spec.name);
+		v->timers->retry_at = clock_boottime() + RETRY_AFTER;
+	}
+	return rc == 0;
+}
+
 /* False: the step was refused. */
 static bool act(struct visit *v, const struct set_step *step)
 {
@@ -215,6 +227,8 @@ static bool act(struct visit *v, const struct set_step *step)
 	    vm_set_erase_disk(v->api, &v->spec, &v->change, &sets_state(v->api)->sets->object) ||
 	    step->action == SET_WAIT)
 		return true;
+	if (step->precedes_replacement && !(may_retry && is_replaceable(v, v->members[step->member].vm)))
+		return false;
 	if (step->action != SET_CREATE)
 		advance(v, step);
 	else if (may_retry)

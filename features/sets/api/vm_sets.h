@@ -26,6 +26,9 @@ void vm_set_pack_references(const struct plan *plan, struct pack *p);
 /* Plan a new member into the empty @c as the template's author. 0 or a PROTO_E_*. */
 int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t number, struct change *c,
 		       struct err *e);
+/* Would that member be accepted once @old is removed? 0 or a PROTO_E_*. */
+int vm_set_try_replacement(struct api *api, const struct vm_set_spec *set, uint32_t number, const struct store_vm *old,
+			   struct err *e);
 
 /* ---- vm_set_members.c ---- */
 
@@ -42,6 +45,7 @@ void member_add_status(struct change *c, const struct resource_key *set, const c
 		       const struct member_status *status);
 /* The next number after @last that neither a VM nor a volume uses. */
 uint32_t member_next_number(struct api *api, const char *set, uint32_t last);
+bool member_disk_is_disposable(struct api *api, const struct vm_set_spec *set, const struct store_volume *disk);
 void member_add_deletion(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm, struct change *c);
 /* Erase one disk of a deleted member. False: there is none. */
 bool vm_set_erase_disk(struct api *api, const struct vm_set_spec *set, struct change *c, struct resource_key *ret);

@@ -144,6 +144,8 @@ static int command_scale(const struct args *args, struct err *e)
 		((struct vm_set_spec *)(void *)doc->spec)->count = (uint32_t)count;
 		text.len = 0;
 		kind_write(&vm_set_kind, doc->spec, &text);
+		if (count == 1) /* a default is not written, and an omitted count stays */
+			buf_printf(&text, "count: 1\n");
 		rc = edit_apply(&conditional, "<vm-set>", &text, e);
 	}
 	free(doc);
