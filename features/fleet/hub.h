@@ -47,6 +47,7 @@ struct rollout {
 	struct fleet_rollout_spec spec;
 	uint64_t uid; /* 0: the slot is free */
 	uint64_t revision, listing, version;
+	bool lacks_values; /* at some site, as stored */
 	struct err mistake;
 	bool is_stored; /* the next three are in the log, for this version */
 	enum fleet_state state;

@@ -62,6 +62,7 @@ static void read_status(struct rollout *r, const struct msgpack_object *status)
 	if (!r->is_stored)
 		return;
 	(void)unpack_str(unpack_key(status, "state"), state, sizeof state);
+	r->lacks_values = unpack_key(status, "lacks_values") != NULL;
 	(void)unpack_u64(unpack_key(status, "ring"), &ring);
 	r->state = strcmp(state, "running") == 0    ? FLEET_RUNNING
 		   : strcmp(state, "complete") == 0 ? FLEET_COMPLETE
@@ -142,7 +143,8 @@ static bool is_awaited(const struct site *s, const struct progress *p, usec_t no
 	       (!s->seen && now < s->added + HUB_GRACE);
 }
 
-static void count(struct hub *h, struct rollout *r, usec_t now, struct err *ret_failure)
+/* @ret_notice is about a site that lacks a value or, preferably, one that delays its ring. */
+static void count(struct hub *h, struct rollout *r, usec_t now, struct err *ret_failure, struct err *ret_notice)
 {
 	memset(r->rings, 0, sizeof r->rings);
 	for (size_t i = 0; i < h->n_sites; i++) {
@@ -153,7 +155,13 @@ static void count(struct hub *h, struct rollout *r, usec_t now, struct err *ret_
 		refresh(r, s, p);
 		if (!p->wanted)
 			continue;
-		if (hub_outcome(p) >= FLEET_REFUSED) {
+		if (hub_outcome(p) == FLEET_SOAKING && p->result.text[0])
+			(void)err_set(ret_notice, PROTO_E_NOT_YET, "site %s: %s", s->spec.name, p->result.text);
+		if (hub_outcome(p) == FLEET_REFUSED && strstr(p->result.text, FLEET_VALUE_MISSING)) {
+			ring->incomplete++;
+			if (!ret_notice->code)
+				(void)err_set(ret_notice, PROTO_E_INVALID, "site %s: %s", s->spec.name, p->result.text);
+		} else if (hub_outcome(p) >= FLEET_REFUSED) {
 			ring->failed++;
 			(void)err_set(ret_failure, PROTO_E_CONFLICT, "site %s: %s", s->spec.name, p->result.text);
 		} else if (hub_outcome(p) == FLEET_PASSED) {
@@ -164,6 +172,14 @@ static void count(struct hub *h, struct rollout *r, usec_t now, struct err *ret_
 			ring->offline++;
 		}
 	}
+}
+
+static bool lacks_values(const struct rollout *r)
+{
+	for (size_t i = 0; i <= FLEET_RINGS_MAX; i++)
+		if (r->rings[i].incomplete > 0)
+			return true;
+	return false;
 }
 
 static void save(struct hub *h, struct rollout *r, const struct fleet_decision *d, usec_t now)
@@ -180,6 +196,8 @@ static void save(struct hub *h, struct rollout *r, const struct fleet_decision *
 	if (d->ring > 0 && d->ring <= FLEET_RINGS_MAX)
 		pack_kv_u64(&p, "ring", d->ring);
 	pack_kv_str(&p, "reason", d->state == FLEET_STOPPED ? r->reason : NULL);
+	if (lacks_values(r))
+		pack_kv_bool(&p, "lacks_values", true);
 	pack_kv_u64(&p, "version", r->version);
 	pack_end(&p);
 	memcpy(request.name, r->spec.name, sizeof request.name);
@@ -228,16 +246,16 @@ static void send_offers(const struct hub *h, const struct rollout *r)
 
 static void step(struct hub *h, struct rollout *r, usec_t now)
 {
-	struct err failure = r->mistake;
+	struct err failure = r->mistake, notice = {0};
 	struct fleet_decision d;
 
-	count(h, r, now, &failure);
+	count(h, r, now, &failure, &notice);
 	if (r->state == FLEET_STOPPED)
 		return;
 	d = r->mistake.code ? (struct fleet_decision){.state = FLEET_STOPPED} : fleet_decide(r->rings, r->ring);
-	text_fit(r->reason, sizeof r->reason, d.state == FLEET_STOPPED ? failure.text : d.reason);
+	text_fit(r->reason, sizeof r->reason, failure.code ? failure.text : notice.code ? notice.text : d.reason);
 	fleet_mask(r->reason, "");
-	if (!r->is_stored || d.state != r->state || d.ring != r->ring)
+	if (!r->is_stored || d.state != r->state || d.ring != r->ring || r->lacks_values != lacks_values(r))
 		save(h, r, &d, now);
 	else if (!r->spec.paused)
 		send_offers(h, r);

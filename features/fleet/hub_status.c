@@ -51,7 +51,8 @@ static void pack_progress(const struct hub *h, const struct site *s, struct pack
 		pack_map(p);
 		pack_kv_str(p, "name", h->rollouts[i].spec.name);
 		pack_kv_str(p, "state", s->seen ? names[hub_outcome(at)] : "unknown");
-		pack_kv_str(p, "reason", hub_outcome(at) >= FLEET_REFUSED ? at->result.text : NULL);
+		pack_kv_str(p, "reason",
+			    hub_outcome(at) != FLEET_PENDING && at->result.text[0] ? at->result.text : NULL);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -87,7 +88,7 @@ static void pack_rollout(const struct rollout *r, struct pack *p)
 	uint32_t sites = 0, passed = 0;
 
 	for (const struct fleet_ring *ring = r->rings; ring <= r->rings + FLEET_RINGS_MAX; ring++) {
-		sites += ring->passed + ring->failed + ring->busy + ring->offline;
+		sites += ring->passed + ring->failed + ring->busy + ring->offline + ring->incomplete;
 		passed += ring->passed;
 	}
 	pack_map(p);

@@ -13,6 +13,7 @@ struct fleet_ring {
 	uint32_t passed, failed;
 	uint32_t busy; /* online, or lost since the documents were sent */
 	uint32_t offline;
+	uint32_t incomplete; /* they lack a value, and have applied nothing */
 };
 
 struct fleet_decision {

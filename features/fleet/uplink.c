@@ -106,7 +106,7 @@ static usec_t look(struct uplink *u)
 	bool is_stale = true, is_busy = true;
 
 	if (unpack_bool(unpack_key(status, "stale"), &is_stale) && !is_stale) {
-		is_busy = uplink_step_rollouts(u, unpack_key(status, "alerts"));
+		is_busy = uplink_step_rollouts(u, status);
 		uplink_report(u, status);
 	}
 	uplink_answer_free(&answer);

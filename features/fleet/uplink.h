@@ -48,7 +48,7 @@ const struct msgpack_object *uplink_read(struct uplink *u, const char *method, c
 					 struct uplink_answer *ret);
 void uplink_report(struct uplink *u, const struct msgpack_object *status);
 
-/* uplink_rollouts.c: judge the soaking rollouts by @alerts, and apply the next offer. True: call it again soon. */
-bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *alerts);
+/* uplink_rollouts.c: judge the soaking rollouts by @status, and apply the next offer. True: call it again soon. */
+bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status);
 
 #endif

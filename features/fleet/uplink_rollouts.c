@@ -4,11 +4,13 @@
 #include "features/fleet/uplink.h"
 #include "features/fleet/files/rollout.h"
 #include "features/policy/kinds/policy.h"
+#include "features/sets/kinds/vm_set.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define MARK_BYTES 10
+#define MARK_BYTES  10
+#define REPORT_TIME (5 * USEC_PER_SEC) /* within which a node reports that a guest needs a restart */
 
 struct alert_id {
 	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
@@ -51,11 +53,84 @@ static void conclude(struct uplink *u, struct fleet_record *r, enum fleet_outcom
 	uplink_send(u, &fleet_result_type, &r->result);
 }
 
+/* The VMs and sets of a rollout are marked like alerts, with their kind as the code. */
+static void note_workloads(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES])
+{
+	for (size_t i = 0; i < unpack_count(changes) && strlen(marks) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++) {
+		struct alert_id key = {0};
+
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "kind"), key.code, sizeof key.code);
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "name"), key.object, sizeof key.object);
+		if (strcmp(key.code, "vm") == 0 || strcmp(key.code, VM_SET_KIND) == 0)
+			write_mark(&key, marks + strlen(marks));
+	}
+}
+
+/* Completes @key with the name of @object. If the marks did not fit, every object counts. */
+static bool defines(const struct fleet_record *r, const struct msgpack_object *object, struct alert_id *key)
+{
+	char mark[MARK_BYTES];
+
+	(void)unpack_str(unpack_key(object, "name"), key->object, sizeof key->object);
+	write_mark(key, mark);
+	return strstr(r->before, mark) || strlen(r->before) + MARK_BYTES > FLEET_ALERT_SET_BYTES;
+}
+
+static void find_outdated_vm(const struct fleet_record *r, const struct msgpack_object *vms, char ret[ANSWER_BYTES_MAX])
+{
+	for (size_t i = 0; i < unpack_count(vms) && !ret[0]; i++) {
+		struct alert_id key = {.code = "vm"};
+		char fields[REASON_BYTES_MAX];
+
+		if (unpack_str(unpack_key(unpack_at(vms, i), "next_start"), fields, sizeof fields) &&
+		    defines(r, unpack_at(vms, i), &key))
+			(void)snprintf(ret, ANSWER_BYTES_MAX, "waiting for a restart of vm %s (%s)", key.object,
+				       fields);
+	}
+}
+
+static void find_outdated_set(struct uplink *u, const struct fleet_record *r, char ret[ANSWER_BYTES_MAX])
+{
+	struct uplink_answer answer;
+	const struct msgpack_object *sets =
+		unpack_key(uplink_read(u, "resource.list", VM_SET_KIND, &answer), "resources");
+
+	if (!sets)
+		text_fit(ret, ANSWER_BYTES_MAX, "waiting for the state of the VM sets");
+	for (size_t i = 0; i < unpack_count(sets) && !ret[0]; i++) {
+		struct alert_id key = {.code = VM_SET_KIND};
+		char state[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(unpack_key(unpack_at(sets, i), "status"), "state"), state, sizeof state);
+		if ((strcmp(state, "pending") == 0 || strcmp(state, "updating") == 0) &&
+		    defines(r, unpack_at(sets, i), &key))
+			(void)snprintf(ret, ANSWER_BYTES_MAX, "waiting for the update of vm-set %s", key.object);
+	}
+	uplink_answer_free(&answer);
+}
+
+/* The soak starts once no guest runs an earlier definition. Until then, the result has the reason. */
+static void delay_soak(struct uplink *u, struct fleet_record *r, const struct msgpack_object *status)
+{
+	char reason[ANSWER_BYTES_MAX] = "";
+
+	find_outdated_vm(r, unpack_key(status, "vms"), reason);
+	if (!reason[0])
+		find_outdated_set(u, r, reason);
+	if (reason[0] || r->result.text[0])
+		u->soak_began[r - u->records] = clock_boottime();
+	if (strcmp(reason, r->result.text) == 0)
+		return;
+	memcpy(r->result.text, reason, sizeof reason);
+	uplink_send(u, &fleet_result_type, &r->result);
+}
+
 /* An alert that an earlier version caused has until the end of the soak to clear. One that the cluster has not recorded
  * yet may be transient, and extends the soak. */
 static void judge(struct uplink *u, struct fleet_record *r, const struct msgpack_object *alerts)
 {
-	bool is_over = clock_boottime() - u->soak_began[r - u->records] >= r->soak, is_clean = true;
+	bool is_over = !r->result.text[0] && clock_boottime() - u->soak_began[r - u->records] >= r->soak,
+	     is_clean = true;
 
 	for (size_t i = 0; i < unpack_count(alerts); i++) {
 		const struct msgpack_object *alert = unpack_at(alerts, i);
@@ -107,6 +182,15 @@ static void accept_policies(const struct msgpack_object *changes, char marks[FLE
 	}
 }
 
+static bool needs_restart(const struct msgpack_object *changes)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < unpack_count(changes) && !found; i++)
+		(void)unpack_bool(unpack_key(unpack_at(changes, i), "restart"), &found);
+	return found;
+}
+
 static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
 		 const struct msgpack_object *values, struct err *e)
 {
@@ -127,6 +211,9 @@ static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_of
 	changes = unpack_key(uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, &answer), "changes");
 	accept_policies(changes, r->before);
 	accept_policies(changes, r->tolerated);
+	note_workloads(changes, r->before);
+	if (r->soak < REPORT_TIME && needs_restart(changes))
+		r->soak = REPORT_TIME;
 	*e = answer.error;
 	uplink_answer_free(&answer);
 	return e->code;
@@ -158,8 +245,9 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 	return true;
 }
 
-bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *alerts)
+bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status)
 {
+	const struct msgpack_object *alerts = unpack_key(status, "alerts");
 	struct fleet_offer offer;
 	struct buf copy = {0}; /* the queue can grow meanwhile */
 	struct unpack context;
@@ -168,6 +256,7 @@ bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *alerts)
 
 	for (struct fleet_record *r = u->records; r < u->records + FLEET_ROLLOUTS_MAX; r++)
 		if (r->result.outcome == FLEET_SOAKING) {
+			delay_soak(u, r, status);
 			judge(u, r, alerts);
 			is_soaking = true;
 		}

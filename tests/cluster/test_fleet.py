@@ -144,6 +144,24 @@ class ThreeSites(HubCase):
             self.c.command(None, "fleet-rollout", "rm", name)
         self.assertEqual(self.having("project", "p"), [])
 
+    def test_a_site_without_a_value_blocks_no_other(self):
+        def supply(name):
+            text = self.c.command(None, "get", "fleet-site", name).stdout
+            self.c.apply(None, text.replace("values: {", "values: {extra: x, "))
+
+        def is_alerted():
+            return "fleet-values-missing" in str(self.c.status()["alerts"])
+
+        supply("a")
+        supply("c")
+        self.roll_out("partial", VM.replace("text", "extra") % "partial")
+        self.assertRegex(self.wait_rollout(name="partial", state="complete", passed=2)["reason"], "site b: .*not set")
+        self.c.wait_for(is_alerted, 30, "the alert is raised")
+        supply("b")
+        self.wait_rollout(name="partial", state="complete", passed=3)
+        self.c.wait_for(lambda: not is_alerted(), 30, "the alert clears")
+        self.c.command(None, "fleet-rollout", "rm", "partial")
+
     def test_the_lesser_role_applies_and_is_audited(self):
         def write(name, text):
             with open(os.path.join(self.c.root, name), "w", encoding="utf-8") as f:

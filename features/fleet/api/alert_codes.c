@@ -9,6 +9,11 @@ const struct alert_type fleet_alerts[] = {
 		.cause = "A site has refused a [rollout](../guides/fleet.md#rollouts), or has a new alert.",
 		.remedy = "correct the documents, or repair the site and raise `attempt`: `kedge edit fleet-rollout NAME`",
 	},
+	[ALERT_FLEET_VALUES_MISSING] = {
+		.code = "fleet-values-missing", .severity = ALERT_WARNING,
+		.cause = "A rollout skips sites that lack one of its values.",
+		.remedy = "find the site with `kedge fleet status`, and add the value with `kedge edit fleet-site`",
+	},
 	[ALERT_FLEET_SITES_OFFLINE] = {
 		.code = "fleet-sites-offline", .severity = ALERT_WARNING,
 		.cause = "An enrolled site has not been connected to this hub for two minutes.",

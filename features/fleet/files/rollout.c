@@ -41,7 +41,7 @@ static int render_text(struct renderer *r, const struct msgpack_object *o)
 		if (!at)
 			rc = mistake_set(&r->mistake, o, "a placeholder lacks its closing brace");
 		else if (r->values && !unpack_str(unpack_key(r->values, name), value, sizeof value))
-			rc = mistake_set(&r->mistake, o, "${%.80s} is not set for this site (kedge edit fleet-site)",
+			rc = mistake_set(&r->mistake, o, "${%.80s" FLEET_VALUE_MISSING " (kedge edit fleet-site)",
 					 name);
 		buf_append(&out, value, strlen(value));
 	}

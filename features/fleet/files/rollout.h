@@ -5,6 +5,9 @@
 
 #include "proto/proto.h"
 
+/* Part of the error for a missing value. Hubs recognize it in the refusals of sites of any release. */
+#define FLEET_VALUE_MISSING "} is not set for this site"
+
 /* Pack `documents` and `files` for resource.apply into an open map. Placeholders are replaced in the parsed strings,
  * once, so a value cannot change the structure. @values can be NULL, as in fleet_check_documents(). */
 int fleet_render(struct message_bin yaml, const struct msgpack_object *values, struct pack *p, struct err *e);

@@ -40,7 +40,7 @@ static void pack_link(struct api *api, const char *name KEDGE_UNUSED, struct pac
 	pack_end(p);
 }
 
-static void find_stopped(struct trouble_list *l, const char *name)
+static void find_rollout_alerts(struct trouble_list *l, const char *name)
 {
 	char state[NAME_BYTES_MAX], reason[RESOURCE_STATUS_BYTES_MAX];
 	struct buf stored = {0};
@@ -53,6 +53,9 @@ static void find_stopped(struct trouble_list *l, const char *name)
 				       "rollout %s has stopped: %s", name, reason)
 				   ->text,
 			   "");
+	else if (unpack_key(u.root, "lacks_values"))
+		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_VALUES_MISSING], name,
+				  "rollout %s skips sites that lack a value", name);
 	unpack_free(&u);
 	buf_free(&stored);
 }
@@ -67,7 +70,7 @@ void fleet_find_alerts(struct trouble_list *l)
 		return;
 	n = store_resource_names(l->api->store, FLEET_ROLLOUT_KIND, "", names, FLEET_ROLLOUTS_MAX);
 	for (size_t i = 0; i < n; i++)
-		find_stopped(l, names[i]);
+		find_rollout_alerts(l, names[i]);
 	if (f->hub.summary.offline > 0)
 		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_OFFLINE], "", "sites that are offline: %u",
 				  f->hub.summary.offline);
