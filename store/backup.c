@@ -156,10 +156,12 @@ size_t store_repositories(struct store *s, struct store_repository **ret)
 	return n;
 }
 
+/* Snapshots inside the cluster are lost with it, so their target does not count. */
 void store_last_backup(struct store *s, const char *uuid, usec_t *ret_point, usec_t *ret_drill)
 {
 	sqlite3_stmt *st =
-		sql_query(&s->q, "SELECT max(newest), max(drill_passed) FROM repositories WHERE uuid=?", "s", uuid);
+		sql_query(&s->q, "SELECT max(newest), max(drill_passed) FROM repositories WHERE uuid=? AND target<>?",
+			  "ss", uuid, BUILTIN_TARGET);
 
 	while (sql_row(&s->q, st)) {
 		*ret_point = sql_u64(st, 0);

@@ -15,7 +15,7 @@ controls: {pci-dss: 3.5.1, iso-27001: A.8.24, soc-2: CC6.1}
 kind: policy
 name: baseline-firewall
 description: inbound connections are filtered
-conditions: [{field: spec.firewall.from, is: set}]
+conditions: [{field: status.inbound_filtered, equals: true}]
 controls: {pci-dss: 1.3.1, iso-27001: A.8.20, soc-2: CC6.6}
 ---
 kind: policy
@@ -33,5 +33,5 @@ controls: {pci-dss: 12.10.2, iso-27001: A.5.30, soc-2: A1.3}
 kind: policy
 name: baseline-secure-boot
 description: only signed boot loaders start
-conditions: [{field: spec.secure-boot, equals: true}]
+conditions: [{field: status.secure_boot_in_effect, equals: true}]
 controls: {pci-dss: 2.2.1, iso-27001: A.8.9, soc-2: CC6.8}

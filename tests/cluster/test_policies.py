@@ -114,6 +114,18 @@ class Documents(Case):
         self.define({"field": "spec.role", "none-of": ["admin"]}, **{"applies-to": "user"})
         self.assertEqual(self.c.command(1, "user", "token", "eve", "--role", "admin", check=False).returncode, DENIED)
 
+    def test_addresses_and_ports_are_ranges(self):
+        for key, test, allowed, denied in (
+                ("from", {"none-of": ["any"]}, ["10.0.0.0/8"], ["0.0.0.0/0", "::/0"]),
+                ("from", {"none-of": ["10.1.0.0/16"]}, ["10.2.0.1"], ["10.1.2.3", "10.0.0.0/8", "any"]),
+                ("from", {"one-of": ["fd00::/16"]}, ["FD00:0::1"], ["fd00::/8", "253.0.0.0/16", "any"]),
+                ("from", {"equals": "10.0.0.1"}, ["10.0.0.1/32"], ["10.0.0.1/31"]),
+                ("ports", {"none-of": [22]}, [["22/udp", "23-300"]], [["22/tcp"], ["20-25"], []]),
+                ("ports", {"one-of": ["80-90"]}, [["85/tcp"]], [["85-91"], []])):
+            self.define({"field": "spec.firewall." + key.replace("ports", "ports.port"), **test})
+            self.assertEqual([value for value in allowed + denied if self.is_denied(
+                vm("probe", firewall=[{"from": "any", key: value}]), "--dry-run")], denied, test)
+
     def test_mistakes_are_refused(self):
         for text, effect, condition in (
                 ("unknown field", "audit", {"field": "spec.disks.copies", "equals": 2}),
@@ -180,6 +192,7 @@ class Guests(Case):
         c.command(1, "apply", "-f", harness.ROOT + "/deploy/policies/baseline.yaml")
         self.assertEqual([policy for (policy, name), row in self.results().items()
                           if name == "till" and row["result"] == "passed"], ["baseline-replicas"])
+        self.check_apparent_protection()
 
         files = ("mkdir -p /etc /var/lib/dpkg; printf 'ID=debian\\nVERSION_CODENAME=sid\\n' >/etc/os-release; "
                  "{ printf 'Package: libssl3\\nDescription: a\\n'; yes ' a long text' | head -n 9000; printf "
@@ -197,11 +210,38 @@ class Guests(Case):
         self.assertEqual(found["n2"], ("passed", ["CVE-2030-0002 bash (low urgency)"]))
         self.assertEqual(found["off"], ("unchecked", None))
 
+        self.check_a_rollout_awaits_the_restart()
         self.define({"field": "spec.secure-boot", "equals": True})
         node = self.until(lambda: c.runs_on("till"), "it runs")
         c.kill_node(node)
         self.until(lambda: c.runs_on("till", (node,)), "it fails over")
         self.assertEqual(self.results()["rule", "till"]["result"], "violated")
+
+    def check_apparent_protection(self):
+        for rule, result in (({"from": "any", "ports": [443]}, "passed"), ({"from": "any"}, "violated"),
+                             ({"from": "::/0", "ports": ["1-65535"]}, "violated")):
+            self.c.apply(1, vm("off", disks=SINGLE, firewall=[rule]))
+            self.assertEqual(self.results()["baseline-firewall", "off"]["result"], result, rule)
+        self.until(lambda: self.c.command(1, "snapshot", "create", "off", "first"), "it has a snapshot")
+        self.assertEqual(self.results()["baseline-backup", "off"]["result"], "violated")
+
+    def check_a_rollout_awaits_the_restart(self):
+        """Here, because the tests of fleets have no guest."""
+        def rollout():
+            return str(hub.kedge(1, "fleet", "status")["rollouts"])
+
+        c, hub = self.c, self.enterContext(harness.NoGuests(1, name="restart-hub"))
+        for policy in c.kedge(1, "policy", "ls")["resources"]:  # a late alert would stop the rollout
+            c.command(1, "policy", "rm", policy["name"])
+        c.command(None, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(hub, "shop"), timeout=90)
+        before = c.command(1, "get", "vm", "till").stdout
+        boot = {"kernel": "(kept)", "initrd": "(kept)", "cmdline": harness.CMDLINE + " changed"}
+        hub.apply(1, document("fleet-rollout", "till", soak="1s", documents=vm(
+            "till", run=True, boot=boot, disks=[{"name": "root", "size": "4MiB"}])))
+        self.until(lambda: "waiting for a restart of vm till" in rollout(), "the rollout waits")
+        hub.holds_for(lambda: "'running'" in rollout(), 7, "the soak does not start")
+        c.apply(1, before)
+        self.until(lambda: "'complete'" in rollout(), "it passes once the guest runs as defined")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
 #include "features/policy/api/feature.h"
+#include "features/policy/kinds/range.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +32,31 @@ static void pack_age(struct pack *p, const char *key, usec_t time)
 		pack_kv_u64(p, key, time < clock_cluster() ? (clock_cluster() - time) / USEC_PER_SEC : 0);
 }
 
-static void pack_status(struct api *api, const struct kind_ops *ops, const char *name, struct pack *p)
+static bool admits_everything(const struct firewall_rule *rule)
+{
+	bool has_all_ports = rule->n_ports == 0;
+
+	for (size_t i = 0; i < rule->n_ports; i++)
+		has_all_ports |= range_matches(rule->ports[i].port, RANGE_EQUALS, "1-65535") ||
+				 range_matches(rule->ports[i].port, RANGE_EQUALS, "1-65535/udp");
+	return has_all_ports && range_matches(rule->from, RANGE_OVERLAPS, RANGE_ANY);
+}
+
+static void pack_protection(const struct vm_spec *vm, const struct msgpack_object *status, struct pack *p)
+{
+	char pending[REASON_BYTES_MAX] = "";
+	bool has_rule = false, is_open = false;
+
+	for (size_t i = 0; i < vm->n_firewall; i++) {
+		has_rule |= vm->firewall[i].from[0] != '\0';
+		is_open |= admits_everything(&vm->firewall[i]);
+	}
+	(void)unpack_str(unpack_key(status, "next_start"), pending, sizeof pending);
+	pack_kv_bool(p, "inbound_filtered", has_rule && !is_open);
+	pack_kv_bool(p, "secure_boot_in_effect", vm->secure_boot && !strstr(pending, "secure-boot"));
+}
+
+static void pack_status(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p)
 {
 	const struct store_vm *vm = ops == &vm_ops ? node_find_vm(api->node, name) : NULL;
 	const struct msgpack_object *shown, *key, *value;
@@ -46,8 +71,10 @@ static void pack_status(struct api *api, const struct kind_ops *ops, const char 
 		pack_copy(p, key);
 		pack_copy(p, value);
 	}
-	if (vm)
+	if (vm) {
+		pack_protection(spec, shown, p);
 		store_last_backup(api->store, vm->spec.uuid, &backup, &drill);
+	}
 	pack_age(p, "backup_age_sec", backup);
 	pack_age(p, "drill_age_sec", drill);
 	pack_end(p);
@@ -83,7 +110,7 @@ static enum compliance_result judge(struct api *api, const struct policy_spec *p
 
 	for (size_t i = 0; i < p->n_conditions && status.len == 0; i++)
 		if (!condition_spec_path(&p->conditions[i]))
-			pack_status(api, kind_ops_named(o.kind->name), o.name, &(struct pack){.out = &status});
+			pack_status(api, kind_ops_named(o.kind->name), o.name, o.spec, &(struct pack){.out = &status});
 	o.status = kind_open(&u, &status);
 	if (policy_is_met(p, &o, out ? &evidence : NULL))
 		result = COMPLIANCE_PASSED;

@@ -107,6 +107,41 @@ static struct policy_object as_changed(struct policy_object o, const struct chan
 	return o;
 }
 
+static bool is_deleted(const struct buf *keys, const char *policy)
+{
+	struct resource_key key;
+
+	for (size_t at = 0; keys && at < keys->len; at += sizeof key) {
+		memcpy(&key, keys->data + at, sizeof key);
+		if (kind_named(key.kind) == &policy_kind && strcmp(key.name, policy) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Does the same request delete @policy, or relax it enough? It fails as a whole if its caller may not do that. */
+static bool is_lifted(const struct apply_places *request, const char *policy, const struct policy_object *old,
+		      const struct policy_object *o)
+{
+	for (size_t i = 0; i < unpack_count(request->documents); i++) {
+		const struct msgpack_object *doc = unpack_at(request->documents, i);
+		char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
+		struct policy_spec *next;
+		bool admits;
+
+		(void)unpack_str(unpack_key(doc, "kind"), kind, sizeof kind);
+		(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+		if (strcmp(name, policy) != 0 || kind_named(kind) != &policy_kind)
+			continue;
+		next = xcalloc(1, sizeof *next);
+		note_read(&policy_kind, doc, next);
+		admits = policy_admit(next, old, o, clock_cluster(), &(struct err){0}) == 0;
+		free(next);
+		return admits;
+	}
+	return is_deleted(request->deleted, policy);
+}
+
 int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
 		   struct err *e)
 {
@@ -121,8 +156,14 @@ int policies_admit(struct api *api, const struct change *c, const struct kind_op
 	old = policies_load(api, ops, kind_spec_name(ops->kind, spec), &row, stored);
 	o = as_changed(old, c, spec, project);
 	set_project(ops->kind, spec, o.project);
-	for (size_t i = 0; i < policy_state(api)->policies->n && rc == 0; i++)
-		rc = policy_admit(&policy_state(api)->policies->v[i]->spec, &old, &o, clock_cluster(), e);
+	for (size_t i = 0; i < policy_state(api)->policies->n && rc == 0; i++) {
+		const struct policy_spec *p = &policy_state(api)->policies->v[i]->spec;
+		struct err denial = {0};
+
+		if (policy_admit(p, &old, &o, clock_cluster(), &denial) < 0 &&
+		    !(c->applying && is_lifted(&c->applying->places, p->name, &old, &o)))
+			rc = err_set(e, denial.code, "%s", denial.text);
+	}
 	free(stored);
 	return rc;
 }

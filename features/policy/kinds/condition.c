@@ -2,6 +2,7 @@
  * Tests conditions. A value of a condition is read by the field that it is compared with, so 1GiB equals 1024MiB. */
 #include "features/policy/kinds/condition.h"
 
+#include "features/policy/kinds/range.h"
 #include "proto/resource/internal.h"
 #include "proto/resource/size.h"
 #include "proto/resource/table.h"
@@ -84,6 +85,16 @@ bool condition_is_list(const struct condition *c, const struct kind *k)
 static bool is_numeric(const struct field *f)
 {
 	return f->type == FIELD_U32 || f->type == FIELD_SIZE || f->type == FIELD_DURATION;
+}
+
+static bool holds_range(const struct field *f)
+{
+	static const char *const names[] = {"from", "to", "port", "address", "gateway", "server", "subnet"};
+
+	for (size_t i = 0; f && f->type == FIELD_TEXT && i < ARRAY_LEN(names); i++)
+		if (strcmp(f->name, names[i]) == 0)
+			return true;
+	return false;
 }
 
 /* How the values of @c are read into a struct scalar. A status has no table, so its types follow from the tests. */
@@ -179,7 +190,7 @@ void condition_pack_value(const struct condition *c, const struct kind *k, struc
 struct test {
 	const struct condition *c;
 	struct field type;
-	bool is_string;
+	bool is_string, is_range;
 	const struct operands {
 		struct scalar equals, at_least, at_most, one_of[CONDITION_VALUES_MAX], none_of[CONDITION_VALUES_MAX];
 	} * operands;
@@ -221,10 +232,11 @@ static int compare(const struct test *t, const struct scalar *value, const struc
 	return (value->number > other->number) - (value->number < other->number);
 }
 
-static bool is_among(const struct test *t, const struct scalar *value, const struct scalar *list, size_t n)
+static bool is_among(const struct test *t, const struct scalar *value, enum range_relation relation,
+		     const struct scalar *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		if (compare(t, value, &list[i]) == 0)
+		if (t->is_range ? range_matches(value->text, relation, list[i].text) : compare(t, value, &list[i]) == 0)
 			return true;
 	return false;
 }
@@ -240,10 +252,11 @@ static bool passes(const struct test *t, const char *text)
 		return false;
 	if (!text[0] || !read_scalar(&t->type, text, &v, &ignored))
 		return !needs_value(c);
-	return (!c->equals[0] || compare(t, &v, &o->equals) == 0) &&
+	return (!c->equals[0] || is_among(t, &v, RANGE_EQUALS, &o->equals, 1)) &&
 	       (!c->at_least[0] || compare(t, &v, &o->at_least) >= 0) &&
 	       (!c->at_most[0] || compare(t, &v, &o->at_most) <= 0) &&
-	       (!c->n_one_of || is_among(t, &v, o->one_of, c->n_one_of)) && !is_among(t, &v, o->none_of, c->n_none_of);
+	       (!c->n_one_of || is_among(t, &v, RANGE_WITHIN, o->one_of, c->n_one_of)) &&
+	       !is_among(t, &v, RANGE_OVERLAPS, o->none_of, c->n_none_of);
 }
 
 static void describe(const struct condition *c, struct buf *ret)
@@ -321,6 +334,8 @@ static void walk_spec(struct test *t, const struct kind *k, const void *spec, co
 		test_member(t, f, spec, rest, &label);
 		return;
 	}
+	if (n == 0 && !t->c->is[0] && strcmp(parent->name, "firewall") == 0) /* a rule without ports allows all */
+		test_value(t, &label, RANGE_ANY);
 	for (uint32_t i = 0; i < n; i++) {
 		if (f->type == FIELD_LIST && strcmp(f->of->fields->name, "name") == 0)
 			label.item = item_name(f, spec, i);
@@ -363,6 +378,7 @@ void condition_test(const struct condition *c, const struct kind *k, const void 
 	read_operands(c, &t.type, &operands);
 	t.operands = &operands;
 	t.is_string = field_is_string(&t.type);
+	t.is_range = path && holds_range(find_field(k, path));
 	if (!path)
 		walk_status(&t, status, split(c->field, first));
 	else if (find_field(k, path)) /* unless only a later release knows it */
