@@ -11,6 +11,8 @@
 #define COMMAND_TIME  (30 * USEC_PER_SEC)
 #define DOWNLOAD_TIME (240 * USEC_PER_SEC)
 #define NOT_INSTALLED 127
+#define DEPTH_FACTOR  8
+#define DEPTH_MAX     4096
 #define FETCHED       "refs/heads/fetched"
 
 #define GIT(timeout, ret, e, ...) run((const char *const[]){"git", __VA_ARGS__, NULL}, timeout, ret, e)
@@ -110,12 +112,13 @@ static int find_head(const char *url, const char *branch, char ret[SOURCE_COMMIT
 }
 
 /* The branch may have moved, so this sets the head again. */
-static enum gitops_state download(const struct source_spec *spec, const char *depth, struct gitops_response *ret)
+static enum gitops_state download(const struct source_spec *spec, unsigned commits, struct gitops_response *ret)
 {
-	char refspec[PATH_BYTES_MAX];
+	char refspec[PATH_BYTES_MAX], depth[32];
 	struct buf output = {0};
 	enum gitops_state state = GITOPS_UNREACHABLE;
 
+	(void)snprintf(depth, sizeof depth, "--depth=%u", commits);
 	(void)snprintf(refspec, sizeof refspec, "+refs/heads/%s:" FETCHED, spec->branch);
 	if (GIT(DOWNLOAD_TIME, &output, &ret->error, "fetch", "--quiet", "--no-tags", depth, "--", spec->url,
 		refspec) == 0) {
@@ -150,15 +153,33 @@ static bool needs_history(const struct gitops_request *r, const char *head)
 	return r->applied[0] && strcmp(head, r->applied) != 0 && strcmp(head, r->spec.accept_rewrite) != 0;
 }
 
+/* A download that is too large may have passed the applied commit, so the search bisects below it. */
+static unsigned next_depth(unsigned too_shallow, unsigned too_large)
+{
+	if (too_large > too_shallow)
+		return (too_shallow + too_large + 1) / 2;
+	if (too_shallow < 2)
+		return too_shallow + 1;
+	return too_shallow * DEPTH_FACTOR < DEPTH_MAX ? too_shallow * DEPTH_FACTOR : DEPTH_MAX;
+}
+
 /* Downloads only as much history as it takes to find the applied commit. */
 static enum gitops_state fetch_verified(const struct gitops_request *r, struct gitops_response *ret)
 {
-	static const char *const depths[] = {"--depth=1", "--depth=2", "--depth=16", "--depth=4096"};
+	unsigned too_shallow = needs_history(r, ret->head) ? 1 : 0, too_large = 0;
 
-	for (size_t i = needs_history(r, ret->head) ? 1 : 0; i < ARRAY_LEN(depths); i++) {
-		enum gitops_state state = download(&r->spec, depths[i], ret);
+	while (too_shallow < DEPTH_MAX) {
+		unsigned depth = next_depth(too_shallow, too_large);
+		enum gitops_state state = download(&r->spec, depth, ret);
 		int rc;
 
+		if (state == GITOPS_INVALID && depth > too_shallow + 1) {
+			too_large = depth;
+			if (GIT(COMMAND_TIME, NULL, &ret->error, "prune") != 0) /* removes the partial pack */
+				return GITOPS_UNREACHABLE;
+			continue;
+		}
+		too_shallow = depth;
 		if (state == GITOPS_SYNCED)
 			state = verify(ret);
 		if (state != GITOPS_SYNCED || !needs_history(r, ret->head))

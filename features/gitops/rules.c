@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The kinds that sources must leave alone, whatever their role. */
 #include "features/gitops/gitops.h"
-#include "features/backup/kinds/backup_target.h"
 #include "features/encryption/kinds/encryption_policy.h"
 #include "features/encryption/kinds/key_provider.h"
 #include "features/fleet/kinds/fleet.h"
@@ -19,10 +18,19 @@ bool gitops_may_define(const char *kind)
 	       k != &fleet_link_kind;
 }
 
-/* Reverting the commit would not bring back the data of a volume, the key of a target or the grants of a project. */
+static bool has_write_only_field(const struct kind *k)
+{
+	for (size_t i = 0; i < k->n; i++)
+		if (k->fields[i].is_secret)
+			return true;
+	return false;
+}
+
+/* A revert would not restore a volume's data, a project's grants, a site's enrolment or a write-only value. */
 bool gitops_may_prune(const char *kind)
 {
 	const struct kind *k = kind_named(kind);
 
-	return gitops_may_define(kind) && k != &volume_kind && k != &backup_target_kind && k != &project_kind;
+	return gitops_may_define(kind) && k != &volume_kind && k != &project_kind && k != &fleet_site_kind &&
+	       !has_write_only_field(k);
 }

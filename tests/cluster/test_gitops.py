@@ -151,6 +151,44 @@ class GitOps(harness.ClusterCase):
         for kept in ("vm stays", "vm released", "vm manual", "volume data", "volume pruned.root"):
             self.assertTrue(self.get(*kept.split()), kept)
 
+    def test_pruning_spares_namesakes_sites_and_secrets(self):
+        self.repo.commit({"site/a.yaml": vm("anchor"), "site/b.yaml": vm("namesake") + vm("recreated") +
+                          document("fleet-site", "shop") + document("secret", "pin", value="1")})
+        self.define(role="admin", prune=True)
+        self.kedge("vm", "rm", "recreated")
+        self.sync("--force")
+        self.kedge("vm", "rm", "namesake")
+        self.c.apply(1, vm("namesake"))
+        self.repo.commit({"site/b.yaml": None})
+        self.assertEqual((self.sync()["objects"], self.get("vm", "recreated")), (1, ""))
+        for kept in ("vm namesake", "fleet-site shop", "secret pin"):
+            self.kedge("delete", *kept.split())
+
+    def test_a_prerequisite_may_arrive_with_its_user(self):
+        def commit(limit, size):
+            condition = {"field": "spec.disks.size", "at-most": limit}
+            return self.repo.commit({
+                "site/a.yaml": vm("db" + size, labels={"a": "b"}, disks=[{"name": "data", "volume": "v" + size}]) +
+                document("volume", "v" + size, size=size),
+                "site/b.yaml": limit and document("policy", "small", effect="deny", selector={"a": "b"},
+                                                  conditions=[condition])})
+
+        commit("1m", "1m")
+        self.define(role="admin", prune=True)
+        commit("2m", "3m")
+        self.fails("refused", "policy 'small' denies")
+        for limit, size in (("3m", "3m"), (None, "4m")):
+            self.assertEqual(commit(limit, size), self.sync()["commit"])
+            self.assertEqual(self.sync()["state"], "synced")
+
+    def test_history_before_the_applied_commit_may_be_large(self):
+        self.repo.git("config", "core.compression", "0")
+        self.repo.commit({"large": os.urandom(33 << 20)})
+        self.repo.commit({"large": None, "site/a.yaml": vm("behind")})
+        self.define()
+        heads = [self.repo.commit({}) for _ in range(8)]
+        self.assertEqual(self.sync()["commit"], heads[-1])
+
     def test_another_directory_prunes_nothing(self):
         self.repo.commit({"site/a.yaml": vm("former"), "other/a.yaml": vm("latter")})
         self.define(prune=True)

@@ -12,7 +12,7 @@ struct inventory *inventory_load(struct api *api, const char *source)
 	uint64_t uid = 0;
 
 	(void)store_resource(api->store, INVENTORY_KIND, source, &row);
-	inventory->revision = row.revision;
+	inventory->applied_index = inventory->revision = row.revision;
 	(void)store_resource_part(api->store, INVENTORY_KIND, source, RESOURCE_SPEC, &stored);
 	root = kind_open(&u, &stored);
 	(void)unpack_u64(unpack_key(root, "uid"), &uid);
@@ -21,6 +21,7 @@ struct inventory *inventory_load(struct api *api, const char *source)
 	(void)unpack_str(unpack_key(root, "commit"), inventory->commit, sizeof inventory->commit);
 	(void)unpack_str(unpack_key(root, "directory"), inventory->directory, sizeof inventory->directory);
 	(void)unpack_str(unpack_key(root, "accepted"), inventory->accepted, sizeof inventory->accepted);
+	(void)unpack_u64(unpack_key(root, "applied_index"), &inventory->applied_index);
 	objects = unpack_key(root, "objects");
 	for (size_t i = 0; i < unpack_count(objects) && i < ARRAY_LEN(inventory->objects); i++) {
 		struct resource_key *key = &inventory->objects[inventory->n++];
@@ -46,6 +47,8 @@ void inventory_put(struct api *api, const char *source, const struct inventory *
 	pack_kv_str(&p, "commit", inventory->commit);
 	pack_kv_str(&p, "directory", inventory->directory);
 	pack_kv_str(&p, "accepted", inventory->accepted);
+	if (inventory->applied_index)
+		pack_kv_u64(&p, "applied_index", inventory->applied_index);
 	pack_key(&p, "objects");
 	pack_array(&p);
 	for (size_t i = 0; i < inventory->n; i++) {

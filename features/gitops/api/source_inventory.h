@@ -11,6 +11,7 @@ struct inventory {
 	char directory[SOURCE_TEXT_BYTES_MAX];
 	char accepted[SOURCE_COMMIT_BYTES]; /* the last accept-rewrite that was used */
 	uint64_t revision;
+	uint64_t applied_index; /* an object created after this log entry is a namesake; 0: the entry that stores it */
 	size_t n;
 	struct resource_key objects[2 * GITOPS_DOCUMENTS_MAX]; /* includes those that await pruning */
 };

@@ -144,6 +144,34 @@ static int add_deletion(struct source_plan *plan, const struct resource_key *key
 	return rc;
 }
 
+/* Only a signed commit may delete objects, so a change of the directory does not. */
+static bool may_delete(const struct source_plan *plan, const struct inventory *old, const struct resource_key *key)
+{
+	struct store_resource row;
+
+	return plan->spec->prune && strcmp(old->directory, plan->commit->directory) == 0 &&
+	       gitops_may_prune(key->kind) && store_resource(plan->api->store, key->kind, key->name, &row) &&
+	       row.uid <= old->applied_index &&
+	       scope_check(plan->api, &plan->who, VERB_DELETE, key->kind, key->name, &(struct err){0}) == 0;
+}
+
+/* Tell the planners what prune() will delete: a policy that the commit removes does not judge its documents. */
+static int announce_deletions(struct source_plan *plan, struct err *e)
+{
+	struct inventory *old = inventory_load(plan->api, plan->spec->name), *next = xcalloc(1, sizeof *next);
+	int rc = list_objects(plan, next, e);
+	struct resource_key user;
+
+	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++)
+		if (!bsearch(key, next->objects, next->n, sizeof *key, compare_keys) && may_delete(plan, old, key) &&
+		    store_resource_users(plan->api->store, key->kind, key->name, &user, 1) == 0)
+			buf_append(&plan->prunable, key, sizeof *key);
+	plan->change.applying->places.deleted = &plan->prunable;
+	free(old);
+	free(next);
+	return rc;
+}
+
 /* An object that the source may not delete leaves the inventory. One that is in use stays for a later check. */
 static int prune(struct source_plan *plan, const struct inventory *old, struct inventory *next, struct err *e)
 {
@@ -152,12 +180,9 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 	int rc = 0;
 
 	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++) {
-		struct store_resource row;
 		struct resource_key user;
 
-		if (bsearch(key, next->objects, n_defined, sizeof *key, compare_keys) || !gitops_may_prune(key->kind) ||
-		    !store_resource(store, key->kind, key->name, &row) ||
-		    scope_check(plan->api, &plan->who, VERB_DELETE, key->kind, key->name, &(struct err){0}) < 0)
+		if (bsearch(key, next->objects, n_defined, sizeof *key, compare_keys) || !may_delete(plan, old, key))
 			continue;
 		if (store_resource_users(store, key->kind, key->name, &user, 1) == 0) {
 			rc = add_deletion(plan, key, e);
@@ -186,14 +211,16 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 	const struct source_commit *commit = plan->commit;
 	bool is_same_directory = strcmp(old->directory, commit->directory) == 0;
 	bool is_new = strcmp(old->commit, commit->id) != 0 || !is_same_directory;
-	bool prunes = plan->spec->prune && is_same_directory; /* only a signed commit may delete objects */
+	bool applies = is_new || plan->corrects_drift;
 	struct change *c = &plan->change;
 
 	*next = *old;
 	if (list_objects(plan, next, e) < 0 || (is_new && check_other_sources(plan, next, e) < 0))
 		return e->code;
-	sort_changes(plan, is_new || plan->corrects_drift);
-	if ((prunes && prune(plan, old, next, e) < 0) || check_quotas(plan, e) < 0)
+	sort_changes(plan, applies);
+	if (applies)
+		next->applied_index = 0;
+	if (prune(plan, old, next, e) < 0 || check_quotas(plan, e) < 0)
 		return e->code;
 	memcpy(next->commit, commit->id, sizeof next->commit);
 	memcpy(next->directory, commit->directory, sizeof next->directory);
@@ -206,15 +233,18 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 
 int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
 {
+	bool is_first = !plan->params.root;
 	int rc;
 
-	if (!plan->params.root) {
+	if (is_first) {
 		(void)kind_open(&plan->params, &plan->commit->params);
 		set_principal(plan);
 	}
-	plan->change.until = until;
+	plan->change.until = is_first ? 0 : until; /* the first step only reads a document */
 	plan->api->caller = &plan->who;
 	rc = apply_documents(plan->api, plan->params.root, &plan->change, e);
+	if (is_first && rc == METHOD_GOES_ON && announce_deletions(plan, e) < 0)
+		rc = e->code;
 	if (rc == 0) {
 		struct inventory *old = inventory_load(plan->api, plan->spec->name), *next = xcalloc(1, sizeof *next);
 
@@ -261,6 +291,7 @@ void source_plan_reset(struct source_plan *plan)
 	unpack_free(&plan->params);
 	buf_free(&plan->drift);
 	buf_free(&plan->applied);
+	buf_free(&plan->prunable);
 	buf_free(&plan->pruned);
 	*plan = (struct source_plan){
 		.api = plan->api, .spec = plan->spec, .commit = plan->commit, .corrects_drift = plan->corrects_drift};

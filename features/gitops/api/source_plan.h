@@ -27,8 +27,8 @@ struct source_plan {
 	struct buf drift;     /* a zero-terminated line for each object that differs after the change */
 	size_t n_drifted;
 
-	struct unpack params;       /* private */
-	struct buf applied, pruned; /* arrays of struct resource_key */
+	struct unpack params;                 /* private */
+	struct buf applied, prunable, pruned; /* arrays of struct resource_key */
 };
 
 /* Plan until @until. METHOD_GOES_ON: call it again, after source_plan_reset() if the store has changed. */
