@@ -58,6 +58,20 @@ class Resources(tofu.Case):
         other.destroy()
         self.assertEqual([d["kind"] for d in documents if self.get(d["kind"], d["name"])], [])
 
+    def test_a_named_size_settles(self):
+        vm = self.tf.add("vm", "sized", run=False)
+        for size in ("large", "medium"):
+            vm["size"] = size
+            self.tf.apply()
+            self.tf.assert_no_changes()
+
+    def test_a_refused_set_fails(self):
+        self.put({"kind": "project", "name": "tight", "quota": {"memory": "64MiB"}})
+        self.tf.add("vm_set", "large", project="tight",
+                    template={"memory": "128MiB", "disks": [{"name": "root", "size": "1MiB"}]})
+        self.assertIn("quota for memory", self.tf.apply(status=1))
+        self.tf.destroy()
+
     def test_spellings_and_defaults_are_not_drift(self):
         self.tf.add("network", "plant", bridge="br0", nodes={"n2": {"bridge": "br2"}, "n1": {"bridge": "br1"}})
         nic = {"network": "${kedge_network.plant.name}", "mac": "52-54-00-AA-BB-CC", "address": "192.0.2.5/24"}

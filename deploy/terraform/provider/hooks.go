@@ -22,6 +22,8 @@ func hooksFor(kind string) hooks {
 	switch kind {
 	case "vm":
 		return vmHooks{}
+	case "vm-set":
+		return vmSetHooks{}
 	case "volume":
 		return volumeHooks{}
 	case "web-server":

@@ -22,10 +22,24 @@ func (vmHooks) amendSchema(vm *field) {
 
 func (vmHooks) amendPlan(ch *change) {
 	if ch.planned != nil {
+		ch.planNamedSize()
 		ch.planDisks()
 		ch.planBootDigests()
 	}
 	ch.announceDiskFate()
+}
+
+// With a named size, the cluster chooses the vCPUs and the memory that the configuration omits.
+func (ch *change) planNamedSize() {
+	for _, name := range []string{"vcpus", "memory"} {
+		switch {
+		case ch.config["size"] == nil || ch.config[name] != nil:
+		case ch.planned["size"] == ch.prior["size"]:
+			ch.planned[name] = ch.prior[name]
+		default:
+			ch.planned[name] = unknown
+		}
+	}
 }
 
 func (vmHooks) amendActual(actual, state object, current *resource) {
