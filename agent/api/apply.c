@@ -281,7 +281,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 {
 	struct pack *p = &a->p;
 	struct change rest = {0};
-	struct command_vm_put v;
+	struct command_vm_put v = {0};
 	struct store_vm old;
 	bool exists, changed, parts_changed = false, disks_changed = false;
 	char name[NAME_BYTES_MAX] = "";
