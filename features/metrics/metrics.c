@@ -130,7 +130,7 @@ void metrics_report_audit(struct metrics *m, const struct audit_status *own)
 
 bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret)
 {
-	struct message_bin encoded = m ? messages_in(&m->peers[node].report) : (struct message_bin){0};
+	struct message_bin encoded = messages_in(&m->peers[node].report);
 	struct report report;
 
 	if (!messages_next(&report_type, &encoded, &report) || !report.audit.is_known ||

@@ -81,7 +81,7 @@ const struct metric *metrics_family_at(size_t i);
 
 /* Include @own in this node's reports. */
 void metrics_report_audit(struct metrics *m, const struct audit_status *own);
-/* As @node last reported it. False: unknown. @m may be NULL. */
+/* As @node last reported it. False: unknown. */
 bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_status *ret);
 
 /* The current CPU load of @vm, from 0 to 1. False: unknown. */
