@@ -1,7 +1,7 @@
 kedge_test_objects(store_help SOURCES unit/store_help.c LINK kedge_store)
 kedge_test_objects(pki_help SOURCES unit/pki_help.c LINK kedge_net)
 kedge_test_objects(lan_help SOURCES unit/lan_fixture.c LINK kedge_lan)
-file(GLOB parts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/*.cmake)
+file(GLOB parts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/*.cmake ${CMAKE_CURRENT_SOURCE_DIR}/features/*/*.cmake)
 foreach(part ${parts})
   include(${part})
 endforeach()

@@ -32,6 +32,7 @@ import storage_key
 from witness import Witness
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path += sorted(glob.glob(ROOT + "/tests/features/*"))  # tests of two features share their fixtures
 BUILD = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "dev"))
 DEMO_GUEST = os.path.join(ROOT, "build", "guest")  # with Debian's kernel
 LONG = bool(os.environ.get("KEDGE_TEST_LONG"))

@@ -82,12 +82,13 @@ def list_classes(path):
 
 def classes(pattern, default_lane, timeout_s=2700):
     """One step per test class. harness.list_classes() describes what a class can ask for."""
-    steps, guest = [], "test-guest" if pattern.startswith("tests/cluster/") else "guest"
+    group = "cluster" if pattern.startswith("tests/features/") else pattern.split("/")[1]
+    steps, guest = [], "test-guest" if group == "cluster" else "guest"
     paths = sorted(glob.glob(pattern))
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         listings = list(pool.map(list_classes, paths))
     for path, listed in zip(paths, listings):
-        prefix = "%s-%s" % (path.split("/")[1], os.path.basename(path)[:-3].removeprefix("test_"))
+        prefix = "%s-%s" % (group, os.path.basename(path)[:-3].removeprefix("test_"))
         if listed.returncode != 0 or not listed.stdout:
             steps.append(python(prefix, path, "--list"))  # fails, with the reason in its log
             continue
@@ -117,6 +118,7 @@ def functional(**options):
                   "build/terraform", needs=("build",), **LATE_SETUP),
             *classes("tests/cluster/harness_selftest.py", "cluster"),
             *classes("tests/cluster/test_*.py", "cluster", **options),
+            *classes("tests/features/*/test_*.py", "cluster", **options),
             *classes("tests/volume/test_*.py", "disk", **options),
             setup("servers", "tests/install-servers.sh", lane="disk"),
             *classes("tests/repository/test_*.py", "disk", **options)]

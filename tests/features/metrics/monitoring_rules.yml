@@ -1,5 +1,5 @@
 # Unit tests of deploy/monitoring/rules.yml, for `promtool test rules`. Cluster "bad" must fire each alert, and "good" none.
-rule_files: [../../deploy/monitoring/rules.yml]
+rule_files: [../../../deploy/monitoring/rules.yml]
 evaluation_interval: 1m
 tests:
   - name: a node that is cut off neither raises nor hides an alert

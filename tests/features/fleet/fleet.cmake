@@ -1,0 +1,1 @@
+kedge_test(unit_fleet SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_fleet.c LINK kedge_fleet_rules)
