@@ -145,6 +145,8 @@ def paste(lab: Lab, *_: str) -> None:
             n1.sh(command + " </dev/null")
     wait_for(lambda: is_whole(n1) and lab.guest_at(), 60, "all nodes take guests, and the guest runs")
     assert "drained" not in n1.sh("kedge status")
+    writes = lab.said().count("wrote=")
+    wait_for(lambda: lab.said().count("wrote=") > writes + 1, 60, "the restarted guest has booted")
 
 
 def own_files(lab: Lab, *_: str) -> None:
