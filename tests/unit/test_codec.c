@@ -63,7 +63,7 @@ static void forms_and_hashes_have_known_values(void **state KEDGE_UNUSED)
 
 	form_add(&form, "a", "x y/~&\xc3\xa4");
 	form_add(&form, "b", "");
-	assert_string_equal(form.data, "a=x%20y%2F~%26%C3%A4&b=");
+	assert_string_equal((const char *)form.data, "a=x%20y%2F~%26%C3%A4&b=");
 	buf_free(&form);
 	assert_int_equal(fnv64(fnv64(FNV64_START, "foo", 3), "bar", 3), 0x85944171f73967e8ULL);
 	assert_int_equal(fnv32("foobar", 6), 0xbf9cf968U);
