@@ -148,10 +148,10 @@ int rooms_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 int service_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 /* Start its thread, after agent_open_handles(). */
 void service_start(struct agent *agent);
-/* Once per turn, at its end. */
+/* At the end of each loop iteration. */
 void service_step(struct agent *agent);
 bool service_is_stalled(const struct agent *agent);
-/* Call it in each turn until it returns true: the service has ended, or is given up. */
+/* Call it in each loop iteration until it returns true: the service has ended, or is given up. */
 bool service_stop(struct agent *agent);
 /* After the core loop has ended. False: the thread is still running. */
 bool service_free(struct agent *agent);
@@ -166,7 +166,7 @@ void service_ca_changed(struct agent *agent);
 
 /* ---- vitals.c ---- */
 
-/* Once per turn, at its end: update agent->api.vitals. */
+/* At the end of each loop iteration: update agent->api.vitals. */
 void vitals_step(struct agent *agent);
 
 /* ---- started.c: the file `started` ---- */

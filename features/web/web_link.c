@@ -19,8 +19,9 @@
 #define RETRY_MIN          USEC_PER_SEC
 #define RETRY_MAX          (30 * USEC_PER_SEC)
 #define ECHO_EVERY         USEC_PER_SEC
-#define ECHOES             10 /* intervals without a response, until it counts as hung */
-#define ECHOES_STARVED     60 /* the same while it is starting, or waits for a CPU */
+#define ECHOES             10                  /* intervals without a response, until it counts as hung */
+#define ECHOES_STARVED     60                  /* the same while it is starting, or waits for a CPU */
+#define CALL_AGE_MAX       (10 * USEC_PER_SEC) /* as for a request from another node */
 #define DATAGRAMS_PER_TURN 8
 #define TURN_TIME          (2 * USEC_PER_MS) /* one more call may begin just before it is over */
 #define BACKLOG_BYTES_MAX  (8u << 20)        /* of unsent replies; beyond it, calls wait */
@@ -49,7 +50,7 @@ struct web_link {
 	struct web_link_callbacks cb;
 	struct channel *channel; /* NULL: not connected */
 	pid_t child;             /* not reaped yet; 0: none */
-	usec_t next_try, backoff;
+	usec_t next_try, backoff, stepped_at;
 	char problem[REASON_BYTES_MAX];
 };
 
@@ -309,6 +310,9 @@ bool web_link_step(struct web_link *l, bool is_wanted)
 		return false;
 	}
 	now = clock_boottime();
+	if (l->channel && now - l->stepped_at >= CALL_AGE_MAX) /* an abandoned change could overwrite a later one */
+		fail(l, "dropped the HTTP requests that waited during a stall");
+	l->stepped_at = now;
 	if (!l->channel && !l->child && now >= l->next_try)
 		connect_channel(l);
 	return l->channel && serve(l, now);

@@ -11,6 +11,7 @@ import disks
 import harness
 import rpc
 import stalls
+import web
 
 STALL_S = 60
 
@@ -110,6 +111,18 @@ class Stalls(harness.ClusterCase):
             done = self.c.command(self.follower, "apply", "-f", "-", "--timeout", "2s", text=text, check=False)
         self.assertNotEqual(done.returncode, 0)
         self.assertNotIn("abandoned", self.secrets())
+
+    def test_an_http_request_does_not_outlast_a_long_stall(self):
+        client = web.client(self.c, self.follower)
+        connection = client.connection()
+        headers = {**client.headers, "Content-Type": "application/json"}
+        connection.request("PUT", "/v1/secrets/timely", '{"value": "v"}', headers)
+        connection.getresponse().read()
+        with stalls.service(self.c.agent(self.follower)), contextlib.closing(connection):
+            connection.request("PUT", "/v1/secrets/expired", '{"value": "v"}', headers)
+            time.sleep(11)  # the fault itself
+        self.c.wait_for(client.is_up, 30, "HTTP is served again")
+        self.c.holds_for(lambda: "expired" not in self.secrets(), 1, "the change is not applied")
 
     def test_a_stalled_follower_catches_up(self):
         with stalls.service(self.c.agent(self.follower)):
