@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Where nodes are (docs/MEMBERS.md, M12): an address in the state is a hint, and `listen` of each node's kedge.conf is
- * what counts. Whoever has a link with a node that says another address tells the leader. */
+ * Where nodes are (docs/internals/members.md, M12): an address in the state is a hint, and `listen` of each node's
+ * kedge.conf is what counts. Whoever has a link with a node that says another address tells the leader. */
 #include "agent/agent.h"
 
 #include <string.h>

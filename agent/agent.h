@@ -214,7 +214,7 @@ const char *out_problem(const struct agent *agent);
 /* It was told that its VMs run elsewhere, or will. */
 void out_end_guests(struct agent *agent);
 
-/* ---- self.c: has this node forgotten something? (docs/MEMBERS.md) ---- */
+/* ---- self.c: has this node forgotten something? (docs/internals/members.md) ---- */
 
 /* Name this start, before anything else is read or sent. */
 int self_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;

@@ -354,7 +354,8 @@ static const struct key keys[] = {
 	{"hypervisor", "accel", set_accel, FIELD(accel), "auto",
 	 "`kvm`, `tcg` (emulation), or `auto` to probe KVM and fall back to `tcg`."},
 	{"hypervisor", "guest-uids", set_guest_uids, 0, 0, "2100000000-2100065535",
-	 "The user IDs from which [each guest's QEMU gets its own](../ACCESS.md#guest-isolation), or `shared` for one "
+	 "The user IDs from which [each guest's QEMU gets its own](../guides/access.md#guest-isolation), or `shared` "
+	 "for one "
 	 "user. No account may be in this range."},
 	{"upgrade", "way-back", set_way_back, 0, 0, "1h",
 	 "Rollback window: the time between the upgrade of the last node and the rise of the cluster feature level. "

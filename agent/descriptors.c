@@ -12,7 +12,7 @@
 
 /* libuv closes and recreates a pipe of its own in every forked child, by a handler of pthread_atfork(). libvirt's
  * child forks once more after it closed everything and took the lowest descriptors for itself: libuv would then close
- * those. So the lowest are taken for good, and libuv's pipe never lies among them (docs/PLATFORM.md). */
+ * those. So the lowest are taken for good, and libuv's pipe never lies among them (docs/internals/platform.md). */
 static void reserve_low_descriptors(void)
 {
 	int fd;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * After an upgrade the cluster goes on in the ways of the release before, so that one can go back. When all nodes have
- * known the newer level for a while, the leader lets the cluster rise to it (docs/WIRE.md, "Levels"). */
+ * known the newer level for a while, the leader lets the cluster rise to it (docs/internals/wire.md, "Levels"). */
 #include "agent/agent.h"
 
 static unsigned level_of(const struct agent *agent, node_id_t node)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Applies the result of the log's integrity check to this node (docs/MEMBERS.md, M15 and M16). Everything is [loop]. */
+ * Applies the result of the log's integrity check to this node (docs/internals/members.md, M15 and M16). Everything is
+ * [loop]. */
 #ifndef KEDGE_AGENT_RAFT_LOG_H
 #define KEDGE_AGENT_RAFT_LOG_H
 

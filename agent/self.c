@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The file `self`: who this node is, and what it heard of the others (docs/MEMBERS.md). Each version of it is a new
- * file, and names the machine, its own inode and its birth time, which no copy can have. Written by a worker, one at a
- * time; what was noted of a peer is on the disk before the peer is answered. */
+ * The file `self`: who this node is, and what it heard of the others (docs/internals/members.md). Each version of it is
+ * a new file, and names the machine, its own inode and its birth time, which no copy can have. Written by a worker, one
+ * at a time; what was noted of a peer is on the disk before the peer is answered. */
 #include "agent/agent.h"
 #include "agent/raft_log.h"
 #include "base/codec.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The cluster feature level that each feature requires. All features of one release share a level, and nothing of a
- * feature is written to the log before the cluster has reached it (docs/WIRE.md). */
+ * feature is written to the log before the cluster has reached it (docs/internals/wire.md). */
 #ifndef KEDGE_BASE_FEATURES_H
 #define KEDGE_BASE_FEATURES_H
 

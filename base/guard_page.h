@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The page that kedged and kedge-guard share (kedge-vol reads it), and the datagrams between them (docs/LEASES.md,
- * section 1).
+ * The page that kedged and kedge-guard share (kedge-vol reads it), and the datagrams between them
+ * (docs/internals/leases.md, section 1).
  *
  * The page is a file in memory (guard_file.h), so that it outlives both and no reboot; an older kedged made a memfd.
  * Every field has one writer. A slot is one instance of a VM. The guard learns a slot by GUARD_WATCH, which carries its

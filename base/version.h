@@ -4,7 +4,7 @@
 #define KEDGE_BASE_VERSION_H
 
 /* The newest cluster level that this release knows: which entries of the log, which rules and which tables
- * (docs/WIRE.md, "Levels"). */
+ * (docs/internals/wire.md, "Levels"). */
 #define CLUSTER_LEVEL 10
 
 /* [any] "0.1.0". */

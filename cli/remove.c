@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `kedge node remove`. A running node is emptied first; the leader reports each step (docs/MEMBERS.md, M25). */
+ * `kedge node remove`. A running node is emptied first; the leader reports each step (docs/internals/members.md, M25).
+ */
 #include "cli/command.h"
 
 #include <stdio.h>
@@ -212,7 +213,7 @@ static void print_removed(const struct args *args, const struct msgpack_object *
 {
 	if (!args->json) {
 		(void)printf("%s: removed from the cluster\n  %s still has the CA's key and copies of disks "
-			     "(docs/ACCESS.md)\n",
+			     "(docs/guides/access.md)\n",
 			     args->words[0],
 			     running ? "Until kedge node reset is run on it, it" : "If it was stolen: it");
 	} else if (running) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Elections on slow disks (docs/LEASES.md, "Slow disks"). libraft syncs the term and the vote on the loop, first on the
- * candidate and then on each voter, so the timeouts must follow the time that a sync takes. No safety rule uses them.
+ * Elections on slow disks (docs/internals/leases.md, "Slow disks"). libraft syncs the term and the vote on the loop,
+ * first on the candidate and then on each voter, so the timeouts must follow the time that a sync takes. No safety rule
+ * uses them.
  */
 #include "consensus/internal.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Checks the Raft directory against its watermark, and repairs it (docs/MEMBERS.md, M15 and M16).
+ * Checks the Raft directory against its watermark, and repairs it (docs/internals/members.md, M15 and M16).
  * These functions block, and are called before consensus_open(). */
 #ifndef KEDGE_CONSENSUS_INTEGRITY_H
 #define KEDGE_CONSENSUS_INTEGRITY_H

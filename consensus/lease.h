@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Leases: who may run VMs until when. The rules L1 to L10 of docs/LEASES.md as functions without a clock, a socket or a
- * thread: time and what raft says go in, decisions come out. The same code runs in the agent and in the simulator.
+ * Leases: who may run VMs until when. The rules L1 to L10 of docs/internals/leases.md as functions without a clock, a
+ * socket or a thread: time and what raft says go in, decisions come out. The same code runs in the agent and in the
+ * simulator.
  *
  * A struct belongs to one thread. Fields are private but for the marked ones.
  */

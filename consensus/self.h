@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Who a node is, and whether it has forgotten something: the rules M1 to M6 of docs/MEMBERS.md as functions without a
- * disk, a socket or a clock. The same code runs in kedged and in the simulator.
+ * Who a node is, and whether it has forgotten something: the rules M1 to M6 of docs/internals/members.md as functions
+ * without a disk, a socket or a clock. The same code runs in kedged and in the simulator.
  *
  * Raft is safe only while no voter forgets. So each start of a node has a name, its peers remember the last one, and
  * ask for it when they link. Everything is [loop]. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Which nodes this one takes for members, and recovery from a lost majority (docs/MEMBERS.md, M13 and M17 to M21). */
+ * Which nodes this one takes for members, and recovery from a lost majority (docs/internals/members.md, M13 and M17 to
+ * M21). */
 #include "consensus/self.h"
 
 #include <endian.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The watermark: a lower bound on what the Raft log holds durably, stored outside the log (docs/MEMBERS.md, M15).
+ * The watermark: a lower bound on what the Raft log holds durably, stored outside the log (docs/internals/members.md,
+ * M15).
  *
  * It rises only after a write has completed, and is lowered durably before the log is truncated. No crash can therefore
  * leave a log below its watermark. Everything is [loop]. */

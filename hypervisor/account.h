@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The user ID of each guest's QEMU (docs/ACCESS.md, "Guest isolation"). Everything is [worker].
+ * The user ID of each guest's QEMU (docs/guides/access.md, "Guest isolation"). Everything is [worker].
  *
  * The symbolic link run/uids/UID names the VM that has UID, which is how the volume engine identifies its clients. An
  * ID is in use while a process has it or a start is in progress, so nothing needs to survive a restart of kedged. */

@@ -69,7 +69,7 @@ static const char *unplug_refusal(const json_t *response)
 	return strcmp(class, "DeviceNotFound") == 0 || strstr(text, "in the process of unplug") ? NULL : text;
 }
 
-/* libvirt's own functions use freed memory if the guest has just released the device (docs/PLATFORM.md). */
+/* libvirt's own functions use freed memory if the guest has just released the device (docs/internals/platform.md). */
 bool running_unplug(virDomainPtr dom, const char *alias, struct hypervisor_event *ev)
 {
 	char command[RUNNING_TEXT_BYTES + 64], *text = NULL;

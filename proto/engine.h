@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Between kedged and kedge-vol, over `run/vol.sock` (SOCK_SEQPACKET; the engine listens, kedged connects): each
- * datagram is one message, or one struct bulk_handover with its socket (proto/bulk.h). docs/WIRE.md lists them.
+ * datagram is one message, or one struct bulk_handover with its socket (proto/bulk.h). docs/internals/wire.md lists
+ * them.
  *
  * On every new connection kedged says HELLO and sends all it has; the engine tells all it has. All but HELLO may be
  * said again at any time: a row that is no newer than the newest seen is ignored (its version tells).
@@ -66,7 +67,7 @@ enum engine_seal {
 	ENGINE_SEAL_ACCEPTED = 3, /* the store lets that copy go on */
 };
 
-/* A committed row (docs/REPLICATION.md, section 1) of a volume that has a replica on this node. */
+/* A committed row (docs/internals/replication.md, section 1) of a volume that has a replica on this node. */
 struct engine_row {
 	char id[VOLUME_NAME_ID];
 	char name[NAME_BYTES_MAX];

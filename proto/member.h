@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Who may lead a volume, and who may join its members or leave them: the table of docs/REPLICATION.md, section 1, for
- * everybody who judges by it.
+ * Who may lead a volume, and who may join its members or leave them: the table of docs/internals/replication.md,
+ * section 1, for everybody who judges by it.
  *
  * Everything is [any]. What answers with a text says why not, NULL: it may. An entry of the log is accepted or refused
  * by these rules, so another rule needs another level of the cluster. */

@@ -2,7 +2,7 @@
  * Structs as msgpack arrays, by a table of their fields: [version, id, field, field, ...].
  *
  * Fields are only ever added at the end: a reader ignores more than it knows, and zeroes what the writer did not have.
- * So a newer agent works with the previous release's (docs/WIRE.md, "Levels"). */
+ * So a newer agent works with the previous release's (docs/internals/wire.md, "Levels"). */
 #ifndef KEDGE_PROTO_MESSAGE_H
 #define KEDGE_PROTO_MESSAGE_H
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The frames on a link between two nodes: leases (docs/LEASES.md, section 2), what a node tells the leader, forwarded
- * requests. raft's own frames are those of consensus/, with ids from PEER_RAFT_FIRST on. docs/WIRE.md lists them all.
+ * The frames on a link between two nodes: leases (docs/internals/leases.md, section 2), what a node tells the leader,
+ * forwarded requests. raft's own frames are those of consensus/, with ids from PEER_RAFT_FIRST on.
+ * docs/internals/wire.md lists them all.
  */
 #ifndef KEDGE_PROTO_PEER_H
 #define KEDGE_PROTO_PEER_H
@@ -52,7 +53,7 @@ enum peer_id {
  * or its certificate, may (L46). */
 bool peer_frame_suits_witness(const void *p, size_t n, bool is_from_witness);
 
-/* Both ways, before anything else on a link: who is there, and what it remembers (docs/MEMBERS.md). */
+/* Both ways, before anything else on a link: who is there, and what it remembers (docs/internals/members.md). */
 struct peer_hello {
 	uint64_t server; /* of raft: proto/server.h */
 	uint64_t start;  /* the name of this start */

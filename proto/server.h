@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Raft servers of nodes. A server that has forgotten something never takes part again (docs/MEMBERS.md, M6); its node
- * goes on as a new one. The number of a server says which node it is, which life of it, and for which start it was
- * made.
+ * Raft servers of nodes. A server that has forgotten something never takes part again (docs/internals/members.md, M6);
+ * its node goes on as a new one. The number of a server says which node it is, which life of it, and for which start it
+ * was made.
  */
 #ifndef KEDGE_PROTO_SERVER_H
 #define KEDGE_PROTO_SERVER_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The messages between kedged and kedge-web (docs/WIRE.md, "Web protocol").
+ * The messages between kedged and kedge-web (docs/internals/wire.md, "Web protocol").
  *
  * Sockets and echoes travel as datagrams, so that they never wait behind a large response. Everything else travels on a
  * stream, each message preceded by its length. */

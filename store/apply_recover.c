@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Recovery from a lost majority: the entry that removes the lost nodes (docs/MEMBERS.md, M22). */
+ * Recovery from a lost majority: the entry that removes the lost nodes (docs/internals/members.md, M22). */
 #include "store/internal.h"
 
 #include <stdlib.h>

@@ -127,7 +127,7 @@ static void delete_row(struct store *s, const char *name)
 	store_event_add(s, "vm", name, "deleted");
 }
 
-/* A row is deleted only at none (docs/LEASES.md, section 1). */
+/* A row is deleted only at none (docs/internals/leases.md, section 1). */
 void store_apply_vm_delete(struct store *s, const struct command_vm_delete *c, struct store_result *r)
 {
 	struct store_vm vm;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Commands about volumes: the table of docs/REPLICATION.md, section 1. Each change is a compare-and-set on the epoch.
+ * Commands about volumes: the table of docs/internals/replication.md, section 1. Each change is a compare-and-set on
+ * the epoch.
  */
 #include "store/internal.h"
 

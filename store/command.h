@@ -143,7 +143,7 @@ struct command_vm_restart {
 	bool hard;
 };
 
-/* MOVE(vm, to, gen) of docs/LEASES.md, section 1. @to 0: to nobody (the VM is stopped). */
+/* MOVE(vm, to, gen) of docs/internals/leases.md, section 1. @to 0: to nobody (the VM is stopped). */
 struct command_move {
 	char vm[NAME_BYTES_MAX];
 	uint32_t to;
@@ -166,7 +166,8 @@ struct command_want_movable {
 	bool want;
 };
 
-/* ---- volumes: docs/REPLICATION.md, section 1. They are named by their ids, which no other volume ever has. ---- */
+/* ---- volumes: docs/internals/replication.md, section 1. They are named by their ids, which no other volume ever has.
+ * ---- */
 
 /* CREATE p, others: primary first; 0 behind the last. */
 struct command_volume_create {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The cluster's level: which entries and rules count (docs/WIRE.md, "Levels"). It rises by an entry of its own, so that
- * it changes at the same index on every node. */
+ * The cluster's level: which entries and rules count (docs/internals/wire.md, "Levels"). It rises by an entry of its
+ * own, so that it changes at the same index on every node. */
 #include "store/internal.h"
 
 #include <errno.h>

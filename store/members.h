@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Commands and queries that replace, empty and recover nodes (docs/MEMBERS.md). They require FEATURE_MEMBERS. */
+ * Commands and queries that replace, empty and recover nodes (docs/internals/members.md). They require FEATURE_MEMBERS.
+ */
 #ifndef KEDGE_STORE_MEMBERS_H
 #define KEDGE_STORE_MEMBERS_H
 

@@ -27,7 +27,7 @@ const char store_schema[] =
 	" end_gen INTEGER NOT NULL, end_hard INTEGER NOT NULL, fails INTEGER NOT NULL, since INTEGER NOT NULL,"
 	" reason TEXT NOT NULL, deleting INTEGER NOT NULL, confirmed INTEGER NOT NULL,"
 	" PRIMARY KEY(tenant, vm)) WITHOUT ROWID;"
-	/* docs/REPLICATION.md, section 1 */
+	/* docs/internals/replication.md, section 1 */
 	"CREATE TABLE IF NOT EXISTS volumes(tenant TEXT NOT NULL, name TEXT NOT NULL UNIQUE, id TEXT NOT NULL UNIQUE,"
 	" size INTEGER NOT NULL, replicas INTEGER NOT NULL, vm TEXT NOT NULL, disk INTEGER NOT NULL,"
 	" version INTEGER NOT NULL, epoch INTEGER NOT NULL, primary_node INTEGER NOT NULL,"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What this site knows about each VM of a recovery plan (FEATURE_BACKUP). The store enforces the role and locks the
- * disks; the rest of a row belongs to backup/site/. See docs/SITES.md. */
+ * disks; the rest of a row belongs to backup/site/. See docs/internals/sites.md. */
 #ifndef KEDGE_STORE_SITE_H
 #define KEDGE_STORE_SITE_H
 

@@ -113,7 +113,7 @@ static inline bool store_replica_is_kept(const struct store_replica *r)
 	return !r->in_sync && !r->leaving && r->reported == STORE_KEPT;
 }
 
-/* A row of docs/REPLICATION.md, section 1, and what an administrator said of it. */
+/* A row of docs/internals/replication.md, section 1, and what an administrator said of it. */
 struct store_volume {
 	char id[VOLUME_NAME_ID];
 	char name[NAME_BYTES_MAX];

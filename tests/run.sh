@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Runs the tests and ends with one line, `N passed, N failed`. See `tests/run.sh --help` and docs/TESTING.md.
+# Runs the tests and ends with one line, `N passed, N failed`. See `tests/run.sh --help` and docs/internals/testing.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [ -x /usr/bin/python3 ] || deploy/install-deps.sh test

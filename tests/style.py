@@ -111,7 +111,7 @@ LONG_FILES = {  # path: why it is better long than cut
 
 BANNED_CALLS = ["sprintf", "vsprintf", "strcpy", "strcat", "strtok", "atoi", "atol", "atof", "alloca", "rand", "srand",
                 "random", "gets", "gettimeofday", "time",
-                "virDomainDetachDevice", "virDomainDetachDeviceAlias", "virDomainDetachDeviceFlags"]  # docs/PLATFORM.md
+                "virDomainDetachDevice", "virDomainDetachDeviceAlias", "virDomainDetachDeviceFlags"]  # docs/internals/platform.md
 # A pattern, the file that implements it, and the files or directories that need their own.
 SINGLE_IMPLEMENTATIONS = [
     (r"(?:= |\()v?fork\(\)|posix_spawnp?\([^)]", "base/spawn.c",  # these run their own code in the child

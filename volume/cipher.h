@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * AES-256-XTS for the data of a volume (docs/DISK.md, "Encryption"). One thread at a time per cipher. */
+ * AES-256-XTS for the data of a volume (docs/internals/disk-format.md, "Encryption"). One thread at a time per cipher.
+ */
 #ifndef KEDGE_VOLUME_CIPHER_H
 #define KEDGE_VOLUME_CIPHER_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The replication of one volume on one node, as a state machine: events go in, effects come out, no clock, socket or
- * file is touched. It implements docs/REPLICATION.md; the numbers of its rules stand where they are kept. The engine
- * performs the effects on real disks and links, the simulator on virtual ones.
+ * file is touched. It implements docs/internals/replication.md; the numbers of its rules stand where they are kept. The
+ * engine performs the effects on real disks and links, the simulator on virtual ones.
  *
  * Everything is [volume]: one thread at a time per core. Effects must not call back into the core from inside; they
  * only begin something, and its end comes as an event.

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a replica keeps on its disk, page by page: the types that the rules speak of, and their bytes.
  *
- * Everything here is [any]: no I/O, no allocation, no state. docs/DISK.md describes the same byte for byte. Each page
- * has 4096 bytes, a magic, a CRC-32C over all of it, its number and its replica's id, so that a page that is torn,
- * rotten, in the wrong place or from other files is never taken for good.
+ * Everything here is [any]: no I/O, no allocation, no state. docs/internals/disk-format.md describes the same byte for
+ * byte. Each page has 4096 bytes, a magic, a CRC-32C over all of it, its number and its replica's id, so that a page
+ * that is torn, rotten, in the wrong place or from other files is never taken for good.
  *
  * State and intents are kept in two copies (V14, section 5). The writer keeps to this: the page with a number one
  * higher goes over the copy that is *not* known to be durable, then fdatasync, then the same bytes over the other copy,
@@ -143,7 +143,7 @@ struct volume_super {
 	struct volume_encryption encryption; /* is_on is stored as VOLUME_INCOMPATIBLE_ENCRYPTED */
 };
 
-/* Features that this program knows. docs/DISK.md reserves bits 0 and 1 for checksums and snapshots. */
+/* Features that this program knows. docs/internals/disk-format.md reserves bits 0 and 1 for checksums and snapshots. */
 #define VOLUME_INCOMPATIBLE_ENCRYPTED (1ULL << 2)
 #define VOLUME_INCOMPATIBLE_KNOWN     VOLUME_INCOMPATIBLE_ENCRYPTED
 

@@ -84,7 +84,8 @@ static void damage(struct inspector *in, const char *file, uint64_t offset, cons
 {
 	finding(in, &in->damages, in->damages_n, file, offset, what);
 	if (in->damages_n++ == 0)
-		(void)err_set(in->e, -EBADMSG, "inspect '%s': %s, offset %" PRIu64 ": %s (docs/DISK.md: damage)",
+		(void)err_set(in->e, -EBADMSG,
+			      "inspect '%s': %s, offset %" PRIu64 ": %s (docs/internals/disk-format.md: damage)",
 			      in->dir, file, offset, what);
 }
 

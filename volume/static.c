@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The changes of a volume's row: the table of docs/REPLICATION.md, section 1. */
+ * The changes of a volume's row: the table of docs/internals/replication.md, section 1. */
 #include "volume/static_internal.h"
 
 #include "proto/proto.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Marks and views at the primary (docs/REPLICATION.md, B1 to B8). They sit between the NBD server and the core, which
- * sees only that some writes come later. A view tracks each block:
+ * Marks and views at the primary (docs/internals/replication.md, B1 to B8). They sit between the NBD server and the
+ *core, which sees only that some writes come later. A view tracks each block:
  *
  *	SKIPPED
  *	LIVE ---> COPYING ---> STORED or ZERO        a write begins only in a state other than LIVE and COPYING

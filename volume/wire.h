@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Frames of the replication protocol as bytes of a bulk link (docs/WIRE.md): two lengths, a msgpack header, raw data.
- * [any] */
+ * Frames of the replication protocol as bytes of a bulk link (docs/internals/wire.md): two lengths, a msgpack header,
+ * raw data. [any] */
 #ifndef KEDGE_VOLUME_WIRE_H
 #define KEDGE_VOLUME_WIRE_H
 

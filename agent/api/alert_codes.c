@@ -64,7 +64,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			 "[Raft log is damaged](../guides/recovery.md#damaged-raft-log). The node is readmitted "
 			 "automatically while the others have a quorum; after a copy, all nodes may have to be up. "
 			 "If the text names `kedge node fence-ack`, first make sure that the original machine is "
-			 "off. See [membership](../MEMBERS.md).",
+			 "off. See [membership](../internals/members.md).",
 		.remedy = "keep NAME and the other nodes running",
 	},
 	[ALERT_NODE_DRAINED] = {
@@ -133,7 +133,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_LAN_UNAVAILABLE] = {
 		.code = "lan-unavailable", .legacy_key = "lan", .severity = ALERT_WARNING,
 		.cause = "VMs on the node cannot use the default network `lan`. The text gives the reason. See "
-			 "[networks](../NETWORKS.md).",
+			 "[networks](../guides/networks.md).",
 		.remedy = "check the interface that has the IP address of NAME",
 	},
 	[ALERT_NETWORK_UNAVAILABLE] = {
@@ -230,7 +230,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_DISK_SLOW] = {
 		.code = "disk-slow", .severity = ALERT_WARNING,
 		.cause = "For 15 s, syncs in the data directory have taken more than 100 ms, or 1 s with the profile "
-			 "`wan`. If the leader fails, [the election](../LEASES.md#slow-disks) can outlast the leases: "
+			 "`wan`. If the leader fails, [the election](../internals/leases.md#slow-disks) can outlast the leases: "
 			 "all VMs then freeze until it ends, and failover takes longer.",
 		.remedy = "reduce the disk load on NAME or replace its disk; `kedge timing set wan` tolerates slower "
 			  "disks, but delays failover",

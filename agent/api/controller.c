@@ -11,7 +11,7 @@
 #define REPORT_EVERY (500 * USEC_PER_MS)
 
 struct peer_readiness {
-	struct message_bin report; /* a packed map: docs/WIRE.md */
+	struct message_bin report; /* a packed map: docs/internals/wire.md */
 };
 
 static const struct message_field readiness_fields[] = {MESSAGE_FIELD(struct peer_readiness, BIN, report)};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Adds the node that came with a token, possibly in the place of a dead one (docs/MEMBERS.md, M17 and M24). */
+ * Adds the node that came with a token, possibly in the place of a dead one (docs/internals/members.md, M17 and M24).
+ */
 #include "agent/api/members.h"
 #include "agent/api/feature.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Removing a running node: what it still holds, and whether it can go (docs/MEMBERS.md, M25). */
+ * Removing a running node: what it still holds, and whether it can go (docs/internals/members.md, M25). */
 #include "agent/api/members.h"
 #include "agent/api/feature.h"
 

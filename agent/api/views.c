@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What is shown of the cluster, in the words of docs/WIRE.md. On the leader from what the nodes told it; elsewhere from
- * the applied state and the own links. */
+ * What is shown of the cluster, in the words of docs/internals/wire.md. On the leader from what the nodes told it;
+ * elsewhere from the applied state and the own links. */
 #include "agent/api/views.h"
 
 #include "agent/api/methods.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What is shown, in the words of docs/WIRE.md. Everything is [loop]. */
+ * What is shown, in the words of docs/internals/wire.md. Everything is [loop]. */
 #ifndef KEDGE_API_VIEWS_H
 #define KEDGE_API_VIEWS_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What is shown of images, in the words of docs/WIRE.md. */
+ * What is shown of images, in the words of docs/internals/wire.md. */
 #include "agent/api/views.h"
 
 #include "agent/api/scope.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What is shown of volumes, in the words of docs/WIRE.md. How far copies are is known to the leader only. */
+ * What is shown of volumes, in the words of docs/internals/wire.md. How far copies are is known to the leader only. */
 #include "agent/api/views.h"
 
 #include "agent/api/findings.h"

@@ -22,7 +22,8 @@ struct console *console_open(uv_loop_t *loop, const char *dir, const char *guest
 #define CONSOLE_PATH_BYTES (PATH_BYTES_MAX + NAME_BYTES_MAX + 8)
 void console_log_path(const struct console *c, const char *vm, char ret[CONSOLE_PATH_BYTES]);
 
-/* vm.console of a guest that runs here; docs/WIRE.md has @params. The answer follows, at the latest after some seconds.
+/* vm.console of a guest that runs here; docs/internals/wire.md has @params. The answer follows, at the latest after
+ * some seconds.
  */
 void console_request(struct console *c, struct request *r, const struct store_vm *vm,
 		     const struct msgpack_object *params);

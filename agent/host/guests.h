@@ -98,8 +98,8 @@ void guests_on_migration(struct guests *g, guests_migration_cb cb, void *ctx);
 bool guests_migrate(struct guests *g, const char *vm, uint64_t gen, const struct hypervisor_migration *request);
 bool guests_has_resumed(struct guests *g, const char *vm, uint64_t gen);
 
-/* [loop] vm.agent of a guest that runs here: @params as docs/WIRE.md has them. The answer follows after some seconds at
- * the latest. */
+/* [loop] vm.agent of a guest that runs here: @params as docs/internals/wire.md has them. The answer follows after some
+ * seconds at the latest. */
 struct msgpack_object;
 void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm *vm,
 		      const struct msgpack_object *params);
@@ -116,7 +116,7 @@ uint64_t guests_generation(const struct guests *g, const char *vm);
 /* [loop] A pinned guest does not begin to migrate. Returns false if the guest is gone, or is migrating already. */
 bool guests_pin(struct guests *g, const char *vm, uint64_t gen, bool is_pinned);
 bool guests_is_pinned(struct guests *g, const char *vm, uint64_t gen);
-/* vm.screen of a guest that runs here; docs/WIRE.md has @params. */
+/* vm.screen of a guest that runs here; docs/internals/wire.md has @params. */
 void guests_ask_screen(struct guests *g, struct request *r, const struct store_vm *vm,
 		       const struct msgpack_object *params);
 

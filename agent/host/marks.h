@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Marks an instant across all disks of a VM, and hands out views of it (docs/REPLICATION.md, B1 to B8).
+ * Marks an instant across all disks of a VM, and hands out views of it (docs/internals/replication.md, B1 to B8).
  *
  * A view is one connected NBD socket (fixed newstyle, any export name, no deadline for the handshake). It exists until
  * that socket is closed. Block status of base:allocation describes it in whole chunks:

@@ -147,7 +147,7 @@ static void pack_members(const struct store_volume *row, node_id_t self, struct 
 	}
 }
 
-/* Existing volumes depend on every detail of this (docs/DISK.md, "Encryption"). */
+/* Existing volumes depend on every detail of this (docs/internals/disk-format.md, "Encryption"). */
 static bool derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES])
 {
 	uint8_t data_key[STORE_DATA_KEY_BYTES];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Live migration on this node: as a source, as a target, and during a drain (docs/MIGRATION.md). The leader's part is
- * agent/node/node_migration.c. Everything is [loop]. */
+ * Live migration on this node: as a source, as a target, and during a drain (docs/internals/migration.md). The leader's
+ * part is agent/node/node_migration.c. Everything is [loop]. */
 #ifndef KEDGE_MIGRATION_MIGRATION_H
 #define KEDGE_MIGRATION_MIGRATION_H
 

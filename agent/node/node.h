@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a node decides: when it asks for its lease, what it starts, thaws, freezes, ends, and, as leader, who gets which
- * lease and which VM moves. The rules are those of docs/LEASES.md; their numbers stand beside the code.
+ * lease and which VM moves. The rules are those of docs/internals/leases.md; their numbers stand beside the code.
  *
  * It decides and does nothing itself: every effect goes through struct node_env, every event comes in by a call. So the
  * same code runs in kedged and in the simulator. Everything is [loop]; effects never call back from inside.

@@ -290,7 +290,7 @@ static void end_step(struct node *n, struct instance *i, const struct store_vm *
 }
 
 /* Has this generation gone for good? A state without the VM may also be older than its row: after a power cut, or made
- * anew where it was damaged. Then its generation is not drawn yet (docs/LEASES.md, section 1). */
+ * anew where it was damaged. Then its generation is not drawn yet (docs/internals/leases.md, section 1). */
 static bool is_past(const struct node *n, const struct instance *i, const struct judged *j)
 {
 	const struct store_migration *m = j->row ? &j->row->migration : NULL;

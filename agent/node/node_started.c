@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `started`: the highest generation of each VM whose start was ever begun on this node (docs/LEASES.md, section 1). */
+ * `started`: the highest generation of each VM whose start was ever begun on this node (docs/internals/leases.md,
+ * section 1). */
 #include "agent/node/node_internal.h"
 
 #include <stdio.h>
@@ -54,7 +55,7 @@ bool node_started(const struct node *n, size_t i, const char **ret_vm, uint64_t 
 /* May the entry go? It keeps a generation from being begun here again (L13), and lets one be given back (L16): both
  * only for the generation that the VM's row has. Where the applied state has no row, and all generations up to the
  * entry's have been drawn from the cluster's counter by then, a later row of that name has a higher one
- * (docs/LEASES.md, section 1), and no entry is as good as this one.
+ * (docs/internals/leases.md, section 1), and no entry is as good as this one.
  *
  * The counter is looked at, since the state can be older than this file: a power cut takes it back behind the very
  * entry that placed the VM here, and its row is not gone then, but not there yet. And nothing is decided by a state

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Volumes among a node's decisions: as leader, who leads which (docs/REPLICATION.md, section 1: TAKEOVER, COLD); as
- * owner of a VM, whether its disks are still good. */
+ * Volumes among a node's decisions: as leader, who leads which (docs/internals/replication.md, section 1: TAKEOVER,
+ * COLD); as owner of a VM, whether its disks are still good. */
 #include "agent/node/node_internal.h"
 
 #include "base/backoff.h"

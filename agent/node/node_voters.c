@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Replaces a voter that is dead or leaving by a standby (docs/MEMBERS.md, M23). The standby is promoted first, and the
- * surplus voter is demoted afterwards; any leader can continue from either step. */
+ * Replaces a voter that is dead or leaving by a standby (docs/internals/members.md, M23). The standby is promoted
+ * first, and the surplus voter is demoted afterwards; any leader can continue from either step. */
 #include "agent/node/node_internal.h"
 
 #include <stdio.h>

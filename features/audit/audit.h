@@ -58,7 +58,7 @@ void audit_record(struct audit *a, enum audit_class class, const struct audit_ev
 /* Count a wrong password, code or token towards the alert. */
 void audit_count_failed_login(struct audit *a, const char *source);
 
-/* ---- requests (docs/WIRE.md); each @r is answered once, through config.answer ---- */
+/* ---- requests (docs/internals/wire.md); each @r is answered once, through config.answer ---- */
 
 /* For the whole cluster. */
 void audit_list(struct audit *a, struct request *r, const struct msgpack_object *params);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The definition of a VM inside a point: {version, uuid, mac, machine, site, vm}, where `vm` is a document in the flat
- * shape (docs/WIRE.md). Points outlive releases, so keys are only ever added. */
+ * shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
 #include "features/backup/internal.h"
 
 #include <errno.h>
@@ -107,7 +107,7 @@ static void pack_seed(const char *key, struct buf *text, struct pack *p)
 	buf_free(text);
 }
 
-/* docs/SITES.md, S2 and S4. */
+/* docs/internals/sites.md, S2 and S4. */
 static void pack_lineage(struct store *store, const struct store_vm *vm, struct pack *p)
 {
 	struct site_vm row;

@@ -36,7 +36,7 @@ struct record {
 	uint32_t crc;
 };
 
-_Static_assert(sizeof(struct header) == 24 && sizeof(struct record) == 40, "see docs/DISK.md");
+_Static_assert(sizeof(struct header) == 24 && sizeof(struct record) == 40, "see docs/internals/disk-format.md");
 
 struct tier {
 	const char *prefix;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The history files (docs/DISK.md): averages per minute for a day, and per hour for 13 months.
+ * The history files (docs/internals/disk-format.md): averages per minute for a day, and per hour for 13 months.
  *
  * Files are only appended to and never synced. Damage loses the affected blocks and nothing else. The functions for one
  * directory must not run concurrently. */

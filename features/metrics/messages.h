@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What nodes send each other about measurements (docs/WIRE.md). Every frame may be lost. */
+ * What nodes send each other about measurements (docs/internals/wire.md). Every frame may be lost. */
 #ifndef KEDGE_METRICS_MESSAGES_H
 #define KEDGE_METRICS_MESSAGES_H
 

@@ -61,7 +61,7 @@ void metrics_vm_fails_over(struct metrics *m, const struct store_vm *vm, node_id
 void metrics_vm_starts(struct metrics *m, const struct store_vm *vm);
 void metrics_vm_resumes(struct metrics *m, const char *vm, uint64_t gen);
 
-/* ---- requests (docs/WIRE.md); each @r is answered once, through config.answer ---- */
+/* ---- requests (docs/internals/wire.md); each @r is answered once, through config.answer ---- */
 
 /* What the sender of @r may see. It must outlive the request; NULL shows everything. A filter hides the nodes. */
 struct metrics_filter {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The usage ledger (docs/DISK.md): one file of totals per day. Everything is [worker], on one thread at a time. */
+ * The usage ledger (docs/internals/disk-format.md): one file of totals per day. Everything is [worker], on one thread
+ * at a time. */
 #ifndef KEDGE_METRICS_PLANNING_LEDGER_H
 #define KEDGE_METRICS_PLANNING_LEDGER_H
 

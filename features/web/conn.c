@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Connections: their states and deadlines, and the rules for using lws safely (docs/PLATFORM.md).
+ * Connections: their states and deadlines, and the rules for using lws safely (docs/internals/platform.md).
  *
  *   IDLE -> BUSY -> IDLE                 a request and its response
  *           BUSY -> [DRAINING] -> CLOSING  the last response; an unread body is discarded first

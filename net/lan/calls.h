@@ -9,7 +9,7 @@
  *   no                    no          yes              the port is elsewhere
  *   no                    no          no               nobody is there to tell
  *
- * docs/WIRE.md has the frames. */
+ * docs/internals/wire.md has the frames. */
 #ifndef KEDGE_LAN_CALLS_H
 #define KEDGE_LAN_CALLS_H
 

@@ -12,7 +12,7 @@ int explain_path(const char *path, struct buf *ret, struct err *e) KEDGE_MUST_CH
 /* [any] Append the JSON Schema of a document. */
 void explain_schema(struct buf *ret);
 
-/* [any] Append the page docs/REFERENCE.md. */
+/* [any] Append the page docs/reference/resources.md. */
 void explain_page(struct buf *ret);
 
 #endif

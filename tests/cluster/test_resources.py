@@ -39,7 +39,7 @@ def named(doc, name):
 
 def documented_roles():
     """{kind: (weakest role that reads, weakest role that writes)}, from the manual rather than from the server."""
-    with open(os.path.join(harness.ROOT, "docs", "ACCESS.md"), encoding="utf-8") as f:
+    with open(os.path.join(harness.ROOT, "docs/guides/access.md"), encoding="utf-8") as f:
         rows = re.findall(r"^\| `([a-z-]+)` \| (\w+) \| (\w+) \| \w+ \|$", f.read(), re.M)
     return {kind: (read, write) for kind, read, write in rows}
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Who may do what: every method of docs/WIRE.md on a real port, with each kind of certificate."""
+"""Who may do what: every method of docs/internals/wire.md on a real port, with each kind of certificate."""
 import os
 import re
 import shutil
@@ -17,7 +17,7 @@ ROLES = ["admin", "operator", "viewer"]
 
 def documented():
     """{method: the weakest role that may call it}, from the manual's table."""
-    with open(os.path.join(harness.ROOT, "docs", "WIRE.md"), encoding="utf-8") as f:
+    with open(os.path.join(harness.ROOT, "docs/internals/wire.md"), encoding="utf-8") as f:
         rows = re.findall(r"^\| (`.*?) \|.*\| (viewer|operator|admin|nodes) \|$", f.read(), re.M)
     return {method: role for names, role in rows for method in re.findall(r"`([a-z_.]+)`", names)}
 

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #define SIZE     (2ULL * VOLUME_EXTENT_BYTES)
-#define AT_CRC   8 /* docs/DISK.md */
+#define AT_CRC   8 /* docs/internals/disk-format.md */
 #define PATCHES  16
 #define MAP_PAGE 2 /* extents */
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The lease protocol (docs/LEASES.md), explored state by state: when one VM may run, freeze, thaw, start and move.
+// The lease protocol (docs/internals/leases.md), explored state by state: when one VM may run, freeze, thaw, start and move.
 //
 // Three voters: hosts 0 and 1 can run the VM, node 2 only votes. At first the VM runs on host 0 as generation 0.
 // Breadth first, so the story that is printed is a shortest one that breaks a promise.
@@ -79,7 +79,7 @@ static int heal = 0;                               // N: each N-th state is heal
 static int max = 40;                               // million states
 static int verbose = 0;                            // 1: show each state of the story
 
-// docs/LEASES.md, section 4, tells the story of each.
+// docs/internals/leases.md, section 4, tells the story of each.
 #define MISTAKES(X)     \
 	X(nlnowait)     \
 	X(nomaj)        \

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Bounded-exhaustive model of how a member of a Kedge cluster proves that it has forgotten nothing (rules: docs/MEMBERS.md).
+ * Bounded-exhaustive model of how a member of a Kedge cluster proves that it has forgotten nothing (rules: docs/internals/members.md).
  *
  * Three nodes run Raft: real logs, votes, terms, one-at-a-time changes of members. Folders are stopped, saved, restored
  * from any earlier save, copied to a larger disk, or copied to a second machine that runs beside the first. Every order

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The replication protocol (docs/REPLICATION.md), explored state by state, with growing a volume (grow=1).
+// The replication protocol (docs/internals/replication.md), explored state by state, with growing a volume (grow=1).
 // One volume, N replicas, S sectors; sector -> block (stamp unit) -> extent (intent unit).
 // The store (raft) is an atomic log of configurations; nodes see it through stale views.
 #include <cstdio>

@@ -110,7 +110,7 @@ static struct engine_member *member(struct lab *lab, node_id_t node)
 	return NULL;
 }
 
-/* The table of docs/REPLICATION.md, section 1. */
+/* The table of docs/internals/replication.md, section 1. */
 static int commit_change(struct lab *lab, const struct engine_propose *p)
 {
 	struct engine_member *m = member(lab, p->node);

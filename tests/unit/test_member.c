@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Who may lead, join or leave a volume: store, scheduler and the engine's static mode go by the table of
- * docs/REPLICATION.md, section 1, over all rows of up to three replicas. */
+ * docs/internals/replication.md, section 1, over all rows of up to three replicas. */
 #include "agent/scheduler/scheduler.h"
 #include "store/internal.h"
 #include "tests/unit/store_help.h"

@@ -233,7 +233,8 @@ static void page_is_current(void **state KEDGE_UNUSED)
 	explain_page(&page);
 	assert_int_equal(file_read(PAGE, 1 << 20, &file, NULL), 0);
 	if (file.len != page.len || memcmp(file.data, page.data, page.len) != 0)
-		fail_msg("docs/REFERENCE.md is not what the tables say: unit_resource --page >docs/REFERENCE.md");
+		fail_msg("docs/reference/resources.md is not what the tables say: unit_resource --page "
+			 ">docs/reference/resources.md");
 	buf_free(&file);
 	buf_free(&page);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Who has gone back in time is noticed, held, and let in again (docs/MEMBERS.md): three nodes that greet each other. */
+ * Who has gone back in time is noticed, held, and let in again (docs/internals/members.md): three nodes that greet each
+ * other. */
 #include "consensus/self.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Volumes in the store: the table of docs/REPLICATION.md, section 1, row by row, and that a VM moves with its disks
- * only.
+ * Volumes in the store: the table of docs/internals/replication.md, section 1, row by row, and that a VM moves with its
+ * disks only.
  */
 #include "tests/unit/store_help.h"
 

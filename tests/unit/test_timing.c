@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-/* ms, of the table in docs/LEASES.md */
+/* ms, of the table in docs/internals/leases.md */
 #define INFLIGHT 20
 #define ELECT    560 /* median of simulated elections */
 #define DECIDE   50

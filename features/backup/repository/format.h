@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The documents and blobs of a repository (docs/BACKUPS.md). Everything is [any], and parsers return -EBADMSG. */
+ * The documents and blobs of a repository (docs/internals/backup-protocol.md). Everything is [any], and parsers return
+ * -EBADMSG. */
 #ifndef KEDGE_REPOSITORY_FORMAT_H
 #define KEDGE_REPOSITORY_FORMAT_H
 

@@ -18,8 +18,9 @@
  * To cancel, close the socket or send SIGTERM: the process removes its lock and exits. SIGKILL is safe at any time.
  * A process that is silent for REPOSITORY_SILENCE hangs in its target and should be killed.
  *
- * The store keeps a generation, a revision and an opaque state for each repository (docs/BACKUPS.md, B9 and B10).
- * Operations of the owner get all three, and run one at a time. The others may run anywhere, at any time. */
+ * The store keeps a generation, a revision and an opaque state for each repository (docs/internals/backup-protocol.md,
+ * B9 and B10). Operations of the owner get all three, and run one at a time. The others may run anywhere, at any time.
+ */
 #ifndef KEDGE_REPOSITORY_PROTOCOL_H
 #define KEDGE_REPOSITORY_PROTOCOL_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The second site (docs/SITES.md): what the API needs of it. Everything is [loop]. */
+ * The second site (docs/internals/sites.md): what the API needs of it. Everything is [loop]. */
 #ifndef KEDGE_BACKUP_SITE_SITE_H
 #define KEDGE_BACKUP_SITE_SITE_H
 

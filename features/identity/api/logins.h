@@ -45,7 +45,8 @@ void method_login_end(struct api *api, struct request *r);
 
 /* ---- login_exchange.c ---- */
 
-/* One step of POST /v1/session/certificate (docs/WIRE.md), with audit entries. @done is called like users_login()'s. */
+/* One step of POST /v1/session/certificate (docs/internals/wire.md), with audit entries. @done is called like
+ * users_login()'s. */
 void logins_exchange(struct api *api, struct ctl *ctl, const struct msgpack_object *params, const char *from,
 		     submit_done done, void *ctx);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The parts of the API's responses that the UI reads. docs/WIRE.md defines them.
+// The parts of the API's responses that the UI reads. docs/internals/wire.md defines them.
 
 export type Role = 'viewer' | 'operator' | 'admin';
 export type Json = string | number | boolean | null | undefined | Json[] | Doc;
