@@ -41,4 +41,13 @@
 #define FEATURE_DISK_HEALTH   10 /* nodes report damaged blocks and slow disks */
 #define FEATURE_CPU_TOPOLOGY  10 /* the hardware version whose vCPUs are cores of one socket */
 
+#define FEATURE_CALENDAR 11 /* schedules and windows with a time zone */
+#define FEATURE_SITE_BACKUP \
+	11 /* backups of the configuration and of unattached volumes; restores from object versions */
+#define FEATURE_PROTECT    11 /* `protect` on VMs and volumes */
+#define FEATURE_AUTOMATION 11 /* further fields and higher limits of rollouts, sources, balancers, projects and VMs */
+#define FEATURE_SERVICES   11 /* chat formats, XOAUTH2 and further settings of identity providers */
+#define FEATURE_APPLIANCES 11 /* CPU topology, BIOS UUID, unplugged NICs, VLAN trunks and serial ports */
+#define FEATURE_BUILDS     11 /* imports and container builds on a node */
+
 #endif
