@@ -103,6 +103,7 @@ static void vm_start_cb(void *ctx, const struct store_vm *vm)
 	if (row.initrd_digest[0])
 		images_path(agent->images, row.initrd_digest, row.spec.initrd);
 	spec_of_vm(agent->store, vm->spec.name, &spec);
+	start_stamp_write(agent->store, vm->spec.name, &spec, how.stamp);
 	restart_stamp_container(&spec.container, row.spec.cmdline);
 	cards_of(agent->cards, vm->spec.name, &cards);
 	for (size_t i = 0; i < cards.n; i++)
@@ -206,8 +207,9 @@ static bool excludes_cb(void *ctx, uint32_t number)
 }
 
 /* What a VM that runs here gets only with its next start: its process says what it has. */
-static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BYTES_MAX])
+static void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *report)
 {
+	char *ret = report->text;
 	const struct agent *agent = ctx;
 	const struct guard_slot *slot = NULL;
 	struct buf args = {0};
@@ -249,6 +251,9 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, char ret[REASON_BY
 			restart_explain_emulation(&args, ret);
 		spec_of_vm(agent->store, vm->spec.name, &spec);
 		restart_explain_container(&args, &spec.container, ret);
+		start_stamp_compare(agent->store, vm->spec.name, &spec, &args, report);
+		report->gen = cards_are_changing(agent->cards, vm->spec.name, vm->gen) ? 0 : vm->gen;
+		report->check = guests_health(agent->guests, vm->spec.name, vm->gen);
 	}
 	buf_free(&args);
 }

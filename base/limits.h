@@ -17,23 +17,26 @@
 #define VMS_MAX   1024 /* in the cluster */
 #define SLOTS_MAX 256  /* VM instances on one node: slots of the guard's page */
 
-#define EXPORTS_MAX       64   /* volumes served without a VM, on one node */
-#define VOLUMES_MAX       2048 /* in the cluster */
-#define VOLUME_BYTES_MAX  (64ULL << 40)
-#define VM_DISKS_MAX      8
-#define VM_FIRMWARE_DISK  VM_DISKS_MAX /* the disk number of the firmware volume, which counts as one of them */
-#define VM_DETACHING_DISK (VM_FIRMWARE_DISK + 1) /* that of a removed disk which the running guest may still use */
-#define VM_CDROMS_MAX     2
-#define VM_SATA_PORTS     6
-#define VM_CARDS_MAX      4   /* network cards; a guest with one has the slots for all of them */
-#define VM_DEVICES_MAX    4   /* passthrough devices */
-#define DEVICES_MAX       64  /* in a cluster */
-#define NETWORKS_MAX      127 /* in the cluster, besides lan */
-#define REPLICAS_MAX      3
-#define VM_AFTER_MAX      4  /* VMs that one VM starts after */
-#define GROUP_VMS_MAX     64 /* in one affinity or anti-affinity group */
+#define EXPORTS_MAX              64   /* volumes served without a VM, on one node */
+#define VOLUMES_MAX              2048 /* in the cluster */
+#define VOLUME_BYTES_MAX         (64ULL << 40)
+#define VM_DISKS_MAX             16
+#define VM_FIRMWARE_DISK         8 /* the stored disk number of the firmware volume, which counts as one of them */
+#define VM_DETACHING_DISK        (VM_FIRMWARE_DISK + 1) /* that of a removed disk which the running guest may still use */
+#define VM_DISK_NUMBER(position) ((position) < VM_FIRMWARE_DISK ? (position) : (position) + 2) /* skips those two */
+#define VM_CDROMS_MAX            2
+#define VM_SATA_PORTS            6
+#define VM_CARDS_MAX             8 /* NICs */
+#define VM_CARDS_RESERVED        4 /* every guest has PCI buses for these, before those of its disks and cloud-init data */
+#define VM_CARD_BUS(slot)        ((slot) <= VM_CARDS_RESERVED ? (slot) : (slot) + VM_DISKS_MAX + 1) /* both from 1 */
+#define VM_DEVICES_MAX           4   /* passthrough devices */
+#define DEVICES_MAX              64  /* in a cluster */
+#define NETWORKS_MAX             127 /* in the cluster, besides lan */
+#define REPLICAS_MAX             3
+#define VM_AFTER_MAX             4  /* VMs that one VM starts after */
+#define GROUP_VMS_MAX            64 /* in one affinity or anti-affinity group */
 
-#define BALANCERS_MAX      16
+#define BALANCERS_MAX      64
 #define BALANCER_PORTS_MAX 16
 #define BACKENDS_MAX       64 /* of one load balancer */
 #define VPNS_MAX           8
@@ -44,18 +47,20 @@
 #define IMAGES_MAX         256         /* in the cluster */
 #define FILES_MAX          4096        /* contents of images, kernels, initrds in the cluster, times their copies */
 #define SEED_BYTES_MAX     (64u << 10) /* user-data and meta-data of one VM */
-#define SPEC_BYTES_MAX     (32u << 10) /* the stored definition of one VM or volume */
+#define SPEC_BYTES_MAX     (64u << 10) /* the stored definition of one VM or volume */
 #define SEED_BYTES_TOTAL   (4u << 20)  /* of all VMs: nodes compare their states once a second */
 #define UPLOAD_CHUNK_BYTES (256u << 10)
 #define FETCH_CHUNK_BYTES  (128u << 10) /* on the links that carry leases: small, and one at a time */
 #define UPLOADS_MAX        16
 
-#define PROJECTS_MAX              64
-#define GRANTS_MAX                16          /* projects in which one user has a role */
-#define PRINCIPAL_BYTES_MAX       256         /* fits an OpenID Connect subject */
-#define RESOURCE_BYTES_MAX        (64u << 10) /* spec and secret fields of one object */
-#define RESOURCE_STATUS_BYTES_MAX 1024u
-#define RESOURCE_KIND_BYTES_MAX   (2u << 20) /* all objects of one kind: the state is hashed and sent as a whole */
+#define PROJECTS_MAX                  64
+#define GRANTS_MAX                    16          /* projects in which one user has a role */
+#define PRINCIPAL_BYTES_MAX           256         /* fits an OpenID Connect subject */
+#define RESOURCE_BYTES_MAX            (64u << 10) /* spec and secret fields of one object */
+#define RESOURCE_STATUS_BYTES_MAX     1024u
+#define RESOURCE_KIND_BYTES_MAX       (2u << 20) /* all objects of one kind: the state is hashed and sent as a whole */
+#define RESOURCE_LARGE_BYTES_MAX      (384u << 10) /* the same two for the large kinds (store/apply_resource.c) */
+#define RESOURCE_LARGE_KIND_BYTES_MAX (16u << 20)
 
 #define VCPUS_MAX         255 /* more would require an IOMMU in the guest */
 #define MEMORY_BYTES_MIN  (32ULL << 20)
@@ -85,9 +90,14 @@
 #define CONF_BYTES_MAX (64u << 10)
 #define YAML_BYTES_MAX (1u << 20)
 
-#define APPLY_BYTES_MAX  (512u << 10) /* the commands of one apply */
-#define EVENT_BYTES_MAX  200          /* the text of an event; older CLIs print nothing of a longer one */
-#define SPEC_BYTES_TOTAL (8u << 20)   /* all specs that exceed SPEC_BYTES_MAX_5 */
+#define APPLY_DOCUMENTS_MAX 3072
+#define APPLY_BYTES_MAX     (512u << 10) /* the commands of one apply */
+#define EVENT_BYTES_MAX     200          /* the text of an event; older CLIs print nothing of a longer one */
+#define SPEC_BYTES_TOTAL    (8u << 20)   /* all specs that exceed SPEC_BYTES_MAX_5 */
+
+/* Below FEATURE_AUTOMATION. Fields and kinds have theirs in their tables. */
+#define SPEC_BYTES_MAX_10 (32u << 10)
+#define VM_DISKS_MAX_10   8
 
 /* Below FEATURE_HIGHER_LIMITS, where nodes of older releases apply the same log. */
 #define APPLY_BYTES_MAX_5 (128u << 10)

@@ -2,6 +2,7 @@
  * `kedge apply`: make the cluster what a file says. */
 #include "cli/apply_check.h"
 #include "cli/apply_files.h"
+#include "cli/apply_outcome.h"
 #include "cli/command.h"
 #include "cli/container.h"
 #include "cli/feature.h"
@@ -193,6 +194,26 @@ static void print_changes(const struct msgpack_object *changes, bool dry_run)
 	}
 }
 
+void print_effects(const struct msgpack_object *result)
+{
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX], effect[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
+	const struct msgpack_object *o;
+
+	for (size_t i = 0; (o = unpack_at(unpack_key(result, "effects"), i)); i++)
+		if (strcmp(text_of(o, "effect", effect, sizeof effect), "restart") != 0 ||
+		    !unpack_key(result, "changes"))
+			(void)printf("! %s %s %s\n", text_of(o, "kind", kind, sizeof kind),
+				     text_of(o, "name", name, sizeof name), text_of(o, "text", text, sizeof text));
+	if (number_of(result, "effects_omitted"))
+		(void)printf("! and %u more effects\n", (unsigned)number_of(result, "effects_omitted"));
+}
+
+void print_plan(const struct msgpack_object *result, bool dry_run)
+{
+	print_changes(unpack_key(result, "changes"), dry_run);
+	print_effects(result);
+}
+
 /* What was changed comes before the waiting. */
 static int wait_for_all(const struct args *args, const struct msgpack_object *changes, struct err *e)
 {
@@ -240,7 +261,7 @@ static int report(const struct args *args, const struct msgpack_object *result, 
 	if (args->json)
 		print_json(result, 0);
 	else
-		print_changes(unpack_key(result, "changes"), args->dry_run);
+		print_plan(result, args->dry_run);
 	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
 }
 

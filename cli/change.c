@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that change something: delete, a VM's life, tokens. */
 #include "cli/command.h"
+#include "cli/apply_outcome.h"
 #include "cli/feature.h"
 #include "cli/placement.h"
 #include "cli/size.h"
@@ -50,6 +51,22 @@ int command_vm_restart(const struct args *args, struct err *e)
 	return change_named(args, "vm.restart", "restart requested", e);
 }
 
+static int plan_deletion(const struct args *args, const char *kind, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_READ, "resource.impact", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer,
+			  e);
+
+	if (rc == 0 && args->json) {
+		print_json(answer.result, 0);
+	} else if (rc == 0) {
+		(void)printf("%s %s: would be deleted\n", kind, args->words[1]);
+		print_effects(answer.result);
+	}
+	rpc_free(&answer);
+	return rc;
+}
+
 int command_delete(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -64,6 +81,8 @@ int command_delete(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "delete: %s", m.text);
 	}
 	kind = named->name;
+	if (args->dry_run)
+		return plan_deletion(args, kind, e);
 	rc = ask_call(args, ASK_CHANGE, "delete", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands of the core. Features add theirs through cli/feature.h. */
+#include "cli/apply_outcome.h"
 #include "cli/cdrom.h"
 #include "cli/cert_manage.h"
 #include "cli/command.h"
@@ -316,9 +317,11 @@ const struct command core_commands[] = {
 	 "invalid, or the resource was changed in the meantime, nothing is applied and the edited file is\n"
 	 "kept. Paths are relative to the current directory.",
 	 "--dry-run --wait", 2, command_edit},
-	{"delete", "KIND NAME", "delete a resource",
-	 "Deleting a volume erases its data. The disks of a deleted VM remain as volumes named VM.DISK.", "", 2,
-	 command_delete},
+	{"delete", "KIND NAME [--dry-run]", "delete a resource",
+	 "Deleting a volume erases its data. The disks of a deleted VM remain as volumes named VM.DISK.", "--dry-run",
+	 2, command_delete},
+	{"wait", "KIND NAME", "wait until a resource is in effect and healthy",
+	 "Fails if waiting cannot help, as for a VM that needs a restart.", "", 2, command_wait_ready},
 	{"explain", "[PATH]", "describe the fields of a resource",
 	 "  kedge explain vm\n"
 	 "  kedge explain vm.disks.size\n"

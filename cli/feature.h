@@ -32,7 +32,8 @@ struct cli_kind {
 	const char *columns[5]; /* at most four keys of its status, for `ls` */
 	const char *deleted;    /* follows "deleted" */
 	int (*complete)(const struct args *args, void *spec, struct err *e);   /* before it is applied */
-	int (*wait)(const struct args *args, const char *name, struct err *e); /* for apply --wait */
+	int (*wait)(const struct args *args, const char *name, struct err *e); /* for a server without `health` */
+	unsigned wait_sec; /* how long apply --wait waits; 0: as for a VM */
 };
 
 struct cli_feature {

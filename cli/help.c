@@ -41,7 +41,7 @@ static const struct {
 	{"Placement", " capacity simulate node-profile placement-policy "},
 	{"Planning", ""},
 	{"Policies", ""},
-	{"Resources", " apply diff validate list get edit delete explain schema secret project "},
+	{"Resources", " apply diff validate list get edit delete wait explain schema secret project "},
 	{"Encryption", ""},
 	{"Fleet", ""},
 	{"Remote access", " cert context "},

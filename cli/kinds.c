@@ -191,6 +191,7 @@ static int show(const struct args *args, struct err *e)
 		if (!unpack_key(unpack_key(answer.result, "spec"), "project"))
 			print_value("project", unpack_key(answer.result, "project"));
 		print_value("revision", unpack_key(answer.result, "revision"));
+		print_value("health", unpack_key(answer.result, "health"));
 		print_value("owner", unpack_key(answer.result, "owner"));
 		print_value("used by", unpack_key(answer.result, "used_by"));
 		print_map(unpack_key(answer.result, "status"));

@@ -2,7 +2,10 @@
  * After a change: wait until it is so, and say what it waits for meanwhile. */
 #include "cli/command.h"
 
+#include "cli/apply_outcome.h"
+#include "cli/feature.h"
 #include "cli/size.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -106,4 +109,81 @@ int wait_until_so(const struct args *args, const char *kind, const char *name, s
 		(void)nanosleep(&pause, NULL);
 	}
 	return rc < 0 ? rc : 0;
+}
+
+/* ---- any kind ---- */
+
+static int wait_without_health(const struct args *args, const char *kind, const char *name, struct err *e)
+{
+	const struct cli_kind *row = cli_kind_of(kind_named(kind));
+
+	if (strcmp(kind, "vm") == 0 || strcmp(kind, "volume") == 0)
+		return wait_until_so(args, kind, name, e);
+	return row->wait ? row->wait(args, name, e) : 0;
+}
+
+/* @ret is the object as it was last read. */
+static int await_health(const struct args *args, const char *kind, const char *name, struct rpc_answer *ret,
+			struct err *e)
+{
+	unsigned seconds = cli_kind_of(kind_named(kind))->wait_sec;
+	usec_t end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL);
+	char state[16], reason[ANSWER_BYTES_MAX], told[sizeof reason] = "";
+
+	for (;; (void)usleep(LOOK_EVERY_MS * USEC_PER_MS)) {
+		const struct msgpack_object *health;
+		int rc;
+
+		rpc_free(ret);
+		rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", kind}, {"name", name}), ret, e);
+		health = unpack_key(ret->result, "health");
+		if (!health)
+			return rc == 0 || rc == PROTO_E_UNKNOWN_METHOD ? wait_without_health(args, kind, name, e) : rc;
+		if (strcmp(text_of(health, "state", state, sizeof state), "ready") == 0 ||
+		    unpack_is_str(unpack_key(health, "needs")))
+			return 0;
+		(void)text_of(health, "reason", reason, sizeof reason);
+		if (clock_boottime() >= end)
+			return err_set(e, PROTO_E_NOT_YET,
+				       "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
+				       name, reason, kind, name);
+		tell(kind, name, reason, told, sizeof told);
+	}
+}
+
+int wait_until_ready(const struct args *args, const char *kind, const char *name, struct err *e)
+{
+	char needs[16], reason[ANSWER_BYTES_MAX];
+	struct rpc_answer answer = {0};
+	int rc = await_health(args, kind, name, &answer, e);
+
+	(void)text_of(unpack_key(answer.result, "health"), "needs", needs, sizeof needs);
+	(void)text_of(unpack_key(answer.result, "health"), "reason", reason, sizeof reason);
+	rpc_free(&answer);
+	if (strcmp(needs, "repair") == 0)
+		return err_set(e, PROTO_E_CONFLICT, "%s %s: %s", kind, name, reason);
+	if (needs[0] && !args->json)
+		print_warning("%s %s: %s", kind, name, reason);
+	return rc;
+}
+
+int command_wait_ready(const struct args *args, struct err *e)
+{
+	const char *kind = args->words[0], *name = args->words[1];
+	struct rpc_answer answer = {0};
+	int rc = await_health(args, kind, name, &answer, e);
+	const struct msgpack_object *health = unpack_key(answer.result, "health");
+	char reason[ANSWER_BYTES_MAX];
+
+	if (unpack_is_str(unpack_key(health, "needs")))
+		rc = err_set(e, PROTO_E_CONFLICT, "%s %s: %s", kind, name,
+			     text_of(health, "reason", reason, sizeof reason));
+	else if (rc == 0 && !args->json)
+		(void)printf("%s %s: ready\n", kind, name);
+	else if (rc == 0 && health)
+		print_json(health, 0);
+	else if (rc == 0)
+		(void)puts("{}");
+	rpc_free(&answer);
+	return rc;
 }

@@ -216,13 +216,11 @@ static void add_address(xmlNodePtr node, unsigned bus, unsigned slot, unsigned f
 		(void)snprintf(text, sizeof text, "0x%x", numbers[i]);
 		attribute(address, names[i], text);
 	}
-	if ((slot == PORTS_SLOT || slot == PORTS_SLOT + 1) && function == 0)
+	if (slot >= PORTS_SLOT && slot <= PORTS_SLOT + (PORTS_MAX - 1) / PORTS_PER_SLOT && function == 0)
 		attribute(address, "multifunction", "on");
 }
 
-_Static_assert(PORTS_MAX <= 2 * PORTS_PER_SLOT, "all root ports fit into two slots");
-
-/* Root ports for buses 1 to @n. NICs use the first VM_CARDS_MAX buses, and the guest names them after the bus. */
+/* Root ports for buses 1 to @n. The guest names a NIC after its VM_CARD_BUS(). */
 static void add_slots(xmlNodePtr devices, unsigned n)
 {
 	char index[12];
@@ -297,12 +295,14 @@ static void add_agent(xmlNodePtr devices)
 }
 
 /* GRUB hangs without a video device if its output includes gfxterm, as in Debian's cloud images. */
-static void add_video(xmlNodePtr devices, const struct hypervisor_platform *platform)
+static void add_video(xmlNodePtr devices, const struct hypervisor_platform *platform, const char *stamp)
 {
 	xmlNodePtr node = child(devices, "video", NULL), model = child(node, "model", NULL);
 
 	attribute(model, "type", "vga");
 	attribute(model, "vram", platform_is_graphical(platform) ? "16384" : "4096");
+	if (stamp[0])
+		attribute(child(node, "alias", NULL), "name", stamp);
 	add_address(node, 0, VIDEO_SLOT, 0);
 }
 
@@ -316,11 +316,17 @@ static void add_screen(xmlNodePtr devices)
 	attribute(child(node, "listen", NULL), "type", "none");
 }
 
+/* A VM within the limits of earlier releases gets the ports that it had there. */
 static unsigned count_ports(const struct hypervisor_vm *vm, unsigned n_disks)
 {
-	unsigned n = VM_CARDS_MAX + n_disks + (vm->has_fixed_layout && !vm->platform.is_compatible ? PORTS_SPARE : 0);
+	unsigned n =
+		VM_CARDS_RESERVED + n_disks + (vm->has_fixed_layout && !vm->platform.is_compatible ? PORTS_SPARE : 0);
+	unsigned most = VM_CARDS_RESERVED + (vm->n_disks > VM_DISKS_MAX_10 ? VM_DISKS_MAX : VM_DISKS_MAX_10) + 1;
 
-	return n < PORTS_MAX ? n : PORTS_MAX;
+	for (size_t i = 0; i < vm->cards.n; i++)
+		if (vm->cards.v[i].slot >= VM_CARDS_RESERVED)
+			return PORTS_MAX;
+	return n < most ? n : most;
 }
 
 /* Without the fixed layout, libvirt puts disks on the lowest free buses, and there they must stay. The ports that
@@ -334,7 +340,7 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 		add_slots(devices, count_ports(vm, n_disks));
 	for (size_t i = 0; i < vm->cards.n; i++) {
 		node = add_card(devices, vm->name, &vm->cards.v[i], place->root, &place->cards[i], &vm->platform);
-		add_address(node, vm->cards.v[i].slot + 1, 0, 0);
+		add_address(node, VM_CARD_BUS(vm->cards.v[i].slot + 1), 0, 0);
 	}
 	for (unsigned i = 0; i < n_disks; i++) {
 		bool is_sata = i < vm->n_disks && vm->platform.is_compatible;
@@ -342,7 +348,7 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 		node = i < vm->n_disks ? add_disk(devices, &vm->disks[i], i, is_sata, place)
 				       : add_seed(devices, vm->seed, i);
 		if (vm->has_fixed_layout && !is_sata)
-			add_address(node, VM_CARDS_MAX + 1 + i, 0, 0);
+			add_address(node, VM_CARDS_RESERVED + 1 + i, 0, 0);
 	}
 }
 
@@ -392,7 +398,7 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 	node = child(devices, "memballoon", NULL);
 	attribute(node, "model", "none");
 	add_screen(devices);
-	add_video(devices, &vm->platform);
+	add_video(devices, &vm->platform, vm->stamp);
 	attribute(child(devices, "panic", NULL), "model", "isa");
 }
 
@@ -485,7 +491,7 @@ char *domain_card(const char *vm, const struct hypervisor_card *card, const char
 	(void)xmlDocSetRootElement(doc, devices);
 	node = add_card(devices, vm, card, root, place, &platform);
 	if (in_own_slot)
-		add_address(node, card->slot + 1, 0, 0);
+		add_address(node, VM_CARD_BUS(card->slot + 1), 0, 0);
 	ret = dump(node);
 	xmlFreeDoc(doc);
 	return ret;

@@ -46,11 +46,13 @@ static void unplug(const struct disks *d, const char *volume, struct hypervisor_
 		(void)running_unplug(d->dom, alias, ev);
 }
 
-/* 0: none. The ports up to VM_CARDS_MAX are reserved for NICs. */
+/* 0: none. The other ports are reserved for NICs. */
 static unsigned free_port(xmlDocPtr definition)
 {
-	for (unsigned bus = VM_CARDS_MAX + 1;
-	     running_text(definition, NULL, "controller[@model='pcie-root-port'][@index=%u]/@index", bus); bus++)
+	for (unsigned bus = VM_CARDS_RESERVED + 1;
+	     bus < VM_CARD_BUS(VM_CARDS_RESERVED + 1) &&
+	     running_text(definition, NULL, "controller[@model='pcie-root-port'][@index=%u]/@index", bus);
+	     bus++)
 		if (!running_text(definition, NULL, "*/address[@type='pci'][@bus='0x%02x']/@bus", bus))
 			return bus;
 	return 0;

@@ -16,7 +16,8 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        16
+#define HYPERVISOR_VERSION        17
+#define HYPERVISOR_STAMP_BYTES    160
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -131,6 +132,7 @@ struct hypervisor_vm {
 	bool has_fixed_layout; /* every NIC slot is reserved; otherwise libvirt assigns free ones to disks */
 	uint32_t vcpus;
 	bool has_baseline_cpu;
+	char stamp[HYPERVISOR_STAMP_BYTES]; /* an alias for libvirt that appears in QEMU's arguments; or "" */
 	uint64_t memory_bytes;
 	char kernel[PATH_BYTES_MAX]; /* absolute */
 	char initrd[PATH_BYTES_MAX]; /* absolute, or "" */

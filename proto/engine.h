@@ -251,7 +251,7 @@ struct engine_finding {
 	uint64_t offset, length;
 };
 
-#define ENGINE_MARK_VIEWS_MAX 32
+#define ENGINE_MARK_VIEWS_MAX 64
 #define ENGINE_MARK_WITHIN    (10 * USEC_PER_SEC) /* the engine answers within this time */
 
 /* What a volume was at a mark, as far as the next view depends on it (B7). */

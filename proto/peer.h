@@ -201,6 +201,11 @@ struct peer_wait {
 	char object[NAME_BYTES_MAX]; /* a VM's or a network's name, or a volume's id */
 	char text[REASON_BYTES_MAX];
 	bool no_carrier; /* the network's uplink is down or has no carrier */
+	/* Of a guest; otherwise 0. */
+	uint64_t gen;
+	uint64_t compared; /* the revision of the VM that @text is about */
+	uint64_t started;  /* the one that the guest was started with; 0: unknown */
+	uint32_t check;    /* enum health_result */
 };
 
 /* Send what the file @digest has at @offset: one piece, then it is asked for the next. */

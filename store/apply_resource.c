@@ -83,18 +83,25 @@ void store_resource_check_references(struct store *s, struct store_result *r)
 			     sqlite3_column_text(st, 3));
 }
 
+static bool is_large(const struct store *s, const char *kind)
+{
+	return s->level >= FEATURE_AUTOMATION && (strncmp(kind, "fleet-", strlen("fleet-")) == 0 ||
+						  strcmp(kind, INVENTORY_KIND) == 0 || strcmp(kind, "vm-set") == 0);
+}
+
 static void check_total(struct store *s, const struct store_total *t, struct store_result *r)
 {
+	unsigned bytes_max = is_large(s, t->last.kind) ? RESOURCE_LARGE_KIND_BYTES_MAX : RESOURCE_KIND_BYTES_MAX;
 	sqlite3_stmt *st = sql_query(&s->q,
 				     "SELECT count(*), sum(length(spec) + length(secret)) FROM resources"
 				     " WHERE kind=?",
 				     "s", t->last.kind);
 
 	while (sql_row(&s->q, st))
-		if (sql_u64(st, 0) > t->limit || sql_u64(st, 1) > RESOURCE_KIND_BYTES_MAX)
+		if (sql_u64(st, 0) > t->limit || sql_u64(st, 1) > bytes_max)
 			store_refuse(r, PROTO_E_TOO_MANY,
 				     "%s '%s': a cluster holds at most %u objects of this kind, and %u MiB in total",
-				     t->last.kind, t->last.name, t->limit, RESOURCE_KIND_BYTES_MAX >> 20);
+				     t->last.kind, t->last.name, t->limit, bytes_max >> 20);
 }
 
 void store_resource_check_totals(struct store *s, struct store_result *r)
@@ -121,13 +128,14 @@ static void defer_total(struct store *s, const struct command_resource_put *c, s
 void store_apply_resource_put(struct store *s, const struct command_resource_put *c, struct store_result *r)
 {
 	const char *kind = c->key.kind, *name = c->key.name;
+	unsigned bytes_max = is_large(s, kind) ? RESOURCE_LARGE_BYTES_MAX : RESOURCE_BYTES_MAX;
 	struct store_resource old;
 	bool exists = store_resource(s, kind, name, &old);
 
 	if (!is_enabled(s, r))
 		return;
-	if (c->spec.n + c->secret.n > RESOURCE_BYTES_MAX) {
-		store_refuse(r, PROTO_E_TOO_MANY, "%s '%s' exceeds %u KiB", kind, name, RESOURCE_BYTES_MAX >> 10);
+	if (c->spec.n + c->secret.n > bytes_max) {
+		store_refuse(r, PROTO_E_TOO_MANY, "%s '%s' exceeds %u KiB", kind, name, bytes_max >> 10);
 		return;
 	}
 	store_resource_create(s, kind, name);

@@ -115,7 +115,9 @@ static uint64_t other_large_bytes(struct store *s, const struct command_spec *c)
 /* The total keeps the state within SNAPSHOT_BYTES_MAX. */
 static bool has_room(struct store *s, const struct command_spec *c, struct store_result *r)
 {
-	unsigned limit = s->level >= FEATURE_HIGHER_LIMITS ? SPEC_BYTES_MAX : SPEC_BYTES_MAX_5;
+	unsigned limit = s->level >= FEATURE_AUTOMATION      ? SPEC_BYTES_MAX
+			 : s->level >= FEATURE_HIGHER_LIMITS ? SPEC_BYTES_MAX_10
+							     : SPEC_BYTES_MAX_5;
 
 	if (c->spec.n > limit)
 		store_refuse(r, PROTO_E_TOO_MANY, "%s '%s': the definition exceeds %u KiB", c->kind, c->name,

@@ -134,7 +134,8 @@ static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 
 size_t store_volumes(struct store *s, struct store_volume *ret, size_t max)
 {
-	sqlite3_stmt *st = sql_query(&s->q, COLUMNS "ORDER BY tenant, vm, disk, name", "");
+	sqlite3_stmt *st = sql_query(&s->q, COLUMNS "ORDER BY tenant, vm, disk IN (?,?), disk, name", "uu",
+				     (uint64_t)VM_FIRMWARE_DISK, (uint64_t)VM_DETACHING_DISK);
 	size_t n = 0;
 
 	while (sql_row(&s->q, st))

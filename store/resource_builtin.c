@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The resource rows of VMs, volumes and networks, whose commands predate the table `resources`. */
 #include "store/internal.h"
+#include "store/protect.h"
 
 #include <string.h>
 
@@ -137,6 +138,7 @@ void store_resource_prepare(struct store *s, uint32_t command, const void *body,
 {
 	if (s->level < FEATURE_RESOURCES)
 		return;
+	store_protect_watch(s, command, body, r);
 	if (command == COMMAND_SPEC) {
 		const struct command_spec *c = body;
 

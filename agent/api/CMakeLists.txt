@@ -59,7 +59,7 @@ kedge_library(api SOURCES ${kinds}
   qos.c
   resource_change.c
   resource_read.c
-  restart.c
+  restart.c effects.c readiness.c start_stamp.c
   routine.c
   scope.c
   screen.c

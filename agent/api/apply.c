@@ -8,6 +8,7 @@
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
 #include "agent/api/apply_volume.h"
+#include "agent/api/effects.h"
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/networks.h"
@@ -276,6 +277,16 @@ static int add_parts(struct api *api, const struct msgpack_object *doc, const ch
 	return rc;
 }
 
+static void tell_update(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
+			const struct store_vm *old, struct applying *a)
+{
+	if (spec_tell_vm(api, doc, v, old, &a->p))
+		effect_add(a->places.effects, EFFECT_RESTART, "vm", v->name,
+			   "needs a restart for the change to take effect");
+	if (old->spec.run && !v->run)
+		effect_add(a->places.effects, EFFECT_STOP, "vm", v->name, "is shut down");
+}
+
 static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
 			  struct change *c, struct err *e)
 {
@@ -301,7 +312,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 		changed |= parts_changed;
 		tell(p, "vm", v.name, !exists ? "create" : changed || disks_changed ? "update" : "none");
 		if (exists)
-			spec_tell_vm(api, doc, &v, &old, p);
+			tell_update(api, doc, &v, &old, a);
 		apply_tell_taken(api, doc, v.name, p);
 		if (a->is_silent)
 			tell_networks(doc, p);

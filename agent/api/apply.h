@@ -14,6 +14,8 @@ struct applying {
 	struct apply_places places;
 	struct vm_proposal *proposals; /* the VMs that it changes */
 	size_t n_proposals;
+	struct buf effects;
+	uint32_t name_hashes[APPLY_DOCUMENTS_MAX]; /* of the documents, for finding duplicates */
 	bool dry_run;
 	bool has_lan;
 	bool has_entered; /* a body has left the default project */
@@ -28,6 +30,11 @@ struct applying *applying_free(struct applying *a);
 /* The number of @documents that define this object. */
 size_t apply_count(const struct msgpack_object *documents, const char *kind, const char *name);
 
+/* The first of them, or NULL. */
+const struct msgpack_object *apply_find(const struct msgpack_object *documents, const char *kind, const char *name);
+/* Does the entry of this request delete the object? */
+bool apply_deletes(const struct apply_places *places, const char *kind, const char *name);
+
 /* apply_read.c: pack the @i-th document of @params in the flat shape. */
 int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, struct pack *out, struct err *e);
 
@@ -35,6 +42,11 @@ int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, s
 struct kind_ops;
 int apply_in_project(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
 		     struct change *c, struct err *e);
+/* Its project as the request leaves it. */
+struct project_spec;
+void apply_load_project(struct api *api, const struct apply_places *places, struct project_spec *ret);
+/* Refuse an address outside the ranges of that project. */
+int apply_check_address(struct api *api, const struct apply_places *places, const char *address, struct err *e);
 /* Does its project allow the NIC that a new VM gets by default? */
 bool apply_gets_lan(struct api *api, const struct apply_places *places);
 

@@ -2,6 +2,8 @@
  * Validates the guest settings of a VM document that the field table cannot check. */
 #include "agent/api/apply_guest.h"
 
+#include "agent/api/apply.h"
+#include "agent/api/apply_networks.h"
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_container.h"
 #include "agent/api/health_check.h"
@@ -12,6 +14,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* The spec that applying @doc results in. An invalid document yields the defaults; apply_spec() reports it. */
 static void read_result(struct store *store, const struct msgpack_object *doc, const char *vm, struct vm_spec *ret)
@@ -38,6 +41,26 @@ static int check_network_config(const struct vm_spec *spec, struct err *e)
 	return 0;
 }
 
+static bool had_address(struct api *api, const char *vm, const char *address)
+{
+	struct lan_given given[VM_CARDS_MAX];
+
+	for (size_t i = 0, n = networks_given_to(api->store, vm, given); i < n; i++)
+		if (strcmp(given[i].address, address) == 0)
+			return true;
+	return false;
+}
+
+static int check_addresses(struct api *api, struct applying *a, const char *vm, const struct vm_spec *spec,
+			   struct err *e)
+{
+	for (const struct vm_card *nic = spec->networks; nic < spec->networks + spec->n_networks; nic++)
+		if (nic->address[0] && !apply_network_is_managed(api, &a->places, nic->network) &&
+		    !had_address(api, vm, nic->address) && apply_check_address(api, &a->places, nic->address, e) < 0)
+			return e->code;
+	return 0;
+}
+
 int apply_guest(struct api *api, struct applying *a, const struct msgpack_object *doc, const char *where,
 		const char *vm, struct err *e)
 {
@@ -47,6 +70,7 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 
 	read_result(api->store, doc, vm, spec);
 	node_resolve_rules(api->node, &spec->placement, &a->places.vm.rules);
+	a->places.is_protected = spec->protect;
 	error = health_check_validate(spec);
 	rc = error ? err_set(e, -EINVAL, "ha.check: %s", error) : check_network_config(spec, e);
 	if (rc == 0)
@@ -54,6 +78,8 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 	if (rc == 0)
 		rc = passthrough_check(api, vm, spec, a->places.documents, e);
 	rc = rc < 0 ? PROTO_E_INVALID : apply_check_container(api, a, doc, spec, e);
+	if (rc == 0)
+		rc = check_addresses(api, a, vm, spec, e);
 	free(spec);
 	return rc < 0 ? err_wrap(e, rc, "%s%svm '%s'", where, where[0] ? ": " : "", vm) : 0;
 }

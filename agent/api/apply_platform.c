@@ -207,7 +207,7 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 			"holds the UEFI variables and the TPM of an earlier VM; rename the new VM, or delete it with "
 			"`kedge volume rm` if no disk is encrypted with that TPM");
 	if (*n == VM_DISKS_MAX)
-		return wanted_refuse(e, where, w.name, "a VM with UEFI can have at most 7 other disks");
+		return wanted_refuse(e, where, w.name, "a VM with UEFI can have at most 15 other disks");
 	if (*n > 0)
 		follow(api, &disks[0], &w);
 	disks[(*n)++] = w;

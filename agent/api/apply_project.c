@@ -10,6 +10,7 @@
 #include "agent/api/kinds.h"
 #include "agent/api/networks.h"
 #include "agent/api/scope.h"
+#include "proto/resource/kinds/project.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -105,6 +106,26 @@ bool apply_gets_lan(struct api *api, const struct apply_places *places)
 		return false;
 	}
 	return store_project_may_use(api->store, places->project, "network", LAN);
+}
+
+void apply_load_project(struct api *api, const struct apply_places *places, struct project_spec *ret)
+{
+	const struct msgpack_object *doc = apply_find(places->documents, PROJECT_KIND, places->project);
+
+	(void)kind_load(api, &project_ops, places->project, ret);
+	if (doc)
+		note_read(&project_kind, doc, ret);
+}
+
+int apply_check_address(struct api *api, const struct apply_places *places, const char *address, struct err *e)
+{
+	struct project_spec project;
+
+	apply_load_project(api, places, &project);
+	if (project_has_address(&project, address))
+		return 0;
+	return err_set(e, PROTO_E_DENIED, "project '%s' may not use the address %s (kedge get project %s)",
+		       places->project, address, places->project);
 }
 
 static int check_use(struct api *api, const struct apply_places *places, const char *kind, const char *name,

@@ -3,6 +3,7 @@
 #include "agent/api/apply.h"
 #include "agent/api/apply_networks.h"
 #include "agent/api/ctl_internal.h"
+#include "agent/api/effects.h"
 #include "agent/api/kinds.h"
 #include "agent/api/placement.h"
 
@@ -15,18 +16,50 @@
 /* Each pass visits every document. */
 enum pass { PASS_READ, PASS_PLAN, PASS_PLAN_ATTACHED, PASS_PLAN_LAST, PASSES };
 
-size_t apply_count(const struct msgpack_object *documents, const char *kind, const char *name)
+static bool defines(const struct msgpack_object *doc, const char *kind, const char *name)
 {
 	char text[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(doc, "name"), text, sizeof text) && strcmp(text, name) == 0 &&
+	       unpack_str(unpack_key(doc, "kind"), text, sizeof text) && strcasecmp(text, kind) == 0;
+}
+
+size_t apply_count(const struct msgpack_object *documents, const char *kind, const char *name)
+{
 	size_t n = 0;
 
-	for (size_t i = 0; i < unpack_count(documents); i++) {
-		const struct msgpack_object *doc = unpack_at(documents, i);
-
-		n += unpack_str(unpack_key(doc, "name"), text, sizeof text) && strcmp(text, name) == 0 &&
-		     unpack_str(unpack_key(doc, "kind"), text, sizeof text) && strcasecmp(text, kind) == 0;
-	}
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		n += defines(unpack_at(documents, i), kind, name);
 	return n;
+}
+
+const struct msgpack_object *apply_find(const struct msgpack_object *documents, const char *kind, const char *name)
+{
+	for (size_t i = 0; i < unpack_count(documents); i++)
+		if (defines(unpack_at(documents, i), kind, name))
+			return unpack_at(documents, i);
+	return NULL;
+}
+
+bool apply_deletes(const struct apply_places *places, const char *kind, const char *name)
+{
+	struct resource_key key;
+
+	for (size_t at = 0; places->deleted && at < places->deleted->len; at += sizeof key) {
+		memcpy(&key, places->deleted->data + at, sizeof key);
+		if (strcmp(key.kind, kind) == 0 && strcmp(key.name, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool is_duplicate(struct applying *a, size_t i, const char *kind, const char *name)
+{
+	a->name_hashes[i] = crc32c(0, name, strlen(name));
+	for (size_t k = 0; k < i; k++)
+		if (a->name_hashes[k] == a->name_hashes[i] && defines(unpack_at(a->places.documents, k), kind, name))
+			return true;
+	return false;
 }
 
 static int too_large(struct err *e)
@@ -45,6 +78,7 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	(void)unpack_bool(unpack_key(params, "dry_run"), &a->dry_run);
 	a->has_lan = apply_has_lan(api);
 	apply_places_begin(api, &a->places);
+	a->places.effects = &a->effects;
 	a->p.out = &c->result;
 	pack_map(&a->p);
 	pack_key(&a->p, "changes");
@@ -63,6 +97,7 @@ struct applying *applying_free(struct applying *a)
 	if (!a)
 		return NULL;
 	nic_index_free(&a->places.existing);
+	buf_free(&a->effects);
 	free(a->proposals);
 	free(a);
 	return NULL;
@@ -76,7 +111,7 @@ static int read_document(const struct msgpack_object *params, size_t i, bool all
 
 	if (rc < 0)
 		return rc;
-	if (c->input.len > CONVERTED_BYTES_MAX)
+	if (!c->is_split && c->input.len > CONVERTED_BYTES_MAX)
 		return too_large(e);
 	if (i + 1 == unpack_count(unpack_key(params, "documents"))) {
 		pack_end(&a->converted);
@@ -118,7 +153,7 @@ static int plan_document(struct api *api, size_t i, enum pass pass, struct chang
 	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
 	if (!authorize_in(api->caller, VERB_WRITE, ops->kind->name, NULL))
 		return authorize_or_deny(api->caller, VERB_WRITE, ops->kind->name, name, e);
-	if (apply_count(documents, ops->kind->name, name) > 1)
+	if (is_duplicate(c->applying, i, ops->kind->name, name))
 		return err_set(e, PROTO_E_INVALID, "%s '%s' is defined twice in this request", ops->kind->name, name);
 	c->applying->places.vm = (struct vm_proposal){0};
 	return apply_in_project(api, ops, doc, where, c, e);
@@ -163,11 +198,13 @@ static int finish(struct api *api, struct change *c, struct err *e)
 
 	pack_end(&c->applying->p);
 	rc = placement_admit(api, c->applying->proposals, c->applying->n_proposals,
-			     has_profiles(c->applying->places.documents), &c->applying->p, e);
+			     has_profiles(c->applying->places.documents), &c->applying->p, &c->applying->effects, e);
 	if (rc < 0)
 		return rc;
+	effects_pack(&c->applying->effects, &c->applying->p);
 	pack_end(&c->applying->p);
-	if (c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
+	if (!c->is_split &&
+	    c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
 		return too_large(e);
 	/* The nodes' files include the CA key, which would outlast a role grant or a login. */
 	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
@@ -182,8 +219,8 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 	size_t n = unpack_count(documents);
 	int rc = 0;
 
-	if (!unpack_is_array(documents) || n == 0 || n > DOCUMENTS_MAX)
-		return err_set(e, PROTO_E_INVALID, "apply: expected 1 to %d documents", DOCUMENTS_MAX);
+	if (!unpack_is_array(documents) || n == 0 || n > APPLY_DOCUMENTS_MAX)
+		return err_set(e, PROTO_E_INVALID, "apply: expected 1 to %d documents", APPLY_DOCUMENTS_MAX);
 	if (!c->applying)
 		rc = begin(api, params, c, e);
 	while (rc == 0) {

@@ -6,8 +6,10 @@
 #include "agent/api/apply_place.h"
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
+#include "agent/api/effects.h"
 #include "agent/api/hotplug.h"
 #include "base/codec.h"
+#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -193,6 +195,9 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 	rc = place_check_named(api, w, where, old, places, e);
 	if (rc < 0)
 		return rc;
+	if (replicas == 1 && old->replicas > 1)
+		effect_add(places->effects, EFFECT_NO_FAILOVER, "volume", w->name,
+			   "keeps only one replica, and cannot fail over");
 	if (replicas != old->replicas || (w->has_nodes && memcmp(w->nodes, old->nodes, sizeof w->nodes) != 0))
 		add_set(w, replicas, c);
 	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);
@@ -403,7 +408,7 @@ static int apply_disk(struct api *api, const struct wanted *w, const char *where
 
 /* Disks that the document does not name any more become volumes of nobody: nothing is lost by an edit. */
 static int detach_rest(struct api *api, const char *where, const char *vm, const struct wanted *w, size_t n,
-		       struct change *c, struct err *e)
+		       struct apply_places *places, struct change *c, struct err *e)
 {
 	size_t n_volumes;
 	const struct store_volume *v = node_volumes(api->node, &n_volumes);
@@ -416,6 +421,10 @@ static int detach_rest(struct api *api, const char *where, const char *vm, const
 			named = strcmp(w[k].name, v[i].name) == 0;
 		if (named || v[i].disk == VM_DETACHING_DISK)
 			continue;
+		if (places->is_protected && store_protects_disk(api->store, &v[i]))
+			return err_set(e, PROTO_E_CONFLICT, PROTECTED_DISK, vm, v[i].name);
+		effect_add(places->effects, EFFECT_DETACH, "volume", v[i].name,
+			   "is detached from vm %s, and keeps its data", vm);
 		if (hotplug_is_possible(api, node_find_vm(api->node, vm)))
 			attach(v[i].name, vm, vm, VM_DETACHING_DISK, c);
 		else
@@ -465,7 +474,7 @@ static int read_disks(struct api *api, const struct apply_places *places, const 
 	int rc = 0;
 
 	if (n > VM_DISKS_MAX)
-		return wanted_refuse(e, where, vm, "a VM can have at most 8 disks");
+		return wanted_refuse(e, where, vm, "a VM can have at most 16 disks");
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		rc = read_disk(api, places, unpack_at(disks, i), where, vm, &w[i], e);
 		for (size_t k = 0; k < i && rc == 0; k++)
@@ -487,16 +496,19 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 
 	if (has_firmware < 0)
 		return has_firmware;
+	if (n > VM_DISKS_MAX_10 && apply_check_level(api, FEATURE_AUTOMATION, "vm", vm, "a ninth disk", where, e) < 0)
+		return e->code;
 	encrypted_imply(api, vm, w, n, has_firmware);
 	rc = hotplug_check_list(api, vm, w, n, where, e);
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
 		add_nodes_of(api, w[i].name, apply_new_volume(places, w[i].name), beside);
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = apply_disk(api, &w[i], where, vm, has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : i, beside,
-				places, c, e);
+		rc = apply_disk(api, &w[i], where, vm,
+				has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : VM_DISK_NUMBER(i), beside, places, c,
+				e);
 	if (rc == 0)
-		rc = detach_rest(api, where, vm, w, n, c, e);
+		rc = detach_rest(api, where, vm, w, n, places, c, e);
 	*ret_changed = c->n_bodies > before;
 	return rc;
 }

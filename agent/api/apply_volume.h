@@ -37,6 +37,8 @@ struct apply_places {
 	size_t n_managed;
 	struct nic_index existing;
 	struct vm_proposal vm; /* that is being planned; zero for other kinds */
+	bool is_protected;     /* that VM, after the request */
+	struct buf *effects;   /* agent/api/effects.h; NULL in a trial */
 	bool awaits_node;      /* the request was refused while a node was unavailable */
 };
 

@@ -36,6 +36,8 @@ const char *health_check_validate(const struct vm_spec *vm)
 
 	if (check->path[0] && type != HEALTH_HTTP)
 		return "path requires type: http";
+	if (check->host[0] && type != HEALTH_HTTP)
+		return "host requires type: http";
 	if (check->path[0] && !is_request_path(check->path))
 		return "path must start with / and be percent-encoded; the host is always the guest";
 	if (type == HEALTH_NONE || type == HEALTH_AGENT)
@@ -57,5 +59,6 @@ void health_check_of(struct store *store, const char *vm, struct health_check *r
 				     .timeout = check->timeout,
 				     .start_period = check->start_period,
 				     .failures = check->failures};
+	memcpy(ret->host, check->host, sizeof ret->host);
 	(void)snprintf(ret->path, sizeof ret->path, "%s", check->path[0] ? check->path : "/");
 }

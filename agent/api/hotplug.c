@@ -2,6 +2,7 @@
  * Changes to the disks of a running VM: which are allowed, and the report that completes a removal. */
 #include "agent/api/hotplug.h"
 
+#include "agent/api/apply_spec.h"
 #include "agent/api/apply_volume.h"
 #include "agent/api/spec.h"
 #include "agent/api/troubles.h"
@@ -98,9 +99,12 @@ int hotplug_check_list(struct api *api, const char *vm, const struct wanted *dis
 		if (at != kept++)
 			return refuse(api, &v[i], "the order of its disks cannot change while it runs", where, e);
 	}
+	if (total > VM_DISKS_MAX_10 &&
+	    apply_check_level(api, FEATURE_AUTOMATION, "vm", vm, "a ninth disk", where, e) < 0)
+		return e->code;
 	if (total > VM_DISKS_MAX)
 		return wanted_refuse(e, where, vm,
-				     "a VM can have at most 8 disks, including those that its guest has not released "
+				     "a VM can have at most 16 disks, including those that its guest has not released "
 				     "yet; remove disks in a separate step");
 	return 0;
 }

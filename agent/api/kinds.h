@@ -10,6 +10,7 @@
 #define KIND_ANY "*" /* for kind_ops.deleted_with */
 
 struct apply_places;
+struct readiness;
 
 /* One document on its way into the log. Write-only fields hold placeholders. */
 struct plan {
@@ -33,6 +34,7 @@ struct kind_ops {
 	const struct kind *kind;
 	struct access access;
 	uint32_t limit;           /* objects in a cluster */
+	uint32_t limit_10;        /* below FEATURE_AUTOMATION, if that is lower */
 	bool is_planned_last;     /* it depends on what other kinds allocate in the same request */
 	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
 	/* Check what the field table cannot express, and choose computed values. 0 or mistake_set(). */
@@ -43,6 +45,14 @@ struct kind_ops {
 	int (*check_delete)(struct api *api, const struct resource_key *key, struct err *e);
 	/* Add the commands that must precede the deletion of an object. */
 	void (*release)(struct api *api, const char *name, struct change *c);
+	/* Add the effects of that deletion (agent/api/effects.h). */
+	void (*deletion_effects)(struct api *api, const char *name, struct buf *effects);
+	/* Change @ret unless the object is in effect and healthy (agent/api/readiness.h). */
+	void (*readiness)(struct api *api, const char *name, struct readiness *ret);
+	/* For ACCESS_SHOWN: does an object without a project concern this @project? */
+	bool (*concerns)(struct api *api, const char *name, const char *project);
+	/* Remove from a loaded spec what the caller may not see. */
+	void (*redact)(struct api *api, void *spec);
 	/* Pack the live status as one map. NULL: the stored status is shown. */
 	void (*status)(struct api *api, const char *name, struct pack *p);
 	/* Append every input of @status that is not in the store, or nothing if unknown. Lets lists use a cache. */
@@ -102,6 +112,8 @@ int resource_expect(struct api *api, const struct msgpack_object *condition, boo
 		    struct err *e);
 
 int resource_delete(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* The method resource.impact: the plan of a deletion. */
+int resource_impact(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* ---- resource_read.c: the methods resource.get, resource.list and get ---- */
 

@@ -14,6 +14,7 @@
 #include "agent/api/networks.h"
 #include "agent/api/passthrough.h"
 #include "agent/api/placement.h"
+#include "agent/api/readiness.h"
 #include "agent/api/scope.h"
 #include "agent/api/screen.h"
 #include "agent/api/views.h"
@@ -476,6 +477,10 @@ const struct method core_methods[] = {
 	{"resource.get", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_get,
 	 .scope = SCOPE_FILTERED},
 	{"resource.list", METHOD_READ, VERB_READ, NULL, params_list, .is_strict = true, .list = resource_list,
+	 .scope = SCOPE_FILTERED},
+	{"resource.health", METHOD_READ, VERB_READ, "cluster", params_health, .is_strict = true,
+	 .read = resource_health, .scope = SCOPE_FILTERED},
+	{"resource.impact", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_impact,
 	 .scope = SCOPE_FILTERED},
 	{"resource.apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .is_strict = true, .change = apply_resources,
 	 .scope = SCOPE_FILTERED},

@@ -31,6 +31,7 @@ struct change {
 	struct unpack parsed;         /* @input */
 	usec_t until;                 /* a method may return METHOD_GOES_ON from then on */
 	const char *owner;            /* the name of the VM set whose member it creates; may be NULL */
+	bool is_split;                /* the caller spreads the bodies over entries, so apply accepts more */
 	bool skips_policies;          /* it defines a standby or the VM of a drill */
 };
 

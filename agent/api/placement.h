@@ -32,7 +32,7 @@ void placement_pack_profile(struct api *api, const struct store_node *node, stru
 /* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result.
  * @has_profiles: the request contains node profiles, which the selectors do not reflect yet. */
 int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
-		    struct pack *result, struct err *e) KEDGE_MUST_CHECK;
+		    struct pack *result, struct buf *effects, struct err *e) KEDGE_MUST_CHECK;
 int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
 			  struct err *e) KEDGE_MUST_CHECK;
 /* Then starts are serialized, so that two are not admitted to the same capacity. */
@@ -41,5 +41,8 @@ bool placement_is_enforced(struct api *api);
 /* ---- placement_alerts.c ---- */
 
 void placement_find_alerts(struct trouble_list *l);
+
+/* Add the effect of a verdict of node_admit(), if it has one. */
+void placement_add_effect(struct api *api, const struct admission *a, struct buf *effects);
 
 #endif

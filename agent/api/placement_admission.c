@@ -2,6 +2,7 @@
  * N+1 admission: warns of or refuses a change that leaves too little capacity for the failure of one node. */
 #include "agent/api/placement.h"
 
+#include "agent/api/effects.h"
 #include "agent/api/scope.h"
 #include "proto/resource/resource.h"
 
@@ -44,8 +45,16 @@ static void warn_of_selectors(struct api *api, const struct vm_proposal *proposa
 		buf_printf(warning, "; check nodes, zones and node-labels");
 }
 
+/* The VMs may belong to other projects, so they are not named. */
+void placement_add_effect(struct api *api, const struct admission *a, struct buf *effects)
+{
+	if (a->stranding)
+		effect_add(effects, EFFECT_NO_FAILOVER, "node", node_profile(api->node, a->stranding)->name,
+			   "gets a VM that cannot fail over: check its replicas, its placement and the capacity");
+}
+
 int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
-		    struct pack *result, struct err *e)
+		    struct pack *result, struct buf *effects, struct err *e)
 {
 	char text[ANSWER_BYTES_MAX];
 	struct buf warning = {0};
@@ -57,6 +66,8 @@ int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t
 	describe(api, &a, text);
 	if (a.shortfall_bytes > 0 && placement_is_enforced(api))
 		return err_set(e, PROTO_E_CONFLICT, "refused by the placement policy: %s", text);
+	if (!has_profiles)
+		placement_add_effect(api, &a, effects);
 	if (!has_profiles)
 		warn_of_selectors(api, proposals, n, &warning);
 	if (a.shortfall_bytes > 0)
@@ -79,7 +90,7 @@ int placement_admit_start(struct api *api, const struct msgpack_object *params, 
 	if (!node_propose_start(api->node, name, &proposal))
 		return 0;
 	pack_map(&result);
-	rc = placement_admit(api, &proposal, 1, false, &result, e);
+	rc = placement_admit(api, &proposal, 1, false, &result, NULL, e);
 	pack_end(&result);
 	return rc;
 }

@@ -2,10 +2,12 @@
  * Creating, updating and deleting objects of any kind. */
 #include "agent/api/apply.h"
 #include "agent/api/apply_spec.h"
+#include "agent/api/effects.h"
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
+#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -196,7 +198,8 @@ static void add_put(const struct kind_ops *ops, const struct plan *plan, struct 
 		.spec = {plan->packed.data, plan->packed.len},
 		.secret = {plan->secret.data, plan->secret.len},
 		.refs = {plan->refs.data, plan->refs.len},
-		.limit = ops->limit,
+		.limit = ops->limit_10 && store_level(plan->api->store) < FEATURE_AUTOMATION ? ops->limit_10
+											     : ops->limit,
 	};
 	struct store_resource row;
 
@@ -360,5 +363,43 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 	} else {
 		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found", body.key.kind, body.key.name);
 	}
+	return 0;
+}
+
+static int check_unused(struct api *api, const struct resource_key *key, struct err *e)
+{
+	struct resource_key user;
+	const struct kind_ops *ops;
+
+	if (store_resource_users(api->store, key->kind, key->name, &user, 1) == 0)
+		return 0;
+	ops = kind_ops_named(user.kind);
+	if (!ops || ops->deleted_with)
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, "%s '%s' is in use by %s: delete that first", key->kind, key->name,
+		       ops->kind->article);
+}
+
+int resource_impact(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	struct resource_key key;
+	const struct kind_ops *ops = read_key(api, params, VERB_READ, &key, e);
+	struct store_resource row;
+	struct buf effects = {0};
+
+	if (!ops || scope_check(api, api->caller, VERB_READ, key.kind, key.name, e) < 0)
+		return e->code;
+	if (!store_resource(api->store, key.kind, key.name, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", key.kind, key.name, key.kind);
+	if (store_is_protected(api->store, key.kind, key.name))
+		return err_set(e, PROTO_E_CONFLICT, PROTECTED_OBJECT, key.kind, key.name);
+	if ((ops->check_delete && ops->check_delete(api, &key, e) < 0) || check_unused(api, &key, e) < 0)
+		return e->code;
+	if (ops->deletion_effects)
+		ops->deletion_effects(api, key.name, &effects);
+	pack_map(out);
+	effects_pack(&effects, out);
+	pack_end(out);
+	buf_free(&effects);
 	return 0;
 }

@@ -4,6 +4,7 @@
 #include "agent/api/kinds.h"
 
 #include "agent/api/list_cache.h"
+#include "agent/api/readiness.h"
 #include "agent/api/scope.h"
 
 #include <stdlib.h>
@@ -93,6 +94,7 @@ static void pack_object(struct api *api, const struct kind_ops *ops, const char 
 	pack_end(p);
 	pack_key(p, "status");
 	resource_pack_status(api, ops, name, p);
+	readiness_pack(api, ops, name, p);
 }
 
 static void pack_yaml(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p)
@@ -127,6 +129,8 @@ static bool pack_one(struct api *api, const struct kind_ops *ops, const char *na
 	bool exists = kind_load(api, ops, name, spec);
 
 	if (exists) {
+		if (ops->redact)
+			ops->redact(api, spec);
 		name_project(api, ops->kind, name, spec);
 		pack_map(p);
 		pack_metadata(api, ops->kind->name, name, p);

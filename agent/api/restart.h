@@ -35,4 +35,11 @@ void restart_stamp_container(const struct vm_container *c, char cmdline[CMDLINE_
 /* [any] Add to @ret if the same @args have the stamp of other settings than @c. */
 void restart_explain_container(const struct buf *args, const struct vm_container *c, char ret[REASON_BYTES_MAX]);
 
+/* [loop] start_stamp.c: record the revision of a VM, and the settings that QEMU's arguments do not show. */
+void start_stamp_write(struct store *store, const char *vm, const struct vm_spec *spec,
+		       char ret[HYPERVISOR_STAMP_BYTES]);
+/* [loop] Set the revisions of @ret, and add to its text the settings that differ from the stamp in @args. */
+void start_stamp_compare(struct store *store, const char *vm, const struct vm_spec *spec, const struct buf *args,
+			 struct peer_wait *ret);
+
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Applies the access policy to objects, by their projects. */
 #include "agent/api/scope.h"
+#include "agent/api/kinds.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,6 +30,14 @@ void scope_projects(const struct principal *who, struct project_set *ret)
 		memcpy(ret->names[ret->n++], who->grants[i].project, NAME_BYTES_MAX);
 }
 
+static bool concerns(struct api *api, const char *kind, const char *name, const char *project)
+{
+	const struct kind_ops *ops = kind_ops_named(kind);
+
+	return ops && ops->concerns ? ops->concerns(api, name, project)
+				    : store_project_may_use(api->store, project, kind, name);
+}
+
 bool scope_shows(struct api *api, const struct principal *who, const char *kind, const char *name)
 {
 	struct project_set projects;
@@ -39,7 +48,7 @@ bool scope_shows(struct api *api, const struct principal *who, const char *kind,
 	if (strcmp(kind, PROJECT_KIND) == 0)
 		return project_set_has(&projects, name);
 	for (size_t i = 0; i < projects.n; i++)
-		if (store_project_may_use(api->store, projects.names[i], kind, name))
+		if (concerns(api, kind, name, projects.names[i]))
 			return true;
 	return false;
 }

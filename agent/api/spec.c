@@ -274,14 +274,15 @@ static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool c
 	return tell(&k, from, to, p);
 }
 
-void spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
+bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
 		  const struct store_vm *old, struct pack *p)
 {
 	struct vm_spec from, to;
+	struct buf untold = {0};
+	struct pack aside = {.out = &untold};
 	bool next_start;
 
-	if (p->out->len > TOLD_BYTES_MAX)
-		return;
+	pack_map(&aside);
 	of_definition(&old->spec, &from);
 	of_definition(v, &to);
 	of_vm(api, old, &from);
@@ -291,8 +292,11 @@ void spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struc
 	name_content(unpack_key(doc, "kernel_digest"), old->kernel_digest, from.boot.kernel, to.boot.kernel);
 	name_content(unpack_key(doc, "initrd_digest"), old->initrd_digest, from.boot.initrd, to.boot.initrd);
 	name_seed(api, doc, &from, &to);
-	next_start = tell_vm(&from, &to, hotplug_is_possible(api, old), p);
-	pack_kv_bool(p, "restart", next_start && old->owner != 0 && v->run);
+	next_start = tell_vm(&from, &to, hotplug_is_possible(api, old), p->out->len > TOLD_BYTES_MAX ? &aside : p) &&
+		     old->owner != 0 && v->run;
+	pack_kv_bool(p, "restart", next_start);
+	buf_free(&untold);
+	return next_start;
 }
 
 void spec_tell_volume(struct api *api, const struct msgpack_object *doc, const struct store_volume *old, struct pack *p)

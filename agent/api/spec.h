@@ -20,8 +20,8 @@ int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_
 void spec_show(struct api *api, const struct kind *k, const char *name, struct pack *p);
 
 /* [loop] Into a map that has begun, pack what @doc changes of a VM that is there: `fields`, and `restart`: does it run,
- * and has some of that only when it starts anew? @v is what was read of @doc. */
-void spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
+ * and has some of that only when it starts anew? @v is what was read of @doc. Returns `restart`. */
+bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
 		  const struct store_vm *old, struct pack *p);
 
 /* [loop] The same of a volume: `fields`. */

@@ -3,6 +3,7 @@
 #include "agent/host/cards.h"
 
 #include "agent/host/repairs.h"
+#include "base/codec.h"
 #include "net/lan/lan.h"
 
 #include <stdio.h>
@@ -30,7 +31,7 @@ struct watched {
 	bool is_new, asking;
 	usec_t not_before;
 	/* the cards that it has */
-	struct hypervisor_cards cards;
+	uint64_t digest;
 	bool known;       /* not by an agent that found it running */
 	bool changing;    /* its QEMU is being asked */
 	bool failed;      /* and did not take them all */
@@ -329,6 +330,15 @@ void cards_unwatch(struct cards *c, const char *vm, uint64_t gen)
 
 /* ---- cards that come and go while it runs ---- */
 
+/* A copy would cost 30 KiB for each guest. */
+static uint64_t digest_of(const struct hypervisor_cards *cards)
+{
+	uint64_t digest = fnv64(FNV64_START, cards->v, cards->n * sizeof *cards->v);
+
+	digest = fnv64(digest, cards->rules, cards->n_rules * sizeof *cards->rules);
+	return fnv64(digest, &cards->bandwidth, sizeof cards->bandwidth);
+}
+
 static struct watched *find_gen(const struct cards *c, const char *vm, uint64_t gen)
 {
 	struct watched *w = c->list;
@@ -372,7 +382,7 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 	}
 	w->lost = false;
 	w->known = true;
-	memcpy(&w->cards, &ev->cards, sizeof w->cards);
+	w->digest = digest_of(&ev->cards);
 }
 
 bool cards_changed(const struct cards *c)
@@ -397,7 +407,7 @@ bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct h
 	w->changes = changes;
 	(void)snprintf(ret->name, sizeof ret->name, "%s", vm);
 	cards_of(c, vm, &ret->cards);
-	w->changing = !w->known || memcmp(&w->cards, &ret->cards, sizeof w->cards) != 0;
+	w->changing = !w->known || w->digest != digest_of(&ret->cards);
 	if (w->changing)
 		lan_set_changing(c->lan, vm, true);
 	return w->changing;
@@ -408,6 +418,17 @@ bool cards_wait(const struct cards *c, const char *vm, uint64_t gen)
 	const struct watched *w = find_gen(c, vm, gen);
 
 	return w && w->failed;
+}
+
+bool cards_are_changing(struct cards *c, const char *vm, uint64_t gen)
+{
+	const struct watched *w = find_gen(c, vm, gen);
+	struct hypervisor_cards wanted;
+
+	if (!w || w->failed || (!w->changing && w->changes == c->config.changes(c->config.ctx)))
+		return false;
+	cards_of(c, vm, &wanted);
+	return w->digest != digest_of(&wanted);
 }
 
 void cards_protect(struct cards *c, const struct store_node *nodes, size_t n)

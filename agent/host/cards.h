@@ -78,4 +78,7 @@ void cards_close(struct cards *c);
 /* NULL is allowed; returns NULL. */
 struct cards *cards_free(struct cards *c);
 
+/* [loop] Has a change of its NICs or its firewall yet to be tried? */
+bool cards_are_changing(struct cards *c, const char *vm, uint64_t gen);
+
 #endif

@@ -36,14 +36,15 @@ static void load_check(struct guests *g, struct guest *guest)
 	struct guest_health *h = &guest->health;
 	struct health_check old = h->check;
 
-	if (h->is_loaded && h->changes == store_changes(g->health.store))
+	if (h->is_loaded && h->changes == store_vm_stamp(g->health.store, guest->vm))
 		return;
 	h->is_loaded = true;
-	h->changes = store_changes(g->health.store);
+	h->changes = store_vm_stamp(g->health.store, guest->vm);
 	g->health.check_of(g->health.store, guest->vm, &h->check);
 	if (old.interval != h->check.interval)
 		h->next_check = 0;
-	if (old.type == h->check.type && old.port == h->check.port && strcmp(old.path, h->check.path) == 0)
+	if (old.type == h->check.type && old.port == h->check.port && strcmp(old.path, h->check.path) == 0 &&
+	    strcmp(old.host, h->check.host) == 0)
 		return;
 	h->state = (struct health_state){.last_tick = h->state.last_tick, .is_stale = true};
 	h->unavailable = 0;
@@ -108,22 +109,38 @@ static enum health_result result_of(const struct guest_health *h)
 	return h->unavailable ? HEALTH_UNAVAILABLE : HEALTH_FAILED;
 }
 
+/* An adopted guest counts as unready until its first check. */
+static enum health_result current_result(struct guests *g, struct guest *guest)
+{
+	if (!guest->health.is_loaded) {
+		load_check(g, guest);
+		if (guest->health.check.type != HEALTH_NONE && !guest->qos.has_booted_here)
+			guest->health.next_examine = clock_boottime();
+	}
+	return result_of(&guest->health);
+}
+
+enum health_result guests_health(struct guests *g, const char *vm, uint64_t gen)
+{
+	struct guest *guest = guest_find(g, vm, gen);
+
+	if (!guest || !guest->health.can_run)
+		return HEALTH_SKIPPED;
+	if (guest->health.is_loaded)
+		load_check(g, guest);
+	return current_result(g, guest);
+}
+
 void guests_pack_health(struct guests *g, struct pack *p)
 {
 	pack_map(p);
 	for (struct guest *guest = g->list; guest; guest = guest->next) {
 		if (guest->gone || !guest->health.can_run)
 			continue;
-		if (!guest->health.is_loaded) {
-			load_check(g, guest);
-			/* An adopted member counts as unready until its first check. */
-			if (guest->health.check.type != HEALTH_NONE && !guest->qos.has_booted_here)
-				guest->health.next_examine = clock_boottime();
-		}
 		pack_key(p, guest->vm);
 		pack_array(p);
 		pack_u64(p, guest->gen);
-		pack_u64(p, result_of(&guest->health));
+		pack_u64(p, current_result(g, guest));
 		pack_end(p);
 	}
 	pack_end(p);

@@ -366,6 +366,7 @@ void guests_start(struct guests *g, const struct store_vm *vm, const struct gues
 	memcpy(v.cmdline, vm->spec.cmdline, sizeof v.cmdline);
 	v.own_files = (!v.kernel[0] || vm->kernel_digest[0]) && (!v.initrd[0] || vm->initrd_digest[0]);
 	(void)snprintf(v.seed, sizeof v.seed, "%s", how->seed);
+	memcpy(v.stamp, how->stamp, sizeof v.stamp);
 	v.has_fixed_layout = how->has_fixed_layout;
 	v.has_baseline_cpu = how->has_baseline_cpu;
 	g->platform_of(g->platform_ctx, v.name, &v.platform);

@@ -74,6 +74,7 @@ struct vm_size guests_live_size(struct guests *g, const char *vm, uint64_t gen);
 /* What a start needs besides the VM's row. */
 struct guests_start {
 	const char *seed; /* the path of its disk for cloud-init, or "" */
+	char stamp[HYPERVISOR_STAMP_BYTES];
 	bool has_fixed_layout, has_baseline_cpu;
 	const char *incoming; /* the description of the running guest that it receives; NULL: it boots */
 };
@@ -129,5 +130,8 @@ struct guests *guests_free(struct guests *g);
 /* [loop] Pack a map from each guest that can run to its generation and its enum health_result. Without ha.check, a
  * guest passes. */
 void guests_pack_health(struct guests *g, struct pack *p);
+
+/* [loop] The same result for one guest. */
+enum health_result guests_health(struct guests *g, const char *vm, uint64_t gen);
 
 #endif

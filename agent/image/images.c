@@ -412,9 +412,9 @@ static void describe_vms(struct images *im, struct buf *ret)
 			(void)snprintf(w.text, sizeof w.text, "the %s is %.100s", k ? "initrd" : "kernel", how);
 		}
 		if (w.text[0] == '\0' && vms[i].owner == im->config.self && !vms[i].is_export)
-			im->config.vm_waits(im->config.ctx, &vms[i], w.text);
+			im->config.vm_waits(im->config.ctx, &vms[i], &w);
 		memcpy(w.object, vms[i].spec.name, sizeof w.object);
-		if (w.text[0])
+		if (w.text[0] || w.gen)
 			message_encode(&peer_wait_type, &w, ret);
 	}
 }

@@ -34,7 +34,7 @@ struct images_config {
 	 * PROTO_E_*. */
 	void (*answer)(struct request *r, int code, const char *text, const struct buf *result);
 	/* What else than its files @vm waits for, which is placed here; "": nothing. */
-	void (*vm_waits)(void *ctx, const struct store_vm *vm, char ret[REASON_BYTES_MAX]);
+	void (*vm_waits)(void *ctx, const struct store_vm *vm, struct peer_wait *ret);
 };
 
 /* Look what is there; what was cut off is removed. Blocks for a moment. */

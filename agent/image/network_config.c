@@ -42,7 +42,7 @@ static void write_list(const char *key, const struct dns_entry *entries, size_t 
 
 static void write_nic(const struct vm_card *nic, unsigned position, struct buf *ret)
 {
-	buf_printf(ret, "  enp%us0:\n    match: {macaddress: \"%s\"}\n", nic->slot, nic->mac);
+	buf_printf(ret, "  enp%us0:\n    match: {macaddress: \"%s\"}\n", VM_CARD_BUS(nic->slot), nic->mac);
 	if (position > 1)
 		buf_printf(ret, "    optional: true\n");
 	if (nic->prefix)
@@ -65,10 +65,10 @@ void network_config_write(const struct vm_spec *vm, struct buf *ret)
 		used |= 1U << vm->networks[i].slot;
 	}
 	/* Empty slots are configured in advance, by their predictable names, so that a hot-plugged NIC comes up. */
-	for (unsigned slot = 1; slot <= VM_CARDS_MAX; slot++) {
+	for (unsigned slot = 1; slot <= VM_CARDS_RESERVED; slot++) {
 		if (used & 1U << slot)
 			continue;
 		buf_printf(ret, "  enp%us0:\n    optional: true\n", slot);
-		write_dhcp((VM_CARDS_MAX + slot) * METRIC_STEP, true, ret);
+		write_dhcp((VM_CARDS_RESERVED + slot) * METRIC_STEP, true, ret);
 	}
 }

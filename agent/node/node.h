@@ -246,6 +246,8 @@ bool node_volume_status(const struct node *n, const struct store_volume *v, stru
 bool node_replica_status(const struct node *n, const struct store_volume *v, node_id_t node, struct engine_status *ret);
 /* What @node told last that @object (a VM's name, a volume's id) waits for there; "": nothing. */
 void node_wait(const struct node *n, node_id_t node, const char *object, char ret[REASON_BYTES_MAX]);
+/* The complete report that has this text; zero if there is none. */
+struct peer_wait node_report_of(const struct node *n, node_id_t node, const char *object);
 /* Why guests cannot use @network, "lan" too, on @node, or would not be heard in it, as it told last; "": all is well.
  */
 void node_network_problem(const struct node *n, node_id_t node, const char *network, char ret[REASON_BYTES_MAX]);

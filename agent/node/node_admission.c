@@ -188,18 +188,43 @@ static uint64_t forecast(struct node *n, const struct draft *d, bool with_propos
 	return total;
 }
 
+static size_t count_stranded(const struct node_losses *losses)
+{
+	size_t total = 0;
+
+	for (size_t i = 1; i <= NODES_MAX; i++)
+		total += losses->of[i].vms;
+	return total;
+}
+
+static node_id_t find_stranding(const struct node_losses *before, const struct node_losses *after)
+{
+	node_id_t node = 1;
+
+	if (count_stranded(after) <= count_stranded(before))
+		return 0;
+	while (after->of[node].vms <= before->of[node].vms)
+		node++;
+	return node;
+}
+
 /* A cluster that is already short of capacity still accepts the changes that do not make it worse. */
 static struct admission check_capacity(struct node *n, const struct draft *d)
 {
 	struct node_losses before, after;
 	uint64_t total = forecast(n, d, true, &after);
-	node_id_t node = 0;
+	struct admission ret = {0};
 
-	if (total == 0 || total <= forecast(n, d, false, &before))
-		return (struct admission){0};
-	while (node < NODES_MAX && after.of[node].shortfall_bytes <= before.of[node].shortfall_bytes)
-		node++;
-	return (struct admission){after.of[node].shortfall_bytes, node};
+	if (total == 0 && count_stranded(&after) == 0)
+		return ret;
+	if (total > forecast(n, d, false, &before)) {
+		while (ret.failed < NODES_MAX &&
+		       after.of[ret.failed].shortfall_bytes <= before.of[ret.failed].shortfall_bytes)
+			ret.failed++;
+		ret.shortfall_bytes = after.of[ret.failed].shortfall_bytes;
+	}
+	ret.stranding = n->n_nodes > 1 ? find_stranding(&before, &after) : 0;
+	return ret;
 }
 
 /* Is a VM that can fail over still on a node whose lease is overdue or has expired? */

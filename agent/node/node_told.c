@@ -117,7 +117,7 @@ uint64_t node_told_incarnation(const struct node *n, node_id_t node, const char 
 	return t ? t->incarnation : 0;
 }
 
-void node_wait(const struct node *n, node_id_t node, const char *object, char ret[REASON_BYTES_MAX])
+struct peer_wait node_report_of(const struct node *n, node_id_t node, const char *object)
 {
 	const struct buf *b = node == n->config.self ? &n->waits_told : &n->leader_nodes[node].waits;
 	struct told_index *index = &((struct node *)n)->told_waits[node];
@@ -125,10 +125,17 @@ void node_wait(const struct node *n, node_id_t node, const char *object, char re
 	const struct told *t;
 
 	CHECK(node <= NODES_MAX);
-	ret[0] = '\0';
 	if (!index->good)
 		index_waits(index, b);
 	t = find(index, object);
 	if (t && message_decode(&peer_wait_type, b->data + t->at, b->len - t->at, &w, NULL) == 0)
-		memcpy(ret, w.text, sizeof w.text);
+		return w;
+	return (struct peer_wait){0};
+}
+
+void node_wait(const struct node *n, node_id_t node, const char *object, char ret[REASON_BYTES_MAX])
+{
+	const struct peer_wait w = node_report_of(n, node, object);
+
+	memcpy(ret, w.text, sizeof w.text);
 }

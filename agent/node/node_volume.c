@@ -95,13 +95,14 @@ static void find_disks(struct node *n)
 	}
 }
 
+#define IS_LAST(v) ((v)->disk == VM_FIRMWARE_DISK || (v)->disk == VM_DETACHING_DISK)
 /* The order of store_volumes(). */
 static int compare_rows(const struct store_volume *a, const struct store_volume *b)
 {
 	int order = strcmp(a->vm, b->vm);
 
 	if (order == 0)
-		order = (a->disk > b->disk) - (a->disk < b->disk);
+		order = IS_LAST(a) != IS_LAST(b) ? IS_LAST(a) - IS_LAST(b) : (int)a->disk - (int)b->disk;
 	return order ? order : strcmp(a->name, b->name);
 }
 

@@ -71,6 +71,7 @@ bool node_propose_start(const struct node *n, const char *vm, struct vm_proposal
 struct admission {
 	uint64_t shortfall_bytes; /* 0: the proposals add to no shortage of capacity */
 	node_id_t failed;         /* whose failure causes it; 0: it exists without a failure */
+	node_id_t stranding;      /* whose failure would leave more VMs down than before, for any reason; or 0 */
 };
 
 /* Does the selector in @rules exclude every node? */

@@ -53,7 +53,7 @@ int lan_find_network(const struct lan_network *n, const char *listen, struct lan
 
 /* ---- what a guest may send and get ---- */
 
-#define LAN_RULES_MAX 128
+#define LAN_RULES_MAX 512
 
 /* Lets something through that begins outside (@in) or inside. */
 struct lan_rule {
@@ -200,6 +200,7 @@ struct lan_balancer {
 		char path[256]; /* "": TCP only */
 		usec_t interval, timeout;
 		uint32_t failures;
+		char host[NAME_BYTES_MAX]; /* for the Host header; "": the address */
 	} check;
 	struct lan_backend {
 		char vm[NAME_BYTES_MAX];

@@ -106,7 +106,7 @@ bool health_http_passes(unsigned status)
 /* The body is read so that the server does not log a reset connection. */
 static int get(int fd, const struct health_check *check, const char *address, usec_t deadline, struct err *e)
 {
-	int rc = health_http_send(fd, address, check->port, check->path);
+	int rc = health_http_send(fd, check->host[0] ? check->host : address, check->port, check->path);
 	char response[DRAIN_BYTES_MAX];
 	unsigned status;
 

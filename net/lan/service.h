@@ -14,6 +14,7 @@ struct health_check {
 	enum health_type type;
 	uint16_t port;
 	char path[HEALTH_PATH_BYTES_MAX];
+	char host[NAME_BYTES_MAX]; /* for the Host header; "": the address */
 	usec_t interval, timeout, start_period;
 	uint32_t failures;
 };

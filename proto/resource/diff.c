@@ -33,7 +33,7 @@ static void add_entries(const struct field *f, const void *spec, struct buf *ret
 	uint32_t n = MEMBER_AT(uint32_t, spec, f->count);
 
 	for (uint32_t i = 0; i < n; i++)
-		buf_printf(ret, "%s%s: %s", i ? ", " : "{", ENTRY_AT(f, spec, i)->name, ENTRY_AT(f, spec, i)->text);
+		buf_printf(ret, "%s%s: %s", i ? ", " : "{", ENTRY_NAME(f, spec, i), ENTRY_TEXT(f, spec, i));
 	buf_printf(ret, n > 0 ? "}" : "");
 }
 
@@ -225,35 +225,36 @@ static void compare_order(struct diff *d, const struct field *f, const void *fro
 	tell(d, path, f->counts, &a, &b);
 }
 
-static const struct named_text *find_entry(const struct field *f, const void *spec, const char *name)
+static const char *find_entry(const struct field *f, const void *spec, const char *name)
 {
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, spec, f->count); i++)
-		if (strcmp(ENTRY_AT(f, spec, i)->name, name) == 0)
-			return ENTRY_AT(f, spec, i);
+		if (strcmp(ENTRY_NAME(f, spec, i), name) == 0)
+			return ENTRY_TEXT(f, spec, i);
 	return NULL;
 }
 
-static void tell_entry(struct diff *d, const struct field *f, const struct named_text *from,
-		       const struct named_text *to, const char *path)
+static void tell_entry(struct diff *d, const struct field *f, const char *name, const char *from, const char *to,
+		       const char *path)
 {
 	struct buf a = {0}, b = {0};
 	char here[PATH_BYTES];
 
-	(void)snprintf(here, sizeof here, "%.100s.%.63s", path, from ? from->name : to->name);
+	(void)snprintf(here, sizeof here, "%.100s.%.63s", path, name);
 	if (from)
-		buf_printf(&a, "%s", from->text[0] ? from->text : "\"\"");
+		buf_printf(&a, "%s", from[0] ? from : "\"\"");
 	if (to)
-		buf_printf(&b, "%s", to->text[0] ? to->text : "\"\"");
+		buf_printf(&b, "%s", to[0] ? to : "\"\"");
 	tell(d, here, f->counts, &a, &b);
 }
 
 static void compare_map(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
 {
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, to, f->count); i++)
-		tell_entry(d, f, find_entry(f, from, ENTRY_AT(f, to, i)->name), ENTRY_AT(f, to, i), path);
+		tell_entry(d, f, ENTRY_NAME(f, to, i), find_entry(f, from, ENTRY_NAME(f, to, i)), ENTRY_TEXT(f, to, i),
+			   path);
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, from, f->count); i++)
-		if (!find_entry(f, to, ENTRY_AT(f, from, i)->name))
-			tell_entry(d, f, ENTRY_AT(f, from, i), NULL, path);
+		if (!find_entry(f, to, ENTRY_NAME(f, from, i)))
+			tell_entry(d, f, ENTRY_NAME(f, from, i), ENTRY_TEXT(f, from, i), NULL, path);
 }
 
 static void compare(struct diff *d, const struct kind *k, const void *from, const void *to, const char *path)

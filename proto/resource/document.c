@@ -14,6 +14,9 @@ struct reader {
 	document_check check;
 	struct document *docs;
 	size_t n;
+	document_visit visit; /* instead of @docs */
+	void *ctx;
+	bool has_visited;
 };
 
 const char *document_name(const struct document *doc)
@@ -78,6 +81,12 @@ static int take(void *arg, const struct yaml_value *v)
 		free(doc);
 		return yaml_say(v->source, yaml_find(v, m.at), m.text);
 	}
+	if (r->visit) {
+		r->has_visited = true;
+		rc = r->visit(r->ctx, doc, v->source->e);
+		free(doc);
+		return rc;
+	}
 	if ((r->n & (r->n - 1)) == 0) /* 0 or a power of two: the array is full */
 		r->docs = xrealloc(r->docs, (r->n ? 2 * r->n : 1) * sizeof *r->docs);
 	r->docs[r->n++] = *doc;
@@ -101,4 +110,15 @@ int documents_read(const char *file, const char *folder, const struct buf *text,
 	*ret = r.docs;
 	*ret_n = r.n;
 	return 0;
+}
+
+int documents_visit(const char *file, const char *folder, const struct buf *text, document_check check,
+		    document_visit visit, void *ctx, struct err *e)
+{
+	struct yaml_source source = {file, text, e};
+	struct reader r = {.folder = folder, .check = check, .visit = visit, .ctx = ctx};
+	int rc = yaml_each(&source, take, &r);
+
+	return rc < 0 || r.has_visited ? rc
+				       : yaml_say(&source, (struct yaml_place){0, 0}, "the file contains no documents");
 }

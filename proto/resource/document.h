@@ -29,6 +29,11 @@ typedef int (*document_check)(const struct document *doc, const struct msgpack_o
 int documents_read(const char *file, const char *folder, const struct buf *text, document_check check,
 		   struct document **ret, size_t *ret_n, struct err *e) KEDGE_MUST_CHECK;
 
+/* [any] The same without keeping them or looking for duplicates. @visit returns 0, or a negative code with @e set. */
+typedef int (*document_visit)(void *ctx, const struct document *doc, struct err *e);
+int documents_visit(const char *file, const char *folder, const struct buf *text, document_check check,
+		    document_visit visit, void *ctx, struct err *e) KEDGE_MUST_CHECK;
+
 /* [any] The name that a document gives its resource. */
 const char *document_name(const struct document *doc);
 

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #define PATH_BYTES   120
+#define KEY_PATTERN  "^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$"
 #define NAME_PATTERN "^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"
 
 /* ---- in words ---- */
@@ -55,7 +56,7 @@ static void add_type(const struct field *f, struct buf *ret)
 		break;
 	case FIELD_MAP:
 		buf_printf(ret, "a mapping of at most %llu names to strings of at most %d bytes",
-			   (unsigned long long)f->max, NAME_BYTES_MAX - 1);
+			   (unsigned long long)f->max, (int)ENTRY_BYTES(f) - NAME_BYTES_MAX - 1);
 		break;
 	case FIELD_LIST:
 		add_list_type(f, ret);
@@ -325,7 +326,7 @@ static void pack_entries(struct pack *p, const struct field *f)
 	pack_kv_u64(p, "maxProperties", f->max);
 	pack_key(p, "propertyNames");
 	pack_map(p);
-	pack_kv_str(p, "pattern", NAME_PATTERN);
+	pack_kv_str(p, "pattern", KEY_PATTERN);
 	pack_end(p);
 	pack_key(p, "additionalProperties");
 	pack_map(p);

@@ -7,8 +7,10 @@
 
 #define MEMBER_AT(type, spec, at) (*(type *)((char *)(uintptr_t)(spec) + (at)))
 
-/* The @i-th entry of a map. */
-#define ENTRY_AT(f, spec, i) (&MEMBER_AT(struct named_text, spec, (f)->offset + (i) * sizeof(struct named_text)))
+/* The name and the text of the @i-th entry of a map. */
+#define ENTRY_BYTES(f)         ((f)->size / (f)->max)
+#define ENTRY_NAME(f, spec, i) (&MEMBER_AT(char, spec, (f)->offset + (i)*ENTRY_BYTES(f)))
+#define ENTRY_TEXT(f, spec, i) (ENTRY_NAME(f, spec, i) + NAME_BYTES_MAX)
 
 /* The @i-th spec of a list. */
 #define ITEM_AT(f, spec, i) (&MEMBER_AT(char, spec, (f)->offset + (i) * (f)->of->size))
@@ -49,5 +51,8 @@ const char *item_name(const struct field *f, const void *spec, uint32_t i);
 
 /* diff.c: append the value of a scalar or of a list of names as one writes it in a file; nothing where it is empty. */
 void value_add(const struct field *f, const void *spec, struct buf *ret);
+
+/* kind.c: replace the member @f of @spec by the stored @value, or by its default if that is NULL. */
+void field_read_stored(const struct field *f, const struct msgpack_object *value, void *spec);
 
 #endif

@@ -16,7 +16,7 @@
 #include <string.h>
 #include <strings.h>
 
-#define TEXT_BYTES_MAX 4096 /* longer than any text that a field takes */
+#define TEXT_BYTES_MAX LONG_TEXT_BYTES /* longer than any text that a field takes */
 
 struct reader {
 	const char *folder;
@@ -350,9 +350,25 @@ static uint32_t find_entry(const struct field *f, const void *spec, const char *
 {
 	uint32_t n = MEMBER_AT(uint32_t, spec, f->count), at = 0;
 
-	while (at < n && strcmp(ENTRY_AT(f, spec, at)->name, name) < 0)
+	while (at < n && strcmp(ENTRY_NAME(f, spec, at), name) < 0)
 		at++;
 	return at;
+}
+
+/* A name, which may have a prefix: example.com/region. */
+static int set_key(const struct reader *r, const struct field *f, const struct msgpack_object *o, const char *text,
+		   char ret[NAME_BYTES_MAX])
+{
+	size_t n = strcspn(text, "/");
+
+	if (!text[n] || strlen(text) >= NAME_BYTES_MAX || !name_is_valid(text + n + 1))
+		return set_name(r, f, o, text, ret);
+	text_fit(ret, NAME_BYTES_MAX, text);
+	ret[n] = '\0';
+	if (!name_is_valid(ret))
+		return set_name(r, f, o, text, ret);
+	ret[n] = '/';
+	return 0;
 }
 
 static int read_entry(const struct reader *r, const struct field *f, const struct msgpack_object *key,
@@ -360,24 +376,26 @@ static int read_entry(const struct reader *r, const struct field *f, const struc
 {
 	uint32_t *n = &MEMBER_AT(uint32_t, spec, f->count), at;
 	char name[TEXT_BYTES_MAX + 1], text[TEXT_BYTES_MAX + 1], what[NAME_BYTES_MAX + 40];
-	struct named_text entry = {0};
+	struct named_long_text entry = {0};
 
 	if (!get_text(key, name))
 		return mistake_set(r->m, key, "%s: names must be strings", f->name);
-	if (set_name(r, f, key, name, entry.name) < 0)
+	if (set_key(r, f, key, name, entry.name) < 0)
 		return -EINVAL;
 	(void)snprintf(what, sizeof what, "%s.%s", f->name, entry.name);
 	if (!get_text(value, text))
 		return mistake_set(r->m, value, "%s must be a string", what);
-	if (set_text(r, what, sizeof entry.text, value, text, entry.text) < 0)
+	if (set_text(r, what, ENTRY_BYTES(f) - NAME_BYTES_MAX, value, text, entry.text) < 0)
 		return -EINVAL;
+	if (strlen(text) >= NAME_BYTES_MAX)
+		text_fit(entry.text, sizeof entry.text, text);
 	at = find_entry(f, spec, entry.name);
-	if (at < *n && strcmp(ENTRY_AT(f, spec, at)->name, entry.name) == 0)
+	if (at < *n && strcmp(ENTRY_NAME(f, spec, at), entry.name) == 0)
 		return mistake_set(r->m, key, "%s appears twice", what);
 	if (*n == f->max)
 		return mistake_set(r->m, key, "at most %llu %s are allowed", (unsigned long long)f->max, f->name);
-	memmove(ENTRY_AT(f, spec, at + 1), ENTRY_AT(f, spec, at), (*n - at) * sizeof entry);
-	*ENTRY_AT(f, spec, at) = entry;
+	memmove(ENTRY_NAME(f, spec, at + 1), ENTRY_NAME(f, spec, at), (*n - at) * ENTRY_BYTES(f));
+	memcpy(ENTRY_NAME(f, spec, at), &entry, ENTRY_BYTES(f));
 	++*n;
 	return 0;
 }
@@ -527,4 +545,16 @@ int kind_read_specs(const struct kind *k, const struct msgpack_object *o, bool i
 			return -EINVAL;
 	}
 	return 0;
+}
+
+void field_read_stored(const struct field *f, const struct msgpack_object *value, void *spec)
+{
+	struct mistake ignored;
+
+	memset(&MEMBER_AT(char, spec, f->offset), 0, f->size);
+	if (f->count)
+		MEMBER_AT(uint32_t, spec, f->count) = 0;
+	set_defaults(&(struct kind){.n = 1, .fields = f}, spec);
+	if (value && !unpack_is_nil(value))
+		(void)read_value(&(struct reader){.m = &ignored, .is_stored = true}, f, value, spec);
 }

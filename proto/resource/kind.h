@@ -36,6 +36,13 @@ struct named_text {
 	char text[NAME_BYTES_MAX];
 };
 
+/* One of a LONG_MAP. A text that would not fit the above keeps its line breaks. */
+#define LONG_TEXT_BYTES (4096 + 1)
+struct named_long_text {
+	char name[NAME_BYTES_MAX];
+	char text[LONG_TEXT_BYTES];
+};
+
 struct field {
 	const char *name, *help;
 	enum field_type type;
@@ -56,6 +63,7 @@ struct field {
 	const char *const *choices; /* ENUM, URL: NULL-terminated */
 	uint32_t level;             /* the cluster feature level that a value other than the default requires */
 	const uint32_t *levels;     /* U32, optional: instead, the level for each value up to @max */
+	uint32_t max_10;            /* U32, LIST, optional: more than this requires FEATURE_AUTOMATION */
 	size_t offset, size;        /* of the member */
 	size_t count;               /* LIST, NAMES, MAP: where it stands how many there are */
 	uint64_t min, max;          /* of a number, or how many a list may have */

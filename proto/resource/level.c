@@ -16,8 +16,18 @@ bool value_is_used(const struct field *f, const void *spec)
 	return false;
 }
 
+static bool exceeds_level_10(const struct field *f, const void *spec)
+{
+	for (uint32_t i = 0; f->type == FIELD_MAP && i < MEMBER_AT(uint32_t, spec, f->count); i++)
+		if (strchr(ENTRY_NAME(f, spec, i), '/') || strlen(ENTRY_TEXT(f, spec, i)) >= NAME_BYTES_MAX)
+			return true;
+	return f->max_10 && MEMBER_AT(uint32_t, spec, f->count ? f->count : f->offset) > f->max_10;
+}
+
 static uint32_t level_of(const struct field *f, const void *spec)
 {
+	if (exceeds_level_10(f, spec))
+		return FEATURE_AUTOMATION;
 	if (f->levels && MEMBER_AT(uint32_t, spec, f->offset) <= f->max)
 		return f->levels[MEMBER_AT(uint32_t, spec, f->offset)];
 	return f->level;

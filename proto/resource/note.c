@@ -53,7 +53,7 @@ static void pack_entries(struct pack *p, const struct field *f, const void *spec
 {
 	pack_map(p);
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, spec, f->count); i++)
-		pack_kv_str(p, ENTRY_AT(f, spec, i)->name, ENTRY_AT(f, spec, i)->text);
+		pack_kv_str(p, ENTRY_NAME(f, spec, i), ENTRY_TEXT(f, spec, i));
 	pack_end(p);
 }
 
@@ -165,20 +165,12 @@ int note_make(const struct kind *k, const struct msgpack_object *old, const stru
 
 void note_read(const struct kind *k, const struct msgpack_object *note, void *spec)
 {
-	void *read = xcalloc(1, k->size);
-	struct mistake m;
 	struct flat_kind flat;
 
-	CHECK(kind_read_specs(k, note, true, read, &m) == 0);
 	k = kind_flatten(k, &flat);
-	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
-		if (!f->in_specs)
-			continue;
-		memcpy(&MEMBER_AT(char, spec, f->offset), &MEMBER_AT(char, read, f->offset), f->size);
-		if (f->count)
-			MEMBER_AT(uint32_t, spec, f->count) = MEMBER_AT(uint32_t, read, f->count);
-	}
-	free(read);
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
+		if (f->in_specs)
+			field_read_stored(f, unpack_key(note, f->name), spec);
 }
 
 void note_say(const struct kind *k, const void *spec, bool all, struct pack *p)

@@ -20,7 +20,7 @@ struct volume_spec {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint64_t size;
 	uint32_t replicas;
-	bool encrypted;
+	bool encrypted, protect;
 	uint32_t n_nodes; /* that shall have a replica */
 	char nodes[REPLICAS_MAX][NAME_BYTES_MAX];
 	char image[NAME_BYTES_MAX];  /* it is filled from; "": none */
@@ -43,7 +43,7 @@ struct vm_check {
 	uint64_t said;
 	char type[8]; /* "": the VM has no check */
 	uint32_t port;
-	char path[CHECK_PATH_BYTES_MAX];
+	char path[CHECK_PATH_BYTES_MAX], host[NAME_BYTES_MAX];
 	usec_t interval, timeout, start_period;
 	uint32_t failures;
 };
@@ -63,7 +63,7 @@ struct vm_cloud_init {
 	char network_config[NETWORK_CONFIG_BYTES_MAX];
 };
 
-#define SSH_KEYS_MAX      8
+#define SSH_KEYS_MAX      32
 #define SSH_KEY_BYTES_MAX 1024
 
 /* A line as in authorized_keys. */
@@ -80,7 +80,7 @@ struct vm_login {
 	struct ssh_key ssh_keys[SSH_KEYS_MAX];
 };
 
-#define FIREWALL_RULES_MAX 16
+#define FIREWALL_RULES_MAX 64
 #define FIREWALL_PORTS_MAX 8
 #define NET_BYTES_MAX      50 /* "fd00::/8" */
 
@@ -139,7 +139,7 @@ struct vm_spec {
 	uint32_t vcpus;
 	char cpu[16];
 	uint64_t memory;
-	bool run;
+	bool run, protect;
 	uint32_t hardware; /* version */
 	char devices[12], firmware[8], clock[8], on_shutdown[8];
 	bool secure_boot, tpm, hyperv, rng;

@@ -33,6 +33,8 @@
 	.offset = _Generic(&((S *)0)->m[0], struct named_text * \
 			   : offsetof(S, m)),                   \
 	.size = SIZE_OF(m), .count = offsetof(S, n_##m), .max = SIZE_OF(m) / SIZE_OF(m[0])
+#define LONG_MAP(m) .type = FIELD_MAP, ITEMS(m) /* of struct named_long_text */
+
 /* The row of a kind whose objects belong to projects. Its value is not stored in the spec. */
 #define PROJECT_FIELD                                                                                          \
 	{                                                                                                      \

@@ -20,6 +20,8 @@ static const struct field check_fields[] = {
 	{"port", "required for tcp; http uses 80 if omitted", U32(port), .max = UINT16_MAX, .preset = "0"},
 	{"path", "the HTTP path, which must return a status from 200 to 399; / if omitted", TEXT(path),
 	 .example = "/healthz"},
+	{"host", "the name in the HTTP Host header; the guest's address if omitted", NAME(host),
+	 .level = FEATURE_AUTOMATION, .example = "shop.example.com"},
 	{"interval", "time between probes", DURATION(interval), .min = USEC_PER_SEC, .max = 3600 * USEC_PER_SEC,
 	 .preset = "10s"},
 	{"timeout", "time limit of one probe", DURATION(timeout), .min = USEC_PER_SEC, .max = 60 * USEC_PER_SEC,
@@ -66,8 +68,8 @@ static const struct kind ssh_key_kind = {"ssh-key", "an SSH key", "a public key"
 #define S struct vm_login
 static const struct field login_fields[] = {
 	{"user", "user to create, with passwordless sudo", NAME(user), .preset = "admin", .counts = COUNTS_NEXT_START},
-	{"ssh-keys", "SSH public keys authorized for this user", LIST(ssh_keys, ssh_key_kind), .by_name = true,
-	 .counts = COUNTS_NEXT_START, .example = "[ssh-ed25519 AAAAC3... otto]"},
+	{"ssh-keys", "SSH public keys authorized for this user", LIST(ssh_keys, ssh_key_kind), .max_10 = 8,
+	 .by_name = true, .counts = COUNTS_NEXT_START, .example = "[ssh-ed25519 AAAAC3... otto]"},
 };
 static const struct kind login_kind = {"login", "login", "login account", FIELDS(login_fields)};
 #undef S
@@ -92,7 +94,7 @@ static const struct field card_fields[] = {
 	{"mac", "MAC address; if omitted, a stable address is generated", TEXT(mac), .example = "52:54:00:12:34:56"},
 	{"slot",
 	 "slot of the NIC in the guest; assigned when it is added, so that other NICs keep their interface names",
-	 U32(slot), .is_computed = true, .max = VM_CARDS_MAX, .preset = "0"},
+	 U32(slot), .is_computed = true, .max = VM_CARDS_MAX, .max_10 = VM_CARDS_RESERVED, .preset = "0"},
 	{"address", "IP address; anti-spoofing rules restrict the NIC to it and keep other guests from using it",
 	 TEXT(address), .is_computed = true, .example = "192.168.1.50"},
 	{"prefix",
@@ -200,14 +202,15 @@ static const struct field vm_fields[] = {
 	{"disks",
 	 "replicated volumes in guest order, starting at /dev/vda; disk NAME is stored in volume VM.NAME. virtio disks "
 	 "are added and removed immediately",
-	 LIST(disks, disk_kind), .counts = COUNTS_NEXT_START},
+	 LIST(disks, disk_kind), .max_10 = VM_DISKS_MAX_10, .counts = COUNTS_NEXT_START},
 	{"networks",
 	 "NICs, each given by its network name; by default a new VM has one in lan, if available; [] means none",
-	 LIST(networks, card_kind), .in_specs = true, .stays = true, .by_name = true, .example = "[lan]"},
+	 LIST(networks, card_kind), .max_10 = VM_CARDS_RESERVED, .in_specs = true, .stays = true, .by_name = true,
+	 .example = "[lan]"},
 	{"firewall",
 	 "firewall allow rules. With any from rule, other inbound connections are blocked; with any to rule, other "
 	 "outbound ones. Replies, ping, ARP and DHCP always pass",
-	 LIST(firewall, rule_kind), .in_specs = true, .example = "[{from: any, ports: [443]}]"},
+	 LIST(firewall, rule_kind), .max_10 = 16, .in_specs = true, .example = "[{from: any, ports: [443]}]"},
 	{"passthrough",
 	 "USB and PCI devices from kedge device ls; the VM runs only where all of them are. Stop it to change them",
 	 NAMES(passthrough), .refers_to = "device", .in_specs = true, .counts = COUNTS_NEXT_START,
@@ -222,6 +225,8 @@ static const struct field vm_fields[] = {
 	 GROUP(login, login_kind), .in_specs = true, .stays = true},
 	{"container", "run a container image; the command line then adds the kernel and the root disk",
 	 GROUP(container, container_kind), .in_specs = true, .level = FEATURE_CONTAINERS},
+	{"protect", "refuse to delete the VM or detach its disks; if omitted, an existing VM keeps its setting",
+	 BOOL(protect), .preset = "false", .in_specs = true, .stays = true, .level = FEATURE_PROTECT},
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"},
 	{"labels", "labels for filtering: kedge vm ls --label shop=12", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12, zone: north}"},

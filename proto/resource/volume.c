@@ -17,6 +17,8 @@
 	 .counts = COUNTS_NEVER, .example = "debian-12"}, \
 	{"encrypted", "encrypt the data (requires an encryption-policy); the default for disks added to an encrypted VM", \
 	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"}, \
+	{"protect", "refuse to delete the volume; if omitted, an existing volume keeps its setting", BOOL(protect), \
+	 .preset = "false", .in_specs = true, .stays = true, .level = FEATURE_PROTECT}, \
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "checkout terminal 1"}, \
 	{"labels", "labels for filtering: kedge volume ls --label shop=12", MAP(labels), .in_specs = true, \
 	 .example = "{shop: 12, zone: north}"}

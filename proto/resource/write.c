@@ -87,9 +87,9 @@ static void write_entries(const struct field *f, const void *spec, struct buf *r
 {
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, spec, f->count); i++) {
 		buf_printf(ret, i ? ", " : "{");
-		write_text(ENTRY_AT(f, spec, i)->name, ret);
+		write_text(ENTRY_NAME(f, spec, i), ret);
 		buf_printf(ret, ": ");
-		write_text(ENTRY_AT(f, spec, i)->text, ret);
+		write_text(ENTRY_TEXT(f, spec, i), ret);
 	}
 	buf_printf(ret, "}");
 }

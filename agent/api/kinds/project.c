@@ -22,7 +22,7 @@ static void pack_amounts(const char *key, const uint64_t amounts[QUOTAS], bool i
 
 static void pack_project(struct api *api, const struct store_project *project, struct pack *p)
 {
-	static const char *const fields[] = {"networks", "devices", "images", "description", "labels"};
+	static const char *const fields[] = {"networks", "devices", "images", "addresses", "description", "labels"};
 	struct project_spec *spec = xcalloc(1, sizeof *spec);
 
 	pack_map(p);

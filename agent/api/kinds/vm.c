@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for VMs, which have their own tables and log commands. */
 #include "agent/api/apply.h"
+#include "agent/api/effects.h"
 #include "agent/api/kinds.h"
+#include "agent/api/readiness.h"
 #include "agent/api/spec.h"
 #include "agent/api/views.h"
 
 #include <stdio.h>
+#include <string.h>
+
+#define CRASHES  3                   /* in a row */
+#define RECOVERY (30 * USEC_PER_SEC) /* of running after them */
 
 static void add_deletion(const char *name, struct change *c)
 {
@@ -20,6 +26,69 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	kind_pack_view(api, view_vm, "vm", name, p);
 }
 
+static void add_effects(struct api *api, const char *name, struct buf *effects)
+{
+	const struct store_vm *vm = node_find_vm(api->node, name);
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(api->node, vm, &n) : NULL;
+
+	effect_add(effects, EFFECT_REMOVE, "vm", name, "is %sdeleted", vm && vm->owner ? "shut down and " : "");
+	for (size_t i = 0; i < n; i++)
+		effect_add(effects, EFFECT_DETACH, "volume", disks[i].name, "is detached, and keeps its data");
+}
+
+/* Its node compares the guest with the definition once a second. One of an older release reports only differences. */
+static void judge_guest(struct api *api, const struct store_vm *vm, struct readiness *r)
+{
+	const struct peer_wait report = node_report_of(api->node, vm->owner, vm->spec.name);
+	bool is_detailed = vm->owner == api->self || net_peer_level(api->net, vm->owner) >= FEATURE_AUTOMATION;
+	size_t n;
+	const struct store_volume *detaching = node_detaching(api->node, vm, &n);
+
+	if (vm->end_gen >= vm->gen) {
+		readiness_wait(r, NEEDS_NOTHING, "restarting");
+	} else if (n > 0) {
+		readiness_wait(r, NEEDS_NOTHING, "waiting for its guest to release the removed disk %s",
+			       detaching->name);
+	} else if (is_detailed && (report.gen != vm->gen || report.compared != r->revision)) {
+		readiness_wait(r, NEEDS_NOTHING, "waiting for its node's report");
+	} else if (report.text[0]) {
+		readiness_wait(r, NEEDS_RESTART, "waiting for a restart (%s)", report.text);
+		r->in_effect = report.started;
+	} else if (is_detailed && report.check != HEALTH_PASSED) {
+		readiness_wait(r, report.check == HEALTH_UNAVAILABLE ? NEEDS_OTHERS : NEEDS_NOTHING, "waiting for %s",
+			       report.check == HEALTH_SKIPPED ? "its guest to run" : "ha.check to pass");
+		r->in_effect = r->revision;
+	}
+}
+
+static void judge(struct api *api, const char *name, struct readiness *r)
+{
+	const struct store_vm *vm = node_find_vm(api->node, name);
+	char state[16], reason[REASON_BYTES_MAX];
+
+	if (!vm || vm->deleting) {
+		readiness_wait(r, NEEDS_NOTHING, "being deleted");
+		return;
+	}
+	node_vm_status(api->node, vm, state, reason);
+	if (strcmp(state, vm->spec.run ? "running" : "stopped") != 0)
+		readiness_wait(r, NEEDS_NOTHING, "%s%s%s", state, reason[0] ? ": " : "", reason);
+	else if (vm->spec.run)
+		judge_guest(api, vm, r);
+	if (vm->spec.run && vm->fails >= CRASHES &&
+	    (strcmp(state, "running") != 0 || clock_cluster() < vm->since + RECOVERY))
+		readiness_fail(r, NEEDS_NOTHING, "restarting after %u failures in a row: %s", vm->fails, vm->reason);
+}
+
+static void add_live(struct api *api, const char *name, struct buf *ret)
+{
+	const struct readiness r = readiness_of(api, &vm_ops, name);
+
+	view_vm_live(api, name, ret);
+	buf_append(ret, &r, offsetof(struct readiness, reason) + strlen(r.reason));
+}
+
 const struct kind_ops vm_ops = {
 	.kind = &vm_kind,
 	.access = {.read = NET_ROLE_VIEWER,
@@ -28,7 +97,9 @@ const struct kind_ops vm_ops = {
 		   .grants = ACCESS_OWNED},
 	.is_planned_last = true,
 	.status = pack_status,
-	.live = view_vm_live,
+	.live = add_live,
+	.readiness = judge,
+	.deletion_effects = add_effects,
 	.plan = apply_vm_document,
 	.load = spec_load_vm,
 	.remove = add_deletion,

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for volumes, which have their own tables and log commands. */
 #include "agent/api/apply.h"
+#include "agent/api/effects.h"
+#include "agent/api/findings.h"
 #include "agent/api/kinds.h"
+#include "agent/api/readiness.h"
 #include "agent/api/spec.h"
 #include "agent/api/views.h"
 
@@ -20,6 +23,36 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	kind_pack_view(api, view_volume, "volume", name, p);
 }
 
+static void add_effects(struct api *api, const char *name, struct buf *effects)
+{
+	struct store_volume v;
+
+	if (store_volume(api->store, name, &v) && v.vm[0])
+		effect_add(effects, EFFECT_BLOCKED, "volume", name,
+			   "cannot be deleted while it is attached or exported");
+	effect_add(effects, EFFECT_ERASE, "volume", name, "is erased");
+}
+
+static void judge(struct api *api, const char *name, struct readiness *r)
+{
+	char problem[REASON_BYTES_MAX];
+	struct store_findings findings;
+	struct store_volume v;
+
+	if (!store_volume(api->store, name, &v) || v.deleting) {
+		readiness_wait(r, NEEDS_NOTHING, "being deleted");
+		return;
+	}
+	findings = findings_of(api, &v);
+	node_volume_problem(api->node, &v, problem);
+	if (v.filling)
+		readiness_wait(r, NEEDS_NOTHING, "initializing from its image%s%s", problem[0] ? ": " : "", problem);
+	else if (findings.damage.unreadable || findings.damage.undecided)
+		readiness_fail(r, NEEDS_OTHERS, "damaged (kedge volume show %s)", name);
+	else if (v.grow_to)
+		readiness_wait(r, NEEDS_OTHERS, "waiting for its replicas to grow");
+}
+
 const struct kind_ops volume_ops = {
 	.kind = &volume_kind,
 	.access = {.read = NET_ROLE_VIEWER,
@@ -28,6 +61,8 @@ const struct kind_ops volume_ops = {
 		   .grants = ACCESS_OWNED},
 	.is_planned_last = true,
 	.status = pack_status,
+	.readiness = judge,
+	.deletion_effects = add_effects,
 	.plan = apply_volume_document,
 	.load = spec_load_volume,
 	.remove = add_deletion,

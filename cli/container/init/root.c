@@ -16,7 +16,7 @@
 
 #define BLOCK_BYTES        4096
 #define EXT4_IOC_RESIZE_FS _IOW('f', 16, uint64_t)
-#define DISKS_MAX          8
+#define DISKS_MAX          16
 
 /* <sys/mount.h> conflicts with <linux/fs.h> in older C libraries. */
 static int mount_at(const char *source, const char *path, const char *type, unsigned long flags, const char *options)

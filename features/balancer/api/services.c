@@ -39,7 +39,7 @@ static void plan_balancer(struct api *api, struct service_entry *entry, struct l
 	memcpy(b->address, spec.address, sizeof b->address);
 	b->hashes_source = strcmp(spec.algorithm, "source-hash") == 0;
 	b->check = (struct lan_check){(uint16_t)spec.check.port, "", spec.check.interval, spec.check.timeout,
-				      spec.check.failures};
+				      spec.check.failures,       ""};
 	b->n_ports = spec.n_ports;
 	for (size_t i = 0; i < b->n_ports; i++) {
 		struct lan_port *p = &b->ports[i];

@@ -193,7 +193,7 @@ static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert i
 
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 
-static const struct cli_kind cli_kinds[] = {{&fleet_rollout_kind, .wait = wait_for_rollout}, {0}};
+static const struct cli_kind cli_kinds[] = {{&fleet_rollout_kind, .wait = wait_for_rollout, .wait_sec = 86400}, {0}};
 
 const struct cli_feature fleet_cli[] = {{
 	.groups = cli_groups,

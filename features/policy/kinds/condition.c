@@ -313,8 +313,8 @@ static void test_member(struct test *t, const struct field *f, const void *spec,
 {
 	t->value.len = 0;
 	for (size_t i = 0; f->type == FIELD_MAP && i < MEMBER_AT(uint32_t, spec, f->count); i++)
-		if (strcmp(ENTRY_AT(f, spec, i)->name, key) == 0)
-			buf_printf(&t->value, "%s", ENTRY_AT(f, spec, i)->text);
+		if (strcmp(ENTRY_NAME(f, spec, i), key) == 0)
+			buf_printf(&t->value, "%s", ENTRY_TEXT(f, spec, i));
 	if (f->type != FIELD_MAP && (!t->c->is[0] || value_is_used(f, spec)))
 		value_add(f, spec, &t->value);
 	buf_append(&t->value, "", 1);

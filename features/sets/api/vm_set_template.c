@@ -261,6 +261,7 @@ static int try_member(struct plan *plan, const struct vm_set_private *private, s
 
 	c.applying->places = *plan->places;
 	c.applying->places.existing = (struct nic_index){0};
+	c.applying->places.effects = NULL;
 	c.applying->dry_run = plan->request->dry_run;
 	c.applying->p.out = &c.result;
 	memcpy(c.project, plan->places->project, sizeof c.project);

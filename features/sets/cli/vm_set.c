@@ -178,7 +178,8 @@ static const struct cli_section cli_sections[] = {{"VM sets", " vm-set "}, {0}};
 
 static const struct cli_kind cli_kinds[] = {
 	{&vm_set_kind, .columns = {"state", "desired", "ready", "updated"},
-	 .deleted = " with its members (their disks remain as volumes)", .complete = complete, .wait = vm_set_wait},
+	 .deleted = " with its members (their disks remain as volumes)", .complete = complete, .wait = vm_set_wait,
+	 .wait_sec = WAIT_USUAL / USEC_PER_SEC},
 	{0},
 };
 

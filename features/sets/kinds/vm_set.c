@@ -71,6 +71,9 @@ static int check_template(const struct vm_set_spec *set, const struct msgpack_ob
 
 	if (find_exclusive(template))
 		return mistake_set(m, at, "members cannot share template.%s: remove it", find_exclusive(template));
+	if (template->protect)
+		return mistake_set(
+			m, at, "a set must be able to remove its members: use keep-disks instead of template.protect");
 	if (!template->run)
 		return mistake_set(m, at, "template.run must be true: use count: 0 for a set without running members");
 	for (size_t i = 0; i < template->n_labels; i++)

@@ -15,11 +15,17 @@ struct project_quota {
 	uint64_t memory, disk;
 };
 
+struct project_range {
+	uint64_t said;
+	char range[32];
+};
+
 struct project_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	struct project_quota quota;
-	uint32_t n_networks, n_devices, n_images;
+	uint32_t n_networks, n_devices, n_images, n_addresses;
+	struct project_range addresses[PROJECT_SHARED_MAX];
 	char networks[PROJECT_SHARED_MAX][NAME_BYTES_MAX];
 	char devices[PROJECT_SHARED_MAX][NAME_BYTES_MAX];
 	char images[PROJECT_SHARED_MAX][NAME_BYTES_MAX];
@@ -27,5 +33,8 @@ struct project_spec {
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
 };
+
+/* [any] Is @address in one of the ranges? True without ranges, and for anything but an IPv4 address. */
+bool project_has_address(const struct project_spec *project, const char *address);
 
 #endif

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The consequences of a change besides the changed fields, for every way in (docs/guides/changes.md). [any] */
+#ifndef KEDGE_AGENT_API_EFFECTS_H
+#define KEDGE_AGENT_API_EFFECTS_H
+
+#include "proto/proto.h"
+
+enum effect {
+	EFFECT_RESTART,
+	EFFECT_STOP,
+	EFFECT_REPLACE,
+	EFFECT_REMOVE,
+	EFFECT_DETACH,
+	EFFECT_ERASE,
+	EFFECT_NO_FAILOVER,
+	EFFECT_BLOCKED,
+	EFFECT_POLICY,
+};
+
+/* The text continues "KIND NAME". @effects may be NULL. */
+void effect_add(struct buf *effects, enum effect effect, const char *kind, const char *name, const char *fmt, ...)
+	KEDGE_PRINTF(5, 6);
+/* Pack `effects` into an open map, unless there are none. */
+void effects_pack(const struct buf *effects, struct pack *p);
+
+#endif

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A guest's stamp is "ua-kedge-REVISION", followed by "-CHECKSUM" for each setting. As the name of a device, it is
+ * invisible to the guest, and survives migrations and restarts of kedged. Later releases must keep the checksums. */
+#include "agent/api/restart.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PREFIX       "ua-kedge-"
+#define SETTINGS_MAX (4 + VM_CARDS_MAX)
+#define MARK_BYTES   sizeof "-01234567"
+
+_Static_assert(sizeof PREFIX + 20 + SETTINGS_MAX * MARK_BYTES <= HYPERVISOR_STAMP_BYTES, "all settings fit");
+
+struct setting {
+	const char *field;
+	char mark[MARK_BYTES];
+};
+
+/* Frees @value. */
+static struct setting setting_of(const char *field, struct buf *value)
+{
+	struct setting s = {.field = field};
+
+	buf_printf(value, "\n%s", field);
+	(void)snprintf(s.mark, sizeof s.mark, "-%08x", crc32c(0, value->data, value->len));
+	buf_free(value);
+	return s;
+}
+
+static void add_static_settings(const struct vm_card *nic, struct buf *ret)
+{
+	if (nic->prefix)
+		buf_printf(ret, "%s/%u %s", nic->address, nic->prefix, nic->gateway);
+	for (size_t i = 0; i < nic->n_dns; i++)
+		buf_printf(ret, " %s", nic->dns[i].text);
+	for (size_t i = 0; i < nic->n_search; i++)
+		buf_printf(ret, " %s", nic->search[i].text);
+}
+
+static size_t list_settings(struct store *store, const char *vm, const struct vm_spec *spec,
+			    struct setting ret[SETTINGS_MAX])
+{
+	struct buf value = {0};
+	size_t n = 0;
+
+	buf_printf(&value, "%s", spec->cpu);
+	ret[n++] = setting_of("cpu", &value);
+	for (size_t i = 0; i < spec->n_boot_order; i++)
+		buf_printf(&value, "%s ", spec->boot_order[i].device);
+	ret[n++] = setting_of("boot-order", &value);
+	(void)store_vm_seed(store, vm, &value, &value);
+	buf_printf(&value, "%s", spec->cloud_init.network_config);
+	ret[n++] = setting_of("cloud-init", &value);
+	for (size_t i = 0; i < spec->login.n_ssh_keys; i++)
+		buf_printf(&value, "%s %s\n", spec->login.user, spec->login.ssh_keys[i].key);
+	ret[n++] = setting_of("login", &value);
+	for (size_t i = 0; i < spec->n_networks; i++) {
+		add_static_settings(&spec->networks[i], &value);
+		if (value.len > 0)
+			ret[n++] = setting_of("networks", &value);
+	}
+	return n;
+}
+
+static uint64_t revision_of(struct store *store, const char *vm)
+{
+	struct store_resource row;
+
+	(void)store_resource(store, "vm", vm, &row);
+	return row.revision;
+}
+
+void start_stamp_write(struct store *store, const char *vm, const struct vm_spec *spec,
+		       char ret[HYPERVISOR_STAMP_BYTES])
+{
+	struct setting settings[SETTINGS_MAX];
+
+	(void)snprintf(ret, HYPERVISOR_STAMP_BYTES, PREFIX "%llu", (unsigned long long)revision_of(store, vm));
+	for (size_t i = 0, n = list_settings(store, vm, spec, settings); i < n; i++)
+		memcpy(ret + strlen(ret), settings[i].mark, MARK_BYTES);
+}
+
+void start_stamp_compare(struct store *store, const char *vm, const struct vm_spec *spec, const struct buf *args,
+			 struct peer_wait *ret)
+{
+	struct setting settings[SETTINGS_MAX];
+	const char *stamp;
+
+	if (args->len == 0 || args->data[args->len - 1] != '\0')
+		return;
+	ret->compared = revision_of(store, vm);
+	stamp = memmem(args->data, args->len, "\"id\":\"" PREFIX, strlen("\"id\":\"" PREFIX));
+	if (!stamp) /* an older release started it */
+		return;
+	ret->started = strtoull(stamp + strlen("\"id\":\"" PREFIX), NULL, 10);
+	if (ret->started == ret->compared)
+		return;
+	for (size_t i = 0, n = list_settings(store, vm, spec, settings); i < n; i++)
+		if (!strstr(stamp, settings[i].mark) &&
+		    (strcmp(settings[i].field, "networks") != 0 || !strstr(ret->text, "networks")))
+			restart_add(ret->text, settings[i].field);
+}

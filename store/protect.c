@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Guards the commands of the log, so that every way in is covered. The store still removes what a drill or an
+ * unsuccessful restore has created. */
+#include "store/protect.h"
+
+#include "store/internal.h"
+
+#include <string.h>
+
+/* Fields with their default are not stored. */
+static bool has_field(struct store *s, const char *kind, const char *name, const char *field)
+{
+	struct buf spec = {0};
+	struct unpack u = {0};
+	bool found = store_spec(s, kind, name, &spec) && unpack_open(&u, spec.data, spec.len) == 0 &&
+		     unpack_key(u.root, field);
+
+	unpack_free(&u);
+	buf_free(&spec);
+	return found;
+}
+
+/* A standby cannot be edited, and follows its original. */
+bool store_is_protected(struct store *s, const char *kind, const char *name)
+{
+	return s->level >= FEATURE_PROTECT && has_field(s, kind, name, "protect") &&
+	       (strcmp(kind, "vm") != 0 || store_site_role(s, name) < SITE_STANDBY);
+}
+
+/* Each new image replaces the root disk of a container. */
+bool store_protects_disk(struct store *s, const struct store_volume *v)
+{
+	return v->disk != VM_DETACHING_DISK && store_site_role(s, v->vm) < SITE_STANDBY &&
+	       (v->disk != 0 || !has_field(s, "vm", v->vm, "container"));
+}
+
+static void watch_deletion(struct store *s, const char *kind, const char *name, struct store_result *r)
+{
+	if (store_is_protected(s, kind, name))
+		store_refuse(r, PROTO_E_CONFLICT, PROTECTED_OBJECT, kind, name);
+}
+
+static void watch_disk(struct store *s, const struct command_disk *c, struct store_result *r)
+{
+	struct store_volume v;
+
+	if (c->from[0] && (strcmp(c->from, c->vm) != 0 || c->disk == VM_DETACHING_DISK) &&
+	    store_is_protected(s, "vm", c->from) && store_volume(s, c->volume, &v) && store_protects_disk(s, &v))
+		store_refuse(r, PROTO_E_CONFLICT, PROTECTED_DISK, c->from, c->volume);
+}
+
+void store_protect_watch(struct store *s, uint32_t command, const void *body, struct store_result *r)
+{
+	if (command == COMMAND_VM_DELETE)
+		watch_deletion(s, "vm", ((const struct command_vm_delete *)body)->name, r);
+	else if (command == COMMAND_VOLUME_DELETE)
+		watch_deletion(s, "volume", ((const struct command_volume_delete *)body)->name, r);
+	else if (command == COMMAND_DISK && !s->entry.is_dry_run) /* which skips the spec */
+		watch_disk(s, body, r);
+}

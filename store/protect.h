@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `protect` on VMs and volumes (FEATURE_PROTECT). Everything is [loop]. */
+#ifndef KEDGE_STORE_PROTECT_H
+#define KEDGE_STORE_PROTECT_H
+
+#include "store/store.h"
+
+#define PROTECTED_OBJECT "%s '%s' is protected: apply it with protect: false first"
+#define PROTECTED_DISK   "vm '%s' is protected, and would lose its disk '%s': keep the disk, or set protect: false"
+
+bool store_is_protected(struct store *s, const char *kind, const char *name);
+/* Would `protect` on its VM keep this volume attached? */
+bool store_protects_disk(struct store *s, const struct store_volume *v);
+/* For the store: refuse a command that `protect` forbids. */
+void store_protect_watch(struct store *s, uint32_t command, const void *body, struct store_result *r);
+
+#endif
