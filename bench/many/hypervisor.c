@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  * In libvirt's place: a module for kedged whose guests are small programs (guest.c), so that one machine holds a
  * thousand of them. It keeps to hypervisor/hypervisor.h, but for what nobody here asks for: it finds no guests of an
- * earlier kedged, and has no agents. */
+ * earlier kedged, and has no agents. Tests use it too: a health check passes unless its path is /fail. */
 #include "hypervisor/hypervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define GUEST "qemu-stand-in"
+#define GUEST    "qemu-stand-in"
+#define ARGS_MAX 64
 
 struct item {
 	struct item *next;
@@ -34,6 +36,10 @@ struct hypervisor {
 	pthread_cond_t wake;
 	struct list starts, events;
 	bool closing;
+	struct {
+		uint64_t gen;
+		int32_t pid;
+	} guests[SLOTS_MAX]; /* of the loop */
 };
 
 static void put(struct hypervisor *h, struct list *to, const struct hypervisor_event *e)
@@ -78,16 +84,18 @@ static void tell_kind(struct hypervisor *h, enum hypervisor_event_kind kind, con
 
 /* ---- starting: some milliseconds each, on a thread ---- */
 
-static int32_t spawn(struct hypervisor *h, const char *vm)
+static int32_t spawn(struct hypervisor *h, const char *vm, char *lines)
 {
 	char name[NAME_BYTES_MAX + 8], flags[2][16] = {"-name", "-pidfile"};
-	char *argv[] = {h->guest, flags[0], name, flags[1], h->root, NULL};
+	char *argv[ARGS_MAX] = {h->guest, flags[0], name, flags[1], h->root, NULL};
 	posix_spawn_file_actions_t actions;
 	int32_t pid = 0;
 	pid_t child;
 	int fds[2];
 
 	(void)snprintf(name, sizeof name, "guest=%s", vm);
+	for (size_t i = 5; lines && i + 1 < ARGS_MAX; i++)
+		argv[i] = strsep(&lines, "\n");
 	CHECK(pipe2(fds, O_CLOEXEC) == 0 && posix_spawn_file_actions_init(&actions) == 0);
 	CHECK(posix_spawn_file_actions_adddup2(&actions, fds[1], STDOUT_FILENO) == 0);
 	if (posix_spawn(&child, h->guest, &actions, NULL, argv, environ) == 0) {
@@ -113,7 +121,9 @@ static void *run(void *ctx)
 			continue;
 		}
 		CHECK(pthread_mutex_unlock(&h->lock) == 0);
-		e.pid = spawn(h, e.vm);
+		e.pid = spawn(h, e.vm, e.answer);
+		free(e.answer);
+		e.answer = NULL;
 		e.kind = e.pid ? HYPERVISOR_STARTED : HYPERVISOR_START_FAILED;
 		tell(h, &e);
 		CHECK(pthread_mutex_lock(&h->lock) == 0);
@@ -156,6 +166,12 @@ static bool poll_event(struct hypervisor *h, struct hypervisor_event *ret)
 	CHECK(pthread_mutex_lock(&h->lock) == 0);
 	found = take(&h->events, ret);
 	CHECK(pthread_mutex_unlock(&h->lock) == 0);
+	for (size_t i = 0; found && ret->kind == HYPERVISOR_STARTED && i < SLOTS_MAX; i++)
+		if (!h->guests[i].gen) {
+			h->guests[i].gen = ret->gen;
+			h->guests[i].pid = ret->pid;
+			break;
+		}
 	return found;
 }
 
@@ -167,9 +183,28 @@ static size_t found(struct hypervisor *h, struct hypervisor_found *ret, size_t m
 	return 0;
 }
 
+/* The arguments of QEMU that kedged compares with a definition, one in each line. */
+static char *describe(const struct hypervisor_vm *vm)
+{
+	struct buf lines = {0};
+
+	buf_printf(&lines, "-m\nsize=%lluk\n-smp\n%u%s\n-append\n%s\n-cpu\n%s\n",
+		   (unsigned long long)(vm->memory_bytes >> 10), vm->vcpus,
+		   vm->platform.is_version_3 ? ",sockets=1,dies=1," : "", vm->cmdline,
+		   vm->has_baseline_cpu ? "baseline" : "host");
+	if (vm->kernel[0])
+		buf_printf(&lines, "-kernel\n%s\n", vm->kernel);
+	if (vm->initrd[0])
+		buf_printf(&lines, "-initrd\n%s\n", vm->initrd);
+	for (size_t i = 0; i < vm->n_disks; i++)
+		buf_printf(&lines, "\"export\":\"%s\"\n", vm->disks[i].volume);
+	buf_printf(&lines, "\"id\":\"%s\"%c", vm->stamp, '\0');
+	return (char *)lines.data;
+}
+
 static void start(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
 {
-	struct hypervisor_event e = {.gen = gen, .cards = vm->cards};
+	struct hypervisor_event e = {.gen = gen, .cards = vm->cards, .answer = describe(vm)};
 
 	(void)snprintf(e.vm, sizeof e.vm, "%s", vm->name);
 	for (size_t i = 0; i < vm->n_disks; i++)
@@ -184,11 +219,17 @@ static void resume(struct hypervisor *h, const char *vm, uint64_t gen)
 
 static void press(struct hypervisor *h, const char *vm, uint64_t gen)
 {
+	for (size_t i = 0; i < SLOTS_MAX; i++)
+		if (h->guests[i].gen == gen)
+			(void)kill(h->guests[i].pid, SIGKILL);
 	tell_kind(h, HYPERVISOR_SHUTDOWN, vm, gen);
 }
 
 static void forget(struct hypervisor *h, const char *vm, uint64_t gen)
 {
+	for (size_t i = 0; i < SLOTS_MAX; i++)
+		if (h->guests[i].gen == gen)
+			h->guests[i].gen = 0;
 	tell_kind(h, HYPERVISOR_FORGOTTEN, vm, gen);
 }
 
@@ -197,6 +238,7 @@ static void know(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t 
 	struct hypervisor_event e = {.kind = kind, .gen = gen, .cards = vm->cards};
 
 	(void)snprintf(e.vm, sizeof e.vm, "%s", vm->name);
+	e.released = (1U << vm->n_detaching) - 1;
 	e.plugged = (1U << vm->n_disks) - 1;
 	for (size_t i = 0; i < vm->n_disks; i++)
 		e.sizes[i] = vm->disks[i].size;
@@ -220,7 +262,12 @@ static void disks(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t
 
 static void examine(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
 {
-	tell_kind(h, HYPERVISOR_EXAMINED, vm->name, gen);
+	struct hypervisor_event e = {.kind = HYPERVISOR_EXAMINED, .gen = gen};
+
+	memcpy(e.vm, vm->name, sizeof e.vm);
+	if (vm->check.type != HEALTH_NONE)
+		e.health = strcmp(vm->check.path, "/fail") == 0 ? HEALTH_FAILED : HEALTH_PASSED;
+	tell(h, &e);
 }
 
 static void agent(struct hypervisor *h, const char *vm, const char *command, uint64_t ticket)
@@ -242,7 +289,7 @@ static bool end(struct hypervisor *h, usec_t timeout KEDGE_UNUSED)
 	CHECK(pthread_cond_signal(&h->wake) == 0 && pthread_mutex_unlock(&h->lock) == 0);
 	CHECK(pthread_join(h->thread, NULL) == 0);
 	while (take(&h->starts, &e) || take(&h->events, &e))
-		;
+		free(e.answer);
 	free(h);
 	return true;
 }

@@ -118,7 +118,7 @@ static void limits_hold(void **state KEDGE_UNUSED)
 
 static int put_vm_with_spec(unsigned number, size_t bytes)
 {
-	static const uint8_t zeros[SPEC_BYTES_MAX + 1];
+	static const uint8_t zeros[SPEC_BYTES_MAX_10 + 1];
 	struct command_vm_put vm = {.vcpus = 1, .memory_bytes = 64 << 20, .machine = "q"};
 	struct command_spec spec = {.kind = "vm", .spec = {zeros, bytes}};
 	const struct body bodies[] = {{&command_vm_put_type, &vm}, {&command_spec_type, &spec}};
@@ -131,12 +131,12 @@ static int put_vm_with_spec(unsigned number, size_t bytes)
 
 static void large_specs_share_a_total(void **state KEDGE_UNUSED)
 {
-	const unsigned n = SPEC_BYTES_TOTAL / SPEC_BYTES_MAX;
+	const unsigned n = SPEC_BYTES_TOTAL / SPEC_BYTES_MAX_10;
 
-	assert_int_equal(put_vm_with_spec(0, SPEC_BYTES_MAX + 1), PROTO_E_TOO_MANY);
+	assert_int_equal(put_vm_with_spec(0, SPEC_BYTES_MAX_10 + 1), PROTO_E_TOO_MANY);
 	for (unsigned i = 0; i < n; i++)
-		assert_int_equal(put_vm_with_spec(i, SPEC_BYTES_MAX), 0);
-	assert_int_equal(put_vm_with_spec(0, SPEC_BYTES_MAX), 0);
+		assert_int_equal(put_vm_with_spec(i, SPEC_BYTES_MAX_10), 0);
+	assert_int_equal(put_vm_with_spec(0, SPEC_BYTES_MAX_10), 0);
 	assert_int_equal(put_vm_with_spec(n, SPEC_BYTES_MAX_5 + 1), PROTO_E_TOO_MANY);
 	assert_int_equal(put_vm_with_spec(n, SPEC_BYTES_MAX_5), 0);
 }
