@@ -37,7 +37,7 @@ build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates
 backported_sources='src:libvirt src:qemu src:raft src:ipxe src:seabios'
 build_backports=(libraft-dev libvirt-dev python3-virt-firmware)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
-	ovmf swtpm swtpm-tools)
+	ovmf swtpm swtpm-tools tzdata)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
 	restic python3-cryptography python3-websocket python3-jsonschema openapi-specification

@@ -9,6 +9,7 @@ endfunction()
 
 kedge_fuzz(control LINK kedge_base) # has a mistake, which must be found
 kedge_fuzz(audit LINK kedge_audit_files)
+kedge_fuzz(calendar LINK kedge_base)
 kedge_fuzz(firmware LINK kedge_firmware_parts kedge_image)
 kedge_fuzz(descriptor LINK kedge_convert)
 kedge_fuzz(fleet LINK kedge_fleet_rules)
