@@ -3,6 +3,7 @@
 #include "consensus/consensus.h"
 
 #include "consensus/internal.h"
+#include "store/copy.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -297,7 +298,7 @@ void consensus_step(struct consensus *c)
 {
 	election_step(c);
 	links_step(c);
-	store_commit(c->store);
+	store_commit_paced(c->store, c->io->time(c->io) * USEC_PER_MS);
 	proposals_step(c);
 	if (c->is_witness)
 		witness_step(c);

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Applying log entries: each once, in one transaction with its index, with the same result on every node. */
 #include "store/internal.h"
+#include "store/copy.h"
 
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define COMMIT_EVERY (100 * USEC_PER_MS)
+#define COMMIT_BURST 50
 
 void store_refuse(struct store_result *r, int code, const char *fmt, ...)
 {
@@ -236,6 +240,7 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 	store_site_check(s, r);
 	store_project_check(s, r);
 	store_bounds_check(s, r);
+	s->entry.took_effect = r->code == 0;
 	if (r->code)
 		roll_back(s);
 	else
@@ -257,6 +262,15 @@ static void undo(struct store *s)
 	store_read_meta(s);
 }
 
+static void advance(struct store *s, uint64_t index)
+{
+	CHECK(sql_run(&s->q, "UPDATE meta SET applied = ?, wall = ?", "uu", index, s->wall) == 0);
+	s->applied = index;
+	s->changes++;
+	if (s->uncommitted >= STORE_COMMIT_ENTRIES)
+		store_commit(s);
+}
+
 int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret)
 {
 	int rc;
@@ -273,12 +287,51 @@ int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, st
 		undo(s);
 		return -EPROTONOSUPPORT;
 	}
-	CHECK(sql_run(&s->q, "UPDATE meta SET applied = ?, wall = ?", "uu", index, s->wall) == 0);
-	s->applied = index;
-	s->changes++;
-	if (s->uncommitted >= STORE_COMMIT_ENTRIES)
-		store_commit(s);
+	advance(s, index);
 	return 0;
+}
+
+struct store_verdict store_last_verdict(const struct store *s)
+{
+	return (struct store_verdict){s->applied, s->wall, s->n_sessions, s->entry.took_effect};
+}
+
+/* A refusal here means that the copy differs, which the comparison of the hashes finds. */
+static void replay_entry(struct store *s, const uint8_t *p, size_t n)
+{
+	struct command_head head;
+	size_t used;
+
+	CHECK(message_decode_whole(&command_head_type, p, n, &head, &used) == 0);
+	if (head.wall > s->wall)
+		s->wall = head.wall;
+	s->actor = head.actor;
+	CHECK(apply_bodies(s, head.bodies, p + used, n - used, &(struct store_result){0}) == 0);
+	store_project_accept(s);
+	free(s->entry.usage_before);
+	s->entry.usage_before = NULL;
+	s->actor = NULL;
+}
+
+void store_replay(struct store *copy, const struct store_verdict *verdict, const void *entry, size_t n)
+{
+	if (verdict->index <= copy->applied)
+		return;
+	begin(copy);
+	copy->entry = (struct store_entry){.index = verdict->index};
+	if (verdict->took_effect)
+		replay_entry(copy, entry, n);
+	copy->wall = verdict->wall;
+	copy->n_sessions = verdict->n_sessions;
+	advance(copy, verdict->index);
+}
+
+void store_commit_paced(struct store *s, usec_t now)
+{
+	if (s->uncommitted == 0 || s->commits_paid_until > now + COMMIT_BURST * COMMIT_EVERY)
+		return;
+	s->commits_paid_until = (s->commits_paid_until > now ? s->commits_paid_until : now) + COMMIT_EVERY;
+	store_commit(s);
 }
 
 void store_commit(struct store *s)

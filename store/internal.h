@@ -22,7 +22,7 @@ struct store_entry {
 	struct store_project *usage_before; /* NULL: no project can have grown */
 	size_t n_usage_before;
 	bool defines, ignores_quotas;
-	bool is_dry_run;
+	bool is_dry_run, took_effect;
 	bool may_grow;
 	uint64_t allowed[STORE_QUOTAS]; /* if @may_grow: the limit, or a higher usage before the entry */
 	char held_vm[NAME_BYTES_MAX];   /* a standby that the entry has changed (store/site.h) */
@@ -43,6 +43,7 @@ struct store {
 	uint64_t known_at, known_hash; /* what store_know_hash() told last */
 	bool held;                     /* store_hold() */
 	unsigned uncommitted;          /* entries in the open transaction */
+	usec_t commits_paid_until;     /* store_commit_paced() */
 	const char *actor;             /* of the entry being applied */
 	struct store_entry entry;
 	struct store_touched touched[STORE_LISTS];
@@ -70,7 +71,7 @@ struct store {
 	} cache;
 };
 
-#define STORE_COMMIT_ENTRIES 64
+#define STORE_COMMIT_ENTRIES 1024
 
 extern const char store_schema[];
 extern const char *const store_hashed[];   /* queries over all that store_hash() covers; NULL at the end */

@@ -31,10 +31,12 @@ static struct batch *open_batch(struct bridge *b)
 
 void bridge_applied(struct bridge *b, uint64_t index, const void *entry, size_t n)
 {
+	const struct batch_entry head = {store_last_verdict(b->config.core.store), n};
 	struct batch *batch = open_batch(b);
 
+	CHECK(head.verdict.index == index);
 	b->core.changes++;
-	buf_append(&batch->entries, &(struct batch_entry){index, n}, sizeof(struct batch_entry));
+	buf_append(&batch->entries, &head, sizeof head);
 	buf_append(&batch->entries, entry, n);
 }
 
@@ -199,12 +201,12 @@ void bridge_publish(struct bridge *b)
 {
 	usec_t now = now_of(b);
 	struct batch *batch;
+	bool is_awaited;
 
 	watch_service(b, now);
 	poll_reads(b);
 	if (!b->core.open && now < b->core.next_publish)
 		return;
-	store_commit(b->config.core.store);
 	batch = gather(b);
 	b->core.is_congested = batch->message_bytes > b->config.backlog_bytes_max;
 	if (!complete_feed(b, batch)) {
@@ -212,10 +214,14 @@ void bridge_publish(struct bridge *b)
 		return;
 	}
 	describe(b, batch);
+	is_awaited = batch->messages || batch->view.is_leader;
 	b->core.open = NULL;
 	b->core.next_publish = now + PUBLISH_EVERY;
 	b->ready = batch;
 	b->changes = b->core.changes;
+	if (!is_awaited && now < b->core.next_wake)
+		return; /* a follower's service takes many entries at a time, unless a client wakes it */
+	b->core.next_wake = now + PUBLISH_EVERY;
 	b->config.wake(b->config.ctx, BRIDGE_SERVICE);
 }
 

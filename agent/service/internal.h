@@ -4,6 +4,7 @@
 #define KEDGE_AGENT_SERVICE_INTERNAL_H
 
 #include "agent/service/bridge.h"
+#include "store/copy.h"
 
 #include <stdatomic.h>
 
@@ -31,7 +32,7 @@ struct batch {
 };
 
 struct batch_entry {
-	uint64_t index;
+	struct store_verdict verdict;
 	size_t bytes;
 };
 
@@ -67,7 +68,7 @@ struct bridge {
 		uint64_t changes; /* of the store, after the last entry that was fed */
 		bool needs_image, is_congested;
 		uint64_t takes, takes_at_overflow;
-		usec_t stall, looked_at, next_publish;
+		usec_t stall, looked_at, next_publish, next_wake;
 		struct buf reads; /* struct pending_read each */
 		uint64_t reads_begun, reads_confirmed;
 	} core;

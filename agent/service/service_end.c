@@ -87,17 +87,15 @@ const struct bridge_state *bridge_copy(const struct bridge *b)
 
 static void update_store(struct store *store, const struct batch *batch)
 {
-	struct store_result result;
 	struct batch_entry entry;
 
 	if (batch->image)
 		CHECK(store_restore(store, batch->image, batch->image_bytes) == 0);
 	for (size_t at = 0; at < batch->entries.len; at += sizeof entry + entry.bytes) {
 		memcpy(&entry, batch->entries.data + at, sizeof entry);
-		CHECK(store_apply(store, entry.index, batch->entries.data + at + sizeof entry, entry.bytes, &result) ==
-		      0);
+		store_replay(store, &entry.verdict, batch->entries.data + at + sizeof entry, entry.bytes);
 	}
-	store_commit(store);
+	store_commit_paced(store, batch->at);
 }
 
 /* Nodes compare the hash of the core's store, which vouches for the copy only if that is compared too. */

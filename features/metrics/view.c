@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Copies the cluster's state on the loop, and joins it with the nodes' reports on a worker thread. */
 #include "features/metrics/internal.h"
+#include "agent/service/service.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -112,7 +113,6 @@ void view_take(struct metrics *m, struct view *ret)
 			     .is_rebooting = store_power_is_active(&power) && power.is_reboot,
 			     .has_quorum = metrics_has_quorum(m),
 			     .term = raft.term,
-			     .state_bytes = store_bytes(m->config.store),
 			     .level = store_level(m->config.store),
 			     .wall = clock_cluster()};
 	ret->leader = ret->has_quorum ? raft.leader : 0;
@@ -203,6 +203,12 @@ static const char *alert_code_name(const char *key)
 	return code ? code->code : "unknown";
 }
 
+/* The copy of the store has no current sessions. */
+static void measure_state_cb(void *core, void *ret)
+{
+	*(uint64_t *)ret = store_bytes(((struct api *)core)->store);
+}
+
 void view_take_alerts(struct metrics *m, struct view *v)
 {
 	struct store_alert *rows = xrealloc(NULL, ALERTS_MAX * sizeof *rows); /* mostly untouched */
@@ -219,6 +225,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 	free(rows);
 	take_devices(m, v);
 	view_take_projects(m, v);
+	core_call(m->config.api->core, measure_state_cb, &v->state_bytes);
 	take_certificates(m, v);
 	FEATURES_WITH (collect)
 		(*f)->collect(m->config.api, &v->samples);

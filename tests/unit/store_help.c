@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What the tests of the store share. */
 #include "tests/unit/store_help.h"
+#include "store/copy.h"
 
 int apply_all(struct fixture *f, const struct body *bodies, uint32_t n)
 {
@@ -13,6 +14,11 @@ int apply_all(struct fixture *f, const struct body *bodies, uint32_t n)
 		message_encode(bodies[i].type, bodies[i].body, &entry);
 	CHECK(store_apply(f->s, ++f->index, entry.data, entry.len, &r) == 0);
 	store_commit(f->s);
+	if (f->copy) {
+		struct store_verdict verdict = store_last_verdict(f->s);
+
+		store_replay(f->copy, &verdict, entry.data, entry.len);
+	}
 	buf_free(&entry);
 	return r.code;
 }

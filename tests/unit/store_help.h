@@ -9,7 +9,8 @@
 
 struct fixture {
 	struct store *s;
-	uint64_t index; /* of the last entry */
+	uint64_t index;     /* of the last entry */
+	struct store *copy; /* follows @s; may be NULL */
 };
 
 struct body {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A change costs what it touches, counted in SQLite's instructions, and the shortcuts for that change no result. */
 #include "agent/node/node_internal.h"
+#include "store/copy.h"
 #include "store/internal.h"
 #include "tests/unit/store_help.h"
 
@@ -247,6 +248,7 @@ static void shortcuts_change_no_result(void **state KEDGE_UNUSED)
 	unsigned denied = 0, over_quota = 0;
 
 	assert_int_equal(store_open(":memory:", &plain.s, NULL), 0);
+	assert_int_equal(store_open(":memory:", &plain.copy, NULL), 0);
 	open_node();
 	for (unsigned i = 0; i < 10000; i++) {
 		int code = apply_at_random();
@@ -259,7 +261,40 @@ static void shortcuts_change_no_result(void **state KEDGE_UNUSED)
 			compare_lists();
 	}
 	assert_int_equal(store_hash(f.s), store_hash(plain.s));
+	assert_int_equal(store_hash(f.s), store_hash(plain.copy));
+	plain.copy = store_close(plain.copy);
 	assert_true(denied > 10 && over_quota > 10);
+}
+
+/* Each entry comes twice, as after a retry. */
+static void a_stream_of_changes_shares_commits(void **state KEDGE_UNUSED)
+{
+	unsigned commits = 0, first_delayed = 0;
+	usec_t now = 0;
+
+	assert_int_equal(store_open(":memory:", &plain.s, NULL), 0);
+	open_node();
+	APPLY(vm_put, .name = "a", .vcpus = 1, .uuid = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa");
+	for (unsigned i = 0; i < 1000; i++, now += USEC_PER_MS) {
+		struct store_verdict verdict;
+		struct buf entry = {0};
+
+		command_begin(&(struct command_head){.session = 7, .num = 1 + i / 2, .wall = WALL + i, .bodies = 1},
+			      &entry);
+		message_encode(&command_vm_want_type, &(struct command_vm_want){.name = "a"}, &entry);
+		assert_int_equal(store_apply(f.s, ++f.index, entry.data, entry.len, &(struct store_result){0}), 0);
+		verdict = store_last_verdict(f.s);
+		assert_int_equal(verdict.took_effect, i % 2 == 0);
+		store_replay(plain.s, &verdict, entry.data, entry.len);
+		store_commit_paced(f.s, now);
+		commits += f.s->uncommitted == 0;
+		first_delayed += commits == i + 1;
+		buf_free(&entry);
+	}
+	assert_true(first_delayed >= 50 && commits <= 61);
+	store_commit_paced(f.s, now + 100 * USEC_PER_MS);
+	assert_int_equal(f.s->uncommitted, 0);
+	assert_int_equal(store_hash(f.s), store_hash(plain.s));
 }
 
 int main(void)
@@ -268,6 +303,7 @@ int main(void)
 		cmocka_unit_test_teardown(other_vms_add_no_cost, tear_down),
 		cmocka_unit_test_teardown(a_vm_stamp_follows_the_vm_and_its_disks, tear_down),
 		cmocka_unit_test_teardown(a_refused_entry_leaves_no_cached_node, tear_down),
+		cmocka_unit_test_teardown(a_stream_of_changes_shares_commits, tear_down),
 		cmocka_unit_test_teardown(shortcuts_change_no_result, tear_down)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
