@@ -26,6 +26,7 @@ def help_of(*words):
 def unknown_commands(page):
     """The `kedge` command lines of @page with a command or an option that the help does not list."""
     lines = page.code_spans() + "".join(page.blocks("sh")).splitlines()
+    lines += re.findall(r"^\$ (.*)", "".join(page.blocks("console")), re.M)
     for line in lines:
         for words, rest in re.findall(r"(?<![\w/.-])kedge((?: [a-z][a-z-]*(?![\w.=])){1,2})([^|&;#]*)", line):
             text = help_of(*words.split())
@@ -106,10 +107,10 @@ class Examples(harness.ClusterCase):
     def test_yaml_examples_are_accepted(self):
         examples = sorted((bool(re.search(r"^kind: (vm|vpn|source|metrics-target|backup-target)\b|^vault:", text,
                                           re.M)),
-                           path, text)
+                           not text.startswith("kind: network"), path, text)
                           for path, text in resource_examples())
         self.assertGreaterEqual(len(examples), 8)
-        for would_run, path, text in examples:
+        for would_run, _, path, text in examples:
             with self.subTest(page=path):
                 small = re.sub(r"\b(size: \d+)GiB", r"\1MiB", text)  # whatever space this machine has
                 done = self.c.apply(1, small, False, *(["--dry-run"] if would_run else []))
