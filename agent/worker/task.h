@@ -47,6 +47,19 @@ struct http_post {
  * carry credentials to another server. */
 int http_post(const struct worker *w, struct http_post *post, struct err *e) KEDGE_MUST_CHECK;
 
+#define OAUTH2_TOKEN_BYTES_MAX (16u << 10)
+
+struct oauth2_client {
+	const char *token_url, *id, *secret, *scope;
+	const char *refresh_token; /* NULL: the client acts for itself */
+};
+
+/* oauth2.c: replace the content of @ret with an access token. */
+int oauth2_get_token(const struct worker *w, const struct oauth2_client *client, struct buf *ret,
+		     uint64_t *ret_lifetime_sec, struct err *e) KEDGE_MUST_CHECK;
+/* oauth2.c: can @text be sent in a header? */
+bool oauth2_is_token(const char *text);
+
 /* download.c */
 int download_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 int decompress_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;

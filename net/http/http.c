@@ -69,6 +69,8 @@ void http_configure(CURL *curl, const struct http_settings *s)
 	SET(NOSIGNAL, 1L);
 	SET(PROTOCOLS_STR, s->protocols ? s->protocols : "http,https");
 	SET(PROXY, s->proxy);
+	/* libcurl would prefer Negotiate, and then fail for lack of a Kerberos ticket. */
+	SET(PROXYAUTH, (long)(CURLAUTH_BASIC | CURLAUTH_DIGEST | CURLAUTH_NTLM));
 	SET(NOPROXY, s->no_proxy);
 	SET(CONNECTTIMEOUT, s->connect_sec);
 	SET(LOW_SPEED_LIMIT, (long)(s->stall_sec > 0));

@@ -45,6 +45,12 @@ bool http_blames_proxy(const char *reason);
  * libcurl. -ENOENT: it is not installed. */
 int http_download(const char *url, const struct http_settings *s, FILE *to, struct err *e) KEDGE_MUST_CHECK;
 
+/* ---- quote.c ---- */
+
+/* [any] Append a server's explanation to the text of @e: the message of a JSON object, or plain text, as one line. It
+ * leaves out @secrets, which end with NULL, their longer words, and whatever looks like a token. */
+void http_quote(const void *response, size_t n, const char *const *secrets, struct err *e);
+
 /* ---- oauth2.c ---- */
 
 /* A request to a token endpoint (RFC 6749). Zero-initialize. Each part is terminated, or NULL if unused. */

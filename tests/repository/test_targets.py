@@ -13,6 +13,7 @@ import unittest
 import stores
 from stores import Response
 from supervisor import ANYTHING, CHUNK, DEADLINE_S, MIB, Case, Nbd, Operation, Repository, harness, noise, wait_for
+import stand_in  # supervisor has added its directory
 
 
 class FaultyDirectory(Case):
@@ -394,6 +395,12 @@ class Minio(StoreCase):
         self.assertIn("SignatureDoesNotMatch", r.stranger(secret="wrong").run("list", "denied").error)
         self.assertIn("create the bucket", r.stranger(url=self.store.url + "-missing").run("list", "invalid").error)
         self.assertIn("prefix", r.stranger(url=self.store.url + "/directory").run("list", "invalid").error)
+
+    def test_through_an_ntlm_proxy(self):
+        with stand_in.Server(stand_in.ntlm_proxy) as proxy:
+            self.repository.location["proxy"] = proxy.url.replace("//", "//shop:password@")
+            self.repository.backup({"vda": self.disk()})
+            self.assertEqual(len(self.repository.check()), 1)
 
     def test_default_object_lock_retention(self):
         rule = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"

@@ -38,6 +38,7 @@ struct request {
 	struct curl_slist *headers;
 	struct buf failure;
 	size_t uploaded;
+	bool was_challenged; /* by the proxy, since the upload began */
 	bool is_too_long;
 	char error[CURL_ERROR_SIZE];
 };
@@ -104,6 +105,7 @@ static size_t read_cb(char *p, size_t size, size_t count, void *ctx)
 	size_t n = q->body->len - q->uploaded < size * count ? q->body->len - q->uploaded : size * count;
 
 	memcpy(p, q->body->data + q->uploaded, n);
+	q->was_challenged &= q->uploaded > 0;
 	q->uploaded += n;
 	supervisor_transfer(&progress.sent, n);
 	return n;
@@ -255,7 +257,26 @@ static void configure_transport(struct request *q)
 	SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 }
 
-/* There is no seek callback, so libcurl cannot repeat an upload by itself (B12). */
+static size_t status_cb(char *line, size_t size, size_t count, void *ctx)
+{
+	struct request *q = ctx;
+
+	if (size * count >= strlen("HTTP/1.1 407") && memcmp(line, "HTTP/1.", strlen("HTTP/1.")) == 0)
+		q->was_challenged = memcmp(line + strlen("HTTP/1.1"), " 407", strlen(" 407")) == 0;
+	return size * count;
+}
+
+/* libcurl may repeat only an upload that the proxy has refused to forward (B12). */
+static int seek_cb(void *ctx, curl_off_t offset, int origin)
+{
+	struct request *q = ctx;
+
+	if (!q->was_challenged || offset != 0 || origin != SEEK_SET)
+		return CURL_SEEKFUNC_CANTSEEK;
+	q->uploaded = 0;
+	return CURL_SEEKFUNC_OK;
+}
+
 static void configure(struct request *q)
 {
 	address(q);
@@ -268,6 +289,10 @@ static void configure(struct request *q)
 		SET(UPLOAD, 1L);
 		SET(READFUNCTION, read_cb);
 		SET(READDATA, q);
+		SET(SEEKFUNCTION, seek_cb);
+		SET(SEEKDATA, q);
+		SET(HEADERFUNCTION, status_cb);
+		SET(HEADERDATA, q);
 		SET(INFILESIZE_LARGE, (curl_off_t)q->body->len);
 	} else if (strcmp(q->method, "GET") != 0) {
 		SET(CUSTOMREQUEST, q->method);

@@ -5,7 +5,9 @@
  *   TimeSeries   { repeated Label labels = 1; repeated Sample samples = 2; }   labels sorted by name
  *   Label        { string name = 1; string value = 2; }
  *   Sample       { double value = 1; int64 timestamp = 2; }                    milliseconds */
-#include "features/metrics/worker/remote_write.h"
+#include "agent/worker/task.h"
+#include "features/metrics/worker/push.h"
+#include "net/http/http.h"
 
 #include <ctype.h>
 #include <endian.h>
@@ -110,17 +112,6 @@ static void put_series(struct sender *s, const struct push_sample *sample, uint6
 
 /* ---- sending ---- */
 
-void remote_write_add_reason(const char *reason, size_t n, struct err *e)
-{
-	struct err before = *e;
-	size_t length = 0;
-
-	while (length < n && length < REASON_CHARS_MAX && isprint((unsigned char)reason[length]))
-		length++;
-	if (length > 0 && reason[0] != '<') /* not an HTML page */
-		(void)err_set(e, before.code, "%s: %.*s", before.text, (int)length, reason);
-}
-
 static int post(struct sender *s, const struct buf *body, long *ret_status, struct err *e)
 {
 	const char *headers[] = {"Content-Type: application/x-protobuf", "Content-Encoding: snappy",
@@ -144,7 +135,7 @@ static int post(struct sender *s, const struct buf *body, long *ret_status, stru
 	}
 	rc = http_post(s->w, &request, e);
 	if (rc < 0 && request.status != 401 && request.status != 403) /* these may quote the credentials */
-		remote_write_add_reason((const char *)response.data, response.len, e);
+		http_quote(response.data, response.len, (const char *[]){s->secret, NULL}, e);
 	*ret_status = request.status;
 	buf_free(&authorization);
 	buf_free(&response);
@@ -153,8 +144,10 @@ static int post(struct sender *s, const struct buf *body, long *ret_status, stru
 
 static int renew_token(struct sender *s, struct err *e)
 {
+	const struct oauth2_client client = {s->in.token_url, s->in.user, s->secret, s->in.scope, NULL};
+
 	s->is_token_new = true;
-	return oauth2_get_token(s->w, &s->in, s->secret, &s->token, &s->lifetime_sec, e);
+	return oauth2_get_token(s->w, &client, &s->token, &s->lifetime_sec, e);
 }
 
 static int flush(struct sender *s, struct err *e)
