@@ -55,14 +55,14 @@ static void delivered_cb(uv_work_t *work, int status)
 }
 
 /* A secret that was written as a YAML block or read from a file ends with a newline. */
-static void copy_secret(const struct delivery_request *r, struct worker_notify *ret, struct err *e)
+static void copy_secret(const char *name, const char *value, char *ret, size_t size, struct err *e)
 {
-	size_t n = strcspn(r->secret, "\r\n");
+	size_t n = strcspn(value, "\r\n");
 
-	if (n >= sizeof ret->secret || r->secret[n + strspn(r->secret + n, "\r\n")])
-		(void)err_set(e, -EINVAL, "secret '%s' must be one line of less than 4 KiB", r->to->secret);
+	if (n >= size || value[n + strspn(value + n, "\r\n")])
+		(void)err_set(e, -EINVAL, "secret '%s' must be one line of less than 4 KiB", name);
 	else
-		memcpy(ret->secret, r->secret, n);
+		memcpy(ret, value, n);
 }
 
 static void describe(const struct delivery_request *r, struct worker_notify *ret, struct err *e)
@@ -71,6 +71,7 @@ static void describe(const struct delivery_request *r, struct worker_notify *ret
 
 	if (r->notice->status == NOTICE_HEARTBEAT) { /* another server, which must not receive the credentials */
 		(void)snprintf(ret->url, sizeof ret->url, "%s", to->heartbeat);
+		ret->is_get = strcmp(to->heartbeat_method, "get") == 0;
 		return;
 	}
 	(void)snprintf(ret->url, sizeof ret->url, "%s", to->url);
@@ -80,7 +81,11 @@ static void describe(const struct delivery_request *r, struct worker_notify *ret
 	notice_title(r->notice, ret->subject, sizeof ret->subject);
 	ret->starttls = to->starttls;
 	ret->needs_all_recipients = r->notice->status == NOTICE_TEST;
-	copy_secret(r, ret, e);
+	text_fit(ret->token_url, sizeof ret->token_url, to->oauth2.token_url);
+	text_fit(ret->client_id, sizeof ret->client_id, to->oauth2.client_id);
+	text_fit(ret->scope, sizeof ret->scope, to->oauth2.scope);
+	copy_secret(to->secret, r->secret, ret->secret, sizeof ret->secret, e);
+	copy_secret(to->oauth2.refresh_token, r->refresh_token, ret->refresh_token, sizeof ret->refresh_token, e);
 }
 
 struct delivery *delivery_start(const struct delivery_request *r)
@@ -88,11 +93,18 @@ struct delivery *delivery_start(const struct delivery_request *r)
 	struct delivery *d = xcalloc(1, sizeof *d);
 	struct worker_request *request = &d->process.request;
 	struct worker_notify spec = {0};
+	struct buf headers = {0};
 	bool is_mail;
 
 	describe(r, &spec, &d->error);
 	is_mail = notification_is_mail(spec.url);
-	(is_mail ? notice_text : notice_json)(r->notice, r->to, &d->body);
+	if (is_mail)
+		notice_text(r->notice, r->to, &d->body);
+	else
+		notice_webhook(r->notice, r->to, &d->body, &headers);
+	buf_append(&headers, "", 1);
+	text_fit(spec.headers, sizeof spec.headers, (const char *)headers.data);
+	buf_free(&headers);
 	message_encode(&worker_notify_type, &spec, &d->spec);
 	(void)snprintf(request->kind, sizeof request->kind, "%s", is_mail ? WORKER_MAIL : WORKER_WEBHOOK);
 	request->spec = (struct message_bin){d->spec.data, d->spec.len};

@@ -97,37 +97,29 @@ static void pack_alerts(struct pack *p, const char *key, const struct notice_ale
 	pack_end(p);
 }
 
-void notice_json(const struct notice *n, const struct notification_spec *to, struct buf *ret)
+void notice_pack(const struct notice *n, const struct notification_spec *to, struct pack *p)
 {
-	struct buf packed = {0}, text = {0};
-	struct pack p = {.out = &packed};
+	struct buf text = {0};
 	char title[256];
-	struct unpack u;
 
 	notice_title(n, title, sizeof title);
 	notice_text(n, to, &text);
 	buf_append(&text, "", 1);
-	pack_map(&p);
-	pack_kv_str(&p, "status", status_names[n->status]);
-	pack_kv_str(&p, "scope", n->is_of_quorum ? "quorum" : "cluster");
-	pack_kv_str(&p, "cluster", n->cluster);
-	pack_kv_str(&p, "node", n->node);
-	pack_kv_str(&p, "notification", to->name);
-	pack_time(&p, "time", n->time);
-	pack_kv_str(&p, "title", title);
-	pack_kv_str(&p, "text", (const char *)text.data);
-	pack_kv_u64(&p, "alert_count", n->n_firing);
-	pack_alerts(&p, "alerts", &n->firing);
-	pack_alerts(&p, "resolved", &n->resolved);
-	pack_key(&p, "labels");
-	pack_map(&p);
+	pack_kv_str(p, "status", status_names[n->status]);
+	pack_kv_str(p, "scope", n->is_of_quorum ? "quorum" : "cluster");
+	pack_kv_str(p, "cluster", n->cluster);
+	pack_kv_str(p, "node", n->node);
+	pack_kv_str(p, "notification", to->name);
+	pack_time(p, "time", n->time);
+	pack_kv_str(p, "title", title);
+	pack_kv_str(p, "text", (const char *)text.data);
+	pack_kv_u64(p, "alert_count", n->n_firing);
+	pack_alerts(p, "alerts", &n->firing);
+	pack_alerts(p, "resolved", &n->resolved);
+	pack_key(p, "labels");
+	pack_map(p);
 	for (size_t i = 0; i < to->n_labels; i++)
-		pack_kv_str(&p, to->labels[i].name, to->labels[i].text);
-	pack_end(&p);
-	pack_end(&p);
-	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
-	unpack_json(u.root, -1, ret);
-	unpack_free(&u);
-	buf_free(&packed);
+		pack_kv_str(p, to->labels[i].name, to->labels[i].text);
+	pack_end(p);
 	buf_free(&text);
 }

@@ -39,7 +39,14 @@ struct notice {
 
 void notice_title(const struct notice *n, char *ret, size_t size);
 void notice_text(const struct notice *n, const struct notification_spec *to, struct buf *ret);
-void notice_json(const struct notice *n, const struct notification_spec *to, struct buf *ret);
+/* The keys of the webhook format, into an open map. */
+void notice_pack(const struct notice *n, const struct notification_spec *to, struct pack *p);
+
+/* ---- formats.c [any] ---- */
+
+/* The body of a webhook, and its headers, each of which ends with a newline. */
+void notice_webhook(const struct notice *n, const struct notification_spec *to, struct buf *ret,
+		    struct buf *ret_headers);
 
 /* ---- delivery.c [loop] ---- */
 
@@ -49,7 +56,8 @@ struct delivery_request {
 	struct uv_loop_s *loop;
 	const struct worker_settings *settings;
 	const struct notification_spec *to;
-	const char *secret; /* the value of to->secret */
+	const char *secret;        /* the value of to->secret */
+	const char *refresh_token; /* that of to->oauth2.refresh_token */
 	const struct notice *notice;
 	/* Called once, never from delivery_start(). @error is NULL on success. The delivery is freed afterwards. */
 	void (*done)(void *ctx, const char *error);

@@ -55,7 +55,7 @@ struct notifier {
 struct delivery *notifier_send(struct api *api, const struct notification_spec *to, struct notice notice,
 			       void (*done)(void *ctx, const char *error), void *ctx)
 {
-	char *secret = xcalloc(1, FIELD_LINES_BYTES_MAX + 1);
+	char *secret = xcalloc(2, FIELD_LINES_BYTES_MAX + 1), *token = secret + FIELD_LINES_BYTES_MAX + 1;
 	struct store_cluster cluster;
 	struct delivery *d;
 
@@ -64,8 +64,9 @@ struct delivery *notifier_send(struct api *api, const struct notification_spec *
 	notice.node = api->name;
 	notice.time = clock_cluster();
 	kind_load_secret(api, secret_kind.name, to->secret, "value", secret, FIELD_LINES_BYTES_MAX + 1);
+	kind_load_secret(api, secret_kind.name, to->oauth2.refresh_token, "value", token, FIELD_LINES_BYTES_MAX + 1);
 	d = delivery_start(
-		&(struct delivery_request){api->loop, jobs_settings(api->jobs), to, secret, &notice, done, ctx});
+		&(struct delivery_request){api->loop, jobs_settings(api->jobs), to, secret, token, &notice, done, ctx});
 	free(secret);
 	return d;
 }

@@ -35,16 +35,13 @@ static bool is_address_list(const char *text)
 	}
 }
 
-static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+static int check_mail(const struct notification_spec *n, const struct msgpack_object *root, struct mistake *m)
 {
-	const struct notification_spec *n = spec;
-
-	if (!n->url[0] && !n->heartbeat[0])
-		return mistake_set(m, root, "a notification needs a url, a heartbeat or both");
-	if (n->user[0] && !n->secret[0])
-		return mistake_set(m, unpack_key(root, "user"), "user requires a secret that holds the password");
-	if (!notification_is_mail(n->url))
-		return n->from[0] || n->to[0] ? mistake_set(m, root, "from and to require an smtp or smtps url") : 0;
+	if (n->format[0])
+		return mistake_set(m, unpack_key(root, "format"), "format is only for webhooks");
+	if (n->oauth2.token_url[0] && !n->user[0])
+		return mistake_set(m, unpack_key(root, "oauth2"),
+				   "oauth2 requires the mailbox as user, and the client secret as secret");
 	if (n->secret[0] && !n->user[0])
 		return mistake_set(m, unpack_key(root, "secret"), "for SMTP, secret requires a user");
 	if (!is_address(n->from, strlen(n->from)))
@@ -54,6 +51,35 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	return 0;
 }
 
+static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct notification_spec *n = spec;
+
+	if (!n->url[0] && !n->heartbeat[0])
+		return mistake_set(m, root, "a notification needs a url, a heartbeat or both");
+	if (n->user[0] && !n->secret[0])
+		return mistake_set(m, unpack_key(root, "user"), "user requires a secret that holds the password");
+	if (notification_is_mail(n->url))
+		return check_mail(n, root, m);
+	if (n->oauth2.token_url[0])
+		return mistake_set(m, unpack_key(root, "oauth2"), "oauth2 requires an smtp or smtps url");
+	return n->from[0] || n->to[0] ? mistake_set(m, root, "from and to require an smtp or smtps url") : 0;
+}
+
+#define S struct notification_oauth2
+static const struct field oauth2_fields[] = {
+	{"token-url", "the token endpoint", URL(token_url, "https"), .required = true,
+	 .example = "https://login.example.com/oauth2/token"},
+	{"client-id", "the ID of the client", TEXT(client_id), .required = true, .example = "kedge"},
+	{"scope", "the scope to request without a refresh token", TEXT(scope),
+	 .example = "https://outlook.office365.com/.default"},
+	{"refresh-token", "holds a refresh token, if the server needs one", NAME(refresh_token), .refers_to = "secret",
+	 .example = "mail-token"},
+};
+static const struct kind oauth2_kind = {"mail-oauth2", "an OAuth 2.0 client", "OAuth 2.0 for SMTP",
+					FIELDS(oauth2_fields)};
+#undef S
+
 #define S struct notification_spec
 static const struct field fields[] = {
 	{"kind", "notification", .type = FIELD_KIND, .required = true},
@@ -61,6 +87,9 @@ static const struct field fields[] = {
 	 .example = "ops"},
 	{"url", "a webhook or a mail server", URL(url, "https", "http", "smtp", "smtps"), .in_specs = true,
 	 .is_column = true, .example = "smtp://mail.example.com:587"},
+	{"format", "the body of a webhook; if omitted, it follows from the host in url",
+	 ENUM(format, "kedge", "teams", "slack", "google-chat", "ntfy"), .in_specs = true, .level = FEATURE_SERVICES,
+	 .example = "teams"},
 	{"from", "SMTP: the sender's address", TEXT(from), .in_specs = true, .example = "shop-12@example.com"},
 	{"to", "SMTP: the recipients, separated by commas", TEXT(to), .in_specs = true, .example = "ops@example.com"},
 	{"starttls", "smtp://: require TLS; false sends everything unencrypted", BOOL(starttls), .in_specs = true,
@@ -69,14 +98,18 @@ static const struct field fields[] = {
 	 .example = "shop-12"},
 	{"secret", "holds the password of user, or else the webhook's bearer token", NAME(secret), .in_specs = true,
 	 .refers_to = "secret", .example = "mail-password"},
+	{"oauth2", "SMTP: log in with XOAUTH2; secret then holds the client secret", GROUP(oauth2, oauth2_kind),
+	 .in_specs = true, .level = FEATURE_SERVICES},
 	{"severity", "the lowest severity that is sent", ENUM(severity, "warning", "critical"), .in_specs = true,
 	 .preset = "warning", .is_column = true},
 	{"delay", "how long an alert must last before it is sent", DURATION(delay), .max = 86400 * USEC_PER_SEC,
 	 .in_specs = true, .preset = "30s", .is_column = true},
 	{"all-clear", "also send a message when the last alert has ended", BOOL(all_clear), .in_specs = true,
 	 .preset = "true"},
-	{"heartbeat", "receives a POST at each interval while the cluster has a quorum",
+	{"heartbeat", "receives a request at each interval while the cluster has a quorum",
 	 URL(heartbeat, "https", "http"), .in_specs = true, .example = "https://monitor.example.com/ping/shop-12"},
+	{"heartbeat-method", "the HTTP method of heartbeats; post if omitted", ENUM(heartbeat_method, "post", "get"),
+	 .in_specs = true, .level = FEATURE_SERVICES, .example = "get"},
 	{"heartbeat-interval", "time between heartbeats", DURATION(heartbeat_interval), .min = USEC_PER_SEC,
 	 .max = 86400 * USEC_PER_SEC, .in_specs = true, .preset = "1m"},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .is_column = true,

@@ -7,18 +7,28 @@
 
 #define NOTIFICATIONS_MAX 8
 
+struct notification_oauth2 {
+	uint64_t said;
+	char token_url[1024]; /* "": the secret is a password */
+	char client_id[256], scope[256];
+	char refresh_token[NAME_BYTES_MAX];
+};
+
 struct notification_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char url[1024];
+	char format[16];
 	char from[256], to[1024];
 	bool starttls;
 	char user[256];
 	char secret[NAME_BYTES_MAX];
+	struct notification_oauth2 oauth2;
 	char severity[16];
 	usec_t delay;
 	bool all_clear;
 	char heartbeat[1024];
+	char heartbeat_method[8];
 	usec_t heartbeat_interval;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;

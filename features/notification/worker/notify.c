@@ -2,6 +2,7 @@
  * Delivers one notification by webhook or SMTP. */
 #include "agent/worker/task.h"
 
+#include "base/codec.h"
 #include "base/date.h"
 #include "features/notification/worker/notify.h"
 #include "net/http/http.h"
@@ -24,23 +25,56 @@ static int read_request(const struct worker *w, struct worker_notify *ret, struc
 	return n < 0 ? err_set(e, -EAGAIN, "read the message: %s", strerror(errno)) : 0;
 }
 
+/* A server may quote the URL, which is often a credential, or the login in base64. */
+static void explain(const struct worker_notify *n, const struct buf *response, struct err *e)
+{
+	struct buf login = {0}, encoded = {0};
+
+	buf_printf(&login, "%s:%s", n->user, n->secret);
+	base64_append(login.data, login.len, &encoded);
+	base64_append(n->secret, strlen(n->secret), &encoded);
+	buf_append(&encoded, "", 1);
+	http_quote(response->data, response->len, (const char *[]){n->secret, n->url, (char *)encoded.data, NULL}, e);
+	buf_free(&encoded);
+	buf_free(&login);
+}
+
+static int send_webhook(const struct worker *w, struct worker_notify *n, const struct buf *body, struct err *e)
+{
+	char bearer[sizeof n->secret + 32], *rest = NULL;
+	const char *headers[8] = {"Content-Type: application/json"}; /* an older kedged names none */
+	struct buf response = {0};
+	struct http_post post = {.url = n->url,
+				 .headers = headers,
+				 .body = body->data,
+				 .body_bytes = body->len,
+				 .user = n->user[0] ? n->user : NULL,
+				 .password = n->secret,
+				 .response = &response,
+				 .is_get = n->is_get};
+	size_t count = n->headers[0] ? 0 : 1;
+	int rc;
+
+	for (char *line = strtok_r(n->headers, "\n", &rest); line && count + 2 < ARRAY_LEN(headers);
+	     line = strtok_r(NULL, "\n", &rest))
+		headers[count++] = line;
+	(void)snprintf(bearer, sizeof bearer, "Authorization: Bearer %s", n->secret);
+	headers[count] = n->secret[0] && !n->user[0] ? bearer : NULL;
+	rc = http_post(w, &post, e);
+	if (rc < 0)
+		explain(n, &response, e);
+	buf_free(&response);
+	return rc;
+}
+
 static int webhook_run(const struct worker *w, struct err *e)
 {
 	struct worker_notify n;
-	char bearer[sizeof n.secret + 32];
-	const char *headers[] = {"Content-Type: application/json", NULL, NULL};
 	struct buf body = {0};
 	int rc = read_request(w, &n, &body, e);
 
-	if (rc == 0) {
-		struct http_post post = {.url = n.url, .headers = headers, .body = body.data, .body_bytes = body.len};
-
-		(void)snprintf(bearer, sizeof bearer, "Authorization: Bearer %s", n.secret);
-		headers[1] = n.secret[0] && !n.user[0] ? bearer : NULL;
-		post.user = n.user[0] ? n.user : NULL;
-		post.password = n.secret;
-		rc = http_post(w, &post, e);
-	}
+	if (rc == 0)
+		rc = send_webhook(w, &n, &body, e);
 	buf_free(&body);
 	return rc;
 }
@@ -86,17 +120,32 @@ static void compose(const struct worker_notify *n, const struct curl_slist *reci
 #define SET(option, value) HTTP_SET(curl, option, value)
 
 /* [jobs] proxy is not used: HTTP proxies usually refuse the mail ports. */
-static void configure(CURL *curl, const struct worker_notify *n)
+static void configure(CURL *curl, const struct worker_notify *n, const char *token)
 {
 	SET(URL, n->url);
 	SET(USE_SSL, (long)(n->starttls ? CURLUSESSL_ALL : CURLUSESSL_NONE));
 	SET(MAIL_FROM, n->from);
 	SET(MAIL_RCPT_ALLLOWFAILS, (long)!n->needs_all_recipients);
 	SET(UPLOAD, 1L);
-	if (n->user[0]) {
-		SET(USERNAME, n->user);
+	if (!n->user[0])
+		return;
+	SET(USERNAME, n->user);
+	if (token) {
+		SET(LOGIN_OPTIONS, "AUTH=XOAUTH2");
+		SET(XOAUTH2_BEARER, token);
+	} else { /* libcurl would prefer GSSAPI, and then fail for lack of a Kerberos ticket */
+		SET(LOGIN_OPTIONS, "AUTH=PLAIN;AUTH=LOGIN;AUTH=NTLM;AUTH=CRAM-MD5;AUTH=DIGEST-MD5");
 		SET(PASSWORD, n->secret);
 	}
+}
+
+static size_t reply_cb(char *line, size_t size, size_t count, void *ctx)
+{
+	struct buf *refusals = ctx;
+
+	if (size * count > 0 && (line[0] == '4' || line[0] == '5') && refusals->len < BUFSIZ)
+		buf_append(refusals, line, size * count);
+	return size * count;
 }
 
 static const char *remedy(CURLcode code)
@@ -113,7 +162,8 @@ static const char *remedy(CURLcode code)
 	}
 }
 
-static int send_mail(const struct worker *w, const struct worker_notify *n, const struct buf *body, struct err *e)
+static int send_mail(const struct worker *w, const struct worker_notify *n, const char *token, const struct buf *body,
+		     struct err *e)
 {
 	struct curl_slist *recipients = split_recipients(n->to);
 	char error[CURL_ERROR_SIZE] = "";
@@ -122,14 +172,16 @@ static int send_mail(const struct worker *w, const struct worker_notify *n, cons
 						       .node_ca = {w->ca.data, w->ca.len},
 						       .timeout_ms = MAIL_SECONDS * 1000,
 						       .error = error});
-	struct buf message = {0};
+	struct buf message = {0}, refusals = {0};
 	CURLcode code;
 	FILE *input;
 
 	compose(n, recipients, body, &message);
 	input = fmemopen(message.data, message.len, "r");
 	CHECK(input != NULL);
-	configure(curl, n);
+	configure(curl, n, token);
+	SET(HEADERFUNCTION, reply_cb);
+	SET(HEADERDATA, &refusals);
 	SET(MAIL_RCPT, recipients);
 	SET(READDATA, input);
 	code = curl_easy_perform(curl);
@@ -137,19 +189,35 @@ static int send_mail(const struct worker *w, const struct worker_notify *n, cons
 	curl_slist_free_all(recipients);
 	(void)fclose(input);
 	buf_free(&message);
-	if (code == CURLE_OK)
-		return 0;
-	return err_set(e, -EAGAIN, "%.180s%s", http_reason(code, error), remedy(code));
+	if (code != CURLE_OK) {
+		(void)err_set(e, -EAGAIN, "%.180s%s", http_reason(code, error), remedy(code));
+		explain(n, &refusals, e);
+	}
+	buf_free(&refusals);
+	return code == CURLE_OK ? 0 : -EAGAIN;
+}
+
+static int get_token(const struct worker *w, const struct worker_notify *n, struct buf *ret, struct err *e)
+{
+	const struct oauth2_client client = {n->token_url, n->client_id, n->secret, n->scope,
+					     n->refresh_token[0] ? n->refresh_token : NULL};
+	int rc = oauth2_get_token(w, &client, ret, &(uint64_t){0}, e);
+
+	buf_append(ret, "", 1);
+	return rc;
 }
 
 static int mail_run(const struct worker *w, struct err *e)
 {
 	struct worker_notify n;
-	struct buf body = {0};
+	struct buf body = {0}, token = {0};
 	int rc = read_request(w, &n, &body, e);
 
+	if (rc == 0 && n.token_url[0])
+		rc = get_token(w, &n, &token, e);
 	if (rc == 0)
-		rc = send_mail(w, &n, &body, e);
+		rc = send_mail(w, &n, (const char *)token.data, &body, e);
+	buf_free(&token);
 	buf_free(&body);
 	return rc;
 }

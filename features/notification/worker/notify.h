@@ -14,6 +14,9 @@ struct worker_notify {
 	char from[256], to[1024], subject[256]; /* WORKER_MAIL; printable ASCII */
 	bool starttls;
 	bool needs_all_recipients; /* otherwise one closed mailbox does not keep the mail from the others */
+	char headers[512];         /* WORKER_WEBHOOK; one per line */
+	bool is_get;
+	char token_url[1024], client_id[256], scope[256], refresh_token[4096]; /* WORKER_MAIL with XOAUTH2 */
 };
 
 extern const struct message_type worker_notify_type;
