@@ -24,15 +24,17 @@ static bool marker_of(const char *dir, const struct unlock_slot *slot, char ret[
 	return true;
 }
 
-static bool has_pin(const struct unlock_slot *slot)
+/* Only a PIN or an AppRole can be locked by failed attempts. */
+static usec_t next_attempt(const struct unlock_slot *slot, usec_t now)
 {
 	struct keys_provider *p = xcalloc(1, sizeof *p);
-	bool is_token = keys_blob_provider(slot->blob.data, slot->blob.len, p) == 0 &&
-			strcmp(p->type, KEY_PROVIDER_PKCS11) == 0;
+	usec_t ret = now + PAUSE;
 
+	if (keys_blob_provider(slot->blob.data, slot->blob.len, p) == 0 && !p->role_id[0])
+		ret = strcmp(p->type, KEY_PROVIDER_PKCS11) == 0 ? USEC_INFINITY : now;
 	explicit_bzero(p, sizeof *p);
 	free(p);
-	return is_token;
+	return ret;
 }
 
 /* The marker holds the boot time until which the slot is not tried. */
@@ -57,9 +59,9 @@ int slot_ask(const char *dir, const struct unlock_slot *slot, const struct keys_
 	if (now >= until) {
 		int rc = keys_unwrap(slot->blob.data, slot->blob.len, o, ret, e);
 
-		if (rc != -EKEYREJECTED)
+		until = rc == -EKEYREJECTED ? next_attempt(slot, now) : now;
+		if (until == now)
 			return rc;
-		until = has_pin(slot) ? USEC_INFINITY : now + PAUSE;
 		if (has_marker)
 			(void)!file_replace(marker, &until, sizeof until, 0600, NULL);
 	}

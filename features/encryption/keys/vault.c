@@ -55,7 +55,7 @@ static int log_in(struct vault *v, struct err *e)
 		return rc;
 	if (r.status / 100 == 4 && !reason_of(response)) /* a proxy's page: Vault has not seen the credential */
 		return err_set(e, -EAGAIN, "HTTP %ld is not from Vault's login: check url and the proxy", r.status);
-	if (r.status == 400)
+	if (r.status == 400 && !strstr(reason_of(response), "source address")) /* that does not count for a lockout */
 		return err_set(e, -EKEYREJECTED, "Vault rejected the role ID or the secret ID: update the secret");
 	if (r.status == 403) /* a lockout expires, and attempts during it do not count */
 		return err_set(e, -EINVAL,

@@ -300,6 +300,14 @@ class Vault(Case):
         self.fails(REFUSED, "unlock the role", LOGIN, **role)
         self.round_trip()  # another node's role still works
 
+    def test_another_source_address_is_not_a_rejection(self):
+        role = {"role_id": "n3", "credential": self.server.role("n3")}
+        self.server.call("POST", "auth/approle/role/n3", secret_id_bound_cidrs="192.0.2.0/24")
+        for _ in range(6):
+            self.fails(REFUSED, "source address", LOGIN, **role)
+        self.server.call("POST", "auth/approle/role/n3", secret_id_bound_cidrs="127.0.0.0/8")
+        self.assertEqual(self.call(LOGIN, **role)[0], SUCCEEDED)
+
     def test_a_proxys_error_is_not_a_rejection(self):
         proxy = self.use(key_vault.Https(None))
         for response in ((400, b"<html>Bad Request"), (403, b"<html>Blocked"), (403, {"message": "blocked"})):
