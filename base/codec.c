@@ -115,3 +115,25 @@ uint32_t fnv32(const void *p, size_t n)
 		hash = (hash ^ ((const uint8_t *)p)[i]) * 0x01000193U;
 	return hash;
 }
+
+bool url_parameter(const char *url, const char *name, struct buf *ret)
+{
+	const char *at = strchr(url, '?');
+	size_t n = strlen(name);
+
+	while (at && (strncmp(at + 1, name, n) != 0 || at[1 + n] != '='))
+		at = strchr(at + 1, '&');
+	if (!at)
+		return false;
+	for (at += n + 2; *at && !strchr("&# ", *at); at++) {
+		uint8_t c = *at == '+' ? ' ' : (uint8_t)*at;
+
+		if (*at == '%' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
+			c = (uint8_t)(hex_digit((char)tolower(at[1])) * 16 + hex_digit((char)tolower(at[2])));
+			at += 2;
+		}
+		buf_append(ret, &c, 1);
+	}
+	buf_append(ret, "", 1);
+	return true;
+}

@@ -29,6 +29,9 @@ void percent_append(const char *text, const char *kept, struct buf *ret);
 /* Append a field to a URL-encoded form or query, likewise. */
 void form_add(struct buf *form, const char *name, const char *value);
 
+/* [any] Append the decoded value of the query parameter @name, terminated. @url may continue after a space. */
+bool url_parameter(const char *url, const char *name, struct buf *ret);
+
 #define FNV64_START 0xcbf29ce484222325ULL
 
 /* Continue @hash with @n bytes. An attacker can find collisions. */

@@ -18,6 +18,11 @@ static bool is_redirect_uri(const char *uri)
 	static const char scheme[] = "https://";
 	static const char host[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:[]";
 
+	if (strncmp(uri, IDENTITY_LOOPBACK, strlen(IDENTITY_LOOPBACK)) == 0) {
+		size_t digits = strspn(uri + strlen(IDENTITY_LOOPBACK), "0123456789");
+
+		return digits > 0 && digits <= 5 && strcmp(uri + strlen(IDENTITY_LOOPBACK) + digits, "/") == 0;
+	}
 	if (strlen(uri) >= IDENTITY_REDIRECT_BYTES_MAX || strncmp(uri, scheme, strlen(scheme)) != 0)
 		return false;
 	uri += strlen(scheme);
@@ -54,11 +59,18 @@ static void derive(const uint8_t *key, const char *purpose, const char *ticket, 
 	buf_free(&message);
 }
 
-bool identity_ticket_open(const uint8_t key[IDENTITY_TICKET_KEY_BYTES], const char *ticket, usec_t now,
-			  struct identity_ticket *ret)
+void identity_challenge(const char *verifier, char ret[IDENTITY_DERIVED_BYTES])
 {
 	uint8_t hash[HASH_BYTES];
 
+	CHECK(mbedtls_md(mbedtls_md_info_from_type(MBEDTLS_MD_SHA256), (const uint8_t *)verifier, strlen(verifier),
+			 hash) == 0);
+	encode(hash, ret);
+}
+
+bool identity_ticket_open(const uint8_t key[IDENTITY_TICKET_KEY_BYTES], const char *ticket, usec_t now,
+			  struct identity_ticket *ret)
+{
 	_Static_assert(sizeof ret->provider == 64 && sizeof ret->redirect_uri == 288, "the widths below");
 	*ret = (struct identity_ticket){0};
 	if (sscanf(ticket, "%*s %*s %63s %287s", ret->provider, ret->redirect_uri) != 2 ||
@@ -67,9 +79,7 @@ bool identity_ticket_open(const uint8_t key[IDENTITY_TICKET_KEY_BYTES], const ch
 	derive(key, "state", ticket, ret->state);
 	derive(key, "nonce", ticket, ret->nonce);
 	derive(key, "verifier", ticket, ret->verifier);
-	CHECK(mbedtls_md(mbedtls_md_info_from_type(MBEDTLS_MD_SHA256), (const uint8_t *)ret->verifier,
-			 strlen(ret->verifier), hash) == 0);
-	encode(hash, ret->challenge);
+	identity_challenge(ret->verifier, ret->challenge);
 	return true;
 }
 

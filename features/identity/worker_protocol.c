@@ -9,14 +9,14 @@
 
 #define T struct oidc_metadata
 TYPE(oidc_metadata, 40, F(STR, authorization_endpoint), F(STR, token_endpoint), F(STR, device_endpoint),
-     F(BOOL, uses_basic), F(BOOL, sends_issuer), F(U32, n_keys), F(BIN, keys));
+     F(BOOL, uses_basic), F(BOOL, sends_issuer), F(U32, n_keys), F(BIN, keys), F(STR, userinfo_endpoint));
 #undef T
 
 #define T struct oidc_input
 TYPE(oidc_input, 41, F(U32, operation), F(STR, policy.issuer), F(STR, policy.client_id), F(STR, policy.user_claim),
      F(STR, policy.groups_claim), F(STR, policy.roles_claim), F(STR, policy.mfa_claim), F(STR, policy.nonce),
      F(BOOL, policy.needs_nonce), F(U64, policy.now_sec), F(BIN, ca), F(BIN, secret), F(BIN, metadata),
-     F(BOOL, may_refetch), F(BIN, argument));
+     F(BOOL, may_refetch), F(BIN, argument), F(BOOL, needs_groups));
 #undef T
 
 #define T struct oidc_output

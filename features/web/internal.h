@@ -8,8 +8,8 @@
 #include <libwebsockets.h>
 
 #define CONNECTIONS_MAX   2048
-#define CONNECTIONS_SLACK 128 /* evicted, but not closed yet */
-#define HEADER_BYTES_MAX  8192
+#define CONNECTIONS_SLACK 128         /* evicted, but not closed yet */
+#define HEADER_BYTES_MAX  (33u << 10) /* with the request line, and lws's own overhead */
 #define BODY_BYTES_MAX    FRAME_BYTES_MAX
 #define LOGIN_BYTES_MAX   (16u << 10)         /* an ID token with 200 groups fits */
 #define IDLE_TIME         (60 * USEC_PER_SEC) /* also for a body, a reply from kedged, and a client that does not read */
@@ -93,6 +93,10 @@ void link_cancel(const void *ctx);
 bool link_flush(void);
 /* Is it an error that a retry can outlast? */
 bool reply_is_transient(const struct reply *reply);
+
+/* ---- overflow.c ---- */
+
+void overflow_watch(SSL_CTX *context);
 
 /* ---- tls.c ---- */
 

@@ -87,6 +87,7 @@ static int alpn_cb(SSL *ssl, const unsigned char **out, unsigned char *out_n, co
 void tls_configure(SSL_CTX *lws_context)
 {
 	context = lws_context;
+	overflow_watch(context);
 }
 
 /* The CA in the request keeps browsers from offering unrelated certificates. kedged checks the certificate again. */

@@ -37,6 +37,13 @@ function sign({ header, claims, key }) {
   return `${input}.${crypto.sign('sha256', Buffer.from(input), options).toString('base64url')}`;
 }
 
+// Okta's org server has the groups only at userinfo: https://github.com/okta/okta-developer-docs/issues/1778
+function claimsOf(id, use) {
+  const { users, dialect } = readConfig();
+  const thin = dialect === 'okta' && use === 'id_token' ? { groups: undefined } : {};
+  return { sub: id, preferred_username: id, ...users[id], ...thin };
+}
+
 const page = body => `<!doctype html><title>Provider</title><link rel="icon" href="data:,"><main>${body}</main>`;
 const provider = new Provider(config.issuer, {
   clients: config.clients,
@@ -49,7 +56,7 @@ const provider = new Provider(config.issuer, {
   features: { devInteractions: { enabled: false }, deviceFlow: { enabled: true } },
   interactions: { url: (_, interaction) => `${prefix}/interaction/${interaction.uid}` },
   renderError: (ctx, out) => { ctx.body = page(out.error); },
-  findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, preferred_username: id, ...readConfig().users[id] }) }),
+  findAccount: (_, id) => ({ accountId: id, claims: use => claimsOf(id, use) }),
 });
 // The package sends neither an interval nor slow_down, so config.device adds them.
 provider.use(async (ctx, next) => {
@@ -59,6 +66,40 @@ provider.use(async (ctx, next) => {
   if (ctx.body?.error !== 'authorization_pending') return;
   if (slow_down) ctx.body = { error: 'slow_down' };
   (counts.polls ??= []).push({ at: performance.now(), error: ctx.body.error });
+});
+const challenges = new Map();
+const refuse = (ctx, error_description) => Object.assign(ctx, { status: 400, body: { error: 'invalid_request', error_description } });
+const dialects = {
+  // https://github.com/ueberauth/oauth2/issues/175
+  okta(ctx, form) {
+    if (ctx.path === '/token' && ctx.get('Authorization') && form.client_id) refuse(ctx, 'multiple client credentials');
+  },
+  // https://developers.google.com/identity/protocols/oauth2/limited-input-device
+  google(ctx) {
+    if (ctx.body?.error === 'authorization_pending') ctx.status = 428;
+    if (!ctx.body?.device_code) return;
+    ctx.body.verification_url = ctx.body.verification_uri;
+    delete ctx.body.verification_uri;
+    delete ctx.body.verification_uri_complete;
+  },
+  // https://github.com/keycloak/keycloak/issues/9710
+  keycloak(ctx, form) {
+    const proof = crypto.createHash('sha256').update(form.code_verifier ?? '').digest('base64url');
+    if (form.device_code && challenges.get(form.device_code) !== proof) refuse(ctx, 'PKCE verification failed');
+    if (!ctx.body?.device_code) return;
+    challenges.set(ctx.body.device_code, form.code_challenge);
+    if (form.code_challenge_method !== 'S256') refuse(ctx, 'Missing parameter: code_challenge_method');
+  },
+  impostor(ctx) {
+    if (ctx.path === '/me') ctx.body = { sub: 'anna', groups: ['admins'] };
+  },
+  closed(ctx) {
+    if (ctx.body?.device_code) refuse(ctx, 'blocked by policy');
+  },
+};
+provider.use(async (ctx, next) => {
+  await next();
+  dialects[readConfig().dialect]?.(ctx, ctx.oidc?.body ?? {});
 });
 const serve = provider.callback();
 

@@ -18,7 +18,7 @@
 #define RETRY_EVERY    (30 * USEC_PER_SEC) /* while it lasts */
 #define AVOID_TIME     (60 * USEC_PER_SEC) /* a controller that failed is tried last */
 #define ALERT_FAILURES 2
-#define REFUSAL        "wrong user name or password, or the account is disabled, locked or expired"
+#define REFUSAL        "wrong user name or password, or the account is disabled, locked or expired, or in Protected Users"
 
 struct controller {
 	unsigned failures; /* in a row */

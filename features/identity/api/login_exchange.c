@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Exchanges a directory password or a device code (RFC 8628) for a login certificate.
+ * Exchanges a directory password, an authorization code or a device code (RFC 8628) for a login certificate.
  *
  * The client holds the device code, so any node can serve any step of the flow. */
 #include "features/identity/api/logins.h"
@@ -11,6 +11,7 @@
 #include "features/identity/api/oidc.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
+#include "features/identity/ticket.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,9 @@
 #define DEVICE_GRANT         "urn:ietf:params:oauth:grant-type:device_code"
 #define TEXT_BYTES_MAX       2048 /* of a certificate request or a device code */
 #define DEFAULT_INTERVAL_SEC 5    /* RFC 8628, section 3.2 */
+
+/* Between the PKCE verifier and the provider's device code, which the client holds as one. */
+#define VERIFIER_END "~pkce~"
 
 /* Each step of a device flow starts a worker. A client polls every 5 s. */
 static const struct throttle_rate per_address = {500 * USEC_PER_MS, 20}, per_node = {100 * USEC_PER_MS, 50};
@@ -32,6 +36,7 @@ struct exchange {
 	char from[ADDRESS_BYTES_MAX];
 	char request[TEXT_BYTES_MAX];
 	usec_t lifetime;
+	char provider[NAME_BYTES_MAX], verifier[AUTH_SECRET_BYTES];
 
 	struct principal who;
 	char id[LOGIN_ID_BYTES], name[NAME_BYTES_MAX];
@@ -210,6 +215,32 @@ static void copy_seconds(struct pack *p, const struct msgpack_object *from, cons
 	pack_kv_u64(p, key, seconds);
 }
 
+static void started_cb(void *ctx, const struct oidc_result *result);
+
+/* Keycloak can require PKCE here. RFC 8628 does not define it, so other providers do not get it. */
+static bool retry_with_pkce(struct exchange *x, const struct oidc_result *result)
+{
+	char error[NAME_BYTES_MAX] = "", challenge[IDENTITY_DERIVED_BYTES], form[128];
+
+	(void)unpack_str(unpack_key(result->response, "error"), error, sizeof error);
+	if (x->verifier[0] || strcmp(error, "invalid_request") != 0)
+		return false;
+	auth_secret_new(x->verifier);
+	identity_challenge(x->verifier, challenge);
+	(void)snprintf(form, sizeof form, "code_challenge_method=S256&code_challenge=%s", challenge);
+	return oidc_call(x->api, x->provider, &(struct oidc_request){OIDC_DEVICE, .form = form}, started_cb, x, NULL) ==
+	       0;
+}
+
+static void pack_device_code(const struct exchange *x, const struct msgpack_object *from, struct pack *p)
+{
+	char code[TEXT_BYTES_MAX];
+	size_t n = (size_t)snprintf(code, sizeof code, "%s%s", x->verifier, x->verifier[0] ? VERIFIER_END : "");
+
+	(void)unpack_str(unpack_key(from, "device_code"), code + n, sizeof code - n);
+	pack_kv_str(p, "device_code", code);
+}
+
 static void started_cb(void *ctx, const struct oidc_result *result)
 {
 	static const char *const texts[] = {"device_code", "user_code", "verification_uri",
@@ -218,6 +249,8 @@ static void started_cb(void *ctx, const struct oidc_result *result)
 	struct pack p = {.out = &response};
 	struct err e = result->error;
 
+	if (retry_with_pkce(ctx, result))
+		return;
 	for (size_t i = 0; e.code == 0 && i + 1 < ARRAY_LEN(texts); i++)
 		if (!unpack_is_str(unpack_key(result->response, texts[i])))
 			(void)err_set(&e, PROTO_E_CONFLICT, "the provider's response has no %s", texts[i]);
@@ -227,7 +260,8 @@ static void started_cb(void *ctx, const struct oidc_result *result)
 		return;
 	}
 	ctl_begin_result(&p);
-	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+	pack_device_code(ctx, result->response, &p);
+	for (size_t i = 1; i < ARRAY_LEN(texts); i++)
 		copy_text(&p, result->response, texts[i]);
 	copy_seconds(&p, result->response, "interval", DEFAULT_INTERVAL_SEC);
 	copy_seconds(&p, result->response, "expires_in", 600);
@@ -303,14 +337,47 @@ static int call_provider(struct exchange *x, const char *provider, const struct 
 	if (charge_device_step(x->api, x->from, e) < 0)
 		return PROTO_E_TOO_MANY;
 	if (device_code) {
+		char *end = strstr(code, VERIFIER_END);
+
 		form_add(&form, "grant_type", DEVICE_GRANT);
-		form_add(&form, "device_code", code);
+		form_add(&form, "device_code", end ? end + strlen(VERIFIER_END) : code);
+		if (end) {
+			*end = '\0';
+			form_add(&form, "code_verifier", code);
+		}
 	}
 	buf_append(&form, "", 1);
 	request.form = (const char *)form.data;
 	rc = oidc_call(x->api, provider, &request, device_code ? polled_cb : started_cb, x, e);
 	buf_free(&form);
 	return rc;
+}
+
+/* ---- a browser on the client's computer (RFC 8252) ---- */
+
+static int begin_redirect(struct exchange *x, const struct msgpack_object *params, struct err *e)
+{
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+	int rc;
+
+	ctl_begin_result(&p);
+	rc = oidc_authorize(x->api, params, true, &p, e);
+	if (rc == 0)
+		send_result(x, &p, false);
+	else
+		buf_free(&response);
+	return rc;
+}
+
+static int step_oidc(struct exchange *x, const struct msgpack_object *params, struct err *e)
+{
+	if (unpack_key(params, "authorization_code"))
+		return charge_device_step(x->api, x->from, e) < 0 ? PROTO_E_TOO_MANY
+								  : oidc_redeem(x->api, params, polled_cb, x, e);
+	if (unpack_key(params, "redirect_uri"))
+		return begin_redirect(x, params, e);
+	return call_provider(x, x->provider, unpack_key(params, "device_code"), e);
 }
 
 /* ---- dispatch ---- */
@@ -344,11 +411,10 @@ static void describe_cluster(struct exchange *x)
 static int begin(struct exchange *x, const struct msgpack_object *params, struct err *e)
 {
 	const struct identity_provider *provider = NULL;
-	char name[NAME_BYTES_MAX];
 	uint64_t seconds = 0;
 
-	if (unpack_str(unpack_key(params, "provider"), name, sizeof name))
-		provider = providers_find(x->api, name);
+	if (unpack_str(unpack_key(params, "provider"), x->provider, sizeof x->provider))
+		provider = providers_find(x->api, x->provider);
 	if (!provider || provider->spec.disabled)
 		return err_set(e, PROTO_E_NOT_FOUND, "the identity provider does not exist or is disabled");
 	if (!unpack_str(unpack_key(params, "request"), x->request, sizeof x->request))
@@ -358,7 +424,7 @@ static int begin(struct exchange *x, const struct msgpack_object *params, struct
 	(void)unpack_u64(unpack_key(params, "expires_sec"), &seconds);
 	x->lifetime = seconds < UINT32_MAX ? seconds * USEC_PER_SEC : 0;
 	if (identity_provider_is_oidc(provider))
-		return call_provider(x, name, unpack_key(params, "device_code"), e);
+		return step_oidc(x, params, e);
 	directory_check(x->api, provider, params, x->from, password_cb, x);
 	return 0;
 }

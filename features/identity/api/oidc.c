@@ -59,6 +59,8 @@ static void encode_input(const struct provider *p, const struct oidc_request *re
 	struct buf form = {0};
 
 	describe_policy(p, request, &in.policy);
+	for (size_t i = 0; i < spec->n_rules; i++)
+		in.needs_groups |= spec->rules[i].group[0] != '\0';
 	if (identity_cache_metadata(&p->cache, clock_cluster(), &cached))
 		in.metadata = (struct message_bin){p->cache.metadata.data, p->cache.metadata.len};
 	if (spec->oidc.secret[0] && (request->op == OIDC_DEVICE || request->op == OIDC_TOKEN))

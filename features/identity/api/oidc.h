@@ -45,7 +45,11 @@ void oidc_login(struct api *api, const struct msgpack_object *params, const char
 /* The steps before a login, which pack their result into an open map: {providers}, and {url, ticket} for
  * {provider, redirect_uri}. */
 void oidc_list_providers(struct api *api, struct pack *out);
-int oidc_authorize(struct api *api, const struct msgpack_object *params, struct pack *out,
+int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is_loopback, struct pack *out,
 		   struct err *e) KEDGE_MUST_CHECK;
+
+/* Like oidc_call(), for {ticket, state, authorization_code, iss}. */
+int oidc_redeem(struct api *api, const struct msgpack_object *params, oidc_done done, void *ctx,
+		struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -76,7 +76,8 @@ static void pack_url(const struct identity_provider_spec *spec, const char *endp
 	buf_free(&url);
 }
 
-int oidc_authorize(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is_loopback, struct pack *out,
+		   struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "", redirect_uri[IDENTITY_REDIRECT_BYTES_MAX] = "";
 	char ticket[IDENTITY_TICKET_BYTES_MAX];
@@ -90,8 +91,10 @@ int oidc_authorize(struct api *api, const struct msgpack_object *params, struct 
 	p = oidc_load(api, name, e);
 	if (!p)
 		return PROTO_E_DENIED;
-	if (!identity_ticket_new(name, redirect_uri, now, ticket))
-		return err_set(e, PROTO_E_INVALID, "redirect_uri must be the address of the UI: https://HOST:PORT/");
+	if (is_loopback != (strncmp(redirect_uri, IDENTITY_LOOPBACK, strlen(IDENTITY_LOOPBACK)) == 0) ||
+	    !identity_ticket_new(name, redirect_uri, now, ticket))
+		return err_set(e, PROTO_E_INVALID, "redirect_uri must be %s",
+			       is_loopback ? IDENTITY_LOOPBACK "PORT/" : "the address of the UI: https://HOST:PORT/");
 	if (!identity_cache_metadata(&p->cache, clock_cluster(), &m))
 		return err_set(e, PROTO_E_UNREACHABLE,
 			       "this node has not reached identity provider '%s': try again, or use a certificate or a "
@@ -173,7 +176,8 @@ static int check_response(struct login *l, const struct msgpack_object *params, 
 	return 0;
 }
 
-static int redeem_code(struct login *l, const struct msgpack_object *params, char *code, struct err *e)
+static int redeem(struct login *l, const struct msgpack_object *params, char *code, oidc_done done, void *ctx,
+		  struct err *e)
 {
 	struct identity_ticket t;
 	struct buf form = {0};
@@ -189,10 +193,25 @@ static int redeem_code(struct login *l, const struct msgpack_object *params, cha
 		form_add(&form, "redirect_uri", t.redirect_uri);
 		form_add(&form, "code_verifier", t.verifier);
 		request.form = (const char *)form.data;
-		rc = oidc_call(l->api, t.provider, &request, verified_cb, l, e);
+		rc = oidc_call(l->api, t.provider, &request, done, ctx, e);
 	}
 	explicit_bzero(&t, sizeof t);
 	identity_wipe(&form);
+	return rc;
+}
+
+static int redeem_code(struct login *l, const struct msgpack_object *params, char *code, struct err *e)
+{
+	return redeem(l, params, code, verified_cb, l, e);
+}
+
+int oidc_redeem(struct api *api, const struct msgpack_object *params, oidc_done done, void *ctx, struct err *e)
+{
+	char *code = xcalloc(1, OIDC_TOKEN_BYTES_MAX);
+	int rc = redeem(&(struct login){.api = api}, params, code, done, ctx, e);
+
+	explicit_bzero(code, OIDC_TOKEN_BYTES_MAX);
+	free(code);
 	return rc;
 }
 

@@ -24,14 +24,15 @@ static const struct command identity_commands[] = {
 	/* After its subcommands, because the first match is used. */
 	{"login",
 	 "[ADDRESS] [--fingerprint SHA256 | --ca FILE] [--provider NAME] [--user NAME] [--expires 8h] "
-	 "[--name CONTEXT] [--force]",
+	 "[--browser] [--name CONTEXT] [--force]",
 	 "log in with OpenID Connect or Active Directory",
 	 "  kedge login 10.0.0.11 --fingerprint 5d41...    # the first time\n"
 	 "  kedge login --context shop-12                  # afterwards\n"
 	 "OpenID Connect shows a code to enter in a browser. Active Directory prompts for the password, or\n"
 	 "reads one line from standard input. The login is saved as a context, named after the cluster\n"
-	 "unless you specify --name. --force replaces a context that is not a login to this cluster.",
-	 "--fingerprint --ca --provider --user --expires --name --force", 1 | MAY_LACK_LAST, command_login},
+	 "unless you specify --name. --force replaces a context that is not a login to this cluster.\n"
+	 "--browser logs in through a browser on this computer instead of with a code.",
+	 "--fingerprint --ca --provider --user --expires --browser --name --force", 1 | MAY_LACK_LAST, command_login},
 	{"logout", "", "revoke the selected context's login, and delete its key", "", "", 0, command_logout},
 	{"grant", "[PROVIDER/]NAME [--group] --role viewer|operator|admin --expires 2h --reason TEXT",
 	 "give a user or a group a role for a limited time",
@@ -48,6 +49,7 @@ static const struct cli_group cli_groups[] = {{identity_commands, .before = "con
 static const struct cli_option cli_options[] = {
 	{.name = "--reason", .has_value = true, .before = "--replace"},
 	{.name = "--group"},
+	{.name = "--browser"},
 	{.name = "--ca", .has_value = true, .before = "--to"},
 	{.name = "--provider", .has_value = true, .before = "--to"},
 	{0},

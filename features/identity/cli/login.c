@@ -211,17 +211,21 @@ static int poll_for_approval(struct login *l, const json_t *flow, struct err *e)
 	return err_set(e, PROTO_E_DENIED, "the code has expired: run kedge login again");
 }
 
-static int log_in_with_device_code(struct login *l, struct err *e)
+static int log_in_with_oidc(struct login *l, struct err *e)
 {
 	json_t *flow = NULL;
 	int rc;
 
 	if (l->args->user)
 		return err_set(e, PROTO_E_INVALID, "--user is only for Active Directory; this provider uses a browser");
+	if (option_flag(l->args, "--browser"))
+		return login_with_browser(&l->server, l->request, &l->result, e);
 	rc = login_server_call(&l->server, l->request, &flow, e);
 	if (rc < 0)
 		return rc;
 	show_code(flow);
+	if (isatty(STDERR_FILENO))
+		(void)fprintf(stderr, "If your organization blocks such codes, use kedge login --browser.\n");
 	CHECK(set_text(l->request, "device_code", login_text(flow, "device_code")));
 	rc = poll_for_approval(l, flow, e);
 	json_decref(flow);
@@ -325,7 +329,7 @@ static int log_in(struct login *l, struct err *e)
 	int rc = provider ? prepare_request(l, provider, e) : e->code;
 
 	if (rc == 0)
-		rc = is_directory(provider) ? log_in_with_password(l, e) : log_in_with_device_code(l, e);
+		rc = is_directory(provider) ? log_in_with_password(l, e) : log_in_with_oidc(l, e);
 	if (rc == 0)
 		rc = save(l, e);
 	if (rc == 0 && !is_node)

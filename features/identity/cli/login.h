@@ -10,6 +10,11 @@ struct json_t;
 /* login.c */
 int command_login(const struct args *args, struct err *e);
 
+/* login_browser.c: complete @request in a browser on this computer. The caller owns @ret, the login. */
+struct login_server;
+int login_with_browser(const struct login_server *s, struct json_t *request, struct json_t **ret,
+		       struct err *e) KEDGE_MUST_CHECK;
+
 /* ---- login_manage.c ---- */
 
 int command_logout(const struct args *args, struct err *e);

@@ -195,6 +195,13 @@ static void read_list(const json_t *value, struct buf *ret)
 		add_entry(json_array_get(value, i), ret);
 }
 
+/* Entra ID has an optional claim instead of email_verified. */
+static bool is_unverified(const json_t *claims, const char *name)
+{
+	return strcmp(name, "email") == 0 && !json_is_true(json_object_get(claims, "email_verified")) &&
+	       !json_is_true(json_object_get(claims, "xms_edov")) && !is_text(json_object_get(claims, "xms_edov"), "1");
+}
+
 static int read_user(const struct oidc_policy *policy, const json_t *claims, struct id_token *ret, struct err *e)
 {
 	const char *user = json_string_value(find_claim(claims, policy->user_claim));
@@ -203,8 +210,10 @@ static int read_user(const struct oidc_policy *policy, const json_t *claims, str
 		return err_set(e, -EACCES,
 			       "the ID token has no usable claim '%.64s': correct oidc.user-claim or oidc.scopes",
 			       policy->user_claim);
-	if (strcmp(policy->user_claim, "email") == 0 && !json_is_true(json_object_get(claims, "email_verified")))
-		return err_set(e, -EACCES, "the email address is not verified: verify it, or change oidc.user-claim");
+	if (is_unverified(claims, policy->user_claim))
+		return err_set(e, -EACCES,
+			       "the email address is not verified: verify it, add the optional claim xms_edov in Entra "
+			       "ID, or change oidc.user-claim");
 	memcpy(ret->user, user, strlen(user) + 1);
 	return 0;
 }
@@ -216,6 +225,7 @@ int id_token_read_claims(const struct oidc_policy *policy, const json_t *claims,
 	if (check_parties(policy, claims, e) < 0 || check_times(policy->now_sec, claims, &ret->issued_sec, e) < 0 ||
 	    read_user(policy, claims, ret, e) < 0)
 		return -EACCES;
+	text_fit(ret->subject, sizeof ret->subject, id_token_text(claims, "sub"));
 	read_list(groups, &ret->groups);
 	read_list(find_claim(claims, policy->roles_claim), &ret->roles);
 	read_list(find_claim(claims, policy->mfa_claim), &ret->methods);
@@ -223,6 +233,17 @@ int id_token_read_claims(const struct oidc_policy *policy, const json_t *claims,
 	ret->has_overage = !groups && (json_object_get(json_object_get(claims, "_claim_names"), policy->groups_claim) ||
 				       json_object_get(claims, "hasgroups"));
 	return 0;
+}
+
+void id_token_add_userinfo(const struct oidc_policy *policy, const json_t *userinfo, struct id_token *t)
+{
+	const json_t *groups = find_claim(userinfo, policy->groups_claim);
+
+	if (!groups || !is_text(json_object_get(userinfo, "sub"), t->subject) ||
+	    is_unverified(userinfo, policy->groups_claim))
+		return;
+	read_list(groups, &t->groups);
+	t->lacks_groups = false;
 }
 
 int id_token_verify(const struct oidc_policy *policy, const json_t *keys, struct message_bin token,

@@ -9,7 +9,7 @@
 
 /* Zero-initialize. The lists have one entry per line. */
 struct id_token {
-	char user[OIDC_TEXT_BYTES_MAX];
+	char user[OIDC_TEXT_BYTES_MAX], subject[OIDC_TEXT_BYTES_MAX];
 	struct buf groups, roles, methods;
 	bool lacks_groups, has_overage;
 	uint64_t issued_sec;
@@ -24,6 +24,9 @@ int id_token_verify(const struct oidc_policy *policy, const json_t *keys, struct
 /* The part of it that follows the signature check. */
 int id_token_read_claims(const struct oidc_policy *policy, const json_t *claims, struct id_token *ret,
 			 struct err *e) KEDGE_MUST_CHECK;
+
+/* Take the groups from @userinfo, if that describes the subject of @t (section 5.3.2). */
+void id_token_add_userinfo(const struct oidc_policy *policy, const json_t *userinfo, struct id_token *t);
 
 void id_token_free(struct id_token *t);
 

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define REQUEST_SECONDS 8 /* a login needs up to three requests, and the UI waits for 30 s */
+#define REQUEST_SECONDS 7 /* a login needs up to four requests, and the UI waits for 30 s */
 #define CHUNK_BYTES     (64u << 10)
 
 struct exchange {
@@ -47,7 +47,8 @@ static int send_request(struct exchange *x, struct http_post *request, json_t **
 	struct buf body = {0};
 	int rc;
 
-	request->headers = headers;
+	if (!request->headers)
+		request->headers = headers;
 	request->ca = x->ca;
 	request->ca_setting = "the identity provider's field ca";
 	request->seconds = REQUEST_SECONDS;
@@ -92,6 +93,7 @@ static int read_document(const struct exchange *x, const json_t *document, struc
 	    read_endpoint(document, "jwks_uri", ret_keys_url, e) < 0)
 		return -EIO;
 	(void)read_endpoint(document, "device_authorization_endpoint", ret->device_endpoint, NULL);
+	(void)read_endpoint(document, "userinfo_endpoint", ret->userinfo_endpoint, NULL);
 	ret->uses_basic = !methods || id_token_lists(methods, "client_secret_basic");
 	ret->sends_issuer = json_is_true(json_object_get(document, "authorization_response_iss_parameter_supported"));
 	return 0;
@@ -153,6 +155,23 @@ static struct message_bin view(const struct buf *b)
 	return (struct message_bin){b->data, b->len};
 }
 
+/* Okta's org server has the groups only there. After a failure, the user has no groups. */
+static void query_userinfo(struct exchange *x)
+{
+	const char *token = id_token_text(x->body, "access_token"), *headers[3] = {"Accept: application/json"};
+	struct http_post request = {.url = x->metadata.userinfo_endpoint, .headers = headers, .is_get = true};
+	json_auto_t *userinfo = NULL;
+	struct buf bearer = {0};
+
+	if (!request.url[0] || !oauth2_is_token(token))
+		return;
+	buf_printf(&bearer, "Authorization: Bearer %s%c", token, '\0');
+	headers[1] = (const char *)bearer.data;
+	if (send_request(x, &request, &userinfo, NULL) == 0)
+		id_token_add_userinfo(&x->in.policy, userinfo, &x->token);
+	buf_free(&bearer);
+}
+
 static int verify(struct exchange *x, struct message_bin token, struct err *e)
 {
 	int rc = verify_once(x, token, e);
@@ -161,6 +180,8 @@ static int verify(struct exchange *x, struct message_bin token, struct err *e)
 		rc = verify_once(x, token, e);
 	if (rc < 0)
 		return -EACCES;
+	if (x->in.needs_groups && x->token.lacks_groups && !x->token.has_overage)
+		query_userinfo(x);
 	memcpy(x->out.user, x->token.user, sizeof x->out.user);
 	x->out.groups = view(&x->token.groups);
 	x->out.roles = view(&x->token.roles);
@@ -191,18 +212,21 @@ static void pack_response(json_t *body, struct buf *ret)
 	pack_end(&p);
 }
 
-/* The description is left out, because it may quote a credential. Entra ID numbers its errors. */
-static int explain_refusal(const json_t *body, struct err *e)
+/* Entra ID numbers its errors. */
+static int explain_refusal(const json_t *body, const char *secret, struct err *e)
 {
-	const char *error = id_token_text(body, "error");
+	const char *error = id_token_text(body, "error"), *description = id_token_text(body, "error_description");
 	json_int_t number = json_integer_value(json_array_get(json_object_get(body, "error_codes"), 0));
 	char code[32] = "";
 
 	if (number > 0)
 		(void)snprintf(code, sizeof code, ", AADSTS%lld", (long long)number);
-	return err_set(e, -EACCES, "the provider refused the request (%.*s%s): %s",
-		       (int)strspn(error, "abcdefghijklmnopqrstuvwxyz_"), error, code,
-		       strcmp(error, "invalid_client") == 0 ? "check oidc.client-id and oidc.secret" : "log in again");
+	(void)err_set(e, -EACCES, "the provider refused the request (%.*s%s): %s%s",
+		      (int)strspn(error, "abcdefghijklmnopqrstuvwxyz_"), error, code,
+		      strcmp(error, "invalid_client") == 0 ? "check oidc.client-id and oidc.secret" : "log in again",
+		      description[0] ? "; it reports" : "");
+	http_quote(description, strlen(description), (const char *[]){secret, NULL}, e);
+	return -EACCES;
 }
 
 static int post_form(struct exchange *x, const char *url, struct err *e)
@@ -213,17 +237,19 @@ static int post_form(struct exchange *x, const char *url, struct err *e)
 
 	buf_append(&r.form, x->in.argument.p, x->in.argument.n);
 	oauth2_authenticate(&r, x->in.policy.client_id, x->secret, x->secret[0] && x->metadata.uses_basic);
-	if (r.user.data) /* device endpoints need it in either case */
+	if (r.user.data && x->in.operation == OIDC_DEVICE) /* token endpoints may refuse to get it twice */
 		form_add(&r.form, "client_id", x->in.policy.client_id);
 	post.user = (const char *)r.user.data;
 	post.password = (const char *)r.password.data;
 	post.body = r.form.data;
 	post.body_bytes = r.form.len;
 	rc = send_request(x, &post, &x->body, e);
+	if (!json_object_get(x->body, "verification_uri")) /* Google */
+		(void)json_object_set(x->body, "verification_uri", json_object_get(x->body, "verification_url"));
 	pack_response(x->body, &x->response);
 	oauth2_request_free(&r);
 	if (post.status / 100 == 4 && id_token_text(x->body, "error")[0])
-		return explain_refusal(x->body, e);
+		return explain_refusal(x->body, x->secret, e);
 	return rc < 0 ? -EIO : 0;
 }
 
@@ -251,7 +277,8 @@ static int operate(struct exchange *x, struct err *e)
 	case OIDC_DEVICE:
 		return x->metadata.device_endpoint[0]
 			       ? post_form(x, x->metadata.device_endpoint, e)
-			       : err_set(e, -EACCES, "the provider does not offer the device flow: use the web UI");
+			       : err_set(e, -EACCES,
+					 "the provider does not offer the device flow: use kedge login --browser");
 	case OIDC_TOKEN:
 		return redeem(x, e);
 	default:

@@ -27,7 +27,8 @@ struct oidc_metadata {
 	bool uses_basic;                          /* for the client secret; otherwise it goes into the form */
 	bool sends_issuer;                        /* in authorization responses (RFC 9207) */
 	uint32_t n_keys;
-	struct message_bin keys; /* a JWK set */
+	struct message_bin keys;                    /* a JWK set */
+	char userinfo_endpoint[OIDC_URL_BYTES_MAX]; /* "": none */
 };
 
 /* What an ID token must satisfy, and the claims to read from it. */
@@ -48,6 +49,7 @@ struct oidc_input {
 	struct message_bin metadata; /* struct oidc_metadata from an earlier run; empty: fetch it */
 	bool may_refetch;            /* if no cached key fits the token */
 	struct message_bin argument; /* the ID token or the form */
+	bool needs_groups;           /* a rule names one */
 };
 
 struct oidc_output {

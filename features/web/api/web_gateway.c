@@ -297,7 +297,7 @@ static void prepare_login(struct web_gateway *g, const struct web_call *call)
 	else if (call->params.n > READ_BYTES_MAX || unpack_open(&u, call->params.p, call->params.n) < 0)
 		(void)err_set(&e, PROTO_E_INVALID, "the request is too large or too deeply nested");
 	else
-		e.code = oidc_authorize(g->api, u.root, &p, &e);
+		e.code = oidc_authorize(g->api, u.root, false, &p, &e);
 	if (e.code == 0)
 		reply_result(g, call, &p);
 	else

@@ -57,6 +57,8 @@ static int set_environment(const struct worker *w, struct worker_acme *spec, str
 	if (w->ca.len == 0)
 		return 0;
 	set_if("LEGO_CA_CERTIFICATES", "ca.pem");
+	CHECK(setenv("SSL_CERT_FILE", "ca.pem", 0) ==
+	      0); /* for the DNS provider; Go also reads the system's directory */
 	set_if("LEGO_CA_SYSTEM_CERT_POOL", "true");
 	return file_replace("ca.pem", w->ca.data, w->ca.len, 0600, e);
 }
@@ -82,6 +84,10 @@ static int explain(int status, char *said, struct err *e)
 		return err_set(e, -ENOENT, "ACME requires the lego command: apt install lego");
 	if (status == -ETIME)
 		return err_set(e, -EAGAIN, "lego did not finish within 15 minutes");
+	if (strstr(line, "unrecognized DNS provider"))
+		return err_set(e, -EAGAIN,
+			       "unrecognized DNS provider: Debian's lego omits some that lego dnshelp lists; use "
+			       "rfc2136, httpreq or exec");
 	mask_secrets(line);
 	if (strrchr(line, '\n'))
 		line = text_line(strrchr(line, '\n') + 1);

@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """`kedge login` by device flow against oidc-provider, and what its certificate can do (P8)."""
+import http.client
 import json
 import os
 import pathlib
 import re
 import shutil
+import socket
 import subprocess
 import unittest
+import urllib.parse
 
 import first_release
 import harness
@@ -18,7 +21,7 @@ import workstation
 from workstation import DENIED, Workstation
 
 USERS = {"anna": {"groups": ["admins"], "amr": ["pwd", "mfa"]}, "otto": {"groups": ["tills"], "amr": ["pwd"]},
-         "nora": {"groups": ["visitors"]}}
+         "nora": {"groups": ["visitors"]}, "ida": {}}
 RULES = [{"group": "admins", "role": "admin"}, {"group": "tills", "role": "operator", "project": "shop"},
          {"group": "tills", "role": "viewer", "project": "depot"},
          {"group": "tills", "role": "viewer", "project": "default"}]
@@ -33,7 +36,7 @@ class Login(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(3, name="login")
-        cls.idp = cls.enterClassContext(oidc_servers.OidcProvider(USERS))
+        cls.idp = cls.enterClassContext(oidc_servers.OidcProvider(USERS, ["http://127.0.0.1:7444/"]))
         cls.cluster.apply(1, PROJECTS)
         cls.cluster.kedge(1, "ui")
         cls.wait_for_http()
@@ -48,7 +51,8 @@ class Login(harness.ClusterCase):
         self.define()
         self.laptop = Workstation(self.c)
 
-    def configure(self, **device):
+    def configure(self, dialect=None, **device):
+        self.idp.config["dialect"] = dialect
         self.idp.config["device"] = {"interval": 1, **device}
         self.idp.set_users()
 
@@ -86,6 +90,43 @@ class Login(harness.ClusterCase):
     def assert_denied(self, done, text):
         self.assertEqual(done.returncode, DENIED, done.stderr)
         self.assertIn(text, done.stderr)
+
+    def browse(self, user, **changes):
+        process = self.laptop.start(*self.laptop.login_arguments(1), "--browser")
+        self.addCleanup(process.kill)
+        url = process.stderr.readline().split()[-1]
+        port = urllib.parse.urlsplit(oidc_servers.query_of(url)["redirect_uri"]).port
+        query = urllib.parse.urlencode({**self.idp.authorize(url, user), **changes})
+        statuses = []
+        with socket.create_connection(("127.0.0.1", port)):  # as browsers open in advance
+            for path in ("/?code=a&state=%ff%", "/?" + query):
+                browser = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+                browser.request("GET", path)
+                statuses.append(browser.getresponse().status)
+                browser.close()
+        done = self.laptop.finish(process)
+        self.assertEqual(statuses, [404, 403 if done.returncode else 200])
+        return done
+
+    def test_browser(self):
+        self.configure("okta")
+        self.c.apply(1, json.dumps({"kind": "secret", "name": "client", "value": oidc_servers.CLIENT_SECRET}))
+        self.define(oidc={"client-id": "confidential", "secret": "client"})
+        self.c.wait_for(lambda: web.Client(self.c.node(1)).ok("GET", "/v1/session/providers")["providers"][0][
+            "token_endpoint"], 60, "n1 has reached the provider")
+        self.assertEqual(self.browse("anna").stderr, "")
+        self.laptop.ok("login", "ls")
+        self.assert_denied(self.browse("stranger"), "denied at the identity provider")
+        self.assert_denied(self.browse("anna", iss="https://other.example.com"), "another issuer")
+        self.configure("impostor")
+        self.assert_denied(self.browse("ida"), "groups")
+
+    def test_dialects_of_the_device_flow(self):
+        for dialect in ("google", "keycloak"):
+            self.configure(dialect)
+            self.assertEqual(self.log_in("anna")["role"], "admin")
+        self.configure("closed")
+        self.assert_denied(self.laptop.run(*self.laptop.login_arguments(1)), "blocked by policy")
 
     def test_roles_in_several_projects_through_every_node(self):
         self.c.apply(1, VM % ("payroll", "office") + "---\n" + VM % ("stock", "depot"))

@@ -246,6 +246,8 @@ class Logins(OidcCase):
         self.change("corp", oidc={"roles-claim": "realm_access.roles", "user-claim": "email"})
         nested = {"realm_access": {"roles": ["Kedge.Viewer"]}, "email": "a@example.com"}
         self.refused("not verified", provider="corp", id_token=self.idp.sign(**nested))
+        self.refused("xms_edov", provider="corp", id_token=self.idp.sign(**nested, xms_edov=False))
+        self.log_in(provider="corp", id_token=self.idp.sign(**nested, xms_edov=True))
         client = self.log_in(provider="corp", id_token=self.idp.sign(email_verified=True, **nested))
         self.assertEqual(self.caller(client), ("corp/a@example.com", "viewer", {}))
 

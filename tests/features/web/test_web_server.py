@@ -160,13 +160,19 @@ class BadRequests(harness.ClusterCase):
                 (post + b"Transfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n", 411),
                 (get + b"\r\n", 400), (get + self.head + b"Host: other\r\n\r\n", 400),
                 (get + self.head + b"Content-Length: 2\r\n\r\n{}", 400),
-                (get + self.head + b"X-Long: " + b"a" * 20000 + b"\r\n\r\n", None),
+                (get + self.head + b"X-Long: " + b"a" * 40000 + b"\r\n\r\n", 431),
                 (b"GET /" + b"a" * 20000 + b" HTTP/1.1\r\n" + self.head + b"\r\n", None),
                 (get + self.head + b"Upgrade: other\r\n\r\n", 403), (get + self.head + b"X-A: b\r\n c\r\n\r\n", None),
                 (b"CONNECT n1:7443 HTTP/1.1\r\n" + self.head + b"\r\n", None), (b"\0\xff" * 99, None)):
             seen = self.statuses(data)
             self.assertTrue(all(400 <= s < 500 for s in seen) and (not seen or status in (None, seen[0])),
                             (data[:200], seen))
+
+    def test_long_headers(self):
+        for name in ("Cookie", "X-Forwarded-Access-Token"):
+            for size, status in ((32000, 200), (34 << 10, 431), (100 << 10, 431)):
+                response = self.admin.once("GET", "/v1/session", None, {name: "other=" + "a" * size})
+                self.assertEqual(response.status, status, (name, size))
 
     def test_oversized(self):
         for path, size in (("/v1/apply", (1 << 20) + 1), ("/v1/session", (16 << 10) + 1)):
