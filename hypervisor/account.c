@@ -139,6 +139,7 @@ static void take_back_devices(const struct hypervisor *h, const struct buf *used
 	char path[48];
 
 	take_back_from(h, "/dev/vfio", used);
+	take_back(h, "/dev", used); /* serial ports */
 	if (!buses)
 		return;
 	while ((entry = readdir(buses))) {

@@ -50,7 +50,7 @@ bool cards_make(const struct hypervisor *h, const struct hypervisor_vm *vm, stru
 static int guard_device(const struct hypervisor *h, const struct hypervisor_vm *vm, const struct hypervisor_card *card,
 			struct err *e)
 {
-	struct lan_limits limits = {.n = vm->cards.n_rules, .bandwidth = vm->cards.bandwidth};
+	struct lan_limits limits = {.n = vm->cards.n_rules, .bandwidth = vm->cards.bandwidth, .options = card->options};
 	char device[IFNAMSIZ];
 
 	memcpy(limits.address, card->address, sizeof limits.address);
@@ -245,8 +245,20 @@ static int change(struct change *c, struct err *e)
 	if (is_there && lan_device_is(c->device, &c->place, c->card->mac))
 		return guard_device(c->h, c->vm, c->card, e); /* the rules may be others */
 	if (is_there && !lan_device_is_own(&c->place) && lan_device_is(c->device, NULL, c->card->mac))
-		return move(c, e) < 0 ? -EIO : 1;
+		return move(c, e) < 0 || guard_device(c->h, c->vm, c->card, e) < 0 ? -EIO : 1;
 	return replace(c, e);
+}
+
+static int apply_options(const struct change *c, struct err *e)
+{
+	struct hypervisor_event ignored = {0};
+	xmlDocPtr definition = running_load(c->dom, &ignored);
+	char *xml = definition ? platform_changed_link(definition, c->device, c->card->options.is_unplugged) : NULL;
+	int rc = xml ? virDomainUpdateDeviceFlags(c->dom, xml, VIR_DOMAIN_AFFECT_LIVE) : 0;
+
+	free(xml);
+	xmlFreeDoc(definition);
+	return rc < 0 ? refused(e, "set the link") : lan_trunk_announce(c->device, c->card->mac, &c->card->options, e);
 }
 
 void job_cards(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
@@ -266,6 +278,8 @@ void job_cards(struct hypervisor *h, const struct hypervisor_vm *vm, struct hype
 		rc = change(&c, &e);
 		if (rc != 0)
 			ev->slots |= 1u << slot;
+		if (rc >= 0 && c.card)
+			rc = apply_options(&c, &e);
 		if (rc < 0) {
 			ev->code = rc;
 			(void)snprintf(ev->text, sizeof ev->text, "NIC %zu: %.230s", slot + 1, e.text);

@@ -110,9 +110,10 @@ static void add_baseline_cpu(xmlNodePtr domain, bool is_version_3, bool is_kvm)
 static void add_topology(xmlNodePtr cpu, const struct hypervisor_vm *vm)
 {
 	xmlNodePtr topology = child(cpu, "topology", NULL);
+	uint32_t wanted = vm->platform.sockets, sockets = wanted && qos_all_vcpus(vm) % wanted == 0 ? wanted : 1;
 
-	number_attribute(topology, "sockets", 1);
-	number_attribute(topology, "cores", qos_all_vcpus(vm));
+	number_attribute(topology, "sockets", sockets);
+	number_attribute(topology, "cores", qos_all_vcpus(vm) / sockets);
 	number_attribute(topology, "threads", 1);
 }
 
@@ -132,7 +133,7 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	} else {
 		add_emulated_cpu(domain);
 	}
-	if (vm->platform.is_version_3)
+	if (vm->platform.is_version_3 || vm->platform.sockets > 1)
 		add_topology(find_child(domain, "cpu"), vm);
 	clock = child(domain, "clock", NULL);
 	attribute(clock, "offset", vm->platform.has_local_clock ? "localtime" : "utc");
@@ -256,6 +257,8 @@ static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hype
 	attribute(child(node, "model", NULL), "type", platform->is_compatible ? "e1000e" : "virtio");
 	if (card->queues && !platform->is_compatible)
 		number_attribute(child(node, "driver", NULL), "queues", card->queues);
+	if (card->options.is_unplugged)
+		attribute(child(node, "link", NULL), "state", "down");
 	if (!platform_boots_from_network(platform))
 		attribute(child(node, "rom", NULL), "enabled", "no");
 	return node;
@@ -387,12 +390,14 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 
 	add_usb(devices, vm);
 	for (size_t i = 0; i < vm->hostdevs.n; i++)
-		(void)passthrough_add(devices, &vm->hostdevs, i);
+		if (!vm->hostdevs.v[i].is_serial)
+			(void)passthrough_add(devices, &vm->hostdevs, i);
 	add_nics_and_disks(devices, vm, place);
 	platform_add_devices(devices, &vm->platform, place->tpm);
 	if (vm->platform.has_rng)
 		add_rng(devices);
 	add_console(devices, place);
+	passthrough_add_serial_ports(devices, &vm->hostdevs);
 	if (strcmp(place->type, "test") != 0)
 		add_agent(devices);
 	node = child(devices, "memballoon", NULL);
@@ -450,6 +455,7 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 		add_hardware(domain, vm, strcmp(place->type, "kvm") == 0);
 		add_devices(domain, vm, place);
 		qos_add(domain, vm);
+		platform_add_bios_uuid(domain, &vm->platform);
 		if (vm->own_files && strcmp(place->type, "test") != 0)
 			add_owner(domain, place);
 		xmlDocDumpMemory(doc, &text, NULL);

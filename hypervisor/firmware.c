@@ -116,10 +116,10 @@ bool firmware_start(struct hypervisor *h, const struct hypervisor_vm *vm, bool i
 {
 	const char *secure = vm->platform.is_version_3 ? "secure-2023" : "secure";
 	const char *cold = vm->platform.has_secure_boot ? secure : "insecure";
-	char lock[RUN_PATH_MAX], uid[24];
+	char lock[RUN_PATH_MAX], uid[24], mode[32];
 	const char *const argv[] = {h->config.firmware_program,
 				    uid,
-				    is_incoming ? "incoming" : cold,
+				    is_incoming ? "incoming" : mode,
 				    h->config.nbd_socket,
 				    vm->firmware_volume,
 				    TEMPLATE,
@@ -135,6 +135,7 @@ bool firmware_start(struct hypervisor *h, const struct hypervisor_vm *vm, bool i
 	firmware_stop(h, vm->name);
 	if (!vm->platform.is_uefi)
 		return true;
+	(void)snprintf(mode, sizeof mode, "%s%s", cold, vm->platform.finds_loader ? "+loaders" : "");
 	(void)snprintf(uid, sizeof uid, "--uid=%u", place->uid);
 	run_path(h, vm->name, "firmware", lock);
 	run_path(h, vm->uuid, "var", place->variables);

@@ -60,6 +60,7 @@ struct hypervisor_card {
 	char mac[18];
 	uint32_t slot;   /* where the guest finds it, below VM_CARDS_MAX */
 	uint32_t queues; /* 0: one */
+	struct lan_options options;
 	char address[LAN_ADDRESS_BYTES_MAX];
 };
 
@@ -99,20 +100,22 @@ struct hypervisor_use {
 /* The hardware options. All zero is the hardware of earlier releases. */
 struct hypervisor_platform {
 	bool is_compatible; /* SATA and e1000e instead of virtio */
-	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng;
-	bool is_version_3; /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
-	bool stays_off;    /* on-shutdown: stop */
-	size_t n_boot;     /* 0: the disk, then the CD-ROM */
+	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng, finds_loader;
+	uint32_t sockets;   /* 0: one */
+	char bios_uuid[40]; /* "": the domain's */
+	bool is_version_3;  /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
+	bool stays_off;     /* on-shutdown: stop */
+	size_t n_boot;      /* 0: the disk, then the CD-ROM */
 	enum hypervisor_boot boot[HYPERVISOR_BOOT_DEVICES];
 	size_t n_drives;
 	char media[VM_CDROMS_MAX][PATH_BYTES_MAX]; /* "": the drive is empty */
 	struct hypervisor_qos qos;
 };
 
-/* A USB or PCI device of this node. */
+/* A USB, PCI or serial device of this node. */
 struct hypervisor_hostdev {
 	char name[NAME_BYTES_MAX];
-	uint32_t is_pci;                        /* a bool would leave padding */
+	uint32_t is_pci, is_serial;             /* a bool would leave padding */
 	uint32_t domain, bus, device, function; /* USB has only a bus and a device number */
 	char path[48];                          /* that QEMU opens; "": it is not available */
 };

@@ -2,6 +2,7 @@
  * The definition of a domain that receives a running guest. It derives from the source's, not from the VM's row: the
  * row may have changes that wait for a restart, and an older release may have chosen other devices. */
 #include "hypervisor/incoming_xml.h"
+#include "hypervisor/platform_xml.h"
 
 #include <errno.h>
 #include <libxml/parser.h>
@@ -9,11 +10,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define QEMU_NAMESPACE "http://libvirt.org/schemas/domain/qemu/1.0"
-#define HEADS          16 /* QEMU's default geometry */
-#define SECTORS        63
-#define CYLINDERS_MIN  2
-#define CYLINDERS_MAX  16383
+#define HEADS         16 /* QEMU's default geometry */
+#define SECTORS       63
+#define CYLINDERS_MIN 2
+#define CYLINDERS_MAX 16383
 
 static xmlNodePtr next_named(xmlNodePtr node, const char *name)
 {
@@ -172,19 +172,6 @@ static int adapt_firmware(xmlNodePtr domain, xmlNodePtr local, struct err *e)
 	return 0;
 }
 
-static void defer_incoming(xmlNodePtr domain)
-{
-	xmlNsPtr ns = xmlSearchNsByHref(domain->doc, domain, BAD_CAST QEMU_NAMESPACE);
-	xmlNodePtr line;
-
-	if (!ns)
-		ns = xmlNewNs(domain, BAD_CAST QEMU_NAMESPACE, BAD_CAST "qemu");
-	remove_all(domain, "commandline");
-	line = xmlNewChild(domain, ns, BAD_CAST "commandline", NULL);
-	(void)xmlNewProp(xmlNewChild(line, ns, BAD_CAST "arg", NULL), BAD_CAST "value", BAD_CAST "-incoming");
-	(void)xmlNewProp(xmlNewChild(line, ns, BAD_CAST "arg", NULL), BAD_CAST "value", BAD_CAST "defer");
-}
-
 static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm *vm, struct err *e)
 {
 	xmlNodePtr devices = first(domain, "devices"), own = first(local, "devices");
@@ -207,7 +194,9 @@ static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm
 	remove_all(devices, "console");
 	remove_all(devices, "emulator");
 	remove_all(first(devices, "channel"), "source");
-	defer_incoming(domain);
+	remove_all(domain, "commandline");
+	platform_add_bios_uuid(domain, &vm->platform);
+	platform_add_option(domain, "-incoming", "defer");
 	return rc;
 }
 

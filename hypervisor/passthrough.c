@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The host's USB and PCI devices in a domain. Kedge never takes a PCI device from a host driver. */
+ * The host's USB, PCI and serial devices in a domain. Kedge never takes a PCI device from a host driver. */
 #include "hypervisor/passthrough.h"
 
 #include "hypervisor/account.h"
@@ -7,17 +7,19 @@
 #include "hypervisor/running.h"
 
 #include <errno.h>
+#include <libvirt/libvirt-qemu.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define FIRST_SLOT 0x10 /* on the root bus, so that addresses do not depend on the number of disks */
+#define ISA_PORTS  4
 #define ALIAS      "ua-passthrough%zu"
 
 bool passthrough_has_usb(const struct hypervisor_hostdevs *hostdevs)
 {
 	for (size_t i = 0; i < hostdevs->n; i++)
-		if (!hostdevs->v[i].is_pci)
+		if (!hostdevs->v[i].is_pci && !hostdevs->v[i].is_serial)
 			return true;
 	return false;
 }
@@ -28,6 +30,15 @@ static void number(xmlNodePtr node, const char *name, size_t value)
 
 	(void)snprintf(text, sizeof text, "%zu", value);
 	attribute(node, name, text);
+}
+
+static void add_slot(xmlNodePtr node, size_t i)
+{
+	xmlNodePtr address = child(node, "address", NULL);
+
+	attribute(address, "type", "pci");
+	number(address, "bus", 0);
+	number(address, "slot", FIRST_SLOT + i);
 }
 
 xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs, size_t i)
@@ -48,11 +59,29 @@ xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs 
 		return node;
 	number(address, "domain", d->domain);
 	number(address, "function", d->function);
-	address = child(node, "address", NULL);
-	attribute(address, "type", "pci");
-	number(address, "bus", 0);
-	number(address, "slot", FIRST_SLOT + i);
+	add_slot(node, i);
 	return node;
+}
+
+void passthrough_add_serial_ports(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs)
+{
+	for (size_t i = 0, port = 1; i < hostdevs->n; i++) {
+		char alias[RUNNING_TEXT_BYTES];
+		xmlNodePtr node, target;
+
+		if (!hostdevs->v[i].is_serial)
+			continue;
+		node = child(devices, "serial", NULL);
+		attribute(node, "type", "dev");
+		attribute(child(node, "source", NULL), "path", hostdevs->v[i].path);
+		(void)snprintf(alias, sizeof alias, ALIAS, i);
+		attribute(child(node, "alias", NULL), "name", alias);
+		target = child(node, "target", NULL);
+		attribute(target, "type", port < ISA_PORTS ? "isa-serial" : "pci-serial");
+		number(target, "port", port);
+		if (port++ >= ISA_PORTS)
+			add_slot(node, i);
+	}
 }
 
 /* libvirt changes no owners for these domains. */
@@ -117,6 +146,29 @@ static void reconnect(struct hypervisor *h, virDomainPtr dom, xmlDocPtr definiti
 	}
 }
 
+/* QEMU must close an unplugged adapter, or the kernel gives it another name when it returns. */
+static void reopen(struct hypervisor *h, virDomainPtr dom, const struct hypervisor_hostdev *d, size_t i,
+		   struct hypervisor_event *ev)
+{
+	const struct account account = account_of(h, virDomainGetName(dom));
+	char backend[128] = "\"null\", \"data\": {}", command[320], *response = NULL;
+
+	if (d->path[0] && !grant(h, d, &account, ev))
+		return;
+	if (d->path[0])
+		(void)snprintf(backend, sizeof backend, "\"serial\", \"data\": {\"device\": \"%s\"}", d->path);
+	(void)snprintf(command, sizeof command,
+		       "{\"execute\": \"chardev-change\", \"arguments\": {\"id\": \"char" ALIAS
+		       "\", \"backend\": {\"type\": %s}}}",
+		       i, backend);
+	if (virDomainQemuMonitorCommand(dom, command, &response, 0) < 0 || strstr(response, "\"error\"")) {
+		ev->code = -EIO;
+		(void)snprintf(ev->text, sizeof ev->text, "device '%s': QEMU cannot open %s; restart the VM", d->name,
+			       d->path);
+	}
+	free(response);
+}
+
 void job_usb(struct hypervisor *h, const struct hypervisor_vm *vm, struct hypervisor_event *ev)
 {
 	virDomainPtr dom = job_find(h, vm->name, ev);
@@ -124,7 +176,9 @@ void job_usb(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyperv
 
 	ev->kind = HYPERVISOR_USB;
 	for (size_t i = 0; definition && i < vm->hostdevs.n; i++)
-		if (!vm->hostdevs.v[i].is_pci)
+		if (vm->hostdevs.v[i].is_serial)
+			reopen(h, dom, &vm->hostdevs.v[i], i, ev);
+		else if (!vm->hostdevs.v[i].is_pci)
 			reconnect(h, dom, definition, &vm->hostdevs, i, ev);
 	xmlFreeDoc(definition);
 	if (dom)

@@ -18,4 +18,7 @@ xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs 
 bool passthrough_prepare(struct hypervisor *h, const struct hypervisor_hostdevs *hostdevs,
 			 const struct account *account, struct hypervisor_event *ev);
 
+/* After the console, which is the first port. */
+void passthrough_add_serial_ports(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs);
+
 #endif

@@ -11,6 +11,8 @@
 #define CODE_SECURE "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd" /* protects the variables with SMM */
 #define FIRST_DRIVE 'y'                                       /* sdy and sdz */
 
+#define QEMU_NAMESPACE "http://libvirt.org/schemas/domain/qemu/1.0"
+
 /* QEMU acknowledges a flash write even if it fails, so it has to wait for kedge-firmware until kedged kills it. */
 #define VARIABLES_RECONNECT_SEC "86400"
 
@@ -112,6 +114,29 @@ bool platform_is_compatible(const char *running)
 	return strstr(running, "<description>" PLATFORM_COMPATIBLE "<") != NULL;
 }
 
+void platform_add_option(xmlNodePtr domain, const char *option, const char *value)
+{
+	xmlNsPtr ns = xmlSearchNsByHref(domain->doc, domain, BAD_CAST QEMU_NAMESPACE);
+	xmlNodePtr line = find_child(domain, "commandline");
+
+	if (!ns)
+		ns = xmlNewNs(domain, BAD_CAST QEMU_NAMESPACE, BAD_CAST "qemu");
+	if (!line)
+		line = xmlNewChild(domain, ns, BAD_CAST "commandline", NULL);
+	attribute(xmlNewChild(line, ns, BAD_CAST "arg", NULL), "value", option);
+	attribute(xmlNewChild(line, ns, BAD_CAST "arg", NULL), "value", value);
+}
+
+/* libvirt insists that the UUID in its own SMBIOS settings is the domain's. */
+void platform_add_bios_uuid(xmlNodePtr domain, const struct hypervisor_platform *platform)
+{
+	char value[64];
+
+	(void)snprintf(value, sizeof value, "type=1,uuid=%s", platform->bios_uuid);
+	if (platform->bios_uuid[0])
+		platform_add_option(domain, "-smbios", value);
+}
+
 /* ---- devices ---- */
 
 void platform_add_sata_port(xmlNodePtr disk, size_t port)
@@ -192,4 +217,17 @@ char *platform_changed_drive(const char *running, size_t i, const char *medium)
 	}
 	xmlFreeDoc(doc);
 	return ret;
+}
+
+char *platform_changed_link(xmlDocPtr running, const char *device, bool is_down)
+{
+	xmlNodePtr nic = find_child(find_child(xmlDocGetRootElement(running), "devices"), "interface"), link;
+
+	while (nic && !has_value(find_child(nic, "target"), "dev", device))
+		nic = nic->next;
+	link = find_child(nic, "link");
+	if (!nic || has_value(link, "state", "down") == is_down)
+		return NULL;
+	(void)xmlSetProp(link ? link : child(nic, "link", NULL), BAD_CAST "state", BAD_CAST(is_down ? "down" : "up"));
+	return dump(nic);
 }

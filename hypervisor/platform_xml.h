@@ -25,4 +25,11 @@ bool platform_is_compatible(const char *running);
 /* The definition of its CD-ROM drive @i with @medium, to be freed. NULL if it has that medium, or no such drive. */
 char *platform_changed_drive(const char *running, size_t i, const char *medium);
 
+/* Append an option that libvirt does not know to QEMU's command line. */
+void platform_add_option(xmlNodePtr domain, const char *option, const char *value);
+void platform_add_bios_uuid(xmlNodePtr domain, const struct hypervisor_platform *platform);
+
+/* The NIC on @device with another link state, for free(); NULL if it has that state. */
+char *platform_changed_link(xmlDocPtr running, const char *device, bool is_down);
+
 #endif

@@ -49,7 +49,7 @@ kedge_library(api SOURCES ${kinds}
   methods_recover.c
   migration.c
   networks.c
-  nic_index.c
+  nic_index.c nic_options.c
   params.c
   passthrough.c
   placement.c placement_admission.c placement_alerts.c

@@ -5,6 +5,7 @@
 #include "agent/api/feature.h"
 #include "agent/api/firewall.h"
 #include "agent/api/networks.h"
+#include "agent/api/nic_options.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "agent/api/static_address.h"
@@ -192,6 +193,7 @@ static void write_document(const struct msgpack_object *doc, const struct vm_spe
 		if (new->networks[i].address[0])
 			pack_kv_str(&p, "address", new->networks[i].address);
 		static_address_pack(&new->networks[i], &p);
+		nic_options_pack(&new->networks[i], &p);
 		pack_end(&p);
 	}
 	pack_end(&p);
@@ -400,5 +402,5 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	if (wrong)
 		return refuse(e, where, vm, wrong);
 	write_document(doc, &new, ret);
-	return 0;
+	return nic_options_check(api, places->documents, &old, &new, where, e);
 }

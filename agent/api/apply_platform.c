@@ -88,7 +88,11 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 {
 	bool is_uefi = strcmp(spec->firmware, "uefi") == 0;
 	int rc = check_boot_order(spec, e);
+	uint64_t vcpus = vm_spec_vcpus(spec);
 
+	(void)unpack_u64(unpack_key(doc, "vcpus"), &vcpus);
+	if (vm_spec_hardware_mistake(spec, (uint32_t)vcpus))
+		return err_set(e, -EINVAL, "%s", vm_spec_hardware_mistake(spec, (uint32_t)vcpus));
 	if (!is_uefi && (spec->secure_boot || spec->tpm))
 		return err_set(e, -EINVAL, "%s requires firmware: uefi", spec->tpm ? "tpm" : "secure-boot");
 	if (strcmp(spec->devices, "compatible") == 0 && count_guest_disks(doc, is_uefi) + spec->n_cdrom > VM_SATA_PORTS)

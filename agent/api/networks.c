@@ -2,6 +2,7 @@
  * The networks of the cluster. */
 #include "agent/api/networks.h"
 
+#include "agent/api/nic_options.h"
 #include "agent/api/qos.h"
 #include "agent/api/kinds.h"
 #include "agent/api/firewall.h"
@@ -412,6 +413,7 @@ static void card_on(struct store *store, const struct vm_card *c, const char *ma
 		    struct hypervisor_card *ret)
 {
 	ret->slot = c->slot - 1;
+	nic_options_of(c, &ret->options);
 	(void)network_on(store, c->network, node, &ret->network);
 	mac_of_slot(mac, ret->slot, ret->mac);
 	if (c->mac[0])

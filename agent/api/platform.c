@@ -30,11 +30,14 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 					    .has_local_clock = strcmp(spec->clock, "local") == 0,
 					    .has_hyperv = spec->hyperv,
 					    .has_rng = spec->rng,
+					    .finds_loader = spec->find_loader,
+					    .sockets = spec->sockets,
 					    .is_version_3 = spec->hardware >= VM_HARDWARE_ONE_SOCKET,
 					    .qos = qos_of(spec),
 					    .stays_off = strcmp(spec->on_shutdown, "stop") == 0,
 					    .n_boot = spec->n_boot_order,
 					    .n_drives = spec->n_cdrom};
+	memcpy(ret->bios_uuid, spec->bios_uuid, sizeof ret->bios_uuid);
 	for (size_t i = 0; i < spec->n_boot_order; i++)
 		ret->boot[i] = boot_device(spec->boot_order[i].device);
 	for (size_t i = 0; i < spec->n_cdrom; i++)

@@ -139,11 +139,14 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, struct v
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
 			      char ret[REASON_BYTES_MAX])
 {
+	char topology[32], uuid[64];
 	const struct {
 		const char *field, *argument;
 		bool is_wanted;
 	} signs[] = {
-		{"hardware", ",sockets=1,dies=1,", platform->is_version_3},
+		{platform->sockets > 1 ? "sockets" : "hardware", topology,
+		 platform->is_version_3 || platform->sockets > 1},
+		{"bios-uuid", uuid, platform->bios_uuid[0] != '\0'},
 		{"firmware", ",pflash0=", platform->is_uefi},
 		{"secure-boot", "property=secure,value=on", platform->has_secure_boot},
 		{"tpm", "\"driver\":\"tpm-crb\"", platform->has_tpm},
@@ -157,6 +160,8 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 
 	if (args->len == 0 || args->data[args->len - 1] != '\0')
 		return;
+	(void)snprintf(topology, sizeof topology, ",sockets=%u,dies=1,", platform->sockets > 1 ? platform->sockets : 1);
+	(void)snprintf(uuid, sizeof uuid, "type=1,uuid=%s", platform->bios_uuid);
 	has_compatible = has_value(args, "driver", "ide-hd") || has_value(args, "driver", "e1000e");
 	has_virtio = count(args, "\"werror\":\"stop\"") > 0 || has_value(args, "driver", "virtio-net-pci");
 	if (platform->is_compatible ? has_virtio && !has_compatible : has_compatible)

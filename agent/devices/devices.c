@@ -15,6 +15,7 @@
 struct mapped {
 	char name[NAME_BYTES_MAX];
 	const struct hardware *hardware; /* in the inventory; NULL: not usable */
+	struct hypervisor_hostdev location;
 };
 
 struct devices {
@@ -67,7 +68,12 @@ static void resolve(struct devices *d)
 		d->n_mapped++;
 		memcpy(m->name, all[i].name, sizeof m->name);
 		memcpy(w.object, all[i].name, sizeof w.object);
-		m->hardware = inventory_find(&d->inventory, all[i].is_pci, entry, w.text);
+		m->location = (struct hypervisor_hostdev){0};
+		m->hardware = entry->path[0] ? NULL : inventory_find(&d->inventory, all[i].is_pci, entry, w.text);
+		if (m->hardware)
+			inventory_locate(m->hardware, &m->location);
+		if (entry->path[0])
+			(void)inventory_locate_serial(entry->path, &m->location, w.text);
 		message_encode(&peer_wait_type, &w, &report);
 	}
 	node_set_devices(d->config.node, report.data, report.len);
@@ -179,11 +185,11 @@ bool devices_of(const struct devices *d, const char *vm, struct hypervisor_hostd
 		if (strcmp(all[i].vm, vm) != 0)
 			continue;
 		ret->n++;
+		m = find_mapped(d, all[i].name);
+		if (m)
+			*hostdev = m->location;
 		text_fit(hostdev->name, sizeof hostdev->name, all[i].name);
 		hostdev->is_pci = all[i].is_pci;
-		m = find_mapped(d, all[i].name);
-		if (m && m->hardware)
-			inventory_locate(m->hardware, hostdev);
 		if (!m && all[i].nodes & 1ULL << (d->config.self - 1))
 			is_known = false;
 	}

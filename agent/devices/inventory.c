@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The USB and PCI hardware of this machine. It only reads sysfs. */
+ * The USB and PCI hardware of this machine. It only reads sysfs and /dev. */
 #include "agent/devices/inventory.h"
 
 #include <dirent.h>
@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define USB_HUB    9
@@ -181,4 +182,22 @@ void inventory_locate(const struct hardware *h, struct hypervisor_hostdev *ret)
 	ret->device = (uint32_t)strtoul(h->location + strlen("0000:03:"), NULL, 16);
 	ret->function = (uint32_t)strtoul(h->location + strlen("0000:03:00."), NULL, 16);
 	(void)snprintf(ret->path, sizeof ret->path, "/dev/vfio/%s", h->group);
+}
+
+/* The inode tells an adapter that was plugged in again. */
+bool inventory_locate_serial(const char *path, struct hypervisor_hostdev *ret, char ret_problem[REASON_BYTES_MAX])
+{
+	char *real = realpath(path, NULL);
+	struct stat st;
+	bool found = real && strlen(real) < sizeof ret->path && stat(real, &st) == 0 && S_ISCHR(st.st_mode);
+
+	ret->is_serial = true;
+	if (found) {
+		memcpy(ret->path, real, strlen(real));
+		ret->device = (uint32_t)st.st_ino;
+	} else {
+		(void)snprintf(ret_problem, REASON_BYTES_MAX, "no serial port is at %.130s", path);
+	}
+	free(real);
+	return found;
 }

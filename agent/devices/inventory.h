@@ -34,4 +34,7 @@ const struct hardware *inventory_find(const struct inventory *all, bool is_pci, 
 /* [any] Set the members of @ret that locate @h. */
 void inventory_locate(const struct hardware *h, struct hypervisor_hostdev *ret);
 
+/* [any] The same for the serial port @path. False: @ret_problem says why it is unusable. */
+bool inventory_locate_serial(const char *path, struct hypervisor_hostdev *ret, char ret_problem[REASON_BYTES_MAX]);
+
 #endif

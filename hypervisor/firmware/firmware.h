@@ -34,6 +34,27 @@ int state_flush(struct state *s, struct err *e) KEDGE_MUST_CHECK;
 /* Atomic and durable. */
 int state_write_tpm(struct state *s, const uint8_t *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
 
+/* ---- variables.c: only before the guest runs. */
+
+#define GUID_BYTES  16
+#define GUID_GLOBAL "\x61\xdf\xe4\x8b\xca\x93\xd2\x11\xaa\x0d\x00\xe0\x98\x03\x2b\x8c"
+
+/* A variable's vendor, followed by its terminated name in UTF-16. */
+struct variable_name {
+	const void *p;
+	size_t bytes;
+};
+
+/* Append the value, if there is one. */
+void variable_get(const struct state *s, const struct variable_name *name, struct buf *ret);
+/* Does nothing if the store is damaged or full; the firmware compacts a full one. */
+int variable_set(struct state *s, const struct variable_name *name, const struct buf *value,
+		 struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- loaders.c: add boot entries for the loaders of common systems, once. */
+
+int loaders_add(struct state *s, struct err *e) KEDGE_MUST_CHECK;
+
 /* ---- enroll.c: secure boot keys. */
 
 /* Add each of Microsoft's 2023 CAs that is missing and whose predecessor is trusted. Only before the guest runs. */

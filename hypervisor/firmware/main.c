@@ -2,6 +2,7 @@
  * kedge-firmware [--uid=UID] MODE NBD-SOCKET VOLUME TEMPLATE LOCK VARIABLES-SOCKET [TPM-SOCKET]
  *
  * MODE is insecure, secure, secure-2023 (which also enrolls the 2023 CAs) or incoming.
+ * The suffix +loaders adds boot entries.
  * UID is the user of the guest's QEMU; without it, or with 0, guests share a user.
  * Exits with 0 once its detached child is ready for QEMU, or prints one line. The child exits with QEMU. */
 #include "hypervisor/firmware/firmware.h"
@@ -98,9 +99,11 @@ static int load(struct process *p, char **argv, struct err *e)
 	}
 	rc = state_load(&p->state, argv[ARG_TEMPLATE], e);
 	p->flash_bytes = p->state.variables.len;
-	if (rc == 0 && strcmp(argv[ARG_MODE], "secure-2023") == 0)
+	if (rc == 0 && strstr(argv[ARG_MODE], "+loaders"))
+		rc = loaders_add(&p->state, e);
+	if (rc == 0 && strstr(argv[ARG_MODE], "secure-2023"))
 		rc = enroll_2023_authorities(&p->state, e);
-	return rc < 0 ? rc : state_set_secure_boot(&p->state, strcmp(argv[ARG_MODE], "insecure") != 0, e);
+	return rc < 0 ? rc : state_set_secure_boot(&p->state, !strstr(argv[ARG_MODE], "insecure"), e);
 }
 
 static int prepare(struct process *p, char **argv, struct err *e)

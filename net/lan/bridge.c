@@ -98,7 +98,16 @@ struct search {
 	uint32_t pvid;
 	char *name;
 	bool is_in;
+	bool *tagged; /* receives the VLANs that are tagged on @port; may be NULL */
 };
+
+static void note_range(struct search *s, uint32_t first, const struct bridge_vlan_info *last)
+{
+	if (last->flags & BRIDGE_VLAN_INFO_PVID)
+		s->pvid = last->vid;
+	for (uint32_t id = first; s->tagged && id <= last->vid && id <= VLAN_LAST; id++)
+		s->tagged[id] = !(last->flags & BRIDGE_VLAN_INFO_UNTAGGED);
+}
 
 /* Neighbouring VLANs come as the first and the last of them. */
 static int read_vlans(struct nl_msg *msg, void *ctx)
@@ -123,8 +132,7 @@ static int read_vlans(struct nl_msg *msg, void *ctx)
 			continue;
 		memcpy(&v, nla_data(at), sizeof v);
 		first = v.flags & BRIDGE_VLAN_INFO_RANGE_END ? first : v.vid;
-		if (v.flags & BRIDGE_VLAN_INFO_PVID)
-			s->pvid = v.vid;
+		note_range(s, first, &v);
 		if (first <= s->vlan && s->vlan <= v.vid && strcmp(type, "tun") != 0)
 			s->carries = info->ifi_index;
 	}
@@ -297,4 +305,24 @@ uint32_t bridge_tap_vlan(const char *port)
 	s.bridge = (int)if_nametoindex(bridge);
 	look_for_vlan(&s);
 	return s.pvid;
+}
+
+int bridge_set_trunk(const char *port, const char *bridge, const uint16_t (*ranges)[2], size_t n, struct err *e)
+{
+	bool has[VLAN_LAST + 2] = {0}, wants[VLAN_LAST + 2] = {0};
+	struct search s = {.bridge = (int)if_nametoindex(bridge), .port = (int)if_nametoindex(port), .tagged = has};
+	int rc = 0;
+
+	look_for_vlan(&s);
+	for (size_t i = 0; i < n; i++)
+		memset(&wants[ranges[i][0]], true, ranges[i][1] + 1u - ranges[i][0]);
+	has[s.pvid] = wants[s.pvid] = false;
+	for (uint32_t first = 1, last = 1; first <= VLAN_LAST && rc == 0; first = ++last) {
+		if (has[first] == wants[first])
+			continue;
+		while (has[last + 1] == has[first] && wants[last + 1] == wants[first])
+			last++;
+		rc = change_vlans(port, wants[first] ? RTM_SETLINK : RTM_DELLINK, first, last, 0);
+	}
+	return rc == 0 ? 0 : err_set(e, -EIO, "cannot set the trunk on bridge '%s': %s", bridge, nl_geterror(rc));
 }

@@ -33,4 +33,8 @@ int bridge_tap_open(const char *name, struct err *e) KEDGE_MUST_CHECK;
 /* [any] The VLAN of a port that bridge_tap() made in one; 0: it did not. */
 uint32_t bridge_tap_vlan(const char *port);
 
+/* [any] Make @ranges the tagged VLANs of @port, in a bridge that filters. Its untagged VLAN stays. */
+int bridge_set_trunk(const char *port, const char *bridge, const uint16_t (*ranges)[2], size_t n,
+		     struct err *e) KEDGE_MUST_CHECK;
+
 #endif

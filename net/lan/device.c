@@ -83,8 +83,12 @@ int lan_device_make(const char *device, const struct lan_place *place, const cha
 int lan_device_guard(const char *device, const char *mac, const struct lan_limits *limits, struct err *e)
 {
 	char bridge[IFNAMSIZ];
+	bool is_port = links_master(device, bridge);
+	int rc = filter_guest(device, is_port, mac, limits, e);
 
-	return filter_guest(device, links_master(device, bridge), mac, limits, e);
+	if (rc < 0 || !is_port || !bridge_filters(bridge))
+		return rc;
+	return bridge_set_trunk(device, bridge, limits->options.trunk, limits->options.n_trunk, e);
 }
 
 /* Without IFF_ALLMULTI nobody finds the guest by IPv6. */

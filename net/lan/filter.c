@@ -81,10 +81,29 @@ static bool has_rules(const struct lan_limits *limits, bool in)
 	return false;
 }
 
-/* A tagged frame would be in another VLAN. */
-static void add_sender(struct buf *text, const char *mac, const char *address)
+/* A second tag could reach another VLAN, where a switch removes the first. */
+static void add_options(struct buf *text, const struct lan_options *options)
 {
-	buf_printf(text, "ether saddr != %s drop\nether type { 8021q, 8021ad } drop\n", mac);
+	if (options->is_unplugged)
+		buf_printf(text, "drop\n");
+	if (options->n_trunk == 0)
+		return;
+	buf_printf(text, "ether type 8021ad drop\nether type 8021q @ll,128,16 { 0x8100, 0x88a8 } drop\n");
+	for (size_t i = 0; i < options->n_trunk; i++)
+		buf_printf(text, options->trunk[i][0] == options->trunk[i][1] ? "vlan id != %u " : "vlan id != %u-%u ",
+			   options->trunk[i][0], options->trunk[i][1]);
+	buf_printf(text, "drop\n");
+}
+
+/* A tagged frame would be in another VLAN. */
+static void add_sender(struct buf *text, const char *mac, const struct lan_limits *limits)
+{
+	const char *address = limits->address;
+
+	if (!limits->options.allows_any_mac)
+		buf_printf(text, "ether saddr != %s drop\n", mac);
+	if (limits->options.n_trunk == 0)
+		buf_printf(text, "ether type { 8021q, 8021ad } drop\n");
 	if (address[0] && strchr(address, ':'))
 		buf_printf(text, "ip6 saddr != { ::, fe80::/10, %s } drop\n", address);
 	else if (address[0])
@@ -107,7 +126,8 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	add_sets(&text, "heard");
 	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "ingress" : "egress", device);
-	add_sender(&text, mac, limits->address);
+	add_sender(&text, mac, limits);
+	add_options(&text, &limits->options);
 	add_bandwidth(&text, limits);
 	if (in)
 		remember(&text, false, "asked");
@@ -115,6 +135,7 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 		add_rules(&text, limits, false, "heard");
 	buf_printf(&text, "}\nchain to {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "egress" : "ingress", device);
+	add_options(&text, &limits->options);
 	add_bandwidth(&text, limits);
 	if (out)
 		remember(&text, true, "heard");

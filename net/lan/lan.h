@@ -63,11 +63,24 @@ struct lan_rule {
 	uint16_t first, last; /* port; 0: all, and every protocol */
 };
 
+#define LAN_TRUNK_RANGES_MAX 16
+
+/* Of one NIC. It has no padding. */
+struct lan_options {
+	bool is_unplugged, allows_any_mac;
+	uint16_t n_trunk, trunk[LAN_TRUNK_RANGES_MAX][2]; /* the first and the last of each range of tagged VLANs */
+};
+
+/* [worker] Check that the bridge of @device can serve @options, and make switches learn @mac in each VLAN. */
+int lan_trunk_announce(const char *device, const char *mac, const struct lan_options *options,
+		       struct err *e) KEDGE_MUST_CHECK;
+
 struct lan_limits {
 	char address[LAN_ADDRESS_BYTES_MAX]; /* it speaks as no other; "": as it likes */
 	size_t n;
 	struct lan_rule rules[LAN_RULES_MAX]; /* where none is for a direction, all passes */
 	uint64_t bandwidth;                   /* bytes per second in each direction; 0: any */
+	struct lan_options options;
 };
 
 /* An address that a VM was given: no other guest can speak as it. */

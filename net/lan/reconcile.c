@@ -66,15 +66,20 @@ static bool is_changing(struct lan *lan, const struct card *card)
 	return changing;
 }
 
-/* Only the hypervisor can replace a deleted device. A tap also disappears when QEMU exits, hence the second look. */
-static void report_lost(struct lan *lan, struct card *card)
+static void call_hypervisor(struct lan *lan, const struct card *card)
 {
 	struct lan_event event = {.kind = LAN_DEVICE_LOST};
 
 	memcpy(event.vm, card->vm, sizeof event.vm);
 	memcpy(event.device, card->device, sizeof event.device);
+	lan_emit(lan, &event);
+}
+
+/* Only the hypervisor can replace a deleted device. A tap also disappears when QEMU exits, hence the second look. */
+static void report_lost(struct lan *lan, struct card *card)
+{
 	if (card->was_missing)
-		lan_emit(lan, &event);
+		call_hypervisor(lan, card);
 	card->was_missing = true;
 }
 
@@ -91,6 +96,8 @@ static void reattach(struct lan *lan, const struct card *card)
 	if (bridge_attach(card->device, card->at, card->vlan, NULL, NULL) == 0 &&
 	    lan_device_up(card->device, NULL) == 0)
 		lan_restored(lan, "bridge port of VM %s", card->vm);
+	if (bridge_filters(card->at))
+		call_hypervisor(lan, card); /* the port has lost its trunk */
 }
 
 static void keep_settings(struct lan *lan, struct card *card, unsigned flags)

@@ -106,6 +106,13 @@ struct dns_entry {
 };
 
 /* A network card. */
+#define TRUNK_RANGES_MAX 16
+
+struct vlan_range {
+	uint64_t said;
+	char text[16];
+};
+
 struct vm_card {
 	uint64_t said;
 	char network[NAME_BYTES_MAX];
@@ -116,6 +123,9 @@ struct vm_card {
 	char gateway[NET_BYTES_MAX];
 	uint32_t n_dns, n_search;
 	struct dns_entry dns[DNS_ENTRIES_MAX], search[DNS_ENTRIES_MAX];
+	bool unplugged, any_mac;
+	uint32_t n_trunk;
+	struct vlan_range trunk[TRUNK_RANGES_MAX];
 };
 
 #define BOOT_DEVICES_MAX 3
@@ -136,13 +146,13 @@ uint32_t vm_hardware_latest(uint32_t level);
 struct vm_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
-	uint32_t vcpus;
-	char cpu[16];
+	uint32_t vcpus, sockets;
+	char cpu[16], bios_uuid[40];
 	uint64_t memory;
 	bool run, protect;
 	uint32_t hardware; /* version */
 	char devices[12], firmware[8], clock[8], on_shutdown[8];
-	bool secure_boot, tpm, hyperv, rng;
+	bool secure_boot, tpm, hyperv, rng, find_loader;
 	uint32_t n_cdrom;
 	char cdrom[VM_CDROMS_MAX][NAME_BYTES_MAX]; /* an image or CDROM_EMPTY for each drive */
 	uint32_t n_boot_order;
@@ -199,6 +209,12 @@ struct network_spec {
 };
 
 extern const struct kind disk_kind;
+
+/* [any] False: @range is neither a VLAN nor two with a hyphen. */
+bool vlan_range_parse(const struct vlan_range *range, uint16_t ret[2]);
+
+/* [any] What is wrong with the BIOS UUID, the sockets or the trunks; NULL: nothing. */
+const char *vm_spec_hardware_mistake(const struct vm_spec *vm, uint32_t vcpus);
 
 /* [any] The `check` of vm_kind. */
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m);

@@ -87,6 +87,13 @@ static const struct field search_fields[] = {
 static const struct kind search_kind = {"search", "a search domain", "a search domain", FIELDS(search_fields)};
 #undef S
 
+#define S struct vlan_range
+static const struct field vlan_fields[] = {
+	{"vlan", "a VLAN ID or a range", TEXT(text), .required = true, .example = "10"},
+};
+static const struct kind vlan_kind = {"vlan", "a VLAN", "tagged VLANs", FIELDS(vlan_fields)};
+#undef S
+
 #define S struct vm_card
 static const struct field card_fields[] = {
 	{"network", "network name: lan (the node's own network) or one from kedge network ls", NAME(network),
@@ -107,6 +114,11 @@ static const struct field card_fields[] = {
 	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .example = "[192.168.1.1]"},
 	{"search", "DNS search domains, configured by cloud-init", LIST(search, search_kind), .by_name = true,
 	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .example = "[example.org]"},
+	{"unplugged", "the NIC has no link", BOOL(unplugged), .preset = "false", .level = FEATURE_APPLIANCES},
+	{"trunk", "VLANs that the guest may use with tags; requires an admin and a network with a bridge",
+	 LIST(trunk, vlan_kind), .by_name = true, .level = FEATURE_APPLIANCES, .example = "[10, 20-29]"},
+	{"any-mac", "the guest may send from any MAC address; requires an admin and a network with a bridge",
+	 BOOL(any_mac), .preset = "false", .level = FEATURE_APPLIANCES},
 };
 static const struct kind card_kind = {"network", "a NIC", "a NIC", FIELDS(card_fields)};
 #undef S
@@ -152,7 +164,8 @@ uint32_t vm_hardware_latest(uint32_t level)
 	return version;
 }
 
-#define PLATFORM .in_specs = true, .level = FEATURE_PLATFORM
+#define APPLIANCE .in_specs = true, .level = FEATURE_APPLIANCES, .counts = COUNTS_NEXT_START
+#define PLATFORM  .in_specs = true, .level = FEATURE_PLATFORM
 
 #define S struct vm_spec
 static const struct field vm_fields[] = {
@@ -162,6 +175,8 @@ static const struct field vm_fields[] = {
 	PROJECT_FIELD,
 	{"vcpus", "number of virtual CPUs", U32(vcpus), .min = 1, .max = VCPUS_MAX, .preset = "1",
 	 .counts = COUNTS_NEXT_START},
+	{"sockets", "the number of CPU sockets, which must divide vcpus", U32(sockets), .min = 1, .max = VCPUS_MAX,
+	 .preset = "1", APPLIANCE},
 	{"cpu",
 	 "the CPU model: host is the node's own; baseline is x86-64-v2, for live migration between different CPUs",
 	 ENUM(cpu, "host", "baseline"), .preset = "host", .in_specs = true, .counts = COUNTS_NEXT_START,
@@ -184,6 +199,10 @@ static const struct field vm_fields[] = {
 	 .preset = "false", PLATFORM, .counts = COUNTS_NEXT_START},
 	{"tpm", "provide a TPM 2.0 with replicated state; requires uefi", BOOL(tpm), .preset = "false", PLATFORM,
 	 .counts = COUNTS_NEXT_START},
+	{"find-loader", "uefi: add boot entries for the loaders of common systems, which an imported disk needs",
+	 BOOL(find_loader), .preset = "false", APPLIANCE},
+	{"bios-uuid", "the system UUID that the guest sees; the VM's own if omitted", TEXT(bios_uuid), APPLIANCE,
+	 .example = "01004d56-0302-0504-0607-08090a0b0c0d"},
 	{"clock", "the time in the hardware clock; local is the node's time zone, as Windows expects",
 	 ENUM(clock, "utc", "local"), .preset = "utc", PLATFORM, .counts = COUNTS_NEXT_START},
 	{"hyperv", "provide Hyper-V enlightenments, which speed up Windows", BOOL(hyperv), .preset = "false", PLATFORM,
@@ -212,7 +231,8 @@ static const struct field vm_fields[] = {
 	 "outbound ones. Replies, ping, ARP and DHCP always pass",
 	 LIST(firewall, rule_kind), .max_10 = 16, .in_specs = true, .example = "[{from: any, ports: [443]}]"},
 	{"passthrough",
-	 "USB and PCI devices from kedge device ls; the VM runs only where all of them are. Stop it to change them",
+	 "USB, PCI and serial devices from kedge device ls; the VM runs only where all of them are. Stop it to change "
+	 "them",
 	 NAMES(passthrough), .refers_to = "device", .in_specs = true, .counts = COUNTS_NEXT_START,
 	 .level = FEATURE_DEVICES, .example = "[dongle]"},
 	{"placement", "rules for starts, failovers and migrations; changing them does not move a running VM",

@@ -3,6 +3,8 @@
 #include "proto/resource/cloud_init.h"
 #include "proto/resource/spec.h"
 
+#include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 static int check_disks(const struct vm_spec *vm, const struct msgpack_object *disks, struct mistake *m)
@@ -41,11 +43,50 @@ static int check_ssh_keys(const struct vm_login *login, const struct msgpack_obj
 	return 0;
 }
 
+bool vlan_range_parse(const struct vlan_range *range, uint16_t ret[2])
+{
+	char *end;
+	unsigned long first = strtoul(range->text, &end, 10), last = *end == '-' ? strtoul(end + 1, &end, 10) : first;
+
+	if (*end || first < 1 || first > last || last > VLAN_MAX)
+		return false;
+	ret[0] = (uint16_t)first;
+	ret[1] = (uint16_t)last;
+	return true;
+}
+
+static bool is_uuid(const char *text)
+{
+	for (const char *c = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"; *c; c++, text++)
+		if (*c == 'x' ? !isxdigit((unsigned char)*text) : *text != *c)
+			return false;
+	return *text == '\0';
+}
+
+const char *vm_spec_hardware_mistake(const struct vm_spec *vm, uint32_t vcpus)
+{
+	if (vm->bios_uuid[0] && !is_uuid(vm->bios_uuid))
+		return "bios-uuid must look like 01004d56-0302-0504-0607-08090a0b0c0d";
+	if (vm->sockets > 1 && (vm->scaling.max_vcpus ? vm->scaling.max_vcpus : vcpus) % vm->sockets != 0)
+		return "sockets must divide vcpus, or scaling.max-vcpus if that is set";
+	for (const struct vm_card *nic = vm->networks; nic < vm->networks + vm->n_networks; nic++) {
+		if (nic->n_trunk > 0 && (vm->n_firewall > 0 || nic->address[0]))
+			return "firewall and address do not apply to tagged frames; remove them or trunk";
+		for (size_t i = 0; i < nic->n_trunk; i++)
+			if (!vlan_range_parse(&nic->trunk[i], (uint16_t[2]){0}))
+				return "trunk must list VLANs from 1 to 4094, such as [10, 20-29]";
+	}
+	return NULL;
+}
+
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct vm_spec *vm = spec;
 	int rc = check_disks(vm, unpack_key(root, "disks"), m);
+	const char *wrong = vm_spec_hardware_mistake(vm, vm_spec_vcpus(vm));
 
+	if (rc == 0 && wrong)
+		rc = mistake_set(m, root, "%s", wrong);
 	if (rc == 0)
 		rc = check_ssh_keys(&vm->login, unpack_key(root, "login"), m);
 	if (rc == 0)

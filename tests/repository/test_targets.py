@@ -401,6 +401,7 @@ class Minio(StoreCase):
             self.repository.location["proxy"] = proxy.url.replace("//", "//shop:password@")
             self.repository.backup({"vda": self.disk()})
             self.assertEqual(len(self.repository.check()), 1)
+            self.repository.location["proxy"] = ""
 
     def test_default_object_lock_retention(self):
         rule = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"

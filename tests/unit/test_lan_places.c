@@ -121,6 +121,20 @@ static bool hears(int tap, const char *address)
 	return found;
 }
 
+static void check_trunk(const char *device)
+{
+	static const struct lan_limits trunk = {.options = {.n_trunk = 2, .trunk = {{19, 22}, {40, 40}}}};
+	struct err e = {0};
+	char show[96];
+
+	(void)snprintf(show, sizeof show, "bridge vlan show dev %s | xargs", device);
+	assert_int_equal(lan_device_guard(device, MAC, &trunk, &e), 0);
+	assert_true(says(show, " 19 20 PVID Egress Untagged 21 22 40"));
+	assert_true(lan_trunk_announce(device, MAC, &trunk.options, &e) < 0 && strstr(e.text, "vid 40"));
+	assert_int_equal(lan_device_guard(device, MAC, &no_limits, &e), 0);
+	assert_false(says(show, " 19 ") || says(show, "Untagged 21"));
+}
+
 /* From its first frame on the guest is in its VLAN, and in no other. */
 static void a_vlan_of_a_bridge(void **state KEDGE_UNUSED)
 {
@@ -160,6 +174,8 @@ static void a_vlan_of_a_bridge(void **state KEDGE_UNUSED)
 		(void)usleep(10000);
 	}
 	assert_true(count("there") >= 100);
+	check_trunk(device);
+	assert_true(lan_device_is(device, &place, MAC));
 	lan_device_remove(device);
 	assert_int_equal(if_nametoindex(device), 0);
 	(void)close(tap);

@@ -16,7 +16,7 @@ static bool differ(const char *a, const char *b)
 static bool overlap(const struct device_node *a, const struct device_node *b)
 {
 	return b && strcmp(a->id, b->id) == 0 && !differ(a->serial, b->serial) && !differ(a->port, b->port) &&
-	       !differ(a->address, b->address);
+	       !differ(a->address, b->address) && !differ(a->path, b->path);
 }
 
 static int check_overlap(struct plan *plan, const char *other, struct mistake *m)

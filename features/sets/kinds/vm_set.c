@@ -58,6 +58,8 @@ static const char *find_exclusive(const struct vm_spec *vm)
 	for (size_t i = 0; i < vm->n_disks; i++)
 		if (vm->disks[i].volume[0])
 			return "disks.volume";
+	if (vm->bios_uuid[0])
+		return "bios-uuid";
 	if (vm->cloud_init.meta_data[0])
 		return "cloud-init.meta-data";
 	return vm->n_passthrough > 0 ? "passthrough" : NULL;

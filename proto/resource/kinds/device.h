@@ -15,12 +15,13 @@ struct device_node {
 	char id[DEVICE_ID_BYTES];
 	char serial[DEVICE_SERIAL_BYTES];
 	char port[DEVICE_LOCATION_BYTES], address[DEVICE_LOCATION_BYTES];
+	char path[160]; /* of a serial port */
 };
 
 struct device_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
-	char type[4];
+	char type[8];
 	bool auto_failover;
 	uint32_t n_nodes;
 	struct device_node nodes[NODES_MAX];
