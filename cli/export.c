@@ -29,11 +29,49 @@ struct export_job {
 
 /* ---- the VM ---- */
 
+static void read_hardware(const struct vm_spec *spec, struct machine *m)
+{
+	bool has_disk = false;
+
+	m->has_tpm = spec->tpm;
+	m->cores = spec->vcpus % spec->sockets == 0 ? spec->vcpus / spec->sockets : 0;
+	memcpy(m->uuid, spec->bios_uuid, sizeof m->uuid);
+	for (size_t i = 0; i < spec->n_networks; i++)
+		m->nics[i].is_unplugged = spec->networks[i].unplugged;
+	for (size_t i = 0; i < spec->n_boot_order; i++) {
+		has_disk |= strcmp(spec->boot_order[i].device, "disk") == 0;
+		if (strcmp(spec->boot_order[i].device, "network") == 0)
+			m->network_boot = has_disk ? NETWORK_BOOT_LAST : NETWORK_BOOT_FIRST;
+	}
+}
+
+static void warn_of_fields(const struct vm_spec *spec)
+{
+	static const char carried[] =
+		" kind name project vcpus sockets memory size run hardware devices firmware secure-boot tpm "
+		"find-loader bios-uuid clock hyperv boot-order on-shutdown boot disks networks ";
+	struct buf names = {0};
+	char word[NAME_BYTES_MAX];
+
+	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++) {
+		(void)snprintf(word, sizeof word, " %s ", f->name);
+		if (!strstr(carried, word) && kind_said(&vm_kind, spec, f->name))
+			buf_printf(&names, "%s%s", names.len ? ", " : "", f->name);
+	}
+	for (size_t i = 0; i < spec->n_networks; i++)
+		if (spec->networks[i].n_trunk > 0 || spec->networks[i].any_mac)
+			buf_printf(&names, "%strunk and any-mac of NIC %zu", names.len ? ", " : "", i);
+	if (names.len > 0)
+		print_warning("left out: %.*s", (int)names.len, (char *)names.data);
+	buf_free(&names);
+}
+
 static void read_platform(const struct vm_spec *spec, struct machine *m)
 {
 	m->is_uefi = strcmp(spec->firmware, "uefi") == 0;
 	m->has_secure_boot = spec->secure_boot;
 	m->is_windows = spec->hyperv;
+	read_hardware(spec, m);
 	if (m->is_uefi || spec->tpm)
 		print_warning("UEFI variables and the content of a TPM are not exported");
 	if (spec->boot.kernel[0])
@@ -88,6 +126,8 @@ static int read_spec(struct export_job *x, struct err *e)
 		rc = select_disks(x, spec, e);
 		if (rc == 0)
 			read_platform(spec, &x->machine);
+		if (rc == 0 && x->is_ova)
+			warn_of_fields(spec);
 	}
 	free(documents);
 	buf_free(&text);
@@ -105,6 +145,8 @@ static int read_status(struct export_job *x, struct err *e)
 
 	vm = unpack_key(answer.result, "vm");
 	nics = unpack_key(vm, "networks");
+	if (!m->uuid[0])
+		(void)text_of(vm, "uuid", m->uuid, sizeof m->uuid);
 	x->is_running = strcmp(text_of(vm, "state", state, sizeof state), "stopped") != 0;
 	for (; m->n_nics < unpack_count(nics) && m->n_nics < VM_CARDS_MAX; m->n_nics++) {
 		struct machine_nic *nic = &m->nics[m->n_nics];

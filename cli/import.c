@@ -20,10 +20,25 @@ static int apply_machines(const struct import *im, bool dry_run, struct err *e)
 	return rc;
 }
 
-static int check_cluster(const struct import *im, struct err *e)
+static int adapt_to_level(struct import *im, struct err *e)
+{
+	struct rpc_answer status = {0};
+	int rc = ask_local_status(&im->args, &status, e);
+
+	im->is_for_old_level = rc == 0 && number_of(status.result, "level") < FEATURE_APPLIANCES;
+	if (im->is_for_old_level)
+		appliance_leave_out(&im->appliance, "CPU sockets, BIOS UUIDs, unplugged NICs and find-loader, until "
+						    "the cluster's upgrade is complete");
+	rpc_free(&status);
+	return rc;
+}
+
+static int check_cluster(struct import *im, struct err *e)
 {
 	int rc = disk_stream_check_access(&im->args, e);
 
+	if (rc == 0)
+		rc = adapt_to_level(im, e);
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
 		const struct machine *m = &im->appliance.machines[i];
 

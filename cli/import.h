@@ -20,7 +20,8 @@ struct import {
 	struct appliance appliance;
 	char networks[VM_CARDS_MAX][NAME_BYTES_MAX]; /* of each VM's NICs, in order; "": none */
 	struct import_disk disks[MACHINES_MAX][VM_DISKS_MAX];
-	int n_verified; /* files in the manifest */
+	bool is_for_old_level; /* the cluster lacks FEATURE_APPLIANCES */
+	int n_verified;        /* files in the manifest */
 	/* of esxi:// */
 	char host[PATH_BYTES_MAX], vm[PATH_BYTES_MAX], user[PATH_BYTES_MAX], password[PATH_BYTES_MAX];
 };

@@ -101,6 +101,37 @@ static void write_platform(const struct machine *m, struct buf *ret)
 		buf_printf(ret, "clock: local\nhyperv: true\n");
 }
 
+static void write_identity(const struct machine *m, struct buf *ret)
+{
+	if (m->cores && m->cores < m->vcpus)
+		buf_printf(ret, "sockets: %llu\n", (unsigned long long)(m->vcpus / m->cores));
+	if (m->uuid[0])
+		buf_printf(ret, "bios-uuid: \"%s\"\n", m->uuid);
+	if (m->is_uefi && !m->is_windows)
+		buf_printf(ret, "find-loader: true\n");
+}
+
+/* Rather no NIC than a connected one. */
+static void write_nics(const struct import *im, const struct machine *m, struct buf *ret)
+{
+	size_t n = 0;
+
+	buf_printf(ret, "networks:");
+	for (size_t i = 0; i < m->n_nics; i++) {
+		if (m->nics[i].is_unplugged && im->is_for_old_level)
+			continue;
+		buf_printf(ret, "\n- {network: \"%s\"", im->networks[i]);
+		if (m->nics[i].mac[0])
+			buf_printf(ret, ", mac: \"%s\"", m->nics[i].mac);
+		buf_printf(ret, "%s}", m->nics[i].is_unplugged ? ", unplugged: true" : "");
+		n++;
+	}
+	buf_printf(ret, "%s\n", n ? "" : " []");
+	if (n > 0 && m->network_boot)
+		buf_printf(ret, "boot-order: [%s]\n",
+			   m->network_boot == NETWORK_BOOT_FIRST ? "network, disk" : "disk, network");
+}
+
 static void write_machine(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
 {
 	char size[32];
@@ -109,20 +140,18 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 	buf_printf(ret, "---\nkind: vm\nname: \"%s\"\nrun: false\nvcpus: %llu\nmemory: %s\n", m->name,
 		   (unsigned long long)m->vcpus, size);
 	write_platform(m, ret);
+	if (!im->is_for_old_level)
+		write_identity(m, ret);
 	buf_printf(ret, "disks:\n");
-	for (size_t i = 0; i < m->n_disks; i++) {
+	for (size_t place = 0; place < m->n_disks; place++) {
+		size_t i = place == 0 ? m->boot_disk : place - (place <= m->boot_disk);
+
 		size_write(import_volume_size(m->disks[i].size), size, sizeof size);
 		buf_printf(ret, "- {name: disk%zu, size: %s%s%s}%s\n", i, size,
 			   m->is_encrypted ? ", encrypted: true" : "", unpin ? ", nodes: []" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
-	buf_printf(ret, "networks:%s\n", m->n_nics ? "" : " []");
-	for (size_t i = 0; i < m->n_nics; i++) {
-		buf_printf(ret, "- {network: \"%s\"", im->networks[i]);
-		if (m->nics[i].mac[0])
-			buf_printf(ret, ", mac: \"%s\"", m->nics[i].mac);
-		buf_printf(ret, "}\n");
-	}
+	write_nics(im, m, ret);
 }
 
 void import_documents(const struct import *im, bool unpin, struct buf *ret)
@@ -170,8 +199,9 @@ static void print_machine(const struct import *im, const struct machine *m, FILE
 			      plain(m->disks[i].file, text));
 	}
 	for (size_t i = 0; i < m->n_nics; i++)
-		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s\n", i, im->networks[i],
-			      plain(m->nics[i].network, text), m->nics[i].mac[0] ? m->nics[i].mac : "new MAC address");
+		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s%s\n", i, im->networks[i],
+			      plain(m->nics[i].network, text), m->nics[i].mac[0] ? m->nics[i].mac : "new MAC address",
+			      m->nics[i].is_unplugged ? ", unplugged" : "");
 }
 
 void import_print_plan(const struct import *im, FILE *to)
@@ -219,6 +249,7 @@ static void pack_machine(const struct import *im, size_t index, struct pack *p)
 		pack_map(p);
 		pack_kv_str(p, "network", im->networks[i]);
 		pack_optional(p, "mac", m->nics[i].mac);
+		pack_kv_bool(p, "unplugged", m->nics[i].is_unplugged);
 		pack_optional(p, "source", m->nics[i].network);
 		pack_end(p);
 	}

@@ -239,6 +239,13 @@ int import_open_disk(struct import *im, size_t machine, size_t disk, struct err 
 
 	if (source->file[0] == '\0' || d->size > 0)
 		return 0;
+	for (uint64_t i = 0; i < source->chunks; i++) {
+		char chunk[PACKAGE_NAME_BYTES + 24];
+
+		(void)snprintf(chunk, sizeof chunk, "%s.%09llu", source->file, (unsigned long long)i);
+		if (package_check_name(chunk, NULL) < 0 || !package_has(im->package, chunk))
+			return err_set(e, PROTO_E_NOT_FOUND, "the chunk %.100s is missing", chunk);
+	}
 	transfer_step("%s %s", im->package->is_remote ? "downloading" : "checking", source->file);
 	rc = disk_open(im->package, source->file, source->is_gzip, d, e);
 	if (rc == 0 && d->format == DISK_RAW && d->size < source->size)
@@ -250,7 +257,8 @@ int import_open_disk(struct import *im, size_t machine, size_t disk, struct err 
 
 int import_write_disks(struct import *im, size_t machine, struct err *e)
 {
-	const struct machine *m = &im->appliance.machines[machine];
+	struct machine *m = &im->appliance.machines[machine];
+	unsigned best = 0;
 	struct rpc_answer status = {0};
 	struct placement place = {0};
 	int rc = ask_local_status(&im->args, &status, e);
@@ -259,6 +267,7 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 	rpc_free(&status);
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
 		struct import_disk *d = &im->disks[machine][i];
+		unsigned rank;
 
 		d->is_encrypted = m->is_encrypted;
 		rc = import_open_disk(im, machine, i, e);
@@ -267,6 +276,11 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 			rc = create(im, d, m->disks[i].size, &place, e);
 		if (rc == 0 && m->disks[i].file[0])
 			rc = fill(im, d, &place, e);
+		rank = rc == 0 && m->n_disks > 1 && !m->names_boot_disk ? disk_boot_rank(&d->disk, m->is_uefi) : 0;
+		if (rank > best) {
+			best = rank;
+			m->boot_disk = i;
+		}
 		disk_close(&d->disk);
 	}
 	return rc;

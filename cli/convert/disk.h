@@ -35,6 +35,9 @@ void disk_close(struct disk *d);
 /* The virtual size, without opening the extents of a VMDK descriptor. */
 int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err *e);
 
+/* How likely the firmware can boot the disk, by its first sectors; 0: it cannot. */
+unsigned disk_boot_rank(const struct disk *d, bool is_uefi);
+
 /* Write the content to the empty file @fd. */
 int disk_to_qcow2(const struct disk *d, int fd, struct err *e);
 

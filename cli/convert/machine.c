@@ -4,10 +4,12 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define DERIVED_NAME_MAX 40 /* leaves space for the names of its volumes and their exports */
 #define MAC_DIGITS       12
@@ -70,7 +72,7 @@ static bool read_mac(const char *text, char ret[MAC_TEXT_BYTES])
 	return digits == MAC_DIGITS && strchr("02468ace", ret[1]) && strcmp(ret, "00:00:00:00:00:00") != 0;
 }
 
-void machine_add_nic(struct appliance *a, struct machine *m, const char *mac, const char *network)
+void machine_add_nic(struct appliance *a, struct machine *m, const char *mac, const char *network, bool is_unplugged)
 {
 	struct machine_nic *nic;
 
@@ -80,6 +82,7 @@ void machine_add_nic(struct appliance *a, struct machine *m, const char *mac, co
 		return;
 	}
 	nic = &m->nics[m->n_nics++];
+	nic->is_unplugged = is_unplugged;
 	text_fit(nic->network, sizeof nic->network, network);
 	if (read_mac(mac, nic->mac))
 		return;
@@ -88,12 +91,76 @@ void machine_add_nic(struct appliance *a, struct machine *m, const char *mac, co
 		appliance_leave_out(a, "%s: the invalid MAC address '%.30s'", m->name, mac);
 }
 
-int machine_check(const struct machine *m, struct err *e)
+void machine_move_disk_first(struct machine *m, size_t disk)
+{
+	struct machine_disk moved = m->disks[disk];
+
+	memmove(&m->disks[1], &m->disks[0], disk * sizeof moved);
+	m->disks[0] = moved;
+}
+
+bool machine_is_windows(const char *type)
+{
+	return strncasecmp(type, "win", strlen("win")) == 0 || strncasecmp(type, "longhorn", strlen("longhorn")) == 0;
+}
+
+void machine_uuid(const char *text, bool swaps, char ret[40])
+{
+	static const uint8_t swapped[] = {3, 2, 1, 0, 5, 4, 7, 6};
+	char digits[33];
+	size_t n = 0;
+
+	for (; *text && n < sizeof digits; text++)
+		if (isxdigit((unsigned char)*text))
+			digits[n++] = (char)tolower((unsigned char)*text);
+	for (size_t i = 0; n == 32 && i < 16; i++) {
+		if (i >= 4 && i <= 10 && i % 2 == 0)
+			*ret++ = '-';
+		ret = mempcpy(ret, digits + 2 * (swaps && i < sizeof swapped ? swapped[i] : i), 2);
+	}
+	*ret = '\0';
+}
+
+void machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value)
+{
+	static const char *const keys[] = {"vhv.enable",   "nestedHVEnabled", "vvtd.enable",        "flags.vvtdEnabled",
+					   "*vbs*enabled", "guestinfo.*data", "guestinfo.ovfEnv",   "SMBIOS.*",
+					   "serialNumber", "cpuid.*.e?x",     "*.sharing",          "*.sharedBus",
+					   "sched.*.max",  "sched.*.min",     "sched.cpu.affinity", "mks.enable3d"};
+	static const char *const defaults[] = {"", "0", "false", "none", "all", "unlimited"};
+
+	for (size_t i = 0; i < ARRAY_LEN(defaults); i++)
+		if (strcasecmp(value, defaults[i]) == 0)
+			return;
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		if (fnmatch(keys[i], key, FNM_CASEFOLD) == 0)
+			appliance_leave_out(a, "%s: the setting '%.60s'", m->name, key);
+}
+
+static void adapt(struct appliance *a, struct machine *m)
+{
+	if (m->memory < MEMORY_BYTES_MIN) {
+		appliance_leave_out(a, "%s: the memory size; it gets the minimum of 32 MiB", m->name);
+		m->memory = MEMORY_BYTES_MIN;
+	}
+	if (m->cores && m->vcpus % m->cores != 0) {
+		appliance_leave_out(a, "%s: the cores per socket, which do not divide the CPUs", m->name);
+		m->cores = 0;
+	}
+	if (m->has_tpm && !m->is_uefi) {
+		appliance_leave_out(a, "%s: the TPM, which requires UEFI; BitLocker will need its recovery key",
+				    m->name);
+		m->has_tpm = false;
+	}
+}
+
+int machine_check(struct appliance *a, struct machine *m, struct err *e)
 {
 	if (m->vcpus < 1 || m->vcpus > VCPUS_MAX)
 		return err_set(e, PROTO_E_INVALID, "the number of CPUs must be from 1 to %d", VCPUS_MAX);
-	if (m->memory < MEMORY_BYTES_MIN || m->memory > MEMORY_BYTES_MAX)
-		return err_set(e, PROTO_E_INVALID, "the memory size is missing, or not from 32 MiB to 4 TiB");
+	if (m->memory < 1 << 20 || m->memory > MEMORY_BYTES_MAX)
+		return err_set(e, PROTO_E_INVALID, "the memory size is missing, or not from 1 MiB to 4 TiB");
+	adapt(a, m);
 	return m->n_disks == 0 ? err_set(e, PROTO_E_INVALID, "the VM has no disks") : 0;
 }
 

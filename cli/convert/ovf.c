@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads an OVF 1 or 2 descriptor (DMTF DSP0243), with the extensions of VMware and VirtualBox. */
+ * Reads an OVF 0.9, 1 or 2 descriptor (DMTF DSP0243), with the extensions of VMware and VirtualBox. */
 #include "cli/convert/machine.h"
 #include "cli/convert/xml.h"
 
@@ -14,11 +14,28 @@
 enum { CPU = 3, MEMORY = 4, IDE = 5, SCSI = 6, ETHERNET = 10, DISK = 17, SATA = 20, DISPLAY = 24 };
 enum { LOGICAL_DISK = 31 }; /* OVF 2's name for a disk */
 
-enum field { ID, TYPE, SUBTYPE, QUANTITY, UNITS, ADDRESS, HOST, CONNECTION, TITLE, CAPTION, FIELDS };
+enum field {
+	ID,
+	TYPE,
+	SUBTYPE,
+	QUANTITY,
+	UNITS,
+	ADDRESS,
+	HOST,
+	CONNECTION,
+	TITLE,
+	CAPTION,
+	PARENT,
+	UNIT,
+	AUTOMATIC,
+	CORES,
+	FIELDS
+};
 
-static const char *const field_names[FIELDS] = {"InstanceID",      "ResourceType", "ResourceSubType", "VirtualQuantity",
-						"AllocationUnits", "Address",      "HostResource",    "Connection",
-						"ElementName",     "Caption"};
+static const char *const field_names[FIELDS] = {
+	"InstanceID", "ResourceType",    "ResourceSubType",     "VirtualQuantity", "AllocationUnits",
+	"Address",    "HostResource",    "Connection",          "ElementName",     "Caption",
+	"Parent",     "AddressOnParent", "AutomaticAllocation", "CoresPerSocket"};
 
 struct item {
 	const char *fields[FIELDS];
@@ -176,16 +193,39 @@ static int collect_items(struct reader *r, const xmlNode *hardware)
 	return 0;
 }
 
+static uint64_t number_in(const struct item *item, enum field field)
+{
+	return strtoull(item->fields[field], NULL, 10);
+}
+
+static bool is_disk(const struct item *item)
+{
+	return number_in(item, TYPE) == DISK || number_in(item, TYPE) == LOGICAL_DISK;
+}
+
+/* A guest finds the disks of a controller in the order of their units. */
+static void sort_disks(struct reader *r)
+{
+	for (struct item *a = r->items; a < r->items + r->n_items; a++)
+		for (struct item *b = a + 1; is_disk(a) && b < r->items + r->n_items; b++)
+			if (is_disk(b) && strcmp(a->fields[PARENT], b->fields[PARENT]) == 0 && b->fields[UNIT][0] &&
+			    number_in(b, UNIT) < number_in(a, UNIT)) {
+				struct item swapped = *a;
+
+				*a = *b;
+				*b = swapped;
+			}
+}
+
 static int read_file(struct reader *r, const char *id, struct machine_disk *ret)
 {
 	const xmlNode *file = xml_find(xml_child(r->envelope, "References"), "File", "id", id);
 	const char *href = xml_attribute(file, "href"), *compression = xml_attribute(file, "compression");
+	uint64_t chunk = strtoull(xml_attribute(file, "chunkSize"), NULL, 10);
 
 	if (href[0] == '\0' || strlen(href) >= sizeof ret->file)
 		return err_set(r->e, PROTO_E_INVALID, "the reference to the file '%.60s' is missing or too long", id);
-	if (xml_attribute(file, "chunkSize")[0])
-		return err_set(r->e, PROTO_E_INVALID, "%.100s is split into chunks; export the VM again without them",
-			       href);
+	ret->chunks = chunk ? (strtoull(xml_attribute(file, "size"), NULL, 10) + chunk - 1) / chunk : 0;
 	ret->is_gzip = strcmp(compression, "gzip") == 0;
 	if (compression[0] && !ret->is_gzip && strcmp(compression, "identity") != 0)
 		return err_set(r->e, PROTO_E_INVALID, "%.100s: unsupported compression '%.20s'", href, compression);
@@ -224,6 +264,11 @@ static int add_disk(struct reader *r, const char *host)
 	return rc < 0 ? rc : machine_add_disk(r->machine, &disk, r->e);
 }
 
+static bool is_false(const char *text)
+{
+	return strcasecmp(text, "false") == 0 || strcmp(text, "0") == 0;
+}
+
 /* VirtualBox has the MAC addresses only in its own section. */
 static void add_nic(struct reader *r, const struct item *item)
 {
@@ -231,7 +276,8 @@ static void add_nic(struct reader *r, const struct item *item)
 		r->vbox_adapter = xml_next(r->vbox_adapter, "Adapter");
 	machine_add_nic(r->appliance, r->machine,
 			item->fields[ADDRESS][0] ? item->fields[ADDRESS] : xml_attribute(r->vbox_adapter, "MACAddress"),
-			item->fields[CONNECTION]);
+			item->fields[CONNECTION],
+			is_false(item->fields[AUTOMATIC]) || is_false(xml_attribute(r->vbox_adapter, "cable")));
 	r->vbox_adapter = xml_next(r->vbox_adapter, "Adapter");
 }
 
@@ -243,8 +289,10 @@ static int add_item(struct reader *r, const struct item *item)
 	uint64_t type = 0;
 
 	(void)machine_number(f[TYPE], 1, &type);
-	if (type == DISK || type == LOGICAL_DISK)
+	if (is_disk(item))
 		return add_disk(r, f[HOST]);
+	if (type == CPU)
+		m->cores = number_in(item, CORES);
 	if (type == CPU || type == MEMORY) {
 		uint64_t unit = type == CPU ? 1 : unit_of(f[UNITS][0] ? f[UNITS] : "MiB");
 
@@ -292,8 +340,49 @@ static void read_platform(struct reader *r, const xmlNode *hardware)
 			       strcmp(config_value(hardware, "uefi.secureBoot.enabled"), "true") == 0);
 	m->is_encrypted = strcmp(xml_attribute(xml_find(hardware, "ExtraConfig", "key", "kedge.encrypted"), "value"),
 				 "true") == 0;
-	m->is_windows = strncmp(xml_attribute(os, "osType"), "win", 3) == 0 ||
+	m->is_windows = machine_is_windows(xml_attribute(os, "osType")) ||
 			strcasestr(xml_text(xml_child(os, "Description")), "Windows") != NULL;
+}
+
+static void read_identity(struct reader *r, const xmlNode *hardware)
+{
+	const char *family = xml_text(xml_child(xml_child(hardware, "System"), "VirtualSystemType"));
+	const char *tpm = xml_attribute(xml_child(r->vbox, "TrustedPlatformModule"), "type");
+	struct machine *m = r->machine;
+
+	m->has_tpm = tpm[0] && strcasecmp(tpm, "None") != 0;
+	if (r->vbox)
+		machine_uuid(xml_attribute(r->vbox, "uuid"), false, m->uuid);
+	else
+		machine_uuid(config_value(hardware, "uuid"), m->is_windows || strcmp(family, "vmx-13") >= 0, m->uuid);
+	for (const xmlNode *node = xml_child(hardware, NULL); node; node = xml_next(node, NULL))
+		machine_note_setting(r->appliance, m, xml_attribute(node, "key"), xml_attribute(node, "value"));
+}
+
+static void name_boot_disk(struct reader *r, const char *id)
+{
+	for (size_t i = 0, disk = 0; i < r->n_items && id[0] && !r->machine->names_boot_disk;
+	     disk += is_disk(&r->items[i++]))
+		if (is_disk(&r->items[i]) && strcmp(r->items[i].fields[ID], id) == 0) {
+			machine_move_disk_first(r->machine, disk);
+			r->machine->names_boot_disk = true;
+		}
+}
+
+static void read_boot_order(struct reader *r)
+{
+	const xmlNode *vbox = xml_child(r->vbox, "Boot");
+	const char *name = vbox ? "Order" : "BootOrderSection";
+	bool has_disk = false;
+
+	for (const xmlNode *node = xml_child(vbox ? vbox : r->system, name); node; node = xml_next(node, name)) {
+		const char *type = xml_attribute(node, vbox ? "device" : "type");
+
+		has_disk |= strcasestr(type, "disk") != NULL;
+		if (strcasestr(type, "net") && !r->machine->network_boot)
+			r->machine->network_boot = has_disk ? NETWORK_BOOT_LAST : NETWORK_BOOT_FIRST;
+		name_boot_disk(r, xml_attribute(node, "instanceId"));
+	}
 }
 
 static void leave_out_sections(struct reader *r, const xmlNode *owner, const char *name)
@@ -328,12 +417,17 @@ static int read_system(struct reader *r, const xmlNode *system)
 	r->vbox_adapter = xml_child(xml_child(r->vbox, "Network"), "Adapter");
 	machine_set_name(r->machine, title[0] ? title : xml_attribute(system, "id"));
 	read_platform(r, hardware);
+	read_identity(r, hardware);
 	rc = collect_items(r, hardware);
+	sort_disks(r);
 	for (size_t i = 0; rc >= 0 && i < r->n_items; i++)
 		if ((rc = add_item(r, &r->items[i])) > 0)
 			leave_out(r, &r->items[i]);
 	leave_out_sections(r, system, r->machine->name);
-	return rc < 0 ? rc : machine_check(r->machine, r->e);
+	if (rc < 0)
+		return rc;
+	read_boot_order(r);
+	return machine_check(a, r->machine, r->e);
 }
 
 /* libxml2 limits the depth to 256. */
@@ -352,6 +446,21 @@ static int read_systems(struct reader *r, const xmlNode *owner)
 	return rc;
 }
 
+/* OVF 0.9 has <Section xsi:type="ovf:DiskSection_Type"> for <DiskSection>, and likewise Content. */
+static void modernize(xmlNode *node)
+{
+	const char *type = xml_attribute(node, "type"), *start = strchr(type, ':') ? strchr(type, ':') + 1 : type;
+	char name[64];
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)strcspn(start, "_"), start);
+	if (name[0] && (xml_is(node, "Section") || xml_is(node, "Content")))
+		xmlNodeSetName(node, BAD_CAST name);
+	if (xml_is(node, "InstanceId"))
+		xmlNodeSetName(node, BAD_CAST "InstanceID");
+	for (xmlNode *child = xmlFirstElementChild(node); child; child = xmlNextElementSibling(child))
+		modernize(child);
+}
+
 int ovf_parse(const struct buf *text, const char *configuration, struct appliance *ret, struct err *e)
 {
 	struct reader r = {.appliance = ret, .e = e};
@@ -360,12 +469,13 @@ int ovf_parse(const struct buf *text, const char *configuration, struct applianc
 
 	if (rc < 0)
 		return rc;
+	modernize(xmlDocGetRootElement(doc));
 	r.envelope = xmlDocGetRootElement(doc);
 	rc = choose_configuration(&r, configuration);
 	if (rc == 0 && xml_is(r.envelope, "Envelope"))
 		rc = read_systems(&r, r.envelope);
 	if (rc == 0 && ret->n_machines == 0)
-		rc = err_set(e, PROTO_E_INVALID, "not an OVF 1 or 2 descriptor: it has no VirtualSystem");
+		rc = err_set(e, PROTO_E_INVALID, "not an OVF descriptor: it has no VirtualSystem");
 	xmlFreeDoc(doc);
 	return rc;
 }

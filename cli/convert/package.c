@@ -26,11 +26,39 @@ int package_check_name(const char *name, struct err *e)
 	return 0;
 }
 
+/* OVF splits a file into NAME.000000000, NAME.000000001 and so on. */
+static int join_chunks(struct package *p, const char *name, struct part *ret, struct err *e)
+{
+	struct part whole = {.fd = -1}, chunk = {.fd = -1};
+	char numbered[PACKAGE_NAME_BYTES + 16];
+	int rc = 0;
+
+	for (unsigned i = 0; rc == 0; i++) {
+		(void)snprintf(numbered, sizeof numbered, "%s.%09u", name, i);
+		rc = p->open(p, numbered, &chunk, e);
+		if (rc == 0 && i == 0)
+			rc = part_create(NULL, &whole, e);
+		if (rc == 0)
+			rc = part_stream(&chunk, part_append, &whole, p->watch, e);
+		part_close(&chunk);
+	}
+	if (rc != PROTO_E_NOT_FOUND || whole.fd < 0) {
+		part_close(&whole);
+		return rc;
+	}
+	*ret = whole;
+	return 0;
+}
+
 int package_open(struct package *p, const char *name, struct part *ret, struct err *e)
 {
 	int rc = package_check_name(name, e);
 
-	return rc < 0 ? rc : p->open(p, strncmp(name, "./", 2) == 0 ? name + 2 : name, ret, e);
+	if (rc < 0)
+		return rc;
+	name += strncmp(name, "./", 2) == 0 ? 2 : 0;
+	rc = p->open(p, name, ret, e);
+	return rc == PROTO_E_NOT_FOUND && !p->is_remote ? join_chunks(p, name, ret, e) : rc;
 }
 
 int package_text(struct package *p, const char *name, struct buf *ret, struct err *e)

@@ -3,6 +3,7 @@
 #include "cli/convert/machine.h"
 
 #include <ctype.h>
+#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -77,6 +78,44 @@ static bool is_present(const struct vmx *v, const char *device)
 	return strcasecmp(get(v, device, ".present"), "true") == 0;
 }
 
+/* ASCII, and text that the encoding does not fit, stay as they are. */
+static void to_utf8(const struct vmx *v, const char *text, char *ret, size_t size)
+{
+	iconv_t converter = iconv_open("UTF-8", get(v, "", ".encoding"));
+	char *copy = xstrdup(text), *in = copy, *out = ret;
+	size_t in_left = strlen(text) + 1, out_left = size;
+	bool is_open = (intptr_t)converter != -1;
+
+	if (!is_open || iconv(converter, &in, &in_left, &out, &out_left) == (size_t)-1)
+		text_fit(ret, size, text);
+	if (is_open)
+		(void)iconv_close(converter);
+	free(copy);
+}
+
+/* An absolute path is that of the original host. Disks in different datastores often have the same name. */
+static int locate_disk(struct vmx *v, const char *path, struct machine_disk *ret, struct err *e)
+{
+	bool is_absolute = path[0] == '/' || strstr(path, ":\\") == path + 1;
+	const char *name = ret->file;
+
+	to_utf8(v, path, ret->file, sizeof ret->file);
+	if (is_absolute) {
+		appliance_leave_out(v->appliance, "%s: the directory of %.150s; the file is read from the VM's own",
+				    v->machine->name, name);
+		while (strpbrk(name, "/\\"))
+			name++;
+		memmove(ret->file, name, strlen(name) + 1);
+	}
+	for (size_t i = 0; i < v->machine->n_disks; i++)
+		if (strcmp(v->machine->disks[i].file, ret->file) == 0)
+			return err_set(
+				e, PROTO_E_INVALID,
+				"two disks are named %.100s; put one into a subdirectory, and correct the reference",
+				ret->file);
+	return 0;
+}
+
 static int add_drive(struct vmx *v, const char *device, struct err *e)
 {
 	const char *type = get(v, device, ".deviceType"), *file = get(v, device, ".fileName");
@@ -91,8 +130,18 @@ static int add_drive(struct vmx *v, const char *device, struct err *e)
 	}
 	if (strlen(file) >= sizeof disk.file)
 		return err_set(e, PROTO_E_INVALID, "%s: the file name is too long", device);
-	text_fit(disk.file, sizeof disk.file, file);
-	return machine_add_disk(v->machine, &disk, e);
+	return locate_disk(v, file, &disk, e) < 0 ? PROTO_E_INVALID : machine_add_disk(v->machine, &disk, e);
+}
+
+/* VMware names the disk that a VM is created with after it. */
+static void prefer_original_disk(struct vmx *v)
+{
+	char original[PACKAGE_NAME_BYTES];
+
+	(void)snprintf(original, sizeof original, "%s.vmdk", get(v, "", "displayName"));
+	for (size_t i = 0; i < v->machine->n_disks && !v->machine->names_boot_disk; i++)
+		if (strcmp(v->machine->disks[i].file, original) == 0)
+			machine_move_disk_first(v->machine, i);
 }
 
 /* The first disk must be the boot disk. Without a hint, the order is that of the buses. */
@@ -105,6 +154,7 @@ static int add_drives(struct vmx *v, struct err *e)
 
 	(void)snprintf(first, sizeof first, "%.*s", (int)strcspn(order, ", "), order);
 	rc = first[0] ? add_drive(v, first, e) : 0;
+	v->machine->names_boot_disk = v->machine->n_disks > 0;
 	for (unsigned i = 0; rc == 0 && i < ARRAY_LEN(buses) * CONTROLLERS * UNITS; i++) {
 		(void)snprintf(device, sizeof device, "%s%u:%u", buses[i / UNITS / CONTROLLERS],
 			       i / UNITS % CONTROLLERS, i % UNITS);
@@ -128,25 +178,44 @@ static void add_nics(struct vmx *v)
 		is_static = strcasecmp(get(v, device, ".addressType"), "static") == 0 ||
 			    get(v, device, ".generatedAddress")[0] == '\0';
 		machine_add_nic(v->appliance, v->machine, get(v, device, is_static ? ".address" : ".generatedAddress"),
-				network[0] ? network : get(v, device, ".connectionType"));
+				network[0] ? network : get(v, device, ".connectionType"),
+				strcasecmp(get(v, device, ".startConnected"), "false") == 0);
 	}
 }
 
 static void leave_out_others(struct vmx *v)
 {
-	static const char *const kinds[] = {"floppy", "serial", "parallel", "pciPassthru", "sound", "usb"};
+	static const char *const handled[] = {"ide",       "scsi", "sata", "nvme", "ethernet", "vtpm",
+					      "pciBridge", "svga", "hpet", "vmci", "ehci"};
 	const size_t suffix = strlen(".present");
 
 	for (size_t i = 0; i < v->n; i++) {
 		const char *key = v->settings[i].key;
+		bool is_handled = false;
 
+		machine_note_setting(v->appliance, v->machine, key, v->settings[i].value);
 		if (!package_has_suffix(key, ".present") || strcasecmp(v->settings[i].value, "true") != 0)
 			continue;
-		for (size_t k = 0; k < ARRAY_LEN(kinds); k++)
-			if (strncasecmp(key, kinds[k], strlen(kinds[k])) == 0)
-				appliance_leave_out(v->appliance, "%s: the device '%.*s'", v->machine->name,
-						    (int)(strlen(key) - suffix), key);
+		for (size_t k = 0; k < ARRAY_LEN(handled); k++)
+			is_handled |= strncasecmp(key, handled[k], strlen(handled[k])) == 0;
+		if (!is_handled)
+			appliance_leave_out(v->appliance, "%s: the device '%.*s'", v->machine->name,
+					    (int)(strlen(key) - suffix), key);
 	}
+}
+
+static void read_identity(struct vmx *v)
+{
+	const char *order = get(v, "", "bios.bootOrder"), *nic = strcasestr(order, "ethernet"),
+		   *disk = strcasestr(order, "hdd");
+	struct machine *m = v->machine;
+
+	m->is_windows = machine_is_windows(get(v, "", "guestOS"));
+	m->cores = strtoull(get(v, "", "cpuid.coresPerSocket"), NULL, 10);
+	machine_uuid(get(v, "", "uuid.bios"), m->is_windows || strtoul(get(v, "", "virtualHW.version"), NULL, 10) >= 13,
+		     m->uuid);
+	if (nic)
+		m->network_boot = disk && disk < nic ? NETWORK_BOOT_LAST : NETWORK_BOOT_FIRST;
 }
 
 static int read_machine(struct vmx *v, struct err *e)
@@ -166,11 +235,12 @@ static int read_machine(struct vmx *v, struct err *e)
 	m->is_uefi = strcasecmp(get(v, "", "firmware"), "efi") == 0;
 	m->has_secure_boot = m->is_uefi && strcasecmp(get(v, "", "uefi.secureBoot.enabled"), "true") == 0;
 	m->has_tpm = is_present(v, "vtpm");
-	m->is_windows = strncasecmp(get(v, "", "guestOS"), "win", 3) == 0;
+	read_identity(v);
 	rc = add_drives(v, e);
+	prefer_original_disk(v);
 	add_nics(v);
 	leave_out_others(v);
-	return rc < 0 ? rc : machine_check(m, e);
+	return rc < 0 ? rc : machine_check(v->appliance, m, e);
 }
 
 int vmx_parse(char *text, struct appliance *ret, struct err *e)

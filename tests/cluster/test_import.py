@@ -10,6 +10,7 @@ import pathlib
 import pty
 import queue
 import random
+import re
 import select
 import shutil
 import signal
@@ -49,7 +50,7 @@ EXPECTED = {
     "disk-capacity-property.ovf": [(1, 512, "bios", [5120], [])],
     "idePvScsi.ovf": [(1, 256, "bios", [8, 4], ["00:50:56:0e:00:fa"])],
     "iosv.ovf": [(1, 384, "bios", [1024, 128], [None] * 2)],
-    "iosv.ovf --configuration 1CPU-3GB-16NIC": [(1, 3072, "bios", [1024, 128], [None] * 4)],
+    "iosv.ovf --configuration 1CPU-3GB-16NIC": [(1, 3072, "bios", [1024, 128], [None] * 8)],
     "photon5.ovf": [(1, 2048, "uefi", [16384], [None])],
     "ubuntu.2.0.ovf": [(1, 512, "bios", [8192], ["08:00:27:2a:fb:4e"])],
     "ubuntu24.10.ovf": [(2, 1024, "bios", [10240], [None])],
@@ -110,7 +111,7 @@ class Descriptors(Case):
                               for vm in plan["vms"]], expected, words)
 
     def test_dry_run_prints_documents(self):
-        nics = "".join(appliances.nic(mac) for mac in ("00-50-56-AA-00-01", "01:00:00:00:00:01", "", "", ""))
+        nics = "".join(appliances.nic(mac) for mac in ("00-50-56-AA-00-01", "01:00:00:00:00:01", *[""] * 7))
         self.write("a.ovf", ovf("My  app (v2)\x9b", ["absent.vmdk", None], 1000, nics).encode("utf-16")
                    .replace("UTF-8".encode("utf-16-le"), "UTF-16".encode("utf-16-le")))
         text = self.run_kedge("import", "a.ovf", "--dry-run", "--network", "front,back").stdout
@@ -118,8 +119,8 @@ class Descriptors(Case):
             "kind": "vm", "name": "My-app-v2", "run": False, "vcpus": 2, "memory": "96MiB", "firmware": "bios",
             "on-shutdown": "stop", "devices": "compatible",
             "disks": [{"name": "disk0", "size": "4KiB"}, {"name": "disk1", "size": "4KiB"}],
-            "networks": [{"network": "front", "mac": "00:50:56:aa:00:01"}] + [{"network": "back"}] * 3}])
-        for omitted in ("Floppy 1", "invalid MAC address '01:", "at most 4"):
+            "networks": [{"network": "front", "mac": "00:50:56:aa:00:01"}] + [{"network": "back"}] * 7}])
+        for omitted in ("Floppy 1", "invalid MAC address '01:", "at most 8"):
             self.assertRegex(text, "# left out: .*" + omitted)
 
     def test_vmx(self):
@@ -132,6 +133,38 @@ class Descriptors(Case):
             "on-shutdown": "stop", "devices": "compatible", "secure-boot": True, "clock": "local", "hyperv": True,
             "disks": [{"name": "disk0", "size": "2GiB"}], "networks": [{"network": "lan", "mac": "00:0c:29:00:00:01"}]})
         self.assertRegex("\n".join(plan["left_out"]), "sata0:0.*\n.*usb_xhci.*\n.*UEFI variables")
+
+    def document(self, name, data):
+        plan = self.kedge("import", self.write(name, data), "--dry-run")
+        return yaml.safe_load(plan["documents"]), [d["file"] for d in plan["vms"][0]["disks"]], str(plan["left_out"])
+
+    def test_settings_of_a_vmx(self):
+        settings = {".encoding": "windows-1252", "memsize": 16, "numvcpus": 4, "cpuid.coresPerSocket": 2,
+                    "guestOS": "longhorn-64", "uuid.bios": "56 4d 00 01 02 03 04 05-06 07 08 09 0a 0b 0c 0d",
+                    "ethernet0.present": "TRUE", "ethernet0.startConnected": "FALSE", "bios.bootOrder": "hdd,ethernet0",
+                    "displayName": "a", "ide0:0.present": "TRUE", "ide0:0.fileName": "D:\\VMs\\a\\Büro.vmdk",
+                    "scsi0:0.present": "TRUE", "scsi0:0.fileName": "/vmfs/volumes/one/a/a.vmdk",
+                    "vhv.enable": "TRUE", "nvdimm0.present": "TRUE"}
+        vm, files, left_out = self.document("a.vmx", "".join('%s = "%s"\n' % s for s in settings.items()).encode("1252"))
+        self.assertEqual([vm[key] for key in ("memory", "sockets", "hyperv", "bios-uuid", "boot-order", "networks")],
+                         ["32MiB", 2, True, "01004d56-0302-0504-0607-08090a0b0c0d", ["disk", "network"],
+                          [{"network": "lan", "unplugged": True}]])
+        self.assertEqual(files, ["a.vmdk", "Büro.vmdk"])
+        self.assertRegex(left_out, "directory of /vmfs.*vhv.enable.*nvdimm0.*memory size")
+
+    def test_settings_of_an_ovf(self):
+        text = ovf("a", ["x", "y", "z"])
+        for disk, unit in enumerate((2, 1, 0)):
+            end = "d%d</rasd:HostResource>" % disk
+            text = text.replace(end, "%s<AddressOnParent>%d</AddressOnParent><InstanceId>7%d</InstanceId>" % (
+                end, unit, disk))
+        self.assertEqual(self.document("a.ovf", text)[1], ["z", "y", "x"])
+        ordered = text.replace("</VirtualSystem>", '<BootOrderSection instanceId="71" type="disk"/></VirtualSystem>')
+        old = re.sub(r"</\w+Section>", "</Section>", re.sub(r"<(\w+Section)>", r'<Section type="ovf:\1_Type">', ordered))
+        self.assertEqual(self.document("a.ovf", old)[1], ["y", "z", "x"])
+        vbox = "<Machine><Hardware><Firmware type='EFI'/><TrustedPlatformModule type='v2_0'/></Hardware></Machine>"
+        vm, _, left_out = self.document("a.ovf", text.replace("</VirtualSystem>", vbox + "</VirtualSystem>"))
+        self.assertEqual((vm["tpm"], vm["find-loader"], "BitLocker" in left_out), (True, True, True))
 
     def test_faulty_descriptors(self):
         good, secret = ovf("a", ["a.vmdk"]), self.dir / self.write("secret", "x")
@@ -150,10 +183,10 @@ class Descriptors(Case):
                 ("outside the import", "a.ovf", ovf("a", ["../secret"])),
                 ("outside the import", "a.ovf", ovf("a", [str(secret)])),
                 ("outside the import", "a.ovf", ovf("a", ["file://%s" % secret])),
-                ("more than 8 disks", "a.ovf", ovf("a", [None] * 9)),
+                ("more than 16 disks", "a.ovf", ovf("a", [None] * 17)),
                 ("exceeds 64 TiB", "a.ovf", ovf("a", [None], 1 << 60)),
                 ("memory size", "a.ovf", good.replace("2^20", "2^1")),
-                ("split into chunks", "a.ovf", ovf("a", ["a.vmdk"], file_attributes='ovf:chunkSize="1"')),
+                ("two disks are named", "a.vmx", vmx + 'nvme0:0.present = "TRUE"\nnvme0:0.fileName = "/b/a.vmdk"\n'),
                 ("outside the import", "a.vmx", vmx.replace("a.vmdk", "../a.vmdk")),
                 ("suspended", "a.vmx", vmx + 'checkpoint.vmState = "a.vmss"\n'),
                 ("not a valid .vmx", "a.vmx", good),
@@ -227,6 +260,30 @@ class Formats(WithCluster):
                 self.kedge("import", self.write("a.ova", tar({"a.ovf": ovf(name, [name]).encode(), **files})), "--yes")
                 self.assert_volume(name + ".disk0", data)
 
+    def test_chunks_and_a_system_disk_behind_a_data_disk(self):
+        data = (b"\xeb".ljust(510, b"\0") + b"\x55\xaa").ljust(4 * MIB, b"\1")
+        system = data[:446] + b"\x80" + data[447:]
+        self.write("a.ovf", ovf("chunks", ["data", "system"],
+                                file_attributes='ovf:chunkSize="%d" ovf:size="%d"' % (3 * MIB, 4 * MIB)))
+        for name, whole in (("data", data), ("system", system)):
+            self.write(name + ".000000000", whole[:3 * MIB])
+            self.refused("chunk %s.000000001 is missing" % name, "import", "a.ovf", "--yes")
+            self.write(name + ".000000001", whole[3 * MIB:])
+        self.kedge("import", "a.ovf", "--yes")
+        self.assert_volume("chunks.disk1", system)
+        self.assertEqual(yaml.safe_load(self.run_kedge("get", "vm", "chunks").stdout)["disks"][0]["name"], "disk1")
+
+    def test_hardware_survives_an_export(self):
+        fields = {"vcpus": 4, "sockets": 2, "firmware": "uefi", "tpm": True, "boot-order": ["network", "disk"],
+                  "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "unplugged": True}]}
+        self.c.apply(1, json.dumps({"kind": "vm", "name": "full", "run": False, "memory": "64MiB", "rng": True,
+                                    "disks": [{"name": "root", "size": "1MiB"}], **fields}))
+        self.assertIn("left out: rng\n", self.run_kedge("export", "full", "--to", "full.ova").stderr)
+        self.assertIn(b">vmware.sata.ahci<", (self.dir / "full.ova").read_bytes())
+        found = yaml.safe_load(self.kedge("import", "full.ova", "--dry-run")["documents"])
+        self.assertEqual({key: found[key] for key in fields}, fields)
+        self.assertEqual(found["bios-uuid"], self.kedge("vm", "show", "full")["vm"]["uuid"])
+
     def test_mixed_extents(self):
         first, second = content(2), content(3)
         self.write("sub/flat", bytes(1024) + first)
@@ -238,7 +295,7 @@ class Formats(WithCluster):
         self.assert_volume("mixed.disk0", first + bytes(MIB) + second)
         self.kedge("export", "mixed", "--to", "b.ova")
         again = self.kedge("import", "b.ova", "--dry-run")["documents"]
-        self.assertEqual(again, self.kedge("import", "a.vmx", "--dry-run")["documents"])
+        self.assertEqual(re.sub("bios-uuid.*\n", "", again), self.kedge("import", "a.vmx", "--dry-run")["documents"])
 
     def test_gzip_and_a_pax_archive_with_a_directory(self):
         files = {"a.ovf": ovf("zipped", ["ä.vmdk.gz"], file_attributes='ovf:compression="gzip"').encode(),

@@ -152,6 +152,8 @@ def long():
              setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
                    needs=("debian-image",)),
              *classes("tests/cluster/kubernetes_cluster.py", "cluster", timeout_s=7200),
+             on_host("imported-debian", sys.executable, "tests/cluster/imported_debian.py",
+                     needs=("build", "guest", "debian-image")),
              on_host("dashboard", sys.executable, "tests/dashboard.py"),
              on_host("package", "tests/package.py"),
              on_host("kernel", sys.executable, "tests/kernel.py"),
