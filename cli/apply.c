@@ -224,10 +224,9 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 	for (size_t i = 0; i < unpack_count(changes) && rc == 0; i++) {
 		const struct msgpack_object *c = unpack_at(changes, i);
 
-		if (strcmp(text_of(c, "kind", kind, sizeof kind), "vm") == 0 || strcmp(kind, "volume") == 0)
-			rc = wait_until_so(args, kind, text_of(c, "name", name, sizeof name), e);
-		else if (cli_kind_of(kind_named(kind))->wait)
-			rc = cli_kind_of(kind_named(kind))->wait(args, text_of(c, "name", name, sizeof name), e);
+		if (strcmp(text_of(c, "kind", kind, sizeof kind), "vm") == 0 || strcmp(kind, "volume") == 0 ||
+		    cli_kind_of(kind_named(kind))->wait || args->wait)
+			rc = wait_until_ready(args, kind, text_of(c, "name", name, sizeof name), e);
 	}
 	return rc;
 }
@@ -472,6 +471,7 @@ int command_diff(const struct args *args, struct err *e)
 static int validate_file(const char *path, struct buf *ret, struct err *e)
 {
 	struct document *docs = NULL;
+	struct pack p = {.out = ret};
 	char directory[PATH_MAX];
 	struct buf text = {0};
 	size_t n = 0;
@@ -480,11 +480,29 @@ static int validate_file(const char *path, struct buf *ret, struct err *e)
 	if (rc == 0)
 		rc = documents_read(strcmp(path, "-") == 0 ? "<stdin>" : path, directory, &text, apply_check_files,
 				    &docs, &n, e);
+	pack_array(&p);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = pack_document(&(struct pack){.out = ret}, &docs[i], &(struct apply_file){0}, e);
+		rc = pack_document(&p, &docs[i], &(struct apply_file){0}, e);
+	pack_end(&p);
 	free(docs);
 	buf_free(&text);
 	return rc < 0 ? rc : (int)n;
+}
+
+/* Names need no escaping. */
+static void print_objects(const struct buf *packed)
+{
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	struct unpack u = {0};
+
+	CHECK(unpack_open(&u, packed->data, packed->len) == 0);
+	(void)printf("{\"documents\": %zu, \"objects\": [", unpack_count(u.root));
+	for (size_t i = 0; i < unpack_count(u.root); i++)
+		(void)printf("%s{\"kind\": \"%s\", \"name\": \"%s\"}", i ? ", " : "",
+			     text_of(unpack_at(u.root, i), "kind", kind, sizeof kind),
+			     text_of(unpack_at(u.root, i), "name", name, sizeof name));
+	(void)puts("]}");
+	unpack_free(&u);
 }
 
 int command_validate(const struct args *args, struct err *e)
@@ -496,12 +514,10 @@ int command_validate(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
 	n = is_directory(args->file) ? cli_read_directory(args->file, &packed, e)
 				     : validate_file(args->file, &packed, e);
-	buf_free(&packed);
-	if (n < 0)
-		return PROTO_E_INVALID;
-	if (args->json)
-		(void)printf("{\"documents\": %d}\n", n);
-	else
+	if (n >= 0 && args->json)
+		print_objects(&packed);
+	else if (n >= 0)
 		(void)printf("%d valid document%s\n", n, n == 1 ? "" : "s");
-	return 0;
+	buf_free(&packed);
+	return n < 0 ? PROTO_E_INVALID : 0;
 }

@@ -162,7 +162,9 @@ int wait_until_ready(const struct args *args, const char *kind, const char *name
 	rpc_free(&answer);
 	if (strcmp(needs, "repair") == 0)
 		return err_set(e, PROTO_E_CONFLICT, "%s %s: %s", kind, name, reason);
-	if (needs[0] && !args->json)
+	if (rc == PROTO_E_DENIED) /* the change may have taken the caller's role */
+		return 0;
+	if (needs[0] && strcmp(needs, "restart") != 0 && !args->json)
 		print_warning("%s %s: %s", kind, name, reason);
 	return rc;
 }

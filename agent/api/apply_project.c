@@ -10,7 +10,6 @@
 #include "agent/api/kinds.h"
 #include "agent/api/networks.h"
 #include "agent/api/scope.h"
-#include "proto/resource/kinds/project.h"
 
 #include <stdlib.h>
 #include <string.h>

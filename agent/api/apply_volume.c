@@ -167,6 +167,13 @@ static int grow(struct api *api, const struct wanted *w, const char *where, cons
 	return 0;
 }
 
+static void predict_replicas(const struct store_volume *old, uint32_t replicas, struct buf *effects)
+{
+	if (replicas == 1 && old->replicas > 1)
+		effect_add(effects, EFFECT_NO_FAILOVER, "volume", old->name,
+			   "keeps only one replica, and cannot fail over");
+}
+
 /* What can change of one that is there. */
 static int change(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
 		  struct apply_places *places, struct change *c, struct err *e)
@@ -195,9 +202,7 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 	rc = place_check_named(api, w, where, old, places, e);
 	if (rc < 0)
 		return rc;
-	if (replicas == 1 && old->replicas > 1)
-		effect_add(places->effects, EFFECT_NO_FAILOVER, "volume", w->name,
-			   "keeps only one replica, and cannot fail over");
+	predict_replicas(old, replicas, places->effects);
 	if (replicas != old->replicas || (w->has_nodes && memcmp(w->nodes, old->nodes, sizeof w->nodes) != 0))
 		add_set(w, replicas, c);
 	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);

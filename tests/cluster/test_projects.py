@@ -280,7 +280,10 @@ class Isolation(Case):
         """Shows that the generated requests are refused for their objects, and not for being malformed."""
         for method in self.ok(self.admin, "api.describe")["methods"]:
             for params in self.attacks(method, self.own) if method["projects"] and method["verb"] == "read" else []:
-                if method["name"] != "metrics.history" or params["kind"] in ("vm", "volume"):
+                if method["name"] == "resource.impact":  # most objects are in use
+                    error, _ = self.intruder.call(method["name"], **params)
+                    self.assertIn(error and error["symbol"], (None, "conflict"), params)
+                elif method["name"] != "metrics.history" or params["kind"] in ("vm", "volume"):
                     self.ok(self.intruder, method["name"], **params)
         for method in ("status", "vm.list", "volume.list", "network.list", "image.list", "job.list", "events",
                        "metrics", "backup.list", "project.list"):
