@@ -44,6 +44,8 @@ bool scope_shows(struct api *api, const struct principal *who, const char *kind,
 
 	if (sees_all(who) || !authorize_has_projects(kind))
 		return !who || authorize(who, VERB_READ, kind, name);
+	if (!scope_is_member(who) && kind_ops_named(kind) && kind_ops_named(kind)->concerns)
+		return true;
 	scope_projects(who, &projects);
 	if (strcmp(kind, PROJECT_KIND) == 0)
 		return project_set_has(&projects, name);

@@ -2,8 +2,8 @@
 # The control numbers (PCI DSS 4.0, ISO/IEC 27001:2022, SOC 2 2017) name related topics. Passing certifies nothing.
 kind: policy
 name: baseline-replicas
-description: every disk has at least two replicas
-conditions: [{field: spec.disks.replicas, at-least: 2}]
+description: every disk has at least two replicas in sync
+conditions: [{field: spec.disks.replicas, at-least: 2}, {field: status.replicas_in_sync, at-least: 2}]
 controls: {iso-27001: A.8.14, soc-2: A1.2}
 ---
 kind: policy

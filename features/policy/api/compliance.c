@@ -2,6 +2,7 @@
  * Judges existing objects by the policies: on request, and periodically on the leader. Both work in short slices. */
 #include "features/policy/api/policies.h"
 
+#include "agent/api/readiness.h"
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
 #include "features/policy/api/feature.h"
@@ -32,28 +33,63 @@ static void pack_age(struct pack *p, const char *key, usec_t time)
 		pack_kv_u64(p, key, time < clock_cluster() ? (clock_cluster() - time) / USEC_PER_SEC : 0);
 }
 
-static bool admits_everything(const struct firewall_rule *rule)
+/* Do the rules together open all ports to the addresses @from? */
+static bool opens_all_ports(const struct vm_spec *vm, const char *from)
 {
-	bool has_all_ports = rule->n_ports == 0;
+	const char *ports[FIREWALL_RULES_MAX * FIREWALL_PORTS_MAX] = {0};
+	size_t n = 0;
 
-	for (size_t i = 0; i < rule->n_ports; i++)
-		has_all_ports |= range_matches(rule->ports[i].port, RANGE_EQUALS, "1-65535") ||
-				 range_matches(rule->ports[i].port, RANGE_EQUALS, "1-65535/udp");
-	return has_all_ports && range_matches(rule->from, RANGE_OVERLAPS, RANGE_ANY);
+	for (const struct firewall_rule *rule = vm->firewall; rule < vm->firewall + vm->n_firewall; rule++) {
+		if (!range_matches(from, RANGE_WITHIN, rule->from))
+			continue;
+		if (rule->n_ports == 0)
+			return true;
+		for (size_t i = 0; i < rule->n_ports; i++)
+			ports[n++] = rule->ports[i].port;
+	}
+	return range_is_covered("1-65535", ports, n) || range_is_covered("1-65535/udp", ports, n);
 }
 
-static void pack_protection(const struct vm_spec *vm, const struct msgpack_object *status, struct pack *p)
+static bool is_filtered(const struct vm_spec *vm)
 {
-	char pending[REASON_BYTES_MAX] = "";
-	bool has_rule = false, is_open = false;
+	const char *unfiltered[FIREWALL_RULES_MAX] = {0};
+	bool has_rule = false;
+	size_t n = 0;
 
-	for (size_t i = 0; i < vm->n_firewall; i++) {
-		has_rule |= vm->firewall[i].from[0] != '\0';
-		is_open |= admits_everything(&vm->firewall[i]);
+	for (const struct firewall_rule *rule = vm->firewall; rule < vm->firewall + vm->n_firewall; rule++) {
+		has_rule |= rule->from[0] != '\0';
+		if (rule->from[0] && opens_all_ports(vm, rule->from))
+			unfiltered[n++] = rule->from;
 	}
-	(void)unpack_str(unpack_key(status, "next_start"), pending, sizeof pending);
-	pack_kv_bool(p, "inbound_filtered", has_rule && !is_open);
-	pack_kv_bool(p, "secure_boot_in_effect", vm->secure_boot && !strstr(pending, "secure-boot"));
+	return has_rule && !range_is_covered("0.0.0.0/0", unfiltered, n) && !range_is_covered("::/0", unfiltered, n);
+}
+
+/* A field is in effect if the whole definition is, or if a restart is needed only for others. */
+static bool is_in_effect(const struct store_vm *vm, const struct readiness *r, const char *field)
+{
+	if (r->need == NEEDS_RESTART)
+		return !strstr(r->reason, field);
+	return !vm->owner || r->in_effect == r->revision;
+}
+
+static void pack_protection(struct api *api, const struct store_vm *vm, const struct vm_spec *spec, struct pack *p)
+{
+	const struct readiness r = readiness_of(api, &vm_ops, vm->spec.name);
+	size_t n;
+	const struct store_volume *disks = node_disks(api->node, vm, &n);
+
+	pack_kv_bool(p, "inbound_filtered", is_filtered(spec) && is_in_effect(vm, &r, "networks"));
+	pack_kv_bool(p, "secure_boot_in_effect", spec->secure_boot && is_in_effect(vm, &r, "secure-boot"));
+	pack_key(p, "replicas_in_sync");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++) {
+		uint64_t in_sync = 0;
+
+		for (size_t k = 0; k < disks[i].n_members; k++)
+			in_sync += store_replica_is_good(&disks[i].members[k]);
+		pack_u64(p, in_sync);
+	}
+	pack_end(p);
 }
 
 static void pack_status(struct api *api, const struct kind_ops *ops, const char *name, const void *spec, struct pack *p)
@@ -71,8 +107,9 @@ static void pack_status(struct api *api, const struct kind_ops *ops, const char 
 		pack_copy(p, key);
 		pack_copy(p, value);
 	}
+	readiness_pack(api, ops, name, p);
 	if (vm) {
-		pack_protection(spec, shown, p);
+		pack_protection(api, vm, spec, p);
 		store_last_backup(api->store, vm->spec.uuid, &backup, &drill);
 	}
 	pack_age(p, "backup_age_sec", backup);
@@ -164,9 +201,9 @@ int method_compliance_results(struct api *api, const struct msgpack_object *para
 	(void)unpack_str(unpack_key(params, "policy"), name, sizeof name);
 	(void)unpack_str(unpack_key(params, "after"), scan.after, sizeof scan.after);
 	p = policies_find(api, name);
-	if (!p || !kind_named(p->spec.applies_to))
+	if (!p || !kind_named(p->spec.applies_to) || !scope_shows(api, api->caller, policy_kind.name, name))
 		return err_set(e, PROTO_E_NOT_FOUND, "policy '%s' not found (kedge policy ls)", name);
-	if (authorize_or_deny(api->caller, VERB_READ, kind_named(p->spec.applies_to)->name, NULL, e) < 0)
+	if (scope_check_in(api->caller, VERB_READ, kind_named(p->spec.applies_to)->name, NULL, e) < 0)
 		return e->code;
 	pack_map(out);
 	pack_key(out, "results");
@@ -212,7 +249,7 @@ void compliance_pack_status(struct api *api, const char *name, struct pack *p)
 	const struct policy *policy = policies_find(api, name);
 
 	pack_map(p);
-	for (size_t i = 0; policy && policy->is_counted && i < COMPLIANCE_RESULTS; i++)
+	for (size_t i = 0; policy && policy->is_counted && !scope_is_member(api->caller) && i < COMPLIANCE_RESULTS; i++)
 		pack_kv_u64(p, result_names[i], policy->counts[i]);
 	pack_end(p);
 }

@@ -11,7 +11,8 @@ static const struct method methods[] = {
 	 .read = method_compliance_summary,
 	 .after = "balance.show"},
 	{"compliance.results", METHOD_READ, VERB_READ, "policy", params_compliance, .is_strict = true,
-	 .read = method_compliance_results},
+	 .read = method_compliance_results,
+	 .scope = SCOPE_FILTERED},
 	{"node.packages", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true,
 	 .local = method_node_packages},
 	{0},
@@ -24,11 +25,6 @@ static bool step(struct api *api)
 	return false;
 }
 
-static bool judges(struct api *api, const struct change *c, const struct kind *k)
-{
-	return policies_apply(api, c, k, "deny");
-}
-
 const struct feature policy_feature[] = {{
 	.state_bytes = sizeof(struct policy_feature_state),
 	.kinds = kinds,
@@ -39,7 +35,7 @@ const struct feature policy_feature[] = {{
 	.collect = policy_collect,
 	.step = step,
 	.free = policies_free,
-	.objects.judges = judges,
+	.objects.judges = policies_judge,
 	.objects.admit = policies_admit,
 	.objects.fill_defaults = policies_fill_defaults,
 }};

@@ -3,6 +3,7 @@
 #include "features/policy/api/policies.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/effects.h"
 #include "agent/api/spec.h"
 #include "features/policy/api/feature.h"
 
@@ -107,39 +108,48 @@ static struct policy_object as_changed(struct policy_object o, const struct chan
 	return o;
 }
 
-static bool is_deleted(const struct buf *keys, const char *policy)
-{
-	struct resource_key key;
-
-	for (size_t at = 0; keys && at < keys->len; at += sizeof key) {
-		memcpy(&key, keys->data + at, sizeof key);
-		if (kind_named(key.kind) == &policy_kind && strcmp(key.name, policy) == 0)
-			return true;
-	}
-	return false;
-}
-
 /* Does the same request delete @policy, or relax it enough? It fails as a whole if its caller may not do that. */
 static bool is_lifted(const struct apply_places *request, const char *policy, const struct policy_object *old,
 		      const struct policy_object *o)
 {
-	for (size_t i = 0; i < unpack_count(request->documents); i++) {
-		const struct msgpack_object *doc = unpack_at(request->documents, i);
-		char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
-		struct policy_spec *next;
-		bool admits;
+	const struct msgpack_object *doc = apply_find(request->documents, policy_kind.name, policy);
+	struct policy_spec *next;
+	bool admits;
 
-		(void)unpack_str(unpack_key(doc, "kind"), kind, sizeof kind);
-		(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
-		if (strcmp(name, policy) != 0 || kind_named(kind) != &policy_kind)
-			continue;
-		next = xcalloc(1, sizeof *next);
-		note_read(&policy_kind, doc, next);
-		admits = policy_admit(next, old, o, clock_cluster(), &(struct err){0}) == 0;
-		free(next);
-		return admits;
-	}
-	return is_deleted(request->deleted, policy);
+	if (!doc)
+		return apply_deletes(request, policy_kind.name, policy);
+	next = xcalloc(1, sizeof *next);
+	note_read(&policy_kind, doc, next);
+	admits = policy_admit(next, old, o, clock_cluster(), &(struct err){0}) == 0;
+	free(next);
+	return admits;
+}
+
+static bool is_dry_run(const struct change *c)
+{
+	return c->applying && c->applying->dry_run;
+}
+
+bool policies_judge(struct api *api, const struct change *c, const struct kind *k)
+{
+	return policies_apply(api, c, k, "deny") || (is_dry_run(c) && policies_apply(api, c, k, "audit"));
+}
+
+/* A status does not exist before the change. */
+static void predict_audit(const struct policy_spec *p, const struct policy_object *o, struct buf *effects)
+{
+	struct buf failed = {0};
+
+	if (strcmp(p->effect, "audit") != 0 || !policy_selects(p, o) || policy_exemption_of(p, o, clock_cluster()))
+		return;
+	for (size_t i = 0; i < p->n_conditions; i++)
+		if (condition_spec_path(&p->conditions[i]))
+			condition_test(&p->conditions[i], o->kind, o->spec, NULL, NULL, &failed);
+	buf_append(&failed, "", 1);
+	if (failed.len > 1)
+		effect_add(effects, EFFECT_POLICY, o->kind->name, o->name, "violates policy '%s': %.*s", p->name,
+			   (int)strcspn((char *)failed.data, "\n"), (char *)failed.data);
+	buf_free(&failed);
 }
 
 int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
@@ -150,7 +160,7 @@ int policies_admit(struct api *api, const struct change *c, const struct kind_op
 	void *stored;
 	int rc = 0;
 
-	if (!policies_apply(api, c, ops->kind, "deny"))
+	if (!policies_judge(api, c, ops->kind))
 		return 0;
 	stored = xcalloc(1, ops->kind->size);
 	old = policies_load(api, ops, kind_spec_name(ops->kind, spec), &row, stored);
@@ -160,6 +170,8 @@ int policies_admit(struct api *api, const struct change *c, const struct kind_op
 		const struct policy_spec *p = &policy_state(api)->policies->v[i]->spec;
 		struct err denial = {0};
 
+		if (is_dry_run(c))
+			predict_audit(p, &o, c->applying->places.effects);
 		if (policy_admit(p, &old, &o, clock_cluster(), &denial) < 0 &&
 		    !(c->applying && is_lifted(&c->applying->places, p->name, &old, &o)))
 			rc = err_set(e, denial.code, "%s", denial.text);
@@ -168,28 +180,74 @@ int policies_admit(struct api *api, const struct change *c, const struct kind_op
 	return rc;
 }
 
+/* ---- defaults ---- */
+
+static bool has_text(const struct msgpack_object *doc, const char *key, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(doc, key), text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
+/* The policies with defaults as the request leaves them, by name. One may be listed twice. */
+static size_t list_defaults(struct api *api, const struct apply_places *request,
+			    char ret[2 * POLICIES_MAX][NAME_BYTES_MAX])
+{
+	const struct policies *all = policies_of(api);
+	const struct msgpack_object *doc;
+	size_t n = 0;
+
+	for (size_t i = 0; n < POLICIES_MAX && (doc = unpack_at(request->documents, i)); i++)
+		if (has_text(doc, "kind", policy_kind.name) && has_text(doc, "effect", "default"))
+			n += unpack_str(unpack_key(doc, "name"), ret[n], NAME_BYTES_MAX);
+	for (size_t i = 0; i < all->n; i++)
+		if (strcmp(all->v[i]->spec.effect, "default") == 0 &&
+		    !apply_deletes(request, policy_kind.name, all->v[i]->spec.name))
+			memcpy(ret[n++], all->v[i]->spec.name, NAME_BYTES_MAX);
+	qsort(ret, n, NAME_BYTES_MAX, compare_names);
+	return n;
+}
+
+static void fill_from(struct api *api, const struct apply_places *request, const char *policy,
+		      const struct policy_object *o, const void *old, struct buf *doc)
+{
+	const struct msgpack_object *sent = apply_find(request->documents, policy_kind.name, policy);
+	struct policy_spec *next = sent ? xcalloc(1, sizeof *next) : NULL;
+	const struct policy_spec *p = sent ? next : &policies_find(api, policy)->spec;
+
+	if (sent)
+		note_read(&policy_kind, sent, next);
+	if (strcmp(p->effect, "default") == 0 && policy_selects(p, o) && !policy_exemption_of(p, o, clock_cluster()))
+		policy_fill_defaults(p, o->kind, old, doc);
+	free(next);
+}
+
 /* A restore, which a node submits, must get the hardware that its disks were written with. */
 void policies_fill_defaults(struct api *api, const struct change *c, const struct kind_ops *ops,
 			    const struct msgpack_object *doc, const char *name, struct buf *ret)
 {
+	char policies[2 * POLICIES_MAX][NAME_BYTES_MAX], *specs;
 	const struct kind *k = ops->kind;
 	struct policy_object old, o;
 	struct store_resource row;
-	char *specs;
+	size_t n;
 
-	if (api->caller->role == NET_ROLE_NODE || !policies_apply(api, c, k, "default"))
+	if (api->caller->role == NET_ROLE_NODE || c->skips_policies || (k != &vm_kind && k != &volume_kind))
+		return;
+	n = list_defaults(api, &c->applying->places, policies);
+	if (n == 0)
 		return;
 	specs = xcalloc(2, k->size);
 	old = policies_load(api, ops, name, &row, specs);
 	note_read(k, doc, specs + k->size);
 	o = as_changed(old, c, specs + k->size, c->applying->places.project);
 	unpack_copy(doc, ret);
-	for (size_t i = 0; i < policy_state(api)->policies->n; i++) {
-		const struct policy_spec *p = &policy_state(api)->policies->v[i]->spec;
-
-		if (strcmp(p->effect, "default") == 0 && policy_selects(p, &o) &&
-		    !policy_exemption_of(p, &o, clock_cluster()))
-			policy_fill_defaults(p, k, old.spec, ret);
-	}
+	for (size_t i = 0; i < n; i++)
+		fill_from(api, &c->applying->places, policies[i], &o, old.spec, ret);
 	free(specs);
 }

@@ -42,6 +42,8 @@ struct policy *policies_find(struct api *api, const char *name);
 /* Does a policy with @effect apply to @k in this change? */
 bool policies_apply(struct api *api, const struct change *c, const struct kind *k, const char *effect);
 
+/* Has policies_admit() anything to do? */
+bool policies_judge(struct api *api, const struct change *c, const struct kind *k);
 /* PROTO_E_DENIED if a policy refuses @spec, which is completed with @project. NULL is the project that it has. */
 int policies_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
 		   struct err *e) KEDGE_MUST_CHECK;

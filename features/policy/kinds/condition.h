@@ -5,7 +5,7 @@
 
 #include "proto/resource/kind.h"
 
-#define CONDITION_VALUES_MAX     8
+#define CONDITION_VALUES_MAX     32
 #define CONDITION_TEXT_BYTES     128
 #define CONDITION_EVIDENCE_BYTES 2048 /* beyond this, values that pass get no line */
 

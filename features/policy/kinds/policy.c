@@ -11,7 +11,7 @@
 static const struct field exemption_fields[] = {
 	{"name", "of the object, which need not exist yet, or of the VM set that owns it", NAME(name), .required = true,
 	 .example = "till-7"},
-	{"expires", "the start of this day in UTC, or a time such as 2030-03-01T18:00:00Z", TEXT(expires),
+	{"expires", "the start of this day in UTC, or a time such as 2030-03-01T18:00:00+01:00", TEXT(expires),
 	 .required = true, .example = "2030-03-01"},
 	{"reason", "shown in reports", TEXT(reason), .required = true, .example = "ticket 4711"},
 };
@@ -53,7 +53,18 @@ static const struct field fields[] = {
 
 usec_t policy_exemption_end(const struct policy_exemption *exemption)
 {
-	return date_parse(exemption->expires, strchr(exemption->expires, 'T') ? DATE_UTC : DATE_DAY);
+	struct policy_exemption x = *exemption;
+	size_t day = strlen("2030-03-01");
+	usec_t end;
+
+	if (strlen(x.expires) <= day)
+		return date_parse(x.expires, DATE_DAY);
+	if (x.expires[day] == ' ')
+		x.expires[day] = 'T';
+	if (!date_parse_rfc3339(x.expires, &end))
+		return 0;
+	x.expires[strcspn(x.expires, "T")] = '\0';
+	return date_parse(x.expires, DATE_DAY) ? end : 0;
 }
 
 /* Clients fill in the other fields of a VM before they send it, so the server cannot tell that one was omitted. */

@@ -73,3 +73,27 @@ bool range_matches(const char *value, enum range_relation relation, const char *
 	return a.space == b.space && memcmp(a.first, b.last, BOUND_BYTES) <= 0 &&
 	       memcmp(b.first, a.last, BOUND_BYTES) <= 0;
 }
+
+bool range_is_covered(const char *whole, const char *const *values, size_t n)
+{
+	struct range rest, part;
+
+	if (!read_range(whole, &rest))
+		return false;
+	for (size_t i = 0; i < n;) {
+		size_t at = rest.space == SPACE_IPV6 ? BOUND_BYTES : rest.space == SPACE_IPV4 ? 4 : 2;
+
+		if (!read_range(values[i++], &part))
+			continue;
+		if (is_within(&rest, &part))
+			return true;
+		if (part.space != rest.space || memcmp(part.first, rest.first, BOUND_BYTES) > 0 ||
+		    memcmp(part.last, rest.first, BOUND_BYTES) < 0)
+			continue;
+		memcpy(rest.first, part.last, BOUND_BYTES);
+		while (at > 0 && ++rest.first[at - 1] == 0)
+			at--;
+		i = 0;
+	}
+	return false;
+}
