@@ -1,4 +1,4 @@
-kedge_library(lan_services SOURCES lan/arp.c lan/balancer.c lan/gate.c lan/probe.c lan/services.c lan/vpn.c
+kedge_library(lan_services SOURCES lan/arp.c lan/balancer.c lan/gate.c lan/probe.c lan/vacancy.c lan/services.c lan/vpn.c
   LINK kedge_lan)
 
 kedge_library(holder SOURCES holder.c LINK kedge_proto)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The status and the alerts of load balancers and VPNs, and their unique fields. */
 #include "agent/api/apply.h"
+#include "agent/api/readiness.h"
 #include "features/balancer/api/feature.h"
 #include "features/balancer/api/services.h"
 #include "agent/api/troubles.h"
@@ -8,6 +9,9 @@
 
 #include <stdio.h>
 #include <string.h>
+
+#define REPORT_LAG (2 * USEC_PER_SEC)  /* until the status reflects a new definition */
+#define ERROR_LAG  (10 * USEC_PER_SEC) /* an error may predate the change, or its network may be starting */
 
 static const char *state_of(const struct service_status *s)
 {
@@ -53,6 +57,35 @@ void service_pack_status(struct api *api, const char *kind, const char *name, st
 	}
 	pack_end(p);
 	pack_end(p);
+}
+
+static usec_t age_of(struct api *api, const struct resource_key *key, uint64_t revision)
+{
+	const struct services *all = balancer_state(api)->services;
+
+	for (size_t i = 0; all && i < all->n; i++)
+		if (memcmp(&all->entries[i].key, key, sizeof *key) == 0 && all->entries[i].revision == revision)
+			return clock_boottime() - all->entries[i].revised_at;
+	return 0;
+}
+
+/* The peers of a VPN may be away. */
+void service_judge(struct api *api, const char *kind, const char *name, struct readiness *r)
+{
+	const struct resource_key key = resource_key(kind, name);
+	struct service_status s;
+
+	store_status_load(api->store, kind, name, &service_status_type, &s);
+	if (s.error[0]) {
+		readiness_fail(r, age_of(api, &key, r->revision) < ERROR_LAG ? NEEDS_NOTHING : NEEDS_REPAIR, "%s",
+			       s.error);
+	} else if (!service_report(api, &key, &s) || age_of(api, &key, r->revision) < REPORT_LAG) {
+		readiness_wait(r, NEEDS_NOTHING, "waiting for a node to hold it");
+	} else if (strcmp(kind, VPN_KIND) != 0 && (s.up == 0 || s.down > 0)) {
+		readiness_wait(r, NEEDS_OTHERS, "waiting for backends: %u up, %u down", (unsigned)s.up,
+			       (unsigned)s.down);
+		r->in_effect = r->revision;
+	}
 }
 
 void services_find_alerts(struct trouble_list *l)

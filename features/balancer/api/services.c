@@ -26,20 +26,20 @@ struct services *services_open(struct api *api)
 	return all;
 }
 
-static void plan_balancer(struct api *api, struct service_entry *entry, struct lan_service *plan)
+static void load_balancer(struct api *api, struct service_entry *entry, struct lan_service *plan)
 {
 	struct lan_balancer *b = &plan->balancer;
 	struct balancer_spec spec;
 
 	CHECK(kind_load(api, &load_balancer_ops, plan->name, &spec));
 	entry->drain = spec.drain;
-	(void)network_on(api->store, spec.network, api->name, &plan->network);
-	(void)network_on(api->store, spec.backend_network[0] ? spec.backend_network : spec.network, api->name,
-			 &b->backend_network);
+	memcpy(entry->network, spec.network, NAME_BYTES_MAX);
+	memcpy(entry->backend_network, spec.backend_network[0] ? spec.backend_network : spec.network, NAME_BYTES_MAX);
 	memcpy(b->address, spec.address, sizeof b->address);
 	b->hashes_source = strcmp(spec.algorithm, "source-hash") == 0;
 	b->check = (struct lan_check){(uint16_t)spec.check.port, "", spec.check.interval, spec.check.timeout,
 				      spec.check.failures,       ""};
+	memcpy(b->check.host, spec.check.host, sizeof b->check.host);
 	b->n_ports = spec.n_ports;
 	for (size_t i = 0; i < b->n_ports; i++) {
 		struct lan_port *p = &b->ports[i];
@@ -53,6 +53,14 @@ static void plan_balancer(struct api *api, struct service_entry *entry, struct l
 		text_fit(b->check.path, sizeof b->check.path, spec.check.path[0] ? spec.check.path : "/");
 	if (strcmp(spec.check.type, "none") == 0)
 		b->check.port = 0;
+}
+
+static void plan_balancer(struct api *api, struct service_entry *entry, struct lan_service *plan)
+{
+	if (!entry->network[0])
+		load_balancer(api, entry, plan);
+	(void)network_on(api->store, entry->network, api->name, &plan->network);
+	(void)network_on(api->store, entry->backend_network, api->name, &plan->balancer.backend_network);
 }
 
 static void plan_vpn(struct api *api, struct lan_service *plan)
@@ -93,7 +101,8 @@ static void add_missing(struct api *api, struct services *all, const char *kind,
 		if (at < all->n)
 			continue;
 		CHECK(all->n < SERVICES_MAX && store_resource(api->store, kind, key.name, &row));
-		all->entries[all->n++] = (struct service_entry){.key = key, .uid = row.uid, .revision = row.revision};
+		all->entries[all->n++] = (struct service_entry){
+			.key = key, .uid = row.uid, .revision = row.revision, .revised_at = clock_boottime()};
 		memset(&all->plans[at], 0, sizeof all->plans[at]);
 		memcpy(all->plans[at].name, key.name, sizeof key.name);
 		all->plans[at].is_vpn = strcmp(kind, VPN_KIND) == 0;
@@ -113,6 +122,8 @@ static void reload(struct api *api, struct services *all)
 		} else if (row.revision != all->entries[i].revision) {
 			all->entries[i].revision = row.revision;
 			all->entries[i].selected_at = 0;
+			all->entries[i].revised_at = clock_boottime();
+			all->entries[i].network[0] = '\0';
 		}
 	}
 	add_missing(api, all, BALANCER_KIND, BALANCERS_MAX);

@@ -5,13 +5,15 @@
 
 #include "agent/api/controller.h"
 
+struct readiness;
 struct trouble_list;
 
 struct service_entry {
 	struct resource_key key;
 	uint64_t uid, revision;
 	struct service_status status;
-	usec_t drain;
+	usec_t drain, revised_at;
+	char network[NAME_BYTES_MAX], backend_network[NAME_BYTES_MAX]; /* "": @revision is not loaded yet */
 	uint64_t selected_at; /* store_any_vm_stamp() when the backends were selected for @revision, or 0 */
 	size_t n_selected;    /* may exceed BACKENDS_MAX */
 	/* On the leader: */
@@ -62,6 +64,7 @@ bool service_lead(struct api *api, struct service_entry *entry, const struct lan
 /* ---- service_view.c ---- */
 
 void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p);
+void service_judge(struct api *api, const char *kind, const char *name, struct readiness *r);
 void services_find_alerts(struct trouble_list *l);
 /* Does another object of @own's kind have this @value in @field, in the store or in the flat @documents? */
 bool service_value_is_taken(struct api *api, const struct msgpack_object *documents, const struct resource_key *own,

@@ -58,6 +58,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (b->check.path[0] && (!is_path(b->check.path) || strcmp(b->check.type, "http") != 0))
 		return mistake_set(m, unpack_key(root, "check"),
 				   "check.path needs type: http, and must be a percent-encoded path such as /healthz");
+	if (b->check.host[0] && strcmp(b->check.type, "http") != 0)
+		return mistake_set(m, unpack_key(root, "check"), "check.host needs type: http");
 	return check_ports(b, unpack_key(root, "ports"), m);
 }
 
@@ -75,6 +77,8 @@ static const struct field check_fields[] = {
 	{"port", "a TCP port of the VMs; 0 means the first TCP target", U32(port), .max = UINT16_MAX, .preset = "0"},
 	{"path", "the HTTP path, which must return a status from 200 to 399; / if omitted", TEXT(path),
 	 .example = "/healthz"},
+	{"host", "the name in the HTTP Host header; the VM's address if omitted", NAME(host),
+	 .level = FEATURE_AUTOMATION, .example = "shop.example.com"},
 	{"interval", "time between probes", DURATION(interval), .min = USEC_PER_SEC, .max = 3600 * USEC_PER_SEC,
 	 .preset = "2s"},
 	{"timeout", "time limit of one probe", DURATION(timeout), .min = USEC_PER_SEC, .max = 60 * USEC_PER_SEC,

@@ -15,7 +15,7 @@ struct balancer_port {
 
 struct balancer_check {
 	uint64_t said;
-	char type[8], path[CHECK_PATH_BYTES_MAX];
+	char type[8], path[CHECK_PATH_BYTES_MAX], host[NAME_BYTES_MAX];
 	uint32_t port, failures;
 	usec_t interval, timeout;
 };

@@ -31,6 +31,14 @@ struct probe {
 	const char *reason; /* of the last failure */
 };
 
+/* Does another host have the address of a new load balancer? */
+struct vacancy {
+	enum { VACANCY_UNKNOWN, VACANCY_FREE, VACANCY_TAKEN } verdict;
+	unsigned unanswered, answered; /* probes */
+	usec_t next_probe;
+	char mac[18]; /* of that host */
+};
+
 struct service {
 	struct lan_service plan;
 	bool is_held; /* it is assigned to this node */
@@ -41,6 +49,7 @@ struct service {
 	struct attachment front, back;
 	struct probe probes[BACKENDS_MAX];
 	usec_t next_announcement;
+	struct vacancy vacancy;
 	struct buf stale; /* the addresses of backends whose UDP flows must be forgotten */
 	/* A VPN: */
 	char device[IFNAMSIZ], public_key[48];
@@ -94,6 +103,13 @@ int arp_open(void);
 /* Read the waiting requests, and answer those for the first @n @services. */
 void arp_answer(int fd, struct service *const *services, size_t n);
 void arp_announce(int fd, const struct service *s);
+
+/* ---- vacancy.c ---- */
+
+/* Probe the addresses that were never assigned. @fd is a socket that is open only meanwhile, or -1. */
+void vacancy_step(int *fd, struct service *const *services, size_t n);
+/* Add a conflict to @state. False: there is no verdict yet, so the node must not offer to hold the address. */
+bool vacancy_describe(const struct service *s, struct lan_service_state *state);
 
 /* ---- vpn.c ---- */
 

@@ -49,7 +49,8 @@ static void connected(struct probe *p, const struct lan_check *check)
 		finish(p, check, error == ECONNREFUSED ? "connection refused" : "unreachable");
 	else if (!check->path[0])
 		finish(p, check, NULL);
-	else if (health_http_send(p->fd, ip_text(p->address).text, check->port, check->path) < 0)
+	else if (health_http_send(p->fd, check->host[0] ? check->host : ip_text(p->address).text, check->port,
+				  check->path) < 0)
 		finish(p, check, "connection closed");
 	else
 		p->phase = PROBE_READING;

@@ -23,7 +23,7 @@ struct lan_services {
 	char listen[ADDRESS_BYTES_MAX], marker[PATH_BYTES_MAX + 16];
 	node_id_t self;
 	pthread_t thread;
-	int wake, arp;
+	int wake, arp, vacancy;
 	_Atomic bool is_stopping;
 	struct service *v[SERVICES_MAX];
 	size_t n;
@@ -242,16 +242,17 @@ static void do_slow_task(struct lan_services *all)
 static void publish(struct lan_services *all, const struct err *failure)
 {
 	CHECK(pthread_mutex_lock(&all->lock) == 0);
-	all->n_states = all->n;
+	all->n_states = 0;
 	for (size_t i = 0; i < all->n; i++) {
 		const struct service *s = all->v[i];
-		struct lan_service_state *state = &all->states[i];
+		struct lan_service_state *state = &all->states[all->n_states];
 
 		*state = (struct lan_service_state){.is_vpn = s->plan.is_vpn,
 						    .epoch = failure->code ? 0 : s->plan.epoch};
 		memcpy(state->name, s->plan.name, sizeof state->name);
 		text_fit(state->error, sizeof state->error, failure->code ? failure->text : s->error.text);
 		(s->plan.is_vpn ? vpn_describe : balancer_describe)(s, state);
+		all->n_states += vacancy_describe(s, state);
 	}
 	CHECK(pthread_mutex_unlock(&all->lock) == 0);
 }
@@ -283,6 +284,7 @@ static void *run(void *ctx)
 		forget_connections(&lost);
 		buf_free(&lost);
 		speak(all, &failure);
+		vacancy_step(&all->vacancy, all->v, all->n);
 		publish(all, &failure);
 		do_slow_task(all);
 		fds[0] = (struct pollfd){.fd = all->wake, .events = POLLIN};
@@ -312,7 +314,7 @@ struct lan_services *lan_services_open(const char *dir, const char *listen, node
 	(void)snprintf(all->marker, sizeof all->marker, MARKER, dir);
 	all->self = self;
 	all->may_have_connections = lan_services_remain(dir);
-	all->arp = -1;
+	all->arp = all->vacancy = -1;
 	all->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	CHECK(all->wake >= 0 && pthread_mutex_init(&all->lock, NULL) == 0);
 	CHECK(pthread_create(&all->thread, NULL, run, all) == 0);
@@ -356,6 +358,7 @@ struct lan_services *lan_services_close(struct lan_services *all)
 		free_service(all->v[i]);
 	if (all->arp >= 0)
 		(void)close(all->arp);
+	vacancy_step(&all->vacancy, NULL, 0);
 	(void)close(all->wake);
 	buf_free(&all->gate.rules);
 	free(all->next);

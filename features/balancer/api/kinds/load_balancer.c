@@ -57,6 +57,7 @@ static bool may_use(const struct plan *plan, const char *network)
 static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct balancer_spec *b = plan->spec;
+	struct err e = {0};
 	const char *user;
 
 	if (!may_use(plan, b->network) || !may_use(plan, b->backend_network))
@@ -64,6 +65,9 @@ static int validate(struct plan *plan, struct mistake *m)
 				   plan->places->project, may_use(plan, b->network) ? b->backend_network : b->network);
 	if (apply_network_is_managed(plan->api, plan->places, b->network))
 		return mistake_set(m, NULL, "the address cannot be in a managed network: name that as backend-network");
+	plan->is_denied = !plan->old && apply_check_address(plan->api, plan->places, b->address, &e) < 0;
+	if (plan->is_denied)
+		return mistake_set(m, NULL, "%s", e.text);
 	user = plan->old ? NULL : find_user(plan, b->address);
 	return user ? mistake_set(m, NULL, "%s has the address %s: choose another", user, b->address) : 0;
 }
@@ -71,6 +75,11 @@ static int validate(struct plan *plan, struct mistake *m)
 static void pack_references(const struct plan *plan, struct pack *p)
 {
 	shape_pack_references(plan->kind, plan->spec, p);
+}
+
+static void judge(struct api *api, const char *name, struct readiness *r)
+{
+	service_judge(api, BALANCER_KIND, name, r);
 }
 
 static void pack_status(struct api *api, const char *name, struct pack *p)
@@ -90,4 +99,5 @@ const struct kind_ops load_balancer_ops = {
 	.validate = validate,
 	.references = pack_references,
 	.status = pack_status,
+	.readiness = judge,
 };

@@ -37,6 +37,11 @@ static int validate(struct plan *plan, struct mistake *m)
 	return 0;
 }
 
+static void judge(struct api *api, const char *name, struct readiness *r)
+{
+	service_judge(api, VPN_KIND, name, r);
+}
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	service_pack_status(api, VPN_KIND, name, p);
@@ -50,4 +55,5 @@ const struct kind_ops vpn_ops = {
 	.is_planned_last = true,
 	.validate = validate,
 	.status = pack_status,
+	.readiness = judge,
 };
