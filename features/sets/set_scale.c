@@ -4,17 +4,7 @@
 
 #include <stdio.h>
 
-#define DAY_MINUTES  1440u
-#define WEEK_MINUTES (7 * DAY_MINUTES)
-#define EPOCH_DAY    3   /* 1970 began on a Thursday */
-#define TOLERANCE    1.1 /* of the target, before scaling out; the gap to scaling in prevents oscillation */
-
-bool set_period_contains(const struct set_period *period, usec_t wall)
-{
-	uint64_t minute = (wall / (60 * USEC_PER_SEC) + EPOCH_DAY * DAY_MINUTES - period->start) % WEEK_MINUTES;
-
-	return (period->days >> (minute / DAY_MINUTES) & 1) && minute % DAY_MINUTES < period->length;
-}
+#define TOLERANCE 1.1 /* of the target, before scaling out; the gap to scaling in prevents oscillation */
 
 static uint32_t members_for(const struct set_demand *d, double load)
 {

@@ -8,13 +8,6 @@
 
 /* ---- set_scale.c ---- */
 
-struct set_period {
-	unsigned days;          /* one bit each, from Monday */
-	unsigned start, length; /* minutes, UTC */
-};
-
-bool set_period_contains(const struct set_period *period, usec_t wall);
-
 /* A load of 1 is one fully busy member. */
 struct set_demand {
 	uint32_t current, min, max;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Collects the inputs for scaling a VM set. */
 #include "features/sets/api/vm_sets.h"
-#include "features/backup/kinds/backup_policy.h"
 #include "features/metrics/api/feature.h"
 #include "features/planning/planning.h"
 #include "features/sets/kinds/vm_set.h"
 
+#include <errno.h>
 #include <math.h>
 
 static uint32_t scheduled_minimum(const struct vm_set_scale *scale, usec_t wall)
@@ -13,10 +13,9 @@ static uint32_t scheduled_minimum(const struct vm_set_scale *scale, usec_t wall)
 	uint32_t min = 0;
 
 	for (const struct vm_set_period *p = scale->schedule; p < scale->schedule + scale->n_schedule; p++) {
-		struct backup_window window;
+		struct calendar window;
 
-		if (p->min > min && backup_window_parse(p->window, &window) &&
-		    set_period_contains(&(struct set_period){vm_set_period_days(p), window.start, window.length}, wall))
+		if (p->min > min && vm_set_period_parse(p, &window, NULL) != -EINVAL && calendar_is_open(&window, wall))
 			min = p->min;
 	}
 	return min;
@@ -53,4 +52,16 @@ void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct 
 			ret->measured++;
 		}
 	}
+}
+
+usec_t vm_set_next_period(const struct vm_set_scale *scale, usec_t wall)
+{
+	usec_t next = USEC_INFINITY;
+	struct calendar window;
+
+	for (size_t i = 0; i < scale->n_schedule; i++)
+		if (vm_set_period_parse(&scale->schedule[i], &window, NULL) != -EINVAL &&
+		    calendar_next(&window, wall) < next)
+			next = calendar_next(&window, wall);
+	return next;
 }

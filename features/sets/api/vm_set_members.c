@@ -4,6 +4,7 @@
 #include "features/balancer/api/services.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
+#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -115,7 +116,8 @@ bool member_disk_is_disposable(struct api *api, const struct vm_set_spec *set, c
 	struct store_resource member, volume;
 
 	return !set->keep_disks && store_resource(api->store, "vm", disk->vm, &member) &&
-	       store_resource(api->store, "volume", disk->name, &volume) && volume.uid == member.uid;
+	       store_resource(api->store, "volume", disk->name, &volume) && volume.uid == member.uid &&
+	       !store_is_protected(api->store, "volume", disk->name);
 }
 
 void member_add_deletion(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm, struct change *c)
@@ -150,7 +152,7 @@ bool vm_set_erase_disk(struct api *api, const struct vm_set_spec *set, struct ch
 		if (user && user->deleting && member_status_of(api, v.vm).phase == SET_DRAINING)
 			continue;
 		disown("volume", v.name, c);
-		if (!user && !v.deleting && !set->keep_disks) {
+		if (!user && !v.deleting && !set->keep_disks && !store_is_protected(api->store, "volume", v.name)) {
 			*ret = resource_key("volume", v.name);
 			volume_ops.remove(v.name, c);
 		}

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The template of a VM set: its files, its author, and the documents of its members. */
 #include "agent/api/apply.h"
+#include "agent/api/effects.h"
 #include "agent/api/networks.h"
 #include "agent/api/placement.h"
 #include "features/sets/api/vm_sets.h"
@@ -157,46 +158,15 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 
 /* ---- the trial of a replacement ---- */
 
-static void count_freed(struct api *api, const struct vm_set_spec *set, const struct store_vm *old,
-			struct apply_places *places, uint64_t ret[QUOTAS])
+static void free_disks(struct api *api, const struct vm_set_spec *set, const struct store_vm *old,
+		       struct apply_places *places)
 {
 	size_t n;
 	const struct store_volume *disks = node_disks(api->node, old, &n);
 
-	ret[QUOTA_VMS] = 1;
-	ret[QUOTA_VCPUS] = old->spec.vcpus;
-	ret[QUOTA_MEMORY] = old->spec.memory_bytes;
-	ret[QUOTA_DISK] = 0;
-	for (size_t i = 0; i < n; i++) {
-		if (!member_disk_is_disposable(api, set, &disks[i]))
-			continue;
-		ret[QUOTA_DISK] += disks[i].size;
-		for (size_t k = 0; k < disks[i].n_members; k++)
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < disks[i].n_members && member_disk_is_disposable(api, set, &disks[i]); k++)
 			places->freed[disks[i].members[k].node] += disks[i].size;
-	}
-}
-
-/* The store cannot try this, because a deleted VM counts until it has stopped. */
-static int check_quotas(struct api *api, const struct applying *a, const uint64_t freed[QUOTAS], struct err *e)
-{
-	uint64_t needed[QUOTAS] = {
-		[QUOTA_VMS] = 1, [QUOTA_VCPUS] = a->proposals->vcpus, [QUOTA_MEMORY] = a->proposals->memory_bytes};
-	struct store_project *all;
-	size_t n = store_projects(api->store, &all);
-	int rc = 0;
-
-	for (size_t node = 0; node <= NODES_MAX; node++) /* one node has all its disks, including the firmware's */
-		if (a->places.bytes[node] > needed[QUOTA_DISK])
-			needed[QUOTA_DISK] = a->places.bytes[node];
-	for (const struct store_project *p = all; p < all + n; p++)
-		for (enum quota q = 0; q < QUOTAS && strcmp(p->name, a->places.project) == 0; q++)
-			if (p->quota[q] && needed[q] && p->used[q] + needed[q] > p->quota[q] + freed[q])
-				rc = err_set(e, PROTO_E_TOO_MANY,
-					     "project '%s' would exceed its quota for %s; free some, or have the quota "
-					     "raised",
-					     p->name, quota_name(q));
-	free(all);
-	return rc;
 }
 
 static int check_placement(struct api *api, const struct vm_proposal *next, const struct store_vm *old, struct err *e)
@@ -222,7 +192,8 @@ int vm_set_try_replacement(struct api *api, const struct vm_set_spec *set, uint3
 	struct change c = {.applying = xcalloc(1, sizeof *c.applying), .owner = set->name};
 	struct vm_set_private private;
 	struct principal author;
-	uint64_t freed[QUOTAS];
+	uint64_t freed[QUOTAS] = {0};
+	struct member_needs needs;
 	struct buf doc = {0};
 	struct unpack u;
 	int rc;
@@ -232,13 +203,15 @@ int vm_set_try_replacement(struct api *api, const struct vm_set_spec *set, uint3
 	c.applying->p.out = &c.result;
 	c.applying->proposals = xcalloc(1, sizeof *c.applying->proposals);
 	apply_places_begin(api, &c.applying->places);
-	count_freed(api, set, old, &c.applying->places, freed);
+	free_disks(api, set, old, &c.applying->places);
+	member_count_freed(api, set, old, freed);
 	pack_member(set, &private, number, &(struct pack){.out = &doc});
 	api->caller = &author;
 	rc = apply_in_project(api, &vm_ops, kind_open(&u, &doc), "", &c, e);
 	api->caller = NULL;
+	needs = member_needs_of(c.applying);
 	if (rc == 0)
-		rc = check_quotas(api, c.applying, freed, e);
+		rc = vm_set_check_quotas(api, &c.applying->places, needs.amounts, freed, e);
 	if (rc == 0)
 		rc = check_placement(api, c.applying->proposals, old, e);
 	unpack_free(&u);
@@ -251,7 +224,8 @@ int vm_set_try_replacement(struct api *api, const struct vm_set_spec *set, uint3
 /* ---- defining a set ---- */
 
 /* Plans a member within a copy of the request, so that a template that can never work is refused immediately. */
-static int try_member(struct plan *plan, const struct vm_set_private *private, struct mistake *m)
+static int try_member(struct plan *plan, const struct vm_set_private *private, struct member_needs *ret,
+		      struct mistake *m)
 {
 	struct change c = {.applying = xcalloc(1, sizeof *c.applying), .owner = plan->name};
 	struct buf doc = {0};
@@ -262,11 +236,13 @@ static int try_member(struct plan *plan, const struct vm_set_private *private, s
 	c.applying->places = *plan->places;
 	c.applying->places.existing = (struct nic_index){0};
 	c.applying->places.effects = NULL;
+	memset(c.applying->places.bytes, 0, sizeof c.applying->places.bytes);
 	c.applying->dry_run = plan->request->dry_run;
 	c.applying->p.out = &c.result;
 	memcpy(c.project, plan->places->project, sizeof c.project);
 	pack_member(plan->spec, private, member_next_number(plan->api, plan->name, 0), &(struct pack){.out = &doc});
 	rc = apply_in_project(plan->api, &vm_ops, kind_open(&u, &doc), "template", &c, &e);
+	*ret = member_needs_of(c.applying);
 	unpack_free(&u);
 	buf_free(&doc);
 	change_free(&c);
@@ -363,6 +339,32 @@ static void complete_count(struct plan *plan)
 	plan_set(plan, "count");
 }
 
+/* An unchanged template is accepted, whatever has happened since. */
+static int predict(struct plan *plan, const struct vm_set_private *private, bool is_new, struct mistake *m)
+{
+	bool creates = vm_set_predict_removals(plan, private->version);
+	struct member_needs needs;
+	int rc = is_new || creates ? try_member(plan, private, &needs, m) : 0;
+
+	if (rc == 0 && creates)
+		vm_set_predict_obstacles(plan, private->version, &needs);
+	if (rc < 0)
+		effect_add(plan->places->effects, EFFECT_BLOCKED, VM_SET_KIND, plan->name, "cannot create a member: %s",
+			   m->text);
+	return is_new ? rc : 0;
+}
+
+static void require_calendar(struct plan *plan)
+{
+	const struct vm_set_scale *scale = &((const struct vm_set_spec *)plan->spec)->scale;
+
+	for (size_t i = 0; i < scale->n_schedule; i++)
+		if (vm_set_period_needs_feature(&scale->schedule[i])) {
+			plan->level = FEATURE_CALENDAR;
+			plan->feature = "this form of scale.schedule";
+		}
+}
+
 int vm_set_validate(struct plan *plan, struct mistake *m)
 {
 	const struct principal *caller = plan->api->caller;
@@ -372,6 +374,7 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	int rc;
 
 	complete_count(plan);
+	require_calendar(plan);
 	rc = vm_set_kind.check(plan->spec, NULL, m); /* the flat shape has not been checked */
 	if (rc < 0)
 		return rc;
@@ -384,8 +387,9 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	if (rc == 0 && private.version != old_version) {
 		private.cluster_role = caller->role;
 		private.project_role = principal_role_in(caller, plan->places->project);
-		rc = try_member(plan, &private, m);
 	}
+	if (rc == 0)
+		rc = predict(plan, &private, private.version != old_version, m);
 	write_private(&private, &plan->secret);
 	buf_free(&private.user_data);
 	return rc;

@@ -7,6 +7,7 @@
 #include "features/balancer/api/services.h"
 #include "features/sets/api/feature.h"
 #include "features/sets/kinds/vm_set.h"
+#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -163,12 +164,27 @@ static void scale(struct visit *v)
 			     (unsigned)v->status.desired, reason);
 }
 
+/* Those that the anti-affinity of a new member would keep it away from. */
+static size_t count_rivals(const struct visit *v)
+{
+	size_t n = 0;
+
+	for (const struct member_vm *m = v->members; m < v->members + v->n; m++) {
+		const struct vm_proposal vm = node_proposal_of(v->api->node, m->vm);
+
+		n += m->status.phase == SET_PROVEN && !m->vm->deleting &&
+		     strcmp(vm.rules.anti_affinity, v->spec.template.placement.anti_affinity.group) == 0;
+	}
+	return n;
+}
+
 static void create(struct visit *v, const char *reason)
 {
 	struct vm_sets *sets = sets_state(v->api)->sets;
 	uint32_t number = member_next_number(v->api, v->key.name, (uint32_t)v->status.last_number);
 
-	if (vm_set_plan_member(v->api, &v->spec, number, &v->change, &v->timers->refusal) < 0) {
+	if (vm_set_check_spread(v->api, &v->spec, count_rivals(v) + 1, &v->timers->refusal) < 0 ||
+	    vm_set_plan_member(v->api, &v->spec, number, &v->change, &v->timers->refusal) < 0) {
 		v->timers->retry_at = clock_boottime() + RETRY_AFTER;
 		change_free(&v->change);
 		return;
@@ -214,6 +230,16 @@ static bool is_replaceable(struct visit *v, const struct store_vm *old)
 	return rc == 0;
 }
 
+static bool may_remove(struct visit *v, const struct set_step *step, bool may_retry)
+{
+	const struct store_vm *vm = v->members[step->member].vm;
+
+	if (!store_is_protected(v->api->store, "vm", vm->spec.name))
+		return !step->precedes_replacement || (may_retry && is_replaceable(v, vm));
+	(void)err_set(&v->timers->refusal, PROTO_E_CONFLICT, PROTECTED_OBJECT, "vm", vm->spec.name);
+	return false;
+}
+
 /* False: the step was refused. */
 static bool act(struct visit *v, const struct set_step *step)
 {
@@ -227,7 +253,7 @@ static bool act(struct visit *v, const struct set_step *step)
 	    vm_set_erase_disk(v->api, &v->spec, &v->change, &sets_state(v->api)->sets->object) ||
 	    step->action == SET_WAIT)
 		return true;
-	if (step->precedes_replacement && !(may_retry && is_replaceable(v, v->members[step->member].vm)))
+	if (step->action == SET_DRAIN && !may_remove(v, step, may_retry))
 		return false;
 	if (step->action != SET_CREATE)
 		advance(v, step);

@@ -4,6 +4,7 @@
 #define KEDGE_API_VM_SETS_H
 
 #include "agent/api/controller.h"
+#include "agent/api/apply.h"
 #include "features/sets/kinds/vm_set.h"
 #include "features/sets/sets.h"
 
@@ -30,6 +31,30 @@ int vm_set_plan_member(struct api *api, const struct vm_set_spec *set, uint32_t 
 int vm_set_try_replacement(struct api *api, const struct vm_set_spec *set, uint32_t number, const struct store_vm *old,
 			   struct err *e);
 
+/* ---- vm_set_plan.c ---- */
+
+/* What one member needs. */
+struct member_needs {
+	struct vm_proposal proposal;
+	uint64_t amounts[QUOTAS];
+};
+
+/* Of the member that @a has planned. */
+struct member_needs member_needs_of(const struct applying *a);
+/* Add what the removal of a member frees to @ret. */
+void member_count_freed(struct api *api, const struct vm_set_spec *set, const struct store_vm *vm,
+			uint64_t ret[QUOTAS]);
+/* Would the project of @places exceed its quota? The store cannot try this: a deleted VM counts until it has stopped.
+ */
+int vm_set_check_quotas(struct api *api, const struct apply_places *places, const uint64_t needed[QUOTAS],
+			const uint64_t freed[QUOTAS], struct err *e);
+/* Does the template's hard anti-affinity leave a place for so many members? */
+int vm_set_check_spread(struct api *api, const struct vm_set_spec *set, size_t members, struct err *e);
+/* Add the members that a definition with the template @version removes to its effects. True: it creates some. */
+bool vm_set_predict_removals(const struct plan *plan, uint64_t version);
+/* Add what would keep it from creating them. */
+void vm_set_predict_obstacles(const struct plan *plan, uint64_t version, const struct member_needs *needs);
+
 /* ---- vm_set_members.c ---- */
 
 struct member_vm {
@@ -54,6 +79,8 @@ void vm_set_release(struct api *api, const char *name, struct change *c);
 
 /* ---- vm_set_demand.c ---- */
 
+/* When the next period of the schedule begins, or USEC_INFINITY. */
+usec_t vm_set_next_period(const struct vm_set_scale *scale, usec_t wall);
 /* The predicted load, in members like the newest one; NaN without a forecast. */
 double vm_set_forecast(struct api *api, const char *set, const struct member_vm *members, size_t n);
 void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct member_vm *members, size_t n,

@@ -2,6 +2,7 @@
  * kedge vm-set show, scale and wait. */
 #include "cli/feature.h"
 
+#include "cli/apply_outcome.h"
 #include "cli/container.h"
 #include "cli/placement.h"
 #include "features/sets/kinds/vm_set.h"
@@ -45,6 +46,8 @@ static void print_set(const char *name, const struct msgpack_object *status)
 		(void)printf("Error: %s\n", text);
 	if (text_of(status, "scaled", text, sizeof text)[0])
 		(void)printf("Last scaling: %s\n", text);
+	if (text_of(status, "next_period", text, sizeof text)[0])
+		(void)printf("Next period: %s\n", text);
 	if (unpack_u64(unpack_key(status, "forecast_percent"), &forecast))
 		(void)printf("Forecast load: %u%% of one member\n", (unsigned)forecast);
 	(void)printf("Definition: kedge get vm-set %s\n\n", name);
@@ -114,7 +117,7 @@ static int vm_set_wait(const struct args *args, const char *name, struct err *e)
 
 static int command_wait(const struct args *args, struct err *e)
 {
-	int rc = vm_set_wait(args, args->words[0], e);
+	int rc = wait_until_ready(args, VM_SET_KIND, args->words[0], e);
 
 	if (rc == 0 && args->json)
 		(void)printf("{}\n");

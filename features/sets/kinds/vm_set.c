@@ -2,30 +2,37 @@
  * The fields of a VM set, and the spec of its members. */
 #include "features/sets/kinds/vm_set.h"
 
-#include "features/backup/kinds/backup_policy.h"
 #include "proto/resource/table.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define DAY (86400 * USEC_PER_SEC)
 
-unsigned vm_set_period_days(const struct vm_set_period *period)
+int vm_set_period_parse(const struct vm_set_period *period, struct calendar *ret, struct err *e)
 {
-	static const char *const names[] = {"mon", "tue", "wed", "thu", "fri", "sat", "sun"};
-	unsigned days = 0;
+	int rc = calendar_parse_window(period->window, ret, e);
 
+	if (period->n_days > 0 && (ret->days != CALENDAR_EVERY_DAY || ret->is_monthly))
+		return err_set(e, -EINVAL, "name the days either in window or in days");
 	for (size_t i = 0; i < period->n_days; i++) {
-		size_t day = 0;
+		unsigned days = calendar_parse_days(period->days[i]);
 
-		while (day < ARRAY_LEN(names) && strcmp(names[day], period->days[i]) != 0)
-			day++;
-		if (day == ARRAY_LEN(names))
-			return 0;
-		days |= 1u << day;
+		if (!days)
+			return err_set(e, -EINVAL, "the days are mon, tue, wed, thu, fri, sat and sun");
+		ret->days = i ? ret->days | days : days;
 	}
-	return days ? days : (1u << ARRAY_LEN(names)) - 1;
+	return rc;
+}
+
+bool vm_set_period_needs_feature(const struct vm_set_period *period)
+{
+	for (size_t i = 0; i < period->n_days; i++)
+		if (!strstr("mon tue wed thu fri sat sun", period->days[i]))
+			return true;
+	return calendar_window_needs_feature(period->window);
 }
 
 struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version)
@@ -91,7 +98,8 @@ static int check_template(const struct vm_set_spec *set, const struct msgpack_ob
 
 static int check_scale(const struct vm_set_scale *scale, const struct msgpack_object *at, struct mistake *m)
 {
-	struct backup_window window;
+	struct calendar window;
+	struct err e = {0};
 
 	if (scale->min > scale->max)
 		return mistake_set(m, at, "scale.min must not exceed scale.max");
@@ -100,11 +108,8 @@ static int check_scale(const struct vm_set_scale *scale, const struct msgpack_ob
 	if (scale->min == 0 && scale->n_schedule == 0)
 		return mistake_set(m, at, "scale.min: 0 needs a schedule, because an empty set has no CPU load");
 	for (const struct vm_set_period *p = scale->schedule; p < scale->schedule + scale->n_schedule; p++) {
-		if (!backup_window_parse(p->window, &window))
-			return mistake_set(
-				m, at, "scale.schedule: window must be two different UTC times, such as 08:00-18:00");
-		if (!vm_set_period_days(p))
-			return mistake_set(m, at, "scale.schedule: the days are mon, tue, wed, thu, fri, sat and sun");
+		if (vm_set_period_parse(p, &window, &e) < 0)
+			return mistake_set(m, at, "scale.schedule: %s", e.text);
 		if (p->min > scale->max)
 			return mistake_set(m, at, "scale.schedule: min must not exceed scale.max");
 	}
@@ -132,7 +137,10 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 
 #define S struct vm_set_period
 static const struct field period_fields[] = {
-	{"window", "between these UTC times; all day if omitted", TEXT(window), .example = "08:00-18:00"},
+	{"window",
+	 "times, with optional days and a time zone, as in Mon-Fri 08:00-18:00 Europe/Berlin; all day in UTC if "
+	 "omitted",
+	 TEXT(window), .example = "08:00-18:00"},
 	{"days", "the days on which the window begins; every day if omitted", NAMES(days), .example = "[sat, sun]"},
 	{"min", "the fewest members in this period", U32(min), .required = true, .min = 1, .max = VM_SET_COUNT_MAX,
 	 .example = "4"},

@@ -4,6 +4,7 @@
 #define KEDGE_RESOURCE_KINDS_VM_SET_H
 
 #include "proto/resource/spec.h"
+#include "base/calendar.h"
 
 #define VM_SET_KIND        "vm-set" /* also the label that names the set of a member */
 #define VM_SETS_MAX        64
@@ -15,7 +16,7 @@
 
 struct vm_set_period {
 	uint64_t said;
-	char window[16];
+	char window[CALENDAR_BYTES_MAX];
 	uint32_t n_days, min;
 	char days[7][NAME_BYTES_MAX];
 };
@@ -46,8 +47,10 @@ struct vm_set_spec {
 /* The spec of the member with this @number. free() it. */
 struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, uint64_t version);
 
-/* One bit for each day, from Monday; 0 if a name is invalid. */
-unsigned vm_set_period_days(const struct vm_set_period *period);
+/* As calendar_parse_window(), with the days of the period. */
+int vm_set_period_parse(const struct vm_set_period *period, struct calendar *ret, struct err *e);
+/* Does it require FEATURE_CALENDAR? */
+bool vm_set_period_needs_feature(const struct vm_set_period *period);
 
 extern const struct kind vm_set_kind;
 

@@ -13,15 +13,6 @@
 
 #define SECOND USEC_PER_SEC
 #define HOUR   (3600 * SECOND)
-#define MONDAY (4 * 24 * HOUR)
-
-static void test_a_period_wraps_around_the_week(void **state KEDGE_UNUSED)
-{
-	const struct set_period sunday_night = {1 << 6, 22 * 60, 4 * 60};
-
-	for (unsigned hour = 0; hour < 168; hour++)
-		assert_int_equal(set_period_contains(&sunday_night, MONDAY + hour * HOUR), hour < 2 || hour >= 166);
-}
 
 static void test_scaling(void **state KEDGE_UNUSED)
 {
@@ -204,7 +195,6 @@ static void test_a_service_moves_only_if_it_must(void **state KEDGE_UNUSED)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_period_wraps_around_the_week),
 		cmocka_unit_test(test_scaling),
 		cmocka_unit_test(test_a_service_moves_only_if_it_must),
 		cmocka_unit_test(test_a_failover_is_not_held_against_a_member),

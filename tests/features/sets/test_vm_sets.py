@@ -168,7 +168,7 @@ class Scaling(Sets):
                 ({"count": 61}, {}, "0 to 60"),
                 ({"count": 2, "scale": {"max": 3, "cpu": 50}}, {}, "either count or scale"),
                 ({"scale": {"cpu": 50}}, {}, "needs max"),
-                ({"scale": {"max": 3, "schedule": [{"min": 1, "days": ["monday"]}]}}, {}, "the days are"),
+                ({"scale": {"max": 3, "schedule": [{"min": 1, "days": ["funday"]}]}}, {}, "the days are"),
                 ({}, {"name": "x"}, "unknown key 'name'"),
                 ({}, {"networks": [{"network": "lan", "address": "10.0.0.9"}]}, "cannot share"),
                 ({}, {"disks": [{**DISKS[0], "replicas": 1, "image": "absent"}]}, "absent"),

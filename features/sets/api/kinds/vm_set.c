@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations and alerts for VM sets. */
 #include "agent/api/troubles.h"
+#include "agent/api/readiness.h"
 #include "features/sets/api/feature.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
+#include "store/protect.h"
 
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const char *state_of(const struct member_vm *m)
@@ -26,6 +29,8 @@ static void pack_members(struct api *api, const char *name, struct pack *p)
 	struct store_node node;
 
 	vm_set_load_private(api, name, &private);
+	pack_kv_str(p, "kernel_digest", private.kernel[0] ? private.kernel : NULL);
+	pack_kv_str(p, "initrd_digest", private.initrd[0] ? private.initrd : NULL);
 	pack_key(p, "forecast_percent");
 	if (isnan(forecast))
 		pack_nil(p);
@@ -46,6 +51,19 @@ static void pack_members(struct api *api, const char *name, struct pack *p)
 	buf_free(&private.user_data);
 }
 
+static void pack_schedule(struct api *api, const char *name, struct pack *p)
+{
+	struct vm_set_spec *set = xcalloc(1, sizeof *set);
+	usec_t next = kind_load(api, &vm_set_ops, name, set) ? vm_set_next_period(&set->scale, clock_cluster())
+							     : USEC_INFINITY;
+	char time[32] = "";
+
+	if (next != USEC_INFINITY)
+		clock_format(next, time, sizeof time);
+	pack_kv_str(p, "next_period", time[0] ? time : NULL);
+	free(set);
+}
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	struct store_resource row;
@@ -60,8 +78,60 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_kv_u64(p, "updated", s.updated);
 	pack_kv_str(p, "scaled", s.scaled[0] ? s.scaled : NULL);
 	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
+	pack_schedule(api, name, p);
 	pack_members(api, name, p);
 	pack_end(p);
+}
+
+static size_t list_members(struct api *api, const char *name, char ret[GROUP_VMS_MAX][NAME_BYTES_MAX])
+{
+	const struct resource_key key = resource_key(VM_SET_KIND, name);
+
+	return store_resource_owned(api->store, &key, "vm", ret, GROUP_VMS_MAX);
+}
+
+/* The stored state lags behind the members, most of all during a failover. */
+static void judge(struct api *api, const char *name, struct readiness *r)
+{
+	char members[GROUP_VMS_MAX][NAME_BYTES_MAX];
+	size_t n = list_members(api, name, members);
+	struct vm_set_status s;
+
+	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &s);
+	if (s.revision != r->revision)
+		readiness_wait(r, NEEDS_NOTHING, "pending");
+	else if (strcmp(s.state, "paused") == 0)
+		readiness_wait(r, NEEDS_RESUME, "paused");
+	else if (s.error[0])
+		readiness_fail(r, NEEDS_REPAIR, "%s", s.error);
+	else if (strcmp(s.state, "halted") == 0)
+		readiness_fail(r, NEEDS_REPAIR, "a new member failed, and the update is halted (kedge vm-set show %s)",
+			       name);
+	else if (strcmp(s.state, "ready") != 0 || n < s.desired)
+		readiness_wait(r, NEEDS_NOTHING, "%s: %u desired, %u ready, %u updated", s.state, (unsigned)s.desired,
+			       (unsigned)s.ready, (unsigned)s.updated);
+	else
+		for (size_t i = 0; i < n; i++)
+			if (member_status_of(api, members[i]).phase != SET_DRAINING)
+				readiness_include(r, api, &vm_ops, members[i]);
+}
+
+static void add_effects(struct api *api, const char *name, struct buf *effects)
+{
+	char members[GROUP_VMS_MAX][NAME_BYTES_MAX];
+
+	for (size_t i = 0, n = list_members(api, name, members); i < n; i++)
+		vm_ops.deletion_effects(api, members[i], effects);
+}
+
+static int check_delete(struct api *api, const struct resource_key *key, struct err *e)
+{
+	char members[GROUP_VMS_MAX][NAME_BYTES_MAX];
+
+	for (size_t i = 0, n = list_members(api, key->name, members); i < n; i++)
+		if (store_is_protected(api->store, "vm", members[i]))
+			return err_set(e, PROTO_E_CONFLICT, PROTECTED_OBJECT, "vm", members[i]);
+	return 0;
 }
 
 void vm_sets_find_alerts(struct trouble_list *l)
@@ -97,4 +167,7 @@ const struct kind_ops vm_set_ops = {
 	.references = vm_set_pack_references,
 	.release = vm_set_release,
 	.status = pack_status,
+	.readiness = judge,
+	.check_delete = check_delete,
+	.deletion_effects = add_effects,
 };
