@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * In libvirt's place: a module for kedged whose guests are small programs (guest.c), so that one machine holds a
  * thousand of them. It keeps to hypervisor/hypervisor.h, but for what nobody here asks for: it finds no guests of an
- * earlier kedged, and has no agents. Tests use it too: a health check passes unless its path is /fail. */
+ * earlier kedged, and has no agents. Tests use it too: an agent check fails, and any other passes. */
 #include "hypervisor/hypervisor.h"
 
 #include <errno.h>
@@ -266,7 +266,7 @@ static void examine(struct hypervisor *h, const struct hypervisor_vm *vm, uint64
 
 	memcpy(e.vm, vm->name, sizeof e.vm);
 	if (vm->check.type != HEALTH_NONE)
-		e.health = strcmp(vm->check.path, "/fail") == 0 ? HEALTH_FAILED : HEALTH_PASSED;
+		e.health = vm->check.type == HEALTH_AGENT ? HEALTH_FAILED : HEALTH_PASSED;
 	tell(h, &e);
 }
 

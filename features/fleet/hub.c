@@ -20,7 +20,7 @@ static void expire(struct connection *c, usec_t now)
 
 static void tick(struct hub *h, usec_t now)
 {
-	struct fleet_summary summary = {0};
+	struct fleet_summary summary = {.settled = h->settled};
 
 	for (size_t i = 0; i < HUB_HANDSHAKES_MAX; i++)
 		expire(h->handshakes[i], now);
@@ -34,8 +34,8 @@ static void tick(struct hub *h, usec_t now)
 			s->credential.key[0] && !site_is_online(s) && now > (s->seen ? s->seen : s->added) + HUB_GRACE;
 	}
 	web_pipe_put(&h->kedged, &fleet_summary_type, &summary);
-	if (!h->is_listing)
-		hub_step_rollouts(h, now);
+	if (!h->is_listing && hub_step_rollouts(h, now))
+		h->settled = h->listed;
 }
 
 static bool serve_kedged(struct hub *h)

@@ -25,33 +25,53 @@ struct connection {
 
 /* One rollout at one site. */
 struct progress {
-	uint64_t rollout_revision, site_revision; /* from which @wanted was computed */
-	uint64_t wanted;                          /* a digest; 0: the site is not selected */
+	uint64_t rollout_stamp, site_revision; /* from which @wanted was computed */
+	uint64_t wanted;                       /* a digest; 0: the site is not selected */
 	uint64_t offered;
 	bool is_sent; /* @offered, on the current connection */
+	bool has_long_value;
+	usec_t next_permit;
 	struct fleet_result result;
 };
 
 struct site {
-	struct fleet_site_spec spec;
+	struct { /* a struct fleet_site_spec is too large to keep */
+		char name[NAME_BYTES_MAX], window[CALENDAR_BYTES_MAX];
+		uint32_t ring, n_labels;
+		struct named_text labels[LABELS_MAX];
+		struct buf values; /* a packed map */
+	} spec;
 	uint64_t uid, revision, listing;
 	struct fleet_credential credential;
 	struct connection *connection;
 	struct fleet_report report;
 	usec_t seen, seen_wall; /* 0: not by this process */
 	usec_t added;
-	struct progress progress[FLEET_ROLLOUTS_MAX];
+	struct progress *progress[FLEET_ROLLOUTS_MAX]; /* see hub_progress() */
+};
+
+/* What the log has about the current version of a rollout. */
+struct rollout_status {
+	uint64_t revision; /* 0: nothing */
+	enum fleet_state state;
+	uint32_t ring;
+	bool lacks_values, lacks_sites, has_rival;
+	bool has_contents;
+	uint64_t contents[FLEET_RINGS_MAX + 1]; /* for each ring, the digests of its sites, combined */
+	char culprit[NAME_BYTES_MAX];           /* the site that has stopped it, */
+	uint64_t culprit_digest;                /* and with what */
+	uint64_t proven;                        /* fleet_documents_id() of the last that completed, in any version */
 };
 
 struct rollout {
 	struct fleet_rollout_spec spec;
 	uint64_t uid; /* 0: the slot is free */
 	uint64_t revision, listing, version;
-	bool lacks_values; /* at some site, as stored */
+	uint64_t stamp;             /* changes with the spec and the secrets */
+	struct buf secrets, parsed; /* packed: a map, and the result of fleet_check_documents() */
+	uint64_t rivals;            /* a bit for each slot whose documents contradict these */
 	struct err mistake;
-	bool is_stored; /* the next three are in the log, for this version */
-	enum fleet_state state;
-	uint32_t ring;
+	struct rollout_status stored;
 	char reason[ANSWER_BYTES_MAX];
 	struct fleet_ring rings[FLEET_RINGS_MAX + 1];
 	usec_t next_save;
@@ -60,8 +80,10 @@ struct rollout {
 struct hub {
 	struct web_pipe kedged;
 	int epoll;
-	uint64_t listing; /* complete ones from kedged */
-	bool is_listing;
+	uint64_t listing;         /* complete ones from kedged */
+	uint64_t listed, settled; /* log indexes: of the last listing, and for struct fleet_summary */
+	uint64_t stamps;
+	bool is_listing, has_new_rollouts;
 	struct site **sites; /* by name */
 	size_t n_sites;
 	struct rollout rollouts[FLEET_ROLLOUTS_MAX];
@@ -89,10 +111,21 @@ struct site *hub_find(const struct hub *h, const char *name);
 void hub_take_row(struct hub *h, const struct fleet_row *row);
 
 /* hub_rollouts.c */
-void hub_take_rollout(struct hub *h, const struct fleet_row *row);
-void hub_step_rollouts(struct hub *h, usec_t now);
+/* True: the log has the state of each. */
+bool hub_step_rollouts(struct hub *h, usec_t now);
+/* Allocated on first use. */
+struct progress *hub_progress(struct site *s, size_t slot);
 enum fleet_outcome hub_outcome(const struct progress *p);
+
+/* hub_versions.c */
+void hub_take_rollout(struct hub *h, const struct fleet_row *row);
+void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_status *s, usec_t now);
 const char *hub_state_name(enum fleet_state state);
+/* Frees @input. The result is never 0, and is exact in JSON. */
+uint64_t hub_digest(struct buf *input);
+
+/* hub_rivals.c: set @ret if a rollout that was changed earlier defines one of its objects differently at a site. */
+void hub_find_rival(struct hub *h, const struct rollout *r, struct err *ret);
 
 /* hub_status.c */
 void hub_answer_status(struct hub *h, const struct fleet_call *call);

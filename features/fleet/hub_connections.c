@@ -100,10 +100,11 @@ static bool admit(struct connection *c)
 		return true;
 	c->site = hub_find(c->hub, c->channel.site);
 	move_to(c, &c->site->connection);
-	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
-		c->site->progress[i].is_sent = false;
-		c->site->progress[i].result = (struct fleet_result){0};
-	}
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		if (c->site->progress[i]) {
+			c->site->progress[i]->is_sent = false;
+			c->site->progress[i]->result = (struct fleet_result){0};
+		}
 	return true;
 }
 
@@ -166,8 +167,8 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 	} else if (fleet_decode(&fleet_result_type, frame, &result) && result.outcome < FLEET_OUTCOMES) {
 		fleet_mask(result.text, "");
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
-			if (c->hub->rollouts[i].uid == result.uid)
-				c->site->progress[i].result = result;
+			if (result.uid && c->hub->rollouts[i].uid == result.uid)
+				hub_progress(c->site, i)->result = result;
 	} else if (fleet_decode(&fleet_reply_type, frame, &reply)) {
 		take_reply(c, reply);
 	}

@@ -1,134 +1,75 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Drives rollouts. The log has only the state and the ring of each; sites remember their own results. Documents are
- * sent to a ring only after the log has opened it, and no longer once any site has reported a failure. */
+ * Drives rollouts. The log has only the state and the ring of each; sites remember their own results. Documents and
+ * permits are sent to a ring only after the log has opened it, and no longer once any site has reported a failure. */
 #include "features/fleet/hub.h"
+
 #include "features/fleet/files/rollout.h"
 
-#include <endian.h>
-#include <openssl/sha.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#define OFFERS_PER_TICK  50
-#define SAVE_AGAIN_AFTER (2 * USEC_PER_SEC)
+#define OFFERS_PER_TICK 50
+#define PERMIT_EVERY    (2 * USEC_PER_SEC)
 
-const char *hub_state_name(enum fleet_state state)
+/* The sites of a rollout, besides its rings. */
+struct census {
+	struct rollout_status status;
+	struct err failure, notice; /* the latter about a site that lacks a value or, preferably, delays its ring */
+};
+
+struct progress *hub_progress(struct site *s, size_t slot)
 {
-	return state == FLEET_RUNNING ? "running" : state == FLEET_STOPPED ? "stopped" : "complete";
+	if (!s->progress[slot])
+		s->progress[slot] = xcalloc(1, sizeof(struct progress));
+	return s->progress[slot];
 }
 
-/* Frees @input. The result is never 0, and is exact in JSON. */
-static uint64_t digest_of(struct buf *input)
+/* Only those that the documents use, so that changing another one applies nothing. True: one is long. */
+static bool pack_used(const struct rollout *r, const struct buf *values, struct pack *p)
 {
-	uint8_t digest[SHA256_DIGEST_LENGTH];
-	uint64_t first;
-
-	CHECK(SHA256(input->data, input->len, digest));
-	memcpy(&first, digest, sizeof first);
-	buf_free(input);
-	return be64toh(first) >> 11 | 1;
-}
-
-static struct message_bin documents_of(const struct rollout *r)
-{
-	return (struct message_bin){(const uint8_t *)r->spec.documents, strlen(r->spec.documents)};
-}
-
-static void read_spec(struct rollout *r, const struct fleet_row *row)
-{
-	struct buf input = {0};
+	char name[NAME_BYTES_MAX], placeholder[2 * NAME_BYTES_MAX], text[FIELD_LINES_BYTES_MAX + 1];
 	struct unpack u;
+	const struct msgpack_object *map = fleet_open(&u, fleet_view(values)), *key, *value;
+	bool is_long = false;
 
-	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
-	*r = (struct rollout){.uid = digest_of(&input), .revision = row->revision};
-	note_read(&fleet_rollout_kind, fleet_open(&u, row->spec), &r->spec);
-	unpack_free(&u);
-	memcpy(r->spec.name, row->name, sizeof r->spec.name);
-	buf_printf(&input, "%llu %u\n", (unsigned long long)r->uid, r->spec.attempt);
-	for (size_t i = 0; i < r->spec.n_site_labels; i++)
-		buf_printf(&input, "%s=%s\n", r->spec.site_labels[i].name, r->spec.site_labels[i].text);
-	buf_append(&input, r->spec.documents, strlen(r->spec.documents));
-	r->version = digest_of(&input);
-	(void)fleet_check_documents(r->spec.documents, &r->mistake);
-}
-
-static void read_status(struct rollout *r, const struct msgpack_object *status)
-{
-	char state[NAME_BYTES_MAX] = "";
-	uint64_t version = 0, ring = 0;
-
-	r->is_stored = unpack_u64(unpack_key(status, "version"), &version) && version == r->version;
-	if (!r->is_stored)
-		return;
-	(void)unpack_str(unpack_key(status, "state"), state, sizeof state);
-	r->lacks_values = unpack_key(status, "lacks_values") != NULL;
-	(void)unpack_u64(unpack_key(status, "ring"), &ring);
-	r->state = strcmp(state, "running") == 0    ? FLEET_RUNNING
-		   : strcmp(state, "complete") == 0 ? FLEET_COMPLETE
-						    : FLEET_STOPPED;
-	r->ring = r->state == FLEET_COMPLETE ? FLEET_RINGS_MAX + 1 : (uint32_t)ring;
-	if (r->state == FLEET_STOPPED)
-		(void)unpack_str(unpack_key(status, "reason"), r->reason, sizeof r->reason);
-}
-
-void hub_take_rollout(struct hub *h, const struct fleet_row *row)
-{
-	struct rollout *r = NULL;
-	struct unpack u;
-
-	for (struct rollout *at = h->rollouts; at < h->rollouts + FLEET_ROLLOUTS_MAX; at++)
-		if (at->uid ? strcmp(at->spec.name, row->name) == 0 : !r)
-			r = at;
-	if (!r) /* a deleted rollout still has the last slot; the next process starts afresh */
-		exit(EXIT_SUCCESS);
-	if (row->has_changed)
-		read_spec(r, row);
-	r->listing = h->listing;
-	read_status(r, fleet_open(&u, row->status));
-	unpack_free(&u);
-}
-
-static bool selects(const struct fleet_rollout_spec *r, const struct fleet_site_spec *s)
-{
-	size_t matches = 0;
-
-	for (size_t i = 0; i < r->n_site_labels; i++)
-		for (size_t k = 0; k < s->n_labels; k++)
-			matches += strcmp(r->site_labels[i].name, s->labels[k].name) == 0 &&
-				   strcmp(r->site_labels[i].text, s->labels[k].text) == 0;
-	return matches == r->n_site_labels;
-}
-
-/* Only those that the documents use, so that changing another one applies nothing. */
-static void pack_values(const struct rollout *r, const struct fleet_site_spec *s, struct pack *p)
-{
-	pack_map(p);
-	pack_kv_str(p, "site.name", s->name);
-	for (size_t i = 0; i < s->n_values; i++) {
-		char name[2 * NAME_BYTES_MAX];
-
-		(void)snprintf(name, sizeof name, "values.%s", s->values[i].name);
-		if (strstr(r->spec.documents, name))
-			pack_kv_str(p, name, s->values[i].text);
+	for (size_t i = 0; unpack_pair(map, i, &key, &value) && unpack_str(key, name, sizeof name); i++) {
+		(void)snprintf(placeholder, sizeof placeholder, "values.%s", name);
+		if (strstr(r->spec.documents, placeholder) && unpack_str(value, text, sizeof text)) {
+			pack_kv_str(p, placeholder, text);
+			is_long |= strlen(text) >= NAME_BYTES_MAX;
+		}
 	}
+	unpack_free(&u);
+	return is_long;
+}
+
+/* A site uses the first value of a name. */
+static bool pack_values(const struct rollout *r, const struct site *s, struct pack *p)
+{
+	bool is_long;
+
+	pack_map(p);
+	pack_kv_str(p, "site.name", s->spec.name);
+	is_long = pack_used(r, &r->secrets, p);
+	is_long |= pack_used(r, &s->spec.values, p);
 	pack_end(p);
+	return is_long;
 }
 
 static void refresh(const struct rollout *r, const struct site *s, struct progress *p)
 {
 	struct buf input = {0};
 
-	if (p->rollout_revision == r->revision && p->site_revision == s->revision)
+	if (p->rollout_stamp == r->stamp && p->site_revision == s->revision)
 		return;
-	p->rollout_revision = r->revision;
+	p->rollout_stamp = r->stamp;
 	p->site_revision = s->revision;
 	p->wanted = 0;
-	if (!s->credential.key[0] || !selects(&r->spec, &s->spec))
+	if (!s->credential.key[0] || !fleet_selects(&r->spec, s->spec.labels, s->spec.n_labels))
 		return;
 	buf_printf(&input, "%llu\n", (unsigned long long)r->version);
-	pack_values(r, &s->spec, &(struct pack){.out = &input});
-	p->wanted = digest_of(&input);
+	p->has_long_value = pack_values(r, s, &(struct pack){.out = &input});
+	p->wanted = hub_digest(&input);
 }
 
 enum fleet_outcome hub_outcome(const struct progress *p)
@@ -143,79 +84,97 @@ static bool is_awaited(const struct site *s, const struct progress *p, usec_t no
 	       (!s->seen && now < s->added + HUB_GRACE);
 }
 
-/* @ret_notice is about a site that lacks a value or, preferably, one that delays its ring. */
-static void count(struct hub *h, struct rollout *r, usec_t now, struct err *ret_failure, struct err *ret_notice)
+static bool is_old(const struct site *s)
+{
+	return s->seen && s->report.level < FEATURE_AUTOMATION;
+}
+
+/* Such a site would report the value as missing, and would not try again after its upgrade. */
+static bool needs_upgrade(const struct site *s, const struct progress *p)
+{
+	return p->has_long_value && is_old(s);
+}
+
+/* The next time at which the site may restart a VM. Never, if this node lacks the time zone. */
+static usec_t restart_time(const struct rollout *r, const struct site *s, usec_t wall)
+{
+	struct calendar window;
+
+	if (!r->spec.restart ||
+	    calendar_parse_window(r->spec.window[0] && s->spec.window[0] ? s->spec.window : r->spec.window, &window,
+				  NULL) < 0)
+		return USEC_INFINITY;
+	return calendar_next_open(&window, wall);
+}
+
+static void explain_delay(const struct rollout *r, const struct site *s, const struct progress *p, struct err *ret)
+{
+	usec_t wall = clock_wall(), opens = p->result.wants_permit ? restart_time(r, s, wall) : wall;
+	const char *note = r->spec.restart && is_old(s) ? "; the site must be upgraded to restart VMs" : "";
+	char time[32] = "";
+
+	if (opens > wall && opens != USEC_INFINITY) {
+		note = "; the window opens at ";
+		clock_format(opens, time, sizeof time);
+	}
+	(void)err_set(ret, PROTO_E_NOT_YET, "site %s: %.280s%s%s", s->spec.name, p->result.text, note, time);
+}
+
+static void count_site(struct rollout *r, const struct site *s, const struct progress *p, usec_t now, struct census *c)
+{
+	struct fleet_ring *ring = &r->rings[s->spec.ring];
+
+	if (hub_outcome(p) == FLEET_SOAKING && p->result.text[0] && c->notice.code != PROTO_E_NOT_YET)
+		explain_delay(r, s, p, &c->notice);
+	if (needs_upgrade(s, p) || (hub_outcome(p) == FLEET_REFUSED && strstr(p->result.text, FLEET_VALUE_MISSING))) {
+		ring->incomplete++;
+		c->status.lacks_values = true;
+		if (!c->notice.code)
+			(void)err_set(&c->notice, PROTO_E_INVALID, "site %s: %s", s->spec.name,
+				      needs_upgrade(s, p) ? "upgrade it for values of more than 63 bytes"
+							  : p->result.text);
+	} else if (hub_outcome(p) >= FLEET_REFUSED) {
+		ring->failed++;
+		memcpy(c->status.culprit, s->spec.name, sizeof c->status.culprit);
+		c->status.culprit_digest = p->wanted;
+		(void)err_set(&c->failure, PROTO_E_CONFLICT, "site %s: %s", s->spec.name, p->result.text);
+	} else if (hub_outcome(p) == FLEET_PASSED) {
+		ring->passed++;
+	} else if (is_awaited(s, p, now)) {
+		ring->busy++;
+	} else {
+		ring->offline++;
+	}
+}
+
+static void count(struct hub *h, struct rollout *r, usec_t now, struct census *c)
 {
 	memset(r->rings, 0, sizeof r->rings);
 	for (size_t i = 0; i < h->n_sites; i++) {
 		struct site *s = h->sites[i];
-		struct progress *p = &s->progress[r - h->rollouts];
-		struct fleet_ring *ring = &r->rings[s->spec.ring];
+		struct progress *p = hub_progress(s, (size_t)(r - h->rollouts));
 
 		refresh(r, s, p);
 		if (!p->wanted)
 			continue;
-		if (hub_outcome(p) == FLEET_SOAKING && p->result.text[0])
-			(void)err_set(ret_notice, PROTO_E_NOT_YET, "site %s: %s", s->spec.name, p->result.text);
-		if (hub_outcome(p) == FLEET_REFUSED && strstr(p->result.text, FLEET_VALUE_MISSING)) {
-			ring->incomplete++;
-			if (!ret_notice->code)
-				(void)err_set(ret_notice, PROTO_E_INVALID, "site %s: %s", s->spec.name, p->result.text);
-		} else if (hub_outcome(p) >= FLEET_REFUSED) {
-			ring->failed++;
-			(void)err_set(ret_failure, PROTO_E_CONFLICT, "site %s: %s", s->spec.name, p->result.text);
-		} else if (hub_outcome(p) == FLEET_PASSED) {
-			ring->passed++;
-		} else if (is_awaited(s, p, now)) {
-			ring->busy++;
-		} else {
-			ring->offline++;
-		}
+		c->status.lacks_sites = false;
+		c->status.contents[s->spec.ring] ^= p->wanted;
+		count_site(r, s, p, now, c);
 	}
-}
-
-static bool lacks_values(const struct rollout *r)
-{
-	for (size_t i = 0; i <= FLEET_RINGS_MAX; i++)
-		if (r->rings[i].incomplete > 0)
-			return true;
-	return false;
-}
-
-static void save(struct hub *h, struct rollout *r, const struct fleet_decision *d, usec_t now)
-{
-	struct fleet_save request = {.is_rollout = true, .revision = r->revision};
-	struct buf status = {0};
-	struct pack p = {.out = &status};
-
-	if (now < r->next_save)
-		return;
-	r->next_save = now + SAVE_AGAIN_AFTER;
-	pack_map(&p);
-	pack_kv_str(&p, "state", hub_state_name(d->state));
-	if (d->ring > 0 && d->ring <= FLEET_RINGS_MAX)
-		pack_kv_u64(&p, "ring", d->ring);
-	pack_kv_str(&p, "reason", d->state == FLEET_STOPPED ? r->reason : NULL);
-	if (lacks_values(r))
-		pack_kv_bool(&p, "lacks_values", true);
-	pack_kv_u64(&p, "version", r->version);
-	pack_end(&p);
-	memcpy(request.name, r->spec.name, sizeof request.name);
-	request.value = fleet_view(&status);
-	web_pipe_put(&h->kedged, &fleet_save_type, &request);
-	buf_free(&status);
 }
 
 static void offer(const struct hub *h, const struct rollout *r, struct site *s, struct progress *progress)
 {
-	struct fleet_offer message = {
-		.uid = r->uid, .digest = progress->wanted, .soak = r->spec.soak, .documents = documents_of(r)};
+	struct fleet_offer message = {.uid = r->uid,
+				      .digest = progress->wanted,
+				      .soak = r->spec.soak,
+				      .documents = {(const uint8_t *)r->spec.documents, strlen(r->spec.documents)}};
 	struct buf context = {0};
 	struct pack p = {.out = &context};
 
 	pack_map(&p);
 	pack_key(&p, "values");
-	pack_values(r, &s->spec, &p);
+	(void)pack_values(r, s, &p);
 	pack_key(&p, "rollouts");
 	pack_array(&p);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
@@ -230,40 +189,114 @@ static void offer(const struct hub *h, const struct rollout *r, struct site *s, 
 	buf_free(&context);
 }
 
-static void send_offers(const struct hub *h, const struct rollout *r)
+static void send_permit(const struct rollout *r, const struct site *s, struct progress *p, usec_t now)
+{
+	usec_t wall = clock_wall();
+
+	if (now < p->next_permit)
+		return;
+	p->next_permit = now + PERMIT_EVERY;
+	if (restart_time(r, s, wall) == wall)
+		hub_send(s->connection, &fleet_permit_type, &(struct fleet_permit){r->uid, p->wanted});
+}
+
+static void send_offers(const struct hub *h, const struct rollout *r, usec_t now)
 {
 	for (size_t i = 0, sent = 0; i < h->n_sites && sent < OFFERS_PER_TICK; i++) {
 		struct site *s = h->sites[i];
-		struct progress *p = &s->progress[r - h->rollouts];
+		struct progress *p = s->progress[r - h->rollouts];
 
-		if (p->wanted && s->spec.ring <= r->ring && site_is_online(s) && hub_outcome(p) == FLEET_PENDING &&
-		    !(p->is_sent && p->offered == p->wanted)) {
+		if (!p->wanted || s->spec.ring > r->stored.ring || !site_is_online(s) || needs_upgrade(s, p))
+			continue;
+		if (hub_outcome(p) == FLEET_SOAKING && p->result.wants_permit) {
+			send_permit(r, s, p, now);
+		} else if (hub_outcome(p) == FLEET_PENDING && !(p->is_sent && p->offered == p->wanted)) {
 			offer(h, r, s, p);
 			sent++;
 		}
 	}
 }
 
-static void step(struct hub *h, struct rollout *r, usec_t now)
+/* New values or sites take a rollout back to the first ring that has any. */
+static uint32_t ring_reached(const struct rollout_status *stored, const struct rollout_status *now)
 {
-	struct err failure = r->mistake, notice = {0};
-	struct fleet_decision d;
-
-	count(h, r, now, &failure, &notice);
-	if (r->state == FLEET_STOPPED)
-		return;
-	d = r->mistake.code ? (struct fleet_decision){.state = FLEET_STOPPED} : fleet_decide(r->rings, r->ring);
-	text_fit(r->reason, sizeof r->reason, failure.code ? failure.text : notice.code ? notice.text : d.reason);
-	fleet_mask(r->reason, "");
-	if (!r->is_stored || d.state != r->state || d.ring != r->ring || r->lacks_values != lacks_values(r))
-		save(h, r, &d, now);
-	else if (!r->spec.paused)
-		send_offers(h, r);
+	for (uint32_t i = 1; stored->has_contents && i < stored->ring && i <= FLEET_RINGS_MAX; i++)
+		if (stored->contents[i] != now->contents[i])
+			return i;
+	return stored->ring;
 }
 
-void hub_step_rollouts(struct hub *h, usec_t now)
+/* A failure lasts until the version or that site's values change, even if the site is no longer there to report it. */
+static bool stays_stopped(const struct hub *h, const struct rollout *r)
 {
+	const struct site *s = hub_find(h, r->stored.culprit);
+	uint64_t wanted = s ? s->progress[r - h->rollouts]->wanted : 0;
+
+	if (r->stored.state != FLEET_STOPPED)
+		return false;
+	if (r->stored.culprit[0])
+		return !wanted || wanted == r->stored.culprit_digest;
+	return !r->stored.has_contents || !(r->stored.has_rival || r->stored.lacks_values);
+}
+
+static bool is_stored(const struct rollout *r, const struct rollout_status *s)
+{
+	const struct rollout_status *old = &r->stored;
+
+	return old->revision == r->revision && old->state == s->state &&
+	       (old->ring == s->ring || s->state == FLEET_STOPPED) && old->lacks_values == s->lacks_values &&
+	       old->lacks_sites == s->lacks_sites && old->has_rival == s->has_rival &&
+	       old->culprit_digest == s->culprit_digest && memcmp(old->contents, s->contents, sizeof s->contents) == 0;
+}
+
+static void decide(struct hub *h, struct rollout *r, struct census *c)
+{
+	struct fleet_decision d = {.state = FLEET_STOPPED, .ring = ring_reached(&r->stored, &c->status)};
+
+	if (!c->failure.code) {
+		hub_find_rival(h, r, &c->failure);
+		c->status.has_rival = c->failure.code != 0;
+	}
+	if (!c->failure.code)
+		d = fleet_decide(r->rings, d.ring);
+	if (c->status.lacks_sites)
+		d.reason = "no enrolled site has its site-labels";
+	text_fit(r->reason, sizeof r->reason,
+		 c->failure.code  ? c->failure.text
+		 : c->notice.code ? c->notice.text
+				  : d.reason);
+	fleet_mask(r->reason, "");
+	c->status.state = d.state;
+	c->status.ring = d.ring;
+	c->status.proven = d.state == FLEET_COMPLETE ? fleet_documents_id(r->spec.documents) : r->stored.proven;
+}
+
+static bool step(struct hub *h, struct rollout *r, usec_t now)
+{
+	struct census c = {.status.lacks_sites = true, .failure = r->mistake};
+
+	count(h, r, now, &c);
+	if (stays_stopped(h, r)) {
+		c.status = r->stored;
+		c.status.lacks_values = false; /* it is not the cause */
+	} else {
+		decide(h, r, &c);
+	}
+	if (!is_stored(r, &c.status)) {
+		hub_save_status(h, r, &c.status, now);
+		return false;
+	}
+	if (!r->spec.paused && c.status.state != FLEET_STOPPED)
+		send_offers(h, r, now);
+	return true;
+}
+
+bool hub_step_rollouts(struct hub *h, usec_t now)
+{
+	bool are_stored = true;
+
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 		if (h->rollouts[i].uid)
-			step(h, &h->rollouts[i], now);
+			are_stored &= step(h, &h->rollouts[i], now);
+	return are_stored;
 }

@@ -36,11 +36,34 @@ static struct site *add(struct hub *h, const char *name)
 	return h->sites[i] = xcalloc(1, sizeof(struct site));
 }
 
+static void clear(struct site *s)
+{
+	hub_close(s->connection);
+	buf_free(&s->spec.values);
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		free(s->progress[i]);
+}
+
+static void read_spec(struct site *s, const struct fleet_row *row)
+{
+	struct fleet_site_spec spec;
+	struct unpack u;
+
+	note_read(&fleet_site_kind, fleet_open(&u, row->spec), &spec);
+	unpack_free(&u);
+	memcpy(s->spec.name, row->name, sizeof s->spec.name);
+	memcpy(s->spec.window, spec.window, sizeof spec.window);
+	memcpy(s->spec.labels, spec.labels, sizeof spec.labels);
+	s->spec.n_labels = spec.n_labels;
+	s->spec.ring = spec.ring;
+	buf_free(&s->spec.values);
+	field_pack(kind_field(&fleet_site_kind, "values"), &spec, &(struct pack){.out = &s->spec.values});
+}
+
 static void take_site(struct hub *h, const struct fleet_row *row)
 {
 	struct site *s = hub_find(h, row->name);
 	struct fleet_credential credential;
-	struct unpack u;
 
 	CHECK(s || row->has_changed);
 	s = s ? s : add(h, row->name);
@@ -50,15 +73,12 @@ static void take_site(struct hub *h, const struct fleet_row *row)
 	if (!fleet_decode(&fleet_credential_type, fleet_state_of(row->secret), &credential))
 		credential = (struct fleet_credential){0};
 	if (s->uid != row->uid || strcmp(credential.key, s->credential.key) != 0) {
-		hub_close(s->connection);
+		clear(s);
 		*s = (struct site){.uid = row->uid, .listing = h->listing, .added = clock_boottime()};
 	}
 	s->credential = credential;
 	s->revision = row->revision;
-	s->spec = (struct fleet_site_spec){0};
-	note_read(&fleet_site_kind, fleet_open(&u, row->spec), &s->spec);
-	memcpy(s->spec.name, row->name, sizeof s->spec.name);
-	unpack_free(&u);
+	read_spec(s, row);
 }
 
 static void end_listing(struct hub *h)
@@ -69,7 +89,7 @@ static void end_listing(struct hub *h)
 		if (h->sites[i]->listing == h->listing) {
 			h->sites[n++] = h->sites[i];
 		} else {
-			hub_close(h->sites[i]->connection);
+			clear(h->sites[i]);
 			free(h->sites[i]);
 		}
 	}
@@ -86,6 +106,7 @@ static void end_listing(struct hub *h)
 void hub_take_row(struct hub *h, const struct fleet_row *row)
 {
 	h->is_listing = row->kind[0] != '\0';
+	h->listed = h->is_listing ? h->listed : row->revision;
 	if (!h->is_listing)
 		end_listing(h);
 	else if (strcmp(row->kind, FLEET_SITE_KIND) == 0)

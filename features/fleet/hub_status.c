@@ -44,9 +44,9 @@ static void pack_progress(const struct hub *h, const struct site *s, struct pack
 
 	pack_array(p);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
-		const struct progress *at = &s->progress[i];
+		const struct progress *at = s->progress[i];
 
-		if (!h->rollouts[i].uid || !at->wanted || at->rollout_revision != h->rollouts[i].revision)
+		if (!h->rollouts[i].uid || !at || !at->wanted || at->rollout_stamp != h->rollouts[i].stamp)
 			continue;
 		pack_map(p);
 		pack_kv_str(p, "name", h->rollouts[i].spec.name);
@@ -83,6 +83,16 @@ static void pack_site(const struct hub *h, const struct site *s, struct pack *p)
 	pack_end(p);
 }
 
+static void pack_window(const char *text, struct pack *p)
+{
+	struct calendar window;
+	char time[32] = "";
+
+	if (text[0] && calendar_parse_window(text, &window, NULL) == 0)
+		clock_format(calendar_next(&window, clock_wall()), time, sizeof time);
+	pack_kv_str(p, "next_window", time[0] ? time : NULL);
+}
+
 static void pack_rollout(const struct rollout *r, struct pack *p)
 {
 	uint32_t sites = 0, passed = 0;
@@ -94,11 +104,14 @@ static void pack_rollout(const struct rollout *r, struct pack *p)
 	pack_map(p);
 	pack_kv_str(p, "name", r->spec.name);
 	pack_kv_u64(p, "revision", r->revision);
-	pack_kv_str(p, "state", r->spec.paused && r->state != FLEET_STOPPED ? "paused" : hub_state_name(r->state));
-	if (r->ring > 0 && r->ring <= FLEET_RINGS_MAX)
-		pack_kv_u64(p, "ring", r->ring);
+	pack_kv_str(p, "state",
+		    r->spec.paused && r->stored.state != FLEET_STOPPED ? "paused" : hub_state_name(r->stored.state));
+	if (r->stored.ring > 0 && r->stored.ring <= FLEET_RINGS_MAX)
+		pack_kv_u64(p, "ring", r->stored.ring);
 	else
 		pack_kv_str(p, "ring", NULL);
+	pack_kv_bool(p, "revert", r->spec.revert);
+	pack_window(r->spec.window, p);
 	pack_kv_u64(p, "sites", sites);
 	pack_kv_u64(p, "passed", passed);
 	pack_kv_str(p, "reason", r->reason[0] ? r->reason : NULL);

@@ -27,31 +27,35 @@ TYPE(enrol, FLEET_ENROL, F(STR, key));
 #define S struct fleet_report
 TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32, nodes_up), F(U32, vms),
      F(U32, vms_running), F(U32, warnings), F(U32, critical), F(STR, alert), F(BOOL, has_backups),
-     F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted));
+     F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted), F(U32, level));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),
      F(BIN, context));
 #undef S
 #define S struct fleet_result
-TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text));
+TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text), F(BOOL, wants_permit));
+#undef S
+#define S struct fleet_permit
+TYPE(permit, FLEET_PERMIT, F(U64, uid), F(U64, digest));
 #undef S
 #define S struct fleet_row
 TYPE(row, FLEET_ROW, F(STR, kind), F(STR, name), F(U64, uid), F(U64, revision), F(BOOL, has_changed), F(BIN, spec),
-     F(BIN, secret), F(BIN, status));
+     F(BIN, secret), F(BIN, status), F(BIN, values));
 #undef S
 #define S struct fleet_save
 TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, revision), F(BIN, value));
 #undef S
 #define S struct fleet_summary
-TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem));
+TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem),
+     F(U64, settled));
 #undef S
 #define S struct fleet_credential
 TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), F(BOOL, is_enrolled));
 #undef S
 #define S struct fleet_record
 TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, result.outcome), F(STR, result.text),
-     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven));
+     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven), F(STR, objects));
 #undef S
 
 #define LATER_FIELDS_MAX 80 /* that a later release may add to a message */
@@ -107,4 +111,9 @@ struct fleet_reply fleet_failure(uint64_t id, int code, const char *text)
 
 	text_fit(reply.text, sizeof reply.text, text);
 	return reply;
+}
+
+uint64_t fleet_documents_id(const char *documents)
+{
+	return fnv64(FNV64_START, documents, strlen(documents)) >> 11;
 }

@@ -14,7 +14,10 @@
 #define FLEET_SITE_CALLS_MAX  32
 #define FLEET_CALL_TIME       (30 * USEC_PER_SEC)
 #define FLEET_ALERT_SET_BYTES (128 * 9 + 1) /* a checksum and a space for each alert */
-#define FLEET_STATE_KEY       "state"       /* among the write-only values of a site or a link */
+#define FLEET_OBJECTS_BYTES   (16u << 10)   /* "KIND NAME " for each object of a rollout */
+#define FLEET_PERMIT_TIME     (10 * USEC_PER_SEC)
+#define FLEET_PREVIOUS_KEY    "previous" /* among the write-only values of a rollout: the documents for a revert */
+#define FLEET_STATE_KEY       "state"    /* among the write-only values of a site or a link */
 
 enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
 
@@ -32,6 +35,7 @@ enum fleet_message {
 	FLEET_SUMMARY,
 	FLEET_CREDENTIAL,
 	FLEET_RECORD,
+	FLEET_PERMIT,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
 
@@ -68,6 +72,7 @@ struct fleet_report {
 	char alert[REASON_BYTES_MAX]; /* the most severe one */
 	bool has_backups;
 	uint32_t backup_alerts, policies, violations, exempted;
+	uint32_t level; /* the highest that its leader supports; 0 below FEATURE_AUTOMATION */
 };
 
 struct fleet_offer {
@@ -81,16 +86,24 @@ struct fleet_result {
 	uint64_t uid, digest;
 	uint32_t outcome;
 	char text[ANSWER_BYTES_MAX];
+	bool wants_permit;
+};
+
+/* The site may restart one VM of this version within FLEET_PERMIT_TIME. */
+struct fleet_permit {
+	uint64_t uid, digest;
 };
 
 /* ---- between kedged and kedge-fleet ---- */
 
-/* kedged lists all objects after a change. A row without a kind ends the list. */
+/* kedged lists all objects after a change. A row without a kind ends the list; its revision is the log index at which
+ * the list began. */
 struct fleet_row {
 	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 	uint64_t uid, revision;
 	bool has_changed; /* otherwise @spec and @secret are omitted */
 	struct message_bin spec, secret, status;
+	struct message_bin values; /* of a rollout: a packed map of its secrets */
 };
 
 /* Replaces the status of a rollout, or FLEET_STATE_KEY of a site or the link. */
@@ -107,6 +120,7 @@ struct fleet_summary {
 	uint32_t online, offline, critical; /* sites of a hub */
 	bool is_connected;                  /* a site */
 	char problem[REASON_BYTES_MAX];
+	uint64_t settled; /* a hub: the stored states of its rollouts account for the log up to this index */
 };
 
 /* ---- stored under FLEET_STATE_KEY ---- */
@@ -125,11 +139,12 @@ struct fleet_record {
 	char before[FLEET_ALERT_SET_BYTES];    /* the alerts before this version was applied */
 	char tolerated[FLEET_ALERT_SET_BYTES]; /* those before the first version that has not passed */
 	bool is_unproven;                      /* a version was applied, and none has passed since */
+	char objects[FLEET_OBJECTS_BYTES];     /* while it soaks */
 };
 
 extern const struct message_type fleet_call_type, fleet_reply_type, fleet_ping_type, fleet_enrol_type,
 	fleet_report_type, fleet_offer_type, fleet_result_type, fleet_row_type, fleet_save_type, fleet_summary_type,
-	fleet_credential_type, fleet_record_type;
+	fleet_credential_type, fleet_record_type, fleet_permit_type;
 
 /* [any] False: @frame is not a valid message of this @type. */
 bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret);
@@ -139,6 +154,8 @@ const struct msgpack_object *fleet_open(struct unpack *u, struct message_bin pac
 struct message_bin fleet_state_of(struct message_bin secret);
 /* [any] Replace invalid UTF-8, and the control characters that are not in @allowed, with question marks. */
 void fleet_mask(char *text, const char *allowed);
+/* [any] Identifies the documents that the status of a rollout calls `proven`. It is exact in JSON. */
+uint64_t fleet_documents_id(const char *documents);
 /* [any] */
 void fleet_key_new(char ret[FLEET_KEY_BYTES]);
 struct fleet_reply fleet_failure(uint64_t id, int code, const char *text);

@@ -16,7 +16,7 @@ struct fleet_decision fleet_decide(const struct fleet_ring rings[FLEET_RINGS_MAX
 			return (struct fleet_decision){FLEET_RUNNING, i, "waiting for the sites of the ring to pass"};
 		if (rings[i].offline > rings[i].passed)
 			return (struct fleet_decision){FLEET_RUNNING, i, "more than half of the ring is offline"};
-		if (rings[i].incomplete > 0 && rings[i].passed == 0)
+		if (rings[i].incomplete > 0 && !has_passed)
 			return (struct fleet_decision){FLEET_STOPPED, i, "no site of the ring has all values"};
 	}
 	if (!has_passed && reached <= FLEET_RINGS_MAX)

@@ -19,7 +19,11 @@ struct uplink {
 	uint64_t uid; /* of the link; 0: not known yet */
 	struct fleet_credential credential;
 	struct fleet_record records[FLEET_ROLLOUTS_MAX];
-	usec_t soak_began[FLEET_ROLLOUTS_MAX];
+	struct soak {
+		usec_t applied; /* or when it last waited for a permit */
+		usec_t began, permit_ends;
+		usec_t outdated_since; /* since when only restarts are missing; 0: that is not so */
+	} soaks[FLEET_ROLLOUTS_MAX];
 	struct channel hub;
 	usec_t heard, pinged, next_summary;
 	struct fleet_summary summary;
@@ -47,6 +51,11 @@ void uplink_save(struct uplink *u);
 const struct msgpack_object *uplink_read(struct uplink *u, const char *method, const char *kind,
 					 struct uplink_answer *ret);
 void uplink_report(struct uplink *u, const struct msgpack_object *status);
+
+/* uplink_health.c: note the objects in the @changes of an apply. False: they do not fit. */
+bool uplink_note_objects(struct fleet_record *r, const struct msgpack_object *changes);
+/* Set the text of @ret unless all of them are ready, and restart a VM if that is due. False: one has failed. */
+bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret);
 
 /* uplink_rollouts.c: judge the soaking rollouts by @status, and apply the next offer. True: call it again soon. */
 bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status);

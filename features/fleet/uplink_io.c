@@ -28,7 +28,10 @@ static void load(struct uplink *u, struct message_bin state)
 		CHECK(message_decode(&fleet_credential_type, state.p, state.n, &u->credential, &at) == 0);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX && at < state.n; i++, at += used) {
 		CHECK(message_decode(&fleet_record_type, state.p + at, state.n - at, &u->records[i], &used) == 0);
-		u->soak_began[i] = clock_boottime();
+		u->soaks[i].applied = u->soaks[i].began = clock_boottime();
+		if (u->records[i].result.outcome == FLEET_SOAKING &&
+		    !u->records[i].objects[0]) /* from an older release */
+			u->records[i].result.outcome = FLEET_PENDING;
 	}
 }
 
@@ -98,6 +101,7 @@ static bool relay(struct uplink *u, struct fleet_call *call)
 
 static bool take_frame(struct uplink *u, struct message_bin frame)
 {
+	struct fleet_permit permit;
 	struct fleet_offer offer;
 	struct fleet_call call;
 
@@ -107,6 +111,10 @@ static bool take_frame(struct uplink *u, struct message_bin frame)
 		return relay(u, &call);
 	if (fleet_decode(&fleet_offer_type, frame, &offer))
 		message_encode(&fleet_offer_type, &offer, &u->offers);
+	if (fleet_decode(&fleet_permit_type, frame, &permit))
+		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+			if (u->records[i].result.uid == permit.uid && u->records[i].result.digest == permit.digest)
+				u->soaks[i].permit_ends = clock_boottime() + FLEET_PERMIT_TIME;
 	return u->offers.len <= CHANNEL_QUEUE_BYTES_MAX;
 }
 

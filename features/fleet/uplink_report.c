@@ -68,7 +68,7 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 void uplink_report(struct uplink *u, const struct msgpack_object *status)
 {
 	const struct msgpack_object *vms = unpack_key(status, "vms"), *result;
-	struct fleet_report r = {0};
+	struct fleet_report r = {.level = CLUSTER_LEVEL};
 	struct uplink_answer answer;
 	struct buf packed = {0};
 

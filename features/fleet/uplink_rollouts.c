@@ -4,13 +4,12 @@
 #include "features/fleet/uplink.h"
 #include "features/fleet/files/rollout.h"
 #include "features/policy/kinds/policy.h"
-#include "features/sets/kinds/vm_set.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define MARK_BYTES  10
-#define REPORT_TIME (5 * USEC_PER_SEC) /* within which a node reports that a guest needs a restart */
+#define RECOVERY_TIME (30 * USEC_PER_SEC) /* in addition to the soak, while objects are not ready */
+#define MARK_BYTES    10
 
 struct alert_id {
 	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
@@ -42,6 +41,8 @@ static void note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALER
 
 static void conclude(struct uplink *u, struct fleet_record *r, enum fleet_outcome outcome, const char *text)
 {
+	if (outcome != FLEET_SOAKING)
+		r->objects[0] = '\0';
 	r->result.outcome = outcome;
 	(void)snprintf(r->result.text, sizeof r->result.text, "%s%.380s",
 		       outcome == FLEET_REFUSED   ? "refused: "
@@ -53,90 +54,40 @@ static void conclude(struct uplink *u, struct fleet_record *r, enum fleet_outcom
 	uplink_send(u, &fleet_result_type, &r->result);
 }
 
-/* The VMs and sets of a rollout are marked like alerts, with their kind as the code. */
-static void note_workloads(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES])
+/* The soak runs only while every object is ready. Until then, the result has the reason. False: one has failed. */
+static bool watch_objects(struct uplink *u, struct fleet_record *r)
 {
-	for (size_t i = 0; i < unpack_count(changes) && strlen(marks) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++) {
-		struct alert_id key = {0};
+	struct fleet_result now = r->result;
 
-		(void)unpack_str(unpack_key(unpack_at(changes, i), "kind"), key.code, sizeof key.code);
-		(void)unpack_str(unpack_key(unpack_at(changes, i), "name"), key.object, sizeof key.object);
-		if (strcmp(key.code, "vm") == 0 || strcmp(key.code, VM_SET_KIND) == 0)
-			write_mark(&key, marks + strlen(marks));
+	if (!uplink_check_objects(u, r, &now)) {
+		conclude(u, r, FLEET_REFUSED, now.text);
+		return false;
 	}
-}
-
-/* Completes @key with the name of @object. If the marks did not fit, every object counts. */
-static bool defines(const struct fleet_record *r, const struct msgpack_object *object, struct alert_id *key)
-{
-	char mark[MARK_BYTES];
-
-	(void)unpack_str(unpack_key(object, "name"), key->object, sizeof key->object);
-	write_mark(key, mark);
-	return strstr(r->before, mark) || strlen(r->before) + MARK_BYTES > FLEET_ALERT_SET_BYTES;
-}
-
-static void find_outdated_vm(const struct fleet_record *r, const struct msgpack_object *vms, char ret[ANSWER_BYTES_MAX])
-{
-	for (size_t i = 0; i < unpack_count(vms) && !ret[0]; i++) {
-		struct alert_id key = {.code = "vm"};
-		char fields[REASON_BYTES_MAX];
-
-		if (unpack_str(unpack_key(unpack_at(vms, i), "next_start"), fields, sizeof fields) &&
-		    defines(r, unpack_at(vms, i), &key))
-			(void)snprintf(ret, ANSWER_BYTES_MAX, "waiting for a restart of vm %s (%s)", key.object,
-				       fields);
+	if (now.wants_permit)
+		u->soaks[r - u->records].applied = clock_boottime();
+	if (now.text[0] || r->result.text[0])
+		u->soaks[r - u->records].began = clock_boottime();
+	if (strcmp(now.text, r->result.text) != 0 || now.wants_permit != r->result.wants_permit) {
+		r->result = now;
+		uplink_send(u, &fleet_result_type, &r->result);
 	}
-}
-
-static void find_outdated_set(struct uplink *u, const struct fleet_record *r, char ret[ANSWER_BYTES_MAX])
-{
-	struct uplink_answer answer;
-	const struct msgpack_object *sets =
-		unpack_key(uplink_read(u, "resource.list", VM_SET_KIND, &answer), "resources");
-
-	if (!sets)
-		text_fit(ret, ANSWER_BYTES_MAX, "waiting for the state of the VM sets");
-	for (size_t i = 0; i < unpack_count(sets) && !ret[0]; i++) {
-		struct alert_id key = {.code = VM_SET_KIND};
-		char state[NAME_BYTES_MAX] = "";
-
-		(void)unpack_str(unpack_key(unpack_key(unpack_at(sets, i), "status"), "state"), state, sizeof state);
-		if ((strcmp(state, "pending") == 0 || strcmp(state, "updating") == 0) &&
-		    defines(r, unpack_at(sets, i), &key))
-			(void)snprintf(ret, ANSWER_BYTES_MAX, "waiting for the update of vm-set %s", key.object);
-	}
-	uplink_answer_free(&answer);
-}
-
-/* The soak starts once no guest runs an earlier definition. Until then, the result has the reason. */
-static void delay_soak(struct uplink *u, struct fleet_record *r, const struct msgpack_object *status)
-{
-	char reason[ANSWER_BYTES_MAX] = "";
-
-	find_outdated_vm(r, unpack_key(status, "vms"), reason);
-	if (!reason[0])
-		find_outdated_set(u, r, reason);
-	if (reason[0] || r->result.text[0])
-		u->soak_began[r - u->records] = clock_boottime();
-	if (strcmp(reason, r->result.text) == 0)
-		return;
-	memcpy(r->result.text, reason, sizeof reason);
-	uplink_send(u, &fleet_result_type, &r->result);
+	return true;
 }
 
 /* An alert that an earlier version caused has until the end of the soak to clear. One that the cluster has not recorded
  * yet may be transient, and extends the soak. */
 static void judge(struct uplink *u, struct fleet_record *r, const struct msgpack_object *alerts)
 {
-	bool is_over = !r->result.text[0] && clock_boottime() - u->soak_began[r - u->records] >= r->soak,
+	bool is_over = !r->result.text[0] && clock_boottime() - u->soaks[r - u->records].began >= r->soak,
 	     is_clean = true;
+	bool is_due = is_over || (!r->result.wants_permit &&
+				  clock_boottime() - u->soaks[r - u->records].applied >= r->soak + RECOVERY_TIME);
 
 	for (size_t i = 0; i < unpack_count(alerts); i++) {
 		const struct msgpack_object *alert = unpack_at(alerts, i);
 		char mark[MARK_BYTES], text[PATH_BYTES_MAX] = "";
 
-		if (!mark_of(alert, mark) || (strstr(r->before, mark) && (!is_over || strstr(r->tolerated, mark))))
+		if (!mark_of(alert, mark) || (strstr(r->before, mark) && (!is_due || strstr(r->tolerated, mark))))
 			continue;
 		is_clean = false;
 		if (unpack_is_str(unpack_key(alert, "since"))) {
@@ -160,7 +111,7 @@ static struct fleet_record *find_record(struct uplink *u, uint64_t uid, const st
 
 		for (size_t i = 0; unpack_u64(unpack_at(listed, i), &other); i++)
 			exists |= other == r->result.uid;
-		if (!exists)
+		if (!exists && r->result.uid)
 			*r = (struct fleet_record){0};
 		if (r->result.uid == uid || (!found && !r->result.uid))
 			found = r;
@@ -180,15 +131,6 @@ static void accept_policies(const struct msgpack_object *changes, char marks[FLE
 		if (strcmp(kind, policy_kind.name) == 0)
 			write_mark(&key, marks + strlen(marks));
 	}
-}
-
-static bool needs_restart(const struct msgpack_object *changes)
-{
-	bool found = false;
-
-	for (size_t i = 0; i < unpack_count(changes) && !found; i++)
-		(void)unpack_bool(unpack_key(unpack_at(changes, i), "restart"), &found);
-	return found;
 }
 
 static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
@@ -211,9 +153,9 @@ static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_of
 	changes = unpack_key(uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, &answer), "changes");
 	accept_policies(changes, r->before);
 	accept_policies(changes, r->tolerated);
-	note_workloads(changes, r->before);
-	if (r->soak < REPORT_TIME && needs_restart(changes))
-		r->soak = REPORT_TIME;
+	if (!uplink_note_objects(r, changes))
+		(void)err_set(&answer.error, PROTO_E_TOO_MANY,
+			      "applied, but too many objects to check: split the rollout");
 	*e = answer.error;
 	uplink_answer_free(&answer);
 	return e->code;
@@ -240,7 +182,7 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 	rc = apply(u, r, offer, unpack_key(context, "values"), &e);
 	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
 		return false;
-	u->soak_began[r - u->records] = clock_boottime();
+	u->soaks[r - u->records] = (struct soak){.began = clock_boottime(), .applied = clock_boottime()};
 	conclude(u, r, rc < 0 ? FLEET_REFUSED : FLEET_SOAKING, e.text);
 	return true;
 }
@@ -256,8 +198,8 @@ bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status)
 
 	for (struct fleet_record *r = u->records; r < u->records + FLEET_ROLLOUTS_MAX; r++)
 		if (r->result.outcome == FLEET_SOAKING) {
-			delay_soak(u, r, status);
-			judge(u, r, alerts);
+			if (watch_objects(u, r))
+				judge(u, r, alerts);
 			is_soaking = true;
 		}
 	if (u->offers.len == 0)

@@ -21,9 +21,29 @@ static bool has_any(struct api *api, const char *kind)
 	return store_resource_names(api->store, kind, "", name, 1) > 0;
 }
 
+static void pack_secrets(struct api *api, const char *rollout, struct pack *p)
+{
+	char name[NAME_BYTES_MAX], value[FIELD_LINES_BYTES_MAX + 1];
+	const struct msgpack_object *names;
+	struct buf spec = {0};
+	struct unpack u;
+
+	(void)store_spec(api->store, FLEET_ROLLOUT_KIND, rollout, &spec);
+	names = unpack_key(kind_open(&u, &spec), "secrets");
+	pack_map(p);
+	for (size_t i = 0; unpack_str(unpack_at(names, i), name, sizeof name); i++) {
+		kind_load_secret(api, secret_kind.name, name, "value", value, sizeof value);
+		if (value[0])
+			pack_kv_str(p, name, value);
+	}
+	pack_end(p);
+	unpack_free(&u);
+	buf_free(&spec);
+}
+
 static void send_row(struct fleet_side *side, const char *kind, const char *name)
 {
-	struct buf spec = {0}, secret = {0}, status = {0};
+	struct buf spec = {0}, secret = {0}, status = {0}, values = {0};
 	struct store *store = side->api->store;
 	struct store_resource stored;
 	struct fleet_row row;
@@ -33,20 +53,24 @@ static void send_row(struct fleet_side *side, const char *kind, const char *name
 		(void)store_resource_part(store, kind, name, RESOURCE_SPEC, &spec);
 		(void)store_resource_part(store, kind, name, RESOURCE_SECRET, &secret);
 	}
-	if (kind == fleet_rollout_kind.name)
+	if (kind == fleet_rollout_kind.name) {
 		(void)store_resource_part(store, kind, name, RESOURCE_STATUS, &status);
+		pack_secrets(side->api, name, &(struct pack){.out = &values});
+	}
 	row = (struct fleet_row){.uid = stored.uid,
 				 .revision = stored.revision,
 				 .has_changed = stored.revision > side->scan.sent,
 				 .spec = fleet_view(&spec),
 				 .secret = fleet_view(&secret),
-				 .status = fleet_view(&status)};
+				 .status = fleet_view(&status),
+				 .values = fleet_view(&values)};
 	text_fit(row.kind, sizeof row.kind, kind);
 	text_fit(row.name, sizeof row.name, name);
 	web_pipe_put(&side->process.pipe, &fleet_row_type, &row);
 	buf_free(&spec);
 	buf_free(&secret);
 	buf_free(&status);
+	buf_free(&values);
 }
 
 /* Rollouts come first, so that the process never has a rollout that is newer than its sites. True: there is more. */
@@ -73,7 +97,7 @@ static bool scan_some(struct fleet_side *side, usec_t now)
 	s->spent += clock_boottime() - now;
 	s->next = now + SCAN_PAUSE_FACTOR * s->spent;
 	if (!s->kind)
-		web_pipe_put(&side->process.pipe, &fleet_row_type, &(struct fleet_row){0});
+		web_pipe_put(&side->process.pipe, &fleet_row_type, &(struct fleet_row){.revision = s->applied});
 	return true;
 }
 

@@ -164,7 +164,7 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 	struct store_resource row;
 	struct change c = {0};
 
-	if (side->busy > BUSY_MAX || save->value.n > RESOURCE_BYTES_MAX ||
+	if (side->busy > BUSY_MAX || save->value.n > RESOURCE_LARGE_BYTES_MAX ||
 	    !store_resource(side->api->store, key.kind, key.name, &row) ||
 	    (save->revision && save->revision != row.revision) || (save->is_rollout && !is_status(save->value))) {
 		finish(t, PROTO_E_CONFLICT, "", NULL);

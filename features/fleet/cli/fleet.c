@@ -171,6 +171,12 @@ static const struct command fleet_commands[] = {
 	 "For an offline site, the last report is shown. To run a command at a site:\n"
 	 "  kedge --site shop-12 vm ls",
 	 "--label", 1 | MAY_LACK_LAST, command_fleet_status},
+	{"fleet plan", "-f FILE [SITE]", "show what the rollouts in a file would do at their sites",
+	 "Each selected site makes a dry run. Sites in the file take precedence over the stored ones.\n"
+	 "Exits with 2 if a site refuses the documents or is offline.",
+	 "-f", 1 | MAY_LACK_LAST, command_fleet_plan},
+	{"fleet revert", "ROLLOUT [--wait]", "return to the last earlier documents that completed",
+	 "Sets revert: true. The next apply of the rollout's file clears it.", "--wait", 1, command_fleet_revert},
 	{"fleet token", "SITE [--address HOST:PORT,...] [--expires 7d]", "print a token for enrolling one site",
 	 "Creates the site if necessary. The token can be used once; treat it like a password. Specify\n"
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"
@@ -193,7 +199,8 @@ static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert i
 
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 
-static const struct cli_kind cli_kinds[] = {{&fleet_rollout_kind, .wait = wait_for_rollout, .wait_sec = 86400}, {0}};
+static const struct cli_kind cli_kinds[] = {
+	{&fleet_rollout_kind, .complete = rollout_warn, .wait = wait_for_rollout, .wait_sec = 86400}, {0}};
 
 const struct cli_feature fleet_cli[] = {{
 	.groups = cli_groups,

@@ -19,4 +19,9 @@ int wait_for_rollout(const struct args *args, const char *name, struct err *e);
 int command_fleet_status(const struct args *args, struct err *e);
 int command_seed(const struct args *args, struct err *e);
 
+/* rollout.c */
+int rollout_warn(const struct args *args, void *spec, struct err *e);
+int command_fleet_plan(const struct args *args, struct err *e);
+int command_fleet_revert(const struct args *args, struct err *e);
+
 #endif

@@ -107,6 +107,13 @@ static void print_rollouts(const struct msgpack_object *rollouts, bool is_of_sit
 		cell(&t, unpack_at(rollouts, i), "reason");
 	}
 	table_print(&t, "");
+	for (size_t i = 0; i < unpack_count(rollouts); i++) {
+		char name[NAME_BYTES_MAX], time[NAME_BYTES_MAX];
+
+		if (text_of(unpack_at(rollouts, i), "next_window", time, sizeof time)[0])
+			(void)printf("The next window of %s opens at %s.\n",
+				     text_of(unpack_at(rollouts, i), "name", name, sizeof name), time);
+	}
 }
 
 static int print(const struct args *args, const struct msgpack_object *status, struct err *e)

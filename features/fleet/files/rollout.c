@@ -16,7 +16,7 @@ struct renderer {
 	struct pack *documents, files;
 	unsigned n_documents;
 	struct mistake mistake;
-	char text[TEXT_BYTES];
+	char text[TEXT_BYTES], value[FIELD_LINES_BYTES_MAX + 1];
 };
 
 static bool starts_with(const char *text, const char *prefix)
@@ -24,27 +24,50 @@ static bool starts_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+/* Other uses of ${...}, as in a shell command, are text. */
+static bool is_misspelled(const char *text)
+{
+	static const char *const prefixes[] = {"value.", "values.", "site.", "sites."};
+
+	if (!starts_with(text, "${") || starts_with(text, "${values.") || starts_with(text, "${site.name"))
+		return false;
+	text += strspn(text, "${ .");
+	for (size_t i = 0; i < ARRAY_LEN(prefixes); i++)
+		if (strncasecmp(text, prefixes[i], strlen(prefixes[i])) == 0)
+			return true;
+	return false;
+}
+
+/* @at is left at the closing brace. Without values, the placeholder stays. */
+static int replace(struct renderer *r, const struct msgpack_object *o, char **at, struct buf *out)
+{
+	const char *name = *at + strlen("${");
+
+	*at += strcspn(*at, "}");
+	if (!**at)
+		return mistake_set(&r->mistake, o, "a placeholder lacks its closing brace");
+	**at = '\0';
+	if (!r->values)
+		buf_printf(out, "${%s}", name);
+	else if (unpack_str(unpack_key(r->values, name), r->value, sizeof r->value))
+		buf_append(out, r->value, strlen(r->value));
+	else
+		return mistake_set(&r->mistake, o, "${%.80s" FLEET_VALUE_MISSING " (kedge edit fleet-site)", name);
+	return out->len > APPLY_BYTES_MAX ? mistake_set(&r->mistake, o, "the values make this text too long") : 0;
+}
+
 static int render_text(struct renderer *r, const struct msgpack_object *o)
 {
 	struct buf out = {0};
 	int rc = 0;
 
-	for (char *at = r->text; at && *at && rc == 0;) {
-		char value[NAME_BYTES_MAX] = "";
-		const char *name;
-
-		if (!starts_with(at, "${values.") && !starts_with(at, "${site.")) {
-			buf_append(&out, at++, 1);
-			continue;
-		}
-		name = strsep(&at, "}") + strlen("${");
-		if (!at)
-			rc = mistake_set(&r->mistake, o, "a placeholder lacks its closing brace");
-		else if (r->values && !unpack_str(unpack_key(r->values, name), value, sizeof value))
-			rc = mistake_set(&r->mistake, o, "${%.80s" FLEET_VALUE_MISSING " (kedge edit fleet-site)",
-					 name);
-		buf_append(&out, value, strlen(value));
-	}
+	for (char *at = r->text; rc == 0 && *at; at++)
+		if (!r->values && is_misspelled(at))
+			rc = mistake_set(&r->mistake, o, "unknown placeholder: write ${values.NAME} or ${site.name}");
+		else if (starts_with(at, "${values.") || starts_with(at, "${site."))
+			rc = replace(r, o, &at, &out);
+		else
+			buf_append(&out, at, 1);
 	buf_append(&out, "", 1);
 	pack_str(r->documents, (char *)out.data);
 	buf_free(&out);
@@ -157,7 +180,7 @@ int fleet_render(struct message_bin yaml, const struct msgpack_object *values, s
 	return rc;
 }
 
-int fleet_check_documents(const char *yaml, struct err *e)
+int fleet_check_documents(const char *yaml, struct buf *ret, struct err *e)
 {
 	struct buf rendered = {0};
 	struct pack p = {.out = &rendered};
@@ -165,6 +188,10 @@ int fleet_check_documents(const char *yaml, struct err *e)
 
 	pack_map(&p);
 	rc = fleet_render((struct message_bin){(const uint8_t *)yaml, strlen(yaml)}, NULL, &p, e);
+	if (rc == 0 && ret) {
+		pack_end(&p);
+		buf_append(ret, rendered.data, rendered.len);
+	}
 	buf_free(&rendered);
 	return rc;
 }
@@ -174,7 +201,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const struct msgpack_object *at = unpack_key(root, "documents");
 	struct err e = {0};
 
-	if (fleet_check_documents(((const struct fleet_rollout_spec *)spec)->documents, &e) < 0)
+	if (fleet_check_documents(((const struct fleet_rollout_spec *)spec)->documents, NULL, &e) < 0)
 		return mistake_set(m, at ? at : root, "%s", e.text);
 	return 0;
 }

@@ -12,7 +12,8 @@
  * once, so a value cannot change the structure. @values can be NULL, as in fleet_check_documents(). */
 int fleet_render(struct message_bin yaml, const struct msgpack_object *values, struct pack *p, struct err *e);
 
-/* Check what does not depend on a site: the syntax, the kinds and the names of fields. */
-int fleet_check_documents(const char *yaml, struct err *e);
+/* Check what does not depend on a site: the syntax, the kinds and the names of fields. @ret, which may be NULL, gets
+ * the same map with the placeholders. */
+int fleet_check_documents(const char *yaml, struct buf *ret, struct err *e);
 
 #endif

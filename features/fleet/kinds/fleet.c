@@ -33,6 +33,41 @@ bool fleet_is_key(const char *text)
 	return strlen(text) == FLEET_KEY_BYTES - 1 && !text[strspn(text, "0123456789abcdef")];
 }
 
+bool fleet_selects(const struct fleet_rollout_spec *r, const struct named_text *labels, size_t n)
+{
+	size_t matches = 0;
+
+	for (size_t i = 0; i < r->n_site_labels; i++)
+		for (size_t k = 0; k < n; k++)
+			matches += strcmp(r->site_labels[i].name, labels[k].name) == 0 &&
+				   strcmp(r->site_labels[i].text, labels[k].text) == 0;
+	return matches == r->n_site_labels;
+}
+
+static int check_window(const char *text, const struct msgpack_object *root, struct mistake *m)
+{
+	struct calendar window;
+	struct err e = {0};
+
+	return calendar_parse_window(text, &window, &e) < 0 ? mistake_set(m, unpack_key(root, "window"), "%s", e.text)
+							    : 0;
+}
+
+static int check_site(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	return check_window(((const struct fleet_site_spec *)spec)->window, root, m);
+}
+
+static int check_rollout(const void *spec, const struct msgpack_object *root, struct mistake *m)
+{
+	const struct fleet_rollout_spec *r = spec;
+
+	if (r->window[0] && !r->restart)
+		return mistake_set(m, unpack_key(root, "window"),
+				   "window limits only restarts: set restart: true, or remove it");
+	return check_window(r->window, root, m);
+}
+
 #define S struct fleet_site_spec
 static const struct field site_fields[] = {
 	{"kind", FLEET_SITE_KIND, .type = FIELD_KIND, .required = true},
@@ -40,15 +75,17 @@ static const struct field site_fields[] = {
 	 .level = FEATURE_FLEET, .example = "shop-12"},
 	{"ring", "rollouts reach lower rings first", U32(ring), .min = 1, .max = FLEET_RINGS_MAX, .preset = "2",
 	 .in_specs = true, .is_column = true},
-	{"values", "what ${values.NAME} stands for in rollouts; visible to viewers", MAP(values), .in_specs = true,
+	{"values", "what ${values.NAME} stands for in rollouts; visible to viewers", LONG_MAP(values), .in_specs = true,
 	 .example = "{memory: 2GiB}"},
+	{"window", "replaces the window of the rollouts that have one", TEXT(window), .in_specs = true,
+	 .level = FEATURE_AUTOMATION, .example = "02:00-04:00 America/Chicago"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "High Street"},
 	{"labels", "for selecting sites in rollouts and lists", MAP(labels), .in_specs = true,
 	 .example = "{region: north}"},
 };
 const struct kind fleet_site_kind = {FLEET_SITE_KIND, "a fleet site", "a cluster that this hub manages",
-				     FIELDS(site_fields)};
+				     FIELDS(site_fields), .check = check_site};
 #undef S
 
 #define S struct fleet_rollout_spec
@@ -60,17 +97,26 @@ static const struct field rollout_fields[] = {
 	 .required = true, .in_specs = true, .example = "'{kind: project, name: shop}'"},
 	{"site-labels", "only sites with all of these labels; if omitted, every site", MAP(site_labels),
 	 .in_specs = true, .example = "{region: north}"},
-	{"soak", "how long each site must stay free of new alerts", DURATION(soak), .min = USEC_PER_SEC,
+	{"soak", "how long each site must stay healthy and free of new alerts", DURATION(soak), .min = USEC_PER_SEC,
 	 .max = 7 * 86400 * USEC_PER_SEC, .preset = "10m", .in_specs = true, .is_column = true},
-	{"paused", "send the documents to no further site", BOOL(paused), .preset = "false", .in_specs = true},
+	{"restart", "restart the VMs that need it, one at a time at each site", BOOL(restart), .preset = "false",
+	 .in_specs = true, .level = FEATURE_AUTOMATION},
+	{"window", "when VMs may be restarted; at any time if omitted", TEXT(window), .in_specs = true,
+	 .level = FEATURE_AUTOMATION, .example = "Mon-Fri 02:00-04:00 Europe/Berlin"},
+	{"secrets", "secrets of the hub; each supplies ${values.NAME} to all sites", NAMES(secrets),
+	 .refers_to = "secret", .in_specs = true, .level = FEATURE_AUTOMATION, .example = "[db-password]"},
+	{"revert", "roll out the last earlier documents that had completed, instead of these", BOOL(revert),
+	 .preset = "false", .in_specs = true, .level = FEATURE_AUTOMATION},
+	{"paused", "send the documents to no further site, and restart nothing", BOOL(paused), .preset = "false",
+	 .in_specs = true},
 	{"attempt", "raise it to start again with the same documents", U32(attempt), .min = 1, .max = 1000000,
 	 .preset = "1", .in_specs = true},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "the till of every shop"},
 };
-const struct kind fleet_rollout_kind = {FLEET_ROLLOUT_KIND, "a fleet rollout",
-					"documents that the sites of this hub apply, ring by ring",
-					FIELDS(rollout_fields), .writes_blocks = true};
+const struct kind fleet_rollout_kind = {
+	FLEET_ROLLOUT_KIND,     "a fleet rollout",      "documents that the sites of this hub apply, ring by ring",
+	FIELDS(rollout_fields), .check = check_rollout, .writes_blocks = true};
 #undef S
 
 static int check_link(const void *spec, const struct msgpack_object *root, struct mistake *m)

@@ -4,6 +4,7 @@
 #define KEDGE_RESOURCE_KINDS_FLEET_H
 
 #include "proto/resource/kind.h"
+#include "base/calendar.h"
 #include "proto/resource/spec.h"
 
 #define FLEET_SITE_KIND           "fleet-site"
@@ -11,7 +12,9 @@
 #define FLEET_LINK_KIND           "fleet-link"
 #define FLEET_LINK_NAME           "hub"
 #define FLEET_SITES_MAX           2500
-#define FLEET_ROLLOUTS_MAX        16
+#define FLEET_ROLLOUTS_MAX        64
+#define FLEET_ROLLOUTS_MAX_10     16 /* below FEATURE_AUTOMATION */
+#define FLEET_SECRETS_MAX         16
 #define FLEET_RINGS_MAX           16
 #define FLEET_VALUES_MAX          32
 #define FLEET_ADDRESSES_MAX       8
@@ -22,7 +25,9 @@ struct fleet_site_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	uint32_t ring, n_values, n_labels;
-	struct named_text values[FLEET_VALUES_MAX], labels[LABELS_MAX];
+	struct named_long_text values[FLEET_VALUES_MAX];
+	struct named_text labels[LABELS_MAX];
+	char window[CALENDAR_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 };
 
@@ -30,10 +35,12 @@ struct fleet_rollout_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
 	char documents[FIELD_LINES_BYTES_MAX];
-	uint32_t attempt, n_site_labels;
+	uint32_t attempt, n_site_labels, n_secrets;
+	char secrets[FLEET_SECRETS_MAX][NAME_BYTES_MAX];
 	struct named_text site_labels[LABELS_MAX];
 	usec_t soak;
-	bool paused;
+	bool paused, restart, revert;
+	char window[CALENDAR_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 };
 
@@ -54,6 +61,8 @@ size_t fleet_addresses_parse(const char *text, struct fleet_address ret[FLEET_AD
 
 /* [any] Is @text 64 hexadecimal digits? */
 bool fleet_is_key(const char *text);
+/* [any] Does the rollout select a site with these @n labels? */
+bool fleet_selects(const struct fleet_rollout_spec *r, const struct named_text *labels, size_t n);
 
 extern const struct kind fleet_site_kind;
 

@@ -238,7 +238,7 @@ class Guests(Case):
         boot = {"kernel": "(kept)", "initrd": "(kept)", "cmdline": harness.CMDLINE + " changed"}
         hub.apply(1, document("fleet-rollout", "till", soak="1s", documents=vm(
             "till", run=True, boot=boot, disks=[{"name": "root", "size": "4MiB"}])))
-        self.until(lambda: "waiting for a restart of vm till" in rollout(), "the rollout waits")
+        self.until(lambda: "vm till: waiting for a restart" in rollout(), "the rollout waits")
         hub.holds_for(lambda: "'running'" in rollout(), 7, "the soak does not start")
         c.apply(1, before)
         self.until(lambda: "'complete'" in rollout(), "it passes once the guest runs as defined")

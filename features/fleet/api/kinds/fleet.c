@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations and alerts for fleet sites, rollouts and links. */
 #include "features/fleet/api/fleet.h"
+#include "agent/api/apply.h"
+#include "agent/api/effects.h"
+#include "agent/api/readiness.h"
 #include "agent/api/troubles.h"
 #include "features/fleet/api/feature.h"
 
@@ -38,6 +41,109 @@ static void pack_link(struct api *api, const char *name KEDGE_UNUSED, struct pac
 	pack_kv_str(p, "state", s.is_connected ? "connected" : node_leads(api->node) ? "connecting" : "unknown");
 	pack_kv_str(p, "error", s.problem[0] ? s.problem : NULL);
 	pack_end(p);
+}
+
+static void judge_link(struct api *api, const char *name KEDGE_UNUSED, struct readiness *r)
+{
+	const struct fleet *f = fleet_state(api)->fleet;
+
+	if (f && f->site.summary.problem[0])
+		readiness_fail(r, NEEDS_OTHERS, "%s", f->site.summary.problem);
+	else if (!f || !f->site.summary.is_connected)
+		readiness_wait(r, NEEDS_NOTHING, "connecting");
+}
+
+static void judge_site(struct api *api, const char *name, struct readiness *r)
+{
+	if (!fleet_credential_load(api, name).key[0])
+		readiness_wait(r, NEEDS_OTHERS, "waiting for its enrolment");
+}
+
+static uint64_t number_in(const struct msgpack_object *status, const char *key)
+{
+	uint64_t number = 0;
+
+	(void)unpack_u64(unpack_key(status, key), &number);
+	return number;
+}
+
+static void note_cb(void *found, const struct resource_key *key KEDGE_UNUSED,
+		    const struct store_resource *row KEDGE_UNUSED, struct message_bin spec KEDGE_UNUSED)
+{
+	*(bool *)found = true;
+}
+
+/* Has a site or a secret changed after the log entry @index? */
+static bool has_news(struct api *api, uint64_t index)
+{
+	bool found = false;
+
+	store_resources_since(api->store, FLEET_SITE_KIND, index, note_cb, &found);
+	store_resources_since(api->store, secret_kind.name, index, note_cb, &found);
+	return found;
+}
+
+static void judge_rollout(struct api *api, const char *name, struct readiness *r)
+{
+	char state[NAME_BYTES_MAX] = "", reason[ANSWER_BYTES_MAX] = "";
+	const struct fleet *f = fleet_state(api)->fleet;
+	struct fleet_rollout_spec spec;
+	struct buf stored = {0};
+	struct unpack u;
+
+	CHECK(kind_load(api, &fleet_rollout_ops, name, &spec));
+	(void)store_resource_part(api->store, FLEET_ROLLOUT_KIND, name, RESOURCE_STATUS, &stored);
+	(void)unpack_str(unpack_key(kind_open(&u, &stored), "state"), state, sizeof state);
+	(void)unpack_str(unpack_key(u.root, "reason"), reason, sizeof reason);
+	if (!f || has_news(api, f->hub.summary.settled) || number_in(u.root, "revision") != r->revision)
+		readiness_wait(r, NEEDS_NOTHING, "starting");
+	else if (strcmp(state, "stopped") == 0)
+		readiness_fail(r, NEEDS_REPAIR, "the rollout has stopped: %s", reason);
+	else if (spec.paused)
+		readiness_wait(r, NEEDS_RESUME, "paused");
+	else if (unpack_key(u.root, "lacks_sites"))
+		readiness_wait(r, NEEDS_OTHERS, "no enrolled site has its site-labels");
+	else if (strcmp(state, "complete") != 0)
+		readiness_wait(r, NEEDS_NOTHING, "in ring %u (kedge fleet status)",
+			       (unsigned)number_in(u.root, "ring"));
+	unpack_free(&u);
+	buf_free(&stored);
+}
+
+static bool has_completed(const struct plan *plan, const char *documents)
+{
+	struct buf stored = {0};
+	struct unpack u;
+	uint64_t proven;
+
+	(void)store_resource_part(plan->api->store, FLEET_ROLLOUT_KIND, plan->name, RESOURCE_STATUS, &stored);
+	proven = number_in(kind_open(&u, &stored), "proven");
+	unpack_free(&u);
+	buf_free(&stored);
+	return proven == fleet_documents_id(documents);
+}
+
+/* Documents that have completed are kept when they are replaced. */
+static int validate_rollout(struct plan *plan, struct mistake *m)
+{
+	const struct fleet_rollout_spec *old = plan->old, *spec = plan->spec;
+	bool is_replaced = old && strcmp(old->documents, spec->documents) != 0;
+	struct pack p = {.out = &plan->secret};
+
+	if (is_replaced && store_level(plan->api->store) >= FEATURE_AUTOMATION && has_completed(plan, old->documents)) {
+		plan->secret.len = 0;
+		pack_map(&p);
+		pack_kv_str(&p, FLEET_PREVIOUS_KEY, old->documents);
+		pack_end(&p);
+	}
+	if (spec->revert && plan->secret.len == 0)
+		return mistake_set(
+			m, NULL,
+			"cannot revert, because no earlier documents have completed: correct the documents instead");
+	if (is_replaced && spec->revert)
+		effect_add(plan->places->effects, EFFECT_BLOCKED, FLEET_ROLLOUT_KIND, plan->name,
+			   "ignores its new documents while revert is set");
+	return 0;
 }
 
 static void find_rollout_alerts(struct trouble_list *l, const char *name)
@@ -82,12 +188,21 @@ void fleet_find_alerts(struct trouble_list *l)
 				  f->site.summary.problem);
 }
 
+static void add_site_effects(struct api *api, const char *name, struct buf *effects)
+{
+	if (fleet_credential_load(api, name).key[0])
+		effect_add(effects, EFFECT_REMOVE, FLEET_SITE_KIND, name,
+			   "loses its key, and can only be enrolled again at the site");
+}
+
 /* Using a site means calling it, with no more than the caller's own role. */
 const struct kind_ops fleet_site_ops = {
 	.kind = &fleet_site_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_VIEWER},
 	.limit = FLEET_SITES_MAX,
 	.status = pack_site,
+	.readiness = judge_site,
+	.deletion_effects = add_site_effects,
 };
 
 /* Its documents may contain secrets, and are applied with the whole role that a site has granted. */
@@ -95,6 +210,9 @@ const struct kind_ops fleet_rollout_ops = {
 	.kind = &fleet_rollout_kind,
 	.access = {.read = NET_ROLE_ADMIN, .write = NET_ROLE_ADMIN},
 	.limit = FLEET_ROLLOUTS_MAX,
+	.limit_10 = FLEET_ROLLOUTS_MAX_10,
+	.validate = validate_rollout,
+	.readiness = judge_rollout,
 };
 
 const struct kind_ops fleet_link_ops = {
@@ -102,4 +220,5 @@ const struct kind_ops fleet_link_ops = {
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = 1,
 	.status = pack_link,
+	.readiness = judge_link,
 };

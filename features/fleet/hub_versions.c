@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The rollouts as the log has them: the version that each sends, and its stored status. */
+#include "features/fleet/hub.h"
+#include "features/fleet/files/rollout.h"
+
+#include <endian.h>
+#include <openssl/sha.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SAVE_AGAIN_AFTER (2 * USEC_PER_SEC)
+
+const char *hub_state_name(enum fleet_state state)
+{
+	return state == FLEET_RUNNING ? "running" : state == FLEET_STOPPED ? "stopped" : "complete";
+}
+
+uint64_t hub_digest(struct buf *input)
+{
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+	uint64_t first;
+
+	CHECK(SHA256(input->data, input->len, digest));
+	memcpy(&first, digest, sizeof first);
+	buf_free(input);
+	return be64toh(first) >> 11 | 1;
+}
+
+/* After a revert, the version is the earlier one again, so sites that still have that are left alone. */
+static void read_spec(struct rollout *r, const struct fleet_row *row)
+{
+	struct buf input = {0};
+	struct unpack u;
+
+	buf_free(&r->secrets);
+	buf_free(&r->parsed);
+	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
+	*r = (struct rollout){.uid = hub_digest(&input), .revision = row->revision};
+	note_read(&fleet_rollout_kind, fleet_open(&u, row->spec), &r->spec);
+	unpack_free(&u);
+	if (r->spec.revert) {
+		(void)unpack_str(unpack_key(fleet_open(&u, row->secret), FLEET_PREVIOUS_KEY), r->spec.documents,
+				 sizeof r->spec.documents);
+		unpack_free(&u);
+	}
+	memcpy(r->spec.name, row->name, sizeof r->spec.name);
+	buf_printf(&input, "%llu %u\n", (unsigned long long)r->uid, r->spec.attempt);
+	for (size_t i = 0; i < r->spec.n_site_labels; i++)
+		buf_printf(&input, "%s=%s\n", r->spec.site_labels[i].name, r->spec.site_labels[i].text);
+	buf_append(&input, r->spec.documents, strlen(r->spec.documents));
+	r->version = hub_digest(&input);
+	(void)fleet_check_documents(r->spec.documents, &r->parsed, &r->mistake);
+}
+
+static void read_status(struct rollout *r, const struct msgpack_object *status)
+{
+	struct rollout_status *s = &r->stored;
+	char state[NAME_BYTES_MAX] = "";
+	uint64_t version = 0, ring = 0;
+
+	*s = (struct rollout_status){0};
+	(void)unpack_u64(unpack_key(status, "proven"), &s->proven);
+	if (!unpack_u64(unpack_key(status, "version"), &version) || version != r->version)
+		return;
+	(void)unpack_u64(unpack_key(status, "revision"), &s->revision);
+	(void)unpack_str(unpack_key(status, "state"), state, sizeof state);
+	(void)unpack_u64(unpack_key(status, "ring"), &ring);
+	(void)unpack_str(unpack_key(status, "site"), s->culprit, sizeof s->culprit);
+	(void)unpack_u64(unpack_key(status, "site_digest"), &s->culprit_digest);
+	s->lacks_values = unpack_key(status, "lacks_values") != NULL;
+	s->lacks_sites = unpack_key(status, "lacks_sites") != NULL;
+	s->has_rival = unpack_key(status, "has_rival") != NULL;
+	s->has_contents = unpack_key(status, "digests") != NULL;
+	for (size_t i = 0; i < FLEET_RINGS_MAX; i++)
+		(void)unpack_u64(unpack_at(unpack_key(status, "digests"), i), &s->contents[i + 1]);
+	s->state = strcmp(state, "running") == 0    ? FLEET_RUNNING
+		   : strcmp(state, "complete") == 0 ? FLEET_COMPLETE
+						    : FLEET_STOPPED;
+	s->ring = s->state == FLEET_COMPLETE ? FLEET_RINGS_MAX + 1 : (uint32_t)ring;
+	if (s->state == FLEET_STOPPED)
+		(void)unpack_str(unpack_key(status, "reason"), r->reason, sizeof r->reason);
+}
+
+void hub_take_rollout(struct hub *h, const struct fleet_row *row)
+{
+	struct rollout *r = NULL;
+	struct unpack u;
+
+	for (struct rollout *at = h->rollouts; at < h->rollouts + FLEET_ROLLOUTS_MAX; at++)
+		if (at->uid ? strcmp(at->spec.name, row->name) == 0 : !r)
+			r = at;
+	if (!r) /* a deleted rollout still has the last slot; the next process starts afresh */
+		exit(EXIT_SUCCESS);
+	if (row->has_changed)
+		read_spec(r, row);
+	h->has_new_rollouts |= row->has_changed;
+	if (row->has_changed || r->secrets.len != row->values.n ||
+	    (row->values.n > 0 && memcmp(r->secrets.data, row->values.p, row->values.n) != 0)) {
+		r->stamp = ++h->stamps;
+		r->secrets.len = 0;
+		buf_append(&r->secrets, row->values.p, row->values.n);
+	}
+	r->listing = h->listing;
+	read_status(r, fleet_open(&u, row->status));
+	unpack_free(&u);
+}
+
+static void pack_flag(struct pack *p, const char *key, bool is_set)
+{
+	if (is_set)
+		pack_kv_bool(p, key, true);
+}
+
+void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_status *s, usec_t now)
+{
+	struct fleet_save request = {.is_rollout = true, .revision = r->revision};
+	size_t rings = FLEET_RINGS_MAX;
+	struct buf status = {0};
+	struct pack p = {.out = &status};
+
+	if (now < r->next_save)
+		return;
+	r->next_save = now + SAVE_AGAIN_AFTER;
+	pack_map(&p);
+	pack_kv_str(&p, "state", hub_state_name(s->state));
+	if (s->ring > 0 && s->ring <= FLEET_RINGS_MAX)
+		pack_kv_u64(&p, "ring", s->ring);
+	pack_kv_str(&p, "reason", s->state == FLEET_STOPPED ? r->reason : NULL);
+	pack_flag(&p, "lacks_values", s->lacks_values);
+	pack_flag(&p, "lacks_sites", s->lacks_sites);
+	pack_flag(&p, "has_rival", s->has_rival);
+	if (s->culprit[0]) {
+		pack_kv_str(&p, "site", s->culprit);
+		pack_kv_u64(&p, "site_digest", s->culprit_digest);
+	}
+	pack_kv_u64(&p, "version", r->version);
+	pack_kv_u64(&p, "revision", r->revision);
+	pack_kv_u64(&p, "proven", s->proven);
+	pack_key(&p, "digests");
+	pack_array(&p);
+	while (rings > 0 && !s->contents[rings])
+		rings--;
+	for (size_t i = 1; i <= rings; i++)
+		pack_u64(&p, s->contents[i]);
+	pack_end(&p);
+	pack_end(&p);
+	memcpy(request.name, r->spec.name, sizeof request.name);
+	request.value = fleet_view(&status);
+	web_pipe_put(&h->kedged, &fleet_save_type, &request);
+	buf_free(&status);
+}
