@@ -39,7 +39,7 @@ build_backports=(libraft-dev libvirt-dev python3-virt-firmware)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
 	ovmf swtpm swtpm-tools tzdata)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
-test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client nftables iproute2 strace
+test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client openssh-server gnupg nftables iproute2 strace
 	restic python3-cryptography python3-websocket python3-jsonschema openapi-specification
 	fio libnbd-bin python3-libnbd nbdkit wireguard-tools wireguard-go e2fsprogs xfsprogs btrfs-progs mount fdisk
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client

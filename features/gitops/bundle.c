@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fnmatch.h>
+#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 struct bundle {
 	const struct gitops_tree *tree;
 	struct pack pack;
+	const char *file; /* that is being read */
 	int n;
 	struct {
 		const struct kind *kind;
@@ -55,6 +57,24 @@ static bool starts_with(const struct buf *text, const char *prefix)
 	return text->data && text->len >= strlen(prefix) && memcmp(text->data, prefix, strlen(prefix)) == 0;
 }
 
+/* Windows PowerShell writes UTF-16. An invalid text stays as it is. */
+static void convert_utf16(struct buf *text)
+{
+	size_t left = text->len, room = 2 * text->len;
+	struct buf converted = {0};
+	char *from = (char *)text->data, *to = (char *)buf_reserve(&converted, room);
+	iconv_t converter = iconv_open("UTF-8", "UTF-16");
+
+	if ((intptr_t)converter != -1) {
+		if (iconv(converter, &from, &left, &to, &room) == 0) {
+			text->len = 0;
+			buf_append(text, converted.data, (size_t)(to - (char *)converted.data));
+		}
+		(void)iconv_close(converter);
+	}
+	buf_free(&converted);
+}
+
 /* cloud-init ignores a file with a byte-order mark, and cannot run a script with CRLF. */
 static int read_text(const struct gitops_tree *tree, const char *path, struct buf *ret, struct err *e)
 {
@@ -63,6 +83,8 @@ static int read_text(const struct gitops_tree *tree, const char *path, struct bu
 
 	if (normalize(path, normal, e) < 0 || tree->read(tree->ctx, normal, ret, e) < 0)
 		return -EINVAL;
+	if (starts_with(ret, "\xff\xfe") || starts_with(ret, "\xfe\xff"))
+		convert_utf16(ret);
 	if (ret->len > 0 && memchr(ret->data, 0, ret->len))
 		return err_set(e, -EINVAL, "%.200s is not a text file: save it as UTF-8", normal);
 	for (size_t i = starts_with(ret, BOM) ? strlen(BOM) : 0; i < ret->len; i++)
@@ -116,7 +138,7 @@ static int check_document(const struct document *doc, const struct msgpack_objec
 	return 0;
 }
 
-static int add_document(struct bundle *b, const char *file, const struct document *doc, struct err *e)
+static int add_document(struct bundle *b, const struct document *doc, struct err *e)
 {
 	const struct shape_files files = {b->tree, no_digest, read_seed};
 	int rc = 0;
@@ -128,7 +150,7 @@ static int add_document(struct bundle *b, const char *file, const struct documen
 	if (b->n == GITOPS_DOCUMENTS_MAX)
 		return err_set(e, -EINVAL, "more than %d documents: split the directory", GITOPS_DOCUMENTS_MAX);
 	b->seen[b->n].kind = doc->kind;
-	b->seen[b->n].file = file;
+	b->seen[b->n].file = b->file;
 	text_fit(b->seen[b->n++].name, NAME_BYTES_MAX, document_name(doc));
 	pack_map(&b->pack);
 	pack_kv_str(&b->pack, "where", doc->where);
@@ -140,29 +162,29 @@ static int add_document(struct bundle *b, const char *file, const struct documen
 	if (rc == 0 && document_vm(doc))
 		rc = cloud_init_check_network(document_vm(doc)->cloud_init.network_config, e);
 	if (rc == 0 && b->pack.out->len > GITOPS_BUNDLE_BYTES_MAX)
-		rc = err_set(e, -EINVAL, "the documents exceed %u KiB: split the directory",
-			     GITOPS_BUNDLE_BYTES_MAX >> 10);
+		rc = err_set(e, -EINVAL, "the documents exceed %u MiB: split the directory",
+			     GITOPS_BUNDLE_BYTES_MAX >> 20);
 	return rc;
+}
+
+static int visit_cb(void *b, const struct document *doc, struct err *e)
+{
+	return add_document(b, doc, e) < 0 ? err_wrap(e, -EINVAL, "%.200s", doc->where) : 0;
 }
 
 static int add_file(struct bundle *b, const char *path, struct err *e)
 {
 	const char *slash = strrchr(path, '/');
 	char directory[PATH_BYTES_MAX] = ".";
-	struct document *docs = NULL;
 	struct buf text = {0};
-	size_t n = 0;
 	int rc = text_mistake(path) ? err_set(e, -EINVAL, "a file name is not printable UTF-8: rename the file")
 				    : read_text(b->tree, path, &text, e);
 
+	b->file = path;
 	if (slash)
 		(void)snprintf(directory, sizeof directory, "%.*s", (int)(slash - path), path);
 	if (rc == 0 && !starts_with(&text, "#cloud-config") && !starts_with(&text, "## template:"))
-		rc = documents_read(path, directory, &text, check_document, &docs, &n, e);
-	for (size_t i = 0; rc == 0 && i < n; i++)
-		if (add_document(b, path, &docs[i], e) < 0)
-			rc = err_wrap(e, -EINVAL, "%.200s", docs[i].where);
-	free(docs);
+		rc = documents_visit(path, directory, &text, check_document, visit_cb, b, e);
 	buf_free(&text);
 	return rc;
 }

@@ -7,9 +7,11 @@
 #include "proto/resource/resource.h"
 #include "features/gitops/kinds/source.h"
 
-#define GITOPS_DOCUMENTS_MAX    512
-#define GITOPS_BUNDLE_BYTES_MAX APPLY_BYTES_MAX
-#define GITOPS_TOKEN_BYTES_MAX  4096
+#define GITOPS_DOCUMENTS_MAX    APPLY_DOCUMENTS_MAX
+#define GITOPS_DOCUMENTS_MAX_10 512 /* below FEATURE_AUTOMATION */
+#define GITOPS_MISSED_MAX       16  /* commits before a refused head that are tried */
+#define GITOPS_BUNDLE_BYTES_MAX RESOURCE_LARGE_KIND_BYTES_MAX
+#define GITOPS_TOKEN_BYTES_MAX  8192
 
 struct store;
 
@@ -57,12 +59,14 @@ struct gitops_request {
 	char token[GITOPS_TOKEN_BYTES_MAX];
 	char applied[SOURCE_COMMIT_BYTES]; /* the head must descend from it; empty: any */
 	char known[SOURCE_COMMIT_BYTES];   /* this head is not downloaded again */
+	uint32_t back;                     /* examine the commit that is so many first parents before the head */
 	char proxy[PATH_BYTES_MAX], no_proxy[PATH_BYTES_MAX], ca_file[PATH_BYTES_MAX];
 };
 
 struct gitops_response {
 	uint32_t state; /* GITOPS_SYNCED or a failure */
 	char head[SOURCE_COMMIT_BYTES];
+	uint32_t missed; /* commits between the applied one and a verified head */
 	struct err error;
 	struct buf bundle; /* empty after a failure, and for the known head; the caller frees it */
 };

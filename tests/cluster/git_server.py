@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A git repository with signed commits, served over HTTPS on loopback by git http-backend."""
 import base64
+import contextlib
 import http.server
 import os
+import socketserver
 import ssl
 import subprocess
 import tempfile
@@ -22,8 +24,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         path, _, query = self.path.partition("?")
         if repository.is_down:
             return
+        if path.startswith("/moved/"):
+            location = repository.moved_to + self.path.removeprefix("/moved")
+            self.wfile.write(b"HTTP/1.0 301 Moved\r\nLocation: %s\r\nContent-Length: 0\r\n\r\n" % location.encode())
+            return
         if repository.token and self.headers.get("Authorization") != \
-                "Basic " + base64.b64encode(b"git:" + repository.token.encode()).decode():
+                "Basic " + base64.b64encode(f"{repository.user}:{repository.token}".encode()).decode():
             self.wfile.write(b"HTTP/1.0 401 Unauthorized\r\nWWW-Authenticate: Basic\r\nContent-Length: 0\r\n\r\n")
             return
         output = repository.git("http-backend", data=body, GIT_PROJECT_ROOT=str(repository.root), PATH_INFO=path,
@@ -44,29 +50,43 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Server(http.server.ThreadingHTTPServer):
+    def server_bind(self):
+        """Without a lookup of the host's name."""
+        socketserver.TCPServer.server_bind(self)
+        self.server_port = self.server_address[1]
+
     def handle_error(self, *_):
         """Clients are killed in the middle of requests."""
 
 
+class SshHandler(socketserver.BaseRequestHandler):
+    def handle(self):
+        """sshd needs /run/sshd, so it gets a /run of its own."""
+        script = 'mount -t tmpfs none /run && mkdir /run/sshd && exec /usr/sbin/sshd -i -e -f "$0"'
+        subprocess.run(["unshare", "--mount", "sh", "-c", script, self.server.config], stdin=self.request,
+                       stdout=self.request, stderr=subprocess.DEVNULL, check=False)
+
+
 class Repository:
-    def __init__(self):
+    def __init__(self, host="127.0.0.1"):
         self.temporary = tempfile.TemporaryDirectory(prefix="kedge-test-git-")
         self.root = Path(self.temporary.name)
         self.work = self.root / "work"
         self.work.mkdir()
         self.token, self.is_down, self.stalls_once, self.polls, self.downloads = None, False, False, 0, 0
+        self.user, self.moved_to = "git", "/work"
         self.resume = threading.Event()
         for name in ("trusted", "stranger"):
             subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.root / name], check=True)
         self.signers = (self.root / "trusted.pub").read_text()
         self.git("init", "--initial-branch=main")
-        self.ca = key_servers.make_certificate(str(self.root), "127.0.0.1")
+        self.ca = key_servers.make_certificate(str(self.root), host)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.root / "cert.pem", self.root / "key.pem")
-        self.server = Server(("127.0.0.1", 0), Handler)
+        self.server = Server((host, 0), Handler)
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
         self.server.repository = self
-        self.url = "https://127.0.0.1:%d/work" % self.server.server_port
+        self.url = "https://%s:%d/work" % (host, self.server.server_port)
         threading.Thread(target=self.server.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self):
@@ -74,6 +94,20 @@ class Repository:
         self.server.shutdown()
         self.server.server_close()
         self.temporary.cleanup()
+
+    @contextlib.contextmanager
+    def ssh(self):
+        """Yields a URL. The host key is `stranger`, and the key `trusted` may fetch."""
+        with socketserver.ThreadingTCPServer(("127.0.0.1", 0), SshHandler) as server:
+            server.config = self.root / "sshd_config"
+            server.config.write_text(f"HostKey {self.root}/stranger\nAuthorizedKeysFile {self.root}/trusted.pub\n"
+                                     f"ForceCommand git-upload-pack {self.work}\nAuthenticationMethods publickey\n"
+                                     "StrictModes no\nDisableForwarding yes\n")
+            threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+            try:
+                yield "ssh://root@127.0.0.1:%d/work" % server.server_address[1]
+            finally:
+                server.shutdown()
 
     def git(self, *args, data=b"", **environment):
         settings = ["user.name=Otto", "user.email=otto@example.com", "gpg.format=ssh", "core.compression=0"]

@@ -11,7 +11,10 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 		("\xef\xbb\xbfkind: vm\r\nname: a\r\nmemory: 64MiB\r\nrun: false\r\ncloud-init: {user-data: "
 		 "../b/.//c/../d}\r\n"),
 		"# otto\nssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f\n",
-		"a/../b/../../c"};
+		"a/../b/../../c",
+		"git@host:a/b.git",
+		"https://host/a.git/info/refs?service",
+		"\xff\xfexy"};
 
 	if (i < ARRAY_LEN(seeds))
 		buf_printf(ret, "%s", seeds[i]);
@@ -62,12 +65,18 @@ static void bundle(const struct buf *input, const char *directory)
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	struct buf input = {0}, signers = {0};
+	struct source_url url;
 
 	buf_append(&input, p, n);
 	buf_append(&input, "", 1);
 	bundle(&input, "site");
 	bundle(&input, (char *)input.data);
 	CHECK(!source_allowed_signers((char *)input.data, &signers) || signers.len > 0);
+	(void)source_known_hosts((char *)input.data, &signers);
+	CHECK(!source_url_parse((char *)input.data, &url) || (!strchr(url.user, ':') && !strchr(url.plain, ' ')));
+	CHECK(source_url_parse("https://host/a", &url));
+	(void)source_url_redirect(&url, (char *)input.data);
+	CHECK(strncmp(url.plain, "https://host/", strlen("https://host/")) == 0);
 	buf_free(&signers);
 	buf_free(&input);
 	return 0;

@@ -13,7 +13,7 @@ struct inventory {
 	uint64_t revision;
 	uint64_t applied_index; /* an object created after this log entry is a namesake; 0: the entry that stores it */
 	size_t n;
-	struct resource_key objects[2 * GITOPS_DOCUMENTS_MAX]; /* includes those that await pruning */
+	struct resource_key objects[GITOPS_DOCUMENTS_MAX + VMS_MAX]; /* includes those that await pruning */
 };
 
 /* Empty if the source has applied nothing. The caller frees it. */

@@ -3,15 +3,19 @@
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/effects.h"
 #include "agent/api/scope.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
+#include "features/fleet/kinds/fleet.h"
+#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define FIELDS_SHOWN 6
+#define FIELDS_SHOWN  6
+#define OBJECTS_SHOWN 64
 
 /* Like a temporary admin, a source can neither create lasting access nor name a file on a node. */
 static void set_principal(struct source_plan *plan)
@@ -50,6 +54,10 @@ static int list_objects(const struct source_plan *plan, struct inventory *ret, s
 	const struct msgpack_object *documents = unpack_key(plan->params.root, "documents");
 
 	CHECK(unpack_count(documents) <= GITOPS_DOCUMENTS_MAX);
+	if (unpack_count(documents) > GITOPS_DOCUMENTS_MAX_10 && store_level(plan->api->store) < FEATURE_AUTOMATION)
+		return err_set(e, PROTO_E_TOO_MANY,
+			       "more than %d documents: finish the upgrade, or split the directory",
+			       GITOPS_DOCUMENTS_MAX_10);
 	for (ret->n = 0; ret->n < unpack_count(documents); ret->n++) {
 		ret->objects[ret->n] = key_of(unpack_at(documents, ret->n));
 		if (!gitops_may_define(ret->objects[ret->n].kind))
@@ -138,6 +146,8 @@ static int add_deletion(struct source_plan *plan, const struct resource_key *key
 	pack_kv_str(&p, "name", key->name);
 	pack_end(&p);
 	rc = resource_delete(plan->api, kind_open(&u, &params), &plan->change, e);
+	if (kind_ops_named(key->kind)->deletion_effects)
+		kind_ops_named(key->kind)->deletion_effects(plan->api, key->name, &plan->change.applying->effects);
 	buf_append(&plan->pruned, key, sizeof *key);
 	unpack_free(&u);
 	buf_free(&params);
@@ -155,16 +165,42 @@ static bool may_delete(const struct source_plan *plan, const struct inventory *o
 	       scope_check(plan->api, &plan->who, VERB_DELETE, key->kind, key->name, &(struct err){0}) == 0;
 }
 
+/* A source cannot upload one, so a revert could not create the object again. Containers have one too. */
+static bool has_kernel(struct api *api, const struct resource_key *key)
+{
+	struct buf status = {0};
+	struct unpack u;
+	bool found;
+
+	resource_pack_status(api, kind_ops_named(key->kind), key->name, &(struct pack){.out = &status});
+	found = unpack_is_str(unpack_key(kind_open(&u, &status), "kernel_digest"));
+	unpack_free(&u);
+	buf_free(&status);
+	return found;
+}
+
+/* Why an object that the source may delete stays for now, or NULL. */
+static const char *obstacle(struct api *api, const struct resource_key *key)
+{
+	struct resource_key user;
+
+	if (store_is_protected(api->store, key->kind, key->name))
+		return "will be pruned once it is not protected";
+	if (has_kernel(api, key))
+		return "not pruned, because a revert would not restore its kernel or container: delete it by hand";
+	return store_resource_users(api->store, key->kind, key->name, &user, 1) ? "will be pruned once it is unused"
+										: NULL;
+}
+
 /* Tell the planners what prune() will delete: a policy that the commit removes does not judge its documents. */
 static int announce_deletions(struct source_plan *plan, struct err *e)
 {
 	struct inventory *old = inventory_load(plan->api, plan->spec->name), *next = xcalloc(1, sizeof *next);
 	int rc = list_objects(plan, next, e);
-	struct resource_key user;
 
 	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++)
 		if (!bsearch(key, next->objects, next->n, sizeof *key, compare_keys) && may_delete(plan, old, key) &&
-		    store_resource_users(plan->api->store, key->kind, key->name, &user, 1) == 0)
+		    !obstacle(plan->api, key))
 			buf_append(&plan->prunable, key, sizeof *key);
 	plan->change.applying->places.deleted = &plan->prunable;
 	free(old);
@@ -175,20 +211,17 @@ static int announce_deletions(struct source_plan *plan, struct err *e)
 /* An object that the source may not delete leaves the inventory. One that is in use stays for a later check. */
 static int prune(struct source_plan *plan, const struct inventory *old, struct inventory *next, struct err *e)
 {
-	struct store *store = plan->api->store;
 	size_t n_defined = next->n;
 	int rc = 0;
 
 	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++) {
-		struct resource_key user;
-
 		if (bsearch(key, next->objects, n_defined, sizeof *key, compare_keys) || !may_delete(plan, old, key))
 			continue;
-		if (store_resource_users(store, key->kind, key->name, &user, 1) == 0) {
+		if (!obstacle(plan->api, key)) {
 			rc = add_deletion(plan, key, e);
 		} else if (next->n < ARRAY_LEN(next->objects)) {
 			next->objects[next->n++] = *key;
-			add_drift(plan, key, "will be pruned once it is unused", NULL);
+			add_drift(plan, key, obstacle(plan->api, key), NULL);
 		}
 	}
 	return rc;
@@ -239,6 +272,7 @@ int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
 	if (is_first) {
 		(void)kind_open(&plan->params, &plan->commit->params);
 		set_principal(plan);
+		plan->change.is_split = true;
 	}
 	plan->change.until = is_first ? 0 : until; /* the first step only reads a document */
 	plan->api->caller = &plan->who;
@@ -254,6 +288,88 @@ int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
 	}
 	plan->api->caller = NULL;
 	return rc;
+}
+
+/* The ring of the site that a body defines, or 0. */
+static uint64_t ring_of(const uint8_t *body, size_t n, struct resource_key *ret)
+{
+	uint64_t ring = strtoul(kind_field(&fleet_site_kind, "ring")->preset, NULL, 10);
+	struct command_resource_put put;
+	struct unpack u = {0};
+
+	if (message_decode(&command_resource_put_type, body, n, &put, NULL) < 0 ||
+	    strcmp(put.key.kind, FLEET_SITE_KIND) != 0)
+		return 0;
+	if (put.spec.n > 0 && unpack_open(&u, put.spec.p, put.spec.n) == 0)
+		(void)unpack_u64(unpack_key(u.root, "ring"), &ring);
+	unpack_free(&u);
+	*ret = put.key;
+	return ring;
+}
+
+/* Lower rings come first, so that no ring gets new values before those that try them. */
+bool source_plan_split(struct source_plan *plan)
+{
+	struct change *c = &plan->change;
+	struct buf all = c->bodies;
+	size_t others = 0;
+
+	c->bodies = (struct buf){0};
+	c->n_bodies = 0;
+	plan->applied.len = plan->pruned.len = 0;
+	for (uint64_t ring = 0; ring <= FLEET_RINGS_MAX && c->bodies.len < APPLY_BYTES_MAX / 2; ring++)
+		for (size_t at = 0, n; at < all.len && c->bodies.len < APPLY_BYTES_MAX / 2; at += n) {
+			struct resource_key key;
+
+			CHECK(unpack_scan(all.data + at, all.len - at, &n) == 0);
+			if (ring_of(all.data + at, n, &key) != ring)
+				continue;
+			if (ring == 0) {
+				others += n;
+				continue;
+			}
+			buf_append(&c->bodies, all.data + at, n);
+			buf_append(&plan->applied, &key, sizeof key);
+			c->n_bodies++;
+		}
+	buf_free(&all);
+	plan->is_partial = true;
+	return others <= APPLY_BYTES_MAX;
+}
+
+static void pack_keys(const char *name, const struct buf *keys, struct pack *p)
+{
+	const struct resource_key *all = (const void *)keys->data;
+	size_t n = keys->len / sizeof *all;
+	char text[sizeof *all];
+
+	pack_key(p, name);
+	pack_array(p);
+	for (size_t i = 0; i < n && i <= OBJECTS_SHOWN; i++) {
+		if (i < OBJECTS_SHOWN)
+			(void)snprintf(text, sizeof text, "%s %s", all[i].kind, all[i].name);
+		else
+			(void)snprintf(text, sizeof text, "%zu more", n - i);
+		pack_str(p, text);
+	}
+	pack_end(p);
+}
+
+void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret)
+{
+	struct pack p = {.out = ret};
+
+	ret->len = 0;
+	pack_map(&p);
+	pack_kv_str(&p, "error", error);
+	if (!error) {
+		pack_kv_str(&p, "commit", plan->commit->id);
+		pack_keys("applies", &plan->applied, &p);
+		pack_keys("prunes", &plan->pruned, &p);
+		if (plan->change.n_bodies > 0)
+			effects_pack(&plan->change.applying->effects, &p);
+	}
+	pack_end(&p);
 }
 
 static void audit_objects(const struct source_plan *plan, const char *action, const struct buf *keys, int code)

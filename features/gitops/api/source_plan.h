@@ -26,6 +26,7 @@ struct source_plan {
 	struct change change; /* without bodies, there is nothing to log */
 	struct buf drift;     /* a zero-terminated line for each object that differs after the change */
 	size_t n_drifted;
+	bool is_partial; /* see source_plan_split() */
 
 	struct unpack params;                 /* private */
 	struct buf applied, prunable, pruned; /* arrays of struct resource_key */
@@ -33,6 +34,10 @@ struct source_plan {
 
 /* Plan until @until. METHOD_GOES_ON: call it again, after source_plan_reset() if the store has changed. */
 int source_plan_step(struct source_plan *plan, usec_t until, struct err *e) KEDGE_MUST_CHECK;
+/* Reduce a change that is too large for one entry to some of its fleet sites. False: that cannot make it fit. */
+bool source_plan_split(struct source_plan *plan);
+/* Pack a finished plan, or its @error, as a map. */
+void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret);
 /* Record the change in the audit trail, with the outcome @code. */
 void source_plan_audit(const struct source_plan *plan, int code);
 /* Free the results, and keep the first four members. */

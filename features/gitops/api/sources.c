@@ -3,6 +3,8 @@
  *
  *   fetch -> plan the head -> [if that fails: plan the applied commit, for drift] -> log the status if it changed
  *
+ * If the head fails after missed commits, the newest of those that works is applied, and the check starts again.
+ *
  * A check is abandoned when the term or the source changes, and its entries are never forwarded, so a deposed leader
  * applies nothing. Documents and the schedule are in memory: a new leader fetches every source. */
 #include "features/gitops/api/sources.h"
@@ -10,6 +12,7 @@
 #include "base/backoff.h"
 #include "features/gitops/api/feature.h"
 #include "features/gitops/api/source_plan.h"
+#include "features/gitops/api/source_state.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,48 +24,6 @@
 #define BACKOFF_MAX   (3600 * USEC_PER_SEC)
 #define PLAN_SLICE    (2 * USEC_PER_MS) /* per event loop iteration */
 #define RESTARTS_MAX  20
-#define DRIFT_SHOWN   32
-
-struct source {
-	char name[NAME_BYTES_MAX]; /* empty: the slot is free */
-	uint64_t uid, revision;
-	usec_t due; /* 0: a check was requested */
-	usec_t checked;
-	unsigned failures;
-	bool must_correct;
-	struct source_commit head, applied;
-	struct gitops_status verdict; /* of kedge-git on the head */
-	struct err error;
-	struct buf drift;
-};
-
-struct check {
-	uv_work_t work;
-	struct api *api;
-	struct source *source;
-	enum { CHECK_WAITING, CHECK_PLANNING, CHECK_REPORTING, CHECK_DONE } phase;
-	bool is_requested;
-	_Atomic bool cancel;
-	uint64_t changes; /* of the store, when planning began */
-	unsigned restarts;
-	struct gitops_request request;
-	struct gitops_response response;
-	struct source_plan plan;
-	struct gitops_status status;
-};
-
-struct sources {
-	struct source all[SOURCES_MAX];
-	struct check *check; /* @all keeps its slots while there is one */
-	uint64_t term;
-	usec_t next_scan;
-};
-
-const struct param params_source_sync[] = {
-	{"name", PARAM_STRING, .help = "the source's name", .required = true, .level = FEATURE_GITOPS},
-	{"force", PARAM_BOOLEAN, .help = "also correct drift"},
-	{0},
-};
 
 /* 0: this node is not the leader. */
 static uint64_t leading_term(struct api *api)
@@ -75,7 +36,7 @@ static uint64_t leading_term(struct api *api)
 	return raft.term;
 }
 
-static struct source *find(struct api *api, const char *name)
+struct source *source_find(struct api *api, const char *name)
 {
 	for (size_t i = 0; gitops_state(api)->sources && i < SOURCES_MAX; i++)
 		if (strcmp(gitops_state(api)->sources->all[i].name, name) == 0)
@@ -83,7 +44,7 @@ static struct source *find(struct api *api, const char *name)
 	return NULL;
 }
 
-static bool is_current(struct api *api, const struct source *s)
+bool source_is_current(struct api *api, const struct source *s)
 {
 	struct store_resource row;
 
@@ -102,6 +63,7 @@ static void forget(struct source *s)
 	forget_commit(&s->head);
 	forget_commit(&s->applied);
 	buf_free(&s->drift);
+	buf_free(&s->preview);
 	*s = (struct source){0};
 }
 
@@ -170,14 +132,36 @@ static void begin_plan(struct check *k, struct source_commit *commit)
 	k->phase = commit->params.len > 0 ? CHECK_PLANNING : CHECK_REPORTING;
 }
 
+static void start_fetch(struct check *k);
+
+static void end_preview(struct check *k, const char *error)
+{
+	source_plan_describe(&k->plan, error, &k->source->preview);
+	k->phase = CHECK_DONE;
+}
+
+/* The head, or a missed commit, cannot be applied. */
+static void fall_back(struct check *k)
+{
+	if (k->is_preview) {
+		end_preview(k, k->status.error.text);
+	} else if (k->request.back < k->source->missed && k->request.back < GITOPS_MISSED_MAX && !k->cancel) {
+		k->request.back++;
+		start_fetch(k);
+	} else {
+		k->source->missed = 0;
+		begin_plan(k, &k->source->applied);
+	}
+}
+
 static void plan_failed(struct check *k, const char *why)
 {
 	if (k->status.state == GITOPS_SYNCED) {
 		k->status.state = GITOPS_REFUSED;
 		(void)err_set(&k->status.error, PROTO_E_CONFLICT, "commit %.12s: %s", k->plan.commit->id, why);
 	}
-	if (k->plan.commit == &k->source->head)
-		begin_plan(k, &k->source->applied);
+	if (k->plan.commit != &k->source->applied)
+		fall_back(k);
 	else
 		k->phase = CHECK_REPORTING;
 }
@@ -186,10 +170,17 @@ static void plan_succeeded(struct check *k)
 {
 	struct source *s = k->source;
 
-	if (k->plan.commit == &s->head) {
+	if (k->plan.commit != &s->applied) {
 		forget_commit(&s->applied);
-		s->applied = s->head;
-		s->head.params = (struct buf){0};
+		s->applied = *k->plan.commit;
+		k->plan.commit->params = (struct buf){0};
+		s->missed = 0;
+		buf_free(&s->preview);
+	}
+	if (k->plan.commit == &k->earlier) {
+		k->cancel = true;
+		k->phase = CHECK_DONE;
+		return;
 	}
 	buf_free(&s->drift);
 	s->drift = k->plan.drift;
@@ -231,6 +222,9 @@ static void applied_cb(void *ctx, int status, const struct store_result *result)
 	} else if (result->code != 0) {
 		back_off(k->plan.commit, result);
 		plan_failed(k, result->text);
+	} else if (k->plan.is_partial) {
+		k->restarts = 0;
+		begin_plan(k, k->plan.commit);
 	} else {
 		k->plan.commit->backoff = k->plan.commit->retry_at = 0;
 		plan_succeeded(k);
@@ -254,9 +248,11 @@ static void continue_plan(struct check *k)
 		return;
 	if (rc < 0)
 		plan_failed(k, e.text);
+	else if (k->is_preview)
+		end_preview(k, NULL);
 	else if (c->n_bodies == 0)
 		plan_succeeded(k);
-	else if (c->bodies.len > APPLY_BYTES_MAX)
+	else if (c->bodies.len > APPLY_BYTES_MAX && !source_plan_split(&k->plan))
 		plan_failed(k, "the change is too large: split it into several pushes");
 	else if (!k->is_requested && clock_boottime() < k->plan.commit->retry_at)
 		plan_failed(k, k->plan.commit->refusal.text);
@@ -273,15 +269,14 @@ static void fetch_work(uv_work_t *work)
 	gitops_fetch(&k->request, &k->cancel, &k->response);
 }
 
-static void remember_head(struct check *k)
+static void remember(struct check *k, struct source_commit *commit)
 {
-	struct source *s = k->source;
-	struct pack p = {.out = &s->head.params};
+	struct pack p = {.out = &commit->params};
 
-	forget_commit(&s->head);
-	memcpy(s->head.id, k->response.head, sizeof s->head.id);
-	memcpy(s->head.directory, k->request.spec.directory, sizeof s->head.directory);
-	s->verdict = (struct gitops_status){.state = (enum gitops_state)k->response.state, .error = k->response.error};
+	source_plan_reset(&k->plan);
+	forget_commit(commit);
+	memcpy(commit->id, k->response.head, sizeof commit->id);
+	memcpy(commit->directory, k->request.spec.directory, sizeof commit->directory);
 	if (k->response.bundle.len == 0)
 		return;
 	pack_map(&p);
@@ -290,17 +285,41 @@ static void remember_head(struct check *k)
 	pack_end(&p);
 }
 
-static void fetched_cb(uv_work_t *work, int status KEDGE_UNUSED)
+static void take_head(struct check *k)
 {
-	struct check *k = work->data;
 	struct source *s = k->source;
 	bool is_reachable = k->response.state != GITOPS_UNREACHABLE;
 
-	if (is_reachable && strcmp(k->response.head, k->request.known) != 0)
-		remember_head(k);
+	if (is_reachable && strcmp(k->response.head, k->request.known) != 0) {
+		remember(k, &s->head);
+		s->verdict = (struct gitops_status){.state = (enum gitops_state)k->response.state,
+						    .error = k->response.error};
+		s->missed = k->response.missed;
+	}
 	k->status.state = is_reachable ? s->verdict.state : GITOPS_UNREACHABLE;
 	k->status.error = is_reachable ? s->verdict.error : k->response.error;
-	begin_plan(k, k->status.state == GITOPS_SYNCED && s->head.params.len > 0 ? &s->head : &s->applied);
+	if (k->status.state == GITOPS_SYNCED)
+		begin_plan(k, s->head.params.len > 0 ? &s->head : &s->applied);
+	else
+		fall_back(k);
+}
+
+static void fetched_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct check *k = work->data;
+
+	if (k->response.state == GITOPS_UNREACHABLE && k->source->missed) { /* the next check searches again */
+		k->source->missed = 0;
+		forget_commit(&k->source->head);
+	}
+	if (k->request.back == 0) {
+		take_head(k);
+	} else if (k->response.state == GITOPS_SYNCED) {
+		remember(k, &k->earlier);
+		begin_plan(k, &k->earlier);
+	} else {
+		fall_back(k);
+	}
 }
 
 static void start_fetch(struct check *k)
@@ -313,8 +332,9 @@ static void start_fetch(struct check *k)
 	if (strcmp(inventory->accepted, r->spec.accept_rewrite) == 0) /* or the branch could be reset to it later */
 		r->spec.accept_rewrite[0] = '\0';
 	free(inventory);
-	if (!k->is_requested)
-		memcpy(r->known, k->source->head.id, sizeof r->known);
+	text_fit(r->known, sizeof r->known, k->is_requested || r->back ? "" : k->source->head.id);
+	buf_free(&k->response.bundle);
+	k->phase = CHECK_WAITING;
 	if (r->spec.secret[0])
 		kind_load_secret(k->api, secret_kind.name, r->spec.secret, "value", r->token, sizeof r->token);
 	memcpy(r->proxy, settings->proxy, sizeof r->proxy);
@@ -334,9 +354,15 @@ static void start_check(struct api *api, struct source *s)
 	CHECK(kind_load(api, &source_ops, s->name, spec));
 	k->api = api;
 	k->source = s;
-	k->is_requested = s->due == 0;
+	k->is_preview = s->wants_preview;
+	k->is_requested = s->due == 0 || k->is_preview;
 	k->plan = (struct source_plan){
 		.api = api, .spec = spec, .corrects_drift = spec->correct_drift || s->must_correct};
+	if (k->is_preview) {
+		s->wants_preview = false;
+		start_fetch(k);
+		return;
+	}
 	s->due = USEC_INFINITY;
 	s->must_correct = false;
 	if (spec->paused) {
@@ -361,9 +387,13 @@ static void end_check(struct sources *sources)
 	} else {
 		s->failures = 0;
 	}
-	s->due = s->due == 0 || k->cancel ? 0 : clock_boottime() + pause;
+	if (k->is_preview)
+		s->wants_preview |= k->cancel;
+	else
+		s->due = s->due == 0 || k->cancel ? 0 : clock_boottime() + pause;
 	source_plan_reset(&k->plan);
 	buf_free(&k->response.bundle);
+	forget_commit(&k->earlier);
 	explicit_bzero(k->request.token, sizeof k->request.token);
 	free(k);
 	sources->check = NULL;
@@ -371,7 +401,7 @@ static void end_check(struct sources *sources)
 
 static bool continue_check(struct check *k)
 {
-	if (!is_current(k->api, k->source))
+	if (!source_is_current(k->api, k->source))
 		k->cancel = true;
 	if (k->phase == CHECK_WAITING)
 		return false;
@@ -388,10 +418,10 @@ static bool continue_check(struct check *k)
 
 static struct source *track(struct api *api, const char *name)
 {
-	struct source *s = find(api, name);
+	struct source *s = source_find(api, name);
 	struct store_resource row;
 
-	s = s ? s : find(api, "");
+	s = s ? s : source_find(api, "");
 	CHECK(s && store_resource(api->store, SOURCE_KIND, name, &row));
 	text_fit(s->name, sizeof s->name, name);
 	if (s->revision != row.revision) {
@@ -401,6 +431,11 @@ static struct source *track(struct api *api, const char *name)
 	s->uid = row.uid;
 	s->revision = row.revision;
 	return s;
+}
+
+usec_t source_due_at(const struct source *s)
+{
+	return s->wants_preview ? 0 : s->due;
 }
 
 static void scan(struct api *api, uint64_t term)
@@ -418,11 +453,11 @@ static void scan(struct api *api, uint64_t term)
 	for (size_t i = 0; i < n; i++) {
 		struct source *s = track(api, names[i]);
 
-		if (!first || s->due < first->due)
+		if (!first || source_due_at(s) < source_due_at(first))
 			first = s;
 	}
 	/* Only a settled leader knows the last commit that its predecessor applied. */
-	if (first && first->due <= clock_boottime() && node_is_settled(api->node))
+	if (first && source_due_at(first) <= clock_boottime() && node_is_settled(api->node))
 		start_check(api, first);
 }
 
@@ -469,57 +504,4 @@ void sources_free(struct api *api)
 		forget(&gitops_state(api)->sources->all[i]);
 	free(gitops_state(api)->sources);
 	gitops_state(api)->sources = NULL;
-}
-
-/* ---- requests ---- */
-
-int method_source_sync(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	char name[NAME_BYTES_MAX] = "";
-	struct store_resource row;
-	struct source *s;
-	bool force = false;
-
-	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
-	(void)unpack_bool(unpack_key(params, "force"), &force);
-	if (!store_resource(api->store, SOURCE_KIND, name, &row))
-		return err_set(e, PROTO_E_NOT_FOUND, "source '%s' not found (kedge source ls)", name);
-	if (!node_leads(api->node))
-		return err_set(e, PROTO_E_INVALID, "only the leader checks sources: omit 'stale'");
-	s = find(api, name);
-	if (s) { /* otherwise its first check is about to start */
-		s->due = 0;
-		s->must_correct |= force;
-	}
-	pack_map(out);
-	pack_end(out);
-	return 0;
-}
-
-static bool is_syncing(struct api *api, const struct source *s)
-{
-	const struct check *k = s ? gitops_state(api)->sources->check : NULL;
-
-	return node_leads(api->node) &&
-	       (!s || s->due == 0 || !is_current(api, s) || (k && k->source == s && k->is_requested));
-}
-
-void sources_pack_live(struct api *api, const char *name, const char *error, struct pack *p)
-{
-	static const struct source unknown;
-	const struct source *found = find(api, name), *s = found ? found : &unknown;
-	char checked[32];
-
-	pack_key(p, "drift");
-	pack_array(p);
-	for (size_t at = 0, n = 0; at < s->drift.len && n < DRIFT_SHOWN;
-	     at += strlen((char *)s->drift.data + at) + 1, n++)
-		pack_str(p, (char *)s->drift.data + at);
-	pack_end(p);
-	error = s->checked ? s->error.text : error;
-	clock_format(s->checked, checked, sizeof checked);
-	pack_kv_str(p, "error", error[0] ? error : NULL);
-	pack_kv_str(p, "head", s->head.id[0] ? s->head.id : NULL);
-	pack_kv_str(p, "checked", s->checked ? checked : NULL);
-	pack_kv_bool(p, "syncing", is_syncing(api, found));
 }

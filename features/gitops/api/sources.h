@@ -18,4 +18,7 @@ void sources_pack_live(struct api *api, const char *name, const char *error, str
 
 void sources_find_alerts(struct trouble_list *l);
 
+/* Is a first or a requested check outstanding? */
+bool sources_is_syncing(struct api *api, const char *name);
+
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge source sync. */
 #include "cli/feature.h"
+#include "cli/apply_outcome.h"
 #include "features/gitops/gitops.h"
 #include "features/gitops/kinds/source.h"
 
@@ -22,6 +23,8 @@ static int request_sync(const struct args *args, struct err *e)
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "name", args->words[0]);
 	pack_kv_bool(&p, "force", args->force);
+	if (args->dry_run)
+		pack_kv_bool(&p, "dry_run", true);
 	rc = ask_read(args, "source.sync", &p, &answer, e);
 	rpc_free(&answer);
 	return rc;
@@ -70,6 +73,28 @@ static int print_outcome(const struct args *args, const struct msgpack_object *s
 	return 0;
 }
 
+static int print_preview(const struct args *args, const struct msgpack_object *plan, struct err *e)
+{
+	static const char *const lists[] = {"applies", "prunes"};
+	const struct msgpack_object *item;
+	char text[sizeof e->text];
+
+	if (text_of(plan, "error", text, sizeof text)[0] || !plan)
+		return err_set(e, PROTO_E_CONFLICT, "source %s: %s", args->words[0],
+			       plan ? text : "the plan is outdated: try again");
+	if (args->json) {
+		print_json(plan, 0);
+		return 0;
+	}
+	(void)printf("source %s: the plan for commit %.12s\n", args->words[0],
+		     text_of(plan, "commit", text, sizeof text));
+	for (size_t k = 0; k < ARRAY_LEN(lists); k++)
+		for (size_t i = 0; (item = unpack_at(unpack_key(plan, lists[k]), i)); i++)
+			(void)printf("  %s %s\n", lists[k], text_copy(item, text, sizeof text));
+	print_effects(plan);
+	return 0;
+}
+
 static int command_source_sync(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -79,16 +104,19 @@ static int command_source_sync(const struct args *args, struct err *e)
 		(void)fprintf(stderr, "the leader is fetching the branch; kedge events lists the changes\n");
 	if (rc == 0)
 		rc = await_check(args, &answer, e);
-	if (rc == 0)
+	if (rc == 0 && args->dry_run)
+		rc = print_preview(args, unpack_key(unpack_key(answer.result, "status"), "plan"), e);
+	else if (rc == 0)
 		rc = print_outcome(args, unpack_key(answer.result, "status"), e);
 	rpc_free(&answer);
 	return rc;
 }
 
 static const struct command gitops_commands[] = {
-	{"source sync", "NAME [--force]", "check the repository of a source now",
-	 "Waits for the result, and fails if the branch is not applied. --force also corrects drift.", "--force", 1,
-	 command_source_sync},
+	{"source sync", "NAME [--force] [--dry-run]", "check the repository of a source now",
+	 "Waits for the result, and fails if the branch is not applied. --force also corrects drift.\n"
+	 "--dry-run shows what the newest commit would do, even while the source is paused.",
+	 "--force --dry-run", 1, command_source_sync},
 	{0},
 };
 

@@ -12,54 +12,63 @@ bool source_is_commit(const char *text)
 	return strlen(text) == SOURCE_COMMIT_BYTES - 1 && !text[strspn(text, "0123456789abcdef")];
 }
 
-static bool is_key_without_options(const char *line)
+static bool has_keys(bool (*convert)(const char *text, struct buf *ret), const char *text)
 {
-	return (strncmp(line, "ssh-", 4) == 0 || strncmp(line, "ecdsa-", 6) == 0 || strncmp(line, "sk-", 3) == 0) &&
-	       ssh_key_is_valid(line);
+	struct buf converted = {0};
+	bool is_valid = convert(text, &converted);
+
+	buf_free(&converted);
+	return is_valid;
 }
 
-bool source_allowed_signers(const char *signers, struct buf *ret)
+static bool is_public(const char *text, const char *header)
 {
-	char copy[SOURCE_KEYS_BYTES_MAX], *rest = copy;
-	bool has_key = false;
+	return !text[0] || (strstr(text, header) && !strstr(text, "PRIVATE KEY"));
+}
 
-	text_fit(copy, sizeof copy, signers);
-	while (rest) {
-		const char *line = text_line(strsep(&rest, "\r\n"));
+static int check_server(const struct source_spec *s, const struct msgpack_object *root, struct mistake *m)
+{
+	struct source_url url;
 
-		if (!line[0] || line[0] == '#')
-			continue;
-		if (!is_key_without_options(line))
-			return false;
-		buf_printf(ret, "signer %s\n", line);
-		has_key = true;
-	}
-	return has_key;
+	if (!source_url_parse(s->url, &url))
+		return mistake_set(m, unpack_key(root, "url"),
+				   "url must be a URL (https, http or ssh) or USER@HOST:PATH, without credentials");
+	if (url.is_ssh && (!s->secret[0] || !s->host_keys[0]))
+		return mistake_set(m, unpack_key(root, "url"),
+				   "an SSH url needs host-keys, and a secret with the private key");
+	if (s->host_keys[0] && !has_keys(source_known_hosts, s->host_keys))
+		return mistake_set(m, unpack_key(root, "host-keys"),
+				   "host-keys must have one key per line, as ssh-keyscan prints them");
+	if (s->secret[0] && strncmp(s->url, "http:", 5) == 0)
+		return mistake_set(m, unpack_key(root, "url"), "url must be https if a secret is sent to it");
+	if (!is_public(s->ca, "BEGIN CERTIFICATE"))
+		return mistake_set(m, unpack_key(root, "ca"), "ca must contain PEM certificates and no key");
+	return 0;
 }
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct source_spec *s = spec;
-	struct buf signers = {0};
-	bool has_signers = source_allowed_signers(s->signers, &signers);
 
-	buf_free(&signers);
-	if (!has_signers)
-		return mistake_set(m, unpack_key(root, "signers"),
-				   "signers must have one SSH public key per line, as in id_ed25519.pub");
+	if ((s->signers[0] || !s->gpg_keys[0]) && !has_keys(source_allowed_signers, s->signers))
+		return mistake_set(
+			m, unpack_key(root, "signers"),
+			"signers must have one SSH public key per line, as in id_ed25519.pub or allowed_signers");
+	if (!is_public(s->gpg_keys, "BEGIN PGP PUBLIC KEY BLOCK"))
+		return mistake_set(m, unpack_key(root, "gpg-keys"),
+				   "gpg-keys must be public keys from gpg --export --armor");
 	if (!s->branch[0] || strpbrk(s->branch, " ~^:?*[\\") || strstr(s->branch, ".."))
 		return mistake_set(m, unpack_key(root, "branch"), "invalid branch: use a name such as main");
+	if (strpbrk(s->tag, " ~^:\\"))
+		return mistake_set(m, unpack_key(root, "tag"),
+				   "invalid tag: use a name such as v1.2, or a pattern such as v1.*");
 	if (s->directory[0] == '/' || strstr(s->directory, ".."))
 		return mistake_set(m, unpack_key(root, "directory"),
 				   "directory must be relative to the root of the repository, without '..'");
-	if (s->secret[0] && strncmp(s->url, "https:", 6) != 0)
-		return mistake_set(m, unpack_key(root, "url"), "url must be https if a secret is sent to it");
-	if (s->ca[0] && (!strstr(s->ca, "BEGIN CERTIFICATE") || strstr(s->ca, "PRIVATE KEY")))
-		return mistake_set(m, unpack_key(root, "ca"), "ca must contain PEM certificates and no key");
 	if (s->accept_rewrite[0] && !source_is_commit(s->accept_rewrite))
 		return mistake_set(m, unpack_key(root, "accept-rewrite"),
 				   "accept-rewrite must be a commit ID of 40 hexadecimal digits");
-	return 0;
+	return check_server(s, root, m);
 }
 
 #define S struct source_spec
@@ -67,20 +76,27 @@ static const struct field fields[] = {
 	{"kind", SOURCE_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "unique among the sources of the cluster", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .level = FEATURE_GITOPS, .example = "shops"},
-	{"url", "the git repository; redirects are not followed", URL(url, "https", "http"), .required = true,
-	 .in_specs = true, .is_column = true, .example = "https://git.example.com/it/shops.git"},
+	{"url", "the git repository, by HTTPS, HTTP or SSH; redirects are followed within its server", TEXT(url),
+	 .required = true, .in_specs = true, .is_column = true, .example = "https://git.example.com/it/shops.git"},
 	{"branch", "the branch to follow", TEXT(branch), .preset = "main", .in_specs = true, .is_column = true},
+	{"tag", "follow this tag instead, or the highest version that matches a pattern", TEXT(tag), .in_specs = true,
+	 .level = FEATURE_AUTOMATION, .example = "v1.*"},
 	{"directory", "its *.yaml and *.yml files are applied, including subdirectories", TEXT(directory),
 	 .preset = ".", .in_specs = true, .is_column = true},
-	{"signers", "SSH public keys, one per line; one of them must have signed the newest commit", LINES(signers),
-	 .required = true, .in_specs = true,
+	{"signers", "SSH public keys or allowed_signers lines; a key must have signed the newest commit or its tag",
+	 LINES(signers), .required = true, .instead = "gpg-keys", .in_specs = true,
 	 .example = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExample1"},
+	{"gpg-keys", "OpenPGP public keys that may sign too, such as the one for a forge's merges", LINES(gpg_keys),
+	 .in_specs = true, .level = FEATURE_AUTOMATION, .example = "-----BEGIN PGP PUBLIC KEY BLOCK-----..."},
+	{"host-keys", "the SSH server's public keys, one per line", LINES(host_keys), .in_specs = true,
+	 .level = FEATURE_AUTOMATION,
+	 .example = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExample2"},
 	{"role", "the role with which the files are applied", ENUM(role, "operator", "admin"), .preset = "operator",
 	 .in_specs = true, .is_column = true},
 	{"in-project", "limits the role to this project; if omitted, it applies to the whole cluster", NAME(project),
 	 .refers_to = "project", .in_specs = true, .example = "shop"},
-	{"secret", "holds the password or access token of a private repository", NAME(secret), .refers_to = "secret",
-	 .in_specs = true, .example = "git-token"},
+	{"secret", "holds the password, access token or SSH private key for a private repository", NAME(secret),
+	 .refers_to = "secret", .in_specs = true, .example = "git-token"},
 	{"user", "the user name that is sent with the secret", TEXT(user), .preset = "git", .in_specs = true},
 	{"ca", "PEM certificates to trust for the server; if omitted, those of the node", LINES(ca), .in_specs = true,
 	 .example = "-----BEGIN CERTIFICATE-----..."},
@@ -88,8 +104,8 @@ static const struct field fields[] = {
 	 .max = 86400 * USEC_PER_SEC, .preset = "5m", .in_specs = true},
 	{"correct-drift", "undo changes that were made outside the repository", BOOL(correct_drift), .preset = "false",
 	 .in_specs = true},
-	{"prune", "delete objects that a commit removes; never volumes, projects, fleet sites or kinds with secrets",
-	 BOOL(prune), .preset = "false", .in_specs = true},
+	{"prune", "delete objects that a commit removes; never those that a revert would not restore", BOOL(prune),
+	 .preset = "false", .in_specs = true},
 	{"paused", "neither fetch nor change anything", BOOL(paused), .preset = "false", .in_specs = true},
 	{"accept-rewrite", "accept this commit once, although it does not descend from the applied one",
 	 TEXT(accept_rewrite), .in_specs = true, .example = "a94a8fe5ccb19ba61c4c0873d391e987982fbbd3"},

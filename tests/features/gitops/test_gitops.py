@@ -189,6 +189,91 @@ class GitOps(harness.ClusterCase):
         heads = [self.repo.commit({}) for _ in range(8)]
         self.assertEqual(self.sync()["commit"], heads[-1])
 
+    def test_forge_urls(self):
+        self.repo.user, self.repo.token = "org", "token"
+        head = self.repo.commit({"site/a.yaml": vm("wide").encode("utf-16")})
+        self.c.apply(1, document("secret", "pat", value="token") +
+                     document("secret", "key", value=(self.repo.root / "trusted").read_text().strip()))
+        self.define(url=self.repo.url.replace("//", "//org@").replace("work", "moved"), secret="pat",
+                    signers='otto@example.com namespaces="git" ' + self.repo.signers)
+        self.assertEqual(self.sync()["commit"], head)
+        with contextlib.closing(git_server.Repository()) as other:
+            self.repo.moved_to = other.url
+            self.fails("unreachable", "redirects to another server")
+            self.assertEqual(other.polls, 0)
+        head = self.repo.commit({})
+        with self.repo.ssh() as url:
+            self.define(url=url, secret="key", host_keys=self.repo.signers)
+            self.fails("unreachable", "(?i)host key|identification has changed")
+            self.define(url=url, secret="key", host_keys="forge " + (self.repo.root / "stranger.pub").read_text())
+            self.assertEqual(self.sync()["commit"], head)
+        for url, error in (("git@127.0.0.1:it/a.git", "needs host-keys"), ("https://a:b@127.0.0.1/", "credentials")):
+            self.assertIn(error, self.c.apply(1, self.source(url=url, paused=True), False).stderr)
+
+    def test_forge_tags_and_gpg_merges(self):
+        def gpg(*args):
+            return subprocess.run(["gpg", "--homedir", self.repo.root, "--batch", "--passphrase", "", *args],
+                                  capture_output=True, text=True, check=True).stdout
+
+        for tag in ("v1.9", "v1.10-rc1", "v1.10"):
+            head = self.repo.commit({"site/a.yaml": vm("tagged", description=tag)}, key=None)
+            self.repo.git("tag", "-u", str(self.repo.root / "trusted"), "-m", tag, tag)
+        self.repo.commit({}, key=None)
+        self.define(tag="v1.*")
+        self.assertEqual(self.sync()["commit"], head)
+        self.repo.git("tag", "v1.11")
+        self.fails("unsigned", "no valid signature")
+        self.addCleanup(subprocess.run, ["gpgconf", "--homedir", self.repo.root, "--kill", "gpg-agent"], check=True)
+        for name in ("forge", "stranger"):
+            gpg("--quick-generate-key", name, "ed25519")
+        self.repo.git("switch", "-c", "topic")
+        self.repo.commit({"site/a.yaml": vm("merged")}, key=None)
+        self.repo.git("switch", "main")
+        self.repo.git("-c", "gpg.format=openpgp", "merge", "--no-ff", "-Sforge", "topic", GNUPGHOME=str(self.repo.root))
+        self.define(gpg_keys=gpg("--armor", "--export", "stranger"))
+        self.fails("unsigned", "no valid signature")
+        self.define(signers=None, gpg_keys=gpg("--armor", "--export", "forge"))
+        self.assertTrue(self.sync() and self.get("vm", "merged"))
+
+    def test_missed_commits_are_used_where_the_newest_needs_them(self):
+        disks = [{"name": "data", "volume": "handed"}]
+        self.repo.commit({"site/a.yaml": document("volume", "handed", size="1m"),
+                          "site/b.yaml": vm("from", disks=disks)})
+        self.define(prune=True)
+        self.repo.commit({"site/b.yaml": None})
+        self.assertEqual(self.sync("--dry-run")["prunes"], ["vm from"])
+        self.assertTrue(self.get("vm", "from"))
+        self.repo.commit({"site/b.yaml": vm("to", disks=disks)})
+        self.assertEqual(self.repo.commit({}), self.sync()["commit"])
+        good = self.repo.commit({"site/c.yaml": vm("good")})
+        self.repo.commit({"site/c.yaml": vm("unsigned")}, key=None)
+        self.repo.commit({"site/c.yaml": "kind: ["})
+        self.c.command(1, "source", "sync", "site", check=False)
+        self.assertEqual((self.status()["state"], self.status()["commit"]), ("invalid", good))
+
+    def test_pruning_spares_protected_vms_and_uploaded_kernels(self):
+        self.c.apply(1, vm("direct", boot={"kernel": str(self.repo.root / "trusted.pub")}))
+        self.repo.commit({"site/a.yaml": vm("anchor"),
+                          "site/b.yaml": vm("vital", protect=True) + vm("direct", boot={"kernel": "(kept)"})})
+        self.define(prune=True)
+        self.repo.commit({"site/b.yaml": None})
+        self.assertRegex(str(self.sync()["drift"]),
+                         "direct: not pruned.*vital: will be pruned once it is not protected")
+        self.kedge("vm", "set", "vital", "protect=false")
+        self.sync()
+        self.assertEqual((self.get("vm", "vital"), bool(self.get("vm", "direct"))), ("", True))
+
+    def test_a_source_defines_a_whole_fleet(self):
+        sites = [document("fleet-site", f"shop-{i}", ring=1 + i % 3,
+                          values={"v": "x" * (4096 if harness.LONG else 300)})
+                 for i in range(2500)]
+        head = self.repo.commit({f"site/{i}.yaml": "".join(sites[i::200]) for i in range(200)})
+        with harness.NoGuests(1, name="hub") as hub:
+            hub.apply(1, self.source(role="admin"))
+            status = hub.kedge(1, "source", "sync", "site", timeout=400)
+            self.assertEqual((status["state"], status["commit"], status["objects"]), ("synced", head, 2500))
+            hub.wait_for(lambda: len(hub.kedge(1, "fleet", "status")["sites"]) == 2500, DEADLINE, "all are listed")
+
     def test_another_directory_prunes_nothing(self):
         self.repo.commit({"site/a.yaml": vm("former"), "other/a.yaml": vm("latter")})
         self.define(prune=True)
@@ -213,7 +298,8 @@ class GitOps(harness.ClusterCase):
                           "common/boot": "\ufeff#!/bin/sh\r\necho hello\r\n", "site/.ci/job.yml": "jobs: []",
                           "site/seed.yaml": "#cloud-config\nhostname: a\n", "site/link": outside,
                           "site/up": self.repo.root})
-        self.assertEqual(json.loads(validate(site).stdout), {"documents": 1})
+        self.assertEqual(json.loads(validate(site).stdout),
+                         {"documents": 1, "objects": [{"kind": "vm", "name": "seeded"}]})
         self.assertEqual(self.c.command(1, "diff", "-f", site, check=False).returncode, 2)
         self.define()
         self.c.command(1, "diff", "-f", site)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations and alerts for sources. */
 #include "features/gitops/api/source_inventory.h"
+#include "agent/api/readiness.h"
 #include "features/gitops/api/feature.h"
 #include "features/gitops/api/sources.h"
 #include "agent/api/troubles.h"
@@ -21,6 +22,49 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	sources_pack_live(api, name, status.error.text, p);
 	pack_end(p);
 	free(inventory);
+}
+
+static void judge_objects(struct api *api, const char *name, struct readiness *r)
+{
+	struct inventory *inventory = inventory_load(api, name);
+	struct store_resource row;
+
+	for (const struct resource_key *key = inventory->objects; key < inventory->objects + inventory->n; key++) {
+		const struct kind_ops *ops = kind_ops_named(key->kind);
+
+		if (ops && ops->readiness && store_resource(api->store, key->kind, key->name, &row))
+			readiness_include(r, api, ops, key->name);
+	}
+	free(inventory);
+}
+
+static void judge(struct api *api, const char *name, struct readiness *r)
+{
+	struct gitops_status status;
+
+	gitops_status_load(api->store, name, &status);
+	if (status.state == GITOPS_PENDING || sources_is_syncing(api, name))
+		readiness_wait(r, NEEDS_NOTHING, "checking its repository");
+	else if (status.state == GITOPS_PAUSED)
+		readiness_wait(r, NEEDS_RESUME, "paused");
+	else if (status.state == GITOPS_DRIFTED)
+		readiness_fail(r, NEEDS_OTHERS, "the cluster differs from the applied commit");
+	else if (status.state != GITOPS_SYNCED)
+		readiness_fail(r, NEEDS_OTHERS, "%s: %s", gitops_state_name(status.state), status.error.text);
+	else
+		judge_objects(api, name, r);
+}
+
+static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+{
+	const struct source_spec *spec = plan->spec;
+	struct source_url url;
+
+	if ((source_url_parse(spec->url, &url) && url.user[0]) || source_has_principals(spec->signers)) {
+		plan->level = FEATURE_AUTOMATION;
+		plan->feature = "a user in url, or a principal in signers,";
+	}
+	return 0;
 }
 
 void sources_find_alerts(struct trouble_list *l)
@@ -47,6 +91,8 @@ const struct kind_ops source_ops = {
 	.kind = &source_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = SOURCES_MAX,
+	.validate = validate,
+	.readiness = judge,
 	.status = pack_status,
 	.release = inventory_delete,
 };
