@@ -31,6 +31,7 @@ class Resources(tofu.Case):
 
     def test_every_kind_is_created_updated_read_imported_and_destroyed(self):
         self.put(*kind_samples.HOLDERS)
+        self.tf.env["KEDGE_WAIT_FOR_HEALTH"] = "false"
         documents = list(kind_samples.documents(self.c, "sample"))
         for document in documents:
             self.tf.add(**{**attributes(document), "kind": document["kind"].replace("-", "_")})
@@ -47,6 +48,7 @@ class Resources(tofu.Case):
             self.assertEqual(self.put({**document, "description": "updated"}, dry_run=True), "none", document)
 
         other = tofu.Workspace(self.c, self.token)
+        other.env["KEDGE_WAIT_FOR_HEALTH"] = "false"
         other.write("import.tf", "".join('import {{\n to = {0}.{1}\n id = "{1}"\n}}\n'.format(*t)
                                          for t in types.items()))
         other.resources = {"kedge_user_token.sample": self.tf.resources["kedge_user_token.sample"]}
@@ -69,8 +71,23 @@ class Resources(tofu.Case):
         self.put({"kind": "project", "name": "tight", "quota": {"memory": "64MiB"}})
         self.tf.add("vm_set", "large", project="tight",
                     template={"memory": "128MiB", "disks": [{"name": "root", "size": "1MiB"}]})
-        self.assertIn("quota for memory", self.tf.apply(status=1))
+        self.tf.add("load_balancer", "astray", address="198.18.0.1", ports=[{"port": "80"}], match_labels={"a": "b"})
+        self.assertIn("quota for memory", self.tf.run("plan"))
+        output = self.tf.apply(status=1)
+        self.assertRegex(output, "has failed: .*quota for memory")
+        self.assertIn("Cannot apply load-balancer 'astray'", output)
         self.tf.destroy()
+
+    def test_a_project_with_a_set_is_destroyed(self):
+        self.tf.add("project", "brief")
+        template = {"memory": "64MiB", "networks": [], "disks": [{"name": "root", "size": "1MiB"}]}
+        self.tf.add("vm_set", "brief", project="${kedge_project.brief.id}", min_ready="0s", delete_disks=True,
+                    template=template)
+        self.tf.apply()
+        template["description"] = "new"
+        self.assertIn("volume brief-1.root is erased", self.tf.run("plan"))
+        self.c.command(1, "vm", "kill", "brief-1")
+        self.assertIn("2 destroyed", self.tf.destroy())
 
     def test_spellings_and_defaults_are_not_drift(self):
         self.tf.add("network", "plant", bridge="br0", nodes={"n2": {"bridge": "br2"}, "n1": {"bridge": "br1"}})
@@ -255,6 +272,12 @@ class Resources(tofu.Case):
         self.assertIn("1 added, 0 changed", self.tf.apply())
         self.assertEqual(self.get("volume", "by-token")["project"], "shop")
         self.assertEqual(self.get("vm", "by-certificate")["project"], "shop")
+        self.put({"kind": "project", "name": "other"})
+        (self.tf.dir / "otto.kedge").unlink()
+        self.c.command(1, "cert", "issue", "olga", "--role", "operator", "--project", "other", "-f",
+                       str(self.tf.dir / "otto.kedge"))
+        self.assertIn("no role in the project 'shop'", self.tf.apply(status=1))
+        self.assertEqual([len(r["instances"]) for r in self.tf.state()["resources"]], [1, 1])
 
     def test_the_example_module_and_lists(self):
         self.add_image("cloud")

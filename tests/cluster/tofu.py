@@ -75,10 +75,14 @@ class Case(harness.ClusterCase):
     step_needs = ("servers", "terraform-provider")
 
     @classmethod
+    def make_cluster(cls):
+        super().setUpClass()
+
+    @classmethod
     def setUpClass(cls):
         if not os.path.exists(INSTALLATION + "/installed"):
             raise unittest.SkipTest("OpenTofu is not installed; tests/install-servers.sh needs micromamba")
-        super().setUpClass()
+        cls.make_cluster()
         c = cls.cluster
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
         cls.token = web.token(c)

@@ -12,14 +12,20 @@ import time
 ALL, IP, ARP = 3, b"\x08\x00", b"\x08\x06"
 
 
-def open_socket(namespace, *args):
+@contextlib.contextmanager
+def inside(namespace):
     setns = ctypes.CDLL(None).setns
     with open("/proc/thread-self/ns/net", "rb") as own, open("/run/netns/" + namespace, "rb") as other:
         assert setns(other.fileno(), 0) == 0
         try:
-            return socket.socket(*args)
+            yield
         finally:
             setns(own.fileno(), 0)
+
+
+def open_socket(namespace, *args):
+    with inside(namespace):
+        return socket.socket(*args)
 
 
 def get(namespace, address, port=80, pause=0.0, timeout=30.0):

@@ -18,6 +18,7 @@ type resource struct {
 	UID           float64
 	Revision      json.Number
 	Spec, Status  object
+	Health        *health // nil from an older cluster
 }
 
 // isObjectOf reports whether r exists and is not a later object of the same name. An import has no uid yet.
@@ -62,6 +63,32 @@ func (c *client) get(plural, name string) (*resource, error) {
 	return &r, nil
 }
 
+func (c *client) post(path string, params, result any) error {
+	return c.do(request{method: http.MethodPost, path: path, body: must(json.Marshal(params))}, result)
+}
+
+// checkAccess returns an error if the credential would not show the object of state even if it existed.
+func (c *client) checkAccess(state object) error {
+	var status struct{ Hash any }
+	var visible struct{ Projects []struct{ Name string } }
+	project := as[string](state["project"])
+	if project == "" {
+		return nil
+	} else if err := c.post("/v1/rpc/project.list", object{}, &visible); err != nil {
+		return err
+	}
+	for _, p := range visible.Projects {
+		if p.Name == project {
+			return nil
+		}
+	}
+	// Only a role in the whole cluster gets the hash. For such a role, the project is really gone.
+	if err := c.read("/v1/status", &status); err != nil || status.Hash != nil {
+		return err
+	}
+	return fmt.Errorf("the provider's credential has no role in the project '%s'; use one that has", project)
+}
+
 func (c *client) list(plural string) ([]*resource, error) {
 	var all []*resource
 	for query := ""; ; {
@@ -79,7 +106,7 @@ func (c *client) list(plural string) ([]*resource, error) {
 
 func (c *client) apply(p *applyParams) (applyResult, error) {
 	var response struct{ Changes []applyResult }
-	err := c.do(request{method: http.MethodPost, path: "/v1/apply", body: must(json.Marshal(p))}, &response)
+	err := c.post("/v1/apply", p, &response)
 	if err != nil || len(response.Changes) == 0 {
 		return applyResult{}, err
 	}
@@ -98,6 +125,10 @@ func (c *client) delete(plural string, r *resource) error {
 	if err != nil && statusOf(err) != http.StatusNotFound {
 		return err
 	}
+	return c.awaitGone(plural, r)
+}
+
+func (c *client) awaitGone(plural string, r *resource) error {
 	return c.await(plural, r.Name, func(current *resource) string {
 		if current == nil || current.UID != r.UID || c.hasOnlyOfflineReplicas(current) {
 			return ""

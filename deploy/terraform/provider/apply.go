@@ -15,7 +15,9 @@ var errGone = errors.New("the object was deleted or recreated after the plan was
 // destroy succeeds if the object no longer exists, and leaves another one of the same name alone.
 func (ch *change) destroy(c *client) error {
 	current, err := c.get(ch.kind.plural(), ch.name())
-	if !current.isObjectOf(ch.prior) {
+	if current == nil && err == nil {
+		return c.checkAccess(ch.prior)
+	} else if !current.isObjectOf(ch.prior) {
 		return err
 	}
 	return ch.kind.hooks.delete(c, ch, current)
@@ -34,7 +36,13 @@ func (ch *change) put(c *client) (state object, revision string, err error) {
 		return state, "", errGone
 	}
 	state = as[object](resolve(ch.planned, ch.kind.stateOf(current, state)))
-	return state, current.Revision.String(), ch.kind.hooks.awaitReady(c, ch)
+	if c.waitsForHealth {
+		err = ch.awaitHealth(c)
+	}
+	if err == nil {
+		err = ch.kind.hooks.awaitReady(c, ch)
+	}
+	return state, current.Revision.String(), err
 }
 
 func (ch *change) submit(c *client) error {
@@ -52,9 +60,7 @@ func (ch *change) submit(c *client) error {
 		return errGone
 	}
 	p := ch.params(current)
-	if ch.planned["project"] == unknown && c.project != "" {
-		p.Documents[0]["project"] = c.project
-	}
+	ch.addDefaultProject(c, p)
 	if err := ch.kind.hooks.beforeApply(c, ch, p); err != nil {
 		return err
 	}
@@ -66,6 +72,12 @@ func (ch *change) submit(c *client) error {
 		ch.warn("Restart required", "Some changes take effect at the next start: kedge vm restart %s", ch.name())
 	}
 	return err
+}
+
+func (ch *change) addDefaultProject(c *client, p *applyParams) {
+	if ch.planned["project"] == unknown && c.project != "" {
+		p.Documents[0]["project"] = c.project
+	}
 }
 
 // params returns a request that applies only while the object is still current, or absent if that is nil.

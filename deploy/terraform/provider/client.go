@@ -37,6 +37,7 @@ type client struct {
 	token, project string
 
 	retryTimeout, waitTimeout time.Duration
+	waitsForHealth            bool
 }
 
 type request struct {

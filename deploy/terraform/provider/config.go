@@ -34,13 +34,15 @@ var providerSchema = &field{typ: typeObject, fields: []*field{
 		description: "how long to retry while no node or leader responds; or KEDGE_RETRY_TIMEOUT; default 1m"},
 	{name: "wait_timeout", typ: typeString,
 		description: "how long to wait for a start, stop or deletion; or KEDGE_WAIT_TIMEOUT; default 10m"},
+	{name: "wait_for_health", typ: typeBool,
+		description: "wait until objects are ready, and fail if they need repair; or KEDGE_WAIT_FOR_HEALTH; default true"},
 }}
 
 type settings object
 
 func (s settings) text(name string) string {
-	if value, ok := s[name].(string); ok {
-		return value
+	if s[name] != nil {
+		return fmt.Sprint(s[name])
 	}
 	return os.Getenv("KEDGE_" + strings.ToUpper(name))
 }
@@ -101,6 +103,7 @@ func newClient(ctx context.Context, config object) (c *client, err error) {
 	}
 	s := settings(config)
 	c = &client{ctx: ctx, token: strings.TrimSpace(s.text("token")), project: s.text("project")}
+	c.waitsForHealth = s.text("wait_for_health") != "false"
 	c.transport = &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,

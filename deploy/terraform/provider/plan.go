@@ -37,6 +37,9 @@ func (ch *change) plan() {
 		}
 	}
 	ch.kind.hooks.amendPlan(ch)
+	if ch.destroysPrior() && ch.prior["protect"] == true {
+		ch.fail("Protected object", "%s '%s' is protected. Apply protect = false first.", ch.kind.name, ch.name())
+	}
 }
 
 func (f *field) planObject(config, prior object) object {

@@ -15,7 +15,9 @@ const changedOutside = "(changed outside Terraform)"
 // refresh returns nil if the object no longer exists. applied is its revision after the last apply.
 func (k *kind) refresh(c *client, state object, applied string, d *diagnostics) (object, error) {
 	current, err := c.get(k.plural(), as[string](state["name"]))
-	if current == nil || current.isDeleting() {
+	if current == nil && err == nil {
+		return nil, c.checkAccess(state)
+	} else if current == nil || current.isDeleting() {
 		return nil, err
 	}
 	if !current.isObjectOf(state) {

@@ -147,7 +147,9 @@ func (s *server) plan(in *changeRequest) (*planResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	ch.plan()
+	if ch.plan(); s.clientErr == nil {
+		ch.predict(s.client)
+	}
 	out := &planResponse{Planned: encode(ch.planned), Private: in.Private, Diagnostics: ch.diagnostics}
 	for _, name := range ch.replace {
 		out.Replace = append(out.Replace, &attributePath{[]*pathStep{{name}}})

@@ -17,12 +17,12 @@ func (vmHooks) amendSchema(vm *field) {
 	vm.find("networks.address").format = formatIP
 	vm.find("container.digest").computed = true
 	amendDiskSchema(vm)
-	amendBootSchema(vm)
+	amendBootSchema(vm, vm)
 }
 
 func (vmHooks) amendPlan(ch *change) {
 	if ch.planned != nil {
-		ch.planNamedSize()
+		planNamedSize(ch.config, ch.planned, ch.prior)
 		ch.planDisks()
 		ch.planBootDigests()
 	}
@@ -30,14 +30,14 @@ func (vmHooks) amendPlan(ch *change) {
 }
 
 // With a named size, the cluster chooses the vCPUs and the memory that the configuration omits.
-func (ch *change) planNamedSize() {
+func planNamedSize(config, planned, prior object) {
 	for _, name := range []string{"vcpus", "memory"} {
 		switch {
-		case ch.config["size"] == nil || ch.config[name] != nil:
-		case ch.planned["size"] == ch.prior["size"]:
-			ch.planned[name] = ch.prior[name]
+		case config["size"] == nil || config[name] != nil:
+		case planned["size"] == prior["size"]:
+			planned[name] = prior[name]
 		default:
-			ch.planned[name] = unknown
+			planned[name] = unknown
 		}
 	}
 }

@@ -16,12 +16,22 @@ import (
 
 var bootFiles = []string{"kernel", "initrd"}
 
-func amendBootSchema(vm *field) {
+// bootOf returns the boot settings of a VM, or of the template of a set.
+func bootOf(o object) any {
+	if o["template"] == unknown {
+		return unknown
+	} else if template, ok := o["template"].(object); ok {
+		return template["boot"]
+	}
+	return o["boot"]
+}
+
+func amendBootSchema(root, vm *field) {
 	for _, name := range bootFiles {
 		f := vm.find("boot." + name)
 		f.format, f.sensitive, f.description = formatUpload, false, "the path of a local "+name+" to upload"
 	}
-	vm.fields = append(vm.fields, &field{name: "boot_digests", typ: typeMap, item: &field{typ: typeString},
+	root.fields = append(root.fields, &field{name: "boot_digests", typ: typeMap, item: &field{typ: typeString},
 		readOnly: true, description: "the SHA-256 of the kernel and the initrd"})
 }
 
@@ -36,8 +46,8 @@ func bootDigests(vm *resource) object {
 }
 
 func (ch *change) planBootDigests() {
-	boot, digests := as[object](ch.planned["boot"]), object{}
-	if ch.planned["boot"] == unknown || boot["kernel"] == unknown || boot["initrd"] == unknown {
+	boot, digests := as[object](bootOf(ch.planned)), object{}
+	if bootOf(ch.planned) == unknown || boot["kernel"] == unknown || boot["initrd"] == unknown {
 		ch.planned["boot_digests"] = unknown
 		return
 	}
@@ -49,7 +59,7 @@ func (ch *change) planBootDigests() {
 		if err == nil {
 			sum := sha256.Sum256(content)
 			digests[name] = hex.EncodeToString(sum[:])
-		} else if !errors.Is(err, fs.ErrNotExist) || boot[name] != as[object](ch.prior["boot"])[name] {
+		} else if !errors.Is(err, fs.ErrNotExist) || boot[name] != as[object](bootOf(ch.prior))[name] {
 			ch.fail("Cannot read boot."+name, "%v. The file must exist on this computer at plan time.", err)
 		} else if digest := as[object](ch.prior["boot_digests"])[name]; digest != nil {
 			digests[name] = digest // as with kedge apply, an unchanged path without a file keeps the stored one
@@ -59,7 +69,7 @@ func (ch *change) planBootDigests() {
 }
 
 func (p *applyParams) addBootDigests(planned, current object) {
-	boot := as[object](p.Documents[0]["boot"])
+	boot := as[object](bootOf(p.Documents[0]))
 	for name, digest := range planned {
 		if digest == current[name] {
 			boot[name] = kept

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Adds the cluster's own predictions to a plan. They are only warnings, because the cluster sees one resource at a time,
+// and another one in the same plan may remove an obstacle.
+
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"reflect"
+	"strings"
+)
+
+type prediction struct {
+	Effects []struct{ Effect, Kind, Name, Text string }
+}
+
+func (ch *change) fetchPrediction(c *client, result *prediction) error {
+	if ch.destroysPrior() {
+		return c.post("/v1/rpc/resource.impact", object{"kind": ch.kind.name, "name": ch.name()}, result)
+	}
+	current, err := c.get(ch.kind.plural(), ch.name())
+	if err != nil {
+		return err
+	}
+	p := ch.params(current)
+	ch.addDefaultProject(c, p)
+	p.DryRun = true
+	return c.post("/v1/apply", p, result)
+}
+
+func (ch *change) predict(c *client) {
+	if reflect.DeepEqual(ch.planned, ch.prior) || ch.config != nil && !reflect.DeepEqual(resolve(ch.config, nil), ch.config) {
+		return
+	}
+	// New objects can be planned while the cluster is unreachable.
+	once := &client{ctx: c.ctx, transport: c.transport, endpoints: c.endpoints, token: c.token, project: c.project}
+	once.preferred.Store(c.preferred.Load())
+	var result prediction
+	var lines []string
+	err := ch.fetchPrediction(once, &result)
+	// What is not found is usually created by the same plan, and what uses an object is destroyed before it.
+	if status := statusOf(err); !isTransient(err) && err != nil && status != http.StatusNotFound &&
+		!strings.Contains(err.Error(), "not found") && !ch.destroysPrior() {
+		lines = append(lines, "The cluster would refuse this now: "+err.Error())
+	}
+	for _, e := range result.Effects {
+		// The hooks announce what happens to the disks.
+		if !ch.destroysPrior() || e.Effect == "policy" || e.Effect == "remove" && e.Name != ch.name() {
+			lines = append(lines, fmt.Sprintf("%s %s %s", e.Kind, e.Name, e.Text))
+		}
+	}
+	if len(lines) > 0 {
+		ch.warn(fmt.Sprintf("Effects of %s '%s'", ch.kind.name, ch.name()), "%s", strings.Join(lines, "\n"))
+	}
+}
