@@ -79,11 +79,23 @@ class Ansible(harness.ClusterCase):
         for document in kind_samples.documents(self.c, "sample"):
             with self.subTest(document["kind"]):
                 updated = {**document, "description": "updated"}
-                answers = [self.resource(document, check=True), self.resource(document), self.resource(document),
-                           self.resource(updated), self.resource(updated, state="absent"),
-                           self.resource(updated, state="absent")]
+                answers = [self.resource(document, check=True),
+                           *(self.resource(d, wait=False) for d in (document, document, updated)),
+                           self.resource(updated, state="absent"), self.resource(updated, state="absent")]
                 self.assertEqual([a.get("msg") or a["changes"][0]["action"] for a in answers],
                                  ["create", "create", "none", "update", "delete", "none"])
+
+    def test_ansible_spellings_effects_and_a_denied_file(self):
+        policy = {"kind": "policy", "name": "big", "applies-to": "volume", "effect": "deny", "selector": {"a": "b"},
+                  "conditions": [{"field": "spec.size", "at-least": "1GiB"}],
+                  "exemptions": [{"name": "x", "expires": "2099-01-01T00:00:00+00:00", "reason": "r"}]}
+        prices = {"kind": "price-list", "name": "default", "currency": "EUR", "vcpu-hour": 0.00005}
+        text = json.dumps({**VOLUME, "name": "denied", "labels": {"a": "b"}})
+        self.assertTrue(self.resource(text)["changed"])
+        self.assertTrue(self.resource([policy, prices])["changed"])
+        self.addCleanup(self.resource, [policy, prices], state="absent")
+        self.assertEqual([e["effect"] for e in self.resource(text, state="absent")["effects"]], ["erase"])
+        self.assertFalse(self.resource(text, state="absent")["changed"])
 
     def test_secrets_stay_out_of_the_result(self):
         secret = {"kind": "secret", "name": "pin", "value": "marker-1"}

@@ -33,7 +33,8 @@ options:
     default: present
   wait:
     description:
-      - Wait until the VMs run and the volumes are initialized, or until they are deleted. The timeout is 10 minutes.
+      - Wait until the objects are ready or deleted, for 10 minutes, or a day for a rollout.
+      - An object that needs repair fails the task. One that needs a restart or something else causes a warning.
     type: bool
     default: true
   context:
@@ -78,6 +79,11 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+effects:
+  description: Consequences such as restarts and erased disks, each with C(effect), C(kind), C(name) and C(text).
+  returned: success
+  type: list
+  elements: dict
 changes:
   description: What was changed, or would be in check mode, one for each document.
   returned: success
@@ -109,6 +115,7 @@ changes:
       elements: dict
 """
 
+import decimal
 import json
 import re
 import time
@@ -123,12 +130,16 @@ POLL_S = 0.5
 Documents = Union[list[dict[str, Any]], str]  # as data, or as a text for kedge to read
 
 
-def without_none(value: Any) -> Any:
+def plain(value: Any) -> Any:
     """`zone:` without a value is an empty text in YAML for kedge; JSON's null would be the text null."""
     if isinstance(value, dict):
-        return {key: without_none(item) for key, item in value.items()}
+        return {key: plain(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [without_none(item) for item in value]
+        return [plain(item) for item in value]
+    if isinstance(value, str) and re.fullmatch(r"\d{4}-\d\d-\d\dT[\d:]{8}\+00:00", value):
+        return value[:-6] + "Z"  # Ansible has rewritten an unquoted time
+    if isinstance(value, float):
+        return format(decimal.Decimal(repr(value)), "f")  # not 5e-05
     return "" if value is None else value
 
 
@@ -145,6 +156,7 @@ class Kedge:
     def __init__(self, module: AnsibleModule) -> None:
         self.module = module
         self.has_secrets = False
+        self.effects: list[dict[str, str]] = []
         self.command = [module.get_bin_path("kedge", required=True), "--json"]
         if module.params["context"]:
             self.command += ["--context", module.params["context"]]
@@ -158,7 +170,9 @@ class Kedge:
             self.module.fail_json(msg=explain(err.strip(), "" if self.has_secrets else text), rc=code)
         for line in err.splitlines():
             self.module.warn(line)
-        return json.loads(out)
+        answer = json.loads(out)
+        self.effects += answer.get("effects", [])
+        return answer
 
     def hide_secrets(self) -> None:
         """Keeps a definition that may have write-only fields out of the result and of error messages."""
@@ -194,16 +208,22 @@ def apply(kedge: Kedge, documents: Documents, dry_run: bool) -> list[dict[str, A
     params = kedge.module.params
     # JSON is YAML, and needs no library on the node.
     text = documents if isinstance(documents, str) else "\n---\n".join(
-        json.dumps(without_none(d), indent=1, ensure_ascii=False) for d in documents)
+        json.dumps(plain(d), indent=1, ensure_ascii=False) for d in documents)
     options = ["--dry-run"] if dry_run else ["--wait"] if params["wait"] else []
     changes: list[dict[str, Any]] = kedge.run("apply", "-f", params["src"] or "-", *options, text=text)["changes"]
     return changes
 
 
+def names_in(kedge: Kedge, text: str) -> list[dict[str, Any]]:
+    """A policy could refuse the dry run, which only an older kedge needs."""
+    answer = kedge.run("validate", "-f", kedge.module.params["src"] or "-", text=text)
+    return answer.get("objects") or apply(kedge, text, dry_run=True)
+
+
 def delete(kedge: Kedge, documents: Documents) -> list[dict[str, Any]]:
     """The last one first: it may need those before it."""
     if isinstance(documents, str):
-        documents = apply(kedge, documents, dry_run=True)
+        documents = names_in(kedge, documents)
     if not all(document.get("kind") and document.get("name") for document in documents):
         kedge.module.fail_json(msg="a document for state=absent must have kind and name")
     return [delete_one(kedge, str(document["kind"]), str(document["name"])) for document in reversed(documents)]
@@ -213,6 +233,9 @@ def delete_one(kedge: Kedge, kind: str, name: str) -> dict[str, Any]:
     found = kedge.run("get", kind, name, missing_ok=True)
     if not found:
         return {"kind": kind, "name": name, "action": "none"}
+    code, plan, _ = kedge.module.run_command([*kedge.command, "delete", kind, name, "--dry-run"])
+    if code == 0:  # an older kedge has no --dry-run
+        kedge.effects += json.loads(plan).get("effects", [])
     if not kedge.module.check_mode:
         kedge.run("delete", kind, name, missing_ok=True)
         if kedge.module.params["wait"]:
@@ -263,7 +286,7 @@ def main() -> None:
     else:
         changes = apply(kedge, documents, module.check_mode)
     differences = [difference(c) for c in changes if c["action"] != "none"]
-    module.exit_json(changed=bool(differences), changes=changes, diff=differences)
+    module.exit_json(changed=bool(differences), changes=changes, effects=kedge.effects, diff=differences)
 
 
 if __name__ == "__main__":
