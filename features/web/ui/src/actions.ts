@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Buttons for the methods of an object. The server lists the methods, their parameters and roles; the table below only
 // adds wording and hides methods that do not apply in the object's state.
-import { call, messageOf, path } from './api';
+import { call, messageOf, path, rpc } from './api';
 import { ask, showOnce, toast } from './dialog';
 import { fromDraft } from './document';
 import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
 import { isMoving } from './migration';
-import { drainBlockers } from './query';
+import { effectsView } from './outcome';
+import { drainBlockers, query } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
-import { Action, ClusterNode, Doc, Job, Kind, Parameter, Schema, Vm, Volume } from './types';
+import { Action, ClusterNode, Doc, Job, Kind, Parameter, Plan, Schema, Vm, Volume } from './types';
 import { changeButton, note } from './widgets';
 
 interface Wording {
@@ -192,6 +193,11 @@ export function canWrite(kind: string): boolean {
   return hasRole(roles?.write ?? 'operator', roles?.project_write ?? true);
 }
 
+function impactView(kind: string, name: string): Child {
+  return effectsView(query(`impact ${kind} ${name}`, 3000, () => rpc<Plan>('resource.impact', { kind, name }).catch(
+    (error): Plan => ({ effects: [{ effect: 'blocked', kind, name, text: `cannot be deleted now: ${messageOf(error)}` }] })), 0).data);
+}
+
 export function deleteButton(kind: string, name: string, props = {}): Child {
   let typed = '';
   const needsName = kind === 'volume' || kind === 'backup-target';
@@ -206,6 +212,7 @@ export function deleteButton(kind: string, name: string, props = {}): Child {
     title: `Delete ${words(kind)} ${name}`, confirm: 'Delete', isDestructive: true, submit,
     body: () => [
       h('p', {}, DELETE_TEXTS[kind] ?? 'This cannot be undone.'),
+      kindNamed(kind) && impactView(kind, name),
       needsName && h('label.field', {}, 'Type the name to confirm',
         h('input', { name: 'confirmation', autocomplete: 'off', autocapitalize: 'off', oninput: event => typed = event.target.value })),
     ],

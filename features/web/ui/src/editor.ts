@@ -7,10 +7,11 @@ import { fromDraft, isEqual, KEPT, merge, toDraft, toYaml } from './document';
 import { Child, h, redraw, VNode } from './dom';
 import { words } from './format';
 import { formView, labelled, Slot } from './form';
+import { effectsView } from './outcome';
 import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
 import { invalidate, obstacle } from './state';
-import { Change, Doc, Kind, Resource } from './types';
+import { Change, Doc, Kind, Plan, Resource } from './types';
 import { badge, button, changeButton, empty, note, segmented } from './widgets';
 
 const TAKES_EFFECT: Record<string, string> = { 'at once': 'immediately', 'next start': 'at the next start' };
@@ -78,6 +79,7 @@ export function yamlInput(text: string, set: (text: string) => void, placeholder
 /** The two steps of a change: a dry run, then the same request for real. Any edit discards the preview. */
 export class Review {
   private changes?: Change[];
+  private plan?: Plan;
   private error?: unknown;
   private isBusy = false;
   private reviewed = '';
@@ -85,7 +87,7 @@ export class Review {
   constructor(private readonly target: {
     /** Identifies what would be sent. */
     content(): string;
-    submit(isDryRun: boolean): Promise<{ changes: Change[] }>;
+    submit(isDryRun: boolean): Promise<Plan & { changes: Change[] }>;
     done(changes: Change[]): void;
     /** Returns a view for errors that it can resolve. */
     recover?(error: unknown): Child;
@@ -97,7 +99,8 @@ export class Review {
     this.isBusy = true;
     this.error = undefined;
     try {
-      const { changes } = await this.target.submit(isDryRun);
+      const { changes, ...plan } = await this.target.submit(isDryRun);
+      this.plan = plan;
       this.changes = isDryRun ? changes : undefined;
       this.reviewed = content;
       if (!isDryRun) {
@@ -124,7 +127,8 @@ export class Review {
       inputs,
       !!this.error && h('div', { tabindex: -1, mount: reveal },
         this.target.recover?.(this.error) || note('bad', messageOf(this.error))),
-      changes && h('section.review', { tabindex: -1, 'aria-label': 'Preview', mount: reveal }, changes.map(changeView)),
+      changes && h('section.review', { tabindex: -1, 'aria-label': 'Preview', mount: reveal }, changes.map(changeView),
+        effectsView(this.plan)),
       h('div.actions.footer', {},
         canApply ? changeButton('Apply', apply, { class: 'primary', disabled: this.isBusy })
           : h('button.primary', { disabled: this.isBusy || !!obstacle(), title: obstacle() }, 'Preview changes'),

@@ -44,7 +44,7 @@ export function navigation(): [heading: string, entries: Entry[]][] {
   const apply: Entry[] = hasRole('operator', true) ? [['apply', 'Apply YAML']] : [];
   const audit: Entry[] = hasRole('admin') ? [['audit', 'Audit trail']] : [];
   const certificates: Entry[] = hasRole('admin') ? [['certificates', 'Certificates']] : [];
-  const security: Entry[] = isMember() ? [] : [['encryption', 'Encryption'], ['compliance', 'Compliance']];
+  const security: Entry[] = isMember() ? [] : [['encryption', 'Encryption']];
   const main: Entry[] = [
     ['', 'Overview'], ['vms', 'VMs'], ['nodes', 'Nodes'], ['volumes', 'Volumes'], ['networks', 'Networks'], ['images', 'Images'],
     ['backups', 'Backups'], ['recovery-plans', 'Second site'], ['fleet', 'Fleet']];
@@ -52,7 +52,7 @@ export function navigation(): [heading: string, entries: Entry[]][] {
     ['', main.filter(([segment]) => !isMember() || !['nodes', 'recovery-plans', 'fleet'].includes(segment))],
     ['Activity', [['events', 'Events'], ['failovers', 'Failovers'], ['jobs', 'Jobs'], ['planning', 'Planning'], ...audit]],
     ['Configuration', [['projects', 'Projects'], ...others.map((kind): Entry => [kind.path, pluralOf(kind)]), ...certificates,
-      ...security, ...apply]],
+      ...security, ['compliance', 'Compliance'], ...apply]],
   ];
 }
 

@@ -90,7 +90,10 @@ export interface Top {
 
 export interface Resource {
   name: string; project?: string; revision: number | null; spec: Doc; status: Doc; used_by: { kind: string; name: string }[];
+  health?: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
 }
+
+export interface Plan { effects?: { effect: string; kind: string; name: string; text: string }[]; effects_omitted?: number }
 
 export interface Change {
   kind: string; name: string; action: 'create' | 'update' | 'none'; restart?: boolean; networks?: string[];

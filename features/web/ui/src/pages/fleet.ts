@@ -15,7 +15,10 @@ interface Report {
   compliance: { violations: number } | null;
 }
 interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null }
-interface Rollout { name: string; state: string; ring: number | null; sites: number; passed: number; reason: string | null }
+interface Rollout {
+  name: string; state: string; ring: number | null; sites: number; passed: number; reason: string | null;
+  next_window?: string | null; revert?: boolean;
+}
 interface Fleet { sites: Site[]; rollouts: Rollout[]; next: string | null }
 
 const TONES: Record<string, Tone> = {
@@ -62,7 +65,8 @@ function rolloutTable(rows: Rollout[]): Child {
       { title: 'State', cell: row => badge(TONES[row.state] ?? 'off', row.state), value: row => row.state },
       { title: 'Ring', cell: row => String(row.ring ?? '-') },
       { title: 'Passed', cell: row => `${row.passed} of ${row.sites}` },
-      { title: 'Reason', cell: row => row.reason, class: 'text long' },
+      { title: 'Next window', cell: row => row.next_window && moment(row.next_window), class: 'wide' },
+      { title: 'Reason', cell: row => row.reason ?? (row.revert && 'sends the previous documents'), class: 'text long' },
     ],
   });
 }

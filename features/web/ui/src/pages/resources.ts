@@ -8,6 +8,7 @@ import { Child, h } from '../dom';
 import { Editor, Review, yamlInput } from '../editor';
 import { capitalize, count, title, withLocalTimes, words } from '../format';
 import { alertsAbout } from '../health';
+import { healthView } from '../outcome';
 import { query, resource, resources } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
 import { state } from '../state';
@@ -102,6 +103,7 @@ function details(kind: Kind, object: Resource): Child {
   const status = Object.entries(object.status).filter(([name]) => name !== STATUS_TABLES[kind.kind]?.[0]);
   return h('div.columns', {},
     card('Details', null, facts([
+      ['Health', healthView(object)],
       ...fieldsOf(kind.schema).map(([name, schema]): [string, Child] => [title(name), valueView(object.spec[name], schema)]),
       ...status.map(([name, value]): [string, Child] => [title(name), plainText(value)]),
       ['Used by', object.used_by.length > 0 && joined(object.used_by.map(user => link(user.kind, user.name)))],

@@ -10,8 +10,9 @@ import { hardwareCard } from '../hardware';
 import { alertsAbout, byUrgency, stateBadge, vmReason, vmState } from '../health';
 import { Log } from '../log';
 import { isMoving, migrationProgress, migrationResult } from '../migration';
+import { healthView } from '../outcome';
 import { placementCard } from '../placement';
-import { cpuUsage, failovers } from '../query';
+import { cpuUsage, failovers, resource } from '../query';
 import { listOf, Page, pageOf } from '../route';
 import { projectColumns, table } from '../table';
 import { timeline } from '../timeline';
@@ -64,7 +65,7 @@ export function vmsPage(kind: Kind): Page {
   };
 }
 
-function overview(vm: Vm, status: Status): Child {
+function overview(kind: Kind, vm: Vm, status: Status): Child {
   const history = failovers(vm.name).data ?? [];
   const nics = (vm.networks ?? []).map(nic =>
     h('div', {}, link('network', nic.network), ' ', soft([nic.address, nic.mac].filter(Boolean).join(' · '))));
@@ -76,6 +77,7 @@ function overview(vm: Vm, status: Status): Child {
     h('div', {},
       card('Details', null, facts([
         ['Node', vm.node && [link('node', vm.node), soft(` for ${age(vm.since)}`)]],
+        ['Health', !vm.deleting && healthView(resource(kind, vm.name).data)],
         ['Last exit', vm.container?.image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
         ['Project', vm.project !== 'default' && vm.project],
         ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
@@ -102,7 +104,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
     if (log) return log.view(vm, status);
     if (tab === 'backups') return backupsTab(vm, status);
     if (tab === 'failovers') return h('section.card', {}, loaded(failovers(name), timeline));
-    return tab === 'edit' ? definition.view() : overview(vm, status);
+    return tab === 'edit' ? definition.view() : overview(kind, vm, status);
   };
   return {
     title: name,
