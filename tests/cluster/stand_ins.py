@@ -4,8 +4,10 @@ import glob
 import json
 import os
 import shutil
+import socket
 
 import harness
+import rpc
 
 PLACES = {"bench_hypervisor.so": "kedge-hypervisor.so", "bench_guest": "qemu-stand-in"}
 
@@ -28,6 +30,14 @@ def vm(name, **fields):
 
 def effects(result):
     return {(e["effect"], e["name"]) for e in result.get("effects", [])}
+
+
+def call(node, method, **params):
+    """The result, or None after an error. Cheaper than the CLI."""
+    with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
+        s.connect(node.dir + "/run/ctl.sock")
+        s.sendall(rpc.pack([0, 1, method, [params]]))
+        return rpc.unpack(replies.read)[3]
 
 
 class Cluster(harness.Cluster):

@@ -1,0 +1,246 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Seeded changes through every way in, on real agents with stand-in guests. After each step:
+
+1. No guest was restarted, and no volume erased or detached, unless the plan named it.
+2. What is reported ready runs as specified.
+3. A second apply changes nothing.
+4. If the status says that any node may fail, killing one (in some of the steps) proves it.
+
+KEDGE_TEST_SEED and KEDGE_TEST_SECONDS choose the run. A seed fixes the choices, but not the cluster's timing."""
+import collections
+import contextlib
+import itertools
+import json
+import os
+import random
+import time
+
+import fleets
+import git_server
+import harness
+import stand_ins
+import traffic
+from stand_ins import disk, effects, text_of
+
+SEED = int(os.environ.get("KEDGE_TEST_SEED", time.time() if harness.LONG else 1))
+SECONDS = int(os.environ.get("KEDGE_TEST_SECONDS", 3600 if harness.LONG else 60))
+DEADLINE = 90
+
+
+class Seeded(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = stand_ins.Cluster(3, namespaces=True, name="automation")
+
+    def setUp(self):
+        super().setUp()
+        self.random = random.Random(SEED)
+        self.named, self.counts = set(), collections.Counter()
+        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.100/24", "dev", "br0")
+        with traffic.inside(self.c.hub):
+            self.repo = self.enterContext(contextlib.closing(git_server.Repository("10.77.0.100")))
+        self.repo.commit({"anchor.yaml": text_of(stand_ins.vm("anchor", run=False, disks=[]))})
+        self.c.apply(None, text_of({"kind": "project", "name": "shop"}, {
+            "kind": "source", "name": "git", "url": self.repo.url, "ca": self.repo.ca, "signers": self.repo.signers,
+            "prune": True, "paused": True}))
+        self.c.command(None, "fleet", "enrol", "--role", "admin", fleets.token(self.c, "self"))
+
+    def run_kedge(self, *args, text=""):
+        """The result, or None after a refusal."""
+        node = next(n.number for n in self.c.nodes if n.is_running)
+        done = self.c.command(node, *args, "--json", text=text, check=False, timeout=3 * DEADLINE)
+        self.error = done.stderr
+        return json.loads(done.stdout) if done.returncode == 0 else None
+
+    def until(self, condition, what):
+        return self.c.wait_for(condition, DEADLINE, what, poll=0.15)
+
+    def objects(self, kind):
+        return {r["name"]: r for r in self.call("resource.list", kind=kind)["resources"]}
+
+    def call(self, method, **params):
+        def attempt():
+            return stand_ins.call(next(n for n in self.c.nodes if n.is_running), method, **params)
+        return self.until(attempt, method)
+
+    def pick(self, *choices):
+        return self.random.choice(choices)
+
+    def template(self):
+        return stand_ins.template(memory=self.pick("32MiB", "48MiB", "64MiB"), cpu=self.pick("host", "baseline"),
+                                  disks=[disk("root", replicas=self.pick(2, 2, 3))] + self.pick([], [disk("data")]))
+
+    def vm(self, name):
+        return {"kind": "vm", "name": name, **self.template(), "run": self.random.random() < 0.8,
+                "protect": self.random.random() < 0.2}
+
+    # ---- operations ----
+
+    def perform(self, *args, text=""):
+        """The dry run must agree with the real one."""
+        plan = self.run_kedge(*args, "--dry-run", text=text)
+        error, result = self.error, self.run_kedge(*args, text=text)
+        print("       ", *args, text, error.strip() or sorted(effects(plan)), flush=True)
+        self.named |= effects(plan or {})
+        if ("blocked", args[-1]) not in self.named:
+            self.assertEqual(plan is None, result is None, error + self.error)
+        self.counts["refused"] += result is None
+        return result
+
+    def apply(self, document):
+        if self.perform("apply", "-f", "-", text=text_of(document)) is None:
+            return False
+        again = self.run_kedge("apply", "-f", "-", text=text_of(document))
+        self.assertEqual(again and again["changes"][0]["action"], "none", (again, self.error))
+        return True
+
+    def do_vm(self):
+        name = self.pick("a", "b")
+        self.apply({**self.vm(name), "project": "shop" if name == "a" else "default"})
+
+    def do_set(self):
+        document = {"kind": "vm-set", "name": "web", "project": "shop", "count": self.pick(0, 1, 2, 2),
+                    "surge": self.pick(0, 1), "min-ready": "0s", "keep-disks": self.random.random() < 0.2,
+                    "template": self.template()}
+        if self.apply(document):
+            self.settle()
+            health = self.objects("vm-set")["web"]["health"]
+            self.assertEqual(health["state"] == "failed", ("blocked", "web") in self.named, health)
+            if health["state"] == "failed":  # or a later step would let it continue
+                self.apply({**document, "paused": True})
+
+    def do_quota(self):
+        self.apply({"kind": "project", "name": "shop", "quota": self.pick({}, {"vms": 2}, {"memory": "128MiB"})})
+
+    def do_policy(self):
+        self.apply({"kind": "policy", "name": "small", "effect": self.pick("audit", "deny"),
+                    "conditions": [{"field": "spec.memory", "at-most": self.pick("48MiB", "1GiB")}]})
+
+    def do_balancer(self):
+        self.apply({"kind": "load-balancer", "name": "front", "address": "10.77.0.80", "ports": [self.pick(80, 81)],
+                    "match-labels": {"app": "none"}})
+
+    def do_delete(self):
+        self.perform("delete", *self.pick(("vm", "a"), ("vm", "b"), ("vm", "copy"), ("vm", "g1"), ("vm-set", "web"),
+                                          ("load-balancer", "front")))
+        self.settle()
+        for name, volume in self.objects("volume").items():
+            if self.random.random() < (0.1 if volume["status"]["vm"] else 0.7):
+                self.perform("delete", "volume", name)
+
+    def do_clone(self):
+        self.run_kedge("vm", "clone", self.pick(*self.objects("vm"), "a"), "copy")
+        self.counts["cloned"] += not self.error
+
+    def do_restart(self):
+        for name, vm in self.objects("vm").items():
+            if vm["health"]["needs"] == "restart":
+                self.named.add(("restart", name))
+                self.run_kedge("vm", "restart", name)
+                self.assertTrue(self.run_kedge("wait", "vm", name), self.error)
+
+    def do_commit(self):
+        name = self.pick("g1", "g2")
+        self.repo.commit({name + ".yaml": self.pick(None, text_of(self.vm(name)), text_of(self.vm(name)))})
+        plan = self.run_kedge("source", "sync", "git", "--dry-run")
+        print("       ", plan or self.error.strip(), flush=True)
+        if plan is None or self.random.random() < 0.3:  # the cluster misses this commit
+            return
+        self.named |= effects(plan)
+        paused = self.c.command(None, "get", "source", "git").stdout
+        self.c.apply(None, paused.replace("paused: true", "paused: false"))
+        self.assertTrue(self.run_kedge("source", "sync", "git"), self.error)
+        self.assertEqual([d for d in self.run_kedge("source", "sync", "git")["drift"] if "protected" not in d], [])
+        self.c.apply(None, paused)
+
+    def do_rollout(self):
+        document = {"kind": "fleet-rollout", "name": "r", "soak": "1s", "restart": True,
+                    "attempt": self.counts["rollout"], "documents": text_of(self.vm("far"))}
+        self.until(lambda: fleets.sites(self.c)["self"]["health"] != "offline", "the site is online")
+        plan = self.run_kedge("fleet", "plan", "-f", "-", text=text_of(document))
+        self.named |= effects(plan["sites"][0]["plan"]) if plan else set()
+        self.apply(document)
+        if self.run_kedge("wait", "fleet-rollout", "r"):
+            self.assertTrue(plan)
+            self.assertEqual(self.objects("vm")["far"]["health"]["state"], "ready")
+        else:
+            print("       ", self.error.strip(), flush=True)
+            self.assertIn("new alert" if plan else "refused", self.error)
+
+    def do_kill(self):
+        self.until(lambda: self.call("status")["may_fail"] == "Any one node may fail.", "any node may fail")
+        node, guests = self.pick(*self.c.nodes), self.guests()
+        self.named |= {("restart", name) for name, guest in guests.items() if guest.node == node.name}
+        self.c.kill_node(node.number)
+        self.until(lambda: self.guests().keys() >= guests.keys(), "every guest runs without " + node.name)
+        self.c.start(node.number)
+        self.c.wait_formed()
+        self.until(self.c.has_room, "the node is back")
+
+    # ---- checks ----
+
+    def guests(self):
+        return {name: guest for name in self.objects("vm") for guest in self.c.qemus(name)}
+
+    def check_vm(self, name, vm):
+        spec = vm["spec"]
+        self.assertEqual(len(self.c.qemus(name)), int(spec["run"]), vm)
+        if spec["run"]:
+            self.assertEqual((self.c.argument(name, "-m"), self.c.argument(name, "-cpu")),
+                             ("size=%dk" % (spec["memory"] >> 10), spec["cpu"]), vm)
+
+    def settle(self):
+        """Checks each claim of readiness when it is first made."""
+        def is_settled():
+            sets, vms = self.objects("vm-set"), self.objects("vm")
+            for name, vm in vms.items():
+                if vm["health"]["state"] == "ready" and (not vm["owner"] or sets["web"]["health"]["state"] == "ready"):
+                    self.check_vm(name, vm)
+            for s in (s for s in sets.values() if s["health"]["state"] == "ready"):
+                self.assertEqual([vm["spec"]["memory"] for vm in vms.values() if vm["owner"]],
+                                 [s["spec"]["template"]["memory"]] * s["spec"]["count"])
+            volumes = self.objects("volume")
+            for o in (*sets.values(), *vms.values(), *volumes.values(), *self.objects("load-balancer").values()):
+                if o["health"]["state"] != "ready" and not o["health"]["needs"]:
+                    raise KeyError(o["name"], o["health"])
+            return not any(v["owner"] for v in volumes.values())
+        self.until(is_settled, "nothing is in progress")
+
+    def check_plan(self, vms, guests, volumes):
+        def is_named(name, *kinds):
+            return any((kind, name) in self.named for kind in kinds)
+
+        now, volumes_now, vms_now = self.guests(), self.objects("volume"), self.objects("vm")
+        for name, vm in vms.items():
+            if name not in vms_now:
+                self.assertTrue(is_named(name, "remove", "replace") and not vm["spec"]["protect"], name)
+            elif name in guests and (name not in now or now[name].pid != guests[name].pid):
+                self.assertTrue(is_named(name, "restart", "stop"), name)
+            elif vms_now[name]["health"]["needs"] == "restart" != vm["health"]["needs"]:
+                self.assertTrue(is_named(name, "restart"), vms_now[name]["health"])
+        for name, volume in volumes.items():
+            if volumes_now.get(name, {}).get("uid") != volume["uid"]:
+                self.assertTrue(is_named(name, "erase"), name)
+            elif volume["status"]["vm"] and not volumes_now[name]["status"]["vm"]:
+                self.assertTrue(is_named(name, "detach"), name)
+
+    def test_changes_do_what_their_plans_say(self):
+        """Each round has every operation, and the first is completed however slow the machine is."""
+        deck = "vm vm vm set set quota policy balancer delete clone restart commit commit rollout kill".split()
+        end, left = time.monotonic() + SECONDS, []
+        for step in itertools.takewhile(lambda i: i < len(deck) or time.monotonic() < end, itertools.count()):
+            left = left or self.random.sample(deck, len(deck))
+            operation, self.named = left.pop(), set()
+            print("    seed %d, step %d: %s" % (SEED, step, operation), flush=True)
+            before = self.objects("vm"), self.guests(), self.objects("volume")
+            self.counts[operation] += 1
+            getattr(self, "do_" + operation)()
+            self.settle()
+            self.check_plan(*before)
+            self.counts.update("effect " + effect for effect, _ in self.named)
+        print("   ", dict(self.counts))
+
+
+if __name__ == "__main__":
+    harness.main()

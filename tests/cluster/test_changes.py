@@ -1,0 +1,117 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Plans, health and protection (docs/guides/changes.md), with stand-in guests."""
+import json
+
+import harness
+import stand_ins
+from stand_ins import disk, effects, template, text_of, vm
+
+
+def balancer(name, address, **fields):
+    return {"kind": "load-balancer", "name": name, "address": address, "ports": [80], "match-labels": {"a": "b"},
+            **fields}
+
+
+def vm_set(name, count=1, **fields):
+    return {"kind": "vm-set", "name": name, "count": count, "min-ready": "0s", "template": template(**fields)}
+
+
+def policy(name, effect, **condition):
+    return {"kind": "policy", "name": name, "effect": effect, "selector": {"rule": name}, "conditions": [condition]}
+
+
+class Changes(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = stand_ins.Cluster(3, namespaces=True, name="changes")
+
+    def apply(self, *documents):
+        self.c.apply(1, text_of(*documents), True, "--wait")
+
+    def refusal(self, *documents):
+        done = self.c.apply(1, text_of(*documents), False, "--wait")
+        self.assertNotEqual(done.returncode, 0)
+        return done.stderr
+
+    def plan(self, *documents):
+        done = self.c.command(1, "apply", "-f", "-", "--dry-run", "--json", text=text_of(*documents))
+        return effects(json.loads(done.stdout))
+
+    def get(self, kind, name):
+        return self.c.wait_for(lambda: stand_ins.call(self.c.node(1), "resource.get", kind=kind, name=name), 60, name)
+
+    def test_protection_outlasts_a_document_without_it(self):
+        volume = {"kind": "volume", **disk("safe")}
+        self.apply(vm("safe", run=False, protect=True), {**volume, "protect": True})
+        self.apply(vm("safe", run=False), volume)
+        self.assertIn("is protected", self.refusal(vm("safe", run=False, disks=[disk("other")])))
+        for kind in ("vm", "volume"):
+            for words in ((kind, "rm"), ("delete", kind), ("delete", "--dry-run", kind)):
+                self.assertIn("is protected", self.c.command(1, *words, "safe", check=False).stderr)
+        self.apply(vm("safe", run=False, protect=False), {**volume, "protect": False})
+        for kind in ("vm", "volume"):
+            self.c.command(1, "delete", kind, "safe")
+
+    def test_a_loss_of_failover_is_predicted(self):
+        self.apply(vm("ha"))
+        self.assertEqual(self.plan(vm("ha", description="new")), set())
+        self.assertIn(("no-failover", "ha.root"), self.plan(vm("ha", disks=[disk("root", replicas=1)])))
+        self.assertIn(("no-failover", "ha"), self.plan(vm("ha", placement={"nodes": [self.c.vm(1, "ha")["node"]]})))
+
+    def test_a_set_without_a_free_node_names_the_remedy(self):
+        apart = {"anti-affinity": {"group": "g"}}
+        self.apply(vm_set("apart", 3, placement=apart))
+        update = vm_set("apart", 3, placement=apart, description="new")
+        self.assertLessEqual({("blocked", "apart"), ("replace", "apart-1"), ("erase", "apart-1.root")},
+                             self.plan(update))
+        self.assertIn("surge", self.refusal(update))
+        self.apply({**update, "surge": 0})
+
+    def test_a_schedule_has_a_time_zone_and_a_next_period(self):
+        period = {"days": ["Mon"], "window": "07:00-24:00 Asia/Tokyo", "min": 1}
+        self.apply({"kind": "vm-set", "name": "timed", "paused": True, "template": template(),
+                    "scale": {"min": 0, "max": 1, "schedule": [period]}})
+        self.assertIn("T22:00:00", self.get("vm-set", "timed")["status"]["next_period"])
+
+    def test_policies_in_plans(self):
+        self.apply(vm_set("ruled", labels={"rule": "big"}))
+        self.assertIn("ruled", dict(self.plan(policy("big", "deny", field="spec.vcpus", equals=2))).values())
+        self.apply(policy("seen", "audit", field="spec.vcpus", **{"one-of": list(range(2, 34))}))
+        self.assertIn(("policy", "v"), self.plan(vm("v", labels={"rule": "seen"})))
+        self.apply(vm("filled", run=False, labels={"rule": "three"}),
+                   policy("three", "default", field="spec.disks.replicas", equals=3))
+        self.assertEqual(self.get("volume", "filled.root")["spec"]["replicas"], 3)
+
+    def test_a_member_reads_only_its_own_compliance(self):
+        labels, context = {"rule": "shown"}, self.c.root + "/member.kedge"
+        exemption = {"name": "theirs", "expires": "2099-01-01T00:00:00+02:00", "reason": "private"}
+        self.apply({"kind": "project", "name": "own"}, vm("mine", run=False, project="own", labels=labels),
+                   vm("theirs", run=False, labels=labels),
+                   {**policy("shown", "audit", field="spec.vcpus", equals=2), "exemptions": [exemption]})
+        self.c.command(1, "cert", "issue", "m", "--role", "viewer", "--project", "own", "-f", context)
+        for words, expected in ((("compliance", "report"), "mine"), (("get", "policy"), "shown")):
+            output = self.c.command(1, *words, "--json", "--context", context).stdout
+            self.assertIn(expected, output)
+            self.assertNotIn("theirs", output)
+
+    def test_a_project_keeps_to_its_addresses(self):
+        self.apply({"kind": "project", "name": "shop", "networks": ["lan"], "addresses": ["10.77.0.80-10.77.0.81"]})
+        for make in (lambda address: balancer("b", address, project="shop"),
+                     lambda address: vm("v", project="shop", networks=[{"network": "lan", "address": address}])):
+            self.plan(make("10.77.0.81"))
+            self.assertIn("project", self.refusal(make("10.77.0.82")))
+
+    def test_load_balancers_wait_until_their_addresses_are_free(self):
+        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.100/24", "dev", "br0")
+        many = [balancer("b%d" % i, "10.77.0.%d" % i) for i in range(100, 164)]
+        self.assertIn("10.77.0.100", self.refusal(*many))
+        self.assertIsNone(self.get("load-balancer", "b100")["status"]["node"])
+        harness.ip("-n", self.c.hub, "addr", "del", "10.77.0.100/24", "dev", "br0")
+        self.c.wait_for(lambda: all(self.get("load-balancer", b["name"])["status"]["node"] for b in many), 90, "held")
+        for document in many:
+            self.c.command(1, "delete", "load-balancer", document["name"])
+
+
+if __name__ == "__main__":
+    harness.main()
