@@ -252,8 +252,10 @@ void store_apply_backup_claim(struct store *s, const struct command_backup_claim
 	row.attempted = s->wall;
 	put_row(s, &row);
 	CHECK(sql_run(&s->q,
-		      "UPDATE repositories SET project=ifnull((SELECT r.project FROM vms v JOIN resources r"
-		      " ON r.kind='vm' AND r.name=v.name WHERE v.uuid=?2), project) WHERE target=?1 AND uuid=?2",
+		      "UPDATE repositories SET project=coalesce((SELECT r.project FROM vms v JOIN resources r"
+		      " ON r.kind='vm' AND r.name=v.name WHERE v.uuid=?2), (SELECT r.project FROM volumes v"
+		      " JOIN resources r ON r.kind='volume' AND r.name=v.name WHERE v.id=substr(?2, 5)),"
+		      " project) WHERE target=?1 AND uuid=?2",
 		      "ss", c->key.target, c->key.uuid) == 0);
 }
 

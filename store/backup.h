@@ -112,7 +112,7 @@ struct command_backup_handoff {
 };
 
 /* The VM's disks are unusable until @job has filled them. For a rollback, the VM must be stopped at generation
- * @gen. Otherwise it was defined earlier in the same entry, and takes the identity that is given here, if any. */
+ * @gen. Otherwise this entry has defined it, and it takes any identity given. Without @vm, @volumes names a volume. */
 struct command_restore_begin {
 	char job[NAME_BYTES_MAX];
 	uint32_t attempt;
@@ -175,7 +175,7 @@ void store_repository_state(struct store *s, const struct repository_key *key, s
 /* All of them, ordered by key. The caller frees @ret. */
 size_t store_repositories(struct store *s, struct store_repository **ret);
 struct store_stamp store_repositories_stamp(struct store *s);
-/* The times of a VM's newest point and last passed drill on any target; 0: there is none. */
+/* The times of a VM's newest point and last passed drill on a target outside the cluster; 0: there is none. */
 void store_last_backup(struct store *s, const char *uuid, usec_t *ret_point, usec_t *ret_drill);
 /* Of the definitions of VMs and backup policies. */
 struct store_stamp store_policies_stamp(struct store *s);

@@ -143,7 +143,7 @@ static bool may_begin(struct store *s, const struct command_restore_begin *c, st
 	return r->code == 0;
 }
 
-static bool are_expected(const char *expected, char disks[VM_DISKS_MAX][VOLUME_NAME_ID], size_t n)
+static bool are_expected(const char *expected, char (*disks)[VOLUME_NAME_ID], size_t n)
 {
 	for (size_t i = 0; i < n; expected += strlen(disks[i++]))
 		if (strncmp(expected, disks[i], strlen(disks[i])) != 0)
@@ -151,15 +151,20 @@ static bool are_expected(const char *expected, char disks[VM_DISKS_MAX][VOLUME_N
 	return expected[0] == '\0';
 }
 
-void store_apply_restore_begin(struct store *s, const struct command_restore_begin *c, struct store_result *r)
+static void set_wanted(struct store *s, const char *vm, bool run, struct store_result *r)
 {
-	char disks[VM_DISKS_MAX][VOLUME_NAME_ID];
-	size_t n = store_disks_of(s, c->vm, disks);
-	struct unpack images = {0};
-	struct store_vm vm;
+	struct command_vm_want want = {.run = run, .hard = !run};
 
-	if (!may_begin(s, c, &vm, r))
-		return;
+	text_fit(want.name, sizeof want.name, vm);
+	store_resource_prepare(s, COMMAND_VM_WANT, &want, r);
+	store_apply_vm_want(s, &want, r);
+}
+
+static void lock_disks(struct store *s, const struct command_restore_begin *c, const char *uuid,
+		       char (*disks)[VOLUME_NAME_ID], size_t n, struct store_result *r)
+{
+	struct unpack images = {0};
+
 	if (n == 0 || (c->images.n > 0 && unpack_open(&images, c->images.p, c->images.n) < 0))
 		store_refuse(r, PROTO_E_INVALID, "VM '%s' has no disks to restore", c->vm);
 	else if (!c->is_new && !are_expected(c->volumes, disks, n))
@@ -168,9 +173,43 @@ void store_apply_restore_begin(struct store *s, const struct command_restore_beg
 		store_lock_volume(s, disks[i], unpack_at(images.root, i), r);
 		if (r->code == 0)
 			CHECK(sql_run(&s->q, "INSERT INTO restoring VALUES(?,?,?,?,?,?,?)", "ssussuu", disks[i], c->job,
-				      (uint64_t)i, c->vm, vm.spec.uuid, (uint64_t)c->is_new, (uint64_t)c->start) == 0);
+				      (uint64_t)i, c->vm, uuid, (uint64_t)c->is_new, (uint64_t)c->start) == 0);
 	}
 	unpack_free(&images);
+}
+
+static void begin_volume(struct store *s, const struct command_restore_begin *c, struct store_result *r)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	struct store_resource row;
+	struct store_volume v;
+
+	if (!is_current(s, c->job, c->attempt, r) || store_restoring(s, c->job, rows) > 0 ||
+	    !store_volume_must_find(s, c->volumes, &v, r))
+		return;
+	if (store_resource(s, "volume", v.name, &row) && row.uid == s->entry.index)
+		lock_disks(s, c, "", &v.id, 1, r);
+	else
+		store_refuse(r, PROTO_E_EXISTS, "volume '%s' already exists; restore a copy with --as NAME", v.name);
+}
+
+void store_apply_restore_begin(struct store *s, const struct command_restore_begin *c, struct store_result *r)
+{
+	bool may_lack_parts = c->is_new && s->level >= FEATURE_SITE_BACKUP;
+	char disks[VM_DISKS_MAX][VOLUME_NAME_ID];
+	size_t n = store_disks_of(s, c->vm, disks);
+	struct store_vm vm;
+
+	if (may_lack_parts && !c->vm[0]) {
+		begin_volume(s, c, r);
+		return;
+	}
+	if (!may_begin(s, c, &vm, r))
+		return;
+	if (n > 0 || !may_lack_parts)
+		lock_disks(s, c, vm.spec.uuid, disks, n, r);
+	else if (c->start)
+		set_wanted(s, c->vm, true, r);
 }
 
 /* ---- ending ---- */
@@ -192,15 +231,6 @@ void store_apply_restore_filled(struct store *s, const struct command_restore_fi
 static bool find_vm(struct store *s, const struct store_restoring *row, struct store_vm *ret)
 {
 	return store_vm(s, row->vm, ret) && strcmp(ret->spec.uuid, row->uuid) == 0;
-}
-
-static void set_wanted(struct store *s, const char *vm, bool run, struct store_result *r)
-{
-	struct command_vm_want want = {.run = run, .hard = !run};
-
-	text_fit(want.name, sizeof want.name, vm);
-	store_resource_prepare(s, COMMAND_VM_WANT, &want, r);
-	store_apply_vm_want(s, &want, r);
 }
 
 /* False: the VM has not stopped yet. */

@@ -100,25 +100,36 @@ node_id_t marks_node(const struct node *node, const struct store_vm *vm)
 	return n > 0 ? disks[0].primary : vm->owner;
 }
 
+static const struct store_volume *find_volume(const struct node *node, const char *name)
+{
+	size_t n = 0;
+	const struct store_volume *all = name[0] == ':' ? node_volumes(node, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(all[i].id, name + 1) == 0 && !all[i].deleting)
+			return &all[i];
+	return NULL;
+}
+
 /* The VM's disks, if they can be marked here. Otherwise the mark has failed. Without a lease, the VM may be running
  * elsewhere, and the disks here may lack writes that were acknowledged before the mark. */
 static const struct store_volume *check_disks(const struct marks *m, struct mark *k, size_t *ret_n)
 {
 	const struct node *node = m->config.node;
 	const struct store_vm *vm = node_find_vm(node, k->request.vm);
-	const struct store_volume *disks = NULL;
+	const struct store_volume *disks = find_volume(node, k->request.vm);
 	bool is_filling = false;
 
-	*ret_n = 0;
+	*ret_n = disks != NULL;
 	if (vm)
 		disks = node_disks(node, vm, ret_n);
 	for (size_t i = 0; i < *ret_n; i++)
 		is_filling |= disks[i].filling;
-	if (!vm)
+	if (!vm && !disks)
 		fail(k, -ENOENT, "the VM does not exist");
-	else if (*ret_n > 0 && marks_node(node, vm) == 0)
+	else if (vm && *ret_n > 0 && marks_node(node, vm) == 0)
 		fail(k, -EREMOTE, "the primaries of the VM's disks are on different nodes");
-	else if (*ret_n > 0 && marks_node(node, vm) != m->config.self)
+	else if (*ret_n > 0 && disks[0].primary != m->config.self)
 		fail(k, -EREMOTE, "the VM's disks have moved to another node");
 	else if (is_filling)
 		fail(k, -EAGAIN, "a disk of the VM is still being initialized");

@@ -31,9 +31,9 @@ struct mark_base {
 };
 
 struct mark_request {
-	char vm[NAME_BYTES_MAX];
-	bool freeze;      /* through the guest agent; if that fails, the mark is crash-consistent */
-	size_t n_readers; /* at least 1; each gets its own view of every disk */
+	char vm[NAME_BYTES_MAX]; /* or a colon and the ID of a single volume */
+	bool freeze;             /* through the guest agent; if that fails, the mark is crash-consistent */
+	size_t n_readers;        /* at least 1; each gets its own view of every disk */
 	struct mark_base bases[MARK_READERS_MAX][VM_DISKS_MAX]; /* by reader, then in the order of node_disks() */
 };
 

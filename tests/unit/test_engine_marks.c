@@ -53,6 +53,11 @@ const struct store_volume *node_disks(const struct node *n KEDGE_UNUSED, const s
 	return &w.disk;
 }
 
+const struct store_volume *node_volumes(const struct node *n, size_t *ret_n)
+{
+	return node_disks(n, NULL, ret_n);
+}
+
 bool node_lease_valid(const struct node *n KEDGE_UNUSED)
 {
 	return w.has_lease;
