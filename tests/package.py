@@ -72,7 +72,8 @@ class Package(unittest.TestCase):
 
     def test_programs_lie_side_by_side(self):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
-                         ["kedge-backup", "kedge-container", "kedge-convert", "kedge-firewall", "kedge-firmware", "kedge-fleet",
+                         ["kedge-backup", "kedge-container", "kedge-convert", "kedge-files",
+                          "kedge-firewall", "kedge-firmware", "kedge-fleet",
                           "kedge-git", "kedge-guard",
                           "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-migrate", "kedge-records.so",
                           "kedge-vol", "kedge-watchdog",

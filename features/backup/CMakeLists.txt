@@ -11,12 +11,19 @@ kedge_library(backup SOURCES
   destroy.c
   drill.c
   encrypted.c
+  expiry.c
   export.c
+  browse/session.c
+  hardware.c
   job.c
   operation.c
   plan.c
   points.c
   probe.c
+  rebuild/configuration.c
+  rebuild/job.c
+  rebuild/objects.c
+  rebuild/survey.c
   repository.c
   restore.c
   runner.c
@@ -27,10 +34,14 @@ kedge_library(backup SOURCES
   site/update.c
   site/view.c
   spec.c
+  subject.c
   take.c
   task.c
   LINK kedge_job kedge_repository kedge_resource kedge_storage)
-add_dependencies(kedge_backup kedge-backup)
+kedge_program(kedge-files SOURCES browse/guestfs.c browse/main.c browse/names.c browse/tree.c
+  LINK kedge_proto Threads::Threads ${CMAKE_DL_LIBS})
+kedge_install_beside(kedge-files)
+add_dependencies(kedge_backup kedge-backup kedge-files)
 
 target_link_libraries(kedge_features_api PUBLIC kedge_backup)
 

@@ -5,6 +5,7 @@
 #define KEDGE_BACKUP_BACKUP_H
 
 #include "features/backup/builtin/holders.h"
+#include "features/backup/browse/protocol.h"
 #include "features/backup/plan.h"
 #include "features/backup/site/site.h"
 #include "agent/job/job.h"
@@ -41,6 +42,9 @@ struct backup_query {
 	struct project_set projects; /* whose repositories count among this cluster's */
 	bool is_member;              /* the caller sees no others */
 	bool is_viewer;              /* the caller cannot restore, and leaves some listings to those who can */
+	bool is_rebuild;             /* this cluster's own points count only if @cluster names it */
+	bool with_access;
+	usec_t time_max; /* 0: the default */
 };
 
 struct backups *backups_open(const struct backups_config *config);
@@ -63,7 +67,15 @@ void backups_query(struct backups *b, struct request *r, const struct backup_que
  * content of the file that this node must see. */
 void backups_test_target(struct backups *b, struct request *r, const struct backup_query *query);
 void backups_probe(struct backups *b, struct request *r, const struct backup_query *query);
-/* Why a target that policies use has failed the leader's last test, or NULL. */
+/* Likewise site.rebuild_plan, and backup.files and backup.fetch for the point of @job. */
+void backups_plan_rebuild(struct backups *b, struct request *r, const struct backup_query *query);
+void backups_read_files(struct backups *b, struct request *r, const struct backup_job *job,
+			const struct files_request *request);
+
+/* Whether @row is of a deleted VM that is named like a member of the existing set @ret. */
+bool backups_find_set(const struct backups *b, const struct store_repository *row, char ret[NAME_BYTES_MAX]);
+
+/* Why a target has failed the leader's last test, or NULL. */
 const char *backups_target_error(const struct backups *b, const char *target);
 
 /* Check that the repository of @row may be deleted by the job @id. */

@@ -121,10 +121,13 @@ static int addresses_cb(struct task *t, void *arg)
 	return 0;
 }
 
-int conflicts_find(struct task *t, const struct msgpack_object *definition, struct definition_changes *changes)
+int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes)
 {
-	struct inquiry q = {unpack_key(definition, "vm"), changes};
+	struct inquiry q = {unpack_key(point->definition.root, "vm"), changes};
+	int rc = hardware_find(t, point, changes);
 
+	if (rc < 0)
+		return rc;
 	if (changes->name[0])
 		return changes->is_drill ? 0 : task_call(t, labels_cb, &q);
 	return changes->network[0] ? 0 : task_call(t, addresses_cb, &q);

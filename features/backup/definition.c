@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define VERSION_PLAIN    1
-#define VERSION          2 /* has encrypted disks, which earlier releases would restore to plain volumes */
-#define REPLICAS_DEFAULT 2
+#define VERSION_PLAIN     1
+#define VERSION_ENCRYPTED 2 /* has encrypted disks, which earlier releases would restore to plain volumes */
+#define REPLICAS_DEFAULT  2
 
 void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p)
 {
@@ -73,17 +73,28 @@ static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAM
 		(void)snprintf(ret, NAME_BYTES_MAX, "attached-%zu", i);
 }
 
-static void pack_disks(const struct backups_config *config, const struct store_vm *vm, struct pack *p)
+static void pack_pins(struct store *store, const struct store_volume *v, struct pack *p)
 {
-	size_t n;
-	const struct store_volume *disks = node_disks(config->node, vm, &n);
+	struct store_node node;
 
+	if (!v->nodes[0])
+		return;
+	pack_key(p, "nodes");
+	pack_array(p);
+	for (size_t i = 0; i < REPLICAS_MAX; i++)
+		if (store_node(store, v->nodes[i], &node))
+			pack_str(p, node.name);
+	pack_end(p);
+}
+
+static void pack_disks(const struct backups_config *config, const struct store_volume *disks, size_t n, struct pack *p)
+{
 	pack_key(p, "disks");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++) {
 		char name[NAME_BYTES_MAX];
 
-		disk_name(vm->spec.name, disks[i].name, i, name);
+		disk_name(disks[i].vm, disks[i].name, i, name);
 		pack_map(p);
 		pack_kv_str(p, "name", name);
 		pack_kv_str(p, "volume", disks[i].name);
@@ -92,6 +103,7 @@ static void pack_disks(const struct backups_config *config, const struct store_v
 		pack_kv_str(p, "image", disks[i].image);
 		if (disks[i].encrypted)
 			pack_kv_bool(p, "encrypted", true);
+		pack_pins(config->store, &disks[i], p);
 		pack_stored(config->store, "volume", disks[i].name, p);
 		pack_end(p);
 	}
@@ -128,9 +140,11 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	struct buf user_data = {0}, meta_data = {0};
 	struct pack p = {.out = ret};
 	char project[NAME_BYTES_MAX];
+	size_t n_disks;
+	const struct store_volume *disks = node_disks(config->node, vm, &n_disks);
 
 	pack_map(&p);
-	pack_kv_u64(&p, "version", encrypted_vm(config->node, vm) ? VERSION : VERSION_PLAIN);
+	pack_kv_u64(&p, "version", encrypted_vm(config->node, vm) ? VERSION_ENCRYPTED : VERSION_PLAIN);
 	pack_kv_str(&p, "uuid", vm->spec.uuid);
 	pack_kv_str(&p, "mac", vm->mac);
 	pack_kv_str(&p, "machine", vm->spec.machine);
@@ -154,12 +168,33 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_seed("user_data", &user_data, &p);
 	pack_seed("meta_data", &meta_data, &p);
 	pack_stored(config->store, "vm", vm->spec.name, &p);
-	pack_disks(config, vm, &p);
+	pack_disks(config, disks, n_disks, &p);
+	pack_end(&p);
+	pack_end(&p);
+}
+
+void definition_pack_volume(const struct backups_config *config, const struct store_volume *v, struct buf *ret)
+{
+	struct pack p = {.out = ret};
+	char project[NAME_BYTES_MAX];
+
+	pack_map(&p);
+	pack_kv_u64(&p, "version", DEFINITION_VERSION);
+	pack_key(&p, "volume");
+	pack_map(&p);
+	if (store_project_of(config->store, "volume", v->name, project))
+		pack_kv_str(&p, "project", project);
+	pack_disks(config, v, 1, &p);
 	pack_end(&p);
 	pack_end(&p);
 }
 
 /* ---- restoring ---- */
+
+const struct msgpack_object *definition_document(const struct msgpack_object *definition)
+{
+	return unpack_key(definition, unpack_key(definition, "volume") ? "volume" : "vm");
+}
 
 /* False: the disk's volume is VM.DISK. */
 static bool find_attached(const struct msgpack_object *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX])
@@ -216,7 +251,25 @@ static void restore_disk_name(const struct msgpack_object *vm, size_t i, const c
 	pack_kv_bool(p, "recreate", true);
 }
 
-/* The replica count is left to the default where the cluster is too small for it, and pinned nodes are dropped. */
+/* The replica count is left to the default where the cluster is too small for it. */
+static void restore_disk(const struct msgpack_object *disks, size_t i, const struct definition_changes *changes,
+			 struct pack *p, struct pack *images)
+{
+	const struct msgpack_object *disk = unpack_at(disks, i);
+	uint64_t replicas = REPLICAS_DEFAULT;
+	char image[NAME_BYTES_MAX] = "";
+
+	(void)unpack_u64(unpack_key(disk, "replicas"), &replicas);
+	(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
+	pack_str(images, name_is_valid(image) ? image : "");
+	definition_copy(disk, " name replicas image volume nodes encrypted ", p);
+	definition_copy_key(unpack_at(unpack_key(changes->own, "disks"), i), "nodes", p);
+	if (changes->encryption == BACKUP_ENCRYPT || (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
+		pack_kv_bool(p, "encrypted", true);
+	if (changes->is_drill || replicas <= changes->nodes)
+		pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
+}
+
 static void restore_disks(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p,
 			  struct buf *ret_images)
 {
@@ -227,27 +280,38 @@ static void restore_disks(const struct msgpack_object *vm, const struct definiti
 	pack_array(p);
 	pack_array(&images);
 	for (size_t i = 0; i < unpack_count(disks); i++) {
-		const struct msgpack_object *disk = unpack_at(disks, i);
-		uint64_t replicas = REPLICAS_DEFAULT;
-		char image[NAME_BYTES_MAX] = "";
-
-		(void)unpack_u64(unpack_key(disk, "replicas"), &replicas);
-		(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
-		pack_str(&images, name_is_valid(image) ? image : "");
 		pack_map(p);
 		restore_disk_name(vm, i, changes->name, p);
-		definition_copy(disk, " name replicas image volume nodes encrypted ", p);
-		if (changes->encryption == BACKUP_ENCRYPT ||
-		    (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
-			pack_kv_bool(p, "encrypted", true);
-		if (changes->is_drill || replicas <= changes->nodes)
-			pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
+		restore_disk(disks, i, changes, p, &images);
 		pack_end(p);
 	}
 	pack_end(&images);
 	pack_end(p);
 }
 
+static int restore_volume(const struct msgpack_object *volume, const struct definition_changes *changes, struct pack *p,
+			  struct command_restore_begin *ret, struct buf *ret_images)
+{
+	const struct msgpack_object *disks = unpack_key(volume, "disks");
+	struct pack images = {.out = ret_images};
+
+	text_fit(ret->volumes, sizeof ret->volumes, changes->name);
+	if (!changes->name[0])
+		(void)unpack_str(unpack_key(unpack_at(disks, 0), "volume"), ret->volumes, NAME_BYTES_MAX);
+	pack_map(p);
+	pack_kv_str(p, "kind", "volume");
+	pack_kv_str(p, "name", ret->volumes);
+	definition_copy_key(volume, "project", p);
+	pack_array(&images);
+	restore_disk(disks, 0, changes, p, &images);
+	pack_end(&images);
+	pack_end(p);
+	ret->is_new = true;
+	ret->images = (struct message_bin){ret_images->data, ret_images->len};
+	return 0;
+}
+
+/* An administrator has allowed trunk and any-mac for one VM in one network. */
 static void restore_nics(const struct msgpack_object *nics, const struct definition_changes *changes, struct pack *p)
 {
 	bool has_nics = strcmp(changes->network, BACKUP_NO_NETWORK) != 0;
@@ -255,7 +319,7 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 	uint32_t taken = changes->taken_addresses;
 	char skip[80];
 
-	(void)snprintf(skip, sizeof skip, "%s%s%s", keeps_addresses ? "" : " address prefix gateway ",
+	(void)snprintf(skip, sizeof skip, "%s%s%s", keeps_addresses ? "" : " address prefix gateway trunk any-mac ",
 		       changes->name[0] ? " mac " : "", changes->network[0] ? " network " : "");
 	pack_key(p, "networks");
 	pack_array(p);
@@ -302,18 +366,26 @@ static void restore_labels(const struct msgpack_object *vm, const struct definit
 }
 
 /* meta-data holds the instance ID, and network-config may hold addresses. A guest without NICs fails health checks.
- * The images in CD-ROM drives are not part of a point, and a device belongs to one VM of one cluster. */
+ */
 static void restore_fields(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
 {
-	char skip[160];
+	struct buf skip = {0};
 
-	(void)snprintf(
-		skip, sizeof skip, " kind name run disks networks cdrom passthrough placement labels %s%s%s%s",
-		changes->name[0] ? "meta_data " : "", changes->name[0] || changes->network[0] ? "network-config " : "",
-		strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "", changes->is_drill ? "priority " : "");
-	definition_copy(vm, skip, p);
-	definition_copy_key(changes->own, "cdrom", p);
-	definition_copy_key(changes->own, "passthrough", p);
+	buf_printf(&skip, " kind name run disks networks placement labels %s%s%s%s",
+		   changes->name[0] ? "meta_data " : "",
+		   changes->name[0] || changes->network[0] ? "network-config " : "",
+		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
+		   changes->is_drill  ? "priority "
+		   : changes->name[0] ? "bios-uuid "
+				      : "");
+	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++) {
+		if (!hardware_is_local(f))
+			continue;
+		buf_printf(&skip, "%s ", f->name);
+		definition_copy_key(changes->own, f->name, p);
+	}
+	definition_copy(vm, (const char *)skip.data, p);
+	buf_free(&skip);
 	restore_placement(unpack_key(vm, "placement"), changes, p);
 	if (!unpack_key(vm, "hardware"))
 		pack_kv_u64(p, "hardware", 1);
@@ -339,8 +411,10 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 	const struct msgpack_object *vm = unpack_key(definition, "vm");
 	uint64_t version = 0;
 
-	if (unpack_u64(unpack_key(definition, "version"), &version) && version > VERSION)
+	if (unpack_u64(unpack_key(definition, "version"), &version) && version > DEFINITION_VERSION)
 		return err_set(e, -EINVAL, "a newer release has written the point; upgrade this cluster");
+	if (unpack_key(definition, "volume"))
+		return restore_volume(unpack_key(definition, "volume"), changes, p, ret, ret_images);
 	if (!read_identity(definition, ret))
 		return err_set(e, -EINVAL, "the point has no valid VM definition");
 	if (changes->name[0]) {

@@ -8,11 +8,10 @@
 /* A deletion that has begun leaves no points, and can be finished even if the VM was restored from another target. */
 int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row, struct err *e)
 {
-	const struct store_vm *vm = node_find_vm(b->config.node, row->vm);
 	size_t n;
 	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
 
-	if (vm && strcmp(vm->spec.uuid, row->key.uuid) == 0 && row->points > 0)
+	if (subject_exists(b->config.store, b->config.node, row) && row->points > 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "VM '%s' still exists; only the backups of a deleted VM can be deleted as a whole",
 			       row->vm);
@@ -54,6 +53,10 @@ int destroy_run(struct task *t)
 	if (rc == 0 && row.revision > 0) /* otherwise nothing was ever written (B10) */
 		rc = operation_run(&op);
 	operation_close(&op);
+	if (op.result.outcome == REPOSITORY_NOT_FOUND && t->spec.accept_loss)
+		rc = 0;
+	else if (op.result.outcome == REPOSITORY_NOT_FOUND)
+		(void)err_wrap(&t->error, rc, "nothing was deleted (--accept-data-loss forgets the backups)");
 	note.gen = t->gen;
 	if (rc == 0)
 		message_encode(&command_backup_note_type, &note, &t->effect);

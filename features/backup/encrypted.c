@@ -19,7 +19,7 @@ bool encrypted_disk(const struct msgpack_object *disk)
 
 static bool has_encrypted_disk(const struct msgpack_object *definition)
 {
-	const struct msgpack_object *disks = unpack_key(unpack_key(definition, "vm"), "disks");
+	const struct msgpack_object *disks = unpack_key(definition_document(definition), "disks");
 
 	for (size_t i = 0; i < unpack_count(disks); i++)
 		if (encrypted_disk(unpack_at(disks, i)))

@@ -19,12 +19,16 @@
 #define FILE_DEFINITION "definition.msgpack"
 #define FILE_KERNEL     "kernel"
 #define FILE_INITRD     "initrd"
+#define DISK_IMAGE      "image"
+
+#define DEFINITION_VERSION 3 /* the highest, which subjects other than VMs have */
 
 struct capture;
+struct opened_point;
 struct sites;
 struct task;
 
-/* What the leader knows of a target that policies use. */
+/* What the leader knows of a target. */
 struct target_health {
 	char name[NAME_BYTES_MAX]; /* "": the slot is free */
 	uint64_t revision;
@@ -47,6 +51,14 @@ struct backups {
 	struct sites *sites; /* NULL until there is a recovery plan */
 	uint64_t plans_checked;
 	struct target_health targets[BACKUP_TARGETS_MAX];
+	struct {
+		char target[NAME_BYTES_MAX];
+		usec_t until;
+	} outages[BACKUP_TARGETS_MAX]; /* that this node's listings have met */
+	struct {
+		usec_t began, clock_set;
+		int64_t clock_offset;
+	} expiry;
 };
 
 /* ---- task.c ---- */
@@ -77,6 +89,8 @@ struct task {
 
 	struct request *request; /* of a query */
 	struct backup_query query;
+	struct files_request files; /* of the request, if the task reads single files */
+	usec_t idle_since;
 	struct buf answer;
 	usec_t deadline;
 
@@ -185,7 +199,10 @@ void repository_sample(struct task *t);
 int repository_prune(struct task *t);
 int repository_forget(struct task *t);
 
-/* ---- destroy.c, caches.c ---- */
+/* ---- destroy.c, expiry.c, caches.c ---- */
+
+/* [loop] As the leader, start a task that deletes expired repositories, if that is due. */
+void expiry_step(struct backups *b, usec_t now);
 
 /* The body of the job that deletes a repository and its row. */
 int destroy_run(struct task *t);
@@ -193,6 +210,9 @@ int destroy_run(struct task *t);
 void caches_step(struct backups *b, usec_t now);
 
 /* ---- take.c ---- */
+
+/* [loop] The node that takes the points of @s; 0: none, or a leader that is another node. */
+node_id_t take_node(const struct backups_config *config, const struct subject *s);
 
 /* Take a point of the task's VM. A named one is a snapshot, and taking it can be repeated. */
 int take_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
@@ -205,6 +225,10 @@ void take_scheduled(struct task *t);
 
 /* [loop] */
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret);
+void definition_pack_volume(const struct backups_config *config, const struct store_volume *v, struct buf *ret);
+
+/* [any] The map with the disks of a VM or a volume. */
+const struct msgpack_object *definition_document(const struct msgpack_object *definition);
 
 /* [any] Copy the pairs of @map, except those whose key appears in @skip as " KEY ". */
 void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p);
@@ -224,7 +248,7 @@ struct definition_changes {
 	bool is_drill;
 	size_t nodes; /* that can hold a replica */
 	enum backup_encryption encryption;
-	const struct msgpack_object *own; /* the stored spec of a standby, which keeps what belongs to its site */
+	const struct msgpack_object *own; /* what belongs to this site: from hardware_find(), or a standby's spec */
 	char dropped_labels[(LABELS_MAX + 1) * NAME_BYTES_MAX]; /* as definition_copy() skips them */
 	uint32_t taken_addresses;                               /* a bit for each NIC that needs a new one */
 };
@@ -234,11 +258,16 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
 		       struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- conflicts.c ---- */
+/* ---- conflicts.c, hardware.c ---- */
 
-/* Add to @changes what the VM of @definition must give up in this cluster, and say so in the task's warning. */
-int conflicts_find(struct task *t, const struct msgpack_object *definition,
-		   struct definition_changes *changes) KEDGE_MUST_CHECK;
+/* [any] Whether this field of a VM lists objects that another cluster may lack. */
+bool hardware_is_local(const struct field *f);
+
+/* Set changes->own, which is valid while @point is open, and warn of what is unavailable. */
+int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
+
+/* Add to @changes what the VM of @point must give up in this cluster, and say so in the task's warning. */
+int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
 
 /* ---- encrypted.c ---- */
 
@@ -260,8 +289,8 @@ int encrypted_check_repository(struct task *t, const struct store_vm *vm,
 /* The task's point, with its definition. Zero-initialize, and call point_close() in any case. */
 struct opened_point {
 	struct operation show;
-	struct buf encoded;
-	struct unpack definition;
+	struct buf encoded, available;
+	struct unpack definition, hardware;
 };
 
 int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
@@ -270,6 +299,13 @@ void point_close(struct opened_point *point);
  * @initrd are in the cluster already. */
 int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
 		       struct buf *ret) KEDGE_MUST_CHECK;
+/* Store a copy of @fd among this node's images, and append the command that says so. */
+int restore_keep_file(struct task *t, int fd, const char *digest, struct buf *ret) KEDGE_MUST_CHECK;
+
+/* Log the commands @files, the definition and the lock on its disks as one entry. */
+int restore_define(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
+		   const struct buf *files) KEDGE_MUST_CHECK;
+
 /* Connect a restore to a volume of this node's engine. */
 int restore_send_disk(struct operation *op, const struct repository_disk *disk) KEDGE_MUST_CHECK;
 
@@ -288,6 +324,20 @@ void backup_job_run(struct task *t);
 bool backup_job_writes(const char *kind);
 /* [loop] False: a newer release has written it. */
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
+
+/* Wait until at most @left jobs of @kind are active or being cleaned up. */
+int backup_jobs_await(struct task *t, const char *kind, size_t left) KEDGE_MUST_CHECK;
+
+/* Create another job, once few of its kind are active. */
+int backup_job_start(struct task *t, const char *kind, const struct backup_job *job,
+		     char ret_id[NAME_BYTES_MAX]) KEDGE_MUST_CHECK;
+
+/* ---- rebuild/ ---- */
+
+/* [loop] Into the open map of a definition. */
+void configuration_pack(const struct backups *b, struct pack *p);
+
+int rebuild_run(struct task *t);
 
 /* ---- site/ ---- */
 
@@ -308,5 +358,14 @@ void backups_start_query(struct backups *b, struct request *r, const struct back
 void probes_step(struct backups *b, usec_t now);
 /* The `run` of a query. */
 void points_run(struct task *t);
+
+struct chosen_point {
+	struct backup_source source;
+	char id[DIGEST_BYTES_MAX];
+	usec_t time;
+};
+
+/* The point that t->query selects, in @source unless that is NULL. It overwrites t->spec.source. */
+int points_select(struct task *t, const struct backup_source *source, struct chosen_point *ret) KEDGE_MUST_CHECK;
 
 #endif

@@ -4,7 +4,11 @@
 #include "features/backup/internal.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
+
+#define BACKLOG_MAX  8 /* so that users can still start jobs */
+#define BACKLOG_POLL (100 * USEC_PER_MS)
 
 static int take(struct task *t)
 {
@@ -27,6 +31,7 @@ static const struct backup_kind {
 	{BACKUP_JOB_RESTORE, restore_run, false},
 	{BACKUP_JOB_DRILL, drill_run, false},
 	{BACKUP_JOB_EXPORT, export_run, false},
+	{BACKUP_JOB_REBUILD, rebuild_run, false},
 	{BACKUP_JOB_SITE, site_job_run, false},
 };
 
@@ -53,6 +58,50 @@ bool backup_job_load(struct store *store, const char *id, struct backup_job *ret
 	is_known = spec.len > 0 && message_decode_whole(&backup_job_type, spec.data, spec.len, ret, &used) == 0;
 	buf_free(&spec);
 	return is_known;
+}
+
+struct backlog {
+	const char *kind;
+	size_t n;
+};
+
+static int count_cb(struct task *t, void *arg)
+{
+	struct backlog *backlog = arg;
+	char id[NAME_BYTES_MAX];
+	size_t n;
+	const struct store_job *jobs = jobs_all(t->backups->config.jobs, &n);
+
+	backlog->n = store_abandoned_restore(t->backups->config.store, id);
+	for (size_t i = 0; i < n; i++)
+		backlog->n += jobs[i].state <= JOB_RUNNING && strcmp(jobs[i].kind, backlog->kind) == 0;
+	return 0;
+}
+
+int backup_jobs_await(struct task *t, const char *kind, size_t left)
+{
+	struct backlog backlog = {.kind = kind};
+	int rc;
+
+	do {
+		rc = task_sleep(t, BACKLOG_POLL);
+		if (rc == 0)
+			rc = task_call(t, count_cb, &backlog);
+	} while (rc == 0 && backlog.n > left);
+	return rc;
+}
+
+int backup_job_start(struct task *t, const char *kind, const struct backup_job *job, char ret_id[NAME_BYTES_MAX])
+{
+	struct buf create = {0};
+	int rc = backup_jobs_await(t, kind, BACKLOG_MAX);
+
+	(void)snprintf(ret_id, NAME_BYTES_MAX, "%010llx", (unsigned long long)(random_u64() >> 24));
+	backup_job_create(ret_id, kind, job, &create);
+	if (rc == 0)
+		rc = task_commit(t, &create);
+	buf_free(&create);
+	return rc;
 }
 
 static int commit_effect(struct task *t)

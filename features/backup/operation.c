@@ -2,6 +2,7 @@
  * Starts and supervises kedge-backup (features/backup/repository/protocol.h), and performs the commits that it
  * requests. */
 #include "base/helper.h"
+#include "base/date.h"
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
@@ -57,6 +58,19 @@ static bool load_target(struct store *store, const char *name, struct backup_tar
 	return true;
 }
 
+static bool needs_ownership(const struct operation *op)
+{
+	return op->request.operation == REPOSITORY_BACKUP || op->request.operation == REPOSITORY_COLLECT ||
+	       op->request.operation == REPOSITORY_REPAIR || op->request.operation == REPOSITORY_DESTROY;
+}
+
+static enum repository_target type_of(const struct backup_target_spec *target)
+{
+	if (strcmp(target->type, "s3") == 0)
+		return REPOSITORY_S3;
+	return strcmp(target->type, "azure") == 0 ? REPOSITORY_AZURE : REPOSITORY_DIRECTORY;
+}
+
 static int locate(const struct operation *op, struct repository_location *ret)
 {
 	const struct backups_config *config = &op->task->backups->config;
@@ -70,10 +84,11 @@ static int locate(const struct operation *op, struct repository_location *ret)
 	if (!load_target(config->store, source->key.target, &target))
 		return err_set(&op->task->error, -EINVAL, "backup-target '%s' not found (kedge backup-target ls)",
 			       source->key.target);
+	if (target.as_of[0] && (needs_ownership(op) || !date_parse_rfc3339(target.as_of, &ret->as_of)))
+		return err_set(&op->task->error, -EINVAL, "backup-target '%s' has as-of, and is read-only",
+			       source->key.target);
 	backup_path_format(source, own);
-	ret->target = strcmp(target.type, "s3") == 0      ? REPOSITORY_S3
-		      : strcmp(target.type, "azure") == 0 ? REPOSITORY_AZURE
-							  : REPOSITORY_DIRECTORY;
+	ret->target = type_of(&target);
 	memcpy(ret->url, target.path[0] ? target.path : target.url, sizeof ret->url);
 	(void)snprintf(ret->path, sizeof ret->path, "%s%s%.300s", target.prefix, target.prefix[0] && path[0] ? "/" : "",
 		       path);
@@ -86,12 +101,6 @@ static int locate(const struct operation *op, struct repository_location *ret)
 	for (size_t n = strlen(ret->secret); n > 0 && isspace((unsigned char)ret->secret[n - 1]); n--)
 		ret->secret[n - 1] = '\0';
 	return 0;
-}
-
-static bool needs_ownership(const struct operation *op)
-{
-	return op->request.operation == REPOSITORY_BACKUP || op->request.operation == REPOSITORY_COLLECT ||
-	       op->request.operation == REPOSITORY_REPAIR || op->request.operation == REPOSITORY_DESTROY;
 }
 
 struct preparation {
@@ -367,7 +376,8 @@ int operation_open(struct operation *op)
 	struct preparation preparation = {.op = op};
 	int rc = is_builtin && needs_ownership(op) ? builtin_place(t) : 0;
 
-	if (t->deadline)
+	preparation.location.is_awaited = t->deadline != 0;
+	if (t->deadline && !op->request.patience_sec)
 		op->request.patience_sec = QUERY_PATIENCE_SEC;
 	if (rc == 0)
 		rc = task_call(t, prepare_cb, &preparation);

@@ -7,11 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MINUTE       (60 * USEC_PER_SEC)
-#define DAY          (MINUTES_PER_DAY * MINUTE)
-#define BACKOFF_MAX  (5 * MINUTE)
-#define SAMPLE_RETRY (60 * MINUTE)
-#define CHECK_GRACE  (2 * DAY) /* a verification or drill waits for its window, and for those of other VMs */
+#define MINUTE        (60 * USEC_PER_SEC)
+#define DAY           (CALENDAR_DAY_MINUTES * MINUTE)
+#define CLOCK_CHANGE  (60 * MINUTE)
+#define CHANGES_APART MINUTE /* points that follow changes of the configuration */
+#define BACKOFF_MAX   (5 * MINUTE)
+#define SAMPLE_RETRY  (60 * MINUTE)
+#define CHECK_GRACE   (2 * DAY) /* a verification or drill waits for those of other VMs */
 
 _Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
 
@@ -51,8 +53,8 @@ static bool selects(const struct backup_policy_spec *policy, const char *vm, con
 	return policy->n_match_labels > 0 || policy->n_vms == 0;
 }
 
-/* The VM's duties begin at @first. */
-static void add_duty(struct backup_plan *plan, size_t first, const struct store_vm *vm, size_t policy)
+/* The subject's duties begin at @first. */
+static void add_duty(struct backup_plan *plan, size_t first, const char *name, const char *uuid, size_t policy)
 {
 	const char *target = plan->policies[policy].target;
 	size_t i = first;
@@ -61,10 +63,41 @@ static void add_duty(struct backup_plan *plan, size_t first, const struct store_
 		i++;
 	if (i == plan->n_duties) {
 		plan->duties = xrealloc(plan->duties, ++plan->n_duties * sizeof *plan->duties);
-		plan->duties[i] = (struct backup_duty){.key = repository_key(target, vm->spec.uuid)};
-		memcpy(plan->duties[i].vm, vm->spec.name, NAME_BYTES_MAX);
+		plan->duties[i] = (struct backup_duty){.key = repository_key(target, uuid)};
+		text_fit(plan->duties[i].vm, NAME_BYTES_MAX, name);
 	}
 	plan->duties[i].policies |= 1u << policy;
+}
+
+static bool includes_more(const struct backup_plan *plan)
+{
+	for (size_t i = 0; i < plan->n_policies; i++)
+		if (plan->policies[i].n_include > 0)
+			return true;
+	return false;
+}
+
+static void match_included(struct backup_plan *plan, const char *what, struct backup_source source)
+{
+	for (size_t i = 0, first = plan->n_duties; i < plan->n_policies; i++)
+		if (backup_policy_includes(&plan->policies[i], what))
+			add_duty(plan, first, source.vm, source.key.uuid, i);
+}
+
+static void match_others(struct backup_plan *plan, struct store *store, const struct node *node)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(node, &n);
+	struct buf digests = {0};
+
+	match_included(plan, "configuration", subject_of_configuration());
+	for (size_t i = 0; i < n; i++)
+		if (subject_is_volume(store, &volumes[i]))
+			match_included(plan, "volumes", subject_of_volume(&volumes[i]));
+	store_shared_files(store, &digests);
+	for (size_t at = 0; at < digests.len; at += DIGEST_BYTES_MAX)
+		match_included(plan, "images", subject_of_image((const char *)digests.data + at));
+	buf_free(&digests);
 }
 
 static void match_vm(struct backup_plan *plan, struct store *store, const struct store_vm *vm, bool needs_labels)
@@ -80,7 +113,7 @@ static void match_vm(struct backup_plan *plan, struct store *store, const struct
 	labels = unpack_key(u.root, "labels");
 	for (size_t i = 0; i < plan->n_policies && !(may_be_drill && unpack_key(labels, BACKUP_DRILL_LABEL)); i++)
 		if (selects(&plan->policies[i], vm->spec.name, labels))
-			add_duty(plan, first, vm, i);
+			add_duty(plan, first, vm->spec.name, vm->spec.uuid, i);
 	unpack_free(&u);
 	buf_free(&spec);
 }
@@ -101,6 +134,8 @@ static void load_duties(struct backup_plan *plan, struct store *store, const str
 		if (n_disks > 0 && !vms[i].is_export && store_site_role(store, vms[i].spec.name) == SITE_ACTIVE)
 			match_vm(plan, store, &vms[i], needs_labels);
 	}
+	if (includes_more(plan))
+		match_others(plan, store, node);
 	is_same = n_before == plan->n_duties;
 	for (size_t i = 0; is_same && i < n_before; i++)
 		is_same = memcmp(&before[i].key, &plan->duties[i].key, sizeof before[i].key) == 0;
@@ -127,6 +162,10 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 	if ((plan->n_policies > 0 || store_resource_names(store, BACKUP_POLICY_KIND, "", first, 1) > 0) &&
 	    update_stamp(&plan->policies_stamp, store_policies_stamp(store))) {
 		load_policies(plan, store);
+		load_duties(plan, store, node);
+	}
+	if (includes_more(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
+		plan->configured = clock_cluster();
 		load_duties(plan, store, node);
 	}
 	if (update_stamp(&plan->rows_stamp, store_repositories_stamp(store))) {
@@ -191,14 +230,53 @@ static uint64_t stricter(uint64_t a, uint64_t b)
 	return a && (a < b || !b) ? a : b;
 }
 
+static struct calendar window_of(const struct backup_policy_spec *policy)
+{
+	struct calendar window;
+
+	(void)calendar_parse_window(policy->window, &window, NULL);
+	return window;
+}
+
+static usec_t closed_for(const struct backup_policy_spec *policy)
+{
+	struct calendar window = window_of(policy);
+
+	return policy->window[0] ? calendar_longest_gap(&window) : 0;
+}
+
+/* The longest time between two runs. */
+static usec_t period_of(const char *schedule, usec_t interval)
+{
+	struct calendar calendar;
+
+	if (!schedule[0])
+		return interval;
+	(void)calendar_parse_schedule(schedule, &calendar, NULL);
+	return calendar_longest_gap(&calendar);
+}
+
+/* An image never changes. Its further points only repair damage and extend the Object Lock. */
+static usec_t pause_of(const struct backup_duty *duty)
+{
+	return subject_kind(duty->key.uuid) == SUBJECT_IMAGE ? DAY : 0;
+}
+
 static usec_t max_age_of(const struct backup_policy_spec *policy)
 {
-	struct backup_window window;
+	usec_t period = period_of(policy->schedule, policy->interval);
 
-	(void)backup_window_parse(policy->window, &window);
-	if (policy->max_age)
-		return policy->max_age;
-	return policy->interval + larger(policy->interval, MINUTE) + (MINUTES_PER_DAY - window.length) * MINUTE;
+	return policy->max_age ? policy->max_age : period + larger(period, MINUTE) + closed_for(policy);
+}
+
+static void add_drill(struct backup_drill *sum, const struct backup_drill *drill)
+{
+	usec_t period = period_of(drill->schedule, drill->interval);
+
+	if (stricter(sum->interval, period) == sum->interval)
+		return;
+	*sum = *drill;
+	sum->interval = period;
 }
 
 /* False: @keep keeps every point. */
@@ -225,14 +303,16 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 			continue;
 		keeps_all |= !add_keep(&rules.keep, &policy->keep);
 		rules.bandwidth = stricter(rules.bandwidth, policy->bandwidth);
-		rules.max_age = stricter(rules.max_age, max_age_of(policy));
+		rules.max_age = stricter(rules.max_age, max_age_of(policy) + pause_of(duty));
+		rules.closed_for = larger(rules.closed_for, closed_for(policy));
 		rules.prune_interval = stricter(rules.prune_interval, policy->prune_interval);
 		rules.verify_interval = stricter(rules.verify_interval, policy->verify_interval);
 		if (policy->verify_interval)
 			rules.verify_percent = (uint32_t)larger(rules.verify_percent, policy->verify_percent);
+		if (subject_kind(duty->key.uuid) != SUBJECT_VM)
+			continue;
 		rules.freeze |= policy->freeze;
-		if (stricter(rules.drill.interval, policy->drill.interval) != rules.drill.interval)
-			rules.drill = policy->drill;
+		add_drill(&rules.drill, &policy->drill);
 	}
 	if (keeps_all)
 		rules.keep = (struct backup_keep){0};
@@ -246,47 +326,73 @@ usec_t backup_age(usec_t then, usec_t wall)
 	return wall > then ? wall - then : 0;
 }
 
-static bool applies(const struct backup_plan *plan, const struct backup_duty *duty, size_t policy, usec_t wall)
+static usec_t next_open(const struct backup_policy_spec *policy, usec_t wall)
 {
-	unsigned minute = (unsigned)(wall / MINUTE % MINUTES_PER_DAY);
-	struct backup_window window;
+	struct calendar window = window_of(policy);
 
-	if (!(duty->policies & 1u << policy))
-		return false;
-	(void)backup_window_parse(plan->policies[policy].window, &window);
-	return (minute + MINUTES_PER_DAY - window.start) % MINUTES_PER_DAY < window.length;
+	return policy->window[0] ? calendar_next_open(&window, wall) : wall;
 }
 
-/* A point counts for the window that opened before it, so a late or manual one does not cost the next window its own.
- */
-static bool has_expired(const struct backup_policy_spec *policy, usec_t newest, usec_t wall)
+static bool applies(const struct backup_plan *plan, const struct backup_duty *duty, size_t policy, usec_t wall)
 {
-	struct backup_window window;
-	usec_t shift;
+	return duty->policies & 1u << policy && next_open(&plan->policies[policy], wall) == wall;
+}
 
-	if (backup_age(newest, wall) >= policy->interval)
-		return true;
-	(void)backup_window_parse(policy->window, &window);
-	shift = DAY - window.start * MINUTE;
-	return window.length < MINUTES_PER_DAY &&
-	       (wall + shift) / DAY * DAY >= (newest + shift) / DAY * DAY + policy->interval;
+/* 0 if there was no @last run, or the clock has been set back since. A run that was missed is due once. */
+static usec_t run_after(const char *schedule, usec_t interval, usec_t last, usec_t wall)
+{
+	struct calendar calendar;
+
+	if (backup_age(last, wall) == USEC_INFINITY)
+		return 0;
+	if (!schedule[0])
+		return last + interval;
+	(void)calendar_parse_schedule(schedule, &calendar, NULL);
+	return calendar_next(&calendar, last);
+}
+
+/* A point counts for the window that opened before it, so a late one does not cost the next window its own. */
+static usec_t expiry_of(const struct backup_policy_spec *policy, usec_t newest, usec_t wall)
+{
+	usec_t expiry = run_after(policy->schedule, policy->interval, newest, wall), end;
+	struct calendar window = window_of(policy);
+
+	if (!expiry || policy->schedule[0] || !policy->window[0])
+		return expiry;
+	end = calendar_previous(&window, newest) + policy->interval - (window.zone ? CLOCK_CHANGE : 0);
+	return stricter(expiry, calendar_next(&window, larger(end - 1, newest)));
+}
+
+static bool is_superseded(const struct store_repository *row, usec_t change, usec_t wall)
+{
+	return row->newest < change && change <= wall;
+}
+
+usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
+{
+	const struct store_repository *row = backup_plan_row(plan, &duty->key);
+	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures), next = 0;
+	usec_t earliest = larger(wall, run_after("", pause_of(duty), row->newest, wall));
+
+	if (subject_kind(duty->key.uuid) == SUBJECT_CONFIGURATION && is_superseded(row, plan->configured, wall))
+		next = larger(wall, run_after("", larger(backoff, CHANGES_APART), row->attempted, wall));
+	for (size_t i = 0; i < plan->n_policies; i++) {
+		const struct backup_policy_spec *policy = &plan->policies[i];
+		usec_t due;
+
+		if (!(duty->policies & 1u << i))
+			continue;
+		due = larger(earliest, run_after("", stricter(backoff, policy->interval), row->attempted, wall));
+		if (!is_superseded(row, duty->rolled_back, wall))
+			due = larger(due, expiry_of(policy, row->newest, wall));
+		next = stricter(next, next_open(policy, due));
+	}
+	return next;
 }
 
 bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
-	const struct store_repository *row = backup_plan_row(plan, &duty->key);
-	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
-	bool is_discarded = row->newest < duty->rolled_back && duty->rolled_back <= wall;
-
-	for (size_t i = 0; i < plan->n_policies; i++) {
-		usec_t interval = plan->policies[i].interval;
-
-		if (applies(plan, duty, i, wall) &&
-		    (is_discarded || has_expired(&plan->policies[i], row->newest, wall)) &&
-		    backup_age(row->attempted, wall) >= stricter(backoff, interval))
-			return true;
-	}
-	return false;
+	return backup_next_run(plan, duty, wall) == wall;
 }
 
 /* Known damage stays an alert until a full verification succeeds, so a sample would add nothing. */
@@ -308,17 +414,38 @@ bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_du
 	return false;
 }
 
-bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
+/* A drill takes the resources of a VM, so even the first one waits for its schedule. */
+usec_t backup_next_drill(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
+	usec_t next = 0;
 
-	for (size_t i = 0; i < plan->n_policies && row->newest_point[0]; i++) {
-		usec_t interval = plan->policies[i].drill.interval;
+	for (size_t i = 0; i < plan->n_policies && row->newest_point[0] && subject_kind(duty->key.uuid) == SUBJECT_VM;
+	     i++) {
+		const struct backup_drill *drill = &plan->policies[i].drill;
+		usec_t last = drill->schedule[0] && !row->drill.started ? row->created : row->drill.started, due;
 
-		if (interval && applies(plan, duty, i, wall) && backup_age(row->drill.started, wall) >= interval)
-			return true;
+		if (!(duty->policies & 1u << i) || !(drill->interval || drill->schedule[0]))
+			continue;
+		due = larger(wall, run_after(drill->schedule, drill->interval, last, wall));
+		next = stricter(next, next_open(&plan->policies[i], due));
 	}
-	return false;
+	return next;
+}
+
+bool backup_drill_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
+{
+	return backup_next_drill(plan, duty, wall) == wall;
+}
+
+usec_t backup_keeps_erased(const struct backup_plan *plan, const char *target)
+{
+	usec_t longest = 0;
+
+	for (size_t i = 0; i < plan->n_policies; i++)
+		if (strcmp(plan->policies[i].target, target) == 0)
+			longest = larger(longest, plan->policies[i].keep_erased);
+	return longest;
 }
 
 /* A date in the future proves nothing. */
@@ -345,18 +472,20 @@ bool backup_drill_is_open(const struct store_repository *row, usec_t wall)
 
 static bool is_stale(const struct store_repository *row, usec_t passed, usec_t interval, usec_t wall)
 {
-	return interval && row->points > 0 &&
+	return row->points > 0 &&
 	       backup_age(larger(passed, if_past(row->created, wall)), wall) > interval + CHECK_GRACE;
 }
 
 bool backup_verification_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall)
 {
-	return is_stale(row, last_verified(row, wall), rules->verify_interval, wall);
+	return rules->verify_interval &&
+	       is_stale(row, last_verified(row, wall), rules->verify_interval + rules->closed_for, wall);
 }
 
 bool backup_drill_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall)
 {
-	return is_stale(row, if_past(row->drill.passed, wall), rules->drill.interval, wall);
+	return rules->drill.interval &&
+	       is_stale(row, if_past(row->drill.passed, wall), rules->drill.interval + rules->closed_for, wall);
 }
 
 bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)

@@ -4,14 +4,14 @@
 #ifndef KEDGE_BACKUP_PLAN_H
 #define KEDGE_BACKUP_PLAN_H
 
-#include "features/backup/spec.h"
+#include "features/backup/subject.h"
 #include "agent/node/node.h"
 
 #define BACKUP_DRILL_PREFIX "drill-"      /* of the name of a drill's VM */
 #define BACKUP_DRILL_LABEL  "kedge-drill" /* of that VM; its value is the original's name */
 #define BACKUP_SET_KIND     "vm-set"      /* also the label of a member */
 
-/* A VM and a target that at least one policy connects. */
+/* A subject and a target that at least one policy connects. */
 struct backup_duty {
 	struct repository_key key;
 	char vm[NAME_BYTES_MAX];
@@ -25,10 +25,11 @@ struct backup_plan {
 	struct backup_duty *duties; /* those of one VM are adjacent */
 	struct store_repository *rows;
 	size_t n_policies, n_duties, n_rows;
-	usec_t changed; /* cluster time at which this node last saw the duties change */
+	usec_t changed;    /* cluster time at which this node last saw the duties change */
+	usec_t configured; /* and the configuration */
 
 	uint64_t changes; /* private */
-	struct store_stamp policies_stamp, rows_stamp;
+	struct store_stamp policies_stamp, configuration_stamp, rows_stamp;
 };
 
 /* The policies of a duty, combined so that each is satisfied. */
@@ -37,6 +38,7 @@ struct backup_rules {
 	uint64_t bandwidth;
 	bool freeze;
 	usec_t max_age, prune_interval, verify_interval;
+	usec_t closed_for; /* the longest wait for a window */
 	uint32_t verify_percent;
 	struct backup_drill drill; /* of the policy that drills most often */
 };
@@ -53,6 +55,13 @@ const struct backup_duty *backup_plan_duty(const struct backup_plan *plan, const
 const struct store_repository *backup_plan_row(const struct backup_plan *plan, const struct repository_key *key);
 /* For a NULL @duty: keep everything, without limits. */
 struct backup_rules backup_plan_rules(const struct backup_plan *plan, const struct backup_duty *duty);
+
+/* The longest keep-erased of the target's policies; 0: none has one. */
+usec_t backup_keeps_erased(const struct backup_plan *plan, const char *target);
+
+/* @wall if it is due; 0: never. */
+usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
+usec_t backup_next_drill(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 
 bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);
 bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall);

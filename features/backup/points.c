@@ -9,13 +9,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define POINTS_SHOWN_MAX 2000 /* besides snapshots */
-#define RESULT_BYTES_MAX (FRAME_BYTES_MAX - (64u << 10))
-#define WARNINGS_MAX     16
+#define POINTS_SHOWN_MAX     2000 /* besides snapshots */
+#define RESULT_BYTES_MAX     (FRAME_BYTES_MAX - (64u << 10))
+#define OUTAGE_REMEMBERED    (300 * USEC_PER_SEC)
+#define SUSPECT_PATIENCE_SEC 1
+#define WARNINGS_MAX         16
 
 struct search {
 	struct task *task;
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	bool is_suspect[BACKUP_TARGETS_MAX]; /* it has failed recently */
+	bool has_failed[BACKUP_TARGETS_MAX]; /* in this search */
 	struct catalog found;
 	struct err warnings[WARNINGS_MAX];
 	size_t n_targets, n_warnings;
@@ -58,21 +62,60 @@ static bool is_wanted(const char *wanted, const char *name)
 	return !wanted[0] || strcmp(wanted, name) == 0;
 }
 
+/* A listing of all targets does not wait long for one that is known to fail. The choice of a point does. */
+static void recall_outages(const struct backups *b, struct search *s)
+{
+	const struct backup_query *q = &s->task->query;
+
+	for (size_t i = 0; i < s->n_targets && !q->target[0] && !q->at[0]; i++)
+		s->is_suspect[i] =
+			backups_target_error(b, s->targets[i]) ||
+			(strcmp(b->outages[i].target, s->targets[i]) == 0 && clock_boottime() < b->outages[i].until);
+}
+
+static int note_outages_cb(struct task *t, void *arg)
+{
+	const struct search *s = arg;
+
+	for (size_t i = 0; i < s->n_targets; i++) {
+		if (s->has_failed[i] && !s->is_suspect[i]) {
+			memcpy(t->backups->outages[i].target, s->targets[i], NAME_BYTES_MAX);
+			t->backups->outages[i].until = clock_boottime() + OUTAGE_REMEMBERED;
+		} else if (!s->has_failed[i] && is_wanted(t->query.target, s->targets[i])) {
+			t->backups->outages[i].until = 0;
+		}
+	}
+	return 0;
+}
+
+static int run(struct search *s, struct operation *op)
+{
+	size_t i = 0;
+	int rc;
+
+	while (i < s->n_targets && strcmp(s->targets[i], s->task->spec.source.key.target) != 0)
+		i++;
+	if (i == s->n_targets)
+		return operation_run(op);
+	if (s->is_suspect[i] || s->has_failed[i])
+		op->request.patience_sec = SUSPECT_PATIENCE_SEC;
+	rc = operation_run(op);
+	s->has_failed[i] |= op->result.outcome == REPOSITORY_RETRY;
+	return rc;
+}
+
 static int own_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct backup_query *q = &t->query;
 	struct store_repository *rows = NULL;
-	size_t n = q->is_member || q->vm[0] ? store_repositories(config->store, &rows) : 0;
-	const struct store_vm *vm = node_find_vm(config->node, q->vm);
+	size_t n = (q->is_member || q->vm[0]) && !q->is_rebuild ? store_repositories(config->store, &rows) : 0;
 	struct search *s = arg;
 
 	s->found = (struct catalog){.vm = q->vm, .cluster = config->cluster, .now = clock_cluster()};
-	if (vm)
-		text_fit(s->found.current, sizeof s->found.current, vm->spec.uuid);
-	if (!q->is_member)
-		s->n_targets =
-			store_resource_names(config->store, BACKUP_TARGET_KIND, "", s->targets, BACKUP_TARGETS_MAX);
+	(void)subject_named(config->store, config->node, q->vm, s->found.current);
+	s->n_targets = store_resource_names(config->store, BACKUP_TARGET_KIND, "", s->targets, BACKUP_TARGETS_MAX);
+	recall_outages(t->backups, s);
 	for (size_t i = 0; i < n; i++) {
 		struct backup_source source = {.key = rows[i].key};
 
@@ -92,7 +135,7 @@ static void browse_cluster(struct search *s, const char *target, const char *clu
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_BROWSE, .path = cluster};
 
-	if (operation_run(&op) < 0)
+	if (run(s, &op) < 0)
 		warn(s, &op);
 	for (size_t i = 0; i < op.n_entries; i++) {
 		struct backup_source source = {.key = repository_key(target, "")};
@@ -111,11 +154,13 @@ static void browse_target(struct search *s, const char *target)
 	const char *wanted = s->task->query.cluster;
 
 	s->task->spec.source = (struct backup_source){.key = repository_key(target, "")};
-	if (operation_run(&op) < 0)
+	if (run(s, &op) < 0)
 		warn(s, &op);
 	for (size_t i = 0; i < op.n_entries && !s->task->control.cancel; i++) {
 		const char *cluster = op.entries[i].name;
 
+		if (s->task->query.is_rebuild && !wanted[0] && strcmp(cluster, s->found.cluster) == 0)
+			continue;
 		if (name_is_valid(cluster) && strlen(cluster) < UUID_BYTES &&
 		    strncmp(cluster, wanted, strlen(wanted)) == 0)
 			browse_cluster(s, target, cluster);
@@ -146,7 +191,7 @@ static void list_source(struct search *s, size_t source)
 	bool has_later = false;
 
 	s->task->spec.source = s->found.sources[source];
-	if (operation_run(&op) < 0 && !is_empty(s, source, &op))
+	if (run(s, &op) < 0 && !is_empty(s, source, &op))
 		warn(s, &op);
 	s->found.points = xrealloc(s->found.points, (s->found.n_points + op.n_points + 1) * sizeof *s->found.points);
 	for (size_t i = op.n_points; i-- > 0;) {
@@ -169,20 +214,26 @@ static int compare_points(const void *a, const void *b)
 	return (x->number > y->number) - (x->number < y->number);
 }
 
-static void find(struct search *s)
+static void sort(struct catalog *found)
+{
+	if (found->n_points > 0)
+		qsort(found->points, found->n_points, sizeof *found->points, compare_points);
+}
+
+static int find(struct search *s)
 {
 	const struct backup_query *q = &s->task->query;
 
 	s->n_recorded = s->found.n_sources;
 	for (size_t i = 0; q->vm[0] && i < s->n_recorded; i++)
 		list_source(s, i);
-	for (size_t i = 0; i < s->n_targets; i++)
+	for (size_t i = 0; i < s->n_targets && !q->is_member; i++)
 		if (is_wanted(q->target, s->targets[i]))
 			browse_target(s, s->targets[i]);
 	for (size_t i = s->n_recorded; q->vm[0] && i < s->found.n_sources; i++)
 		list_source(s, i);
-	if (s->found.n_points > 0)
-		qsort(s->found.points, s->found.n_points, sizeof *s->found.points, compare_points);
+	sort(&s->found);
+	return task_call(s->task, note_outages_cb, s);
 }
 
 static int narrow(struct search *s, struct err *e)
@@ -201,6 +252,35 @@ static int narrow(struct search *s, struct err *e)
 	s->found.points[0] = *chosen;
 	s->found.n_points = 1;
 	return 0;
+}
+
+int points_select(struct task *t, const struct backup_source *source, struct chosen_point *ret)
+{
+	struct search *s = xcalloc(1, sizeof *s);
+	int rc;
+
+	s->task = t;
+	rc = task_call(t, own_cb, s);
+	if (rc == 0 && source) {
+		add_source(s, source);
+		list_source(s, 0);
+		sort(&s->found);
+	} else if (rc == 0) {
+		rc = find(s);
+	}
+	if (rc == 0 && s->n_warnings > 0 && s->found.n_points == 0)
+		rc = err_set(&t->error, PROTO_E_CONFLICT, "%s", s->warnings[0].text);
+	if (rc == 0)
+		rc = narrow(s, &t->error);
+	if (rc == 0 && s->found.points) {
+		*ret = (struct chosen_point){.source = s->found.sources[s->found.points->source],
+					     .time = s->found.points->point.time};
+		memcpy(ret->id, s->found.points->point.id, sizeof ret->id);
+	}
+	free(s->found.sources);
+	free(s->found.points);
+	free(s);
+	return rc;
 }
 
 /* ---- answering ---- */
@@ -276,7 +356,7 @@ void points_run(struct task *t)
 	s->task = t;
 	rc = task_call(t, own_cb, s);
 	if (rc == 0)
-		find(s);
+		rc = find(s);
 	if (rc == 0 && s->n_warnings > 0 && s->found.n_points == 0 && (t->query.vm[0] || s->found.n_sources == 0))
 		rc = err_set(&t->error, PROTO_E_CONFLICT, "%s", s->warnings[0].text);
 	if (rc == 0 && t->query.at[0])

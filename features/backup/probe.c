@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Tests a target from every node. One node keeps a file there while the others look for it, which reveals a directory
- * that is not shared. The leader repeats the test for the targets that policies use, and remembers the outcome. */
+ * that is not shared. The leader tests each new or changed target, and repeats that while it fails or is in use. */
 #include "features/backup/internal.h"
 
 #include <errno.h>
@@ -181,11 +181,11 @@ const char *backups_target_error(const struct backups *b, const char *target)
 	return slot < BACKUP_TARGETS_MAX && b->targets[slot].error[0] ? b->targets[slot].error : NULL;
 }
 
-static bool is_watched(const struct backups *b, const char *target)
+static bool is_used(const struct backups *b, const char *target)
 {
-	for (size_t i = 0; target[0] && i < b->plan.n_duties; i++)
-		if (strcmp(b->plan.duties[i].key.target, target) == 0)
-			return node_leads(b->config.node);
+	for (size_t i = 0; i < b->plan.n_policies; i++)
+		if (strcmp(b->plan.policies[i].target, target) == 0)
+			return true;
 	return false;
 }
 
@@ -211,7 +211,8 @@ static void consider(struct backups *b, const char *target, usec_t now)
 		return;
 	load_hosts(&b->config, &hosts);
 	health->nodes &= hosts.up;
-	if (now < health->next && health->revision == resource.revision && health->nodes == hosts.up)
+	if ((now < health->next || !(health->error[0] || is_used(b, target))) &&
+	    health->revision == resource.revision && health->nodes == hosts.up)
 		return;
 	text_fit(health->name, sizeof health->name, target);
 	health->revision = resource.revision;
@@ -223,13 +224,19 @@ static void consider(struct backups *b, const char *target, usec_t now)
 
 void probes_step(struct backups *b, usec_t now)
 {
+	char names[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	bool leads = node_leads(b->config.node);
+	struct store_resource row;
+	size_t n;
+
 	if (now < b->next_probes)
 		return;
 	b->next_probes = now + USEC_PER_SEC;
-	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++)
-		if (!is_watched(b, b->targets[i].name))
-			b->targets[i] = (struct target_health){0};
-	for (size_t i = 0; i < b->plan.n_policies; i++)
-		if (is_watched(b, b->plan.policies[i].target))
-			consider(b, b->plan.policies[i].target, now);
+	for (struct target_health *health = b->targets; health < b->targets + BACKUP_TARGETS_MAX; health++)
+		if (health->name[0] &&
+		    !(leads && store_resource(b->config.store, BACKUP_TARGET_KIND, health->name, &row)))
+			*health = (struct target_health){0};
+	n = leads ? store_resource_names(b->config.store, BACKUP_TARGET_KIND, "", names, BACKUP_TARGETS_MAX) : 0;
+	for (size_t i = 0; i < n; i++)
+		consider(b, names[i], now);
 }

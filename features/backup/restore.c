@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define DEFINITION_BYTES_MAX (512u << 10)
+#define DEFINITION_BYTES_MAX (256u << 20) /* of the configuration */
 #define COPY_BYTES           (64u << 10)
 #define SERVE_WAIT           (60 * USEC_PER_SEC)
 
@@ -19,7 +19,7 @@
 int point_open(struct task *t, struct opened_point *ret)
 {
 	ssize_t n;
-	int rc;
+	int rc, fd;
 
 	*ret = (struct opened_point){.show = {.task = t, .request.operation = REPOSITORY_SHOW}};
 	memcpy(ret->show.request.point, t->spec.point, sizeof t->spec.point);
@@ -27,8 +27,9 @@ int point_open(struct task *t, struct opened_point *ret)
 	repository_note_damage(t, &ret->show);
 	if (rc < 0)
 		return rc;
-	n = pread(operation_file(&ret->show, FILE_DEFINITION), buf_reserve(&ret->encoded, DEFINITION_BYTES_MAX),
-		  DEFINITION_BYTES_MAX, 0);
+	fd = operation_file(&ret->show, FILE_DEFINITION);
+	n = lseek(fd, 0, SEEK_END);
+	n = n > 0 && n <= DEFINITION_BYTES_MAX ? pread(fd, buf_reserve(&ret->encoded, (size_t)n), (size_t)n, 0) : 0;
 	if (n <= 0 || unpack_open(&ret->definition, ret->encoded.data, (size_t)n) < 0)
 		return err_set(&t->error, -EINVAL, "the point has no valid VM definition");
 	return 0;
@@ -39,6 +40,8 @@ void point_close(struct opened_point *point)
 	operation_close(&point->show);
 	unpack_free(&point->definition);
 	buf_free(&point->encoded);
+	unpack_free(&point->hardware);
+	buf_free(&point->available);
 }
 
 /* What the cluster knows of the job. */
@@ -91,22 +94,28 @@ static int copy_file(struct task *t, int fd, const char *digest)
 	return rc;
 }
 
+int restore_keep_file(struct task *t, int fd, const char *digest, struct buf *ret)
+{
+	struct command_image_held held = {.node = t->backups->config.self, .held = true};
+
+	if (copy_file(t, fd, digest) < 0)
+		return err_wrap(&t->error, -EINVAL, "store the file %.12s", digest);
+	text_fit(held.digest, sizeof held.digest, digest);
+	message_encode(&command_image_held_type, &held, ret);
+	return task_call(t, adopt_cb, held.digest);
+}
+
 static int import_file(struct task *t, const struct opened_point *point, const char *name, const char *key,
 		       const char *present, struct buf *ret)
 {
 	const struct msgpack_object *vm = unpack_key(point->definition.root, "vm");
-	struct command_image_held held = {.node = t->backups->config.self, .held = true};
-	int rc;
+	char digest[DIGEST_BYTES_MAX];
 
-	if (!unpack_str(unpack_key(vm, key), held.digest, sizeof held.digest) || strcmp(held.digest, present) == 0)
+	if (!unpack_str(unpack_key(vm, key), digest, sizeof digest) || strcmp(digest, present) == 0)
 		return 0;
-	if (!image_is_digest(held.digest) || operation_file(&point->show, name) < 0)
+	if (!image_is_digest(digest) || operation_file(&point->show, name) < 0)
 		return err_set(&t->error, -EINVAL, "the point lacks the VM's %s", name);
-	rc = copy_file(t, operation_file(&point->show, name), held.digest);
-	if (rc < 0)
-		return err_wrap(&t->error, -EINVAL, "store the VM's %s", name);
-	message_encode(&command_image_held_type, &held, ret);
-	return task_call(t, adopt_cb, held.digest);
+	return restore_keep_file(t, operation_file(&point->show, name), digest, ret);
 }
 
 int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
@@ -117,8 +126,8 @@ int point_import_files(struct task *t, const struct opened_point *point, const c
 	return rc < 0 ? rc : import_file(t, point, FILE_INITRD, "initrd_digest", initrd, ret);
 }
 
-static int submit_definition(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
-			     const struct buf *files)
+int restore_define(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
+		   const struct buf *files)
 {
 	struct command_restore_begin begin = {.attempt = t->job.attempt};
 	struct buf params = {0}, images = {0}, encoded = {0};
@@ -152,11 +161,11 @@ static int create_vm(struct task *t, struct definition_changes *changes, bool ca
 		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
 					     "restore to plain volumes with --decrypt", &t->error);
 	if (rc == 0)
-		rc = conflicts_find(t, point.definition.root, changes);
+		rc = conflicts_find(t, &point, changes);
 	if (rc == 0)
 		rc = point_import_files(t, &point, "", "", &files);
 	if (rc == 0)
-		rc = submit_definition(t, &point, changes, &files);
+		rc = restore_define(t, &point, changes, &files);
 	point_close(&point);
 	buf_free(&files);
 	return rc;
@@ -169,7 +178,7 @@ static int recall_conflicts(struct task *t, struct definition_changes *changes)
 	int rc = point_open(t, &point);
 
 	if (rc == 0)
-		rc = conflicts_find(t, point.definition.root, changes);
+		rc = conflicts_find(t, &point, changes);
 	point_close(&point);
 	return rc;
 }

@@ -23,7 +23,7 @@ static bool is_same_key(const struct repository_key *a, const struct repository_
 	return strcmp(a->target, b->target) == 0 && strcmp(a->uuid, b->uuid) == 0;
 }
 
-/* The source of a query changes in its thread, so the loop must not read it. Exports never end by
+/* The source of a query or a rebuild changes in its thread, so the loop must not read it. Exports never end by
  * themselves, and do not count. */
 static size_t count_tasks(const struct backups *b, void (*run)(struct task *t), const char *target)
 {
@@ -31,6 +31,7 @@ static size_t count_tasks(const struct backups *b, void (*run)(struct task *t), 
 
 	for (const struct task *t = b->tasks; t; t = t->next)
 		n += t->run == run && strcmp(t->job.kind, BACKUP_JOB_EXPORT) != 0 &&
+		     strcmp(t->job.kind, BACKUP_JOB_REBUILD) != 0 &&
 		     (!target || strcmp(t->spec.source.key.target, target) == 0);
 	return n;
 }
@@ -146,7 +147,7 @@ static void propose(struct backups *b, struct buf *commands)
 /* 0: any node can run it, and the leader does. */
 static node_id_t node_of(const struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
-	const struct store_vm *vm = node_find_vm(b->config.node, spec->source.vm);
+	struct subject subject;
 	struct store_restoring rows[VM_DISKS_MAX];
 	size_t n = store_restoring(b->config.store, job->id, rows);
 	struct store_volume v;
@@ -154,8 +155,9 @@ static node_id_t node_of(const struct backups *b, const struct store_job *job, c
 	for (size_t i = 0; i < n; i++)
 		if (store_volume_by_id(b->config.store, rows[i].volume, &v) && v.filling && !v.deleting)
 			return v.primary;
-	if (n == 0 && backup_job_writes(job->kind) && vm && strcmp(vm->spec.uuid, spec->source.key.uuid) == 0)
-		return marks_node(b->config.node, vm);
+	if (n == 0 && backup_job_writes(job->kind) &&
+	    subject_find(b->config.store, b->config.node, spec->source.vm, spec->source.key.uuid, &subject))
+		return take_node(&b->config, &subject);
 	return spec->node;
 }
 
@@ -221,16 +223,16 @@ static bool run_jobs(struct backups *b)
 
 /* ---- policies ---- */
 
-static bool can_mark(const struct backups *b, const char *name)
+static bool can_mark(const struct backups *b, const struct backup_duty *duty)
 {
-	const struct store_vm *vm = node_find_vm(b->config.node, name);
-	size_t n = 0;
-	const struct store_volume *disks = vm ? node_disks(b->config.node, vm, &n) : NULL;
+	struct subject s;
 
-	for (size_t i = 0; i < n; i++)
-		if (disks[i].filling)
+	if (!subject_find(b->config.store, b->config.node, duty->vm, duty->key.uuid, &s))
+		return false;
+	for (size_t i = 0; i < s.n_disks; i++)
+		if (s.disks[i].filling)
 			return false;
-	return n > 0 && marks_node(b->config.node, vm) == b->config.self;
+	return (!s.vm || s.n_disks > 0) && take_node(&b->config, &s) == b->config.self;
 }
 
 /* The one that has waited longest. */
@@ -243,7 +245,7 @@ static const struct backup_duty *choose_duty(const struct backups *b)
 	for (size_t i = 0; i < plan->n_duties; i++) {
 		const struct backup_duty *duty = &plan->duties[i];
 
-		if (!backup_is_due(plan, duty, wall) || !can_mark(b, duty->vm) || has_writer(b, &duty->key) ||
+		if (!backup_is_due(plan, duty, wall) || !can_mark(b, duty) || has_writer(b, &duty->key) ||
 		    count_tasks(b, take_scheduled, duty->key.target) >= SCHEDULED_PER_TARGET)
 			continue;
 		if (!best ||
@@ -270,7 +272,7 @@ static const struct backup_duty *choose_sample(const struct backups *b)
 	for (size_t i = 0; i < plan->n_duties; i++) {
 		const struct backup_duty *duty = &plan->duties[i];
 
-		if (!backup_sample_is_due(plan, duty, wall) || !can_mark(b, duty->vm) ||
+		if (!backup_sample_is_due(plan, duty, wall) || !can_mark(b, duty) ||
 		    count_tasks(b, repository_sample, duty->key.target) > 0)
 			continue;
 		if (!best || last_sample(plan, duty) < last_sample(plan, best))
@@ -357,6 +359,7 @@ void backups_step(struct backups *b)
 	start_duty(b, choose_sample(b), repository_sample);
 	caches_step(b, now);
 	probes_step(b, now);
+	expiry_step(b, now);
 	builtin_step(b, now);
 	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
 		b->next_lead = now + USEC_PER_SEC;
@@ -379,7 +382,7 @@ void backups_start_query(struct backups *b, struct request *r, const struct back
 	t->run = run;
 	t->request = r;
 	t->query = *query;
-	t->deadline = clock_boottime() + QUERY_TIME_MAX;
+	t->deadline = clock_boottime() + (query->time_max ? query->time_max : QUERY_TIME_MAX);
 	task_start(b, t);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The encoding of backup jobs and of repository paths. */
 #include "features/backup/spec.h"
+#include "features/backup/subject.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -25,22 +26,24 @@ static const struct message_field fields[] = {
 	F(U32, site_action),
 	F(BOOL, no_start),
 	F(U32, encryption),
+	F(BOOL, with_access),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Nodes below FEATURE_ENCRYPTION reject a spec that has the last field. */
+/* Nodes reject a spec with fields that they do not know, so the last two are sent only if they are used. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
 
-	if (job->encryption == BACKUP_AS_SOURCE)
-		type.n_fields--;
+	if (!job->with_access)
+		type.n_fields -= job->encryption == BACKUP_AS_SOURCE ? 2 : 1;
 	message_encode(&type, job, ret);
 }
 
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES])
 {
-	(void)snprintf(ret, BACKUP_PATH_BYTES, "%.39s/%.63s.%.39s", source->cluster, source->vm, source->key.uuid);
+	(void)snprintf(ret, BACKUP_PATH_BYTES, "%.39s/%.63s.%.39s", source->cluster, subject_bare_name(source->vm),
+		       source->key.uuid);
 }
 
 static bool copy_name(const char *begin, const char *end, char *ret, size_t size)
@@ -57,10 +60,11 @@ static bool copy_name(const char *begin, const char *end, char *ret, size_t size
 bool backup_path_parse(const char *path, struct backup_source *ret)
 {
 	const char *slash = strchr(path, '/'), *dot = strrchr(path, '.');
+	size_t n = (size_t)snprintf(ret->vm, sizeof ret->vm, "%s", dot ? subject_prefix(subject_kind(dot + 1)) : "");
 
 	return slash && dot && slash < dot && strlen(dot + 1) == UUID_LENGTH &&
 	       copy_name(path, slash, ret->cluster, sizeof ret->cluster) &&
-	       copy_name(slash + 1, dot, ret->vm, sizeof ret->vm) &&
+	       copy_name(slash + 1, dot, ret->vm + n, sizeof ret->vm - n) &&
 	       copy_name(dot + 1, dot + 1 + UUID_LENGTH, ret->key.uuid, sizeof ret->key.uuid);
 }
 

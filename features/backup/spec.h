@@ -17,6 +17,7 @@
 #define BACKUP_JOB_ROLLBACK BACKUP_JOB_PREFIX "-rollback"
 #define BACKUP_JOB_DRILL    BACKUP_JOB_PREFIX "-drill"
 #define BACKUP_JOB_EXPORT   BACKUP_JOB_PREFIX "-export"
+#define BACKUP_JOB_REBUILD  BACKUP_JOB_PREFIX "-rebuild"
 
 #define BACKUP_LATEST     "latest"
 #define BACKUP_NO_NETWORK "none"
@@ -46,6 +47,7 @@ struct backup_job {
 	uint32_t site_action; /* enum site_action; source.vm is then a recovery plan */
 	bool no_start;
 	uint32_t encryption; /* enum backup_encryption */
+	bool with_access;    /* of a rebuild, whose @name is the time of its points */
 };
 
 extern const struct message_type backup_job_type; /* for decoding */

@@ -21,41 +21,45 @@ struct capture {
 	bool is_begun, is_done;
 	struct mark_result mark;
 	struct buf definition;
-	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
+	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX], image[DIGEST_BYTES_MAX];
 };
 
 /* ---- on the loop ---- */
 
-static int check_vm(struct task *t, const struct store_vm **ret)
+node_id_t take_node(const struct backups_config *config, const struct subject *s)
 {
-	const struct backups_config *config = &t->backups->config;
-	const struct store_vm *vm = *ret = node_find_vm(config->node, t->spec.source.vm);
-	const struct store_volume *disks;
-	node_id_t node;
-	size_t n;
+	node_set_t holders = s->kind == SUBJECT_IMAGE ? store_holders(config->store, s->digest) : 0;
 
-	if (!vm || strcmp(vm->spec.uuid, t->spec.source.key.uuid) != 0)
-		return err_set(&t->error, -EINVAL, "the VM was deleted");
-	if (store_site_role(config->store, vm->spec.name) > (sites_manage(t) ? SITE_LEAVING : SITE_ACTIVE))
-		return err_set(&t->error, -EINVAL, "the VM is a standby; back it up at the site where it is active");
-	disks = node_disks(config->node, vm, &n);
-	if (n == 0)
-		return err_set(&t->error, -EINVAL, "the VM has no disks");
-	for (size_t i = 0; i < n; i++)
-		if (disks[i].filling)
-			return err_set(&t->error, -EAGAIN, "volume '%s' is not initialized yet", disks[i].name);
-	node = marks_node(config->node, vm);
-	if (node == 0)
-		return err_set(&t->error, -EAGAIN, "no node has all disks of the VM in sync yet (kedge volume ls)");
-	return node == config->self ? 0 : err_set(&t->error, -EREMOTE, "the VM has moved to another node");
+	if (s->vm)
+		return marks_node(config->node, s->vm);
+	if (s->disks)
+		return s->disks->primary;
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (holders & node_set_of(node) && (node == config->self || net_peer_is_up(config->net, node)))
+			return node;
+	return node_leads(config->node) ? config->self : 0;
 }
 
 static int check_cb(struct task *t, void *arg)
 {
-	const struct store_vm *vm;
+	const struct backups_config *config = &t->backups->config;
+	const char *name = t->spec.source.vm;
+	struct subject *s = arg;
+	node_id_t node;
 
-	(void)arg;
-	return check_vm(t, &vm);
+	if (!subject_find(config->store, config->node, name, t->spec.source.key.uuid, s))
+		return err_set(&t->error, -EINVAL, "%s was deleted", s->kind == SUBJECT_VM ? "the VM" : name);
+	if (store_site_role(config->store, name) > (sites_manage(t) ? SITE_LEAVING : SITE_ACTIVE))
+		return err_set(&t->error, -EINVAL, "the VM is a standby; back it up at the site where it is active");
+	if (s->vm && s->n_disks == 0)
+		return err_set(&t->error, -EINVAL, "the VM has no disks");
+	for (size_t i = 0; i < s->n_disks; i++)
+		if (s->disks[i].filling)
+			return err_set(&t->error, -EAGAIN, "volume '%s' is not initialized yet", s->disks[i].name);
+	node = take_node(config, s);
+	if (node == 0 && s->disks)
+		return err_set(&t->error, -EAGAIN, "no node has all disks of the VM in sync yet (kedge volume ls)");
+	return node == config->self ? 0 : err_set(&t->error, -EREMOTE, "the VM has moved to another node");
 }
 
 static void close_views(const struct mark_result *mark)
@@ -79,55 +83,77 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	c->is_done = true;
 }
 
-static int begin_mark(struct task *t, struct capture *c, const struct store_vm *vm)
+static int begin_mark(struct task *t, struct capture *c, const struct subject *s)
 {
-	size_t n;
-	const struct store_volume *disks = node_disks(t->backups->config.node, vm, &n);
-
-	if (migration_is_active(&vm->migration) && vm->migration.state != MIGRATION_QUEUED)
+	if (s->vm && migration_is_active(&s->vm->migration) && s->vm->migration.state != MIGRATION_QUEUED)
 		return t->control.cancel ? task_cancelled(t) : CALL_AGAIN;
-	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++)
-		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(disks[i].size);
+	if (!s->vm) {
+		(void)snprintf(c->request.vm, sizeof c->request.vm, ":%s", s->disks->id);
+		c->request.freeze = false;
+	}
+	for (size_t i = 0; i < s->n_disks && i < VM_DISKS_MAX; i++)
+		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(s->disks[i].size);
 	c->is_begun = true;
 	t->capture = c;
 	core_begin_mark(t->backups->config.core, &c->request, marked_cb, t);
 	return CALL_AGAIN;
 }
 
-static int describe(struct task *t, struct capture *c, const struct store_vm *vm)
+static int describe(struct task *t, struct capture *c, const struct subject *s)
 {
-	size_t n;
-	const struct store_volume *disks = node_disks(t->backups->config.node, vm, &n);
-	bool matches = n == c->mark.n_disks;
+	bool matches = s->n_disks == c->mark.n_disks;
 
-	for (size_t i = 0; matches && i < n; i++)
-		matches = strcmp(disks[i].id, c->mark.disks[i].id) == 0 &&
+	for (size_t i = 0; matches && i < s->n_disks; i++)
+		matches = strcmp(s->disks[i].id, c->mark.disks[i].id) == 0 &&
 			  repository_chunk_bytes(c->mark.disks[i].size) == c->request.bases[0][i].chunk_bytes;
 	if (!matches)
 		return err_set(&t->error, -EAGAIN, "the VM's disks changed during the mark");
-	definition_pack(&t->backups->config, vm, &c->definition);
-	memcpy(c->kernel, vm->kernel_digest, sizeof c->kernel);
-	memcpy(c->initrd, vm->initrd_digest, sizeof c->initrd);
+	if (!s->vm) {
+		definition_pack_volume(&t->backups->config, s->disks, &c->definition);
+		return 0;
+	}
+	definition_pack(&t->backups->config, s->vm, &c->definition);
+	memcpy(c->kernel, s->vm->kernel_digest, sizeof c->kernel);
+	memcpy(c->initrd, s->vm->initrd_digest, sizeof c->initrd);
+	return 0;
+}
+
+/* An image and the configuration need no mark. */
+static int describe_diskless(struct task *t, struct capture *c, const struct subject *s)
+{
+	struct pack p = {.out = &c->definition};
+
+	c->mark.wall = clock_cluster();
+	memcpy(c->image, s->digest, sizeof c->image);
+	pack_map(&p);
+	pack_kv_u64(&p, "version", DEFINITION_VERSION);
+	if (s->kind == SUBJECT_IMAGE)
+		pack_kv_str(&p, "digest", s->digest);
+	else
+		configuration_pack(t->backups, &p);
+	pack_end(&p);
 	return 0;
 }
 
 static int mark_cb(struct task *t, void *arg)
 {
 	struct capture *c = arg;
-	const struct store_vm *vm;
+	struct subject s;
 	int rc;
 
 	if (c->is_begun && !c->is_done)
 		return CALL_AGAIN;
-	rc = check_vm(t, &vm);
+	rc = check_cb(t, &s);
 	if (rc < 0)
 		return rc;
-	CHECK(vm != NULL);
-	if (encrypted_check_repository(t, vm, c->ready) < 0) /* also after the mark: a disk may have been attached */
+	if (!s.disks)
+		return describe_diskless(t, c, &s);
+	/* Also after the mark: a disk may have been attached. */
+	if (s.vm && encrypted_check_repository(t, s.vm, c->ready) < 0)
 		return -EINVAL;
 	if (!c->is_begun)
-		return begin_mark(t, c, vm);
-	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, vm);
+		return begin_mark(t, c, &s);
+	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, &s);
 }
 
 static int explain_cb(struct task *t, void *arg)
@@ -194,18 +220,34 @@ static int send_definition(struct operation *op, const struct buf *definition)
 }
 
 /* A restore checks the digest, so a damaged file would make the point useless. */
+static int open_intact(struct task *t, const char *digest)
+{
+	const char *folder = images_folder(t->backups->config.core->images);
+	char path[IMAGE_PATH_MAX];
+
+	image_path(folder, digest, path);
+	return image_verify(folder, digest, &t->control.cancel) < 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+}
+
 static int send_boot_file(struct operation *op, const char *name, const char *digest)
 {
-	const char *folder = images_folder(op->task->backups->config.core->images);
-	char path[IMAGE_PATH_MAX];
-	int rc = digest[0] ? image_verify(folder, digest, &op->task->control.cancel) : 0;
+	int fd = digest[0] ? open_intact(op->task, digest) : -1;
 
-	if (rc < 0)
-		return err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the VM's %s", name);
-	if (!digest[0])
-		return 0;
-	image_path(folder, digest, path);
-	return send_file(op, name, open(path, O_RDONLY | O_CLOEXEC));
+	if (fd >= 0)
+		return send_file(op, name, fd);
+	return digest[0] ? err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the VM's %s", name) : 0;
+}
+
+/* As a disk, because the files of a point must fit into memory. */
+static int send_image(struct operation *op, const char *digest)
+{
+	int fd = open_intact(op->task, digest), rc;
+
+	if (fd < 0)
+		return err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the image");
+	rc = operation_send(op, &repository_disk_type, &(struct repository_disk){.name = DISK_IMAGE}, fd);
+	(void)close(fd);
+	return rc;
 }
 
 /* A stopped VM has nothing to freeze, and its mark has no text. */
@@ -224,9 +266,11 @@ static int send_point(struct operation *op, const struct capture *c, const char 
 		(void)snprintf(t->warning, sizeof t->warning, FREEZE_FAILED ": %s", reason);
 		log_warning("vm %s: %s", c->request.vm, t->warning);
 	}
-	text_fit(start.vm, sizeof start.vm, c->request.vm);
+	text_fit(start.vm, sizeof start.vm, t->spec.source.vm);
 	text_fit(start.name, sizeof start.name, name);
 	text_fit(start.note, sizeof start.note, t->job.id);
+	if (rc == 0 && c->image[0])
+		rc = send_image(op, c->image);
 	if (rc == 0)
 		rc = send_definition(op, &c->definition);
 	if (rc == 0)
@@ -322,7 +366,7 @@ static int take_as_owner(struct task *t, const char *name, const struct store_re
 int take_point(struct task *t, const char *name)
 {
 	struct store_repository row;
-	int rc = task_call(t, check_cb, NULL);
+	int rc = task_call(t, check_cb, &(struct subject){0});
 
 	if (rc == 0)
 		rc = repository_claim(t);

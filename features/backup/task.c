@@ -63,7 +63,7 @@ void task_warn(struct task *t, const char *format, ...)
 	size_t used = strlen(t->warning);
 	va_list ap;
 
-	text_fit(t->warning + used, sizeof t->warning - used, used ? "; " : "");
+	(void)snprintf(t->warning + used, sizeof t->warning - used, "%s", used ? "; " : "");
 	used = strlen(t->warning);
 	va_start(ap, format);
 	(void)vsnprintf(t->warning + used, sizeof t->warning - used, format, ap);

@@ -41,15 +41,15 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_BACKUP_TARGET_FAILING] = {
 		.code = "backup-target-failing", .severity = ALERT_WARNING,
-		.cause = "A node cannot write, read or list a target that a policy uses, or does not see the files of "
+		.cause = "A node cannot write, read or list a target, or does not see the files of "
 			 "another node. The test is repeated every minute.",
 		.remedy = "correct the cause, then check with `kedge backup-target test NAME`",
 		.resolved = "no longer fails its test",
 	},
 	[ALERT_BACKUP_ORPHANED] = {
 		.code = "backup-orphaned", .severity = ALERT_WARNING,
-		.cause = "A VM set has erased members that were backed up. Retention does not apply to deleted VMs.",
-		.remedy = "delete them with `kedge backup rm VM`, and limit the policy to VMs that keep data",
+		.cause = "A VM set has erased members that were backed up. No policy has `keep-erased`, or it does not apply.",
+		.remedy = "set keep-erased in the backup policy, or delete them with `kedge backup rm VM`",
 		.resolved = "no longer has backups of erased members",
 		.object_kind = "vm-set",
 	},

@@ -13,6 +13,7 @@ const struct param params_backup_destroy[] = {
 	{"name", PARAM_STRING, .help = "the deleted VM; required without repository", .level = FEATURE_BACKUP},
 	{"repository", PARAM_STRING, .help = "its repository, from backup.list", .level = FEATURE_BACKUP},
 	{"target", PARAM_STRING, .help = "the backup target; required if several are possible"},
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "forget the repository if it has vanished from the target"},
 	{0},
 };
 
@@ -30,7 +31,7 @@ static int read_source(struct api *api, const struct msgpack_object *params, str
 	if (given && strcmp(ret->cluster, api->cluster) != 0)
 		return err_set(e, PROTO_E_CONFLICT, "this cluster does not own the repository, and only reads it");
 	text_fit(ret->cluster, sizeof ret->cluster, api->cluster);
-	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	if (backup_read_subject(params, ret->vm, e) < 0 ||
 	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
 		return PROTO_E_INVALID;
 	if (store_target_is_builtin(ret->key.target) || !ret->key.target[0])
@@ -48,17 +49,17 @@ static bool matches(const struct backup_source *wanted, const struct store_repos
 /* The repositories of a current VM with the name are chosen only if there are no others. */
 static int choose_row(struct api *api, const struct backup_source *wanted, struct store_repository *ret, struct err *e)
 {
-	const struct store_vm *vm = node_find_vm(api->node, wanted->vm);
 	struct store_repository *rows;
 	size_t n = store_repositories(api->store, &rows), deleted = 0, current = 0;
 	struct project_set projects;
 
 	scope_projects(api->caller, &projects);
 	for (size_t i = 0; i < n; i++) {
-		bool is_current = vm && strcmp(vm->spec.uuid, rows[i].key.uuid) == 0;
+		bool is_current;
 
 		if (!matches(wanted, &rows[i]) || !project_set_has(&projects, rows[i].project))
 			continue;
+		is_current = subject_exists(api->store, api->node, &rows[i]);
 		if (!is_current || deleted == 0)
 			*ret = rows[i];
 		current += is_current;
@@ -96,6 +97,7 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 	    backups_check_destroy(backup_state(api)->backups, id, &row, e) < 0)
 		return e->code;
 	job.source.key = row.key;
+	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &job.accept_loss);
 	scope_enter(api, row.project, c);
 	backup_job_create(id, BACKUP_JOB_DESTROY, &job, &c->bodies);
 	c->n_bodies++;

@@ -10,6 +10,8 @@
 
 #include <string.h>
 
+#define EXPIRY_GRACE (86400 * USEC_PER_SEC)
+
 /* ---- tests of targets ---- */
 
 void method_backup_target_test(struct api *api, struct request *r)
@@ -102,20 +104,22 @@ static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
 		    !backup_find_problem(l->api, backup_plan_row(plan, &duty->key), duty, &problem))
 			continue;
 		reported = duty->vm;
-		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_AT_RISK], duty->vm, "vm %s on target %s: %s", duty->vm,
-				  duty->key.target, problem.text);
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_AT_RISK], duty->vm, "%s%s on target %s: %s",
+				  subject_noun(duty->vm), duty->vm, duty->key.target, problem.text);
 	}
 }
 
-/* The members of a set are named SET-NUMBER. */
-static bool is_erased_member(struct api *api, const struct store_repository *row, const char *set)
+/* Backups that will expire need no attention. */
+static bool is_orphan(struct api *api, const struct store_repository *row, const char *set)
 {
-	size_t n = strlen(set);
-	const char *rest = row->vm + n;
+	const struct backups *b = backup_state(api)->backups;
+	char found[NAME_BYTES_MAX];
+	usec_t keep;
 
-	return strncmp(row->vm, set, n) == 0 && rest[0] == '-' && rest[1] &&
-	       !rest[1 + strspn(rest + 1, "0123456789")] && !store_target_is_builtin(row->key.target) &&
-	       !node_find_vm(api->node, row->vm);
+	if (strncmp(row->vm, set, strlen(set)) != 0 || !backups_find_set(b, row, found) || strcmp(found, set) != 0)
+		return false;
+	keep = backup_keeps_erased(backups_plan(b), row->key.target);
+	return !keep || clock_cluster() > row->attempted + keep + EXPIRY_GRACE;
 }
 
 static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
@@ -127,7 +131,7 @@ static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
 
 		memcpy(set, next[0], sizeof set);
 		for (size_t i = 0; i < plan->n_rows; i++)
-			n += is_erased_member(l->api, &plan->rows[i], set);
+			n += is_orphan(l->api, &plan->rows[i], set);
 		if (n > 0)
 			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_ORPHANED], set,
 					  "vm-set %s: the backups of erased members never expire (repositories: %zu)",

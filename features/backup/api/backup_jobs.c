@@ -2,6 +2,7 @@
  * The methods that start backup jobs. They refuse what the cluster state already rules out; the job does the rest. */
 #include "features/backup/api/backups.h"
 
+#include "agent/api/apply_spec.h"
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
 #include "features/backup/api/feature.h"
@@ -14,10 +15,6 @@
 #define VM_PARAMS \
 	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP}, \
 	{"target", PARAM_STRING, .help = "the backup target; required if several are possible. The default for a snapshot is builtin"}
-#define POINT_PARAMS \
-	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
-	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
-	{"point", PARAM_STRING, "the point's ID, from backup.points", .required = true}
 #define ENCRYPTED_PARAM \
 	{"encrypted", PARAM_BOOLEAN, "whether the new volumes are encrypted; if omitted, each is like its source", .level = FEATURE_ENCRYPTION}
 /* clang-format on */
@@ -149,7 +146,7 @@ static int check_target(struct api *api, const char *name, struct err *e)
 static int read_names(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
 {
 	text_fit(ret->cluster, sizeof ret->cluster, api->cluster);
-	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	if (backup_read_subject(params, ret->vm, e) < 0 ||
 	    backup_read_name(params, "target", ret->key.target, sizeof ret->key.target, e) < 0)
 		return PROTO_E_INVALID;
 	return check_target(api, ret->key.target, e);
@@ -207,7 +204,7 @@ static int find_row(struct api *api, const struct msgpack_object *params, struct
 	return rc;
 }
 
-static int read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+int backup_read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	char path[BACKUP_PATH_BYTES];
 
@@ -234,11 +231,9 @@ static void set_result(const char *id, struct change *c)
 	change_require_level(c, FEATURE_BACKUP);
 }
 
-typedef int (*job_planner)(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
-
 /* A repeated request finds its job, whatever that has changed meanwhile. */
-static int create(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
-		  struct change *c, struct err *e)
+int backup_create_job(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
+		      struct change *c, struct err *e)
 {
 	struct backup_job job = {0};
 	struct store_job repeated;
@@ -252,6 +247,9 @@ static int create(struct api *api, const struct msgpack_object *params, const ch
 	rc = plan(api, params, &job, e);
 	if (rc < 0)
 		return rc;
+	if (subject_kind(job.source.key.uuid) != SUBJECT_VM &&
+	    apply_check_level(api, FEATURE_SITE_BACKUP, "backup of", job.source.vm, "a job", "", e) < 0)
+		return e->code;
 	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
 	if (job.encryption != BACKUP_AS_SOURCE)
 		change_require_level(c, FEATURE_ENCRYPTION);
@@ -278,6 +276,22 @@ static int read_vm(struct api *api, const struct msgpack_object *params, struct 
 	return 0;
 }
 
+/* Only VMs have snapshots. */
+static int read_subject(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	struct backup_source *source = &ret->source;
+
+	if (read_names(api, params, source, e) < 0)
+		return e->code;
+	if (ret->name[0] || !strchr(source->vm, ':'))
+		return read_vm(api, params, ret, e);
+	if (!subject_named(api->store, api->node, source->vm, source->key.uuid))
+		return err_set(e, PROTO_E_NOT_FOUND, "%s not found (kedge backup ls)", source->vm);
+	if (subject_kind(source->key.uuid) == SUBJECT_CONFIGURATION) /* it holds all secrets */
+		return authorize_or_deny(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL, e);
+	return 0;
+}
+
 static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	char *target = ret->source.key.target;
@@ -287,7 +301,7 @@ static int plan_run(struct api *api, const struct msgpack_object *params, struct
 	if (strcmp(ret->name, BACKUP_LATEST) == 0)
 		return err_set(e, PROTO_E_INVALID,
 			       "'" BACKUP_LATEST "' always means the newest point; choose another name");
-	if (read_vm(api, params, ret, e) < 0)
+	if (read_subject(api, params, ret, e) < 0)
 		return e->code;
 	if (ret->name[0] && !target[0])
 		text_fit(target, sizeof ret->source.key.target, BUILTIN_TARGET);
@@ -298,8 +312,8 @@ static int plan_run(struct api *api, const struct msgpack_object *params, struct
 
 int method_backup_run(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, unpack_key(params, "snapshot") ? BACKUP_JOB_SNAPSHOT : BACKUP_JOB_TAKE, plan_run, c,
-		      e);
+	return backup_create_job(api, params, unpack_key(params, "snapshot") ? BACKUP_JOB_SNAPSHOT : BACKUP_JOB_TAKE,
+				 plan_run, c, e);
 }
 
 static int plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
@@ -312,12 +326,12 @@ static int plan_maintenance(struct api *api, const struct msgpack_object *params
 
 int method_backup_verify(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BACKUP_JOB_VERIFY, plan_maintenance, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_VERIFY, plan_maintenance, c, e);
 }
 
 int method_backup_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BACKUP_JOB_PRUNE, plan_maintenance, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_PRUNE, plan_maintenance, c, e);
 }
 
 int method_backup_drill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -332,6 +346,8 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 			       BACKUP_CONSOLE_BYTES_MAX - 1);
 	if (find_row(api, params, &source, &row, e) < 0)
 		return e->code;
+	if (subject_kind(row.key.uuid) != SUBJECT_VM)
+		return err_set(e, PROTO_E_INVALID, "%s cannot boot; use kedge backup verify", row.vm);
 	if (!row.newest_point[0])
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no points (kedge backup run %s)", row.vm, row.vm);
 	jobs_derive_id(params, id);
@@ -356,11 +372,26 @@ static int read_encryption(struct api *api, const struct msgpack_object *params,
 	return 0;
 }
 
+static int plan_volume(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	const char *name = ret->name[0] ? ret->name : subject_bare_name(ret->source.vm);
+	struct store_volume v;
+
+	if (subject_kind(ret->source.key.uuid) != SUBJECT_VOLUME)
+		return err_set(e, PROTO_E_INVALID, "only kedge site rebuild restores %s", ret->source.vm);
+	if (store_volume(api->store, name, &v))
+		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists; choose another name with --as", name);
+	return read_encryption(api, params, ret, e);
+}
+
 static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
-	if (read_point(api, params, ret, e) < 0 || backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
+	if (backup_read_point(api, params, ret, e) < 0 ||
+	    backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
 	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
 		return e->code;
+	if (subject_kind(ret->source.key.uuid) != SUBJECT_VM)
+		return plan_volume(api, params, ret, e);
 	if (ret->name[0] && node_find_vm(api->node, ret->name))
 		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
 	if (!ret->name[0] && node_find_vm(api->node, ret->source.vm))
@@ -373,7 +404,7 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 
 int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BACKUP_JOB_RESTORE, plan_restore, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_RESTORE, plan_restore, c, e);
 }
 
 static int plan_clone(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
@@ -391,7 +422,7 @@ static int plan_clone(struct api *api, const struct msgpack_object *params, stru
 
 int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
+	return backup_create_job(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
 }
 
 static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
@@ -399,7 +430,7 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, s
 	const char *name = ret->source.vm;
 	const struct store_vm *vm;
 
-	if (read_point(api, params, ret, e) < 0)
+	if (backup_read_point(api, params, ret, e) < 0)
 		return e->code;
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
 	vm = node_find_vm(api->node, name);
@@ -421,14 +452,14 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, s
 
 int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BACKUP_JOB_ROLLBACK, plan_rollback, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_ROLLBACK, plan_rollback, c, e);
 }
 
 static int plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	struct store_repository row;
 
-	if (read_point(api, params, ret, e) < 0)
+	if (backup_read_point(api, params, ret, e) < 0)
 		return e->code;
 	if (strcmp(ret->source.cluster, api->cluster) != 0 || !store_repository(api->store, &ret->source.key, &row) ||
 	    strcmp(row.vm, ret->source.vm) != 0)
@@ -440,7 +471,7 @@ static int plan_forget(struct api *api, const struct msgpack_object *params, str
 
 int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BACKUP_JOB_FORGET, plan_forget, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_FORGET, plan_forget, c, e);
 }
 
 static int plan_export(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
@@ -450,10 +481,10 @@ static int plan_export(struct api *api, const struct msgpack_object *params, str
 	ret->node = method_node(api, params);
 	if (!store_node(api->store, ret->node, &node) || strcmp(node.role, "witness") == 0)
 		return err_set(e, PROTO_E_INVALID, "--node names an unknown node or a witness (kedge node ls)");
-	return read_point(api, params, ret, e);
+	return backup_read_point(api, params, ret, e);
 }
 
 int method_backup_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return create(api, params, BACKUP_JOB_EXPORT, plan_export, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_EXPORT, plan_export, c, e);
 }

@@ -3,6 +3,7 @@
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/kinds.h"
 #include "features/backup/backup.h"
 
 #include <stdlib.h>
@@ -11,17 +12,28 @@
 static const struct message_type *type_of(const struct message_bin *encoded)
 {
 	static const struct message_type *const types[] = {
-		&command_backup_claim_type,   &command_backup_commit_type, &command_backup_note_type,
-		&command_backup_handoff_type, &command_restore_begin_type, &command_restore_filled_type,
-		&command_restore_end_type,    &command_job_create_type,    &command_job_update_type,
-		&command_image_held_type,     &command_vm_want_type,       &command_site_put_type,
-		&command_site_ask_type,       &command_site_drop_type,     &command_snapshot_copies_type};
+		&command_backup_claim_type,   &command_backup_commit_type,   &command_backup_note_type,
+		&command_backup_handoff_type, &command_restore_begin_type,   &command_restore_filled_type,
+		&command_restore_end_type,    &command_job_create_type,      &command_job_update_type,
+		&command_image_held_type,     &command_vm_want_type,         &command_site_put_type,
+		&command_site_ask_type,       &command_site_drop_type,       &command_snapshot_copies_type,
+		&command_resource_put_type,   &command_resource_expect_type, &command_resource_own_type,
+		&command_project_enter_type,  &command_image_add_type,       &command_image_uefi_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
 		if (types[i]->id == id)
 			return types[i];
 	return NULL;
+}
+
+/* Only a rebuild stores objects. */
+static bool complete_put(struct api *api, struct command_resource_put *put)
+{
+	const struct kind_ops *ops = kind_ops_named(put->key.kind);
+
+	put->limit = ops ? ops->limit : 0;
+	return ops && !ops->plan && store_level(api->store) >= FEATURE_SITE_BACKUP;
 }
 
 /* Each command is encoded again, because one that nodes cannot decode would stop them. */
@@ -36,6 +48,8 @@ static int add_commands(struct api *api, const struct msgpack_object *commands, 
 		size_t used = 0;
 
 		is_valid = type && message_decode_whole(type, rest.p, rest.n, body, &used) == 0;
+		if (is_valid && type == &command_resource_put_type)
+			is_valid = complete_put(api, body);
 		if (is_valid)
 			change_add(c, type, body);
 		rest = (struct message_bin){rest.p + used, rest.n - used};

@@ -33,6 +33,13 @@ int backup_read_name(const struct msgpack_object *params, const char *key, char 
 		       size - 1);
 }
 
+int backup_read_subject(const struct msgpack_object *params, char ret[NAME_BYTES_MAX], struct err *e)
+{
+	if (unpack_str(unpack_key(params, "name"), ret, NAME_BYTES_MAX) && name_is_valid(subject_bare_name(ret)))
+		return 0;
+	return backup_read_name(params, "name", ret, NAME_BYTES_MAX, e);
+}
+
 int backup_check_target(struct api *api, const char *name, struct err *e)
 {
 	char first[1][NAME_BYTES_MAX];
@@ -52,7 +59,7 @@ static int read_query(struct api *api, const struct msgpack_object *params, stru
 {
 	const struct msgpack_object *at = unpack_key(params, "at");
 
-	if (backup_read_name(params, "name", ret->vm, sizeof ret->vm, e) < 0 ||
+	if (backup_read_subject(params, ret->vm, e) < 0 ||
 	    backup_read_name(params, "target", ret->target, sizeof ret->target, e) < 0 ||
 	    backup_read_name(params, "cluster", ret->cluster, sizeof ret->cluster, e) < 0)
 		return PROTO_E_INVALID;
@@ -101,7 +108,7 @@ static void pack_drill(const struct store_drill *drill, struct pack *p)
 static void pack_row(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
 		     struct pack *p)
 {
-	const struct store_vm *vm = node_find_vm(api->node, row->vm);
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	struct backup_source source = {.key = row->key};
 	char path[BACKUP_PATH_BYTES];
 	struct project_set projects;
@@ -116,12 +123,13 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_map(p);
 	pack_kv_str(p, "vm", row->vm);
 	pack_kv_str(p, "project", row->project[0] ? row->project : NULL);
-	pack_kv_bool(p, "vm_exists", vm && strcmp(vm->spec.uuid, row->key.uuid) == 0);
+	pack_kv_bool(p, "vm_exists", subject_exists(api->store, api->node, row));
 	pack_kv_str(p, "target", row->key.target);
 	pack_kv_str(p, "repository", path);
 	pack_kv_bool(p, "scheduled", duty != NULL);
-	pack_kv_bool(p, "overdue",
-		     duty && backup_is_overdue(backups_plan(backup_state(api)->backups), duty, clock_cluster()));
+	pack_kv_bool(p, "overdue", duty && backup_is_overdue(plan, duty, clock_cluster()));
+	pack_time(p, "next_run", duty ? backup_next_run(plan, duty, clock_cluster()) : 0);
+	pack_time(p, "next_drill", duty ? backup_next_drill(plan, duty, clock_cluster()) : 0);
 	pack_kv_u64(p, "points", row->points);
 	pack_time(p, "newest", row->newest);
 	pack_kv_u64(p, "stored_bytes", row->stored_bytes);
@@ -236,9 +244,9 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 			continue;
 		clock_format(row->newest, newest, sizeof newest);
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_OVERDUE], duty->vm,
-				  "vm %s has no backup on %s %s%s%s%s", duty->vm, duty->key.target,
-				  row->newest ? "since " : "yet", row->newest ? newest : "", row->failures ? ": " : "",
-				  row->failures ? row->error : "");
+				  "%s%s has no backup on %s %s%s%s%s", subject_noun(duty->vm), duty->vm,
+				  duty->key.target, row->newest ? "since " : "yet", row->newest ? newest : "",
+				  row->failures ? ": " : "", row->failures ? row->error : "");
 	}
 }
 
@@ -252,8 +260,8 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 		if (row->prune_failures >= PRUNE_FAILURES_ALERT && backup_plan_duty(plan, &row->key) &&
 		    !has_alert(l, first, row->vm))
 			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_PRUNE_FAILING], row->vm,
-					  "vm %s: its backups on %s cannot be pruned: %s", row->vm, row->key.target,
-					  row->prune_error);
+					  "%s%s: its backups on %s cannot be pruned: %s", subject_noun(row->vm),
+					  row->vm, row->key.target, row->prune_error);
 	}
 }
 
@@ -293,6 +301,7 @@ void backups_find_alerts(struct trouble_list *l)
 
 		if (row->damage[0] && !has_alert(l, first, row->vm))
 			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_DAMAGED], row->vm,
-					  "vm %s has damaged backups on %s: %s", row->vm, row->key.target, row->damage);
+					  "%s%s has damaged backups on %s: %s", subject_noun(row->vm), row->vm,
+					  row->key.target, row->damage);
 	}
 }

@@ -6,9 +6,24 @@
 #include "agent/api/methods.h"
 
 struct backup_duty;
+struct backup_job;
 struct trouble_list;
 
 /* ---- backup_jobs.c: each creates a job ---- */
+
+/* clang-format off */
+#define POINT_PARAMS \
+	{"target", PARAM_STRING, "the backup target", .required = true, .level = FEATURE_BACKUP}, \
+	{"repository", PARAM_STRING, "the point's repository, from backup.points", .required = true}, \
+	{"point", PARAM_STRING, "the point's ID, from backup.points", .required = true}
+/* clang-format on */
+
+/* Read and authorize those parameters. */
+int backup_read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
+
+typedef int (*job_planner)(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
+int backup_create_job(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
+		      struct change *c, struct err *e);
 
 extern const struct param params_backup_run[], params_backup_verify[], params_backup_prune[], params_backup_drill[],
 	params_backup_point[], params_backup_rollback[], params_backup_restore[], params_backup_export[];
@@ -35,6 +50,9 @@ int method_backup_key_applied(struct api *api, const struct msgpack_object *para
 
 /* Read the optional parameter @key, which must be a valid name. */
 int backup_read_name(const struct msgpack_object *params, const char *key, char *ret, size_t size, struct err *e);
+/* The same for `name`, which may be that of any subject (features/backup/subject.h). */
+int backup_read_subject(const struct msgpack_object *params, char ret[NAME_BYTES_MAX], struct err *e);
+
 /* PROTO_E_NOT_FOUND unless the target @name exists. For "", any target will do. */
 int backup_check_target(struct api *api, const char *name, struct err *e);
 
@@ -55,6 +73,15 @@ void backup_health_find_alerts(struct trouble_list *l);
 extern const struct param params_backup_destroy[];
 
 int method_backup_destroy(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+
+/* ---- backup_files.c, site_rebuild.c ---- */
+
+extern const struct param params_backup_files[], params_site_rebuild_plan[], params_site_rebuild[];
+
+void method_backup_files(struct api *api, struct request *r);
+void method_backup_fetch(struct api *api, struct request *r);
+void method_site_rebuild_plan(struct api *api, struct request *r);
+int method_site_rebuild(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* ---- snapshots.c ---- */
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The metrics of backups and recovery sites. */
 #include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@ enum {
 	M_site_last_test_duration_seconds,
 	M_backup_points,
 	M_backup_last_point_timestamp_seconds,
+	M_backup_next_run_timestamp_seconds,
 	M_backup_stored_bytes,
 	M_backup_consecutive_failures,
 	M_backup_consecutive_prune_failures,
@@ -36,6 +38,9 @@ const struct metric backup_metrics[] = {
 	[M_backup_last_point_timestamp_seconds] = {"kedge_backup_last_point_timestamp_seconds", "gauge",
 						   "The instant that the newest point shows, in Unix time.",
 						   .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_next_run_timestamp_seconds] = {"kedge_backup_next_run_timestamp_seconds", "gauge",
+						 "When the next backup is due, in Unix time.",
+						 .labels = {"vm", "target"}, .object_kind = "vm"},
 	[M_backup_stored_bytes] = {"kedge_backup_stored_bytes", "gauge",
 				   "The size of the VM's repository on the target.", .labels = {"vm", "target"},
 				   .object_kind = "vm"},
@@ -100,16 +105,18 @@ static void put_standby(struct api *api, struct buf *out, const char *vm)
 
 void backup_collect(struct api *api, struct buf *out)
 {
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	struct store_repository *rows = NULL;
 	size_t n = store_repositories(api->store, &rows), n_vms = 0;
 	const struct store_vm *vms = store_plans_stamp(api->store).count ? node_vms(api->node, &n_vms) : NULL;
 
-	for (size_t i = 0; i < n; i++) {
-		const struct store_vm *vm = node_find_vm(api->node, rows[i].vm);
-
-		if (vm && strcmp(vm->spec.uuid, rows[i].key.uuid) == 0)
+	for (size_t i = 0; i < n; i++)
+		if (subject_exists(api->store, api->node, &rows[i]))
 			put_repository(out, &rows[i]);
-	}
+	for (size_t i = 0; i < plan->n_duties; i++)
+		metric_put(out, &backup_metrics[M_backup_next_run_timestamp_seconds], plan->duties[i].vm,
+			   plan->duties[i].key.target,
+			   metric_seconds(backup_next_run(plan, &plan->duties[i], clock_cluster())));
 	for (size_t i = 0; i < n_vms; i++)
 		put_standby(api, out, vms[i].spec.name);
 	free(rows);

@@ -12,11 +12,6 @@
 
 #define POLL_EVERY (200 * USEC_PER_MS)
 
-struct point {
-	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], repository[CELL_BYTES], id[DIGEST_BYTES_MAX], time[32];
-	char snapshot[NAME_BYTES_MAX];
-};
-
 /* ---- jobs ---- */
 
 static int submit(const struct args *args, const char *method, struct pack *p, char ret_id[NAME_BYTES_MAX],
@@ -54,6 +49,7 @@ static int run_last_job(const struct args *args, const char *method, struct pack
 			struct buf *warnings, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
+	const char *noun = strchr(vm, ':') ? "" : "vm ";
 	int rc = submit(args, method, p, id, e);
 
 	if (rc == 0 && !args->detach)
@@ -63,9 +59,9 @@ static int run_last_job(const struct args *args, const char *method, struct pack
 	if (args->json)
 		print_job(id, warnings);
 	else if (args->detach)
-		(void)printf("vm %s: job started (kedge job show %s)\n", vm, id);
+		(void)printf("%s%s: job started (kedge job show %s)\n", noun, vm, id);
 	else
-		(void)printf("vm %s: %s\n", vm, done);
+		(void)printf("%s%s: %s\n", noun, vm, done);
 	return 0;
 }
 
@@ -173,8 +169,7 @@ static int find_point(const struct args *args, const char *vm, const char *at, s
 	return ask_point(args, vm, at, ret, e);
 }
 
-/* The first word is VM or VM@POINT. */
-static int find_named_point(const struct args *args, struct point *ret, struct err *e)
+int backup_find_named_point(const struct args *args, struct point *ret, struct err *e)
 {
 	const char *word = args->words[0], *at = strchr(word, '@');
 	char vm[2 * NAME_BYTES_MAX];
@@ -183,7 +178,7 @@ static int find_named_point(const struct args *args, struct point *ret, struct e
 	return find_point(args, vm, at ? at + 1 : "latest", ret, e);
 }
 
-static void begin_for_point(const struct point *point, struct pack *p, struct buf *params)
+void backup_begin_for_point(const struct point *point, struct pack *p, struct buf *params)
 {
 	ask_begin(p, params);
 	pack_kv_str(p, "target", point->target);
@@ -203,17 +198,21 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 	struct point point;
 	char done[300];
 	struct pack p;
-	int rc = find_named_point(args, &point, e);
+	int rc = backup_find_named_point(args, &point, e);
 
 	if (rc < 0)
 		return rc;
-	(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
-		       copy ? "; to start it: kedge vm start " : "", copy ? copy : "");
-	begin_for_point(&point, &p, &params);
+	if (copy && strchr(point.vm, ':'))
+		(void)snprintf(done, sizeof done, "restored from %s as volume %.63s", point.time, copy);
+	else
+		(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
+			       copy ? "; to start it: kedge vm start " : "", copy ? copy : "");
+	backup_begin_for_point(&point, &p, &params);
 	pack_optional(&p, "as", copy);
 	pack_optional(&p, "network", args->network);
 	pack_encryption(args, &p);
-	return run_last_job(args, "backup.restore", &p, copy ? copy : point.vm, done, warnings, e);
+	return run_last_job(args, "backup.restore", &p, copy && !strchr(point.vm, ':') ? copy : point.vm, done,
+			    warnings, e);
 }
 
 int command_restore(const struct args *args, struct err *e)
@@ -279,7 +278,7 @@ int command_snapshot_rm(const struct args *args, struct err *e)
 	if (strcmp(point.snapshot, name) != 0 && strncmp(point.id, name, strlen(name)) != 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no snapshot '%s' (kedge snapshot ls %s)", point.vm,
 			       name, point.vm);
-	begin_for_point(&point, &p, &params);
+	backup_begin_for_point(&point, &p, &params);
 	return run_job(args, "backup.forget", &p, point.vm, point.snapshot[0] ? "snapshot deleted" : "point deleted",
 		       e);
 }
@@ -296,7 +295,7 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 		return rc;
 	(void)snprintf(done, sizeof done, "rolled back to %s%s", point.time,
 		       args->accept_data_loss ? "" : "; the snapshot before-rollback-* has the previous content");
-	begin_for_point(&point, &p, &params);
+	backup_begin_for_point(&point, &p, &params);
 	if (args->accept_data_loss)
 		pack_kv_bool(&p, "accept_data_loss", true);
 	return run_job(args, "backup.rollback", &p, point.vm, done, e);
@@ -334,10 +333,10 @@ int command_backup_export(const struct args *args, struct err *e)
 
 	if (!args->node)
 		return err_set(e, PROTO_E_INVALID, "backup export: --node NODE is missing (kedge node ls)");
-	rc = find_named_point(args, &point, e);
+	rc = backup_find_named_point(args, &point, e);
 	if (rc < 0)
 		return rc;
-	begin_for_point(&point, &p, &params);
+	backup_begin_for_point(&point, &p, &params);
 	pack_kv_str(&p, "node", args->node);
 	rc = submit(args, "backup.export", &p, id, e);
 	while (rc >= 0 && (rc = poll_export(args, id, e)) > 0)

@@ -5,6 +5,19 @@
 
 #include "cli/command.h"
 
+struct point {
+	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], repository[CELL_BYTES], id[DIGEST_BYTES_MAX], time[32];
+	char snapshot[NAME_BYTES_MAX];
+};
+
+/* The first word is VM or VM@POINT. */
+int backup_find_named_point(const struct args *args, struct point *ret, struct err *e);
+void backup_begin_for_point(const struct point *point, struct pack *p, struct buf *params);
+
+/* ask_read() for a method that may take minutes. */
+int backup_ask_patiently(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret,
+			 struct err *e);
+
 /* backup.c: commands that start a job. */
 int command_backup_run(const struct args *args, struct err *e);
 int command_backup_verify(const struct args *args, struct err *e);
@@ -27,6 +40,9 @@ int command_snapshot_ls(const struct args *args, struct err *e);
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e);
 
 int command_volume_unlock(const struct args *args, struct err *e);
+int command_backup_files(const struct args *args, struct err *e);
+int command_backup_fetch(const struct args *args, struct err *e);
+int command_site_rebuild(const struct args *args, struct err *e);
 int command_backup_rm(const struct args *args, struct err *e);
 
 #endif

@@ -24,6 +24,8 @@ int command_backup_rm(const struct args *args, struct err *e)
 	pack_kv_str(&p, strchr(word, '/') ? "repository" : "name", word);
 	if (option_value(args, "--target"))
 		pack_kv_str(&p, "target", option_value(args, "--target"));
+	if (args->accept_data_loss)
+		pack_kv_bool(&p, "accept_data_loss", true);
 	rc = ask_change(args, "backup.destroy", &p, &answer, e);
 	(void)text_of(answer.result, "id", id, sizeof id);
 	rpc_free(&answer);

@@ -8,6 +8,23 @@
 #include <stdio.h>
 #include <string.h>
 
+#define PATIENCE (3600 * USEC_PER_SEC)
+
+int backup_ask_patiently(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret,
+			 struct err *e)
+{
+	struct rpc_target target = {0};
+	int rc = project_pack(args, p, e);
+
+	pack_end(p);
+	if (rc == 0)
+		rc = context_find(args, &target, e);
+	if (rc == 0)
+		rc = rpc_call(&target, method, p->out, deadline_request(PATIENCE), ret, e);
+	buf_free(p->out);
+	return rc;
+}
+
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
 	const char *const optional[][2] = {
@@ -48,6 +65,13 @@ static void add_size(struct table *t, const struct msgpack_object *map, const ch
 
 /* ---- the cluster's summary ---- */
 
+static void add_deleted(struct table *t, const struct msgpack_object *row)
+{
+	char name[NAME_BYTES_MAX];
+
+	table_cell(t, "%sdeleted", strchr(text_of(row, "vm", name, sizeof name), ':') ? "" : "VM ");
+}
+
 static void add_state(struct table *t, const struct msgpack_object *row)
 {
 	char text[CELL_BYTES];
@@ -57,7 +81,7 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 	else if (*text_of(row, "damage", text, sizeof text))
 		table_cell(t, "damaged: %s", text);
 	else if (!flag_of(row, "vm_exists"))
-		table_cell(t, "VM deleted");
+		add_deleted(t, row);
 	else if (*text_of(row, "problem", text, sizeof text))
 		table_cell(t, "%s: %s", flag_of(row, "overdue") ? "overdue" : "at risk", text);
 	else if (*text_of(row, "prune_error", text, sizeof text) && !flag_of(row, "overdue"))
@@ -86,7 +110,8 @@ static void add_drill(struct table *t, const struct msgpack_object *drill)
 
 static int list_summary(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"VM", "TARGET", "POINTS", "NEWEST", "STORED", "LAST DRILL", "STATE"};
+	static const char *const titles[] = {"VM",   "TARGET", "POINTS",     "NEWEST",
+					     "NEXT", "STORED", "LAST DRILL", "STATE"};
 	struct rpc_answer answer = {0};
 	int rc = ask_and_maybe_print(args, "backup.list", &answer, e);
 	const struct msgpack_object *rows = unpack_key(answer.result, "backups");
@@ -103,6 +128,7 @@ static int list_summary(const struct args *args, struct err *e)
 			add_text(&t, row, "target", CELL_BYTES);
 			table_cell(&t, "%llu", (unsigned long long)number_of(row, "points"));
 			add_text(&t, row, "newest", CELL_BYTES);
+			add_text(&t, row, "next_run", CELL_BYTES);
 			add_size(&t, row, "stored_bytes");
 			add_drill(&t, unpack_key(row, "drill"));
 			add_state(&t, row);

@@ -31,6 +31,16 @@ static const struct command site_commands[] = {
 	 "It is a failover to this site. If the VMs are still active here, they are first shut down and\n"
 	 "kept as snapshots handover-*. Only the blocks that differ are copied.",
 	 "--from --unplanned --skip-sync --no-start --yes --detach", 1, command_site_failback},
+	{"site rebuild",
+	 "TARGET [-f FILE --key FILE] [--cluster ID] [--at TIME] [--restore-access] [--dry-run] [--yes]",
+	 "recreate a lost cluster's configuration, VMs and volumes here",
+	 "  kedge site rebuild nas -f site.yaml --key nas.key --dry-run\n"
+	 "-f defines TARGET and its secret from FILE, also in a dry run, and ignores the other documents. The\n"
+	 "command lists what it can and cannot restore, and creates only what is missing. Users, tokens and\n"
+	 "whatever else gives access need --restore-access. --at uses the last points up to a UTC time.\n"
+	 "--accept-data-loss finishes even if some objects cannot be restored.",
+	 "-f --key --cluster --at --restore-access --accept-data-loss --dry-run --yes --detach", 1,
+	 command_site_rebuild},
 	{0},
 };
 
@@ -61,7 +71,8 @@ static const struct command backup_commands[] = {
 	{"backup run", "VM [--target NAME] [--freeze] [--detach]", "back up a VM now",
 	 "Stores all disks as of one instant, with the VM's definition. --freeze first freezes the guest's\n"
 	 "file systems through the guest agent. --target is needed if several targets are possible. --detach\n"
-	 "does not wait for the job. To begin, see kedge explain backup-target.",
+	 "does not wait for the job. To begin, see kedge explain backup-target.\n"
+	 "Instead of a VM, name volume:NAME or site:configuration.",
 	 "--target --freeze --detach", 1, command_backup_run},
 	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
 	 "  kedge backup ls                 # this cluster's backups and their state\n"
@@ -75,16 +86,26 @@ static const struct command backup_commands[] = {
 	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
 	 "damaged; --accept-data-loss forgets those points.",
 	 "--target --accept-data-loss --detach", 1, command_backup_prune},
-	{"backup rm", "VM|REPOSITORY [--target NAME] [--yes] [--detach]", "delete all backups of a deleted VM",
+	{"backup rm", "VM|REPOSITORY [--target NAME] [--accept-data-loss] [--yes] [--detach]",
+	 "delete all backups of a deleted VM",
 	 "This deletes the VM's points and snapshots from one target, and cannot be undone. If several\n"
-	 "deleted VMs had the name, give the repository that kedge backup ls --json shows.",
-	 "--target --yes --detach", 1, command_backup_rm},
+	 "deleted VMs had the name, give the repository that kedge backup ls --json shows.\n"
+	 "--accept-data-loss forgets a repository that has vanished from its target.",
+	 "--target --accept-data-loss --yes --detach", 1, command_backup_rm},
 	{"backup drill", "VM [--target NAME] [--console TEXT] [--detach]", "test that a VM's newest point boots",
 	 "Restores a temporary copy without NICs, and waits until it prints TEXT on its serial console, or\n"
 	 "else until its guest agent responds. kedge backup ls and kedge events show the measured times.",
 	 "--target --console --detach", 1, command_backup_drill},
-	{"backup export", "VM[@POINT] --node NODE [--target NAME] [--cluster ID]",
-	 "serve a point read-only over NBD, to fetch single files",
+	{"backup files", "VM[@POINT] [PATH] [--target NAME] [--cluster ID]", "list the files inside a point",
+	 "  kedge backup files web              # its file systems\n"
+	 "  kedge backup files web /sda1/etc\n"
+	 "The contacted node needs libguestfs, which reads the disks in a temporary VM.",
+	 "--target --cluster", 2 | MAY_LACK_LAST, command_backup_files},
+	{"backup fetch", "VM[@POINT] PATH [-f FILE] [--target NAME] [--cluster ID]", "copy one file out of a point",
+	 "  kedge backup fetch web@2026-03-01 /sda1/etc/hosts\n"
+	 "The file is created in the current directory, or as FILE; - is standard output. Nothing is overwritten.",
+	 "-f --target --cluster", 2, command_backup_fetch},
+	{"backup export", "VM[@POINT] --node NODE [--target NAME] [--cluster ID]", "serve a point read-only over NBD",
 	 "The disks are served as vda, vdb and so on, on a socket of NODE, until kedge job cancel.",
 	 "--node --target --cluster", 1, command_backup_export},
 	{"backup key", "export TARGET", "print the key of a backup target",
@@ -100,6 +121,7 @@ static const struct command backup_commands[] = {
 	 "recreate a VM from a backup",
 	 "  kedge restore web\n"
 	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
+	 "  kedge restore volume:archive\n"
 	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
 	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
 	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
@@ -136,6 +158,9 @@ static const struct cli_option cli_options[] = {
 	{.name = "--test"},
 	{.name = "--end-test"},
 	{.name = "--no-start"},
+	{.name = "--restore-access"},
+	{.name = "--at", .has_value = true},
+	{.name = "--key", .has_value = true, .before = "--to"},
 	{.name = "--target", .has_value = true},
 	{.name = "--as", .has_value = true, .before = "--configuration"},
 	{.name = "--console", .has_value = true, .before = "--configuration"},

@@ -29,16 +29,34 @@ bool backup_window_parse(const char *text, struct backup_window *ret)
 	return true;
 }
 
+bool backup_policy_includes(const struct backup_policy_spec *p, const char *what)
+{
+	for (size_t i = 0; i < p->n_include; i++)
+		if (strcmp(p->include[i], what) == 0)
+			return true;
+	return false;
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct backup_policy_spec *p = spec;
-	struct backup_window window;
+	uint32_t known = (uint32_t)backup_policy_includes(p, "configuration") + backup_policy_includes(p, "volumes") +
+			 backup_policy_includes(p, "images");
+	struct calendar calendar;
+	struct err e = {0};
 
-	if (!backup_window_parse(p->window, &window))
-		return mistake_set(m, unpack_key(root, "window"),
-				   "window must be two different UTC times, such as 22:00-06:00");
-	if (p->max_age && p->max_age <= p->interval)
-		return mistake_set(m, unpack_key(root, "max-age"), "max-age must be longer than interval");
+	if (known != p->n_include)
+		return mistake_set(m, unpack_key(root, "include"),
+				   "include may list configuration, volumes and images, each once");
+	if (calendar_parse_window(p->window, &calendar, &e) < 0)
+		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
+	if (p->drill.schedule[0] && calendar_parse_schedule(p->drill.schedule, &calendar, &e) < 0)
+		return mistake_set(m, unpack_key(root, "drill"), "%s", e.text);
+	if (p->schedule[0] && calendar_parse_schedule(p->schedule, &calendar, &e) < 0)
+		return mistake_set(m, unpack_key(root, "schedule"), "%s", e.text);
+	if (p->max_age && p->max_age <= (p->schedule[0] ? calendar_longest_gap(&calendar) : p->interval))
+		return mistake_set(m, unpack_key(root, "max-age"), "max-age must be longer than %s",
+				   p->schedule[0] ? "the longest pause of the schedule" : "interval");
 	return 0;
 }
 
@@ -56,8 +74,10 @@ static const struct kind keep_kind = {"keep", "a retention", "how many points to
 
 #define S struct backup_drill
 static const struct field drill_fields[] = {
-	{"interval", "time between drills of each VM", DURATION(interval), .required = true, .min = 60 * USEC_PER_SEC,
-	 .max = 366 * DAY, .example = "7d"},
+	{"interval", "time between drills of each VM", DURATION(interval), .required = true, .instead = "schedule",
+	 .min = 60 * USEC_PER_SEC, .max = 366 * DAY, .example = "7d"},
+	{"schedule", "days, times and a time zone, instead of interval", TEXT(schedule), .level = FEATURE_CALENDAR,
+	 .example = "Sun 04:00 Europe/Berlin"},
 	{"console", "text that must appear on the serial console; if omitted, the guest agent must respond",
 	 TEXT(console), .example = "login"},
 	{"timeout", "time for the guest to boot", DURATION(timeout), .min = USEC_PER_SEC, .max = DAY, .preset = "10m"},
@@ -76,20 +96,28 @@ static const struct field fields[] = {
 	 .example = "[web, db]"},
 	{"match-labels", "also back up the VMs that have all of these labels", MAP(match_labels), .in_specs = true,
 	 .example = "{tier: gold}"},
-	{"interval", "time between points", DURATION(interval), .min = USEC_PER_SEC, .max = 366 * DAY, .preset = "1h",
-	 .in_specs = true, .is_column = true},
+	{"include", "also back up any of: configuration, volumes (those without a VM), images", NAMES(include),
+	 .in_specs = true, .level = FEATURE_SITE_BACKUP, .example = "[configuration, volumes, images]"},
+	{"interval", "time between points, unless there is a schedule", DURATION(interval), .min = USEC_PER_SEC,
+	 .max = 366 * DAY, .preset = "1h", .in_specs = true, .is_column = true},
+	{"schedule", "days, times and a time zone (UTC if omitted), instead of interval", TEXT(schedule),
+	 .in_specs = true, .is_column = true, .level = FEATURE_CALENDAR, .example = "daily at 02:00 Europe/Berlin"},
 	{"max-age",
 	 "the age of the newest point that raises an alert; 0s means twice the interval, at least a minute more than "
 	 "it, plus the time outside the window",
 	 DURATION(max_age), .max = 1000 * DAY, .preset = "0s", .in_specs = true},
-	{"window", "backups, verifications and drills start only between these UTC times", TEXT(window),
-	 .in_specs = true, .is_column = true, .example = "22:00-06:00"},
+	{"window",
+	 "backups, verifications and drills start only between these times; days and a time zone are optional",
+	 TEXT(window), .in_specs = true, .is_column = true, .example = "22:00-06:00"},
 	{"bandwidth", "bytes per second for each backup; 0 means unlimited", SIZE(bandwidth), .max = 1ULL << 40,
 	 .preset = "0", .in_specs = true},
 	{"freeze", "freeze the guest's file systems through the guest agent, if it responds", BOOL(freeze),
 	 .preset = "false", .in_specs = true},
 	{"keep", "the points to keep, besides the newest one and snapshots; if omitted, all are kept",
 	 GROUP(keep, keep_kind), .in_specs = true},
+	{"keep-erased",
+	 "how long the backups of erased members of VM sets and of removed images stay; 0s means forever",
+	 DURATION(keep_erased), .max = 3660 * DAY, .preset = "0s", .in_specs = true, .level = FEATURE_SITE_BACKUP},
 	{"prune-interval", "time between runs that apply the retention; each follows a backup",
 	 DURATION(prune_interval), .min = USEC_PER_SEC, .max = 366 * DAY, .preset = "1d", .in_specs = true},
 	{"verify-interval", "time between verifications of each VM's backups; 0s means never",

@@ -4,6 +4,7 @@
 #define KEDGE_RESOURCE_KINDS_BACKUP_POLICY_H
 
 #include "proto/resource/kind.h"
+#include "base/calendar.h"
 #include "proto/resource/spec.h"
 
 #define BACKUP_POLICIES_MAX      32
@@ -18,7 +19,8 @@ struct backup_keep {
 
 struct backup_drill {
 	uint64_t said;
-	usec_t interval; /* 0: no drills */
+	usec_t interval; /* 0 without a schedule: no drills */
+	char schedule[CALENDAR_BYTES_MAX];
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	usec_t timeout;
 };
@@ -31,12 +33,14 @@ struct backup_policy_spec {
 	char vms[BACKUP_POLICY_VMS_MAX][NAME_BYTES_MAX];
 	uint32_t n_match_labels;
 	struct named_text match_labels[LABELS_MAX];
+	uint32_t n_include;
+	char include[3][NAME_BYTES_MAX];
 	usec_t interval, max_age;
-	char window[16];
+	char schedule[CALENDAR_BYTES_MAX], window[CALENDAR_BYTES_MAX];
 	uint64_t bandwidth;
 	bool freeze;
 	struct backup_keep keep;
-	usec_t prune_interval, verify_interval;
+	usec_t keep_erased, prune_interval, verify_interval;
 	uint32_t verify_percent;
 	struct backup_drill drill;
 	char description[DESCRIPTION_BYTES_MAX];
@@ -51,6 +55,9 @@ struct backup_window {
 
 /* [any] Parse "22:00-06:00". An empty or invalid @text yields the whole day; the latter returns false. */
 bool backup_window_parse(const char *text, struct backup_window *ret);
+
+/* [any] */
+bool backup_policy_includes(const struct backup_policy_spec *p, const char *what);
 
 extern const struct kind backup_policy_kind;
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a backup target. */
 #include "features/backup/kinds/backup_target.h"
+#include "base/date.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
@@ -16,6 +17,13 @@ static int check_directory(const struct backup_target_spec *t, const struct msgp
 	return 0;
 }
 
+static bool has_valid_time(const struct backup_target_spec *t)
+{
+	usec_t time;
+
+	return !t->as_of[0] || (strcmp(t->type, "s3") == 0 && date_parse_rfc3339(t->as_of, &time) && time > 0);
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct backup_target_spec *t = spec;
@@ -24,6 +32,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (strcmp(t->name, BACKUP_TARGET_BUILTIN) == 0)
 		return mistake_set(m, unpack_key(root, "name"),
 				   "this name stands for the snapshot storage inside the cluster; choose another");
+	if (!has_valid_time(t))
+		return mistake_set(m, unpack_key(root, "as-of"),
+				   "as-of requires the type s3, and a time such as 2026-03-01T14:30:00Z");
 	if (strcmp(t->type, "directory") == 0)
 		return check_directory(t, root, m);
 	if (t->path[0])
@@ -57,6 +68,8 @@ static const struct field fields[] = {
 	 .in_specs = true, .example = "AKIAIOSFODNN7EXAMPLE"},
 	{"secret", "holds the S3 secret key, the Azure account key, or a SAS token", NAME(secret),
 	 .refers_to = "secret", .in_specs = true, .example = "s3-key"},
+	{"as-of", "read an S3 bucket with versions as it was at this time; the target is then read-only", TEXT(as_of),
+	 .in_specs = true, .counts = COUNTS_NEVER, .level = FEATURE_SITE_BACKUP, .example = "2026-03-01T14:30:00Z"},
 	{"key",
 	 "write-only; the output of kedge backup key export, to read existing backups. If omitted, a new target "
 	 "generates a key and an existing target keeps its key",

@@ -20,6 +20,7 @@ struct backup_target_spec {
 	char region[NAME_BYTES_MAX];
 	char account[256];
 	char secret[NAME_BYTES_MAX];
+	char as_of[40];
 	char key[BACKUP_KEY_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;

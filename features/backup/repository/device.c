@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <libnbd.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define STATUS_BYTES (1u << 30)
 #define ZERO_BYTES   (32u << 20)
@@ -13,18 +15,25 @@
 
 static int fail(const struct device *d, const char *verb, struct err *e)
 {
-	const char *text = nbd_get_error();
+	const char *text = d->nbd ? nbd_get_error() : strerror(errno);
 
-	if (nbd_get_errno() == ENOSPC)
+	if ((d->nbd ? nbd_get_errno() : errno) == ENOSPC)
 		return err_set(e, -ENOSPC, "cannot %s disk %s: its nodes have no free space", verb, d->input->name);
 	return err_set(e, -EIO, "cannot %s disk %s: %s", verb, d->input->name, text ? text : "invalid NBD response");
 }
 
 int device_open(struct device *d, const struct repository_disk *input, int fd, struct err *e)
 {
+	struct stat st;
 	int64_t bytes;
 
 	d->input = input;
+	if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && input->holds == REPOSITORY_HOLDS_ZEROES && !input->is_view &&
+	    st.st_size > 0) {
+		d->file = fd;
+		d->bytes = (uint64_t)st.st_size;
+		return 0;
+	}
 	d->nbd = nbd_create();
 	if (!d->nbd || nbd_set_export_name(d->nbd, input->export) < 0 ||
 	    nbd_add_meta_context(d->nbd, LIBNBD_CONTEXT_BASE_ALLOCATION) < 0 ||
@@ -79,7 +88,7 @@ static int extents_cb(void *ctx, const char *context, uint64_t offset, uint32_t 
 
 int device_map(struct device *d, const struct disk *disk, struct err *e)
 {
-	bool has_status = nbd_can_meta_context(d->nbd, LIBNBD_CONTEXT_BASE_ALLOCATION) == 1;
+	bool has_status = d->nbd && nbd_can_meta_context(d->nbd, LIBNBD_CONTEXT_BASE_ALLOCATION) == 1;
 	size_t chunks = disk_chunks(disk);
 
 	d->disk = disk;
@@ -154,13 +163,23 @@ static int transfer(struct device *d, const struct batch *b, bool releases)
 	return wait_for_all(d, cookies, n);
 }
 
+static int read_file(const struct device *d, const struct batch *b)
+{
+	progress.activity++;
+	errno = EIO; /* for a short read */
+	for (const struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
+		if (pread(d->file, c->data, c->length, (off_t)(c->number * d->disk->chunk_bytes)) != (ssize_t)c->length)
+			return -1;
+	return 0;
+}
+
 static int read_batch(struct task *t)
 {
 	struct device *d = CONTAINER_OF(t, struct device, reader);
 	struct batch *b = d->filling;
 
 	plan_batch(d, b);
-	if (transfer(d, b, false) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
+	if ((d->nbd ? transfer(d, b, false) : read_file(d, b)) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
 		return fail(d, "read", &t->e);
 	for (struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
 		c->id = memcmp(c->data, zeroes(), c->length) == 0 ? *zero_id(&d->zero, c->number)
@@ -196,6 +215,10 @@ void device_stop_reading(struct device *d)
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e)
 {
 	progress.activity++;
+	if (!d->nbd) {          /* the file is new, and needs no zeroes */
+		errno = ENOSPC; /* for a short write */
+		return !p || pwrite(d->file, p, n, (off_t)offset) == (ssize_t)n ? 0 : fail(d, "write", e);
+	}
 	if (p)
 		return nbd_pwrite(d->nbd, p, n, offset, 0) < 0 ? fail(d, "write", e) : 0;
 	for (uint64_t done = 0; done < n; done += ZERO_BYTES) {
@@ -208,5 +231,5 @@ int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, s
 
 int device_flush(struct device *d, struct err *e)
 {
-	return nbd_flush(d->nbd, 0) < 0 ? fail(d, "flush", e) : 0;
+	return d->nbd && nbd_flush(d->nbd, 0) < 0 ? fail(d, "flush", e) : 0;
 }

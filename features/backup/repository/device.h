@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A view or a volume, through libnbd. Its errors are -ENOSPC or -EIO. */
+ * A view or a volume, through libnbd, or the file of an image. Its errors are -ENOSPC or -EIO. */
 #ifndef KEDGE_REPOSITORY_DEVICE_H
 #define KEDGE_REPOSITORY_DEVICE_H
 
@@ -30,7 +30,8 @@ struct device {
 	uint64_t data_bytes; /* in the chunks of CHUNK_DATA */
 	/* private */
 	const struct repository_disk *input;
-	struct nbd_handle *nbd;
+	struct nbd_handle *nbd; /* NULL for a regular file */
+	int file;
 	const struct disk *disk;
 	struct zero_ids zero;
 	struct task reader;

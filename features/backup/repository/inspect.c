@@ -98,7 +98,7 @@ static int find_other_probe(struct repository *r, struct buf *seen, struct err *
 	return rc;
 }
 
-int probe_run(struct repository *r, struct err *e)
+static int probe_writable(struct repository *r, struct err *e)
 {
 	struct buf content = {0}, seen = {0};
 	struct id id;
@@ -126,4 +126,15 @@ int probe_run(struct repository *r, struct err *e)
 	removed = target_remove(&r->target, target_name("locks", &id).text, rc == 0 ? e : NULL);
 	buf_free(&seen);
 	return rc < 0 ? rc : removed;
+}
+
+int probe_run(struct repository *r, struct err *e)
+{
+	int rc;
+
+	if (!r->location.as_of)
+		return probe_writable(r, e);
+	rc = browse_run(r, e);
+	return rc < 0 || !r->request.point[0] ? rc
+					      : inputs_receive((struct repository_ready){0}, &(struct inputs){0}, e);
 }

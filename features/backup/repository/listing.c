@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Parses the XML of S3's ListObjectsV2 and Azure's List Blobs. Nothing unexpected counts as an empty listing (B13). */
+ * Parses the XML of S3's ListObjectsV2 and ListObjectVersions, and Azure's List Blobs. Nothing unexpected counts as an
+ * empty listing (B13). */
 #include "features/backup/repository/target.h"
+#include "base/date.h"
 
 #include <errno.h>
 #include <libxml/parser.h>
@@ -97,6 +99,44 @@ int listing_parse(const struct buf *xml, bool is_azure, const char *prefix, bool
 		buf_append(ret_next, next, strlen(next) + 1);
 	xmlFreeDoc(document);
 	return 0;
+}
+
+static bool add_version(const xmlNode *node, const char *prefix, bool is_directory, struct buf *ret)
+{
+	struct target_version v = {.bytes = strtoull(text(node, "Size"), NULL, 10), .position = ret->len};
+	const char *name = text(node, is_directory ? "Prefix" : "Key");
+
+	if (strncmp(name, prefix, strlen(prefix)) != 0 || strlen(name) - strlen(prefix) >= sizeof v.name.text)
+		return true; /* Kedge has not written it */
+	text_fit(v.name.text, sizeof v.name.text, name + strlen(prefix));
+	if (is_directory)
+		v.name.text[strcspn(v.name.text, "/")] = '\0';
+	else if (!text(node, "VersionId")[0] || !date_parse_rfc3339(text(node, "LastModified"), &v.time))
+		return false;
+	if (is_named(node, "Version")) {
+		v.id = strdup(text(node, "VersionId"));
+		CHECK(v.id != NULL);
+	}
+	buf_append(ret, &v, sizeof v);
+	return true;
+}
+
+int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants_directories,
+			   struct version_marker *marker, struct buf *ret)
+{
+	xmlDoc *document = parse(xml);
+	const xmlNode *root = document ? xmlDocGetRootElement(document) : NULL;
+	bool is_last = strcmp(text(root, "IsTruncated"), "false") == 0;
+	bool is_valid = is_named(root, "ListVersionsResult") && (is_last || text(root, "NextKeyMarker")[0]);
+
+	for (const xmlNode *node = is_valid ? root->children : NULL; node && is_valid; node = node->next)
+		if (wants_directories ? is_named(node, "CommonPrefixes")
+				      : is_named(node, "Version") || is_named(node, "DeleteMarker"))
+			is_valid = add_version(node, prefix, wants_directories, ret);
+	text_fit(marker->key, sizeof marker->key, is_last ? "" : text(root, "NextKeyMarker"));
+	text_fit(marker->version, sizeof marker->version, text(root, "NextVersionIdMarker"));
+	xmlFreeDoc(document);
+	return is_valid ? 0 : -EBADMSG;
 }
 
 void listing_text(const struct buf *xml, const char *const *path, char *ret, size_t size)

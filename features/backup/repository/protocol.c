@@ -17,7 +17,8 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
 
 #define T struct repository_location
 TYPE(repository_location, REPOSITORY_LOCATION, F(U32, target), F(STR, url), F(STR, path), F(STR, region),
-     F(STR, account), F(STR, secret), F(STR, password), F(BIN, ca), F(STR, proxy), F(STR, no_proxy), F(U32, copies));
+     F(STR, account), F(STR, secret), F(STR, password), F(BIN, ca), F(STR, proxy), F(STR, no_proxy), F(U32, copies),
+     F(U64, as_of), F(BOOL, is_awaited));
 #undef T
 
 #define T struct repository_copy

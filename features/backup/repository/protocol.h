@@ -106,6 +106,8 @@ struct repository_location {
 	 * time how much of that file system must stay free, and then so many `copy` messages. `path` is the VM's UUID,
 	 * which is the password of repositories that were created without encryption at rest. */
 	uint32_t copies;
+	uint64_t as_of;  /* S3: only read, from the versions that were current at this time; 0: now */
+	bool is_awaited; /* a user is waiting, so a refused connection is not retried */
 };
 
 /* A directory with the repository's files (B14). On another node it comes with a socket and its keys. */
@@ -129,7 +131,7 @@ enum repository_holds {
 	REPOSITORY_HOLDS_PREVIOUS, /* exactly the request's `previous`; treated as ANYTHING if that point is gone */
 };
 
-/* From the supervisor it comes with a connected socket, before the NBD handshake. */
+/* From the supervisor it comes with a connected socket, before the NBD handshake, or with a regular file. */
 struct repository_disk {
 	char name[NAME_BYTES_MAX]; /* in the point, such as "vda"; of A-Z a-z 0-9 . _ - */
 	char export[256];          /* the NBD export name */

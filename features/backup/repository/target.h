@@ -31,6 +31,8 @@ struct target {
 	usec_t patience;
 	_Atomic usec_t not_before; /* the server's Retry-After */
 	int directory;             /* -1: the path does not exist */
+	struct buf versions;       /* with as_of: struct target_version, by name */
+	bool has_versions;
 };
 
 /* [main] Needs root for a directory. @creates: create the location's path if it is missing. */
@@ -41,7 +43,7 @@ int target_directory_open(struct target *t, bool creates, struct err *e) KEDGE_M
 int target_http_open(struct target *t, struct err *e) KEDGE_MUST_CHECK;
 
 struct target_name {
-	char text[96];
+	char text[112]; /* also holds the directory of a repository */
 };
 
 /* @directory is "data", "index" and so on. */
@@ -64,6 +66,32 @@ int target_remove(struct target *t, const char *name, struct err *e);
 /* S3 only: replace @ret by the @subresource of the file @name, or of the bucket for NULL. With a @body, set it. */
 int target_subresource(struct target *t, const char *name, const char *subresource, const struct buf *body,
 		       struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* A version of an object in S3, or the marker of its deletion. */
+struct target_version {
+	struct target_name name; /* below the listed prefix */
+	char *id;                /* allocated; NULL for a marker or a directory */
+	usec_t time;
+	uint64_t bytes;
+	size_t position; /* in the listing, which has the newer versions of a name first */
+};
+
+/* Where a listing of versions continues; an empty key at its beginning and its end. */
+struct version_marker {
+	char key[PATH_BYTES_MAX + 1], version[PATH_BYTES_MAX + 1];
+};
+
+/* Append the versions or directories of one page to @ret, and advance @marker. */
+int listing_parse_versions(const struct buf *xml, const char *prefix, bool wants_directories,
+			   struct version_marker *marker, struct buf *ret) KEDGE_MUST_CHECK;
+
+/* S3 only, one attempt each: the same below the target's path, and part of one version. */
+int target_list_versions(struct target *t, bool wants_directories, struct version_marker *marker, struct buf *ret,
+			 struct err *e) KEDGE_MUST_CHECK;
+int target_get_version(struct target *t, const struct target_version *version, uint64_t offset, size_t length,
+		       struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+
+extern const struct target_driver target_versions_driver;
 
 struct target_file {
 	struct id id;

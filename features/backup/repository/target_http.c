@@ -350,6 +350,14 @@ static int explain_status(const struct request *q, long status, struct err *e)
 	return err_set(e, rc, "HTTP status %ld%s%s%s", status, code[0] ? " " : "", code, remedy);
 }
 
+/* A timeout has used up the patience already. */
+static bool is_final(const struct request *q, CURLcode code)
+{
+	return code == CURLE_OPERATION_TIMEDOUT ||
+	       (q->target->location->is_awaited &&
+		(code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST));
+}
+
 static int explain(const struct request *q, CURLcode code, struct err *e)
 {
 	const char *text = http_reason(code, q->error);
@@ -367,8 +375,7 @@ static int explain(const struct request *q, CURLcode code, struct err *e)
 		return err_set(e, -EACCES, "%s; for a private CA, give its certificate", text);
 	if (code == CURLE_URL_MALFORMAT || code == CURLE_SSL_CACERT_BADFILE)
 		return err_set(e, -EINVAL, "%s", text);
-	/* A timeout has used up the patience already. */
-	return err_set(e, code == CURLE_OPERATION_TIMEDOUT ? -EIO : -EAGAIN, "%s", text);
+	return err_set(e, is_final(q, code) ? -EIO : -EAGAIN, "%s", text);
 }
 
 static int perform(struct request q, struct err *e)
@@ -482,6 +489,45 @@ static int list_objects(struct target *t, const char *directory, target_found fo
 	return rc;
 }
 
+int target_list_versions(struct target *t, bool wants_directories, struct version_marker *marker, struct buf *ret,
+			 struct err *e)
+{
+	char prefix[PATH_BYTES_MAX + 1];
+	const struct parameter all[] = {{"delimiter", wants_directories ? "/" : ""},
+					{"key-marker", marker->key},
+					{"prefix", prefix},
+					{"version-id-marker", marker->version}};
+	struct buf page = {0};
+	struct request q = {.target = t, .method = "GET", .response = &page};
+	int rc;
+
+	(void)snprintf(prefix, sizeof prefix, "%s%s", t->location->path, t->location->path[0] ? "/" : "");
+	for (size_t i = 0; i < ARRAY_LEN(all); i++)
+		if (all[i].value[0])
+			q.query[q.n_query++] = all[i];
+	q.query[q.n_query++] = (struct parameter){"versions", ""};
+	rc = perform(q, e);
+	if (rc == 0 && listing_parse_versions(&page, prefix, wants_directories, marker, ret) < 0)
+		rc = err_set(e, -EIO, "%s sent an invalid listing of versions", t->location->url);
+	buf_free(&page);
+	return rc;
+}
+
+int target_get_version(struct target *t, const struct target_version *version, uint64_t offset, size_t length,
+		       struct buf *ret, struct err *e)
+{
+	const struct request q = {.target = t,
+				  .method = "GET",
+				  .name = version->name.text,
+				  .query = {{"versionId", version->id}},
+				  .n_query = 1,
+				  .offset = offset,
+				  .length = length,
+				  .response = ret};
+
+	return perform(q, e);
+}
+
 static const struct target_driver driver = {put_object, get_object, remove_object, list_objects};
 
 int target_http_open(struct target *t, struct err *e)
@@ -492,7 +538,7 @@ int target_http_open(struct target *t, struct err *e)
 	bool has_key = base64_parse(l->secret, &key);
 
 	buf_free(&key);
-	t->driver = &driver;
+	t->driver = l->as_of ? &target_versions_driver : &driver;
 	if (!host || strncmp(l->url, "http", 4) != 0 || !host[3] || host[3] == '/' || strpbrk(l->url, "?#@ "))
 		return err_set(e, -EINVAL, "invalid target URL: write it as https://HOST/BUCKET, without credentials");
 	if (!l->secret[0] || (!is_azure(t) && !l->account[0]) || strpbrk(l->account, "\r\n"))

@@ -4,9 +4,19 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/kinds/backup_policy.h"
 
+static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+{
+	if (calendar_window_needs_feature(((const struct backup_policy_spec *)plan->spec)->window)) {
+		plan->level = FEATURE_CALENDAR;
+		plan->feature = "a window with days, a time zone or 24:00";
+	}
+	return 0;
+}
+
 /* Retention deletes backups, so only administrators may define it. */
 const struct kind_ops backup_policy_ops = {
 	.kind = &backup_policy_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BACKUP_POLICIES_MAX,
+	.validate = validate,
 };

@@ -64,6 +64,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 {
 	pack_map(p);
 	pack_kv_bool(p, "key_saved", !store_target_key_is_unsaved(api->store, name));
+	pack_kv_str(p, "problem", backups_target_error(backup_state(api)->backups, name));
 	pack_end(p);
 }
 

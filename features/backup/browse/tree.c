@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Shows the file systems of a point as one tree: /sda1/etc, /vg0-home/anna. */
+#include "features/backup/browse/files.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define PAGE_ENTRIES 400 /* they fit into a result even if every byte of their names is escaped */
+#define YEAR_10000   253402300800
+
+/* An error without a number may mean that the appliance is gone. */
+static int fail(const struct guestfs *g, struct err *e)
+{
+	int error = g->last_errno(g->h);
+
+	return err_set(e,
+		       error == ENOENT                           ? -ENOENT
+		       : error && error != EIO && error != EPIPE ? -EINVAL
+								 : -EIO,
+		       "%s", g->last_error(g->h));
+}
+
+/* False: it is a subvolume, which its file system contains. */
+static bool name_of(const char *device, char ret[PATH_BYTES_MAX])
+{
+	if (strncmp(device, "/dev/", strlen("/dev/")) != 0)
+		return false;
+	text_fit(ret, PATH_BYTES_MAX, device + strlen("/dev/"));
+	for (char *slash; (slash = strchr(ret, '/'));)
+		*slash = '-';
+	return true;
+}
+
+static void begin_entry(const char *name, const char *type, struct pack *p)
+{
+	struct buf text = {0};
+
+	pack_map(p);
+	pack_kv_str(p, "name", names_escape(name, &text));
+	pack_kv_str(p, "type", type);
+	buf_free(&text);
+}
+
+static int list_filesystems(const struct tree *t, struct pack *p)
+{
+	char name[PATH_BYTES_MAX];
+
+	pack_key(p, "entries");
+	pack_array(p);
+	for (char **at = t->filesystems; at[0] && at[1]; at += 2) {
+		if (!name_of(at[0], name) || strcmp(at[1], "swap") == 0)
+			continue;
+		begin_entry(name, "directory", p);
+		pack_kv_str(p, "filesystem", at[1]);
+		pack_end(p);
+	}
+	pack_end(p);
+	return 0;
+}
+
+static int mount_named(struct tree *t, const char *wanted, size_t n, struct err *e)
+{
+	const struct guestfs *g = &t->g;
+	char name[PATH_BYTES_MAX];
+
+	for (char **at = t->filesystems; at[0] && at[1]; at += 2) {
+		if (!name_of(at[0], name) || strlen(name) != n || strncmp(name, wanted, n) != 0)
+			continue;
+		if (t->mounted == at[0])
+			return 0;
+		t->mounted = NULL;
+		if (g->umount_all(g->h) < 0)
+			return fail(g, e);
+		if (g->mount_ro(g->h, at[0], "/") < 0)
+			return err_set(e, -EINVAL, "%s", g->last_error(g->h));
+		t->mounted = at[0];
+		return 0;
+	}
+	return err_set(e, -ENOENT, "the point has no file system '%.*s'; list / to see them", (int)n, wanted);
+}
+
+static void pack_entry(const char *name, const struct guestfs_stat *st, struct pack *p)
+{
+	bool has_time = st->modified[0] >= 0 && st->modified[0] < YEAR_10000;
+	char time[32];
+
+	clock_format(has_time ? (usec_t)st->modified[0] * USEC_PER_SEC : 0, time, sizeof time);
+	begin_entry(name,
+		    S_ISDIR(st->mode)   ? "directory"
+		    : S_ISREG(st->mode) ? "file"
+		    : S_ISLNK(st->mode) ? "link"
+					: "other",
+		    p);
+	pack_kv_u64(p, "bytes", (uint64_t)st->size);
+	pack_kv_u64(p, "mode", (uint64_t)st->mode & ALLPERMS);
+	pack_kv_u64(p, "uid", (uint64_t)st->uid);
+	pack_kv_u64(p, "gid", (uint64_t)st->gid);
+	pack_kv_str(p, "modified", has_time ? time : NULL);
+	pack_end(p);
+}
+
+static int list_directory(const struct guestfs *g, const char *path, uint64_t offset, struct pack *p, struct err *e)
+{
+	char **names = g->ls(g->h, path), *page[PAGE_ENTRIES + 1] = {0};
+	struct guestfs_stats *stats;
+	size_t all = 0, n = 0;
+
+	if (!names)
+		return fail(g, e);
+	for (; names[all]; all++)
+		if (all >= offset && n < PAGE_ENTRIES)
+			page[n++] = names[all];
+	stats = g->lstatnslist(g->h, path, page);
+	pack_key(p, "entries");
+	pack_array(p);
+	for (size_t i = 0; stats && i < n && i < stats->n; i++)
+		pack_entry(page[i], &stats->v[i], p);
+	pack_end(p);
+	if (offset + n < all)
+		pack_kv_u64(p, "next", offset + n);
+	while (all > 0)
+		free(names[--all]);
+	free(names);
+	if (!stats)
+		return fail(g, e);
+	g->free_statns_list(stats);
+	return 0;
+}
+
+static int read_chunk(const struct guestfs *g, const char *path, uint64_t size, uint64_t offset, struct pack *p,
+		      struct err *e)
+{
+	size_t n = 0;
+	char *data = g->pread(g->h, path, FILES_CHUNK_BYTES, (int64_t)(offset < size ? offset : size), &n);
+
+	if (!data)
+		return fail(g, e);
+	pack_kv_u64(p, "bytes", size);
+	pack_key(p, "data");
+	pack_bin(p, data, n);
+	free(data);
+	if (offset + n >= size)
+		return 0;
+	pack_kv_u64(p, "next", offset + n);
+	return n > 0 ? 0 : err_set(e, -EINVAL, "%s is shorter than its size; the file system is damaged", path);
+}
+
+static int serve_path(const struct guestfs *g, const char *path, const struct files_request *request, struct pack *p,
+		      struct err *e)
+{
+	struct guestfs_stat *st = g->statns(g->h, path);
+	int rc = 0;
+
+	if (!st)
+		return fail(g, e);
+	if (request->is_fetch && S_ISREG(st->mode)) {
+		rc = read_chunk(g, path, (uint64_t)st->size, request->offset, p, e);
+	} else if (request->is_fetch) {
+		rc = err_set(e, -EINVAL, "%s is not a regular file (kedge backup files)", request->path);
+	} else if (S_ISDIR(st->mode)) {
+		rc = list_directory(g, path, request->offset, p, e);
+	} else {
+		pack_key(p, "entries");
+		pack_array(p);
+		pack_entry(strrchr(path, '/') + 1, st, p);
+		pack_end(p);
+	}
+	g->free_statns(st);
+	return rc;
+}
+
+int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e)
+{
+	const char *name = request->path + 1, *path;
+	int rc;
+
+	names_unescape(request->path);
+	if (!t->filesystems)
+		t->filesystems = t->g.list_filesystems(t->g.h);
+	if (!t->filesystems)
+		return fail(&t->g, e);
+	if (!name[0] && !request->is_fetch)
+		return list_filesystems(t, p);
+	path = strchrnul(name, '/');
+	rc = mount_named(t, name, (size_t)(path - name), e);
+	return rc < 0 ? rc : serve_path(&t->g, path[0] ? path : "/", request, p, e);
+}

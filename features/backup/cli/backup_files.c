@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge backup files and kedge backup fetch. */
+#include "features/backup/cli/backup.h"
+
+#include "cli/size.h"
+#include "features/backup/browse/protocol.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_EVERY USEC_PER_SEC
+
+typedef int (*page_handler)(const struct msgpack_object *page, void *ctx, struct err *e);
+
+static int read_pages(const struct args *args, const char *method, page_handler handle, void *ctx, struct err *e)
+{
+	bool has_more = true, is_announced = !isatty(STDERR_FILENO);
+	uint64_t offset = 0;
+	struct point point;
+	int rc = backup_find_named_point(args, &point, e);
+
+	rpc_keep_connection(true);
+	while (rc == 0 && has_more) {
+		struct rpc_answer answer = {0};
+		struct buf params = {0};
+		struct pack p;
+
+		backup_begin_for_point(&point, &p, &params);
+		pack_kv_str(&p, "path", args->n_words > 1 ? args->words[1] : "/");
+		pack_kv_u64(&p, "offset", offset);
+		rc = backup_ask_patiently(args, method, &p, &answer, e);
+		if (rc == 0 && !flag_of(answer.result, "pending")) {
+			has_more = unpack_u64(unpack_key(answer.result, "next"), &offset);
+			rc = handle(answer.result, ctx, e);
+		} else if (rc == 0) {
+			if (!is_announced)
+				(void)fprintf(stderr, "opening %s@%s...\n", point.vm, point.time);
+			is_announced = true;
+			(void)usleep(POLL_EVERY);
+		}
+		if (rc == 0 && has_more && deadline_passed())
+			rc = err_set(e, PROTO_E_NOT_YET, "timed out while reading the point; raise --timeout");
+		rpc_free(&answer);
+	}
+	rpc_keep_connection(false);
+	return rc;
+}
+
+static int gather_cb(const struct msgpack_object *page, void *ctx, struct err *e KEDGE_UNUSED)
+{
+	const struct msgpack_object *entries = unpack_key(page, "entries");
+
+	for (size_t i = 0; i < unpack_count(entries); i++)
+		pack_copy(ctx, unpack_at(entries, i));
+	return 0;
+}
+
+/* Not a table, whose cells would truncate long names. */
+static void print_entries(const struct msgpack_object *entries)
+{
+	(void)printf("%-11s  %-10s  %-24s  NAME\n", "TYPE", "SIZE", "MODIFIED");
+	for (size_t i = 0; i < unpack_count(entries); i++) {
+		const struct msgpack_object *entry = unpack_at(entries, i);
+		char type[32], size[32] = "-", time[32], name[FILES_PATH_BYTES_MAX];
+
+		(void)text_of(entry, unpack_key(entry, "filesystem") ? "filesystem" : "type", type, sizeof type);
+		if (strcmp(type, "file") == 0)
+			size_format(number_of(entry, "bytes"), size, sizeof size);
+		(void)printf("%-11s  %-10s  %-24s  %s\n", type, size,
+			     *text_of(entry, "modified", time, sizeof time) ? time : "-",
+			     text_of(entry, "name", name, sizeof name));
+	}
+}
+
+int command_backup_files(const struct args *args, struct err *e)
+{
+	struct buf all = {0};
+	struct pack p = {.out = &all};
+	struct unpack u;
+	int rc;
+
+	pack_map(&p);
+	pack_key(&p, "entries");
+	pack_array(&p);
+	rc = read_pages(args, "backup.files", gather_cb, &p, e);
+	pack_end(&p);
+	pack_end(&p);
+	CHECK(unpack_open(&u, all.data, all.len) == 0);
+	if (rc == 0 && args->json)
+		print_json(u.root, 0);
+	else if (rc == 0)
+		print_entries(unpack_key(u.root, "entries"));
+	unpack_free(&u);
+	buf_free(&all);
+	return rc;
+}
+
+static int write_cb(const struct msgpack_object *page, void *ctx, struct err *e)
+{
+	const uint8_t *data;
+	size_t n;
+
+	if (!unpack_bin(unpack_key(page, "data"), &data, &n))
+		return err_set(e, PROTO_E_INTERNAL, "the response has no data");
+	if ((n > 0 && fwrite(data, 1, n, ctx) != n) || fflush(ctx) != 0)
+		return err_set(e, PROTO_E_INVALID, "cannot write the file: %s", strerror(errno));
+	return 0;
+}
+
+static int fetch_to(const struct args *args, const char *path, struct err *e)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), rc;
+	FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
+	long bytes;
+
+	if (!file)
+		return err_set(e, PROTO_E_INVALID, "cannot create '%s': %s; choose another file with -f", path,
+			       strerror(errno));
+	rc = read_pages(args, "backup.fetch", write_cb, file, e);
+	bytes = ftell(file);
+	if (fclose(file) != 0 && rc == 0)
+		rc = err_set(e, PROTO_E_INVALID, "cannot write '%s': %s", path, strerror(errno));
+	if (rc < 0)
+		(void)unlink(path);
+	else if (args->json)
+		(void)printf("{\"bytes\": %ld}\n", bytes);
+	else
+		(void)printf("%s: %ld bytes\n", path, bytes);
+	return rc;
+}
+
+int command_backup_fetch(const struct args *args, struct err *e)
+{
+	const char *slash = strrchr(args->words[1], '/');
+
+	if (!args->file)
+		return fetch_to(args, slash ? slash + 1 : args->words[1], e);
+	if (strcmp(args->file, "-") != 0)
+		return fetch_to(args, args->file, e);
+	if (args->json)
+		return err_set(e, PROTO_E_INVALID, "--json and -f - both use standard output; name a file");
+	return read_pages(args, "backup.fetch", write_cb, stdout, e);
+}

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * kedge site rebuild: defines the target, shows the plan, and follows the job. */
+#include "features/backup/cli/backup.h"
+
+#include "cli/job.h"
+#include "features/backup/kinds/backup_target.h"
+#include "proto/resource/resource.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_EVERY   (250 * USEC_PER_MS)
+#define RESTART_WAIT (120 * USEC_PER_SEC)
+#define APPLY_WAIT   (10 * USEC_PER_SEC)
+
+/* ---- the target ---- */
+
+static const struct document *find(const struct document *docs, size_t n, const struct kind *kind, const char *name)
+{
+	for (size_t i = 0; i < n; i++)
+		if (docs[i].kind == kind && strcmp(document_name(&docs[i]), name) == 0)
+			return &docs[i];
+	return NULL;
+}
+
+static int read_key(const char *path, struct backup_target_spec *ret, struct err *e)
+{
+	struct buf key = {0};
+	int rc = path ? file_read(path, sizeof ret->key - 1, &key, e) : 0;
+
+	buf_append(&key, "", 1);
+	if (path) {
+		text_fit(ret->key, sizeof ret->key, text_line((char *)key.data));
+		ret->said |= 1ULL << (kind_field(&backup_target_kind, "key") - backup_target_kind.fields);
+	}
+	buf_free(&key);
+	if (rc == 0 && !ret->key[0])
+		return err_set(e, PROTO_E_INVALID, "the target's exported key is missing; add --key FILE");
+	return rc;
+}
+
+static void pack_document(const struct kind *kind, const void *spec, struct pack *p)
+{
+	pack_map(p);
+	shape_pack(kind, spec, true, p);
+	pack_end(p);
+}
+
+/* The file may describe the whole site. Only the target and its secret are taken from it. */
+static int apply_target(const struct args *args, const struct document *docs, size_t n, struct err *e)
+{
+	const struct document *doc = find(docs, n, &backup_target_kind, args->words[0]);
+	struct backup_target_spec target;
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	if (!doc)
+		return err_set(e, PROTO_E_INVALID, "%s does not define backup-target '%s'", args->file, args->words[0]);
+	memcpy(&target, doc->spec, sizeof target);
+	if (read_key(option_value(args, "--key"), &target, e) < 0)
+		return PROTO_E_INVALID;
+	ask_begin(&p, &params);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	pack_document(&backup_target_kind, &target, &p);
+	doc = find(docs, n, &secret_kind, target.secret);
+	if (doc)
+		pack_document(&secret_kind, doc->spec, &p);
+	pack_end(&p);
+	rc = ask_change(args, "resource.apply", &p, &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+static uint64_t revision_of_target(const struct args *args, bool is_local)
+{
+	struct rpc_answer answer = {0};
+	struct args reader = *args;
+	struct err ignored = {0};
+	uint64_t revision;
+
+	reader.stale = is_local;
+	(void)ask_call(&reader, ASK_READ, "resource.get",
+		       PARAMS({"kind", backup_target_kind.name}, {"name", args->words[0]}), &answer, &ignored);
+	revision = number_of(answer.result, "revision");
+	rpc_free(&answer);
+	return revision;
+}
+
+static int define_target(const struct args *args, struct err *e)
+{
+	struct document *docs = NULL;
+	struct buf text = {0};
+	size_t n = 0;
+	int rc = PROTO_E_INVALID;
+
+	if (!args->file)
+		return option_value(args, "--key") ? err_set(e, rc, "--key requires -f FILE with the target") : 0;
+	if (file_read(args->file, YAML_BYTES_MAX, &text, e) == 0 &&
+	    documents_read(args->file, "/", &text, NULL, &docs, &n, e) == 0)
+		rc = apply_target(args, docs, n, e);
+	free(docs);
+	buf_free(&text);
+	/* The contacted node makes the plan, and may lag behind the leader. */
+	for (usec_t end = clock_boottime() + APPLY_WAIT;
+	     rc == 0 && clock_boottime() < end && revision_of_target(args, true) < revision_of_target(args, false);)
+		(void)usleep(POLL_EVERY);
+	return rc;
+}
+
+/* ---- the plan ---- */
+
+static void begin_request(const struct args *args, struct pack *p, struct buf *params)
+{
+	ask_begin(p, params);
+	pack_kv_str(p, "target", args->words[0]);
+	pack_kv_bool(p, "restore_access", option_flag(args, "--restore-access"));
+	if (option_value(args, "--at"))
+		pack_kv_str(p, "at", option_value(args, "--at"));
+}
+
+static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	struct buf params = {0};
+	struct pack p;
+
+	begin_request(args, &p, &params);
+	if (args->cluster)
+		pack_kv_str(&p, "cluster", args->cluster);
+	return backup_ask_patiently(args, "site.rebuild_plan", &p, ret, e);
+}
+
+static void print_plan(const struct msgpack_object *plan)
+{
+	static const char *const titles[] = {"ACTION", "KIND", "NAME", "POINT", "NOTE"};
+	static const char *const keys[] = {"action", "kind", "name", "time", "reason"};
+	const struct msgpack_object *objects = unpack_key(plan, "objects");
+	char text[CELL_BYTES], time[32];
+	struct table t;
+
+	(void)printf("Configuration of cluster %s at %s:\n", text_of(plan, "cluster", text, sizeof text),
+		     text_of(plan, "time", time, sizeof time));
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(objects); i++)
+		for (size_t k = 0; k < ARRAY_LEN(keys); k++)
+			table_cell(&t, "%s", *text_of(unpack_at(objects, i), keys[k], text, sizeof text) ? text : "-");
+	table_print(&t, "");
+	if (number_of(plan, "omitted"))
+		(void)printf("%llu more objects are not shown.\n", (unsigned long long)number_of(plan, "omitted"));
+	(void)printf(
+		"Not in any backup: %s.\nMake sure that the lost cluster is off: two clusters do not coordinate.\n",
+		text_of(plan, "not_included", text, sizeof text));
+}
+
+/* ---- the job ---- */
+
+/* Turning encryption on restarts every kedged. */
+static int follow(const struct args *args, const char *id, struct err *e)
+{
+	char node[NAME_BYTES_MAX];
+	int rc = job_wait(args, id, node, e);
+
+	for (unsigned i = 0; rc == PROTO_E_UNREACHABLE && i < RESTART_WAIT / POLL_EVERY && !deadline_passed(); i++) {
+		(void)usleep(POLL_EVERY);
+		rc = job_wait(args, id, node, e);
+	}
+	return rc;
+}
+
+static int rebuild(const struct args *args, const struct msgpack_object *plan, char ret_id[NAME_BYTES_MAX],
+		   struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	char text[CELL_BYTES];
+	struct pack p;
+	int rc;
+
+	(void)fflush(stdout);
+	if (!confirmed(args, "rebuild"))
+		return err_set(e, PROTO_E_INVALID,
+			       "site rebuild: not confirmed, nothing was restored (use --yes to confirm)");
+	begin_request(args, &p, &params);
+	pack_kv_str(&p, "repository", text_of(plan, "repository", text, sizeof text));
+	pack_kv_str(&p, "point", text_of(plan, "point", text, sizeof text));
+	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
+	rc = ask_change(args, "site.rebuild", &p, &answer, e);
+	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
+	rpc_free(&answer);
+	return rc < 0 || args->detach ? rc : follow(args, ret_id, e);
+}
+
+static void print_outcome(const struct args *args, const struct msgpack_object *plan, const char *id)
+{
+	struct buf json = {0};
+
+	if (args->json) {
+		unpack_json(plan, -1, &json);
+		(void)printf("{\"id\": \"%s\", \"plan\": %.*s}\n", id, (int)json.len, (const char *)json.data);
+	} else if (args->dry_run) {
+		(void)puts("dry run: nothing was restored");
+	} else if (args->detach) {
+		(void)printf("job started (kedge job show %s)\n", id);
+	} else {
+		(void)puts("The site is rebuilt, except for what is withheld, lost or blocked. Check kedge status.");
+	}
+	buf_free(&json);
+}
+
+int command_site_rebuild(const struct args *args, struct err *e)
+{
+	struct rpc_answer plan = {0};
+	char id[NAME_BYTES_MAX] = "";
+	int rc = define_target(args, e);
+
+	if (rc == 0)
+		rc = ask_plan(args, &plan, e);
+	if (rc == 0 && !args->json)
+		print_plan(plan.result);
+	if (rc == 0 && !args->dry_run)
+		rc = rebuild(args, plan.result, id, e);
+	if (rc == 0)
+		print_outcome(args, plan.result, id);
+	rpc_free(&plan);
+	return rc;
+}

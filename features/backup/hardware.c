@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds which of the images, devices, nodes and zones that a point names are available to its restored VM. */
+#include "features/backup/internal.h"
+
+#include <string.h>
+
+struct inquiry {
+	struct task *task;
+	const struct msgpack_object *vm;
+	const struct definition_changes *changes;
+	char project[NAME_BYTES_MAX];
+	struct pack p;
+};
+
+bool hardware_is_local(const struct field *f)
+{
+	return f->type == FIELD_NAMES && f->refers_to;
+}
+
+/* A VM that is pinned to a node that is down could not be restored or started. */
+static bool has_host(const struct backups_config *config, bool is_zone, const char *name)
+{
+	struct store_node hosts[NODES_MAX];
+	size_t n = store_hosts(config->store, hosts, NODES_MAX);
+
+	for (const struct store_node *host = hosts; host < hosts + n; host++)
+		if (strcmp(is_zone ? host->zone : host->name, name) == 0 && !host->leaving &&
+		    (host->node == config->self || net_peer_is_up(config->net, host->node)))
+			return true;
+	return false;
+}
+
+static bool is_taken(const struct inquiry *q, const char *device)
+{
+	size_t n;
+	const struct store_device *all = node_devices(q->task->backups->config.node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(all[i].name, device) == 0 && all[i].vm[0] && !definition_has_text(q->vm, "name", all[i].vm))
+			return true;
+	return q->changes->name[0] != '\0';
+}
+
+static bool is_available(const struct inquiry *q, const char *kind, const char *name)
+{
+	const struct backups_config *config = &q->task->backups->config;
+	char owner[NAME_BYTES_MAX];
+	struct store_image image;
+
+	if (strcmp(kind, "node") == 0 || strcmp(kind, "zone") == 0)
+		return has_host(config, strcmp(kind, "zone") == 0, name);
+	if (strcmp(kind, "image") == 0 &&
+	    !(store_image(config->store, name, &image) && strcmp(image.format, "raw") == 0))
+		return strcmp(name, CDROM_EMPTY) == 0;
+	return store_project_of(config->store, kind, name, owner) &&
+	       store_project_may_use(config->store, q->project, kind, name) &&
+	       (strcmp(kind, "device") != 0 || !is_taken(q, name));
+}
+
+/* A drive without its image stays, so that the guest's other devices keep their names. */
+static void pack_available(struct inquiry *q, const struct msgpack_object *map, const char *key, const char *kind)
+{
+	const struct msgpack_object *names = unpack_key(map, key);
+	char name[NAME_BYTES_MAX];
+
+	if (unpack_count(names) == 0)
+		return;
+	pack_key(&q->p, key);
+	pack_array(&q->p);
+	for (size_t i = 0; unpack_str(unpack_at(names, i), name, sizeof name); i++) {
+		bool available = is_available(q, kind, name);
+
+		if (available || strcmp(kind, "image") == 0)
+			pack_str(&q->p, available ? name : CDROM_EMPTY);
+		if (!available && !q->changes->is_drill)
+			task_warn(q->task, "%s: %s '%s' is unavailable, and was left out", key, kind, name);
+	}
+	pack_end(&q->p);
+}
+
+static void pack_pins(struct inquiry *q)
+{
+	const struct msgpack_object *disks = unpack_key(q->vm, "disks");
+
+	pack_key(&q->p, "placement");
+	pack_map(&q->p);
+	pack_available(q, unpack_key(q->vm, "placement"), "nodes", "node");
+	pack_available(q, unpack_key(q->vm, "placement"), "zones", "zone");
+	pack_end(&q->p);
+	pack_key(&q->p, "disks");
+	pack_array(&q->p);
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		pack_map(&q->p);
+		pack_available(q, unpack_at(disks, i), "nodes", "node");
+		pack_end(&q->p);
+	}
+	pack_end(&q->p);
+}
+
+static int find_cb(struct task *t, void *arg)
+{
+	struct inquiry *q = arg;
+
+	(void)store_project_of(t->backups->config.store, "job", t->job.id, q->project);
+	if (!q->project[0] && !unpack_str(unpack_key(q->vm, "project"), q->project, sizeof q->project))
+		text_fit(q->project, sizeof q->project, PROJECT_DEFAULT);
+	pack_map(&q->p);
+	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++)
+		if (hardware_is_local(f))
+			pack_available(q, q->vm, f->name, f->refers_to);
+	if (!q->changes->name[0])
+		pack_pins(q);
+	pack_end(&q->p);
+	return 0;
+}
+
+int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes)
+{
+	struct inquiry q = {t, definition_document(point->definition.root), changes, .p.out = &point->available};
+	int rc = task_call(t, find_cb, &q);
+
+	if (rc == 0)
+		CHECK(unpack_open(&point->hardware, point->available.data, point->available.len) == 0);
+	changes->own = point->hardware.root;
+	return rc;
+}

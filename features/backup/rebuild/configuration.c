@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes the configuration of a cluster into a point (docs/internals/backups.md).
+ *
+ * Objects keep their stored form, so a new kind or field needs no change here. */
+#include "features/backup/rebuild/rebuild.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void pack_bytes(const char *key, struct buf *bytes, struct pack *p)
+{
+	if (bytes->len > 0) {
+		pack_key(p, key);
+		pack_bin(p, bytes->data, bytes->len);
+	}
+	buf_free(bytes);
+}
+
+static void pack_part(struct store *store, const struct resource_key *key, enum resource_part part, struct pack *p)
+{
+	static const char *const names[] = {
+		[RESOURCE_SPEC] = "spec", [RESOURCE_SECRET] = "secret", [RESOURCE_STATUS] = "status"};
+	struct buf bytes = {0};
+
+	(void)store_resource_part(store, key->kind, key->name, part, &bytes);
+	pack_bytes(names[part], &bytes, p);
+}
+
+static void begin_object(struct store *store, const struct resource_key *key, struct pack *p)
+{
+	char project[NAME_BYTES_MAX];
+
+	pack_map(p);
+	pack_kv_str(p, "kind", key->kind);
+	pack_kv_str(p, "name", key->name);
+	if (store_project_of(store, key->kind, key->name, project))
+		pack_kv_str(p, "project", project);
+}
+
+/* Where the object's data is, or will be. */
+static void pack_subject(const struct backups *b, const char *name, const char *uuid, struct pack *p)
+{
+	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_names(b->config.store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX);
+
+	pack_kv_str(p, "subject", name);
+	pack_kv_str(p, "uuid", uuid);
+	pack_key(p, "targets");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++) {
+		struct repository_key key = repository_key(targets[i], uuid);
+
+		if (backup_plan_row(&b->plan, &key)->points > 0 || backup_plan_duty(&b->plan, &key))
+			pack_str(p, targets[i]);
+	}
+	pack_end(p);
+}
+
+static void pack_kind(struct store *store, const char *kind, struct pack *p)
+{
+	struct resource_key key = resource_key(kind, "");
+	char next[1][NAME_BYTES_MAX];
+
+	while (store_resource_names(store, kind, key.name, next, 1) > 0) {
+		key = resource_key(kind, next[0]);
+		begin_object(store, &key, p);
+		pack_part(store, &key, RESOURCE_SPEC, p);
+		pack_part(store, &key, RESOURCE_SECRET, p);
+		pack_part(store, &key, RESOURCE_STATUS, p);
+		pack_key(p, "refs");
+		store_pack_references(store, &key, p);
+		pack_end(p);
+	}
+}
+
+static bool is_drill(struct store *store, const char *vm)
+{
+	struct buf stored = {0};
+	struct unpack u = {0};
+	bool drill = strncmp(vm, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0 &&
+		     unpack_key(unpack_key(definition_open_spec(store, "vm", vm, &stored, &u), "labels"),
+				BACKUP_DRILL_LABEL);
+
+	unpack_free(&u);
+	buf_free(&stored);
+	return drill;
+}
+
+static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has_second_site, struct pack *p)
+{
+	struct resource_key key = resource_key("vm", vm->spec.name);
+	struct store *store = b->config.store;
+	struct buf definition = {0};
+	struct store_resource row;
+	size_t n_disks;
+
+	begin_object(store, &key, p);
+	if (store_resource(store, key.kind, key.name, &row) && row.owner.kind[0]) {
+		pack_kv_str(p, "set", row.owner.name);
+		pack_part(store, &key, RESOURCE_STATUS, p);
+	}
+	if (has_second_site || store_site_role(store, key.name) != SITE_ACTIVE)
+		pack_kv_bool(p, "second_site", true);
+	(void)node_disks(b->config.node, vm, &n_disks);
+	if (n_disks > 0) {
+		pack_subject(b, key.name, vm->spec.uuid, p);
+	} else {
+		pack_kv_str(p, "kernel", vm->kernel_digest);
+		pack_kv_str(p, "initrd", vm->initrd_digest);
+		definition_pack(&b->config, vm, &definition);
+		pack_bytes("definition", &definition, p);
+	}
+	pack_end(p);
+}
+
+static void pack_vms(const struct backups *b, struct pack *p)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(b->config.node, &n);
+	struct site_plans plans = {0};
+
+	(void)site_plans_refresh(&plans, b->config.store);
+	for (size_t i = 0; i < n; i++)
+		if (!vms[i].is_export && !vms[i].deleting && !is_drill(b->config.store, vms[i].spec.name))
+			pack_vm(b, &vms[i], site_plan_of(&plans, vms[i].spec.name) != NULL, p);
+	site_plans_free(&plans);
+}
+
+static void pack_volumes(const struct backups *b, struct pack *p)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(b->config.node, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		struct resource_key key = resource_key("volume", volumes[i].name);
+		struct backup_source source = subject_of_volume(&volumes[i]);
+
+		if (!subject_is_volume(b->config.store, &volumes[i]))
+			continue;
+		begin_object(b->config.store, &key, p);
+		pack_subject(b, source.vm, source.key.uuid, p);
+		pack_end(p);
+	}
+}
+
+static void begin_file(const struct backups *b, struct resource_key key, const char *digest, struct pack *p)
+{
+	struct backup_source source = subject_of_image(digest);
+
+	begin_object(b->config.store, &key, p);
+	pack_subject(b, source.vm, source.key.uuid, p);
+	pack_kv_str(p, "digest", digest);
+}
+
+static void pack_files(const struct backups *b, struct pack *p)
+{
+	struct store_image *images = xcalloc(IMAGES_MAX, sizeof *images);
+	size_t n = store_images(b->config.store, images, IMAGES_MAX);
+	struct buf digests = {0};
+
+	for (const struct store_image *image = images; image < images + n; image++) {
+		begin_file(b, resource_key("image", image->name), image->digest, p);
+		pack_kv_u64(p, "bytes", image->bytes);
+		pack_kv_u64(p, "size", image->size);
+		pack_kv_str(p, "format", image->format);
+		pack_kv_u64(p, "copies", image->copies);
+		if (store_image_needs_uefi(b->config.store, image->name))
+			pack_kv_bool(p, "uefi", true);
+		pack_end(p);
+	}
+	store_shared_files(b->config.store, &digests);
+	for (size_t at = 0; at < digests.len; at += DIGEST_BYTES_MAX) {
+		const char *digest = (const char *)digests.data + at;
+		size_t i = 0;
+
+		while (i < n && strcmp(images[i].digest, digest) != 0)
+			i++;
+		if (i < n)
+			continue;
+		begin_file(b, resource_key(REBUILD_FILE, digest), digest, p);
+		pack_end(p);
+	}
+	buf_free(&digests);
+	free(images);
+}
+
+void configuration_pack(const struct backups *b, struct pack *p)
+{
+	pack_kv_u64(p, "level", store_level(b->config.store));
+	pack_key(p, "objects");
+	pack_array(p);
+	for (size_t i = 0; kind_at(i); i++)
+		if (kind_at(i) != &vm_kind && kind_at(i) != &volume_kind)
+			pack_kind(b->config.store, kind_at(i)->name, p);
+	pack_files(b, p);
+	pack_vms(b, p);
+	pack_volumes(b, p);
+	pack_end(p);
+}

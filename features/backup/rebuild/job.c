@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The job that rebuilds a site, stage by stage. Each VM and volume is restored by a job of its own. */
+#include "features/backup/rebuild/rebuild.h"
+
+#include <errno.h>
+
+#define ENCRYPTION_WAIT (600 * USEC_PER_SEC)
+
+static int check_blocked(const struct rebuild *r)
+{
+	const struct rebuild_item *first = NULL;
+	size_t n = 0;
+
+	for (size_t i = r->n_items; i-- > 0;) {
+		if (r->items[i].action != REBUILD_BLOCKED)
+			continue;
+		first = &r->items[i];
+		n++;
+	}
+	if (!first || r->request.accept_loss)
+		return task_sleep(r->task, 0);
+	return err_set(&r->task->error, -EINVAL,
+		       "%zu not restored; repeat the command, or add --accept-data-loss. %s '%s': %s", n,
+		       first->key.kind, first->key.name, first->reason);
+}
+
+static void restore_stage(struct rebuild *r, enum rebuild_stage stage)
+{
+	for (size_t i = 0; i < r->n_items; i++)
+		if (r->items[i].stage == stage)
+			objects_restore(r, &r->items[i]);
+}
+
+/* Every kedged restarts meanwhile, and the job then begins again. */
+static int encrypted_cb(struct task *t, void *deadline)
+{
+	struct store *store = t->backups->config.store;
+	char policy[1][NAME_BYTES_MAX];
+
+	if (store_resource_names(store, "encryption-policy", "", policy, 1) == 0 || store_encryption_is_active(store))
+		return 0;
+	if (!t->control.cancel && clock_boottime() < *(const usec_t *)deadline)
+		return CALL_AGAIN;
+	return err_set(
+		&t->error, -EINVAL,
+		"encryption is not active yet; correct what kedge encryption status reports, and repeat the command");
+}
+
+static int restore_settings(struct rebuild *r)
+{
+	int rc = check_blocked(r);
+
+	if (rc < 0)
+		return rc;
+	restore_stage(r, STAGE_ENCRYPTION);
+	rc = check_blocked(r);
+	if (rc == 0)
+		rc = task_call(r->task, encrypted_cb, &(usec_t){clock_boottime() + ENCRYPTION_WAIT});
+	if (rc == 0)
+		restore_stage(r, STAGE_SETTINGS);
+	return rc;
+}
+
+/* A failed restore leaves nothing behind. Its job may have left the list already. */
+static int conclude_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	const struct rebuild *r = arg;
+
+	for (struct rebuild_item *item = r->items; item < r->items + r->n_items; item++) {
+		struct store_job job = {0};
+		struct store_resource row;
+		bool is_listed;
+
+		if (item->action != REBUILD_RESTORE || !item->job[0])
+			continue;
+		is_listed = store_job(store, item->job, &job);
+		if (is_listed && job.state <= JOB_RUNNING)
+			return t->control.cancel ? task_cancelled(t) : CALL_AGAIN;
+		if (is_listed ? job.state == JOB_SUCCEEDED
+			      : store_resource(store, item->key.kind, item->key.name, &row))
+			survey_decide(item, REBUILD_KEEP, job.error);
+		else
+			survey_decide(item, REBUILD_BLOCKED, job.error[0] ? job.error : "see kedge events");
+	}
+	return 0;
+}
+
+/* One failure does not keep the other VMs from running. */
+static int restore_data(struct rebuild *r)
+{
+	int rc = survey_points(r);
+
+	if (rc < 0)
+		return rc;
+	restore_stage(r, STAGE_IMAGES);
+	restore_stage(r, STAGE_DATA);
+	rc = backup_jobs_await(r->task, BACKUP_JOB_RESTORE, 0);
+	if (rc == 0)
+		rc = task_call(r->task, conclude_cb, r);
+	return rc < 0 ? rc : check_blocked(r);
+}
+
+int rebuild_run(struct task *t)
+{
+	struct rebuild r = {t, .request = t->spec};
+	int rc = backup_jobs_await(t, BACKUP_JOB_RESTORE, 0); /* those of an earlier attempt */
+
+	if (rc == 0)
+		rc = survey_open(&r);
+	if (rc == 0)
+		rc = restore_settings(&r);
+	if (rc == 0)
+		rc = restore_data(&r);
+	if (rc == 0) {
+		restore_stage(&r, STAGE_CONTROLLERS);
+		rc = check_blocked(&r);
+	}
+	for (size_t i = 0; i < r.n_items; i++)
+		if (r.items[i].reason[0] && (r.items[i].action == REBUILD_KEEP || r.items[i].action == REBUILD_BLOCKED))
+			task_warn(t, "%s %s: %s", r.items[i].key.kind, r.items[i].key.name, r.items[i].reason);
+	survey_close(&r);
+	return rc;
+}

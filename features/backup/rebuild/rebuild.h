@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The rebuild of a site from a point of its configuration. It only creates what is missing, so it can be repeated, and
+ * each attempt derives what is left from the replicated state. Everything is [worker]. */
+#ifndef KEDGE_FEATURES_BACKUP_REBUILD_REBUILD_H
+#define KEDGE_FEATURES_BACKUP_REBUILD_REBUILD_H
+
+#include "features/backup/internal.h"
+
+#define REBUILD_FILE "file" /* the kind of a kernel or an initrd, as in references */
+
+/* An object follows those that it refers to, whatever their stage. */
+enum rebuild_stage {
+	STAGE_ENCRYPTION, /* first, so that no other secret reaches a disk in plain text */
+	STAGE_SETTINGS,
+	STAGE_IMAGES,
+	STAGE_DATA,
+	STAGE_CONTROLLERS, /* they would refuse the VMs, or create blank ones */
+	STAGE_ON_DEMAND,   /* nodes erase a file that nothing refers to */
+};
+
+enum rebuild_action {
+	REBUILD_RESTORE,
+	REBUILD_KEEP, /* it exists */
+	REBUILD_WITHHOLD,
+	REBUILD_LOST, /* it was never backed up */
+	REBUILD_BLOCKED,
+};
+
+struct rebuild_item {
+	const struct msgpack_object *object;
+	struct resource_key key;
+	enum rebuild_stage stage;
+	enum rebuild_action action;
+	char reason[BACKUP_TEXT_BYTES_MAX];
+	struct chosen_point point; /* of its data */
+	char job[NAME_BYTES_MAX];  /* that restores it */
+	bool is_visited;
+};
+
+/* Set the first two members, and call survey_close() in any case. */
+struct rebuild {
+	struct task *task;
+	struct backup_job request; /* the task's own spec follows the point that is being read */
+	struct opened_point configuration;
+	struct rebuild_item *items;
+	size_t n_items, n_targets;
+	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+};
+
+/* ---- survey.c ---- */
+
+/* Read the configuration, and compare it with this cluster. */
+int survey_open(struct rebuild *r) KEDGE_MUST_CHECK;
+void survey_close(struct rebuild *r);
+
+/* Choose a point for each missing VM, volume and image, on the targets that are defined now. */
+int survey_points(struct rebuild *r) KEDGE_MUST_CHECK;
+
+/* [any] NULL: the configuration lacks it. */
+struct rebuild_item *survey_find(const struct rebuild *r, struct resource_key key);
+void survey_decide(struct rebuild_item *item, enum rebuild_action action, const char *reason);
+
+/* [any] A packed map of the object; empty if it is missing or malformed. */
+struct message_bin survey_part(const struct rebuild_item *item, const char *key);
+
+/* ---- objects.c ---- */
+
+/* Restore @item, which may be NULL, after what it needs. It is then kept or blocked, or waits for its job. */
+void objects_restore(struct rebuild *r, struct rebuild_item *item);
+
+#endif

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Decides what a rebuild does with each object. The dry run and the job share this. */
+#include "features/backup/rebuild/rebuild.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ROUTINE_BYTES_MAX (FRAME_BYTES_MAX / 2) /* of a plan; the rest is for what is lost or blocked */
+#define PLAN_BYTES_MAX    (FRAME_BYTES_MAX - (64u << 10))
+
+/* Other kinds are settings. */
+static const struct rule {
+	const char *kind;
+	enum rebuild_stage stage;
+	bool gives_access;
+	const char *note;
+} rules[] = {
+	{"encryption-policy", .stage = STAGE_ENCRYPTION,
+	 .note = "needs its key providers; the recovery key stays the same"},
+	{"image", .stage = STAGE_IMAGES},
+	{REBUILD_FILE, .stage = STAGE_ON_DEMAND},
+	{"vm", .stage = STAGE_DATA},
+	{"volume", .stage = STAGE_DATA},
+	{BACKUP_POLICY_KIND, .stage = STAGE_CONTROLLERS},
+	{BACKUP_SET_KIND, .stage = STAGE_CONTROLLERS},
+	{SITE_PLAN_KIND, .stage = STAGE_CONTROLLERS, .note = "change peer at the other site to this cluster's ID"},
+	{"placement-policy", .stage = STAGE_CONTROLLERS},
+	{"policy", .stage = STAGE_CONTROLLERS},
+	{"user", STAGE_SETTINGS, .gives_access = true},
+	{"user-token", STAGE_SETTINGS, .gives_access = true},
+	{"role-grant", STAGE_SETTINGS, .gives_access = true},
+	{"identity-provider", STAGE_SETTINGS, .gives_access = true},
+	{"vpn", STAGE_SETTINGS, .gives_access = true},
+	{"source", STAGE_CONTROLLERS, .gives_access = true},
+	{"fleet-link", STAGE_CONTROLLERS, .gives_access = true, .note = "the site may have to join its hub again"},
+	{"fleet-site", STAGE_CONTROLLERS, .gives_access = true, .note = "the site may have to join again"},
+	{"fleet-rollout", STAGE_CONTROLLERS, .gives_access = true, .note = "starts from its first ring"},
+};
+
+static struct rule rule_of(const char *kind)
+{
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
+		if (strcmp(rules[i].kind, kind) == 0)
+			return rules[i];
+	return (struct rule){kind, .stage = STAGE_SETTINGS};
+}
+
+struct rebuild_item *survey_find(const struct rebuild *r, struct resource_key key)
+{
+	for (size_t i = 0; i < r->n_items; i++)
+		if (strcmp(r->items[i].key.name, key.name) == 0 && strcmp(r->items[i].key.kind, key.kind) == 0)
+			return &r->items[i];
+	return NULL;
+}
+
+void survey_decide(struct rebuild_item *item, enum rebuild_action action, const char *reason)
+{
+	item->action = action;
+	text_fit(item->reason, sizeof item->reason, reason);
+}
+
+struct message_bin survey_part(const struct rebuild_item *item, const char *key)
+{
+	struct message_bin part = {0};
+	struct unpack u = {0};
+	bool is_valid = unpack_bin(unpack_key(item->object, key), &part.p, &part.n) &&
+			unpack_open(&u, part.p, part.n) == 0 && unpack_is_map(u.root);
+
+	unpack_free(&u);
+	return is_valid ? part : (struct message_bin){0};
+}
+
+/* ---- this cluster ---- */
+
+static bool exists(struct store *store, const struct resource_key *key)
+{
+	char found[DIGEST_BYTES_MAX];
+
+	if (strcmp(key->kind, REBUILD_FILE) == 0)
+		return store_find_file(store, key->name, found);
+	return store_project_of(store, key->kind, key->name, found);
+}
+
+/* Such as a blank VM, if the files were applied first. A restored volume has a new ID. */
+static bool is_namesake(struct store *store, const struct rebuild_item *item)
+{
+	struct store_volume v;
+	struct store_vm vm;
+
+	if (item->stage != STAGE_DATA || unpack_count(unpack_key(item->object, "targets")) == 0)
+		return false;
+	if (strcmp(item->key.kind, "vm") == 0)
+		return store_vm(store, item->key.name, &vm) && !definition_has_text(item->object, "uuid", vm.spec.uuid);
+	return store_volume(store, item->key.name, &v) && strcmp(v.format, BACKUP_SOURCE_FORMAT) != 0 &&
+	       !definition_has_text(item->object, "uuid", subject_of_volume(&v).key.uuid);
+}
+
+struct clash {
+	struct network_spec wanted, other;
+	bool is_found;
+};
+
+static void read_network(struct message_bin spec, struct network_spec *ret)
+{
+	struct unpack u = {0};
+
+	note_read(&network_kind, spec.n > 0 && unpack_open(&u, spec.p, spec.n) == 0 ? u.root : NULL, ret);
+	unpack_free(&u);
+}
+
+static void clash_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED,
+		     const struct store_resource *row KEDGE_UNUSED, struct message_bin spec)
+{
+	struct clash *c = ctx;
+	uint32_t first[2], last[2];
+
+	read_network(spec, &c->other);
+	if (lan_subnet(c->wanted.subnet, &first[0], &last[0]) && lan_subnet(c->other.subnet, &first[1], &last[1]))
+		c->is_found |= c->wanted.number == c->other.number || (first[0] <= last[1] && first[1] <= last[0]);
+}
+
+static bool has_clash(struct store *store, const struct rebuild_item *item)
+{
+	struct clash c = {0};
+
+	read_network(survey_part(item, "spec"), &c.wanted);
+	store_resources_since(store, "network", 0, clash_cb, &c);
+	return c.is_found;
+}
+
+static void judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
+{
+	struct rule rule = rule_of(item->key.kind);
+
+	item->stage = rule.stage;
+	if (is_namesake(store, item))
+		survey_decide(item, REBUILD_BLOCKED, "another one has its name; delete that, with its volumes");
+	else if (exists(store, &item->key))
+		survey_decide(item, REBUILD_KEEP, "");
+	else if (rule.gives_access && !r->request.with_access)
+		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
+	else if (unpack_key(item->object, "second_site"))
+		survey_decide(item, REBUILD_WITHHOLD,
+			      "the second site may be running it; fail back, or use kedge restore");
+	else if (strcmp(item->key.kind, "network") == 0 && has_clash(store, item))
+		survey_decide(item, REBUILD_BLOCKED, "another managed network has its number or subnet; delete that");
+	else
+		survey_decide(item, REBUILD_RESTORE, rule.note ? rule.note : "");
+}
+
+static int judge_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	const struct rebuild *r = arg;
+	uint64_t level = UINT64_MAX;
+
+	(void)unpack_u64(unpack_key(r->configuration.definition.root, "level"), &level);
+	if (level > store_level(store))
+		return err_set(&t->error, -EINVAL, "a newer release has written the point; upgrade this cluster");
+	for (size_t i = 0; i < r->n_items; i++)
+		judge(r, store, &r->items[i]);
+	return 0;
+}
+
+int survey_open(struct rebuild *r)
+{
+	const struct msgpack_object *objects;
+	int rc;
+
+	r->task->spec = r->request;
+	rc = point_open(r->task, &r->configuration);
+	if (rc < 0)
+		return rc;
+	objects = unpack_key(r->configuration.definition.root, "objects");
+	r->n_items = unpack_count(objects);
+	r->items = xcalloc(r->n_items + 1, sizeof *r->items);
+	for (size_t i = 0; i < r->n_items; i++) {
+		struct rebuild_item *item = &r->items[i];
+
+		item->object = unpack_at(objects, i);
+		(void)unpack_str(unpack_key(item->object, "kind"), item->key.kind, sizeof item->key.kind);
+		(void)unpack_str(unpack_key(item->object, "name"), item->key.name, sizeof item->key.name);
+		if (!name_is_valid(item->key.kind) || !name_is_valid(item->key.name))
+			return err_set(&r->task->error, -EINVAL, "the point has no valid configuration");
+	}
+	return task_call(r->task, judge_cb, r);
+}
+
+void survey_close(struct rebuild *r)
+{
+	point_close(&r->configuration);
+	free(r->items);
+}
+
+/* ---- the targets ---- */
+
+static int targets_cb(struct task *t, void *arg)
+{
+	struct rebuild *r = arg;
+
+	r->n_targets =
+		store_resource_names(t->backups->config.store, BACKUP_TARGET_KIND, "", r->targets, BACKUP_TARGETS_MAX);
+	return 0;
+}
+
+static bool is_defined(const struct rebuild *r, const char *target)
+{
+	for (size_t i = 0; i < r->n_targets; i++)
+		if (strcmp(r->targets[i], target) == 0)
+			return true;
+	return false;
+}
+
+/* All points of an image are the same. */
+static int look_at(const struct rebuild *r, struct rebuild_item *item, const char *target)
+{
+	struct backup_source source = r->request.source;
+	struct task *t = r->task;
+	char uuid[UUID_BYTES] = "";
+
+	(void)unpack_str(unpack_key(item->object, "subject"), source.vm, sizeof source.vm);
+	(void)unpack_str(unpack_key(item->object, "uuid"), uuid, sizeof uuid);
+	if (!name_is_valid(uuid) || !name_is_valid(subject_bare_name(source.vm)))
+		return err_set(&t->error, -EINVAL, "the point has no valid configuration");
+	source.key = repository_key(target, uuid);
+	t->query = (struct backup_query){.is_rebuild = true};
+	memcpy(t->query.vm, source.vm, sizeof source.vm);
+	text_fit(t->query.at, sizeof t->query.at, item->stage == STAGE_DATA ? r->request.name : BACKUP_LATEST);
+	return points_select(t, &source, &item->point);
+}
+
+/* The target that the administrator has named comes first: the others may have been tampered with. */
+static void choose_point(const struct rebuild *r, struct rebuild_item *item)
+{
+	const struct msgpack_object *targets = unpack_key(item->object, "targets");
+	int rc = look_at(r, item, r->request.source.key.target);
+	char target[NAME_BYTES_MAX];
+
+	for (size_t i = 0; rc == PROTO_E_NOT_FOUND && unpack_str(unpack_at(targets, i), target, sizeof target); i++) {
+		if (is_defined(r, target))
+			rc = look_at(r, item, target);
+		else if (!r->task->job.id[0])
+			rc = err_set(&r->task->error, -EINPROGRESS, "not checked: its target '%s' is not defined yet",
+				     target);
+	}
+	if (rc == PROTO_E_NOT_FOUND && unpack_count(targets) == 0)
+		survey_decide(item, REBUILD_LOST,
+			      unpack_key(item->object, "set") ? "never backed up; its set creates a new member"
+							      : "never backed up");
+	else if (rc < 0)
+		survey_decide(item, rc == -EINPROGRESS ? REBUILD_RESTORE : REBUILD_BLOCKED, r->task->error.text);
+}
+
+static bool lacks_file(const struct rebuild *r, const struct rebuild_item *item, const char *key)
+{
+	const struct rebuild_item *file = NULL;
+	char digest[DIGEST_BYTES_MAX];
+
+	if (unpack_str(unpack_key(item->object, key), digest, sizeof digest))
+		file = survey_find(r, resource_key(REBUILD_FILE, digest));
+	return file && file->action == REBUILD_LOST;
+}
+
+/* Files precede the VMs in the configuration. */
+int survey_points(struct rebuild *r)
+{
+	int rc = task_call(r->task, targets_cb, r);
+
+	for (size_t i = 0; rc == 0 && i < r->n_items; i++) {
+		struct rebuild_item *item = &r->items[i];
+
+		if (item->action != REBUILD_RESTORE)
+			continue;
+		if (unpack_key(item->object, "subject"))
+			choose_point(r, item);
+		else if (lacks_file(r, item, "kernel") || lacks_file(r, item, "initrd"))
+			survey_decide(item, REBUILD_LOST, "its boot files were never backed up; apply its file");
+		rc = task_sleep(r->task, 0);
+	}
+	return rc;
+}
+
+/* ---- the dry run ---- */
+
+static void pack_time(usec_t time, struct pack *p)
+{
+	char text[32];
+
+	clock_format(time, text, sizeof text);
+	pack_kv_str(p, "time", time ? text : NULL);
+}
+
+static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
+{
+	static const char *const actions[] = {"restore", "keep", "withhold", "lost", "blocked"};
+	char path[BACKUP_PATH_BYTES];
+	size_t omitted = r->n_items;
+
+	backup_path_format(&r->request.source, path);
+	pack_map(p);
+	pack_kv_str(p, "cluster", r->request.source.cluster);
+	pack_kv_str(p, "target", r->request.source.key.target);
+	pack_kv_str(p, "repository", path);
+	pack_kv_str(p, "point", r->request.point);
+	pack_time(time, p);
+	pack_kv_str(p, "not_included",
+		    "the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in "
+		    "snapshots, events, metrics and the audit trail");
+	pack_key(p, "objects");
+	pack_array(p);
+	for (const struct rebuild_item *item = r->items; item < r->items + r->n_items; item++) {
+		if (p->out->len > (item->action > REBUILD_WITHHOLD ? PLAN_BYTES_MAX : ROUTINE_BYTES_MAX))
+			continue;
+		omitted--;
+		pack_map(p);
+		pack_kv_str(p, "kind", item->key.kind);
+		pack_kv_str(p, "name", item->key.name);
+		pack_kv_str(p, "action", actions[item->action]);
+		pack_time(item->point.time, p);
+		pack_kv_str(p, "reason", item->reason[0] ? item->reason : NULL);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_kv_u64(p, "omitted", omitted);
+	pack_end(p);
+}
+
+static void plan_run(struct task *t)
+{
+	struct rebuild r = {t, .request.with_access = t->query.with_access};
+	struct chosen_point chosen = {0};
+	int rc;
+
+	text_fit(r.request.name, sizeof r.request.name, t->query.at);
+	text_fit(t->query.vm, sizeof t->query.vm, subject_of_configuration().vm);
+	rc = points_select(t, NULL, &chosen);
+	if (rc == PROTO_E_NOT_FOUND)
+		(void)err_set(&t->error, rc,
+			      "backup-target '%s' has no such point of another cluster's configuration (kedge backup "
+			      "ls site:configuration); kedge restore recreates single VMs",
+			      t->query.target);
+	if (rc < 0)
+		return;
+	r.request.source = chosen.source;
+	memcpy(r.request.point, chosen.id, sizeof chosen.id);
+	if (survey_open(&r) == 0 && survey_points(&r) == 0)
+		pack_plan(&r, chosen.time, &(struct pack){.out = &t->answer});
+	else
+		t->error.code = PROTO_E_CONFLICT;
+	survey_close(&r);
+}
+
+void backups_plan_rebuild(struct backups *b, struct request *r, const struct backup_query *query)
+{
+	backups_start_query(b, r, query, plan_run);
+}

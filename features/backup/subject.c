@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Names and finds the subjects of repositories. */
+#include "features/backup/subject.h"
+
+#include "features/backup/plan.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define TAG_LENGTH 4
+
+static const struct {
+	const char *prefix, *tag;
+} kinds[] = {
+	[SUBJECT_VM] = {"", ""},
+	[SUBJECT_VOLUME] = {"volume:", BACKUP_VOLUME_ID},
+	[SUBJECT_IMAGE] = {"image:", "img-"},
+	[SUBJECT_CONFIGURATION] = {"site:", "cfg-"},
+};
+
+static bool begins_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+enum subject_kind subject_kind(const char *uuid)
+{
+	enum subject_kind kind = SUBJECT_CONFIGURATION;
+
+	while (kind > SUBJECT_VM && !begins_with(uuid, kinds[kind].tag))
+		kind--;
+	return kind;
+}
+
+static enum subject_kind kind_of_name(const char *name)
+{
+	enum subject_kind kind = SUBJECT_CONFIGURATION;
+
+	while (kind > SUBJECT_VM && !begins_with(name, kinds[kind].prefix))
+		kind--;
+	return kind;
+}
+
+const char *subject_prefix(enum subject_kind kind)
+{
+	return kinds[kind].prefix;
+}
+
+const char *subject_bare_name(const char *name)
+{
+	return name + strlen(kinds[kind_of_name(name)].prefix);
+}
+
+const char *subject_noun(const char *name)
+{
+	return kind_of_name(name) == SUBJECT_VM ? "vm " : "";
+}
+
+static struct backup_source source_of(enum subject_kind kind, const char *name, const char *id)
+{
+	struct backup_source source = {0};
+
+	(void)snprintf(source.vm, sizeof source.vm, "%.7s%.*s", kinds[kind].prefix, kind == SUBJECT_IMAGE ? 12 : 56,
+		       name);
+	(void)snprintf(source.key.uuid, sizeof source.key.uuid, "%.4s%.32s", kinds[kind].tag, id);
+	return source;
+}
+
+struct backup_source subject_of_volume(const struct store_volume *v)
+{
+	return source_of(SUBJECT_VOLUME, v->name, v->id);
+}
+
+struct backup_source subject_of_image(const char *digest)
+{
+	return source_of(SUBJECT_IMAGE, digest, digest);
+}
+
+struct backup_source subject_of_configuration(void)
+{
+	return source_of(SUBJECT_CONFIGURATION, "configuration", "00000000000000000000000000000000");
+}
+
+/* The disks of a drill and of a set's member outlive their VM for a moment. */
+bool subject_is_volume(struct store *store, const struct store_volume *v)
+{
+	struct store_resource row;
+
+	if (v->deleting || (v->vm[0] && !begins_with(v->vm, STORE_EXPORT)))
+		return false;
+	if (begins_with(v->name, BACKUP_DRILL_PREFIX) && strchr(v->name, '.') &&
+	    strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0)
+		return false;
+	return store_resource(store, "volume", v->name, &row) && !row.owner.kind[0];
+}
+
+static bool find_volume(const struct node *node, const char *id, struct subject *ret)
+{
+	size_t n;
+	const struct store_volume *all = node_volumes(node, &n);
+
+	for (size_t i = 0; i < n && !ret->disks; i++)
+		if (strcmp(all[i].id, id) == 0 && !all[i].deleting)
+			ret->disks = &all[i];
+	ret->n_disks = ret->disks != NULL;
+	return ret->disks != NULL;
+}
+
+bool subject_find(struct store *store, const struct node *node, const char *name, const char *uuid, struct subject *ret)
+{
+	*ret = (struct subject){.kind = subject_kind(uuid)};
+	if (ret->kind == SUBJECT_VOLUME)
+		return find_volume(node, uuid + TAG_LENGTH, ret);
+	if (ret->kind != SUBJECT_VM)
+		return ret->kind == SUBJECT_CONFIGURATION || store_find_file(store, uuid + TAG_LENGTH, ret->digest);
+	ret->vm = node_find_vm(node, name);
+	if (!ret->vm || strcmp(ret->vm->spec.uuid, uuid) != 0)
+		return false;
+	ret->disks = node_disks(node, ret->vm, &ret->n_disks);
+	return true;
+}
+
+bool subject_exists(struct store *store, const struct node *node, const struct store_repository *row)
+{
+	struct subject subject;
+
+	return subject_find(store, node, row->vm, row->key.uuid, &subject);
+}
+
+bool subject_named(struct store *store, const struct node *node, const char *name, char ret_uuid[UUID_BYTES])
+{
+	const struct store_vm *vm = node_find_vm(node, name);
+	struct backup_source found = subject_of_configuration();
+	char digest[DIGEST_BYTES_MAX];
+	struct store_volume v;
+
+	if (kind_of_name(name) == SUBJECT_VOLUME && store_volume(store, subject_bare_name(name), &v))
+		found = subject_of_volume(&v);
+	if (kind_of_name(name) == SUBJECT_IMAGE && store_find_file(store, subject_bare_name(name), digest))
+		found = subject_of_image(digest);
+	if (!vm && strcmp(found.vm, name) != 0)
+		return false;
+	text_fit(ret_uuid, UUID_BYTES, vm ? vm->spec.uuid : found.key.uuid);
+	return true;
+}
