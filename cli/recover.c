@@ -50,6 +50,19 @@ static void print_list(const char *before, const struct msgpack_object *list, co
 		(void)printf("%s\n", after);
 }
 
+static void print_backup(const struct msgpack_object *volume, bool has_replica)
+{
+	char time[32];
+
+	if (!text_of(volume, "newest_backup", time, sizeof time)[0])
+		(void)puts("    This node knows of no backup of it.");
+	else
+		(void)printf("    It has a backup of %.19sZ%s (kedge restore).\n", time,
+			     has_replica && flag_of(volume, "backup_may_be_newer")
+				     ? ", which may be NEWER than that replica"
+				     : "");
+}
+
 static void print_lost_volumes(const struct msgpack_object *volumes)
 {
 	char name[NAME_BYTES_MAX];
@@ -61,6 +74,7 @@ static void print_lost_volumes(const struct msgpack_object *volumes)
 		print_list("has only an outdated replica, on ", outdated, ". It waits for kedge volume force.");
 		if (unpack_count(outdated) == 0)
 			(void)puts("has no replica on a survivor. ALL ITS DATA IS LOST.");
+		print_backup(unpack_at(volumes, i), unpack_count(outdated) > 0);
 	}
 }
 
@@ -82,6 +96,11 @@ static void print_plan(const struct msgpack_object *plan)
 	print_list("  - If their nodes still run, these VMs will run TWICE: ", unpack_key(plan, "vms_on_lost_nodes"),
 		   ".");
 	print_lost_volumes(unpack_key(plan, "lost_volumes"));
+	print_list("  - No survivor has the snapshots of these VMs: ", unpack_key(plan, "lost_snapshots"),
+		   ". THEY ARE LOST.");
+	if (flag_of(plan, "has_backup_targets"))
+		(void)puts("  - A backup from after this node's last change may be newer than a surviving disk. Check "
+			   "kedge backup ls VM.");
 	print_list("  - No survivor has these images: ", unpack_key(plan, "lost_images"), ".");
 	print_list("  - These VMs will be killed and restarted: ", unpack_key(plan, "restarted_vms"), ".");
 	print_list("  - The witness ", unpack_key(plan, "witnesses"), " is removed too; reset it and join it again.");

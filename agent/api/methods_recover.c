@@ -2,6 +2,7 @@
  * Recovery from a lost majority, as this node sees it: what it would cost, and the order to begin (M19). */
 #include "agent/api/members.h"
 #include "agent/api/feature.h"
+#include "store/backup_site.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -143,6 +144,43 @@ static void pack_vms(struct api *api, struct pack *p, const char *key, uint64_t 
 	pack_end(p);
 }
 
+/* The newest point of the volume or of its VM, as far as this node knows. */
+static void pack_backup(struct api *api, struct pack *p, const struct store_volume *v)
+{
+	const struct store_vm *vm = node_find_vm(api->node, v->vm);
+	char uuid[UUID_BYTES], time[32];
+	usec_t point = 0, drill;
+
+	(void)snprintf(uuid, sizeof uuid, BACKUP_VOLUME_ID "%s", v->id);
+	store_last_backup(api->store, vm && !vm->is_export ? vm->spec.uuid : uuid, &point, &drill);
+	clock_format(point, time, sizeof time);
+	pack_kv_str(p, "newest_backup", point > v->created ? time : NULL);
+	pack_kv_bool(p, "backup_may_be_newer", point > v->created && point > v->degraded);
+}
+
+static void pack_snapshots(struct api *api, struct pack *p, uint64_t survivors)
+{
+	struct store_repository *rows;
+	size_t n = store_repositories(api->store, &rows);
+
+	pack_key(p, "lost_snapshots");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++) {
+		struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
+		bool survives = !store_target_is_builtin(rows[i].key.target) || rows[i].points == 0;
+		struct store_node node;
+
+		for (size_t k = survives ? 0 : store_snapshot_copies(api->store, rows[i].key.uuid, copies); k-- > 0;)
+			for (node_id_t id = 1; id <= NODES_MAX; id++)
+				survives |= survivors & node_set_of(id) && store_node(api->store, id, &node) &&
+					    node.number == copies[k].number;
+		if (!survives)
+			pack_str(p, rows[i].vm);
+	}
+	pack_end(p);
+	free(rows);
+}
+
 static void pack_volumes(struct api *api, struct pack *p, uint64_t survivors)
 {
 	size_t n;
@@ -161,6 +199,7 @@ static void pack_volumes(struct api *api, struct pack *p, uint64_t survivors)
 		pack_map(p);
 		pack_kv_str(p, "name", v->name);
 		pack_nodes(api, p, "outdated_replicas", outdated & survivors);
+		pack_backup(api, p, v);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -185,7 +224,7 @@ int method_recovery_plan(struct api *api, const struct msgpack_object *params, s
 	struct store_cluster cluster = {0};
 	int rc = check(api, e);
 	uint64_t survivors;
-	char time[32];
+	char time[32], target[1][NAME_BYTES_MAX];
 
 	(void)params;
 	if (rc < 0)
@@ -200,6 +239,9 @@ int method_recovery_plan(struct api *api, const struct msgpack_object *params, s
 	pack_vms(api, out, "restarted_vms", survivors);
 	pack_volumes(api, out, survivors);
 	pack_images(api, out, survivors);
+	pack_snapshots(api, out, survivors);
+	pack_kv_bool(out, "has_backup_targets",
+		     store_resource_names(api->store, BACKUP_TARGET_KIND, "", target, 1) > 0);
 	pack_end(out);
 	return 0;
 }

@@ -48,6 +48,11 @@ class OneSurvivor(unittest.TestCase):
             c.add_volume(1, name, nodes)
             c.command(1, "volume", "export", name, "--node", "n2")
             c.io(2, name, "write", OLD)
+        c.apply(1, "{kind: vm, name: db, memory: 64MiB, run: false, disks: [{name: a, size: 1MiB, nodes: [n2, n3]}]}")
+        c.command(1, "snapshot", "create", "db", "old", timeout=DEADLINE)
+        self.holders = {h["node"] for h in c.kedge(1, "snapshot", "ls", "db")["snapshots"][0]["holders"]}
+        c.delete("db")
+        c.command(1, "volume", "rm", "db.a")
         c.command(1, "node", "drain", "n1")
         c.create("till", memory="96MiB")
         c.command(1, "node", "undrain", "n1")
@@ -63,7 +68,9 @@ class OneSurvivor(unittest.TestCase):
         plan = wait_plan(c, 1, ["n1"])
         self.assertEqual(plan["lost"], ["n2", "n3"])
         self.assertEqual(plan["vms_on_lost_nodes"], [{"name": "till", "node": "n2"}])
-        self.assertEqual(plan["lost_volumes"], [{"name": "gone", "outdated_replicas": []}])
+        self.assertEqual(plan["lost_volumes"], [{"name": "gone", "outdated_replicas": [], "newest_backup": None,
+                                                 "backup_may_be_newer": False}])
+        self.assertEqual((self.holders, plan["lost_snapshots"]), ({"n2", "n3"}, ["db"]))
         self.assertEqual(plan["restarted_vms"], [{"name": "local", "node": "n1"}])
         before = c.qemu("local", 1).pid
         asked = c.command(1, "recover", check=False)
@@ -164,6 +171,13 @@ class SeveralSurvivors(unittest.TestCase):
 
 
 class OutdatedReplica(unittest.TestCase):
+    def back_up(self, c):
+        os.mkdir(c.root + "/nas")
+        c.apply(2, "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % c.root)
+        c.command(2, "backup", "run", "volume:data", timeout=DEADLINE)
+        c.apply(2, "{kind: secret, name: later, value: x}")
+        c.wait_for(lambda: c.command(1, "secret", "show", "later", "--stale"), DEADLINE, "n1 knows of the backup")
+
     def test_waits_for_force(self):
         with membership.Cluster(2, name="recover-outdated") as c:
             c.add_volume(1, "data", (2, 1))
@@ -178,6 +192,7 @@ class OutdatedReplica(unittest.TestCase):
             c.start(1)
             c.io(2, "data", "write", LATE)
             c.wait_for(lambda: in_sync_locally(c, 1) == ["n2"], DEADLINE, "n1 knows that it is out of sync")
+            self.back_up(c)
             for i in (1, 2):
                 c.kill_node(i)
             os.unlink(volumes)
@@ -185,7 +200,8 @@ class OutdatedReplica(unittest.TestCase):
             c.start(1)
 
             plan = wait_plan(c, 1, ["n1"])
-            self.assertEqual(plan["lost_volumes"], [{"name": "data", "outdated_replicas": ["n1"]}])
+            self.assertEqual([(v["name"], v["outdated_replicas"]) for v in plan["lost_volumes"]], [("data", ["n1"])])
+            self.assertIn("may be NEWER than that replica", c.command(1, "recover", "--dry-run").stdout)
             c.command(1, "recover", "--yes", timeout=180)
             self.assertIn("every in-sync replica was lost", disks.volume(c, 1, "data")["problem"])
             c.wait_for(lambda: c.command(1, "volume", "force", "data", "--node", "n1", "--accept-data-loss", "--yes"),
