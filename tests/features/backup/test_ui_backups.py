@@ -94,6 +94,25 @@ class Backups(test_ui.UiCase):
     def content_of(self, c, vm):
         return pathlib.Path(disks.data(c, 1, vm + ".root")).read_bytes()
 
+    def test_the_rebuild_of_a_site(self):
+        b, other = self.b, self.other
+        path = self.add_target("vault")
+        other.apply(1, "{kind: backup-target, name: vault, type: directory, path: %s, key: '%s'}\n---\n"
+                       "{kind: volume, name: archive, size: 1MiB}"
+                    % (path, self.c.kedge(1, "backup", "key", "export", "vault")["key"]))
+        self.addCleanup(other.command, 1, "backup-target", "rm", "vault")
+        for name in ("volume:archive", "site:configuration"):
+            other.command(1, "backup", "run", name, "--target", "vault")
+        self.visit(self.c, "repositories")
+        b.click("Rebuild site")
+        b.shows("volume archive", "dialog")
+        self.confirm("Rebuild", "Rebuild of the site succeeded")
+        b.click("volume:archive")
+        self.act("Restore")
+        b.fill("name", "archive-2")
+        self.confirm("Restore", "Restore of volume:archive succeeded")
+        self.assertTrue(disks.volume(self.c, 1, "archive") and disks.volume(self.c, 1, "archive-2"))
+
     def test_snapshots_rollback_and_copies(self):
         b, c = self.b, self.c
         self.define("web")
@@ -111,7 +130,7 @@ class Backups(test_ui.UiCase):
         golden, newest = self.points("web")
         b.shows(newest["id"][:12], POINTS)
         self.assertEqual(b.texts(POINTS + " td:last-child button"),
-                         ["Restore", "Roll back", "Restore", "Roll back", "Delete"])
+                         ["Restore", "Files", "Roll back", "Restore", "Files", "Roll back", "Delete"])
         b.script("document.querySelector(arguments[0]).focus()", POINTS + " button")
         b.press(Keys.ARROW_DOWN)
         b.wait(lambda: b.find(POINTS + " tr:last-child :focus"), "the focus moves to the next point")

@@ -15,6 +15,7 @@ const TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelle
 const TITLES: Record<string, string> = {
   'backup-snapshot': 'Snapshot', 'backup-verify': 'Verification', 'backup-prune': 'Pruning', 'backup-forget': 'Point deletion',
   'backup-restore': 'Restore', 'backup-rollback': 'Rollback', 'backup-drill': 'Drill', 'backup-export': 'Export',
+  'backup-rebuild': 'Rebuild',
   'backup-clone': 'Clone', 'backup-destroy': 'Repository deletion', 'backup-site': 'Recovery plan',
 };
 

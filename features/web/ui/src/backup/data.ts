@@ -22,6 +22,8 @@ export interface Backups {
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
   verified: string | null; sampled?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
   problem?: string | null;
+  next_run?: string | null;
+  next_drill?: string | null;
 }
 
 /** `repository` is CLUSTER/VM.UUID. */
@@ -69,12 +71,17 @@ export function stateOf(row: Backups): State {
   if (row.target === BUILTIN && state.status?.alerts.some(alert => alert.code === 'snapshots-degraded' && alert.object === row.vm)) {
     return ['warn', 'degraded'];
   }
-  if (!row.vm_exists) return ['off', 'VM deleted'];
+  if (!row.vm_exists) return ['off', subjectOf(row) === 'vm' ? 'VM deleted' : 'deleted'];
   if (row.problem) return ['warn', 'at risk'];
   if (row.prune_error && row.scheduled) return ['warn', 'not pruned'];
   if (row.target === BUILTIN) return ['off', 'snapshots'];
   if (!row.scheduled) return ['off', row.points > 0 ? 'no policy' : 'no backups'];
   return row.newest ? ['good', 'protected'] : ['busy', 'scheduled'];
+}
+
+/** Other subjects have names such as volume:data. */
+export function subjectOf({ vm }: { vm: string }): string {
+  return vm.includes(':') ? vm.slice(0, vm.indexOf(':')) : 'vm';
 }
 
 export function vmNamed(name: string): Vm | undefined {

@@ -119,6 +119,16 @@ export function restore(point: Point): void {
   });
 }
 
+export function restoreVolume(point: Point): void {
+  askFor({
+    title: `Restore ${point.vm}`, confirm: 'Restore',
+    text: () => h('p', {}, `A volume is created from ${describe(point)}.`),
+    fields: () => ({ name: { description: 'of the new volume; if blank, its former name' }, volumes: VOLUMES }),
+    submit: ({ name, volumes }) =>
+      runJob(`Restore of ${point.vm}`, 'backup.restore', { ...addressOf(point), as: name, encrypted: encryptedOf(volumes) }),
+  });
+}
+
 function isStopped(vm: Vm | undefined): boolean {
   return !vm || (vm.want === 'stopped' && vm.state === 'stopped');
 }
@@ -204,8 +214,8 @@ export function destroy({ vm, target, repository, points }: Backups): void {
   });
 }
 
-function download(name: string, text: string): void {
-  const url = URL.createObjectURL(new Blob([text], { type: 'application/octet-stream' }));
+export function download(name: string, ...parts: BlobPart[]): void {
+  const url = URL.createObjectURL(new Blob(parts, { type: 'application/octet-stream' }));
   Object.assign(document.createElement('a'), { href: url, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(url), 60e3);
 }

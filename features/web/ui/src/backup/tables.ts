@@ -10,8 +10,9 @@ import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
 import { Job } from '../types';
 import { ago, badge, button, card, changeButton, link, loaded, note, segmented, soft, time } from '../widgets';
-import { Backups, BUILTIN, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, vmOf } from './data';
-import { destroy, drill, forget, prune, restore, rollBack, verify } from './operations';
+import { Backups, BUILTIN, isOwn, Listing, pageOfRepository, Point, Repository, stateOf, subjectOf, vmOf } from './data';
+import { browse } from './files';
+import { destroy, drill, forget, prune, restore, restoreVolume, rollBack, verify } from './operations';
 
 let showsOnlySnapshots = false;
 
@@ -35,8 +36,13 @@ function verifiedCell(row: Backups): Child {
   return [ago(verified), sampled && lastCheck(row) > (Date.parse(verified ?? '') || 0) && h('small.detail', {}, 'a sample ', ago(sampled))];
 }
 
-function drillCell({ drill: last }: Backups): Child {
-  return [ago(last?.passed ?? null), last && h('small.detail', {}, `restore ${duration(last.restore_ms)}, boot ${duration(last.boot_ms)}`)];
+function nextRun(when?: string | null): Child {
+  return when && h('small.detail', {}, `next ${moment(when)}`);
+}
+
+function drillCell({ drill: last, next_drill }: Backups): Child {
+  return [ago(last?.passed ?? null), last && h('small.detail', {}, `restore ${duration(last.restore_ms)}, boot ${duration(last.boot_ms)}`),
+    nextRun(next_drill)];
 }
 
 function maintenance(row: Backups): Child {
@@ -44,7 +50,7 @@ function maintenance(row: Backups): Child {
     changeButton(label, () => open(row), { 'aria-label': `${label} ${row.vm} on ${row.target}`, ...props });
   return hasRole('operator', true) && h('div.actions', {},
     (row.points > 0 || !!row.damage) && [
-      action('Verify', verify), action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune)],
+      action('Verify', verify), subjectOf(row) === 'vm' && action('Drill', drill), hasRole('admin') && (row.scheduled || !!row.damage) && action('Prune', prune)],
     hasRole('admin') && !row.vm_exists && row.target !== BUILTIN && action('Delete all', destroy, { class: 'caution' }));
 }
 
@@ -53,12 +59,12 @@ export function backupTable(rows: Backups[], isOfOneVm: boolean): Child {
   const ofTarget = (cell: (row: Backups) => Child) => (row: Backups): Child => !!row.target && cell(row);
   const vm: Column<Backups> = {
     title: 'VM', value: row => row.vm, class: 'text',
-    cell: row => h('a', { href: row.vm_exists ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, row.vm),
+    cell: row => h('a', { href: row.vm_exists && subjectOf(row) === 'vm' ? pageOf('vm', row.vm, 'backups') : pageOfRepository(row) }, row.vm),
   };
   const columns: Column<Backups>[] = [
     { title: 'Target', cell: row => targetLink(row.target), value: row => row.target, class: isOfOneVm ? '' : 'wide' },
     { title: 'State', cell: row => stateCell(row, isOfOneVm), value: row => stateOf(row)[1], class: 'text' },
-    { title: 'Newest', cell: ofTarget(row => ago(row.newest)), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
+    { title: 'Newest', cell: ofTarget(row => [ago(row.newest), nextRun(row.next_run)]), value: row => Date.parse(row.newest ?? '') || 0, class: isOfOneVm ? 'wide' : '' },
     { title: 'Points', cell: ofTarget(row => h('span', { title: row.pruned && `Pruned ${moment(row.pruned)}` }, row.points)), value: row => row.points, class: 'number wide' },
     { title: 'Stored', cell: ofTarget(row => bytes(row.stored_bytes)), value: row => row.stored_bytes, class: 'number wide' },
     { title: 'Verified', cell: ofTarget(verifiedCell), value: lastCheck, class: 'wide' },
@@ -79,7 +85,9 @@ function pointActions(point: Point): Child {
   const action = (label: string, open: (point: Point) => void, props = {}): Child =>
     changeButton(label, () => open(point), { 'aria-label': `${label} ${point.snapshot ?? moment(point.time)}`, ...props });
   return hasRole('operator', true) && h('div.actions', {},
-    action('Restore', restore),
+    subjectOf(point) === 'vm' && action('Restore', restore),
+    subjectOf(point) === 'volume' && action('Restore', restoreVolume),
+    ['vm', 'volume'].includes(subjectOf(point)) && action('Files', browse),
     vmOf(point) && action('Roll back', rollBack),
     isOwn(point) && (!!point.snapshot || hasRole('admin')) && action('Delete', forget, { class: 'caution' }));
 }

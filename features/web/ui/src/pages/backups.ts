@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of all backups, their targets and policies, and the repositories that the targets hold.
 import { createButton } from '../actions';
-import { backupJobs, backups, Backups, BUILTIN, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, targets, vmNamed, vmOf } from '../backup/data';
+import { backupJobs, backups, Backups, BUILTIN, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
 import { downloadKey } from '../backup/operations';
+import { rebuild } from '../backup/rebuild';
 import { backupTable, clusterCell, jobsCard, pointsCard, refreshButton } from '../backup/tables';
 import { noTarget } from '../backup/vm';
 import { Child, h } from '../dom';
@@ -12,7 +13,7 @@ import { href, Page, pageOf } from '../route';
 import { standbys } from '../site/data';
 import { hasRole, kindNamed } from '../state';
 import { Column, table } from '../table';
-import { Kind, Resource, Status } from '../types';
+import { Doc, Kind, Resource, Status } from '../types';
 import { badge, card, changeButton, empty, heading, link, loaded, note, soft, tile } from '../widgets';
 import { objectPage, resourceTable } from './resources';
 
@@ -41,7 +42,7 @@ function withUnprotected(rows: Backups[], status: Status): Backups[] {
 }
 
 function tiles(rows: Backups[]): Child {
-  const vms = (test: (row: Backups) => unknown): number => new Set(rows.filter(row => row.vm_exists && test(row)).map(row => row.vm)).size;
+  const vms = (test: (row: Backups) => unknown): number => new Set(rows.filter(row => row.vm_exists && subjectOf(row) === 'vm' && test(row)).map(row => row.vm)).size;
   const all = vms(() => true), problems = rows.filter(row => ['bad', 'warn'].includes(stateOf(row)[0])).length;
   return h('div.tiles', {},
     tile(href('backup-policies'), 'Protected VMs', `${vms(row => stateOf(row)[0] === 'good')} of ${all}`, 'backed up on schedule'),
@@ -106,12 +107,20 @@ function retention({ spec }: Resource): string {
   return rules.join(', ') || 'all points';
 }
 
+function withZone(text: string): string {
+  return /:\d\d$/.test(text) ? `${text} UTC` : text;
+}
+
+function timing({ schedule, interval }: Doc): string {
+  return schedule ? withZone(String(schedule)) : `every ${interval}`;
+}
+
 export function policiesPage(kind: Kind): Page {
-  const drill = ({ spec }: Resource): Child => spec.drill ? `every ${(spec.drill as { interval: string }).interval}` : soft('none');
+  const drill = ({ spec }: Resource): Child => spec.drill ? timing(spec.drill as Doc) : soft('none');
   const columns: Column<Resource>[] = [
     { title: 'VMs', cell: selection, value: selection, class: 'text' },
     { title: 'Target', cell: row => link('backup-target', String(row.spec.target)), value: row => String(row.spec.target), class: 'wide' },
-    { title: 'Schedule', cell: ({ spec }) => [`every ${spec.interval}`, !!spec.window && h('small.detail', {}, `${spec.window} UTC`)] },
+    { title: 'Schedule', cell: ({ spec }) => [timing(spec), !!spec.window && h('small.detail', {}, withZone(String(spec.window)))] },
     { title: 'Keeps', cell: retention, class: 'text wide' },
     { title: 'Drills', cell: drill, class: 'wide' },
   ];
@@ -122,7 +131,7 @@ export function policiesPage(kind: Kind): Page {
 }
 
 function presence(repository: Repository): string {
-  if (vmOf(repository)) return 'exists here';
+  if (vmOf(repository) || backups().data?.some(row => row.vm_exists && row.repository === repository.repository)) return 'exists here';
   return !isOwn(repository) ? 'not in this cluster' : vmNamed(repository.vm) ? 'deleted; the name is reused' : 'deleted';
 }
 
@@ -135,6 +144,7 @@ function repositoryTable(target: string, { repositories, warnings }: Pick<Listin
       { title: 'State', cell: presence, value: presence, class: 'text' },
       { title: 'Written by', cell: clusterCell, value: row => row.cluster },
       { title: 'UUID', cell: row => h('code', {}, row.repository.slice(-36)), value: row => row.repository.slice(-36), class: 'wide' },
+      { title: '', cell: row => subjectOf(row) === 'site' && !isOwn(row) && hasRole('admin') && changeButton('Rebuild site', () => rebuild(row)) },
     ],
   })];
 }

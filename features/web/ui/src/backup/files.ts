@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// The dialog that lists and downloads the files inside a point.
+import { messageOf, rpc } from '../api';
+import { closeDialog, openDialog } from '../dialog';
+import { Child, h, redraw } from '../dom';
+import { bytes, moment } from '../format';
+import { table } from '../table';
+import { button, note, time } from '../widgets';
+import { addressOf, Point } from './data';
+import { download } from './operations';
+
+const POLL_MS = 1000;
+/** The browser holds a download in memory. */
+const DOWNLOAD_BYTES_MAX = 512 << 20;
+
+interface Entry { name: string; type: string; filesystem?: string; bytes?: number; modified?: string | null }
+interface Part { pending: boolean; next?: number; entries?: Entry[]; data?: string }
+
+export function browse(point: Point): void {
+  let directory: string[] = [], entries: Entry[] = [], error = '', isBusy = false;
+  const id = `files-${Date.now()}`;
+
+  /** Stops when the dialog has been closed. */
+  async function read(method: string, path: string[], use: (parts: Part[]) => void): Promise<void> {
+    const parts: Part[] = [];
+    [isBusy, error] = [true, ''];
+    redraw();
+    try {
+      for (let offset: number | undefined = 0; offset !== undefined;) {
+        const part: Part = await rpc<Part>(method, { ...addressOf(point), path: `/${path.join('/')}`, offset });
+        if (part.pending) {
+          await new Promise(resolve => setTimeout(resolve, POLL_MS));
+        } else {
+          parts.push(part);
+          offset = part.next;
+        }
+        if (offset !== undefined && !document.getElementById(id)) return;
+      }
+      use(parts);
+    } catch (failure) {
+      error = messageOf(failure);
+    }
+    isBusy = false;
+    redraw();
+  }
+
+  const enter = (path: string[]): Promise<void> => read('backup.files', path, parts => {
+    [directory, entries] = [path, parts.flatMap(part => part.entries ?? [])];
+  });
+  const save = (name: string): Promise<void> => read('backup.fetch', [...directory, name], parts =>
+    download(name, ...parts.map(part => Uint8Array.from(atob(part.data ?? ''), c => c.charCodeAt(0)))));
+
+  function nameCell({ name, type, bytes: size = 0 }: Entry): Child {
+    if (type === 'directory') return button(name, () => enter([...directory, name]), { disabled: isBusy });
+    if (type !== 'file') return name;
+    return size > DOWNLOAD_BYTES_MAX ? [name, h('small.detail', {}, 'use kedge backup fetch')]
+      : button(name, () => save(name), { disabled: isBusy, title: 'Download' });
+  }
+
+  openDialog(`Files of ${point.vm}`, () => h('form', { id },
+    h('h2', {}, `Files of ${point.vm}, ${moment(point.time)}`),
+    h('p', {}, h('code', {}, `/${directory.join('/')}`)),
+    error && note('bad', error),
+    isBusy && note('busy', 'Reading… The first request can take a minute.'),
+    table({
+      id: `files ${directory.join('/')}`, rows: entries, key: entry => entry.name, hasFilter: entries.length > 10, empty: isBusy ? '' : 'No files.',
+      columns: [
+        { title: 'Name', cell: nameCell, value: entry => entry.name, class: 'text' },
+        { title: 'Size', cell: entry => entry.type === 'file' ? bytes(entry.bytes ?? 0) : entry.filesystem ?? entry.type },
+        { title: 'Modified', cell: entry => entry.modified && time(entry.modified), class: 'wide' },
+      ],
+    }),
+    h('div.actions', {}, button('Up', () => enter(directory.slice(0, -1)), { disabled: isBusy || directory.length === 0 }),
+      button('Close', closeDialog))));
+  void enter([]);
+}
