@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""kedge-backup beside restic on the same image and directory, and its memory with a 1 TiB disk.
+"""kedge-backup beside restic on the same image and directory, a long listing, and its memory with a 1 TiB disk.
 
 Half of the image's blocks are random and half compress to about a third. Kedge reads it through nbdkit, and restic
 reads the file. For the memory, the index of a full 1 TiB disk is generated, with packs that are holes."""
@@ -147,6 +147,29 @@ def memory(image: str) -> dict[str, float]:
     return seen
 
 
+def listing(points: int) -> list[float]:
+    """`kedge backup ls` of another cluster's repository, first with an empty cache."""
+    with supervisor.harness.NoGuests(1, name="listing") as c:
+        r, seen = repository(c.root), list[float]()
+        r.location["path"] = "other/web.00000000-0000-4000-8000-000000000000"
+        r.directory = "%(url)s/%(path)s" % r.location
+        first = run(r, "backup", supervisor.Nbd("null", "1M")).point
+        key, snapshot = (json.loads(r.restic("--no-lock", "cat", *w)) for w in (["masterkey"], ["snapshot", first]))
+        for number in range(2, points + 1):
+            sealed = seal(key, json.dumps({**snapshot, "tags": ["kedge", "point=%d" % number]}).encode())
+            pathlib.Path(r.directory, "snapshots", hashlib.sha256(sealed).hexdigest()).write_bytes(sealed)
+        target = "{kind: backup-target, name: nas, type: directory, path: %(url)s, key: %(password)s}" % r.location
+        c.wait_for(lambda: c.apply(1, target), 60, "the target is defined")
+        for _ in range(2):
+            began = time.monotonic()
+            result = c.kedge(1, "backup", "ls", "web")
+            seen.append(time.monotonic() - began)
+            assert len(result["points"]) + result["omitted"] == points
+    print("listing %d points: %.2f s, then %.2f s, goal 2 s %s"
+          % (points, seen[0], seen[1], measure.verdict(max(seen) < 2)))
+    return seen
+
+
 def report(rounds: list[dict[str, float]]) -> None:
     for name, goal in (("first", 1), ("incremental", 10), ("restore", 1)):
         ours, theirs = [r[name] for r in rounds], [r[name + ", restic"] for r in rounds]
@@ -173,6 +196,8 @@ def main() -> int:
         if args.only in "speed":
             results["speed"] = [one_round(image, rng) for _ in range(args.rounds)]
             report(results["speed"])
+        if args.only in "listing":
+            results["listing"] = listing(5000)
         if args.only in "memory":
             results["memory"] = memory(image)
     return int(measure.keep(args, results))

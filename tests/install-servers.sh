@@ -21,6 +21,7 @@ provide() { # NAME COMMAND...
 
 provide minio micromamba create --quiet --yes --prefix "$servers/minio" --override-channels --channel conda-forge \
 	minio-server
+provide mc micromamba create --quiet --yes --prefix "$servers/mc" --override-channels --channel conda-forge minio-client
 # 3.35.0 is the last release for Node.js 20.
 provide azurite npm install --prefix "$servers/azurite" --ignore-scripts --no-audit --no-fund --no-update-notifier \
 	--loglevel=error azurite@3.35.0

@@ -3,7 +3,9 @@
 #include "features/backup/repository/target.h"
 #include "tests/fuzz/fuzz.h"
 
+#include <errno.h>
 #include <jansson.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define ID "\"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\""
@@ -18,6 +20,8 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 		"<EnumerationResults><Blobs><Blob><Name>p/a</Name><Properties><Content-Length>1</Content-Length>"
 		"</Properties></Blob><BlobPrefix><Name>p/b/</Name></BlobPrefix></Blobs><NextMarker/></"
 		"EnumerationResults>",
+		"<ListVersionsResult><IsTruncated>false</IsTruncated><Version><Key>p/a</Key><VersionId>1</VersionId>"
+		"<LastModified>2026-01-02T03:04:05.678Z</LastModified></Version></ListVersionsResult>",
 		"<Error><Code>NoSuchKey</Code></Error>",
 		"{\"id\":" ID ",\"blobs\":[{\"id\":" ID
 		",\"type\":\"tree\",\"offset\":0,\"length\":40,\"uncompressed_length\":9}]}",
@@ -44,6 +48,18 @@ static void count_cb(void *ctx, const char *name, uint64_t bytes)
 	++*(unsigned *)ctx;
 }
 
+static void parse_versions(const struct buf *input, bool wants_directories)
+{
+	struct version_marker marker = {0};
+	struct buf found = {0};
+	int rc = listing_parse_versions(input, "p/", wants_directories, &marker, &found);
+
+	CHECK(rc == 0 || rc == -EBADMSG);
+	for (size_t i = 0; i < COUNT(struct target_version, &found); i++)
+		free(ITEMS(struct target_version, &found)[i].id);
+	buf_free(&found);
+}
+
 static void parse_listings(const struct buf *input)
 {
 	struct buf next = {0};
@@ -55,6 +71,8 @@ static void parse_listings(const struct buf *input)
 		if (listing_parse(input, variant & 1, "p/", variant & 2, count_cb, &found, &next) < 0)
 			CHECK(found == 0);
 	}
+	parse_versions(input, false);
+	parse_versions(input, true);
 	listing_error_code(input, code, sizeof code);
 	CHECK(text_mistake(code) == NULL);
 	buf_free(&next);

@@ -149,6 +149,8 @@ def long():
              simulation("simulation-disks", PACKAGE, "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
              *classes("tests/cluster/day.py", "cluster", timeout_s=5400),
              *classes("tests/cluster/ansible_module.py", "cluster"),
+             setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel", lane="disk"),
+             *classes("tests/features/backup/long_*.py", "cluster"),
              setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
                    needs=("debian-image",)),
              *classes("tests/cluster/kubernetes_cluster.py", "cluster", timeout_s=7200),

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -54,6 +55,50 @@ static void each_window_gets_one_point(void **state KEDGE_UNUSED)
 	assert_true(backup_is_due(&plan, &duty, AT(8, 23)));
 }
 
+/* Day 23 is 27 October 2024, when 02:00 came twice in Berlin. */
+static void a_schedule_runs_once_a_day(void **state KEDGE_UNUSED)
+{
+	struct backup_policy_spec policy = {.interval = DAY / 24, .schedule = "02:00 Europe/Berlin"};
+	struct store_repository row = {.newest = AT(22, 9)};
+	struct backup_plan plan = {.policies = &policy, .n_policies = 1, .rows = &row, .n_rows = 1};
+	struct backup_duty duty = {.policies = 1};
+
+	assert_int_equal(backup_next_run(&plan, &duty, AT(22, 12)), AT(23, 0));
+	row.newest = AT(23, 0);
+	assert_int_equal(backup_next_run(&plan, &duty, AT(23, 1)), AT(24, 1));
+	assert_false(backup_is_overdue(&plan, &duty, AT(24, 2)));
+	assert_true(backup_is_due(&plan, &duty, AT(30, 12)) && backup_is_overdue(&plan, &duty, AT(30, 12)));
+	assert_true(backup_is_due(&plan, &duty, AT(2, 12)));
+
+	row.key = duty.key = subject_of_configuration().key;
+	plan.configured = AT(23, 5);
+	assert_true(backup_is_due(&plan, &duty, AT(23, 5)));
+}
+
+static void check_saved(const struct kind *k)
+{
+	static const char saved[] = " kind name project vcpus memory run kernel initrd cmdline priority user-data "
+				    "meta-data size replicas nodes image encrypted volume ";
+
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
+		char word[NAME_BYTES_MAX];
+
+		(void)snprintf(word, sizeof word, " %s ", f->name);
+		if (f->in_specs || f->type == FIELD_LATER)
+			continue;
+		if (f->of)
+			check_saved(f->of);
+		else if (!strstr(saved, word))
+			fail_msg("add '%s' to definition_pack(), and to this list", f->name);
+	}
+}
+
+/* The stored spec is copied as a whole. */
+static void a_point_has_every_field_of_a_vm(void **state KEDGE_UNUSED)
+{
+	check_saved(&vm_kind);
+}
+
 static void evidence_expires(void **state KEDGE_UNUSED)
 {
 	struct store_repository row = {.points = 1, .created = AT(0, 0), .sampled = AT(5, 0), .verified = AT(900, 0)};
@@ -70,6 +115,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_uncertain_order_is_refused),
 		cmocka_unit_test(each_window_gets_one_point),
+		cmocka_unit_test(a_schedule_runs_once_a_day),
+		cmocka_unit_test(a_point_has_every_field_of_a_vm),
 		cmocka_unit_test(evidence_expires),
 	};
 
