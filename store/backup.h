@@ -204,4 +204,6 @@ void store_apply_restore_unlock(struct store *s, const struct command_restore_un
 /* Drop the repositories of a target that is being deleted. False: @r refuses the deletion. */
 bool store_target_release(struct store *s, const char *target, struct store_result *r);
 
+#define BACKUP_VOLUME_ID "vol-" /* with a volume's ID, it stands for the UUID in a struct repository_key */
+
 #endif

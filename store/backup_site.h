@@ -6,8 +6,6 @@
 #include "store/backup.h"
 #include "store/resource.h"
 
-#define BACKUP_VOLUME_ID "vol-" /* with a volume's ID, it stands for the UUID in a struct repository_key */
-
 /* Of all definitions and images. */
 struct store_stamp store_configuration_stamp(struct store *s);
 

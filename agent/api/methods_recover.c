@@ -2,7 +2,6 @@
  * Recovery from a lost majority, as this node sees it: what it would cost, and the order to begin (M19). */
 #include "agent/api/members.h"
 #include "agent/api/feature.h"
-#include "store/backup_site.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -58,7 +58,7 @@ class Files(test_ui.UiCase):
                                               SUPERMIN_MODULES=modules, LIBGUESTFS_CACHEDIR=work,
                                               LIBGUESTFS_BACKEND_SETTINGS="force_tcg"))
         pathlib.Path(work, "content").write_bytes(CONTENT)
-        subprocess.run(["guestfish"], input=DISK, text=True, cwd=work, user="nobody", check=True)
+        subprocess.run(["env", "HOME=" + work, "guestfish"], input=DISK, text=True, cwd=work, user="nobody", check=True)
         return harness.NoGuests(1, name=cls.__name__)
 
     @classmethod
