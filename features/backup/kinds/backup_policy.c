@@ -8,27 +8,6 @@
 #define DAY      (86400 * USEC_PER_SEC)
 #define KEEP_MAX 10000
 
-static bool parse_minute(const char *text, unsigned *ret)
-{
-	static const char digits[] = "0123456789";
-
-	if (strspn(text, digits) != 2 || text[2] != ':' || strspn(text + 3, digits) != 2 || text[3] > '5')
-		return false;
-	*ret = (unsigned)((text[0] - '0') * 600 + (text[1] - '0') * 60 + (text[3] - '0') * 10 + (text[4] - '0'));
-	return *ret < MINUTES_PER_DAY;
-}
-
-bool backup_window_parse(const char *text, struct backup_window *ret)
-{
-	unsigned start, end;
-
-	*ret = (struct backup_window){.length = MINUTES_PER_DAY};
-	if (!parse_minute(text, &start) || text[5] != '-' || !parse_minute(text + 6, &end) || text[11] || start == end)
-		return text[0] == '\0';
-	*ret = (struct backup_window){start, (end + MINUTES_PER_DAY - start) % MINUTES_PER_DAY};
-	return true;
-}
-
 bool backup_policy_includes(const struct backup_policy_spec *p, const char *what)
 {
 	for (size_t i = 0; i < p->n_include; i++)

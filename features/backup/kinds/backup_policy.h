@@ -10,7 +10,6 @@
 #define BACKUP_POLICIES_MAX      32
 #define BACKUP_POLICY_VMS_MAX    64
 #define BACKUP_CONSOLE_BYTES_MAX 128
-#define MINUTES_PER_DAY          1440u
 
 struct backup_keep {
 	uint64_t said;
@@ -47,14 +46,6 @@ struct backup_policy_spec {
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
 };
-
-/* In minutes of a UTC day. */
-struct backup_window {
-	unsigned start, length;
-};
-
-/* [any] Parse "22:00-06:00". An empty or invalid @text yields the whole day; the latter returns false. */
-bool backup_window_parse(const char *text, struct backup_window *ret);
 
 /* [any] */
 bool backup_policy_includes(const struct backup_policy_spec *p, const char *what);
