@@ -218,11 +218,13 @@ static void fill_from(struct api *api, const struct apply_places *request, const
 {
 	const struct msgpack_object *sent = apply_find(request->documents, policy_kind.name, policy);
 	struct policy_spec *next = sent ? xcalloc(1, sizeof *next) : NULL;
-	const struct policy_spec *p = sent ? next : &policies_find(api, policy)->spec;
+	const struct policy *stored = policies_find(api, policy);
+	const struct policy_spec *p = sent || !stored ? next : &stored->spec;
 
 	if (sent)
 		note_read(&policy_kind, sent, next);
-	if (strcmp(p->effect, "default") == 0 && policy_selects(p, o) && !policy_exemption_of(p, o, clock_cluster()))
+	if (p && strcmp(p->effect, "default") == 0 && policy_selects(p, o) &&
+	    !policy_exemption_of(p, o, clock_cluster()))
 		policy_fill_defaults(p, o->kind, old, doc);
 	free(next);
 }
