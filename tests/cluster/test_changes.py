@@ -2,9 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Plans, health and protection (docs/guides/changes.md), with stand-in guests."""
 import json
+import socket
 
 import harness
 import stand_ins
+import traffic
 from stand_ins import disk, effects, template, text_of, vm
 
 
@@ -57,7 +59,8 @@ class Changes(harness.ClusterCase):
         self.apply(vm("ha"))
         self.assertEqual(self.plan(vm("ha", description="new")), set())
         self.assertIn(("no-failover", "ha.root"), self.plan(vm("ha", disks=[disk("root", replicas=1)])))
-        self.assertIn(("no-failover", "ha"), self.plan(vm("ha", placement={"nodes": [self.c.vm(1, "ha")["node"]]})))
+        node = self.c.vm(1, "ha")["node"]
+        self.assertIn(("no-failover", node), self.plan(vm("ha", placement={"nodes": [node]})))
 
     def test_a_set_without_a_free_node_names_the_remedy(self):
         apart = {"anti-affinity": {"group": "g"}}
@@ -101,6 +104,18 @@ class Changes(harness.ClusterCase):
                      lambda address: vm("v", project="shop", networks=[{"network": "lan", "address": address}])):
             self.plan(make("10.77.0.81"))
             self.assertIn("project", self.refusal(make("10.77.0.82")))
+
+    def test_a_check_sends_its_host_header(self):
+        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.90/24", "dev", "br0")
+        with traffic.inside(self.c.hub):
+            backend = self.enterContext(socket.create_server(("10.77.0.90", 80)))
+        self.c.apply(1, text_of(vm("named", labels={"a": "b"}, networks=[{"network": "lan", "address": "10.77.0.90"}]),
+                                balancer("named", "10.77.0.91", check={"type": "http", "host": "shop.test"})))
+        for kind in ("vm", "load-balancer"):
+            self.addCleanup(self.c.command, 1, "delete", kind, "named")
+        backend.settimeout(60)
+        with backend.accept()[0] as probe:
+            self.assertIn(b"Host: shop.test:80\r\n", probe.recv(4096))
 
     def test_load_balancers_wait_until_their_addresses_are_free(self):
         harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.100/24", "dev", "br0")

@@ -281,7 +281,7 @@ class Isolation(Case):
         for method in self.ok(self.admin, "api.describe")["methods"]:
             for params in self.attacks(method, self.own) if method["projects"] and method["verb"] == "read" else []:
                 if method["name"] == "resource.impact":  # most objects are in use
-                    error, _ = self.intruder.call(method["name"], **params)
+                    error, _ = self.call(self.intruder, method["name"], params)
                     self.assertIn(error and error["symbol"], (None, "conflict"), params)
                 elif method["name"] != "metrics.history" or params["kind"] in ("vm", "volume"):
                     self.ok(self.intruder, method["name"], **params)

@@ -200,6 +200,10 @@ class Pages(UiCase):
         b.click("Apply")
         b.shows("256 MiB", ".facts")
         self.assertEqual(self.c.vm(1, "by-yaml")["memory_bytes"], 256 << 20)
+        b.shows("Health ready", ".facts")
+        b.click("Delete")
+        b.shows("by-yaml.root is detached, and keeps its data")
+        b.click("Cancel")
 
     def test_form_merges_a_concurrent_change(self):
         b = self.b
