@@ -3,7 +3,11 @@
 #ifndef KEDGE_STORE_PROTECT_H
 #define KEDGE_STORE_PROTECT_H
 
-#include "store/store.h"
+#include "store/command.h"
+
+struct store;
+struct store_result;
+struct store_volume;
 
 #define PROTECTED_OBJECT "%s '%s' is protected: apply it with protect: false first"
 #define PROTECTED_DISK   "vm '%s' is protected, and would lose its disk '%s': keep the disk, or set protect: false"

@@ -19,6 +19,7 @@
 #include "store/pki.h"
 #include "store/power.h"
 #include "store/project.h"
+#include "store/protect.h"
 #include "store/resource.h"
 #include "store/site.h"
 #include "store/snapshots.h"

@@ -9,7 +9,6 @@
 #include "agent/api/effects.h"
 #include "agent/api/hotplug.h"
 #include "base/codec.h"
-#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,6 @@
 #include "agent/api/kinds.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
-#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>

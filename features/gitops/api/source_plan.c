@@ -8,7 +8,6 @@
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/fleet/kinds/fleet.h"
-#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,6 @@
 #include "features/balancer/api/services.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
-#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>

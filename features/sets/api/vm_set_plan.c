@@ -5,7 +5,6 @@
 #include "agent/api/effects.h"
 #include "agent/api/placement.h"
 #include "proto/resource/kinds/project.h"
-#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>

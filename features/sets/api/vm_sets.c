@@ -7,7 +7,6 @@
 #include "features/balancer/api/services.h"
 #include "features/sets/api/feature.h"
 #include "features/sets/kinds/vm_set.h"
-#include "store/protect.h"
 
 #include <stdio.h>
 #include <stdlib.h>

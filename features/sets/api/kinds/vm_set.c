@@ -5,7 +5,6 @@
 #include "features/sets/api/feature.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
-#include "store/protect.h"
 
 #include <math.h>
 #include <stdlib.h>
