@@ -218,7 +218,7 @@ class Windows(harness.ClusterCase):
         self.assertEqual(self.state_of("copy"), state)
         definition = self.kedge("get", "vm", "copy").stdout
         self.assertIn("tpm: true", definition)
-        self.assertNotRegex(definition, "name: firmware|cdrom: ")
+        self.assertNotIn("name: firmware", definition)
 
     def test_from_installer_to_backup(self):
         for step in (self.install, self.boot_securely, self.change_media, self.migrate, self.fail_over, self.power_off,

@@ -226,6 +226,7 @@ class Parts(test_backups.StoppedVms):
         self.mc(server, "retention", "set", "--default", "governance", "30d", "test/backups-worm")
         self.assertNotIn("warning", c.kedge(1, "backup", "run", "erp", "--target", "cloud"))
         self.run_kedge("snapshot", "rm", "erp", "forgotten")
+        self.run_kedge("backup", "run", "site:configuration", "--target", "cloud")
         point, = self.points("erp")
         config = "/%s/config" % point["repository"]
         now = datetime.datetime.now(datetime.timezone.utc)
@@ -235,7 +236,7 @@ class Parts(test_backups.StoppedVms):
         self.overwrite("erp", b"x" * len(self.image))
         self.run_kedge("backup", "run", "erp", "--target", "cloud")
         self.erase("erp")
-        version = re.search("/config</Key>.*?<VersionId>(.*?)<", server.curl("GET", "?versions="))[1]
+        version = re.search(config[1:] + "</Key>.*?<VersionId>(.*?)<", server.curl("GET", "?versions="))[1]
         with self.assertRaises(subprocess.CalledProcessError):
             server.curl("DELETE", config + "?versionId=" + version, "-H", "x-amz-bypass-governance-retention: true")
         server.curl("DELETE", config + "-[1-1000]")  # the versions no longer fit on one page
@@ -251,6 +252,13 @@ class Parts(test_backups.StoppedVms):
         self.run_kedge("restore", "erp", "--target", "past")
         self.assertEqual(self.content_of(c, "erp.root"), self.image)
         self.assertIn("read-only", self.refused("backup", "run", "erp", "--target", "past"))
+        with harness.NoGuests(1, name="rebuilt") as new:
+            wait_ready(new)
+            text = "{kind: secret, name: s3, value: cluster-secret}\n---\n"
+            file = write(new, "past.yaml", text + self.run_kedge("get", "backup-target", "past"))
+            new.command(1, "site", "rebuild", "past", "-f", file, "--key", write(new, "key", self.key), "--yes",
+                        timeout=300)
+            self.assertEqual(self.content_of(new, "erp.root"), self.image)
 
     def test_an_old_release_s_repository_restores_and_continues(self):
         old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_9))

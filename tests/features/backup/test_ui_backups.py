@@ -94,15 +94,15 @@ class Backups(test_ui.UiCase):
     def content_of(self, c, vm):
         return pathlib.Path(disks.data(c, 1, vm + ".root")).read_bytes()
 
-    def test_the_rebuild_of_a_site(self):
+    def test_a_site_is_rebuilt(self):
         b, other = self.b, self.other
-        path = self.add_target("vault")
-        other.apply(1, "{kind: backup-target, name: vault, type: directory, path: %s, key: '%s'}\n---\n"
-                       "{kind: volume, name: archive, size: 1MiB}"
-                    % (path, self.c.kedge(1, "backup", "key", "export", "vault")["key"]))
-        self.addCleanup(other.command, 1, "backup-target", "rm", "vault")
+        path = self.add_target("safe")
+        other.apply(1, "{kind: backup-target, name: safe, type: directory, path: %s, key: '%s'}\n---\n"
+                       "{kind: volume, name: archive, size: 1MiB, replicas: 1}"
+                    % (path, self.c.kedge(1, "backup", "key", "export", "safe")["key"]))
+        self.addCleanup(other.command, 1, "backup-target", "rm", "safe")
         for name in ("volume:archive", "site:configuration"):
-            other.command(1, "backup", "run", name, "--target", "vault")
+            other.command(1, "backup", "run", name, "--target", "safe")
         self.visit(self.c, "repositories")
         b.click("Rebuild site")
         b.shows("volume archive", "dialog")
@@ -299,7 +299,7 @@ class Backups(test_ui.UiCase):
             b.fill(name, text)
         self.apply("Create recovery plan shop")
         self.addCleanup(other.command, 1, "recovery-plan", "rm", "shop")
-        b.click("Second site")
+        b.go("recovery-plans")  # the link's text changes with its alerts
         b.shows("db standby", PLAN)
         self.operate("Test", "Start test", "Test of shop succeeded")
         b.shows("db testing", PLAN)
