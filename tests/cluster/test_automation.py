@@ -130,8 +130,20 @@ class Seeded(harness.ClusterCase):
                 self.perform("delete", "volume", name)
 
     def do_clone(self):
-        self.run_kedge("vm", "clone", self.pick(*self.objects("vm"), "a"), "copy")
-        self.counts["cloned"] += not self.error
+        """The copy inherits protection, and would then keep its name forever."""
+        self.perform("delete", "vm", "copy")
+        self.settle()
+        for name in self.objects("volume"):
+            if name.startswith("copy."):
+                self.perform("delete", "volume", name)
+        self.settle()
+        originals = [name for name, vm in self.objects("vm").items() if vm["spec"].get("disks")]
+        is_cloned = self.run_kedge("vm", "clone", self.pick(*originals or "a"), "copy") is not None
+        print("        clone:", self.error.strip() or "done", flush=True)
+        self.counts["cloned"] += is_cloned
+        if is_cloned:
+            text = self.c.command(None, "get", "vm", "copy").stdout
+            self.c.apply(None, text.replace("protect: true", "protect: false"))
 
     def do_restart(self):
         for name, vm in self.objects("vm").items():
@@ -213,7 +225,7 @@ class Seeded(harness.ClusterCase):
 
         now, volumes_now, vms_now = self.guests(), self.objects("volume"), self.objects("vm")
         for name, vm in vms.items():
-            if name not in vms_now:
+            if vms_now.get(name, {}).get("uid") != vm["uid"]:
                 self.assertTrue(is_named(name, "remove", "replace") and not vm["spec"]["protect"], name)
             elif name in guests and (name not in now or now[name].pid != guests[name].pid):
                 self.assertTrue(is_named(name, "restart", "stop"), name)
