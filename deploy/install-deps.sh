@@ -9,6 +9,7 @@
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   lint      what the longer tests look at package and Ansible's role with
 #   terraform Go and the libraries of the Terraform provider; test includes it
+#   guestfs   libguestfs, for the tests of single files in backups; only if it is named
 #   vcsim     Go and the sources of VMware's simulator, for the import tests; only if it is named
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
@@ -44,7 +45,7 @@ test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-ai
 	fio libnbd-bin python3-libnbd nbdkit wireguard-tools wireguard-go e2fsprogs xfsprogs btrfs-progs mount fdisk
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
-	skopeo umoci bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
+	skopeo fakeroot bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	debsecan lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium
@@ -65,9 +66,10 @@ for set in "${sets[@]}"; do
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;
 	terraform) want+=("${terraform_packages[@]}") ;;
+	guestfs) want+=(guestfish libguestfs-xfs) ;;
 	vcsim) want+=(golang-go golang-github-vmware-govmomi-dev) ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test package machines lint terraform vcsim)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test package machines lint terraform guestfs vcsim)" >&2
 		exit 2
 		;;
 	esac

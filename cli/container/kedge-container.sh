@@ -4,6 +4,7 @@
 #
 # usage: kedge-container resolve IMAGE             print the digest of docker://REGISTRY/NAME:TAG
 #        kedge-container root IMAGE DIGEST FILE    write the image's file system to FILE, and print its volumes
+#        kedge-container unpack                    the same from ./image to ./root.img; the caller confines it
 #        kedge-container volume FILE               write an empty file system to FILE
 #        kedge-container kernel                    download the guest's kernel, and print its directory
 #        kedge-container boot                      add the initial RAM disk, and print that directory
@@ -16,7 +17,7 @@ PATH=$PATH:/usr/sbin:/sbin
 self=$(readlink -f "$0")
 config=$HOME/.config/containers
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kedge/container
-modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon)
+modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon tun fuse)
 work=
 
 die() {
@@ -93,45 +94,69 @@ keep_space() { # PID
 	wait "$1"
 }
 
-# Runs confined, as root or as root of a user namespace. The file system has the image in rootfs/, and its settings.
-unpack() {
-	local manifest blob kib files
-	umoci --log error raw unpack --image oci:image disk/rootfs &
-	keep_space $!
-	manifest=$(jq -r '.manifests[0].digest' oci/index.json)
-	blob=oci/blobs/sha256/$(jq -r .config.digest "oci/blobs/sha256/${manifest#*:}" | cut -d: -f2)
+# As in an overlay file system, an entry replaces the lower one unless both are directories. Parents come first, so no
+# path leads through a link.
+add_layer() { # FILE
+	local entry path name lower
+	mkdir layer
+	tar -xpf "$1" -C layer --numeric-owner --xattrs --xattrs-include='security.capability' --warning=none
+	chmod -R a+ layer # fakeroot then makes files of mode 0 readable
+	find layer -printf '%y%P\0' >entries
+	while IFS= read -rd '' entry; do
+		path=${entry:1} && name=${path##*/} && lower=disk/rootfs/$path
+		if [[ $name == .wh.?* ]]; then
+			rm -rf "layer/${path:?}" "${lower%/*}/${name#.wh.}"
+		elif [[ $entry == d* && (-L $lower || -e $lower && ! -d $lower || -e layer/$path/.wh..wh..opq) ]] ||
+			[[ $entry != d* && -d $lower ]]; then
+			rm -rf "$lower"
+		fi
+	done <entries
+	cp -alT --remove-destination layer disk/rootfs
+	rm -rf layer
+}
+
+# The file system has the image in rootfs/, and its settings.
+make_root() {
+	local blob layer kib files volumes
+	blob=image/$(jq -r '.config.digest | sub(".*:"; "")' image/manifest.json)
 	[ "$(jq -r '.os + "/" + .architecture' "$blob")" = linux/amd64 ] || die "the image is not for linux/amd64"
+	mkdir -p disk/rootfs
+	jq -r '.layers[].digest | sub(".*:"; "")' image/manifest.json >layers
+	while read -r layer; do
+		add_layer "image/$layer"
+	done <layers
 	jq -j '.config // {} | (.Entrypoint // [] | .[] | "entrypoint=" + .), (.Cmd // [] | .[] | "command=" + .),
 		(.Env // [] | .[] | "env=" + .), ({user: .User, workdir: .WorkingDir, "stop-signal": .StopSignal} | to_entries[] |
 		select(.value // "" | length > 0) | .key + "=" + .value) | . + "\u0000"' "$blob" >disk/config
-	jq -r '.config.Volumes // {} | keys | join(" ")' "$blob"
-	rm -r oci
+	volumes=$(jq -r '.config.Volumes // {} | keys | join(" ")' "$blob")
+	rm -r image
 	files=$(find disk -printf . | wc -c)
 	kib=$(($(du -sk --apparent-size disk | cut -f1) * 21 / 20 + files * 5 + 16384))
 	mke2fs -q -t ext4 -b 4096 -I 256 -N $((files + kib / 16)) -m 0 -J size=8 -E root_owner=0:0 -d disk root.img "${kib}k" >/dev/null
+	rm -rf disk
+	echo "$volumes"
 }
 
-# Files keep their owners, so the unpacker needs all user IDs: as root with few capabilities, else subordinate ones.
-as_owner() {
-	local capability options=(--unshare-net --ro-bind "$self" /script --ro-bind /etc/mke2fs.conf /etc/mke2fs.conf)
-	for capability in CHOWN DAC_OVERRIDE FOWNER FSETID MKNOD SETFCAP; do
-		options+=(--cap-add "CAP_$capability")
-	done
-	trap 'rm -rf "$work/box/disk"' EXIT
-	confine "${options[@]}" --proc /proc --dir /box/disk bash /script unpack
+# Runs confined and without privileges, in a directory with image/; fakeroot keeps the owners and the devices. Its
+# daemon stays in this process group, so that it ends with a cancelled job.
+unpack() {
+	local key library=(/usr/lib/*/libfakeroot/libfakeroot-sysv.so)
+	need faked-sysv:fakeroot jq:jq zstd:zstd mke2fs:e2fsprogs
+	coproc { exec faked-sysv --foreground 2>/dev/null; }
+	trap 'kill "$COPROC_PID"' EXIT
+	read -r key <&"${COPROC[0]}"
+	FAKEROOTKEY=${key%:*} FAKEROOTDONTTRYCHOWN=1 LD_PRELOAD=${library[0]} bash "$self" make-root &
+	keep_space $!
 }
 
 root() {
-	local name=${1%@*} owner=()
-	need skopeo:skopeo umoci:umoci bwrap:bubblewrap jq:jq mke2fs:e2fsprogs
-	if [ "$UID" -ne 0 ]; then
-		need newuidmap:uidmap
-		owner=(unshare --map-auto --map-root-user)
-		"${owner[@]}" true 2>/dev/null || die "unpacking needs root, or subordinate IDs for this user; see subuid(5)"
-	fi
+	local name=${1%@*}
+	need skopeo:skopeo bwrap:bubblewrap faked-sysv:fakeroot jq:jq zstd:zstd mke2fs:e2fsprogs
 	[[ ${name##*/} != *:* ]] || name=${name%:*}
-	registry copy --quiet --remove-signatures "$name@$2" oci:oci:image
-	"${owner[@]}" "$self" as-owner "$work" >"$work/volumes" 2>"$work/error" || die "cannot unpack the image: $(tail -n 1 "$work/error")"
+	registry copy --quiet --remove-signatures "$name@$2" dir:image
+	confine --unshare-net --ro-bind "$self" /script --ro-bind /etc/mke2fs.conf /etc/mke2fs.conf --proc /proc \
+		bash /script unpack >"$work/volumes" 2>"$work/error" ||
+		die "cannot unpack the image: $(head -n 1 "$work/error")"
 	[ ! -L "$work/box/root.img" ] || die "cannot unpack the image"
 	cp --sparse=always "$work/box/root.img" "$3"
 	tail -n 1 "$work/volumes"
@@ -174,6 +199,8 @@ download_kernel() { # PACKAGE
 	cp "$(find "$work/packages" -type f -path '*/bin/busybox')" "$work/base/busybox"
 	cp "$work/packages/boot/vmlinuz-${1#linux-image-}" "$work/result/vmlinuz"
 	archive "$work/base" >"$work/result/base.cpio"
+	echo "${modules[*]}" >"$work/result/modules"
+	rm -rf "${cache:?}/$1"
 	mv -T "$work/result" "$cache/$1"
 }
 
@@ -182,7 +209,7 @@ kernel() {
 	local package newest
 	need apt-get:apt cpio:cpio depmod:kmod xz:xz-utils
 	package=$(apt-cache depends linux-image-cloud-amd64 2>/dev/null | grep -om 1 'linux-image-[0-9].*-cloud-amd64$' || true)
-	if [ -n "$package" ] && [ ! -d "$cache/$package" ]; then
+	if [ -n "$package" ] && ! grep -qsx "${modules[*]}" "$cache/$package/modules"; then
 		"$self" download-kernel "$package" 2>/dev/null || "$self" download-kernel "$package" 2>/dev/null || true
 	fi
 	newest=$(find "$cache" -mindepth 1 -maxdepth 1 -name 'linux-image-*' | sort -V | tail -n 1)
@@ -206,6 +233,12 @@ boot() {
 			for server in $dns; do echo "nameserver $server"; done
 		} >"/run/resolv.dhcp.$interface"
 		[ -s /run/resolv.static ] || cat /run/resolv.dhcp.* >/run/resolv.conf
+		. /hosts
+	EOF
+	cat >"$work/init/hosts" <<-'EOF'
+		address=$(ip -o address show scope global | awk 'NR == 1 { sub("/.*", "", $4); print $4 }')
+		line="${address:-127.0.1.1} $(cat /run/hostname)"
+		grep -qxF "$line" /run/hosts || printf '127.0.0.1 localhost\n::1 localhost\n%s\n' "$line" >/run/hosts
 	EOF
 	chmod 755 "$work/init/dhcp"
 	archive "$work/init" | cat "$directory/base.cpio" - >"$work/initrd.img"
@@ -217,7 +250,7 @@ command=${1:-}
 shift || true
 case $command in
 unpack) unpack ;;
-as-owner) work=$1 && as_owner ;;
+make-root) make_root ;;
 login)
 	need skopeo:skopeo
 	mkdir -p "$config"

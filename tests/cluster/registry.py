@@ -4,11 +4,13 @@ import hashlib
 import io
 import json
 import os
+import pathlib
 import shutil
 import socket
 import subprocess
 import tarfile
 
+import first_release
 import harness
 
 USER, PASSWORD = "otto", "correct horse"
@@ -20,7 +22,8 @@ class Registry:
 
     def __init__(self, directory):
         self.directory = directory
-        self.host = "127.0.0.1:%d" % harness.free_port(1)
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            self.host = "127.0.0.1:%d" % probe.getsockname()[1]
         trusted = "%s/home/.config/containers/certs.d/%s" % (directory, self.host)
         os.makedirs(trusted)
         os.makedirs(directory + "/cache/kedge/container")
@@ -52,7 +55,7 @@ class Registry:
         self.server.kill()
         self.server.wait()
 
-    def push(self, name, layers, architecture="amd64", **config):
+    def push(self, name, layers, architecture="amd64", compression="gzip", **config):
         """@layers are results of layer(). Returns the image's reference."""
         layout = self.directory + "/layout"
         shutil.rmtree(layout, ignore_errors=True)
@@ -75,8 +78,30 @@ class Registry:
             with open("%s/%s" % (layout, file), "w", encoding="utf-8") as f:
                 json.dump(content, f)
         reference = "docker://%s/%s" % (self.host, name)
-        self.run("skopeo", "copy", "--dest-creds", USER + ":" + PASSWORD, "oci:" + layout, reference)
+        self.run("skopeo", "copy", "--dest-creds", USER + ":" + PASSWORD, "--dest-compress-format", compression,
+                 "oci:" + layout, reference)
         return reference
+
+
+class Builder:
+    """The worker has no privileges, so it gets programs that it can reach, and the kernel that it would download."""
+
+    def configure(self, i):
+        super().configure(i)
+        node = self.node(i)
+        node.bin = self.root + "/bin"
+        if not os.path.exists(node.bin):
+            os.chmod(self.root, 0o711)
+            os.mkdir(node.bin)
+            first_release.install(node, harness.BUILD)
+            for name in ("kedge-container", "kedge-init", "kedge-convert", "kedge-git"):
+                shutil.copy2(os.path.join(harness.BUILD, name), node.bin)
+            self.registry = Registry(self.root + "/registry")
+            self.ca, = map(str, pathlib.Path(self.root, "registry").rglob("ca.crt"))
+        harness.set_option(node.dir + "/kedge.conf", "jobs", "ca-file", self.ca)
+        shutil.copytree(CACHE + "/kedge", node.dir + "/images/build-cache/kedge", dirs_exist_ok=True)
+        subprocess.run("chown -R kedge-worker . 2>/dev/null || chown -R nobody .", shell=True, check=True,
+                       cwd=node.dir + "/images/build-cache")
 
 
 def layer(files, links=None, owner=0):

@@ -21,6 +21,8 @@ echo "seed $(cat seed), deleted $(ls /deleted 2>/dev/null | wc -l)," \\
     "$(df -m . | awk 'NR == 2 { print $2 }') MiB" >/dev/stdout
 until grep -q nameserver /etc/resolv.conf; do sleep 0.5; done
 echo "network $(ip -4 -o address show eth0 | awk '{ print $4 }') $(grep nameserver /etc/resolv.conf)"
+until [ "$(hostname -i)" != 127.0.1.1 ]; do sleep 0.5; done
+: </dev/net/tun </dev/fuse && echo "devices at $(hostname -i) for $(cut -f1 /proc/sys/net/ipv4/ping_group_range)"
 n=$(ls numbers 2>/dev/null | wc -l)
 echo "found $n"
 mkdir -p numbers
@@ -82,7 +84,8 @@ class Running(Containers):
                   registry.layer({".wh.deleted": b"", "version": b"%d" % version}),
                   registry.layer({"srv": None, "srv/data": None, "srv/data/seed": b"from-%d" % version}, owner=1200)]
         return self.registry.push("shop/app:stable", layers, Entrypoint=["/app", "first"], Cmd=["default"], User="app",
-                                  Env=["GREETING=image"], WorkingDir="/srv/data", StopSignal="SIGQUIT")
+                                  Env=["GREETING=image"], WorkingDir="/srv/data", StopSignal="SIGQUIT",
+                                  compression="zstd" if version == 1 else "gzip")
 
     def last_run(self, pattern):
         """The match in the output of the newest start."""
@@ -118,7 +121,8 @@ class Running(Containers):
         self.assertIn('1: first two words -x as 1200:1300 50 and PID 1 in /srv/data on app; a "b" $c; s3cret=; 4711\n',
                       text)
         self.assertRegex(text, r"seed from-1, deleted 0, [89]\d MiB\n"
-                               r"network 10\.91\.0\.\d+/24 nameserver 10\.91\.0\.1\nfound 0")
+                               r"network 10\.91\.0\.\d+/24 nameserver 10\.91\.0\.1\n"
+                               r"devices at 10\.91\.0\.\d+ for 0\nfound 0")
         self.assertNotIn("s3cret", self.run_kedge("get", "vm", "app") + self.run_kedge("vm", "show", "app", "--json"))
         self.assertIn("in use by VM 'app'", self.refused("secret", "rm", "pin"))
         self.run_kedge("support-bundle", "--to", c.root + "/bundle.tar.gz")

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -33,10 +34,15 @@ static void load_modules(void)
 
 void devices_begin(void)
 {
+	static const char *const shared[] = {"/dev/net/tun", "/dev/fuse",  "/dev/ttyS1",
+					     "/dev/ttyS2",   "/dev/ttyS3", NULL};
+
 	if (mount("proc", "/proc", "proc", 0, NULL) < 0 || mount("sysfs", "/sys", "sysfs", 0, NULL) < 0 ||
 	    mount("devtmpfs", "/dev", "devtmpfs", 0, NULL) < 0)
 		fail("mount /proc, /sys and /dev");
 	load_modules();
+	for (const char *const *path = shared; *path; path++)
+		(void)chmod(*path, 0666); /* the program need not be root */
 }
 
 static bool file_says(const char *path, const char *wanted)

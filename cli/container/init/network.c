@@ -76,6 +76,7 @@ void network_begin(const char *settings)
 	write_file("/run/hostname", text("%s\n", hostname));
 	write_file("/run/hosts", text("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 %s\n", hostname));
 	write_file("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"); /* as container runtimes do */
+	write_file("/proc/sys/net/ipv4/ping_group_range", "0 2147483647");
 	root_bind_file("resolv.conf", "/etc/resolv.conf");
 	root_bind_file("hostname", "/etc/hostname");
 	root_bind_file("hosts", "/etc/hosts");
@@ -83,4 +84,5 @@ void network_begin(const char *settings)
 	for (const char *r = settings; *r; r = record_next(r))
 		if (record_value(r, "nic"))
 			configure(r, hostname);
+	(void)busybox("sh", "/hosts", NULL); /* some servers listen on the address of their host name */
 }
