@@ -114,7 +114,8 @@ static struct jobs *open_jobs(struct api *api)
 					   .node = api->node,
 					   .core = api->core,
 					   .ctx = api,
-					   .submit = api_submit};
+					   .submit = api_submit,
+					   .find_kind = features_job_kind};
 
 	return jobs_open(&config);
 }

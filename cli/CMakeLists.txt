@@ -19,7 +19,7 @@ kedge_program(kedge SOURCES convert_exec.c LINK kedge_cli)
 install(TARGETS kedge)
 
 # The same command line, with import, export and support-bundle.
-kedge_program(kedge-convert SOURCES disk_stream.c export.c import.c import_plan.c import_source.c import_volume.c
+kedge_program(kedge-convert SOURCES disk_stream.c export.c import.c import_files.c import_plan.c import_source.c import_volume.c
   support.c LINK kedge_cli kedge_convert kedge_support kedge_volume_record)
 kedge_install_beside(kedge-convert)
 file(RELATIVE_PATH helper_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)

@@ -18,6 +18,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define PULL_TIME    (3600 * USEC_PER_SEC)
+#define PULL_POLL_MS 3000
+
 #define LEVEL_TRIES    5
 #define LEVEL_PAUSE_MS 200
 #define EXIT_DIFFERS   2
@@ -264,13 +267,41 @@ static int report(const struct args *args, const struct msgpack_object *result, 
 	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
 }
 
+/* The cluster refuses a container until a node has pulled its image. */
+static int ask_after_pull(const struct args *args, struct pack *p, struct rpc_answer *ret, struct err *e)
+{
+	usec_t end = wait_end(args, PULL_TIME);
+	struct err shown = {0};
+	int rc;
+
+	for (;;) {
+		struct buf params = {0};
+		struct pack copy = *p;
+
+		buf_append(&params, p->out->data, p->out->len);
+		copy.out = &params;
+		rc = ask_change(args, "apply", &copy, ret, e);
+		if (rc != PROTO_E_NOT_YET || clock_boottime() > end)
+			break;
+		if (strcmp(shown.text, e->text) != 0)
+			(void)fprintf(stderr, "%s\n", e->text);
+		shown = *e;
+		rpc_free(ret);
+		(void)poll(NULL, 0, PULL_POLL_MS);
+	}
+	buf_free(p->out);
+	if (rc == PROTO_E_NOT_YET)
+		rc = e->code = PROTO_E_TIMED_OUT; /* the other exit code promises a commit */
+	return rc;
+}
+
 static int send_request(const struct args *args, struct pack *p, bool *ret_changed, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc;
 
 	pack_kv_bool(p, "dry_run", args->dry_run);
-	rc = ask_change(args, "apply", p, &answer, e);
+	rc = ask_after_pull(args, p, &answer, e);
 	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
 	print_admission_warning(args, answer.result);
 	if (rc == 0 && !args->is_quiet)

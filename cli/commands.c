@@ -145,6 +145,8 @@ const struct command core_commands[] = {
 	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--size small] [--memory 1GiB] [--vcpus N] "
 	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [--dry-run] [--wait]",
 	 "create a VM from an image or an installer ISO",
+	 "Without a source, NAME is one of kedge image catalog; --mirror names a copy of its directory.\n"
+	 "  kedge image add debian-13\n"
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
@@ -211,7 +213,7 @@ const struct command core_commands[] = {
 	 "", 1, command_vm_console},
 	{"import",
 	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
-	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--dry-run] [--yes]",
+	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes]",
 	 "create VMs from an OVA, OVF or VMX file, or from ESXi",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
@@ -220,8 +222,9 @@ const struct command core_commands[] = {
 	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
 	 "For ESXi or vCenter, the VM must be off. The password is read from the terminal or from standard\n"
 	 "input, and --fingerprint accepts a self-signed certificate. The volumes are encrypted if Kedge\n"
-	 "exported the OVA from encrypted ones; --encrypt and --decrypt override that.",
-	 "--name --network --configuration --fingerprint --encrypt --decrypt --dry-run --yes", 1, command_import},
+	 "exported the OVA from encrypted ones; --encrypt and --decrypt override that. --to only converts: it\n"
+	 "writes vms.yaml and a qcow2 image of each disk into a directory.",
+	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes", 1, command_import},
 	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",
 	 "  kedge export web --to web.ova\n"
@@ -257,7 +260,8 @@ const struct command core_commands[] = {
 	 "to it, or with the primary's node to discard it.",
 	 "--node --accept-data-loss --yes", 1, command_volume_force},
 	{"volume rm", "NAME", "delete a volume and its data", "", "", 1, command_volume_rm},
-	{"image add", "NAME FILE|URL|- [--copies N] [--sha256 SUM] [--download WHERE] [--detach]", "add a disk image",
+	{"image add", "NAME [FILE|URL|-] [--copies N] [--mirror URL] [--sha256 SUM] [--download WHERE] [--detach]",
+	 "add a disk image",
 	 "Accepts raw images and qcow2 images without a backing file, also compressed with gzip, xz, zstd\n"
 	 "or bzip2. With - it reads standard input. The image is validated and stored on two nodes, or on\n"
 	 "N. To replace an image, remove it first. A local VMDK, VHDX, VHD or VDI is converted to qcow2.\n"
@@ -265,7 +269,7 @@ const struct command core_commands[] = {
 	 "itself, as a job; --detach does not wait for the job. Otherwise this machine downloads the URL.\n"
 	 "--download cluster or --download client forces the choice.\n"
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2",
-	 "--copies --sha256 --download --detach", 2, command_image_add},
+	 "--copies --sha256 --download --detach --mirror", 2 | MAY_LACK_LAST, command_image_add},
 	{"image ls", "[--stale]", "list the images and the nodes that store them", "", "--stale", 0, command_image_ls},
 	{"image rm", "NAME", "remove an image", "Volumes created from the image are unaffected.", "", 1,
 	 command_image_rm},

@@ -8,8 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CMDLINE "console=ttyS0 quiet loglevel=2 panic=1 no_timer_check"
-#define MIB     (1ULL << 20)
+#define MIB (1ULL << 20)
 
 /* The VM as the cluster has it. */
 struct existing {
@@ -151,23 +150,13 @@ static int complete_root(const struct args *args, struct vm_spec *vm, bool exist
 	return rc;
 }
 
-static bool is_mounted(const struct vm_container *c, const char *disk)
-{
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < c->n_mounts; i++)
-		if (container_mount_of(&c->mounts[i], name) && strcmp(name, disk) == 0)
-			return true;
-	return false;
-}
-
 /* Only a new volume is formatted. */
 static int complete_volume(const struct args *args, const struct vm_spec *vm, struct volume_spec *disk, struct err *e)
 {
 	uint64_t size;
 	int rc;
 
-	if (disk->image[0] || disk->volume[0] || !is_mounted(&vm->container, disk->name))
+	if (disk->image[0] || disk->volume[0] || !container_mounts(&vm->container, disk->name))
 		return 0;
 	rc = find_volume(args, vm->name, disk->name, &size, e);
 	if (rc < 0 || size > 0)
@@ -185,7 +174,7 @@ static int complete_volume(const struct args *args, const struct vm_spec *vm, st
 static int complete_boot(struct vm_boot *boot, bool keeps_image, struct err *e)
 {
 	if (!boot->cmdline[0])
-		text_fit(boot->cmdline, sizeof boot->cmdline, CMDLINE);
+		text_fit(boot->cmdline, sizeof boot->cmdline, CONTAINER_CMDLINE);
 	if (boot->kernel[0] && strcmp(boot->kernel, VALUE_KEPT) != 0)
 		return 0;
 	if (!keeps_image)
@@ -216,6 +205,8 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	bool is_update;
 	int rc = find_existing(args, vm->name, &old, e);
 
+	if (rc == 0 && args->site && strcmp(old.image, vm->container.image) != 0)
+		return 0; /* a hub relays no uploads, so the site pulls the image */
 	if (rc == 0)
 		rc = enter_project(args, vm->project, old.project, e);
 	if (rc == 0)

@@ -15,18 +15,21 @@ static bool is_mode(const struct args *args, const char *mode)
 
 static bool requires_cluster(const struct args *args)
 {
-	return args->detach || is_mode(args, "cluster");
+	return args->n_words == 1 || args->detach || is_mode(args, "cluster");
 }
 
 static bool prefers_cluster(const struct args *args)
 {
-	return args->sha256 && source_is_url(args->words[1]) && !is_mode(args, "client");
+	return args->n_words == 1 || (args->sha256 && source_is_url(args->words[1]) && !is_mode(args, "client"));
 }
 
 static int check_options(const struct args *args, struct err *e)
 {
 	const char *sum = args->sha256;
 
+	if (args->n_words == 1 ? sum || args->download : option_value(args, "--mirror") != NULL)
+		return err_set(e, PROTO_E_INVALID,
+			       "--sha256 and --download require a source, and --mirror excludes one");
 	if (sum && (strlen(sum) != DIGEST_BYTES_MAX - 1 || sum[strspn(sum, "0123456789abcdefABCDEF")]))
 		return err_set(e, PROTO_E_INVALID, "--sha256: expected 64 hexadecimal digits");
 	if (args->download && !is_mode(args, "cluster") && !is_mode(args, "client"))
@@ -46,14 +49,18 @@ static int start(const struct args *args, uint64_t copies, char ret_id[NAME_BYTE
 	struct pack p;
 	int rc;
 
-	for (size_t i = 0; i < sizeof sha256; i++)
+	for (size_t i = 0; args->sha256 && i < sizeof sha256; i++)
 		sha256[i] = (char)tolower((unsigned char)args->sha256[i]);
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_str(&p, "url", args->words[1]);
-	pack_kv_str(&p, "sha256", sha256);
+	if (args->sha256) {
+		pack_kv_str(&p, "url", args->words[1]);
+		pack_kv_str(&p, "sha256", sha256);
+	} else if (option_value(args, "--mirror")) {
+		pack_kv_str(&p, "mirror", option_value(args, "--mirror"));
+	}
 	pack_kv_u64(&p, "copies", copies);
-	rc = ask_change(args, "image.download", &p, &answer, e);
+	rc = ask_change(args, args->sha256 ? "image.download" : "image.install", &p, &answer, e);
 	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	if (rc == 0 && args->json && args->detach)
 		print_json(answer.result, 0);

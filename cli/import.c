@@ -101,6 +101,13 @@ static int run(struct import *im, struct err *e)
 	return rc;
 }
 
+static int convert(struct import *im, struct err *e)
+{
+	int rc = check_files(im, e);
+
+	return rc < 0 ? rc : import_write_files(im, e);
+}
+
 static void print_result(const struct import *im, bool dry_run)
 {
 	struct buf text = {0};
@@ -133,9 +140,9 @@ int command_import(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = import_adapt(im, e);
 	if (rc == 0 && !args->dry_run)
-		rc = run(im, e);
+		rc = args->to ? convert(im, e) : run(im, e);
 	if (rc == 0)
-		print_result(im, args->dry_run);
+		print_result(im, args->dry_run || args->to);
 	else /* a URL may contain a password */
 		(void)err_wrap(e, rc, "import %.100s",
 			       !strstr(source, "://") ? source

@@ -50,4 +50,7 @@ int import_write_disks(struct import *im, size_t machine, struct err *e);
 /* Delete all volumes that were created, and warn about those that remain. */
 void import_undo(struct import *im);
 
+/* import_files.c: write the disks and vms.yaml, which comes last, into the directory of --to. */
+int import_write_files(struct import *im, struct err *e);
+
 #endif

@@ -147,8 +147,10 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 		size_t i = place == 0 ? m->boot_disk : place - (place <= m->boot_disk);
 
 		size_write(import_volume_size(m->disks[i].size), size, sizeof size);
-		buf_printf(ret, "- {name: disk%zu, size: %s%s%s}%s\n", i, size,
-			   m->is_encrypted ? ", encrypted: true" : "", unpin ? ", nodes: []" : "",
+		buf_printf(ret, "- {name: disk%zu, size: %s", i, size);
+		if (im->args.to && m->disks[i].file[0])
+			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, i);
+		buf_printf(ret, "%s%s}%s\n", m->is_encrypted ? ", encrypted: true" : "", unpin ? ", nodes: []" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
 	write_nics(im, m, ret);

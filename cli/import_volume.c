@@ -231,6 +231,16 @@ static int fill(const struct import *im, const struct import_disk *d, struct pla
 	return rc < 0 ? rc : unexport(im, d->volume, e);
 }
 
+static void rank_disk(struct machine *m, size_t disk, const struct disk *d)
+{
+	unsigned rank = m->n_disks > 1 && !m->names_boot_disk ? disk_boot_rank(d, m->is_uefi) : 0;
+
+	if (rank > m->boot_rank) {
+		m->boot_rank = rank;
+		m->boot_disk = disk;
+	}
+}
+
 int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e)
 {
 	struct machine_disk *source = &im->appliance.machines[machine].disks[disk];
@@ -252,13 +262,14 @@ int import_open_disk(struct import *im, size_t machine, size_t disk, struct err 
 		rc = err_set(e, PROTO_E_INVALID, "unknown disk format, or a truncated raw disk");
 	if (rc == 0 && d->size > source->size)
 		source->size = d->size;
+	if (rc == 0)
+		rank_disk(&im->appliance.machines[machine], disk, d);
 	return rc < 0 ? err_wrap(e, rc, "%.100s", source->file) : 0;
 }
 
 int import_write_disks(struct import *im, size_t machine, struct err *e)
 {
-	struct machine *m = &im->appliance.machines[machine];
-	unsigned best = 0;
+	const struct machine *m = &im->appliance.machines[machine];
 	struct rpc_answer status = {0};
 	struct placement place = {0};
 	int rc = ask_local_status(&im->args, &status, e);
@@ -267,7 +278,6 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 	rpc_free(&status);
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
 		struct import_disk *d = &im->disks[machine][i];
-		unsigned rank;
 
 		d->is_encrypted = m->is_encrypted;
 		rc = import_open_disk(im, machine, i, e);
@@ -276,11 +286,6 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 			rc = create(im, d, m->disks[i].size, &place, e);
 		if (rc == 0 && m->disks[i].file[0])
 			rc = fill(im, d, &place, e);
-		rank = rc == 0 && m->n_disks > 1 && !m->names_boot_disk ? disk_boot_rank(&d->disk, m->is_uefi) : 0;
-		if (rank > best) {
-			best = rank;
-			m->boot_disk = i;
-		}
 		disk_close(&d->disk);
 	}
 	return rc;

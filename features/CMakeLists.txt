@@ -9,6 +9,7 @@ set(KEDGE_FEATURES
   notification
   policy
   balancer
+  builds
   sets
   fleet
   gitops

@@ -97,6 +97,7 @@ void store_status_pack(const struct message_type *type, const void *status, stru
 	for (const struct message_field *f = type->fields; f < type->fields + type->n_fields; f++) {
 		const void *member = (const char *)status + f->offset;
 
+		CHECK(f->kind == MESSAGE_U64 || f->kind == MESSAGE_STR);
 		if (f->kind == MESSAGE_U64)
 			pack_kv_u64(&p, f->name, *(const uint64_t *)member);
 		else

@@ -59,7 +59,7 @@ TOP_DIRECTORIES = ["agent", "base", "bench", "cli", "consensus", "debian", "depl
                    "proto", "store", "tests", "volume", ".ci", ".github"]
 
 # Headers that are public too.
-PUBLIC_HEADERS = {"agent/api/feature.h": "agent", "agent/config.h": "api"}
+PUBLIC_HEADERS = {"agent/api/feature.h": "agent", "agent/config.h": "api", "agent/job/attempt.h": "api"}
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
@@ -79,7 +79,7 @@ OWNED_LIBRARIES = {
     "netlink": ["lan"],
     "nftables": ["lan"],
     "sqlite3": ["store", "repository"],
-    "mbedtls": ["identity", "encryption", "storage", "net", "agent", "cli", "lan"],
+    "mbedtls": ["identity", "encryption", "storage", "net", "agent", "cli", "lan", "worker"],
     "uv": ["identity", "encryption", "repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
            "metrics", "migration", "devices", "audit", "pki", "service", "web"],
     "png": ["cli"],
@@ -88,7 +88,7 @@ OWNED_LIBRARIES = {
     "openssl": ["fleet", "keys", "web", "repository", "convert"],
     "curl": ["http"],
     "archive": ["convert", "support"],
-    "seccomp": ["convert", "firmware"],
+    "seccomp": ["worker", "convert", "firmware"],
     "zstd": ["repository"],
     "argon2": ["auth"],
     "ldap": ["worker"],
@@ -116,7 +116,8 @@ BANNED_CALLS = ["sprintf", "vsprintf", "strcpy", "strcat", "strtok", "atoi", "at
 # A pattern, the file that implements it, and the files or directories that need their own.
 SINGLE_IMPLEMENTATIONS = [
     (r"(?:= |\()v?fork\(\)|posix_spawnp?\([^)]", "base/spawn.c",  # these run their own code in the child
-     ["agent/guard/spare.c", "cli/container/init/", "cli/convert/tool.c", "cli/edit.c", "cli/source.c", "hypervisor/firmware/"]),
+     ["agent/guard/spare.c", "cli/container/init/", "cli/convert/tool.c", "cli/edit.c", "cli/source.c", "hypervisor/firmware/",
+      "features/builds/worker/tool.c"]),
     (r'"/proc/self/exe"', "base/helper.c", []),
     (r"\bset(?:res?)?uid\(", "base/confine.c", ["cli/container/init/"]),
     (r'2 \* \w+, (?:3, )?"%0?2x"|"%%%02X"|(?i:0x0*100000001b3|0x0?1000193)|EVP_(?:En|De)codeBlock|mbedtls_base64_',

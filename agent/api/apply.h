@@ -18,8 +18,9 @@ struct applying {
 	uint32_t name_hashes[APPLY_DOCUMENTS_MAX]; /* of the documents, for finding duplicates */
 	bool dry_run;
 	bool has_lan;
-	bool has_entered; /* a body has left the default project */
-	bool is_silent;   /* the current document creates a VM and omits `networks` */
+	bool is_documented; /* no document is in the flat shape, which the command line sends */
+	bool has_entered;   /* a body has left the default project */
+	bool is_silent;     /* the current document creates a VM and omits `networks` */
 };
 
 /* apply_request.c: the method apply, which accepts both shapes, and resource.apply, for the documented one only. */

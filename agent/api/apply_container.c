@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Checks that the command line has completed a container's document, and that the caller may use its secrets. */
+ * Checks that a container's document is complete, and that the caller may use its secrets. */
 #include "agent/api/apply_container.h"
 
 #include "agent/api/apply.h"
@@ -98,7 +98,7 @@ static int check_previous(struct api *api, const struct applying *a, const char 
 
 	spec_of_vm(api->store, name, old);
 	rc = check_secrets(api, &a->places, &old->container, e);
-	if (rc == 0 && !a->dry_run && store_vm(api->store, name, &vm) && vm.owner &&
+	if (rc == 0 && !a->dry_run && !a->places.replaces_root && store_vm(api->store, name, &vm) && vm.owner &&
 	    strcmp(old->container.digest, c->digest) != 0)
 		rc = err_set(e, PROTO_E_CONFLICT, "its image can change only while it is stopped: kedge vm stop %s",
 			     name);

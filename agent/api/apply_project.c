@@ -296,13 +296,29 @@ static int move_and_plan(struct api *api, const struct subject *s, const char *w
 	return rc;
 }
 
+/* @u holds the document that a feature has completed. */
+static int complete_vm(struct api *api, struct subject *s, struct change *c, struct buf *completed, struct unpack *u,
+		       struct err *e)
+{
+	int rc = c->applying->dry_run ? 0 : check_files(api, s, e); /* a dry run uploads nothing */
+
+	c->applying->places.replaces_root = false;
+	FEATURES_WITH (objects.complete_vm)
+		if (rc == 0 && completed->len == 0)
+			rc = (*f)->objects.complete_vm(api, c, s->doc, completed, e);
+	if (rc < 0 || completed->len == 0)
+		return rc;
+	s->doc = kind_open(u, completed);
+	return check_document(api, s, &c->applying->places, e);
+}
+
 int apply_in_project(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
 		     struct change *c, struct err *e)
 {
 	struct apply_places *places = &c->applying->places;
 	struct subject s = {.ops = ops, .doc = doc, .kind = ops->kind->name};
-	struct buf filled = {0};
-	struct unpack u = {0};
+	struct buf filled = {0}, completed = {0};
+	struct unpack u = {0}, opened = {0};
 	int rc = 0;
 
 	(void)unpack_str(unpack_key(doc, "name"), s.name, sizeof s.name);
@@ -316,8 +332,8 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 		s.doc = kind_open(&u, &filled);
 	if (rc == 0)
 		rc = check_document(api, &s, places, e);
-	if (rc == 0 && ops == &vm_ops && !c->applying->dry_run) /* a dry run uploads nothing */
-		rc = check_files(api, &s, e);
+	if (rc == 0 && ops == &vm_ops)
+		rc = complete_vm(api, &s, c, &completed, &opened, e);
 	if (rc < 0)
 		(void)err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", s.kind, s.name);
 	else if (s.from[0] && strcmp(s.from, places->project) != 0)
@@ -326,5 +342,7 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 		rc = plan(api, &s, where, c, e);
 	unpack_free(&u);
 	buf_free(&filled);
+	unpack_free(&opened);
+	buf_free(&completed);
 	return rc;
 }

@@ -223,6 +223,7 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 		return err_set(e, PROTO_E_INVALID, "apply: expected 1 to %d documents", APPLY_DOCUMENTS_MAX);
 	if (!c->applying)
 		rc = begin(api, params, c, e);
+	c->applying->is_documented = !allow_flat;
 	while (rc == 0) {
 		size_t step = c->applying->next++, pass = step / n;
 

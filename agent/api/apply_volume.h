@@ -40,6 +40,7 @@ struct apply_places {
 	bool is_protected;     /* that VM, after the request */
 	struct buf *effects;   /* agent/api/effects.h; NULL in a trial */
 	bool awaits_node;      /* the request was refused while a node was unavailable */
+	bool replaces_root;    /* the entry ends the guest of the current document, which then gets another image */
 };
 
 /* [loop] What is there now. */

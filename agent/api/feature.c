@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Keeps the features' state, and combines the results of their hooks. */
 #include "agent/api/feature.h"
+#include "agent/job/attempt.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* With NULL, the number of features. */
 static size_t index_of(const struct feature *feature)
@@ -103,4 +105,13 @@ struct node_lock features_lock_of(struct store *store, const struct store_node *
 	FEATURES_WITH (core.find_lock)
 		(*f)->core.find_lock(store, node, &lock);
 	return lock;
+}
+
+const struct job_kind *features_job_kind(const char *name)
+{
+	FEATURES_WITH (jobs)
+		for (const struct job_kind *const *kind = (*f)->jobs; *kind; kind++)
+			if (strcmp((*kind)->name, name) == 0)
+				return *kind;
+	return strcmp(job_image_download.name, name) == 0 ? &job_image_download : NULL;
 }

@@ -41,6 +41,7 @@ struct feature {
 	const struct method *methods;
 	const struct alert_type *alerts;
 	const struct metric *metrics;
+	const struct job_kind *const *jobs;
 	void (*find_alerts)(struct trouble_list *l);
 	void (*collect)(struct api *api, struct buf *out); /* with metric_put() */
 
@@ -71,6 +72,9 @@ struct feature {
 		/* Leave @ret empty to keep @doc. */
 		void (*fill_defaults)(struct api *api, const struct change *c, const struct kind_ops *ops,
 				      const struct msgpack_object *doc, const char *name, struct buf *ret);
+		/* Add what the VM @doc needs from a job, or leave @ret empty. PROTO_E_NOT_YET: the job is not done. */
+		int (*complete_vm)(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
+				   struct err *e);
 		/* What has this IP address, in the store or in @documents, such as "a load balancer"; or NULL. */
 		const char *(*address_user)(struct api *api, const struct msgpack_object *documents,
 					    const char *address);
@@ -117,6 +121,9 @@ extern const struct feature *const registered_feature[];
 
 /* The state of @feature, which is zero at first. */
 void *feature_state(struct api *api, const struct feature *feature);
+
+/* NULL: there is none. */
+const struct job_kind *features_job_kind(const char *name);
 
 void features_close(struct api *api);
 void features_free(struct api *api);

@@ -14,7 +14,7 @@ static bool is_obsolete(struct api *api, const struct store_job *job, const stru
 	for (const struct store_job *later = job + 1; later < end; later++)
 		if (strcmp(later->object, job->object) == 0 && strcmp(later->kind, job->kind) == 0)
 			return true;
-	return strcmp(job->kind, WORKER_IMAGE_DOWNLOAD) == 0 && store_image(api->store, job->object, &image);
+	return strncmp(job->kind, "image-", strlen("image-")) == 0 && store_image(api->store, job->object, &image);
 }
 
 void jobs_find_alerts(struct trouble_list *l)

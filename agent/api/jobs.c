@@ -57,8 +57,7 @@ static void add_command(struct change *c, const char *id, const struct message_t
 	pack_end(&p);
 }
 
-/* Validates @url and removes what may be a credential: the user information and the query. */
-static bool summarize_url(const char *url, char ret[JOB_TEXT_BYTES_MAX])
+bool jobs_summarize_url(const char *url, char ret[JOB_TEXT_BYTES_MAX])
 {
 	int scheme = strncasecmp(url, "https://", 8) == 0 ? 8 : strncasecmp(url, "http://", 7) == 0 ? 7 : 0;
 	const char *host = url + scheme, *at = memrchr(host, '@', strcspn(host, "/?#"));
@@ -108,7 +107,8 @@ int method_image_download(struct api *api, const struct msgpack_object *params, 
 		return PROTO_E_INVALID;
 	if (apply_check_level(api, FEATURE_RESOURCES, "image", job.object, "url", "", e) < 0)
 		return PROTO_E_CONFLICT;
-	if (!unpack_str(unpack_key(params, "url"), spec.url, sizeof spec.url) || !summarize_url(spec.url, job.summary))
+	if (!unpack_str(unpack_key(params, "url"), spec.url, sizeof spec.url) ||
+	    !jobs_summarize_url(spec.url, job.summary))
 		return err_set(e, PROTO_E_INVALID, "expected an HTTP or HTTPS URL without spaces, of at most %d bytes",
 			       WORKER_URL_BYTES_MAX - 1);
 	if (has_unescaped_password(spec.url))
@@ -157,7 +157,9 @@ static void pack_job(struct api *api, const struct store_job *job, struct pack *
 	if (progress && progress->total)
 		pack_kv_u64(p, "total_bytes", progress->total);
 	pack_kv_str(p, "error", job->state == JOB_SUCCEEDED ? NULL : text);
-	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED ? text : NULL);
+	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED && store_job_is_backup(job->kind) ? text : NULL);
+	if (job->state == JOB_SUCCEEDED && text && !store_job_is_backup(job->kind))
+		pack_kv_str(p, "result", text);
 	pack_kv_str(p, "actor", job->actor);
 	pack_time(p, "created", job->created);
 	pack_time(p, "updated", job->updated);
@@ -228,15 +230,24 @@ int method_job_progress(struct api *api, const struct msgpack_object *params, st
 static int add_effect(struct api *api, const struct message_bin *effect, struct change *c, struct err *e)
 {
 	struct command_image_uefi uefi;
-	struct command_image_add add;
-	size_t used;
+	struct command_image_add add = {0}, next;
+	struct command_resource_put put;
+	size_t used = 0;
 
-	if (message_decode(&command_image_add_type, effect->p, effect->n, &add, &used) < 0)
-		return err_set(e, PROTO_E_INVALID, "the leader does not support the result of this job");
-	message_encode(&command_image_add_type, &add, &c->bodies);
-	c->n_bodies++;
-	if (message_decode(&command_image_uefi_type, effect->p + used, effect->n - used, &uefi, NULL) == 0)
-		apply_image_needs_uefi(api, add.name, c);
+	for (const uint8_t *p = effect->p, *end = p + effect->n; p < end; p += used) {
+		size_t n = (size_t)(end - p);
+
+		if (message_decode(&command_image_add_type, p, n, &next, &used) == 0) {
+			add = next;
+			change_add(c, &command_image_add_type, &add);
+		} else if (message_decode(&command_image_uefi_type, p, n, &uefi, &used) == 0) {
+			apply_image_needs_uefi(api, add.name, c);
+		} else if (message_decode(&command_resource_put_type, p, n, &put, &used) == 0) {
+			change_add(c, &command_resource_put_type, &put);
+		} else {
+			return err_set(e, PROTO_E_INVALID, "the leader does not support the result of this job");
+		}
+	}
 	return 0;
 }
 

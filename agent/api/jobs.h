@@ -23,4 +23,7 @@ void jobs_derive_id(const struct msgpack_object *params, char ret[NAME_BYTES_MAX
 
 void jobs_find_alerts(struct trouble_list *l);
 
+/* Validates @url and removes what may be a credential: the user information and the query. */
+bool jobs_summarize_url(const char *url, char ret[JOB_TEXT_BYTES_MAX]);
+
 #endif

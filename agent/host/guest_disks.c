@@ -46,11 +46,13 @@ static bool has_changed(const struct guest_disks *d, const struct disk_set *now)
 }
 
 /* With an outdated state, the node could plug in a disk that it has already reported as released. A guest with frozen
- * file systems could not flush them. */
+ * file systems could not flush them. A guest that is shutting down for a restart keeps its disks, such as the old image
+ * of a container. */
 static bool may_change(struct guests *g, const struct guest *guest, const struct store_vm *row)
 {
-	return row && row->gen == guest->gen && node_lease_valid(g->node) && node_knows(g->node) && !guest->outgoing &&
-	       !guest->is_pinned && guests_is_running(g, guest->vm, guest->gen);
+	return row && row->gen == guest->gen && row->end_gen != row->gen && node_lease_valid(g->node) &&
+	       node_knows(g->node) && !guest->outgoing && !guest->is_pinned &&
+	       guests_is_running(g, guest->vm, guest->gen);
 }
 
 void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)

@@ -3,33 +3,11 @@
  * after its checksum matches, and then validated like an upload. */
 #include "agent/job/attempt.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-
-#define SUFFIX ".download"
-
-void job_sweep_downloads(const char *folder, const char *keep)
-{
-	DIR *dir = opendir(folder);
-
-	if (!dir)
-		return;
-	for (const struct dirent *entry = readdir(dir); entry; entry = readdir(dir)) {
-		const char *dot = strrchr(entry->d_name, '.');
-		char id[sizeof entry->d_name + 2];
-
-		if (!dot || strcmp(dot, SUFFIX) != 0)
-			continue;
-		(void)snprintf(id, sizeof id, "/%.*s/", (int)(dot - entry->d_name), entry->d_name);
-		if (!strstr(keep, id))
-			(void)unlinkat(dirfd(dir), entry->d_name, 0);
-	}
-	(void)closedir(dir);
-}
 
 static int write_cb(void *ctx, const void *p, size_t n, struct err *e)
 {
@@ -98,12 +76,11 @@ static int run(struct job_attempt *a, struct err *e)
 	struct image_writer *writer = NULL;
 	struct worker_download spec;
 	char path[IMAGE_PATH_MAX];
-	struct image_info info;
 	int rc;
 
 	if (message_decode(&worker_download_type, a->spec.data, a->spec.len, &spec, NULL) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
-	(void)snprintf(path, sizeof path, "%.1000s/%s" SUFFIX, images_folder(a->config->core->images), a->job.id);
+	job_work_path(a, path);
 	rc = fetch(a, path, spec.sha256, &writer, e);
 	if (rc == -ESTALE) {
 		writer = image_writer_free(writer);
@@ -113,35 +90,11 @@ static int run(struct job_attempt *a, struct err *e)
 	if (rc == 0)
 		rc = decompress(a, path, &writer, e);
 	if (rc == 0)
-		rc = image_inspect(image_writer_path(writer), &a->control.cancel, &info, e);
-	if (rc == 0)
-		rc = image_writer_keep(writer, e);
-	if (rc == 0) {
-		struct command_image_add add = {.bytes = image_writer_bytes(writer),
-						.size = info.size,
-						.copies = spec.copies,
-						.node = a->config->self};
-
-		memcpy(add.name, a->job.object, sizeof add.name);
-		memcpy(add.digest, image_writer_digest(writer), sizeof add.digest);
-		memcpy(add.format, info.format, sizeof add.format);
-		message_encode(&command_image_add_type, &add, &a->effect);
-		if (info.needs_uefi) /* the leader fills in the name */
-			message_encode(&command_image_uefi_type, &(struct command_image_uefi){0}, &a->effect);
-	}
+		rc = job_add_image(a, writer, a->job.object, spec.copies, e);
 	(void)image_writer_free(writer);
 	if (rc == 0 || rc == -EINVAL || rc == -ENOSPC)
 		(void)unlink(path);
 	return rc;
 }
 
-/* If the attempt turns out to be superseded, the file is collected like any other unused one. */
-static void finish(struct job_attempt *a)
-{
-	struct command_image_add add;
-
-	CHECK(message_decode(&command_image_add_type, a->effect.data, a->effect.len, &add, NULL) == 0);
-	core_adopt_image(a->config->core, add.digest);
-}
-
-const struct job_kind job_image_download = {WORKER_IMAGE_DOWNLOAD, run, finish};
+const struct job_kind job_image_download = {WORKER_IMAGE_DOWNLOAD, run};

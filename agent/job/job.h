@@ -21,6 +21,7 @@ struct jobs_config {
 	const struct core *core;
 	void *ctx;
 	submit_fn submit;
+	const struct job_kind *(*find_kind)(const char *name);
 };
 
 /* Kept only in the leader's memory. */

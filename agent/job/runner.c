@@ -14,8 +14,6 @@
 #define STEP_EVERY   (200 * USEC_PER_MS)
 #define REPORT_EVERY USEC_PER_SEC
 
-static const struct job_kind *const kinds[] = {&job_image_download};
-
 struct slot {
 	enum { SLOT_FREE, SLOT_WORKING, SLOT_REPORTING } state;
 	uv_work_t work;
@@ -99,8 +97,9 @@ static void worked_cb(uv_work_t *work, int status)
 	struct slot *s = work->data;
 
 	(void)status;
-	if (s->rc == 0)
-		s->kind->finish(&s->attempt);
+	/* If the attempt has failed or is superseded, the files are collected like any other unused ones. */
+	for (size_t at = 0; at < s->attempt.files.len; at += DIGEST_BYTES_MAX)
+		core_adopt_image(s->attempt.config->core, (const char *)s->attempt.files.data + at);
 	s->state = SLOT_REPORTING;
 	s->next_report = 0;
 }
@@ -117,9 +116,7 @@ static void ensure_started(struct jobs *jobs, const struct store_job *job)
 	if (!s)
 		return;
 	*s = (struct slot){.state = SLOT_WORKING, .work.data = s, .attempt = {.config = &jobs->config, .job = *job}};
-	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		if (strcmp(kinds[i]->name, job->kind) == 0)
-			s->kind = kinds[i];
+	s->kind = jobs->config.find_kind(job->kind);
 	store_job_spec(jobs->config.store, job->id, &s->attempt.spec);
 	log_info("job %s: starting %s of %s, attempt %u", job->id, job->kind, job->object, job->attempt);
 	CHECK(service_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
@@ -156,6 +153,7 @@ static void pack_outcome(const struct slot *s, struct pack *p)
 	pack_kv_u64(p, "session", random_u64() | 1);
 	pack_kv_u64(p, "num", 1);
 	if (s->rc == 0) {
+		pack_kv_str(p, "error", s->attempt.result);
 		pack_key(p, "effect");
 		pack_bin(p, s->attempt.effect.data, s->attempt.effect.len);
 		return;
@@ -192,6 +190,7 @@ static void release(struct slot *s)
 {
 	buf_free(&s->attempt.spec);
 	buf_free(&s->attempt.effect);
+	buf_free(&s->attempt.files);
 	s->state = SLOT_FREE;
 }
 

@@ -17,12 +17,6 @@
 #define REDIRECTS_MAX   10L
 #define RESUMES_MAX     6 /* in a row without new data; the pauses add up to about a minute */
 
-/* IPv4 addresses are mapped to IPv6. */
-struct endpoint {
-	struct in6_addr address;
-	in_port_t port;
-};
-
 struct transfer {
 	CURL *curl;
 	http_sink sink;
@@ -45,7 +39,7 @@ static long info(const struct transfer *t, CURLINFO what)
 	return value;
 }
 
-static struct endpoint endpoint_of(const void *address)
+struct endpoint endpoint_of(const void *address)
 {
 	const struct sockaddr_in6 *v6 = address;
 	const struct sockaddr_in *v4 = address;
@@ -61,8 +55,7 @@ static struct endpoint endpoint_of(const void *address)
 	return ret;
 }
 
-/* Unspecified, loopback, link-local, or assigned to this node. */
-static bool is_local(const struct in6_addr *a)
+bool endpoint_is_local(const struct in6_addr *a)
 {
 	const uint8_t *v4 = a->s6_addr + 12;
 	struct ifaddrs *all;
@@ -92,7 +85,7 @@ static curl_socket_t open_socket_cb(void *ctx, curlsocktype purpose, struct curl
 	(void)purpose;
 	if (info(t, CURLINFO_REDIRECT_COUNT) == 0) {
 		t->origin = peer;
-	} else if (!is_origin && is_local(&peer.address)) {
+	} else if (!is_origin && endpoint_is_local(&peer.address)) {
 		t->refused_redirect = true;
 		return CURL_SOCKET_BAD;
 	}
@@ -212,6 +205,19 @@ int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx,
 			break;
 		(void)sleep(1u << resumes++);
 	}
+	curl_easy_cleanup(t.curl);
+	return rc;
+}
+
+int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e)
+{
+	struct transfer t = {.sink = sink, .ctx = ctx, .e = e};
+	int rc;
+
+	open_transfer(&t, w, url, NULL);
+	if (strncasecmp(url, "https:", strlen("https:")) == 0)
+		HTTP_SET(t.curl, PROTOCOLS_STR, "https");
+	rc = request(&t);
 	curl_easy_cleanup(t.curl);
 	return rc;
 }

@@ -5,6 +5,8 @@
 
 #include "agent/worker/worker.h"
 
+#include <netinet/in.h>
+
 struct worker {
 	struct worker_request request;
 	struct buf ca; /* the content of settings.ca_file */
@@ -26,6 +28,21 @@ void worker_progress(uint64_t done, uint64_t total);
  * verify the content, which may change between requests. */
 typedef int (*http_sink)(void *ctx, const void *p, size_t n, struct err *e);
 int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e) KEDGE_MUST_CHECK;
+
+/* http.c: one such request for content that nothing else verifies. An HTTPS URL is not redirected to HTTP. */
+int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx,
+		     struct err *e) KEDGE_MUST_CHECK;
+
+/* IPv4 addresses are mapped to IPv6. */
+struct endpoint {
+	struct in6_addr address;
+	in_port_t port;
+};
+
+/* http.c: of a struct sockaddr. */
+struct endpoint endpoint_of(const void *address);
+/* http.c: unspecified, loopback, link-local, or assigned to this node. */
+bool endpoint_is_local(const struct in6_addr *a);
 
 #define HTTP_RESPONSE_BYTES_MAX (64u << 10)
 

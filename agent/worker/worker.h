@@ -2,7 +2,7 @@
  * The protocol between kedged and kedge-worker, the unprivileged process that runs one attempt of a job.
  *
  * Standard input is a SOCK_SEQPACKET socket: kedged sends one request, and the worker sends reports, of which the last
- * has an outcome. The job's data goes to standard output. Only an ACME order uses files, in /dev/shm. */
+ * has an outcome. The job's data goes to standard output. Only ACME orders and builds use files. */
 #ifndef KEDGE_WORKER_WORKER_H
 #define KEDGE_WORKER_WORKER_H
 

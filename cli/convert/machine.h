@@ -30,6 +30,7 @@ struct machine {
 	enum { NETWORK_BOOT_NEVER, NETWORK_BOOT_FIRST, NETWORK_BOOT_LAST } network_boot;
 	bool names_boot_disk; /* it is the first one; otherwise their content decides */
 	size_t boot_disk;
+	unsigned boot_rank;
 	bool is_uefi, has_secure_boot, has_tpm, is_windows;
 	bool is_encrypted; /* its volumes in Kedge, not its files */
 	size_t n_disks, n_nics;

@@ -124,7 +124,8 @@ static void count_site(struct rollout *r, const struct site *s, const struct pro
 {
 	struct fleet_ring *ring = &r->rings[s->spec.ring];
 
-	if (hub_outcome(p) == FLEET_SOAKING && p->result.text[0] && c->notice.code != PROTO_E_NOT_YET)
+	if (p->result.digest == p->wanted && hub_outcome(p) <= FLEET_SOAKING && p->result.text[0] &&
+	    c->notice.code != PROTO_E_NOT_YET)
 		explain_delay(r, s, p, &c->notice);
 	if (needs_upgrade(s, p) || (hub_outcome(p) == FLEET_REFUSED && strstr(p->result.text, FLEET_VALUE_MISSING))) {
 		ring->incomplete++;

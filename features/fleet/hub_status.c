@@ -52,7 +52,7 @@ static void pack_progress(const struct hub *h, const struct site *s, struct pack
 		pack_kv_str(p, "name", h->rollouts[i].spec.name);
 		pack_kv_str(p, "state", s->seen ? names[hub_outcome(at)] : "unknown");
 		pack_kv_str(p, "reason",
-			    hub_outcome(at) != FLEET_PENDING && at->result.text[0] ? at->result.text : NULL);
+			    at->result.digest == at->wanted && at->result.text[0] ? at->result.text : NULL);
 		pack_end(p);
 	}
 	pack_end(p);

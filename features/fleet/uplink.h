@@ -22,7 +22,8 @@ struct uplink {
 	struct soak {
 		usec_t applied; /* or when it last waited for a permit */
 		usec_t began, permit_ends;
-		usec_t outdated_since; /* since when only restarts are missing; 0: that is not so */
+		usec_t retry_at, backoff; /* while the offer waits for a job */
+		usec_t outdated_since;    /* since when only restarts are missing; 0: that is not so */
 	} soaks[FLEET_ROLLOUTS_MAX];
 	struct channel hub;
 	usec_t heard, pinged, next_summary;

@@ -2,6 +2,7 @@
  * Applies and judges rollouts at a site. Each state is committed to the site's own log before it is reported:
  *   pending (the alerts are noted) -> refused | soaking -> passed | alerted */
 #include "features/fleet/uplink.h"
+#include "base/backoff.h"
 #include "features/fleet/files/rollout.h"
 #include "features/policy/kinds/policy.h"
 
@@ -9,6 +10,7 @@
 #include <string.h>
 
 #define RECOVERY_TIME (30 * USEC_PER_SEC) /* in addition to the soak, while objects are not ready */
+#define JOB_POLL_MAX  (30 * USEC_PER_SEC)
 #define MARK_BYTES    10
 
 struct alert_id {
@@ -161,6 +163,29 @@ static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_of
 	return e->code;
 }
 
+/* Is a later version of the first offer's rollout in the queue? */
+static bool is_superseded(const struct buf *offers, uint64_t uid)
+{
+	struct fleet_offer offer;
+
+	for (size_t at = 0, used; at < offers->len; at += used) {
+		CHECK(message_decode(&fleet_offer_type, offers->data + at, offers->len - at, &offer, &used) == 0);
+		if (at > 0 && offer.uid == uid)
+			return true;
+	}
+	return false;
+}
+
+static void await_job(struct uplink *u, struct fleet_record *r, const char *why)
+{
+	struct soak *soak = &u->soaks[r - u->records];
+
+	soak->backoff = backoff_next(USEC_PER_SEC, JOB_POLL_MAX, soak->backoff);
+	soak->retry_at = clock_boottime() + soak->backoff;
+	text_fit(r->result.text, sizeof r->result.text, why);
+	uplink_send(u, &fleet_result_type, &r->result);
+}
+
 /* False: try again. */
 static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const struct msgpack_object *context,
 		       const struct msgpack_object *alerts)
@@ -178,9 +203,14 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 		if (!r->is_unproven)
 			note_alerts(alerts, r->tolerated);
 		uplink_save(u);
+	} else if (clock_boottime() < u->soaks[r - u->records].retry_at) {
+		return is_superseded(&u->offers, offer->uid);
 	}
 	rc = apply(u, r, offer, unpack_key(context, "values"), &e);
-	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
+	if (rc == PROTO_E_NOT_YET)
+		await_job(u, r, e.text);
+	if (rc == PROTO_E_NOT_YET || rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME ||
+	    rc == PROTO_E_TIMED_OUT)
 		return false;
 	u->soaks[r - u->records] = (struct soak){.began = clock_boottime(), .applied = clock_boottime()};
 	conclude(u, r, rc < 0 ? FLEET_REFUSED : FLEET_SOAKING, e.text);

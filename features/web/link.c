@@ -99,6 +99,7 @@ static int status_of(int code)
 	case PROTO_E_UNKNOWN_METHOD:
 		return 501;
 	case PROTO_E_NO_LEADER:
+	case PROTO_E_NOT_YET:
 	case PROTO_E_UNKNOWN_OUTCOME:
 	case PROTO_E_UNREACHABLE:
 		return 503;

@@ -102,6 +102,8 @@ static const char *const summaries[][2] = {
 	{"image.list", "List the images"},
 	{"image.rm", "Remove an image"},
 	{"image.download", "Make the cluster download an image"},
+	{"image.catalog", "List the images that can be installed by name"},
+	{"image.install", "Make the cluster download an image of the catalog"},
 	{"job.list", "List the background jobs"},
 	{"job.show", "Read a job"},
 	{"job.cancel", "Cancel the job"},

@@ -143,3 +143,13 @@ int container_check(const struct vm_container *c, const struct msgpack_object *g
 		return mistake_set(m, unpack_key(group, "workdir"), "container.workdir must be an absolute path");
 	return check_lists(c, group, m);
 }
+
+bool container_mounts(const struct vm_container *c, const char *disk)
+{
+	char name[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (container_mount_of(&c->mounts[i], name) && strcmp(name, disk) == 0)
+			return true;
+	return false;
+}

@@ -9,7 +9,9 @@
 #define CONTAINER_DIGEST_PREFIX "sha256:"
 #define CONTAINER_ROOT_PREFIX   "image-" /* of the first disk's name, which continues with the start of the digest */
 #define CONTAINER_ROOT_DIGITS   12
-#define CONTAINER_SERIAL_BYTES  20 /* of a disk's name, the guest sees this much */
+#define CONTAINER_SERIAL_BYTES  20                   /* of a disk's name, the guest sees this much */
+#define CONTAINER_NODE_KERNEL   "/container/vmlinuz" /* the path in a container that a node has built */
+#define CONTAINER_CMDLINE       "console=ttyS0 quiet loglevel=2 panic=1 no_timer_check"
 
 struct container_word {
 	uint64_t said;
@@ -44,6 +46,7 @@ void container_root_name(const char *digest, char ret[NAME_BYTES_MAX]);
 const char *container_secret_of(const struct container_pair *entry);
 /* The disk that an entry of `mounts` names. Returns its path. */
 const char *container_mount_of(const struct container_pair *entry, char ret_disk[NAME_BYTES_MAX]);
+bool container_mounts(const struct vm_container *c, const char *disk);
 /* The rules that concern only the group. 0 or mistake_set(). */
 int container_check(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m);
 

@@ -243,7 +243,7 @@ static const struct field vm_fields[] = {
 	{"cloud-init", "cloud-init data for the first boot", GROUP(cloud_init, cloud_init_kind)},
 	{"login", "login account that cloud-init creates at the first boot; users in user-data take precedence",
 	 GROUP(login, login_kind), .in_specs = true, .stays = true},
-	{"container", "run a container image; the command line then adds the kernel and the root disk",
+	{"container", "run a container image; the kernel and the root disk are then added",
 	 GROUP(container, container_kind), .in_specs = true, .level = FEATURE_CONTAINERS},
 	{"protect", "refuse to delete the VM or detach its disks; if omitted, an existing VM keeps its setting",
 	 BOOL(protect), .preset = "false", .in_specs = true, .stays = true, .level = FEATURE_PROTECT},

@@ -19,7 +19,7 @@ ROLES = ["admin", "operator", "viewer"]
 EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "vm-set": {"count": 0, "template": {"memory": "64MiB", "cdrom": ["none"]}},
          "load-balancer": {"ports": [{"port": "80"}], "match-labels": {"app": "none"}},
-         "role-grant": {"user": "holder"},
+         "role-grant": {"user": "holder"}, "ova-import": {"url": "http://127.0.0.1:9"},
          "source": {"url": "http://127.0.0.1:9", "paused": True,
                     "signers": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43},
          "fleet-link": {"addresses": "127.0.0.1:9"}, "fleet-rollout": {"documents": "kind: vm"},

@@ -27,7 +27,7 @@ HOLDERS = [{"kind": kind, "name": "holder", **fields} for kind, fields in {
     "secret": {"value": KEY}, "network": {"managed": True, "encrypt": False}, "volume": {"size": "1MiB"},
     "device": {"type": "usb", "nodes": {"n1": {"id": "ffff:fffe"}}}, "key-provider": VAULT, "project": {},
     "identity-provider": test_resources.EXTRA["identity-provider"]}.items()]
-# What a template cannot have, and containers, which only the command line can install.
+# What a template cannot have, and containers, which need a registry (test_builds.py).
 EXCLUDED = r"vm-set\.template\.(networks\.(address|mac|prefix|gateway|dns|search)|disks\.volume|passthrough|" \
            r"bios-uuid|cloud-init\.meta-data)|vm(-set\.template)?\.container"
 
@@ -67,6 +67,7 @@ def bases(root, certificate, key):
         "key-provider": [{}, {**VAULT, "role-id": "a"}, {"type": "tang", "url": URL, "thumbprint": "A" * 43},
                          {"type": "pkcs11", "module": "absent", "key": "pkcs11:token=a;object=b", "secret": "holder"},
                          {**VAULT, "type": "azure-key-vault", "token-url": URL, "client-id": "a"}],
+        "container-registry": [{"user": "a", "secret": "holder"}],
         "source": [{"url": URL}],
         "audit-target": [{"url": "tls://" + NOWHERE}],
         "metrics-target": [{"url": URL, "secret": "holder"}],
@@ -191,7 +192,7 @@ class Fields(tofu.Case):
         certificate = key_servers.make_certificate(str(self.tf.dir), "127.0.0.1")
         self.problems, self.count = [], 0
         self.values = {"ca": [certificate], "resolver": [NOWHERE], "effect": ["audit"], "protect": [False],
-                       "project": ["default"], "key": [SSH_KEY],
+                       "project": ["default"], "vm-project": ["default"], "key": [SSH_KEY],
                        "password-hash": ["$argon2id$v=19$m=19456,t=2,p=1$%s$%s" % ("A" * 22, "A" * 43)]}
         return bases(self.c.root, certificate, next(pathlib.Path(self.tf.dir).glob("*key*")).read_text())
 

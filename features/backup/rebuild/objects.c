@@ -55,7 +55,7 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 	message_encode(&command_resource_expect_type, &(struct command_resource_expect){.key = item->key}, ret);
 	message_encode(&command_resource_put_type, &put, ret);
 	buf_free(&refs);
-	if (is_set || strcmp(item->key.kind, BACKUP_TARGET_KIND) == 0)
+	if (is_set || strcmp(item->key.kind, BACKUP_TARGET_KIND) == 0 || strcmp(item->key.kind, "ova-import") == 0)
 		add_status(item, (struct resource_key){0}, ret);
 	for (size_t i = 0; is_set && i < r->n_items; i++)
 		if (r->items[i].action == REBUILD_KEEP &&

@@ -8,6 +8,7 @@
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/fleet/kinds/fleet.h"
+#include "proto/resource/container.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -164,13 +165,18 @@ static bool may_delete(const struct source_plan *plan, const struct inventory *o
 	       scope_check(plan->api, &plan->who, VERB_DELETE, key->kind, key->name, &(struct err){0}) == 0;
 }
 
-/* A source cannot upload one, so a revert could not create the object again. Containers have one too. */
+/* A source cannot upload one, so a revert could not create the object again. The command line uploads one
+ * for its containers too. */
 static bool has_kernel(struct api *api, const struct resource_key *key)
 {
 	struct buf status = {0};
 	struct unpack u;
+	struct store_vm vm;
 	bool found;
 
+	if (strcmp(key->kind, "vm") == 0 && store_vm(api->store, key->name, &vm) &&
+	    strcmp(vm.spec.kernel, CONTAINER_NODE_KERNEL) == 0)
+		return false;
 	resource_pack_status(api, kind_ops_named(key->kind), key->name, &(struct pack){.out = &status});
 	found = unpack_is_str(unpack_key(kind_open(&u, &status), "kernel_digest"));
 	unpack_free(&u);
@@ -202,6 +208,7 @@ static int announce_deletions(struct source_plan *plan, struct err *e)
 		    !obstacle(plan->api, key))
 			buf_append(&plan->prunable, key, sizeof *key);
 	plan->change.applying->places.deleted = &plan->prunable;
+	plan->change.applying->dry_run = plan->is_preview;
 	free(old);
 	free(next);
 	return rc;
@@ -408,6 +415,9 @@ void source_plan_reset(struct source_plan *plan)
 	buf_free(&plan->applied);
 	buf_free(&plan->prunable);
 	buf_free(&plan->pruned);
-	*plan = (struct source_plan){
-		.api = plan->api, .spec = plan->spec, .commit = plan->commit, .corrects_drift = plan->corrects_drift};
+	*plan = (struct source_plan){.api = plan->api,
+				     .spec = plan->spec,
+				     .commit = plan->commit,
+				     .corrects_drift = plan->corrects_drift,
+				     .is_preview = plan->is_preview};
 }

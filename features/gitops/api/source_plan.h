@@ -13,14 +13,15 @@ struct source_commit {
 	struct err refusal; /* by the store; a retry costs a log entry, */
 	usec_t retry_at;    /* so it waits until then, */
 	usec_t backoff;     /* and twice as long each time */
+	bool has_failed;
 };
 
-/* Zero-initialize, and set the first four members. */
+/* Zero-initialize, and set the first five members. */
 struct source_plan {
 	struct api *api;
 	const struct source_spec *spec;
 	struct source_commit *commit;
-	bool corrects_drift;
+	bool corrects_drift, is_preview;
 
 	struct principal who;
 	struct change change; /* without bodies, there is nothing to log */

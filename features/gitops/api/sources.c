@@ -154,12 +154,26 @@ static void fall_back(struct check *k)
 	}
 }
 
+static void explain(struct check *k, const char *why)
+{
+	if (k->status.state != GITOPS_SYNCED)
+		return;
+	k->status.state = k->plan.commit->has_failed ? GITOPS_REFUSED : GITOPS_PENDING;
+	(void)err_set(&k->status.error, PROTO_E_CONFLICT, "commit %.12s: %s", k->plan.commit->id, why);
+}
+
+/* The commit needs the result of a job. One that has failed before keeps its alert meanwhile. */
+static void plan_waits(struct check *k, const char *why)
+{
+	explain(k, why);
+	k->source->failures = 0;
+	k->phase = CHECK_REPORTING;
+}
+
 static void plan_failed(struct check *k, const char *why)
 {
-	if (k->status.state == GITOPS_SYNCED) {
-		k->status.state = GITOPS_REFUSED;
-		(void)err_set(&k->status.error, PROTO_E_CONFLICT, "commit %.12s: %s", k->plan.commit->id, why);
-	}
+	k->plan.commit->has_failed = true;
+	explain(k, why);
 	if (k->plan.commit != &k->source->applied)
 		fall_back(k);
 	else
@@ -246,7 +260,9 @@ static void continue_plan(struct check *k)
 	rc = source_plan_step(&k->plan, clock_boottime() + PLAN_SLICE, &e);
 	if (rc == METHOD_GOES_ON)
 		return;
-	if (rc < 0)
+	if (rc == PROTO_E_NOT_YET && !k->is_preview)
+		plan_waits(k, e.text);
+	else if (rc < 0)
 		plan_failed(k, e.text);
 	else if (k->is_preview)
 		end_preview(k, NULL);
@@ -356,8 +372,10 @@ static void start_check(struct api *api, struct source *s)
 	k->source = s;
 	k->is_preview = s->wants_preview;
 	k->is_requested = s->due == 0 || k->is_preview;
-	k->plan = (struct source_plan){
-		.api = api, .spec = spec, .corrects_drift = spec->correct_drift || s->must_correct};
+	k->plan = (struct source_plan){.api = api,
+				       .spec = spec,
+				       .corrects_drift = spec->correct_drift || s->must_correct,
+				       .is_preview = k->is_preview};
 	if (k->is_preview) {
 		s->wants_preview = false;
 		start_fetch(k);
@@ -381,7 +399,8 @@ static void end_check(struct sources *sources)
 	struct source *s = k->source;
 	usec_t pause = k->request.spec.interval, retry = RETRY_FIRST << s->failures;
 
-	if (k->status.state == GITOPS_UNREACHABLE || k->status.state == GITOPS_REFUSED) {
+	if (k->status.state == GITOPS_UNREACHABLE || k->status.state == GITOPS_REFUSED ||
+	    k->status.state == GITOPS_PENDING) {
 		s->failures += s->failures < DOUBLINGS_MAX;
 		pause = retry < pause ? retry : pause;
 	} else {

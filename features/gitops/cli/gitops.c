@@ -30,6 +30,13 @@ static int request_sync(const struct args *args, struct err *e)
 	return rc;
 }
 
+static bool is_in_progress(const struct msgpack_object *status)
+{
+	char state[NAME_BYTES_MAX];
+
+	return flag_of(status, "syncing") || strcmp(text_of(status, "state", state, sizeof state), "pending") == 0;
+}
+
 static int await_check(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	usec_t end = wait_end(args, SYNC_TIME);
@@ -45,7 +52,7 @@ static int await_check(const struct args *args, struct rpc_answer *ret, struct e
 		pack_kv_str(&p, "kind", SOURCE_KIND);
 		pack_kv_str(&p, "name", args->words[0]);
 		rc = ask_read(args, "resource.get", &p, ret, e);
-		if (rc < 0 || !flag_of(unpack_key(ret->result, "status"), "syncing"))
+		if (rc < 0 || !is_in_progress(unpack_key(ret->result, "status")))
 			return rc;
 	} while (clock_boottime() < end);
 	return err_set(e, PROTO_E_NOT_YET, "source %s: the check is still in progress (kedge source show %s)",

@@ -44,7 +44,9 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 
 	gitops_status_load(api->store, name, &status);
 	if (status.state == GITOPS_PENDING || sources_is_syncing(api, name))
-		readiness_wait(r, NEEDS_NOTHING, "checking its repository");
+		readiness_wait(r, NEEDS_NOTHING, "%s",
+			       status.state == GITOPS_PENDING && status.error.text[0] ? status.error.text
+										      : "checking its repository");
 	else if (status.state == GITOPS_PAUSED)
 		readiness_wait(r, NEEDS_RESUME, "paused");
 	else if (status.state == GITOPS_DRIFTED)

@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Completes a container's document from a pull, as the command line does from its own (cli/container.c). */
+#include "features/builds/api/feature.h"
+
+#include "agent/api/apply.h"
+#include "agent/api/effects.h"
+#include "agent/api/scope.h"
+#include "agent/api/spec.h"
+#include "store/protect.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MIB (1ULL << 20)
+
+struct completion {
+	struct api *api;
+	struct change *change;
+	const struct msgpack_object *doc, *disks;
+	char name[NAME_BYTES_MAX], root[NAME_BYTES_MAX];
+	struct vm_container container, old;
+	struct store_vm vm;    /* zero: it is new */
+	bool lists_root;       /* that of any image */
+	struct store_job pull; /* no ID: none is needed, or it is a dry run */
+};
+
+static bool find_disk(const struct completion *x, const char *disk, struct store_volume *ret)
+{
+	char name[2 * NAME_BYTES_MAX];
+
+	(void)snprintf(name, sizeof name, "%s.%s", x->name, disk);
+	return store_volume(x->api->store, name, ret);
+}
+
+static bool needs_file_system(const struct completion *x, const struct msgpack_object *disk)
+{
+	char name[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	return (strcmp(name, x->root) == 0 || container_mounts(&x->container, name)) &&
+	       !unpack_is_str(unpack_key(disk, "image")) && !unpack_is_str(unpack_key(disk, "volume")) &&
+	       !find_disk(x, name, &(struct store_volume){0});
+}
+
+static bool has_blank_disk(const struct completion *x)
+{
+	for (size_t i = 0; i < unpack_count(x->disks); i++)
+		if (needs_file_system(x, unpack_at(x->disks, i)))
+			return true;
+	return false;
+}
+
+static bool is_update(const struct completion *x)
+{
+	return x->old.digest[0] && strcmp(x->old.digest, x->container.digest) != 0;
+}
+
+/* ---- the document ---- */
+
+/* @keys has spaces around each key. */
+static void copy_keys(const struct msgpack_object *map, const char *keys, bool only_those, struct pack *p)
+{
+	const struct msgpack_object *key, *value;
+
+	for (size_t i = 0; unpack_pair(map, i, &key, &value); i++) {
+		char text[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
+
+		(void)unpack_str(key, text, sizeof text);
+		(void)snprintf(word, sizeof word, " %s ", text);
+		if ((strstr(keys, word) != NULL) == only_those) {
+			pack_copy(p, key);
+			pack_copy(p, value);
+		}
+	}
+}
+
+static bool find_output(const struct completion *x, const char *output, struct store_image *ret)
+{
+	char name[NAME_BYTES_MAX];
+
+	build_image_name(x->pull.id, output, name);
+	return x->pull.id[0] && store_image(x->api->store, name, ret);
+}
+
+/* It needs the same nodes as the first data volume. The cluster encrypts a later root like its predecessor. */
+static void pack_root(const struct completion *x, struct pack *p)
+{
+	const struct msgpack_object *first = unpack_at(x->disks, 0);
+	struct store_image image = {0};
+	struct store_volume volume;
+	uint64_t asked = 0;
+
+	pack_map(p);
+	pack_kv_str(p, "name", x->root);
+	copy_keys(first, x->old.digest[0] && !x->lists_root ? " replicas nodes " : " replicas nodes encrypted ", true,
+		  p);
+	if (!find_disk(x, x->root, &volume)) {
+		if (find_output(x, "root", &image))
+			pack_kv_str(p, "image", image.name);
+		volume.size = (image.size + x->container.space + MIB) / MIB * MIB;
+	}
+	if (x->lists_root && !is_update(x))
+		(void)unpack_u64(unpack_key(first, "size"), &asked);
+	pack_kv_u64(p, "size", asked > volume.size ? asked : volume.size);
+	pack_end(p);
+}
+
+static void pack_disks(const struct completion *x, struct pack *p)
+{
+	struct store_image image;
+
+	pack_key(p, "disks");
+	pack_array(p);
+	pack_root(x, p);
+	for (size_t i = x->lists_root; i < unpack_count(x->disks); i++) {
+		bool is_formatted = needs_file_system(x, unpack_at(x->disks, i)) && find_output(x, "volume", &image);
+
+		pack_map(p);
+		copy_keys(unpack_at(x->disks, i), is_formatted ? " image " : "", false, p);
+		if (is_formatted)
+			pack_kv_str(p, "image", image.name);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
+/* The kernel is renewed together with the image. */
+static void pack_boot_file(const struct completion *x, const char *key, const char *digest_key, const char *path,
+			   struct pack *p)
+{
+	struct store_image image;
+
+	if (x->old.digest[0] && !is_update(x)) {
+		pack_kv_bool(p, key, true);
+	} else if (find_output(x, key, &image)) {
+		pack_kv_str(p, key, path);
+		pack_kv_str(p, digest_key, image.digest);
+	}
+}
+
+static void pack_document(const struct completion *x, struct buf *ret)
+{
+	bool has_own_kernel = unpack_is_str(unpack_key(x->doc, "kernel_digest"));
+	char cmdline[CMDLINE_BYTES_MAX] = "";
+	struct pack p = {.out = ret};
+
+	pack_map(&p);
+	copy_keys(x->doc,
+		  has_own_kernel ? " container disks cmdline "
+				 : " container disks cmdline kernel initrd kernel_digest initrd_digest ",
+		  false, &p);
+	(void)unpack_str(unpack_key(x->doc, "cmdline"), cmdline, sizeof cmdline);
+	pack_kv_str(&p, "cmdline", cmdline[0] ? cmdline : CONTAINER_CMDLINE);
+	if (!has_own_kernel) {
+		pack_boot_file(x, "kernel", "kernel_digest", CONTAINER_NODE_KERNEL, &p);
+		pack_boot_file(x, "initrd", "initrd_digest", "/container/initrd.img", &p);
+	}
+	pack_key(&p, "container");
+	pack_map(&p);
+	copy_keys(unpack_key(x->doc, "container"), " digest ", false, &p);
+	pack_kv_str(&p, "digest", x->container.digest);
+	pack_end(&p);
+	pack_disks(x, &p);
+	pack_end(&p);
+}
+
+/* ---- further commands ---- */
+
+static void move_output(const struct completion *x, const char *output)
+{
+	struct command_image_add add = {.copies = BUILD_COPIES};
+	struct command_image_rm rm;
+	struct store_image image;
+
+	if (!find_output(x, output, &image))
+		return;
+	memcpy(rm.name, image.name, sizeof rm.name);
+	memcpy(add.name, image.name, sizeof add.name);
+	memcpy(add.digest, image.digest, sizeof add.digest);
+	memcpy(add.format, image.format, sizeof add.format);
+	add.bytes = image.bytes;
+	add.size = image.size;
+	add.node = (uint32_t)__builtin_ffsll((long long)store_holders(x->api->store, image.digest));
+	scope_enter(x->api, x->change->applying->places.project, x->change);
+	change_add(x->change, &command_image_rm_type, &rm);
+	change_add(x->change, &command_image_add_type, &add);
+}
+
+/* The previous root stays, because it may hold data that should have been on a volume. */
+static void delete_older_roots(const struct completion *x)
+{
+	struct api *api = x->api;
+	struct resource_key key = {.kind = "volume"};
+	char prefix[2 * NAME_BYTES_MAX];
+	size_t n = (size_t)snprintf(prefix, sizeof prefix, "%s." CONTAINER_ROOT_PREFIX, x->name);
+
+	text_fit(key.name, sizeof key.name, prefix);
+	while (builds_next(api, &key) && strncmp(key.name, prefix, n) == 0) {
+		struct command_volume_delete body;
+		struct store_volume v;
+
+		if (strlen(key.name) != n + CONTAINER_ROOT_DIGITS ||
+		    strcmp(key.name + strlen(x->name) + 1, x->root) == 0 ||
+		    !store_project_may_use(api->store, x->change->applying->places.project, "volume", key.name) ||
+		    !store_volume(api->store, key.name, &v) || v.vm[0] || v.deleting ||
+		    store_is_protected(api->store, "volume", v.name))
+			continue;
+		memcpy(body.name, v.name, sizeof body.name);
+		change_add(x->change, &command_volume_delete_type, &body);
+		effect_add(&x->change->applying->effects, EFFECT_ERASE, "volume", v.name,
+			   "is erased: it is the root file system from two updates ago");
+	}
+}
+
+static int replace_image(const struct completion *x, struct err *e)
+{
+	struct command_vm_restart restart = {0};
+
+	delete_older_roots(x);
+	if (!x->vm.owner)
+		return 0;
+	if (!x->vm.spec.run)
+		return x->change->applying->dry_run
+			       ? 0
+			       : err_set(e, PROTO_E_NOT_YET,
+					 "the VM is still stopping, so nothing has changed yet; repeat the request");
+	memcpy(restart.name, x->name, sizeof restart.name);
+	change_add(x->change, &command_vm_restart_type, &restart);
+	x->change->applying->places.replaces_root = true;
+	effect_add(&x->change->applying->effects, EFFECT_RESTART, "vm", x->name, "restarts with its new image");
+	return 0;
+}
+
+/* ---- the hook ---- */
+
+/* False: there is nothing to complete. A document that was read and edited still has the old image's digest. */
+static bool examine(struct completion *x)
+{
+	bool is_same_image = strcmp(x->old.image, x->container.image) == 0, has_digest = x->container.digest[0] != '\0';
+	char first[NAME_BYTES_MAX] = "";
+
+	if (!is_same_image && x->change->applying->is_documented && strcmp(x->old.digest, x->container.digest) == 0)
+		x->container.digest[0] = '\0';
+	else if (is_same_image && !has_digest)
+		memcpy(x->container.digest, x->old.digest, sizeof x->old.digest);
+	(void)unpack_str(unpack_key(unpack_at(x->disks, 0), "name"), first, sizeof first);
+	x->lists_root = strncmp(first, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0;
+	if (x->container.digest[0])
+		container_root_name(x->container.digest, x->root);
+	if (!has_digest || !x->lists_root || strcmp(first, x->root) != 0)
+		return true;
+	/* The command line adds no image for a dry run. */
+	return has_blank_disk(x) && (!x->change->applying->dry_run || x->change->applying->is_documented);
+}
+
+static int obtain_image(struct completion *x, struct err *e)
+{
+	int rc = pulls_find(x->api, x->change, x->name, &x->container, &x->pull, e);
+
+	if (rc < 0 && (rc != PROTO_E_NOT_YET || !x->change->applying->dry_run))
+		return rc;
+	if (rc == 0)
+		text_fit(x->container.digest, sizeof x->container.digest, x->pull.error);
+	else if (!x->container.digest[0])
+		(void)snprintf(x->container.digest, sizeof x->container.digest, CONTAINER_DIGEST_PREFIX "%064d", 0);
+	container_root_name(x->container.digest, x->root);
+	if (!store_project_exists(x->api->store, x->change->applying->places.project)) {
+		move_output(x, "root");
+		move_output(x, "volume");
+	}
+	return 0;
+}
+
+static int complete(struct completion *x, struct buf *ret, struct err *e)
+{
+	int rc = 0;
+
+	if (store_vm(x->api->store, x->name, &x->vm) && !x->old.image[0])
+		return err_set(e, PROTO_E_EXISTS, "the VM exists and is not a container; choose another name");
+	if (!x->old.digest[0] || is_update(x) || has_blank_disk(x))
+		rc = obtain_image(x, e);
+	if (rc == 0 && is_update(x))
+		rc = replace_image(x, e);
+	if (rc == 0)
+		pack_document(x, ret);
+	return rc;
+}
+
+/* A restore fills the disks itself, and a set has a complete template. Planning reports an invalid document. */
+int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
+		       struct err *e)
+{
+	struct completion *x;
+	struct vm_spec *spec;
+	struct mistake m;
+	int rc = 0;
+
+	if (!unpack_is_str(unpack_key(unpack_key(doc, "container"), "image")) || api->caller->role == NET_ROLE_NODE ||
+	    c->owner || store_level(api->store) < FEATURE_BUILDS)
+		return 0;
+	x = xcalloc(1, sizeof *x);
+	spec = xcalloc(1, sizeof *spec);
+	*x = (struct completion){.api = api, .change = c, .doc = doc, .disks = unpack_key(doc, "disks")};
+	if (unpack_str(unpack_key(doc, "name"), x->name, sizeof x->name) && name_is_valid(x->name) &&
+	    kind_read_specs(&vm_kind, doc, false, spec, &m) == 0 && spec->container.image[0] &&
+	    container_check(&spec->container, NULL, &m) == 0) {
+		x->container = spec->container;
+		spec_of_vm(api->store, x->name, spec);
+		x->old = spec->container;
+		rc = examine(x) ? complete(x, ret, e) : 0;
+	}
+	free(spec);
+	free(x);
+	return rc;
+}

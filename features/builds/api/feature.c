@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers builds with kedged, and serves the catalog. */
+#include "features/builds/api/feature.h"
+
+#include "agent/api/apply_spec.h"
+#include "agent/api/jobs.h"
+#include "agent/api/scope.h"
+
+#include <string.h>
+
+static const struct param params_install[] = {
+	{"name", PARAM_STRING, "an image of the catalog", .required = true},
+	{"mirror", PARAM_STRING, .help = "for admins: the URL of a copy of the vendor's directory"},
+	{"copies", PARAM_INTEGER, .help = "the number of nodes that store the image"},
+	{"project", PARAM_STRING, .help = "the project that owns the image"},
+	{0},
+};
+
+static int list_catalog(struct api *api KEDGE_UNUSED, const struct msgpack_object *params KEDGE_UNUSED,
+			struct pack *out, struct err *e KEDGE_UNUSED)
+{
+	pack_map(out);
+	pack_key(out, "images");
+	pack_array(out);
+	for (size_t i = 0; catalog_at(i); i++) {
+		pack_map(out);
+		pack_kv_str(out, "name", catalog_at(i)->name);
+		pack_kv_str(out, "description", catalog_at(i)->description);
+		pack_kv_str(out, "directory", catalog_at(i)->directory);
+		pack_kv_str(out, "file", catalog_at(i)->file);
+		pack_kv_str(out, "checksums", catalog_at(i)->checksums);
+		pack_end(out);
+	}
+	pack_end(out);
+	pack_end(out);
+	return 0;
+}
+
+static int read_source(struct api *api, const struct msgpack_object *params, struct build_spec *ret,
+		       char ret_summary[JOB_TEXT_BYTES_MAX], struct err *e)
+{
+	const struct msgpack_object *mirror = unpack_key(params, "mirror");
+
+	if (!unpack_str(unpack_key(params, "name"), ret->name, sizeof ret->name) || !catalog_find(ret->name))
+		return err_set(e, PROTO_E_INVALID,
+			       "the catalog has no such image; specify a file or a URL, or see kedge image catalog");
+	text_fit(ret->url, sizeof ret->url, catalog_find(ret->name)->directory);
+	if (mirror && authorize_or_deny(api->caller, VERB_ADMINISTER, "image", ret->name, e) < 0)
+		return PROTO_E_DENIED;
+	if ((mirror && !unpack_str(mirror, ret->url, sizeof ret->url)) || !jobs_summarize_url(ret->url, ret_summary))
+		return err_set(e, PROTO_E_INVALID, "mirror must be an HTTP or HTTPS URL");
+	if (ret->url[strlen(ret->url) - 1] == '/')
+		ret->url[strlen(ret->url) - 1] = '\0';
+	return apply_check_level(api, FEATURE_BUILDS, "image", ret->name, "catalog", "", e) < 0 ? PROTO_E_CONFLICT : 0;
+}
+
+static int install(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct pack p = {.out = &c->result};
+	char summary[JOB_TEXT_BYTES_MAX];
+	struct build_spec spec = {0};
+	uint64_t copies = BUILD_COPIES;
+	int rc = read_source(api, params, &spec, summary, e);
+
+	if (rc < 0)
+		return rc;
+	(void)unpack_u64(unpack_key(params, "copies"), &copies);
+	if (copies < 1 || copies > NODES_MAX)
+		return err_set(e, PROTO_E_INVALID, "copies must be from 1 to %d", NODES_MAX);
+	spec.copies = (uint32_t)copies;
+	jobs_derive_id(params, spec.id);
+	if (store_image(api->store, spec.name, &(struct store_image){0}) &&
+	    !store_job(api->store, spec.id, &(struct store_job){0}))
+		return err_set(e, PROTO_E_EXISTS, "image '%s' already exists: remove it first", spec.name);
+	builds_add_job(api, JOB_CATALOG, summary, scope_own_project(api->caller), &spec, c);
+	pack_map(&p);
+	pack_kv_str(&p, "id", spec.id);
+	pack_end(&p);
+	return 0;
+}
+
+static void release(struct api *api)
+{
+	change_free(&((struct builds_state *)feature_state(api, builds_feature))->wanted);
+}
+
+static const struct kind_ops *const kinds[] = {&import_ops, &registry_ops, NULL};
+
+/* clang-format off */
+static const struct method methods[] = {
+	{"image.catalog", METHOD_READ, VERB_READ, "image", .read = list_catalog, .after = "image.download"},
+	{"image.install", METHOD_CHANGE, VERB_WRITE, "image", params_install, .is_strict = true, .change = install},
+	{0},
+};
+
+const struct alert_type builds_alerts[] = {
+	{.code = "import-failed", .severity = ALERT_WARNING,
+	 .cause = "The VMs of an import were not created.",
+	 .remedy = "see `kedge ova-import show NAME`; then correct the import, or delete it and apply it again"},
+	{0},
+};
+/* clang-format on */
+
+const struct feature builds_feature[] = {{
+	.state_bytes = sizeof(struct builds_state),
+	.kinds = kinds,
+	.methods = methods,
+	.alerts = builds_alerts,
+	.jobs = builds_jobs,
+	.find_alerts = imports_find_alerts,
+	.step = builds_step,
+	.free = release,
+	.objects.complete_vm = builds_complete_vm,
+}};

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Builds inside kedged. Everything is [loop]. */
+#ifndef KEDGE_FEATURES_BUILDS_API_FEATURE_H
+#define KEDGE_FEATURES_BUILDS_API_FEATURE_H
+
+#include "agent/api/controller.h"
+#include "agent/api/feature.h"
+#include "features/builds/builds.h"
+#include "features/builds/kinds/kinds.h"
+
+#define BUILD_COPIES 2
+#define BUILD_KEPT   (USEC_PER_SEC * 6 * 3600) /* the images of a pull, and with them the meaning of its tag */
+
+struct builds_state {
+	struct change wanted; /* a pull that a refused apply has asked for */
+	struct resource_key wanted_by;
+	bool is_proposing;
+	usec_t next_step, next_sweep;
+	char swept[NAME_BYTES_MAX]; /* the last image that the current sweep has visited */
+	char importing[NAME_BYTES_MAX], refusal[ANSWER_BYTES_MAX]; /* of the last step of an import, by the store */
+};
+
+extern const struct feature builds_feature[];
+extern const struct kind_ops import_ops, registry_ops;
+extern const struct job_kind *const builds_jobs[];
+extern const struct alert_type builds_alerts[];
+
+/* job.c: add a job to @c. Its ID is random unless @spec has one. */
+void builds_add_job(struct api *api, const char *kind, const char *summary, const char *project,
+		    struct build_spec *spec, struct change *c);
+
+/* pulls.c: the finished pull of @container for the VM @vm of @c. PROTO_E_NOT_YET: it was started, or is active; a dry
+ * run starts none. */
+int pulls_find(struct api *api, struct change *c, const char *vm, const struct vm_container *container,
+	       struct store_job *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* complete.c */
+int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
+		       struct err *e);
+
+/* imports.c: add the next step of the import @name to @c, if there is one. */
+void imports_plan(struct api *api, const char *name, struct change *c);
+/* Does an import still need the images of @job? */
+bool imports_need(struct api *api, const struct store_job *job);
+void imports_find_alerts(struct trouble_list *l);
+
+/* controller.c */
+bool builds_step(struct api *api);
+/* Advance @key to the next object of its kind. False: there is none. */
+bool builds_next(struct api *api, struct resource_key *key);
+
+#endif

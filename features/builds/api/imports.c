@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * An import starts a job, and then creates its VMs in one entry. A failed one starts again when its definition changes.
+ */
+#include "features/builds/api/feature.h"
+
+#include "agent/api/apply.h"
+#include "agent/api/jobs.h"
+#include "agent/api/readiness.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Stored. */
+struct import_status {
+	char job[NAME_BYTES_MAX];
+	uint64_t definition; /* a checksum of the spec that the job has */
+	uint64_t is_done;
+	char error[ANSWER_BYTES_MAX];
+};
+
+#define F(kind, field) MESSAGE_FIELD(struct import_status, kind, field)
+static const struct message_field fields[] = {F(STR, job), F(U64, definition), F(U64, is_done), F(STR, error)};
+static const struct message_type status_type = {61, "import_status", sizeof(struct import_status), ARRAY_LEN(fields),
+						fields};
+
+static struct import_status status_of(struct api *api, const char *name)
+{
+	struct import_status status;
+
+	store_status_load(api->store, import_kind.name, name, &status_type, &status);
+	return status;
+}
+
+/* Returns a checksum of all that decides the result. */
+static uint32_t describe(const struct import_spec *import, struct build_spec *ret)
+{
+	struct buf packed = {0};
+	uint32_t sum;
+
+	*ret = (struct build_spec){
+		.copies = BUILD_COPIES, .networks = "lan", .encrypts = import->encrypt, .runs = import->run};
+	text_fit(ret->name, sizeof ret->name, import->name);
+	text_fit(ret->url, sizeof ret->url, import->url);
+	text_fit(ret->digest, sizeof ret->digest, import->sha256);
+	text_fit(ret->configuration, sizeof ret->configuration, import->configuration);
+	for (size_t i = 0, used = 0; i < import->n_networks; i++)
+		used += (size_t)snprintf(ret->networks + used, sizeof ret->networks - used, "%s%s", i ? "," : "",
+					 import->networks[i].name);
+	message_encode(&build_spec_type, ret, &packed);
+	sum = crc32c(crc32c(0, packed.data, packed.len), import->vm_project, strlen(import->vm_project));
+	buf_free(&packed);
+	return sum;
+}
+
+/* ---- steps ---- */
+
+static void release(struct api *api, const char *name, struct change *c)
+{
+	struct command_resource_delete plan = {.key.kind = BUILD_PLAN_KIND};
+	struct command_job_update cancel = {.action = JOB_CANCEL};
+	struct store_job job;
+
+	text_fit(plan.key.name, sizeof plan.key.name, name);
+	text_fit(cancel.id, sizeof cancel.id, status_of(api, name).job);
+	if (store_job(api->store, cancel.id, &job) && job.state != JOB_SUCCEEDED && job.state != JOB_CANCELLED)
+		change_add(c, &command_job_update_type, &cancel);
+	if (store_resource(api->store, BUILD_PLAN_KIND, name, &(struct store_resource){0}))
+		change_add(c, &command_resource_delete_type, &plan);
+}
+
+static int check_absent(struct api *api, const char *vm, struct err *e)
+{
+	struct resource_key key = {.kind = "volume"};
+	char prefix[2 * NAME_BYTES_MAX];
+
+	(void)snprintf(prefix, sizeof prefix, "%s.disk", vm);
+	text_fit(key.name, sizeof key.name, prefix);
+	if (store_resource(api->store, "vm", vm, &(struct store_resource){0}))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; delete it, or rename the import", vm);
+	if (builds_next(api, &key) && strncmp(key.name, prefix, strlen(prefix)) == 0)
+		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists; delete it, or rename the import",
+			       key.name);
+	return 0;
+}
+
+/* The plan comes from untrusted input, so it has only the rights of an operator in the project. */
+static int create_vms(struct api *api, const struct import_spec *import, struct change *c, struct err *e)
+{
+	struct principal author = {.role = NET_ROLE_MEMBER, .name = "ova-import"};
+	const struct msgpack_object *plan, *doc;
+	struct buf stored = {0};
+	struct unpack u;
+	int rc = 0;
+
+	(void)principal_grant(&author, import->vm_project, NET_ROLE_OPERATOR);
+	(void)store_resource_part(api->store, BUILD_PLAN_KIND, import->name, RESOURCE_SPEC, &stored);
+	plan = kind_open(&u, &stored);
+	for (size_t i = 0; rc == 0 && (doc = unpack_at(unpack_key(plan, "documents"), i)); i++) {
+		char name[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+		rc = check_absent(api, name, e);
+	}
+	c->until = USEC_INFINITY;
+	memcpy(c->project, import->vm_project, sizeof c->project);
+	api->caller = &author;
+	rc = rc < 0 ? rc : apply_resources(api, plan, c, e);
+	api->caller = NULL;
+	if (rc < 0)
+		change_free(c);
+	unpack_free(&u);
+	buf_free(&stored);
+	return rc;
+}
+
+static int follow_job(struct api *api, const struct import_spec *import, struct import_status *status, struct change *c,
+		      struct err *e)
+{
+	struct store_job job;
+
+	if (!store_job(api->store, status->job, &job) || job.state == JOB_CANCELLED)
+		return err_set(e, PROTO_E_CONFLICT, "its job was cancelled");
+	if (job.state != JOB_SUCCEEDED)
+		return job.state == JOB_FAILED ? err_set(e, PROTO_E_INVALID, "%s", job.error) : 0;
+	status->is_done = create_vms(api, import, c, e) == 0;
+	return status->is_done ? 0 : PROTO_E_INVALID;
+}
+
+void imports_plan(struct api *api, const char *name, struct change *c)
+{
+	const struct builds_state *state = feature_state(api, builds_feature);
+	struct import_status status = status_of(api, name);
+	const struct resource_key key = resource_key(import_kind.name, name);
+	char summary[JOB_TEXT_BYTES_MAX];
+	struct import_spec import;
+	struct build_spec spec;
+	struct err e = {0};
+	uint32_t definition;
+
+	if (status.is_done || !kind_load(api, &import_ops, name, &import))
+		return;
+	definition = describe(&import, &spec);
+	if (state->refusal[0] && strcmp(state->importing, name) == 0) {
+		memcpy(status.error, state->refusal, sizeof status.error);
+	} else if (definition != status.definition) {
+		release(api, name, c);
+		builds_add_job(api, JOB_IMPORT, jobs_summarize_url(spec.url, summary) ? summary : "", import.vm_project,
+			       &spec, c);
+		status = (struct import_status){0};
+		memcpy(status.job, spec.id, sizeof status.job);
+	} else if (!status.error[0] && follow_job(api, &import, &status, c, &e) < 0) {
+		text_fit(status.error, sizeof status.error, e.text);
+	}
+	status.definition = definition;
+	controller_add_status(api, c, &key, &status_type, &status);
+}
+
+bool imports_need(struct api *api, const struct store_job *job)
+{
+	struct import_status status = status_of(api, job->object);
+
+	return strcmp(status.job, job->id) == 0 && !status.is_done && !status.error[0];
+}
+
+/* ---- the kind ---- */
+
+static int validate(struct plan *plan, struct mistake *m)
+{
+	const struct import_spec *import = plan->spec;
+	struct import_status status = status_of(plan->api, plan->name);
+	struct build_spec spec;
+	struct err e = {0};
+
+	if (status.is_done && describe(import, &spec) != status.definition)
+		return mistake_set(m, NULL,
+				   "the import is complete; change its VM instead, or import under another name");
+	if (!store_project_exists(plan->api->store, import->vm_project) &&
+	    apply_count(plan->places->documents, PROJECT_KIND, import->vm_project) == 0)
+		return mistake_set(m, NULL, "project '%s' not found (kedge project ls)", import->vm_project);
+	return !plan->old && check_absent(plan->api, plan->name, &e) < 0 ? mistake_set(m, NULL, "%s", e.text) : 0;
+}
+
+static void pack_status(struct api *api, const char *name, struct pack *p)
+{
+	struct import_status status = status_of(api, name);
+	const struct msgpack_object *left_out;
+	struct buf stored = {0};
+	struct unpack u;
+
+	(void)store_resource_part(api->store, BUILD_PLAN_KIND, name, RESOURCE_SPEC, &stored);
+	left_out = unpack_key(kind_open(&u, &stored), "left_out");
+	pack_map(p);
+	pack_kv_str(p, "state", status.is_done ? "imported" : status.error[0] ? "failed" : "importing");
+	pack_kv_str(p, "job", status.job[0] ? status.job : NULL);
+	pack_kv_str(p, "error", status.error[0] ? status.error : NULL);
+	if (left_out) {
+		pack_key(p, "left_out");
+		pack_copy(p, left_out);
+	}
+	pack_end(p);
+	unpack_free(&u);
+	buf_free(&stored);
+}
+
+static void find_readiness(struct api *api, const char *name, struct readiness *ret)
+{
+	struct import_status status = status_of(api, name);
+	struct store_job job = {0};
+	struct import_spec import;
+	struct build_spec spec;
+
+	(void)store_job(api->store, status.job, &job);
+	if (status.is_done && store_resource(api->store, "vm", name, &(struct store_resource){0}))
+		readiness_include(ret, api, &vm_ops, name);
+	if (status.is_done)
+		return;
+	if (!kind_load(api, &import_ops, name, &import) || describe(&import, &spec) != status.definition)
+		readiness_wait(ret, NEEDS_NOTHING, "the import has not started yet");
+	else if (status.error[0])
+		readiness_fail(ret, NEEDS_REPAIR, "%s", status.error);
+	else if (job.error[0])
+		readiness_wait(ret, NEEDS_OTHERS, "job %s is retried: %s", status.job, job.error);
+	else
+		readiness_wait(ret, NEEDS_NOTHING, "job %s is converting it", status.job);
+}
+
+/* A failed job has an alert of its own. */
+void imports_find_alerts(struct trouble_list *l)
+{
+	struct api *api = l->api;
+
+	for (struct resource_key key = resource_key(import_kind.name, ""); builds_next(api, &key);) {
+		struct import_status status = status_of(api, key.name);
+		struct store_job job;
+
+		if (status.error[0] && !(store_job(api->store, status.job, &job) && job.state == JOB_FAILED))
+			(void)trouble_add(l, &builds_alerts[0], key.name, "import %s has failed: %s", key.name,
+					  status.error);
+	}
+}
+
+/* Only for admins: the URL makes a node connect somewhere. */
+const struct kind_ops import_ops = {.kind = &import_kind,
+				    .limit = IMPORTS_MAX,
+				    .validate = validate,
+				    .release = release,
+				    .readiness = find_readiness,
+				    .status = pack_status};

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Runs a build's worker in a directory of its own, and copies the files that it leaves there. The worker owns that
+ * directory, so only its own regular files are read. */
+#include "features/builds/api/feature.h"
+
+#include "agent/api/scope.h"
+#include "agent/job/attempt.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define CHUNK_BYTES    (256u << 10)
+#define PLAN_BYTES_MAX (32u << 10)
+
+void builds_add_job(struct api *api, const char *kind, const char *summary, const char *project,
+		    struct build_spec *spec, struct change *c)
+{
+	struct command_job_create job = {0};
+	struct buf packed = {0};
+
+	if (!spec->id[0])
+		(void)snprintf(spec->id, sizeof spec->id, "%0*llx", BUILD_ID_DIGITS,
+			       (unsigned long long)random_u64() >> (64 - 4 * BUILD_ID_DIGITS));
+	memcpy(job.id, spec->id, sizeof job.id);
+	memcpy(job.object, spec->name, sizeof job.object);
+	text_fit(job.kind, sizeof job.kind, kind);
+	text_fit(job.summary, sizeof job.summary, summary);
+	message_encode(&build_spec_type, spec, &packed);
+	job.spec = (struct message_bin){packed.data, packed.len};
+	scope_enter(api, project, c);
+	change_add(c, &command_job_create_type, &job);
+	change_require_level(c, FEATURE_BUILDS);
+	buf_free(&packed);
+}
+
+/* ---- on a worker thread ---- */
+
+static uid_t worker_uid(void)
+{
+	struct passwd entry, *user = NULL;
+	char text[1024];
+
+	if (getpwnam_r(WORKER_PROGRAM, &entry, text, sizeof text, &user) != 0 || !user)
+		(void)getpwnam_r("nobody", &entry, text, sizeof text, &user);
+	return user && geteuid() == 0 ? user->pw_uid : geteuid();
+}
+
+static bool make_directory(int parent, const char *path)
+{
+	return (mkdirat(parent, path, 0700) == 0 || errno == EEXIST) &&
+	       fchownat(parent, path, worker_uid(), (gid_t)-1, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+static int open_own(int directory, const char *name)
+{
+	int fd = openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	struct stat st;
+
+	if (fd < 0 || (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_uid == worker_uid()))
+		return fd;
+	(void)close(fd);
+	return -1;
+}
+
+static size_t read_own(int directory, const char *name, void *ret, size_t size)
+{
+	int fd = open_own(directory, name);
+	ssize_t n = fd < 0 ? 0 : read(fd, ret, size);
+
+	if (fd >= 0)
+		(void)close(fd);
+	return n < 0 ? 0 : (size_t)n;
+}
+
+static int add_output(struct job_attempt *a, int fd, const char *image, uint32_t copies, struct err *e)
+{
+	uint8_t *chunk = xcalloc(1, CHUNK_BYTES);
+	struct image_writer *writer = NULL;
+	int rc = image_writer_open(images_folder(a->config->core->images), &writer, e);
+	ssize_t n;
+
+	while (rc == 0 && (n = read(fd, chunk, CHUNK_BYTES)) != 0)
+		rc = n < 0 || a->control.cancel ? err_set(e, -EIO, "cannot read the result of the build")
+						: image_writer_add(writer, chunk, (size_t)n, e);
+	if (rc == 0)
+		rc = image_writer_finish(writer, NULL, e);
+	if (rc == 0)
+		rc = job_add_image(a, writer, image, copies, e);
+	(void)image_writer_free(writer);
+	free(chunk);
+	return rc;
+}
+
+static int add_outputs(struct job_attempt *a, int directory, uint32_t copies, struct err *e)
+{
+	DIR *outputs = fdopendir(openat(directory, BUILD_OUTPUTS, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+	const struct dirent *entry;
+	int rc = 0;
+
+	if (!outputs)
+		return err_set(e, -EINVAL, "the build has no result");
+	for (size_t n = 0; rc == 0 && n < IMAGES_MAX && (entry = readdir(outputs)); n++) {
+		int fd = open_own(dirfd(outputs), entry->d_name);
+		char image[NAME_BYTES_MAX];
+
+		if (fd < 0)
+			continue;
+		(void)unlinkat(dirfd(outputs), entry->d_name, 0);
+		build_image_name(a->job.id, entry->d_name, image);
+		rc = add_output(a, fd, strcmp(a->job.kind, JOB_CATALOG) == 0 ? a->job.object : image, copies, e);
+		(void)close(fd);
+	}
+	(void)closedir(outputs);
+	return rc;
+}
+
+static void add_plan(struct job_attempt *a, int directory)
+{
+	struct command_resource_put put = {.key.kind = BUILD_PLAN_KIND, .project = PROJECT_DEFAULT};
+	uint8_t *plan = xcalloc(1, PLAN_BYTES_MAX);
+
+	memcpy(put.key.name, a->job.object, sizeof put.key.name);
+	put.spec = (struct message_bin){plan, read_own(directory, BUILD_PLAN, plan, PLAN_BYTES_MAX)};
+	message_encode(&command_resource_put_type, &put, &a->effect);
+	free(plan);
+}
+
+static int build(struct job_attempt *a, int directory, struct err *e)
+{
+	struct job_process p = {.request = {.spec = {a->spec.data, a->spec.len}, .settings = *a->config->settings},
+				.input = directory,
+				.control = &a->control};
+	struct build_spec spec;
+	int rc;
+
+	if (message_decode(&build_spec_type, a->spec.data, a->spec.len, &spec, NULL) < 0)
+		return err_set(e, -EINVAL, "malformed job spec");
+	memcpy(p.request.kind, a->job.kind, sizeof p.request.kind);
+	rc = job_run_worker(&p, e);
+	if (rc < 0)
+		return rc;
+	(void)read_own(directory, BUILD_RESULT, a->result, sizeof a->result - 1);
+	if (text_mistake(a->result))
+		a->result[0] = '\0';
+	if (strcmp(a->job.kind, JOB_IMPORT) == 0)
+		add_plan(a, directory);
+	return add_outputs(a, directory, spec.copies, e);
+}
+
+static int run(struct job_attempt *a, struct err *e)
+{
+	char path[IMAGE_PATH_MAX];
+	int directory, rc;
+
+	job_work_path(a, path);
+	job_remove_work(path);
+	directory = make_directory(AT_FDCWD, path) ? open(path, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+	if (directory < 0 || !make_directory(directory, BUILD_CACHE))
+		rc = err_set(e, -EIO, "create the job's directory: %s", strerror(errno));
+	else
+		rc = build(a, directory, e);
+	if (directory >= 0)
+		(void)close(directory);
+	job_remove_work(path);
+	return rc;
+}
+
+static const struct job_kind catalog = {JOB_CATALOG, run}, pull = {JOB_PULL, run}, import = {JOB_IMPORT, run};
+const struct job_kind *const builds_jobs[] = {&catalog, &pull, &import, NULL};

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the tasks of builds share. They run in the job's directory. Errors are as in agent/worker/task.h. */
+#ifndef KEDGE_FEATURES_BUILDS_WORKER_BUILD_H
+#define KEDGE_FEATURES_BUILDS_WORKER_BUILD_H
+
+#include "agent/worker/task.h"
+#include "features/builds/builds.h"
+
+#include <mbedtls/md.h>
+#include <stdio.h>
+
+/* ---- output.c ---- */
+
+/* A file that is hashed while it is written. */
+struct output {
+	FILE *file;
+	mbedtls_md_context_t hash;
+	size_t digest_bytes;
+	uint64_t bytes, bytes_max;                /* 0: no limit */
+	char digest[2 * MBEDTLS_MD_MAX_SIZE + 1]; /* after output_close() */
+};
+
+/* Call output_close() in any case. */
+int output_open(const char *path, mbedtls_md_type_t hash, uint64_t bytes_max, struct output *ret,
+		struct err *e) KEDGE_MUST_CHECK;
+/* An http_sink. */
+int output_write(void *output, const void *p, size_t n, struct err *e);
+/* Returns @rc, unless that is 0 and the file is incomplete, or its digest is not @expected, which may be NULL. */
+int output_close(struct output *o, int rc, const char *expected, struct err *e) KEDGE_MUST_CHECK;
+/* -ENOSPC before the node's own data would lack space. */
+int output_check_space(struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- tool.c ---- */
+
+/* Run the helper @argv[0]. With @is_confined, it has no network, and no files but the directory and the system's
+ * programs. @ret_line gets the first line of its output. */
+int tool_start(const char **argv, bool is_confined, char ret_line[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- fetch.c ---- */
+
+struct fetch {
+	const struct worker *worker;
+	const struct build_spec *spec;
+	char origin[300];     /* the registry's URL */
+	char challenge[2048]; /* of a response with the status 401 */
+};
+
+/* GET @url, following redirects, but only to addresses that the job's author may reach. @authorization is a header's
+ * value or NULL, and is not sent to other servers. -EACCES: the server wants credentials. */
+int fetch_get(struct fetch *f, const char *url, const char *authorization, struct output *to,
+	      struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- the tasks ---- */
+
+int pull_run(const struct worker *w, const struct build_spec *spec, struct err *e);
+int import_run(const struct worker *w, const struct build_spec *spec, struct err *e);
+
+#endif

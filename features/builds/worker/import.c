@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Downloads an OVA, lets kedge-convert convert it, and turns its documents into a plan. */
+#include "features/builds/worker/build.h"
+
+#include "proto/resource/resource.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define OVA                "appliance.ova"
+#define LEFT_OUT           "# left out: "
+#define LEFT_OUT_BYTES_MAX 3000
+
+static int convert(const struct build_spec *spec, struct err *e)
+{
+	const char *argv[12] = {"kedge-convert", "import", OVA, "--to", ".", "--network", spec->networks};
+	char line[PATH_BYTES_MAX];
+	size_t n = 7;
+
+	if (spec->encrypts)
+		argv[n++] = "--encrypt";
+	if (spec->configuration[0]) {
+		argv[n++] = "--configuration";
+		argv[n] = spec->configuration;
+	}
+	return tool_start(argv, true, line, e);
+}
+
+static int pack_vm(const struct build_spec *spec, struct vm_spec *vm, size_t number, size_t count, struct pack *p,
+		   struct err *e)
+{
+	char from[2 * NAME_BYTES_MAX], to[2 * NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < vm->n_disks; i++) {
+		if (!vm->disks[i].image[0])
+			continue;
+		(void)snprintf(from, sizeof from, "%s.qcow2", vm->disks[i].image);
+		(void)snprintf(to, sizeof to, BUILD_OUTPUTS "/%zu.%zu", number, i);
+		if (rename(from, to) < 0)
+			return err_set(e, -EINVAL, "%s: %s", from, strerror(errno));
+		build_image_name(spec->id, strchr(to, '/') + 1, vm->disks[i].image);
+	}
+	(void)snprintf(to, sizeof to, "%s-%s", spec->name, vm->name);
+	text_fit(vm->name, sizeof vm->name, count > 1 ? to : spec->name);
+	vm->run = spec->runs;
+	pack_map(p);
+	shape_pack(&vm_kind, vm, true, p);
+	pack_end(p);
+	return 0;
+}
+
+static void pack_left_out(char *text, struct pack *p)
+{
+	char *rest = text;
+
+	pack_key(p, "left_out");
+	pack_array(p);
+	while (rest && strncmp(rest, LEFT_OUT, strlen(LEFT_OUT)) == 0 && rest - text < LEFT_OUT_BYTES_MAX)
+		pack_str(p, strsep(&rest, "\n") + strlen(LEFT_OUT));
+	if (rest && rest[0] == '#')
+		pack_str(p, "more, which kedge import --dry-run lists");
+	pack_end(p);
+}
+
+static int write_plan(const struct build_spec *spec, struct err *e)
+{
+	struct buf text = {0}, plan = {0};
+	struct pack p = {.out = &plan};
+	struct document *documents = NULL;
+	size_t n = 0;
+	int rc = file_read("vms.yaml", 1u << 20, &text, e) < 0 ||
+				 documents_read("vms.yaml", ".", &text, NULL, &documents, &n, e) < 0
+			 ? -EINVAL
+			 : 0;
+
+	pack_map(&p);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		if (documents[i].kind == &vm_kind)
+			rc = pack_vm(spec, &documents[i].vm, i, n, &p, e);
+	pack_end(&p);
+	buf_append(&text, "", 1);
+	pack_left_out((char *)text.data, &p);
+	pack_end(&p);
+	if (rc == 0)
+		rc = file_replace(BUILD_PLAN, plan.data, plan.len, 0600, e);
+	free(documents);
+	buf_free(&plan);
+	buf_free(&text);
+	return rc;
+}
+
+int import_run(const struct worker *w, const struct build_spec *spec, struct err *e)
+{
+	struct output file;
+	int rc = output_open(OVA, MBEDTLS_MD_SHA256, 0, &file, e);
+
+	rc = output_close(&file, rc < 0 ? rc : http_get(w, spec->url, output_write, &file, e), spec->digest, e);
+	if (rc == 0)
+		rc = convert(spec, e);
+	(void)unlink(OVA);
+	return rc < 0 ? rc : write_plan(spec, e);
+}

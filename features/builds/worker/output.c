@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes and verifies downloads. */
+#include "features/builds/worker/build.h"
+
+#include "base/codec.h"
+
+#include <errno.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/statvfs.h>
+
+#define FREE_BYTES_MIN (1ULL << 30)
+
+int output_check_space(struct err *e)
+{
+	struct statvfs st;
+
+	if (statvfs(".", &st) == 0 && st.f_bavail * st.f_frsize < FREE_BYTES_MIN)
+		return err_set(e, -ENOSPC, "less than 1 GiB is left on the node; free some space");
+	return 0;
+}
+
+int output_open(const char *path, mbedtls_md_type_t hash, uint64_t bytes_max, struct output *ret, struct err *e)
+{
+	*ret = (struct output){.bytes_max = bytes_max};
+	CHECK(mbedtls_md_setup(&ret->hash, mbedtls_md_info_from_type(hash), 0) == 0 &&
+	      mbedtls_md_starts(&ret->hash) == 0);
+	ret->digest_bytes = mbedtls_md_get_size(mbedtls_md_info_from_type(hash));
+	ret->file = fopen(path, "we");
+	return ret->file ? 0 : err_set(e, -EIO, "create %s: %s", path, strerror(errno));
+}
+
+int output_write(void *output, const void *p, size_t n, struct err *e)
+{
+	struct output *o = output;
+
+	o->bytes += n;
+	if (o->bytes_max && o->bytes > o->bytes_max)
+		return err_set(e, -EINVAL, "the server sent more than %llu bytes", (unsigned long long)o->bytes_max);
+	CHECK(mbedtls_md_update(&o->hash, p, n) == 0);
+	return fwrite(p, 1, n, o->file) == n ? output_check_space(e) : err_set(e, -EIO, "write: %s", strerror(errno));
+}
+
+int output_close(struct output *o, int rc, const char *expected, struct err *e)
+{
+	uint8_t digest[MBEDTLS_MD_MAX_SIZE];
+
+	CHECK(mbedtls_md_finish(&o->hash, digest) == 0);
+	mbedtls_md_free(&o->hash);
+	hex_encode(digest, o->digest_bytes, o->digest);
+	if (o->file && fclose(o->file) != 0 && rc == 0)
+		rc = err_set(e, -EIO, "write: %s", strerror(errno));
+	if (rc == 0 && expected && strcasecmp(expected, o->digest) != 0)
+		rc = err_set(e, -EINVAL, "checksum mismatch: expected %.64s, received %.64s", expected, o->digest);
+	return rc;
+}

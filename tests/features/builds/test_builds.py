@@ -1,0 +1,275 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Container pulls, imports and catalog downloads on a node, started through REST."""
+import base64
+import contextlib
+import hashlib
+import io
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tarfile
+import threading
+import urllib.parse
+
+import appliances
+import disks
+import git_server
+import harness
+import registry
+import stand_in
+import tofu
+import web
+
+
+class TokenRegistry:
+    """Logs in like Docker Hub: https://distribution.github.io/distribution/spec/auth/token/"""
+
+    def __init__(self, *layers):
+        self.files, self.blobs_at, self.gate = {}, None, threading.Event()
+        self.gate.set()
+        config = {"os": "linux", "architecture": "amd64", "config": {"Cmd": ["/bin/sh"]}}
+        manifest = self.add("manifest.v1+json", {"config": self.add("config.v1+json", config),
+                                                 "layers": [self.add("layer.v1.tar", data) for data in layers]})
+        index = self.add("index.v1+json", {"manifests": [
+            {**manifest, "digest": "sha256:" + "0" * 64, "platform": {"os": "unknown", "architecture": "unknown"}},
+            {**manifest, "platform": {"os": "linux", "architecture": "amd64"}}]})
+        self.digest = index["digest"]
+        self.files["v1"] = self.files[self.digest]
+
+    def add(self, kind, data):
+        kind = "application/vnd.oci.image." + kind
+        data = data if isinstance(data, bytes) else json.dumps({"schemaVersion": 2, "mediaType": kind, **data}).encode()
+        digest = "sha256:" + hashlib.sha256(data).hexdigest()
+        self.files[digest] = data, {"Content-Type": kind}
+        return {"mediaType": kind, "digest": digest, "size": len(data)}
+
+    def __call__(self, request):
+        url, login = urllib.parse.urlsplit(request.path), request.headers["Authorization"]
+        if url.path == "/token":
+            is_valid = login == "Basic " + base64.b64encode(b"otto:s3cret").decode() and "service=hub" in url.query
+            return (200, {"token": "granted"}) if is_valid else (401, {})
+        if login != "Bearer granted":
+            return 401, {}, {"WWW-Authenticate": 'Bearer service="hub",realm="%s/token"' % request.server.url}
+        if "/blobs/" in url.path and self.gate.wait() and self.blobs_at:
+            return 307, b"", {"Location": self.blobs_at}
+        found = self.files.get(url.path.rsplit("/", 1)[1])
+        return (200, *found) if found else (200 if url.path == "/v2/" else 404, {})
+
+
+def special_files():
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w") as archive:
+        for name, kind, mode in (("su", tarfile.REGTYPE, 0o4755), ("shadow", tarfile.REGTYPE, 0),
+                                 ("null", tarfile.CHRTYPE, 0o666), ("closed", tarfile.DIRTYPE, 0o500)):
+            entry = tarfile.TarInfo(name)
+            entry.type, entry.mode, entry.uid = kind, mode, 70
+            archive.addfile(entry)
+    return data.getvalue()
+
+
+class Builds(harness.ClusterCase):
+    step_needs = ("container-kernel", *tofu.Case.step_needs)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = type("Site", (registry.Builder, harness.NoGuests), {})(1, name=cls.__name__)
+        c.registry.close()
+        c.apply(1, "{kind: secret, name: hub, value: s3cret}")
+        cls.tokens = [c.kedge(1, "user", "token", role, "--role", role)["token"] for role in ("admin", "operator")]
+        cls.admin, cls.operator = (web.Client(c.node(1), token=token) for token in cls.tokens)
+        c.wait_for(lambda: c.has_room() and cls.admin.is_up(), 60, "the node is ready")
+
+    def serve(self, respond):
+        return self.enterContext(stand_in.Server(respond, self.c.ca, self.c.root + "/registry/key.pem"))
+
+    @staticmethod
+    def login(server):
+        return {"kind": "container-registry", "name": "hub", "host": server.url[8:], "user": "otto", "secret": "hub"}
+
+    @staticmethod
+    def container(name, server, **fields):
+        return {"kind": "vm", "name": name, "memory": "128MiB", "run": False, "networks": [], **fields,
+                "container": {"image": "docker://%s/app:v1" % server.url[8:], "space": "1MiB"}}
+
+    def post(self, client, *documents, **options):
+        return client.once("POST", "/v1/rpc/resource.apply", json.dumps({"documents": documents, **options}).encode(),
+                           {"Content-Type": "application/json"})
+
+    def apply(self, client, *documents):
+        def final():
+            response = self.post(client, *documents)
+            return (response.status != 503 or b"has failed" in response.body) and response.body.decode()
+
+        return self.c.wait_for(final, 120, "the pull has ended", poll=0.2)
+
+    def leftovers(self):
+        return ([len(self.c.kedge(1, kind, "ls")[kind + "s"]) for kind in ("vm", "volume")],
+                sorted(p.name for p in pathlib.Path(self.c.node(1).dir, "images").glob("*.download")))
+
+    def images_of(self, job):
+        return [image["name"] for image in self.c.kedge(1, "image", "ls")["images"] if job in image["name"]]
+
+    def jobs(self):
+        return self.c.kedge(1, "job", "ls")["jobs"]
+
+    def test_a_container_with_its_project_and_its_registry(self):
+        outside = pathlib.Path(self.c.node(1).dir, "images/build-cache")
+        hub = TokenRegistry(registry.layer({"gone": b"", "old/a": b"", "was-dir/a": b""}, {"link": str(outside)}),
+                            special_files(),
+                            registry.layer({".wh.gone": b"", "old/.wh..wh..opq": b"", "old/b": b"", "was-dir": b"",
+                                            "link/.wh.kedge": b"", "link/new": b""}))
+        server = self.serve(hub)
+        documents = {"kind": "project", "name": "shop"}, self.container("a", server, project="shop"), self.login(server)
+        jobs = len(self.jobs())
+        self.assertEqual((self.post(self.admin, *documents, dry_run=True).status, len(self.jobs())), (200, jobs))
+        self.assertIn('"create"', self.apply(self.admin, *documents))
+        self.assertNotRegex(self.apply(self.admin, *documents), '"create"|"update"|error')
+        self.assertEqual((self.c.vm(1, "a")["container"]["digest"], len(self.jobs())), (hub.digest, jobs + 1))
+        self.assertEqual(os.listdir(outside), ["kedge"])
+        root, = (image["digest"] for image in self.c.kedge(1, "image", "ls")["images"]
+                 if image["name"] == "job-%s-root" % self.jobs()[-1]["id"])
+
+        def listing(path):
+            text = subprocess.run(["debugfs", "-R", "ls -p " + path, outside.parent / root], capture_output=True,
+                                  text=True, check=True).stdout
+            return {f[5]: f[2] + " " + f[3] for f in (line.split("/") for line in text.split()) if f[5].strip(".")}
+
+        self.assertEqual(listing("rootfs"), {
+            "old": "040755 0", "was-dir": "100755 0", "link": "040755 0", "su": "104755 70", "shadow": "100000 70",
+            "null": "020666 70", "closed": "040500 70"})
+        self.assertEqual(list(listing("rootfs/old")) + list(listing("rootfs/link")), ["b", "new"])
+
+    def test_a_source_waits_for_the_pull_and_prunes_the_container(self):
+        c, server = self.c, self.serve(TokenRegistry(registry.layer({"git": b""})))
+        repo = self.enterContext(contextlib.closing(git_server.Repository()))
+        repo.commit({"hub.yaml": json.dumps(self.login(server))})
+        c.apply(1, json.dumps({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca, "signers": repo.signers,
+                               "role": "admin", "prune": True, "interval": "24h"}))
+        self.addCleanup(c.command, 1, "source", "rm", "git")
+        c.command(1, "source", "sync", "git")
+        repo.commit({"vm.yaml": json.dumps(self.container("from-git", server))})
+        self.assertIn("vm from-git", c.command(1, "source", "sync", "git", "--dry-run").stdout)
+        self.assertNotIn("from-git", str(self.jobs()))
+        for _ in range(2):
+            self.assertEqual(c.kedge(1, "source", "sync", "git")["state"], "synced")
+        self.assertEqual(c.vm(1, "from-git")["state"], "stopped")
+        repo.commit({"vm.yaml": None})
+        c.command(1, "source", "sync", "git")
+        c.wait_for(lambda: "from-git" not in str(c.kedge(1, "vm", "ls")), 30, "it is pruned")
+
+    def test_terraform(self):
+        if not os.path.exists(tofu.INSTALLATION + "/installed"):
+            self.skipTest("OpenTofu is not installed")
+        tf = tofu.Workspace(self.c, self.tokens[0])
+        tf.env["KEDGE_WAIT_FOR_HEALTH"] = "false"
+        vm = tf.add("vm", "planned", memory="128MiB", run=False, delete_disks=True,
+                    disks=[{"name": "data", "size": "32MiB"}])
+        for version in (b"1", b"2"):
+            hub = TokenRegistry(registry.layer({"version": version}))
+            server = self.serve(hub)
+            self.apply(self.admin, self.login(server))
+            vm["container"] = {**self.container("", server)["container"], "mounts": ["data:/data"], "user": "70",
+                               "entrypoint": "/a", "command": ["b"], "env": ["A=b"], "secrets": ["hub"],
+                               "workdir": "/data"}
+            tf.apply()
+            tf.assert_no_changes()
+            self.assertEqual(self.c.vm(1, "planned")["container"]["digest"], hub.digest)
+        tf.destroy()
+        self.assertNotIn(hub.digest[7:19], str(self.c.kedge(1, "volume", "ls")))
+
+    def test_the_command_line_logs_in_with_a_token_too(self):
+        hub = TokenRegistry(registry.layer({"a": b""}))
+        host, own = self.serve(hub).url[8:], self.c.registry
+        shutil.copytree(os.path.dirname(self.c.ca), os.path.dirname(self.c.ca).replace(own.host, host))
+        own.run(harness.BUILD + "/kedge-container", "login", host, "-u", "otto", "-p", "s3cret")
+        own.run(harness.BUILD + "/kedge-container", "root", "docker://%s/app:v1" % host, hub.digest, "root.img")
+        self.assertGreater(os.path.getsize(own.directory + "/root.img"), 0)
+
+    def test_an_operator_reaches_no_local_service(self):
+        connections, hub, before = [], TokenRegistry(registry.layer({"a": b""})), self.leftovers()
+        service = self.serve(lambda request: (200, {}))
+        service.verify_request = lambda *args: connections.append(args)
+        for host in ("127.0.0.1", "localhost", "2130706433", "0.0.0.0"):
+            vm = self.container("b", service)
+            vm["container"]["image"] = vm["container"]["image"].replace("127.0.0.1", host)
+            self.assertIn("local address", self.apply(self.operator, vm))
+        hub.blobs_at = service.url
+        for respond in (hub, lambda request: (401, {}, {"WWW-Authenticate": 'Bearer realm="%s"' % service.url})):
+            server = self.serve(respond)
+            self.apply(self.admin, self.login(server))
+            self.assertIn("local address", self.apply(self.operator, self.container("b", server)))
+        self.assertIn("denied", self.apply(self.operator, self.container("b", service), self.login(service)))
+        self.assertIn("denied", self.apply(self.operator, {"kind": "ova-import", "name": "b", "url": service.url,
+                                                           "sha256": "0" * 64}))
+        self.assertEqual(self.operator.once("POST", "/v1/rpc/image.install",
+                                            json.dumps({"name": "debian-12", "mirror": service.url}).encode(),
+                                            {"Content-Type": "application/json"}).status, 403)
+        self.assertEqual((connections, self.leftovers()), ([], before))
+
+    def test_a_failed_or_cancelled_pull_leaves_nothing(self):
+        before, forged = self.leftovers(), TokenRegistry(b"original")
+        forged.files["sha256:" + hashlib.sha256(b"original").hexdigest()] = (b"replaced",)
+        for hub, text in ((TokenRegistry(b"no archive" * 999), "cannot unpack"), (forged, "checksum mismatch"),
+                          (TokenRegistry(registry.layer({"../../up": b""})), "cannot unpack")):
+            server = self.serve(hub)
+            self.assertIn(text, self.apply(self.admin, self.container("c", server), self.login(server)))
+            self.assertEqual((self.leftovers(), self.images_of(self.jobs()[-1]["id"])), (before, []))
+        forged.gate.clear()
+        server = self.serve(forged)
+        self.addCleanup(forged.gate.set)
+        self.c.wait_for(lambda: self.post(self.admin, self.container("c", server), self.login(server)) and
+                        self.leftovers() != before, 30, "the pull has begun")
+        self.c.command(1, "job", "cancel", self.jobs()[-1]["id"])
+        self.c.wait_for(lambda: self.leftovers() == before, 30, "its directory is removed")
+
+    def test_imports(self):
+        c, data = self.c, appliances.content(1)
+        disk = appliances.convert(data, pathlib.Path(c.root, "a.vmdk"), "vmdk", "subformat=streamOptimized")
+        ova = appliances.tar({"a.ovf": appliances.ovf("x", ["a.vmdk", None], extra=appliances.nic("")).encode(),
+                              "a.vmdk": disk})
+        document = {"kind": "ova-import", "name": "wall", "url": self.serve(lambda request: (200, ova)).url + "/?sig=x",
+                    "sha256": hashlib.sha256(ova).hexdigest(), "networks": ["none"]}
+        before = self.leftovers()
+
+        def status():
+            return c.kedge(1, "ova-import", "show", "wall")["status"]
+
+        for fields, text in (({"sha256": "0" * 64}, "checksum mismatch"), ({"networks": ["absent"]}, "absent")):
+            self.apply(self.admin, {**document, **fields})
+            c.wait_for(lambda t=text: t in str(status()["error"]), 60, text)
+            self.assertEqual(self.leftovers(), before)
+        c.wait_for(lambda: "import-failed" in str(c.status(1)["alerts"]), 30, "the failure is an alert")
+        failed = status()["job"]
+        c.apply(1, json.dumps(document), True, "--wait")
+        c.wait_for(lambda: status()["state"] == "imported", 60, "the VM is created")
+        self.assertIn("Floppy", str(status()["left_out"]))
+        c.wait_for(lambda: not self.images_of(failed) + self.images_of(status()["job"]), 60, "the images are removed")
+        self.assertEqual(pathlib.Path(disks.data(c, "n1", "wall.disk0")).read_bytes(), data)
+        self.assertNotIn("sig=", str(self.jobs()))
+        self.assertIn("is complete", self.apply(self.admin, {**document, "sha256": "1" * 64}))
+        c.command(1, "ova-import", "rm", "wall")
+        self.assertIn("already exists", self.apply(self.admin, document))
+
+    def test_the_catalog(self):
+        """The checksum files have the forms of those at the addresses that the catalog lists."""
+        data, files = bytes(range(256)) * 16, {}
+        mirror = self.serve(lambda request: (200, files[request.path[1:]])).url + "/"
+        entries = {entry["name"]: entry for entry in self.c.kedge(1, "image", "catalog")["images"]}
+        sums = hashlib.sha256(data).hexdigest(), hashlib.sha512(data).hexdigest()
+        for name, form, error in (("debian-13", "{1}  {2}", ""), ("ubuntu-24.04", "{0} *{2}", ""),
+                                  ("alpine-3.24", "{1}", ""), ("almalinux-9", "1" * 64 + "  {2}", "checksum mismatch"),
+                                  ("almalinux-9", "{0}  other", "does not list"), ("almalinux-9", "{0}  {2}", "")):
+            entry = entries[name]
+            files[entry["checksums"]] = ("0" * 64 + "  {2}.json\n" + form + "\n").format(*sums, entry["file"]).encode()
+            files[entry["file"]] = data
+            done = self.c.command(1, "image", "add", name, "--mirror", mirror, check=False)
+            self.assertIn(error, done.stderr)
+            self.assertEqual(self.images_of(name), [] if error else [name], done.stderr)
+        self.assertIn("kedge image catalog", self.c.command(1, "image", "add", "other", check=False).stderr)
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A container goes from git through a hub to a site, which pulls it from a real registry."""
+import contextlib
+import json
+import re
+
+import fleets
+import git_server
+import harness
+import registry
+
+PROGRAM = b"""#!/bin/sh
+trap 'exit 0' TERM
+n=$(ls /data | wc -l)
+: >/data/$n && sync && echo "version $(cat /version) found $n"
+while :; do sleep 1; done
+"""
+
+
+class Site(harness.ClusterCase):
+    step_needs = ("container-kernel",)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = type("Shop", (registry.Builder, harness.Cluster), {})(3, name=cls.__name__)
+        cls.addClassCleanup(cls.cluster.registry.close)
+
+    def document(self, version):
+        layers = [registry.busybox({"app": PROGRAM}), registry.layer({"version": b"%d" % version})]
+        image = self.c.registry.push("till:%d" % version, layers, compression="zstd", Cmd=["/app"])
+        return {"kind": "vm", "name": "till", "memory": "192MiB", "networks": [],
+                "container": {"image": image, "space": "1MiB", "mounts": ["data:/data"]},
+                "disks": [{"name": "data", "size": "32MiB", "replicas": 3}]}
+
+    def wait_output(self, pattern):
+        self.c.wait_for(lambda: re.search(pattern, self.c.command(None, "vm", "logs", "till", check=False).stdout), 240,
+                        pattern, poll=0.5)
+
+    def test_a_container_from_git_is_updated_and_fails_over(self):
+        c = self.c
+        hub = self.enterContext(contextlib.closing(harness.NoGuests(1, name="hub")))
+        repo = self.enterContext(contextlib.closing(git_server.Repository()))
+        c.wait_for(lambda: c.has_room() and c.registry.listens(), 60, "the site is ready")
+        c.command(1, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(hub, "shop"), timeout=90)
+        c.apply(1, json.dumps({"kind": "secret", "name": "corp", "value": registry.PASSWORD}))
+        login = {"kind": "container-registry", "name": "corp", "host": c.registry.host, "user": registry.USER,
+                 "secret": "corp"}
+        hub.apply(1, json.dumps({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca,
+                                 "signers": repo.signers, "role": "admin"}))
+        for version in (1, 2):
+            documents = json.dumps(login) + "\n---\n" + json.dumps(self.document(version))
+            repo.commit({"till.yaml": json.dumps({"kind": "fleet-rollout", "name": "till", "soak": "1s",
+                                                  "documents": documents})})
+            hub.command(1, "source", "sync", "git")
+            self.wait_output("version %d found %d" % (version, version - 1))
+            hub.wait_for(lambda: hub.kedge(1, "fleet", "status")["rollouts"][0]["state"] == "complete", 90,
+                         "the rollout is complete", poll=0.3)
+        hub.command(1, "--site", "shop", "apply", "-f", "-", timeout=120,
+                    text=json.dumps({**self.document(3), "name": "relayed", "run": False}))
+        self.assertIn("sha256:", c.vm(1, "relayed")["container"]["digest"])
+        c.registry.close()
+        c.kill_node(c.node(c.vm(1, "till")["node"]).number)
+        self.wait_output("version 2 found 2")
+
+
+if __name__ == "__main__":
+    harness.main()
