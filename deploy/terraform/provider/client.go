@@ -25,6 +25,7 @@ const (
 	requestTimeout   = 30 * time.Second
 	uploadTimeout    = 30 * time.Minute
 	pollInterval     = 250 * time.Millisecond
+	jobPollInterval  = 3 * time.Second
 	responseBytesMax = 64 << 20
 )
 
@@ -74,6 +75,12 @@ func isTransient(err error) bool {
 	return err != nil && (status == 0 || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout)
 }
 
+// awaitsJob reports whether the request has to be repeated after a job, such as the pull of a container image.
+func awaitsJob(err error) bool {
+	var failure *apiError
+	return errors.As(err, &failure) && failure.Symbol == "not-yet"
+}
+
 func isUntrusted(err error) bool {
 	return errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.HostnameError{}) ||
 		errors.As(err, &x509.CertificateInvalidError{})
@@ -81,10 +88,14 @@ func isUntrusted(err error) bool {
 
 // pause returns false if Terraform was interrupted.
 func (c *client) pause() bool {
+	return c.sleep(pollInterval)
+}
+
+func (c *client) sleep(duration time.Duration) bool {
 	select {
 	case <-c.ctx.Done():
 		return false
-	case <-time.After(pollInterval):
+	case <-time.After(duration):
 		return true
 	}
 }
@@ -101,6 +112,13 @@ func (c *client) do(r request, result any) error {
 		for i := range c.endpoints {
 			index := (first + i) % len(c.endpoints)
 			err := c.attempt(c.endpoints[index], r, hex.EncodeToString(key), result)
+			for end := time.Now().Add(c.waitTimeout); awaitsJob(err); {
+				if time.Now().After(end) || !c.sleep(jobPollInterval) {
+					return fmt.Errorf("%w; apply again, or raise wait_timeout", err)
+				}
+				err = c.attempt(c.endpoints[index], r, hex.EncodeToString(key), result)
+				deadline = time.Now().Add(c.retryTimeout)
+			}
 			if !isTransient(err) {
 				c.preferred.Store(int32(index))
 				return err

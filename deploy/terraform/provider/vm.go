@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// VMs. vm_disks.go and vm_boot.go have the parts about disks and kernels.
+// VMs. vm_disks.go, vm_boot.go and vm_container.go have the parts about disks, kernels and containers.
 
 package main
 
@@ -25,6 +25,7 @@ func (vmHooks) amendPlan(ch *change) {
 		planNamedSize(ch.config, ch.planned, ch.prior)
 		ch.planDisks()
 		ch.planBootDigests()
+		ch.planContainerDigest()
 	}
 	ch.announceDiskFate()
 }
@@ -45,6 +46,7 @@ func planNamedSize(config, planned, prior object) {
 func (vmHooks) amendActual(actual, state object, current *resource) {
 	reduceAttachedDisks(actual, state)
 	actual["boot_digests"] = bootDigests(current)
+	hideImplicitParts(actual, state)
 	// The cluster splits "192.168.1.50/24" into address and prefix.
 	for i, item := range as[[]any](actual["networks"]) {
 		nic, known := as[object](item), as[object](itemAt(state["networks"], i))

@@ -38,7 +38,7 @@ func diskIn(vm object, volume string) object {
 }
 
 func ownVolumes(vm object) []string {
-	var names []string
+	names := implicitVolumes(vm)
 	for _, item := range as[[]any](vm["disks"]) {
 		if disk := as[object](item); disk["volume"] == nil {
 			names = append(names, volumeOf(vm, disk))
