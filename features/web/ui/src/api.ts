@@ -5,6 +5,7 @@ import { Doc } from './types';
 const TIMEOUT_MS = 30e3;
 const ELECTION_MS = 15e3;
 const RETRY_MS = 1000;
+const JOB_POLL_MS = 3000;
 const CSRF_HEADER = 'X-Kedge-CSRF';
 
 export class ApiError extends Error {
@@ -21,6 +22,13 @@ let onUnauthorized = (): void => {};
 
 export function whenUnauthorized(callback: () => void): void {
   onUnauthorized = callback;
+}
+
+let onWaiting: (reason: string) => void = () => {};
+
+/** `callback` runs once for a request that waits for a job, such as the pull of a container image. */
+export function whenWaiting(callback: (reason: string) => void): void {
+  onWaiting = callback;
 }
 
 export function messageOf(error: unknown): string {
@@ -67,7 +75,7 @@ async function sendOnce(method: string, url: string, options: Options): Promise<
 
 /** Outlasts a leader election. The repetitions share an idempotency key, so a change is made once. */
 export async function send(method: string, url: string, options: Options = {}): Promise<Reply> {
-  const deadline = options.isUnrepeatable ? 0 : Date.now() + ELECTION_MS;
+  let deadline = options.isUnrepeatable ? 0 : Date.now() + ELECTION_MS, pause = RETRY_MS;
   const key = crypto.getRandomValues(new Uint32Array(4)).join('-');
   const headers = { ...options.headers, ...method !== 'GET' && !options.isUnrepeatable && { 'Idempotency-Key': key } };
   for (;;) {
@@ -75,8 +83,15 @@ export async function send(method: string, url: string, options: Options = {}): 
       return await sendOnce(method, url, { ...options, headers });
     } catch (error) {
       if (!(error instanceof ApiError) || ![503, 504].includes(error.status) || Date.now() > deadline) throw error;
+      if (error.symbol === 'not-yet' && method !== 'GET') {
+        if (pause !== JOB_POLL_MS) onWaiting(error.message);
+        pause = JOB_POLL_MS;
+        deadline = Infinity;
+      } else {
+        deadline = Math.min(deadline, Date.now() + ELECTION_MS);
+      }
     }
-    await new Promise(resolve => setTimeout(resolve, RETRY_MS));
+    await new Promise(resolve => setTimeout(resolve, pause));
   }
 }
 

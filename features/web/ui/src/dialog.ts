@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Modal dialogs and transient messages.
-import { messageOf } from './api';
+import { messageOf, whenWaiting } from './api';
 import { Child, h, redraw, VNode } from './dom';
 import { button, copyButton, icon, note } from './widgets';
 
@@ -91,3 +91,5 @@ export function overlays(): Child {
         button(icon('close'), () => dismiss(id), { class: 'plain', 'aria-label': 'Dismiss' })))),
   ];
 }
+
+whenWaiting(reason => toast(`Keep this page open: ${reason}.`));

@@ -76,6 +76,18 @@ function askForUrl(): void {
   });
 }
 
+async function askForCatalogImage(): Promise<void> {
+  const catalog = await rpc<{ images: { name: string }[] }>('image.catalog');
+  const form = parameterForm([{ name: 'name', type: 'string', required: true, description: 'the system and its release' }],
+    { name: { enum: catalog.images.map(image => image.name) } }), owner = parameterForm([PROJECT], PROJECT_FIELD);
+  ask({
+    title: 'Add an image from the catalog', confirm: 'Download',
+    body: () => [h('p', {}, "A node downloads the vendor's current cloud image and verifies its checksum."), form.view(),
+      namesOf('project').length > 1 && owner.view()],
+    submit: () => rpc('image.install', { ...form.values(), ...owner.values() }).then(invalidate),
+  });
+}
+
 export function uploadList(): Child {
   return uploads.size > 0 && h('ul.uploads', { 'aria-label': 'Uploads' }, [...uploads].map(({ name, sent, size, abort }) =>
     h('li', { key: name }, h('b', {}, name), sent < size ? progress(sent, size) : badge('busy', 'checking and replicating'),
@@ -84,7 +96,7 @@ export function uploadList(): Child {
 
 function imageTable(rows: Image[]): Child {
   return table({
-    id: 'images', rows, key: image => image.name, empty: 'No images. Upload a cloud image to create VMs from it.',
+    id: 'images', rows, key: image => image.name, empty: 'No images. Add a cloud image to create VMs from it.',
     columns: [
       { title: 'Name', cell: image => h('b', { title: `SHA-256 ${image.digest}` }, image.name), value: image => image.name, class: 'text' },
       ...projectColumns(rows),
@@ -110,6 +122,7 @@ export function imagesPage(): Page {
         heading({
           title: 'Images', lead: 'Disk images that new volumes are initialized from.',
           actions: [hasRole('admin') && changeButton('Download from URL', askForUrl),
+            canWrite('image') && changeButton('Add from catalog', () => askForCatalogImage().catch(error => toast(messageOf(error), true))),
             canWrite('image') && changeButton('Upload image', askForFile, { class: 'primary' })],
         }),
         downloads.length > 0 && card('Downloads', null, jobTable('downloads', downloads)),
