@@ -132,8 +132,8 @@ def on_host(name, *argv, timeout_s=3600, lane="alone", needs=("build", "guest"),
 def default():
     return [*functional(), *simulations(PACKAGE, 48, 600),
             setup("packages", "tests/install.py", "--short", "--prepare", lane="disk", needs=("build",)),
-            on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", "guest"),
-                    timeout_s=2400)]
+            on_host("systemd", "tests/install.py", "--short", "--prepared", timeout_s=2400,
+                    needs=("packages", "guest", "container-kernel"))]
 
 
 def quick():
