@@ -119,7 +119,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_MEMORY_OVERCOMMITTED] = {
 		.code = "memory-overcommitted", .severity = ALERT_WARNING,
-		.cause = "The node's VMs and QEMU's overhead exceed its [memory budget](../guides/vms.md#placement), "
+		.cause = "The node's VMs and QEMU's overhead exceed its [budget](../guides/placement.md#memory-budget), "
 			 "for example after a failover. The kernel may kill a guest.",
 		.remedy = "stop or shrink a VM on NAME, or restart one so that it moves",
 	},
