@@ -31,7 +31,7 @@ esac
 
 build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev "$msgpack"
 	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libgnutls28-dev zlib1g-dev
-	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libseccomp-dev
+	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libext2fs-dev libseccomp-dev
 	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev libp11-kit-dev libjose-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)
 # From backports on Debian 12: its own libraft commits entries of old terms by counting, which is unsafe.
@@ -45,7 +45,7 @@ test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-ai
 	fio libnbd-bin python3-libnbd nbdkit wireguard-tools wireguard-go e2fsprogs xfsprogs btrfs-progs mount fdisk
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
-	skopeo fakeroot bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
+	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	debsecan lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver python3-selenium

@@ -58,7 +58,7 @@ class Package(unittest.TestCase):
         self.assertIn(self.version, run(tree + "usr/bin/kedge", "--version"))
         self.assertNotRegex(run("dpkg-deb", "-f", package, "Depends", "Recommends"), "qemu|libvirt|systemd")
         self.assertEqual(sorted(os.listdir(tree + "usr")), ["bin", "libexec", "share"])
-        self.assertEqual(sorted(os.listdir(tree + PROGRAMS)), ["kedge-container", "kedge-convert", "kedge-init"])
+        self.assertEqual(sorted(os.listdir(tree + PROGRAMS)), ["kedge-container", "kedge-convert", "kedge-init", "kedge-layers"])
         self.assertTrue(os.path.exists(tree + "usr/share/zsh/vendor-completions/_kedge"))
 
     def test_witness_package(self):
@@ -75,7 +75,7 @@ class Package(unittest.TestCase):
                          ["kedge-backup", "kedge-container", "kedge-convert", "kedge-files",
                           "kedge-firewall", "kedge-firmware", "kedge-fleet",
                           "kedge-git", "kedge-guard",
-                          "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-migrate", "kedge-records.so",
+                          "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-layers", "kedge-migrate", "kedge-records.so",
                           "kedge-vol", "kedge-watchdog",
                           "kedge-web", "kedge-worker", "kedged"])
 

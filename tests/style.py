@@ -48,6 +48,7 @@ LAYERS = {
     "agent": ["base", "proto", "resource", "net", "lan", "store", "consensus", "hypervisor", "node", "host",
               "image", "api", "worker", "job", "power", "pki", "storage"],
     "container": [],
+    "layers": ["base"],
     "convert": ["base", "http", "proto"],
     "support": ["proto", "resource"],
     "cli": ["base", "http", "proto", "resource", "net", "convert", "storage", "support"],
@@ -87,7 +88,7 @@ OWNED_LIBRARIES = {
     "libnbd": ["firmware", "repository"],
     "openssl": ["fleet", "keys", "web", "repository", "convert"],
     "curl": ["http"],
-    "archive": ["convert", "support"],
+    "archive": ["convert", "layers", "support"],
     "seccomp": ["worker", "convert", "firmware"],
     "zstd": ["repository"],
     "argon2": ["auth"],
@@ -97,6 +98,7 @@ OWNED_LIBRARIES = {
 LOGGING_FOLDERS = ["keys", "encryption", "firmware", "power", "host", "image", "api", "agent", "lan", "guard", "cli", "volume", "tests", "bench",
                    "metrics", "planning", "service", "job", "backup", "worker", "web", "migration", "repository", "audit", "pki", "gitops", "fleet"]
 PRINTING_FILES = {
+    "cli/layers/main.c": "its caller shows the line",
     "base/log.c": "what the others log through",
     "base/check.c": "the last words before abort()",
     "store/sql.c": "the last words before abort()",

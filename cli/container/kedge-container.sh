@@ -94,68 +94,31 @@ keep_space() { # PID
 	wait "$1"
 }
 
-# As in an overlay file system, an entry replaces the lower one unless both are directories. Parents come first, so no
-# path leads through a link.
-add_layer() { # FILE
-	local entry path name lower
-	mkdir layer
-	tar -xpf "$1" -C layer --numeric-owner --xattrs --xattrs-include='security.capability' --warning=none
-	chmod -R a+ layer # fakeroot then makes files of mode 0 readable
-	find layer -printf '%y%P\0' >entries
-	while IFS= read -rd '' entry; do
-		path=${entry:1} && name=${path##*/} && lower=disk/rootfs/$path
-		if [[ $name == .wh.?* ]]; then
-			rm -rf "layer/${path:?}" "${lower%/*}/${name#.wh.}"
-		elif [[ $entry == d* && (-L $lower || -e $lower && ! -d $lower || -e layer/$path/.wh..wh..opq) ]] ||
-			[[ $entry != d* && -d $lower ]]; then
-			rm -rf "$lower"
-		fi
-	done <entries
-	cp -alT --remove-destination layer disk/rootfs
-	rm -rf layer
-}
-
-# The file system has the image in rootfs/, and its settings.
-make_root() {
-	local blob layer kib files volumes
+# Runs confined, in a directory with image/. The file system has the image in rootfs/, and its settings.
+unpack() {
+	local blob layers
+	need jq:jq mke2fs:e2fsprogs
 	blob=image/$(jq -r '.config.digest | sub(".*:"; "")' image/manifest.json)
 	[ "$(jq -r '.os + "/" + .architecture' "$blob")" = linux/amd64 ] || die "the image is not for linux/amd64"
-	mkdir -p disk/rootfs
-	jq -r '.layers[].digest | sub(".*:"; "")' image/manifest.json >layers
-	while read -r layer; do
-		add_layer "image/$layer"
-	done <layers
+	mkdir disk
+	jq -r '.layers[].digest | sub(".*:"; "image/")' image/manifest.json >layers
+	mapfile -t layers <layers
 	jq -j '.config // {} | (.Entrypoint // [] | .[] | "entrypoint=" + .), (.Cmd // [] | .[] | "command=" + .),
 		(.Env // [] | .[] | "env=" + .), ({user: .User, workdir: .WorkingDir, "stop-signal": .StopSignal} | to_entries[] |
 		select(.value // "" | length > 0) | .key + "=" + .value) | . + "\u0000"' "$blob" >disk/config
-	volumes=$(jq -r '.config.Volumes // {} | keys | join(" ")' "$blob")
-	rm -r image
-	files=$(find disk -printf . | wc -c)
-	kib=$(($(du -sk --apparent-size disk | cut -f1) * 21 / 20 + files * 5 + 16384))
-	mke2fs -q -t ext4 -b 4096 -I 256 -N $((files + kib / 16)) -m 0 -J size=8 -E root_owner=0:0 -d disk root.img "${kib}k" >/dev/null
-	rm -rf disk
-	echo "$volumes"
-}
-
-# Runs confined and without privileges, in a directory with image/; fakeroot keeps the owners and the devices. Its
-# daemon stays in this process group, so that it ends with a cancelled job.
-unpack() {
-	local key library=(/usr/lib/*/libfakeroot/libfakeroot-sysv.so)
-	need faked-sysv:fakeroot jq:jq zstd:zstd mke2fs:e2fsprogs
-	coproc { exec faked-sysv --foreground 2>/dev/null; }
-	trap 'kill "$COPROC_PID"' EXIT
-	read -r key <&"${COPROC[0]}"
-	FAKEROOTKEY=${key%:*} FAKEROOTDONTTRYCHOWN=1 LD_PRELOAD=${library[0]} bash "$self" make-root &
+	"${self%/*}/kedge-layers" root.img disk "${layers[@]}" &
 	keep_space $!
+	jq -r '.config.Volumes // {} | keys | join(" ")' "$blob"
+	rm -r image
 }
 
 root() {
 	local name=${1%@*}
-	need skopeo:skopeo bwrap:bubblewrap faked-sysv:fakeroot jq:jq zstd:zstd mke2fs:e2fsprogs
+	need skopeo:skopeo bwrap:bubblewrap jq:jq mke2fs:e2fsprogs
 	[[ ${name##*/} != *:* ]] || name=${name%:*}
 	registry copy --quiet --remove-signatures "$name@$2" dir:image
 	confine --unshare-net --ro-bind "$self" /script --ro-bind /etc/mke2fs.conf /etc/mke2fs.conf --proc /proc \
-		bash /script unpack >"$work/volumes" 2>"$work/error" ||
+		--ro-bind "${self%/*}/kedge-layers" /kedge-layers bash /script unpack >"$work/volumes" 2>"$work/error" ||
 		die "cannot unpack the image: $(head -n 1 "$work/error")"
 	[ ! -L "$work/box/root.img" ] || die "cannot unpack the image"
 	cp --sparse=always "$work/box/root.img" "$3"
@@ -250,7 +213,6 @@ command=${1:-}
 shift || true
 case $command in
 unpack) unpack ;;
-make-root) make_root ;;
 login)
 	need skopeo:skopeo
 	mkdir -p "$config"

@@ -94,7 +94,7 @@ class Builder:
             os.chmod(self.root, 0o711)
             os.mkdir(node.bin)
             first_release.install(node, harness.BUILD)
-            for name in ("kedge-container", "kedge-init", "kedge-convert", "kedge-git"):
+            for name in ("kedge-container", "kedge-init", "kedge-layers", "kedge-convert", "kedge-git"):
                 shutil.copy2(os.path.join(harness.BUILD, name), node.bin)
             self.registry = Registry(self.root + "/registry")
             self.ca, = map(str, pathlib.Path(self.root, "registry").rglob("ca.crt"))

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <linux/landlock.h>
 #include <poll.h>
 #include <seccomp.h>
@@ -20,7 +21,6 @@
 
 #define PATIENCE         (USEC_PER_SEC * 6 * 3600)
 #define POLL_MS          100
-#define GRACE_US         200000
 #define EXIT_NOT_STARTED 126
 #define ACCESS_ALL       ((LANDLOCK_ACCESS_FS_REFER << 1) - 1)
 #define ACCESS_FILE      (LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_EXECUTE)
@@ -34,7 +34,7 @@ static bool limit_files(const char *program)
 		uint64_t access;
 	} paths[] = {{".", ACCESS_ALL},
 		     {"/usr", ACCESS_FILE | LANDLOCK_ACCESS_FS_READ_DIR},
-		     {program, ACCESS_FILE},
+		     {dirname(xstrdup(program)), ACCESS_FILE},
 		     {"/etc/ld.so.cache", ACCESS_FILE},
 		     {"/etc/mke2fs.conf", ACCESS_FILE},
 		     {"/dev/urandom", ACCESS_FILE},
@@ -78,7 +78,7 @@ static _Noreturn void become(const char **argv, bool is_confined, const sigset_t
 	_exit(EXIT_NOT_STARTED);
 }
 
-/* kedged kills the worker. This process then ends the program's group, and first lets fakeroot remove its queues. */
+/* kedged kills the worker. This process then ends the program's group. */
 static _Noreturn void supervise(const char **argv, bool is_confined, int out, pid_t worker)
 {
 	siginfo_t info = {0};
@@ -96,8 +96,6 @@ static _Noreturn void supervise(const char **argv, bool is_confined, int out, pi
 		become(argv, is_confined, &signals);
 	(void)setpgid(pid, pid);
 	(void)sigwaitinfo(&signals, &info);
-	(void)kill(-pid, SIGTERM);
-	(void)usleep(GRACE_US);
 	(void)kill(-pid, SIGKILL);
 	(void)waitpid(pid, NULL, 0);
 	_exit(info.si_signo == SIGCHLD && info.si_code == CLD_EXITED ? info.si_status : 1);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * usage: kedge-layers OUTPUT SEED-DIRECTORY LAYER... */
+#include "cli/layers/layers.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SPOOL "layers.spool"
+
+_Noreturn void layers_fail(const char *what, const char *why)
+{
+	char line[512];
+
+	(void)snprintf(line, sizeof line, "%.120s: %s", what, why ? why : "it is damaged");
+	for (char *c = line; *c; c++)
+		if (*c < ' ' || *c > '~')
+			*c = '?';
+	(void)fprintf(stderr, "%s\n", line);
+	_exit(1);
+}
+
+int main(int argc, char **argv)
+{
+	static struct tree t = {.root = {.mode = S_IFDIR | 0755, .parent = &t.root}};
+
+	if (argc < 3)
+		layers_fail("usage", "kedge-layers OUTPUT SEED-DIRECTORY LAYER...");
+	t.spool = fopen(SPOOL, "w+xe");
+	if (!t.spool || unlink(SPOOL) < 0)
+		layers_fail(SPOOL, strerror(errno));
+	for (int i = 3; i < argc; i++, t.layer++)
+		layers_read(&t, argv[i]);
+	layers_write(&t, argv[2], argv[1]);
+	_exit(0); /* replaced inodes are never freed */
+}
