@@ -111,7 +111,7 @@ static void render_json(const struct notice *n, const struct notification_spec *
 	} else if (strcmp(format, "slack") == 0) {
 		pack_escaped(&p, text, "", "&<>", (const char *[]){"&amp;", "&lt;", "&gt;"});
 		pack_kv_bool(&p, "mrkdwn", false);
-	} else {
+	} else if (strcmp(to->format, "teams") != 0) {
 		notice_pack(n, to, &p); /* custom workflows on the hosts of Teams read these keys */
 	}
 	if (strcmp(format, "teams") == 0)
