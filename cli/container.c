@@ -239,6 +239,8 @@ int container_complete_template(const struct args *given, const char *kind, cons
 	bool keeps_image;
 	int rc = find_template(&args, kind, name, &old, e);
 
+	if (rc == 0 && args.site && strcmp(old.image, vm->container.image) != 0)
+		return 0;
 	if (rc == 0)
 		rc = enter_project(&args, project, old.project, e);
 	if (rc == 0)

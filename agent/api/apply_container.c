@@ -129,7 +129,8 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 	if (!root[0] || !is_own_disk(unpack_at(disks, 0), root))
 		return err_set(
 			e, PROTO_E_INVALID,
-			"the command line installs container images; use kedge run, kedge apply or kedge vm pull");
+			"the command line installs container images; use kedge run, kedge apply or kedge vm pull, "
+			"or finish the upgrade");
 	rc = check_mounts(api, a, name, c, disks, e);
 	return rc < 0 ? rc : check_secrets(api, &a->places, c, e);
 }

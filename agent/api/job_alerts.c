@@ -6,11 +6,15 @@
 
 #include <string.h>
 
-/* A later job has replaced it, or the image was added in another way. */
+#define PULL_ALERT_LASTS (600 * USEC_PER_SEC)
+
+/* A later job has replaced it, or the image was added in another way. A pull is repeated while anyone wants it. */
 static bool is_obsolete(struct api *api, const struct store_job *job, const struct store_job *end)
 {
 	struct store_image image;
 
+	if (strcmp(job->kind, "container-pull") == 0 && clock_cluster() > job->updated + PULL_ALERT_LASTS)
+		return true;
 	for (const struct store_job *later = job + 1; later < end; later++)
 		if (strcmp(later->object, job->object) == 0 && strcmp(later->kind, job->kind) == 0)
 			return true;

@@ -25,6 +25,7 @@ struct plan {
 	uint32_t level;              /* that the document requires; a validator may raise it, */
 	const char *feature;         /* and names the reason here */
 	bool is_denied;              /* set by a validator that refuses it for rights or a policy */
+	bool awaits_job;             /* or until a job has finished */
 
 	struct buf packed, secret, refs; /* private */
 };

@@ -170,7 +170,11 @@ static int prepare(const struct kind_ops *ops, struct plan *plan, const struct m
 	/* Networks allow such changes while they are unused, and check that themselves. A set replaces its members. */
 	if (merge(ops, plan, doc, ret_changed, &m) < 0 ||
 	    (plan->old && !ops->legacy_level && !ops->kind->sample_vm && check_immutable(plan, &m) < 0))
-		return err_set(e, plan->is_denied ? PROTO_E_DENIED : PROTO_E_INVALID, "%s", m.text);
+		return err_set(e,
+			       plan->is_denied    ? PROTO_E_DENIED
+			       : plan->awaits_job ? PROTO_E_NOT_YET
+						  : PROTO_E_INVALID,
+			       "%s", m.text);
 	level = kind_level(plan->kind, plan->spec, &field);
 	if (level > plan->level) {
 		plan->level = level;

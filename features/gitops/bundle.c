@@ -132,9 +132,6 @@ static int check_document(const struct document *doc, const struct msgpack_objec
 		return mistake_set(
 			m, unpack_key(root, "boot"),
 			"a source cannot upload a kernel or initrd: boot from an image, or write " VALUE_KEPT);
-	if (doc->kind == &vm_set_kind && vm->container.image[0] && !vm->container.digest[0])
-		return mistake_set(m, unpack_key(root, "container"),
-				   "a source cannot install the container image of a set: use kedge apply -f FILE");
 	return 0;
 }
 

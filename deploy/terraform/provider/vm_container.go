@@ -42,3 +42,24 @@ func (ch *change) planContainerDigest() {
 		planned["digest"] = unknown
 	}
 }
+
+// A template has no computed attributes, so the digest and the images of mounted disks are hidden too.
+func hideImplicitTemplate(set, state object) {
+	actual, known := as[object](set["template"]), as[object](state["template"])
+	if !hasImplicitRoot(known) || as[object](actual["container"]) == nil {
+		return
+	}
+	hideImplicitParts(actual, known)
+	if digests, isHidden := actual["boot_digests"]; isHidden {
+		set["boot_digests"] = digests
+		delete(actual, "boot_digests")
+	}
+	if as[object](known["container"])["digest"] == nil {
+		delete(as[object](actual["container"]), "digest")
+	}
+	for i, disk := range as[[]any](actual["disks"]) {
+		if as[object](itemAt(known["disks"], i))["image"] == nil {
+			delete(as[object](disk), "image")
+		}
+	}
+}

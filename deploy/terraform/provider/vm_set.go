@@ -30,8 +30,9 @@ func (vmSetHooks) amendPlan(ch *change) {
 	}
 }
 
-func (vmSetHooks) amendActual(actual, _ object, current *resource) {
+func (vmSetHooks) amendActual(actual, state object, current *resource) {
 	actual["boot_digests"] = bootDigests(current)
+	hideImplicitTemplate(actual, state)
 }
 
 func (vmSetHooks) amendDocument(p *applyParams, state object, current *resource) {

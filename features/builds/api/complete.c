@@ -75,14 +75,6 @@ static void copy_keys(const struct msgpack_object *map, const char *keys, bool o
 	}
 }
 
-static bool find_output(const struct completion *x, const char *output, struct store_image *ret)
-{
-	char name[NAME_BYTES_MAX];
-
-	build_image_name(x->pull.id, output, name);
-	return x->pull.id[0] && store_image(x->api->store, name, ret);
-}
-
 /* It needs the same nodes as the first data volume. The cluster encrypts a later root like its predecessor. */
 static void pack_root(const struct completion *x, struct pack *p)
 {
@@ -96,7 +88,7 @@ static void pack_root(const struct completion *x, struct pack *p)
 	copy_keys(first, x->old.digest[0] && !x->lists_root ? " replicas nodes " : " replicas nodes encrypted ", true,
 		  p);
 	if (!find_disk(x, x->root, &volume)) {
-		if (find_output(x, "root", &image))
+		if (pulls_output(x->api, &x->pull, "root", &image))
 			pack_kv_str(p, "image", image.name);
 		volume.size = (image.size + x->container.space + MIB) / MIB * MIB;
 	}
@@ -114,7 +106,8 @@ static void pack_disks(const struct completion *x, struct pack *p)
 	pack_array(p);
 	pack_root(x, p);
 	for (size_t i = x->lists_root; i < unpack_count(x->disks); i++) {
-		bool is_formatted = needs_file_system(x, unpack_at(x->disks, i)) && find_output(x, "volume", &image);
+		bool is_formatted = needs_file_system(x, unpack_at(x->disks, i)) &&
+				    pulls_output(x->api, &x->pull, "volume", &image);
 
 		pack_map(p);
 		copy_keys(unpack_at(x->disks, i), is_formatted ? " image " : "", false, p);
@@ -131,9 +124,9 @@ static void pack_boot_file(const struct completion *x, const char *key, const ch
 {
 	struct store_image image;
 
-	if (x->old.digest[0] && !is_update(x)) {
+	if (x->old.digest[0] && (!is_update(x) || !x->pull.id[0])) {
 		pack_kv_bool(p, key, true);
-	} else if (find_output(x, key, &image)) {
+	} else if (pulls_output(x->api, &x->pull, key, &image)) {
 		pack_kv_str(p, key, path);
 		pack_kv_str(p, digest_key, image.digest);
 	}
@@ -173,7 +166,7 @@ static void move_output(const struct completion *x, const char *output)
 	struct command_image_rm rm;
 	struct store_image image;
 
-	if (!find_output(x, output, &image))
+	if (!pulls_output(x->api, &x->pull, output, &image))
 		return;
 	memcpy(rm.name, image.name, sizeof rm.name);
 	memcpy(add.name, image.name, sizeof add.name);
@@ -234,15 +227,13 @@ static int replace_image(const struct completion *x, struct err *e)
 
 /* ---- the hook ---- */
 
-/* False: there is nothing to complete. A document that was read and edited still has the old image's digest. */
+/* False: there is nothing to complete. */
 static bool examine(struct completion *x)
 {
 	bool is_same_image = strcmp(x->old.image, x->container.image) == 0, has_digest = x->container.digest[0] != '\0';
 	char first[NAME_BYTES_MAX] = "";
 
-	if (!is_same_image && x->change->applying->is_documented && strcmp(x->old.digest, x->container.digest) == 0)
-		x->container.digest[0] = '\0';
-	else if (is_same_image && !has_digest)
+	if (is_same_image && !has_digest)
 		memcpy(x->container.digest, x->old.digest, sizeof x->old.digest);
 	(void)unpack_str(unpack_key(unpack_at(x->disks, 0), "name"), first, sizeof first);
 	x->lists_root = strncmp(first, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0;
@@ -254,16 +245,36 @@ static bool examine(struct completion *x)
 	return has_blank_disk(x) && (!x->change->applying->dry_run || x->change->applying->is_documented);
 }
 
+/* Rights and policies judge a dry run of the document, so that a forbidden image is never pulled. */
+static bool is_denied(const struct completion *x, struct err *e)
+{
+	struct change c = {.applying = xcalloc(1, sizeof *c.applying)};
+	struct err refusal = {0};
+	int rc;
+
+	c.applying->places = x->change->applying->places;
+	c.applying->places.existing = (struct nic_index){0};
+	c.applying->places.effects = NULL;
+	c.applying->dry_run = true;
+	c.applying->p.out = &c.result;
+	memcpy(c.project, c.applying->places.project, sizeof c.project);
+	rc = apply_in_project(x->api, &vm_ops, x->doc, "", &c, &refusal);
+	change_free(&c);
+	if (rc == PROTO_E_DENIED)
+		*e = refusal;
+	return rc == PROTO_E_DENIED;
+}
+
 static int obtain_image(struct completion *x, struct err *e)
 {
-	int rc = pulls_find(x->api, x->change, x->name, &x->container, &x->pull, e);
+	int rc = pulls_resolve(x->api, x->change->applying, x->name, &x->container, &x->pull, e);
 
-	if (rc < 0 && (rc != PROTO_E_NOT_YET || !x->change->applying->dry_run))
+	if (rc == PROTO_E_NOT_YET && is_denied(x, e)) {
+		change_free(&((struct builds_state *)feature_state(x->api, builds_feature))->wanted);
+		return PROTO_E_DENIED;
+	}
+	if (rc < 0)
 		return rc;
-	if (rc == 0)
-		text_fit(x->container.digest, sizeof x->container.digest, x->pull.error);
-	else if (!x->container.digest[0])
-		(void)snprintf(x->container.digest, sizeof x->container.digest, CONTAINER_DIGEST_PREFIX "%064d", 0);
 	container_root_name(x->container.digest, x->root);
 	if (!store_project_exists(x->api->store, x->change->applying->places.project)) {
 		move_output(x, "root");
@@ -278,7 +289,7 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 
 	if (store_vm(x->api->store, x->name, &x->vm) && !x->old.image[0])
 		return err_set(e, PROTO_E_EXISTS, "the VM exists and is not a container; choose another name");
-	if (!x->old.digest[0] || is_update(x) || has_blank_disk(x))
+	if (!x->old.digest[0] || !find_disk(x, x->root, &(struct store_volume){0}) || has_blank_disk(x))
 		rc = obtain_image(x, e);
 	if (rc == 0 && is_update(x))
 		rc = replace_image(x, e);
@@ -294,6 +305,7 @@ int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_o
 	struct completion *x;
 	struct vm_spec *spec;
 	struct mistake m;
+	bool is_incomplete;
 	int rc = 0;
 
 	if (!unpack_is_str(unpack_key(unpack_key(doc, "container"), "image")) || api->caller->role == NET_ROLE_NODE ||
@@ -308,7 +320,10 @@ int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_o
 		x->container = spec->container;
 		spec_of_vm(api->store, x->name, spec);
 		x->old = spec->container;
-		rc = examine(x) ? complete(x, ret, e) : 0;
+		is_incomplete = examine(x);
+		rc = x->lists_root ? pulls_check_digest(c->applying, &x->container, &x->old, e) : 0;
+		if (rc == 0 && is_incomplete)
+			rc = complete(x, ret, e);
 	}
 	free(spec);
 	free(x);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define STEP_EVERY  (500 * USEC_PER_MS)
+#define TAKEN_KEPT  (60 * USEC_PER_SEC) /* for further containers of the same image */
 #define SWEEP_EVERY (10 * USEC_PER_SEC)
 
 bool builds_next(struct api *api, struct resource_key *key)
@@ -38,11 +39,24 @@ static bool propose(struct api *api, const struct resource_key *key, struct chan
 	return state->is_proposing;
 }
 
+/* Has the container of the pull got a disk from it? */
+static bool is_taken(struct api *api, const struct store_job *job)
+{
+	const struct store_vm *vm = node_find_vm(api->node, job->object);
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(api->node, vm, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (strstr(disks[i].image, job->id))
+			return true;
+	return false;
+}
+
 static bool is_left_over(struct api *api, const struct store_image *image)
 {
 	const char *start = image->name + strlen(BUILD_IMAGE_PREFIX);
 	char id[BUILD_ID_DIGITS + 1] = "";
-	struct store_job job;
+	struct store_job job = {0};
 
 	if (strncmp(image->name, BUILD_IMAGE_PREFIX, strlen(BUILD_IMAGE_PREFIX)) != 0 ||
 	    strspn(start, "0123456789abcdef") != BUILD_ID_DIGITS || start[BUILD_ID_DIGITS] != '-')
@@ -50,7 +64,8 @@ static bool is_left_over(struct api *api, const struct store_image *image)
 	memcpy(id, start, BUILD_ID_DIGITS);
 	if (store_job(api->store, id, &job) && strcmp(job.kind, JOB_IMPORT) == 0)
 		return !imports_need(api, &job);
-	return clock_cluster() > image->created + BUILD_KEPT;
+	return clock_cluster() > image->created + (is_taken(api, &job) ? TAKEN_KEPT : BUILD_KEPT) &&
+	       store_resource_users(api->store, "image", image->name, &(struct resource_key){0}, 1) == 0;
 }
 
 /* One image per step. The store refuses to remove one from which a volume is still being filled. */

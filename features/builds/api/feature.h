@@ -29,10 +29,15 @@ extern const struct alert_type builds_alerts[];
 void builds_add_job(struct api *api, const char *kind, const char *summary, const char *project,
 		    struct build_spec *spec, struct change *c);
 
-/* pulls.c: the finished pull of @container for the VM @vm of @c. PROTO_E_NOT_YET: it was started, or is active; a dry
- * run starts none. */
-int pulls_find(struct api *api, struct change *c, const char *vm, const struct vm_container *container,
-	       struct store_job *ret, struct err *e) KEDGE_MUST_CHECK;
+/* pulls.c: the finished pull of @container for the VM or set @vm. This sets its digest. PROTO_E_NOT_YET: the pull is
+ * active. A dry run succeeds without a pull: @ret stays zero, and an unknown digest gets a placeholder. */
+int pulls_resolve(struct api *api, const struct applying *a, const char *vm, struct vm_container *container,
+		  struct store_job *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Refuses a document that was read and edited, and still has the digest of the @old image. */
+int pulls_check_digest(const struct applying *a, const struct vm_container *c, const struct vm_container *old,
+		       struct err *e) KEDGE_MUST_CHECK;
+/* False: @pull is zero, or has lost that image. */
+bool pulls_output(struct api *api, const struct store_job *pull, const char *output, struct store_image *ret);
 
 /* complete.c */
 int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,

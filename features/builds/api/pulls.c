@@ -71,14 +71,11 @@ static void describe(struct api *api, const struct apply_places *places, const c
 static bool has_images(struct api *api, const struct store_job *job)
 {
 	static const char *const outputs[] = {"root", "volume", "kernel", "initrd"};
-	char name[NAME_BYTES_MAX];
 	struct store_image image;
 
-	for (size_t i = 0; i < ARRAY_LEN(outputs); i++) {
-		build_image_name(job->id, outputs[i], name);
-		if (!store_image(api->store, name, &image))
+	for (size_t i = 0; i < ARRAY_LEN(outputs); i++)
+		if (!pulls_output(api, job, outputs[i], &image))
 			return false;
-	}
 	return container_digest_is_valid(job->error);
 }
 
@@ -130,10 +127,10 @@ static void start(struct api *api, const struct apply_places *places, const char
 	explicit_bzero(spec->password, sizeof spec->password);
 }
 
-int pulls_find(struct api *api, struct change *c, const char *vm, const struct vm_container *container,
-	       struct store_job *ret, struct err *e)
+static int find_or_start(struct api *api, const struct applying *a, const char *vm,
+			 const struct vm_container *container, struct store_job *ret, struct err *e)
 {
-	const struct apply_places *places = &c->applying->places;
+	const struct apply_places *places = &a->places;
 	struct build_spec spec = {.copies = BUILD_COPIES};
 	char summary[JOB_TEXT_BYTES_MAX];
 	struct image_reference image;
@@ -157,9 +154,40 @@ int pulls_find(struct api *api, struct change *c, const char *vm, const struct v
 	text_fit(spec.name, sizeof spec.name, vm);
 	text_fit(spec.url, sizeof spec.url, container->image);
 	text_fit(spec.digest, sizeof spec.digest, container->digest);
-	if (!job && !c->applying->dry_run)
+	if (!job && !a->dry_run)
 		start(api, places, image.host, summary, &spec);
 	return err_set(e, PROTO_E_NOT_YET, "a node is pulling %.100s (job %s), so nothing has changed yet%s%s", summary,
 		       job ? job->id : spec.id, job && job->error[0] ? ". The last attempt has failed: " : "",
 		       job ? job->error : "");
+}
+
+int pulls_resolve(struct api *api, const struct applying *a, const char *vm, struct vm_container *container,
+		  struct store_job *ret, struct err *e)
+{
+	int rc = find_or_start(api, a, vm, container, ret, e);
+
+	if (rc < 0 && (rc != PROTO_E_NOT_YET || !a->dry_run))
+		return rc;
+	if (rc == 0)
+		text_fit(container->digest, sizeof container->digest, ret->error);
+	else if (!container->digest[0])
+		(void)snprintf(container->digest, sizeof container->digest, CONTAINER_DIGEST_PREFIX "%064d", 0);
+	return 0;
+}
+
+bool pulls_output(struct api *api, const struct store_job *pull, const char *output, struct store_image *ret)
+{
+	char name[NAME_BYTES_MAX];
+
+	build_image_name(pull->id, output, name);
+	return pull->id[0] && store_image(api->store, name, ret);
+}
+
+int pulls_check_digest(const struct applying *a, const struct vm_container *c, const struct vm_container *old,
+		       struct err *e)
+{
+	if (!a->is_documented || !c->digest[0] || strcmp(c->image, old->image) == 0 ||
+	    strcmp(c->digest, old->digest) != 0)
+		return 0;
+	return err_set(e, PROTO_E_INVALID, "container.digest is still that of the previous image; remove or change it");
 }

@@ -4,6 +4,7 @@
 #include "agent/api/effects.h"
 #include "agent/api/networks.h"
 #include "agent/api/placement.h"
+#include "features/builds/api/template.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/identity/auth/auth.h"
 #include "features/sets/kinds/vm_set.h"
@@ -368,6 +369,8 @@ static void require_calendar(struct plan *plan)
 int vm_set_validate(struct plan *plan, struct mistake *m)
 {
 	const struct principal *caller = plan->api->caller;
+	const struct vm_set_spec *old = plan->old;
+	struct vm_set_spec *set = plan->spec;
 	char project[NAME_BYTES_MAX];
 	struct vm_set_private private;
 	uint64_t old_version;
@@ -383,7 +386,10 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 		return mistake_set(m, NULL, "a set cannot move to another project: create a new one there");
 	vm_set_load_private(plan->api, plan->name, &private);
 	old_version = private.version;
-	rc = take_template(plan, &private, m);
+	rc = builds_complete_template(plan, &set->template, old ? &old->template : NULL, private.kernel, private.initrd,
+				      m);
+	if (rc == 0)
+		rc = take_template(plan, &private, m);
 	if (rc == 0 && private.version != old_version) {
 		private.cluster_role = caller->role;
 		private.project_role = principal_role_in(caller, plan->places->project);

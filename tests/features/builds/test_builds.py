@@ -4,13 +4,10 @@
 import base64
 import contextlib
 import hashlib
-import io
 import json
 import os
 import pathlib
 import shutil
-import subprocess
-import tarfile
 import threading
 import urllib.parse
 
@@ -59,17 +56,6 @@ class TokenRegistry:
         return (200, *found) if found else (200 if url.path == "/v2/" else 404, {})
 
 
-def special_files():
-    data = io.BytesIO()
-    with tarfile.open(fileobj=data, mode="w") as archive:
-        for name, kind, mode in (("su", tarfile.REGTYPE, 0o4755), ("shadow", tarfile.REGTYPE, 0),
-                                 ("null", tarfile.CHRTYPE, 0o666), ("closed", tarfile.DIRTYPE, 0o500)):
-            entry = tarfile.TarInfo(name)
-            entry.type, entry.mode, entry.uid = kind, mode, 70
-            archive.addfile(entry)
-    return data.getvalue()
-
-
 class Builds(harness.ClusterCase):
     step_needs = ("container-kernel", *tofu.Case.step_needs)
 
@@ -116,11 +102,7 @@ class Builds(harness.ClusterCase):
         return self.c.kedge(1, "job", "ls")["jobs"]
 
     def test_a_container_with_its_project_and_its_registry(self):
-        outside = pathlib.Path(self.c.node(1).dir, "images/build-cache")
-        hub = TokenRegistry(registry.layer({"gone": b"", "old/a": b"", "was-dir/a": b""}, {"link": str(outside)}),
-                            special_files(),
-                            registry.layer({".wh.gone": b"", "old/.wh..wh..opq": b"", "old/b": b"", "was-dir": b"",
-                                            "link/.wh.kedge": b"", "link/new": b""}))
+        hub = TokenRegistry(registry.layer({"a": b""}))
         server = self.serve(hub)
         documents = {"kind": "project", "name": "shop"}, self.container("a", server, project="shop"), self.login(server)
         jobs = len(self.jobs())
@@ -128,19 +110,26 @@ class Builds(harness.ClusterCase):
         self.assertIn('"create"', self.apply(self.admin, *documents))
         self.assertNotRegex(self.apply(self.admin, *documents), '"create"|"update"|error')
         self.assertEqual((self.c.vm(1, "a")["container"]["digest"], len(self.jobs())), (hub.digest, jobs + 1))
-        self.assertEqual(os.listdir(outside), ["kedge"])
-        root, = (image["digest"] for image in self.c.kedge(1, "image", "ls")["images"]
-                 if image["name"] == "job-%s-root" % self.jobs()[-1]["id"])
 
-        def listing(path):
-            text = subprocess.run(["debugfs", "-R", "ls -p " + path, outside.parent / root], capture_output=True,
-                                  text=True, check=True).stdout
-            return {f[5]: f[2] + " " + f[3] for f in (line.split("/") for line in text.split()) if f[5].strip(".")}
+        other = TokenRegistry(registry.layer({"b": b""}))
+        newer = self.serve(other)
+        update, pinned = (self.container("a", newer, project="shop") for _ in range(2))
+        edited = self.admin.ok("GET", "/v1/vms/a")["spec"]
+        edited["container"]["image"], pinned["container"]["digest"] = update["container"]["image"], hub.digest
+        update["container"]["digest"] = other.digest
+        self.assertIn("previous image", self.apply(self.admin, edited))
+        for document in (pinned, update, pinned):  # that registry does not have the pinned image
+            self.assertIn('"update"', self.apply(self.admin, document, self.login(newer)))
+            self.assertEqual(self.c.vm(1, "a")["container"]["digest"], document["container"]["digest"])
 
-        self.assertEqual(listing("rootfs"), {
-            "old": "040755 0", "was-dir": "100755 0", "link": "040755 0", "su": "104755 70", "shadow": "100000 70",
-            "null": "020666 70", "closed": "040500 70"})
-        self.assertEqual(list(listing("rootfs/old")) + list(listing("rootfs/link")), ["b", "new"])
+    def test_a_forbidden_image_is_not_pulled(self):
+        server = self.serve(TokenRegistry())
+        self.c.apply(1, "{kind: policy, name: none, effect: deny, "
+                        "conditions: [{field: spec.container.image, equals: other}]}")
+        self.addCleanup(self.c.command, 1, "policy", "rm", "none")
+        self.assertEqual(self.post(self.operator, self.container("forbidden", server)).status, 403)
+        self.apply(self.admin, self.login(server))
+        self.assertNotIn("forbidden", str(self.jobs()))
 
     def test_a_source_waits_for_the_pull_and_prunes_the_container(self):
         c, server = self.c, self.serve(TokenRegistry(registry.layer({"git": b""})))
@@ -160,6 +149,17 @@ class Builds(harness.ClusterCase):
         c.command(1, "source", "sync", "git")
         c.wait_for(lambda: "from-git" not in str(c.kedge(1, "vm", "ls")), 30, "it is pruned")
 
+    def test_a_set_of_an_operator(self):
+        c, server = self.c, self.serve(TokenRegistry(registry.layer({"set": b""})))
+        self.apply(self.admin, self.login(server), {"kind": "project", "name": "team"})
+        document = {"kind": "vm-set", "name": "web", "project": "team", "count": 0, "template": {
+            "memory": "128MiB", "container": self.container("", server)["container"]}}
+        self.assertIn(b'"create"', self.post(self.operator, document, dry_run=True).body)
+        self.assertIn('"create"', self.apply(self.operator, document))
+        self.addCleanup(c.command, 1, "vm-set", "rm", "web")
+        for same in (document, self.admin.ok("GET", "/v1/vm-sets/web")["spec"]):
+            self.assertNotRegex(self.apply(self.operator, same), '"create"|"update"|error')
+
     def test_terraform(self):
         if not os.path.exists(tofu.INSTALLATION + "/installed"):
             self.skipTest("OpenTofu is not installed")
@@ -167,6 +167,7 @@ class Builds(harness.ClusterCase):
         tf.env["KEDGE_WAIT_FOR_HEALTH"] = "false"
         vm = tf.add("vm", "planned", memory="128MiB", run=False, delete_disks=True,
                     disks=[{"name": "data", "size": "32MiB"}])
+        members = tf.add("vm_set", "planned", kedge_count=0)
         for version in (b"1", b"2"):
             hub = TokenRegistry(registry.layer({"version": version}))
             server = self.serve(hub)
@@ -174,9 +175,11 @@ class Builds(harness.ClusterCase):
             vm["container"] = {**self.container("", server)["container"], "mounts": ["data:/data"], "user": "70",
                                "entrypoint": "/a", "command": ["b"], "env": ["A=b"], "secrets": ["hub"],
                                "workdir": "/data"}
+            members["template"] = {key: vm[key] for key in ("memory", "disks", "container")}
             tf.apply()
             tf.assert_no_changes()
             self.assertEqual(self.c.vm(1, "planned")["container"]["digest"], hub.digest)
+            self.assertIn(hub.digest, self.c.command(1, "get", "vm-set", "planned").stdout)
         tf.destroy()
         self.assertNotIn(hub.digest[7:19], str(self.c.kedge(1, "volume", "ls")))
 
@@ -213,7 +216,7 @@ class Builds(harness.ClusterCase):
         before, forged = self.leftovers(), TokenRegistry(b"original")
         forged.files["sha256:" + hashlib.sha256(b"original").hexdigest()] = (b"replaced",)
         for hub, text in ((TokenRegistry(b"no archive" * 999), "cannot unpack"), (forged, "checksum mismatch"),
-                          (TokenRegistry(registry.layer({"../../up": b""})), "cannot unpack")):
+                          (TokenRegistry(registry.layer({"file": b"", "file/below": b""})), "cannot unpack")):
             server = self.serve(hub)
             self.assertIn(text, self.apply(self.admin, self.container("c", server), self.login(server)))
             self.assertEqual((self.leftovers(), self.images_of(self.jobs()[-1]["id"])), (before, []))

@@ -3,7 +3,6 @@
 """A container goes from git through a hub to a site, which pulls it from a real registry."""
 import contextlib
 import json
-import re
 
 import fleets
 import git_server
@@ -33,9 +32,8 @@ class Site(harness.ClusterCase):
                 "container": {"image": image, "space": "1MiB", "mounts": ["data:/data"]},
                 "disks": [{"name": "data", "size": "32MiB", "replicas": 3}]}
 
-    def wait_output(self, pattern):
-        self.c.wait_for(lambda: re.search(pattern, self.c.command(None, "vm", "logs", "till", check=False).stdout), 240,
-                        pattern, poll=0.5)
+    def wait_output(self, text, vm="till"):
+        self.c.wait_for(lambda: text in self.c.command(None, "vm", "logs", vm, check=False).stdout, 240, text, poll=0.5)
 
     def test_a_container_from_git_is_updated_and_fails_over(self):
         c = self.c
@@ -56,9 +54,12 @@ class Site(harness.ClusterCase):
             self.wait_output("version %d found %d" % (version, version - 1))
             hub.wait_for(lambda: hub.kedge(1, "fleet", "status")["rollouts"][0]["state"] == "complete", 90,
                          "the rollout is complete", poll=0.3)
+        template = {key: value for key, value in self.document(3).items() if key not in ("kind", "name")}
         hub.command(1, "--site", "shop", "apply", "-f", "-", timeout=120,
-                    text=json.dumps({**self.document(3), "name": "relayed", "run": False}))
-        self.assertIn("sha256:", c.vm(1, "relayed")["container"]["digest"])
+                    text=json.dumps({"kind": "vm-set", "name": "web", "template": template}))
+        self.wait_output("version 3 found 0", "web-1")
+        if harness.LONG:
+            c.wait_for(lambda: len(c.kedge(1, "image", "ls")["images"]) == 4, 120, "the VM's images are gone", poll=2)
         c.registry.close()
         c.kill_node(c.node(c.vm(1, "till")["node"]).number)
         self.wait_output("version 2 found 2")
