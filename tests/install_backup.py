@@ -18,6 +18,13 @@ def other_directories(lab: Lab) -> None:
     m.sh(f"$({dismissal}) && kedge delete backup-target nas")
 
 
+def kernel_is_readable(lab: Lab) -> None:
+    """libguestfs builds its VM from the node's kernel modules, which the sandbox hides at their usual place."""
+    lab.machines[1].sh("[ ! -e /usr/lib/modules/$(uname -r)/modules.dep ] || "
+                       "nsenter -m -S 65534 -t $(systemctl show --value -p MainPID kedged) "
+                       "test -r /run/kedge-modules/$(uname -r)/modules.dep")
+
+
 def back_up(lab: Lab, *_: str) -> None:
     n1, n2 = lab.machines[1], lab.machines[2]
     n1.sh("kedge snapshot create demo first && kedge backup verify demo && kedge snapshot rm demo first")
@@ -27,6 +34,7 @@ def back_up(lab: Lab, *_: str) -> None:
     assert "copy.root" in n2.sh("kedge volume ls")
     n2.sh("kedge vm rm copy && kedge volume rm copy.root && kedge delete backup-target nas")
     other_directories(lab)
+    kernel_is_readable(lab)
 
     def is_clean() -> bool:
         """Not all is well, because no DHCP server answers the guest."""
