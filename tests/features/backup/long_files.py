@@ -91,6 +91,13 @@ class Files(test_ui.UiCase):
             self.assertEqual(self.entries("/" + name)["report"]["bytes"], len(CONTENT))
             self.assertTrue(self.fetch("/%s/report" % name) == CONTENT, name)
 
+    def test_a_fetch_is_one_audit_entry(self):
+        self.entries("/sdb1")  # a pause of 15 s begins another entry
+        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", self.work + "/otto.kedge")
+        self.assertTrue(self.fetch("/sdb1/report", "--context", self.work + "/otto.kedge") == CONTENT)
+        entries = self.c.wait_for(lambda: self.c.kedge(1, "audit", "ls", "--user", "otto")["entries"], 30, "an entry")
+        self.assertEqual([e["action"] for e in entries if not e["repeats"]], ["backup.fetch"], entries)
+
     def test_odd_files_and_requests(self):
         self.assertEqual(len(self.entries("/sdb1/many")), 450)
         self.assertEqual(self.entries("/sdb1/x"), {})
