@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds what a restored VM cannot keep: the labels that would send clients to a copy, and the addresses that a managed
- * network has since given to other VMs. */
+ * Finds what a restored VM cannot keep: the labels that would send clients to a copy, the addresses that a managed
+ * network can no longer give it, and what only an admin may set. */
 #include "features/backup/internal.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -66,9 +67,10 @@ static int labels_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static bool is_managed(struct store *store, const struct msgpack_object *nic)
+/* False: the NIC's network is not managed. */
+static bool find_subnet(struct store *store, const struct msgpack_object *nic, uint32_t *ret_first, uint32_t *ret_last)
 {
-	char network[NAME_BYTES_MAX];
+	char network[NAME_BYTES_MAX], subnet[NAME_BYTES_MAX] = "";
 	struct buf stored = {0};
 	struct unpack u = {0};
 	bool managed = false;
@@ -76,9 +78,18 @@ static bool is_managed(struct store *store, const struct msgpack_object *nic)
 	if (unpack_str(unpack_key(nic, "network"), network, sizeof network))
 		(void)unpack_bool(unpack_key(definition_open_spec(store, "network", network, &stored, &u), "managed"),
 				  &managed);
+	(void)unpack_str(unpack_key(u.root, "subnet"), subnet, sizeof subnet);
 	unpack_free(&u);
 	buf_free(&stored);
-	return managed;
+	return managed && lan_subnet(subnet, ret_first, ret_last);
+}
+
+static bool is_outside(const char *address, uint32_t first, uint32_t last)
+{
+	struct in_addr parsed;
+
+	return inet_pton(AF_INET, address, &parsed) == 1 &&
+	       (ntohl(parsed.s_addr) < first || ntohl(parsed.s_addr) > last);
 }
 
 static bool is_taken(struct store *store, const char *vm, const char *address)
@@ -111,14 +122,32 @@ static int addresses_cb(struct task *t, void *arg)
 
 	for (size_t i = 0; bit && i < unpack_count(nics); i++, bit <<= 1) {
 		char address[NAME_BYTES_MAX];
+		uint32_t first, last;
 
 		if (!unpack_str(unpack_key(unpack_at(nics, i), "address"), address, sizeof address) ||
-		    !is_managed(store, unpack_at(nics, i)) || !is_taken(store, t->spec.source.vm, address))
+		    !find_subnet(store, unpack_at(nics, i), &first, &last))
+			continue;
+		if (is_outside(address, first, last))
+			task_warn(t, "the VM has a new address, because %s is outside its network's subnet", address);
+		else if (is_taken(store, t->spec.source.vm, address))
+			task_warn(t, "the VM has a new address, because another VM has %s", address);
+		else
 			continue;
 		q->changes->taken_addresses |= bit;
-		task_warn(t, "the VM has a new address, because another VM has %s", address);
 	}
 	return 0;
+}
+
+/* An admin may have withdrawn them since the point was taken. */
+static void find_privileges(struct task *t, const struct inquiry *q)
+{
+	const struct msgpack_object *nics = unpack_key(q->vm, "networks"), *nic;
+
+	for (size_t i = 0; t->spec.is_restricted && (nic = unpack_at(nics, i)); i++)
+		q->changes->drops_privileges |=
+			unpack_count(unpack_key(nic, "trunk")) > 0 || unpack_key(nic, "any-mac");
+	if (q->changes->drops_privileges)
+		task_warn(t, "trunk and any-mac were left out, because only an admin can set them");
 }
 
 int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes)
@@ -130,5 +159,6 @@ int conflicts_find(struct task *t, struct opened_point *point, struct definition
 		return rc;
 	if (changes->name[0])
 		return changes->is_drill ? 0 : task_call(t, labels_cb, &q);
+	find_privileges(t, &q);
 	return changes->network[0] ? 0 : task_call(t, addresses_cb, &q);
 }

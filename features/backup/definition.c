@@ -319,13 +319,15 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 	uint32_t taken = changes->taken_addresses;
 	char skip[80];
 
-	(void)snprintf(skip, sizeof skip, "%s%s%s", keeps_addresses ? "" : " address prefix gateway trunk any-mac ",
-		       changes->name[0] ? " mac " : "", changes->network[0] ? " network " : "");
 	pack_key(p, "networks");
 	pack_array(p);
 	for (size_t i = 0; has_nics && i < unpack_count(nics); i++, taken >>= 1) {
+		(void)snprintf(skip, sizeof skip, " %s%s%s%s",
+			       keeps_addresses && !(taken & 1) ? "" : "address prefix gateway ",
+			       keeps_addresses && !changes->drops_privileges ? "" : "trunk any-mac ",
+			       changes->name[0] ? "mac " : "", changes->network[0] ? "network " : "");
 		pack_map(p);
-		definition_copy(unpack_at(nics, i), taken & 1 ? " address " : skip, p);
+		definition_copy(unpack_at(nics, i), skip, p);
 		if (changes->network[0])
 			pack_kv_str(p, "network", changes->network);
 		pack_end(p);

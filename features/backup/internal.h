@@ -246,7 +246,8 @@ struct definition_changes {
 	const char *name;    /* of a copy, which gets a new identity; "": the original is recreated */
 	const char *network; /* as in struct backup_job */
 	bool is_drill;
-	size_t nodes; /* that can hold a replica */
+	bool drops_privileges; /* trunk and any-mac */
+	size_t nodes;          /* that can hold a replica */
 	enum backup_encryption encryption;
 	const struct msgpack_object *own; /* what belongs to this site: from hardware_find(), or a standby's spec */
 	char dropped_labels[(LABELS_MAX + 1) * NAME_BYTES_MAX]; /* as definition_copy() skips them */
@@ -322,8 +323,6 @@ int export_run(struct task *t);
 void backup_job_run(struct task *t);
 /* [any] Whether jobs of @kind may become the owner of their repository. */
 bool backup_job_writes(const char *kind);
-/* [loop] False: a newer release has written it. */
-bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
 
 /* Wait until at most @left jobs of @kind are active or being cleaned up. */
 int backup_jobs_await(struct task *t, const char *kind, size_t left) KEDGE_MUST_CHECK;

@@ -48,18 +48,6 @@ bool backup_job_writes(const char *kind)
 	return find_kind(kind) && find_kind(kind)->writes;
 }
 
-bool backup_job_load(struct store *store, const char *id, struct backup_job *ret)
-{
-	struct buf spec = {0};
-	size_t used;
-	bool is_known;
-
-	store_job_spec(store, id, &spec);
-	is_known = spec.len > 0 && message_decode_whole(&backup_job_type, spec.data, spec.len, ret, &used) == 0;
-	buf_free(&spec);
-	return is_known;
-}
-
 struct backlog {
 	const char *kind;
 	size_t n;

@@ -261,7 +261,7 @@ int repository_forget(struct task *t)
 	operation_close(&list);
 	if (rc < 0 || !exists) /* an earlier attempt may have removed it */
 		return rc;
-	if (!is_snapshot && t->spec.only_snapshots)
+	if (!is_snapshot && t->spec.is_restricted)
 		return err_set(&t->error, -EINVAL, "only an administrator may delete a point that is not a snapshot");
 	return collect(t, t->spec.point, &more);
 }

@@ -126,6 +126,15 @@ int point_import_files(struct task *t, const struct opened_point *point, const c
 	return rc < 0 ? rc : import_file(t, point, FILE_INITRD, "initrd_digest", initrd, ret);
 }
 
+static int submit_definition(struct task *t, struct pack *p)
+{
+	int rc = task_change(t, "backup.define", p);
+
+	if (rc == PROTO_E_DENIED && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0 && strstr(t->error.text, "policy '"))
+		(void)err_wrap(&t->error, rc, "needs an admin's kedge restore --ignore-policies");
+	return as_permanent(rc);
+}
+
 int restore_define(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
 		   const struct buf *files)
 {
@@ -144,7 +153,7 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	pack_key(&p, "begin");
 	pack_bin(&p, encoded.data, encoded.len);
 	if (rc == 0)
-		rc = as_permanent(task_change(t, "backup.define", &p));
+		rc = submit_definition(t, &p);
 	buf_free(&params);
 	buf_free(&images);
 	buf_free(&encoded);

@@ -19,7 +19,7 @@ static const struct message_field fields[] = {
 	F(STR, network),
 	F(BOOL, freeze),
 	F(BOOL, accept_loss),
-	F(BOOL, only_snapshots),
+	F(BOOL, is_restricted),
 	F(U32, node),
 	F(STR, console),
 	F(U64, boot_timeout),
@@ -27,17 +27,31 @@ static const struct message_field fields[] = {
 	F(BOOL, no_start),
 	F(U32, encryption),
 	F(BOOL, with_access),
+	F(BOOL, ignores_policies),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Nodes reject a spec with fields that they do not know, so the last two are sent only if they are used. */
+/* Nodes reject a spec with fields that they do not know, so the last three are sent only if they are used. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
+	const bool is_used[] = {job->encryption != BACKUP_AS_SOURCE, job->with_access, job->ignores_policies};
 
-	if (!job->with_access)
-		type.n_fields -= job->encryption == BACKUP_AS_SOURCE ? 2 : 1;
+	for (size_t i = ARRAY_LEN(is_used); i > 0 && !is_used[i - 1]; i--)
+		type.n_fields--;
 	message_encode(&type, job, ret);
+}
+
+bool backup_job_load(struct store *store, const char *id, struct backup_job *ret)
+{
+	struct buf spec = {0};
+	size_t used;
+	bool is_known;
+
+	store_job_spec(store, id, &spec);
+	is_known = spec.len > 0 && message_decode_whole(&backup_job_type, spec.data, spec.len, ret, &used) == 0;
+	buf_free(&spec);
+	return is_known;
 }
 
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES])

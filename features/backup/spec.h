@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The kinds and the spec of backup jobs. Everything is [any]. */
+ * The kinds and the spec of backup jobs. Functions are [any] unless they are marked otherwise. */
 #ifndef KEDGE_BACKUP_SPEC_H
 #define KEDGE_BACKUP_SPEC_H
 
@@ -40,18 +40,21 @@ struct backup_job {
 	char name[NAME_BYTES_MAX];    /* of the snapshot to take, or of the copy to create */
 	char network[NAME_BYTES_MAX]; /* replaces the network of every NIC */
 	bool freeze, accept_loss;
-	bool only_snapshots; /* the caller may not delete other points */
-	uint32_t node;       /* of an export */
+	bool is_restricted; /* the caller is no admin: it deletes only snapshots, and restores no trunk or any-mac */
+	uint32_t node;      /* of an export */
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	uint64_t boot_timeout;
 	uint32_t site_action; /* enum site_action; source.vm is then a recovery plan */
 	bool no_start;
 	uint32_t encryption; /* enum backup_encryption */
 	bool with_access;    /* of a rebuild, whose @name is the time of its points */
+	bool ignores_policies;
 };
 
 extern const struct message_type backup_job_type; /* for decoding */
 void backup_job_encode(const struct backup_job *job, struct buf *ret);
+/* [loop] False: a newer release has written it. */
+bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
 
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES]);
 /* Fills in all but the target. False: Kedge has not written @path. */

@@ -53,6 +53,8 @@ const struct param params_backup_restore[] = {
 	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},
 	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
 	ENCRYPTED_PARAM,
+	{"ignore_policies", PARAM_BOOLEAN, "restore even if a policy denies it; requires an admin",
+	 .level = FEATURE_SITE_BACKUP},
 	{0},
 };
 
@@ -253,6 +255,8 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 	scope_enter(api, find_project(api, &job.source, project) ? project : api->caller->project, c);
 	if (job.encryption != BACKUP_AS_SOURCE)
 		change_require_level(c, FEATURE_ENCRYPTION);
+	if (job.ignores_policies)
+		change_require_level(c, FEATURE_SITE_BACKUP);
 	backup_job_create(id, kind, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;
@@ -390,6 +394,10 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 	    backup_read_name(params, "as", ret->name, sizeof ret->name, e) < 0 ||
 	    backup_read_name(params, "network", ret->network, sizeof ret->network, e) < 0)
 		return e->code;
+	ret->is_restricted = !authorize(api->caller, VERB_ADMINISTER, "node", NULL);
+	(void)unpack_bool(unpack_key(params, "ignore_policies"), &ret->ignores_policies);
+	if (ret->ignores_policies && ret->is_restricted)
+		return err_set(e, PROTO_E_DENIED, "only an admin of the whole cluster can ignore policies");
 	if (subject_kind(ret->source.key.uuid) != SUBJECT_VM)
 		return plan_volume(api, params, ret, e);
 	if (ret->name[0] && node_find_vm(api->node, ret->name))
@@ -465,7 +473,7 @@ static int plan_forget(struct api *api, const struct msgpack_object *params, str
 	    strcmp(row.vm, ret->source.vm) != 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "this cluster does not own the point's repository, and only reads it");
-	ret->only_snapshots = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
+	ret->is_restricted = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
 	return 0;
 }
 

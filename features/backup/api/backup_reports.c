@@ -96,13 +96,21 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 	return add_commands(api, unpack_key(params, "commands"), c, e);
 }
 
+static bool skips_policies(struct store *store, const char *id)
+{
+	struct backup_job spec;
+	struct store_job job;
+
+	return store_job(store, id, &job) && (strcmp(job.kind, BACKUP_JOB_DRILL) == 0 ||
+					      (backup_job_load(store, id, &spec) && spec.ignores_policies));
+}
+
 /* The VM's files, its definition and the lock on its disks form one entry, so that it never exists unlocked. */
 int method_backup_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
 	struct command_restore_begin begin;
 	struct message_bin encoded;
-	struct store_job job;
 	int rc = 0;
 
 	if (!unpack_bin(unpack_key(params, "begin"), &encoded.p, &encoded.n) ||
@@ -111,7 +119,7 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 	if (store_restoring(api->store, begin.job, rows) > 0) /* the request was repeated */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
 	(void)store_project_of(api->store, "job", begin.job, c->project);
-	c->skips_policies = store_job(api->store, begin.job, &job) && strcmp(job.kind, BACKUP_JOB_DRILL) == 0;
+	c->skips_policies = skips_policies(api->store, begin.job);
 	if (!c->applying)
 		rc = backup_begin_definition(api, params, begin.vm, true, c, e);
 	if (rc == 0)

@@ -211,6 +211,8 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 	pack_optional(&p, "as", copy);
 	pack_optional(&p, "network", args->network);
 	pack_encryption(args, &p);
+	if (option_flag(args, "--ignore-policies"))
+		pack_kv_bool(&p, "ignore_policies", true);
 	return run_last_job(args, "backup.restore", &p, copy && !strchr(point.vm, ':') ? copy : point.vm, done,
 			    warnings, e);
 }

@@ -117,7 +117,8 @@ static const struct command backup_commands[] = {
 	 "Each node that is up writes, reads, lists and deletes a file, and must see the file of another node.", "", 1,
 	 command_backup_target_test},
 	{"restore",
-	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] [--detach]",
+	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] "
+	 "[--ignore-policies] [--detach]",
 	 "recreate a VM from a backup",
 	 "  kedge restore web\n"
 	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
@@ -125,8 +126,9 @@ static const struct command backup_commands[] = {
 	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
 	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
 	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
-	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.",
-	 "--as --network --target --cluster --encrypt --decrypt --detach", 1, command_restore},
+	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.\n"
+	 "With --ignore-policies, an admin restores a point that a policy denies.",
+	 "--as --network --target --cluster --encrypt --decrypt --ignore-policies --detach", 1, command_restore},
 	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
 	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
 	 "deleted, also after kedge vm rm.",
@@ -159,6 +161,7 @@ static const struct cli_option cli_options[] = {
 	{.name = "--end-test"},
 	{.name = "--no-start"},
 	{.name = "--restore-access"},
+	{.name = "--ignore-policies"},
 	{.name = "--at", .has_value = true},
 	{.name = "--key", .has_value = true, .before = "--to"},
 	{.name = "--target", .has_value = true},

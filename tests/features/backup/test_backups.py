@@ -429,6 +429,36 @@ class Identity(StoppedVms):
         self.assertIn("labels app ", self.c.kedge(1, "vm", "clone", "shop", "trial", timeout=300)["warning"])
         self.assertEqual(self.c.kedge(1, "vm", "show", "trial")["vm"]["labels"], {"owner": "ada"})
 
+    def test_only_an_admin_restores_what_needs_one(self):
+        c = self.c
+        operator = ("--context", c.root + "/otto.kedge")
+        self.run_kedge("cert", "issue", "otto", "--role", "operator", "-f", operator[1])
+        c.apply(1, "{kind: network, name: wan, bridge: br7}\n---\n{kind: vm, name: wall, memory: 64MiB, run: false, "
+                   "labels: {old: 1}, networks: [{network: wan, trunk: [10], any-mac: true}], "
+                   "disks: [{name: root, size: 1MiB}]}")
+        self.run_kedge("backup", "run", "wall")
+        self.erase("wall")
+        done = c.command(1, "restore", "wall", *operator)
+        self.assertNotRegex(self.run_kedge("get", "vm", "wall"), "trunk|any-mac")
+        self.assertIn("trunk and any-mac", done.stderr)
+        self.erase("wall")
+        c.apply(1, "{kind: policy, name: big, applies-to: vm, selector: {old: 1}, effect: deny, "
+                   "conditions: [{field: spec.vcpus, at-least: 2}]}")
+        self.assertIn("--ignore-policies", self.refused("restore", "wall"))
+        self.assertIn("admin", self.refused("restore", "wall", "--ignore-policies", *operator))
+        self.run_kedge("restore", "wall", "--ignore-policies")
+        self.assertIn("any-mac", self.run_kedge("get", "vm", "wall"))
+
+    def test_a_network_with_another_subnet(self):
+        network = "{kind: network, name: moved, managed: true, subnet: 10.%d.0.0/24}"
+        self.c.apply(1, network % 81 + "\n---\n{kind: vm, name: mover, memory: 64MiB, run: false, "
+                     "networks: [{network: moved}], disks: [{name: root, size: 1MiB}]}")
+        self.run_kedge("backup", "run", "mover")
+        self.erase("mover")
+        self.run_kedge("network", "rm", "moved")
+        self.c.apply(1, network % 82)
+        self.assertIn("new address", self.c.command(1, "restore", "mover").stderr)
+
     def test_a_network_that_has_changed(self):
         network = "{kind: network, name: back, managed: true, encrypt: false, subnet: 10.213.0.0/24}"
         self.c.apply(1, network)

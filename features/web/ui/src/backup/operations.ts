@@ -7,7 +7,7 @@ import { count, moment } from '../format';
 import { runJob } from '../jobs';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
 import { namesOf } from '../query';
-import { invalidate, state } from '../state';
+import { hasRole, invalidate, state } from '../state';
 import { Doc, Json, Schema, Vm } from '../types';
 import { changeButton, note } from '../widgets';
 import { addressOf, backups, Backups, BUILTIN, isOwn, Point, targets, vmNamed } from './data';
@@ -106,15 +106,16 @@ export function restore(point: Point): void {
     name: isCopy(values) && { description: 'of the new VM' },
     network: networkField(),
     volumes: VOLUMES,
+    'ignore-policies': hasRole('admin') && { type: 'boolean', description: 'restore even if a policy denies it' },
   });
   askFor({
     title: `Restore ${point.vm}`, confirm: 'Restore', fields, required: ['name'], initial: { name: `${point.vm}-restored` },
     text: values => [h('p', {}, `From ${describe(point)}.`),
       isCopy(values) ? h('p', {}, !canRecreate && `${point.vm} is not changed. `, COPY_TEXT) : originalText(point)],
-    submit: async ({ name, network, volumes }) => {
+    submit: async ({ name, network, volumes, 'ignore-policies': ignores }) => {
       if (name) checkNewName(String(name));
       await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
-        { ...addressOf(point), as: name, network: networkOf(network), encrypted: encryptedOf(volumes) });
+        { ...addressOf(point), as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined });
     },
   });
 }
