@@ -31,6 +31,7 @@ kedge_library(backup SOURCES
   site/job.c
   site/pass.c
   site/runner.c
+  site/test_snapshot.c
   site/update.c
   site/view.c
   spec.c

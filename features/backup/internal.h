@@ -345,6 +345,8 @@ void sites_step(struct backups *b);
 bool sites_manage(const struct task *t);
 /* [loop] Append commands that forget what no plan needs any more. */
 void sites_tidy(const struct backups *b, struct buf *ret);
+/* [loop] Whether a test is taking a built-in snapshot of the standby @vm, or may have to return to one. */
+bool sites_need_snapshot(struct store *store, const char *vm);
 void sites_free(struct backups *b);
 int site_job_run(struct task *t);
 

@@ -40,6 +40,14 @@ node_id_t take_node(const struct backups_config *config, const struct subject *s
 	return node_leads(config->node) ? config->self : 0;
 }
 
+/* A recovery plan takes the final point of a handover, and the snapshot before a test. */
+static enum site_role role_max(const struct task *t)
+{
+	if (!sites_manage(t))
+		return SITE_ACTIVE;
+	return store_target_is_builtin(t->spec.source.key.target) ? SITE_STANDBY : SITE_LEAVING;
+}
+
 static int check_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -49,7 +57,7 @@ static int check_cb(struct task *t, void *arg)
 
 	if (!subject_find(config->store, config->node, name, t->spec.source.key.uuid, s))
 		return err_set(&t->error, -EINVAL, "%s was deleted", s->kind == SUBJECT_VM ? "the VM" : name);
-	if (store_site_role(config->store, name) > (sites_manage(t) ? SITE_LEAVING : SITE_ACTIVE))
+	if (store_site_role(config->store, name) > role_max(t))
 		return err_set(&t->error, -EINVAL, "the VM is a standby; back it up at the site where it is active");
 	if (s->vm && s->n_disks == 0)
 		return err_set(&t->error, -EINVAL, "the VM has no disks");

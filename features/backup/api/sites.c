@@ -91,12 +91,17 @@ static void find_obstacles(struct api *api, const struct recovery_plan_spec *pla
 	free(vms);
 }
 
-/* Returns whether it deserves an alert. A standby's errors do so only once its point is too old. */
+static usec_t current_since(const struct site_vm *row)
+{
+	return row->point_time && !row->is_own ? row->point_time : row->since;
+}
+
+/* Returns whether it deserves an alert. A complete standby's errors do so only once its point is too old. */
 static bool find_problem(struct api *api, const struct recovery_plan_spec *plan, const struct site_view *v,
 			 char ret[BACKUP_TEXT_BYTES_MAX])
 {
 	const struct site_vm *row = &v->row;
-	usec_t since = row->point_time && !row->is_own ? row->point_time : row->since;
+	usec_t since = current_since(row);
 	bool is_old = backup_age(since, clock_cluster()) > plan->max_age;
 	char time[32];
 
@@ -105,6 +110,11 @@ static bool find_problem(struct api *api, const struct recovery_plan_spec *plan,
 		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "no backup policy copies it to target %s", plan->target);
 	if (!v->exists || row->role <= SITE_LEAVING)
 		return ret[0] != '\0';
+	if (v->state == SITE_IS_SYNCING && ret[0]) {
+		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "cannot fail over: %.*s", BACKUP_TEXT_BYTES_MAX - 20,
+			       row->error);
+		return true;
+	}
 	if (is_old && !ret[0] && !row->is_released) {
 		clock_format(since, time, sizeof time);
 		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "%s since %s",

@@ -67,7 +67,9 @@ void builtin_sweep(struct task *t);
 /* ---- clone.c ---- */
 
 int builtin_clone(struct task *t);
-/* [any] The point exists only for a clone. Its note is the ID of that job. */
+/* Set the task's point to the one with @name, if that exists. */
+int builtin_find_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
+/* [any] The point exists only for the test of a standby, or for the clone whose job its note names. */
 bool builtin_is_temporary(const struct repository_point *point);
 
 #endif

@@ -6,15 +6,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TEMPORARY_PREFIX "clone:" /* no snapshot's name has a colon */
-
+/* No snapshot's name has a colon. */
 bool builtin_is_temporary(const struct repository_point *point)
 {
-	return strncmp(point->name, TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) == 0;
+	return strchr(point->name, ':') != NULL;
 }
 
-/* Sets the task's point, if it exists. */
-static int find_point(struct task *t, const char *name)
+int builtin_find_point(struct task *t, const char *name)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
 	struct store_repository row;
@@ -47,14 +45,14 @@ int builtin_clone(struct task *t)
 	char name[NAME_BYTES_MAX];
 	int rc;
 
-	(void)snprintf(name, sizeof name, TEMPORARY_PREFIX "%.40s", t->job.id);
-	rc = find_point(t, name);
+	(void)snprintf(name, sizeof name, "clone:%.40s", t->job.id);
+	rc = builtin_find_point(t, name);
 	if (rc == 0 && !t->spec.point[0]) {
 		rc = task_call(t, check_unbegun_cb, NULL);
 		if (rc == 0)
 			rc = take_point(t, name);
 		if (rc == 0)
-			rc = find_point(t, name);
+			rc = builtin_find_point(t, name);
 	}
 	if (rc == 0 && !t->spec.point[0])
 		rc = err_set(&t->error, -EAGAIN, "the point of the clone is not listed");

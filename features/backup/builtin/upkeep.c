@@ -46,10 +46,12 @@ static int is_over_cb(struct task *t, void *id)
 {
 	struct store_job job;
 
+	if (sites_need_snapshot(t->backups->config.store, t->spec.source.vm))
+		return -EBUSY;
 	return store_job(t->backups->config.store, id, &job) && job.state <= JOB_RUNNING ? -EBUSY : 0;
 }
 
-/* Keeps in @list the points of clones that have ended. */
+/* Keeps in @list the points of clones and tests that have ended. */
 static void keep_abandoned(struct task *t, struct operation *list)
 {
 	size_t kept = 0;
@@ -299,7 +301,8 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 	builtin_look(b, row->key.uuid, &view);
 	census = take_census(b, &view);
 	return (census.first ? census.first == b->config.self : node_leads(b->config.node)) &&
-	       needs_tidying(&view, &census) && !has_writer(b, &row->key);
+	       needs_tidying(&view, &census) && !has_writer(b, &row->key) &&
+	       !sites_need_snapshot(b->config.store, row->vm);
 }
 
 /* One repository at a time, and only so many are looked at in one step. */

@@ -75,6 +75,8 @@ static const struct field fields[] = {
 	{"allow-unencrypted",
 	 "allow plain volumes for the standbys of encrypted disks, if this site cannot encrypt them",
 	 BOOL(allow_unencrypted), .preset = "false", .in_specs = true, .level = FEATURE_ENCRYPTION},
+	{"test-snapshot", "copy each standby to the built-in storage before a test, so that a failover needs no target",
+	 BOOL(test_snapshot), .preset = "false", .in_specs = true, .level = FEATURE_SITE_BACKUP},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "shop 12 at headquarters"},
 	{"labels", "for filtering lists: kedge recovery-plan ls --label shop=12", MAP(labels), .in_specs = true,

@@ -27,7 +27,7 @@ struct recovery_plan_spec {
 	uint32_t n_networks;
 	struct network_mapping networks[RECOVERY_NETWORKS_MAX];
 	usec_t interval, max_age, delay, timeout;
-	bool allow_unencrypted;
+	bool allow_unencrypted, test_snapshot;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];

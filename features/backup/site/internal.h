@@ -43,6 +43,15 @@ void pass_committed(struct pass *p);
 /* [any] A random number that SQLite stores as it is, and that is not 0. */
 uint64_t site_random(void);
 
+/* Open the task's point as p->point, and read its lineage. */
+int pass_open_point(struct pass *p) KEDGE_MUST_CHECK;
+
+/* ---- test_snapshot.c: the `origin` of a standby's row is the point that its snapshot holds ---- */
+
+int test_snapshot_take(struct pass *p) KEDGE_MUST_CHECK;
+/* If an update has failed with @rc, discard a test's writes from the snapshot. The failure is still returned. */
+int test_snapshot_fall_back(struct pass *p, int rc) KEDGE_MUST_CHECK;
+
 /* ---- update.c ---- */
 
 /* Bring the standby to p->point. */

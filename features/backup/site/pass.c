@@ -136,14 +136,12 @@ static int find_newest(struct pass *p)
 	return rc;
 }
 
-static int open_newest(struct pass *p)
+int pass_open_point(struct pass *p)
 {
 	const struct msgpack_object *site;
 	char snapshot[NAME_BYTES_MAX] = "";
-	int rc;
+	int rc = point_open(p->task, &p->point);
 
-	memcpy(p->task->spec.point, p->newest.id, sizeof p->task->spec.point);
-	rc = point_open(p->task, &p->point);
 	if (rc < 0)
 		return rc;
 	site = unpack_key(p->point.definition.root, "site");
@@ -153,6 +151,17 @@ static int open_newest(struct pass *p)
 	p->lineage.is_released = snapshot[0] && strcmp(snapshot, p->newest.name) == 0;
 	if (p->lineage.term > UINT32_MAX)
 		return err_set(&p->task->error, -EINVAL, "the point has no valid VM definition");
+	return 0;
+}
+
+static int open_newest(struct pass *p)
+{
+	int rc;
+
+	memcpy(p->task->spec.point, p->newest.id, sizeof p->task->spec.point);
+	rc = pass_open_point(p);
+	if (rc < 0)
+		return rc;
 	memcpy(p->row.seen, p->newest.id, sizeof p->row.seen);
 	p->row.seen_term = p->lineage.term;
 	return 0;
@@ -193,6 +202,7 @@ static int release(struct pass *p)
 	if (rc < 0)
 		return rc;
 	p->row.role = SITE_STANDBY;
+	p->row.origin[0] = '\0';
 	p->row.since = clock_cluster();
 	memcpy(p->row.disks, disks, sizeof p->row.disks);
 	memcpy(p->row.point, repository.newest_point, sizeof p->row.point);
@@ -249,6 +259,9 @@ static int begin_test(struct pass *p)
 		return rc;
 	if (p->row.is_own || !p->row.point[0])
 		return err_set(&p->task->error, -EINVAL, "the standby has no point of the other site yet");
+	rc = p->plan.test_snapshot ? test_snapshot_take(p) : 0;
+	if (rc < 0)
+		return rc;
 	p->row.role = SITE_TESTING;
 	p->row.point[0] = '\0';
 	return define_standby(p, &put, true);
@@ -273,7 +286,7 @@ static int act(struct pass *p)
 		return follow(p, true);
 	if (p->row.role == SITE_ACTIVE)
 		return watch(p);
-	return p->row.request == SITE_TEST ? begin_test(p) : follow(p, p->row.request != 0);
+	return p->row.request == SITE_TEST ? begin_test(p) : test_snapshot_fall_back(p, follow(p, p->row.request != 0));
 }
 
 /* A new standby is created by the leader, and filled by its primary, which then answers the request. */

@@ -133,6 +133,7 @@ static int apply(struct pass *p, struct operation *op)
 	if (rc < 0)
 		return rc;
 	memcpy(p->row.point, p->newest.id, sizeof p->row.point);
+	p->row.origin[0] = '\0';
 	p->row.point_time = p->newest.time;
 	p->row.is_released = p->lineage.is_released;
 	return unlock(p, &d);
@@ -158,12 +159,14 @@ int update_standby(struct pass *p)
 
 	if (!p->view.exists)
 		return create(p);
-	if (p->view.is_intact && strcmp(p->row.point, p->newest.id) == 0)
+	if (p->view.is_intact && strcmp(p->row.point, p->newest.id) == 0) {
+		p->row.is_released = p->lineage.is_released; /* a test's snapshot does not record it */
 		return define_standby(p, &(struct command_site_put){0}, false);
+	}
 	if (p->primary != p->task->backups->config.self)
 		return err_set(&p->task->error, p->primary ? -EREMOTE : -EAGAIN,
 			       "the VM's disks have different primaries");
-	memcpy(op.request.point, p->newest.id, sizeof op.request.point);
+	memcpy(op.request.point, p->task->spec.point, sizeof op.request.point);
 	memcpy(op.request.previous, p->row.point, sizeof op.request.previous);
 	rc = operation_open(&op);
 	if (rc == 0)
