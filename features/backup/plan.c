@@ -33,16 +33,14 @@ static void load_policies(struct backup_plan *plan, struct store *store)
 		if (store_spec(store, BACKUP_POLICY_KIND, names[i], &spec))
 			CHECK(unpack_open(&u, spec.data, spec.len) == 0);
 		note_read(&backup_policy_kind, u.root, &plan->policies[i]);
+		memcpy(plan->policies[i].name, names[i], NAME_BYTES_MAX);
 		unpack_free(&u);
 		buf_free(&spec);
 	}
 }
 
-static bool selects(const struct backup_policy_spec *policy, const char *vm, const struct msgpack_object *labels)
+static bool has_labels(const struct backup_policy_spec *policy, const struct msgpack_object *labels)
 {
-	for (size_t i = 0; i < policy->n_vms; i++)
-		if (strcmp(policy->vms[i], vm) == 0)
-			return true;
 	for (size_t i = 0; i < policy->n_match_labels; i++) {
 		const struct named_text *wanted = &policy->match_labels[i];
 		char text[NAME_BYTES_MAX];
@@ -50,7 +48,15 @@ static bool selects(const struct backup_policy_spec *policy, const char *vm, con
 		if (!unpack_str(unpack_key(labels, wanted->name), text, sizeof text) || strcmp(text, wanted->text) != 0)
 			return false;
 	}
-	return policy->n_match_labels > 0 || policy->n_vms == 0;
+	return true;
+}
+
+static bool selects(const struct backup_policy_spec *policy, const char *vm, const struct msgpack_object *labels)
+{
+	for (size_t i = 0; i < policy->n_vms; i++)
+		if (strcmp(policy->vms[i], vm) == 0)
+			return true;
+	return policy->n_match_labels > 0 ? has_labels(policy, labels) : policy->n_vms == 0;
 }
 
 /* The subject's duties begin at @first. */
@@ -103,6 +109,7 @@ static void match_others(struct backup_plan *plan, struct store *store, const st
 static void match_vm(struct backup_plan *plan, struct store *store, const struct store_vm *vm, bool needs_labels)
 {
 	bool may_be_drill = strncmp(vm->spec.name, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0;
+	bool is_active = store_site_role(store, vm->spec.name) == SITE_ACTIVE;
 	const struct msgpack_object *labels;
 	size_t first = plan->n_duties;
 	struct buf spec = {0};
@@ -111,9 +118,11 @@ static void match_vm(struct backup_plan *plan, struct store *store, const struct
 	if ((needs_labels || may_be_drill) && store_spec(store, "vm", vm->spec.name, &spec))
 		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
 	labels = unpack_key(u.root, "labels");
-	for (size_t i = 0; i < plan->n_policies && !(may_be_drill && unpack_key(labels, BACKUP_DRILL_LABEL)); i++)
-		if (selects(&plan->policies[i], vm->spec.name, labels))
+	for (size_t i = 0; i < plan->n_policies && !(may_be_drill && unpack_key(labels, BACKUP_DRILL_LABEL)); i++) {
+		plan->labels_match |= (uint32_t)has_labels(&plan->policies[i], labels) << i;
+		if (is_active && selects(&plan->policies[i], vm->spec.name, labels))
 			add_duty(plan, first, vm->spec.name, vm->spec.uuid, i);
+	}
 	unpack_free(&u);
 	buf_free(&spec);
 }
@@ -127,11 +136,12 @@ static void load_duties(struct backup_plan *plan, struct store *store, const str
 
 	plan->duties = NULL;
 	plan->n_duties = 0;
+	plan->labels_match = 0;
 	for (size_t i = 0; i < plan->n_policies; i++)
 		needs_labels |= plan->policies[i].n_match_labels > 0;
 	for (size_t i = 0; i < n_vms && plan->n_policies > 0; i++) {
 		(void)node_disks(node, &vms[i], &n_disks);
-		if (n_disks > 0 && !vms[i].is_export && store_site_role(store, vms[i].spec.name) == SITE_ACTIVE)
+		if (n_disks > 0 && !vms[i].is_export)
 			match_vm(plan, store, &vms[i], needs_labels);
 	}
 	if (includes_more(plan))

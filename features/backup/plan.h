@@ -25,8 +25,9 @@ struct backup_plan {
 	struct backup_duty *duties; /* those of one VM are adjacent */
 	struct store_repository *rows;
 	size_t n_policies, n_duties, n_rows;
-	usec_t changed;    /* cluster time at which this node last saw the duties change */
-	usec_t configured; /* and the configuration */
+	uint32_t labels_match; /* a bit for each policy whose match-labels fit a VM with disks, also a standby */
+	usec_t changed;        /* cluster time at which this node last saw the duties change */
+	usec_t configured;     /* and the configuration */
 
 	uint64_t changes; /* private */
 	struct store_stamp policies_stamp, configuration_stamp, rows_stamp;

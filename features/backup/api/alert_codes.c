@@ -46,6 +46,12 @@ const struct alert_type backup_alerts[] = {
 		.remedy = "correct the cause, then check with `kedge backup-target test NAME`",
 		.resolved = "no longer fails its test",
 	},
+	[ALERT_BACKUP_POLICY_UNMATCHED] = {
+		.code = "backup-policy-unmatched", .severity = ALERT_WARNING,
+		.cause = "A name in the policy's `vms`, or its `match-labels`, matches no VM. The VM that was meant may have no backups.",
+		.remedy = "correct or delete the policy (kedge get backup-policy NAME)",
+		.resolved = "no longer selects a missing VM",
+	},
 	[ALERT_BACKUP_ORPHANED] = {
 		.code = "backup-orphaned", .severity = ALERT_WARNING,
 		.cause = "A VM set has erased members that were backed up. No policy has `keep-erased`, or it does not apply.",
@@ -84,7 +90,7 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_SITE_NOT_READY] = {
 		.code = "site-not-ready", .severity = ALERT_WARNING,
-		.cause = "A standby is missing, would not start, or is older than the `max-age` of its recovery plan, "
+		.cause = "A standby is missing or incomplete, would not start, or is older than the `max-age` of its recovery plan, "
 			 "or an active VM is not backed up to the plan's target. The text gives the reason.",
 		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
 		.resolved = "is ready for a failover between sites again",

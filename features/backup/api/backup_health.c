@@ -139,9 +139,24 @@ static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
 	}
 }
 
+static void find_unmatched(struct trouble_list *l, const struct backup_policy_spec *policy, bool labels_match)
+{
+	const struct alert_type *type = &backup_alerts[ALERT_BACKUP_POLICY_UNMATCHED];
+	size_t i = 0;
+
+	while (i < policy->n_vms && node_find_vm(l->api->node, policy->vms[i]))
+		i++;
+	if (i < policy->n_vms)
+		(void)trouble_add(l, type, policy->name, "backup policy %s: VM '%s' does not exist", policy->name,
+				  policy->vms[i]);
+	else if (policy->n_match_labels > 0 && !labels_match)
+		(void)trouble_add(l, type, policy->name, "backup policy %s: match-labels selects no VM", policy->name);
+}
+
 void backup_health_find_alerts(struct trouble_list *l)
 {
 	const struct backups *backups = backup_state(l->api)->backups;
+	const struct backup_plan *plan = backups_plan(backups);
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
 	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX);
 
@@ -150,6 +165,8 @@ void backup_health_find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_FAILING], targets[i],
 					  "backup target %s: %s", targets[i],
 					  backups_target_error(backups, targets[i]));
-	find_at_risk(l, backups_plan(backups));
-	find_orphans(l, backups_plan(backups));
+	for (size_t i = 0; i < plan->n_policies; i++)
+		find_unmatched(l, &plan->policies[i], plan->labels_match & 1u << i);
+	find_at_risk(l, plan);
+	find_orphans(l, plan);
 }

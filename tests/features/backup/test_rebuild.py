@@ -147,6 +147,15 @@ class Parts(test_backups.StoppedVms):
         self.assertEqual(run.strftime("%H:%M"), "05:00")
         self.assertIn("-01T04:00", row["next_drill"])
 
+    def test_a_policy_that_matches_nothing_is_reported(self):
+        self.add_policy("vms: [typo]")
+
+        def is_reported():
+            return "backup-policy-unmatched" in dict(alerts(self.c))
+        self.c.wait_for(is_reported, 10, "the alert is raised")
+        self.define("typo")
+        self.c.wait_for(lambda: not is_reported(), 30, "the alert has cleared")
+
     def test_an_unused_target_is_tested(self):
         self.add_second_target("typo", target_yaml("typo", self.nas + "-typo"))
         self.c.wait_for(lambda: ("backup-target-failing", "typo") in alerts(self.c), 30, "the alert is raised")
