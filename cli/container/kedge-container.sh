@@ -189,6 +189,7 @@ boot() {
 		#!/busybox sh
 		[ "$1" != deconfig ] || exec ip -4 address flush dev "$interface"
 		[ "$1" = bound ] || [ "$1" = renew ] || exit 0
+		. /hosts
 		ip address replace "$ip/${mask:-32}" broadcast + dev "$interface" 2>/dev/null || ip address add "$ip/${mask:-32}" dev "$interface"
 		[ -z "$router" ] || ip route add default via "${router%% *}" dev "$interface" metric "$(cat "/sys/class/net/$interface/ifindex")"
 		{
@@ -196,11 +197,10 @@ boot() {
 			for server in $dns; do echo "nameserver $server"; done
 		} >"/run/resolv.dhcp.$interface"
 		[ -s /run/resolv.static ] || cat /run/resolv.dhcp.* >/run/resolv.conf
-		. /hosts
 	EOF
 	cat >"$work/init/hosts" <<-'EOF'
 		address=$(ip -o address show scope global | awk 'NR == 1 { sub("/.*", "", $4); print $4 }')
-		line="${address:-127.0.1.1} $(cat /run/hostname)"
+		line="${address:-${ip:-127.0.1.1}} $(cat /run/hostname)"
 		grep -qxF "$line" /run/hosts || printf '127.0.0.1 localhost\n::1 localhost\n%s\n' "$line" >/run/hosts
 	EOF
 	chmod 755 "$work/init/dhcp"

@@ -47,7 +47,7 @@ static void configure(const char *nic, const char *hostname)
 	if (is_done)
 		set_up(device);
 	if (is_done && !address)
-		is_done = busybox("udhcpc", "-i", device, "-s", "/dhcp", "-b", "-t", "5", "-T", "1", "-A", "5", "-x",
+		is_done = busybox("udhcpc", "-i", device, "-s", "/dhcp", "-b", "-t", "20", "-T", "1", "-A", "5", "-x",
 				  text("hostname:%s", hostname), NULL);
 	if (is_done && address)
 		is_done = busybox("ip", "address", "add", address, "dev", device, NULL);
