@@ -61,7 +61,9 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 			text_fit(r->alert, sizeof r->alert, text);
 		r->critical += is_critical;
 		r->warnings += !is_critical;
-		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged");
+		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged") ||
+				    is(alert, "code", "backup-at-risk") || is(alert, "code", "backup-target-failing") ||
+				    is(alert, "code", "backup-policy-unmatched");
 	}
 }
 

@@ -193,10 +193,13 @@ class ThreeSites(HubCase):
         for i in (1, 2, 3):
             self.c.start(i)
         self.wait_online(*self.sites)
+        self.c.wait_for(lambda: fleets.sites(self.c)["b"]["report"]["backups"] == "failing", 90, "b reports its target")
         reports = [site["report"] for site in fleets.sites(self.c).values()]
         self.assertEqual([(r["backups"], r["compliance"], r["nodes_up"]) for r in reports],
-                         [("none", None, 1), ("ok", None, 1), ("none", None, 1)])
+                         [("none", None, 1), ("failing", None, 1), ("none", None, 1)])
         self.assertEqual(reports[0]["versions"], self.c.kedge(1, "version")["version"])
+        self.sites["b"].command(1, "backup-policy", "rm", "p")
+        self.sites["b"].command(1, "backup-target", "rm", "t")
 
 
 class Isolation(HubCase):
