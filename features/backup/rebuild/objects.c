@@ -148,7 +148,7 @@ static int restore(struct rebuild *r, struct rebuild_item *item)
 	struct buf commands = {0};
 	int rc = 0;
 
-	t->spec = (struct backup_job){.source = item->point.source};
+	t->spec = (struct backup_job){.source = item->point.source, .ignores_policies = true};
 	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
 	if (item->stage == STAGE_DATA)
 		return item->point.id[0] ? backup_job_start(t, BACKUP_JOB_RESTORE, &t->spec, item->job)
