@@ -59,8 +59,8 @@ class Receivers(harness.ClusterCase):
         """https://learn.microsoft.com/connectors/teams/#microsoft-teams-webhook"""
         message = json.loads(self.receive(format="teams").body)
         attachment, = message["attachments"]
-        self.assertEqual((message["type"], attachment["contentType"], attachment["content"]["type"], message["status"]),
-                         ("message", "application/vnd.microsoft.card.adaptive", "AdaptiveCard", "test"))
+        self.assertEqual((message["type"], attachment["contentType"], attachment["content"]["type"], len(message)),
+                         ("message", "application/vnd.microsoft.card.adaptive", "AdaptiveCard", 2))
         self.assertEqual(attachment["content"]["body"][-1]["inlines"], [{"type": "TextRun", "text": "x: " + MARKUP}])
 
     def test_the_host_selects_the_format(self):
