@@ -91,7 +91,7 @@ static void pack_hardware(const struct devices *d, const struct hardware *h, str
 	const char *name = NULL;
 
 	for (size_t i = 0; i < d->n_mapped; i++)
-		if (d->mapped[i].hardware == h)
+		if (d->mapped[i].hardware && d->mapped[i].hardware == h)
 			name = d->mapped[i].name;
 	pack_map(p);
 	pack_kv_str(p, "type", h->is_pci ? "pci" : "usb");

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes a past into the metrics history of a node (docs/internals/disk-format.md), because tests cannot wait for weeks."""
+"""Writes a past into the metrics history (docs/internals/disk-format.md), because tests cannot wait for weeks."""
 import math
 import pathlib
 import struct

@@ -60,7 +60,8 @@ class Appliance(harness.ClusterCase):
         script.write_text(test_hotplug.INIT, "ascii")
         script.chmod(0o755)
         archive = subprocess.check_output(["cpio", "-o", "-H", "newc", "--quiet"], input=b"shell\n", cwd=c.root)
-        pathlib.Path(c.root, "initrd").write_bytes(pathlib.Path(harness.DEMO_GUEST, "initrd.img").read_bytes() + archive)
+        initrd = pathlib.Path(harness.DEMO_GUEST, "initrd.img").read_bytes()
+        pathlib.Path(c.root, "initrd").write_bytes(initrd + archive)
 
     def define(self, nic=None, **fields):
         boot = {"kernel": harness.DEMO_GUEST + "/vmlinuz", "initrd": self.c.root + "/initrd",
@@ -76,7 +77,7 @@ class Appliance(harness.ClusterCase):
         self.c.delete("till")
 
     def passing(self, source=MAC):
-        """The tags that leave the guest, and those that reach it. The guest has no VLAN driver, so this uses its tap."""
+        """The tags that leave the guest, and those that reach it. It has no VLAN driver, so this uses its tap."""
         qemu, = self.c.qemus("till")
         node = self.c.node(qemu.node)
         info = pathlib.Path(subprocess.run(["grep", "-rls", "iff:", "/proc/%d/fdinfo" % qemu.pid], text=True,

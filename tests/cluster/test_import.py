@@ -145,7 +145,8 @@ class Descriptors(Case):
                     "displayName": "a", "ide0:0.present": "TRUE", "ide0:0.fileName": "D:\\VMs\\a\\Büro.vmdk",
                     "scsi0:0.present": "TRUE", "scsi0:0.fileName": "/vmfs/volumes/one/a/a.vmdk",
                     "vhv.enable": "TRUE", "nvdimm0.present": "TRUE"}
-        vm, files, left_out = self.document("a.vmx", "".join('%s = "%s"\n' % s for s in settings.items()).encode("1252"))
+        vm, files, left_out = self.document(
+            "a.vmx", "".join('%s = "%s"\n' % s for s in settings.items()).encode("1252"))
         self.assertEqual([vm[key] for key in ("memory", "sockets", "hyperv", "bios-uuid", "boot-order", "networks")],
                          ["32MiB", 2, True, "01004d56-0302-0504-0607-08090a0b0c0d", ["disk", "network"],
                           [{"network": "lan", "unplugged": True}]])
@@ -160,7 +161,8 @@ class Descriptors(Case):
                 end, unit, disk))
         self.assertEqual(self.document("a.ovf", text)[1], ["z", "y", "x"])
         ordered = text.replace("</VirtualSystem>", '<BootOrderSection instanceId="71" type="disk"/></VirtualSystem>')
-        old = re.sub(r"</\w+Section>", "</Section>", re.sub(r"<(\w+Section)>", r'<Section type="ovf:\1_Type">', ordered))
+        old = re.sub(r"</\w+Section>", "</Section>",
+                     re.sub(r"<(\w+Section)>", r'<Section type="ovf:\1_Type">', ordered))
         self.assertEqual(self.document("a.ovf", old)[1], ["y", "z", "x"])
         vbox = "<Machine><Hardware><Firmware type='EFI'/><TrustedPlatformModule type='v2_0'/></Hardware></Machine>"
         vm, _, left_out = self.document("a.ovf", text.replace("</VirtualSystem>", vbox + "</VirtualSystem>"))

@@ -10,7 +10,8 @@ from stand_ins import disk, text_of
 
 
 def ssh_key(i):
-    return "ssh-ed25519 %s %s" % (base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0 " + bytes([i] * 32)).decode(), "x" * 900)
+    return "ssh-ed25519 %s %s" % (base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0 " + bytes([i] * 32)).decode(),
+                                  "x" * 900)
 
 
 class LargeVm(harness.ClusterCase):

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Encrypted volumes on real engines (B17): the format as docs/internals/disk-format.md describes it, checked with another library, and
+"""Encrypted volumes on real engines (B17): the format as docs/internals/disk-format.md describes it,
+checked with another library, and
 no plaintext in any file."""
 import contextlib
 import errno
