@@ -128,7 +128,7 @@ static struct tree_inode *enter_parent(struct tree *t, const char *path, char re
 	while (n > 1 && copy[n - 1] == '/')
 		copy[--n] = '\0';
 	last = strrchr(copy, '/');
-	memcpy(ret_name, last + 1, strlen(last));
+	(void)snprintf(ret_name, PATH_MAX, "%s", last + 1);
 	if (!is_dots(ret_name))
 		*last = '\0';
 	return enter(t, copy, !is_whiteout(ret_name));

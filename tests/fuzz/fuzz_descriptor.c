@@ -40,7 +40,7 @@ void fuzz_begin(void)
 
 static void check_machine(const struct machine *m)
 {
-	CHECK(name_is_valid(m->name) && m->n_disks <= ARRAY_LEN(m->disks) && m->vcpus > 0);
+	CHECK(name_is_valid(m->name) && m->n_disks > 0 && m->memory > 0 && m->vcpus > 0);
 	for (size_t i = 0; i < m->n_disks; i++)
 		CHECK(m->disks[i].file[0] == '\0' || package_check_name(m->disks[i].file, NULL) == 0);
 }

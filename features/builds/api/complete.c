@@ -38,14 +38,13 @@ static bool needs_file_system(const struct completion *x, const struct msgpack_o
 	char name[NAME_BYTES_MAX] = "";
 
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
-	return (strcmp(name, x->root) == 0 || container_mounts(&x->container, name)) &&
-	       !unpack_is_str(unpack_key(disk, "image")) && !unpack_is_str(unpack_key(disk, "volume")) &&
-	       !find_disk(x, name, &(struct store_volume){0});
+	return container_mounts(&x->container, name) && !unpack_is_str(unpack_key(disk, "image")) &&
+	       !unpack_is_str(unpack_key(disk, "volume")) && !find_disk(x, name, &(struct store_volume){0});
 }
 
 static bool has_blank_disk(const struct completion *x)
 {
-	for (size_t i = 0; i < unpack_count(x->disks); i++)
+	for (size_t i = x->lists_root; i < unpack_count(x->disks); i++)
 		if (needs_file_system(x, unpack_at(x->disks, i)))
 			return true;
 	return false;

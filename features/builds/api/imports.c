@@ -76,10 +76,9 @@ static int check_absent(struct api *api, const char *vm, struct err *e)
 	(void)snprintf(prefix, sizeof prefix, "%s.disk", vm);
 	text_fit(key.name, sizeof key.name, prefix);
 	if (store_resource(api->store, "vm", vm, &(struct store_resource){0}))
-		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; delete it, or rename the import", vm);
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; give the import another name", vm);
 	if (builds_next(api, &key) && strncmp(key.name, prefix, strlen(prefix)) == 0)
-		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists; delete it, or rename the import",
-			       key.name);
+		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists; give the import another name", key.name);
 	return 0;
 }
 
@@ -144,10 +143,12 @@ void imports_plan(struct api *api, const char *name, struct change *c)
 		memcpy(status.error, state->refusal, sizeof status.error);
 	} else if (definition != status.definition) {
 		release(api, name, c);
-		builds_add_job(api, JOB_IMPORT, jobs_summarize_url(spec.url, summary) ? summary : "", import.vm_project,
-			       &spec, c);
+		if (check_absent(api, name, &e) == 0)
+			builds_add_job(api, JOB_IMPORT, jobs_summarize_url(spec.url, summary) ? summary : "",
+				       import.vm_project, &spec, c);
 		status = (struct import_status){0};
 		memcpy(status.job, spec.id, sizeof status.job);
+		text_fit(status.error, sizeof status.error, e.text);
 	} else if (!status.error[0] && follow_job(api, &import, &status, c, &e) < 0) {
 		text_fit(status.error, sizeof status.error, e.text);
 	}
@@ -169,7 +170,6 @@ static int validate(struct plan *plan, struct mistake *m)
 	const struct import_spec *import = plan->spec;
 	struct import_status status = status_of(plan->api, plan->name);
 	struct build_spec spec;
-	struct err e = {0};
 
 	if (status.is_done && describe(import, &spec) != status.definition)
 		return mistake_set(m, NULL,
@@ -177,7 +177,7 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (!store_project_exists(plan->api->store, import->vm_project) &&
 	    apply_count(plan->places->documents, PROJECT_KIND, import->vm_project) == 0)
 		return mistake_set(m, NULL, "project '%s' not found (kedge project ls)", import->vm_project);
-	return !plan->old && check_absent(plan->api, plan->name, &e) < 0 ? mistake_set(m, NULL, "%s", e.text) : 0;
+	return 0;
 }
 
 static void pack_status(struct api *api, const char *name, struct pack *p)

@@ -254,7 +254,7 @@ class Builds(harness.ClusterCase):
         self.assertNotIn("sig=", str(self.jobs()))
         self.assertIn("is complete", self.apply(self.admin, {**document, "sha256": "1" * 64}))
         c.command(1, "ova-import", "rm", "wall")
-        self.assertIn("already exists", self.apply(self.admin, document))
+        self.assertIn("already exists", c.apply(1, json.dumps(document), False, "--wait").stderr)
 
     def test_the_catalog(self):
         """The checksum files have the forms of those at the addresses that the catalog lists."""
