@@ -29,6 +29,8 @@ apt-get install -y --download-only libvirt-daemon-system
 mkdir "$1/srv/libvirtd"
 mv "$1"/var/cache/apt/archives/*.deb "$1/srv/libvirtd/"
 """
+# A real machine has these calls, but the containers of systemd 252 do not.
+LANDLOCK = "--system-call-filter=landlock_create_ruleset landlock_add_rule landlock_restrict_self"
 
 
 def run(*argv, check=True, **kwargs):
@@ -158,7 +160,7 @@ class Machine:
         with open(self.dir + "/console", "wb") as console:
             self.nspawn = subprocess.Popen(
                 ["sh", "-c", "echo $$ >\"$0/cgroup.procs\" && exec \"$@\"", self.cgroup, "nsenter",
-                 "--net=/run/netns/" + self.lab.netns, "systemd-nspawn", "-q", "--register=no", "--keep-unit", "--boot",
+                 "--net=/run/netns/" + self.lab.netns, "systemd-nspawn", LANDLOCK, "-q", "--register=no", "--keep-unit", "--boot",
                  "--link-journal=no", "--resolv-conf=off", "-M", self.lab.netns + self.name, "-D", self.root,
                  "--network-bridge=br0", "--capability=all", "--bind=%s/backups:/var/backups/kedge" % self.lab.dir],
                 stdin=subprocess.DEVNULL, stdout=console, stderr=console, start_new_session=True,
