@@ -181,24 +181,13 @@ static int end_dry_run(struct api *api, struct change *c, struct err *e)
 	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
 }
 
-static bool has_profiles(const struct msgpack_object *documents)
-{
-	char kind[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < unpack_count(documents); i++)
-		if (unpack_str(unpack_key(unpack_at(documents, i), "kind"), kind, sizeof kind) &&
-		    kind_named(kind) == &node_profile_kind)
-			return true;
-	return false;
-}
-
 static int finish(struct api *api, struct change *c, struct err *e)
 {
 	int rc;
 
 	pack_end(&c->applying->p);
-	rc = placement_admit(api, c->applying->proposals, c->applying->n_proposals,
-			     has_profiles(c->applying->places.documents), &c->applying->p, &c->applying->effects, e);
+	rc = placement_admit(api, c->applying->proposals, c->applying->n_proposals, c->applying->places.documents,
+			     &c->applying->p, &c->applying->effects, e);
 	if (rc < 0)
 		return rc;
 	effects_pack(&c->applying->effects, &c->applying->p);

@@ -30,8 +30,8 @@ void placement_pack_profile(struct api *api, const struct store_node *node, stru
 /* ---- placement_admission.c ---- */
 
 /* Refuse the proposals, or accept them; then "warning" may be added to the map that is open in @result.
- * @has_profiles: the request contains node profiles, which the selectors do not reflect yet. */
-int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
+ * @documents: of the request, or NULL. If they change node profiles, the rules of @proposals are resolved again. */
+int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, const struct msgpack_object *documents,
 		    struct pack *result, struct buf *effects, struct err *e) KEDGE_MUST_CHECK;
 int placement_admit_start(struct api *api, const struct msgpack_object *params, struct change *c,
 			  struct err *e) KEDGE_MUST_CHECK;

@@ -2,11 +2,14 @@
  * N+1 admission: warns of or refuses a change that leaves too little capacity for the failure of one node. */
 #include "agent/api/placement.h"
 
+#include "agent/api/apply.h"
 #include "agent/api/effects.h"
 #include "agent/api/scope.h"
+#include "agent/node/profiles.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 bool placement_is_enforced(struct api *api)
@@ -32,12 +35,13 @@ static void describe(struct api *api, const struct admission *a, char ret[ANSWER
 			       a->failed ? node_profile(api->node, a->failed)->name : "");
 }
 
-static void warn_of_selectors(struct api *api, const struct vm_proposal *proposals, size_t n, struct buf *warning)
+static void warn_of_selectors(const struct node *node, const struct vm_proposal *proposals, size_t n,
+			      struct buf *warning)
 {
 	size_t count = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (node_matches_none(api->node, &proposals[i].rules) && ++count == 1)
+		if (node_matches_none(node, &proposals[i].rules) && ++count == 1)
 			buf_printf(warning, "no node matches the placement of vm '%s'", proposals[i].rules.name);
 	if (count > 1)
 		buf_printf(warning, " and %zu more", count - 1);
@@ -53,11 +57,45 @@ void placement_add_effect(struct api *api, const struct admission *a, struct buf
 			   "gets a VM that cannot fail over: check its replicas, its placement and the capacity");
 }
 
-int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t n, bool has_profiles,
+static struct node *suppose_profiles(struct api *api, const struct msgpack_object *documents)
+{
+	struct node_profile_spec *profiles = NULL;
+	const struct msgpack_object *doc;
+	char kind[NAME_BYTES_MAX];
+	struct node *supposed;
+	size_t n = 0;
+
+	for (size_t i = 0; (doc = unpack_at(documents, i)); i++) {
+		if (!unpack_str(unpack_key(doc, "kind"), kind, sizeof kind) || kind_named(kind) != &node_profile_kind)
+			continue;
+		profiles = xrealloc(profiles, (n + 1) * sizeof *profiles);
+		profiles[n] = (struct node_profile_spec){0};
+		note_read(&node_profile_kind, doc, &profiles[n]);
+		(void)unpack_str(unpack_key(doc, "name"), profiles[n++].name, NAME_BYTES_MAX);
+	}
+	supposed = n > 0 ? node_suppose_profiles(api->node, profiles, n) : NULL;
+	free(profiles);
+	return supposed;
+}
+
+static void resolve_again(const struct node *supposed, const struct msgpack_object *documents,
+			  struct vm_proposal *proposals, size_t n)
+{
+	struct vm_spec *spec = xcalloc(1, sizeof *spec);
+
+	for (size_t i = 0; i < n; i++) {
+		note_read(&vm_kind, apply_find(documents, "vm", proposals[i].rules.name), spec);
+		node_resolve_rules(supposed, &spec->placement, &proposals[i].rules);
+	}
+	free(spec);
+}
+
+int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, const struct msgpack_object *documents,
 		    struct pack *result, struct buf *effects, struct err *e)
 {
 	char text[ANSWER_BYTES_MAX];
 	struct buf warning = {0};
+	struct node *supposed;
 	struct admission a;
 	int rc = node_admit(api->node, proposals, n, &a, e);
 
@@ -66,10 +104,14 @@ int placement_admit(struct api *api, const struct vm_proposal *proposals, size_t
 	describe(api, &a, text);
 	if (a.shortfall_bytes > 0 && placement_is_enforced(api))
 		return err_set(e, PROTO_E_CONFLICT, "refused by the placement policy: %s", text);
-	if (!has_profiles)
-		placement_add_effect(api, &a, effects);
-	if (!has_profiles)
-		warn_of_selectors(api, proposals, n, &warning);
+	supposed = suppose_profiles(api, documents);
+	if (supposed) {
+		resolve_again(supposed, documents, proposals, n);
+		a.stranding = node_supposed_stranding(api->node, supposed, proposals, n);
+	}
+	placement_add_effect(api, &a, effects);
+	warn_of_selectors(supposed ? supposed : api->node, proposals, n, &warning);
+	node_supposed_free(supposed);
 	if (a.shortfall_bytes > 0)
 		buf_printf(&warning, "%s%s", warning.len ? ". Also, " : "", text);
 	buf_append(&warning, "", 1);
@@ -90,7 +132,7 @@ int placement_admit_start(struct api *api, const struct msgpack_object *params, 
 	if (!node_propose_start(api->node, name, &proposal))
 		return 0;
 	pack_map(&result);
-	rc = placement_admit(api, &proposal, 1, false, &result, NULL, e);
+	rc = placement_admit(api, &proposal, 1, NULL, &result, NULL, e);
 	pack_end(&result);
 	return rc;
 }

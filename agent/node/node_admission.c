@@ -2,6 +2,7 @@
  * Checks proposed VMs before they are committed: their rules, and the capacity that is left for a node failure. */
 #include "agent/node/node_internal.h"
 
+#include "agent/node/profiles.h"
 #include "proto/resource/resource.h"
 
 #include <stdlib.h>
@@ -13,6 +14,7 @@ struct draft {
 	struct vm_rules *named;
 	struct scheduler_rules *rules;
 	const struct vm_proposal *proposals[VMS_MAX]; /* NULL: unchanged */
+	const struct node *supposed;                  /* NULL: the node profiles are unchanged */
 };
 
 struct vm_proposal node_proposal_of(const struct node *n, const struct store_vm *row)
@@ -169,8 +171,12 @@ static uint64_t forecast(struct node *n, const struct draft *d, bool with_propos
 	struct scheduler_view view = *node_view_to_explain(n);
 	struct scheduler_vm *vms = xcalloc(d->n_vms, sizeof *vms);
 	struct scheduler_disk *disks = xcalloc(d->n_vms, sizeof *disks);
+	struct scheduler_node nodes[NODES_MAX];
 	uint64_t total = 0;
 
+	view.nodes = memcpy(nodes, view.nodes, view.n_nodes * sizeof *nodes);
+	for (size_t i = 0; i < view.n_nodes && with_proposals && d->supposed; i++)
+		nodes[i].zone = node_zone(d->supposed, nodes[i].node);
 	view.vms = memcpy(vms, view.vms, view.n_vms * sizeof *vms);
 	if (with_proposals)
 		view.n_vms = d->n_vms;
@@ -179,7 +185,8 @@ static uint64_t forecast(struct node *n, const struct draft *d, bool with_propos
 		if (d->proposals[i])
 			apply_proposal(d->proposals[i], &vms[i], &disks[i]);
 	}
-	drop_foreign_rules(d, vms, view.n_vms);
+	if (!d->supposed)
+		drop_foreign_rules(d, vms, view.n_vms);
 	node_forecast_losses(&view, ret);
 	for (size_t i = 0; i <= NODES_MAX; i++)
 		total += ret->of[i].shortfall_bytes;
@@ -266,4 +273,20 @@ int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count
 	free(d.named);
 	free(d.rules);
 	return rc;
+}
+
+node_id_t node_supposed_stranding(struct node *n, const struct node *supposed, const struct vm_proposal *proposals,
+				  size_t count)
+{
+	node_id_t stranding;
+	struct draft d;
+
+	if (n->n_vms + count == 0 || !should_check_capacity(n))
+		return 0;
+	draft_init(supposed, proposals, count, &d);
+	d.supposed = supposed;
+	stranding = check_capacity(n, &d).stranding;
+	free(d.named);
+	free(d.rules);
+	return stranding;
 }

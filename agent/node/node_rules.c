@@ -2,6 +2,7 @@
  * Reads placement rules, node profiles and the placement policy from the store, when they change. */
 #include "agent/node/node_internal.h"
 
+#include "agent/node/profiles.h"
 #include "proto/resource/resource.h"
 
 #include <stdlib.h>
@@ -121,7 +122,7 @@ static void read_spec(const struct node *n, const struct kind *k, const char *na
 	buf_free(&packed);
 }
 
-static void read_cluster(struct node *n)
+static void read_cluster(struct node *n, const struct node_profile_spec *supposed, size_t n_supposed)
 {
 	struct node_rules *r = &n->rules;
 	struct store_resource row;
@@ -134,6 +135,9 @@ static void read_cluster(struct node *n)
 
 		r->profiles[node->node] = profile;
 		read_spec(n, &node_profile_kind, node->name, profile);
+		for (size_t i = 0; i < n_supposed; i++)
+			if (strcmp(supposed[i].name, node->name) == 0)
+				*profile = supposed[i];
 		memcpy(profile->name, node->name, sizeof profile->name);
 		if (!profile->zone[0])
 			memcpy(profile->zone, node->zone, sizeof profile->zone);
@@ -195,7 +199,7 @@ void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
 	store_take_touched(n->config.store, STORE_RULES, &t);
 	t.all |= is_first;
 	if (t.all)
-		read_cluster(n);
+		read_cluster(n, NULL, 0);
 	if (t.all || vms_are_new)
 		relist(n, t.all ? 0 : r->n_vms);
 	else if (t.n == 0)
@@ -211,4 +215,34 @@ void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
 		r->is_used |= has_rule(&r->vms[i]);
 	if (r->is_used)
 		node_rules_link(r->vms, r->n_vms, r->linked);
+}
+
+/* ---- predictions ---- */
+
+static bool selects_alike(const struct node_profile_spec *a, const struct node_profile_spec *b)
+{
+	return strcmp(a->zone, b->zone) == 0 && a->n_labels == b->n_labels && has_labels(a, b->labels, b->n_labels);
+}
+
+struct node *node_suppose_profiles(const struct node *n, const struct node_profile_spec *profiles, size_t count)
+{
+	struct node *supposed = memcpy(xcalloc(1, sizeof *supposed), n, sizeof *n);
+
+	supposed->rules = (struct node_rules){0};
+	node_rules_init(supposed);
+	read_cluster(supposed, profiles, count);
+	for (const struct store_node *node = n->nodes; node < n->nodes + n->n_nodes; node++)
+		if (!selects_alike(node_profile(n, node->node), node_profile(supposed, node->node))) {
+			relist(supposed, 0);
+			return supposed;
+		}
+	node_supposed_free(supposed);
+	return NULL;
+}
+
+void node_supposed_free(struct node *supposed)
+{
+	if (supposed)
+		node_rules_free(supposed);
+	free(supposed);
 }

@@ -62,6 +62,21 @@ class Changes(harness.ClusterCase):
         node = self.c.vm(1, "ha")["node"]
         self.assertIn(("no-failover", node), self.plan(vm("ha", placement={"nodes": [node]})))
 
+    def test_node_profiles_are_part_of_the_prediction(self):
+        def profile(node, zone="a"):
+            return {"kind": "node-profile", "name": node, "zone": zone}
+
+        zoned = vm("zoned", placement={"zones": ["a"]})
+        self.apply(profile("n1"), profile("n2"))
+        self.apply(zoned)
+        node = self.c.vm(1, "zoned")["node"]
+        spare, loss = "n2" if node == "n1" else "n1", {("no-failover", node)}
+        self.assertEqual(self.plan(profile(spare), vm("zoned", placement={"nodes": [node]})), loss)
+        self.assertEqual(self.plan(profile(spare, "b")), loss)
+        self.assertEqual(effects(self.c.kedge(1, "delete", "node-profile", spare, "--dry-run")), loss)
+        self.assertEqual(self.plan(profile("n1", "b"), profile("n2", "b"), vm("zoned", placement={"zones": ["b"]})),
+                         set())
+
     def test_a_set_without_a_free_node_names_the_remedy(self):
         apart = {"anti-affinity": {"group": "g"}}
         self.apply(vm_set("apart", 3, placement=apart))

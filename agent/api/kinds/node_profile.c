@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for node profiles. */
 #include "agent/api/kinds.h"
+#include "agent/api/placement.h"
+#include "agent/node/profiles.h"
 
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
@@ -9,9 +11,24 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
+static void add_effects(struct api *api, const char *name, struct buf *effects)
+{
+	struct node_profile_spec empty = {0};
+	struct admission a = {0};
+	struct node *supposed;
+
+	text_fit(empty.name, sizeof empty.name, name);
+	supposed = node_leads(api->node) ? node_suppose_profiles(api->node, &empty, 1) : NULL;
+	if (supposed)
+		a.stranding = node_supposed_stranding(api->node, supposed, &(struct vm_proposal){0}, 0);
+	placement_add_effect(api, &a, effects);
+	node_supposed_free(supposed);
+}
+
 const struct kind_ops node_profile_ops = {
 	.kind = &node_profile_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
 	.limit = 2 * NODES_MAX, /* a profile outlives its node */
 	.status = pack_status,
+	.deletion_effects = add_effects,
 };
