@@ -9,6 +9,7 @@ import re
 import subprocess
 
 import encrypted
+import fleets
 import harness
 import key_servers
 import kind_samples
@@ -88,6 +89,25 @@ class Resources(tofu.Case):
         self.assertIn("volume brief-1.root is erased", self.tf.run("plan"))
         self.c.command(1, "vm", "kill", "brief-1")
         self.assertIn("2 destroyed", self.tf.destroy())
+
+    def test_a_protected_disk_keeps_its_vm(self):
+        self.tf.add("vm", "vital", **STOPPED, delete_disks=True,
+                    disks=[{"name": "root", "size": "1MiB", "protect": True}])
+        self.tf.apply()
+        self.assertIn("volume 'vital.root' is protected", self.tf.apply("-destroy", status=1))
+        self.assertTrue(self.get("vm", "vital"))
+
+    def test_a_rollout_is_awaited_until_the_timeout(self):
+        with harness.NoGuests(1, name="site") as site:
+            site.command(1, "fleet", "enrol", "--role", "admin", fleets.token(self.c, "far"))
+            rollout = self.tf.add("fleet_rollout", "r", soak="1s", documents="kind: project\nname: a\n")
+            self.tf.apply()
+            self.assertEqual(self.get("fleet-rollout", "r")["health"]["state"], "ready")
+            rollout.update(soak="1h", documents="kind: project\nname: b\n")
+            self.tf.env["KEDGE_WAIT_TIMEOUT"] = "1s"
+            self.assertIn("Not ready", self.tf.apply())
+        self.c.command(1, "delete", "fleet-rollout", "r")
+        self.c.command(1, "delete", "fleet-site", "far")
 
     def test_spellings_and_defaults_are_not_drift(self):
         self.tf.add("network", "plant", bridge="br0", nodes={"n2": {"bridge": "br2"}, "n1": {"bridge": "br1"}})

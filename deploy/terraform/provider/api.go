@@ -155,6 +155,8 @@ func (c *client) hasOnlyOfflineReplicas(r *resource) bool {
 	return true
 }
 
+var errWaitTimeout = errors.New("wait_timeout")
+
 // await polls an object until obstacle, which receives nil if it does not exist, returns "".
 func (c *client) await(plural, name string, obstacle func(*resource) string) error {
 	deadline := time.Now().Add(c.waitTimeout)
@@ -168,8 +170,8 @@ func (c *client) await(plural, name string, obstacle func(*resource) string) err
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("the change is committed, but after %v (wait_timeout), '%s' is %s", c.waitTimeout, name,
-				reason)
+			return fmt.Errorf("the change is committed, but after %v (%w), '%s' is %s", c.waitTimeout, errWaitTimeout,
+				name, reason)
 		}
 		if !c.pause() {
 			return errors.New("interrupted while waiting; the change is committed")

@@ -4,7 +4,10 @@
 
 package main
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 type health struct{ State, Reason, Needs string }
 
@@ -14,13 +17,15 @@ func (ch *change) awaitHealth(c *client) error {
 		if last = (health{State: "ready"}); r != nil && r.Health != nil {
 			last = *r.Health
 		}
-		// A rollout can take days, and a timeout would taint it.
-		isRolling := ch.kind.name == "fleet-rollout" && last.Reason != "starting"
-		if last.State == "ready" || last.Needs != "" || isRolling {
+		if last.State == "ready" || last.Needs != "" {
 			return ""
 		}
 		return fmt.Sprintf("still %s: %s", last.State, last.Reason)
 	})
+	// A rollout can take days, and an error would taint it.
+	if ch.kind.name == "fleet-rollout" && errors.Is(err, errWaitTimeout) {
+		err = nil
+	}
 	switch {
 	case err != nil, last.State == "ready", last.Needs == "restart": // submit has warned of that
 	case last.Needs == "repair":

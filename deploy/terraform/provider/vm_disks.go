@@ -103,6 +103,18 @@ func (ch *change) planDiskReplacement(schema *field, volume string, disk, prior 
 	}
 }
 
+const protectedDisk = "volume '%s' is protected; first apply protect = false or delete_disks = false"
+
+// protectedVolume returns the volume of an own disk that cannot be erased, or "".
+func protectedVolume(vm object) string {
+	for _, name := range ownVolumes(vm) {
+		if diskIn(vm, name)["protect"] == true {
+			return name
+		}
+	}
+	return ""
+}
+
 func (ch *change) announceDiskFate() {
 	volumes := strings.Join(ownVolumes(ch.prior), ", ")
 	switch {
@@ -110,6 +122,8 @@ func (ch *change) announceDiskFate() {
 	case ch.prior["delete_disks"] != true:
 		ch.warn("Disks will be kept", "These volumes remain after VM '%s' is deleted: %s. To erase them: "+
 			"kedge volume rm NAME", ch.name(), volumes)
+	case protectedVolume(ch.prior) != "":
+		ch.fail("Protected disk", protectedDisk, protectedVolume(ch.prior))
 	case ch.planned != nil && ch.planned["delete_disks"] != true:
 		ch.fail("delete_disks is still in effect", "Replacing VM '%s' would erase %s. Apply delete_disks = false "+
 			"before the other changes.", ch.name(), volumes)
@@ -163,6 +177,9 @@ func (ch *change) volumesToErase(c *client) ([]*resource, error) {
 		if err != nil {
 			return nil, err
 		} else if volume != nil && volume.Status["vm"] == ch.name() {
+			if volume.Spec["protect"] == true {
+				return nil, fmt.Errorf(protectedDisk, name)
+			}
 			volumes = append(volumes, volume)
 		}
 	}
