@@ -199,7 +199,8 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
 		     ? 0
 		     : ctl_files_check(api, c->parsed.root, e);
-	return rc == 0 && c->applying->dry_run ? end_dry_run(api, c, e) : rc;
+	/* A source adds its deletions first, and then checks the quotas itself. */
+	return rc == 0 && c->applying->dry_run && !c->is_split ? end_dry_run(api, c, e) : rc;
 }
 
 static int run(struct api *api, const struct msgpack_object *params, bool allow_flat, struct change *c, struct err *e)

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Plans, health and protection (docs/guides/changes.md), with stand-in guests."""
+import contextlib
 import json
 import socket
 
+import git_server
 import harness
 import stand_ins
 import traffic
@@ -54,6 +56,19 @@ class Changes(harness.ClusterCase):
         self.apply(vm("safe", run=False, protect=False), {**volume, "protect": False})
         for kind in ("vm", "volume"):
             self.c.command(1, "delete", kind, "safe")
+
+    def test_a_protected_member_blocks_only_the_pruning_of_its_set(self):
+        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.70/24", "dev", "br0")
+        with traffic.inside(self.c.hub):
+            repo = self.enterContext(contextlib.closing(git_server.Repository("10.77.0.70")))
+        repo.commit({"a.yaml": text_of(vm_set("held"))})
+        self.apply({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca, "signers": repo.signers,
+                    "prune": True})
+        self.addCleanup(self.c.command, 1, "delete", "source", "git")
+        self.c.command(1, "vm", "set", "held-1", "protect=true")
+        repo.commit({"a.yaml": text_of(vm("unrelated", run=False))})
+        self.assertEqual(self.c.kedge(1, "source", "sync", "git")["drift"],
+                         ["vm-set held: will be pruned once it is not protected"])
 
     def test_a_loss_of_failover_is_predicted(self):
         self.apply(vm("ha"))

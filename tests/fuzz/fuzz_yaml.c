@@ -13,6 +13,7 @@ static const char *const seeds[] = {
 	"disks: [{name: root, size: 4GiB, replicas: 2}, {name: more, size: 1.5GiB, image: debian}]\n"
 	"cloud-init: {user-data: ./user-data, meta-data: ./meta-data}\n",
 	"kind: volume\nname: scratch\nsize: 12MiB\nreplicas: 3\nimage: \"debian-12\"\n---\nkind: vm\nname: a\n",
+	"kind: project\nname: shop\naddresses: [10.0.0.1, 10.0.1.0/28, 10.0.2.1-10.0.2.9, 0.0.0.0/0]\n",
 	"# nothing but \xc3\xa4 comment\n---\n...\n",
 	"kind: &a vm\nname: *a\nmemory: !!int 64\nvcpus: 0x2\nrun: yes\n",
 };

@@ -2,6 +2,40 @@
  * Stores the inventory of a source as an internal resource. */
 #include "features/gitops/api/source_inventory.h"
 
+#define PRUNED_BYTES_MAX (RESOURCE_LARGE_BYTES_MAX - 1024) /* of the inventory, before one more pruned VM */
+
+static void load_pruned(const struct msgpack_object *list, struct inventory *ret)
+{
+	for (size_t i = unpack_count(list); i-- > 0 && ret->n_pruned < ARRAY_LEN(ret->pruned);) {
+		struct pruned_vm *vm = &ret->pruned[ret->n_pruned++];
+
+		(void)unpack_str(unpack_at(unpack_at(list, i), 0), vm->name, sizeof vm->name);
+		(void)unpack_str(unpack_at(unpack_at(list, i), 1), vm->uuid, sizeof vm->uuid);
+		(void)unpack_str(unpack_at(unpack_at(list, i), 2), vm->volume, sizeof vm->volume);
+	}
+}
+
+/* The newest come first, so that a full inventory forgets the oldest. */
+static void pack_pruned(struct api *api, const struct inventory *inventory, struct pack *p)
+{
+	struct store_volume volume;
+
+	pack_key(p, "pruned");
+	pack_array(p);
+	for (size_t i = inventory->n_pruned; i-- > 0 && p->out->len < PRUNED_BYTES_MAX;) {
+		const struct pruned_vm *vm = &inventory->pruned[i];
+
+		if (!store_volume_by_id(api->store, vm->volume, &volume))
+			continue;
+		pack_array(p);
+		pack_str(p, vm->name);
+		pack_str(p, vm->uuid);
+		pack_str(p, vm->volume);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
 struct inventory *inventory_load(struct api *api, const char *source)
 {
 	struct inventory *inventory = xcalloc(1, sizeof *inventory);
@@ -29,6 +63,7 @@ struct inventory *inventory_load(struct api *api, const char *source)
 		(void)unpack_str(unpack_at(unpack_at(objects, i), 0), key->kind, sizeof key->kind);
 		(void)unpack_str(unpack_at(unpack_at(objects, i), 1), key->name, sizeof key->name);
 	}
+	load_pruned(unpack_key(root, "pruned"), inventory);
 	unpack_free(&u);
 	buf_free(&stored);
 	return inventory;
@@ -58,6 +93,8 @@ void inventory_put(struct api *api, const char *source, const struct inventory *
 		pack_end(&p);
 	}
 	pack_end(&p);
+	if (store_level(api->store) >= FEATURE_AUTOMATION)
+		pack_pruned(api, inventory, &p);
 	pack_end(&p);
 	put.spec = (struct message_bin){packed.data, packed.len};
 	change_add(c, &command_resource_expect_type, &(struct command_resource_expect){put.key, inventory->revision});

@@ -187,9 +187,11 @@ static bool has_kernel(struct api *api, const struct resource_key *key)
 /* Why an object that the source may delete stays for now, or NULL. */
 static const char *obstacle(struct api *api, const struct resource_key *key)
 {
+	const struct kind_ops *ops = kind_ops_named(key->kind);
 	struct resource_key user;
 
-	if (store_is_protected(api->store, key->kind, key->name))
+	if (store_is_protected(api->store, key->kind, key->name) ||
+	    (ops->check_delete && ops->check_delete(api, key, &(struct err){0}) < 0))
 		return "will be pruned once it is not protected";
 	if (has_kernel(api, key))
 		return "not pruned, because a revert would not restore its kernel or container: delete it by hand";
@@ -225,6 +227,8 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 			continue;
 		if (!obstacle(plan->api, key)) {
 			rc = add_deletion(plan, key, e);
+			if (strcmp(key->kind, "vm") == 0)
+				inventory_remember_vm(plan->api, next, key->name);
 		} else if (next->n < ARRAY_LEN(next->objects)) {
 			next->objects[next->n++] = *key;
 			add_drift(plan, key, obstacle(plan->api, key), NULL);
@@ -257,6 +261,7 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 	if (list_objects(plan, next, e) < 0 || (is_new && check_other_sources(plan, next, e) < 0))
 		return e->code;
 	sort_changes(plan, applies);
+	inventory_revive_vms(plan->api, next, c);
 	if (applies)
 		next->applied_index = 0;
 	if (prune(plan, old, next, e) < 0 || check_quotas(plan, e) < 0)

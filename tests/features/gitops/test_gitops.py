@@ -151,6 +151,20 @@ class GitOps(harness.ClusterCase):
         for kept in ("vm stays", "vm released", "vm manual", "volume data", "volume pruned.root"):
             self.assertTrue(self.get(*kept.split()), kept)
 
+    def test_a_revert_restores_the_identity_of_a_vm(self):
+        names, disks = ("reverted", "erased"), [{"name": "root", "size": "1MiB"}]
+        files = {"site/a.yaml": vm("anchor"), "site/b.yaml": "".join(vm(name, disks=disks) for name in names)}
+        self.repo.commit(files)
+        self.define(prune=True)
+        before = {name: self.c.vm(1, name)["uuid"] for name in names}
+        self.repo.commit({"site/b.yaml": None})
+        self.assertEqual((self.sync()["objects"], self.get("vm", "reverted")), (1, ""))
+        self.kedge("delete", "volume", "erased.root")
+        self.until(lambda: not self.get("volume", "erased.root"), "the disk is erased")
+        self.repo.commit(files)
+        self.sync()
+        self.assertEqual([name for name in names if self.c.vm(1, name)["uuid"] == before[name]], ["reverted"])
+
     def test_pruning_spares_namesakes_sites_and_secrets(self):
         self.repo.commit({"site/a.yaml": vm("anchor"), "site/b.yaml": vm("namesake") + vm("recreated") +
                           document("fleet-site", "shop") + document("secret", "pin", value="1")})
@@ -285,6 +299,9 @@ class GitOps(harness.ClusterCase):
         self.c.apply(1, document("project", "small", quota={"vms": 1}))
         self.repo.commit({"site/a.yaml": vm("small1")})
         self.define(in_project="small", prune=True)
+        self.repo.commit({"site/a.yaml": vm("renamed")})
+        self.assertEqual(self.sync("--dry-run")["prunes"], ["vm small1"])
+        self.sync()
         head = self.repo.commit({"site/a.yaml": vm("small2") + vm("small3")})
         self.fails("refused", "quota")  # only the store checks the quota of a commit that prunes
         self.c.apply(1, document("project", "small", quota={"vms": 3}))
