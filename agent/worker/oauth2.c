@@ -59,7 +59,7 @@ int oauth2_get_token(const struct worker *w, const struct oauth2_client *client,
 	r = oauth2_parse(response);
 	if (rc < 0) {
 		if (r.reason)
-			http_quote(r.reason, strlen(r.reason),
+			http_quote(r.reason, strcspn(r.reason, "\r\n"),
 				   (const char *[]){client->secret, client->refresh_token, NULL}, e);
 	} else if (!r.token || !oauth2_is_token(r.token)) {
 		rc = err_set(e, -EINVAL, "the response has no valid access_token; check oauth2.token-url");
