@@ -16,6 +16,7 @@ _Static_assert(sizeof PREFIX + 20 + SETTINGS_MAX * MARK_BYTES <= HYPERVISOR_STAM
 struct setting {
 	const char *field;
 	char mark[MARK_BYTES];
+	bool is_unset; /* then the stamp has no mark that starts like this one */
 };
 
 /* Frees @value. */
@@ -39,6 +40,24 @@ static void add_static_settings(const struct vm_card *nic, struct buf *ret)
 		buf_printf(ret, " %s", nic->search[i].text);
 }
 
+/* The mark starts with "-n" and the slot, so that removed settings differ from a removed NIC. */
+static struct setting setting_of_nic(const struct vm_card *nic)
+{
+	struct buf value = {0};
+	struct setting s;
+	bool is_unset;
+
+	add_static_settings(nic, &value);
+	is_unset = value.len == 0;
+	s = setting_of("networks", &value);
+	s.is_unset = is_unset;
+	s.mark[1] = 'n';
+	s.mark[2] = (char)('0' + nic->slot);
+	if (is_unset)
+		s.mark[3] = '\0';
+	return s;
+}
+
 static size_t list_settings(struct store *store, const char *vm, const struct vm_spec *spec,
 			    struct setting ret[SETTINGS_MAX])
 {
@@ -56,11 +75,8 @@ static size_t list_settings(struct store *store, const char *vm, const struct vm
 	for (size_t i = 0; i < spec->login.n_ssh_keys; i++)
 		buf_printf(&value, "%s %s\n", spec->login.user, spec->login.ssh_keys[i].key);
 	ret[n++] = setting_of("login", &value);
-	for (size_t i = 0; i < spec->n_networks; i++) {
-		add_static_settings(&spec->networks[i], &value);
-		if (value.len > 0)
-			ret[n++] = setting_of("networks", &value);
-	}
+	for (size_t i = 0; i < spec->n_networks; i++)
+		ret[n++] = setting_of_nic(&spec->networks[i]);
 	return n;
 }
 
@@ -79,7 +95,8 @@ void start_stamp_write(struct store *store, const char *vm, const struct vm_spec
 
 	(void)snprintf(ret, HYPERVISOR_STAMP_BYTES, PREFIX "%llu", (unsigned long long)revision_of(store, vm));
 	for (size_t i = 0, n = list_settings(store, vm, spec, settings); i < n; i++)
-		memcpy(ret + strlen(ret), settings[i].mark, MARK_BYTES);
+		if (!settings[i].is_unset)
+			memcpy(ret + strlen(ret), settings[i].mark, MARK_BYTES);
 }
 
 void start_stamp_compare(struct store *store, const char *vm, const struct vm_spec *spec, const struct buf *args,
@@ -98,7 +115,7 @@ void start_stamp_compare(struct store *store, const char *vm, const struct vm_sp
 	if (ret->started == ret->compared)
 		return;
 	for (size_t i = 0, n = list_settings(store, vm, spec, settings); i < n; i++)
-		if (!strstr(stamp, settings[i].mark) &&
+		if ((strstr(stamp, settings[i].mark) != NULL) == settings[i].is_unset &&
 		    (strcmp(settings[i].field, "networks") != 0 || !strstr(ret->text, "networks")))
 			restart_add(ret->text, settings[i].field);
 }

@@ -70,6 +70,12 @@ class Changes(harness.ClusterCase):
         self.assertEqual(self.c.kedge(1, "source", "sync", "git")["drift"],
                          ["vm-set held: will be pruned once it is not protected"])
 
+    def test_a_return_to_dhcp_waits_for_a_restart(self):
+        self.apply({"kind": "network", "name": "plain", "managed": True, "encrypt": False},
+                   vm("fixed", networks=[{"network": "plain", "dns": ["192.0.2.1"]}]))
+        self.c.apply(1, text_of(vm("fixed", networks=["plain"])))
+        self.c.wait_for(lambda: self.get("vm", "fixed")["health"].get("needs") == "restart", 30, "it needs a restart")
+
     def test_a_loss_of_failover_is_predicted(self):
         self.apply(vm("ha"))
         self.assertEqual(self.plan(vm("ha", description="new")), set())
