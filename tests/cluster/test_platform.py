@@ -138,7 +138,7 @@ class Definitions(harness.ClusterCase):
         self.assertIn("use another one for the disk", self.refused("vm", "set", "old", "firmware=uefi"))
 
     def test_invalid_definitions(self):
-        many = "disks: [%s]" % ", ".join("{name: d%d, size: 1MiB}" % i for i in range(8))
+        many = "disks: [%s]" % ", ".join("{name: d%d, size: 1MiB}" % i for i in range(16))
         for fields, reason in (("secure-boot: true", "secure-boot requires firmware: uefi"),
                                ("tpm: true", "tpm requires firmware: uefi"),
                                ("cdrom: [missing]", "image 'missing' not found"),
@@ -147,7 +147,7 @@ class Definitions(harness.ClusterCase):
                                ("boot-order: [disk, disk]", "lists disk twice"),
                                ("boot-order: [floppy]", "cdrom"),
                                ("devices: compatible\n" + many, "at most 6 disks and CD-ROM drives"),
-                               ("firmware: uefi\n" + many, "at most 7 other disks")):
+                               ("firmware: uefi\n" + many, "at most 15 other disks")):
             self.assertIn(reason, self.refused("apply", "-f", "-", text=VM % ("bad", fields)))
         self.assertIn("at most 54", self.refused("apply", "-f", "-", text=VM % ("x" * 55, "firmware: uefi")))
         self.assertIn("--disk SIZE", self.refused("vm", "create", "bad", "--cdrom", "uefi"))
