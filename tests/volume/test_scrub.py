@@ -179,6 +179,9 @@ class OfTwo(Scrub):
             c.flush()
         self.e.propose("member", "disk", "+2")
         self.e.wait_in_sync("disk", [1, 2])
+        self.e.wait_settled("disk")
+        with self.e.client(1, "disk") as c:
+            c.write(8 * MIB, self.content[:4096])  # completes once the primary acts in the new epoch
         self.assertEqual(self.bytes_at(2, 8 * MIB, MIB), self.content[:MIB])
         self.assertEqual(self.verify()["undecided"], 0)
 
