@@ -142,10 +142,14 @@ class Parts(test_backups.StoppedVms):
     def test_a_schedule_shows_its_next_runs(self):
         self.define("late")
         self.add_policy("vms: [late], schedule: 'daily at 05:00, Europe/Berlin', drill: {schedule: monthly 04:00}")
-        row = self.c.wait_for(lambda: self.summary("late")["points"] and self.summary("late"), 60, "a first point")
-        run = datetime.datetime.fromisoformat(row["next_run"]).astimezone(zoneinfo.ZoneInfo("Europe/Berlin"))
-        self.assertEqual(run.strftime("%H:%M"), "05:00")
-        self.assertIn("-01T04:00", row["next_drill"])
+        self.c.wait_for(lambda: self.summary("late")["points"], 60, "a first point")
+
+        def next_run():
+            run = datetime.datetime.fromisoformat(self.summary("late")["next_run"])
+            return run.astimezone(zoneinfo.ZoneInfo("Europe/Berlin")).strftime("%H:%M")
+
+        self.c.wait_for(lambda: next_run() == "05:00", 60, "the first run is over")
+        self.c.wait_for(lambda: "-01T04:00" in str(self.summary("late")["next_drill"]), 60, "the drill is scheduled")
 
     def test_a_policy_that_matches_nothing_is_reported(self):
         self.add_policy("vms: [typo]")
