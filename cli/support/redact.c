@@ -14,7 +14,7 @@
 static const char *const public_fields[] = {"address", "branch",  "bridge", "cidr",  "digest", "directory", "expires",
 					    "from",    "gateway", "group",  "id",    "image",  "mac",       "mount",
 					    "pcrs",    "port",    "reason", "scope", "secret", "server",    "subnet",
-					    "to",      "uplink",  "user",   "window"};
+					    "to",      "uplink",  "url",    "user",  "window"};
 
 struct redaction {
 	const char *private_keys[PRIVATE_KEYS_MAX];
