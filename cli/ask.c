@@ -17,7 +17,8 @@ void ask_begin(struct pack *p, struct buf *params)
 	pack_map(p);
 }
 
-static int ask(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e)
+int ask_within(const struct args *args, const char *method, struct pack *p, usec_t timeout, struct rpc_answer *ret,
+	       struct err *e)
 {
 	struct rpc_target target = {0};
 	int rc = project_pack(args, p, e);
@@ -26,7 +27,7 @@ static int ask(const struct args *args, const char *method, struct pack *p, stru
 	if (rc == 0)
 		rc = context_find(args, &target, e);
 	if (rc == 0)
-		rc = rpc_call(&target, method, p->out, deadline_request(TIMEOUT_USUAL), ret, e);
+		rc = rpc_call(&target, method, p->out, deadline_request(timeout), ret, e);
 	buf_free(p->out);
 	return rc;
 }
@@ -57,14 +58,14 @@ int ask_connect_bulk(const struct args *args, struct net_client **ret, struct er
 int ask_read(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
 	pack_kv_bool(p, "stale", args->stale);
-	return ask(args, method, p, ret, e);
+	return ask_within(args, method, p, TIMEOUT_USUAL, ret, e);
 }
 
 int ask_change(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
 	pack_kv_u64(p, "session", random_u64());
 	pack_kv_u64(p, "num", 1);
-	return ask(args, method, p, ret, e);
+	return ask_within(args, method, p, TIMEOUT_USUAL, ret, e);
 }
 
 int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct ask_param *params,
@@ -87,7 +88,7 @@ int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err
 
 	ask_begin(&p, &params);
 	pack_kv_bool(&p, "stale", true);
-	return ask(args, "status", &p, ret, e);
+	return ask_within(args, "status", &p, TIMEOUT_USUAL, ret, e);
 }
 
 /* ---- showing ---- */

@@ -134,6 +134,9 @@ bool confirmed(const struct args *args, const char *word);
 void ask_begin(struct pack *p, struct buf *params);
 int ask_read(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e);
 int ask_change(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e);
+/* Like those, but it adds neither stale nor a session, and @timeout is the default. */
+int ask_within(const struct args *args, const char *method, struct pack *p, usec_t timeout, struct rpc_answer *ret,
+	       struct err *e);
 
 enum ask_mode { ASK_READ, ASK_CHANGE };
 struct ask_param {

@@ -13,16 +13,7 @@
 int backup_ask_patiently(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret,
 			 struct err *e)
 {
-	struct rpc_target target = {0};
-	int rc = project_pack(args, p, e);
-
-	pack_end(p);
-	if (rc == 0)
-		rc = context_find(args, &target, e);
-	if (rc == 0)
-		rc = rpc_call(&target, method, p->out, deadline_request(PATIENCE), ret, e);
-	buf_free(p->out);
-	return rc;
+	return ask_within(args, method, p, PATIENCE, ret, e);
 }
 
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
