@@ -119,11 +119,11 @@ class Appliance(harness.ClusterCase):
         c.wait_for(lambda: self.passing()[0] == {"none"}, 30, "the trunk is closed")
 
     def plug_in(self, link):
-        master, slave = (self.enterContext(open(fd, "r+b", 0)) for fd in os.openpty())
-        tty.setraw(slave)
+        controller, terminal = (self.enterContext(open(fd, "r+b", 0)) for fd in os.openpty())
+        tty.setraw(terminal)
         link.unlink(missing_ok=True)
-        link.symlink_to(os.ttyname(slave.fileno()))
-        return master
+        link.symlink_to(os.ttyname(terminal.fileno()))
+        return controller
 
     def test_a_serial_port(self):
         link = pathlib.Path("/dev/ttyKEDGE" + self.c.tag)
