@@ -50,4 +50,10 @@
 #define FEATURE_APPLIANCES 11 /* CPU topology, BIOS UUID, unplugged NICs, VLAN trunks and serial ports */
 #define FEATURE_BUILDS     11 /* imports and container builds on a node */
 
+#define FEATURE_CHECKSUMS     12 /* replicas keep checksums of their blocks */
+#define FEATURE_REFLINKS      12 /* snapshots that share blocks with their replicas; scheduled snapshots */
+#define FEATURE_DEVICE_HEALTH 12 /* nodes report the health of their storage devices */
+#define FEATURE_MANAGEMENT    12 /* the management address, and sessions that every node accepts */
+#define FEATURE_REVERTS       12 /* a revert restores the identity of everything that a source pruned */
+
 #endif
