@@ -20,9 +20,10 @@ FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--d
 FLAGS += ["--disable-features=SpareRendererForSitePerProcess,PreloadTopChromeWebUI,WebUIOmniboxPopup,"
           "WebUIOmniboxAimPopup,BackForwardCache,RenderDocument"]
 
-# Only a modal dialog's elements can be used while it is open.
+# Only the topmost dialog's elements can be used while it is open.
 FIND = """const [selector, text] = arguments;
-return [...(document.querySelector('dialog[open]') ?? document).querySelectorAll(selector)].find(element =>
+const dialog = document.activeElement?.closest('dialog[open]') ?? [...document.querySelectorAll('dialog[open]')].pop();
+return [...(dialog ?? document).querySelectorAll(selector)].find(element =>
     element.checkVisibility() && (text === null || element.innerText.trim() === text)) ?? null;"""
 # A button can become disabled at any moment, and then ignores the click.
 PREPARE_CLICK = """window.wasClicked = false;

@@ -52,7 +52,7 @@ function diffView(change: Change): Child {
       h('td', {}, TAKES_EFFECT[counts] ?? counts))))));
 }
 
-function changeView(change: Change): VNode {
+export function changeView(change: Change): VNode {
   const verb = { create: 'Create', update: 'Update', none: 'No changes to' }[change.action];
   return h('div.change', {},
     h('h3', {}, badge(change.action === 'none' ? 'off' : 'good', `${verb} ${words(change.kind)} ${change.name}`)),
