@@ -24,7 +24,7 @@ FLAGS += ["--disable-features=SpareRendererForSitePerProcess,PreloadTopChromeWeb
 FIND = """const [selector, text] = arguments;
 const dialog = document.activeElement?.closest('dialog[open]') ?? [...document.querySelectorAll('dialog[open]')].pop();
 return [...(dialog ?? document).querySelectorAll(selector)].find(element =>
-    element.checkVisibility() && (text === null || element.innerText.trim() === text)) ?? null;"""
+    element.checkVisibility() && [null, element.innerText?.trim(), element.ariaLabel].includes(text)) ?? null;"""
 # A button can become disabled at any moment, and then ignores the click.
 PREPARE_CLICK = """window.wasClicked = false;
 arguments[0].scrollIntoView({block: 'center'});
@@ -133,6 +133,18 @@ class Browser:
                 element.send_keys(Keys.CONTROL, "a", Keys.NULL, Keys.DELETE, text)
             return element.get_property("value") == text
         self.wait(attempt, "%s can be filled in" % name)
+
+    def navigate(self, section, *links):
+        self.click(section, ".sidebar a > span")
+        for text in links:
+            self.click(text, "main a")
+
+    def submit(self, button, **fields):
+        """Fills in the open dialog, and returns when it has closed."""
+        for name, text in fields.items():
+            self.fill(name, text)
+        self.click(button, "dialog button")
+        self.wait(lambda: not self.texts("dialog[open]"), "the dialog closes")
 
     def value(self, name):
         return self.wait(lambda: self.find('[name="%s"]' % name), name).get_property("value")

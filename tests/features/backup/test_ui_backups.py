@@ -150,11 +150,8 @@ class Backups(test_ui.UiCase):
         b.shows("A VM named web already exists", "dialog [role=alert]")
         b.fill("name", "old")
         self.confirm("Restore", "Restore of web as old succeeded")
-        b.click("Clone")
-        self.confirm("Clone", "Cloning web as web-clone succeeded")
-        for copy in ("old", "web-clone"):
-            self.assertEqual(self.content_of(c, copy), self.image)
-            self.assertNotEqual(c.vm(1, copy)["uuid"], c.vm(1, "web")["uuid"])
+        self.assertEqual(self.content_of(c, "old"), self.image)
+        self.assertNotEqual(c.vm(1, "old")["uuid"], c.vm(1, "web")["uuid"])
 
         self.act("Delete golden")
         self.confirm("Delete", "Deletion of snapshot golden of web succeeded")

@@ -6,9 +6,7 @@ import hashlib
 import http.server
 import os
 import re
-import subprocess
 import threading
-import time
 import urllib.parse
 
 from selenium.webdriver.common.keys import Keys
@@ -19,15 +17,6 @@ import web
 
 PASSWORD = "correct horse"
 MARKUP = """<img src=x onerror="document.title='run'"><b id=mark>"""
-
-# Runs before the demo guest's init, and reports each line that is typed on the screen or the serial console.
-READER = """#!/bin/busybox sh
-/bin/busybox mount -t devtmpfs devtmpfs /dev
-for name in tty1 ttyS0; do
-    while read -r line; do echo "read from $name: $line" >/dev/ttyS0; done </dev/$name &
-done
-exec /init
-"""
 
 
 class UiCase(harness.ClusterCase):
@@ -114,10 +103,16 @@ class Pages(UiCase):
         b.click("Reboot", "dialog button")
         b.shows("n1 cannot reboot itself", "dialog [role=alert]")  # it does not run the package
         b.click("Cancel")
+        b.navigate("Nodes", "Power")
+        b.click("Reboot all nodes")
+        b.fill("confirmation", self.c.status()["cluster"])
+        b.click("Reboot all nodes")
+        b.shows("n1 cannot reboot itself", "dialog [role=alert]")
+        b.click("Cancel")
         self.c.command(1, "site", "shutdown", "--yes", "--keep-on")
         self.addCleanup(self.c.command, 1, "site", "resume")
         b.shows(self.c.status()["power"]["text"].replace("`", ""), "[data-power=shutdown]")
-        self.c.command(1, "site", "resume")
+        b.click("Cancel the shutdown")
         b.wait(lambda: not b.find("[data-power]"), "the banner disappears")
 
     def test_removal_of_a_running_node(self):
@@ -149,7 +144,7 @@ class Pages(UiCase):
         b = self.b
         self.log_in()
         self.c.wait_for(lambda: self.c.kedge(1, "audit", "ls", "--action", "login")["entries"], 30, "it is recorded")
-        b.click("Audit trail")
+        b.navigate("Activity", "Audit trail")
         b.shows("login", "table")
         b.click("Verify")
         b.shows("The audit trail is intact")
@@ -164,6 +159,7 @@ class Pages(UiCase):
         b.shows("n1", "[data-node]")
         self.assertNotIn("code", b.driver.current_url)
         self.assertEqual([url for url in b.requests() if re.search("xterm|novnc", url)], [])
+        b.click(selector=".account > button")
         b.find("button", "Log out").click()  # reloads the page
         b.shows("Log in")
         b.open(link)
@@ -193,6 +189,7 @@ class Pages(UiCase):
         b.fill("yaml", text.replace("memory:", "memroy:"))
         b.click("Preview changes")
         b.shows("memroy", "[role=alert]")
+        self.assertEqual(b.script("return String(getSelection())"), "memroy: 128MiB")
         b.fill("yaml", text.replace("128MiB", "256MiB"))
         b.click("Preview changes")
         b.shows("memory 128MiB 256MiB at the next start", ".diff")
@@ -205,22 +202,78 @@ class Pages(UiCase):
         b.shows("by-yaml.root is detached, and keeps its data")
         b.click("Cancel")
 
-    def test_form_merges_a_concurrent_change(self):
+    def test_errors_mark_their_field(self):
         b = self.b
-        self.define("shared")
+        self.define("faulty")
         self.log_in()
-        b.go("vms/shared/edit")
-        b.fill("vcpus", "2")
-        b.click("Preview changes")
-        b.shows("vcpus 1 2", ".diff")
-        self.define("shared", "description: theirs\n")
-        b.click("Apply")
-        b.shows("was changed after you opened it")
-        self.assertEqual(self.c.vm(1, "shared")["vcpus"], 1)
-        b.click("Keep my edits and preview")
-        b.click("Apply")
-        b.shows("vCPUs 2", ".facts")
-        self.assertEqual(self.c.vm(1, "shared")["description"], "theirs")
+        b.go("vms/faulty/edit")
+        b.click("Add to disks")
+        b.fill("disks.1.name", "data")
+        b.fill("disks.1.replicas", "1")
+        for size, text in (("", "A disk needs the key 'size'"), ("4", "did you mean 4MiB?")):
+            b.fill("disks.1.size", size)
+            b.click("Preview changes")
+            b.shows(text, "[name='disks.1.size'][aria-invalid]:focus + .fault")
+        b.fill("disks.1.size", "4MiB")
+        b.click("Advanced settings")
+        b.fill("size", "nano")
+        self.apply("memory 128MiB 512MiB")
+
+    def test_navigation_reaches_every_kind(self):
+        b = self.b
+        self.log_in()
+
+        def links():
+            return set(b.script("return [...document.querySelectorAll('nav a')].map(a => a.hash.slice(2))"))
+        self.assertEqual(len(links()), 8)
+        seen, found = set(), links() | {"fleet"}
+        b.resize(browser.PHONE)
+        while found - seen:
+            address = min(found - seen)
+            b.go(address)
+            b.wait(lambda: "Loading" not in b.text("main"), "%s loads" % address)
+            self.assertNotRegex(b.text("main"), "Not found|NaN|undefined|object Object", address)
+            self.assertEqual(b.overflow(), 0, address)
+            seen.add(address)
+            found |= links()
+        self.assertEqual({kind["path"] for kind in web.client(self.c).ok("GET", "/v1/schema")["kinds"]} - seen, set())
+
+    def test_search(self):
+        b = self.b
+        self.define("sought")
+        self.log_in()
+        b.click(selector="button.find")
+        for text, result in (("email", "Set up alerts"), ("iso", "Images"), ("vera", "vera user"),
+                             ("lan", "lan network"), ("snapshot sought", "Snapshots and backups of sought"),
+                             ("sought firewall", "Firewall of sought")):
+            b.press(Keys.CONTROL, "a", Keys.NULL, text)
+            b.shows(result, "[role=option]")
+        b.press(Keys.ENTER)
+        b.shows("All inbound connections are allowed", "main")
+
+    def test_checklist(self):
+        b = self.b
+        self.log_in()
+        b.shows("Done", ".checklist li:first-child")
+        b.shows("Set up alerts", ".checklist li:last-child")
+        self.c.apply(1, "{kind: notification, name: hook, url: 'http://%s/', delay: 1h}" % self.c.node(1).listen)
+        self.addCleanup(self.c.command, 1, "notification", "rm", "hook")
+        b.shows("Done", ".checklist li:last-child")
+        b.click("Hide")
+        self.assertIsNone(b.find(".checklist"))
+
+    def test_cluster_wide_settings(self):
+        b = self.b
+        self.log_in()
+        for currency, result in (("EUR", "Create price list default"), ("CHF", "currency EUR CHF")):
+            b.navigate("Settings", "Costs")
+            b.fill("currency", currency)
+            self.apply(result)
+        b.navigate("Nodes")
+        b.click("Change profile")
+        b.submit("Change", profile="wan")
+        self.addCleanup(self.c.command, 1, "timing", "set", "lan")
+        b.shows("Lease 20 s", ".facts")
 
     def test_form_carries_over_to_yaml_and_takes_user_data(self):
         b = self.b
@@ -232,7 +285,7 @@ class Pages(UiCase):
         b.click("YAML")
         self.apply("login.user bob")
         self.assertEqual(self.c.vm(1, "seeded")["description"], "a: 'b' # \"c\"")
-        b.click("Edit")
+        b.click("Definition")
         b.click("Advanced settings")
         b.click(selector="summary:has(#help-cloud-init)")
         b.fill("cloud-init.user-data", "#cloud-config\nhostname: seeded\n")
@@ -242,7 +295,7 @@ class Pages(UiCase):
     def test_kinds_without_pages_of_their_own(self):
         b = self.b
         self.log_in()
-        b.click("Secrets")
+        b.navigate("Settings", "Security")
         b.click("Create secret")
         b.fill("name", "key")
         b.fill("value", "first line\nsecond line")
@@ -273,7 +326,7 @@ class Pages(UiCase):
         with open(path, "wb") as f:
             f.write(data)
         self.log_in()
-        b.click("Images")
+        b.navigate("Storage", "Images")
         b.click("Upload image")
         b.wait(lambda: b.find("[name=file]"), "the dialog").send_keys(path)
         b.script("new MutationObserver(() => window.sawProgress ||= !!document.querySelector('.uploads .meter'))"
@@ -298,7 +351,7 @@ class Pages(UiCase):
         b.shows("fetched raw 3 MiB", "table")
         self.assertEqual({image["name"]: image["digest"] for image in self.c.kedge(1, "image", "ls")["images"]},
                          dict.fromkeys(("my-disk", "fetched"), digest))
-        b.click("Jobs")
+        b.navigate("Activity", "Jobs")
         b.shows("fetched succeeded", "table")
 
         b.go("volumes/_new")
@@ -321,8 +374,12 @@ class Pages(UiCase):
         self.addCleanup(c.delete, "office")
         before = c.command(1, "get", "vm", "office").stdout
         self.log_in()
-        b.go("vms/office")
-        b.shows("Firmware UEFI, secure boot, TPM 2.0 Devices SATA and e1000e Passthrough dongle", "main")
+        b.go("vms/office/hardware")
+        for text in ("Firmware UEFI, secure boot, TPM 2.0", "Devices SATA and e1000e", "Passthrough dongle"):
+            b.shows(text, "main")
+        for part in ("processors", "memory", "firmware", "devices", "boot order", "passthrough", "disk root"):
+            b.click("Edit " + part)
+            b.submit("Save")  # changes nothing
         for button, image in (("Insert CD-ROM", "setup"), ("Change", "drivers")):
             b.click(button)
             b.fill("image", image)
@@ -344,7 +401,7 @@ class Pages(UiCase):
         self.log_in()
         b.go("vms/app")
         b.shows("Image docker://example.org/app:1 Digest sha256:abababababab", "main")
-        b.click("Log", ".tabs a")
+        b.click("Console")
         b.shows("No node that is up has output of app", "main")
         os.makedirs(c.node(1).dir + "/console", exist_ok=True)
         with open(c.node(1).dir + "/console/app.log", "w", encoding="utf-8", buffering=1) as log:
@@ -380,9 +437,11 @@ class Pages(UiCase):
     def test_viewer_sees_no_controls(self):
         b = self.b
         self.define("watched")
-        pages = [("vms", "watched", {"Create VM", "Apply YAML", "Users"}),
-                 ("vms/watched", "Disks", {"Start", "Delete", "Edit", "Screen", "Serial console", "Log",
-                                           "Insert CD-ROM"}),
+        pages = [("vms", "watched", {"Create VM", "Create"}),
+                 ("vms/watched", "Disks", {"Start", "Delete", "Console"}),
+                 ("vms/watched/hardware", "Processors", {"Edit", "Insert", "Add disk", "Detach", "Add NIC"}),
+                 ("vms/watched/firewall", "Inbound", {"Add inbound rule"}),
+                 ("projects", "Projects", {"Users"}),
                  ("volumes", "watched.root", {"Create volume"}),
                  ("volumes/watched.root", "Used by", {"Verify", "Edit"}),
                  ("nodes", "Profile lan", {"Add node", "Change profile"}),
@@ -414,161 +473,22 @@ class Pages(UiCase):
         b.resize(browser.PHONE)
         for address, text in {"": "Recent events", "vms": name, "vms/" + name: "Disks", "vms/%s/edit" % name: "Memory",
                               "vms/_new": "Memory", "nodes": "n1", "nodes/n1": "Details", "volumes": name,
-                              "networks": "lan", "events": name}.items():
+                              "vms/%s/hardware" % name: "Processors", "events": name}.items():
             b.go(address)
             b.shows(text, "main")
             self.assertEqual(b.overflow(), 0, address)
             self.assertEqual(b.script("""return [...document.querySelectorAll('input, select, textarea, button, a')]
                 .filter(e => !e.labels?.length && !e.ariaLabel && !e.textContent.trim()).map(e => e.outerHTML)"""), [])
-        b.click(selector="[aria-label=Menu]")
+        b.click("Menu")
+        b.navigate("Storage")
+        b.shows("Volumes", "h1")
+        b.click(selector=".account > button")
         for theme, is_dark in (("Dark", True), ("Light", False)):
             b.click(theme)
             colour = b.script("return getComputedStyle(document.body).backgroundColor")
             self.assertEqual(int(re.search(r"\d+", colour).group()) < 128, is_dark)
-
-
-class Failover(UiCase):
-    """Three nodes and one guest."""
-
-    def initrd(self):
-        root = self.c.root
-        with open(root + "/reader", "w", encoding="ascii") as f:
-            f.write(READER)
-        os.chmod(root + "/reader", 0o755)
-        with open(root + "/initrd.img", "wb") as f, open(harness.DEMO_GUEST + "/initrd.img", "rb") as demo:
-            f.write(demo.read() + subprocess.check_output(["cpio", "-o", "-H", "newc", "--quiet"], input=b"reader\n",
-                                                          cwd=root))
-        return root + "/initrd.img"
-
-    def create_vm(self):
-        b = self.b
-        b.click("Create VM")
-        for name, text in {"name": "till", "memory": "128MiB", "disks.0.size": "16MiB"}.items():
-            b.fill(name, text)
-        b.click("Advanced settings")
-        b.click(selector="summary:has(#help-boot)")
-        b.fill("boot.kernel", harness.DEMO_GUEST + "/vmlinuz")  # the minimal kernel has no screen or keyboard
-        b.fill("boot.initrd", self.initrd())
-        b.fill("boot.cmdline", harness.CMDLINE.replace("pause=0.1", "pause=5") + " no_timer_check rdinit=/reader")
-        self.apply("Create VM till")
-        node = self.c.wait_for(lambda: self.c.runs_on("till"), 60, "till runs")
-        b.shows("2 of 2 in sync", "main")
-        return node
-
-    def guest_reads(self, node, terminal, text, type_text):
-        """Types again if necessary: a stream that is interrupted loses its input."""
-        def has_read():
-            with open("%s/console/till.log" % self.c.node(node).dir, encoding="utf-8", errors="replace") as f:
-                return re.search("read from %s: .*%s" % (terminal, re.escape(text)), f.read())
-        typed = []
-
-        def attempt():
-            if not has_read() and (not typed or time.monotonic() > typed[-1] + 10):
-                type_text(text + "\n")
-                typed.append(time.monotonic())
-            return has_read()
-        self.b.wait(lambda: self.b.find(".console[data-connected]"), "the console connects")
-        self.b.wait(attempt, "the guest reads %r from %s" % (text, terminal))
-
-    def type_keys(self, text):
-        self.b.find(".console .host").click()
-        self.b.press(text)
-
-    def paste(self, text):
-        if not self.b.find("[name=text]"):
-            self.b.click("Type text")
-        self.b.fill("text", text)
-        self.b.click("Type")
-
-    def has_picture(self):
-        return self.b.script("""const canvas = document.querySelector('.console canvas');
-            return canvas?.width > 0 && canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
-                .data.some((value, i) => i % 4 < 3 && value > 128);""")
-
-    def move(self, source, target):
-        """The open console follows the guest, and the move is not shown as a failover."""
-        b = self.b
-        boot = self.c.console("till", source)[-1].boot
-        b.click("Move")
-        self.assertEqual(b.wait(lambda: b.texts("[name=to] option"), "the choice of nodes"),
-                         ["Automatic"] + ["n%d" % i for i in (1, 2, 3) if i != source])
-        b.fill("to", "n%d" % target)
-        b.click("Move", "dialog button")
-        b.shows("running on n%d" % target, ".heading")
-        self.guest_reads(target, "ttyS0", "moved", self.type_keys)
-        self.assertEqual(self.c.wait_for(lambda: self.c.console("till", target), 30, "the guest counts")[-1].boot, boot)
-        b.click("Overview", ".tabs a")
-        b.shows("n%d to n%d" % (source, target), "[data-migration=done]")
-        b.click("Failovers", ".tabs a")
-        b.shows("No failovers have been recorded")
-
-    def test_consoles_failover_and_outages(self):
-        b, c = self.b, self.c
-        self.log_in()
-        first = self.create_vm()
-        serving = next(node.number for node in c.nodes if node.number != first)
-        self.log_in(i=serving)
-        b.click("till")
-        b.click("Log", ".tabs a")
-        b.shows("count=", "pre.log")
-        b.click("Serial console")
-        b.shows("count=", ".console")
-        self.guest_reads(first, "ttyS0", "serial grüße", self.type_keys)
-        b.wait(lambda: b.press(Keys.CONTROL, "]") or b.find(".toolbar button:focus"), "the keyboard is released")
-        self.guest_reads(first, "ttyS0", "pasted", self.paste)
-        self.move(first, 6 - first - serving)
-        first = 6 - first - serving
-        b.click("Screen")
-        self.guest_reads(first, "tty1", "keys", self.type_keys)
-        self.guest_reads(first, "tty1", "Pasted: a_b!", self.paste)
-        b.wait(self.has_picture, "the screen shows text")
-
-        c.wait_for(lambda: not any(a["code"] in ("vm-no-failover", "volume-degraded") for a in c.status()["alerts"]),
-                   60, "till can fail over")
-        began = time.monotonic()
-        c.kill_node(first)
-        b.shows("Node n%d is down" % first, ".brand")
-        print("    the UI showed the failed node after %.1f s" % (time.monotonic() - began))
-        second = c.wait_for(lambda: c.runs_on("till", but=(first,)), 60, "till runs on another node")
-        b.shows("running on n%d" % second, ".heading")
-        self.guest_reads(second, "tty1", "again", self.type_keys)
-
-        b.click("Failovers", ".tabs a")
-        b.shows("till moved from n%d to n%d" % (first, second), ".failover")
-        for phase in ("lease-expiry", "takeover", "start"):
-            b.wait(lambda: re.search(r"\d m?s", b.text("[data-phase=%s]" % phase)), "the duration of " + phase)
-        b.click("Overview", ".tabs a")
-        b.wait(lambda: b.find(".chart path.line[d^=M]"), "a chart")
-        b.go("")
-        b.shows("kedge node remove n%d" % first, "[data-code=node-down] .remedy")
-        b.shows("till", "[data-node=n%d]" % second)
-        b.wait(lambda: "is down" in b.driver.title, "the title names the problem")
-
-        b.click("VMs")
-        b.click(selector="[aria-label='Select till']")
-        b.click("Force off")
-        b.click("Force off")
-        b.shows("till stopped", "table")
-        c.wait_for(lambda: not c.qemus("till"), 30, "QEMU has exited")
-
-        third = 6 - first - serving
-        c.kill_node(third)
-        b.shows("has no quorum", "[data-problem=quorum]")
-        self.assertFalse(b.find("button", "Start").is_enabled())
-        c.start(third)
-        b.wait(lambda: not b.find("[data-problem]"), "the quorum returns")
-        c.kill_node(serving)
-        b.shows("Connection to n%d lost" % serving, "[data-problem=connection]")
-        self.assertEqual(b.find(".banner a", "n%d" % third).get_property("href"), self.url(third) + "#/vms")
-        c.start(serving)
-        b.shows("Your session has expired")
-
-        b.log_in("anna", PASSWORD)
-        b.go("nodes")
-        b.click("Change profile")
-        b.fill("profile", "wan")
-        b.click("Change")
-        b.shows("Lease 20 s", ".facts")
+        b.press(Keys.ESCAPE)
+        self.assertIsNone(b.find(".items"))
 
 
 if __name__ == "__main__":

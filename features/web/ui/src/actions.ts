@@ -12,8 +12,10 @@ import { effectsView } from './outcome';
 import { drainBlockers, query } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
+import { taskButton } from './tasks';
 import { Action, ClusterNode, Doc, Job, Kind, Parameter, Plan, Schema, Vm, Volume } from './types';
 import { changeButton, note } from './widgets';
+import { TaskId } from './wizards';
 
 interface Wording {
   label?: string;
@@ -54,6 +56,10 @@ const WORDINGS: Record<string, Wording> = {
   'volume.verify': { text: 'A scrub compares all replicas in the background.' },
   'volume.export': { applies: (v: Volume) => !v.vm, text: 'A node serves the volume over NBD, without a VM.' },
   'volume.unexport': { applies: (v: Volume) => v.exported, text: 'Clients of the export are disconnected.' },
+  'volume.unlock': {
+    isDestructive: true, applies: (v: Volume) => v.filling,
+    text: 'Use this only if a rollback cannot be completed. The volume may then hold parts of two points.',
+  },
   'volume.force': {
     label: 'Force a replica', isDestructive: true, applies: (v: Volume) => !!v.problem || v.replicas.some(r => r.kept),
     text: 'The volume continues from the chosen replica, even if it is stale. Newer writes are lost.',
@@ -83,6 +89,7 @@ const WORDINGS: Record<string, Wording> = {
   },
   'user.token': { label: 'Create token', isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
   'user.password': { label: 'Set password' },
+  'fleet-site.token': { label: 'Create token', text: 'The site enrols with this token, once.' },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
   'backup-target.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'key-provider.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
@@ -97,6 +104,8 @@ const HIDDEN = ['show', 'console', 'screen', 'agent', 'call'];
 
 /** Parameters that the address or the server supplies. */
 const IMPLICIT = ['name', 'stale', 'session', 'num'];
+
+const WIZARDS: Record<string, TaskId> = { vm: 'create-vm', user: 'add-user', notification: 'set-up-alerts' };
 
 const DELETE_TEXTS: Record<string, string> = {
   vm: 'The VM is shut down and removed. Its disks remain as volumes, and its snapshots and backups are kept.',
@@ -159,7 +168,7 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
         : await call('POST', objectPath(kind, name, action.name), { json: form.values(), isUnrepeatable: wording.isUnrepeatable });
     });
     if (isRemoval) go(listOf(kind));
-    if (typeof result.token !== 'string') return toast(`${label}: accepted for ${subject(kind, names)}`);
+    if (typeof result.token !== 'string') return toast(`${label}: ${action.name === 'test' ? 'succeeded' : 'accepted'} for ${subject(kind, names)}`);
     showOnce(`Token for ${subject(kind, names)}`, result.token,
       typeof result.expires === 'string' && h('p', {}, `It expires ${moment(result.expires)}.`));
   };
@@ -168,7 +177,8 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
     title: `${label}: ${subject(kind, names)}`, confirm: label, isDestructive: wording.isDestructive, submit,
     body: () => {
       const warning = wording.warning?.(names);
-      return [h('p', {}, wording.text ?? capitalize(action.description ?? '')), warning && note('warn', warning), form.view()];
+      return [names.length > 1 && h('p', {}, names.map(name => [h('span.chip', {}, name), ' '])),
+        h('p', {}, wording.text ?? capitalize(action.description ?? '')), warning && note('warn', warning), form.view()];
     },
   });
 }
@@ -178,10 +188,11 @@ function actionsOf(kind: string): Action[] {
   return actions.filter(action => hasRole(action.role, action.projects) && action.verb !== 'read' && !HIDDEN.includes(action.name));
 }
 
-export function actionButtons(kind: string, objects: { name: string }[]): Child {
+/** `only` selects one method. */
+export function actionButtons(kind: string, objects: { name: string }[], only?: string): Child[] {
   const wordingOf = (action: Action): Wording => WORDINGS[`${kind}.${action.name}`] ?? {};
   const rank = (action: Action): number => Number(!!wordingOf(action).isDestructive);
-  return actionsOf(kind).sort((a, b) => rank(a) - rank(b)).map(action => {
+  return actionsOf(kind).filter(({ name }) => !only || name === only).sort((a, b) => rank(a) - rank(b)).map(action => {
     const wording = wordingOf(action);
     const names = objects.filter(object => wording.applies?.(object as never) ?? true).map(object => object.name);
     return names.length > 0 && changeButton(wording.label ?? title(action.name), () => perform(kind, action, wording, names));
@@ -221,6 +232,7 @@ export function deleteButton(kind: string, name: string, props = {}): Child {
 
 export function createButton(kind: Kind | undefined): Child {
   // A token's digest cannot be typed in: the user's page creates tokens.
-  return kind && kind.kind !== 'user-token' && canWrite(kind.kind) &&
-    h('a.button.primary', { href: pageOf(kind.kind, NEW) }, `Create ${words(kind.kind)}`);
+  if (!kind || kind.kind === 'user-token' || !canWrite(kind.kind)) return null;
+  const form = { href: pageOf(kind.kind, NEW) }, task = WIZARDS[kind.kind], wizard = task && taskButton(task, { class: 'primary' });
+  return wizard ? [h('a.button.wide', form, 'Advanced form'), wizard] : h('a.button.primary', form, `Create ${words(kind.kind)}`);
 }

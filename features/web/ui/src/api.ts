@@ -8,6 +8,9 @@ const RETRY_MS = 1000;
 const JOB_POLL_MS = 3000;
 const CSRF_HEADER = 'X-Kedge-CSRF';
 
+/** The site that this tab shows through its hub, or the empty string. Changing it loads the page again, so no data is mixed. */
+export const site = new URLSearchParams(location.search).get('site') ?? '';
+
 export class ApiError extends Error {
   /** `status` is 0 if there was no response. */
   constructor(readonly status: number, readonly symbol: string, text: string) {
@@ -15,7 +18,7 @@ export class ApiError extends Error {
   }
 }
 
-interface Options { json?: Doc; yaml?: string; headers?: Record<string, string>; isUnrepeatable?: boolean }
+interface Options { json?: Doc; yaml?: string; headers?: Record<string, string>; isUnrepeatable?: boolean; isForHub?: boolean; timeoutMs?: number }
 interface Reply { text: string; etag: string }
 
 let onUnauthorized = (): void => {};
@@ -39,8 +42,13 @@ export function path(...segments: string[]): string {
   return '/v1/' + segments.map(encodeURIComponent).join('/');
 }
 
+function relayed(url: string): string {
+  if (!site || url.startsWith(path('session'))) return url;
+  return `${url}${url.includes('?') ? '&' : '?'}site=${encodeURIComponent(site)}`;
+}
+
 export function socketUrl(...segments: string[]): string {
-  return location.origin.replace(/^http/, 'ws') + path(...segments);
+  return location.origin.replace(/^http/, 'ws') + relayed(path(...segments));
 }
 
 function failure(status: number, body: string): ApiError {
@@ -57,11 +65,11 @@ async function sendOnce(method: string, url: string, options: Options): Promise<
   const headers: Record<string, string> = { [CSRF_HEADER]: '1', ...options.headers };
   const body = options.json ? JSON.stringify(options.json) : options.yaml;
   const abort = new AbortController();
-  const timer = setTimeout(() => abort.abort(), TIMEOUT_MS);
+  const timer = setTimeout(() => abort.abort(), options.timeoutMs ?? TIMEOUT_MS);
   let response: Response, text: string;
   if (body !== undefined) headers['Content-Type'] = options.json ? 'application/json' : 'application/yaml';
   try {
-    response = await fetch(url, { method, headers, body, cache: 'no-store', signal: abort.signal });
+    response = await fetch(options.isForHub ? url : relayed(url), { method, headers, body, cache: 'no-store', signal: abort.signal });
     text = await response.text();
   } catch {
     const doubt = method === 'GET' ? '' : ' The request may or may not have taken effect.';
@@ -105,6 +113,7 @@ export function rpc<T = Doc>(method: string, json: Doc = {}): Promise<T> {
 
 /** Uses XMLHttpRequest because fetch() reports no upload progress. Resolves to false if `signal` cancelled it. */
 export function upload(url: string, file: File, signal: AbortSignal, progress: (sent: number) => void): Promise<boolean> {
+  if (site) return Promise.reject(new Error('Uploads do not pass through the hub. Let the site download the file from a URL.'));
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open('PUT', url);

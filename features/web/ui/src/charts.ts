@@ -10,7 +10,7 @@ import { card, empty, loaded, segmented } from './widgets';
 const RANGES: [number, string][] = [[3600, '1 h'], [86400, '24 h'], [7 * 86400, '7 d'], [30 * 86400, '30 d'], [365 * 86400, '1 y']];
 const PAIRS = /_(read|write|receive|transmit)$/;
 const DIRECTIONS: Record<string, string> = { read: 'read', write: 'write', receive: 'in', transmit: 'out' };
-const TITLES: Record<string, string> = { up: 'Availability', net: 'Network' };
+const TITLES: Record<string, string> = { up: 'Availability', net: 'Network', 'vm memory': 'Memory, with QEMU' };
 const FORMATS: Record<string, (value: number) => string> = {
   ratio: percent, bytes, bytes_per_second: value => `${bytes(value)}/s`, seconds: value => duration(value * 1000),
 };
@@ -49,7 +49,7 @@ export function outlines(values: Series['values'], scale: number): { line: strin
   return { line, area };
 }
 
-function chart(name: string, series: Series[], history: History, marks: number[]): VNode {
+function chart(kind: string, name: string, series: Series[], history: History, marks: number[]): VNode {
   const unit = series[0]?.unit ?? '', last = Math.max(1, (series[0]?.values.length ?? 0) - 1);
   const format = formatOf(unit);
   const peak = Math.max(0, ...series.flatMap(s => s.values.map(value => value ?? 0))), scale = scaleOf(peak, unit);
@@ -59,8 +59,8 @@ function chart(name: string, series: Series[], history: History, marks: number[]
     const value = at === undefined ? values.slice(-3).filter(v => v !== null).pop() : values[at];
     return typeof value === 'number' ? format(value) : '–';
   };
-  const rule = (kind: string, x: number): Child => x >= 0 && x <= last && h(`line.${kind}`, { x1: x, x2: x, y1: 0, y2: 100 });
-  const heading = TITLES[name] ?? title(name);
+  const rule = (style: string, x: number): Child => x >= 0 && x <= last && h(`line.${style}`, { x1: x, x2: x, y1: 0, y2: 100 });
+  const heading = TITLES[`${kind} ${name}`] ?? TITLES[name] ?? title(name);
   return h('figure.chart', { key: name },
     h('figcaption', {}, h('b', {}, heading), series.map((s, i) =>
       h('span', { class: series.length > 1 && `legend series${i}` }, DIRECTIONS[PAIRS.exec(s.name)?.[1] ?? ''], ' ', reading(s)))),
@@ -91,6 +91,6 @@ export function charts(kind: string, name: string, marks: string[] = []): VNode 
   return card('Usage', segmented('Time range', RANGES, range, value => range = value), loaded(history, data => {
     const groups = groupBy(data.series.filter(s => s.values.some(value => value !== null)), s => s.name.replace(PAIRS, ''));
     if (groups.size === 0) return empty('No samples in this time range yet.');
-    return h('div.charts', {}, [...groups].map(([group, series]) => chart(group, series, data, marks.map(Date.parse))));
+    return h('div.charts', {}, [...groups].map(([group, series]) => chart(kind, group, series, data, marks.map(Date.parse))));
   }));
 }

@@ -1,18 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Modal dialogs and transient messages.
-import { messageOf, whenWaiting } from './api';
+import { whenWaiting } from './api';
 import { Child, h, redraw, VNode } from './dom';
+import { errorText } from './fault';
 import { button, copyButton, icon, note } from './widgets';
 
 const TOAST_MS = 5000;
 
+/** A result of `submit`: the dialog has more to show. */
+export const STAY_OPEN = Symbol();
+
 interface Prompt {
   title: string;
   body(): Child;
-  confirm: string;
+  confirm: string | (() => string);
   isDestructive?: boolean;
   /** The dialog closes when this succeeds, and shows the error otherwise. */
   submit(): Promise<unknown>;
+  /** True if the body shows the error at its field. */
+  mark?(error: unknown): boolean;
 }
 
 interface Dialog { id: number; label: string; view(): Child; element?: HTMLDialogElement }
@@ -37,19 +43,22 @@ export function ask(prompt: Prompt): void {
   const onsubmit = async (): Promise<void> => {
     const own = current;
     isBusy = true;
+    error = '';
     try {
-      await prompt.submit();
-      if (current === own) closeDialog();
+      if (await prompt.submit() !== STAY_OPEN && current === own) closeDialog();
     } catch (failure) {
-      error = messageOf(failure);
-      if (current !== own) toast(error, true);
+      if (current !== own) toast(errorText(failure), true);
+      else if (!prompt.mark?.(failure)) error = errorText(failure);
     }
     isBusy = false;
   };
+  // A double click must not confirm a warning that its first click has brought up.
+  const onclick = (event: MouseEvent): unknown => event.detail > 1 && event.preventDefault();
   openDialog(prompt.title, () => h('form', { onsubmit },
     h('h2', {}, prompt.title), prompt.body(), error && note('bad', error),
     h('div.actions', {}, button('Cancel', closeDialog),
-      h('button', { class: prompt.isDestructive ? 'danger' : 'primary', disabled: isBusy }, prompt.confirm))));
+      h('button', { class: prompt.isDestructive ? 'danger' : 'primary', disabled: isBusy, onclick },
+        typeof prompt.confirm === 'string' ? prompt.confirm : prompt.confirm()))));
 }
 
 /** Shows a credential that the server does not return again. */
@@ -79,6 +88,7 @@ function dialogView(dialog: Dialog): VNode {
   return h('dialog', {
     key: `dialog${dialog.id}`, 'aria-label': dialog.label,
     mount: element => (dialog.element = element as HTMLDialogElement).showModal(),
+    onmousedown: ({ target }: MouseEvent) => target === dialog.element && dialog.element.querySelector('.search') && closeDialog(), // a phone has no Esc key
     onclose: () => current === dialog && closeDialog(),
   }, dialog.view());
 }

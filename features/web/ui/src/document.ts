@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Resource documents while they are edited: conversion from and to the API's form, merging, and YAML output.
+// Resource documents while they are edited: conversion from and to the API's form, comparison, and YAML output.
 import { exactBytes } from './format';
-import { Doc, Json, Schema } from './types';
+import { Doc, Json, Kind, Schema } from './types';
 
 /** Stands for a stored value that the server does not return. */
 export const KEPT = '(kept)';
@@ -25,7 +25,7 @@ export function isSize(schema: Schema): boolean {
   return !!schema.pattern?.includes('KMGT');
 }
 
-function mapValues(doc: Doc, convert: (value: Json, key: string) => Json): Doc {
+export function mapValues(doc: Doc, convert: (value: Json, key: string) => Json): Doc {
   return Object.fromEntries(Object.entries(doc).map(([key, value]) => [key, convert(value, key)])
     .filter(([, value]) => value !== undefined)) as Doc;
 }
@@ -47,16 +47,27 @@ export function fromDraft(value: Json, schema: Schema = {}): Json {
   return Object.keys(doc).length > 0 || full['x-kedge-computed'] ? doc : undefined;
 }
 
-export function isEqual(a: Json, b: Json): boolean {
-  return JSON.stringify(a) === JSON.stringify(b);
+/** The same for equal values, whatever the order of their keys. */
+export function fingerprint(value: Json): string {
+  return JSON.stringify(value, (_, item: Json) => isDoc(item) ? Object.fromEntries(Object.keys(item).sort().map(key => [key, item[key]])) : item);
 }
 
-/** Applies the edits from `base` to `mine` on top of `theirs`. Where both changed a value or a list, `mine` wins. */
-export function merge(base: Json, mine: Json, theirs: Json): Json {
-  if (isEqual(base, mine)) return theirs;
-  if (!isDoc(mine) || !isDoc(theirs)) return mine;
-  const common = isDoc(base) ? base : {};
-  return mapValues({ ...theirs, ...mine }, (_, key) => merge(common[key], mine[key], theirs[key]));
+export function isEqual(a: Json, b: Json): boolean {
+  return fingerprint(a) === fingerprint(b);
+}
+
+/** `path` is such as "disks.0.size". */
+export function valueAt(value: Json, path: string): Json {
+  return path.split('.').reduce((parent, key) => (parent as Doc | undefined)?.[key], value);
+}
+
+export function itemsOf(doc: Json, path: string): Doc[] {
+  return (valueAt(doc, path) ?? []) as Doc[];
+}
+
+/** The only name that an object of this kind can have, if there is such a rule. */
+export function singletonName({ schema }: Kind): string | undefined {
+  return /^always ([\w-]+)/.exec(schema.properties?.name?.description ?? '')?.[1];
 }
 
 function scalar(value: Json): string {

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates or changes an object with a form or as YAML. Every change is previewed with a dry run, and is conditional on
 // the revision that the user saw.
-import { ApiError, call, messageOf, path, rpc, send } from './api';
+import { ApiError, call, messageOf, path, send } from './api';
 import { toast } from './dialog';
-import { fromDraft, isEqual, KEPT, merge, toDraft, toYaml } from './document';
+import { fromDraft, isEqual, KEPT, singletonName, toDraft, toYaml, valueAt } from './document';
 import { Child, h, redraw, VNode } from './dom';
+import { errorText, Fault, locate } from './fault';
 import { words } from './format';
-import { formView, labelled, Slot } from './form';
+import { formView, labelled, Slot, VM_MAIN_FIELDS } from './form';
+import { merge } from './merge';
 import { effectsView } from './outcome';
 import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
@@ -23,15 +25,23 @@ const TARGET_FIELDS: Record<string, string[]> = {
 /** Optional refinements. A kind without them gets all its fields, in the schema's order. */
 const LAYOUTS: Record<string, { main(draft: Doc): string[]; initial: Doc; refersTo?: Record<string, string> }> = {
   vm: {
-    main: () => ['name', ...namesOf('project').length > 1 ? ['project'] : [], 'description', 'vcpus', 'memory', 'disks', 'networks', 'login', 'labels'],
+    main: () => ['name', ...namesOf('project').length > 1 ? ['project'] : [], ...VM_MAIN_FIELDS],
     initial: { memory: '1GiB', disks: [{ name: 'root', size: '10GiB' }] },
+  },
+  'vm-set': {
+    main: () => ['name', 'count', 'description', 'template'],
+    initial: { template: { memory: '1GiB', disks: [{ name: 'root', size: '10GiB' }] } },
+  },
+  network: {
+    main: ({ managed }) => ['name', 'description', 'managed', ...managed ? ['subnet'] : ['uplink', 'bridge', 'vlan']],
+    initial: {},
   },
   'backup-target': {
     main: ({ type }) => ['name', 'type', ...TARGET_FIELDS[String(type)] ?? [], 'key'],
     initial: {},
   },
   'backup-policy': {
-    main: () => ['name', 'target', 'interval', 'window', 'freeze', 'vms', 'match-labels', 'keep', 'drill'],
+    main: () => ['name', 'target', 'schedule', 'interval', 'window', 'freeze', 'vms', 'match-labels', 'keep', 'drill'],
     initial: {},
     refersTo: { vms: 'vm' },
   },
@@ -60,13 +70,22 @@ export function changeView(change: Change): VNode {
     !!change.networks?.length && h('p', {}, `The VM gets a NIC in ${change.networks.join(', ')}.`),
     change.taken?.map(({ disk, volume, firmware }) => note('warn', firmware
       ? `The VM reuses the existing volume ${volume} with its UEFI variables and TPM.`
-      : `Disk ${disk} reuses the existing volume ${volume} with its data.`)),
-    change.restart && note('warn', 'The VM is running. Some changes take effect only after you restart it.'));
+      : `Disk ${disk} reuses the existing volume ${volume} with its data.`)));
 }
 
 function reveal(element: HTMLElement): void {
   element.focus({ preventScroll: true });
   element.scrollIntoView({ block: 'nearest' });
+}
+
+/** Selects the line of the YAML text that an error names. */
+function revealError(element: HTMLElement): void {
+  const line = Number(/^Line (\d+):/.exec(element.textContent ?? '')?.[1]), input = document.querySelector<HTMLTextAreaElement>('textarea.yaml');
+  reveal(element);
+  if (!line || !input) return;
+  const text = input.value.split('\n').slice(0, line).join('\n');
+  input.setSelectionRange(text.lastIndexOf('\n') + 1, text.length);
+  input.focus({ preventScroll: true });
 }
 
 export function yamlInput(text: string, set: (text: string) => void, placeholder = ''): VNode {
@@ -78,6 +97,8 @@ export function yamlInput(text: string, set: (text: string) => void, placeholder
 
 /** The two steps of a change: a dry run, then the same request for real. Any edit discards the preview. */
 export class Review {
+  /** The error, if the form shows it at its field. */
+  fault?: Fault;
   private changes?: Change[];
   private plan?: Plan;
   private error?: unknown;
@@ -91,13 +112,14 @@ export class Review {
     done(changes: Change[]): void;
     /** Returns a view for errors that it can resolve. */
     recover?(error: unknown): Child;
+    locate?(error: unknown): Fault | undefined;
   }) {}
 
   async run(isDryRun: boolean): Promise<void> {
     if (this.isBusy) return;
     const content = this.target.content();
     this.isBusy = true;
-    this.error = undefined;
+    this.error = this.fault = undefined;
     try {
       const { changes, ...plan } = await this.target.submit(isDryRun);
       this.plan = plan;
@@ -115,6 +137,7 @@ export class Review {
 
   fail(error: unknown): void {
     this.error = error;
+    this.fault = error && !this.target.recover?.(error) ? this.target.locate?.(error) : undefined;
     this.changes = undefined;
   }
 
@@ -125,8 +148,8 @@ export class Review {
     const apply = (event: MouseEvent): unknown => event.detail < 2 && this.run(false);
     return h('form.editor', { onsubmit: () => this.run(true), novalidate: true },
       inputs,
-      !!this.error && h('div', { tabindex: -1, mount: reveal },
-        this.target.recover?.(this.error) || note('bad', messageOf(this.error))),
+      !!this.error && !this.fault && h('div', { tabindex: -1, mount: revealError },
+        this.target.recover?.(this.error) || note('bad', errorText(this.error))),
       changes && h('section.review', { tabindex: -1, 'aria-label': 'Preview', mount: reveal }, changes.map(changeView),
         effectsView(this.plan)),
       h('div.actions.footer', {},
@@ -147,16 +170,18 @@ export class Editor {
   /** The text of cloud-init files, by the path that the draft gives them. */
   private files: Record<string, string> = {};
   private isSaved = false;
-  private readonly review = new Review({
+  private conflicts: string[] = [];
+  private readonly review: Review = new Review({
     content: () => JSON.stringify([this.mode === 'yaml' ? this.yaml : this.draft, this.files, this.stored?.etag]),
     submit: isDryRun => this.submit(isDryRun),
     done: changes => this.finish(changes),
     recover: error => this.conflictView(error),
+    locate: error => this.mode === 'form' ? locate(error, this.draft, this.base, this.kind.schema) : undefined,
   });
 
   /** Without a name, creates an object. */
   constructor(private readonly kind: Kind, private readonly name?: string) {
-    this.base = { kind: kind.kind, name: '', ...LAYOUTS[kind.kind]?.initial };
+    this.base = { kind: kind.kind, name: singletonName(kind) ?? '', ...LAYOUTS[kind.kind]?.initial };
     this.draft = toDraft(this.base) as Doc;
     if (name) this.load(false).catch(error => this.loadError = messageOf(error)).finally(redraw);
   }
@@ -185,7 +210,9 @@ export class Editor {
     const { spec, revision } = JSON.parse(json.text) as Resource;
     const theirs = toDraft(spec, this.kind.schema) as Doc;
     const keepsYaml = keepsEdits && this.isYamlEdited();
-    this.draft = toDraft(keepsEdits ? merge(this.base, this.draft, theirs) : theirs) as Doc;
+    const { merged, conflicts } = merge([this.base, this.draft, theirs], this.kind.schema);
+    this.draft = toDraft(keepsEdits ? merged : theirs) as Doc;
+    this.conflicts = keepsEdits && !keepsYaml ? conflicts : [];
     this.base = theirs;
     this.stored = { yaml: yaml.text, etag: json.etag, revision };
     if (!keepsEdits) this.files = {};
@@ -205,10 +232,11 @@ export class Editor {
 
   private submit(isDryRun: boolean): Promise<{ changes: Change[] }> {
     const json = this.document();
-    if (!this.isYamlEdited() && Object.keys(this.files).length > 0) { // only the method accepts files
+    if (Object.keys(this.files).length > 0) { // only this route accepts files
       const revision = this.stored ? this.stored.revision : 0;
       const preconditions = revision === null ? undefined : [{ kind: this.kind.kind, name: json.name, revision }];
-      return rpc('resource.apply', { documents: [json], files: this.files, preconditions, dry_run: isDryRun });
+      const documents = this.isYamlEdited() ? this.yaml : [json];
+      return call('POST', path('apply'), { json: { documents, files: this.files, preconditions, dry_run: isDryRun } });
     }
     const url = (this.name ? path(this.kind.path, this.name) : path(this.kind.path)) + (isDryRun ? '?dry_run=true' : '');
     return call(this.name ? 'PUT' : 'POST', url, {
@@ -240,14 +268,14 @@ export class Editor {
       h('p', {}, h('strong', {}, `${this.name} was changed after you opened it. `), 'Nothing was applied. ',
         this.isYamlEdited() ? 'Your text replaces the whole definition, so check the preview for changes that it would undo.'
           : 'Your edits can be merged with the current definition.'),
-      h('div.actions', {}, button('Keep my edits and preview', () => this.resolveConflict(true)),
+      h('div.actions', {}, button(this.isYamlEdited() ? 'Preview the replacement' : 'Keep my edits and preview', () => this.resolveConflict(true)),
         button('Discard my edits', () => this.resolveConflict(false))));
   }
 
   /** A resource file names a path here. A browser has no such file, so the form takes its text. */
   private fileField(slot: Slot): VNode {
     const description = `the text of the ${slot.name}${slot.value === KEPT ? '; the stored text is not shown' : ''}`;
-    const original = (this.base['cloud-init'] as Doc | undefined)?.[slot.name];
+    const original = valueAt(this.base, slot.path);
     return labelled({ ...slot, schema: { description } }, h('textarea', {
       id: `field-${slot.path}`, name: slot.path, rows: 4, spellcheck: 'false',
       value: slot.value === slot.name ? this.files[slot.name] : '',
@@ -271,12 +299,16 @@ export class Editor {
   view(): Child {
     if (this.name && !this.stored) return this.loadError ? note('bad', this.loadError) : empty('Loading…');
     const file = (slot: Slot): Child => this.fileField(slot), boot = (slot: Slot): Child => this.bootField(slot);
-    const custom = { 'cloud-init.user-data': file, 'cloud-init.meta-data': file, 'boot.kernel': boot, 'boot.initrd': boot };
+    const custom = {
+      'cloud-init.user-data': file, 'cloud-init.meta-data': file, 'boot.kernel': boot, 'boot.initrd': boot,
+      ...singletonName(this.kind) && { name: () => null },
+    };
     const layout = LAYOUTS[this.kind.kind];
     return this.review.view([
       segmented('Editor', [['form', 'Form'], ['yaml', 'YAML']], this.mode, mode => this.switchTo(mode as 'form' | 'yaml')),
       this.mode === 'yaml' ? yamlInput(this.yaml, text => this.yaml = text)
-        : formView(this.draft, this.kind.schema, { isNew: !this.name, custom, refersTo: layout?.refersTo }, layout?.main(this.draft)),
+        : formView(this.draft, this.kind.schema, { isNew: !this.name, custom, refersTo: layout?.refersTo, fault: this.review.fault }, layout?.main(this.draft)),
+      this.conflicts.length > 0 && note('warn', `Someone else has also changed ${this.conflicts.join(', ')}. The form now has their version; edit it again if necessary.`),
     ], this.name ? pageOf(this.kind.kind, this.name) : listOf(this.kind.kind));
   }
 }

@@ -2,18 +2,21 @@
 // Forms generated from a JSON Schema. They edit a draft in place; the server validates it.
 import { fieldsOf, fromDraft, fullForm, isDoc, KEPT } from './document';
 import { Child, h, Props, VNode } from './dom';
+import { Fault } from './fault';
 import { capitalize, title, words } from './format';
 import { namesOf } from './query';
 import { Doc, Json, Schema } from './types';
 import { button, icon } from './widgets';
+import { canOpen, openTask } from './wizards';
 
 export interface Form {
   /** Immutable fields are read-only, except in list items that the user added. */
   isNew: boolean;
-  /** Replaces the control of a field, by its path. */
+  /** Replaces the control of a field, by its path in the document or in its template. */
   custom?: Record<string, (slot: Slot) => Child>;
   /** The kind whose objects a field offers, by its name, where the schema also allows other names. */
   refersTo?: Record<string, string>;
+  fault?: Fault;
 }
 
 /** One value of a draft. */
@@ -25,7 +28,11 @@ export interface Slot {
   isRequired: boolean;
   value: Json;
   set(value: Json): void;
+  /** The form's error, which may be about another slot. */
+  fault?: Fault;
 }
+
+export const VM_MAIN_FIELDS = ['description', 'vcpus', 'memory', 'disks', 'cdrom', 'networks', 'login', 'labels'];
 
 const addedItems = new WeakSet<Doc>();
 /** Rows of a mapping while it is edited: their keys may be blank or equal. */
@@ -33,7 +40,7 @@ const mappingRows = new WeakMap<Doc, [string, string][]>();
 
 function attributes(slot: Slot, form: Form): Props {
   return {
-    id: `field-${slot.path}`, name: slot.path, 'aria-describedby': `help-${slot.path}`,
+    id: `field-${slot.path}`, name: slot.path, 'aria-describedby': `help-${slot.path}`, 'aria-invalid': slot.fault?.path === slot.path && 'true',
     'aria-required': slot.isRequired && 'true', disabled: !form.isNew && slot.schema['x-kedge-immutable'],
   };
 }
@@ -74,12 +81,21 @@ function textControl(slot: Slot, props: Props, form: Form): VNode {
   return h('input', { ...common, type: schema.writeOnly ? 'password' : 'text', inputmode: isNumber && 'numeric' });
 }
 
+function secretControl(slot: Slot, choice: VNode): VNode {
+  const create = async (): Promise<void> => {
+    const name = await openTask('new-secret');
+    if (name) slot.set(name);
+  };
+  return h('div.joined', {}, choice, canOpen('new-secret') && button('New…', create, { 'aria-label': `New secret for ${words(slot.name)}` }));
+}
+
 function control(slot: Slot, form: Form, extra: Props = {}): VNode {
   const { schema } = slot;
   const props = { ...attributes(slot, form), ...extra };
   const target = schema['x-kedge-refers-to'] ?? form.refersTo?.[slot.name] ?? (slot.name === 'network' ? slot.name : ''); // NICs lack the annotation
   const choices = schema.enum ?? (target ? namesOf(target) : undefined);
-  if (choices) return select(slot, props, choices.map(choice => [choice, choice]));
+  const choice = choices && select(slot, props, choices.map(name => [name, name]));
+  if (choice) return target === 'secret' ? secretControl(slot, choice) : choice;
   if (schema.type !== 'boolean') return textControl(slot, props, form);
   if (schema['x-kedge-computed']) return select(slot, props, [['Yes', true], ['No', false]]);
   return h('input', {
@@ -91,11 +107,25 @@ function help(slot: Slot): VNode {
   return h('p.help', { id: `help-${slot.path}` }, capitalize(slot.schema.description ?? ''));
 }
 
+function revealField(message: HTMLElement): void {
+  for (let fold = message.closest('details'); fold; fold = fold.parentElement?.closest('details') ?? null) fold.open = true;
+  message.parentElement?.querySelector<HTMLElement>('input, select, textarea')?.focus({ preventScroll: true });
+  message.scrollIntoView({ block: 'center' });
+}
+
+function faultView({ fault, path }: Slot): Child {
+  return fault?.path === path && h('p.help.fault', { key: fault.text, role: 'alert', mount: revealField }, fault.text);
+}
+
+function labelOf({ schema, name }: Slot): string {
+  return schema.title ?? title(name);
+}
+
 export function labelled(slot: Slot, input: VNode): VNode {
   const { type } = input.props;
   return h('div.field', { class: type === 'checkbox' ? 'check' : input.selector === 'textarea' && 'full' },
-    h('label', { for: `field-${slot.path}` }, title(slot.name), slot.isRequired && h('span.required', { 'aria-hidden': 'true' }, ' *')),
-    input, help(slot));
+    h('label', { for: `field-${slot.path}` }, labelOf(slot), slot.isRequired && h('span.required', { 'aria-hidden': 'true' }, ' *')),
+    input, faultView(slot), help(slot));
 }
 
 function removeButton(what: string, remove: () => void): VNode {
@@ -104,7 +134,7 @@ function removeButton(what: string, remove: () => void): VNode {
 
 function fieldset(slot: Slot, rows: Child[], limit: number | undefined, add: () => void): VNode {
   const noun = words(slot.name);
-  return h('fieldset.full', { name: slot.path }, h('legend', {}, title(slot.name)), help(slot), rows,
+  return h('fieldset.full', { name: slot.path }, h('legend', {}, labelOf(slot)), help(slot), rows, faultView(slot),
     rows.length < (limit ?? Infinity) && button('Add', add, { class: 'small', 'aria-label': `Add to ${noun}` }));
 }
 
@@ -129,12 +159,18 @@ function mapping(slot: Slot): VNode {
   slot.schema.maxProperties, () => store([...rows, ['', '']]));
 }
 
+/** The values that a new value of the field `name` makes obsolete: a NIC's addresses belong to its network, and a VM's size is a preset. */
+function obsoletedBy(name: string, { properties = {} }: Schema): Doc {
+  if (name === 'network' && properties.mac) return { address: undefined, prefix: undefined, gateway: undefined };
+  return name === 'size' && properties.vcpus ? { vcpus: undefined, memory: undefined } : {};
+}
+
 function slotsOf(parent: Slot): Slot[] {
   const doc = isDoc(parent.value) ? parent.value : {};
   return fieldsOf(parent.schema).map(([name, schema]) => ({
-    name, schema, path: parent.path ? `${parent.path}.${name}` : name, value: doc[name],
+    name, schema, path: parent.path ? `${parent.path}.${name}` : name, value: doc[name], fault: parent.fault,
     isRequired: !!parent.schema.required?.includes(name),
-    set: value => parent.set(Object.assign(doc, { [name]: value })),
+    set: value => parent.set(Object.assign(doc, obsoletedBy(name, parent.schema), { [name]: value })),
   }));
 }
 
@@ -150,9 +186,8 @@ function split(slots: Slot[], form: Form, summary: string, isMain: (slot: Slot, 
 function listItem(slot: Slot, form: Form, remove: VNode): VNode {
   const slots = slotsOf(slot);
   const label = { 'aria-label': `${title(slot.name)} ${slot.path.split('.').pop()}`, 'aria-describedby': undefined };
-  if (slots.length <= 1) return h('div.row', {}, control(slots[0] ?? slot, form, label), remove);
-  // A template describes VMs that do not exist yet.
-  const inner = slot.path === 'template' || (isDoc(slot.value) && addedItems.has(slot.value)) ? { ...form, isNew: true } : form;
+  if (slots.length <= 1) return h('div', {}, h('div.row', {}, control(slots[0] ?? slot, form, label), remove), faultView(slots[0] ?? slot));
+  const inner = isDoc(slot.value) && addedItems.has(slot.value) ? { ...form, isNew: true } : form;
   const isMain = ({ isRequired, name }: Slot): boolean =>
     slots.length <= 4 || isRequired || ['size', 'replicas', 'image', 'encrypted', 'address'].includes(name);
   return h('div.item', {}, h('div', {}, split(slots, inner, 'More', isMain)), remove);
@@ -162,7 +197,7 @@ function list(slot: Slot, form: Form): VNode {
   const items = Array.isArray(slot.value) ? slot.value : [];
   const schema = { 'x-kedge-refers-to': slot.schema['x-kedge-refers-to'], ...fullForm(slot.schema.items ?? {}) };
   const rows = items.map((value, i) => listItem({
-    name: slot.name, path: `${slot.path}.${i}`, schema, isRequired: true, value,
+    name: slot.name, path: `${slot.path}.${i}`, schema, isRequired: true, value, fault: slot.fault,
     set: next => slot.set(items.map((item, at) => at === i ? next : item)),
   }, form, removeButton(`item ${i + 1} of ${words(slot.name)}`, () => slot.set(items.filter((_, at) => at !== i)))));
   return fieldset(slot, rows, slot.schema.maxItems, () => {
@@ -175,13 +210,15 @@ function list(slot: Slot, form: Form): VNode {
 function group(slot: Slot, form: Form): VNode {
   const isSet = Object.keys(fromDraft(slot.value, slot.schema) ?? {}).length > 0;
   return h('details.group.full', { mount: element => element.toggleAttribute('open', isSet) },
-    h('summary', {}, title(slot.name), help(slot)),
-    h('div.fields', {}, slotsOf(slot).map(inner => field(inner, form))),
+    h('summary', {}, labelOf(slot), help(slot)),
+    slot.path === 'template' // it describes VMs that do not exist yet
+      ? split(slotsOf(slot), { ...form, isNew: true }, 'Advanced settings', ({ name }) => VM_MAIN_FIELDS.includes(name))
+      : h('div.fields', {}, slotsOf(slot).map(inner => field(inner, form))),
     isSet && button(`Clear ${words(slot.name)}`, () => slot.set({}), { class: 'small' }));
 }
 
 function field(slot: Slot, form: Form): Child {
-  const custom = form.custom?.[slot.path];
+  const custom = form.custom?.[slot.path.replace(/^template\./, '')];
   if (custom) return custom(slot);
   if (slot.schema.type === 'array') return list(slot, form);
   if (slot.schema.type === 'object') return slot.schema.properties ? group(slot, form) : mapping(slot);
@@ -190,7 +227,7 @@ function field(slot: Slot, form: Form): Child {
 
 /** `main` lists the fields to show first; the others are then folded. */
 export function formView(draft: Doc, schema: Schema, form: Form, main?: string[]): Child {
-  const slots = slotsOf({ name: '', path: '', schema, isRequired: true, value: draft, set: () => {} });
+  const slots = slotsOf({ name: '', path: '', schema, isRequired: true, value: draft, set: () => {}, fault: form.fault });
   if (main) slots.sort((a, b) => main.indexOf(a.name) - main.indexOf(b.name));
   return split(slots, form, 'Advanced settings', slot => !main || main.includes(slot.name));
 }

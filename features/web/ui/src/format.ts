@@ -2,7 +2,11 @@
 // Numbers, times and identifiers as the UI prints them.
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-const ACRONYMS = /\b(vm|vpn|cpu|vcpu|ha|dns|mac|vlan|ssh|url|id|ip|iops|smtp|starttls|tls|ca|http|sha256)(s?)\b/g;
+const ACRONYMS = /\b(vm|vpn|cpu|vcpu|ha|dns|mac|vlan|ssh|url|id|ip|iops|smtp|starttls|tls|ca|http|sha256|tpm|uuid|bios|rng|io|nic|ova|oidc|ldap|acme|gpg|hsm|pcr|usb|pci)(s?)\b/g;
+const SPELLINGS: Record<string, string> = {
+  'cloud init': 'cloud-init', cdrom: 'CD-ROM', qos: 'QoS', hyperv: 'Hyper-V', oauth2: 'OAuth 2', gib: 'GiB', cmdline: 'command line', sec: '(seconds)',
+};
+const RESPELLED = new RegExp(`\\b(${Object.keys(SPELLINGS).join('|')})\\b`, 'g');
 const clockFormat = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
 const dateFormat = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
 const yearFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' });
@@ -66,7 +70,7 @@ export function capitalize(text: string): string {
 export function words(identifier: string): string {
   return identifier.replace(/[-_]/g, ' ')
     .replace(ACRONYMS, (_, word: string, plural: string) => (word === 'vcpu' ? 'vCPU' : word.toUpperCase()) + plural)
-    .replace('cloud init', 'cloud-init');
+    .replace(RESPELLED, word => SPELLINGS[word] ?? word);
 }
 
 export function title(identifier: string): string {

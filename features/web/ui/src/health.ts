@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the status means: states with their tone, and alerts with their remedies.
 import { Child, h, VNode } from './dom';
-import { age, capitalize, count, groupBy, withLocalTimes } from './format';
-import { href, pageOf } from './route';
+import { age, count, groupBy, withLocalTimes } from './format';
+import { remedyView } from './remedies';
+import { collectionOf, href, pageOf } from './route';
+import { state } from './state';
 import { Alert, ClusterNode, Status, Vm, Volume } from './types';
-import { badge, copyButton, soft, Tone, withCode } from './widgets';
+import { badge, soft, Tone, withCode } from './widgets';
 
 export type State = [Tone, string];
 
@@ -66,17 +68,19 @@ export function clusterState(status: Status): State {
 /** The kind of the alert's object. Codes without a known prefix are about nodes. */
 export function kindOf({ code, object }: Alert, status: Status): string | undefined {
   const prefixes: Record<string, string> = {
-    vm: 'vm', volume: 'volume', replica: 'volume', export: 'volume', network: 'network', job: 'job', notification: 'notification',
-    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm', secret: 'secret', source: 'source',
+    replica: 'volume', replicas: 'volume', export: 'volume', job: 'job', import: 'ova-import', metrics: 'metrics-target', placement: 'vm', qos: 'vm',
+    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm',
   };
-  if (PLAN_ALERTS.includes(code)) return 'vm';
-  return prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);
+  const [named] = state.kinds.map(({ kind }) => kind).filter(kind => code.startsWith(`${kind}-`)).sort((a, b) => b.length - a.length);
+  if (PLAN_ALERTS.includes(code) || code === 'disk-not-released') return 'vm';
+  return named ?? prefixes[code.split('-')[0] ?? ''] ?? (status.nodes.some(node => node.name === object) ? 'node' : undefined);
 }
 
-/** The entry of the navigation that counts the alert. */
+/** The page whose section counts the alert. */
 export function sectionOf(alert: Alert, status: Status): string {
   if (PLAN_ALERTS.includes(alert.code)) return 'recovery-plans';
-  return BACKUP_ALERT.test(alert.code) ? 'backups' : `${kindOf(alert, status)}s`;
+  if (/^fleet-(sites|values)/.test(alert.code)) return 'fleet';
+  return BACKUP_ALERT.test(alert.code) ? 'backups' : collectionOf(kindOf(alert, status) ?? 'other');
 }
 
 function pageOfAlert({ code, object }: Alert, kind: string, status: Status): string {
@@ -85,28 +89,31 @@ function pageOfAlert({ code, object }: Alert, kind: string, status: Status): str
   return status.vms.some(vm => vm.name === object) ? pageOf(kind, object, 'backups') : href('repositories', status.id, object);
 }
 
-function remedy(text: string): VNode {
-  const commands = text.split('`').filter((part, i) => i % 2 && part.startsWith('kedge '));
-  return h('p.remedy', {}, h('b', {}, 'What to do: '), withCode(capitalize(text)), ' ',
-    commands.length === 1 && copyButton(String(commands[0])));
-}
-
-function alertView(alert: Alert, status: Status, hasLink: boolean): VNode {
+function alertView(alert: Alert, status: Status, hasLink: boolean, consequences: Alert[] = []): VNode {
   const kind = kindOf(alert, status);
   return h('li.alert', { key: alert.code + alert.object, class: alert.severity, 'data-code': alert.code },
-    h('div', {},
-      h('p', {}, badge(alert.severity === 'critical' ? 'bad' : 'warn', h('span.hidden', {}, `${alert.severity}: `)),
-        h('strong', {}, withCode(withLocalTimes(alert.text))),
-        alert.since && !alert.text.includes(' since ') && soft(` · for ${age(alert.since)}`)),
-      alert.remedy && remedy(alert.remedy)),
-    hasLink && kind && h('a', { href: pageOfAlert(alert, kind, status) }, `Open ${alert.object}`));
+    h('p', {}, badge(alert.severity === 'critical' ? 'bad' : 'warn', h('span.hidden', {}, `${alert.severity}: `)),
+      h('strong', {}, withCode(withLocalTimes(alert.text))),
+      alert.since && !alert.text.includes(' since ') && soft(` · for ${age(alert.since)}`)),
+    remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink),
+    consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, 'related warning')),
+      h('ul', {}, consequences.map(other => alertView(other, status, hasLink)))));
+}
+
+/** The one of `nodes` whose loss explains a warning, or the empty string. A critical alert always stands alone. */
+function causeOf({ code, object, severity }: Alert, nodes: string[], status: Status): string {
+  if (severity === 'critical' || nodes.length === 0 || !['volume-degraded', 'vm-no-failover'].includes(code)) return '';
+  const volumes = status.volumes.filter(volume => (code === 'volume-degraded' ? volume.name : volume.vm) === object);
+  return nodes.find(node => volumes.some(volume => volume.replicas.some(replica => replica.node === node))) ?? '';
 }
 
 /** Critical alerts come first, then those about nodes, which usually cause the rest. */
 export function alertList(alerts: Alert[], status: Status, hasLinks = true): Child {
   const rank = (a: Alert): number => (a.severity === 'critical' ? 0 : 2) + (a.code.startsWith('no') ? 0 : 1);
-  const groups = groupBy([...alerts].sort((a, b) => rank(a) - rank(b)), alert => alert.code);
-  const view = (some: Alert[]): Child => some.map(alert => alertView(alert, status, hasLinks));
+  const lost = alerts.filter(({ code }) => code === 'node-down' || code === 'node-shut-down');
+  const byCause = groupBy(alerts, alert => causeOf(alert, lost.map(({ object }) => object), status));
+  const groups = groupBy((byCause.get('') ?? []).sort((a, b) => rank(a) - rank(b)), alert => alert.code);
+  const view = (some: Alert[]): Child => some.map(alert => alertView(alert, status, hasLinks, lost.includes(alert) ? byCause.get(alert.object) : []));
   return alerts.length > 0 && h('ul.alerts', { 'aria-label': 'Alerts' }, [...groups].map(([code, group]) => {
     if (group.length < ALERTS_FOLDED) return view(group);
     return [view(group.slice(0, 1)), h('li.others', { key: code }, h('details', {},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The login page, one-time links, and logins with OpenID Connect.
-import { ApiError, call, messageOf, path } from './api';
+import { ApiError, call, messageOf, path, site } from './api';
 import { h, redraw, VNode } from './dom';
 import { capitalize } from './format';
 import { logIn, resume, state } from './state';
@@ -31,7 +31,7 @@ async function submit(form: HTMLFormElement): Promise<void> {
 export function redeemLink(): boolean {
   const code = /^#code=(.+)/.exec(location.hash)?.[1];
   if (!code) return false;
-  history.replaceState(null, '', location.pathname + '#/');
+  history.replaceState(null, '', '#/');
   logIn({ code }).catch(async (failure: unknown) => {
     const isRefused = failure instanceof ApiError && failure.status === 401;
     await resume(); // a session from an earlier link may still be valid
@@ -53,7 +53,7 @@ async function beginProviderLogin(provider: Provider): Promise<void> {
   try {
     const json = { provider: provider.name, redirect_uri: location.origin + '/' };
     const { url, ticket } = await call<{ url: string; ticket: string }>('POST', path('session', 'authorize'), { json, isUnrepeatable: true });
-    sessionStorage.setItem(PENDING_KEY, JSON.stringify({ ticket, state: new URL(url).searchParams.get('state'), hash: location.hash }));
+    sessionStorage.setItem(PENDING_KEY, JSON.stringify({ ticket, state: new URL(url).searchParams.get('state'), hash: site ? '#/fleet' : location.hash }));
     location.assign(url);
   } catch (failure) {
     error = capitalize(messageOf(failure));

@@ -3,11 +3,13 @@
 import { closeDialog, overlays } from './dialog';
 import { Child, h, redraw, render } from './dom';
 import { finishProviderLogin, loginView, redeemLink } from './login';
+import { sectionTabs } from './navigation';
 import { openPage } from './pages';
 import { uploads } from './pages/images';
+import { setTheme } from './preferences';
 import { Page, segmentsOf } from './route';
 import { openSearch } from './search';
-import { documentTitle, setTheme, shell } from './shell';
+import { documentTitle, hubLink, shell } from './shell';
 import { resume, state } from './state';
 
 let address = '';
@@ -27,13 +29,15 @@ function view(): Child {
     document.title = 'Log in · Kedge';
     return loginView();
   }
-  if (!session || !status) return h('main.login', {}, h('p.soft', { role: 'status' }, state.notice || 'Connecting…'));
+  if (!session || !status) return h('main.login', {}, h('p.soft', { role: 'status' }, state.notice || 'Connecting…', ' ', hubLink()));
   if (pageUser !== `${session.user} ${session.role}`) closePage();
   pageUser = `${session.user} ${session.role}`;
   if (!page) pagesOpened++;
   page ??= openPage(segmentsOf(address));
   document.title = documentTitle(page.title, status);
-  return [shell(segmentsOf(address)[0] ?? '', status, session, h('div', { key: String(pagesOpened) }, page.view(status))), overlays()];
+  const [segment = '', name] = segmentsOf(address);
+  const content = h('div', { key: String(pagesOpened) }, !name && sectionTabs(segment), page.view(status));
+  return [shell(segment, status, session, content), overlays()];
 }
 
 function navigate(): void {

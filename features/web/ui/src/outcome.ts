@@ -5,8 +5,9 @@ import { capitalize, words } from './format';
 import { Plan, Resource } from './types';
 import { badge, note, soft } from './widgets';
 
-export function effectsView({ effects = [], effects_omitted: omitted }: Plan = {}): Child {
-  return effects.length > 0 && note('warn', [
+export function effectsView({ effects = [], effects_omitted: omitted, warning }: Plan = {}): Child {
+  return (effects.length > 0 || !!warning) && note('warn', [
+    warning && h('div', {}, `${capitalize(warning)}.`),
     effects.map(({ kind, name, text }) => h('div', {}, `${capitalize(words(kind))} ${name} ${text}.`)),
     !!omitted && h('div', {}, `There are ${omitted} more effects.`),
   ]);

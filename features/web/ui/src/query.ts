@@ -61,18 +61,19 @@ export function read<T>(method: string, parameters: Doc = {}): Promise<T> {
   return rpc<T>(method, { ...parameters, stale: isStale() });
 }
 
+export async function listAll(kind: Kind): Promise<Resource[]> {
+  const all: Resource[] = [];
+  for (let after: string | null = ''; after !== null;) {
+    const search = new URLSearchParams({ stale: String(isStale()), ...after && { after } });
+    const page: { resources: Resource[]; next: string | null } = await call('GET', `${path(kind.path)}?${search}`);
+    all.push(...page.resources);
+    after = page.next;
+  }
+  return all;
+}
+
 export function resources(kind: Kind): Query<Resource[]> {
-  if (!canRead(kind)) return { data: [] };
-  return query(kind.path, 10e3, async () => {
-    const all: Resource[] = [];
-    for (let after: string | null = ''; after !== null;) {
-      const search = new URLSearchParams({ stale: String(isStale()), ...after && { after } });
-      const page: { resources: Resource[]; next: string | null } = await call('GET', `${path(kind.path)}?${search}`);
-      all.push(...page.resources);
-      after = page.next;
-    }
-    return all;
-  });
+  return canRead(kind) ? query(kind.path, 10e3, () => listAll(kind)) : { data: [] };
 }
 
 export function resource(kind: Kind, name: string): Query<Resource> {

@@ -1,37 +1,71 @@
 // SPDX-License-Identifier: Apache-2.0
-// Jumps to a page or an object by name.
+// Finds tasks, pages and objects of every kind.
+import { canWrite } from './actions';
 import { closeDialog, openDialog } from './dialog';
 import { h } from './dom';
-import { navigation, SUBPAGES } from './pages';
+import { words } from './format';
+import { pagesOf, sections } from './navigation';
+import { listAll, namesOf, query } from './query';
 import { go, href, pageOf } from './route';
-import { state } from './state';
+import { canRead, state } from './state';
+import { offeredTasks } from './tasks';
+import { Labels } from './types';
 import { empty, labelText, soft } from './widgets';
 
-const RESULTS_MAX = 10;
+const RESULTS_MAX = 12;
+const LISTS_MAX_AGE_MS = 30e3;
 
-interface Result { name: string; detail: string; keywords?: string; address: string }
+const VM_TABS: [tab: string, label: string, keywords: string][] = [
+  ['screen', 'Console', 'screen vnc serial'], ['hardware', 'Hardware', 'add grow resize disk memory cpu nic cd-rom cdrom iso eject boot'],
+  ['firewall', 'Firewall', 'open port rule'], ['backups', 'Snapshots and backups', 'rollback clone restore'], ['', 'Summary', 'move migrate restart shutdown'],
+];
+
+/** `target` is an address, or opens a task. */
+interface Result { name: string; detail: string; keywords: string; target: string | (() => unknown) }
+
+function objects(): Result[] {
+  const { vms = [], nodes = [], volumes = [] } = state.status ?? {};
+  const result = (kind: string, name: string, keywords = '', condition = ''): Result =>
+    ({ name, keywords, detail: words(kind) + (condition && `, ${condition}`), target: pageOf(kind, name) });
+  const others = state.kinds.filter(kind => canRead(kind) && !['vm', 'volume', 'network'].includes(kind.kind));
+  return [
+    ...vms.map(vm => result('vm', vm.name, `${vm.description ?? ''} ${vm.answers_at ?? ''} ${labelText(vm.labels)}`, vm.state)),
+    ...nodes.map(node => result('node', node.name, node.address, node.state)),
+    ...['image', 'network'].flatMap(kind => namesOf(kind).map(name => result(kind, name))),
+    ...others.flatMap(kind => (query(`search ${kind.kind}`, LISTS_MAX_AGE_MS, () => listAll(kind), state.changedAt).data ?? [])
+      .map(({ name, spec }) => result(kind.kind, name, `${spec.description ?? ''} ${labelText(spec.labels as Labels)}`))),
+    ...volumes.map(volume => result('volume', volume.name, volume.description ?? '')),
+  ];
+}
+
+/** Only the tabs that a term asks for: a VM's name alone finds just the VM. */
+function vmTabs(terms: string[]): Result[] {
+  const isWanted = (text: string): boolean => terms.some(term => term.length > 2 && ` ${text.toLowerCase()}`.includes(` ${term}`));
+  return VM_TABS.filter(([tab, label, keywords]) => isWanted(`${label} ${keywords}`) && (tab !== 'screen' || canWrite('vm')))
+    .flatMap(([tab, label, keywords]) => namesOf('vm').map(vm => ({ name: `${label} of ${vm}`, detail: 'VM', keywords, target: pageOf('vm', vm, tab) })));
+}
 
 function find(text: string): Result[] {
-  const { vms = [], nodes = [], volumes = [] } = state.status ?? {};
-  const term = text.trim().toLowerCase();
+  const phrase = text.trim().toLowerCase(), terms = phrase.split(/\s+/);
   const all: Result[] = [
-    ...vms.map(vm => ({
-      name: vm.name, detail: `VM, ${vm.state}`, address: pageOf('vm', vm.name),
-      keywords: `${vm.description ?? ''} ${vm.answers_at ?? ''} ${labelText(vm.labels)}`,
-    })),
-    ...nodes.map(node => ({ name: node.name, detail: `node, ${node.state}`, keywords: node.address, address: pageOf('node', node.name) })),
-    ...volumes.map(volume => ({ name: volume.name, detail: 'volume', address: pageOf('volume', volume.name) })),
-    ...[...navigation().flatMap(([, entries]) => entries), ...SUBPAGES].map(([segment, name]) => ({ name, detail: 'page', address: href(segment) })),
+    ...offeredTasks().map(task => ({ name: task.title, detail: 'task', keywords: task.keywords, target: () => task.open() })),
+    ...sections().flatMap(section => pagesOf(section).map(([segment, name, keywords = '']) =>
+      ({ name, detail: name === section.label ? 'page' : `page in ${section.label}`, keywords: `${segment} ${keywords}`, target: href(segment) }))),
+    ...phrase ? [...objects(), ...vmTabs(terms)] : [],
   ];
-  const rank = ({ name }: Result): number => name.toLowerCase() === term ? 0 : name.toLowerCase().startsWith(term) ? 1 : 2;
-  return all.filter(result => `${result.name} ${result.keywords ?? ''}`.toLowerCase().includes(term))
+  const rank = ({ name }: Result): number => {
+    const own = name.toLowerCase();
+    return [own === phrase, own.startsWith(phrase), terms.every(term => own.includes(term)), true].indexOf(true);
+  };
+  return all.filter(({ name, detail, keywords }) => terms.every(term => `${name} ${detail} ${keywords}`.toLowerCase().includes(term)))
     .sort((a, b) => rank(a) - rank(b)).slice(0, RESULTS_MAX);
 }
 
 function open(result: Result | undefined): void {
   if (!result) return;
   closeDialog();
-  go(result.address);
+  if (typeof result.target === 'string') go(result.target);
+  else result.target();
 }
 
 export function openSearch(): void {
@@ -46,11 +80,11 @@ export function openSearch(): void {
     const results = find(text);
     return h('div.search', { onkeydown },
       h('input', {
-        placeholder: 'Name, address or label', 'aria-label': 'Search', role: 'combobox', 'aria-expanded': 'true',
-        'aria-controls': 'results', 'aria-activedescendant': `result-${chosen}`, autocomplete: 'off', autocapitalize: 'off',
+        placeholder: 'A name, an address, a label or a task', 'aria-label': 'Search', role: 'combobox', 'aria-expanded': 'true',
+        'aria-controls': 'results', 'aria-activedescendant': results.length > 0 && `result-${chosen}`, autocomplete: 'off', autocapitalize: 'off',
         oninput: event => [text, chosen] = [event.target.value, 0],
       }),
-      h('ul', { id: 'results', role: 'listbox' }, results.map((result, i) =>
+      h('ul', { id: 'results', role: 'listbox', 'aria-label': 'Results' }, results.map((result, i) =>
         h('li', { id: `result-${i}`, role: 'option', 'aria-selected': String(i === chosen), onclick: () => open(result) },
           result.name, soft(result.detail)))),
       results.length === 0 && empty('Nothing matches.'));

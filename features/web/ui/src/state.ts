@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The session, and the cluster's status and events as the watch stream delivers them.
-import { ApiError, call, messageOf, path, socketUrl, whenUnauthorized } from './api';
+// The session, and the cluster's status and events as the watch stream delivers them. A site behind a hub is polled instead.
+import { ApiError, call, messageOf, path, site, socketUrl, whenUnauthorized } from './api';
 import { redraw } from './dom';
 import { ClusterEvent, Kind, Role, Session, Status } from './types';
 
@@ -8,6 +8,7 @@ const ROLES: Role[] = ['viewer', 'operator', 'admin'];
 const SILENCE_MS = 4000; // the server sends something every 2 s
 const GIVE_UP_MS = 12e3; // longer, so that a large status can still arrive over a slow link
 const RETRY_MS = 1000;
+const SITE_POLL_MS = 2000;
 const ROLES_MS = 30e3;
 export const EVENTS_MAX = 1000;
 
@@ -28,6 +29,10 @@ export const state = {
   changedAt: 0,
 };
 
+interface Frame { status?: Status; events?: ClusterEvent[] }
+
+/** Grows at each disconnection, which outdates the requests in progress. */
+let connection = 0;
 let rolesReadAt = 0;
 let socket: WebSocket | undefined;
 let timers: number[] = [];
@@ -87,6 +92,7 @@ export function allEvents(): ClusterEvent[] {
 }
 
 function disconnect(): void {
+  connection++;
   timers.forEach(clearTimeout);
   if (socket) {
     socket.onopen = socket.onmessage = socket.onclose = null;
@@ -102,42 +108,75 @@ function reconnectSoon(): void {
   timers = [setTimeout(resume, RETRY_MS)];
 }
 
+/** At a site, the role is the lesser of the user's and the one that the site has granted. The site enforces that. */
+async function loadSession(): Promise<Session> {
+  const session = await call<Session>('GET', path('session'), { timeoutMs: GIVE_UP_MS });
+  if (!site) return session;
+  const { sites } = await call<{ sites: { report: { role: Role } | null }[] }>('GET', `${path('fleet')}?name=${encodeURIComponent(site)}`, { isForHub: true });
+  const granted = sites[0]?.report?.role;
+  if (!granted) throw new Error(`The site ${site} is not connected to this hub.`);
+  return { ...session, projects: {}, role: ROLES.find(role => role === granted || role === session.role) ?? 'viewer' };
+}
+
+/** A node that loses power closes no connection. If another node has taken over the address, waiting is pointless. */
+function noteSilence(): void {
+  const own = connection;
+  state.isLive = false;
+  loadSession().then(({ node }) => own === connection && node !== state.session?.node && reconnectSoon(), () => {});
+  redraw();
+}
+
 function armWatchdog(): void {
   timers.forEach(clearTimeout);
-  timers = [setTimeout(reconnectSoon, GIVE_UP_MS), setTimeout(() => {
-    state.isLive = false;
-    redraw();
-  }, SILENCE_MS)];
+  timers = [setTimeout(reconnectSoon, GIVE_UP_MS), setTimeout(noteSilence, SILENCE_MS)];
 }
 
 /** Roles change when a grant begins or ends. Members of projects do not get those events. */
 function refreshRoles(events: ClusterEvent[] = []): void {
   if (Date.now() < rolesReadAt + ROLES_MS && !events.some(event => event.kind === 'role-grant')) return;
   rolesReadAt = Date.now();
-  call<Session>('GET', path('session')).then(session => {
+  loadSession().then(session => {
     if (!state.session || JSON.stringify(session) === JSON.stringify(state.session)) return;
     state.session = session;
     invalidate();
   }, () => undefined); // the WebSocket notices a lost connection
 }
 
-function receive(message: MessageEvent<string>): void {
-  const frame = JSON.parse(message.data) as { status?: Status; events?: ClusterEvent[] };
+function receive(frame: Frame): void {
   if (frame.events || !state.isLive || (frame.status && frame.status.quorum !== state.status?.quorum)) state.version++;
   if (frame.events) addEvents(frame.events);
   refreshRoles(frame.events);
   state.status = frame.status ?? state.status;
   state.isLive = true;
   state.heardAt = Date.now();
-  armWatchdog();
   redraw();
+}
+
+async function pollSite(): Promise<void> {
+  const own = connection, after = state.events[state.events.length - 1]?.id ?? 0;
+  const options = { isUnrepeatable: true, timeoutMs: GIVE_UP_MS };
+  try {
+    const [status, { events }] = await Promise.all([call<Status>('GET', path('status'), options),
+      call<Frame>('GET', `${path('events')}?stale=true&after=${after}&limit=${eventsWanted}`, options)]);
+    if (own !== connection) return;
+    receive({ status, events: events?.length ? events : undefined });
+  } catch (error) {
+    if (own !== connection) return;
+    Object.assign(state, { isLive: false, notice: messageOf(error) });
+    redraw();
+  }
+  timers = [setTimeout(pollSite, SITE_POLL_MS)];
 }
 
 function watch(): void {
   disconnect();
+  if (site) return void pollSite();
   socket = new WebSocket(socketUrl('watch'));
   socket.onopen = loadEvents;
-  socket.onmessage = receive;
+  socket.onmessage = ({ data }: MessageEvent<string>) => {
+    receive(JSON.parse(data) as Frame);
+    armWatchdog();
+  };
   socket.onclose = reconnectSoon;
   armWatchdog();
 }
@@ -145,8 +184,7 @@ function watch(): void {
 /** A closed WebSocket does not tell whether the session or the connection was lost, so each attempt checks. */
 export async function resume(): Promise<void> {
   try {
-    const [session, schema] = await Promise.all([
-      call<Session>('GET', path('session')), call<{ kinds: Kind[] }>('GET', path('schema'))]);
+    const [session, schema] = await Promise.all([loadSession(), call<{ kinds: Kind[] }>('GET', path('schema'), { isForHub: true })]);
     Object.assign(state, { session, kinds: schema.kinds, notice: '' });
     rolesReadAt = Date.now();
     watch();

@@ -93,7 +93,7 @@ export interface Resource {
   health?: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
 }
 
-export interface Plan { effects?: { effect: string; kind: string; name: string; text: string }[]; effects_omitted?: number }
+export interface Plan { effects?: { effect: string; kind: string; name: string; text: string }[]; effects_omitted?: number; warning?: string }
 
 export interface Change {
   kind: string; name: string; action: 'create' | 'update' | 'none'; restart?: boolean; networks?: string[];
@@ -103,7 +103,7 @@ export interface Change {
 
 /** The subset of JSON Schema that `kedge schema` prints. */
 export interface Schema {
-  type?: string | string[]; description?: string; default?: Json; const?: string; enum?: string[];
+  type?: string | string[]; title?: string; description?: string; default?: Json; const?: string; enum?: string[];
   pattern?: string; minimum?: number; maximum?: number; maxItems?: number; maxProperties?: number;
   required?: string[]; properties?: Record<string, Schema>; items?: Schema; anyOf?: Schema[]; writeOnly?: boolean;
   'x-kedge-immutable'?: boolean; 'x-kedge-computed'?: boolean; 'x-kedge-multiline'?: boolean;

@@ -16,18 +16,13 @@ const ICONS: Record<string, string> = {
   nodes: 'M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1',
   volumes: 'M4 5c0-3 12-3 12 0s-12 3-12 0v10c0 3 12 3 12 0V5M4 10c0 3 12 3 12 0',
   networks: 'M8 2.5h4v4H8zM2.5 13.5h4v4h-4zM13.5 13.5h4v4h-4zM10 6.5V10M4.5 13.5V10h11v3.5',
-  images: 'M10 2.5a7.5 7.5 0 1 0 .01 0zM10 8a2 2 0 1 0 .01 0z',
   backups: 'M2.5 3.5h15v4h-15zM4 7.5v9h12v-9M8 11h4',
-  'recovery-plans': 'M2.5 17V8l4-3 4 3v9zM10.5 17h7v-6.5L14.5 8l-4 3',
-  failovers: 'M3 7h13l-3-3M17 13H4l3 3',
-  jobs: 'M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2',
+  fleet: 'M2.5 17V8l4-3 4 3v9zM10.5 17h7v-6.5L14.5 8l-4 3',
   events: 'M7 5h10M7 10h10M7 15h10M3.5 5h.1M3.5 10h.1M3.5 15h.1',
-  apply: 'M7 6l-4 4 4 4M13 6l4 4-4 4',
   users: 'M10 3a3.2 3.2 0 1 0 .01 0zM3.5 17c0-6 13-6 13 0',
-  'user-tokens': 'M6 9a3.5 3.5 0 1 0 .01 0zM8.5 10L16 3M13.5 5.5l2.5 2.5',
-  'role-grants': 'M10 3a7 7 0 1 0 .01 0zM10 6v4l3 2',
-  secrets: 'M4.5 9h11v8h-11zM7 9V6a3 3 0 0 1 6 0v3',
-  notifications: 'M3.5 14h13L15 11.5V8A5 5 0 0 0 5 8v3.5zM8.5 17h3',
+  settings: 'M3 6h7M14 6h3M3 14h3M10 14h7M12 4a2 2 0 1 0 .01 0zM8 12a2 2 0 1 0 .01 0z',
+  add: 'M10 4v12M4 10h12',
+  done: 'M4 10.5l4 4 8-9',
   terminal: 'M2.5 4h15v12h-15zM6 8l2.5 2L6 12M10.5 12.5H14',
   search: 'M9 3.5a5.5 5.5 0 1 0 .01 0zM13 13l4 4',
   menu: 'M3 5h14M3 10h14M3 15h14',
@@ -141,10 +136,19 @@ export function notFound(what: string): Child {
   return [heading({ title: 'Not found' }), empty(`${what} does not exist. `, h('a', { href: href() }, 'Go to the overview'))];
 }
 
+export function linkBar(style: string, label: string, items: [address: string, text: string, isCurrent: boolean][]): VNode {
+  return h(`nav.${style}`, { 'aria-label': label }, items.map(([address, text, isCurrent]) =>
+    h('a', { href: address, 'aria-current': isCurrent && 'page', mount: isCurrent ? centre : undefined }, text)));
+}
+
+/** A narrow screen scrolls a bar of links. */
+function centre(item: HTMLElement): void {
+  item.parentElement?.scrollTo(item.offsetLeft - (innerWidth - item.offsetWidth) / 2, 0);
+}
+
 /** Each tab is [its segment of the address, its label]. */
 export function tabs(base: string, current: string, items: ([string, string] | false)[]): VNode {
-  return h('nav.tabs', { 'aria-label': 'Sections' }, items.map(item => item &&
-    h('a', { href: item[0] ? `${base}/${item[0]}` : base, 'aria-current': item[0] === current && 'page' }, item[1])));
+  return linkBar('tabs', 'Sections', items.flatMap(item => item ? [[item[0] ? `${base}/${item[0]}` : base, item[1], item[0] === current]] : []));
 }
 
 export function segmented<T>(label: string, options: [T, string][], current: T, choose: (value: T) => void): VNode {

@@ -7,7 +7,7 @@ import { rebuild } from '../backup/rebuild';
 import { backupTable, clusterCell, jobsCard, pointsCard, refreshButton } from '../backup/tables';
 import { noTarget } from '../backup/vm';
 import { Child, h } from '../dom';
-import { bytes, capitalize, count, sum } from '../format';
+import { bytes, capitalize, count, sum, title } from '../format';
 import { alertList } from '../health';
 import { href, Page, pageOf } from '../route';
 import { standbys } from '../site/data';
@@ -17,18 +17,10 @@ import { Doc, Kind, Resource, Status } from '../types';
 import { badge, card, changeButton, empty, heading, link, loaded, note, soft, tile } from '../widgets';
 import { objectPage, resourceTable } from './resources';
 
-export const BACKUP_SECTIONS: [segment: string, label: string][] = [
-  ['backups', 'Status'], ['backup-targets', 'Targets'], ['backup-policies', 'Policies'], ['repositories', 'Repositories'],
-];
-
 const RECENT_JOBS = 3;
 
 function frame(section: string, lead: string, actions: Child): Child {
-  return [
-    heading({ title: 'Backups', lead, actions }),
-    h('nav.tabs', { 'aria-label': 'Sections' }, BACKUP_SECTIONS.map(([segment, label]) =>
-      h('a', { href: href(segment), 'aria-current': segment === section && 'page' }, label))),
-  ];
+  return heading({ title: title(section), lead, actions });
 }
 
 /** Adds a row for each VM with disks that has none. The VMs of drills are temporary, and standbys are backed up by the other site. */

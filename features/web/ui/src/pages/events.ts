@@ -24,8 +24,8 @@ export function eventList(events: ClusterEvent[], limit: number, showsObject = t
       showsObject && !event.text.includes(`${event.object}:`) && [h('b', {}, objectOf(event)), ' '], withLocalTimes(event.text)))));
 }
 
-export function eventsAbout(kind: string, name: string): Child {
-  return eventList(allEvents().filter(event => event.object === name && [kind, 'alert'].includes(event.kind)), 12, false);
+export function eventsAbout(kind: string, name: string, limit = 12): Child {
+  return eventList(allEvents().filter(event => event.object === name && [kind, 'alert'].includes(event.kind)), limit, false);
 }
 
 export function eventsPage(): Page {

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sites and rollouts of a hub. Everything in a report is untrusted text.
-import { createButton } from '../actions';
-import { rpc } from '../api';
-import { Child, h } from '../dom';
+import { rpc, site as shownSite } from '../api';
+import { showOnce } from '../dialog';
+import { Child, h, Props } from '../dom';
 import { count, groupBy, moment } from '../format';
+import { askFor } from '../prompt';
 import { query } from '../query';
 import { Page } from '../route';
-import { hasRole, kindNamed } from '../state';
+import { hasRole, invalidate } from '../state';
 import { Column, table } from '../table';
-import { badge, card, heading, link, loaded, soft, Tone } from '../widgets';
+import { Kind } from '../types';
+import { badge, card, changeButton, heading, link, loaded, soft, Tone } from '../widgets';
+import { objectPage } from './resources';
 
 interface Report {
   versions: string; nodes: number; nodes_up: number; vms: number; vms_running: number; alert: string | null; backups: string;
@@ -39,10 +42,35 @@ function noteOf({ health, seen, report }: Site): string {
   return health === 'offline' && seen ? `Last seen ${moment(seen)}` : report?.alert ?? '';
 }
 
+function openLink(name: string, style = ''): Child {
+  return !shownSite && h('a.button', { class: style, href: `?site=${encodeURIComponent(name)}#/`, 'aria-label': `Open site ${name}` }, 'Open');
+}
+
+function addSite(): void {
+  askFor({
+    title: 'Add site', confirm: 'Create token', required: ['name'],
+    text: () => h('p', {}, 'A site is another cluster that you manage from here. It connects to this one, so it can be behind NAT.'),
+    fields: () => ({
+      name: { 'x-kedge-example': 'shop-12' },
+      address: { description: 'where the site reaches this hub; by default, at the addresses of its nodes', 'x-kedge-example': 'hub.example.com:7443' },
+    }),
+    submit: async values => {
+      const { token, expires } = await rpc<{ token: string; expires: string }>('fleet-site.token', values);
+      invalidate();
+      showOnce(`Enrol ${values.name}`, token, h('p', {}, 'Run ', h('code', {}, 'kedge fleet enrol --role operator -'),
+        ` at the site, and paste this token before ${moment(expires)}. The role is the most that this hub may do there.`));
+    },
+  });
+}
+
+export function addSiteButton(props: Props = {}): Child {
+  return !shownSite && hasRole('admin') && changeButton('Add site', addSite, props);
+}
+
 function siteTable(rows: Site[]): Child {
   return table({
     id: 'fleet', rows, key: row => row.name, hasFilter: true,
-    empty: ['No sites. To make this cluster a hub, run ', h('code', {}, 'kedge fleet token SITE'), '.'],
+    empty: 'No sites. Add one to make this cluster a hub.',
     columns: [
       { title: 'Site', cell: row => link('fleet-site', row.name), value: row => row.name },
       { title: 'Ring', cell: row => String(row.ring), value: row => row.ring, class: 'wide' },
@@ -53,6 +81,7 @@ function siteTable(rows: Site[]): Child {
       reported('Backups', report => report.backups),
       reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
       { title: 'Note', cell: noteOf, value: noteOf, class: 'text long' },
+      { title: '', cell: row => row.report && row.health !== 'offline' && openLink(row.name, 'small'), class: 'number' },
     ],
   });
 }
@@ -80,8 +109,12 @@ export function fleetPage(): Page {
   return {
     title: 'Fleet',
     view: () => [
-      heading({ title: 'Fleet', actions: [createButton(kindNamed('fleet-site')), createButton(kindNamed('fleet-rollout'))] }),
+      heading({ title: 'Fleet', lead: 'The clusters that this hub manages.', actions: addSiteButton({ class: 'primary' }) }),
       loaded(query('fleet.status', 5000, load), content),
     ],
   };
+}
+
+export function fleetSitePage(kind: Kind, name: string, tab: string): Page {
+  return objectPage(kind, name, tab, () => openLink(name, 'primary'));
 }

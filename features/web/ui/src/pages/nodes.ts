@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of nodes, and the page of one.
 import { actionButtons } from '../actions';
-import { messageOf, rpc } from '../api';
 import { charts } from '../charts';
-import { showOnce, toast } from '../dialog';
 import { Child, h } from '../dom';
-import { bytes, moment, percent } from '../format';
+import { bytes, percent } from '../format';
 import { alertsAbout, nodeState, stateBadge } from '../health';
 import { removalProgress, removeButton, timingCard } from '../members';
 import { capacityCard, failureCard } from '../placement';
 import { cpuUsage } from '../query';
 import { listOf, Page } from '../route';
-import { hasRole, isMember } from '../state';
+import { isMember } from '../state';
 import { table } from '../table';
+import { taskButton } from '../tasks';
 import { ClusterNode, Status } from '../types';
-import { card, changeButton, facts, heading, labels, link, meter, notFound, soft } from '../widgets';
+import { card, facts, heading, labels, link, meter, notFound, soft } from '../widgets';
 import { eventsAbout } from './events';
 import { vmTable } from './vms';
 import { volumeTable } from './volumes';
@@ -34,16 +33,6 @@ export function diskUsage(node: ClusterNode): Child {
 
 export function roleOf(node: ClusterNode): string {
   return node.leader ? 'leader' : node.role;
-}
-
-async function addNode(): Promise<void> {
-  try {
-    const { token, expires } = await rpc<{ token: string; expires: string }>('token.create');
-    showOnce('Add a node', token, h('p', {}, 'Install Kedge on the new machine, run ', h('code', {}, 'kedge join -'),
-      ` there, and paste this token. It admits one node, until ${moment(expires)}.`));
-  } catch (error) {
-    toast(messageOf(error), true);
-  }
 }
 
 function nodeTable(status: Status): Child {
@@ -68,7 +57,7 @@ export function nodesPage(): Page {
   return {
     title: 'Nodes',
     view: status => [
-      heading({ title: 'Nodes', lead: status.may_fail, actions: hasRole('admin') && changeButton('Add node', addNode, { class: 'primary' }) }),
+      heading({ title: 'Nodes', lead: status.may_fail, actions: taskButton('add-node', { class: 'primary' }) }),
       h('section.card', {}, nodeTable(status)),
       !isMember() && capacityCard(),
       !isMember() && timingCard(),
@@ -96,7 +85,7 @@ export function nodePage(name: string): Page {
       return [
         heading({
           title: name, parent: ['Nodes', listOf('node')], mark: stateBadge(nodeState(node, status)),
-          actions: [actionButtons('node', [node]), removeButton(node)],
+          actions: [node.state === 'down' && taskButton('replace-node', {}, { node: name }), actionButtons('node', [node]), removeButton(node)],
         }),
         alertsAbout('node', name, status),
         !isMember() && removalProgress(node),

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The first page: health and remedies, then where each VM runs.
-import { createButton } from '../actions';
+import { checklist } from '../checklist';
 import { Child, h, VNode } from '../dom';
 import { bytes, count, groupBy, sum } from '../format';
 import { alertList, byUrgency, clusterState, nodeState, stateBadge, vmState, volumeState } from '../health';
 import { failovers, projects } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
-import { isMember, kindNamed, state } from '../state';
+import { isMember, state } from '../state';
+import { taskButton } from '../tasks';
 import { timeline } from '../timeline';
 import { ClusterNode, Status, Vm } from '../types';
-import { card, empty, facts, link, loaded, soft, tile } from '../widgets';
+import { card, facts, link, loaded, soft, tile } from '../widgets';
 import { eventList } from './events';
 import { diskUsage, memoryUsage, roleOf } from './nodes';
 import { projectTable } from './projects';
@@ -57,12 +58,6 @@ function lead(status: Status): string {
   return `${vms} ${status.may_fail ?? ''}`;
 }
 
-function firstSteps(): Child {
-  const create = createButton(kindNamed('vm'));
-  return create && h('section.card', {}, empty('There are no VMs yet. ', h('a', { href: listOf('image') }, 'Add an image'),
-    ', then create a VM from it.'));
-}
-
 function view(status: Status): Child {
   const [tone, verdict] = clusterState(status);
   const byNode = groupBy(status.vms, vm => vm.node ?? '');
@@ -71,10 +66,10 @@ function view(status: Status): Child {
   return [
     h('header.heading', {},
       h('div.verdict', { role: 'status' }, h('h1', {}, stateBadge([tone, verdict])), h('p.lead', {}, lead(status))),
-      h('div.actions', {}, createButton(kindNamed('vm')))),
+      h('div.actions', {}, taskButton('create-vm'))),
     alertList(status.alerts, status),
+    checklist(status),
     status.quorum && tiles(status),
-    status.vms.length === 0 && firstSteps(),
     isMember() && card('Your projects', null, loaded(projects(), projectTable)),
     h('h2.hidden', {}, 'Nodes'),
     h('div.nodes', {}, status.nodes.map(node => nodeCard(node, byNode.get(node.name) ?? [], status))),

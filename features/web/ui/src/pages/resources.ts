@@ -3,7 +3,7 @@
 import { actionButtons, canWrite, createButton, deleteButton } from '../actions';
 import { call, path, send } from '../api';
 import { toast } from '../dialog';
-import { fieldsOf, isDoc, KEPT, toDraft } from '../document';
+import { fieldsOf, fullForm, isDoc, KEPT, mapValues, singletonName, toDraft } from '../document';
 import { Child, h } from '../dom';
 import { Editor, Review, yamlInput } from '../editor';
 import { capitalize, count, title, withLocalTimes, words } from '../format';
@@ -13,8 +13,8 @@ import { query, resource, resources } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
 import { state } from '../state';
 import { Column, projectColumns, table } from '../table';
-import { Doc, Json, Kind, Resource, Schema } from '../types';
-import { card, copyButton, facts, heading, joined, link, loaded, note, soft, tabs } from '../widgets';
+import { Doc, Json, Kind, Labels, Resource, Schema } from '../types';
+import { badge, card, copyButton, empty, facts, heading, joined, labels, link, loaded, note, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 
 const STATUS_COLUMNS: Record<string, string[]> = {
@@ -30,11 +30,11 @@ const STATUS_TABLES: Record<string, [key: string, kind: string, columns: string[
 };
 
 export function pluralOf(kind: Kind): string {
-  return title(kind.path);
+  return title(singletonName(kind) ? kind.kind : kind.path);
 }
 
 function plainText(value: Json): string {
-  if (Array.isArray(value)) return value.map(plainText).join(', ');
+  if (Array.isArray(value)) return value.map(item => plainText(isDoc(item) && Object.keys(item).length === 1 ? Object.values(item) : item)).join(', ');
   if (isDoc(value)) return Object.entries(value).map(([key, item]) => `${key}=${plainText(item)}`).join(' ');
   return typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value ?? '');
 }
@@ -43,6 +43,16 @@ function valueView(value: Json, schema: Schema | undefined): Child {
   const target = schema?.['x-kedge-refers-to'];
   if (value === KEPT) return soft('set, not shown');
   return target && typeof value === 'string' ? link(target, value) : withLocalTimes(plainText(toDraft(value, schema)));
+}
+
+/** Nested values get a line each. Those with their default are left out. */
+function nestedView(value: Json, schema: Schema = {}): Child {
+  const { properties, items } = fullForm(schema);
+  if (Array.isArray(value) && value.some(item => isDoc(item) && Object.keys(item).length > 1)) return value.map(item => nestedView(item, items));
+  if (!isDoc(value)) return valueView(value, schema);
+  if (!properties) return labels(mapValues(value, plainText) as Labels);
+  const fields = fieldsOf({ properties }).filter(([name, field]) => value[name] !== undefined && value[name] !== field.default);
+  return fields.length > 0 && facts(fields.map(([name, field]) => [title(name), nestedView(value[name], field)]));
 }
 
 function yamlView(kind: Kind, name: string): Child {
@@ -104,14 +114,14 @@ function details(kind: Kind, object: Resource): Child {
   return h('div.columns', {},
     card('Details', null, facts([
       ['Health', healthView(object)],
-      ...fieldsOf(kind.schema).map(([name, schema]): [string, Child] => [title(name), valueView(object.spec[name], schema)]),
-      ...status.map(([name, value]): [string, Child] => [title(name), plainText(value)]),
+      ...fieldsOf(kind.schema).map(([name, schema]): [string, Child] => [title(name), nestedView(object.spec[name], schema)]),
+      ...status.map(([name, value]): [string, Child] => [title(name), withLocalTimes(plainText(value))]),
       ['Used by', object.used_by.length > 0 && joined(object.used_by.map(user => link(user.kind, user.name)))],
     ])),
     card('Events', null, eventsAbout(kind.kind, object.name)));
 }
 
-export function objectPage(kind: Kind, name: string, tab: string, moreActions?: () => Child): Page {
+export function objectPage(kind: Kind, name: string, tab: string, moreActions?: (object: Resource) => Child): Page {
   const definition = definitionTab(kind, name, tab);
   return {
     title: name,
@@ -121,11 +131,35 @@ export function objectPage(kind: Kind, name: string, tab: string, moreActions?: 
       return [
         heading({
           title: name, parent: [pluralOf(kind), listOf(kind.kind)],
-          actions: object.data && [moreActions?.(), actionButtons(kind.kind, [object.data]), deleteButton(kind.kind, name)],
+          actions: object.data && [moreActions?.(object.data), actionButtons(kind.kind, [object.data]), deleteButton(kind.kind, name)],
         }),
         alertsAbout(kind.kind, name, status),
         tabs(pageOf(kind.kind, name), tab, [['', 'Overview'], definition.label]),
         tab === 'edit' ? definition.view() : loaded(object, data => [statusTable(kind, data), details(kind, data)]),
+      ];
+    },
+  };
+}
+
+/** The settings of a kind that has at most one object. */
+export function singletonPage(kind: Kind): Page {
+  let editor: Editor | undefined, existed = false;
+  const content = ([object]: Resource[]): Child => {
+    if (!canWrite(kind.kind)) return object ? details(kind, object) : h('section.card', {}, empty('This is not configured.'));
+    if (!editor || (existed !== !!object && !editor.isDirty())) [editor, existed] = [new Editor(kind, object?.name), !!object];
+    return h('section.card', {}, editor.view());
+  };
+  return {
+    title: title(kind.kind),
+    isDirty: () => !!editor?.isDirty(),
+    view: () => {
+      const all = resources(kind), object = all.data?.[0];
+      return [
+        heading({
+          title: title(kind.kind), lead: `${capitalize(kind.description)}.`, mark: all.data && (object ? healthView(object) : badge('off', 'not configured')),
+          actions: object && [h('a.button', { href: pageOf(kind.kind, object.name) }, 'Status'), deleteButton(kind.kind, object.name)],
+        }),
+        loaded(all, content),
       ];
     },
   };

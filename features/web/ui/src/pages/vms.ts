@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of VMs, and the page of one.
 import { actionButtons, canWrite, createButton, deleteButton } from '../actions';
+import { subjectOf } from '../amend';
 import { backupsTab, restoreProgress } from '../backup/vm';
 import { charts } from '../charts';
 import { Console, Screen, SerialConsole } from '../console';
 import { Child, h } from '../dom';
 import { age, bytes, capitalize, count, percent } from '../format';
-import { hardwareCard } from '../hardware';
 import { alertsAbout, byUrgency, stateBadge, vmReason, vmState } from '../health';
 import { Log } from '../log';
 import { isMoving, migrationProgress, migrationResult } from '../migration';
@@ -17,11 +17,16 @@ import { listOf, Page, pageOf } from '../route';
 import { projectColumns, table } from '../table';
 import { timeline } from '../timeline';
 import { Kind, Status, Vm } from '../types';
-import { card, facts, heading, icon, labels, labelText, link, loaded, note, notFound, soft, tabs } from '../widgets';
+import { firewallSummary, firewallTab } from '../vm/firewall';
+import { firmwareText, hardwareTab } from '../vm/hardware';
+import { card, facts, heading, icon, labels, labelText, link, linkBar, loaded, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { definitionTab } from './resources';
 import { standbyNote } from './site';
 import { volumeTable } from './volumes';
+
+const CONSOLES: [tab: string, label: string][] = [['screen', 'Screen'], ['console', 'Serial console'], ['log', 'Log']];
+const EVENTS_SHOWN = 100;
 
 function consoleLinks({ name, state }: Vm): Child {
   const shortcut = (tab: string, image: string, label: string): Child =>
@@ -65,28 +70,39 @@ export function vmsPage(kind: Kind): Page {
   };
 }
 
-function overview(kind: Kind, vm: Vm, status: Status): Child {
-  const history = failovers(vm.name).data ?? [];
-  const nics = (vm.networks ?? []).map(nic =>
-    h('div', {}, link('network', nic.network), ' ', soft([nic.address, nic.mac].filter(Boolean).join(' · '))));
-  return h('div.columns', {},
+function summary(kind: Kind, vm: Vm, status: Status): Child {
+  const history = failovers(vm.name).data ?? [], object = vm.deleting ? undefined : resource(kind, vm.name).data;
+  const nics = (vm.networks ?? []).map(nic => h('div', {}, nic.network, ' ', soft(nic.address)));
+  const { image, digest } = vm.container ?? {};
+  return h('div.columns.reversed', {},
+    h('div', {},
+      card('Details', null, facts([
+        ['Node', vm.node && [vm.node, soft(` for ${age(vm.since)}`)]],
+        ['Health', healthView(object)],
+        ['Last exit', image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
+        ['Project', vm.project !== 'default' && vm.project],
+        ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
+        ['Image', image], ['Digest', image && h('code', {}, digest)], ['Firmware', !image && firmwareText(vm)],
+        ['CD-ROM', vm.cdrom?.filter(medium => medium !== 'none').join(', ')], ['NICs', nics.length > 0 ? nics : soft('none')],
+        ['Firewall', object && h('a', { href: pageOf('vm', vm.name, 'firewall') }, firewallSummary(object.spec))],
+        ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
+      ])),
+      placementCard(vm.name),
+      migrationResult(vm)),
     h('div', {},
       charts('vm', vm.name, history.map(failover => failover.time)),
       card('Disks', null, volumeTable('disks', status.volumes.filter(volume => volume.vm === vm.name), status)),
-      history.length > 0 && card('Latest failover', null, timeline(history.slice(0, 1)))),
-    h('div', {},
-      card('Details', null, facts([
-        ['Node', vm.node && [link('node', vm.node), soft(` for ${age(vm.since)}`)]],
-        ['Health', !vm.deleting && healthView(resource(kind, vm.name).data)],
-        ['Last exit', vm.container?.image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
-        ['Project', vm.project !== 'default' && vm.project],
-        ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
-        ['NICs', nics.length > 0 ? nics : soft('none')], ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
-      ])),
-      hardwareCard(vm),
-      placementCard(vm.name),
-      migrationResult(vm),
-      card('Events', null, eventsAbout('vm', vm.name))));
+      history.length > 0 && card('Latest failover', null, timeline(history.slice(0, 1)))));
+}
+
+function vmTabs({ name, container }: Vm, tab: string): Child {
+  const isConsole = canWrite('vm') && CONSOLES.some(([other]) => other === tab), first = container?.image ? 'log' : 'screen';
+  return [
+    tabs(pageOf('vm', name), tab === 'failovers' ? 'events' : tab, [
+      ['', 'Summary'], canWrite('vm') && [isConsole ? tab : first, 'Console'], ['hardware', 'Hardware'], ['firewall', 'Firewall'],
+      ['backups', 'Snapshots and backups'], ['events', 'Events'], ['edit', 'Definition']]),
+    isConsole && linkBar('pills', 'Consoles', CONSOLES.map(([other, label]) => [pageOf('vm', name, other), label, other === tab])),
+  ];
 }
 
 function openConsole(name: string, tab: string): Console | undefined {
@@ -103,8 +119,12 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
     if (console) return console.view(vm);
     if (log) return log.view(vm, status);
     if (tab === 'backups') return backupsTab(vm, status);
-    if (tab === 'failovers') return h('section.card', {}, loaded(failovers(name), timeline));
-    return tab === 'edit' ? definition.view() : overview(kind, vm, status);
+    if (tab === 'hardware') return loaded(resource(kind, name), object => hardwareTab(subjectOf(kind, object), object.status, vm, status));
+    if (tab === 'firewall') return loaded(resource(kind, name), object => firewallTab(subjectOf(kind, object)));
+    if (tab === 'events' || tab === 'failovers') {
+      return h('div.columns.even', {}, card('Events', null, eventsAbout('vm', name, EVENTS_SHOWN)), card('Failovers', null, loaded(failovers(name), timeline)));
+    }
+    return tab === 'edit' ? definition.view() : summary(kind, vm, status);
   };
   return {
     title: name,
@@ -124,9 +144,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
         standbyNote(vm),
         tab !== 'backups' && restoreProgress(vm, status),
         vm.next_start && note('busy', `Pending until the next start: ${vm.next_start}`),
-        tabs(pageOf('vm', name), tab, [
-          ['', 'Overview'], canWrite('vm') && ['screen', 'Screen'], canWrite('vm') && ['console', 'Serial console'],
-          canWrite('vm') && ['log', 'Log'], ['backups', 'Backups'], ['failovers', 'Failovers'], definition.label]),
+        vmTabs(vm, tab),
         h('div', {}, content(vm, status)),
       ];
     },

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+// Small dialogs that change one part of an object. The change is merged into the current definition, and is applied
+// at once unless its dry run has a consequence that the user has not seen.
+import { ApiError, call, path, send } from './api';
+import { STAY_OPEN, toast } from './dialog';
+import { fingerprint, fullForm, isDoc, isEqual, toDraft } from './document';
+import { Child, h, redraw } from './dom';
+import { changeView } from './editor';
+import { words } from './format';
+import { merge } from './merge';
+import { effectsView } from './outcome';
+import { askFor, Fields, Operation } from './prompt';
+import { invalidate } from './state';
+import { Change, Doc, Kind, Plan, Resource, Schema } from './types';
+
+const ATTEMPTS = 3;
+
+/** An object as the user sees it. `spec` is a draft. Any concurrent change to the field `pinned` is a conflict. */
+export interface Subject { kind: Kind; name: string; spec: Doc; pinned?: string }
+
+type Preview = Plan & { changes: Change[] };
+
+interface Amendment extends Pick<Operation, 'title' | 'fields' | 'required' | 'initial' | 'isDestructive'> {
+  confirm?: string;
+  text?(values: Doc): Child;
+  /** Returns the top-level fields to replace. */
+  change(values: Doc): Doc;
+}
+
+export function subjectOf(kind: Kind, { name, spec }: Resource): Subject {
+  return { kind, name, spec: toDraft(spec, kind.schema) as Doc };
+}
+
+/** Returns the dry run if `accepts` declines it, and nothing once the change is applied. */
+export async function save({ kind, name, spec, pinned }: Subject, fields: Doc, accepts: (plan: Preview) => boolean): Promise<Preview | undefined> {
+  const url = path(kind.path, name);
+  for (let attempt = 1; ; attempt++) {
+    const { text, etag } = await send('GET', url);
+    const current = subjectOf(kind, JSON.parse(text) as Resource).spec;
+    const { merged, conflicts } = merge([spec, { ...spec, ...fields }, current], kind.schema);
+    if (pinned && conflicts.length === 0 && !isEqual(spec[pinned], current[pinned])) conflicts.push(pinned);
+    if (conflicts.length > 0) {
+      invalidate();
+      throw new ApiError(412, 'conflict', `Someone else has changed ${conflicts.join(', ')} of ${name}. Nothing was applied. Cancel, and check the new value.`);
+    }
+    const options = { json: merged, headers: etag ? { 'If-Match': etag } : undefined };
+    try {
+      const plan = await call<Preview>('PUT', `${url}?dry_run=true`, options);
+      if (!accepts(plan)) return plan;
+      await call('PUT', url, options);
+      invalidate();
+      toast(`Updated ${words(kind.kind)} ${name}`, false, url);
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.status !== 412 || attempt === ATTEMPTS) throw error;
+    }
+  }
+}
+
+function hasConsequences({ effects, warning, changes }: Preview): boolean {
+  return !!effects?.length || !!warning || changes.some(change => change.restart || change.taken?.length);
+}
+
+export function amend(subject: Subject, amendment: Amendment): void {
+  let shown: Preview | undefined, previewed = fingerprint({}), isCurrent = false;
+  askFor({
+    ...amendment,
+    confirm: () => isCurrent && amendment.fields ? 'Apply' : amendment.confirm ?? 'Save',
+    text: values => amendment.text?.(values),
+    outcome: values => {
+      isCurrent = !!shown && previewed === fingerprint(values);
+      return isCurrent && h('div.outcome', { role: 'status' }, amendment.fields && shown?.changes.map(changeView), effectsView(shown));
+    },
+    submit: async values => {
+      shown = await save(subject, amendment.change(values), plan => !hasConsequences(plan) || JSON.stringify(plan) === JSON.stringify(shown));
+      previewed = fingerprint(values);
+      return shown && STAY_OPEN;
+    },
+  });
+  // Without fields, the consequences are known in advance. Confirming reports any error.
+  if (!amendment.fields) save(subject, amendment.change({}), () => false).then(plan => shown = plan, () => {}).finally(redraw);
+}
+
+/** Fields of an object, or of the items of a list, with their `refinements`. */
+export function pick(schema: Schema | undefined, refinements: Fields): Fields {
+  const { properties = {} } = fullForm(fullForm(schema ?? {}).items ?? schema ?? {});
+  return Object.fromEntries(Object.entries(refinements).map(([name, more]) => [name, more && { ...fullForm(properties[name] ?? {}), anyOf: undefined, ...more }]));
+}
+
+/** Adds `next` without `item`, and removes `item` without `next`. */
+export function replaced(items: Doc[], item: Doc | undefined, next?: Doc): Doc[] {
+  return (item ? items.map(other => other === item ? next : other) : [...items, next]).filter(isDoc);
+}

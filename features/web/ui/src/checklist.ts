@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a new cluster still lacks.
+import { site } from './api';
+import { Child, h } from './dom';
+import { preference, setPreference } from './preferences';
+import { images, resources } from './query';
+import { listOf } from './route';
+import { hasRole, kindNamed } from './state';
+import { taskButton } from './tasks';
+import { Resource, Status } from './types';
+import { button, card, icon, soft } from './widgets';
+
+type Step = [name: string, reason: string, isDone: boolean | undefined, control: Child];
+
+let isComplete = false;
+
+/** Undefined until that is known. */
+function exists(name: string, test: (object: Resource) => unknown = () => true): boolean | undefined {
+  const kind = kindNamed(name);
+  return kind && resources(kind).data?.some(test);
+}
+
+function steps(): Step[] {
+  return [
+    ['Password', 'Log in without a one-time link.', exists('user', user => user.spec['password-hash']) || exists('identity-provider'), taskButton('add-user')],
+    ['Image', 'A cloud image or an ISO for your VMs.', images().data?.some(Boolean), h('a.button', { href: listOf('image') }, 'Add an image')],
+    ['Backups', 'Keep copies outside the cluster.', exists('backup-policy'), taskButton('set-up-backups')],
+    ['Alerts', 'Get a message when something fails.', exists('notification'), taskButton('set-up-alerts')],
+  ];
+}
+
+export function checklist({ id, quorum }: Status): Child {
+  const key = `checklist.${id}`;
+  if (isComplete || site || !quorum || !hasRole('admin') || preference(key)) return null;
+  const all = steps(), done = all.filter(([, , isDone]) => isDone).length;
+  isComplete = done === all.length;
+  if (isComplete || all.some(([, , isDone]) => isDone === undefined)) return null;
+  return card(`First steps: ${done} of ${all.length} done`, button('Hide', () => setPreference(key, 'hidden'), { class: 'small plain' }),
+    h('ul.checklist', {}, all.map(([name, reason, isDone, control]) =>
+      h('li', {}, h('p', {}, h('b', {}, name), soft(reason)), isDone ? h('span.done', {}, icon('done'), 'Done') : control))));
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the field that an error is about. The server's messages name a field, but not its path.
+import { ApiError, messageOf } from './api';
+import { fieldsOf, fullForm, isDoc, isEqual, valueAt } from './document';
+import { capitalize, words } from './format';
+import { Doc, Json, Schema } from './types';
+
+export interface Fault { path: string; text: string }
+
+/** Without the prefixes that tell several documents apart. */
+export function errorText(error: unknown): string {
+  const message = messageOf(error), text = message.replace(/^document 1: ([\w-]+ '[^']*': )?/, '').replace(/^body:(\d+):\d+:/, 'line $1:');
+  return text === message ? text : capitalize(text);
+}
+
+function leafPaths(value: Json, schema: Schema, path: string[]): string[] {
+  if (schema.properties) {
+    return isDoc(value) ? fieldsOf(schema).flatMap(([name, field]) => leafPaths(value[name], field, [...path, name])) : [];
+  }
+  return Array.isArray(value) ? value.flatMap((item, i) => leafPaths(item, fullForm(schema.items ?? {}), [...path, String(i)])) : [path.join('.')];
+}
+
+/** Considers the fields that differ from `base`, and those that the message demands. Undefined if several fit equally well. */
+export function locate(error: unknown, draft: Doc, base: Doc, schema: Schema): Fault | undefined {
+  if (error instanceof ApiError && ![400, 404, 409, 500].includes(error.status)) return undefined;
+  const text = errorText(error), message = ` ${words(text).toLowerCase().replace(/\W+/g, ' ')} `;
+  const position = (phrase: string): number => message.indexOf(` ${words(phrase).toLowerCase().replace(/\W+/g, ' ')} `);
+  const score = (path: string): number => {
+    const names = path.split('.').filter(name => !/^\d+$/.test(name)), name = names.pop() ?? '';
+    const at = Math.max(position(name), position(name.replace(/s$/, '')));
+    const isEdited = !isEqual(valueAt(draft, path), valueAt(base, path));
+    const isDemanded = !valueAt(draft, path) && [`key ${name}`, `requires a ${name}`, `${name} is required`].some(phrase => position(phrase) >= 0);
+    if (at < 0 || !(isEdited || isDemanded)) return 0;
+    return 2 * Number(isDemanded) + names.filter(parent => position(parent) >= 0 || position(parent.slice(0, -1)) >= 0).length + 1 / (2 + at);
+  };
+  const [best, next] = leafPaths(draft, schema, []).map(path => ({ path, score: score(path) })).sort((a, b) => b.score - a.score);
+  return best && best.score > (next?.score ?? 0) ? { path: best.path, text } : undefined;
+}

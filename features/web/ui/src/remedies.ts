@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// The remedy of an alert. The server words it for the CLI; its commands become buttons where the UI can do the same.
+import { actionButtons, canWrite } from './actions';
+import { backUp, downloadKey } from './backup/operations';
+import { Child, h } from './dom';
+import { capitalize } from './format';
+import { href, pageOf } from './route';
+import { hasRole, kindNamed } from './state';
+import { taskButton } from './tasks';
+import { Alert, Status } from './types';
+import { changeButton, copyButton, withCode } from './widgets';
+
+const PAGES: [command: RegExp, segment: string, label: string][] = [
+  [/^events/, 'events', 'Show events'], [/^(usage|balance|advise)/, 'planning', 'Open planning'], [/^fleet status/, 'fleet', 'Open the fleet'],
+  [/^audit ls/, 'audit', 'Open the audit trail'], [/^cert ls/, 'certificates', 'Show certificates'], [/^compliance/, 'compliance', 'Show violations'],
+  [/^encryption status/, 'encryption', 'Show encryption'], [/^site (fail|sync)/, 'recovery-plans', 'Open the recovery plans'],
+  [/^site resume/, 'power', 'Open power controls'], [/^timing/, 'nodes', 'Show timing'],
+];
+
+/** These commands print what the page of the alert's object shows. */
+const SHOWS_OBJECT = /^(\S+ show|network ls|simulate fail)\b/;
+
+function linkButton(label: string, address: string): Child {
+  return h('a.button', { key: label, href: address }, label);
+}
+
+function commandsIn(text: string): string[] {
+  return [...text.matchAll(/`kedge ([^`]*)`/g)].map(([, command = '']) => command);
+}
+
+function controlFor(command: string, name: string, status: Status): Child {
+  const [noun = '', verb = '', argument] = command.split(' ');
+  const page = PAGES.find(([pattern]) => pattern.test(command));
+  if (page) return linkButton(page[2], href(page[1]));
+  if (command === `backup key export ${name}`) return hasRole('admin') && changeButton('Download key', () => downloadKey(name));
+  if (argument !== name) return null;
+  if (noun === 'edit') return kindNamed(verb) && canWrite(verb) && linkButton('Edit', pageOf(verb, name, 'edit'));
+  if (command.startsWith('backup run')) return canWrite('vm') && changeButton('Back up now', () => backUp(name));
+  if (command.startsWith('vm logs')) return canWrite('vm') && linkButton('Show log', pageOf('vm', name, 'log'));
+  const lists: Record<string, { name: string }[]> = { vm: status.vms, node: status.nodes, volume: status.volumes };
+  return actionButtons(noun, (lists[noun] ?? [{ name }]).filter(object => object.name === name), verb)[0];
+}
+
+function shortcut({ code, object }: Alert): Child {
+  if (code === 'node-down') return taskButton('replace-node', {}, { node: object });
+  return ['vm-not-running', 'vm-address-mismatch'].includes(code) && canWrite('vm') && linkButton('Change hardware', pageOf('vm', object, 'hardware'));
+}
+
+/** `page` shows the alert's object. */
+export function remedyView(alert: Alert, status: Status, page: string | undefined, hasLink: boolean): Child {
+  const remedy = alert.remedy ?? '', commands = commandsIn(remedy);
+  const control = (command: string): Child => controlFor(command, alert.object, status);
+  const isCovered = (command: string): boolean => !!control(command) || (!!page && SHOWS_OBJECT.test(command));
+  const advice = remedy.split('; ').filter(clause => !clause.includes('`kedge ') || !commandsIn(clause).every(isCovered)).join('; ');
+  const text = (words: string): Child => h('p', {}, withCode(capitalize(words)), ' ', commandsIn(words).length === 1 && copyButton(`kedge ${commandsIn(words)[0]}`));
+  return h('div.remedy', {}, advice && text(advice), h('div.actions', {},
+    hasLink && page && linkButton(`Open ${alert.object}`, page), shortcut(alert), commands.map(control),
+    advice !== remedy && h('details', {}, h('summary', {}, 'With the CLI'), text(remedy))));
+}

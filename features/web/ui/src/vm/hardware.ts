@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+// The tab Hardware of a VM: one row and one small dialog for each part.
+import { amend, pick, replaced, save, Subject } from '../amend';
+import { toast } from '../dialog';
+import { itemsOf, valueAt } from '../document';
+import { Child, h } from '../dom';
+import { errorText } from '../fault';
+import { bytes, count, words } from '../format';
+import { stateBadge, volumeState } from '../health';
+import { Fields } from '../prompt';
+import { images, networks } from '../query';
+import { pageOf } from '../route';
+import { Doc, Json, Status, Vm } from '../types';
+import { badge, card, empty, joined, link, note, soft } from '../widgets';
+import { addButton, rowButtons } from './controls';
+
+const NO_MEDIUM = 'none';
+const NOT_COMPUTED = { 'x-kedge-computed': false };
+
+type Row = [name: Child, value: Child, buttons: Child];
+
+function rows(all: (Row | false)[], ifEmpty = ''): Child {
+  return all.length === 0 ? empty(ifEmpty) : h('table.parts', {}, h('tbody', {}, all.map(row =>
+    row && h('tr', {}, h('th', { scope: 'row' }, row[0]), h('td.text', {}, row[1]), h('td.number', {}, row[2])))));
+}
+
+function dotted(...parts: Child[]): Child {
+  return parts.filter(Boolean).map((part, i) => [i > 0 && soft(' · '), part]);
+}
+
+export function firmwareText(vm: Vm): string {
+  return [vm.firmware === 'uefi' ? 'UEFI' : 'BIOS', vm['secure-boot'] && 'secure boot', vm.tpm && 'TPM 2.0'].filter(Boolean).join(', ');
+}
+
+function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
+  const { spec, kind } = subject, isMachine = !vm.container?.image;
+  const row = (name: string, value: Child, fields: Fields): Row => [name, value, rowButtons(name.toLowerCase(), {
+    Edit: () => amend(subject, { title: `${name} of ${vm.name}`, initial: spec, required: ['memory'], fields: () => pick(kind.schema, fields), change: values => values }),
+  })];
+  const order = itemsOf(spec, 'boot-order').map(({ device }) => words(String(device))).join(', ');
+  return [
+    row('Processors', dotted(count(vm.vcpus, 'vCPU'), `${spec.cpu} model`), { vcpus: {}, sockets: {}, cpu: { title: 'Model' } }),
+    row('Memory', bytes(vm.memory_bytes), { memory: { ...NOT_COMPUTED, description: 'with a unit, such as 512MiB or 4GiB' } }),
+    isMachine && row('Firmware', firmwareText(vm),
+      { firmware: { ...NOT_COMPUTED, description: 'an installed system usually boots with only one of them' }, 'secure-boot': {}, tpm: {} }),
+    isMachine && row('Devices', vm.devices === 'compatible' ? 'SATA and e1000e' : 'virtio', { devices: {}, clock: {}, hyperv: {}, rng: {} }),
+    !spec.boot && row('Boot order', order || 'disk, CD-ROM', { 'boot-order': {} }),
+    row('Passthrough', vm.passthrough?.length ? joined(vm.passthrough.map(name => link('device', name))) : soft('none'),
+      { passthrough: { description: 'devices from Nodes, Devices. The VM runs only where all of them are. Stop it to change them.' } }),
+  ];
+}
+
+function addDisk(subject: Subject, vm: Vm, status: Status): void {
+  const disks = itemsOf(subject.spec, 'disks'), NEW_VOLUME = 'A new volume';
+  const unused = status.volumes.filter(volume => !volume.vm && !volume.exported && volume.project === vm.project).map(volume => volume.name);
+  const isNew = ({ volume = NEW_VOLUME }: Doc): boolean => volume === NEW_VOLUME;
+  amend(subject, {
+    title: `Add a disk to ${vm.name}`, confirm: 'Add', required: ['name', 'size'],
+    initial: { name: `disk${disks.length + 1}`, size: '10GiB', replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
+    fields: values => pick(subject.kind.schema.properties?.disks, {
+      name: { description: 'unique in this VM' },
+      volume: unused.length > 0 && { enum: [NEW_VOLUME, ...unused], default: NEW_VOLUME, description: 'an unused volume is attached with its data' },
+      ...isNew(values) && { size: {}, replicas: {}, image: { description: 'the initial content; without one, the disk is blank' } },
+    }),
+    change: values => ({ disks: [...disks, { ...values, volume: isNew(values) ? undefined : values.volume }] }),
+  });
+}
+
+function diskRows(subject: Subject, status: Status): Row[] {
+  const disks = itemsOf(subject.spec, 'disks');
+  return disks.map(disk => {
+    const name = String(disk.name), volume = status.volumes.find(other => other.name === (disk.volume ?? `${subject.name}.${name}`));
+    return [
+      volume ? h('a', { href: pageOf('volume', volume.name) }, name) : name,
+      volume && dotted(bytes(volume.grow_to ?? volume.size), stateBadge(volumeState(volume, status)), volume.encrypted && 'encrypted', volume.image && `from ${volume.image}`),
+      rowButtons(`disk ${name}`, {
+        Edit: () => amend(subject, {
+          title: `Disk ${name} of ${subject.name}`, initial: disk, required: ['size'],
+          fields: () => pick(subject.kind.schema.properties?.disks, { size: {}, replicas: {} }),
+          change: values => ({ disks: replaced(disks, disk, { ...disk, ...values }) }),
+        }),
+        Detach: () => amend(subject, {
+          title: `Detach disk ${name} from ${subject.name}`, confirm: 'Detach', isDestructive: true, change: () => ({ disks: replaced(disks, disk) }),
+          text: () => h('p', {}, 'A running guest can lose the disk immediately, so unmount it first. The volume remains under Storage.'),
+        }),
+      }),
+    ];
+  });
+}
+
+function driveRows(subject: Subject): Row[] {
+  const media = (subject.spec.cdrom ?? []) as string[];
+  const withMedium = (drive: number, image: string): Doc => ({ cdrom: Object.assign([...media], { [drive]: image }) });
+  const choices = (): string[] | undefined => images().data?.filter(image => image.format === 'raw').map(image => image.name);
+  const insert = (drive: number): void => amend(subject, {
+    title: `Insert a CD-ROM into ${subject.name}`, confirm: 'Insert', required: ['image'],
+    text: () => choices()?.length === 0 && note('warn', 'There is no ISO file yet. Add one under Storage, Images.'),
+    fields: () => ({ image: { enum: choices() ?? [], description: 'an ISO file' } }),
+    change: ({ image }) => withMedium(drive, String(image)),
+  });
+  const eject = (drive: number): unknown => save(subject, withMedium(drive, NO_MEDIUM), () => true).catch(error => toast(errorText(error), true));
+  if (media.length === 0) return [['CD-ROM', soft('no drive'), rowButtons('CD-ROM', { Insert: () => insert(0) })]];
+  return media.map((image, drive) => {
+    const name = drive ? `CD-ROM ${drive + 1}` : 'CD-ROM';
+    return image === NO_MEDIUM ? [name, soft('empty'), rowButtons(name, { Insert: () => insert(drive) })]
+      : [name, image, rowButtons(name, { Change: () => insert(drive), Eject: () => eject(drive) })];
+  });
+}
+
+function availabilityNote(name: Json): Child {
+  const failing = networks().data?.find(network => network.name === name)?.nodes.filter(node => node.problem) ?? [];
+  return failing.length > 0 && note('warn', `With a NIC in ${name}, the VM cannot start on or fail over to ${failing.map(({ node }) => node).join(', ')}. `,
+    `On ${failing[0]?.node}: ${failing[0]?.problem}.`);
+}
+
+function editNic(subject: Subject, nic?: Doc): void {
+  amend(subject, {
+    title: nic ? `NIC of ${subject.name}` : `Add a NIC to ${subject.name}`, confirm: nic ? 'Save' : 'Add', initial: nic, required: ['network'],
+    text: ({ network }) => availabilityNote(network),
+    fields: () => pick(subject.kind.schema.properties?.networks, {
+      network: { description: 'lan is the nodes’ own network' },
+      address: { title: 'IP address', description: 'the only address that the guest may use' },
+      mac: { title: 'MAC address', description: '', 'x-kedge-computed': true },
+      unplugged: {},
+    }),
+    change: values => {
+      const keepsSubnet = values.network === nic?.network && values.address && !String(values.address).includes('/');
+      return { networks: replaced(itemsOf(subject.spec, 'networks'), nic, { ...nic, ...!keepsSubnet && { prefix: undefined, gateway: undefined }, ...values }) };
+    },
+  });
+}
+
+function nicRows(subject: Subject, vmStatus: Doc): Row[] {
+  const nics = itemsOf(subject.spec, 'networks');
+  return nics.map((nic, i) => {
+    const name = `NIC ${i + 1}`, mac = nic.mac ?? valueAt(vmStatus, `macs.${i}`);
+    return [
+      name, dotted(link('network', String(nic.network)), nic.address as string, !!mac && h('code', {}, String(mac)), !!nic.unplugged && badge('off', 'unplugged')),
+      rowButtons(name, {
+        Edit: () => editNic(subject, nic),
+        Remove: () => amend(subject, {
+          title: `Remove ${name} from ${subject.name}`, confirm: 'Remove', isDestructive: true, change: () => ({ networks: replaced(nics, nic) }),
+          text: () => h('p', {}, `The guest loses this connection to ${nic.network}.`),
+        }),
+      }),
+    ];
+  });
+}
+
+export function hardwareTab(subject: Subject, vmStatus: Doc, vm: Vm, status: Status): Child {
+  return h('div.columns.even', {},
+    card('System', null, rows(systemRows(subject, vm))),
+    h('div', {},
+      card('Disks', addButton('disk', () => addDisk(subject, vm, status)), rows([...diskRows(subject, status), ...vm.container?.image ? [] : driveRows(subject)])),
+      card('Network', addButton('NIC', () => editNic(subject)), rows(nicRows(subject, vmStatus), 'The VM has no NIC.'))));
+}
