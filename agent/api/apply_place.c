@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define REPORT_WAIT (4 * USEC_PER_SEC) /* for unavailable nodes, before a change that needs them is refused */
+
 int wanted_refuse(struct err *e, const char *where, const char *name, const char *what)
 {
 	return err_set(e, PROTO_E_INVALID, "%s%svolume '%s': %s", where, where[0] ? ": " : "", name, what);
@@ -29,19 +31,34 @@ static bool is_available(const struct node_peer_status *s)
 	return s->heard && s->lease && s->info.has_engine;
 }
 
-/* After a start or an election, a healthy node is unavailable until it has reported to the leader. */
-static int refuse_place(struct api *api, struct apply_places *places, const struct wanted *w, const char *where,
-			const char *why, struct err *e)
+static bool lacks_node(struct api *api)
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
 	size_t n = store_hosts(api->store, nodes, NODES_MAX);
 	struct node_peer_status s;
+	bool lacks = false;
 
 	for (size_t i = 0; i < n; i++) {
 		node_peer_status(api->node, nodes[i].node, &s);
-		places->awaits_node |= !is_available(&s);
+		lacks |= !is_available(&s);
 	}
 	free(nodes);
+	return lacks;
+}
+
+bool place_awaits_node(struct api *api, usec_t *deadline)
+{
+	if (!lacks_node(api))
+		*deadline = 0;
+	else if (*deadline == 0)
+		*deadline = clock_boottime() + REPORT_WAIT;
+	return clock_boottime() < *deadline;
+}
+
+static int refuse_place(struct api *api, struct apply_places *places, const struct wanted *w, const char *where,
+			const char *why, struct err *e)
+{
+	places->awaits_node |= lacks_node(api);
 	return wanted_refuse(e, where, w->name, why);
 }
 

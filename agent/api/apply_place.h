@@ -31,4 +31,8 @@ int place_check_named(struct api *api, const struct wanted *w, const char *where
 		      struct apply_places *places, struct err *e) KEDGE_MUST_CHECK;
 uint32_t place_count_named(const uint32_t nodes[REPLICAS_MAX]);
 
+/* [loop] Is it too early to refuse a change for lack of nodes? After a start or an election, a healthy node is
+ * unavailable until it has a lease and has reported its volume engine. @deadline is the caller's state, at first 0. */
+bool place_awaits_node(struct api *api, usec_t *deadline);
+
 #endif

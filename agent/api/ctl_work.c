@@ -4,13 +4,13 @@
 #include "agent/api/ctl_internal.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/apply_place.h"
 #include "agent/api/views.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define PATIENCE        (20 * USEC_PER_MS) /* of a derived change: then others let it through */
-#define REPORT_WAIT     (4 * USEC_PER_SEC) /* for unavailable nodes, before a change that needs them is refused */
 #define INTERRUPTED_MAX 3
 #define LONG_TURN       (500 * USEC_PER_MS) /* for the later attempts at a change */
 #define LINK_SHARE      (256u << 10)        /* bytes of the queue to another node */
@@ -227,9 +227,7 @@ static bool awaits_node(struct request *r)
 
 	if (!r->change.applying || !r->change.applying->places.awaits_node)
 		return false;
-	if (r->refuse_at == 0)
-		r->refuse_at = now + REPORT_WAIT;
-	if (now >= r->refuse_at || now + 2 * RESEND_EVERY >= r->deadline)
+	if (!place_awaits_node(r->ctl->api, &r->refuse_at) || now + 2 * RESEND_EVERY >= r->deadline)
 		return false;
 	ctl_forget_change(r);
 	r->not_before = now + RESEND_EVERY;

@@ -41,7 +41,7 @@ class Seeded(harness.ClusterCase):
         with traffic.inside(self.c.hub):
             self.repo = self.enterContext(contextlib.closing(git_server.Repository("10.77.0.100")))
         self.repo.commit({"anchor.yaml": text_of(stand_ins.vm("anchor", run=False, disks=[]))})
-        self.c.apply(None, text_of({"kind": "project", "name": "shop"}, {
+        self.c.apply(None, text_of({"kind": "project", "name": "shop", "networks": ["lan"]}, {
             "kind": "source", "name": "git", "url": self.repo.url, "ca": self.repo.ca, "signers": self.repo.signers,
             "prune": True, "paused": True}))
         self.c.command(None, "fleet", "enrol", "--role", "admin", fleets.token(self.c, "self"))
@@ -69,6 +69,7 @@ class Seeded(harness.ClusterCase):
 
     def template(self):
         return stand_ins.template(memory=self.pick("32MiB", "48MiB", "64MiB"), cpu=self.pick("host", "baseline"),
+                                  networks=["lan"] * self.pick(0, 1, 1, 2),
                                   disks=[disk("root", replicas=self.pick(2, 2, 3))] + self.pick([], [disk("data")]))
 
     def vm(self, name):
@@ -111,7 +112,8 @@ class Seeded(harness.ClusterCase):
                 self.apply({**document, "paused": True})
 
     def do_quota(self):
-        self.apply({"kind": "project", "name": "shop", "quota": self.pick({}, {"vms": 2}, {"memory": "128MiB"})})
+        self.apply({"kind": "project", "name": "shop", "networks": ["lan"],
+                    "quota": self.pick({}, {"vms": 2}, {"memory": "128MiB"})})
 
     def do_policy(self):
         self.apply({"kind": "policy", "name": "small", "effect": self.pick("audit", "deny"),

@@ -32,6 +32,7 @@ struct check {
 	_Atomic bool cancel;
 	uint64_t changes; /* of the store, when planning began */
 	unsigned restarts;
+	usec_t plan_at, refuse_at; /* while the commit needs a node that is unavailable */
 	struct gitops_request request;
 	struct gitops_response response;
 	struct source_plan plan;

@@ -9,6 +9,8 @@
  * applies nothing. Documents and the schedule are in memory: a new leader fetches every source. */
 #include "features/gitops/api/sources.h"
 
+#include "agent/api/apply.h"
+#include "agent/api/apply_place.h"
 #include "base/backoff.h"
 #include "features/gitops/api/feature.h"
 #include "features/gitops/api/source_plan.h"
@@ -245,6 +247,18 @@ static void applied_cb(void *ctx, int status, const struct store_result *result)
 	}
 }
 
+static void plan_refused(struct check *k, const char *why)
+{
+	const struct applying *a = k->plan.change.applying;
+
+	if (a && a->places.awaits_node && place_awaits_node(k->api, &k->refuse_at)) {
+		k->plan_at = clock_boottime() + SCAN_EVERY;
+		begin_plan(k, k->plan.commit);
+	} else {
+		plan_failed(k, why);
+	}
+}
+
 /* Any other change of the store takes precedence, and restarts the plan. */
 static void continue_plan(struct check *k)
 {
@@ -263,7 +277,7 @@ static void continue_plan(struct check *k)
 	if (rc == PROTO_E_NOT_YET && !k->is_preview)
 		plan_waits(k, e.text);
 	else if (rc < 0)
-		plan_failed(k, e.text);
+		plan_refused(k, e.text);
 	else if (k->is_preview)
 		end_preview(k, NULL);
 	else if (c->n_bodies == 0)
@@ -428,7 +442,7 @@ static bool continue_check(struct check *k)
 		end_check(gitops_state(k->api)->sources);
 	else if (k->phase == CHECK_REPORTING)
 		report(k);
-	else if (node_is_settled(k->api->node))
+	else if (node_is_settled(k->api->node) && clock_boottime() >= k->plan_at)
 		continue_plan(k);
 	else
 		return false;

@@ -244,6 +244,7 @@ static int try_member(struct plan *plan, const struct vm_set_private *private, s
 	pack_member(plan->spec, private, member_next_number(plan->api, plan->name, 0), &(struct pack){.out = &doc});
 	rc = apply_in_project(plan->api, &vm_ops, kind_open(&u, &doc), "template", &c, &e);
 	*ret = member_needs_of(c.applying);
+	plan->places->awaits_node |= c.applying->places.awaits_node;
 	unpack_free(&u);
 	buf_free(&doc);
 	change_free(&c);

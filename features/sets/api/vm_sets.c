@@ -2,6 +2,7 @@
  * The controller of VM sets. It visits at most one set per event loop iteration, and takes one step per visit. */
 #include "features/sets/api/vm_sets.h"
 
+#include "agent/api/apply_place.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/balancer/api/services.h"
@@ -28,7 +29,7 @@ struct set_timers {
 	uint64_t uid, revision;
 	struct set_pressure pressure;
 	struct err refusal;
-	usec_t retry_at;
+	usec_t retry_at, refuse_at;
 	bool is_blocked; /* the store has refused a step other than a creation */
 	struct member_timers members[GROUP_VMS_MAX];
 };
@@ -55,6 +56,7 @@ struct visit {
 	struct member_vm members[GROUP_VMS_MAX];
 	struct set_member seen[GROUP_VMS_MAX];
 	struct change change;
+	bool awaits_node; /* a refusal is not reported yet */
 };
 
 bool vm_sets_exist(struct api *api)
@@ -177,6 +179,11 @@ static size_t count_rivals(const struct visit *v)
 	return n;
 }
 
+static void retry_later(struct visit *v)
+{
+	v->timers->retry_at = v->awaits_node ? 0 : clock_boottime() + RETRY_AFTER;
+}
+
 static void create(struct visit *v, const char *reason)
 {
 	struct vm_sets *sets = sets_state(v->api)->sets;
@@ -184,7 +191,7 @@ static void create(struct visit *v, const char *reason)
 
 	if (vm_set_check_spread(v->api, &v->spec, count_rivals(v) + 1, &v->timers->refusal) < 0 ||
 	    vm_set_plan_member(v->api, &v->spec, number, &v->change, &v->timers->refusal) < 0) {
-		v->timers->retry_at = clock_boottime() + RETRY_AFTER;
+		retry_later(v);
 		change_free(&v->change);
 		return;
 	}
@@ -224,7 +231,7 @@ static bool is_replaceable(struct visit *v, const struct store_vm *old)
 
 	if (rc < 0) {
 		(void)err_wrap(&v->timers->refusal, rc, "cannot replace %s", old->spec.name);
-		v->timers->retry_at = clock_boottime() + RETRY_AFTER;
+		retry_later(v);
 	}
 	return rc == 0;
 }
@@ -326,8 +333,10 @@ static void visit(struct api *api, const char *name)
 	sets->creates = false;
 	CHECK(kind_load(api, &vm_set_ops, name, &v->spec));
 	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &v->status);
+	v->awaits_node = place_awaits_node(api, &v->timers->refuse_at);
 	decide(v);
-	controller_add_status(api, &v->change, &v->key, &vm_set_status_type, &v->status);
+	if (!v->status.error[0] || !v->awaits_node)
+		controller_add_status(api, &v->change, &v->key, &vm_set_status_type, &v->status);
 	if (!controller_propose(api, &v->key, &v->change, applied_cb, api))
 		sets->pending = NULL;
 	free(v);
