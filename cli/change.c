@@ -62,6 +62,10 @@ static int plan_deletion(const struct args *args, const char *kind, struct err *
 	} else if (rc == 0) {
 		(void)printf("%s %s: would be deleted\n", kind, args->words[1]);
 		print_effects(answer.result);
+	} else if (rc == PROTO_E_UNKNOWN_METHOD) {
+		(void)err_set(e, rc,
+			      "%s '%s' was not deleted: a node's release is too old for --dry-run; upgrade all nodes",
+			      kind, args->words[1]);
 	}
 	rpc_free(&answer);
 	return rc;

@@ -128,6 +128,8 @@ class MixedReleases(Case):
         self.assertEqual(old.vm(1, "till")["description"], "up")
         self.apply(site("a", values={"text": "x" * 100}))
         self.wait_reason("upgrade it for values")
+        self.assertIn("vm 'till' was not deleted: a node's release is too old for --dry-run",
+                      old.command(1, "delete", "vm", "till", "--dry-run", check=False).stderr)
         old.kill_node(1)
         old.node(1).bin = harness.BUILD
         old.start(1)
