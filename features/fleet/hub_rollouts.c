@@ -176,6 +176,8 @@ static void offer(const struct hub *h, const struct rollout *r, struct site *s, 
 	pack_map(&p);
 	pack_key(&p, "values");
 	(void)pack_values(r, s, &p);
+	if (r->spec.window[0])
+		pack_kv_bool(&p, "has_window", true);
 	pack_key(&p, "rollouts");
 	pack_array(&p);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
@@ -201,6 +203,20 @@ static void send_permit(const struct rollout *r, const struct site *s, struct pr
 		hub_send(s->connection, &fleet_permit_type, &(struct fleet_permit){r->uid, p->wanted});
 }
 
+/* The site has put the offer aside until the window opens, or is removed. */
+static void repeat_offer(const struct rollout *r, const struct site *s, struct progress *p, usec_t now)
+{
+	usec_t wall = clock_wall();
+
+	if (now < p->next_permit)
+		return;
+	send_permit(r, s, p, now);
+	if (r->spec.window[0] && restart_time(r, s, wall) != wall)
+		return;
+	p->is_sent = false;
+	p->next_permit = now + FLEET_PERMIT_TIME / 2;
+}
+
 static void send_offers(const struct hub *h, const struct rollout *r, usec_t now)
 {
 	for (size_t i = 0, sent = 0; i < h->n_sites && sent < OFFERS_PER_TICK; i++) {
@@ -209,6 +225,8 @@ static void send_offers(const struct hub *h, const struct rollout *r, usec_t now
 
 		if (!p->wanted || s->spec.ring > r->stored.ring || !site_is_online(s) || needs_upgrade(s, p))
 			continue;
+		if (p->result.outcome == FLEET_PENDING && p->result.wants_permit)
+			repeat_offer(r, s, p, now);
 		if (hub_outcome(p) == FLEET_SOAKING && p->result.wants_permit) {
 			send_permit(r, s, p, now);
 		} else if (hub_outcome(p) == FLEET_PENDING && !(p->is_sent && p->offered == p->wanted)) {

@@ -79,7 +79,8 @@ struct fleet_offer {
 	char rollout[NAME_BYTES_MAX];
 	uint64_t uid, digest, soak;
 	struct message_bin documents;
-	struct message_bin context; /* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub]} */
+	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], has_window: true or absent} */
+	struct message_bin context;
 };
 
 struct fleet_result {

@@ -5,6 +5,7 @@
 #include "base/backoff.h"
 #include "features/fleet/files/rollout.h"
 #include "features/policy/kinds/policy.h"
+#include "proto/effects.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -135,24 +136,61 @@ static void accept_policies(const struct msgpack_object *changes, char marks[FLE
 	}
 }
 
-static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
-		 const struct msgpack_object *values, struct err *e)
+static const struct msgpack_object *submit(struct uplink *u, const struct fleet_offer *offer,
+					   const struct msgpack_object *context, bool is_dry_run,
+					   struct uplink_answer *ret)
 {
-	const struct msgpack_object *changes;
 	char user[2 * NAME_BYTES_MAX];
-	struct uplink_answer answer;
 	struct buf params = {0};
 	struct pack p = {.out = &params};
 
+	*ret = (struct uplink_answer){0};
 	pack_map(&p);
-	if (fleet_render(offer->documents, values, &p, e) < 0) {
+	if (fleet_render(offer->documents, unpack_key(context, "values"), &p, &ret->error) < 0) {
+		ret->error.code = PROTO_E_INVALID;
 		buf_free(&params);
-		return PROTO_E_INVALID;
+		return NULL;
 	}
+	if (is_dry_run)
+		pack_kv_bool(&p, "dry_run", true);
 	pack_kv_u64(&p, "session", random_u64());
 	pack_kv_u64(&p, "num", 1);
 	(void)snprintf(user, sizeof user, "rollout:%s", offer->rollout);
-	changes = unpack_key(uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, &answer), "changes");
+	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
+}
+
+/* A new image restarts its container as part of the apply, so the whole offer needs a permit. */
+static int check_window(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
+			const struct msgpack_object *context, struct err *e)
+{
+	char text[sizeof EFFECT_TEXT_NEW_IMAGE], vm[NAME_BYTES_MAX] = "";
+	const struct msgpack_object *effects, *effect;
+	struct uplink_answer answer;
+
+	r->result.wants_permit = false;
+	if (!unpack_key(context, "has_window"))
+		return 0;
+	effects = unpack_key(submit(u, offer, context, true, &answer), "effects");
+	for (size_t i = 0; (effect = unpack_at(effects, i)); i++)
+		if (unpack_str(unpack_key(effect, "text"), text, sizeof text) &&
+		    strcmp(text, EFFECT_TEXT_NEW_IMAGE) == 0)
+			r->result.wants_permit = unpack_str(unpack_key(effect, "name"), vm, sizeof vm);
+	*e = answer.error;
+	uplink_answer_free(&answer);
+	if (r->result.wants_permit && clock_boottime() >= u->soaks[r - u->records].permit_ends)
+		return err_set(e, PROTO_E_NOT_YET, "vm %s: its new image needs a restart", vm);
+	return e->code;
+}
+
+static int apply(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
+		 const struct msgpack_object *context, struct err *e)
+{
+	const struct msgpack_object *changes;
+	struct uplink_answer answer;
+
+	if (check_window(u, r, offer, context, e) < 0)
+		return e->code;
+	changes = unpack_key(submit(u, offer, context, false, &answer), "changes");
 	accept_policies(changes, r->before);
 	accept_policies(changes, r->tolerated);
 	if (!uplink_note_objects(r, changes))
@@ -186,7 +224,24 @@ static void await_job(struct uplink *u, struct fleet_record *r, const char *why)
 	uplink_send(u, &fleet_result_type, &r->result);
 }
 
-/* False: try again. */
+/* Alerts that appear while the offer waits for its window are not its fault either. */
+static void begin(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
+		  const struct msgpack_object *alerts)
+{
+	bool is_new = r->result.digest != offer->digest;
+
+	r->result = (struct fleet_result){.uid = offer->uid, .digest = offer->digest};
+	r->soak = offer->soak;
+	note_alerts(alerts, r->before);
+	if (!r->is_unproven)
+		note_alerts(alerts, r->tolerated);
+	if (!is_new)
+		return;
+	u->soaks[r - u->records].permit_ends = 0;
+	uplink_save(u);
+}
+
+/* False: try again. The hub repeats an offer that needs a permit, so that one does not hold up the queue. */
 static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const struct msgpack_object *context,
 		       const struct msgpack_object *alerts)
 {
@@ -196,21 +251,18 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 
 	if (!r || (r->result.digest == offer->digest && r->result.outcome != FLEET_PENDING))
 		return true;
-	if (r->result.digest != offer->digest) {
-		r->result = (struct fleet_result){.uid = offer->uid, .digest = offer->digest};
-		r->soak = offer->soak;
-		note_alerts(alerts, r->before);
-		if (!r->is_unproven)
-			note_alerts(alerts, r->tolerated);
-		uplink_save(u);
+	if (r->result.digest != offer->digest || r->result.wants_permit) {
+		begin(u, r, offer, alerts);
 	} else if (clock_boottime() < u->soaks[r - u->records].retry_at) {
 		return is_superseded(&u->offers, offer->uid);
 	}
-	rc = apply(u, r, offer, unpack_key(context, "values"), &e);
-	if (rc == PROTO_E_NOT_YET)
+	rc = apply(u, r, offer, context, &e);
+	if (rc == PROTO_E_NOT_YET) {
 		await_job(u, r, e.text);
-	if (rc == PROTO_E_NOT_YET || rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME ||
-	    rc == PROTO_E_TIMED_OUT)
+		return r->result.wants_permit;
+	}
+	r->result.wants_permit = false;
+	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
 		return false;
 	u->soaks[r - u->records] = (struct soak){.began = clock_boottime(), .applied = clock_boottime()};
 	conclude(u, r, rc < 0 ? FLEET_REFUSED : FLEET_SOAKING, e.text);

@@ -6,6 +6,7 @@
 #include "agent/api/effects.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
+#include "proto/effects.h"
 #include "store/protect.h"
 
 #include <stdio.h>
@@ -220,7 +221,7 @@ static int replace_image(const struct completion *x, struct err *e)
 	memcpy(restart.name, x->name, sizeof restart.name);
 	change_add(x->change, &command_vm_restart_type, &restart);
 	x->change->applying->places.replaces_root = true;
-	effect_add(&x->change->applying->effects, EFFECT_RESTART, "vm", x->name, "restarts with its new image");
+	effect_add(&x->change->applying->effects, EFFECT_RESTART, "vm", x->name, EFFECT_TEXT_NEW_IMAGE);
 	return 0;
 }
 

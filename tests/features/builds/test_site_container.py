@@ -3,6 +3,7 @@
 """A container goes from git through a hub to a site, which pulls it from a real registry."""
 import contextlib
 import json
+import time
 
 import fleets
 import git_server
@@ -35,6 +36,15 @@ class Site(harness.ClusterCase):
     def wait_output(self, text, vm="till"):
         self.c.wait_for(lambda: text in self.c.command(None, "vm", "logs", vm, check=False).stdout, 240, text, poll=0.5)
 
+    def check_window(self, hub):
+        """The update waits without holding up another rollout. Then the window is opened."""
+        hub.wait_for(lambda: "its new image needs a restart; the window opens" in str(hub.kedge(1, "fleet", "status")),
+                     60, "the site waits", poll=0.3)
+        hub.apply(1, json.dumps({"kind": "fleet-rollout", "name": "unrelated", "soak": "1s",
+                                 "documents": "{kind: project, name: unrelated}"}), True, "--wait")
+        self.assertIn("till:1", self.c.command(1, "get", "vm", "till").stdout)
+        hub.apply(1, json.dumps({"kind": "fleet-site", "name": "shop", "window": "00:00-24:00"}))
+
     def test_a_container_from_git_is_updated_and_fails_over(self):
         c = self.c
         hub = self.enterContext(contextlib.closing(harness.NoGuests(1, name="hub")))
@@ -46,11 +56,14 @@ class Site(harness.ClusterCase):
                  "secret": "corp"}
         hub.apply(1, json.dumps({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca,
                                  "signers": repo.signers, "role": "admin"}))
+        closed = "{0:02}:00-{0:02}:30".format((time.gmtime().tm_hour + 12) % 24)
         for version in (1, 2):
             documents = json.dumps(login) + "\n---\n" + json.dumps(self.document(version))
             repo.commit({"till.yaml": json.dumps({"kind": "fleet-rollout", "name": "till", "soak": "1s",
-                                                  "documents": documents})})
+                                                  "restart": True, "window": closed, "documents": documents})})
             hub.command(1, "source", "sync", "git")
+            if version == 2:
+                self.check_window(hub)
             self.wait_output("version %d found %d" % (version, version - 1))
             hub.wait_for(lambda: hub.kedge(1, "fleet", "status")["rollouts"][0]["state"] == "complete", 90,
                          "the rollout is complete", poll=0.3)

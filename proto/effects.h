@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The texts of effects that programs recognize. */
+#ifndef KEDGE_PROTO_EFFECTS_H
+#define KEDGE_PROTO_EFFECTS_H
+
+#define EFFECT_TEXT_NEW_IMAGE "restarts with its new image" /* the only restart that an apply itself performs */
+
+#endif
