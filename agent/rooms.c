@@ -191,6 +191,7 @@ static void vm_forget_cb(void *ctx, const char *vm, uint64_t gen)
 	struct agent *agent = ctx;
 
 	seed_file_remove(agent->guest_dir, vm);
+	start_stamp_forget(agent->guest_dir, vm, gen);
 	guests_forget(agent->guests, vm, gen);
 }
 
@@ -251,7 +252,7 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *
 			restart_explain_emulation(&args, ret);
 		spec_of_vm(agent->store, vm->spec.name, &spec);
 		restart_explain_container(&args, &spec.container, ret);
-		start_stamp_compare(agent->store, vm->spec.name, &spec, &args, report);
+		start_stamp_compare(agent->store, agent->guest_dir, vm, &spec, &args, report);
 		report->gen = cards_are_changing(agent->cards, vm->spec.name, vm->gen) ? 0 : vm->gen;
 		report->check = guests_health(agent->guests, vm->spec.name, vm->gen);
 	}

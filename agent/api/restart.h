@@ -38,8 +38,10 @@ void restart_explain_container(const struct buf *args, const struct vm_container
 /* [loop] start_stamp.c: record the revision of a VM, and the settings that QEMU's arguments do not show. */
 void start_stamp_write(struct store *store, const char *vm, const struct vm_spec *spec,
 		       char ret[HYPERVISOR_STAMP_BYTES]);
-/* [loop] Set the revisions of @ret, and add to its text the settings that differ from the stamp in @args. */
-void start_stamp_compare(struct store *store, const char *vm, const struct vm_spec *spec, const struct buf *args,
-			 struct peer_wait *ret);
+/* [loop] Set the revisions of @ret, and add to its text the settings that differ from the stamp in @args. A guest
+ * without one gets a stamp below @dir, until start_stamp_forget(). */
+void start_stamp_compare(struct store *store, const char *dir, const struct store_vm *vm, const struct vm_spec *spec,
+			 const struct buf *args, struct peer_wait *ret);
+void start_stamp_forget(const char *dir, const char *vm, uint64_t gen);
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define PREFIX       "ua-kedge-"
 #define SETTINGS_MAX (4 + VM_CARDS_MAX)
@@ -99,22 +100,54 @@ void start_stamp_write(struct store *store, const char *vm, const struct vm_spec
 			memcpy(ret + strlen(ret), settings[i].mark, MARK_BYTES);
 }
 
-void start_stamp_compare(struct store *store, const char *vm, const struct vm_spec *spec, const struct buf *args,
-			 struct peer_wait *ret)
+static void path_of(const char *dir, const char *vm, uint64_t gen, char ret[PATH_BYTES_MAX])
+{
+	(void)snprintf(ret, PATH_BYTES_MAX, "%.900s/run/%s.%llu.stamp", dir, vm, (unsigned long long)gen);
+}
+
+/* A guest of an older release is taken to have the settings with which this node first sees it. A symbolic link is
+ * written atomically, and needs no sync: the guest does not outlast its node. */
+static void adopt(struct store *store, const char *dir, const struct store_vm *vm, const struct vm_spec *spec,
+		  char ret[HYPERVISOR_STAMP_BYTES])
+{
+	char path[PATH_BYTES_MAX];
+
+	path_of(dir, vm->spec.name, vm->gen, path);
+	memset(ret, 0, HYPERVISOR_STAMP_BYTES);
+	if (readlink(path, ret, HYPERVISOR_STAMP_BYTES - 1) > 0)
+		return;
+	start_stamp_write(store, vm->spec.name, spec, ret);
+	(void)!symlink(ret, path); /* the next comparison tries again */
+}
+
+void start_stamp_forget(const char *dir, const char *vm, uint64_t gen)
+{
+	char path[PATH_BYTES_MAX];
+
+	path_of(dir, vm, gen, path);
+	(void)unlink(path);
+}
+
+void start_stamp_compare(struct store *store, const char *dir, const struct store_vm *vm, const struct vm_spec *spec,
+			 const struct buf *args, struct peer_wait *ret)
 {
 	struct setting settings[SETTINGS_MAX];
+	char adopted[HYPERVISOR_STAMP_BYTES];
 	const char *stamp;
 
 	if (args->len == 0 || args->data[args->len - 1] != '\0')
 		return;
-	ret->compared = revision_of(store, vm);
+	ret->compared = revision_of(store, vm->spec.name);
 	stamp = memmem(args->data, args->len, "\"id\":\"" PREFIX, strlen("\"id\":\"" PREFIX));
-	if (!stamp) /* an older release started it */
-		return;
-	ret->started = strtoull(stamp + strlen("\"id\":\"" PREFIX), NULL, 10);
+	if (stamp) {
+		ret->started = strtoull(stamp + strlen("\"id\":\"" PREFIX), NULL, 10);
+	} else {
+		adopt(store, dir, vm, spec, adopted);
+		stamp = adopted;
+	}
 	if (ret->started == ret->compared)
 		return;
-	for (size_t i = 0, n = list_settings(store, vm, spec, settings); i < n; i++)
+	for (size_t i = 0, n = list_settings(store, vm->spec.name, spec, settings); i < n; i++)
 		if ((strstr(stamp, settings[i].mark) != NULL) == settings[i].is_unset &&
 		    (strcmp(settings[i].field, "networks") != 0 || !strstr(ret->text, "networks")))
 			restart_add(ret->text, settings[i].field);

@@ -18,6 +18,8 @@
 #define GUEST    "qemu-stand-in"
 #define ARGS_MAX 64
 
+#define UNSTAMPED "unstamped" /* the VM of this name looks as if an older release had started it */
+
 struct item {
 	struct item *next;
 	struct hypervisor_event e;
@@ -198,7 +200,7 @@ static char *describe(const struct hypervisor_vm *vm)
 		buf_printf(&lines, "-initrd\n%s\n", vm->initrd);
 	for (size_t i = 0; i < vm->n_disks; i++)
 		buf_printf(&lines, "\"export\":\"%s\"\n", vm->disks[i].volume);
-	buf_printf(&lines, "\"id\":\"%s\"%c", vm->stamp, '\0');
+	buf_printf(&lines, "\"id\":\"%s\"%c", strcmp(vm->name, UNSTAMPED) == 0 ? "" : vm->stamp, '\0');
 	return (char *)lines.data;
 }
 
