@@ -163,7 +163,7 @@ static bool may_grow(uint32_t command)
 bool store_affects_quotas(uint32_t command)
 {
 	return may_grow(command) || command == COMMAND_PROJECT_ENTER || command == COMMAND_RESOURCE_PUT ||
-	       command == COMMAND_DISK || command == COMMAND_VOLUME_DELETE;
+	       command == COMMAND_DISK || command == COMMAND_VOLUME_DELETE || command == COMMAND_VM_DELETE;
 }
 
 /* A sync, a test or a failover, which only an admin of the whole cluster can start. */

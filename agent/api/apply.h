@@ -6,6 +6,13 @@
 #include "agent/api/apply_volume.h"
 #include "agent/api/methods.h"
 
+/* Which defaults of policies a document gets. */
+enum apply_defaults {
+	DEFAULTS_USUAL, /* a new object gets all, and an existing one those that it has already */
+	DEFAULTS_SENT,  /* those of the request's own policies that can change in an existing object */
+	DEFAULTS_ALL,   /* the same of all policies */
+};
+
 /* The progress of one request. */
 struct applying {
 	size_t next;
@@ -21,11 +28,17 @@ struct applying {
 	bool is_documented; /* no document is in the flat shape, which the command line sends */
 	bool has_entered;   /* a body has left the default project */
 	bool is_silent;     /* the current document creates a VM and omits `networks` */
+	enum apply_defaults defaults;
+	/* Optional: pack a replacement for the flat @doc, whose project is known by then. */
+	void (*amend)(void *ctx, const struct msgpack_object *doc, struct buf *ret);
+	void *amend_ctx;
 };
 
 /* apply_request.c: the method apply, which accepts both shapes, and resource.apply, for the documented one only. */
 int apply_documents(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int apply_resources(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* Would the store refuse the planned @c for a quota? */
+int apply_check_quotas(struct api *api, const struct change *c, struct err *e);
 /* NULL is allowed; returns NULL. */
 struct applying *applying_free(struct applying *a);
 /* The number of @documents that define this object. */
@@ -43,6 +56,9 @@ int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, s
 struct kind_ops;
 int apply_in_project(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
 		     struct change *c, struct err *e);
+/* Pack @doc with the defaults of policies. @ret stays empty if there are none. */
+void apply_fill_defaults(struct api *api, struct change *c, enum apply_defaults which, const struct msgpack_object *doc,
+			 struct buf *ret);
 /* Its project as the request leaves it. */
 struct project_spec;
 void apply_load_project(struct api *api, const struct apply_places *places, struct project_spec *ret);

@@ -312,6 +312,33 @@ static int complete_vm(struct api *api, struct subject *s, struct change *c, str
 	return check_document(api, s, &c->applying->places, e);
 }
 
+void apply_fill_defaults(struct api *api, struct change *c, enum apply_defaults which, const struct msgpack_object *doc,
+			 struct buf *ret)
+{
+	const struct kind_ops *ops = kind_ops_of(doc, &(struct err){0});
+	char name[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+	c->applying->defaults = which;
+	FEATURES_WITH (objects.fill_defaults)
+		if (ops && ret->len == 0)
+			(*f)->objects.fill_defaults(api, c, ops, doc, name, ret);
+}
+
+static void fill_omissions(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret)
+{
+	struct buf amended = {0};
+	struct unpack u = {0};
+
+	if (c->applying->amend)
+		c->applying->amend(c->applying->amend_ctx, doc, &amended);
+	apply_fill_defaults(api, c, DEFAULTS_USUAL, amended.len > 0 ? kind_open(&u, &amended) : doc, ret);
+	if (ret->len == 0)
+		buf_append(ret, amended.data, amended.len);
+	unpack_free(&u);
+	buf_free(&amended);
+}
+
 int apply_in_project(struct api *api, const struct kind_ops *ops, const struct msgpack_object *doc, const char *where,
 		     struct change *c, struct err *e)
 {
@@ -325,9 +352,8 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 	text_fit(places->project, sizeof places->project, PROJECT_DEFAULT);
 	if (ops->access.grants == ACCESS_OWNED)
 		rc = find_owner(api, &s, c, e);
-	FEATURES_WITH (objects.fill_defaults)
-		if (rc == 0 && filled.len == 0)
-			(*f)->objects.fill_defaults(api, c, ops, doc, s.name, &filled);
+	if (rc == 0)
+		fill_omissions(api, c, doc, &filled);
 	if (filled.len > 0)
 		s.doc = kind_open(&u, &filled);
 	if (rc == 0)

@@ -170,15 +170,22 @@ static bool defines_project(const struct msgpack_object *documents)
 	return false;
 }
 
-/* The entry is dropped, so the refusal of a quota must come from here. */
-static int end_dry_run(struct api *api, struct change *c, struct err *e)
+int apply_check_quotas(struct api *api, const struct change *c, struct err *e)
 {
 	struct store_result r = {0};
 
 	if (c->n_bodies > 0 && (store_has_projects(api->store) || defines_project(c->applying->places.documents)))
 		store_try_quotas(api->store, c->n_bodies, &c->bodies, &r);
-	c->n_bodies = 0;
 	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
+}
+
+/* The entry is dropped, so the refusal of a quota must come from here. */
+static int end_dry_run(struct api *api, struct change *c, struct err *e)
+{
+	int rc = apply_check_quotas(api, c, e);
+
+	c->n_bodies = 0;
+	return rc;
 }
 
 static int finish(struct api *api, struct change *c, struct err *e)

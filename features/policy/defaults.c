@@ -86,20 +86,42 @@ static bool is_kept(const struct msgpack_object *doc, const char *path)
 	return !unpack_key(doc, name);
 }
 
+static void fill(const struct condition *c, const struct kind *k, const void *old, struct buf *doc)
+{
+	struct buf value = {0}, filled = {0};
+	struct unpack u = {0};
+
+	if (is_due(c, k, old) && unpack_open(&u, doc->data, doc->len) == 0 &&
+	    !(old && is_kept(u.root, condition_spec_path(c)))) {
+		condition_pack_value(c, k, &(struct pack){.out = &value});
+		fill_map(k, u.root, condition_spec_path(c), &value, &(struct pack){.out = &filled});
+		buf_free(doc);
+		*doc = filled;
+	}
+	unpack_free(&u);
+	buf_free(&value);
+}
+
 void policy_fill_defaults(const struct policy_spec *p, const struct kind *k, const void *old, struct buf *doc)
 {
-	for (const struct condition *c = p->conditions; c < p->conditions + p->n_conditions; c++) {
-		struct buf value = {0}, filled = {0};
-		struct unpack u = {0};
+	for (size_t i = 0; i < p->n_conditions; i++)
+		fill(&p->conditions[i], k, old, doc);
+}
 
-		if (is_due(c, k, old) && unpack_open(&u, doc->data, doc->len) == 0 &&
-		    !(old && is_kept(u.root, condition_spec_path(c)))) {
-			condition_pack_value(c, k, &(struct pack){.out = &value});
-			fill_map(k, u.root, condition_spec_path(c), &value, &(struct pack){.out = &filled});
-			buf_free(doc);
-			*doc = filled;
-		}
-		unpack_free(&u);
-		buf_free(&value);
-	}
+static bool is_changeable(const char *path)
+{
+	static const char *const fixed[] = {"hardware",    "devices",   "firmware", "secure-boot", "tpm",
+					    "find-loader", "bios-uuid", "login",    "encrypted",   "disks.encrypted"};
+
+	for (size_t i = 0; path && i < ARRAY_LEN(fixed); i++)
+		if (strncmp(path, fixed[i], strlen(fixed[i])) == 0)
+			return false;
+	return true;
+}
+
+void policy_fill_changeable(const struct policy_spec *p, const struct kind *k, struct buf *doc)
+{
+	for (size_t i = 0; i < p->n_conditions; i++)
+		if (is_changeable(condition_spec_path(&p->conditions[i])))
+			fill(&p->conditions[i], k, NULL, doc);
 }

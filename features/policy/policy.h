@@ -38,6 +38,8 @@ int policy_admit(const struct policy_spec *p, const struct policy_object *old, c
 /* Fill the defaults of @p into the packed flat document @doc. An existing object, whose spec is @old, gets only those
  * that it has already, so that applying its file again changes nothing. */
 void policy_fill_defaults(const struct policy_spec *p, const struct kind *k, const void *old, struct buf *doc);
+/* The same as for a new object, except for the fields that an installed guest or its data depend on. */
+void policy_fill_changeable(const struct policy_spec *p, const struct kind *k, struct buf *doc);
 
 /* ---- packages.c ---- */
 

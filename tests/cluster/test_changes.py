@@ -4,12 +4,16 @@
 import contextlib
 import json
 import socket
+import time
 
 import git_server
 import harness
 import stand_ins
 import traffic
 from stand_ins import disk, effects, template, text_of, vm
+
+KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f otto"
+NODE_WAIT = 4  # REPORT_WAIT in agent/api/apply_place.c
 
 
 def balancer(name, address, **fields):
@@ -57,18 +61,112 @@ class Changes(harness.ClusterCase):
         for kind in ("vm", "volume"):
             self.c.command(1, "delete", kind, "safe")
 
-    def test_a_protected_member_blocks_only_the_pruning_of_its_set(self):
-        harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.70/24", "dev", "br0")
+    def source(self, *documents, name="git"):
+        """Its repository."""
+        harness.ip("-n", self.c.hub, "addr", "replace", "10.77.0.70/24", "dev", "br0")
         with traffic.inside(self.c.hub):
             repo = self.enterContext(contextlib.closing(git_server.Repository("10.77.0.70")))
-        repo.commit({"a.yaml": text_of(vm_set("held"))})
-        self.apply({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca, "signers": repo.signers,
-                    "prune": True})
-        self.addCleanup(self.c.command, 1, "delete", "source", "git")
+        repo.commit({"a.yaml": text_of(*documents)})
+        self.apply({"kind": "source", "name": name, "url": repo.url, "ca": repo.ca, "signers": repo.signers,
+                    "prune": True, "role": "admin"})
+        self.addCleanup(self.c.command, 1, "delete", "source", name)
+        self.assertEqual(self.get("source", name)["status"]["state"], "synced")
+        return repo
+
+    def push(self, repo, *documents, name="git"):
+        """The drift that a second check finds."""
+        repo.commit({"a.yaml": text_of(vm(name, run=False, disks=[]), *documents)})
+        self.c.kedge(1, "source", "sync", name)
+        return self.c.kedge(1, "source", "sync", name)["drift"]
+
+    def test_a_source_resets_what_it_no_longer_states(self):
+        def plain(name):
+            bare = {"memory": "32MiB", "disks": [disk("root")]}
+            return ({"kind": "vm", "name": name, **bare}, {"kind": "volume", **disk(name)},
+                    {**vm_set(name, 0), "template": bare})
+
+        def specs(name):
+            return [{**self.get(kind, name)["spec"], "name": ""} for kind in ("vm", "volume", "vm-set")]
+
+        stated = {"replicas": 3, "nodes": ["n1"], "protect": True, "description": "x", "labels": {"a": "b"}}
+        repo = self.source(vm("saw", run=False, protect=True, login={"user": "otto", "ssh-keys": [KEY]},
+                              disks=[disk("root", **stated)]),
+                           {"kind": "volume", **disk("saw", **stated)}, vm_set("saw", 0))
+        self.assertEqual(self.push(repo, *plain("saw"), *plain("missed")), [])
+        self.assertEqual(specs("saw"), specs("missed"))
+        self.c.command(1, "vm", "set", "saw", "protect=true", "run=false", "networks=[]")
+        by_hand = specs("saw")
+        self.assertEqual((self.push(repo, *plain("saw")), specs("saw")), ([], by_hand))
+
+    def test_defaults_of_a_source_do_not_depend_on_the_order_of_commits(self):
+        def values(name):
+            spec = self.get("vm", name)["spec"]
+            return spec["cpu"], spec["protect"], spec["disks"][0]["replicas"], spec["devices"]
+
+        early, late = (vm(name, run=False, labels={"rule": "usual"}) for name in ("early", "late"))
+        defaults = {"cpu": "baseline", "protect": True, "disks.replicas": 3, "devices": "compatible"}
+        rule = {**policy("usual", "default"),
+                "conditions": [{"field": "spec." + field, "equals": value} for field, value in defaults.items()]}
+        repo = self.source(early)
+        for policies, expected in (([rule], ("baseline", True, 3)), ([], ("host", False, 2))):
+            self.assertEqual(self.push(repo, early, late, *policies), [])
+            self.assertEqual((values("early"), values("late")[:3]), ((*expected, "virtio"), expected))
+
+    def test_a_pruned_vm_returns_as_it_was_in_any_source(self):
+        def state():
+            return [(self.c.vm(1, name)["uuid"], self.get("vm", name)["spec"]) for name in ("back", "bare")]
+
+        self.apply({"kind": "network", "name": "inner", "managed": True, "encrypt": False, "subnet": "10.9.0.0/24"},
+                   vm("back", run=False, hardware=2, networks=[{"network": "inner", "slot": 3, "address": "10.9.0.9"}]),
+                   vm("bare", run=False, disks=[], networks=["inner"], login={"ssh-keys": [KEY]}))
+        before = state()
+        documents = vm("back", networks=["inner"]), {"kind": "vm", "name": "bare", "memory": "32MiB", "run": False}
+        repo, other = self.source(*documents), self.source(vm("other", run=False, disks=[]), name="other")
+        for target, name in ((repo, "git"), (other, "other")):
+            self.assertEqual((self.push(repo), self.c.vm(1, "back"), self.c.vm(1, "bare")), ([], None, None))
+            self.assertEqual((self.push(target, *documents, name=name), state()), ([], before))
+
+    def test_sets_and_sources_wait_for_a_node_before_they_fail(self):
+        wide = {"disks": [disk("root", replicas=3)]}
+        repo = self.source(vm("git", run=False, disks=[]))
+        victim = 2 if self.c.leader() == 3 else 3
+        self.apply(vm_set("wide", placement={"nodes": ["n1"]}, **wide))
+        began = time.monotonic()
+        self.c.kill_node(victim)
+        try:
+            self.c.wait_for(lambda: not self.c.has_room(), 30, "the node is missed")
+            self.c.command(1, "vm", "rm", "wide-1")
+            self.c.wait_for(lambda: self.get("vm-set", "wide")["health"]["state"] == "failed", 30, "the set fails")
+            self.assertGreater(time.monotonic() - began, NODE_WAIT)
+            repo.commit({"b.yaml": text_of(vm("wide", **wide))})
+            began = time.monotonic()
+            self.assertIn("only 2 nodes are up", self.c.command(1, "source", "sync", "git", check=False).stderr)
+            self.assertGreater(time.monotonic() - began, NODE_WAIT)
+        finally:
+            self.c.start(victim)
+            self.c.wait_for(self.c.has_room, 60, "the node is back")
+
+    def test_a_guest_without_a_stamp_waits_for_a_restart(self):
+        self.apply(vm("unstamped"))
+        for field, value in (("cpu", "baseline"), ("boot-order", ["network", "disk"]), ("login", {"ssh-keys": [KEY]})):
+            self.apply(vm("unstamped", **{field: value}))
+            self.assertEqual(self.get("vm", "unstamped")["health"]["reason"], f"waiting for a restart ({field})")
+        self.c.command(1, "vm", "restart", "unstamped")
+        self.c.command(1, "wait", "vm", "unstamped")
+        self.assertEqual(self.get("vm", "unstamped")["health"]["state"], "ready")
+
+    def test_a_set_is_pruned_only_without_members(self):
+        repo = self.source(vm_set("held"))
         self.c.command(1, "vm", "set", "held-1", "protect=true")
         repo.commit({"a.yaml": text_of(vm("unrelated", run=False))})
         self.assertEqual(self.c.kedge(1, "source", "sync", "git")["drift"],
                          ["vm-set held: will be pruned once it is not protected"])
+        self.c.command(1, "vm", "set", "held-1", "protect=false")
+        self.assertIn("a revert would not restore its members", self.push(repo)[0])
+        self.c.command(1, "vm-set", "scale", "held", "0")
+        self.c.wait_for(lambda: not self.c.vm(1, "held-1"), 30, "its member is gone")
+        self.assertEqual(self.push(repo), [])
+        self.assertIn("not found", self.c.command(1, "get", "vm-set", "held", check=False).stderr)
 
     def test_a_return_to_dhcp_waits_for_a_restart(self):
         self.apply({"kind": "network", "name": "plain", "managed": True, "encrypt": False},

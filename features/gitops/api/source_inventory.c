@@ -2,38 +2,51 @@
  * Stores the inventory of a source as an internal resource. */
 #include "features/gitops/api/source_inventory.h"
 
-#define PRUNED_BYTES_MAX (RESOURCE_LARGE_BYTES_MAX - 1024) /* of the inventory, before one more pruned VM */
+#include <string.h>
 
-static void load_pruned(const struct msgpack_object *list, struct inventory *ret)
+#define RECORDS_END (RESOURCE_LARGE_BYTES_MAX - 1024)
+
+struct resource_key inventory_key_of(const struct msgpack_object *map)
 {
-	for (size_t i = unpack_count(list); i-- > 0 && ret->n_pruned < ARRAY_LEN(ret->pruned);) {
-		struct pruned_vm *vm = &ret->pruned[ret->n_pruned++];
+	struct resource_key key = {0};
 
-		(void)unpack_str(unpack_at(unpack_at(list, i), 0), vm->name, sizeof vm->name);
-		(void)unpack_str(unpack_at(unpack_at(list, i), 1), vm->uuid, sizeof vm->uuid);
-		(void)unpack_str(unpack_at(unpack_at(list, i), 2), vm->volume, sizeof vm->volume);
-	}
+	(void)unpack_str(unpack_key(map, "kind"), key.kind, sizeof key.kind);
+	(void)unpack_str(unpack_key(map, "name"), key.name, sizeof key.name);
+	return key;
 }
 
-/* The newest come first, so that a full inventory forgets the oldest. */
-static void pack_pruned(struct api *api, const struct inventory *inventory, struct pack *p)
+int inventory_compare_keys(const void *left, const void *right)
 {
-	struct store_volume volume;
+	const struct resource_key *a = left, *b = right;
+	int order = strcmp(a->name, b->name);
 
-	pack_key(p, "pruned");
+	return order ? order : strcmp(a->kind, b->kind);
+}
+
+/* A full inventory omits the last ones. */
+static void pack_records(const char *key, const struct buf *records, struct pack *p)
+{
+	if (records->len == 0)
+		return;
+	pack_key(p, key);
 	pack_array(p);
-	for (size_t i = inventory->n_pruned; i-- > 0 && p->out->len < PRUNED_BYTES_MAX;) {
-		const struct pruned_vm *vm = &inventory->pruned[i];
-
-		if (!store_volume_by_id(api->store, vm->volume, &volume))
-			continue;
-		pack_array(p);
-		pack_str(p, vm->name);
-		pack_str(p, vm->uuid);
-		pack_str(p, vm->volume);
-		pack_end(p);
+	for (size_t at = 0, n; at < records->len; at += n) {
+		CHECK(unpack_scan(records->data + at, records->len - at, &n) == 0);
+		if (p->out->len + n <= RECORDS_END)
+			pack_raw(p, records->data + at, n);
 	}
 	pack_end(p);
+}
+
+const struct msgpack_object *inventory_open(struct api *api, const char *source, struct buf *stored, struct unpack *u)
+{
+	struct store_resource row;
+	uint64_t uid = 0;
+
+	(void)store_resource_part(api->store, INVENTORY_KIND, source, RESOURCE_SPEC, stored);
+	(void)unpack_u64(unpack_key(kind_open(u, stored), "uid"), &uid);
+	/* They differ if an earlier source of this name was deleted during its first apply. */
+	return store_resource(api->store, SOURCE_KIND, source, &row) && row.uid == uid ? u->root : NULL;
 }
 
 struct inventory *inventory_load(struct api *api, const char *source)
@@ -43,15 +56,10 @@ struct inventory *inventory_load(struct api *api, const char *source)
 	struct store_resource row;
 	struct buf stored = {0};
 	struct unpack u;
-	uint64_t uid = 0;
 
 	(void)store_resource(api->store, INVENTORY_KIND, source, &row);
 	inventory->applied_index = inventory->revision = row.revision;
-	(void)store_resource_part(api->store, INVENTORY_KIND, source, RESOURCE_SPEC, &stored);
-	root = kind_open(&u, &stored);
-	(void)unpack_u64(unpack_key(root, "uid"), &uid);
-	if (!store_resource(api->store, SOURCE_KIND, source, &row) || row.uid != uid)
-		root = NULL; /* an earlier source of this name was deleted during its first apply */
+	root = inventory_open(api, source, &stored, &u);
 	(void)unpack_str(unpack_key(root, "commit"), inventory->commit, sizeof inventory->commit);
 	(void)unpack_str(unpack_key(root, "directory"), inventory->directory, sizeof inventory->directory);
 	(void)unpack_str(unpack_key(root, "accepted"), inventory->accepted, sizeof inventory->accepted);
@@ -63,13 +71,13 @@ struct inventory *inventory_load(struct api *api, const char *source)
 		(void)unpack_str(unpack_at(unpack_at(objects, i), 0), key->kind, sizeof key->kind);
 		(void)unpack_str(unpack_at(unpack_at(objects, i), 1), key->name, sizeof key->name);
 	}
-	load_pruned(unpack_key(root, "pruned"), inventory);
 	unpack_free(&u);
 	buf_free(&stored);
 	return inventory;
 }
 
-void inventory_put(struct api *api, const char *source, const struct inventory *inventory, struct change *c)
+void inventory_put(struct api *api, const char *source, const struct inventory *inventory, const struct buf *stated,
+		   const struct buf *pruned, struct change *c)
 {
 	struct command_resource_put put = {.key = resource_key(INVENTORY_KIND, source), .project = PROJECT_DEFAULT};
 	struct store_resource row;
@@ -94,7 +102,8 @@ void inventory_put(struct api *api, const char *source, const struct inventory *
 	}
 	pack_end(&p);
 	if (store_level(api->store) >= FEATURE_AUTOMATION)
-		pack_pruned(api, inventory, &p);
+		pack_records("pruned", pruned, &p);
+	pack_records("stated", stated, &p);
 	pack_end(&p);
 	put.spec = (struct message_bin){packed.data, packed.len};
 	change_add(c, &command_resource_expect_type, &(struct command_resource_expect){put.key, inventory->revision});

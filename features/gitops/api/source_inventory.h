@@ -6,12 +6,6 @@
 #include "agent/api/kinds.h"
 #include "features/gitops/gitops.h"
 
-/* What a revert needs besides the document. The MAC addresses follow from the UUID. */
-struct pruned_vm {
-	char name[NAME_BYTES_MAX], uuid[UUID_BYTES];
-	char volume[VOLUME_NAME_ID]; /* the ID of its first disk */
-};
-
 struct inventory {
 	char commit[SOURCE_COMMIT_BYTES];
 	char directory[SOURCE_TEXT_BYTES_MAX];
@@ -20,22 +14,22 @@ struct inventory {
 	uint64_t applied_index; /* an object created after this log entry is a namesake; 0: the entry that stores it */
 	size_t n;
 	struct resource_key objects[GITOPS_DOCUMENTS_MAX + VMS_MAX]; /* includes those that await pruning */
-	size_t n_pruned;
-	struct pruned_vm pruned[VMS_MAX]; /* the oldest first */
 };
 
+/* The stored map, or NULL. The caller frees @stored and @u. */
+const struct msgpack_object *inventory_open(struct api *api, const char *source, struct buf *stored, struct unpack *u);
 /* Empty if the source has applied nothing. The caller frees it. */
 struct inventory *inventory_load(struct api *api, const char *source);
-/* Store it, on the condition that the stored one still has inventory->revision. */
-void inventory_put(struct api *api, const char *source, const struct inventory *inventory, struct change *c);
+/* Store it, on the condition that the stored one still has inventory->revision. @stated and @pruned are sequences of
+ * packed records (source_history.h). */
+void inventory_put(struct api *api, const char *source, const struct inventory *inventory, const struct buf *stated,
+		   const struct buf *pruned, struct change *c);
 /* Delete it, if @key is a source that has one. */
 void inventory_delete(struct api *api, const char *source, struct change *c);
 
-/* ---- source_identity.c ---- */
-
-/* Note the identity of a VM that is being pruned. */
-void inventory_remember_vm(struct api *api, struct inventory *inventory, const char *name);
-/* Give each pruned VM that @c creates with its former first disk its UUID again. */
-void inventory_revive_vms(struct api *api, struct inventory *inventory, struct change *c);
+/* Of a document or a change. */
+struct resource_key inventory_key_of(const struct msgpack_object *map);
+/* For qsort(), of items that begin with a struct resource_key. */
+int inventory_compare_keys(const void *left, const void *right);
 
 #endif

@@ -17,6 +17,8 @@
 #define FIELDS_SHOWN  6
 #define OBJECTS_SHOWN 64
 
+#define IRREVERSIBLE(what) "not pruned, because a revert would not restore its " what ": delete it by hand"
+
 /* Like a temporary admin, a source can neither create lasting access nor name a file on a node. */
 static void set_principal(struct source_plan *plan)
 {
@@ -28,23 +30,6 @@ static void set_principal(struct source_plan *plan)
 	memcpy(who->project, spec->project, sizeof who->project);
 	(void)principal_grant(who, spec->project[0] ? spec->project : NULL,
 			      strcmp(spec->role, "admin") == 0 ? NET_ROLE_ADMIN : NET_ROLE_OPERATOR);
-}
-
-static struct resource_key key_of(const struct msgpack_object *map)
-{
-	struct resource_key key = {0};
-
-	(void)unpack_str(unpack_key(map, "kind"), key.kind, sizeof key.kind);
-	(void)unpack_str(unpack_key(map, "name"), key.name, sizeof key.name);
-	return key;
-}
-
-static int compare_keys(const void *left, const void *right)
-{
-	const struct resource_key *a = left, *b = right;
-	int order = strcmp(a->name, b->name);
-
-	return order ? order : strcmp(a->kind, b->kind);
 }
 
 /* ---- ownership ---- */
@@ -59,12 +44,12 @@ static int list_objects(const struct source_plan *plan, struct inventory *ret, s
 			       "more than %d documents: finish the upgrade, or split the directory",
 			       GITOPS_DOCUMENTS_MAX_10);
 	for (ret->n = 0; ret->n < unpack_count(documents); ret->n++) {
-		ret->objects[ret->n] = key_of(unpack_at(documents, ret->n));
+		ret->objects[ret->n] = inventory_key_of(unpack_at(documents, ret->n));
 		if (!gitops_may_define(ret->objects[ret->n].kind))
 			return err_set(e, PROTO_E_DENIED, "a source cannot define the kind %s",
 				       ret->objects[ret->n].kind);
 	}
-	qsort(ret->objects, ret->n, sizeof *ret->objects, compare_keys);
+	qsort(ret->objects, ret->n, sizeof *ret->objects, inventory_compare_keys);
 	return 0;
 }
 
@@ -81,7 +66,7 @@ static int check_other_sources(const struct source_plan *plan, const struct inve
 			continue;
 		other = inventory_load(plan->api, names[i]);
 		for (const struct resource_key *key = other->objects; key < other->objects + other->n && rc == 0; key++)
-			if (bsearch(key, own->objects, own->n, sizeof *key, compare_keys))
+			if (bsearch(key, own->objects, own->n, sizeof *key, inventory_compare_keys))
 				rc = err_set(e, PROTO_E_CONFLICT,
 					     "%s '%s' belongs to source '%s': remove it from one of them", key->kind,
 					     key->name, names[i]);
@@ -113,7 +98,7 @@ static void sort_changes(struct source_plan *plan, bool applies)
 
 	for (size_t i = 0; i < unpack_count(changes); i++) {
 		const struct msgpack_object *change = unpack_at(changes, i);
-		struct resource_key key = key_of(change);
+		struct resource_key key = inventory_key_of(change);
 		char action[NAME_BYTES_MAX] = "";
 
 		(void)unpack_str(unpack_key(change, "action"), action, sizeof action);
@@ -184,17 +169,32 @@ static bool has_kernel(struct api *api, const struct resource_key *key)
 	return found;
 }
 
+/* Another site may take over a replicated VM meanwhile, and two VMs would then have its identity. */
+static bool is_replicated(struct api *api, const struct resource_key *key)
+{
+	const struct store_vm *vm = strcmp(key->kind, "vm") == 0 ? node_find_vm(api->node, key->name) : NULL;
+	struct site_vm site;
+
+	store_site_vm(api->store, key->name, &site);
+	return vm && strcmp(site.uuid, vm->spec.uuid) == 0;
+}
+
 /* Why an object that the source may delete stays for now, or NULL. */
 static const char *obstacle(struct api *api, const struct resource_key *key)
 {
 	const struct kind_ops *ops = kind_ops_named(key->kind);
+	char member[1][NAME_BYTES_MAX];
 	struct resource_key user;
 
 	if (store_is_protected(api->store, key->kind, key->name) ||
 	    (ops->check_delete && ops->check_delete(api, key, &(struct err){0}) < 0))
 		return "will be pruned once it is not protected";
 	if (has_kernel(api, key))
-		return "not pruned, because a revert would not restore its kernel or container: delete it by hand";
+		return IRREVERSIBLE("kernel or container");
+	if (is_replicated(api, key))
+		return IRREVERSIBLE("replication to another site");
+	if (store_resource_owned(api->store, key, "vm", member, 1) > 0)
+		return IRREVERSIBLE("members");
 	return store_resource_users(api->store, key->kind, key->name, &user, 1) ? "will be pruned once it is unused"
 										: NULL;
 }
@@ -206,8 +206,8 @@ static int announce_deletions(struct source_plan *plan, struct err *e)
 	int rc = list_objects(plan, next, e);
 
 	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++)
-		if (!bsearch(key, next->objects, next->n, sizeof *key, compare_keys) && may_delete(plan, old, key) &&
-		    !obstacle(plan->api, key))
+		if (!bsearch(key, next->objects, next->n, sizeof *key, inventory_compare_keys) &&
+		    may_delete(plan, old, key) && !obstacle(plan->api, key))
 			buf_append(&plan->prunable, key, sizeof *key);
 	plan->change.applying->places.deleted = &plan->prunable;
 	plan->change.applying->dry_run = plan->is_preview;
@@ -223,15 +223,19 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 	int rc = 0;
 
 	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++) {
-		if (bsearch(key, next->objects, n_defined, sizeof *key, compare_keys) || !may_delete(plan, old, key))
+		const char *why;
+
+		if (bsearch(key, next->objects, n_defined, sizeof *key, inventory_compare_keys) ||
+		    !may_delete(plan, old, key))
 			continue;
-		if (!obstacle(plan->api, key)) {
+		why = obstacle(plan->api, key);
+		if (!why && strcmp(key->kind, "vm") == 0 && !identity_remember(plan, key->name))
+			why = "not pruned, because too many pruned VMs await a revert: delete their volumes";
+		if (!why) {
 			rc = add_deletion(plan, key, e);
-			if (strcmp(key->kind, "vm") == 0)
-				inventory_remember_vm(plan->api, next, key->name);
 		} else if (next->n < ARRAY_LEN(next->objects)) {
 			next->objects[next->n++] = *key;
-			add_drift(plan, key, obstacle(plan->api, key), NULL);
+			add_drift(plan, key, why, NULL);
 		}
 	}
 	return rc;
@@ -239,14 +243,23 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 
 /* ---- the plan ---- */
 
-/* A refusal by the store would cost a log entry. Only the store knows what a deletion frees. */
+/* A refusal by the store would cost a log entry. Trying deletions costs more than that. */
 static int check_quotas(const struct source_plan *plan, struct err *e)
 {
-	struct store_result r = {0};
+	return plan->is_preview || plan->pruned.len == 0 ? apply_check_quotas(plan->api, &plan->change, e) : 0;
+}
 
-	if (plan->change.n_bodies > 0 && plan->pruned.len == 0 && store_has_projects(plan->api->store))
-		store_try_quotas(plan->api->store, plan->change.n_bodies, &plan->change.bodies, &r);
-	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
+/* The first check after an upgrade records what the applied commit states. */
+static void save(struct source_plan *plan, const struct inventory *next, bool has_changed)
+{
+	struct buf stated = {0}, pruned = {0};
+
+	fields_pack(plan, &stated);
+	identity_pack(&plan->history, &pruned);
+	if (has_changed || (stated.len > 0 && !unpack_key(plan->history.own.root, "stated")))
+		inventory_put(plan->api, plan->spec->name, next, &stated, &pruned, &plan->change);
+	buf_free(&stated);
+	buf_free(&pruned);
 }
 
 static int complete(struct source_plan *plan, const struct inventory *old, struct inventory *next, struct err *e)
@@ -261,7 +274,7 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 	if (list_objects(plan, next, e) < 0 || (is_new && check_other_sources(plan, next, e) < 0))
 		return e->code;
 	sort_changes(plan, applies);
-	inventory_revive_vms(plan->api, next, c);
+	identity_finish(plan);
 	if (applies)
 		next->applied_index = 0;
 	if (prune(plan, old, next, e) < 0 || check_quotas(plan, e) < 0)
@@ -270,8 +283,7 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 	memcpy(next->directory, commit->directory, sizeof next->directory);
 	if (strcmp(commit->id, plan->spec->accept_rewrite) == 0)
 		memcpy(next->accepted, commit->id, sizeof next->accepted);
-	if (is_new || c->n_bodies > 0 || next->n != old->n || strcmp(next->accepted, old->accepted) != 0)
-		inventory_put(plan->api, plan->spec->name, next, c);
+	save(plan, next, is_new || c->n_bodies > 0 || next->n != old->n || strcmp(next->accepted, old->accepted) != 0);
 	return 0;
 }
 
@@ -288,6 +300,8 @@ int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
 	plan->change.until = is_first ? 0 : until; /* the first step only reads a document */
 	plan->api->caller = &plan->who;
 	rc = apply_documents(plan->api, plan->params.root, &plan->change, e);
+	if (is_first && rc == METHOD_GOES_ON)
+		history_begin(plan);
 	if (is_first && rc == METHOD_GOES_ON && announce_deletions(plan, e) < 0)
 		rc = e->code;
 	if (rc == 0) {
@@ -415,6 +429,7 @@ void source_plan_audit(const struct source_plan *plan, int code)
 void source_plan_reset(struct source_plan *plan)
 {
 	change_free(&plan->change);
+	history_free(&plan->history);
 	unpack_free(&plan->params);
 	buf_free(&plan->drift);
 	buf_free(&plan->applied);

@@ -3,7 +3,7 @@
 #ifndef KEDGE_API_SOURCE_PLAN_H
 #define KEDGE_API_SOURCE_PLAN_H
 
-#include "features/gitops/api/source_inventory.h"
+#include "features/gitops/api/source_history.h"
 
 /* The documents of a verified commit. */
 struct source_commit {
@@ -31,6 +31,7 @@ struct source_plan {
 
 	struct unpack params;                 /* private */
 	struct buf applied, prunable, pruned; /* arrays of struct resource_key */
+	struct source_history history;
 };
 
 /* Plan until @until. METHOD_GOES_ON: call it again, after source_plan_reset() if the store has changed. */

@@ -213,10 +213,10 @@ static size_t list_defaults(struct api *api, const struct apply_places *request,
 	return n;
 }
 
-static void fill_from(struct api *api, const struct apply_places *request, const char *policy,
+static void fill_from(struct api *api, const struct applying *request, const char *policy,
 		      const struct policy_object *o, const void *old, struct buf *doc)
 {
-	const struct msgpack_object *sent = apply_find(request->documents, policy_kind.name, policy);
+	const struct msgpack_object *sent = apply_find(request->places.documents, policy_kind.name, policy);
 	struct policy_spec *next = sent ? xcalloc(1, sizeof *next) : NULL;
 	const struct policy *stored = policies_find(api, policy);
 	const struct policy_spec *p = sent || !stored ? next : &stored->spec;
@@ -224,8 +224,12 @@ static void fill_from(struct api *api, const struct apply_places *request, const
 	if (sent)
 		note_read(&policy_kind, sent, next);
 	if (p && strcmp(p->effect, "default") == 0 && policy_selects(p, o) &&
-	    !policy_exemption_of(p, o, clock_cluster()))
-		policy_fill_defaults(p, o->kind, old, doc);
+	    !policy_exemption_of(p, o, clock_cluster())) {
+		if (request->defaults == DEFAULTS_USUAL)
+			policy_fill_defaults(p, o->kind, old, doc);
+		else if (sent || request->defaults == DEFAULTS_ALL)
+			policy_fill_changeable(p, o->kind, doc);
+	}
 	free(next);
 }
 
@@ -250,6 +254,6 @@ void policies_fill_defaults(struct api *api, const struct change *c, const struc
 	o = as_changed(old, c, specs + k->size, c->applying->places.project);
 	unpack_copy(doc, ret);
 	for (size_t i = 0; i < n; i++)
-		fill_from(api, &c->applying->places, policies[i], &o, old.spec, ret);
+		fill_from(api, c->applying, policies[i], &o, old.spec, ret);
 	free(specs);
 }

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Two clusters that share a backup target: standbys, tests, failovers and failbacks."""
+import contextlib
 import fcntl
 import glob
 import io
+import json
 import os
 import signal
 import subprocess
@@ -11,6 +13,7 @@ import tarfile
 import unittest
 
 import disks
+import git_server
 import harness
 
 MIB = 1 << 20
@@ -400,6 +403,17 @@ class StoppedVms(Sites):
         run(b, "backup", "run", "owned")
         self.assertEqual({row["vm"] for row in b.kedge(None, "backup", "ls", "--project", "shop")["backups"]},
                          {"owned"})
+
+    def test_a_source_does_not_prune_a_replicated_vm(self):
+        self.protect("paired")
+        repo = self.enterContext(contextlib.closing(git_server.Repository()))
+        repo.commit({"a.yaml": run(self.a, "get", "vm", "paired")})
+        self.a.apply(1, json.dumps({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca,
+                                    "signers": repo.signers, "prune": True}), True, "--wait")
+        self.addCleanup(run, self.a, "source", "rm", "git")
+        repo.commit({"a.yaml": "{kind: vm, name: unpaired, memory: 64MiB, run: false}"})
+        self.assertIn("would not restore its replication", self.a.kedge(1, "source", "sync", "git")["drift"][0])
+        self.assertTrue(self.a.vm(1, "paired"))
 
     def test_invalid_requests(self):
         b = self.b

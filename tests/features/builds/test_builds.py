@@ -132,7 +132,8 @@ class Builds(harness.ClusterCase):
         self.assertNotIn("forbidden", str(self.jobs()))
 
     def test_a_source_waits_for_the_pull_and_prunes_the_container(self):
-        c, server = self.c, self.serve(TokenRegistry(registry.layer({"git": b""})))
+        images = TokenRegistry(registry.layer({"git": b""}))
+        c, server = self.c, self.serve(images)
         repo = self.enterContext(contextlib.closing(git_server.Repository()))
         repo.commit({"hub.yaml": json.dumps(self.login(server))})
         c.apply(1, json.dumps({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca, "signers": repo.signers,
@@ -145,9 +146,14 @@ class Builds(harness.ClusterCase):
         for _ in range(2):
             self.assertEqual(c.kedge(1, "source", "sync", "git")["state"], "synced")
         self.assertEqual(c.vm(1, "from-git")["state"], "stopped")
+        before = c.vm(1, "from-git")["uuid"], c.command(1, "get", "vm", "from-git").stdout
         repo.commit({"vm.yaml": None})
         c.command(1, "source", "sync", "git")
         c.wait_for(lambda: "from-git" not in str(c.kedge(1, "vm", "ls")), 30, "it is pruned")
+        del images.files["v1"]  # the revert must not resolve the tag again
+        repo.commit({"vm.yaml": json.dumps(self.container("from-git", server))})
+        c.command(1, "source", "sync", "git")
+        self.assertEqual((c.vm(1, "from-git")["uuid"], c.command(1, "get", "vm", "from-git").stdout), before)
 
     def test_a_set_of_an_operator(self):
         c, server = self.c, self.serve(TokenRegistry(registry.layer({"set": b""})))

@@ -303,6 +303,7 @@ class GitOps(harness.ClusterCase):
         self.assertEqual(self.sync("--dry-run")["prunes"], ["vm small1"])
         self.sync()
         head = self.repo.commit({"site/a.yaml": vm("small2") + vm("small3")})
+        self.assertIn("quota", self.c.command(1, "source", "sync", "site", "--dry-run", check=False).stderr)
         self.fails("refused", "quota")  # only the store checks the quota of a commit that prunes
         self.c.apply(1, document("project", "small", quota={"vms": 3}))
         self.c.wait_for(lambda: self.status()["commit"] == head, 60, "the commit is applied", poll=0.5)

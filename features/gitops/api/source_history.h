@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What a source remembers of earlier commits, so that their result does not depend on which of them it saw. The
+ * records are part of the inventory (docs/decisions/0140-source-history.md). Everything is [loop]. */
+#ifndef KEDGE_FEATURES_GITOPS_API_SOURCE_HISTORY_H
+#define KEDGE_FEATURES_GITOPS_API_SOURCE_HISTORY_H
+
+#include "features/gitops/api/source_inventory.h"
+
+struct source_plan;
+
+struct source_history {
+	struct stored_inventory {
+		struct buf bytes;
+		struct unpack opened;
+		const struct msgpack_object *root;
+	} own, others[SOURCES_MAX];
+	struct buf stated_before, stated;                           /* source_fields.c */
+	struct buf revived, pruned, pruned_before, pruned_diskless; /* source_identity.c */
+};
+
+/* ---- source_history.c ---- */
+
+/* Load the records, and amend the documents of @plan from now on. */
+void history_begin(struct source_plan *plan);
+void history_free(struct source_history *h);
+/* Set @key of the packed @map to the packed @value, which is freed. */
+void history_set(struct buf *map, const char *key, struct buf *value);
+/* The same with a copy of @value, unless that is NULL. */
+void history_copy(struct buf *map, const char *key, const struct msgpack_object *value);
+
+/* ---- source_fields.c ---- */
+
+void fields_load(struct source_history *h);
+/* Note what the packed @doc states, and reset the fields that it no longer does. */
+void fields_amend(struct source_plan *plan, struct buf *doc);
+/* Did the applied commit state this field of a VM? */
+bool fields_was_stated(const struct source_history *h, const char *vm, const char *field);
+/* The records to store. */
+void fields_pack(struct source_plan *plan, struct buf *ret);
+
+/* ---- source_identity.c ---- */
+
+/* If the packed @doc brings back a pruned VM, add what the VM would have kept. */
+void identity_amend(struct source_plan *plan, struct buf *doc);
+/* After the last document: give those VMs their UUIDs, and drop the records that no revert can use. */
+void identity_finish(struct source_plan *plan);
+/* After that, record a VM that is to be pruned. False: there is no space. */
+bool identity_remember(struct source_plan *plan, const char *name);
+/* The records to store, the most valuable first. */
+void identity_pack(const struct source_history *h, struct buf *ret);
+
+#endif
