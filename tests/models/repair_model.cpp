@@ -2,16 +2,10 @@
 // Explores the repair of one block that the primary cannot read (V39, V40), within one ballot.
 //
 // usage: repair_model [SWITCH]     exit: 0 holds, 1 broken, 2 unknown switch. README.md lists the switches.
-#include <array>
-#include <cstdio>
-#include <deque>
-#include <initializer_list>
-#include <map>
-#include <set>
-#include <string>
-#include <utility>
+#include "explorer.hpp"
 
-namespace {
+namespace
+{
 
 // Values of the block: one that is outdated, the last acknowledged one, an unacknowledged one, and new writes.
 constexpr int NONE = -1, STALE = 0, ACKED = 1, UNACKED = 2, LAST = 4;
@@ -27,21 +21,8 @@ enum Field {
 	FIELDS,
 };
 
-using State = std::array<int, FIELDS>;
-
-std::string option;
-std::map<State, std::pair<State, const char *>> came_from;
-std::deque<State> queue;
-
-void step(const State &from, const char *what, std::initializer_list<std::pair<int, int>> changes)
-{
-	State to = from;
-
-	for (auto [field, value] : changes)
-		to[field] = value;
-	if (came_from.emplace(to, std::make_pair(from, what)).second)
-		queue.push_back(to);
-}
+Explorer<FIELDS> model;
+using State = Explorer<FIELDS>::State;
 
 bool any_in_sync(const State &s, int needs)
 {
@@ -52,21 +33,21 @@ void peer_steps(const State &s, int x)
 {
 	const int other = REPLICAS - x;
 
-	step(s, "a peer is removed", {{IN_SYNC + x, 0}, {NEEDS + x, 1}});
+	model.step(s, "a peer is removed", {{IN_SYNC + x, 0}, {NEEDS + x, 1}});
 	if (!s[NEEDS + x])
-		step(s, "a peer is added", {{IN_SYNC + x, 1}});
+		model.step(s, "a peer is added", {{IN_SYNC + x, 1}});
 	if (s[FETCHED] != NONE)
 		return;
 	if (s[NEEDS + x] && !s[BAD + P])
-		step(s, "P copies the block", {{DATA + x, s[DATA + P]}, {BAD + x, 0}, {NEEDS + x, 0}});
+		model.step(s, "P copies the block", {{DATA + x, s[DATA + P]}, {BAD + x, 0}, {NEEDS + x, 0}});
 	if (!s[BAD + P] || s[BAD + x])
 		return;
-	if (!s[NEEDS + x] || option == "anypeer")
-		step(s, "P fetches the block", {{FETCHED, s[DATA + x]}});
-	else if (s[IN_SYNC + x] && (!any_in_sync(s, 0) || option == "halfsettled"))
-		step(s, "P adopts an unsettled copy",
-		     {{FETCHED, s[DATA + x]},
-		      {NEEDS + other, s[NEEDS + other] || (!s[IN_SYNC + other] && option != "nojoiner")}});
+	if (!s[NEEDS + x] || model.has("anypeer"))
+		model.step(s, "P fetches the block", {{FETCHED, s[DATA + x]}});
+	else if (s[IN_SYNC + x] && (!any_in_sync(s, 0) || model.has("halfsettled")))
+		model.step(s, "P adopts an unsettled copy",
+			   {{FETCHED, s[DATA + x]},
+			    {NEEDS + other, s[NEEDS + other] || (!s[IN_SYNC + other] && !model.has("nojoiner"))}});
 }
 
 void guest_steps(const State &s)
@@ -76,13 +57,13 @@ void guest_steps(const State &s)
 	if (any_in_sync(s, 1))
 		return;
 	if (!s[BAD + P] || s[FETCHED] != NONE)
-		step(s, "the guest reads", {{SEEN, s[BAD + P] ? s[FETCHED] : s[DATA + P]}});
-	if (v <= LAST && (s[FETCHED] == NONE || option == "nolock"))
-		step(s, "the guest writes a part of the block",
-		     {{SEEN, v},
-		      {DATA + P, v},
-		      {DATA + 1, s[NEEDS + 1] ? s[DATA + 1] : v},
-		      {DATA + 2, s[NEEDS + 2] ? s[DATA + 2] : v}});
+		model.step(s, "the guest reads", {{SEEN, s[BAD + P] ? s[FETCHED] : s[DATA + P]}});
+	if (v <= LAST && (s[FETCHED] == NONE || model.has("nolock")))
+		model.step(s, "the guest writes a part of the block",
+			   {{SEEN, v},
+			    {DATA + P, v},
+			    {DATA + 1, s[NEEDS + 1] ? s[DATA + 1] : v},
+			    {DATA + 2, s[NEEDS + 2] ? s[DATA + 2] : v}});
 }
 
 bool holds(const State &s)
@@ -93,44 +74,29 @@ bool holds(const State &s)
 	       (s[NEEDS + 2] || s[DATA + 2] == v);
 }
 
-void print_story(const State &s)
+const char *visit(const State &s)
 {
-	auto [from, what] = came_from.at(s);
-
-	if (from != s)
-		print_story(from);
-	std::printf("  %s\n", what);
+	if (!holds(s))
+		return "a write is lost, or settled replicas differ";
+	for (int x = 0; x < REPLICAS; x++)
+		model.step(s, "a sector becomes unreadable", {{BAD + x, 1}});
+	if (s[FETCHED] != NONE)
+		model.step(s, "P rewrites the block", {{DATA + P, s[FETCHED]}, {BAD + P, 0}, {FETCHED, NONE}});
+	peer_steps(s, 1);
+	peer_steps(s, 2);
+	guest_steps(s);
+	return nullptr;
 }
 
 } // namespace
 
 int main(int argc, char **argv)
 {
-	const std::set<std::string> known = {"", "nolock", "anypeer", "halfsettled", "nojoiner"};
-
-	option = argc > 1 ? argv[1] : "";
-	if (argc > 2 || !known.count(option))
+	if (!model.configure(argc, argv, {"nolock", "anypeer", "halfsettled", "nojoiner"}))
 		return 2;
 	for (int p : {ACKED, UNACKED})
 		for (int x : {ACKED, UNACKED})
 			for (int y : {STALE, ACKED, UNACKED})
-				step({p, x, y, 0, 0, 0, 1, 1, y != STALE, 0, 1, 1, NONE, NONE}, "P starts", {});
-	for (; !queue.empty(); queue.pop_front()) {
-		const State s = queue.front();
-
-		if (!holds(s)) {
-			std::puts("a write is lost, or settled replicas differ:");
-			print_story(s);
-			return 1;
-		}
-		for (int x = 0; x < REPLICAS; x++)
-			step(s, "a sector becomes unreadable", {{BAD + x, 1}});
-		if (s[FETCHED] != NONE)
-			step(s, "P rewrites the block", {{DATA + P, s[FETCHED]}, {BAD + P, 0}, {FETCHED, NONE}});
-		peer_steps(s, 1);
-		peer_steps(s, 2);
-		guest_steps(s);
-	}
-	std::printf("%zu states\n", came_from.size());
-	return 0;
+				model.step({p, x, y, 0, 0, 0, 1, 1, y != STALE, 0, 1, 1, NONE, NONE}, "P starts", {});
+	return model.run(visit);
 }

@@ -35,6 +35,7 @@ build lease_model
 build members_model -pthread
 build recover_model
 build repair_model
+build checksum_model
 build seal_model
 build snapshot_model
 build kept_model
@@ -91,6 +92,10 @@ done
 run 0 repair_model
 for switch in nolock anypeer halfsettled nojoiner; do
 	run 1 repair_model $switch
+done
+run 0 checksum_model
+for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays; do
+	run 1 checksum_model $switch
 done
 run 0 seal_model
 for switch in nolease nowatch nostore nowait snapshot through spans instant; do
