@@ -247,7 +247,7 @@ const struct command core_commands[] = {
 	 "Replicas resync automatically. This command only shows the progress.", "", 1, command_volume_resync},
 	{"volume verify", "NAME [--primary-wins] [--accept-data-loss]",
 	 "scrub a volume: compare its replicas and repair them",
-	 "Differing blocks are repaired from the majority of replicas. Without a majority, --primary-wins\n"
+	 "Bad blocks are found by checksum or by majority, and repaired. If neither decides, --primary-wins\n"
 	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
 	 "unreadable sectors with zeroes.",
 	 "--primary-wins --accept-data-loss", 1, command_volume_verify},

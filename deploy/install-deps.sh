@@ -30,7 +30,7 @@ case "${VERSION_ID:-}" in
 esac
 
 build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates libuv1-dev libsqlite3-dev "$msgpack"
-	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libgnutls28-dev zlib1g-dev
+	libmbedtls-dev libyaml-dev libinih-dev libxml2-dev libcmocka-dev liburing-dev libxxhash-dev libgnutls28-dev zlib1g-dev
 	libcurl4-openssl-dev libargon2-dev libpng-dev libarchive-dev libext2fs-dev libseccomp-dev
 	libwebsockets-dev libssl-dev libnbd-dev libzstd-dev libp11-kit-dev libjose-dev
 	libnl-route-3-dev libnftables-dev libjansson-dev libsnappy-dev libldap-dev esbuild node-xterm novnc)

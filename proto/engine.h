@@ -92,6 +92,7 @@ struct engine_row {
 	struct message_bin key; /* ENGINE_KEY_BYTES if @encrypted */
 	bool disputed;          /* it has undecided blocks (V42) */
 	uint64_t damaged;       /* the recorded engine_damage.nodes */
+	bool has_checksums;     /* the cluster's level allows them */
 };
 
 struct engine_member {
@@ -232,6 +233,8 @@ struct engine_status {
 	struct engine_traffic traffic;
 	bool standby; /* as in the last row */
 	struct engine_findings findings;
+	bool has_checksums;
+	uint64_t unchecked; /* bytes that may have no checksum yet */
 };
 
 struct engine_peer {

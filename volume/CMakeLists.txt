@@ -1,7 +1,8 @@
 # The core and the formats decide and encode; the engine is the process around them.
 kedge_library(volume SOURCES core.c core_clear.c core_copy.c core_disk.c core_flush.c core_grow.c core_guest.c core_need.c core_peer.c
   core_repair.c core_replica.c core_scrub.c format.c inspect.c pages.c replica.c replica_create.c replica_grow.c replica_origin.c replica_seal.c replica_write.c stamps.c
-  LINK kedge_base Threads::Threads)
+  core_salvage.c replica_sums.c sums.c sums_cache.c sums_file.c
+  LINK kedge_base PkgConfig::XXHASH Threads::Threads)
 kedge_library(volume_nbd SOURCES nbd.c nbd_command.c nbd_conn.c nbd_op.c nbd_option.c nbd_order.c nbd_pool.c nbd_reply.c
   LINK kedge_volume PkgConfig::UV)
 kedge_library(volume_record SOURCES record.c record_module.c LINK kedge_base PkgConfig::GNUTLS)
@@ -13,7 +14,7 @@ kedge_install_beside(kedge-records)
 kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c engine_agent.c engine_ask.c engine_closed.c engine_direct.c engine_erase.c
   engine_guests.c engine_links.c engine_loss.c engine_meta.c engine_room.c engine_scrub.c engine_seal.c engine_sock.c engine_static.c engine_tell.c engine_volume.c
   cipher.c engine_key.c gate.c mark.c scratch.c view.c view_copy.c view_export.c
-  link.c scope.c spin.c static.c static_file.c wire.c
+  engine_io.c engine_sums.c link.c scope.c spin.c static.c static_file.c wire.c
   LINK kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
 kedge_program(kedge-vol SOURCES ask.c main.c LINK kedge_volume_engine)
 kedge_install_beside(kedge-vol)

@@ -90,6 +90,8 @@ struct volume_frame {
 	uint8_t replica[VOLUME_ID_BYTES]; /* HELLO, WELCOME */
 	uint64_t incarnation;             /* WELCOME */
 	bool in_order;                    /* WELCOME: a FLUSH with a range waits here for the writes before it there */
+	bool salvages;                    /* FETCH: whatever can be read is wanted (V44); WELCOME: that is understood */
+	bool has_doubts;                  /* WELCOME: V45 */
 	struct volume_ballot active;      /* WELCOME */
 	struct volume_ballot promised;    /* NACK */
 	const uint8_t *intents;           /* WELCOME: a bit per extent, low bits first; valid during the call */
@@ -100,14 +102,25 @@ struct volume_frame {
 
 /* ---- I/O on the local data ---- */
 
-enum volume_io_kind { VOLUME_IO_READ, VOLUME_IO_WRITE, VOLUME_IO_ZERO, VOLUME_IO_TRIM, VOLUME_IO_SYNC, VOLUME_IO_HASH };
+enum volume_io_kind {
+	VOLUME_IO_READ,
+	VOLUME_IO_WRITE,
+	VOLUME_IO_ZERO,
+	VOLUME_IO_TRIM,
+	VOLUME_IO_SYNC,
+	VOLUME_IO_HASH,
+	VOLUME_IO_SALVAGE,
+};
 
 /* Embedded in what waits for it. WRITE: done when the data is in the kernel or the device. ZERO and TRIM leave zeroes
- * (V10). SYNC: fdatasync of everything that was done before. HASH: into @hash. */
+ * (V10). SYNC: fdatasync of everything that was done before. HASH: into @hash. READ and HASH fail on a
+ * checksum mismatch. SALVAGE: a READ of each sector of @data that does not match its checksum already (V44). */
 struct volume_io {
 	enum volume_io_kind kind;
-	bool is_copy; /* nobody here asked for these bytes: they need not stay in a cache */
-	bool hurries; /* a SYNC comes soon, most likely */
+	bool is_copy;    /* nobody here asked for these bytes: they need not stay in a cache */
+	bool hurries;    /* a SYNC comes soon, most likely */
+	bool is_doubted; /* result of HASH (V45) */
+	uint32_t *sums;  /* HASH, if set: zeroes, which become the checksums of the sectors */
 	uint64_t offset, length;
 	void *data;
 	uint8_t hash[VOLUME_HASH_BYTES];
@@ -234,6 +247,8 @@ void volume_core_intents_written(struct volume_core *c, int rc);
 void volume_core_map_written(struct volume_core *c, uint32_t extent, int rc);
 /* The files have room for @size bytes now, zeroes behind what they had; durable. */
 void volume_core_grown(struct volume_core *c, uint64_t size);
+/* Reads are verified from now on (V43). @has_doubts: the replica has crashed with write intents (V45). */
+void volume_core_has_checksums(struct volume_core *c, bool has_doubts);
 void volume_core_io_done(struct volume_core *c, struct volume_io *io, int rc);
 void volume_core_submit(struct volume_core *c, struct volume_request *r);
 /* Its queued requests die; the running ones end without an answer (V32). */

@@ -138,6 +138,16 @@ void copy_restamp(struct volume_core *c, struct op *op)
 	finish_for_the_others(c, op); /* there may be none */
 }
 
+static void judge(struct volume_core *c, struct op *op)
+{
+	if (salvage_begin(c, op))
+		return;
+	if (op->repair)
+		repair_judge(c, op);
+	else
+		scrub_judge(c, op);
+}
+
 /* Both hashes are here. */
 static void compare(struct volume_core *c, struct op *op)
 {
@@ -145,12 +155,13 @@ static void compare(struct volume_core *c, struct op *op)
 
 	if (!op->has_hash || (op->targets & ~op->hashed))
 		return;
-	if (op->repair) {
-		repair_judge(c, op);
+	if (op->scrub) {
+		judge(c, op);
 		return;
 	}
-	if (op->scrub) {
-		scrub_judge(c, op);
+	if (repair_prefers_peer(c, op)) {
+		repair_want(c, op->offset / VOLUME_BLOCK_BYTES);
+		copy_end(c, op);
 		return;
 	}
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
@@ -222,6 +233,11 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		guest_op_free(c, op);
 		return;
 	}
+	if (io->kind == VOLUME_IO_SALVAGE) {
+		if (!salvage_end(c, op, rc))
+			judge(c, op);
+		return;
+	}
 	if (op->scrub && io->kind == VOLUME_IO_READ) {
 		scrub_sector_read(c, op, rc);
 		return;
@@ -251,6 +267,7 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 	if (rc == 0)
 		memcpy(op->hash, io->hash, sizeof op->hash);
 	op->has_hash = true;
+	op->is_doubted = io->is_doubted;
 	compare(c, op);
 }
 

@@ -32,19 +32,22 @@ struct op {
 	uint64_t offset, length;
 	uint64_t seq;
 	usec_t since;
-	bool local;      /* done here */
-	uint8_t sent;    /* to these peers, in their present session */
-	uint8_t acked;   /* by these, in this ballot */
-	uint8_t targets; /* OP_COPY */
-	uint8_t hashed;  /* OP_COPY: their hash is here */
-	uint8_t same;    /* OP_COPY: and equals ours */
-	uint8_t stamped; /* OP_COPY: their stamp equals ours, which proves nothing */
-	bool has_hash;   /* OP_COPY: ours is here; zeroes: it cannot be read */
-	bool direct;     /* OP_COPY: it is known to differ, and goes without a comparison */
-	bool scrub;      /* OP_COPY: nobody needs the block, the copies are only compared */
-	bool repair;     /* with @scrub: begun because a read failed, not by a pass */
-	bool piecewise;  /* OP_READ: it has failed, and is repeated block by block */
-	uint64_t done;   /* bytes that were read piece by piece */
+	bool local;       /* done here */
+	uint8_t sent;     /* to these peers, in their present session */
+	uint8_t acked;    /* by these, in this ballot */
+	uint8_t targets;  /* OP_COPY */
+	uint8_t hashed;   /* OP_COPY: their hash is here */
+	uint8_t same;     /* OP_COPY: and equals ours */
+	uint8_t stamped;  /* OP_COPY: their stamp equals ours, which proves nothing */
+	bool has_hash;    /* OP_COPY: ours is here; zeroes: it cannot be read */
+	bool direct;      /* OP_COPY: it is known to differ, and goes without a comparison */
+	bool scrub;       /* OP_COPY: nobody needs the block, the copies are only compared */
+	bool repair;      /* with @scrub: begun because a read failed, not by a pass */
+	bool piecewise;   /* OP_READ: it has failed, and is repeated block by block */
+	bool is_doubted;  /* OP_COPY: our copy is (V45) */
+	uint8_t asked;    /* with @scrub: for a salvage (V44) */
+	uint8_t compared; /* with @asked: the targets before that */
+	uint64_t done;    /* bytes that were read piece by piece */
 	uint8_t hash[VOLUME_HASH_BYTES], peer_hash[PEERS_MAX][VOLUME_HASH_BYTES];
 	void *buffer; /* OP_COPY */
 	uint64_t buffer_bytes;
@@ -90,6 +93,7 @@ struct peer {
 	bool active_sent;
 	bool is_corrupt; /* a scrub has found what it needs to be wrong */
 	bool in_order;   /* its FLUSHes wait for the writes that they name; an older release's do not */
+	bool salvages;   /* it understands V44 */
 	usec_t heard_at, away_since, pinged_at;
 	usec_t hello_pinged_at;
 	usec_t hello_until;  /* V37: the deadline of its HELLO; 0: it was answered */
@@ -162,6 +166,8 @@ struct volume_core {
 	struct volume_effects fx;
 	usec_t now;
 	bool broken, stepping;
+	bool has_checksums;
+	bool has_doubts; /* V45: no primary has taken up the replica since its crash */
 
 	/* durable, as it will be once what is under way has ended */
 	struct volume_state state;
@@ -384,6 +390,8 @@ uint8_t scrub_readable(const struct op *op); /* masks of the copies that @op has
 uint8_t scrub_right(const struct volume_core *c, const struct op *op, bool primary_wins);
 void scrub_report(struct volume_core *c, const struct op *op, enum volume_verdict verdict, unsigned copy);
 void scrub_fetch(struct volume_core *c, struct op *op, uint8_t from);
+void scrub_has_content(struct volume_core *c, struct op *op); /* in its buffer, to be written here */
+void scrub_repair_peers(struct volume_core *c, const struct op *op, uint8_t wrong);
 void scrub_op_over(struct volume_core *c, struct op *op);
 void scrub_sector_read(struct volume_core *c, struct op *op, int rc);
 void scrub_step(struct volume_core *c);
@@ -402,6 +410,11 @@ uint8_t repair_joiner(const struct volume_core *c, uint64_t block); /* its bit, 
 bool repair_begin(struct volume_core *c);                           /* false: there is nothing to repair */
 void repair_judge(struct volume_core *c, struct op *op);
 void repair_forget(struct volume_core *c);
+bool repair_prefers_peer(const struct volume_core *c, const struct op *op); /* V45 */
+
+/* ---- core_salvage.c ---- */
+bool salvage_begin(struct volume_core *c, struct op *op);       /* false: there is no need, or no peer left to ask */
+bool salvage_end(struct volume_core *c, struct op *op, int rc); /* false: it has failed */
 
 /* ---- core_clear.c ---- */
 void clear_step(struct volume_core *c);

@@ -316,6 +316,7 @@ static void welcome_in_sync(struct volume_core *c, unsigned slot, const struct v
 	struct peer *p = &c->peers[slot];
 	bool same = m->incarnation == f->incarnation && memcmp(m->replica, f->replica, sizeof f->replica) == 0;
 
+	same &= !(p->known && f->has_doubts);                                       /* V45 */
 	if (!same && !PLANTED(cut_as_reconnect) && !PLANTED(cut_settle_in_place)) { /* V26 */
 		p->lost_power = true;
 		p->hello = HELLO_NONE;
@@ -338,7 +339,7 @@ static void welcome_joiner(struct volume_core *c, unsigned slot, const struct vo
 
 	if (memcmp(m->replica, f->replica, sizeof f->replica) != 0 || f->incarnation == 0)
 		return; /* not the replica that the store means; the timeout ends the link */
-	if (p->known && p->incarnation != f->incarnation) {
+	if (p->known && (p->incarnation != f->incarnation || f->has_doubts)) {
 		if (c->join >= JOIN_JOINT) { /* its acknowledgements are void: it may not be added as it is */
 			p->hello = HELLO_NONE;
 			p->lost_power = true;
@@ -374,6 +375,7 @@ static void welcome(struct volume_core *c, unsigned slot, const struct volume_fr
 	theirs = frame_intents(c, f);
 	p->active = f->active;
 	p->in_order = f->in_order;
+	p->salvages = f->salvages;
 	if (!p->known) /* what it got before that was cleared is in its map, and not above its `active` */
 		memset(p->seen, 0, bit_words(c->n_extents) * sizeof *p->seen);
 	for (size_t w = 0; w < bit_words(c->n_extents); w++)

@@ -154,6 +154,40 @@ static void adopt(struct volume_core *c, struct op *op, uint8_t readable)
 	scrub_fetch(c, op, readable);
 }
 
+/* V45: our copy changed around a crash, by a write or by damage. It does not overwrite one that is as valid (V40). */
+bool repair_prefers_peer(const struct volume_core *c, const struct op *op)
+{
+	uint64_t block = op->offset / VOLUME_BLOCK_BYTES;
+	uint8_t sources = 0;
+
+	if (!op->is_doubted || op->length > VOLUME_BLOCK_BYTES)
+		return false;
+	if (!find_sources(c, block, &sources))
+		sources = unsettled(c, block) == core_in_sync(c) ? core_in_sync(c) : 0;
+	sources &= unsettled(c, block) & scrub_readable(op);
+	for (unsigned i = 0; i < PEERS_MAX; i++)
+		if ((sources >> i & 1) && memcmp(op->hash, op->peer_hash[i], sizeof op->hash) == 0)
+			return false;
+	return sources != 0;
+}
+
+/* Our copy is verified, so it replaces the settled copies that are not. Returns those that remain bad. */
+static uint8_t heal_peers(struct volume_core *c, const struct op *op, uint8_t bad)
+{
+	uint8_t healed = c->has_checksums && !(bad >> SELF & 1) ? bad & core_in_sync(c) : 0;
+
+	if (healed)
+		scrub_repair_peers(c, op, healed);
+	return bad & (uint8_t)~healed;
+}
+
+static bool is_awaited(const struct volume_core *c, uint64_t block)
+{
+	uint64_t awaited = 0;
+
+	return guest_awaited_block(c, &awaited) && awaited == block;
+}
+
 /* V41: a block that cannot be settled would hold up its requests for ever. */
 static void give_up(struct volume_core *c, struct op *op, uint64_t block)
 {
@@ -168,19 +202,19 @@ static void give_up(struct volume_core *c, struct op *op, uint64_t block)
 /* All hashes are here. */
 void repair_judge(struct volume_core *c, struct op *op)
 {
-	uint64_t block = op->offset / VOLUME_BLOCK_BYTES, awaited = 0;
+	uint64_t block = op->offset / VOLUME_BLOCK_BYTES;
 	bool was_rewritten = c->repair.rewritten == block + 1, has_failed;
 	uint8_t readable, right, needing = unsettled(c, block);
 
 	c->repair.rewritten = 0;
-	if (!was_rewritten && guest_awaited_block(c, &awaited) && awaited == block)
+	if (!was_rewritten && is_awaited(c, block))
 		memset(op->hash, 0, sizeof op->hash); /* that read has failed twice */
 	readable = scrub_readable(op);
 	right = scrub_right(c, op, false);
 	has_failed = !(readable >> SELF & 1);
 	if (has_failed && was_rewritten) {
 		scrub_report(c, op, VOLUME_UNREPAIRED, SELF);
-	} else if (has_failed && (readable & needing)) {
+	} else if (has_failed ? readable & needing : repair_prefers_peer(c, op)) {
 		adopt(c, op, readable);
 		return;
 	} else if (has_failed && right) {
@@ -189,7 +223,7 @@ void repair_judge(struct volume_core *c, struct op *op)
 	} else if (has_failed) {
 		give_up(c, op, block);
 	}
-	repair_record(c, block, (uint8_t)(((op->targets & ~needing) | 1U << SELF) & ~readable));
+	repair_record(c, block, heal_peers(c, op, (uint8_t)(((op->targets & ~needing) | 1U << SELF) & ~readable)));
 	scrub_op_over(c, op);
 	if (has_failed && was_rewritten && needing)
 		core_break(c, -EIO); /* V41: a peer can read it, and takes over */

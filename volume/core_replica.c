@@ -68,6 +68,8 @@ static void welcome(struct volume_core *c)
 				     .active = c->state.active,
 				     .promised = c->state.promised,
 				     .in_order = true,
+				     .salvages = true,
+				     .has_doubts = c->has_doubts,
 				     .intents = c->intent_bytes,
 				     .n_intents = c->n_extents};
 
@@ -271,6 +273,7 @@ static bool obey(struct volume_core *c, node_id_t from, const struct volume_fram
 		answer(c, from, f, &reply);
 		return false;
 	}
+	c->has_doubts = false;
 	return take(c, from, f);
 }
 
@@ -313,7 +316,7 @@ static void reply(struct volume_core *c, const struct replica_op *op, int rc)
 	case VOLUME_F_FETCH:
 		r.kind = VOLUME_F_FETCHED;
 		r.data = op->buffer;
-		if (rc == 0)
+		if (rc == 0 || op->f.salvages)
 			answer(c, op->from, &op->f, &r);
 		return;
 	default:
@@ -354,6 +357,7 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 		op->buffer = c->fx.buffer(c->fx.ctx, op->f.length);
 		if (!op->buffer)
 			return; /* later */
+		memset(op->buffer, 0, data_bytes(c, op->f.length));
 	}
 	op->in_io = true;
 	op->io = (struct volume_io){.kind = is_hole ? VOLUME_IO_TRIM : kinds[op->f.kind],
@@ -363,6 +367,8 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 				    .length = op->f.length,
 				    .data = op->buffer ? op->buffer : op->f.data,
 				    .done = op_done};
+	if (op->buffer && op->f.salvages)
+		op->io.kind = VOLUME_IO_SALVAGE;
 	c->replica_ios++;
 	core_io(c, &op->io);
 }

@@ -84,7 +84,8 @@ void scrub_fetch(struct volume_core *c, struct op *op, uint8_t from)
 	unsigned slot = (unsigned)__builtin_ctz(from);
 	struct volume_frame f = {.kind = VOLUME_F_FETCH, .seq = op->seq, .offset = op->offset, .length = op->length};
 
-	scrub_report(c, op, VOLUME_WRONG, SELF);
+	if (!op->repair || !(scrub_readable(op) >> SELF & 1)) /* a doubt is no finding */
+		scrub_report(c, op, VOLUME_WRONG, SELF);
 	if (op->repair)
 		repair_want(c, op->offset / VOLUME_BLOCK_BYTES); /* in case it is cancelled */
 	op->targets = (uint8_t)(1u << slot);
@@ -101,7 +102,7 @@ static void update_joiner(struct volume_core *c, const struct op *op)
 		peer_need(c, &c->peers[c->joiner], op->offset / VOLUME_BLOCK_BYTES);
 }
 
-static void repair_peers(struct volume_core *c, const struct op *op, uint8_t wrong)
+void scrub_repair_peers(struct volume_core *c, const struct op *op, uint8_t wrong)
 {
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		if (!(wrong >> i & 1))
@@ -112,7 +113,6 @@ static void repair_peers(struct volume_core *c, const struct op *op, uint8_t wro
 		update_joiner(c, op);
 	}
 	repair_set(c, BLOCKS_FAILED, op->offset / VOLUME_BLOCK_BYTES, false);
-	c->scrub.rewritten |= wrong;
 }
 
 void scrub_op_over(struct volume_core *c, struct op *op)
@@ -207,7 +207,8 @@ void scrub_judge(struct volume_core *c, struct op *op)
 	} else if (wrong >> SELF & 1) {
 		scrub_fetch(c, op, right);
 	} else if (wrong && (right >> SELF & 1)) {
-		repair_peers(c, op, wrong);
+		scrub_repair_peers(c, op, wrong);
+		c->scrub.rewritten |= wrong;
 		scrub_op_over(c, op);
 	} else {
 		conclude(c, op, right);
@@ -223,6 +224,12 @@ static void has_content(struct volume_core *c, struct op *op)
 	guest_deliver(c, op->offset / VOLUME_BLOCK_BYTES, op->buffer);
 }
 
+void scrub_has_content(struct volume_core *c, struct op *op)
+{
+	prepare_rewrite(c, op);
+	has_content(c, op);
+}
+
 void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 {
 	struct op *op = c->scrub.op;
@@ -230,7 +237,10 @@ void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 	if (!op || op->step != OP_FETCH || f->seq != op->seq || f->length != op->length || !f->data)
 		return;
 	memcpy(op->buffer, f->data, data_bytes(c, op->length));
-	has_content(c, op);
+	if (op->asked)
+		copy_io(c, op, VOLUME_IO_SALVAGE);
+	else
+		has_content(c, op);
 }
 
 /* Of a lost block, whose readable sectors are preserved. */
@@ -243,8 +253,7 @@ void scrub_sector_read(struct volume_core *c, struct op *op, int rc)
 		copy_read_sector(c, op);
 		return;
 	}
-	prepare_rewrite(c, op);
-	has_content(c, op);
+	scrub_has_content(c, op);
 }
 
 void scrub_repaired(struct volume_core *c)

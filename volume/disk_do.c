@@ -2,6 +2,8 @@
  * One request on the data of a replica, by system calls that wait. */
 #include "volume/disk_do.h"
 
+#include "volume/sums_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <gnutls/crypto.h>
@@ -89,6 +91,13 @@ static bool is_hole(int fd, const struct volume_io *io)
 	return data < 0 ? errno == ENXIO : (uint64_t)data >= io->offset + io->length;
 }
 
+static void hash_piece(gnutls_hash_hd_t h, struct volume_io *io, uint64_t at, const void *data, size_t n)
+{
+	(void)gnutls_hash(h, data, n);
+	if (io->sums)
+		sums_compute(data, n, io->sums + at / VOLUME_SECTOR_BYTES);
+}
+
 static int hash_range(int fd, struct volume_io *io, bool hole)
 {
 	char block[64 << 10] __attribute__((aligned(VOLUME_SECTOR_BYTES)));
@@ -104,10 +113,10 @@ static int hash_range(int fd, struct volume_io *io, bool hole)
 
 		if (got < 0 && errno == EINTR)
 			continue;
-		if (got <= 0)
+		if (got <= 0 || got % VOLUME_SECTOR_BYTES)
 			rc = got < 0 ? -errno : -EIO;
 		else
-			(void)gnutls_hash(h, block, (size_t)got);
+			hash_piece(h, io, at, block, (size_t)got);
 		at += got > 0 ? (uint64_t)got : 0;
 	}
 	if (rc != -ENOMEM)

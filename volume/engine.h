@@ -14,6 +14,7 @@ struct engine_config {
 	const char *keys;        /* static mode: a directory with a key file per encrypted volume, or NULL */
 	bool threads;            /* no io_uring */
 	bool direct;             /* O_DIRECT on the data: around the page cache */
+	bool no_checksums;       /* for measurements; existing ones are discarded */
 	uint64_t resync_rate;    /* bytes per second of a resync while guests read or write; 0: no bound */
 	uint64_t scrub_rate;     /* bytes per second of a scrub that nobody asked for; 0: no bound */
 	uint64_t memory;         /* bytes that the requests of all guests may take up together */

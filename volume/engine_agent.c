@@ -168,6 +168,7 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 		v->agent.next_status = 0;
 	v->agent.standby = r->standby;
 	v->agent.has_seals = r->has_seals;
+	v->agent.has_checksums = r->has_checksums;
 	v->agent.seal = r->seal;
 	v->agent.is_accepted = r->seal_state == ENGINE_SEAL_ACCEPTED;
 	seal_row(v);

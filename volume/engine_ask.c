@@ -90,6 +90,7 @@ static void core_json(const struct vol *v, const struct volume_core_status *st, 
 	buf_printf(ret, ", \"intents\": %llu, \"unflushed\": %llu, \"waiting\": %llu, \"join\": \"%s\"",
 		   (unsigned long long)st->intents, (unsigned long long)st->unflushed, (unsigned long long)st->waiting,
 		   joins[st->join]);
+	buf_printf(ret, ", \"unchecked_bytes\": %llu", (unsigned long long)checksums_missing(v));
 	buf_printf(ret, ", \"peers\": [");
 	for (size_t i = 0; i < st->n_peers; i++) {
 		buf_printf(ret, i ? ", " : "");

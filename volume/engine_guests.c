@@ -136,6 +136,7 @@ struct extents_job {
 	struct job job;
 	struct vol *v;
 	struct nbd_request *r;
+	struct sums *sums;
 	int fd;
 	int rc;
 	struct nbd_extent extents[NBD_EXTENTS_MAX];
@@ -145,7 +146,7 @@ struct extents_job {
 /* Where it is no longer what it is at @at: at most @end, and a negative errno if it cannot be told. A hole ends where
  * its last whole sector does; data goes up to the next sector. lseek() moves the descriptor's place, which nobody else
  * uses: all I/O names its offset. */
-static off_t next_change(int fd, off_t at, off_t end, bool *ret_is_hole)
+static off_t next_change(struct sums *sums, int fd, off_t at, off_t end, bool *ret_is_hole)
 {
 	off_t next = lseek(fd, at, SEEK_DATA);
 
@@ -157,7 +158,7 @@ static off_t next_change(int fd, off_t at, off_t end, bool *ret_is_hole)
 	if (next < 0 || next > end)
 		next = end;
 	if (*ret_is_hole)
-		next -= next % VOLUME_SECTOR_BYTES;
+		next = (off_t)sums_next_data(sums, fd, (uint64_t)at, (uint64_t)next);
 	else
 		next += (off_t)(VOLUME_SECTOR_BYTES - 1) -
 			(next + (off_t)VOLUME_SECTOR_BYTES - 1) % VOLUME_SECTOR_BYTES;
@@ -174,7 +175,7 @@ static void extents_run(struct job *j)
 
 	while (at < end && x->n < NBD_EXTENTS_MAX) {
 		struct nbd_extent *e = &x->extents[x->n];
-		off_t next = next_change(x->fd, at, end, &e->is_hole);
+		off_t next = next_change(x->sums, x->fd, at, end, &e->is_hole);
 
 		if (next < 0) {
 			x->rc = x->n ? 0 : (int)next;
@@ -209,6 +210,7 @@ static void guest_extents(void *ctx, struct nbd_request *r)
 	*x = (struct extents_job){.job = {.run = extents_run, .done = extents_done},
 				  .v = v,
 				  .r = r,
+				  .sums = v->checksums.sums,
 				  .fd = volume_replica_data(v->replica)};
 	v->jobs++;
 	job_begin(v->g, &x->job);

@@ -10,6 +10,7 @@
 #include "volume/nbd.h"
 #include "volume/replica.h"
 #include "volume/spin.h"
+#include "volume/sums_file.h"
 
 #include <uv.h>
 
@@ -31,7 +32,7 @@ struct map_job {
 /* Writes of metadata: one job at a time, the newest state and intents only. */
 struct meta {
 	bool busy;
-	bool has_state, has_intents;
+	bool has_state, has_intents, has_sums;
 	uint64_t grow_to; /* 0: nothing is to grow */
 	size_t bytes;     /* of bits, for the replica as it is */
 	struct volume_state state;
@@ -55,10 +56,11 @@ struct vol_agent {
 	uint64_t size;                   /* likewise; 0: not yet */
 	uint64_t size_known;             /* to clients that are connected */
 	char problem[REASON_BYTES_MAX];
-	bool has_seals;   /* as in the last row */
-	uint64_t seal;    /* likewise */
-	bool is_accepted; /* likewise: a copy with that seal goes on */
-	bool standby;     /* likewise */
+	bool has_seals;     /* as in the last row */
+	uint64_t seal;      /* likewise */
+	bool is_accepted;   /* likewise: a copy with that seal goes on */
+	bool standby;       /* likewise */
+	bool has_checksums; /* likewise */
 };
 
 /* The seal of the files here (engine_seal.c). */
@@ -114,6 +116,21 @@ struct vol_scrub {
 	node_id_t repaired_node;
 };
 
+struct vol_checksums {
+	struct sums *sums; /* NULL: the replica has none */
+	/* engine_io.c */
+	struct checked_io *newest, *blocked;
+	unsigned n_ios[2]; /* reads and writes */
+	unsigned n_waiting;
+	bool has_worker;
+	/* engine_sums.c */
+	bool has_job;
+	bool has_failed; /* a read of this pass */
+	unsigned failed_passes;
+	uint64_t learn_at; /* an offset */
+	usec_t tidy_at, retry_at;
+};
+
 struct vol {
 	struct vol *next;
 	struct engine *g;
@@ -157,6 +174,7 @@ struct vol {
 	uint64_t passes; /* of the scrub, as seen last */
 	usec_t next_passes_look, next_scrub_look;
 	struct vol_scrub scrub;
+	struct vol_checksums checksums;
 };
 
 struct engine {
@@ -188,6 +206,7 @@ struct engine {
 	bool knows_closed;            /* the list of the engine before was read */
 	struct closed *closed_list;
 	size_t n_closed;
+	bool is_learning; /* a volume is being read for its checksums */
 	bool closing;
 	unsigned parts; /* to be closed */
 	void (*closed)(void *ctx);
@@ -258,6 +277,18 @@ bool vol_serves(const struct vol *v);                        /* a client that co
 void vol_drop_clients(struct vol *v);
 void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64]); /* the replica's folder */
 
+/* engine_io.c: disk_io_begin() on the replica's data, with checksums. The caller counts it in @v->ios. */
+void vol_io_begin(struct vol *v, struct volume_io *io, disk_io_done done, void *ctx);
+
+/* engine_sums.c */
+bool checksums_are_wanted(const struct vol *v);
+/* [worker] While @r is being opened. @ret is untouched if it has none. */
+int checksums_open(const struct vol *v, struct volume_replica *r, bool are_wanted, struct sums **ret, struct err *e);
+void checksums_attach(struct vol *v, struct sums *sums);
+void checksums_turn(struct vol *v, usec_t now);
+bool checksums_close(struct vol *v);             /* false: call it again when the volume has no job */
+uint64_t checksums_missing(const struct vol *v); /* bytes, at most */
+
 /* engine_direct.c */
 /* Before @next, while nothing is under way. */
 void direct_choose(struct vol *v, const struct volume_io *next);
@@ -277,6 +308,7 @@ void meta_free(struct vol *v);
 void meta_state(struct vol *v, const struct volume_state *state, uint64_t seq);
 void meta_intents(struct vol *v, const uint8_t *bits);
 void meta_map(struct vol *v, uint32_t extent, const struct volume_ballot *stamps);
+void meta_begin_sums(struct vol *v);
 void meta_grow(struct vol *v, usec_t now); /* if it is to: see struct volume_row */
 
 /* engine_loss.c: disk errors that an engine may have been told as it was killed */

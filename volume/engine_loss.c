@@ -51,7 +51,8 @@ void loss_say(struct vol *v, const struct volume_io *io, int rc)
 	if (now < v->next_loss)
 		return;
 	v->next_loss = now + SAY_EVERY;
-	log_error("%s: data I/O at offset %llu: %s", v->name, (unsigned long long)io->offset, strerror(-rc));
+	log_error("%s: data I/O at offset %llu: %s", v->name, (unsigned long long)io->offset,
+		  rc == -EBADMSG ? "checksum mismatch" : strerror(-rc));
 }
 
 static void mark_all(int folder)

@@ -13,7 +13,8 @@
 struct meta_job {
 	struct job job;
 	struct vol *v;
-	bool is_state, is_intents;
+	bool is_state, is_intents, is_sums;
+	struct sums *sums; /* that it has begun */
 	struct volume_state state;
 	uint64_t seq;
 	uint8_t *bits;
@@ -25,11 +26,26 @@ struct meta_job {
 
 #define MAPS_AT_ONCE 64 /* with one sync; what guests wait for comes between */
 
+/* V43: like the map, the checksums are durable before the intent is cleared. */
+static int write_sums(struct meta_job *m, struct sums *sums)
+{
+	int rc = 0;
+
+	for (const struct map_job *map = m->maps; map && rc == 0; map = map->next)
+		rc = sums_save_extent(sums, map->extent);
+	if (rc == 0)
+		rc = sums_sync(sums);
+	return rc < 0 ? err_set(&m->e, rc, "write the checksums: %s", strerror(-rc)) : 0;
+}
+
 static int write_maps(struct meta_job *m)
 {
 	struct volume_map_write w[MAPS_AT_ONCE];
 	size_t n = 0;
+	int rc = m->v->checksums.sums ? write_sums(m, m->v->checksums.sums) : 0;
 
+	if (rc < 0)
+		return rc;
 	for (struct map_job *map = m->maps; map; map = map->next)
 		w[n++] = (struct volume_map_write){map->extent, map->stamps};
 	return volume_replica_write_maps(m->v->replica, w, n, true, &m->e);
@@ -44,6 +60,8 @@ static void run(struct job *j)
 		m->rc = volume_replica_write_state(r, &m->state, &m->e);
 	} else if (m->is_intents) {
 		m->rc = volume_replica_write_intents(r, m->bits, &m->e);
+	} else if (m->is_sums) {
+		m->rc = volume_replica_open_sums(r, false, &m->sums, &m->e);
 	} else if (m->grow_to) {
 		m->rc = volume_replica_grow(r, m->grow_to, &m->e);
 	} else {
@@ -119,6 +137,8 @@ static void done(struct job *j)
 		volume_core_intents_written(v->core, m->rc);
 	else if (m->grow_to)
 		grown(v, m);
+	else if (m->sums)
+		checksums_attach(v, m->sums);
 	maps_done(v, m);
 	if (v->core && m->is_state)
 		v->g->store->moved(v); /* a ballot is durable: it may lead now */
@@ -132,7 +152,7 @@ static void next(struct vol *v)
 	struct meta *q = &v->meta;
 	struct meta_job *m;
 
-	if (q->busy || !v->core || (!q->has_state && !q->has_intents && !q->maps && !q->grow_to))
+	if (q->busy || !v->core || (!q->has_state && !q->has_intents && !q->has_sums && !q->maps && !q->grow_to))
 		return;
 	m = xcalloc(1, sizeof *m);
 	m->job = (struct job){.run = run, .done = done};
@@ -147,6 +167,9 @@ static void next(struct vol *v)
 		m->bits = xcalloc(1, q->bytes);
 		memcpy(m->bits, q->bits, q->bytes);
 		q->has_intents = false;
+	} else if (q->has_sums) {
+		m->is_sums = true;
+		q->has_sums = false;
 	} else if (q->grow_to) {
 		m->grow_to = q->grow_to;
 		q->grow_to = 0;
@@ -190,6 +213,12 @@ void meta_intents(struct vol *v, const uint8_t *bits)
 {
 	memcpy(v->meta.bits, bits, (volume_extents(v->room) + 7) / 8);
 	v->meta.has_intents = true;
+	next(v);
+}
+
+void meta_begin_sums(struct vol *v)
+{
+	v->meta.has_sums = true;
 	next(v);
 }
 

@@ -109,8 +109,7 @@ void room_turn(struct engine *g)
 		struct refusal *next = r->next;
 
 		if (!room_refuses(r->v, r->io, r->done))
-			disk_io_begin(g->disk, volume_replica_data(r->v->replica), r->v->is_direct, r->io, r->done,
-				      r->v);
+			vol_io_begin(r->v, r->io, r->done, r->v);
 		free(r);
 		r = next;
 	}

@@ -140,7 +140,7 @@ void scrub_found(struct vol *v, const struct volume_finding *f)
 	switch (f->verdict) {
 	case VOLUME_WRONG:
 		log_error("%s: the block at %llu %s on node %u; repairing it from the other replicas", v->name, offset,
-			  f->unreadable ? "cannot be read" : "is corrupt", f->node);
+			  f->unreadable ? "cannot be read or fails its checksum" : "is corrupt", f->node);
 		if (v->scrub.repaired++ == 0)
 			v->scrub.counter = random_u64();
 		v->scrub.repaired_node = f->node;

@@ -88,6 +88,8 @@ static void add_core(const struct vol *v, usec_t now, struct engine_status *ret,
 	add_part(v, &st, ret);
 	ret->epoch = ret->leads ? st.lead.epoch : 0;
 	ret->need = st.need_blocks * VOLUME_BLOCK_BYTES;
+	ret->has_checksums = v->checksums.sums != NULL;
+	ret->unchecked = checksums_missing(v);
 	ret->waiting = st.waiting;
 	ret->scrubbing = st.scrub.on;
 	ret->scrub_at = st.scrub.block * VOLUME_BLOCK_BYTES;

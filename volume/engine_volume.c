@@ -64,7 +64,7 @@ static void fx_io(void *ctx, struct volume_io *io)
 	v->ios++;
 	v->g->spin.disk++;
 	if (!room_refuses(v, io, io_done))
-		disk_io_begin(v->g->disk, volume_replica_data(v->replica), v->is_direct, io, io_done, v);
+		vol_io_begin(v, io, io_done, v);
 }
 
 static void fx_send(void *ctx, node_id_t node, const struct volume_frame *f)
@@ -224,6 +224,8 @@ struct open_job {
 	struct vol_seal seal;
 	struct volume_replica *replica;
 	struct volume_stamps *stamps;
+	bool wants_sums;
+	struct sums *sums;
 	int rc;
 	struct err e;
 };
@@ -324,7 +326,8 @@ static int blank_if_lost(struct open_job *o)
 	if (seal_find(o->replica, o->accepted, &o->seal))
 		return volume_replica_accept_sealed(o->replica, &o->e);
 	if (o->is_forced && s->active.epoch > 0) /* 0: it was being blanked */
-		return volume_replica_accept(o->replica, &o->e);
+		return volume_replica_drop_sums(o->replica, &o->e) < 0 ? -EIO
+								       : volume_replica_accept(o->replica, &o->e);
 	if (o->in_sync)
 		return err_set(
 			&o->e, -ESTALE,
@@ -332,7 +335,7 @@ static int blank_if_lost(struct open_job *o)
 	if (!o->is_spared)
 		return err_set(&o->e, -ESTALE,
 			       "its files are a copy; they are kept until another replica becomes the primary");
-	return volume_replica_blank(o->replica, &o->e);
+	return volume_replica_drop_sums(o->replica, &o->e) < 0 ? -EIO : volume_replica_blank(o->replica, &o->e);
 }
 
 /* A damaged page of the map is no damage of the data: with its intent set it does not count, and the extent is compared
@@ -384,6 +387,8 @@ static void open_run(struct job *j)
 	if (o->rc == 0)
 		o->rc = load_stamps(o);
 	if (o->rc == 0)
+		o->rc = checksums_open(v, o->replica, o->wants_sums, &o->sums, &o->e);
+	if (o->rc == 0)
 		o->rc = v->g->store->report(v, o->replica, &o->e);
 	if (o->rc == 0)
 		scrub_prepare(v);
@@ -423,6 +428,7 @@ static void core_begin(struct vol *v, struct open_job *o)
 	v->force = false;
 	meta_init(v);
 	v->core = volume_core_new(&config, &fx, clock_boottime());
+	checksums_attach(v, o->sums);
 	v->step = VOL_OPEN;
 	if (v->row.version)
 		volume_core_row(v->core, &v->row);
@@ -462,6 +468,7 @@ static void open_done(struct job *j)
 	v->seal = o->seal;
 	if (o->rc < 0) {
 		o->stamps = volume_stamps_free(o->stamps);
+		o->sums = sums_free(o->sums);
 		open_failed(v, o);
 	} else {
 		v->problem[0] = '\0';
@@ -513,6 +520,7 @@ void vol_open(struct vol *v)
 	o->is_known = m && !is_zero_id(m->replica);
 	o->is_spared = is_spared(v);
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
+	o->wants_sums = checksums_are_wanted(v);
 	o->history = v->g->history;
 	o->encryption = v->encryption;
 	o->accepted = o->in_sync && v->agent.is_accepted ? v->agent.seal : 0;
@@ -543,6 +551,8 @@ void vol_end(struct vol *v)
 
 static void close_ended(struct vol *v, usec_t now)
 {
+	if (!checksums_close(v))
+		return;
 	closed_leave(v);
 	seal_closing(v);
 	v->core = volume_core_free(v->core);
@@ -563,6 +573,7 @@ void vol_step(struct vol *v, usec_t now)
 	if (v->step == VOL_OPEN) { /* still */
 		meta_grow(v, now);
 		scrub_turn(v, now);
+		checksums_turn(v, now);
 	}
 	if (v->step == VOL_ENDING && v->ios == 0 && v->jobs == 0)
 		close_ended(v, now);

@@ -53,6 +53,7 @@ enum {
 	AT_CLOSED = 176,
 	AT_HISTORY = 184,
 	AT_SEAL = 192,
+	AT_SUMS = 200,
 };
 
 #define STATE_FLAG_LOST 1u
@@ -243,6 +244,7 @@ void volume_state_encode(const struct volume_state *s, const uint8_t *replica, u
 	put64(ret, AT_CLOSED, s->closed);
 	put64(ret, AT_HISTORY, s->history);
 	put64(ret, AT_SEAL, s->seal);
+	put64(ret, AT_SUMS, s->sums);
 	page_end(ret);
 }
 
@@ -271,6 +273,7 @@ enum volume_fault volume_state_decode(const uint8_t *page, const uint8_t *replic
 	s.closed = get64(page, AT_CLOSED);
 	s.history = get64(page, AT_HISTORY);
 	s.seal = get64(page, AT_SEAL);
+	s.sums = get64(page, AT_SUMS);
 	if (!state_can_be(&s) || get64(page, AT_SEQ) == 0)
 		return VOLUME_FAULT_VALUE;
 	*ret = s;

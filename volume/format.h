@@ -143,7 +143,7 @@ struct volume_super {
 	struct volume_encryption encryption; /* is_on is stored as VOLUME_INCOMPATIBLE_ENCRYPTED */
 };
 
-/* Features that this program knows. docs/internals/disk-format.md reserves bits 0 and 1 for checksums and snapshots. */
+/* Features that this program knows. */
 #define VOLUME_INCOMPATIBLE_ENCRYPTED (1ULL << 2)
 #define VOLUME_INCOMPATIBLE_KNOWN     VOLUME_INCOMPATIBLE_ENCRYPTED
 
@@ -178,6 +178,7 @@ struct volume_state {
 	uint64_t history;            /* of the node, to which these files belong: see struct volume_replica_options */
 	uint64_t closed;             /* the name of the orderly end since which nothing was written; 0: none */
 	uint64_t seal;               /* the name of the last opening that was sealed (V35); 0: none */
+	uint64_t sums;               /* the ID of its checksum file (V43); 0: none */
 };
 
 /* ---- encoding and decoding ---- */

@@ -30,7 +30,7 @@ struct wish {
 	const char *status; /* an engine's folder */
 	const char *verify; /* an engine's folder */
 	const char *resync_rate, *scrub_rate, *scrub_every, *memory, *volume_memory, *link_bytes;
-	bool threads, direct;
+	bool threads, direct, no_checksums;
 	bool json, primary_wins;
 	bool help, version;
 };
@@ -45,6 +45,7 @@ static int usage(int code)
 		"         --keys DIR         with --static: read the key of the encrypted volume NAME from DIR/NAME\n"
 		"         --direct           bypass the page cache\n"
 		"         --threads          use threads instead of io_uring\n"
+		"         --no-checksums     discard the checksums of all replicas, and keep none\n"
 		"         --resync-rate N    resync limit in MiB/s during guest I/O (64; 0: unlimited)\n"
 		"         --scrub-every N    days between scrubs of a volume (30; 0: never)\n"
 		"         --scrub-rate N     scrub limit in MiB/s (16)\n"
@@ -86,6 +87,7 @@ static bool parse(int argc, char **argv, struct wish *ret)
 		{"dir", required_argument, NULL, 'd'},
 		{"threads", no_argument, NULL, 't'},
 		{"direct", no_argument, NULL, 'o'},
+		{"no-checksums", no_argument, NULL, 'n'},
 		{"json", no_argument, NULL, 'j'},
 		{"help", no_argument, NULL, 'h'},
 		{"status", required_argument, NULL, 'S'},
@@ -105,8 +107,9 @@ static bool parse(int argc, char **argv, struct wish *ret)
 			       ['R'] = &ret->resync_rate, ['r'] = &ret->scrub_rate,    ['e'] = &ret->scrub_every,
 			       ['m'] = &ret->memory,      ['M'] = &ret->volume_memory, ['l'] = &ret->link_bytes,
 			       ['k'] = &ret->keys};
-	bool *flag[] = {['t'] = &ret->threads,      ['o'] = &ret->direct, ['j'] = &ret->json,
-			['w'] = &ret->primary_wins, ['h'] = &ret->help,   ['v'] = &ret->version};
+	bool *flag[] = {
+		['t'] = &ret->threads, ['o'] = &ret->direct,  ['j'] = &ret->json,        ['w'] = &ret->primary_wins,
+		['h'] = &ret->help,    ['v'] = &ret->version, ['n'] = &ret->no_checksums};
 	/* A change may have a word like "-2"; elsewhere options may stand in any place. */
 	const char *order = argc > 1 && strncmp(argv[1], "--propose", 9) == 0 ? "+" : "";
 	int c;
@@ -219,7 +222,8 @@ static bool configure(const struct wish *w, struct engine_config *ret)
 				      .static_file = w->static_file,
 				      .keys = w->keys,
 				      .threads = w->threads,
-				      .direct = w->direct};
+				      .direct = w->direct,
+				      .no_checksums = w->no_checksums};
 	if (!number(w->resync_rate, ENGINE_RESYNC_RATE >> 20, &ret->resync_rate) ||
 	    !number(w->scrub_rate, ENGINE_SCRUB_RATE >> 20, &ret->scrub_rate) ||
 	    !number(w->scrub_every, ENGINE_SCRUB_DAYS, &days) ||

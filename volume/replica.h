@@ -13,6 +13,7 @@
 
 #include <sys/types.h>
 
+struct sums;
 struct volume_replica;
 
 /* ---- what the kernel does for it: tests put their own in ---- */
@@ -186,6 +187,15 @@ bool volume_replica_is_sealed_copy(struct volume_replica *r, struct volume_copy 
 /* [worker] The store has accepted that copy: it counts in a fresh incarnation, with all intents set. -EIO: poisoned.
  * -ENOMEM. */
 int volume_replica_accept_sealed(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- checksums (V43) ---- */
+
+/* [worker] Open the checksums, or begin them anew. @is_idle: no I/O on `data` has begun since the replica was opened.
+ * The caller frees the result before it closes @r. */
+int volume_replica_open_sums(struct volume_replica *r, bool is_idle, struct sums **ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* [worker] Required before `data` changes without them. -EIO: poisoned. */
+int volume_replica_drop_sums(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- the map ---- */
 

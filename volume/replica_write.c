@@ -105,6 +105,7 @@ int volume_replica_write_state(struct volume_replica *r, const struct volume_sta
 	next.closed = 0;
 	next.history = r->state.history;
 	next.seal = r->state.seal;
+	next.sums = r->state.sums;
 	return replica_put_state(r, &next, e);
 }
 

@@ -127,7 +127,7 @@ void view_read_data(struct view *w, struct volume_io *io, disk_io_done done)
 
 	*r = (struct data_read){.v = v, .io = io, .done = done};
 	v->ios++; /* the replica stays open */
-	disk_io_begin(w->g->disk, volume_replica_data(v->replica), v->is_direct, io, read_cb, r);
+	vol_io_begin(v, io, read_cb, r);
 }
 
 void view_read_ended(struct vol *v)

@@ -145,6 +145,7 @@ struct survey {
 	struct job job;
 	struct nbd_request *r;
 	struct vol *v;
+	struct sums *sums;
 	int fd;
 	uint64_t first, n;           /* blocks; whole chunks, but for the last of the view */
 	bool is_hole[STATUS_BLOCKS]; /* at first: may be one */
@@ -161,11 +162,9 @@ static void find_holes(struct job *j)
 
 		if (!s->is_hole[i])
 			continue;
-		if (data < at) {
-			data = lseek(s->fd, at, SEEK_DATA);
-			if (data < 0 && errno == ENXIO)
-				data = INT64_MAX;
-		}
+		if (data < at)
+			data = (off_t)sums_next_data(s->sums, s->fd, (uint64_t)at,
+						     (s->first + s->n) * VOLUME_BLOCK_BYTES);
 		s->is_hole[i] = data >= at + (off_t)VOLUME_BLOCK_BYTES;
 	}
 }
@@ -242,6 +241,7 @@ static void extents_cb(void *ctx, struct nbd_request *r)
 	}
 	s->job = (struct job){.run = find_holes, .done = holes_found};
 	s->v = w->v;
+	s->sums = w->v->checksums.sums;
 	s->fd = volume_replica_data(w->v->replica);
 	s->v->jobs++;
 	job_begin(w->g, &s->job);

@@ -174,6 +174,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .gen = gen,
 			       .grow_to = row->grow_to,
 			       .has_seals = store_level(v->config.store) >= COMMAND_SEAL_LEVEL,
+			       .has_checksums = store_level(v->config.store) >= FEATURE_CHECKSUMS,
 			       .seal = seal->name,
 			       .seal_state = seal->state,
 			       .standby = is_standby(v, row),
@@ -218,6 +219,12 @@ static bool is_spared(struct volumes *v, struct local *l, const struct store_vol
 	return row->deleting || (l->spared_since && now - l->spared_since >= SPARED_FOR);
 }
 
+static bool is_current(struct volumes *v, const struct local *l, const struct store_volume *row)
+{
+	return l->is_told && l->version == row->version && l->standby == is_standby(v, row) &&
+	       l->level == store_level(v->config.store);
+}
+
 static void tell(struct volumes *v, const struct store_volume *row, const struct store_replica *mine)
 {
 	struct local *l = find_or_add(v, row->id);
@@ -232,8 +239,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->is_apart = mine->leaving || node_replica_is_kept(mine);
 	if (mine->leaving && !drop)
 		v->again_at = clock_boottime() + AGAIN_AFTER;
-	if (l->is_told && l->version == row->version && l->serve == serve && l->gen == gen && l->drop == drop &&
-	    l->standby == is_standby(v, row))
+	if (is_current(v, l, row) && l->serve == serve && l->gen == gen && l->drop == drop)
 		return;
 	/* Files are erased only by a state that is surely not an old one (as L6 has it for starts). */
 	l->is_told = !mine->leaving                ? tell_row(v, row, serve, gen)
@@ -247,6 +253,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->gen = gen;
 	l->standby = is_standby(v, row);
 	l->drop = drop;
+	l->level = store_level(v->config.store);
 	v->behind |= !l->is_told;
 }
 
@@ -326,8 +333,8 @@ static void tell_leader(struct volumes *v, usec_t now)
 void volumes_step(struct volumes *v)
 {
 	const struct store *s = v->config.store;
-	uint64_t changes =
-		store_list_stamp(s, STORE_VOLUMES) + store_list_stamp(s, STORE_VMS) + store_list_stamp(s, STORE_RULES);
+	uint64_t changes = store_list_stamp(s, STORE_VOLUMES) + store_list_stamp(s, STORE_VMS) +
+			   store_list_stamp(s, STORE_RULES) + store_level(s);
 
 	engine_link_step(v->link);
 	if (v->again_at && clock_boottime() >= v->again_at) {

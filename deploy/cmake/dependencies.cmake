@@ -23,6 +23,7 @@ pkg_check_modules(NETLINK REQUIRED IMPORTED_TARGET libnl-route-3.0>=3.7)
 pkg_check_modules(NFTABLES REQUIRED IMPORTED_TARGET libnftables>=1.0.6)
 pkg_check_modules(VIRT_QEMU REQUIRED IMPORTED_TARGET libvirt-qemu>=9.2)
 pkg_check_modules(URING REQUIRED IMPORTED_TARGET liburing>=2.3)
+pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls>=3.7)
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka>=1.1.5)
 pkg_check_modules(MSGPACK IMPORTED_TARGET msgpack-c) # Debian 13's name

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Unreadable sectors for tests: Btrfs returns EIO for data whose checksum is wrong, until it is overwritten."""
+import contextlib
 import mmap
 import os
 import subprocess
@@ -31,11 +32,20 @@ def read(data, offset):
             return None
 
 
+def allocated_sectors(fd):
+    end = 0
+    with contextlib.suppress(OSError):  # ENXIO behind the last one
+        while True:
+            start = os.lseek(fd, end, os.SEEK_DATA)
+            end = os.lseek(fd, start, os.SEEK_HOLE)
+            yield from range(start, end, SECTOR)
+
+
 def spoil(data, offset):
     """The content of the sector must be unique."""
     content = read(data, offset)
     with open(data.rsplit("/volumes/", 1)[0] + "/btrfs", "r+b") as f, mmap.mmap(f.fileno(), 0) as image:
-        for at in range(0, len(image), SECTOR):
+        for at in allocated_sectors(f.fileno()):
             if image[at:at + SECTOR] == content:
                 image[at] ^= 1
     assert read(data, offset) is None, "the sector is still readable"

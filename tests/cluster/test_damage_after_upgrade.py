@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A rolling upgrade from level 9 under a writing guest, then bad sectors in a snapshot and a failover (P3, V39)."""
+import os
+
 import bad_sectors
 import disks
 import first_release
@@ -47,6 +49,9 @@ class Level9(test_previous_release.Upgrade):
         c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
 
+        for node in c.nodes:
+            sums = os.path.dirname(disks.data(c, node.number, VOLUME)) + "/sums"
+            c.wait_for(lambda: os.path.exists(sums), 30, "the open replica gains checksums")
         owner = self.settle()
         is_repaired = self.spoil(owner, disks.last_written(c, VM, owner))
         c.command(owner, "snapshot", "create", VM, "damaged", timeout=120)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Blocks that cannot be repaired are recorded and raise alerts, whose remedies work (V42)."""
+import pathlib
 import subprocess
 import unittest
 
@@ -46,11 +47,25 @@ class Findings(unittest.TestCase):
     def verify(self, *options):
         return self.c.kedge(1, "volume", "verify", "books", *options)["unrepaired_blocks"]
 
+    def corrupt_before_checksums(self, node):
+        """As under an older release. The engine restarts without intents, so that nothing is compared."""
+        data = pathlib.Path(disks.data(self.c, node, "books"))
+
+        def has(text):
+            argv = [harness.BUILD + "/kedge-vol", "--status", self.c.node(node).dir]
+            return text in subprocess.run(argv, capture_output=True, text=True, check=False).stdout
+
+        self.c.wait_for(lambda: has('"intents": 0'), 30, "the intents are cleared", poll=0.5)
+        with data.open("r+b") as f:
+            f.write(b"rotten")
+        data.with_name("sums").unlink()
+        self.c.kill(node, "kedge-vol")
+        self.c.wait_for(lambda: data.with_name("sums").exists() and has('"unchecked_bytes": 0'), 30, "new checksums")
+        self.c.wait_for(lambda: self.verify() == 1, 60, "the replicas are compared")
+
     def test_replicas_differ(self):
         self.create()
-        with open(disks.data(self.c, 1, "books"), "r+b") as f:
-            f.write(b"rotten")
-        self.assertEqual(self.verify(), 1)
+        self.corrupt_before_checksums(1)
         self.wait_metric("undecided_blocks", 1)
         self.wait_event("1 block is not the same")
         self.assertIn("--primary-wins", self.define("n1").stderr)
@@ -67,9 +82,7 @@ class Findings(unittest.TestCase):
     def test_a_decision_reaches_an_offline_replica(self):
         self.create(is_written=False)  # a resync compares recently written extents anyway
         files = [disks.data(self.c, i, "books") for i in (1, 2)]
-        with open(files[1], "r+b") as f:
-            f.write(b"rotten")
-        self.assertEqual(self.verify(), 1)
+        self.corrupt_before_checksums(2)
         self.wait_metric("undecided_blocks", 1)
         self.c.kill_node(2)
         self.wait_in_sync(1)
@@ -125,9 +138,12 @@ class Guest(unittest.TestCase):
         c.apply(1, "kind: volume\nname: books\nsize: 8MiB\nreplicas: 1\n")
         c.wait_for(lambda: disks.volume(c, 1, "books")["led"], 30, "the replica is open")
         data = disks.data(c, 1, "books")
-        with open(data, "r+b") as f:
-            f.seek(3 << 20)  # the guest reads the first 4 MiB before it writes
-            f.write(b" " * 4096)
+        c.command(1, "volume", "export", "books", "--wait")
+        uri = "nbd+unix:///books?socket=%s/run/nbd.sock" % c.node(1).dir
+        # The guest reads the first 4 MiB before it writes.
+        subprocess.run(["qemu-io", "-f", "raw", "-c", "write -q -P 32 3M 4k", uri], check=True)
+        c.command(1, "volume", "unexport", "books")
+        c.wait_for(lambda: not disks.volume(c, 1, "books")["exported"], 30, "the export has ended")
         bad_sectors.spoil(data, 3 << 20)
         c.apply(1, c.vm_yaml("till", extra="disks: [{name: root, volume: books}]\n"))
         c.wait_for(lambda: disks.last_written(c, "till", 1) > 0, 120, "the guest writes")

@@ -160,7 +160,7 @@ class OneReplica(Case):
         self.write(0, SECTOR)  # the second sector stays a hole
         old_stored, old_content = self.stored(), bytes(self.content)
         self.write(0, 2 * SECTOR)
-        self.e.stop(1)
+        self.e.kill(1)
         with open(self.e.data(1, "disk"), "r+b") as f:
             for at in (PIECE * i for i in (0, 3, 4, 8, 10, 15)):
                 os.pwrite(f.fileno(), old_stored[at:at + PIECE], at)

@@ -26,9 +26,10 @@ GUEST_IS_BUSY_S = 0.2  # volume/core_copy.c
 class Scrub(unittest.TestCase):
     nodes = 3
     engines = Engines
+    options = ["--no-checksums"]  # as for blocks that differed before they got checksums
 
     def setUp(self):
-        self.e = self.engines(self.nodes, name="scrub", linked=True)
+        self.e = self.engines(self.nodes, name="scrub", options=self.options, linked=True)
         self.addCleanup(self.e.close)
         self.e.create("disk", "32MiB", *range(1, self.nodes + 1))
         self.e.start_all()
@@ -292,6 +293,7 @@ class Unreadable(Scrub):
     """Sectors that the disk below cannot read any more, until they are written anew."""
 
     engines = BadDisks
+    options = []
 
     def test_unreadable_sectors(self):
         for node, block in ((3, 5), (1, 20)):  # the other one the primary's own, which it has to fetch

@@ -256,6 +256,7 @@ class FullDisk(Case):
 
 
 class ThreeReplicas(Case):
+    options = ("--no-checksums",)  # B7 is about corruption that a view has read
     nodes = 3
 
     def setUp(self):

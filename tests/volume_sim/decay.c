@@ -2,15 +2,21 @@
  * Sectors that become unreadable, and check U: a read fails only if no in-sync replica can read the block. */
 #include "tests/volume_sim/vsim.h"
 
-bool vs_disk_can_read(const struct vs_node *n, uint64_t offset, uint64_t length)
+bool vs_disk_has_any(const struct vs_node *n, const bool flags[HOT], uint64_t offset, uint64_t length)
 {
 	for (uint64_t i = 0; n->sim->decays && i < length / SECTOR; i++) {
 		int hot = vs_disk_hot(offset / SECTOR + i);
 
-		if (hot >= 0 && n->disk.unreadable[hot])
-			return false;
+		if (hot >= 0 && flags[hot])
+			return true;
 	}
-	return true;
+	return false;
+}
+
+bool vs_disk_can_read(const struct vs_node *n, uint64_t offset, uint64_t length)
+{
+	return !vs_disk_has_any(n, n->disk.unreadable, offset, length) &&
+	       !vs_disk_has_any(n, n->disk.rotten, offset, length);
 }
 
 void vs_decay_event(struct vsim *s, struct vs_event *e)
@@ -22,7 +28,8 @@ void vs_decay_event(struct vsim *s, struct vs_event *e)
 	if (s->healing)
 		return;
 	vs_log(s, "node %u cannot read sector %llu", n->id, (unsigned long long)vs_disk_sector(hot));
-	n->disk.unreadable[hot] = true;
+	if (!s->has_sums || vs_chance(s, 300) || !vs_sums_rot(n, hot))
+		n->disk.unreadable[hot] = true;
 	vs_after(s, vs_random(s, 200 * USEC_PER_MS), vs_decay_event, 0);
 }
 
@@ -57,6 +64,7 @@ void vs_decay_found(struct vsim *s, const struct vs_node *n, const struct volume
 		CHECK(hot >= 0);
 		s->lost[hot] = true;
 		s->nodes[n->id].disk.unreadable[hot] &= !recovers;
+		s->nodes[n->id].disk.rotten[hot] &= !recovers;
 	}
 }
 

@@ -44,7 +44,7 @@ static void put_cached(struct vsim *s, struct vs_node *n, unsigned hot, uint32_t
 		d->durable_seq[hot] = d->cached_seq[hot];
 	}
 	d->cached[hot] = v;
-	d->unreadable[hot] = false;
+	d->unreadable[hot] = d->rotten[hot] = false;
 	d->cached_seq[hot] = ++s->write_seq;
 }
 
@@ -84,11 +84,8 @@ static void hash_of(const struct vs_node *n, const struct vs_pending *p, uint8_t
 {
 	uint64_t h = 1469598103934665603ULL;
 
-	for (uint64_t i = 0; i < p->length / SECTOR; i++) {
-		int hot = vs_disk_hot(p->offset / SECTOR + i);
-
-		h = (h ^ (hot >= 0 ? n->disk.cached[hot] : 0)) * 1099511628211ULL;
-	}
+	for (uint64_t i = 0; i < p->length / SECTOR; i++)
+		h = (h ^ vs_disk_read(n, p->offset / SECTOR + i)) * 1099511628211ULL;
 	memset(ret, 0, VOLUME_HASH_BYTES);
 	memcpy(ret, &h, sizeof h);
 }
@@ -97,11 +94,8 @@ static void read_into(const struct vs_node *n, const struct vs_pending *p)
 {
 	uint32_t *to = p->io->data;
 
-	for (uint64_t i = 0; i < p->length / SECTOR; i++) {
-		int hot = vs_disk_hot(p->offset / SECTOR + i);
-
-		to[i] = hot >= 0 ? n->disk.cached[hot] : 0;
-	}
+	for (uint64_t i = 0; i < p->length / SECTOR; i++)
+		to[i] = vs_disk_read(n, p->offset / SECTOR + i);
 }
 
 static void apply(struct vsim *s, struct vs_node *n, const struct vs_pending *p, bool torn)
@@ -137,7 +131,7 @@ static void done_event(struct vsim *s, struct vs_event *e)
 
 	if (!p->used || p->id != e->b)
 		return;
-	if (is_read(p) && !vs_disk_can_read(n, p->offset, p->length))
+	if (is_read(p) && vs_disk_has_any(n, n->disk.unreadable, p->offset, p->length))
 		rc = -EIO;
 	if (rc == 0)
 		apply(s, n, p, false);
@@ -150,7 +144,7 @@ static void done_event(struct vsim *s, struct vs_event *e)
 	free(p->data);
 	switch (was.kind) {
 	case W_DATA:
-		volume_core_io_done(n->core, was.io, rc);
+		volume_core_io_done(n->core, was.io, vs_sums_io(s, n, was.io, rc));
 		break;
 	case W_STATE:
 		volume_core_state_written(n->core, was.seq, rc);
@@ -159,6 +153,7 @@ static void done_event(struct vsim *s, struct vs_event *e)
 		volume_core_intents_written(n->core, rc);
 		break;
 	case W_MAP:
+		vs_sums_save(s, n, was.extent);
 		volume_core_map_written(n->core, was.extent, rc);
 		break;
 	}
@@ -267,6 +262,7 @@ void vs_disk_power(struct vsim *s, struct vs_node *n)
 		d->cached[i] = d->durable[i];
 		d->cached_seq[i] = d->durable_seq[i];
 	}
+	vs_sums_power(s, n);
 	s->touched = true;
 	n->last_state = n->last_intents = n->last_map = 0;
 	if (PLANTED(forget_promise))

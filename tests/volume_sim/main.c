@@ -71,6 +71,10 @@ static const char *const bugs[] = {
 	"grow_without_room",
 	"repair_unlocked",
 	"repair_from_stale",
+	"sums_not_verified",
+	"sums_not_synced",
+	"sums_trusted_after_crash",
+	"sums_salvage_unchecked",
 };
 
 static void end(struct vsim *s)
@@ -80,6 +84,12 @@ static void end(struct vsim *s)
 	vs_end(s);
 }
 
+/* The recorded histories of other planted bugs stay as they are. */
+static bool is_wanted_by(const char *prefix)
+{
+	return !planted_bug || strncmp(planted_bug, prefix, strlen(prefix)) == 0;
+}
+
 static bool run(uint64_t seed, bool verbose, struct vsim *s)
 {
 	vs_init(s, seed, &store_around);
@@ -87,9 +97,10 @@ static bool run(uint64_t seed, bool verbose, struct vsim *s)
 	s->stories = seed % 4 == 3;
 	s->disturbed = seed % 8 == 7;
 	s->renews = seed % 16 == 14 || (!planted_bug && seed % 4 == 1); /* other histories are kept as they are */
-	s->mixes = seed % 8 == 5 && (!planted_bug || strcmp(planted_bug, "trust_older_release") == 0);
-	s->grows = seed % 16 == 10 && (!planted_bug || strncmp(planted_bug, "grow", 4) == 0);
-	s->decays = seed % 8 == 4 && (!planted_bug || strncmp(planted_bug, "repair", 6) == 0);
+	s->mixes = seed % 8 == 5 && is_wanted_by("trust_older_release");
+	s->grows = seed % 16 == 10 && is_wanted_by("grow");
+	s->decays = seed % 8 == 4 && (is_wanted_by("repair") || is_wanted_by("sums"));
+	s->has_sums = seed % 3 != 0 && is_wanted_by("sums");
 	for (unsigned n = 1; n <= NODES; n++)
 		vs_add_replica(s, n);
 	faults_choose(s);

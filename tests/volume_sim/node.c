@@ -418,6 +418,7 @@ void vs_node_start(struct vsim *s, unsigned node)
 		volume_stamps_load(config.stamps, e, &n->disk.stamps[e * VOLUME_EXTENT_BLOCKS]);
 	fx.ctx = n;
 	n->core = volume_core_new(&config, &fx, s->now);
+	vs_sums_start(s, n);
 	vs_after(s, 0, tick_event, node);
 	s->around->begins(s, node);
 	for (unsigned b = 1; b <= NODES; b++) {
@@ -446,6 +447,7 @@ void vs_node_crash(struct vsim *s, unsigned node)
 	n->up = false;
 	n->life++;
 	vs_disk_crash(s, n);
+	vs_sums_crash(n);
 	n->core = volume_core_free(n->core);
 }
 

@@ -5,6 +5,7 @@
 #define KEDGE_TESTS_VOLUME_SIM_VSIM_H
 
 #include "volume/core.h"
+#include "volume/sums.h"
 
 #define NODES     3
 #define SECTOR    4096u
@@ -42,10 +43,18 @@ struct vs_disk {
 	uint32_t cached[HOT], durable[HOT];
 	uint64_t cached_seq[HOT], durable_seq[HOT];
 	bool unreadable[HOT]; /* until it is written */
+	bool rotten[HOT];     /* likewise; it reads as another value */
 	uint64_t size;        /* for which there is room */
 	struct volume_state state;
 	uint8_t intents[8 * ((EXTENTS + 63) / 64)];
 	struct volume_ballot stamps[EXTENTS * VOLUME_EXTENT_BLOCKS];
+};
+
+#define SUMS_PAGES (EXTENTS * (VOLUME_EXTENT_BYTES / SECTOR) / SUMS_PAGE_SECTORS + 2)
+
+struct vs_sums {
+	struct sums *open;
+	uint8_t cached[SUMS_PAGES][VOLUME_PAGE_BYTES], durable[SUMS_PAGES][VOLUME_PAGE_BYTES];
 };
 
 enum vs_write_kind { W_DATA, W_STATE, W_INTENTS, W_MAP };
@@ -78,6 +87,7 @@ struct vs_node {
 	uint64_t boot;
 	struct volume_core *core;
 	struct vs_disk disk;
+	struct vs_sums *sums; /* NULL: it has no checksums */
 	struct vs_pending ios[IOS_MAX];
 	usec_t slow; /* mean of an I/O */
 	usec_t last_state, last_intents, last_map;
@@ -191,6 +201,7 @@ struct vsim {
 	bool lossy[NODES + 1][NODES + 1]; /* a stream with a gap: nothing more of it arrives, and it breaks soon */
 	/* a link that is made anew: the older one stands beside it, by its life; 0: none */
 	bool renews;
+	bool has_sums;
 	bool decays;          /* sectors become unreadable */
 	bool lost[HOT];       /* a primary has rightly found no copy of its block */
 	bool grows;           /* the volume begins small */
@@ -244,6 +255,7 @@ void vs_log(struct vsim *s, const char *fmt, ...) KEDGE_PRINTF(2, 3);
 void vs_violate(struct vsim *s, const char *what, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 
 /* ---- disk.c ---- */
+bool vs_disk_has_any(const struct vs_node *n, const bool flags[HOT], uint64_t offset, uint64_t length);
 bool vs_disk_can_read(const struct vs_node *n, uint64_t offset, uint64_t length);
 void vs_decay_event(struct vsim *s, struct vs_event *e);
 void vs_decay_found(struct vsim *s, const struct vs_node *n, const struct volume_finding *f);
@@ -254,6 +266,15 @@ void vs_disk_begin(struct vsim *s, struct vs_node *n, struct vs_pending *p);
 void vs_disk_crash(struct vsim *s, struct vs_node *n);
 void vs_disk_power(struct vsim *s, struct vs_node *n);
 struct vs_pending *vs_disk_pending(struct vsim *s, struct vs_node *n, enum vs_write_kind kind);
+
+/* ---- checksums.c ---- */
+void vs_sums_start(struct vsim *s, struct vs_node *n);
+void vs_sums_crash(struct vs_node *n);
+void vs_sums_power(struct vsim *s, struct vs_node *n);
+void vs_sums_save(struct vsim *s, struct vs_node *n, uint32_t extent);
+bool vs_sums_rot(struct vs_node *n, unsigned hot);                               /* false: the sector has no checksum */
+int vs_sums_io(struct vsim *s, struct vs_node *n, struct volume_io *io, int rc); /* the disk has completed @io */
+uint32_t vs_disk_read(const struct vs_node *n, uint64_t sector);
 
 /* ---- node.c ---- */
 void vs_node_start(struct vsim *s, unsigned node);

@@ -163,12 +163,10 @@ class WithGuests(test_backups.Backups):
 
         def scrub(_owner, _pid):
             def repairs():
-                for node in c.nodes:
-                    if node.name != rotten:  # on a slow machine, a resync may have spread the damage
-                        self.set_marker(node.name, b"intact")
                 c.command(None, "volume", "verify", "till.a", check=False, timeout=300)
                 with open(disks.data(c, rotten, "till.a"), "rb") as f:
                     return os.pread(f.fileno(), 6, MARKER) == b"intact"
+            self.set_marker(rotten, b"rotten")
             c.wait_for(repairs, 120, "the block is repaired", poll=0.5)
 
         def resync(owner, _pid):
@@ -231,10 +229,7 @@ class WithGuests(test_backups.Backups):
         sampled = set(range(0, len(points), len(points) // 20 + 1)) | {len(points) - 1}
         sampled |= {i for i, point in enumerate(points) if self.time_of(point) in held}
         contents = [self.check_point(points[i], timeline, told) for i in sorted(sampled)]
-        markers = {self.time_of(points[i]): content["vda"][MARKER:MARKER + 6]
-                   for i, content in zip(sorted(sampled), contents)}
-        self.assertEqual(markers[self.time_of(points[0])], b"rotten")
-        self.assertEqual({markers[t] for t in held}, {b"intact"}, "an incremental backup has missed the repair")
+        self.assertEqual({content["vda"][MARKER:MARKER + 6] for content in contents}, {b"intact"}, "P9")
         self.assertLess(max(p["added_bytes"] for p in points[1:]), 6 * MIB, "the kernel was sent again")
         self.run_kedge("restore", "till", "--as", "copy")
         self.assertEqual([self.content_of(c, "copy." + d) for d in "ab"], [contents[-1]["vda"], contents[-1]["vdb"]])

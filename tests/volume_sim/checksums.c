@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The real checksums over a virtual file that power cuts tear, sectors that rot silently, and check C: a mismatch is
+ * reported only for a rotten sector. A sector's value serves as its own checksum. */
+#include "tests/volume_sim/vsim.h"
+
+#include <errno.h>
+#include <string.h>
+
+#define ROT 0x40000000U /* no guest writes this bit */
+
+static int read_page(void *ctx, uint64_t page, void *ret, bool may_block KEDGE_UNUSED)
+{
+	const struct vs_node *n = ctx;
+
+	memcpy(ret, n->sums->cached[page], VOLUME_PAGE_BYTES);
+	return n->sums->cached[page][0] ? 0 : -ENODATA;
+}
+
+static int write_page(void *ctx, uint64_t page, const void *content)
+{
+	const struct vs_node *n = ctx;
+
+	memcpy(n->sums->cached[page], content, VOLUME_PAGE_BYTES);
+	return 0;
+}
+
+static int sync_pages(void *ctx)
+{
+	const struct vs_node *n = ctx;
+
+	memcpy(n->sums->durable, n->sums->cached, sizeof n->sums->durable);
+	return 0;
+}
+
+static uint64_t next_data(void *ctx, uint64_t sector)
+{
+	const struct vs_node *n = ctx;
+
+	for (unsigned hot = 0; hot < HOT; hot++)
+		if (vs_disk_sector(hot) >= sector && n->disk.cached[hot])
+			return vs_disk_sector(hot);
+	return UINT64_MAX;
+}
+
+/* Checksums begin at a random start, as after an upgrade. */
+void vs_sums_start(struct vsim *s, struct vs_node *n)
+{
+	const struct sums_files files = {n, read_page, write_page, sync_pages, next_data, NULL};
+	struct sums_options options = {.id = 1,
+
+				       .size = n->disk.size,
+				       .incarnation = n->disk.state.incarnation,
+				       .intents = n->disk.intents,
+				       .file_pages = SUMS_PAGES,
+				       .cache_pages = 3};
+
+	if (!s->has_sums || (!n->sums && vs_chance(s, 200)))
+		return;
+	if (!n->sums)
+		n->sums = vs_alloc(s, 1, sizeof *n->sums);
+	if (sums_open(&files, &options, &n->sums->open) < 0) {
+		memset(n->sums, 0, sizeof *n->sums);
+		options.is_new = true;
+		CHECK(sums_open(&files, &options, &n->sums->open) == 0);
+	}
+	volume_core_has_checksums(n->core, sums_status(n->sums->open).has_stale);
+}
+
+/* Rot around a crash is outside this simulation; the repair model and the tests of real engines cover V45. */
+void vs_sums_crash(struct vs_node *n)
+{
+	if (!n->sums)
+		return;
+	n->sums->open = sums_free(n->sums->open);
+	memset(n->disk.rotten, 0, sizeof n->disk.rotten);
+}
+
+void vs_sums_power(struct vsim *s, struct vs_node *n)
+{
+	for (size_t i = 0; n->sums && i < ARRAY_LEN(n->sums->cached); i++) {
+		memcpy(n->sums->durable[i], n->sums->cached[i], vs_random(s, 3) * VOLUME_PAGE_BYTES / 2);
+		memcpy(n->sums->cached[i], n->sums->durable[i], VOLUME_PAGE_BYTES);
+	}
+}
+
+void vs_sums_save(struct vsim *s, struct vs_node *n, uint32_t extent)
+{
+	if (!n->sums)
+		return;
+	CHECK(sums_save_extent(n->sums->open, extent) == 0 && sums_sync(n->sums->open) == 0);
+	if (vs_chance(s, 100)) {
+		(void)sums_next_unknown(n->sums->open, 0, SIZE / SECTOR);
+		sums_tidy(n->sums->open);
+	}
+}
+
+uint32_t vs_disk_read(const struct vs_node *n, uint64_t sector)
+{
+	int hot = vs_disk_hot(sector);
+
+	return hot < 0 ? 0 : n->disk.cached[hot] ^ (n->disk.rotten[hot] ? ROT : 0);
+}
+
+static bool matches(const struct vs_node *n, uint64_t sector, uint32_t value)
+{
+	struct sums_range range = {.action = SUMS_MATCH, .first = sector, .n = 1, .values = &value};
+
+	return n->sums && sums_apply(n->sums->open, &range, true) == 0;
+}
+
+bool vs_sums_rot(struct vs_node *n, unsigned hot)
+{
+	if (!n->up || !matches(n, vs_disk_sector(hot), n->disk.cached[hot]))
+		return false;
+	n->disk.rotten[hot] = true;
+	return true;
+}
+
+static int salvage(const struct vs_node *n, const struct volume_io *io)
+{
+	uint32_t *offered = io->data;
+	int rc = 0;
+
+	for (uint64_t sector = io->offset / SECTOR; sector < (io->offset + io->length) / SECTOR; sector++, offered++) {
+		if (matches(n, sector, *offered))
+			continue;
+		if (vs_disk_can_read(n, sector * SECTOR, SECTOR))
+			*offered = vs_disk_read(n, sector);
+		else
+			rc = -EIO;
+	}
+	return rc;
+}
+
+int vs_sums_io(struct vsim *s, struct vs_node *n, struct volume_io *io, int rc)
+{
+	bool reads = io->kind == VOLUME_IO_READ || io->kind == VOLUME_IO_HASH;
+	struct sums_range range = {.action = SUMS_VERIFY, .first = io->offset / SECTOR, .n = io->length / SECTOR};
+	uint32_t values[SIZE / SECTOR];
+
+	if (io->kind == VOLUME_IO_SALVAGE)
+		return salvage(n, io);
+	if (!n->sums || io->kind == VOLUME_IO_SYNC || (reads && rc < 0))
+		return rc;
+	for (uint64_t i = 0; i < range.n; i++) {
+		if (rc < 0 && vs_disk_hot(range.first + i) >= 0)
+			n->disk.rotten[vs_disk_hot(range.first + i)] = false;
+		values[i] = vs_disk_read(n, range.first + i);
+	}
+	range.values = values;
+	if (!reads)
+		range.action = rc < 0 ? SUMS_FORGET : SUMS_RECORD;
+	if (sums_apply(n->sums->open, &range, true) < 0)
+		rc = -EBADMSG;
+	if (rc == -EBADMSG && vs_disk_can_read(n, io->offset, io->length))
+		vs_violate(s, "C", "node %u reports a false mismatch at %llu", n->id, (unsigned long long)io->offset);
+	io->is_doubted = range.is_doubted;
+	return rc;
+}
