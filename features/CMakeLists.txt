@@ -1,6 +1,7 @@
 # A feature may use only those above it.
 set(KEDGE_FEATURES
   metrics
+  disks
   planning
   backup
   audit

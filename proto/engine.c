@@ -101,7 +101,9 @@ static const struct message_field engine_status_fields[] = {F(STR, id),
 							    F(BOOL, standby),
 							    ENGINE_FINDINGS_FIELDS,
 							    F(BOOL, has_checksums),
-							    F(U64, unchecked)};
+							    F(U64, unchecked),
+							    F(U32, errors),
+							    F(U64, fastest_sync_us)};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 

@@ -235,7 +235,16 @@ struct engine_status {
 	struct engine_findings findings;
 	bool has_checksums;
 	uint64_t unchecked; /* bytes that may have no checksum yet */
+	/* Since the last status: */
+	uint32_t errors;          /* bad blocks and failed writes of the replica here */
+	uint64_t fastest_sync_us; /* of its metadata; 0: there was none */
 };
+
+/* 0 stands for no sync. */
+static inline uint64_t engine_faster_sync(uint64_t a, uint64_t b)
+{
+	return a && (!b || a < b) ? a : b;
+}
 
 struct engine_peer {
 	uint32_t node;

@@ -34,6 +34,7 @@ enum peer_id {
 	PEER_FILE_DATA,
 	PEER_FILE_BAD,           /* struct peer_file_ask: what you sent is not what its name says */
 	PEER_WAIT,               /* only inside PEER_NODE_INFO */
+	PEER_DISKS = 51,         /* defined in features/disks/api/feature.c */
 	PEER_READINESS = 52,     /* defined in agent/api/controller.c */
 	PEER_USAGE_REQUEST = 53, /* these are defined in features/planning/ledger.c */
 	PEER_USAGE_DAY,
@@ -187,6 +188,7 @@ struct peer_node_info {
 	char unthawed[4 * NAME_BYTES_MAX]; /* VMs whose thaw is failing, as many as fit, each followed by a space */
 	uint32_t slow_sync_ms;             /* see consensus_slow_sync_ms() */
 	bool is_stalled;                   /* its service loop is */
+	bool disk_fails;                   /* the one with its replicas, again and again */
 };
 
 /* What the owner sees of an instance. */

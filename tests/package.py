@@ -76,7 +76,7 @@ class Package(unittest.TestCase):
                           "kedge-firewall", "kedge-firmware", "kedge-fleet",
                           "kedge-git", "kedge-guard",
                           "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-layers", "kedge-migrate", "kedge-records.so",
-                          "kedge-vol", "kedge-watchdog",
+                          "kedge-smart", "kedge-vol", "kedge-watchdog",
                           "kedge-web", "kedge-worker", "kedged"])
 
     def test_units_start_what_is_there(self):
@@ -85,8 +85,8 @@ class Package(unittest.TestCase):
             for path in re.findall(r"^ExecStart=(/usr/\S+)", text, re.MULTILINE):
                 self.assertTrue(os.access(self.tree + path[1:], os.X_OK), "%s: %s" % (name, path))
                 started.append(name)
-        self.assertEqual(started, ["kedge-guard.service", "kedge-vol.service", "kedge-watchdog.service", "kedge-web.service",
-                                   "kedged.service"])
+        self.assertEqual(started, ["kedge-guard.service", "kedge-smart.service", "kedge-vol.service", "kedge-watchdog.service",
+                                   "kedge-web.service", "kedged.service"])
 
     def test_engine_is_started_with_what_the_file_says(self):
         """The unit's command becomes kedge-vol; a file with a mistake does not keep it from that."""

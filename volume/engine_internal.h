@@ -131,6 +131,14 @@ struct vol_checksums {
 	usec_t tidy_at, retry_at;
 };
 
+/* Of its disk, as in struct engine_status. */
+struct vol_health {
+	uint32_t errors;
+	usec_t fastest_sync;
+	uint32_t counted[32]; /* 1 + the last bad blocks, which count only once however often they are read */
+	unsigned n_counted;
+};
+
 struct vol {
 	struct vol *next;
 	struct engine *g;
@@ -175,6 +183,7 @@ struct vol {
 	usec_t next_passes_look, next_scrub_look;
 	struct vol_scrub scrub;
 	struct vol_checksums checksums;
+	struct vol_health health;
 };
 
 struct engine {
@@ -315,7 +324,7 @@ void meta_grow(struct vol *v, usec_t now); /* if it is to: see struct volume_row
 void loss_begin(struct engine *g);     /* with the folder's lock */
 void loss_look(struct engine *g);      /* [worker] before a replica is opened; the first one looks, others wait */
 void loss_end(const struct engine *g); /* all is closed */
-void loss_say(struct vol *v, const struct volume_io *io, int rc); /* @io failed: into the log */
+void loss_say(struct vol *v, const struct volume_io *io, int rc); /* @io failed: log and count it */
 
 /* engine_room.c: is there room for @io? Else done(v, io, -ENOSPC) follows */
 bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, struct volume_io *io, int rc));

@@ -44,10 +44,22 @@ void loss_end(const struct engine *g)
 }
 
 /* The last replica repeats its writes until there is room, each of them: that would fill the disk with its log. */
+/* Every repair, scrub and comparison hashes the block. */
+static void count_bad_block(struct vol_health *h, uint32_t block)
+{
+	for (size_t i = 0; i < ARRAY_LEN(h->counted); i++)
+		if (h->counted[i] == block + 1)
+			return;
+	h->counted[h->n_counted++ % ARRAY_LEN(h->counted)] = block + 1;
+	h->errors++;
+}
+
 void loss_say(struct vol *v, const struct volume_io *io, int rc)
 {
 	usec_t now = clock_boottime();
 
+	if (io->kind == VOLUME_IO_HASH && rc != -ENOMEM)
+		count_bad_block(&v->health, (uint32_t)(io->offset / VOLUME_BLOCK_BYTES));
 	if (now < v->next_loss)
 		return;
 	v->next_loss = now + SAY_EVERY;

@@ -20,6 +20,7 @@ struct meta_job {
 	uint8_t *bits;
 	struct map_job *maps;
 	uint64_t grow_to;
+	usec_t sync_time; /* of a single sync; 0: it did something else */
 	int rc;
 	struct err e;
 };
@@ -55,6 +56,9 @@ static void run(struct job *j)
 {
 	struct meta_job *m = CONTAINER_OF(j, struct meta_job, job);
 	struct volume_replica *r = m->v->replica;
+	bool syncs_once =
+		m->is_state || (m->is_intents && memcmp(m->bits, volume_replica_intents(r), m->v->meta.bytes) != 0);
+	usec_t began = clock_boottime();
 
 	if (m->is_state) {
 		m->rc = volume_replica_write_state(r, &m->state, &m->e);
@@ -67,6 +71,8 @@ static void run(struct job *j)
 	} else {
 		m->rc = write_maps(m);
 	}
+	if (syncs_once && m->rc == 0)
+		m->sync_time = clock_boottime() - began + 1;
 }
 
 static void next(struct vol *v);
@@ -127,6 +133,7 @@ static void done(struct job *j)
 
 	v->jobs--;
 	v->meta.busy = false;
+	v->health.fastest_sync = engine_faster_sync(v->health.fastest_sync, m->sync_time);
 	if (m->rc < 0)
 		log_error("%s: %s", v->name, m->e.text);
 	if (!v->core)

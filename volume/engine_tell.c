@@ -137,6 +137,10 @@ static void tell_status(struct vol *v, usec_t now)
 	if (!msg.leads)
 		v->traffic = (struct engine_traffic){0};
 	msg.traffic = v->traffic;
+	msg.errors = v->health.errors;
+	msg.fastest_sync_us = v->health.fastest_sync;
+	v->health.errors = 0;
+	v->health.fastest_sync = 0;
 	msg.peers = (struct message_bin){peers.data, peers.len};
 	v->agent.leads = msg.leads;
 	v->agent.serves = msg.serves;

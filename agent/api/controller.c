@@ -20,11 +20,19 @@ static const struct message_type readiness_type = {PEER_READINESS, "peer_readine
 
 /* ---- reports ---- */
 
-static void forget_report(struct node_report *r)
+void node_report_forget(struct node_report *r)
 {
 	unpack_free(&r->parsed);
 	buf_free(&r->packed);
 	*r = (struct node_report){0};
+}
+
+void node_report_keep(struct node_report *r, struct message_bin packed, usec_t received)
+{
+	node_report_forget(r);
+	buf_append(&r->packed, packed.p, packed.n);
+	if (unpack_open(&r->parsed, r->packed.data, r->packed.len) == 0)
+		r->received = received;
 }
 
 struct arrival {
@@ -36,15 +44,9 @@ static void keep_report(void *recipient, const void *head, struct message_bin pa
 {
 	const struct arrival *arrival = head;
 	struct api *api = recipient;
-	struct node_report *r;
 
-	if (!api->controllers)
-		return;
-	r = &api->controllers->reports[arrival->from];
-	forget_report(r);
-	buf_append(&r->packed, packed.p, packed.n);
-	if (unpack_open(&r->parsed, r->packed.data, r->packed.len) == 0)
-		r->received = arrival->at;
+	if (api->controllers)
+		node_report_keep(&api->controllers->reports[arrival->from], packed, arrival->at);
 }
 
 bool controllers_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n)
@@ -174,7 +176,7 @@ void controllers_free(struct api *api)
 	if (!all)
 		return;
 	for (size_t i = 0; i < ARRAY_LEN(all->reports); i++)
-		forget_report(&all->reports[i]);
+		node_report_forget(&all->reports[i]);
 	free(all);
 	api->controllers = NULL;
 }

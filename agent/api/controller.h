@@ -18,6 +18,9 @@ struct controllers {
 	} reports[NODES_MAX + 1];
 };
 
+void node_report_keep(struct node_report *r, struct message_bin packed, usec_t received); /* copies @packed */
+void node_report_forget(struct node_report *r);
+
 /* The value of @section.@name in the report that @node sent to this leader. NULL: none is recent. */
 const struct msgpack_object *controller_report(struct api *api, node_id_t node, const char *section, const char *name);
 

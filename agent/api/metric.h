@@ -17,7 +17,7 @@ struct metric {
 
 struct metric_sample {
 	const struct metric *metric;
-	char labels[2][NAME_BYTES_MAX];
+	char labels[METRIC_LABELS_MAX][NAME_BYTES_MAX];
 	double value;
 };
 

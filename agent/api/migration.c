@@ -169,6 +169,7 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	const struct store_vm *vm = find_vm(api, params, e);
 	char reason[ANSWER_BYTES_MAX];
 	uint64_t gen = 0;
+	struct node_peer_status owner;
 	node_id_t target;
 
 	if (!vm)
@@ -179,8 +180,11 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	target = plan(api, vm, for_drain, reason);
 	if (target == 0)
 		return err_set(e, may_find_target(api, vm) ? PROTO_E_CONFLICT : PROTO_E_INVALID, "%s", reason);
+	node_peer_status(api->node, vm->owner, &owner);
 	begin(vm,
-	      (struct command_migration_begin){.target = target, .time_limit = MIGRATION_TIME_LIMIT, .is_drain = true},
+	      (struct command_migration_begin){.target = target,
+					       .time_limit = MIGRATION_TIME_LIMIT,
+					       .is_drain = owner.info.draining || !owner.info.disk_fails},
 	      c);
 	return 0;
 }

@@ -64,6 +64,8 @@ static void status_cb(void *ctx, const struct engine_status *m)
 		v->next_tell = 0;
 	l->has_status = true;
 	l->status = *m;
+	v->health.errors += m->errors;
+	v->health.fastest_sync = engine_faster_sync(v->health.fastest_sync, m->fastest_sync_us);
 	buf_consume(&l->peers, l->peers.len);
 	buf_append(&l->peers, m->peers.p, m->peers.n);
 	l->status.peers = (struct message_bin){l->peers.data, l->peers.len};
@@ -426,8 +428,28 @@ void volumes_info(struct volumes *v, struct peer_node_info *ret)
 	ret->engine_unsound = v->link && engine_link_is_unsound(v->link);
 	if (v->link)
 		(void)snprintf(ret->engine_version, sizeof ret->engine_version, "%s", engine_link_version(v->link));
+	ret->disk_fails = v->is_failing;
 	ret->overcommit = v->config.overcommit;
 	disk_room_info(v->config.dir, is_held(v, &held) ? &held : NULL, ret);
+}
+
+struct volumes_health volumes_take_health(struct volumes *v)
+{
+	struct volumes_health health = v->health;
+
+	v->health = (struct volumes_health){0};
+	for (size_t i = 0; i < v->n_locals; i++) {
+		const struct engine_status *s = &v->locals[i]->status;
+
+		if (s->incarnation)
+			health.unchecked += s->has_checksums ? s->unchecked : s->size;
+	}
+	return health;
+}
+
+void volumes_set_failing(struct volumes *v, bool is_failing)
+{
+	v->is_failing = is_failing;
 }
 
 struct engine_link *volumes_engine(const struct volumes *v)

@@ -77,4 +77,13 @@ void volumes_close(struct volumes *v);
 /* Once no request of this node is under way. NULL is allowed; returns NULL. */
 struct volumes *volumes_free(struct volumes *v);
 
+struct volumes_health {
+	uint64_t errors, fastest_sync; /* since the last call; see struct engine_status */
+	uint64_t unchecked;            /* bytes without checksums */
+};
+
+/* [loop] What the engine has seen of its disk; and the verdict on that, for volumes_info(). */
+struct volumes_health volumes_take_health(struct volumes *v);
+void volumes_set_failing(struct volumes *v, bool is_failing);
+
 #endif

@@ -47,7 +47,8 @@ struct volumes {
 	bool behind;      /* something could not be told: the socket is full */
 	usec_t next_tell, again_at;
 	unsigned n_in_flight;
-	bool has_deferred;
+	bool has_deferred, is_failing;
+	struct volumes_health health;
 };
 
 /* NULL: the volume @id has no replica here. */

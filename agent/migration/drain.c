@@ -109,22 +109,29 @@ static void asked_cb(void *ctx, const uint8_t *response, size_t n)
 	free(asking);
 }
 
-static void ask(struct migrations *m, struct drained *v)
+void migration_ask_evacuation(submit_fn submit, void *submit_ctx, const char *vm, uint64_t gen, submit_done done,
+			      void *ctx)
 {
-	struct asking *asking = xcalloc(1, sizeof *asking);
 	struct buf params = {0};
 	struct pack p = {.out = &params};
 
-	*asking = (struct asking){m, *v};
-	v->is_asking = true;
 	pack_map(&p);
 	pack_kv_u64(&p, "session", random_u64());
 	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", v->vm);
-	pack_kv_u64(&p, "gen", v->gen);
+	pack_kv_str(&p, "name", vm);
+	pack_kv_u64(&p, "gen", gen);
 	pack_end(&p);
-	m->config.submit(m->config.ctx, "vm.evacuate", &params, asked_cb, asking);
+	submit(submit_ctx, "vm.evacuate", &params, done, ctx);
 	buf_free(&params);
+}
+
+static void ask(struct migrations *m, struct drained *v)
+{
+	struct asking *asking = xcalloc(1, sizeof *asking);
+
+	*asking = (struct asking){m, *v};
+	v->is_asking = true;
+	migration_ask_evacuation(m->config.submit, m->config.ctx, v->vm, v->gen, asked_cb, asking);
 }
 
 static void count_failure(struct drained *v, const struct store_migration *last, usec_t now)

@@ -49,4 +49,8 @@ void migrations_drain_pack(struct migrations *m, struct pack *p);
 void migrations_close(struct migrations *m);
 struct migrations *migrations_free(struct migrations *m);
 
+/* [any loop] Ask the leader to migrate this generation of a local VM to a node that has its disks. */
+void migration_ask_evacuation(submit_fn submit, void *submit_ctx, const char *vm, uint64_t gen, submit_done done,
+			      void *ctx);
+
 #endif

@@ -361,6 +361,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.has_engine = l->info.has_engine,
 			.host = scheduler_host_of(&l->info),
 			.unsound = l->info.engine_unsound,
+			.disk_fails = is_up && l->info.disk_fails,
 			.lacks = node_lacks(n, n->nodes[i].node),
 			.unplugged = node_unplugged(n, n->nodes[i].node),
 			.doubts = node_doubts(n, n->nodes[i].node),
@@ -377,6 +378,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 		};
 		lacking |= ret[i].lacks | ret[i].doubts;
 	}
+	scheduler_shun_failing_disks(ret, n->n_nodes);
 	node_networks_know(n, lacking);
 	return n->n_nodes;
 }

@@ -116,6 +116,17 @@ static bool is_away(const struct scheduler_view *v, node_id_t node)
 	return !n || n->is_away;
 }
 
+/* A failing disk with checksums is still better than a single replica. */
+void scheduler_shun_failing_disks(struct scheduler_node *nodes, size_t n)
+{
+	size_t healthy = 0;
+
+	for (size_t i = 0; i < n; i++)
+		healthy += nodes[i].is_up && nodes[i].has_engine && !nodes[i].is_away && !nodes[i].disk_fails;
+	for (size_t i = 0; i < n && healthy >= 2; i++)
+		nodes[i].is_away |= nodes[i].disk_fails;
+}
+
 bool scheduler_is_named(const struct scheduler_disk *d, node_id_t node)
 {
 	for (size_t i = 0; i < SCHEDULER_REPLICAS_MAX && d->nodes[i]; i++)

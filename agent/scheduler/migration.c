@@ -75,6 +75,14 @@ static const char *cpu_refusal(const struct scheduler_node *source, const struct
 	return NULL;
 }
 
+static const char *start_refusal(const struct scheduler_node *source, const struct scheduler_node *target,
+				 const struct scheduler_migration *m)
+{
+	if (m->needs_replicas && source->disk_fails && target->disk_fails && !source->is_draining)
+		return "also has a failing disk";
+	return cpu_refusal(source, target, m->is_baseline);
+}
+
 static const char *rule_refusal(const struct scheduler_view *v, const struct scheduler_vm *vm, node_id_t to)
 {
 	struct layout l;
@@ -109,7 +117,7 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 		return "has too little free memory or too few vCPUs";
 	if (m->needs_replicas && !scheduler_has_disks(vm, to))
 		return "has no in-sync replica of its disks";
-	refusal = source && !m->has_begun ? cpu_refusal(source, target, m->is_baseline) : NULL;
+	refusal = source && !m->has_begun ? start_refusal(source, target, m) : NULL;
 	return refusal ? refusal : disk_refusal(vm, target);
 }
 
@@ -118,8 +126,9 @@ static uint64_t rank_of(const struct scheduler_vm *vm, const struct scheduler_mi
 			node_set_t for_group, const struct scheduler_node *node)
 {
 	uint64_t rank = 16U * !(vm->networks & (node->doubts | node->unplugged)) +
-			8U * !(vm->n_disks && node->unsound) + 4U * ((for_group & node_set_of(node->node)) != 0) +
-			2U * scheduler_has_disks(vm, node->node) + (node->node != m->failed_on);
+			8U * !(vm->n_disks && (node->unsound || node->disk_fails)) +
+			4U * ((for_group & node_set_of(node->node)) != 0) + 2U * scheduler_has_disks(vm, node->node) +
+			(node->node != m->failed_on);
 
 	return rank << 32 | (UINT32_MAX - rules_penalty(c, vm, node));
 }

@@ -62,7 +62,7 @@ static bool is_wished(const struct scheduler_node *node, const struct use *u, co
 		return false;
 	if (wishes & WISH_KVM && node->host != SCHEDULER_KVM)
 		return false;
-	if (wishes & WISH_SOUND && node->unsound)
+	if (wishes & WISH_SOUND && (node->unsound || node->disk_fails))
 		return false;
 	if (wishes & WISH_CARRIER && vm->networks & node->unplugged)
 		return false;

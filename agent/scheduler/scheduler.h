@@ -41,7 +41,11 @@ struct scheduler_node {
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */
 	bool is_flapping;
+	bool disk_fails; /* it is up, and the disk with its replicas keeps failing */
 };
+
+/* [any] Make the nodes with a failing disk away, provided that two others can hold replicas. */
+void scheduler_shun_failing_disks(struct scheduler_node *nodes, size_t n);
 
 /* Why the owner of a VM is known unable to run it any more (P2). */
 enum scheduler_out {

@@ -283,8 +283,8 @@ static void put_all(struct out *o, const struct view *v)
 	const struct metric_sample *samples = (const void *)v->samples.data;
 
 	for (size_t i = 0; i < v->samples.len / sizeof *samples; i++)
-		put_sample(o, samples[i].metric, "", LABELS(samples[i].labels[0], samples[i].labels[1]),
-			   samples[i].value);
+		put_sample(o, samples[i].metric, "",
+			   LABELS(samples[i].labels[0], samples[i].labels[1], samples[i].labels[2]), samples[i].value);
 	put_cluster(o, v);
 	for (node_id_t id = 1; id <= v->n_nodes; id++)
 		if (v->nodes[id].name[0] && !v->is_narrow)

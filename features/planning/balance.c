@@ -76,8 +76,9 @@ static bool may_move(struct search *s, size_t i, const struct scheduler_node *to
 		.vm = i, .is_baseline = s->in->vms[i].is_baseline, .needs_replicas = !may_copy || vm->has_pinned_disks};
 	struct choice c;
 
-	if ((s->in->hot | s->in->shunned) & node_set_of(to->node) || to->is_flapping || to->is_away || to->unsound ||
-	    vm->networks & (to->doubts | to->unplugged) || !use_is_within_budget(to, &s->layout.uses[to->node], vm) ||
+	if ((s->in->hot | s->in->shunned) & node_set_of(to->node) || to->is_flapping || to->is_away || to->disk_fails ||
+	    to->unsound || vm->networks & (to->doubts | to->unplugged) ||
+	    !use_is_within_budget(to, &s->layout.uses[to->node], vm) ||
 	    (m.needs_replicas && !scheduler_has_disks(vm, to->node)))
 		return false;
 	if (!spend(s, 1) || scheduler_migration_refusal(s->view, &m, to->node))

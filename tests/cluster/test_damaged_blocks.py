@@ -138,7 +138,7 @@ class Guest(unittest.TestCase):
         c.apply(1, "kind: volume\nname: books\nsize: 8MiB\nreplicas: 1\n")
         c.wait_for(lambda: disks.volume(c, 1, "books")["led"], 30, "the replica is open")
         data = disks.data(c, 1, "books")
-        c.command(1, "volume", "export", "books", "--wait")
+        c.command(1, "volume", "export", "books", "--node", "n1", "--wait")
         uri = "nbd+unix:///books?socket=%s/run/nbd.sock" % c.node(1).dir
         # The guest reads the first 4 MiB before it writes.
         subprocess.run(["qemu-io", "-f", "raw", "-c", "write -q -P 32 3M 4k", uri], check=True)

@@ -159,6 +159,7 @@ def long():
              on_host("dashboard", sys.executable, "tests/dashboard.py"),
              on_host("package", "tests/package.py"),
              on_host("kernel", sys.executable, "tests/kernel.py"),
+             on_host("disk-devices", sys.executable, "tests/features/disks/emulated_disks.py"),
              on_host("watchdog", sys.executable, "tests/watchdog.py"),
              on_host("kvm", "tests/kvm.py"),
              on_host("systemd", "tests/install.py"),

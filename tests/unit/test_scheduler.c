@@ -309,10 +309,24 @@ static void a_vm_moves_only_to_regain_a_carrier(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_carrier(&v, moves), SCHEDULER_CARRIER_NONE);
 }
 
+static void replicas_leave_a_failing_disk_only_for_two_healthy_ones(void **state KEDGE_UNUSED)
+{
+	struct scheduler_node three[3];
+
+	for (size_t i = 0; i < 3; i++)
+		three[i] = (struct scheduler_node){.is_up = true, .has_engine = true, .disk_fails = i < 2};
+	scheduler_shun_failing_disks(three, 3);
+	assert_false(three[0].is_away);
+	three[1].disk_fails = false;
+	scheduler_shun_failing_disks(three, 3);
+	assert_true(three[0].is_away && !three[1].is_away);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup(f, set_up)
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(replicas_leave_a_failing_disk_only_for_two_healthy_ones),
 		TEST(a_vm_goes_where_most_is_free),
 		TEST(a_vm_moves_only_to_regain_a_carrier),
 		TEST(a_card_needs_a_network),

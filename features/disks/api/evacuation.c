@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A replica stays while its VM runs on it, so a node with a failing disk asks for the live migration of its VMs.
+ * The scheduler moves the replicas. No VM is restarted for this. */
+#include "features/disks/api/disks.h"
+#include "agent/migration/migration.h"
+
+#define ASK_EVERY   (2 * USEC_PER_SEC)
+#define RETRY_EVERY (600 * USEC_PER_SEC) /* of migrations that have failed */
+
+/* A refusal leaves the VM where it is, and the alert says what to do. */
+static void asked_cb(void *ctx, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+{
+	((struct disks *)ctx)->evacuation.is_asking = false;
+}
+
+static bool should_move(struct api *api, const struct store_vm *vm, bool may_retry)
+{
+	size_t n_disks = 0;
+
+	if (vm->owner != api->self || vm->is_export || !vm->spec.run || migration_is_active(&vm->migration))
+		return false;
+	(void)node_disks(api->node, vm, &n_disks);
+	return n_disks > 0 && (may_retry || vm->migration.state != MIGRATION_FAILED);
+}
+
+void disks_evacuation_step(struct api *api, usec_t now)
+{
+	struct disks *d = disks_of(api);
+	const struct store_vm *vms;
+	size_t n;
+
+	if (!d->is_failing || d->evacuation.is_asking || now < d->evacuation.next_ask)
+		return;
+	d->evacuation.next_ask = now + ASK_EVERY;
+	vms = node_vms(api->node, &n);
+	for (size_t i = 0; i < n; i++) {
+		const struct store_vm *vm = &vms[++d->evacuation.vm % n];
+
+		if (!should_move(api, vm, now >= d->evacuation.next_retry))
+			continue;
+		if (vm->migration.state == MIGRATION_FAILED)
+			d->evacuation.next_retry = now + RETRY_EVERY;
+		d->evacuation.is_asking = true;
+		migration_ask_evacuation(api_submit, api, vm->spec.name, vm->gen, asked_cb, d);
+		return;
+	}
+}

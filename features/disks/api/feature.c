@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods of disk health, and the exchange of reports between nodes. */
+#include "agent/api/params.h"
+#include "features/disks/api/disks.h"
+
+#define REPORT_AGE_MAX (12 * DISKS_EVERY)
+
+struct peer_disks {
+	struct message_bin report;
+};
+
+static const struct message_field fields[] = {MESSAGE_FIELD(struct peer_disks, BIN, report)};
+static const struct message_type peer_disks_type = {PEER_DISKS, "peer_disks", sizeof(struct peer_disks),
+						    ARRAY_LEN(fields), fields};
+
+static void frame_cb(struct api *api, node_id_t from, const uint8_t *p, size_t n)
+{
+	struct peer_disks message;
+	uint32_t id;
+
+	if (from <= NODES_MAX && message_id(p, n, &id) == 0 && id == PEER_DISKS &&
+	    message_decode(&peer_disks_type, p, n, &message, NULL) == 0)
+		node_report_keep(&disks_of(api)->reports[from], message.report, clock_boottime());
+}
+
+void disks_publish(struct api *api, const struct buf *report)
+{
+	struct store_node hosts[NODES_MAX];
+	struct buf frame = {0};
+
+	message_encode(&peer_disks_type, &(struct peer_disks){{report->data, report->len}}, &frame);
+	frame_cb(api, api->self, frame.data, frame.len);
+	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
+		node_id_t to = hosts[i].node;
+
+		if (to != api->self && net_peer_is_up(api->net, to) &&
+		    net_peer_level(api->net, to) >= FEATURE_DEVICE_HEALTH &&
+		    net_peer_send(api->net, to, frame.data, frame.len) < 0)
+			log_debug("dropped the disk report for node %u", to);
+	}
+	buf_free(&frame);
+}
+
+const struct msgpack_object *disks_report(struct api *api, node_id_t node)
+{
+	const struct node_report *r = &disks_of(api)->reports[node];
+
+	return r->received && clock_boottime() - r->received < REPORT_AGE_MAX ? r->parsed.root : NULL;
+}
+
+static int method_show(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+		       struct err *e)
+{
+	const struct msgpack_object *report = disks_report(api, api->self);
+
+	if (!report)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "node %s has no recent report of its disks; try again, or see `kedge status`",
+			       api->name);
+	pack_copy(out, report);
+	return 0;
+}
+
+static int method_clear(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+			struct err *e KEDGE_UNUSED)
+{
+	struct disks *d = disks_of(api);
+
+	d->own.must_clear = true;
+	pack_map(out);
+	pack_kv_u64(out, "cleared", d->own.errors.count);
+	pack_end(out);
+	return 0;
+}
+
+static const struct method methods[] = {
+	{"node.disks", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .read = method_show},
+	{"node.clear_disk_errors", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
+	 .read = method_clear},
+	{0},
+};
+
+static bool step(struct api *api)
+{
+	usec_t now = clock_boottime();
+
+	disks_probe_step(api, now);
+	disks_evacuation_step(api, now);
+	return false;
+}
+
+static void close_disks(struct api *api)
+{
+	disks_of(api)->is_closed = true;
+}
+
+static void free_disks(struct api *api)
+{
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		node_report_forget(&disks_of(api)->reports[node]);
+}
+
+const struct feature disks_feature[] = {{
+	.state_bytes = sizeof(struct disks),
+	.methods = methods,
+	.alerts = disks_alerts,
+	.metrics = disks_metrics,
+	.find_alerts = disks_find_alerts,
+	.collect = disks_collect,
+	.step = step,
+	.close = close_disks,
+	.free = free_disks,
+	.on.frame = frame_cb,
+}};

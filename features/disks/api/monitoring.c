@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The alerts and metrics that follow from the nodes' reports. */
+#include "features/disks/api/disks.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { FAILING, ERRORS, FAILED, WARNING, DEGRADED, SLOW, NO_CHECKSUMS, UNKNOWN };
+
+#define REPLACE "replace it; `kedge node disks NAME` has details"
+
+const struct alert_type disks_alerts[] = {
+	[FAILING] = {.code = "disk-failing",
+		     .severity = ALERT_CRITICAL,
+		     .cause = "The disk with the node's replicas has had 32 errors. [Replicas and VMs leave "
+			      "it](../guides/disks.md#a-disk-that-keeps-failing) where they can.",
+		     .remedy = "drain the node and replace the disk; if the cause was another, run `kedge node disks "
+			       "NAME --clear`"},
+	[ERRORS] = {.code = "disk-errors",
+		    .severity = ALERT_WARNING,
+		    .cause = "In the last 24 hours, a block of a replica was corrupt or unreadable, or a write failed.",
+		    .remedy = "check the disk with `kedge node disks NAME`; --clear resets the count"},
+	[FAILED] = {.code = "disk-unhealthy",
+		    .severity = ALERT_CRITICAL,
+		    .cause = "A disk fails its SMART or NVMe health check, or md has marked it as faulty.",
+		    .remedy = REPLACE},
+	[WARNING] = {.code = "disk-warning",
+		     .severity = ALERT_WARNING,
+		     .cause = "A disk reports unreadable sectors, an extreme temperature, or 90% of its rated writes.",
+		     .remedy = "check its cooling, or plan to " REPLACE},
+	[DEGRADED] = {.code = "raid-degraded",
+		      .severity = ALERT_WARNING,
+		      .cause = "An md array lacks a disk, or is being rebuilt.",
+		      .remedy = "see /proc/mdstat on the node; add a new disk with `mdadm --add`"},
+	[SLOW] = {.code = "volumes-disk-slow",
+		  .severity = ALERT_WARNING,
+		  .cause = "Five times in a row, the fastest sync of a replica's metadata in 5 s has taken more than 1 "
+			   "s.",
+		  .remedy = "move VMs off the node, or check the disk with `kedge node disks NAME`"},
+	[NO_CHECKSUMS] =
+		{.code = "checksums-missing",
+		 .severity = ALERT_WARNING,
+		 .cause = "For 15 minutes, the node has made no progress in computing the checksums that its replicas "
+			  "lack.",
+		 .remedy = "free some space on the node, or repair unreadable blocks with `kedge volume verify`"},
+	[UNKNOWN] = {.code = "disk-health-unknown",
+		     .severity = ALERT_WARNING,
+		     .cause = "The timer that runs smartctl has not completed for an hour.",
+		     .remedy = "see `systemctl status kedge-smart.timer kedge-smart.service` on the node"},
+	{0},
+};
+
+/* The first ones are enum disk_reading. */
+enum { HEALTHY = DISK_READINGS, ERROR_COUNT, SYNC, UNCHECKED };
+
+const struct metric disks_metrics[] = {
+	{"kedge_disk_temperature_celsius", "gauge", "The disk's temperature.", .labels = {"node", "device", "serial"}},
+	{"kedge_disk_wear_ratio", "gauge", "The share of its rated writes that the disk has used.",
+	 .labels = {"node", "device", "serial"}},
+	{"kedge_disk_bad_sectors", "gauge", "Reallocated sectors, or NVMe media errors.",
+	 .labels = {"node", "device", "serial"}},
+	{"kedge_disk_healthy", "gauge",
+	 "1 if the disk or md array reports no problem; absent if its health is unknown.",
+	 .labels = {"node", "device", "serial"}},
+	{"kedge_disk_errors", "gauge",
+	 "Bad blocks and failed writes of the node's replicas; the same for each disk below them.",
+	 .labels = {"node", "device", "serial"}},
+	{"kedge_disk_sync_duration_seconds", "gauge",
+	 "A recent sync of a replica's metadata; the same for each disk below the replicas.",
+	 .labels = {"node", "device", "serial"}},
+	{"kedge_node_unchecked_bytes", "gauge", "Bytes of the node's replicas that may have no checksums yet.",
+	 .labels = {"node"}},
+	{0},
+};
+
+struct device_view {
+	char name[NAME_BYTES_MAX], serial[NAME_BYTES_MAX], problem[REASON_BYTES_MAX];
+	enum disk_state state;
+};
+
+static struct device_view view_of(const struct msgpack_object *device)
+{
+	struct device_view v = {0};
+	char health[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(device, "name"), v.name, sizeof v.name);
+	(void)unpack_str(unpack_key(device, "serial"), v.serial, sizeof v.serial);
+	(void)unpack_str(unpack_key(device, "problem"), v.problem, sizeof v.problem);
+	(void)unpack_str(unpack_key(device, "health"), health, sizeof health);
+	for (enum disk_state state = DISK_OK; state <= DISK_FAILED; state++)
+		if (strcmp(health, disk_state_names[state]) == 0)
+			v.state = state;
+	return v;
+}
+
+static bool is_set(const struct msgpack_object *map, const char *key)
+{
+	bool value = false;
+
+	return unpack_bool(unpack_key(map, key), &value) && value;
+}
+
+/* ---- alerts ---- */
+
+static void find_of_device(struct trouble_list *l, const struct store_node *node, struct device_view v)
+{
+	static const int codes[] = {[DISK_WARNING] = WARNING, [DISK_DEGRADED] = DEGRADED, [DISK_FAILED] = FAILED};
+	char instance[NAME_BYTES_MAX];
+	struct trouble *t;
+
+	if (v.state <= DISK_OK)
+		return;
+	t = trouble_add(l, &disks_alerts[codes[v.state]], node->name, "node %s: /dev/%s%s%s%s %s", node->name, v.name,
+			v.serial[0] ? " (serial number " : "", v.serial, v.serial[0] ? ")" : "", v.problem);
+	(void)snprintf(instance, sizeof instance, "%u-%.32s", node->node, v.name);
+	alert_key(t->code, instance, t->key);
+}
+
+static void find_of_volumes(struct trouble_list *l, const char *node, const struct msgpack_object *report)
+{
+	char disk[REASON_BYTES_MAX] = "the disk with its replicas";
+	uint64_t errors = 0;
+
+	(void)unpack_str(unpack_key(report, "volumes_disk"), disk, sizeof disk);
+	(void)unpack_u64(unpack_key(report, "errors"), &errors);
+	if (is_set(report, "is_failing"))
+		trouble_add(l, &disks_alerts[FAILING], node, "node %s: %s keeps failing (%llu errors)", node, disk,
+			    (unsigned long long)errors);
+	else if (is_set(report, "has_recent_errors"))
+		trouble_add(l, &disks_alerts[ERRORS], node, "node %s: %s has had bad blocks or failed writes (%llu)",
+			    node, disk, (unsigned long long)errors);
+	if (is_set(report, "is_slow"))
+		trouble_add(l, &disks_alerts[SLOW], node, "node %s: %s takes more than 1 s per sync", node, disk);
+	if (is_set(report, "lacks_checksums"))
+		trouble_add(l, &disks_alerts[NO_CHECKSUMS], node, "node %s cannot compute the missing checksums on %s",
+			    node, disk);
+	if (is_set(report, "is_smart_stale"))
+		trouble_add(l, &disks_alerts[UNKNOWN], node, "node %s: the health of its disks is not being checked",
+			    node);
+}
+
+/* The core's alerts about the data directory do not know its device. */
+static void name_state_disk(struct trouble_list *l, const char *node, const struct msgpack_object *report)
+{
+	char disk[REASON_BYTES_MAX];
+
+	for (size_t i = 0; i < l->n; i++) {
+		struct trouble *t = &l->v[i];
+
+		if ((t->code == &core_alerts[ALERT_DISK_SLOW] || t->code == &core_alerts[ALERT_DISK_UNRESPONSIVE]) &&
+		    strcmp(t->object, node) == 0 && unpack_str(unpack_key(report, "state_disk"), disk, sizeof disk))
+			(void)snprintf(t->text + strlen(t->text), sizeof t->text - strlen(t->text), "; the disk is %s",
+				       disk);
+	}
+}
+
+void disks_find_alerts(struct trouble_list *l)
+{
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		const struct msgpack_object *report = disks_report(l->api, id),
+					    *devices = unpack_key(report, "devices");
+		struct store_node node;
+
+		if (!report || !store_node(l->api->store, id, &node))
+			continue;
+		name_state_disk(l, node.name, report);
+		find_of_volumes(l, node.name, report);
+		for (size_t i = 0; i < unpack_count(devices); i++)
+			find_of_device(l, &node, view_of(unpack_at(devices, i)));
+	}
+}
+
+/* ---- metrics ---- */
+
+/* Nothing if @value is unknown. */
+static void put(struct buf *out, struct metric_sample sample, int metric, const struct msgpack_object *value,
+		double unit)
+{
+	if (!unpack_double(value, &sample.value))
+		return;
+	sample.metric = &disks_metrics[metric];
+	sample.value /= unit;
+	buf_append(out, &sample, sizeof sample);
+}
+
+static void collect_device(struct buf *out, struct metric_sample sample, const struct msgpack_object *report,
+			   const struct msgpack_object *device)
+{
+	struct device_view v = view_of(device);
+
+	memcpy(sample.labels[1], v.name, sizeof v.name);
+	memcpy(sample.labels[2], v.serial, sizeof v.serial);
+	for (int i = 0; i < DISK_READINGS; i++)
+		put(out, sample, i, unpack_key(device, disk_reading_names[i]), i == DISK_WEAR_PERCENT ? 100 : 1);
+	if (is_set(device, "has_volumes")) {
+		put(out, sample, ERROR_COUNT, unpack_key(report, "errors"), 1);
+		put(out, sample, SYNC, unpack_key(report, "sync_us"), USEC_PER_SEC);
+	}
+	sample.metric = &disks_metrics[HEALTHY];
+	sample.value = v.state == DISK_OK;
+	if (v.state != DISK_UNKNOWN)
+		buf_append(out, &sample, sizeof sample);
+}
+
+void disks_collect(struct api *api, struct buf *out)
+{
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		const struct msgpack_object *report = disks_report(api, id), *devices = unpack_key(report, "devices");
+		struct metric_sample sample = {0};
+		struct store_node node;
+
+		if (!report || !store_node(api->store, id, &node))
+			continue;
+		memcpy(sample.labels[0], node.name, sizeof node.name);
+		put(out, sample, UNCHECKED, unpack_key(report, "unchecked_bytes"), 1);
+		for (size_t i = 0; i < unpack_count(devices); i++)
+			collect_device(out, sample, report, unpack_at(devices, i));
+	}
+}

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Makes this node's report from its devices and from what the volume engine has seen. */
+#include "agent/host/host.h"
+#include "agent/service/service.h"
+#include "features/disks/api/disks.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#define DAY_SECONDS    (24LL * 60 * 60)
+#define FORGET_SECONDS (45 * DAY_SECONDS) /* without an error; a scrub has run by then */
+#define FAILING_ERRORS 32
+#define SMART_AGE_MAX  (3600 * USEC_PER_SEC)
+#define STALL_MAX      (900 * USEC_PER_SEC) /* of background work, until it is an alert */
+#define SLOW_SYNC      USEC_PER_SEC
+#define SLOW_SYNCS     5
+#define SYNC_AGE_MAX   (300 * USEC_PER_SEC)
+
+const char *const disk_state_names[] = {"unknown", "ok", "warning", "degraded", "failed"};
+const char *const disk_reading_names[] = {"temperature_celsius", "wear_percent", "bad_sectors"};
+
+struct probe {
+	uv_work_t work;
+	struct api *api;
+	struct disk_paths paths;
+	bool loads, saves, is_smart_stale;
+	struct disk_errors errors;
+	struct volumes_health engine;
+	struct disk_devices devices;
+};
+
+/* ---- on a worker ---- */
+
+/* The results are untouched without the file. */
+static void read_numbers(const char *path, uint64_t *ret_first, uint64_t *ret_second)
+{
+	struct buf text = {0};
+	char *rest;
+
+	if (file_read(path, NAME_BYTES_MAX, &text, NULL) == 0) {
+		buf_append(&text, "", 1);
+		*ret_first = strtoull((char *)text.data, &rest, 10);
+		*ret_second = strtoull(rest, NULL, 10);
+	}
+	buf_free(&text);
+}
+
+static usec_t smart_checked_at(const char *dir)
+{
+	char path[PATH_BYTES_MAX + 32];
+	uint64_t seconds = 0, unused;
+
+	(void)snprintf(path, sizeof path, "%s/.checked", dir);
+	read_numbers(path, &seconds, &unused);
+	return seconds * USEC_PER_SEC;
+}
+
+static void probe_run(uv_work_t *work)
+{
+	struct probe *p = work->data;
+	char path[PATH_BYTES_MAX + 32], text[NAME_BYTES_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/volumes/.errors", p->paths.data_dir);
+	(void)snprintf(text, sizeof text, "%llu %llu\n", (unsigned long long)p->errors.count,
+		       (unsigned long long)p->errors.last_sec);
+	if (p->loads)
+		read_numbers(path, &p->errors.count, &p->errors.last_sec);
+	else if (p->saves && file_replace(path, text, strlen(text), 0600, NULL) < 0)
+		p->saves = false;
+	p->is_smart_stale = p->paths.smart && smart_checked_at(p->paths.smart) + SMART_AGE_MAX < clock_boottime();
+	if (p->is_smart_stale)
+		p->paths.smart = NULL;
+	disk_devices_find(&p->paths, &p->devices);
+}
+
+/* ---- the report ---- */
+
+static void name_device(const struct disk_device *d, struct buf *ret)
+{
+	buf_printf(ret, "%s/dev/%s", ret->len ? " or " : "", d->name);
+	if (d->serial[0])
+		buf_printf(ret, " (serial number %s)", d->serial);
+}
+
+static void name_holders(const struct disk_devices *all, bool of_volumes, char ret[REASON_BYTES_MAX])
+{
+	struct buf text = {0};
+
+	for (const struct disk_device *d = all->v; d < all->v + all->n; d++)
+		if (of_volumes ? d->has_volumes : d->has_state)
+			name_device(d, &text);
+	buf_append(&text, "", 1);
+	text_fit(ret, REASON_BYTES_MAX, (char *)text.data);
+	buf_free(&text);
+}
+
+static void pack_text(struct pack *p, const char *key, const char *text)
+{
+	pack_kv_str(p, key, text[0] ? text : NULL);
+}
+
+static void pack_reading(struct pack *p, const char *key, int64_t value)
+{
+	pack_key(p, key);
+	if (value < 0)
+		pack_nil(p);
+	else
+		pack_u64(p, (uint64_t)value);
+}
+
+static void pack_device(const struct disk_device *d, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "name", d->name);
+	pack_text(p, "model", d->model);
+	pack_text(p, "serial", d->serial);
+	pack_kv_bool(p, "has_volumes", d->has_volumes);
+	pack_kv_bool(p, "has_state", d->has_state);
+	pack_kv_str(p, "health", disk_state_names[d->state]);
+	pack_text(p, "problem", d->problem);
+	for (int i = 0; i < DISK_READINGS; i++)
+		pack_reading(p, disk_reading_names[i], d->readings[i]);
+	pack_end(p);
+}
+
+static long long seconds_since(const struct disk_errors *errors)
+{
+	return llabs((long long)(clock_wall() / USEC_PER_SEC - errors->last_sec));
+}
+
+static void pack_report(const struct disks *d, const struct probe *probe, usec_t now, struct pack *p)
+{
+	bool has_sync = d->own.sync_at && now - d->own.sync_at < SYNC_AGE_MAX;
+	char holders[REASON_BYTES_MAX];
+
+	pack_map(p);
+	name_holders(&probe->devices, true, holders);
+	pack_text(p, "volumes_disk", holders);
+	name_holders(&probe->devices, false, holders);
+	pack_text(p, "state_disk", holders);
+	pack_kv_u64(p, "errors", d->own.errors.count);
+	pack_kv_bool(p, "has_recent_errors", d->own.errors.count && seconds_since(&d->own.errors) < DAY_SECONDS);
+	pack_kv_bool(p, "is_failing", d->is_failing);
+	pack_reading(p, "sync_us", has_sync ? (int64_t)d->own.sync : -1);
+	pack_kv_bool(p, "is_slow", has_sync && d->own.slow_syncs >= SLOW_SYNCS);
+	pack_kv_u64(p, "unchecked_bytes", probe->engine.unchecked);
+	pack_kv_bool(p, "lacks_checksums", now - d->own.progress_at > STALL_MAX);
+	pack_kv_bool(p, "is_smart_stale", probe->is_smart_stale && now - d->own.opened_at > STALL_MAX);
+	pack_key(p, "devices");
+	pack_array(p);
+	for (size_t i = 0; i < probe->devices.n; i++)
+		pack_device(&probe->devices.v[i], p);
+	pack_end(p);
+	pack_end(p);
+}
+
+/* ---- on the loops ---- */
+
+static void take_health_cb(void *core_api, void *ret)
+{
+	*(struct volumes_health *)ret = volumes_take_health(((struct api *)core_api)->volumes);
+}
+
+static void set_failing_cb(void *core_api, void *is_failing)
+{
+	volumes_set_failing(((struct api *)core_api)->volumes, *(bool *)is_failing);
+}
+
+static void account(struct disks *d, const struct volumes_health *engine, bool has_level, usec_t now)
+{
+	if (d->own.must_clear || seconds_since(&d->own.errors) > FORGET_SECONDS)
+		d->own.errors = (struct disk_errors){0};
+	d->own.must_clear = false;
+	if (engine->errors)
+		d->own.errors = (struct disk_errors){d->own.errors.count + engine->errors, clock_wall() / USEC_PER_SEC};
+	if (engine->fastest_sync) {
+		d->own.sync = engine->fastest_sync;
+		d->own.sync_at = now;
+		d->own.slow_syncs = engine->fastest_sync > SLOW_SYNC ? d->own.slow_syncs + 1 : 0;
+	}
+	if (!has_level || engine->unchecked == 0 || engine->unchecked != d->own.unchecked)
+		d->own.progress_at = now;
+	d->own.unchecked = engine->unchecked;
+	d->is_failing = has_level && d->own.errors.count >= FAILING_ERRORS;
+}
+
+static void probe_done(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct probe *p = work->data;
+	struct disks *d = disks_of(p->api);
+	usec_t now = clock_boottime();
+	struct buf report = {0};
+
+	if (p->loads)
+		d->own.errors = p->errors;
+	if (p->loads || p->saves)
+		d->own.saved = p->errors;
+	d->own.is_loaded = true;
+	d->own.is_probing = false;
+	if (!d->is_closed) {
+		core_call(p->api->core, take_health_cb, &p->engine);
+		account(d, &p->engine, store_level(p->api->store) >= FEATURE_DEVICE_HEALTH, now);
+		core_call(p->api->core, set_failing_cb, &d->is_failing);
+		pack_report(d, p, now, &(struct pack){.out = &report});
+		disks_publish(p->api, &report);
+	}
+	buf_free(&report);
+	free(p);
+}
+
+void disks_probe_step(struct api *api, usec_t now)
+{
+	struct disks *d = disks_of(api);
+	struct probe *p;
+
+	if (d->own.is_probing || (now < d->own.next_probe && !d->own.must_clear))
+		return;
+	if (!d->own.is_loaded)
+		d->own.opened_at = now;
+	d->own.next_probe = now + DISKS_EVERY;
+	d->own.is_probing = true;
+	p = xcalloc(1, sizeof *p);
+	*p = (struct probe){.work.data = p,
+			    .api = api,
+			    .paths = {"/sys", api->dir, getenv("KEDGE_SMART_DIR")},
+			    .loads = !d->own.is_loaded,
+			    .saves = memcmp(&d->own.errors, &d->own.saved, sizeof d->own.saved) != 0,
+			    .errors = d->own.errors};
+	CHECK(service_queue_work(api->loop, &p->work, probe_run, probe_done) == 0);
+}

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge node disks`. */
+#include "cli/feature.h"
+#include "cli/placement.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static void add_reading(struct table *t, const struct msgpack_object *device, const char *key, const char *unit)
+{
+	uint64_t value;
+
+	if (unpack_u64(unpack_key(device, key), &value))
+		table_cell(t, "%" PRIu64 "%s", value, unit);
+	else
+		table_cell(t, "-");
+}
+
+static void print_report(const struct msgpack_object *report)
+{
+	static const char *const titles[] = {"DEVICE", "MODEL", "SERIAL", "HOLDS", "TEMP", "WEAR", "HEALTH", "PROBLEM"};
+	static const char *const holds[] = {"-", "state", "volumes", "volumes, state"};
+	const struct msgpack_object *devices = unpack_key(report, "devices");
+	uint64_t unchecked = number_of(report, "unchecked_bytes");
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; i < unpack_count(devices); i++) {
+		const struct msgpack_object *device = unpack_at(devices, i);
+
+		table_text_cell(&t, device, "name");
+		table_text_cell(&t, device, "model");
+		table_text_cell(&t, device, "serial");
+		table_cell(&t, "%s", holds[2 * flag_of(device, "has_volumes") + flag_of(device, "has_state")]);
+		add_reading(&t, device, "temperature_celsius", " C");
+		add_reading(&t, device, "wear_percent", "%");
+		table_text_cell(&t, device, "health");
+		table_text_cell(&t, device, "problem");
+	}
+	table_print(&t, "");
+	(void)printf("\nerrors in replicas: %" PRIu64 "%s\n", number_of(report, "errors"),
+		     flag_of(report, "is_failing") ? " (the disk keeps failing)" : "");
+	if (unchecked)
+		(void)printf("checksums: missing for up to %" PRIu64 " MiB\n", ((unchecked - 1) >> 20) + 1);
+	else
+		(void)printf("checksums: complete\n");
+}
+
+static void print_cleared(const struct msgpack_object *result)
+{
+	(void)printf("errors cleared: %" PRIu64 "\n", number_of(result, "cleared"));
+}
+
+static int node_disks(const struct args *args, struct err *e)
+{
+	const char *node = args->n_words > 0 ? args->words[0] : NULL;
+
+	if (option_flag(args, "--clear"))
+		return ask_and_print(args, "node.clear_disk_errors", node ? "node" : NULL, node, print_cleared, e);
+	return ask_and_print(args, "node.disks", node ? "node" : NULL, node, print_report, e);
+}
+
+static const struct command disk_commands[] = {
+	{"node disks", "[NODE] [--clear]", "show the health of a node's disks",
+	 "The health is unknown without smartmontools, and for disks without SMART. --clear resets the count\n"
+	 "of errors, so that a node whose disk kept failing gets replicas again.",
+	 "--clear", 1 | MAY_LACK_LAST, node_disks},
+	{0},
+};
+
+static const struct cli_group groups[] = {{disk_commands, .before = "node devices"}, {0}};
+static const struct cli_option options[] = {{.name = "--clear"}, {0}};
+
+const struct cli_feature disks_cli[] = {{.groups = groups, .options = options}};
