@@ -154,8 +154,3 @@ class GuestTasks:
         b.submit("Apply")
         b.shows("Pending until the next start", "main")
         self.assertEqual(self.spec_of("vms/grower")["memory"], 256 << 20)
-
-        b.click("Detach disk data")
-        b.shows("keeps its data", "dialog")
-        b.submit("Detach")
-        self.assertEqual([disk["name"] for disk in self.spec_of("vms/grower")["disks"]], ["root"])

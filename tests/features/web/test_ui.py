@@ -374,7 +374,12 @@ class Pages(UiCase):
         self.addCleanup(c.delete, "office")
         before = c.command(1, "get", "vm", "office").stdout
         self.log_in()
-        b.go("vms/office/hardware")
+        b.go("vms/office")
+        for description in ("front desk", ""):
+            b.click("Edit")
+            b.submit("Save", description=description)
+            b.wait(lambda: b.text(".heading .lead") == description, "the description changes")
+        b.click("Hardware")
         for text in ("Firmware UEFI, secure boot, TPM 2.0", "Devices SATA and e1000e", "Passthrough dongle"):
             b.shows(text, "main")
         for part in ("processors", "memory", "firmware", "devices", "boot order", "passthrough", "disk root"):
@@ -391,6 +396,21 @@ class Pages(UiCase):
         self.assertEqual(c.vm(1, "office")["cdrom"], ["none"])
         c.command(1, "vm", "set", "office", "cdrom=")
         self.assertEqual(c.command(1, "get", "vm", "office").stdout, before)
+
+    def test_a_detached_disk_is_attached_again(self):
+        b = self.b
+        self.define("swapped")
+        self.log_in()
+        b.go("vms/swapped/hardware")
+        b.click("Detach disk root")
+        b.shows("keeps its data", "dialog")
+        b.submit("Detach")
+        b.click("Add disk")
+        b.fill("volume", "swapped.root")
+        b.click("Add")
+        b.shows("reuses the existing volume swapped.root", "dialog")
+        b.submit("Apply")
+        b.shows("disk1 4 MiB", "main")
 
     def test_container_and_log(self):
         b, c = self.b, self.c

@@ -80,7 +80,7 @@ const WORDINGS: Record<string, Wording> = {
     text: 'Its VMs may then start elsewhere. If the machine is in fact running, they can run twice and corrupt their data.',
   },
   'node.remove': {
-    isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
+    label: 'Remove node', isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
     text: 'The node leaves the cluster permanently. To use the machine again, reset it and join it as a new node.',
   },
   'job.cancel': {

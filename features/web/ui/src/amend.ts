@@ -10,6 +10,7 @@ import { words } from './format';
 import { merge } from './merge';
 import { effectsView } from './outcome';
 import { askFor, Fields, Operation } from './prompt';
+import { reload } from './query';
 import { invalidate } from './state';
 import { Change, Doc, Kind, Plan, Resource, Schema } from './types';
 
@@ -40,7 +41,7 @@ export async function save({ kind, name, spec, pinned }: Subject, fields: Doc, a
     const { merged, conflicts } = merge([spec, { ...spec, ...fields }, current], kind.schema);
     if (pinned && conflicts.length === 0 && !isEqual(spec[pinned], current[pinned])) conflicts.push(pinned);
     if (conflicts.length > 0) {
-      invalidate();
+      await reload(kind, name);
       throw new ApiError(412, 'conflict', `Someone else has changed ${conflicts.join(', ')} of ${name}. Nothing was applied. Cancel, and check the new value.`);
     }
     const options = { json: merged, headers: etag ? { 'If-Match': etag } : undefined };
@@ -48,6 +49,7 @@ export async function save({ kind, name, spec, pinned }: Subject, fields: Doc, a
       const plan = await call<Preview>('PUT', `${url}?dry_run=true`, options);
       if (!accepts(plan)) return plan;
       await call('PUT', url, options);
+      await reload(kind, name); // the next dialog starts from it
       invalidate();
       toast(`Updated ${words(kind.kind)} ${name}`, false, url);
       return undefined;
@@ -57,8 +59,9 @@ export async function save({ kind, name, spec, pinned }: Subject, fields: Doc, a
   }
 }
 
-function hasConsequences({ effects, warning, changes }: Preview): boolean {
-  return !!effects?.length || !!warning || changes.some(change => change.restart || change.taken?.length);
+function consequencesOf({ effects = [], warning, changes }: Preview): string[] {
+  return [...effects.map(({ effect, kind, name }) => `${effect} ${kind} ${name}`), ...warning ? ['warning'] : [],
+    ...changes.flatMap(({ taken = [] }) => taken.map(({ volume }) => `reuse ${volume}`))];
 }
 
 export function amend(subject: Subject, amendment: Amendment): void {
@@ -72,7 +75,8 @@ export function amend(subject: Subject, amendment: Amendment): void {
       return isCurrent && h('div.outcome', { role: 'status' }, amendment.fields && shown?.changes.map(changeView), effectsView(shown));
     },
     submit: async values => {
-      shown = await save(subject, amendment.change(values), plan => !hasConsequences(plan) || JSON.stringify(plan) === JSON.stringify(shown));
+      const seen = shown && isCurrent ? consequencesOf(shown) : [];
+      shown = await save(subject, amendment.change(values), plan => consequencesOf(plan).every(consequence => seen.includes(consequence)));
       previewed = fingerprint(values);
       return shown && STAY_OPEN;
     },

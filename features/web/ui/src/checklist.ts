@@ -3,7 +3,7 @@
 import { site } from './api';
 import { Child, h } from './dom';
 import { preference, setPreference } from './preferences';
-import { images, resources } from './query';
+import { definitions, images } from './query';
 import { listOf } from './route';
 import { hasRole, kindNamed } from './state';
 import { taskButton } from './tasks';
@@ -12,12 +12,10 @@ import { button, card, icon, soft } from './widgets';
 
 type Step = [name: string, reason: string, isDone: boolean | undefined, control: Child];
 
-let isComplete = false;
-
 /** Undefined until that is known. */
 function exists(name: string, test: (object: Resource) => unknown = () => true): boolean | undefined {
   const kind = kindNamed(name);
-  return kind && resources(kind).data?.some(test);
+  return kind && definitions(kind)?.some(test);
 }
 
 function steps(): Step[] {
@@ -31,10 +29,10 @@ function steps(): Step[] {
 
 export function checklist({ id, quorum }: Status): Child {
   const key = `checklist.${id}`;
-  if (isComplete || site || !quorum || !hasRole('admin') || preference(key)) return null;
+  if (site || !quorum || !hasRole('admin') || preference(key)) return null;
   const all = steps(), done = all.filter(([, , isDone]) => isDone).length;
-  isComplete = done === all.length;
-  if (isComplete || all.some(([, , isDone]) => isDone === undefined)) return null;
+  if (done === all.length) setPreference(key, 'done');
+  if (done === all.length || all.some(([, , isDone]) => isDone === undefined)) return null;
   return card(`First steps: ${done} of ${all.length} done`, button('Hide', () => setPreference(key, 'hidden'), { class: 'small plain' }),
     h('ul.checklist', {}, all.map(([name, reason, isDone, control]) =>
       h('li', {}, h('p', {}, h('b', {}, name), soft(reason)), isDone ? h('span.done', {}, icon('done'), 'Done') : control))));

@@ -59,7 +59,7 @@ function diffView(change: Change): Child {
       h('td', {}, h('code', {}, field)),
       h('td.text', {}, from !== null && h('del', {}, from)),
       h('td.text', {}, to !== null && h('ins', {}, to)),
-      h('td', {}, TAKES_EFFECT[counts] ?? counts))))));
+      h('td', {}, field.startsWith('template.') ? 'in new members' : TAKES_EFFECT[counts] ?? counts))))));
 }
 
 export function changeView(change: Change): VNode {

@@ -3,7 +3,7 @@
 import { site } from './api';
 import { Child } from './dom';
 import { title } from './format';
-import { query, read } from './query';
+import { query, read, versionOf } from './query';
 import { href } from './route';
 import { canRead, hasRole, isMember, state } from './state';
 import { Resource } from './types';
@@ -81,9 +81,8 @@ export function firstOf(pages: Entry[]): string {
 }
 
 export function isHub(): boolean {
-  const version = state.events.filter(event => event.kind === 'fleet-site').pop()?.id ?? 0;
   const load = (): Promise<{ resources: Resource[] }> => read('resource.list', { kind: 'fleet-site', limit: 1 });
-  return !site && !!query('hub', 60e3, load, version).data?.resources.length;
+  return !site && !!query('hub', 60e3, load, versionOf('fleet-site')).data?.resources.length;
 }
 
 export function sectionTabs(segment: string): Child {

@@ -8,6 +8,7 @@ import { Doc, Failover, Image, Job, Kind, Network, Project, Resource, Top } from
 
 const INTERVAL_MIN_MS = 500;
 const AFTER_ERROR_MS = 15e3;
+const DEFINITIONS_MS = 3600e3;
 const UNUSED_MS = 120e3;
 
 export interface Query<T> { data?: T; error?: string }
@@ -61,7 +62,7 @@ export function read<T>(method: string, parameters: Doc = {}): Promise<T> {
   return rpc<T>(method, { ...parameters, stale: isStale() });
 }
 
-export async function listAll(kind: Kind): Promise<Resource[]> {
+async function listAll(kind: Kind): Promise<Resource[]> {
   const all: Resource[] = [];
   for (let after: string | null = ''; after !== null;) {
     const search = new URLSearchParams({ stale: String(isStale()), ...after && { after } });
@@ -76,8 +77,24 @@ export function resources(kind: Kind): Query<Resource[]> {
   return canRead(kind) ? query(kind.path, 10e3, () => listAll(kind)) : { data: [] };
 }
 
+/** Changes with each event about an object of `kind`. */
+export function versionOf(kind: string): number {
+  return state.events.filter(event => event.kind === kind).pop()?.id ?? 0;
+}
+
+/** Like resources(), but their status may be old. It makes few requests, which the audit trail records for some kinds. */
+export function definitions(kind: Kind): Resource[] | undefined {
+  return query(`definitions ${kind.kind}`, DEFINITIONS_MS, () => listAll(kind), versionOf(kind.kind)).data;
+}
+
 export function resource(kind: Kind, name: string): Query<Resource> {
   return query(`${kind.path}/${name}`, 10e3, () => call('GET', `${path(kind.path, name)}?stale=${isStale()}`));
+}
+
+/** Resolves when resource() returns the current definition. */
+export async function reload(kind: Kind, name: string): Promise<void> {
+  const entry = cache.get(`${kind.path}/${name}`);
+  if (entry) entry.data = await call('GET', path(kind.path, name)).catch(() => entry.data);
 }
 
 export function networks(): Query<Network[]> {

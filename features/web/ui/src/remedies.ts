@@ -50,7 +50,8 @@ function shortcut({ code, object }: Alert): Child {
 export function remedyView(alert: Alert, status: Status, page: string | undefined, hasLink: boolean): Child {
   const remedy = alert.remedy ?? '', commands = commandsIn(remedy);
   const control = (command: string): Child => controlFor(command, alert.object, status);
-  const isCovered = (command: string): boolean => !!control(command) || (!!page && SHOWS_OBJECT.test(command));
+  // Options such as --accept-data-loss come with precautions, which must stay visible.
+  const isCovered = (command: string): boolean => (!command.includes(' --') && !!control(command)) || (!!page && SHOWS_OBJECT.test(command));
   const advice = remedy.split('; ').filter(clause => !clause.includes('`kedge ') || !commandsIn(clause).every(isCovered)).join('; ');
   const text = (words: string): Child => h('p', {}, withCode(capitalize(words)), ' ', commandsIn(words).length === 1 && copyButton(`kedge ${commandsIn(words)[0]}`));
   return h('div.remedy', {}, advice && text(advice), h('div.actions', {},

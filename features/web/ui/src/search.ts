@@ -5,7 +5,7 @@ import { closeDialog, openDialog } from './dialog';
 import { h } from './dom';
 import { words } from './format';
 import { pagesOf, sections } from './navigation';
-import { listAll, namesOf, query } from './query';
+import { definitions, namesOf } from './query';
 import { go, href, pageOf } from './route';
 import { canRead, state } from './state';
 import { offeredTasks } from './tasks';
@@ -13,7 +13,6 @@ import { Labels } from './types';
 import { empty, labelText, soft } from './widgets';
 
 const RESULTS_MAX = 12;
-const LISTS_MAX_AGE_MS = 30e3;
 
 const VM_TABS: [tab: string, label: string, keywords: string][] = [
   ['screen', 'Console', 'screen vnc serial'], ['hardware', 'Hardware', 'add grow resize disk memory cpu nic cd-rom cdrom iso eject boot'],
@@ -32,7 +31,7 @@ function objects(): Result[] {
     ...vms.map(vm => result('vm', vm.name, `${vm.description ?? ''} ${vm.answers_at ?? ''} ${labelText(vm.labels)}`, vm.state)),
     ...nodes.map(node => result('node', node.name, node.address, node.state)),
     ...['image', 'network'].flatMap(kind => namesOf(kind).map(name => result(kind, name))),
-    ...others.flatMap(kind => (query(`search ${kind.kind}`, LISTS_MAX_AGE_MS, () => listAll(kind), state.changedAt).data ?? [])
+    ...others.flatMap(kind => (definitions(kind) ?? [])
       .map(({ name, spec }) => result(kind.kind, name, `${spec.description ?? ''} ${labelText(spec.labels as Labels)}`))),
     ...volumes.map(volume => result('volume', volume.name, volume.description ?? '')),
   ];

@@ -9,6 +9,7 @@ const SILENCE_MS = 4000; // the server sends something every 2 s
 const GIVE_UP_MS = 12e3; // longer, so that a large status can still arrive over a slow link
 const RETRY_MS = 1000;
 const SITE_POLL_MS = 2000;
+const HIDDEN_POLL_MS = 60e3;
 const ROLES_MS = 30e3;
 export const EVENTS_MAX = 1000;
 
@@ -165,7 +166,12 @@ async function pollSite(): Promise<void> {
     Object.assign(state, { isLive: false, notice: messageOf(error) });
     redraw();
   }
-  timers = [setTimeout(pollSite, SITE_POLL_MS)];
+  pollSiteSoon();
+}
+
+/** A tab in the background spares the site's uplink. */
+function pollSiteSoon(): void {
+  timers = [setTimeout(() => document.hidden && Date.now() < state.heardAt + HIDDEN_POLL_MS ? pollSiteSoon() : pollSite(), SITE_POLL_MS)];
 }
 
 function watch(): void {

@@ -66,7 +66,7 @@ function certificateTable(rows: Certificate[]): Child {
     id: 'certificates', rows, key: row => `${row.kind} ${row.name} ${row.id}`, empty: 'No certificates.',
     columns: [
       { title: 'Name', cell: row => h('b', {}, row.name), value: row => row.name, class: 'text' },
-      { title: 'Kind', cell: row => row.kind, value: row => row.kind },
+      { title: 'Kind', cell: row => row.kind, value: row => row.kind, class: 'wide' },
       { title: 'Role', cell: row => [row.role, row.project && soft(` in ${row.project}`)], value: row => row.role ?? '', class: 'wide' },
       { title: 'ID', cell: row => row.id ? h('code', {}, row.id.slice(0, 16)) : row.kind === 'user' && soft('all unlisted'), class: 'wide' },
       { title: 'Expires', cell: row => day(row.expires), value: row => row.expires ?? '' },

@@ -59,7 +59,7 @@ function nodeTable(rows: NodeState[]): Child {
 
 function content(status: Status): Child {
   if (status.state === 'off') {
-    return note('warn', 'Encryption at rest is off. Define key providers, then run kedge encryption enable, which shows the recovery key.');
+    return note('warn', 'Encryption at rest is off. Define key providers, then run ', h('code', {}, 'kedge encryption enable'), ', which shows the recovery key.');
   }
   const groups = status.require.map(group => group['any-of'].join(' or '));
   return [

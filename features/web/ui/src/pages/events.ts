@@ -37,7 +37,7 @@ export function eventsPage(): Page {
         { title: 'Time', cell: event => soft(time(event.time)), value: event => event.id },
         { title: 'Kind', cell: event => event.kind, value: event => event.kind, class: 'wide' },
         { title: 'Object', cell: objectOf, value: event => event.object },
-        { title: 'Event', cell: event => withLocalTimes(event.text), value: event => event.text, class: 'text' },
+        { title: 'Event', cell: event => withLocalTimes(event.text), value: event => event.text, class: 'text long' },
       ],
     }))],
   };

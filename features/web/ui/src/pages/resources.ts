@@ -74,7 +74,8 @@ export function definitionTab(kind: Kind, name: string, tab: string): { label: [
 /** `columns` follow the name. */
 export function resourceTable(kind: Kind, columns: Column<Resource>[]): Child {
   return h('section.card', {}, loaded(resources(kind), rows => table({
-    id: kind.kind, rows, key: row => row.name, hasFilter: true, empty: `There are no ${words(kind.path)}.`,
+    id: kind.kind, rows, key: row => row.name, hasFilter: true,
+    empty: kind.kind === 'web-server' ? 'All nodes use the default settings.' : `There are no ${words(kind.path)}.`,
     columns: [{ title: 'Name', cell: row => link(kind.kind, row.name), value: row => row.name }, ...projectColumns(rows), ...columns],
   })));
 }

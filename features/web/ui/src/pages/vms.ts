@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of VMs, and the page of one.
 import { actionButtons, canWrite, createButton, deleteButton } from '../actions';
-import { subjectOf } from '../amend';
+import { amend, pick, Subject, subjectOf } from '../amend';
 import { backupsTab, restoreProgress } from '../backup/vm';
 import { charts } from '../charts';
 import { Console, Screen, SerialConsole } from '../console';
@@ -19,7 +19,7 @@ import { timeline } from '../timeline';
 import { Kind, Status, Vm } from '../types';
 import { firewallSummary, firewallTab } from '../vm/firewall';
 import { firmwareText, hardwareTab } from '../vm/hardware';
-import { card, facts, heading, icon, labels, labelText, link, linkBar, loaded, note, notFound, soft, tabs } from '../widgets';
+import { card, changeButton, facts, heading, icon, labels, labelText, link, linkBar, loaded, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { definitionTab } from './resources';
 import { standbyNote } from './site';
@@ -70,13 +70,23 @@ export function vmsPage(kind: Kind): Page {
   };
 }
 
+function editDetails(subject: Subject): void {
+  amend(subject, {
+    title: `Details of ${subject.name}`, initial: subject.spec, change: values => values,
+    fields: () => pick(subject.kind.schema, {
+      description: { description: '' }, 'on-shutdown': {}, protect: { 'x-kedge-computed': false, description: 'refuse to delete the VM or detach its disks' },
+      labels: { description: 'backup policies and load balancers select VMs by their labels' },
+    }),
+  });
+}
+
 function summary(kind: Kind, vm: Vm, status: Status): Child {
   const history = failovers(vm.name).data ?? [], object = vm.deleting ? undefined : resource(kind, vm.name).data;
   const nics = (vm.networks ?? []).map(nic => h('div', {}, nic.network, ' ', soft(nic.address)));
   const { image, digest } = vm.container ?? {};
   return h('div.columns.reversed', {},
     h('div', {},
-      card('Details', null, facts([
+      card('Details', object && canWrite('vm') && changeButton('Edit', () => editDetails(subjectOf(kind, object)), { class: 'small' }), facts([
         ['Node', vm.node && [vm.node, soft(` for ${age(vm.since)}`)]],
         ['Health', healthView(object)],
         ['Last exit', image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],

@@ -10,6 +10,7 @@ import { stateBadge, volumeState } from '../health';
 import { Fields } from '../prompt';
 import { images, networks } from '../query';
 import { pageOf } from '../route';
+import { state } from '../state';
 import { Doc, Json, Status, Vm } from '../types';
 import { badge, card, empty, joined, link, note, soft } from '../widgets';
 import { addButton, rowButtons } from './controls';
@@ -52,14 +53,15 @@ function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
 
 function addDisk(subject: Subject, vm: Vm, status: Status): void {
   const disks = itemsOf(subject.spec, 'disks'), NEW_VOLUME = 'A new volume';
-  const unused = status.volumes.filter(volume => !volume.vm && !volume.exported && volume.project === vm.project).map(volume => volume.name);
+  const unused = (): string[] =>
+    state.status?.volumes.filter(volume => !volume.vm && !volume.exported && volume.project === vm.project).map(volume => volume.name) ?? [];
   const isNew = ({ volume = NEW_VOLUME }: Doc): boolean => volume === NEW_VOLUME;
   amend(subject, {
     title: `Add a disk to ${vm.name}`, confirm: 'Add', required: ['name', 'size'],
     initial: { name: `disk${disks.length + 1}`, size: '10GiB', replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
     fields: values => pick(subject.kind.schema.properties?.disks, {
       name: { description: 'unique in this VM' },
-      volume: unused.length > 0 && { enum: [NEW_VOLUME, ...unused], default: NEW_VOLUME, description: 'an unused volume is attached with its data' },
+      volume: (unused().length > 0 || !isNew(values)) && { enum: [NEW_VOLUME, ...unused()], default: NEW_VOLUME, description: 'an unused volume is attached with its data' },
       ...isNew(values) && { size: {}, replicas: {}, image: { description: 'the initial content; without one, the disk is blank' } },
     }),
     change: values => ({ disks: [...disks, { ...values, volume: isNew(values) ? undefined : values.volume }] }),
