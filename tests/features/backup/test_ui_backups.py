@@ -199,6 +199,9 @@ class Backups(test_ui.UiCase):
         os.rename(path, path + ".away")
         b.click("Refresh")
         b.shows(MARKUP + ": No such file", "[data-points]")
+        b.go("backup-targets/odd")
+        b.click("Test")
+        b.shows("No such file", ".toast.bad")
         for address in ("backup-targets", "vms/%s/backups" % vm, "backups", "backup-policies", "repositories"):
             b.go(address)
             b.shows(MARKUP, "main")

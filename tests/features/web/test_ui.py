@@ -177,6 +177,15 @@ class Pages(UiCase):
         self.assertEqual(b.value("name"), "unsaved")
         b.fill("name", "")
 
+        self.define("interrupted")
+        b.go("vms/interrupted/hardware")
+        b.click("Edit memory")
+        b.fill("memory", "96MiB")
+        self.add_user("otto", "operator")
+        b.log_in("otto", PASSWORD)
+        b.submit("Save")
+        b.shows("Memory 96 MiB", "main")
+
     def test_yaml_preview(self):
         b = self.b
         self.define("by-yaml")
@@ -410,7 +419,7 @@ class Pages(UiCase):
         b.click("Add")
         b.shows("reuses the existing volume swapped.root", "dialog")
         b.submit("Apply")
-        b.shows("disk1 4 MiB", "main")
+        b.shows("root 4 MiB", "main")
 
     def test_container_and_log(self):
         b, c = self.b, self.c

@@ -55,16 +55,16 @@ function addDisk(subject: Subject, vm: Vm, status: Status): void {
   const disks = itemsOf(subject.spec, 'disks'), NEW_VOLUME = 'A new volume';
   const unused = (): string[] =>
     state.status?.volumes.filter(volume => !volume.vm && !volume.exported && volume.project === vm.project).map(volume => volume.name) ?? [];
+  const name = disks.map((_, i) => `disk${i + 2}`).find(free => !disks.some(disk => disk.name === free)) ?? 'disk1';
   const isNew = ({ volume = NEW_VOLUME }: Doc): boolean => volume === NEW_VOLUME;
   amend(subject, {
     title: `Add a disk to ${vm.name}`, confirm: 'Add', required: ['name', 'size'],
-    initial: { name: `disk${disks.length + 1}`, size: '10GiB', replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
+    initial: { name, size: '10GiB', replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
     fields: values => pick(subject.kind.schema.properties?.disks, {
-      name: { description: 'unique in this VM' },
       volume: (unused().length > 0 || !isNew(values)) && { enum: [NEW_VOLUME, ...unused()], default: NEW_VOLUME, description: 'an unused volume is attached with its data' },
-      ...isNew(values) && { size: {}, replicas: {}, image: { description: 'the initial content; without one, the disk is blank' } },
+      ...isNew(values) && { name: { description: 'unique in this VM' }, size: {}, replicas: {}, image: { description: 'the initial content; without one, the disk is blank' } },
     }),
-    change: values => ({ disks: [...disks, { ...values, volume: isNew(values) ? undefined : values.volume }] }),
+    change: values => ({ disks: [...disks, isNew(values) ? { ...values, volume: undefined } : { name, ...values }] }),
   });
 }
 
