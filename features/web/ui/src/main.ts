@@ -11,6 +11,7 @@ import { Page, segmentsOf } from './route';
 import { openSearch } from './search';
 import { documentTitle, hubLink, shell } from './shell';
 import { resume, state } from './state';
+import { hasOpenWizard, wizardsView } from './wizards';
 
 let address = '';
 let page: Page | undefined;
@@ -37,7 +38,7 @@ function view(): Child {
   document.title = documentTitle(page.title, status);
   const [segment = '', name] = segmentsOf(address);
   const content = h('div', { key: String(pagesOpened) }, !name && sectionTabs(segment), page.view(status));
-  return [shell(segment, status, session, content), overlays()];
+  return [shell(segment, status, session, content), wizardsView(), overlays()];
 }
 
 function navigate(): void {
@@ -57,7 +58,7 @@ function navigate(): void {
 addEventListener('hashchange', navigate);
 document.addEventListener('visibilitychange', redraw);
 addEventListener('beforeunload', event => {
-  if (uploads.size > 0 || page?.isDirty?.()) event.preventDefault();
+  if (uploads.size > 0 || hasOpenWizard() || page?.isDirty?.()) event.preventDefault();
 });
 addEventListener('keydown', event => {
   const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, select, dialog, .console .host');

@@ -12,18 +12,27 @@ import { download } from './operations';
 const POLL_MS = 1000;
 /** The browser holds a download in memory. */
 const DOWNLOAD_BYTES_MAX = 512 << 20;
+const FOLDER = 'M2.5 4.5h5l2 2h8v9h-15z', DOWNLOAD = 'M10 3v10M6 9l4 4 4-4M4 16.5h12';
 
 interface Entry { name: string; type: string; filesystem?: string; bytes?: number; modified?: string | null }
 interface Part { pending: boolean; next?: number; entries?: Entry[]; data?: string }
 
+function symbol(d: string): Child {
+  return h('svg.icon', { viewBox: '0 0 20 20', 'aria-hidden': 'true' }, h('path', { d }));
+}
+
+function directoriesFirst(a: Entry, b: Entry): number {
+  return Number(b.type === 'directory') - Number(a.type === 'directory') || a.name.localeCompare(b.name);
+}
+
 export function browse(point: Point): void {
-  let directory: string[] = [], entries: Entry[] = [], error = '', isBusy = false;
+  let directory: string[] = [], entries: Entry[] = [], error = '', saved = '', isBusy = false;
   const id = `files-${Date.now()}`;
 
   /** Stops when the dialog has been closed. */
   async function read(method: string, path: string[], use: (parts: Part[]) => void): Promise<void> {
     const parts: Part[] = [];
-    [isBusy, error] = [true, ''];
+    [isBusy, error, saved] = [true, '', ''];
     redraw();
     try {
       for (let offset: number | undefined = 0; offset !== undefined;) {
@@ -45,22 +54,26 @@ export function browse(point: Point): void {
   }
 
   const enter = (path: string[]): Promise<void> => read('backup.files', path, parts => {
-    [directory, entries] = [path, parts.flatMap(part => part.entries ?? [])];
+    [directory, entries] = [path, parts.flatMap(part => part.entries ?? []).sort(directoriesFirst)];
   });
-  const save = (name: string): Promise<void> => read('backup.fetch', [...directory, name], parts =>
-    download(name, ...parts.map(part => Uint8Array.from(atob(part.data ?? ''), c => c.charCodeAt(0)))));
+  const save = (name: string): Promise<void> => read('backup.fetch', [...directory, name], parts => {
+    download(name, ...parts.map(part => Uint8Array.from(atob(part.data ?? ''), c => c.charCodeAt(0))));
+    saved = name;
+  });
 
   function nameCell({ name, type, bytes: size = 0 }: Entry): Child {
-    if (type === 'directory') return button(name, () => enter([...directory, name]), { disabled: isBusy });
+    if (type === 'directory') return button([symbol(FOLDER), name], () => enter([...directory, name]), { disabled: isBusy });
     if (type !== 'file') return name;
     return size > DOWNLOAD_BYTES_MAX ? [name, h('small.detail', {}, 'use kedge backup fetch')]
-      : button(name, () => save(name), { disabled: isBusy, title: 'Download' });
+      : button([symbol(DOWNLOAD), name], () => save(name), { disabled: isBusy, title: 'Download' });
   }
 
-  openDialog(`Files of ${point.vm}`, () => h('form', { id },
+  openDialog(`Files of ${point.vm}`, () => h('form.files', { id },
     h('h2', {}, `Files of ${point.vm}, ${moment(point.time)}`),
-    h('p', {}, h('code', {}, `/${directory.join('/')}`)),
+    h('nav', { 'aria-label': 'Path' }, ['File systems', ...directory].map((name, i) =>
+      [i > 0 && '/', button(name, () => enter(directory.slice(0, i)), { disabled: isBusy })])),
     error && note('bad', error),
+    saved && note('good', `Downloaded ${saved}.`),
     isBusy && note('busy', 'Reading… The first request can take a minute.'),
     table({
       id: `files ${directory.join('/')}`, rows: entries, key: entry => entry.name, hasFilter: entries.length > 10, empty: isBusy ? '' : 'No files.',

@@ -23,7 +23,7 @@ const FREEZE: Schema = {
 const VOLUMES: Schema = {
   enum: [SAME_VOLUMES, ENCRYPTED, PLAIN], default: SAME_VOLUMES, description: 'encrypted volumes require an active encryption policy',
 };
-const COPY_TEXT = 'The copy is stopped. It has a new UUID, new MAC addresses and no static IP addresses. ' +
+export const COPY_TEXT = 'The copy is stopped. It has a new UUID, new MAC addresses and no static IP addresses. ' +
   'What is inside the guest, such as its host keys and its TPM, stays the same.';
 
 function describe(point: Point): string {
@@ -221,19 +221,29 @@ export function download(name: string, ...parts: BlobPart[]): void {
   setTimeout(() => URL.revokeObjectURL(url), 60e3);
 }
 
-export function downloadKey(target: string): void {
+/** Resolves to a message for the user. */
+export async function testTarget(name: string): Promise<string> {
+  const { nodes } = await rpc<{ nodes: { node: string; tested: boolean }[] }>('backup-target.test', { name });
+  const names = (tested: boolean): string => nodes.filter(row => row.tested === tested).map(row => row.node).join(', ');
+  return `The target ${name} passed the test on ${names(true)}.${names(false) && ` It was not tested on ${names(false)}.`}`;
+}
+
+export function keyAdvice(): Child {
+  return [
+    h('p', {}, h('strong', {}, 'If the cluster is lost, the backups cannot be read without this key. '),
+      'Store it outside the cluster and apart from the backups, for example in a password manager.'),
+    h('p', {}, 'Anyone who has the key and access to the storage can read all disks.'),
+  ];
+}
+
+/** Resolves to a message for the user. */
+export async function saveKey(target: string): Promise<string> {
   const file = `${state.status?.cluster}-${target}.key`;
-  askFor({
-    title: `Download the key of ${target}`, confirm: 'Download',
-    text: () => [
-      h('p', {}, h('strong', {}, 'If the cluster is lost, the backups cannot be read without this key. '),
-        'Store it outside the cluster and apart from the backups, for example in a password manager.'),
-      h('p', {}, 'Anyone who has the key and access to the storage can read all disks.'),
-    ],
-    submit: async () => {
-      download(file, `${(await rpc<{ key: string }>('backup.export_key', { name: target })).key}\n`);
-      invalidate();
-      toast(`Check that the browser has saved ${file}`);
-    },
-  });
+  download(file, `${(await rpc<{ key: string }>('backup.export_key', { name: target })).key}\n`);
+  invalidate();
+  return `Check that the browser has saved ${file}`;
+}
+
+export function downloadKey(target: string): void {
+  askFor({ title: `Download the key of ${target}`, confirm: 'Download', text: keyAdvice, submit: async () => toast(await saveKey(target)) });
 }

@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of all backups, their targets and policies, and the repositories that the targets hold.
 import { createButton } from '../actions';
+import { messageOf } from '../api';
 import { backupJobs, backups, Backups, BUILTIN, isOwn, listing, Listing, pageOfRepository, Repository, stateOf, subjectOf, targets, vmNamed, vmOf } from '../backup/data';
-import { downloadKey } from '../backup/operations';
+import { downloadKey, testTarget } from '../backup/operations';
 import { rebuild } from '../backup/rebuild';
 import { backupTable, clusterCell, jobsCard, pointsCard, refreshButton } from '../backup/tables';
 import { noTarget } from '../backup/vm';
+import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { bytes, capitalize, count, sum, title } from '../format';
 import { alertList } from '../health';
 import { href, Page, pageOf } from '../route';
 import { standbys } from '../site/data';
-import { hasRole, kindNamed } from '../state';
+import { hasRole } from '../state';
 import { Column, table } from '../table';
+import { taskButton } from '../tasks';
 import { Doc, Kind, Resource, Status } from '../types';
 import { badge, card, changeButton, empty, heading, link, loaded, note, soft, tile } from '../widgets';
 import { objectPage, resourceTable } from './resources';
@@ -58,11 +61,19 @@ export function backupsPage(): Page {
     title: 'Backups',
     view: status => [
       frame('backups', 'The newest point of each VM on each target, and when it was last tested.',
-        !!targets()?.length && createButton(kindNamed('backup-policy'))),
+        [backups().data?.some(row => row.points > 0) && taskButton('restore-file'), taskButton('set-up-backups', { class: 'primary' })]),
       alertList(status.alerts.filter(alert => alert.code === 'backup-key-not-exported'), status),
       loaded(backups(), rows => summary(rows, status)),
     ],
   };
+}
+
+function testButton(name: string): Child {
+  const test = async (): Promise<void> => {
+    toast(`Testing ${name}…`, false, name);
+    await testTarget(name).then(text => toast(text, false, name), error => toast(capitalize(messageOf(error)), true, name));
+  };
+  return hasRole('admin') && changeButton('Test', test, { 'aria-label': `Test ${name}` });
 }
 
 function keyButton(target: string): Child {
@@ -77,7 +88,7 @@ export function targetsPage(kind: Kind): Page {
     { title: 'Location', cell: location, value: location, class: 'text wide' },
     { title: 'Stored', cell: row => bytes(stored(row)), value: stored, class: 'number wide' },
     { title: 'Key', cell: row => row.status.key_saved ? badge('good', 'exported') : badge('warn', 'not exported') },
-    { title: '', cell: row => keyButton(row.name), class: 'number' },
+    { title: '', cell: row => h('div.actions', {}, testButton(row.name), keyButton(row.name)), class: 'number' },
   ];
   return {
     title: 'Backup targets',

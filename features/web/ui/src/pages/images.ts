@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Images with their uploads and downloads, and background jobs.
 import { canWrite, deleteButton, parameterForm } from '../actions';
-import { messageOf, path, rpc, upload } from '../api';
+import { messageOf, path, rpc, site, upload } from '../api';
 import { ask, toast } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { bytes } from '../format';
@@ -10,6 +10,7 @@ import { images, jobs, namesOf } from '../query';
 import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { projectColumns, table } from '../table';
+import { taskButton } from '../tasks';
 import { Image, Json } from '../types';
 import { badge, button, card, changeButton, heading, joined, link, loaded, time } from '../widgets';
 
@@ -21,12 +22,31 @@ const PROJECT_FIELD = { project: { 'x-kedge-computed': true } };
 /** Uploads continue while other pages are shown. */
 export const uploads = new Set<Upload>();
 
+/** An ISO keeps its suffix, which tells it from a disk. */
+export function imageNameOf(file: File | undefined): string {
+  return (file?.name ?? '').replace(/\.(qcow2|img|raw)$/, '').replace(/[^\w.-]+/g, '-').replace(/^(.{59}).*?(\.iso)?$/i, '$1$2');
+}
+
+/** Looks for the first volume descriptor of ISO 9660 or UDF. */
+export async function isIsoFile(file: File): Promise<boolean> {
+  return ['CD001', 'BEA01'].includes(await file.slice(32769, 32774).text());
+}
+
+/** Undefined if it is not known. */
+export function isIso({ name, format, iso }: Image & { iso?: boolean }): boolean | undefined {
+  return format === 'raw' && (/\.iso$/i.test(name) || iso);
+}
+
+export function uploadImage(name: string, file: File, project: Json, signal: AbortSignal, report: (sent: number) => void): Promise<boolean> {
+  const search = typeof project === 'string' ? `?${new URLSearchParams({ project })}` : '';
+  return upload(path('images', name) + search, file, signal, report);
+}
+
 async function startUpload(name: string, file: File, project: Json): Promise<void> {
   const job: Upload = { name, size: file.size, sent: 0, abort: new AbortController() };
   uploads.add(job);
   try {
-    const search = typeof project === 'string' ? `?${new URLSearchParams({ project })}` : '';
-    const isComplete = await upload(path('images', name) + search, file, job.abort.signal, sent => {
+    const isComplete = await uploadImage(name, file, project, job.abort.signal, sent => {
       job.sent = sent;
       redraw();
     });
@@ -42,7 +62,7 @@ function askForFile(): void {
   const owner = parameterForm([PROJECT], PROJECT_FIELD);
   let file: File | undefined, name = '', suggestion = '';
   const choose = (chosen: File | undefined): void => {
-    const next = (chosen?.name ?? '').replace(/\.(qcow2|img|raw|iso)$/, '').replace(/[^\w.-]+/g, '-').slice(0, 63);
+    const next = imageNameOf(chosen);
     if (name === suggestion) name = next;
     file = chosen;
     suggestion = next;
@@ -50,7 +70,7 @@ function askForFile(): void {
   ask({
     title: 'Upload an image', confirm: 'Upload',
     body: () => [
-      h('label.field', {}, 'File (raw or qcow2)',
+      h('label.field', {}, 'File (ISO, raw or qcow2)',
         h('input', { type: 'file', name: 'file', required: true, onchange: event => choose(event.target.files?.[0]) })),
       h('label.field', {}, 'Name', h('input', {
         name: 'name', required: true, value: name, pattern: '[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}', autocomplete: 'off',
@@ -58,7 +78,10 @@ function askForFile(): void {
       })),
       namesOf('project').length > 1 && owner.view(),
     ],
-    submit: async () => file && void startUpload(name, file, owner.values().project),
+    submit: async () => {
+      if (namesOf('image').includes(name)) throw new Error(`The image ${name} already exists. Choose another name.`);
+      if (file) void startUpload(name, file, owner.values().project);
+    },
   });
 }
 
@@ -94,13 +117,19 @@ export function uploadList(): Child {
       sent < size && button('Cancel', () => abort.abort(), { class: 'small' }))));
 }
 
+function imageActions(image: Image): Child {
+  const { name } = image, preset = { source: isIso(image) ? 'iso' : 'image', image: name };
+  return h('div.actions', {}, taskButton('create-vm', { 'aria-label': `Create VM from ${name}` }, preset),
+    deleteButton('image', name, { 'aria-label': `Delete ${name}` }));
+}
+
 function imageTable(rows: Image[]): Child {
   return table({
     id: 'images', rows, key: image => image.name, empty: 'No images. Add a cloud image to create VMs from it.',
     columns: [
       { title: 'Name', cell: image => h('b', { title: `SHA-256 ${image.digest}` }, image.name), value: image => image.name, class: 'text' },
       ...projectColumns(rows),
-      { title: 'Format', cell: image => image.format, value: image => image.format, class: 'wide' },
+      { title: 'Format', cell: image => isIso(image) ? 'ISO' : image.format, value: image => image.format, class: 'wide' },
       { title: 'Disk size', cell: image => bytes(image.size), value: image => image.size, class: 'number' },
       { title: 'File size', cell: image => bytes(image.bytes), value: image => image.bytes, class: 'number wide' },
       {
@@ -108,7 +137,7 @@ function imageTable(rows: Image[]): Child {
         cell: image => badge(image.nodes.length >= image.copies_wanted ? 'good' : 'busy', joined(image.nodes.map(node => link('node', node)))),
       },
       { title: 'Added', cell: image => time(image.created), value: image => image.created, class: 'wide' },
-      { title: '', cell: image => deleteButton('image', image.name, { 'aria-label': `Delete ${image.name}` }), class: 'number' },
+      { title: '', cell: imageActions, class: 'number' },
     ],
   });
 }
@@ -120,10 +149,10 @@ export function imagesPage(): Page {
       const downloads = (jobs().data ?? []).filter(job => job.kind.startsWith('image') && !['succeeded', 'cancelled'].includes(job.state));
       return [
         heading({
-          title: 'Images', lead: 'Disk images that new volumes are initialized from.',
+          title: 'Images', lead: 'Disk images and installer ISOs for new VMs.',
           actions: [hasRole('admin') && changeButton('Download from URL', askForUrl),
             canWrite('image') && changeButton('Add from catalog', () => askForCatalogImage().catch(error => toast(messageOf(error), true))),
-            canWrite('image') && changeButton('Upload image', askForFile, { class: 'primary' })],
+            canWrite('image') && !site && changeButton('Upload image', askForFile, { class: 'primary' })],
         }),
         downloads.length > 0 && card('Downloads', null, jobTable('downloads', downloads)),
         h('section.card', {}, loaded(images(), imageTable)),

@@ -1,8 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The guided tasks that menus, pages and the search offer.
-import { go, listOf, NEW, pageOf } from '../route';
 import { hasRole } from '../state';
 import { Role } from '../types';
+import { setUpAlerts } from './alerts';
+import { setUpBackups } from './backups';
+import { Answers } from './fields';
+import { addNode, replaceNode } from './nodes';
+import { restoreFile } from './restore';
+import { newSecret } from './secret';
+import { addUser, changePassword } from './users';
+import { createVm } from './vm';
+import { openWizard, Wizard } from './wizard';
+
+export { hasOpenWizard, wizardsView } from './wizard';
 
 export type TaskId = 'create-vm' | 'set-up-backups' | 'restore-file' | 'add-user' | 'change-password' | 'set-up-alerts' |
   'add-node' | 'replace-node' | 'new-secret';
@@ -18,22 +28,23 @@ export interface Task {
   open(preset?: Preset): Promise<string | undefined>;
 }
 
-const form = (kind: string) => async (): Promise<undefined> => void go(pageOf(kind, NEW));
-const list = (kind: string) => async (): Promise<undefined> => void go(listOf(kind));
+function opener(create: (typed: Answers) => Wizard): Task['open'] {
+  return preset => openWizard(create, preset);
+}
 
 export const TASKS: Task[] = [
   {
-    id: 'create-vm', title: 'Create VM', role: 'operator', inProject: true, open: form('vm'),
+    id: 'create-vm', title: 'Create VM', role: 'operator', inProject: true, open: opener(createVm),
     keywords: 'new virtual machine install catalog cloud image iso linux windows clone import ova appliance run container docker',
   },
-  { id: 'set-up-backups', title: 'Set up backups', role: 'admin', open: form('backup-target'), keywords: 'nightly schedule retention target policy s3 azure nfs' },
-  { id: 'restore-file', title: 'Restore a file', role: 'admin', open: list('backup'), keywords: 'browse download recover backup snapshot' },
-  { id: 'add-user', title: 'Add user', role: 'admin', open: form('user'), keywords: 'new create account login role' },
-  { id: 'change-password', title: 'Change password', role: 'viewer', inProject: true, open: list('user'), keywords: 'my own account' },
-  { id: 'set-up-alerts', title: 'Set up alerts', role: 'admin', open: form('notification'), keywords: 'notification email smtp webhook slack teams ntfy' },
-  { id: 'add-node', title: 'Add node', role: 'admin', open: list('node'), keywords: 'join token machine server host' },
-  { id: 'replace-node', title: 'Replace node', role: 'admin', open: list('node'), keywords: 'dead failed broken machine server host' },
-  { id: 'new-secret', title: 'Create secret', role: 'admin', inProject: true, open: form('secret'), keywords: 'new password token key credential' },
+  { id: 'set-up-backups', title: 'Set up backups', role: 'admin', open: opener(setUpBackups), keywords: 'nightly schedule retention target policy s3 azure nfs' },
+  { id: 'restore-file', title: 'Restore a file', role: 'operator', inProject: true, open: opener(restoreFile), keywords: 'browse download recover backup snapshot' },
+  { id: 'add-user', title: 'Add user', role: 'admin', open: opener(addUser), keywords: 'new create account login role' },
+  { id: 'change-password', title: 'Change password', role: 'viewer', inProject: true, open: opener(changePassword), keywords: 'my own account' },
+  { id: 'set-up-alerts', title: 'Set up alerts', role: 'admin', open: opener(setUpAlerts), keywords: 'notification email smtp webhook slack teams ntfy' },
+  { id: 'add-node', title: 'Add node', role: 'admin', open: opener(addNode), keywords: 'join token machine server host' },
+  { id: 'replace-node', title: 'Replace node', role: 'admin', open: opener(replaceNode), keywords: 'dead failed broken machine server host' },
+  { id: 'new-secret', title: 'Create secret', role: 'admin', inProject: true, open: opener(newSecret), keywords: 'new password token key credential' },
 ];
 
 export function canOpen(id: TaskId): boolean {

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+// A new VM whose system comes from a disk image or an installer.
+import { h } from '../dom';
+import { bytes } from '../format';
+import { isIso } from '../pages/images';
+import { images } from '../query';
+import { pageOf } from '../route';
+import { Doc, Image } from '../types';
+import { Answers, linesOf, Option, sizeInBytes } from './fields';
+import { answerBootPrompt } from './installer';
+import { ENCRYPTED, settingQuestions, sizeQuestions, sizeText, Source, vmDocument, vmSummary } from './machine';
+import { catalogQuestions, imageOptions, isMissing, Medium, mediumOf } from './media';
+import { Review } from './review';
+import { Questions } from './wizard';
+import { Definition, dryRun } from './work';
+
+/** As `kedge vm create --windows`. */
+const WINDOWS: Doc = { devices: 'compatible', firmware: 'uefi', 'secure-boot': true, tpm: true, clock: 'local', hyperv: true, 'on-shutdown': 'stop' };
+const FIRMWARE: Option[] = [['', 'Automatic'], ['bios', 'BIOS'], ['uefi', 'UEFI']];
+const USER_DATA = 'user-data';
+
+function hasInstaller({ source }: Answers): boolean {
+  return source === 'iso' || source === 'windows';
+}
+
+function diskImage(answers: Answers): Image | undefined {
+  return hasInstaller(answers) ? undefined : images().data?.find(({ name }) => name === mediumOf(answers));
+}
+
+function* machineQuestions(answers: Answers): Questions {
+  const isWindows = answers.source === 'windows', needed = diskImage(answers)?.size ?? 0;
+  yield* isWindows ? sizeQuestions('2', '4GiB') : sizeQuestions('1', hasInstaller(answers) ? '2GiB' : '1GiB');
+  yield {
+    name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? 64 : 10, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
+    help: 'It can grow later, but not shrink.', blame: /\bdisks?\b|\bsize\b|space/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
+  };
+  yield* settingQuestions(answers, !hasInstaller(answers));
+  if (!isWindows) yield { name: 'firmware', label: 'Firmware', options: FIRMWARE, isOptional: true, isAdvanced: true, isHalf: true };
+  yield ENCRYPTED;
+}
+
+function* loginQuestions(): Questions {
+  yield 'Login';
+  yield h('p', {}, 'At the first boot, cloud-init creates this account with sudo rights. Give it an SSH key, a password or both.');
+  yield { name: 'user', label: 'User name', initial: 'admin', isHalf: true, blame: /^login.user|^user\b/ };
+  yield { name: 'password', label: 'Console password', type: 'password', isOptional: true, isHalf: true, help: 'Stored with the VM, so change it after logging in.' };
+  yield {
+    name: 'keys', label: 'SSH public keys', type: 'lines', isOptional: true, example: 'ssh-ed25519 AAAA…', blame: /ssh-keys/,
+    help: 'One per line, from a file such as ~/.ssh/id_ed25519.pub.',
+    check: keys => keys.includes('PRIVATE KEY') && 'This is a private key. Use the file that ends in .pub.',
+  };
+}
+
+/** `login` has no password, and creates no account without a key. This is the same account, and takes precedence. */
+function userData({ user, password, keys }: Answers): string {
+  const account = {
+    name: user, primary_group: user, groups: [user], shell: '/bin/bash', sudo: 'ALL=(ALL) NOPASSWD:ALL',
+    lock_passwd: false, plain_text_passwd: password, ssh_authorized_keys: linesOf(keys),
+  };
+  return `#cloud-config\nusers: ${JSON.stringify([account])}\n`;
+}
+
+function definition(answers: Answers, medium: string | undefined): Definition {
+  const { user, password, keys, firmware, drivers } = answers, disk = { name: 'root', size: answers.disk, encrypted: answers.encrypted && true };
+  if (hasInstaller(answers)) {
+    const cdrom = [medium ?? 'none', ...drivers ? [drivers] : []];
+    return { documents: [vmDocument(answers, { disks: [disk], cdrom, firmware, ...answers.source === 'windows' && WINDOWS })] };
+  }
+  return {
+    documents: [vmDocument(answers, {
+      disks: [{ ...disk, image: medium }], firmware, login: { user, 'ssh-keys': linesOf(keys) }, 'cloud-init': password && { [USER_DATA]: USER_DATA },
+    })],
+    files: password ? { [USER_DATA]: userData(answers) } : undefined,
+  };
+}
+
+function warnings(answers: Answers): Review['warnings'] {
+  const image = diskImage(answers);
+  return [
+    answers.user && !answers.keys && !answers.password && 'Without an SSH key or a password, you can log in only if the image has its own account.',
+    answers.image && image && isIso(image) === undefined && `The image ${image.name} is copied onto the disk. If it is an installer, choose “Installer ISO” as the source.`,
+  ];
+}
+
+function review(answers: Answers): Review {
+  const medium = mediumOf(answers), isInstalled = hasInstaller(answers);
+  const credentials = [answers.keys && 'an SSH key', answers.password && 'a password'].filter(Boolean).join(' and ');
+  return {
+    summary: vmSummary(answers,
+      ['Disk', `${sizeText(answers.disk)}, ${answers.encrypted ? 'encrypted, ' : ''}${isInstalled ? 'blank' : `from ${medium}`}`],
+      ['CD-ROM', isInstalled && [medium, answers.drivers].filter(Boolean).join(', ')],
+      ['Hardware', answers.source === 'windows' && 'UEFI, secure boot, TPM 2.0, and devices that need no extra drivers'],
+      ['Login', credentials && `${answers.user}, with ${credentials}`]),
+    definition: definition(answers, medium), warnings: warnings(answers),
+    after: [answers.start && (isInstalled ? 'Start the installer, and open its screen' : 'Start it, and open its console')],
+  };
+}
+
+export function systemSource(typed: Answers): Source {
+  const medium = new Medium(typed);
+  return {
+    *questions(answers) {
+      yield* answers.source === 'catalog' ? catalogQuestions(answers) : medium.questions(answers, hasInstaller(answers));
+      if (answers.source === 'windows') {
+        yield {
+          name: 'drivers', label: 'Second CD-ROM', options: [['', 'None'], ...imageOptions(true)], isOptional: true, isAdvanced: true,
+          help: 'For example virtio-win, with faster drivers and the guest agent.',
+        };
+      }
+      yield* machineQuestions(answers);
+      if (!hasInstaller(answers)) yield* loginQuestions();
+    },
+    plan: answers => dryRun(definition(answers, isMissing(answers) ? undefined : mediumOf(answers))),
+    review: answers => ({ ...review(answers), before: medium.plan(answers) }),
+    async run(answers, work) {
+      const { name = '', start, source } = answers, planned = definition(answers, mediumOf(answers));
+      await medium.provide(answers, work);
+      work.begin(`Creating ${name}`);
+      await work.create(planned);
+      if (start && source === 'windows') void answerBootPrompt(name);
+      return { name, message: `Created VM ${name}`, page: start ? pageOf('vm', name, hasInstaller(answers) ? 'screen' : 'console') : pageOf('vm', name) };
+    },
+  };
+}

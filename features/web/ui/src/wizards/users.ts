@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// Adds a user, and changes the password of the one who is logged in.
+import { rpc } from '../api';
+import { namesOf } from '../query';
+import { pageOf } from '../route';
+import { logIn, state } from '../state';
+import { Doc } from '../types';
+import { Answers, nameField, Option } from './fields';
+import { Questions, Wizard } from './wizard';
+import { dryRun } from './work';
+
+const PASSWORD_LENGTH_MIN = 8;
+const ROLES: Option[] = [
+  ['viewer', 'Viewer', 'Sees the state, and changes nothing'],
+  ['operator', 'Operator', 'Creates, runs and restores VMs'],
+  ['admin', 'Admin', 'Also manages access and settings'],
+];
+
+function* passwordQuestions(answers: Answers, label: string): Questions {
+  yield {
+    name: 'password', label, type: 'password', isHalf: true, help: `At least ${PASSWORD_LENGTH_MIN} characters.`, blame: /password (must|needs|has)/,
+    check: password => password.length < PASSWORD_LENGTH_MIN && 'The password is too short.',
+  };
+  yield { name: 'repeated', label: 'Confirmation', type: 'password', isHalf: true, check: text => text !== answers.password && 'The passwords differ.' };
+}
+
+function documents({ name, description, role, project }: Answers): Doc[] {
+  return [{ kind: 'user', name, description, ...project ? { role: 'none', projects: [{ name: project, role }] } : { role } }];
+}
+
+export function addUser(): Wizard {
+  return {
+    title: 'Add user', confirm: 'Add user',
+    *questions(answers) {
+      const projects = namesOf('project').map((name): Option => [name, `Project ${name}`]);
+      yield 'Account';
+      yield nameField('user', { label: 'User name', isHalf: true });
+      yield { name: 'description', label: 'Full name', isOptional: true, isHalf: true, blame: /^description/ };
+      yield* passwordQuestions(answers, 'Password');
+      yield { name: 'role', label: 'Role', type: 'cards', options: ROLES, initial: 'viewer' };
+      if (projects.length > 1) yield { name: 'project', label: 'Limit the role', options: [['', 'The whole cluster'], ...projects], isOptional: true };
+    },
+    plan: answers => dryRun({ documents: documents(answers) }),
+    review: answers => ({
+      summary: [
+        ['User name', answers.name], ['Full name', answers.description],
+        ['Role', `${answers.role} in ${answers.project ? `the project ${answers.project}` : 'the whole cluster'}`],
+      ],
+      definition: { documents: documents(answers) },
+      after: ['Set the password, which the user can change later'],
+    }),
+    async run(answers, work) {
+      const { name = '', password } = answers;
+      await work.trial(documents(answers), () => rpc('user.password', { name, password }));
+      return { name, message: `Added user ${name}`, page: pageOf('user', name) };
+    },
+  };
+}
+
+export function changePassword(): Wizard {
+  const user = state.session?.user ?? '';
+  return {
+    title: 'Change password', confirm: 'Change password',
+    *questions(answers) {
+      yield 'Password';
+      yield { name: 'current', label: 'Current password', type: 'password', autocomplete: 'current-password', blame: /current password/ };
+      yield* passwordQuestions(answers, 'New password');
+    },
+    async run({ current, password = '' }) {
+      await rpc('user.change_password', { current, password });
+      await logIn({ user, password }).catch(() => {}); // the change has ended the session; the login page is the fallback
+      return { name: user, message: 'Changed your password. Your other sessions have ended.' };
+    },
+  };
+}

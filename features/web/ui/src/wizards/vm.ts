@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates a VM. The source decides the remaining questions.
+import { hasRole } from '../state';
+import { containerSource } from './container';
+import { cloneSource, ovaSource } from './copies';
+import { Answers, Option } from './fields';
+import { Source } from './machine';
+import { systemSource } from './system';
+import { Wizard } from './wizard';
+
+const SOURCES: Option[] = [
+  ['catalog', 'Linux', 'From the catalog'],
+  ['windows', 'Windows', 'From your ISO'],
+  ['iso', 'Installer ISO', 'Any other system'],
+  ['image', 'Disk image', 'Raw or qcow2'],
+  ['container', 'Container', 'From a registry'],
+  ['clone', 'Clone', 'A copy of a VM'],
+  ['ova', 'OVA', 'An appliance'],
+];
+
+export function createVm(typed: Answers): Wizard {
+  const system = systemSource(typed), others: Record<string, Source> = { container: containerSource(typed), clone: cloneSource, ova: ovaSource };
+  const sourceOf = ({ source = '' }: Answers): Source => others[source] ?? system;
+  return {
+    title: 'Create VM', confirm: 'Create VM',
+    *questions(answers) {
+      yield 'Source';
+      yield { name: 'source', label: 'Start from', type: 'cards', options: SOURCES.filter(([id]) => id !== 'ova' || hasRole('admin')), initial: 'catalog' };
+      yield* sourceOf(answers).questions(answers);
+    },
+    plan: async answers => sourceOf(answers).plan?.(answers),
+    review: answers => sourceOf(answers).review(answers),
+    run: (answers, work) => sourceOf(answers).run(answers, work),
+  };
+}

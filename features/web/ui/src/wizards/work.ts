@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// The requests with which a wizard plans and creates its objects. None of them changes an object that it has not created.
+import { ApiError, call, path, rpc } from '../api';
+import { Child, redraw } from '../dom';
+import { capitalize, withLocalTimes } from '../format';
+import { isActive, jobDetail } from '../jobs';
+import { Change, Doc, Job, Plan, Resource } from '../types';
+
+const POLL_MS = 700;
+const REPLICATION_MS = 10e3;
+
+export interface Definition { documents: Doc[]; files?: Record<string, string> }
+export interface DryRun extends Plan { changes: Change[] }
+
+/** Revision 0 means "must not exist". A new VM would otherwise take over the volumes that a deleted namesake has left. */
+function request({ documents, files }: Definition): Doc {
+  const preconditions = documents.flatMap(({ kind, name, disks }) => [
+    { kind, name, revision: 0 }, ...((disks ?? []) as Doc[]).map(disk => ({ kind: 'volume', name: `${name}.${disk.name}`, revision: 0 }))]);
+  return { documents, files, preconditions };
+}
+
+export function dryRun(definition: Definition): Promise<DryRun> {
+  return rpc('resource.apply', { ...request(definition), dry_run: true });
+}
+
+/** The request may succeed after a reconnection, an election or a new login. */
+export function isTransient(error: unknown): error is ApiError {
+  return error instanceof ApiError && [0, 401, 503, 504].includes(error.status);
+}
+
+export function pause(): Promise<void> {
+  return new Promise(resolve => setTimeout(resolve, POLL_MS));
+}
+
+/** A test reads each node's own copy of the state, which gets a new object a moment after the leader. */
+async function onceReplicated<T>(test: () => Promise<T>): Promise<T> {
+  for (const end = Date.now() + REPLICATION_MS; ; await pause()) {
+    try {
+      return await test();
+    } catch (error) {
+      const isUnknown = error instanceof ApiError && (error.symbol === 'not-found' || /' not found|has no backup target/.test(error.message));
+      if (!isUnknown || Date.now() > end) throw error;
+    }
+  }
+}
+
+export class Work {
+  activity = '';
+  detail: Child;
+  /** Exists while the current activity can be stopped. */
+  abort?: AbortController;
+  /** The objects of a failed trial that are not deleted yet. */
+  readonly leftovers: Doc[] = [];
+
+  begin(activity: string): void {
+    this.activity = activity;
+    this.abort = undefined;
+    this.report(null);
+  }
+
+  report(detail: Child): void {
+    this.detail = detail;
+    redraw();
+  }
+
+  allowStop(): AbortSignal {
+    this.abort = new AbortController();
+    return this.abort.signal;
+  }
+
+  /** Repeats `attempt` until it has a result or the user stops it. */
+  async poll<T>(attempt: () => Promise<T | false>): Promise<T> {
+    for (const signal = this.allowStop(); !signal.aborted; await pause()) {
+      try {
+        const result = await attempt();
+        if (result) return result;
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        this.report(capitalize(withLocalTimes(error.message)));
+      }
+    }
+    throw new Error('Stopped at your request.');
+  }
+
+  async showJob(id: string): Promise<Job> {
+    const { job } = await rpc<{ job: Job }>('job.show', { name: id });
+    this.report(jobDetail(job));
+    return job;
+  }
+
+  /** A job that fails is cancelled, because it would leave an alert about an error that the user has seen. */
+  async runJob(method: string, parameters: Doc): Promise<Job> {
+    const { id } = await rpc<{ id: string }>(method, parameters);
+    try {
+      const job = await this.poll(() => this.showJob(id).then(current => !isActive(current) && current));
+      if (job.state !== 'succeeded') throw new Error(job.error ?? 'The job was cancelled.');
+      return job;
+    } catch (error) {
+      await rpc('job.cancel', { name: id }).catch(() => {}); // it stays listed under Jobs
+      throw error;
+    }
+  }
+
+  async create(definition: Definition): Promise<void> {
+    await rpc('resource.apply', request(definition));
+  }
+
+  /** The server refuses a container until a job has pulled its image. */
+  async createAfterPull(definition: Definition): Promise<void> {
+    await this.poll(() => call('POST', path('rpc', 'resource.apply'), { json: request(definition), isUnrepeatable: true }));
+  }
+
+  /** Creates objects, and deletes them again unless `test` succeeds. */
+  async trial<T>(documents: Doc[], test: () => Promise<T>): Promise<T> {
+    const created: Doc[] = [];
+    await this.create({ documents });
+    try {
+      for (const { kind, name } of documents) {
+        created.unshift({ kind, name, revision: (await rpc<Resource>('resource.get', { kind, name })).revision });
+      }
+      return await onceReplicated(test);
+    } catch (error) {
+      this.leftovers.push(...created);
+      await this.cleanUp().catch(() => {}); // repeated before the next attempt
+      throw error;
+    }
+  }
+
+  /** An object stays if it has been changed or put to use meanwhile. */
+  async cleanUp(): Promise<void> {
+    for (; this.leftovers.length > 0; this.leftovers.shift()) {
+      await rpc('delete', this.leftovers[0]).catch(error => {
+        if (isTransient(error)) throw error;
+      });
+    }
+  }
+}
