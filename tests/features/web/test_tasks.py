@@ -10,11 +10,12 @@ import browser
 import harness
 import tasks_guests
 import tasks_operation
+import tasks_setup
 import test_ui
 import web
 
 
-class Tasks(tasks_guests.GuestTasks, tasks_operation.OperationTasks, test_ui.UiCase):
+class Tasks(tasks_guests.GuestTasks, tasks_operation.OperationTasks, tasks_setup.SetupTasks, test_ui.UiCase):
     spare = 2
 
     @classmethod
