@@ -21,6 +21,8 @@ import { badge, card, changeButton, empty, heading, link, loaded, note, soft, ti
 import { objectPage, resourceTable } from './resources';
 
 const RECENT_JOBS = 3;
+/** The table shows the alerts of single VMs. */
+const GENERAL_ALERTS = ['backup-key-not-exported', 'backup-target-failing', 'backup-policy-unmatched'];
 
 function frame(section: string, lead: string, actions: Child): Child {
   return heading({ title: title(section), lead, actions });
@@ -62,7 +64,7 @@ export function backupsPage(): Page {
     view: status => [
       frame('backups', 'The newest point of each VM on each target, and when it was last tested.',
         [backups().data?.some(row => row.points > 0) && taskButton('restore-file'), taskButton('set-up-backups', { class: 'primary' })]),
-      alertList(status.alerts.filter(alert => alert.code === 'backup-key-not-exported'), status),
+      alertList(status.alerts.filter(alert => GENERAL_ALERTS.includes(alert.code)), status),
       loaded(backups(), rows => summary(rows, status)),
     ],
   };
@@ -77,7 +79,7 @@ function testButton(name: string): Child {
 }
 
 function keyButton(target: string): Child {
-  return hasRole('admin') && changeButton('Download key', () => downloadKey(target), { 'aria-label': `Download the key of ${target}` });
+  return hasRole('admin') && changeButton('Download key', () => downloadKey(target), { 'aria-label': `Download key of ${target}` });
 }
 
 export function targetsPage(kind: Kind): Page {
