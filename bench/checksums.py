@@ -19,7 +19,7 @@ engines = importlib.import_module("engines")
 servers = importlib.import_module("servers")
 volume = importlib.import_module("volume")
 
-SIDES = {"checksums": [], "none": ["--no-checksums"]}
+SIDES: dict[str, list[str]] = {"checksums": [], "none": ["--no-checksums"]}
 READS = 8191
 
 
