@@ -4,7 +4,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   init.c join.c kinds.c labels.c main.c manual.c network.c node_files.c node_find.c placement.c rpc.c
   service.c show.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
-  cdrom.c
+  cdrom.c confirm.c each.c guest_files.c vm_items.c
   feature.c options.c
   devices.c
   csv.c

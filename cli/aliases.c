@@ -10,13 +10,13 @@
 #define WORDS_BYTES 64
 #define MOVE_HINT   "use kedge vm move VM --to NODE"
 #define COPY_HINT   "use kedge snapshot create VM NAME"
-#define RESIZE_HINT "use kedge vm set VM disks.DISK.size=SIZE, or kedge edit volume NAME"
+#define RESIZE_HINT "use kedge vm set VM disks.DISK.size=SIZE, or kedge volume set NAME size=SIZE"
 
 /* Commands of other VM managers. */
 static const struct {
 	const char *words, *hint;
 } equivalents[] = {
-	{"vm copy", "use kedge vm clone VM NAME"},
+	{"vm copy", "use kedge vm clone VM NAME, or kedge vm cp for files"},
 	{"vm migrate", MOVE_HINT},
 	{"vm snapshot", COPY_HINT},
 	{"volume snapshot", COPY_HINT},
@@ -30,8 +30,6 @@ static const struct {
 	{"vm destroy", "kedge vm kill NAME forces a VM off; kedge vm rm NAME deletes it"},
 	{"vm info", "use kedge vm show NAME"},
 	{"vm status", "use kedge vm show NAME"},
-	{"volume create", "use kedge apply -f FILE; see kedge explain volume"},
-	{"network create", "use kedge apply -f FILE; see kedge explain network"},
 	{"node add", "run kedge token here, then kedge join TOKEN on the new machine"},
 	{"node uncordon", "use kedge node undrain NODE"},
 };
@@ -66,9 +64,14 @@ static void set_words(struct args *args, const char *first, const char *second)
 	args->words[1] = second;
 }
 
+bool aliases_is_rm(const char *verb)
+{
+	return is(verb, "rm") || is(verb, "delete") || is(verb, "remove");
+}
+
 static void resolve_verb(struct args *args, const char *noun, const char *verb)
 {
-	bool deletes = is(verb, "rm") || is(verb, "delete") || is(verb, "remove");
+	bool deletes = aliases_is_rm(verb);
 
 	if (is(verb, "list"))
 		set_words(args, noun, "ls");
@@ -99,30 +102,6 @@ int command_list(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "list: unknown kind '%.40s' (kedge explain lists the kinds)",
 			       args->words[0]);
 	return command_vm_ls(args, e);
-}
-
-static int delete_kind(const struct args *args, const char *kind, struct err *e)
-{
-	struct args full = *args;
-
-	set_words(&full, kind, args->words[0]);
-	full.n_words = 2;
-	return command_delete(&full, e);
-}
-
-int command_vm_rm(const struct args *args, struct err *e)
-{
-	return delete_kind(args, "vm", e);
-}
-
-int command_volume_rm(const struct args *args, struct err *e)
-{
-	return delete_kind(args, "volume", e);
-}
-
-int command_network_rm(const struct args *args, struct err *e)
-{
-	return delete_kind(args, "network", e);
 }
 
 /* ---- suggestions ---- */

@@ -15,4 +15,6 @@ int aliases_suggest(const struct args *args, struct err *e);
 /* [any] The option of @c that @typed is probably a misspelling of, or NULL. */
 const char *aliases_suggest_option(const struct command *c, const char *typed);
 
+bool aliases_is_rm(const char *verb);
+
 #endif

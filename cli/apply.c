@@ -295,11 +295,33 @@ static int ask_after_pull(const struct args *args, struct pack *p, struct rpc_an
 	return rc;
 }
 
+/* @p stays open. */
+static int preview(const struct args *args, const struct pack *p, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack copy = *p;
+	int rc;
+
+	buf_append(&params, p->out->data, p->out->len);
+	copy.out = &params;
+	pack_kv_bool(&copy, "dry_run", true);
+	rc = ask_after_pull(args, &copy, &answer, e);
+	if (rc == 0)
+		rc = confirm_plan(args, answer.result, "yes", e);
+	rpc_free(&answer);
+	return rc;
+}
+
 static int send_request(const struct args *args, struct pack *p, bool *ret_changed, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc;
+	int rc = confirm_is_wanted(args) ? preview(args, p, e) : 0;
 
+	if (rc < 0) {
+		buf_free(p->out);
+		return rc;
+	}
 	pack_kv_bool(p, "dry_run", args->dry_run);
 	rc = ask_after_pull(args, p, &answer, e);
 	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
@@ -385,19 +407,16 @@ static int check_level(const struct args *args, const struct document *docs, siz
 static int stop_for_updates(struct args *args, const struct document *docs, size_t n, const struct apply_file *files,
 			    struct container_update *updates, struct err *e)
 {
-	struct rpc_answer answer = {0};
 	struct buf params = {0};
 	struct pack p;
 	int rc;
 
 	ask_begin(&p, &params);
 	rc = pack_documents(&p, docs, n, files, e);
-	pack_kv_bool(&p, "dry_run", true);
 	if (rc == 0)
-		rc = ask_change(args, "apply", &p, &answer, e);
-	else
-		buf_free(&params);
-	rpc_free(&answer);
+		rc = preview(args, &p, e);
+	buf_free(&params);
+	args->yes = true;
 	return rc < 0 ? rc : containers_stop(args, updates, e);
 }
 

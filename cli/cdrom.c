@@ -42,7 +42,7 @@ static int write_drives(const struct args *args, const struct drives *drives, st
 	buf_append(&word, "]", sizeof "]");
 	set.words[1] = (const char *)word.data;
 	set.n_words = 2;
-	rc = command_vm_set(&set, e);
+	rc = command_set(&set, e);
 	buf_free(&word);
 	return rc;
 }

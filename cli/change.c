@@ -7,8 +7,12 @@
 #include "cli/size.h"
 #include "proto/resource/resource.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+
+#define WAIT_MAX (600 * USEC_PER_SEC)
+#define POLL_MS  300
 
 /* Print {} or the result with --json, else @fmt with the name. */
 static int change_named(const struct args *args, const char *method, const char *done, struct err *e)
@@ -28,6 +32,35 @@ static int change_named(const struct args *args, const char *method, const char 
 		(void)printf("vm %s: %s\n", args->words[0], done);
 	print_admission_warning(args, answer.result);
 	rpc_free(&answer);
+	(void)fflush(stdout);
+	return rc == 0 && args->wait ? wait_until_so(args, "vm", args->words[0], e) : rc;
+}
+
+/* The generation of a VM or 0, or PROTO_E_NOT_FOUND once the VM or volume is gone. */
+static int look_up(const struct args *args, const char *kind, const char *name, uint64_t *ret, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_READ, strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show", PARAMS({"name", name}),
+			  &answer, e);
+
+	*ret = number_of(unpack_key(answer.result, "vm"), "generation");
+	rpc_free(&answer);
+	return rc;
+}
+
+static int wait_beyond(const struct args *args, const char *kind, const char *name, uint64_t generation, struct err *e)
+{
+	usec_t end = wait_end(args, WAIT_MAX);
+	uint64_t current;
+	int rc;
+
+	while ((rc = look_up(args, kind, name, &current, e)) == 0 && current <= generation) {
+		if (clock_boottime() >= end)
+			return err_set(e, PROTO_E_NOT_YET,
+				       "%s %s: timed out; the change is committed (kedge %s show %s)", kind, name, kind,
+				       name);
+		(void)poll(NULL, 0, POLL_MS);
+	}
 	return rc;
 }
 
@@ -48,7 +81,15 @@ int command_vm_kill(const struct args *args, struct err *e)
 
 int command_vm_restart(const struct args *args, struct err *e)
 {
-	return change_named(args, "vm.restart", "restart requested", e);
+	const char *name = args->words[0];
+	uint64_t generation = 0;
+	int rc = args->wait ? look_up(args, "vm", name, &generation, e) : 0;
+
+	if (rc == 0)
+		rc = change_named(args, "vm.restart", "restart requested", e);
+	if (rc == 0 && args->wait)
+		rc = wait_beyond(args, "vm", name, generation, e);
+	return rc == 0 && args->wait ? wait_until_ready(args, "vm", name, e) : rc;
 }
 
 static int plan_deletion(const struct args *args, const char *kind, struct err *e)
@@ -71,6 +112,27 @@ static int plan_deletion(const struct args *args, const char *kind, struct err *
 	return rc;
 }
 
+static int confirm_deletion(const struct args *args, const char *kind, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_READ, "resource.impact", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer,
+			  e);
+
+	if (rc == 0)
+		rc = confirm_plan(args, answer.result, args->words[1], e);
+	else if (rc == PROTO_E_UNKNOWN_METHOD)
+		rc = confirm_on_terminal(args, args->words[1], e);
+	rpc_free(&answer);
+	return rc;
+}
+
+static int wait_until_gone(const struct args *args, const char *kind, struct err *e)
+{
+	int rc = wait_beyond(args, kind, args->words[1], UINT64_MAX, e);
+
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
 int command_delete(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -87,7 +149,9 @@ int command_delete(const struct args *args, struct err *e)
 	kind = named->name;
 	if (args->dry_run)
 		return plan_deletion(args, kind, e);
-	rc = ask_call(args, ASK_CHANGE, "delete", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer, e);
+	rc = confirm_is_wanted(args) ? confirm_deletion(args, kind, e) : 0;
+	if (rc == 0)
+		rc = ask_call(args, ASK_CHANGE, "delete", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -97,7 +161,7 @@ int command_delete(const struct args *args, struct err *e)
 			     : strcmp(kind, "volume") == 0 ? " with its data"
 							   : "");
 	rpc_free(&answer);
-	return rc;
+	return rc == 0 && args->wait ? wait_until_gone(args, kind, e) : rc;
 }
 
 /* For the node that is asked: it may be the only one that can be reached. */

@@ -8,7 +8,11 @@
 
 #define ARGS_MAX      512 /* a command for a guest may be long */
 #define MAY_LACK_LAST 0x100
-#define MAY_LACK_REST 0x200 /* one is needed */
+#define MAY_LACK_REST 0x200  /* one is needed */
+#define FOR_EACH      0x400  /* the first word may be several names, or --label; see command_run_all() */
+#define WAITS_LAST    0x800  /* with FOR_EACH: --wait begins when all VMs have got the request */
+#define ERASES        0x1000 /* on a terminal, its last word must be typed again */
+#define WORDS_MASK    0xff
 #define LABELS_ASKED  16
 
 /* As monitoring plugins answer: one line that counts, the rest below it, and the state as the exit code. */
@@ -73,6 +77,7 @@ extern const struct command core_commands[];
 extern const struct command *commands;
 extern size_t n_commands;
 void commands_init(void);
+bool command_is_generated(const struct command *c);
 /* Read every page of a list of @kind into {@key: [...]}, filtered by --label. */
 int ask_all_pages(const struct args *args, const char *method, const char *kind, const char *key,
 		  struct rpc_answer *ret, struct err *e);
@@ -93,7 +98,8 @@ extern const char help_conventions[];
 const char *help_section_title(size_t section);
 size_t help_section_of(const struct command *c);
 void help_exit_codes(struct buf *ret);
-void help_print(void);
+void help_print(void); /* on one screen */
+void help_print_all(void);
 void help_print_command(const struct command *c);
 bool help_is_group(const char *word);
 void help_print_group(const char *group);
@@ -126,6 +132,15 @@ int edit_apply(const struct args *args, const char *label, const struct buf *tex
 
 /* force.c: true with --yes, or if the user types @word at a prompt. */
 bool confirmed(const struct args *args, const char *word);
+
+/* confirm.c: prompts that scripts never see. 0, or PROTO_E_INVALID if the user does not type @word. */
+bool confirm_is_wanted(const struct args *args);
+int confirm_on_terminal(const struct args *args, const char *word, struct err *e);
+/* Only if the dry run @plan erases data or detaches a disk. */
+int confirm_plan(const struct args *args, const struct msgpack_object *plan, const char *word, struct err *e);
+
+/* each.c: run @c, with FOR_EACH once for each object. */
+int command_run_all(const struct command *c, const struct args *args, struct err *e);
 
 /* ask.c */
 
@@ -204,6 +219,7 @@ void labels_narrow(const struct args *args, struct rpc_answer *answer);
 
 /* Every field of @map on its own line. */
 void print_fields(const struct msgpack_object *map);
+void print_field(const char *name, const struct msgpack_object *value, bool is_size);
 /* The disks of the VM named by the first word, in the same layout. */
 int print_vm_disks(const struct args *args, struct err *e);
 
@@ -274,10 +290,13 @@ int command_schema(const struct args *args, struct err *e);
 int command_events(const struct args *args, struct err *e);
 int command_list(const struct args *args, struct err *e);
 int command_edit(const struct args *args, struct err *e);
-int command_vm_set(const struct args *args, struct err *e);
-int command_vm_rm(const struct args *args, struct err *e);
-int command_volume_rm(const struct args *args, struct err *e);
-int command_network_rm(const struct args *args, struct err *e);
+int command_create(const struct args *args, struct err *e);
+int command_set(const struct args *args, struct err *e);
+int command_vm_disk(const struct args *args, struct err *e);
+int command_vm_nic(const struct args *args, struct err *e);
+int command_vm_firewall(const struct args *args, struct err *e);
+int command_vm_cp(const struct args *args, struct err *e);
+int command_rm(const struct args *args, struct err *e);
 int command_node_reset(const struct args *args, struct err *e);
 int command_context_add(const struct args *args, struct err *e);
 int command_context_ls(const struct args *args, struct err *e);

@@ -145,9 +145,7 @@ const struct command core_commands[] = {
 	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--size small] [--memory 1GiB] [--vcpus N] "
 	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [--dry-run] [--wait]",
 	 "create a VM from an image or an installer ISO",
-	 "Without a source, NAME is one of kedge image catalog; --mirror names a copy of its directory.\n"
 	 "  kedge image add debian-13\n"
-	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
 	 "The SSH public key is installed for the user admin, or for --user. The disk size defaults to the\n"
 	 "image's virtual size. --encrypt encrypts the disk. --dry-run prints the file for kedge apply.\n"
@@ -158,36 +156,61 @@ const struct command core_commands[] = {
 	 "--image --cdrom --windows --disk --size --memory --vcpus --network --ssh-key --user --encrypt --dry-run "
 	 "--wait",
 	 1, command_vm_create},
-	{"vm set", "NAME FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
+	{"vm set", "NAME...|--label LABEL FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
 	 "  kedge vm set web disks.root.size=20GiB labels.shop=12 'networks=[lan, back]'\n"
 	 "All changes are applied together. A list item is selected by its name or its index, from 0. An\n"
 	 "empty value removes the field, as if it were omitted from a file. kedge explain vm lists the\n"
-	 "fields.",
-	 "--dry-run --wait", MAY_LACK_REST, command_vm_set},
+	 "fields. A list of single values needs no brackets. For a secret or a text of several lines, the\n"
+	 "value - reads standard input.",
+	 "--label --dry-run --wait", MAY_LACK_REST | FOR_EACH, command_set},
+	{"vm disk", "add VM DISK [--size SIZE] [FIELD=VALUE...] | rm VM DISK | ls VM [--dry-run] [--wait]",
+	 "add, detach or list disks",
+	 "  kedge vm disk add web data --size 20GiB replicas=3\n"
+	 "  kedge vm disk add web old volume=books\n"
+	 "A detached disk remains as a volume. kedge explain vm.disks lists the fields.",
+	 "--size --dry-run --wait", MAY_LACK_REST, command_vm_disk},
+	{"vm nic", "add VM NETWORK [FIELD=VALUE...] | rm VM NETWORK|INDEX | ls VM [--dry-run] [--wait]",
+	 "add, remove or list NICs",
+	 "  kedge vm nic add web back address=10.1.0.5/24\n"
+	 "The other NICs keep their addresses. kedge explain vm.networks lists the fields.",
+	 "--dry-run --wait", MAY_LACK_REST, command_vm_nic},
+	{"vm firewall", "add VM FIELD=VALUE... | rm VM INDEX|FIELD=VALUE... | ls VM [--dry-run] [--wait]",
+	 "add, remove or list firewall rules",
+	 "  kedge vm firewall add web from=10.0.0.0/8 ports=22,443\n"
+	 "  kedge vm firewall rm web from=any\n"
+	 "The first rule with from blocks all other inbound connections, and the first with to all other\n"
+	 "outbound ones. rm must match exactly one rule.",
+	 "--dry-run --wait", MAY_LACK_REST, command_vm_firewall},
 	{"vm insert", "NAME IMAGE", "put an ISO image into a VM's CD-ROM drive",
 	 "Uses the first empty drive, or else replaces the medium in the first drive. A running guest sees\n"
 	 "the change immediately. A VM without a drive gets one at its next start.",
 	 "", 2, command_vm_insert},
 	{"vm eject", "NAME [IMAGE]", "empty a VM's CD-ROM drives, or the one that holds IMAGE",
 	 "The medium is removed even if the guest has locked the drive.", "", 2 | MAY_LACK_LAST, command_vm_eject},
-	{"vm start", "NAME", "start a VM", "", "", 1, command_vm_start},
-	{"vm stop", "NAME", "shut a VM down; it stays stopped",
-	 "Sends an ACPI shutdown and forces the VM off after 30 s.", "", 1, command_vm_stop},
-	{"vm kill", "NAME", "force a VM off; it stays stopped", "", "", 1, command_vm_kill},
-	{"vm restart", "NAME [--hard]", "shut a VM down and start it again",
-	 "--hard forces the VM off instead of sending an ACPI shutdown.", "--hard", 1, command_vm_restart},
-	{"vm move", "NAME [--to NODE] [--deadline 10m] [--no-wait] [--cancel]", "migrate a running VM to another node",
+	{"vm start", "NAME...|--label LABEL [--wait]", "start a VM", "", "--label --wait", 1 | FOR_EACH | WAITS_LAST,
+	 command_vm_start},
+	{"vm stop", "NAME...|--label LABEL [--wait]", "shut a VM down; it stays stopped",
+	 "Sends an ACPI shutdown and forces the VM off after 30 s.", "--label --wait", 1 | FOR_EACH | WAITS_LAST,
+	 command_vm_stop},
+	{"vm kill", "NAME...|--label LABEL [--wait]", "force a VM off; it stays stopped", "", "--label --wait",
+	 1 | FOR_EACH | WAITS_LAST, command_vm_kill},
+	{"vm restart", "NAME...|--label LABEL [--hard] [--wait]", "shut a VM down and start it again",
+	 "--hard forces the VM off instead of sending an ACPI shutdown. With --wait, VMs restart one after\n"
+	 "the other, until one fails to become ready.",
+	 "--label --hard --wait", 1 | FOR_EACH, command_vm_restart},
+	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline 10m] [--no-wait] [--cancel]",
+	 "migrate a running VM to another node",
 	 "  kedge vm move web --to n2\n"
 	 "The guest keeps running, except for a brief pause. A target without a replica of its disks gets\n"
 	 "one first. If the memory cannot be copied within --deadline, or anything fails, the guest stays\n"
 	 "where it is and kedge exits with 1. Ctrl-C only stops waiting; --cancel ends the move.",
-	 "--to --deadline --no-wait --cancel", 1, command_vm_move},
+	 "--label --to --deadline --wait --no-wait --cancel", 1 | FOR_EACH, command_vm_move},
 	{"vm explain", "NAME", "show which nodes can run a VM, and where it would fail over", "", "", 1,
 	 command_vm_explain},
-	{"vm rm", "NAME", "delete a VM; its disks remain as volumes",
-	 "To erase a disk afterwards: kedge volume rm VM.DISK. Snapshots remain too: kedge snapshot rm.", "", 1,
-	 command_vm_rm},
+	{"vm rm", "NAME...|--label LABEL [--dry-run] [--wait]", "delete a VM; its disks remain as volumes",
+	 "To erase a disk afterwards: kedge volume rm VM.DISK. Snapshots remain too: kedge snapshot rm.",
+	 "--label --dry-run --wait", 1 | FOR_EACH, command_rm},
 	{"vm screen", "VM", "serve a VM's graphical console on a local VNC port",
 	 "Prints an address such as vnc://127.0.0.1:5900 for any VNC viewer, and runs until Ctrl-C. Only\n"
 	 "your own user can connect. After a failover, connect the viewer again.",
@@ -206,6 +229,12 @@ const struct command core_commands[] = {
 	 "Needs qemu-guest-agent in the guest, but no network. The command runs as root without standard\n"
 	 "input, and kedge exits with its exit code. It keeps running after Ctrl-C or --timeout.",
 	 "", MAY_LACK_REST, command_vm_exec},
+	{"vm cp", "FILE|- VM:PATH | VM:PATH FILE|-", "copy a file to or from a VM through the guest agent",
+	 "  kedge vm cp nginx.conf web:/etc/nginx/\n"
+	 "  kedge vm cp web:/var/log/syslog .\n"
+	 "Needs qemu-guest-agent in the guest, but no network; use SSH for large files. A local file is\n"
+	 "replaced only by a complete copy. A file in the guest is overwritten in place.",
+	 "", 2, command_vm_cp},
 	{"vm console", "NAME", "connect to the serial console of a VM",
 	 "Starts with the most recent output. Ctrl-] or --timeout disconnects. Several clients can be\n"
 	 "connected. Piped input is sent to the guest:\n"
@@ -243,14 +272,15 @@ const struct command core_commands[] = {
 	 "--node --wait", 1, command_volume_export},
 	{"volume unexport", "NAME", "stop an NBD export and disconnect its clients", "", "", 1,
 	 command_volume_unexport},
-	{"volume resync", "NAME", "wait until all replicas of a volume are in sync",
-	 "Replicas resync automatically. This command only shows the progress.", "", 1, command_volume_resync},
-	{"volume verify", "NAME [--primary-wins] [--accept-data-loss]",
+	{"volume resync", "NAME...|--label LABEL", "wait until all replicas of a volume are in sync",
+	 "Replicas resync automatically. This command only shows the progress.", "--label", 1 | FOR_EACH,
+	 command_volume_resync},
+	{"volume verify", "NAME...|--label LABEL [--primary-wins] [--accept-data-loss]",
 	 "scrub a volume: compare its replicas and repair them",
 	 "Bad blocks are found by checksum or by majority, and repaired. If neither decides, --primary-wins\n"
 	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
 	 "unreadable sectors with zeroes.",
-	 "--primary-wins --accept-data-loss", 1, command_volume_verify},
+	 "--label --primary-wins --accept-data-loss", 1 | FOR_EACH, command_volume_verify},
 	{"volume force", "NAME --node NODE --accept-data-loss [--yes]",
 	 "choose the replica to continue with (discards data)",
 	 "Use this when every in-sync replica is permanently lost. It shows what would be lost and asks\n"
@@ -259,7 +289,8 @@ const struct command core_commands[] = {
 	 "A replica that returns later is kept. Run the command again with that replica's node to switch\n"
 	 "to it, or with the primary's node to discard it.",
 	 "--node --accept-data-loss --yes", 1, command_volume_force},
-	{"volume rm", "NAME", "delete a volume and its data", "", "", 1, command_volume_rm},
+	{"volume rm", "NAME...|--label LABEL [--dry-run] [--wait]", "delete a volume and its data", "",
+	 "--label --dry-run --wait", 1 | FOR_EACH, command_rm},
 	{"image add", "NAME [FILE|URL|-] [--copies N] [--mirror URL] [--sha256 SUM] [--download WHERE] [--detach]",
 	 "add a disk image",
 	 "Accepts raw images and qcow2 images without a backing file, also compressed with gzip, xz, zstd\n"
@@ -268,20 +299,21 @@ const struct command core_commands[] = {
 	 "--sha256 verifies the source before decompression. With it, the cluster downloads an admin's URL\n"
 	 "itself, as a job; --detach does not wait for the job. Otherwise this machine downloads the URL.\n"
 	 "--download cluster or --download client forces the choice.\n"
+	 "Without a source, NAME is one of kedge image catalog; --mirror names a copy of its directory.\n"
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2",
 	 "--copies --sha256 --download --detach --mirror", 2 | MAY_LACK_LAST, command_image_add},
 	{"image ls", "[--stale]", "list the images and the nodes that store them", "", "--stale", 0, command_image_ls},
-	{"image rm", "NAME", "remove an image", "Volumes created from the image are unaffected.", "", 1,
-	 command_image_rm},
+	{"image rm", "NAME...", "remove an image", "Volumes created from the image are unaffected.", "",
+	 1 | FOR_EACH | ERASES, command_image_rm},
 	{"job ls", "[--stale]", "list the background jobs", "", "--stale", 0, command_job_ls},
 	{"job show", "JOB [--wait] [--stale]", "show a job",
 	 "--wait waits for the job to finish, and fails unless it succeeds.", "--wait --stale", 1, command_job_show},
-	{"job cancel", "JOB", "cancel a job", "Cancelling a failed job clears its alert.", "", 1, command_job_cancel},
+	{"job cancel", "JOB...", "cancel a job", "Cancelling a failed job clears its alert.", "", 1 | FOR_EACH,
+	 command_job_cancel},
 	{"network ls", "[--stale]", "list the networks available to VMs",
 	 "\"lan\" is the network on the interface that has the node's IP address. To define others, see\n"
 	 "kedge explain network.",
 	 "--stale", 0, command_network_ls},
-	{"network rm", "NAME", "delete a network", "", "", 1, command_network_rm},
 	{"capacity", "[--forecast]", "show free capacity, and what the failure of each node or zone would cost",
 	 "--forecast predicts the use of CPUs, memory and disks for up to 30 days instead.", "--forecast", 0,
 	 command_capacity},

@@ -59,6 +59,8 @@ static void describe(const struct msgpack_object *value, bool is_size, struct bu
 		struct buf text = {0};
 		bool item_is_size = unpack_pair(value, i, &key, &item) && read_key(key, item, name);
 
+		if (strcmp(name, "port") == 0 && unpack_count(value) == 1) /* an item of `ports` */
+			name[0] = '\0';
 		describe(item, item_is_size, &text);
 		if (text.len > 0)
 			buf_printf(ret, "%s%s%s%.*s", ret->len > start ? ", " : "", name, name[0] ? "=" : "",
@@ -67,7 +69,7 @@ static void describe(const struct msgpack_object *value, bool is_size, struct bu
 	}
 }
 
-static void print_field(const char *name, const struct msgpack_object *value, bool is_size)
+void print_field(const char *name, const struct msgpack_object *value, bool is_size)
 {
 	struct buf text = {0};
 

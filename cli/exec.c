@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What QEMU's guest agent does inside a VM: `kedge vm exec`, and what `kedge vm show` tells of the guest. Its words are
  * JSON, which nodes only hand on. */
-#include "cli/command.h"
+#include "cli/exec.h"
 
 #include "base/backoff.h"
 #include "base/codec.h"
@@ -16,13 +16,7 @@
 #define EXCHANGE      (15 * USEC_PER_SEC)
 #define LOOK_FIRST_MS 20
 #define LOOK_LAST_MS  500
-#define READ_BYTES    49152
 #define SIGNALLED     128 /* added to the signal's number, as shells do */
-
-struct guest {
-	const char *vm;
-	struct net_client *client;
-};
 
 static int guest_open(struct guest *g, const struct args *args, struct err *e)
 {
@@ -30,8 +24,7 @@ static int guest_open(struct guest *g, const struct args *args, struct err *e)
 	return ask_connect(args, &g->client, e);
 }
 
-/* The value of "return" in its answer, to be given back. NULL: @e says why. Takes @arguments. */
-static json_t *ask_guest(const struct guest *g, const char *command, json_t *arguments, struct err *e)
+json_t *ask_guest(const struct guest *g, const char *command, json_t *arguments, struct err *e)
 {
 	json_t *question = json_pack("{s:s, s:o*}", "execute", command, "arguments", arguments);
 	char *text = json_dumps(question, JSON_COMPACT);
@@ -60,46 +53,6 @@ static json_t *ask_guest(const struct guest *g, const char *command, json_t *arg
 	free(text);
 	json_decref(question);
 	return ret;
-}
-
-/* ---- a file ---- */
-
-/* Returns whether more may follow, or a negative error. */
-static int read_part(const struct guest *g, json_t *handle, struct buf *ret, struct err *e)
-{
-	json_t *part =
-		ask_guest(g, "guest-file-read", json_pack("{s:O, s:i}", "handle", handle, "count", READ_BYTES), e);
-	const char *text = json_string_value(json_object_get(part, "buf-b64"));
-	size_t before = ret->len;
-	bool is_valid;
-
-	if (!part)
-		return e->code ? e->code : PROTO_E_INVALID;
-	is_valid = !text || base64_decode(text, strlen(text), ret);
-	json_decref(part);
-	if (!is_valid || ret->len - before > READ_BYTES)
-		return err_set(e, PROTO_E_INVALID, "vm %s: the guest agent sent invalid data", g->vm);
-	return ret->len - before == READ_BYTES;
-}
-
-int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
-		    struct err *e)
-{
-	struct guest g = {.vm = vm};
-	int rc = ask_connect(args, &g.client, e);
-	json_t *handle;
-
-	if (rc < 0)
-		return rc;
-	handle = ask_guest(&g, "guest-file-open", json_pack("{s:s}", "path", path), e);
-	for (rc = handle ? 1 : PROTO_E_NOT_FOUND; rc > 0;)
-		rc = ret->len < bytes_max ? read_part(&g, handle, ret, e)
-					  : err_set(e, PROTO_E_TOO_MANY, "%s is too large", path);
-	if (handle)
-		json_decref(ask_guest(&g, "guest-file-close", json_pack("{s:o}", "handle", handle), &(struct err){0}));
-	buf_append(ret, "", 1);
-	(void)net_client_close(g.client);
-	return rc;
 }
 
 /* ---- a command ---- */
@@ -170,10 +123,17 @@ static int wait_for(const struct guest *g, json_int_t pid, struct err *e)
 	return code;
 }
 
+int guest_run(const struct guest *g, const struct args *args, struct err *e)
+{
+	json_int_t pid = 0;
+	int rc = begin(g, args, &pid, e);
+
+	return rc == 0 ? wait_for(g, pid, e) : rc;
+}
+
 int command_vm_exec(const struct args *args, struct err *e)
 {
 	struct guest g;
-	json_int_t pid;
 	int rc;
 
 	if (args->n_words < 2)
@@ -181,9 +141,7 @@ int command_vm_exec(const struct args *args, struct err *e)
 			       args->words[0]);
 	rc = guest_open(&g, args, e);
 	if (rc == 0)
-		rc = begin(&g, args, &pid, e);
-	if (rc == 0)
-		rc = wait_for(&g, pid, e);
+		rc = guest_run(&g, args, e);
 	(void)net_client_close(g.client);
 	return rc;
 }

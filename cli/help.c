@@ -8,6 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#define SCREEN_COLUMNS 80
+#define TOPIC_COLUMNS  11
+
 const char help_options[] =
 	"  --json               print the result as JSON\n"
 	"  --dir DIR            the local node's data directory (default: KEDGE_DIR, then /var/lib/kedge)\n"
@@ -15,37 +18,42 @@ const char help_options[] =
 	"  --project NAME       show and change only this project, and create objects in it\n"
 	"  --site NAME          run the command at this site of the fleet, through its hub\n"
 	"  --timeout DURATION   time limit for the whole command, such as 30s or 5m\n"
+	"  --yes                skip the confirmation prompt\n"
 	"  --help               show help for a command or group: kedge vm --help\n";
 
 const char help_conventions[] =
 	"Options may precede or follow the command. `list` is an alias for `ls`; `delete` and `remove` are\n"
-	"aliases for `rm`. --stale reads the node's local state, which works without a quorum. --yes skips\n"
-	"the confirmation prompt. Without --timeout, each request is retried for 30 s. With it, a request in\n"
-	"progress gets up to 4 s more, and the clock restarts after a prompt or an editor. A timeout never\n"
-	"undoes a committed change.\n";
+	"aliases for `rm`. --stale reads the node's local state, which works without a quorum.\n"
+	"Without --timeout, each request is retried for 30 s. With it, a request in progress gets up to 4 s\n"
+	"more, and the clock restarts after a prompt or an editor. A timeout never undoes a committed change.\n"
+	"On a terminal, a command prompts before it erases data or detaches a disk.\n"
+	"NAME... stands for several names, or for --label NAME[=VALUE]. The command then runs for each object\n"
+	"in turn, and exits with the code of the first failure. --json then prints `results`, a list of\n"
+	"`name`, `result` and `error`.\n";
 
-/* A command belongs to the section that lists its first word, or else to the last one. */
+/* A command belongs to the section that lists its first word, or else to the last one. The short help merges the
+ * sections of a topic. */
 static const struct {
-	const char *title, *first_words;
+	const char *title, *topic, *first_words;
 } sections[] = {
-	{"Cluster", " init token join recover timing status events job "},
-	{"Monitoring", " support-bundle "},
-	{"Virtual machines", " vm "},
-	{"Storage", " volume image "},
-	{"Containers", " run registry "},
-	{"VM sets", ""},
-	{"Import and export", " import export "},
-	{"Backups", ""},
-	{"Networks", " network "},
-	{"Nodes", " node site device "},
-	{"Placement", " capacity simulate node-profile placement-policy "},
-	{"Planning", ""},
-	{"Policies", ""},
-	{"Resources", " apply diff validate list get edit delete wait explain schema secret project "},
-	{"Encryption", ""},
-	{"Fleet", ""},
-	{"Remote access", " cert context "},
-	{"Other commands", ""},
+	{"Cluster", "Cluster", " init token join recover timing status events job "},
+	{"Monitoring", "Monitoring", " support-bundle "},
+	{"Virtual machines", "VMs", " vm "},
+	{"Storage", "Storage", " volume image "},
+	{"Containers", "VMs", " run registry "},
+	{"VM sets", "VMs", ""},
+	{"Import and export", "VMs", " import export "},
+	{"Backups", "Backups", ""},
+	{"Networks", "Networks", " network "},
+	{"Nodes", "Nodes", " node site device "},
+	{"Placement", "Planning", " capacity simulate node-profile placement-policy "},
+	{"Planning", "Planning", ""},
+	{"Policies", "Security", ""},
+	{"Resources", "Resources", " apply diff validate list get edit delete wait explain schema secret project "},
+	{"Encryption", "Security", ""},
+	{"Fleet", "Fleet", ""},
+	{"Remote access", "Access", " cert context "},
+	{"Other commands", "Other", ""},
 };
 
 const char *help_section_title(size_t section)
@@ -84,7 +92,45 @@ static void print_line(const struct command *c)
 	(void)printf("  kedge %-15s %s\n", c->words, c->summary);
 }
 
+/* The first words of its commands, each once. */
+static void print_topic(const char *topic)
+{
+	char seen[1024] = " ", word[NAME_BYTES_MAX];
+	int column = printf("  %-*s", TOPIC_COLUMNS, topic);
+
+	for (const struct command *c = commands; c < commands + n_commands; c++) {
+		int length = (int)strcspn(c->words, " ");
+
+		(void)snprintf(word, sizeof word, " %.*s ", length, c->words);
+		if (command_is_generated(c) || strcmp(sections[help_section_of(c)].topic, topic) != 0 ||
+		    strstr(seen, word))
+			continue;
+		text_fit(seen + strlen(seen), sizeof seen - strlen(seen), word + 1);
+		if (column + length + 1 >= SCREEN_COLUMNS)
+			column = printf("\n  %*s", TOPIC_COLUMNS, "");
+		column += printf(" %.*s", length, c->words);
+	}
+	(void)putchar('\n');
+}
+
 void help_print(void)
+{
+	(void)printf("usage: kedge COMMAND [OPTION...]        To get started: kedge init --help\n\n");
+	for (size_t s = 0; s < ARRAY_LEN(sections); s++) {
+		size_t first = 0;
+
+		while (strcmp(sections[first].topic, sections[s].topic) != 0)
+			first++;
+		if (first == s)
+			print_topic(sections[s].topic);
+	}
+	(void)printf("\nEvery kind, such as secret, vpn or load-balancer (kedge explain lists them):\n"
+		     "  kedge KIND ls|show|create|set|rm\n"
+		     "Global options: --json --dir --context --project --site --timeout --yes\n"
+		     "More: kedge vm --help, kedge vm start --help, kedge help --all, man kedge\n");
+}
+
+void help_print_all(void)
 {
 	(void)printf("kedge %s: highly available virtual machines\n\nusage: kedge COMMAND [OPTION...]\n",
 		     version_own());
@@ -123,5 +169,5 @@ void help_print_group(const char *group)
 	for (size_t i = 0; i < n_commands; i++)
 		if (is_in_group(&commands[i], group))
 			print_line(&commands[i]);
-	(void)printf("\nDetails: kedge %s COMMAND --help. Global options: kedge --help\n", group);
+	(void)printf("\nDetails: kedge %s COMMAND --help. Global options: kedge help --all\n", group);
 }

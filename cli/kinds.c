@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `kedge KIND ls|show|rm` for every registered kind that has no command of its own, and paginated reads. */
+ * `kedge KIND ls|show|create|set|rm` for every registered kind that has no command of its own, and paginated reads. */
 #include "cli/command.h"
 #include "cli/feature.h"
 #include "proto/resource/resource.h"
@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define PAGE_OBJECTS 500
+#define FIELDS_HELP  "kedge explain KIND lists the fields, and kedge vm set --help has the syntax."
 
 const struct command *commands;
 size_t n_commands;
@@ -200,7 +201,7 @@ static int show(const struct args *args, struct err *e)
 	return rc;
 }
 
-static int delete_named(const struct args *args, struct err *e)
+int command_rm(const struct args *args, struct err *e)
 {
 	struct args full = *args;
 
@@ -213,8 +214,20 @@ static int delete_named(const struct args *args, struct err *e)
 static const struct command templates[] = {
 	{"ls", "[--label NAME[=VALUE]]... [--stale]", "list", "", "--label --stale", 0, list},
 	{"show", "NAME [--stale]", "show", "", "--stale", 1, show},
-	{"rm", "NAME", "delete", "", "", 1, delete_named},
+	{"create", "NAME [FIELD=VALUE...] [--dry-run] [--wait]", "create", FIELDS_HELP, "--dry-run --wait",
+	 MAY_LACK_REST, command_create},
+	{"set", "NAME...|--label LABEL FIELD=VALUE... [--dry-run] [--wait]", "change fields of", FIELDS_HELP,
+	 "--label --dry-run --wait", MAY_LACK_REST | FOR_EACH, command_set},
+	{"rm", "NAME...|--label LABEL [--dry-run]", "delete", "", "--label --dry-run", 1 | FOR_EACH, command_rm},
 };
+
+bool command_is_generated(const struct command *c)
+{
+	for (size_t i = 0; i < ARRAY_LEN(templates); i++)
+		if (c->run == templates[i].run)
+			return true;
+	return false;
+}
 
 static const char *join(const char *first, const char *second, const char *suffix)
 {

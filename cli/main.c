@@ -38,13 +38,15 @@ static const struct command *find_command(struct args *args)
 	return NULL;
 }
 
-static bool takes(const struct command *c, size_t words)
+static bool takes(const struct command *c, const struct args *args)
 {
-	size_t most = c->n_words & ~(size_t)MAY_LACK_LAST;
+	size_t words = args->n_words, most = c->n_words & WORDS_MASK;
 
 	if (c->n_words & MAY_LACK_REST)
-		return words > 0;
-	return words == most || (c->n_words != most && words + 1 == most);
+		return words > 0 && (!(c->n_words & FOR_EACH) || strchr(args->words[words - 1], '='));
+	if (c->n_words & FOR_EACH)
+		return words + (args->n_labels > 0) >= most;
+	return words == most || ((c->n_words & MAY_LACK_LAST) && words + 1 == most);
 }
 
 static int unknown_option(const struct command *c, const char *option, struct err *e)
@@ -73,7 +75,7 @@ static int check(const struct command *c, const struct args *args, const struct 
 		return err_set(e, PROTO_E_INVALID, "--encrypt and --decrypt exclude each other");
 	if (line->too_many)
 		return err_set(e, PROTO_E_INVALID, "too many arguments (see kedge %s --help)", c->words);
-	if (!line->help && !takes(c, args->n_words))
+	if (!line->help && !takes(c, args))
 		return err_set(e, PROTO_E_INVALID, "usage: kedge %s %s", c->words, c->usage);
 	return 0;
 }
@@ -102,7 +104,7 @@ static int no_command(const struct args *args, const struct line *line)
 	if (line->unknown && args->n_words == 0) {
 		(void)err_set(&e, PROTO_E_INVALID, "unknown option '%.40s' (see kedge --help)", line->unknown);
 	} else if (args->n_words == 0) {
-		help_print();
+		(args->all ? help_print_all : help_print)();
 		return 0;
 	} else if (group && args->n_words == 1 && line->help) {
 		help_print_group(first);
@@ -144,7 +146,7 @@ int main(int argc, char **argv)
 	if (rc == 0 && line.help)
 		help_print_command(c);
 	else if (rc == 0)
-		rc = c->run(&args, &e);
+		rc = command_run_all(c, &args, &e);
 	if (rc < 0)
 		(void)fail(rc, &e);
 	return rc < 0 ? exit_of(c, &args, rc) : rc;

@@ -138,7 +138,7 @@ static void print_cases(void)
  */
 static void print_candidates(void)
 {
-	(void)printf("\tlocal seen='' next='' flags='--json --dir --context --timeout --help' word value=''\n"
+	(void)printf("\tlocal seen='' next='' flags='--json --dir --context --timeout --yes --help' word value=''\n"
 		     "\tfor word in \"${typed[@]}\"; do\n"
 		     "\t\tif [ -n \"$value\" ]; then\n\t\t\tvalue=''\n\t\t\tcontinue\n\t\tfi\n"
 		     "\t\tcase $word in\n\t\t");
@@ -149,6 +149,7 @@ static void print_candidates(void)
 	for (size_t i = 0; kind_at(i); i++)
 		(void)printf(" %s", kind_at(i)->name);
 	(void)printf("' ;;\n");
+	(void)printf("\t' vm disk' | ' vm nic' | ' vm firewall') next='add ls rm' ;;\n");
 	print_cases();
 	(void)printf("\tesac\n");
 }

@@ -30,6 +30,7 @@ static const struct option_slot core_options[] = {
 	VALUE("--timeout", timeout),
 	VALUE("--project", project),
 	VALUE("--site", site),
+	FLAG("--yes", yes),
 	VALUE("--name", name),
 	VALUE("--listen", listen),
 	VALUE("--zone", zone),
@@ -48,7 +49,6 @@ static const struct option_slot core_options[] = {
 	FLAG("--primary-wins", primary_wins),
 	FLAG("--check", check),
 	FLAG("--wait", wait),
-	FLAG("--yes", yes),
 	FLAG("--force", force),
 	FLAG("--accept-data-loss", accept_data_loss),
 	VALUE("--image", image),
@@ -84,7 +84,7 @@ static const struct option_slot core_options[] = {
 	SLOT("--label", labels, OPTION_LABEL),
 };
 
-#define COMMON_OPTIONS 6 /* the first ones */
+#define COMMON_OPTIONS 7 /* the first ones */
 
 static struct option_slot *options;
 static size_t n_options;

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `kedge vm set`: fetch a VM's document, assign fields in it and apply it.
+ * `kedge KIND create|set`: begin or fetch a document, assign fields in it and apply it.
  *
  * The document is modified as a JSON tree, so a value can never be read as YAML syntax by accident. */
-#include "cli/command.h"
+#include "cli/set.h"
+
 #include "proto/resource/resource.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#define LABEL "<vm set>"
+#define LABEL "<fields>"
 
 static int to_json(void *arg, const struct yaml_value *v)
 {
@@ -94,38 +95,81 @@ static json_t *find_item(const struct field *f, const json_t *list, const char *
 	return end != selector && *end == '\0' ? json_array_get(list, index) : NULL;
 }
 
+static json_t *mapping_in(json_t *object, const char *key)
+{
+	if (!json_object_get(object, key))
+		(void)json_object_set_new(object, key, json_object());
+	return json_object_get(object, key);
+}
+
 /* The mapping below field @f of @object. Consumes a list's selector from @path. */
 static json_t *descend(const struct field *f, json_t *object, char **path)
 {
+	if (f->by_key && !json_is_array(json_object_get(object, f->name)))
+		return mapping_in(mapping_in(object, f->name), strsep(path, "."));
 	if (f->type == FIELD_LIST)
 		return find_item(f, json_object_get(object, f->name), strsep(path, "."));
 	if (f->type != FIELD_GROUP && f->type != FIELD_MAP)
 		return NULL;
-	if (!json_object_get(object, f->name))
-		(void)json_object_set_new(object, f->name, json_object());
-	return json_object_get(object, f->name);
+	return mapping_in(object, f->name);
 }
 
-static int assign(json_t *object, char *path, const char *value, struct err *e)
+/* This keeps a secret out of the process list and the shell's history. */
+static int read_value(const struct field *f, struct buf *ret, struct err *e)
 {
-	const struct kind *k = &vm_kind;
+	const char *typed = f->is_secret && isatty(STDIN_FILENO) ? getpass("Value: ") : NULL;
+
+	if (typed)
+		buf_printf(ret, "%s", typed);
+	else
+		ret->len = fread(buf_reserve(ret, FIELD_LINES_BYTES_MAX + 2), 1, FIELD_LINES_BYTES_MAX + 2, stdin);
+	buf_append(ret, "", 1);
+	if (ret->len == 1 || strlen((char *)ret->data) + 1 < ret->len || text_mistake((char *)ret->data))
+		return err_set(e, PROTO_E_INVALID, "standard input is empty, or is not text");
+	if (strchr((char *)ret->data, '\n') == (char *)ret->data + ret->len - 2) /* a single line */
+		ret->data[strcspn((char *)ret->data, "\r\n")] = '\0';
+	return 0;
+}
+
+static int put_field(json_t *object, const struct field *f, const char *value, struct err *e)
+{
+	bool lacks_brackets = (f->type == FIELD_NAMES || f->by_name) && !strchr("[-", value[strspn(value, " \n")]);
+	struct buf text = {0};
+	int rc = 0;
+
+	if ((f->is_secret || f->type == FIELD_LINES) && strcmp(value, "-") == 0)
+		rc = read_value(f, &text, e);
+	else
+		buf_printf(&text, lacks_brackets ? "[%s]" : "%s", value);
+	buf_append(&text, "", 1);
+	if (rc == 0)
+		rc = put(object, f->name, (char *)text.data, f->of || f->type == FIELD_NAMES || f->type == FIELD_MAP,
+			 e);
+	buf_free(&text);
+	return rc;
+}
+
+static int assign(const struct kind *k, json_t *object, char *path, const char *value, struct err *e)
+{
+	bool is_named = true; /* a document or a list item */
 
 	while (object && path) {
 		const char *key = strsep(&path, ".");
 		const struct field *f = kind_field(k, key);
 
 		if (!f)
-			return err_set(e, PROTO_E_INVALID, "unknown field '%.60s' (see kedge explain vm)", key);
-		if (strcmp(key, "name") == 0 || f->type == FIELD_KIND)
+			return err_set(e, PROTO_E_INVALID, "unknown field '%.60s' (see kedge explain KIND)", key);
+		if ((is_named && strcmp(key, "name") == 0 && json_object_get(object, key)) || f->type == FIELD_KIND)
 			return err_set(e, PROTO_E_INVALID, "%s cannot be changed", key);
 		if (!path)
-			return put(object, key, value, f->of || f->type == FIELD_NAMES || f->type == FIELD_MAP, e);
+			return put_field(object, f, value, e);
 		object = descend(f, object, &path);
 		if (f->type == FIELD_MAP)
 			return put(object, path, value, false, e);
+		is_named = f->type == FIELD_LIST;
 		k = f->of;
 	}
-	return err_set(e, PROTO_E_INVALID, "no such field or list item (see kedge get vm; example: disks.root.size)");
+	return err_set(e, PROTO_E_INVALID, "no such field or list item (see kedge get; example: disks.root.size)");
 }
 
 /* A named size and explicit values replace each other. */
@@ -153,61 +197,86 @@ static int prepare_size(json_t *doc, const char *field, bool has_value, struct e
 	return 0;
 }
 
-static int assign_all(const struct args *args, json_t *doc, struct err *e)
+int set_assign(const struct kind *kind, json_t *object, const char *word, struct err *e)
 {
-	const char *run = json_string_value(json_object_get(doc, "run"));
+	const char *invalid = text_mistake(word);
+	int n = (int)strcspn(word, "=");
+	char path[CELL_BYTES];
 
-	if (run && strcmp(run, "true") == 0) /* omitted, it cannot undo a concurrent stop */
-		(void)json_object_del(doc, "run");
-	for (size_t i = 1; i < args->n_words; i++) {
-		const char *word = args->words[i], *invalid = text_mistake(word);
-		int n = (int)strcspn(word, "=");
-		char path[CELL_BYTES];
-
-		if (word[n] != '=' || n >= CELL_BYTES)
-			return err_set(e, PROTO_E_INVALID, "vm set: expected FIELD=VALUE, got '%.80s'", word);
-		(void)snprintf(path, sizeof path, "%.*s", n, word);
-		if (invalid)
-			return err_set(e, PROTO_E_INVALID, "vm set: %s %s", path, invalid);
-		if (prepare_size(doc, path, word[n + 1], e) < 0 || assign(doc, path, word + n + 1, e) < 0) {
-			(void)err_wrap(e, PROTO_E_INVALID, "vm set: %.*s", n, word);
-			return PROTO_E_INVALID;
-		}
+	if (word[n] != '=' || n >= CELL_BYTES)
+		return err_set(e, PROTO_E_INVALID, "expected FIELD=VALUE, got '%.80s'", word);
+	(void)snprintf(path, sizeof path, "%.*s", n, word);
+	if (invalid)
+		return err_set(e, PROTO_E_INVALID, "%s %s", path, invalid);
+	if ((kind == &vm_kind && prepare_size(object, path, word[n + 1], e) < 0) ||
+	    assign(kind, object, path, word + n + 1, e) < 0) {
+		(void)err_wrap(e, PROTO_E_INVALID, "%.*s", n, word);
+		return PROTO_E_INVALID;
 	}
 	return 0;
 }
 
-/* A line and column in the generated document mean nothing to the user. */
-static void strip_position(struct err *e)
+json_t *set_fetch(struct args *args, const char *name, struct err *e)
 {
-	struct err original = *e;
-	const char *rest = strstr(original.text, ": ");
+	struct buf text = {0};
+	int rc = edit_fetch(args, args->kind->name, name, &text, e);
+	json_t *doc = rc == 0 ? parse_yaml(LABEL, &text, e) : NULL;
+	const char *run = json_string_value(json_object_get(doc, "run"));
 
-	if (rest && strncmp(original.text, LABEL, strlen(LABEL)) == 0)
-		(void)err_set(e, original.code, "vm set%s", rest);
+	if (args->kind == &vm_kind && run && strcmp(run, "true") == 0) /* omitted, it cannot undo a concurrent stop */
+		(void)json_object_del(doc, "run");
+	if (!doc)
+		e->code = rc < 0 ? rc : PROTO_E_INTERNAL;
+	buf_free(&text);
+	return doc;
 }
 
-int command_vm_set(const struct args *args, struct err *e)
+/* A line and column in the generated document mean nothing to the user. */
+int set_apply(const struct args *args, const char *verb, json_t *doc, int rc, struct err *e)
+{
+	struct buf text = {0};
+	struct err original;
+
+	if (rc < 0) {
+		(void)err_wrap(e, rc, LABEL);
+	} else {
+		write_yaml(doc, &text);
+		rc = edit_apply(args, LABEL, &text, e);
+	}
+	original = *e;
+	if (strncmp(original.text, LABEL, strlen(LABEL)) == 0 && strstr(original.text, ": "))
+		(void)err_set(e, original.code, "%s %s%s", args->kind->name, verb, strstr(original.text, ": "));
+	json_decref(doc);
+	buf_free(&text);
+	return rc;
+}
+
+static int assign_all(const struct args *args, json_t *doc, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = 1; i < args->n_words && rc == 0; i++)
+		rc = set_assign(args->kind, doc, args->words[i], e);
+	return rc;
+}
+
+int command_set(const struct args *args, struct err *e)
 {
 	struct args conditional = *args;
-	struct buf before = {0}, after = {0};
-	json_t *doc = NULL;
-	int rc;
+	json_t *doc = set_fetch(&conditional, args->words[0], e);
 
-	if (args->n_words < 2)
-		return err_set(e, PROTO_E_INVALID, "usage: kedge vm set NAME FIELD=VALUE...");
-	rc = edit_fetch(&conditional, "vm", args->words[0], &before, e);
-	if (rc == 0) {
-		doc = parse_yaml(LABEL, &before, e);
-		rc = doc ? assign_all(args, doc, e) : PROTO_E_INTERNAL;
-	}
-	if (rc == 0) {
-		write_yaml(doc, &after);
-		rc = edit_apply(&conditional, LABEL, &after, e);
-	}
-	strip_position(e);
-	json_decref(doc);
-	buf_free(&before);
-	buf_free(&after);
-	return rc;
+	return doc ? set_apply(&conditional, "set", doc, assign_all(args, doc, e), e) : e->code;
+}
+
+int command_create(const struct args *args, struct err *e)
+{
+	struct args creation = *args;
+	json_t *doc;
+
+	if (!name_is_valid(args->words[0]))
+		return err_set(e, PROTO_E_INVALID, "invalid name '%.*s': kedge %s create NAME [FIELD=VALUE...]",
+			       (int)strcspn(args->words[0], "="), args->words[0], args->kind->name);
+	doc = json_pack("{s:s, s:s}", "kind", args->kind->name, "name", args->words[0]);
+	creation.must_be_new = true;
+	return set_apply(&creation, "create", doc, assign_all(args, doc, e), e);
 }

@@ -45,7 +45,9 @@ class Offline(Case):
                          "run: kedge manual markdown >docs/reference/cli.md")
 
     def test_help_is_grouped_and_complete(self):
-        text = self.kedge("--help")
+        lines = self.kedge("--help").splitlines()
+        self.assertTrue(len(lines) < 24 and max(map(len, lines)) < 80, "the first help fits one screen")
+        text = self.kedge("help", "--all")
         self.assertRegex(text, r"\nVirtual machines:\n(  kedge vm .*\n)+\nStorage:\n")
         for command in re.findall(r"^### kedge (.*)", self.kedge("manual", "markdown"), re.MULTILINE):
             self.assertIn("  kedge %s " % command, text)
@@ -180,7 +182,7 @@ class OneNode(Case):
         self.assertIn("would be changed", self.kedge("vm", "set", "tuned", "vcpus=2", "--dry-run"))
         for wrong in ("memory=much", "memroy=1GiB", "name=other", "vcpus", "disks.none.size=1GiB", "disks.root=1",
                       "memory.x=1", "networks=[", "networks=#", "memory=", "=", "description=\udcff"):
-            self.assertNotIn("<vm set>", self.kedge("vm", "set", "tuned", "vcpus=3", wrong, code=INVALID))
+            self.assertNotIn("<fields>", self.kedge("vm", "set", "tuned", "vcpus=3", wrong, code=INVALID))
         self.kedge("vm", "set", "absent", "vcpus=2", code=NOT_FOUND)
         self.kedge("vm", "set", "tuned", "memory=2GiB", "disks.root.size=16MiB")
         self.assertEqual(self.kedge("get", "vm", "tuned"), before.replace("64MiB", "2GiB").replace("8MiB", "16MiB"))

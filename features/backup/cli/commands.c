@@ -68,12 +68,12 @@ static const struct command volume_commands[] = {
 };
 
 static const struct command backup_commands[] = {
-	{"backup run", "VM [--target NAME] [--freeze] [--detach]", "back up a VM now",
+	{"backup run", "VM...|--label LABEL [--target NAME] [--freeze] [--detach]", "back up a VM now",
 	 "Stores all disks as of one instant, with the VM's definition. --freeze first freezes the guest's\n"
 	 "file systems through the guest agent. --target is needed if several targets are possible. --detach\n"
 	 "does not wait for the job. To begin, see kedge explain backup-target.\n"
 	 "Instead of a VM, name volume:NAME or site:configuration.",
-	 "--target --freeze --detach", 1, command_backup_run},
+	 "--label --target --freeze --detach", 1 | FOR_EACH, command_backup_run},
 	{"backup ls", "[VM] [--target NAME] [--cluster ID]", "list the backups, or the points of a VM",
 	 "  kedge backup ls                 # this cluster's backups and their state\n"
 	 "  kedge backup ls web             # the points of a VM\n"
@@ -129,10 +129,10 @@ static const struct command backup_commands[] = {
 	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.\n"
 	 "With --ignore-policies, an admin restores a point that a policy denies.",
 	 "--as --network --target --cluster --encrypt --decrypt --ignore-policies --detach", 1, command_restore},
-	{"snapshot create", "VM NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
+	{"snapshot create", "VM...|--label LABEL NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
 	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
 	 "deleted, also after kedge vm rm.",
-	 "--target --freeze --detach", 2, command_snapshot_create},
+	 "--label --target --freeze --detach", 2 | FOR_EACH, command_snapshot_create},
 	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
 	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--accept-data-loss] [--detach]",
 	 "return the disks of a stopped VM to a snapshot or point",
@@ -140,7 +140,8 @@ static const struct command backup_commands[] = {
 	 "not change. --accept-data-loss skips that snapshot, for storage that is full or read-only.",
 	 "--target --cluster --accept-data-loss --detach", 2, command_snapshot_rollback},
 	{"snapshot rm", "VM NAME [--target NAME] [--detach]", "delete a snapshot",
-	 "An administrator can also delete any other point by its ID.", "--target --detach", 2, command_snapshot_rm},
+	 "An administrator can also delete any other point by its ID.", "--target --detach", 2 | ERASES,
+	 command_snapshot_rm},
 	{0},
 };
 

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge vm disk|nic|firewall add|rm|ls`: one item of a list in a VM's document, leaving the others as they are. */
+#include "cli/aliases.h"
+#include "cli/set.h"
+#include "proto/resource/resource.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct items {
+	const char *command; /* "disk" */
+	const struct field *field;
+	json_t *list;
+};
+
+/* An item may be written as the value of its first field alone. */
+static void expand(const struct field *f, json_t *list)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		if (json_is_string(json_array_get(list, i)))
+			(void)json_array_set_new(list, i,
+						 json_pack("{s:O}", f->of->fields[0].name, json_array_get(list, i)));
+		for (const struct field *inner = f->of->fields; inner < f->of->fields + f->of->n; inner++)
+			if (inner->type == FIELD_LIST)
+				expand(inner, json_object_get(json_array_get(list, i), inner->name));
+	}
+}
+
+/* The item that the words after the VM's name describe, as the only one of @ret. */
+static int describe(const struct args *args, const struct field *f, json_t *ret, struct err *e)
+{
+	bool is_named = !strchr(args->words[2], '=');
+	json_t *item = json_object();
+	int rc = 0;
+
+	(void)json_array_append_new(ret, item);
+	if (is_named)
+		(void)json_object_set_new(item, f->of->fields[0].name, json_string(args->words[2]));
+	if (args->size)
+		(void)json_object_set_new(item, "size", json_string(args->size));
+	for (size_t i = 2 + is_named; i < args->n_words && rc == 0; i++)
+		rc = set_assign(f->of, item, args->words[i], e);
+	expand(f, ret);
+	return rc == 0 && json_object_size(item) == 0 ? err_set(e, PROTO_E_INVALID, "a value is missing") : rc;
+}
+
+static bool has_all(const json_t *item, json_t *wanted)
+{
+	for (void *at = json_object_iter(wanted); at; at = json_object_iter_next(wanted, at))
+		if (!json_equal(json_object_get(item, json_object_iter_key(at)), json_object_iter_value(at)))
+			return false;
+	return true;
+}
+
+static int remove_item(const struct args *args, const struct items *items, json_t *wanted, struct err *e)
+{
+	size_t matches = 0, index = 0;
+	char *end;
+
+	for (size_t i = 0; i < json_array_size(items->list); i++)
+		if (has_all(json_array_get(items->list, i), wanted)) {
+			matches++;
+			index = i;
+		}
+	if (matches == 0 && args->n_words == 3 && isdigit((unsigned char)args->words[2][0])) {
+		index = strtoul(args->words[2], &end, 10);
+		matches = !*end && index < json_array_size(items->list);
+	}
+	if (matches != 1)
+		return err_set(e, matches ? PROTO_E_INVALID : PROTO_E_NOT_FOUND,
+			       "%s; give an index from kedge vm %s ls %s",
+			       matches ? "several items match" : "no item matches", items->command, args->words[1]);
+	(void)json_array_remove(items->list, index);
+	return 0;
+}
+
+static bool any_has(const json_t *list, const char *key)
+{
+	for (size_t i = 0; i < json_array_size(list); i++)
+		if (json_object_get(json_array_get(list, i), key))
+			return true;
+	return false;
+}
+
+/* The first or the last firewall rule of a direction changes what happens to all other traffic. */
+static void warn_of_default(const json_t *before, const json_t *after, const char *key, const char *direction)
+{
+	if (any_has(before, key) != any_has(after, key))
+		print_warning(any_has(after, key) ? "this rule blocks all other %s connections"
+						  : "without this rule, all %s connections are allowed",
+			      direction);
+}
+
+static int change(const struct args *args, const struct items *items, struct err *e)
+{
+	json_t *described = json_array(), *before = json_copy(items->list);
+	int rc = describe(args, items->field, described, e);
+
+	if (rc == 0 && strcmp(args->words[0], "add") == 0)
+		(void)json_array_extend(items->list, described);
+	else if (rc == 0)
+		rc = remove_item(args, items, json_array_get(described, 0), e);
+	warn_of_default(before, items->list, "from", "inbound");
+	warn_of_default(before, items->list, "to", "outbound");
+	json_decref(described);
+	json_decref(before);
+	return rc;
+}
+
+static int list_items(const struct args *args, const char *field, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", "vm"}, {"name", args->words[1]}), &answer, e);
+	const struct msgpack_object *list = unpack_key(unpack_key(answer.result, "spec"), field);
+	char index[24];
+
+	if (rc == 0 && unpack_count(list) == 0)
+		(void)puts(args->json ? "[]" : "none");
+	else if (rc == 0 && args->json)
+		print_json(list, 0);
+	for (size_t i = 0; i < unpack_count(list) && !args->json; i++) {
+		(void)snprintf(index, sizeof index, "%zu", i);
+		print_field(index, unpack_at(list, i), false);
+	}
+	rpc_free(&answer);
+	return rc;
+}
+
+static int run(const struct args *args, const char *command, const char *field, struct err *e)
+{
+	struct items items = {command, kind_field(&vm_kind, field), NULL};
+	const char *verb = args->words[0];
+	struct args conditional = *args;
+	json_t *doc;
+
+	if ((strcmp(verb, "ls") == 0 || strcmp(verb, "list") == 0) && args->n_words == 2)
+		return list_items(args, field, e);
+	if ((strcmp(verb, "add") != 0 && !aliases_is_rm(verb)) || args->n_words < 3)
+		return err_set(e, PROTO_E_INVALID,
+			       "usage: kedge vm %s add|rm VM ITEM, or ls VM (see kedge vm %s --help)", command,
+			       command);
+	doc = set_fetch(&conditional, args->words[1], e);
+	if (!doc)
+		return e->code;
+	if (!json_object_get(doc, field))
+		(void)json_object_set_new(doc, field, json_array());
+	items.list = json_object_get(doc, field);
+	expand(items.field, items.list);
+	return set_apply(&conditional, command, doc, change(args, &items, e), e);
+}
+
+int command_vm_disk(const struct args *args, struct err *e)
+{
+	return run(args, "disk", "disks", e);
+}
+
+int command_vm_nic(const struct args *args, struct err *e)
+{
+	return run(args, "nic", "networks", e);
+}
+
+int command_vm_firewall(const struct args *args, struct err *e)
+{
+	return run(args, "firewall", "firewall", e);
+}
