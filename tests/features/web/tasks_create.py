@@ -3,6 +3,8 @@
 import hashlib
 import pathlib
 import subprocess
+import threading
+from unittest import mock
 
 import yaml
 
@@ -15,6 +17,7 @@ from test_guest_config import read_iso
 from wizard_case import WizardCase, boot_sector
 
 SMALL = {"memory": "64", "memory_unit": "MiB", "disk": "4", "disk_unit": "MiB"}
+BOOT_PROMPT = 'set timeout=-1\nmenuentry "Press any key to boot from CD" {\necho setup runs\nsleep 999\n}\n'
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43 + " anna"
 
 
@@ -71,6 +74,21 @@ class CreateTasks(WizardCase):
         self.assertEqual([account[key] for key in ("name", "plain_text_passwd", "ssh_authorized_keys")],
                          ["admin", 'open "sesame"', [KEY]])
 
+    def test_a_wizard_returns_from_the_background_with_its_error(self):
+        b, gate = self.b, threading.Event()
+        self.addCleanup(gate.set)
+        self.begin_task("vms", "Create VM")
+        b.click("More options")
+        self.proceed(mirror=self.serve_https(lambda _: gate.wait() and (404, b"")))
+        self.answer(name="late")
+        for label in ("Review", "Create VM", "Continue in background", "Nodes"):
+            b.click(label)
+        gate.set()
+        self.is_marked("mirror", "404")
+        self.proceed()
+        self.assertEqual(b.value("name"), "late")
+        self.finish_task("Close")
+
     def test_install_from_an_iso(self):
         b = self.b
         self.remove_later("vm mail", "volume mail.root", "image setup.iso")
@@ -94,15 +112,17 @@ class CreateTasks(WizardCase):
         """Only a long run boots it, from an installer that waits for a key like that of Windows."""
         self.remove_later("vm office", "volume office.root", "volume office.firmware", "image installer.iso")
         self.begin_task("vms", "Create VM")
-        iso = uefi_guest.OUT / "installer.iso" if harness.LONG else self.tiny_iso("installer.iso")
-        self.proceed(source="windows", image="_upload", file=iso)
+        root = pathlib.Path(self.c.root)
+        with mock.patch.object(uefi_guest, "OUT", root):
+            uefi_guest.make_iso("installer", root, BOOT_PROMPT, {})
+        self.proceed(source="windows", image="_upload", file=root / "installer.iso")
         self.proceed(name="office", vcpus="1", **{**SMALL, "memory": "512"}, **{} if harness.LONG else {"start": False})
         self.finish_task("Create VM")
         expected = self.c.command(1, "vm", "create", "model", "--windows", "--cdrom", "installer.iso", "--vcpus", "1",
                                   "--memory", "512MiB", "--disk", "4MiB", "--dry-run").stdout.replace("model", "office")
         self.assertEqual(self.c.command(1, "diff", "-f", "-", text=expected, check=False).returncode, 0)
         if harness.LONG:
-            self.guest_prints("office", "EFI stub")
+            self.guest_prints("office", "setup runs")
 
     def test_clone_with_the_wizard(self):
         self.stopped_vm("golden", boot_sector("golden runs"))

@@ -45,7 +45,7 @@ def boot_sector(text):
 
 
 class WizardCase:
-    step_needs = ("container-kernel", "servers") + ("guestfs", "uefi-guest") * harness.LONG
+    step_needs = ("container-kernel", "servers") + ("guestfs",) * harness.LONG
 
     @classmethod
     def create_cluster(cls):

@@ -32,9 +32,9 @@ export async function isIsoFile(file: File): Promise<boolean> {
   return ['CD001', 'BEA01'].includes(await file.slice(32769, 32774).text());
 }
 
-/** Undefined if it is not known. */
-export function isIso({ name, format, iso }: Image & { iso?: boolean }): boolean | undefined {
-  return format === 'raw' && (/\.iso$/i.test(name) || iso);
+/** The cluster stores an ISO as a raw image, so without the suffix the answer is undefined. */
+export function isIso({ name, format }: Image): boolean | undefined {
+  return format === 'raw' && (/\.iso$/i.test(name) || undefined);
 }
 
 export function uploadImage(name: string, file: File, project: Json, signal: AbortSignal, report: (sent: number) => void): Promise<boolean> {

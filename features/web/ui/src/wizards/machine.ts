@@ -38,7 +38,11 @@ export function* sizeQuestions(vcpus: string, memory: string): Questions {
 }
 
 export function networkOptions(): Option[] {
-  return [...(networks().data ?? []).map(({ name, subnet }): Option => [name, subnet ? `${name} (${subnet})` : name]), [NO_NETWORK, 'No network']];
+  const options = (networks().data ?? []).map(({ name, subnet, nodes }): Option => {
+    const failing = nodes.filter(row => row.problem).map(row => row.node).join(', '), detail = failing ? `unusable on ${failing}` : subnet;
+    return [name, detail ? `${name} (${detail})` : name];
+  });
+  return [...options, [NO_NETWORK, 'No network']];
 }
 
 export function networkField(): Field {

@@ -34,7 +34,10 @@ export function* catalogQuestions(answers: Answers): Questions {
   const options = (data?.images ?? []).map(({ name, description }): Option => [name, description + (stored.includes(name) ? ' (downloaded)' : '')]);
   yield { name: 'system', label: 'System', options, initial: options[0]?.[0], help: error ?? 'A node downloads the vendor’s cloud image once, and verifies its checksum.' };
   if (!hasRole('admin') || !isMissing(answers)) return;
-  yield { name: 'mirror', label: 'Mirror', isOptional: true, isAdvanced: true, check: checkUrl, help: 'The URL of a copy of the vendor’s directory.' };
+  yield {
+    name: 'mirror', label: 'Mirror', isOptional: true, isAdvanced: true, check: checkUrl, help: 'The URL of a copy of the vendor’s directory.',
+    blame: /mirror|server returned|resolve|connect to|checksum/,
+  };
 }
 
 export class Medium {

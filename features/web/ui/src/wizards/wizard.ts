@@ -93,7 +93,7 @@ class WizardDialog {
       .map(selector => this.element?.querySelector<HTMLElement>(selector)).find(Boolean);
     target?.closest('details')?.setAttribute('open', '');
     target?.focus();
-    target?.closest('.field')?.scrollIntoView({ block: 'nearest' });
+    target?.closest('.wizard-fields > *')?.scrollIntoView({ block: 'nearest' });
   }
 
   private show(position: number): void {
@@ -200,7 +200,7 @@ class WizardDialog {
     const { outcome, reviewed, work } = this, step = steps[this.position];
     if (outcome) return [h('h3.wizard-result', {}, outcome.message), outcome.view?.()];
     if (!reviewed?.review) return step && this.stepView(step);
-    if (this.phase === 'running') return h('div.wizard-progress', {}, h('h3', { role: 'status' }, `${work.activity}…`), h('div', {}, work.detail));
+    if (this.phase === 'running') return h('div.wizard-progress', {}, h('b', { role: 'status' }, `${work.activity}…`), h('div', {}, work.detail));
     return reviewView(reviewed.review, reviewed.plan, Object.keys(answers).some(name => answers[name] !== masked[name]));
   }
 
