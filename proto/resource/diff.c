@@ -6,6 +6,7 @@
 #include "proto/resource/size.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define VALUE_BYTES   120
@@ -160,28 +161,45 @@ const char *item_name(const struct field *f, const void *spec, uint32_t i)
 	return &MEMBER_AT(char, ITEM_AT(f, spec, i), f->of->fields[0].offset);
 }
 
-/* The item of @other that is the same as the @i-th of @spec: of several with one name, the first is the first. NULL:
- * there is none. */
-static const void *find_item(const struct field *f, const void *other, const void *spec, uint32_t i)
+static bool is_equal(const struct kind *k, const void *a, const void *b)
 {
-	const char *name = item_name(f, spec, i);
-	uint32_t skip = 0;
+	struct buf x = {0}, y = {0};
+	bool ret;
 
-	for (uint32_t before = 0; before < i; before++)
-		skip += strcmp(item_name(f, spec, before), name) == 0;
-	for (uint32_t at = 0; at < MEMBER_AT(uint32_t, other, f->count); at++)
-		if (strcmp(item_name(f, other, at), name) == 0 && skip-- == 0)
-			return ITEM_AT(f, other, at);
-	return NULL;
+	add_item(k, a, &x);
+	add_item(k, b, &y);
+	ret = x.len == y.len && memcmp(x.data, y.data, x.len) == 0;
+	buf_free(&x);
+	buf_free(&y);
+	return ret;
+}
+
+/* For each item of two lists, its counterpart in the other one, or NULL. */
+struct pairs {
+	const void **old, **new;
+};
+
+static void pair_items(const struct field *f, const void *from, const void *to, bool only_equal, struct pairs *pairs)
+{
+	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, to, f->count); i++) {
+		for (uint32_t k = 0; k < MEMBER_AT(uint32_t, from, f->count) && !pairs->old[i]; k++) {
+			if (pairs->new[k] || strcmp(item_name(f, from, k), item_name(f, to, i)) != 0 ||
+			    (only_equal && !is_equal(f->of, ITEM_AT(f, from, k), ITEM_AT(f, to, i))))
+				continue;
+			pairs->old[i] = ITEM_AT(f, from, k);
+			pairs->new[k] = ITEM_AT(f, to, i);
+		}
+	}
 }
 
 static void compare(struct diff *d, const struct kind *k, const void *from, const void *to, const char *path);
 
 /* Those of @to that @from lacks are new; the others are compared. */
-static void compare_list(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
+static void compare_items(struct diff *d, const struct field *f, const struct pairs *pairs, const void *from,
+			  const void *to, const char *path)
 {
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, to, f->count); i++) {
-		const void *item = ITEM_AT(f, to, i), *old = find_item(f, from, to, i);
+		const void *item = ITEM_AT(f, to, i), *old = pairs->old[i];
 		struct buf nothing = {0}, text = {0};
 		char here[PATH_BYTES];
 
@@ -199,7 +217,7 @@ static void compare_list(struct diff *d, const struct field *f, const void *from
 		struct buf nothing = {0}, text = {0};
 		char here[PATH_BYTES];
 
-		if (find_item(f, to, from, i))
+		if (pairs->new[i])
 			continue;
 		(void)snprintf(here, sizeof here, "%.100s.%.63s", path, item_name(f, from, i));
 		add_item(f->of, item, &text);
@@ -208,7 +226,8 @@ static void compare_list(struct diff *d, const struct field *f, const void *from
 }
 
 /* Where the order counts, as with disks, and nothing else is told: "root, data" -> "data, root". */
-static void compare_order(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
+static void compare_order(struct diff *d, const struct field *f, const struct pairs *pairs, const void *from,
+			  const void *to, const char *path)
 {
 	uint32_t n = MEMBER_AT(uint32_t, to, f->count);
 	struct buf a = {0}, b = {0};
@@ -216,13 +235,32 @@ static void compare_order(struct diff *d, const struct field *f, const void *fro
 	if (f->counts != COUNTS_NEXT_START || n != MEMBER_AT(uint32_t, from, f->count))
 		return;
 	for (uint32_t i = 0; i < n; i++)
-		if (!find_item(f, from, to, i))
+		if (!pairs->old[i])
 			return;
 	for (uint32_t i = 0; i < n; i++) {
 		buf_printf(&a, "%s%s", i ? ", " : "", item_name(f, from, i));
 		buf_printf(&b, "%s%s", i ? ", " : "", item_name(f, to, i));
 	}
 	tell(d, path, f->counts, &a, &b);
+}
+
+/* Of several items with one name, equal ones are paired first. If that finds no difference, they are paired by
+ * position, so that a new order is reported. */
+static void compare_list(struct diff *d, const struct field *f, const void *from, const void *to, const char *path)
+{
+	size_t n_to = MEMBER_AT(uint32_t, to, f->count), n = n_to + MEMBER_AT(uint32_t, from, f->count), n_paired = 0;
+	const void **all = xcalloc(n + 1, sizeof *all);
+	struct pairs pairs = {all, all + n_to};
+
+	pair_items(f, from, to, true, &pairs);
+	while (all[n_paired])
+		n_paired++;
+	if (n_paired == n)
+		memset(all, 0, n * sizeof *all);
+	pair_items(f, from, to, false, &pairs);
+	compare_items(d, f, &pairs, from, to, path);
+	compare_order(d, f, &pairs, from, to, path);
+	free(all);
 }
 
 static const char *find_entry(const struct field *f, const void *spec, const char *name)
@@ -270,7 +308,6 @@ static void compare(struct diff *d, const struct kind *k, const void *from, cons
 			compare(d, f->of, &MEMBER_AT(char, from, f->offset), &MEMBER_AT(char, to, f->offset), here);
 		} else if (f->type == FIELD_LIST) {
 			compare_list(d, f, from, to, here);
-			compare_order(d, f, from, to, here);
 		} else if (f->type == FIELD_MAP) {
 			compare_map(d, f, from, to, here);
 		} else {
