@@ -38,6 +38,8 @@ struct watched {
 	bool lost;        /* a device was deleted, and its NIC is not replaced yet */
 	uint64_t changes; /* of the state, when they were last compared */
 	usec_t next_look;
+	uint64_t tried;  /* the digest of the last attempt */
+	usec_t next_try; /* of the same cards, after a failure */
 };
 
 struct cards {
@@ -370,7 +372,7 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 	lan_set_changing(c->lan, w->vm, false);
 	w->failed = ev->code < 0;
 	if (w->failed) {
-		w->next_look = clock_boottime() + TRY_EVERY;
+		w->next_try = clock_boottime() + TRY_EVERY;
 		w->changes = 0;
 		return;
 	}
@@ -404,10 +406,13 @@ bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct h
 	if (!w || w->changing || changes == w->changes || now < w->next_look || !may)
 		return false;
 	w->next_look = now + LOOK_EVERY;
-	w->changes = changes;
 	(void)snprintf(ret->name, sizeof ret->name, "%s", vm);
 	cards_of(c, vm, &ret->cards);
-	w->changing = !w->known || w->digest != digest_of(&ret->cards);
+	if (w->failed && now < w->next_try && w->tried == digest_of(&ret->cards))
+		return false;
+	w->changes = changes;
+	w->tried = digest_of(&ret->cards);
+	w->changing = !w->known || w->failed || w->digest != w->tried;
 	if (w->changing)
 		lan_set_changing(c->lan, vm, true);
 	return w->changing;
