@@ -69,6 +69,7 @@ kedge_library(api SOURCES ${kinds}
   findings.c
   views.c
   views_image.c
+  vm_nics.c
   views_volume.c
   witness.c
   LINK kedge_devices kedge_image kedge_job kedge_migration kedge_pki kedge_power kedge_resource)

@@ -14,6 +14,7 @@
 #include "agent/api/networks.h"
 #include "agent/api/spec.h"
 
+#include "agent/api/vm_nics.h"
 #include "hypervisor/hypervisor.h"
 
 #include <stdio.h>
@@ -285,6 +286,8 @@ static void tell_update(struct api *api, const struct msgpack_object *doc, const
 			   "needs a restart for the change to take effect");
 	if (old->spec.run && !v->run)
 		effect_add(a->places.effects, EFFECT_STOP, "vm", v->name, "is shut down");
+	if (v->run)
+		vm_nics_add_effects(api, v->name, doc, a->places.effects);
 }
 
 static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,

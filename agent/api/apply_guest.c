@@ -35,7 +35,7 @@ static void read_result(struct store *store, const struct msgpack_object *doc, c
 static int check_network_config(const struct vm_spec *spec, struct err *e)
 {
 	if (spec->cloud_init.network_config[0] && network_config_is_required(spec))
-		return err_set(e, -EINVAL,
+		return err_set(e, PROTO_E_INVALID,
 			       "cloud-init.network-config replaces the prefix, gateway, dns and search of all NICs; "
 			       "remove one or the other");
 	return 0;
@@ -72,7 +72,7 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 	node_resolve_rules(api->node, &spec->placement, &a->places.vm.rules);
 	a->places.is_protected = spec->protect;
 	error = health_check_validate(spec);
-	rc = error ? err_set(e, -EINVAL, "ha.check: %s", error) : check_network_config(spec, e);
+	rc = error ? err_set(e, PROTO_E_INVALID, "ha.check: %s", error) : check_network_config(spec, e);
 	if (rc == 0)
 		rc = apply_check_platform(api, doc, spec, e);
 	if (rc == 0)

@@ -57,9 +57,9 @@ static int check_medium(struct api *api, const char *name, struct err *e)
 	if (strcmp(name, CDROM_EMPTY) == 0)
 		return 0;
 	if (!store_image(api->store, name, &image))
-		return err_set(e, -ENOENT, "cdrom: image '%s' not found (kedge image ls)", name);
+		return err_set(e, PROTO_E_INVALID, "cdrom: image '%s' not found (kedge image ls)", name);
 	if (strcmp(image.format, "raw") != 0)
-		return err_set(e, -EINVAL, "cdrom: image '%s' is a %s disk; add an ISO file instead", name,
+		return err_set(e, PROTO_E_INVALID, "cdrom: image '%s' is a %s disk; add an ISO file instead", name,
 			       image.format);
 	return 0;
 }
@@ -69,7 +69,8 @@ static int check_boot_order(const struct vm_spec *spec, struct err *e)
 	for (size_t i = 0; i < spec->n_boot_order; i++)
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(spec->boot_order[i].device, spec->boot_order[k].device) == 0)
-				return err_set(e, -EINVAL, "boot-order lists %s twice", spec->boot_order[i].device);
+				return err_set(e, PROTO_E_INVALID, "boot-order lists %s twice",
+					       spec->boot_order[i].device);
 	return 0;
 }
 
@@ -92,12 +93,12 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 
 	(void)unpack_u64(unpack_key(doc, "vcpus"), &vcpus);
 	if (vm_spec_hardware_mistake(spec, (uint32_t)vcpus))
-		return err_set(e, -EINVAL, "%s", vm_spec_hardware_mistake(spec, (uint32_t)vcpus));
+		return err_set(e, PROTO_E_INVALID, "%s", vm_spec_hardware_mistake(spec, (uint32_t)vcpus));
 	if (!is_uefi && (spec->secure_boot || spec->tpm))
-		return err_set(e, -EINVAL, "%s requires firmware: uefi", spec->tpm ? "tpm" : "secure-boot");
+		return err_set(e, PROTO_E_INVALID, "%s requires firmware: uefi", spec->tpm ? "tpm" : "secure-boot");
 	if (strcmp(spec->devices, "compatible") == 0 && count_guest_disks(doc, is_uefi) + spec->n_cdrom > VM_SATA_PORTS)
 		return err_set(
-			e, -EINVAL,
+			e, PROTO_E_INVALID,
 			"devices: compatible allows at most %d disks and CD-ROM drives together; remove some, or use "
 			"virtio",
 			VM_SATA_PORTS);

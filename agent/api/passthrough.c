@@ -42,14 +42,16 @@ static int check_device(struct api *api, const char *vm, const char *name, const
 	const struct store_device *d = find_device(api, name);
 
 	if (!d && apply_count(documents, device_kind.name, name) == 0)
-		return err_set(e, -ENOENT, "passthrough: device '%s' not found (kedge device ls)", name);
+		return err_set(e, PROTO_E_INVALID, "passthrough: device '%s' not found (kedge device ls)", name);
 	if (d && d->vm[0] && !scope_shows(api, api->caller, "vm", d->vm))
-		return err_set(e, -EBUSY, "passthrough: device '%s' belongs to a VM of another project", name);
+		return err_set(e, PROTO_E_CONFLICT, "passthrough: device '%s' belongs to a VM of another project",
+			       name);
 	if (d && d->vm[0] && strcmp(d->vm, vm) != 0)
-		return err_set(e, -EBUSY, "passthrough: device '%s' belongs to VM '%s'; remove it there first", name,
-			       d->vm);
+		return err_set(e, PROTO_E_CONFLICT,
+			       "passthrough: device '%s' belongs to VM '%s'; remove it there first", name, d->vm);
 	if (count_mentions(documents, name) > 1)
-		return err_set(e, -EINVAL, "passthrough: device '%s' is listed twice; only one VM can use it", name);
+		return err_set(e, PROTO_E_INVALID, "passthrough: device '%s' is listed twice; only one VM can use it",
+			       name);
 	return 0;
 }
 
@@ -77,7 +79,7 @@ int passthrough_check(struct api *api, const char *vm, const struct vm_spec *spe
 	for (size_t i = 0; i < spec->n_passthrough && rc == 0; i++)
 		rc = check_device(api, vm, spec->passthrough[i], documents, e);
 	if (rc == 0 && row && row->owner && !is_unchanged(api, vm, spec))
-		return err_set(e, -EBUSY,
+		return err_set(e, PROTO_E_CONFLICT,
 			       "passthrough cannot change while the VM is running; run `kedge vm stop %s` first", vm);
 	return rc;
 }

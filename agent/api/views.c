@@ -11,6 +11,7 @@
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "agent/api/troubles.h"
+#include "agent/api/vm_nics.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -240,7 +241,7 @@ void view_vm_live(struct api *api, const char *name, struct buf *ret)
 	buf_append(ret, &live, sizeof live);
 }
 
-static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm)
+static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, bool is_detailed)
 {
 	char answers[REASON_BYTES_MAX], since[32];
 	struct store_node room;
@@ -268,6 +269,8 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm)
 	pack_kv_u64(p, "priority", vm->spec.priority);
 	pack_kv_str(p, "uuid", vm->spec.uuid);
 	pack_kv_str(p, "mac", vm->mac);
+	if (is_detailed)
+		vm_nics_pack_macs(api, vm->spec.name, p);
 	pack_kv_str(p, "machine", vm->spec.machine);
 	store_vm_answers(api->store, vm, answers);
 	pack_kv_str(p, "answers_at", answers[0] ? answers : NULL);
@@ -293,7 +296,7 @@ static bool pack_vm_list(struct api *api, struct listing *l)
 		const struct store_vm *vm = &vms[l->next++];
 
 		if (!vm->is_export && scope_shows(api, api->caller, "vm", vm->spec.name))
-			pack_vm(api, &l->p, vm);
+			pack_vm(api, &l->p, vm, false);
 		if (clock_boottime() >= l->until)
 			return false;
 	}
@@ -334,7 +337,7 @@ bool view_vm(struct api *api, struct pack *p, const char *name)
 		return false;
 	pack_map(p);
 	pack_key(p, "vm");
-	pack_vm(api, p, &vm);
+	pack_vm(api, p, &vm, true);
 	pack_detaching(api, p, &vm);
 	pack_end(p);
 	return true;
