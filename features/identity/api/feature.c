@@ -21,6 +21,8 @@ static const struct method methods[] = {
 	 .local = method_user_token},
 	{"user.password", METHOD_LOCAL, VERB_WRITE, "user", params_user_password, .is_strict = true,
 	 .local = method_user_password},
+	{"user.change_password", METHOD_LOCAL, VERB_READ, "cluster", params_user_change_password, .is_strict = true,
+	 .local = method_user_change_password, .scope = SCOPE_FILTERED},
 	{"login.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_login_list,
 	 .after = "token.seed"},
 	{"login.revoke", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_login_revoke, .is_strict = true,

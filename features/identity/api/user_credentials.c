@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The methods user.token and user.password. The receiving node reads the user from the leader and applies documents
- * that contain only hashes, all with the caller's rights. A missing user is created. */
+ * that contain only hashes, all with the caller's rights. A missing user is created.
+ *
+ * In user.change_password, the current password takes the place of those rights. */
 #include "features/identity/api/users.h"
 
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
+#include "features/audit/api/feature.h"
+#include "features/audit/audit.h"
+#include "features/identity/api/feature.h"
 #include "features/identity/auth/auth.h"
 
 #include <stdio.h>
@@ -33,18 +38,41 @@ const struct param params_user_password[] = {
 	{0},
 };
 
+const struct param params_user_change_password[] = {
+	{"current", PARAM_STRING, .help = "the caller's current password", .required = true},
+	{"password", PARAM_STRING, .help = "at least 8 characters", .required = true},
+	{0},
+};
+
 struct update {
 	uv_work_t work;
 	struct api *api;
 	struct request *request;
+	struct principal who; /* reads and writes the user */
 	char user[NAME_BYTES_MAX];
 	enum net_role role;  /* NONE: not specified */
 	const char *project; /* to which @role applies; "": the whole cluster */
 	/* user.password */
 	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
+	/* user.change_password */
+	char current[PASSWORD_BYTES_MAX], current_hash[PASSWORD_HASH_BYTES_MAX];
+	uint64_t revision; /* of the user with that hash */
+	bool is_wrong;
 	/* user.token */
 	char token[USERS_SECRET_BYTES_MAX], id[NAME_BYTES_MAX], expires[USER_TIME_BYTES];
 };
+
+/* The audit trail skips methods that every role may call. */
+static void audit_own_change(const struct update *u, int code)
+{
+	audit_record(audit_state(u->api)->audit, code == 0 ? AUDIT_ACCESS : AUDIT_CREDENTIAL,
+		     &(struct audit_event){{[AUDIT_USER] = u->user,
+					    [AUDIT_ROLE] = role_name(u->request->who.role),
+					    [AUDIT_SOURCE] = u->who.source,
+					    [AUDIT_VIA] = "http",
+					    [AUDIT_ACTION] = u->request->method->name,
+					    [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}});
+}
 
 static void finish(struct update *u, int code, const char *text)
 {
@@ -61,6 +89,8 @@ static void finish(struct update *u, int code, const char *text)
 		pack_kv_str(&p, "expires", u->expires);
 	}
 	pack_end(&p);
+	if (u->revision)
+		audit_own_change(u, code);
 	ctl_answer(u->request, code, text, &result);
 	buf_free(&result);
 	explicit_bzero(u, sizeof *u);
@@ -167,11 +197,11 @@ static void apply(struct update *u, const struct msgpack_object *user)
 	pack_map(&p);
 	pack_kv_str(&p, "kind", user_kind.name);
 	pack_kv_str(&p, "name", u->user);
-	pack_kv_u64(&p, "revision", revision);
+	pack_kv_u64(&p, "revision", u->revision ? u->revision : revision);
 	pack_end(&p);
 	pack_end(&p);
 	pack_end(&p);
-	ctl_submit_as(u->request->ctl, &u->request->who, "resource.apply", &params, applied_cb, u);
+	ctl_submit_as(u->request->ctl, &u->who, "resource.apply", &params, applied_cb, u);
 	buf_free(&params);
 }
 
@@ -226,7 +256,7 @@ static void read_user(struct update *u)
 	pack_kv_str(&p, "kind", user_kind.name);
 	pack_kv_str(&p, "name", u->user);
 	pack_end(&p);
-	ctl_submit_as(u->request->ctl, &u->request->who, "resource.get", &params, read_cb, u);
+	ctl_submit_as(u->request->ctl, &u->who, "resource.get", &params, read_cb, u);
 	buf_free(&params);
 }
 
@@ -237,7 +267,7 @@ static struct update *begin(struct api *api, struct request *r)
 	struct update *u = xcalloc(1, sizeof *u);
 	char name[16] = "";
 
-	*u = (struct update){.work.data = u, .api = api, .request = r, .project = r->who.project};
+	*u = (struct update){.work.data = u, .api = api, .request = r, .who = r->who, .project = r->who.project};
 	(void)unpack_str(role, name, sizeof name);
 	u->role = users_role_named(name);
 	if (!unpack_str(unpack_key(r->params, "name"), u->user, sizeof u->user) || !name_is_valid(u->user))
@@ -273,7 +303,8 @@ static void hash_work(uv_work_t *work)
 {
 	struct update *u = work->data;
 
-	if (password_hash(u->password, u->hash) < 0)
+	u->is_wrong = u->revision && !password_matches(u->current_hash, u->current);
+	if (u->is_wrong || password_hash(u->password, u->hash) < 0)
 		u->hash[0] = '\0';
 }
 
@@ -282,6 +313,13 @@ static void hashed_cb(uv_work_t *work, int status)
 	struct update *u = work->data;
 
 	users_end_hash(u->api);
+	if (u->is_wrong) {
+		audit_count_failed_login(audit_state(u->api)->audit, u->who.source);
+		finish(u, PROTO_E_INVALID, "the current password is wrong");
+		return;
+	}
+	if (u->revision)
+		users_refund(u->api, u->who.source, u->user);
 	if (status == 0 && u->hash[0])
 		read_user(u);
 	else
@@ -297,17 +335,64 @@ static size_t count_characters(const char *text)
 	return n;
 }
 
+/* False: the request has been refused. */
+static bool read_password(struct update *u)
+{
+	if (unpack_str(unpack_key(u->request->params, "password"), u->password, sizeof u->password) &&
+	    count_characters(u->password) >= PASSWORD_CHARACTERS_MIN)
+		return true;
+	finish(u, PROTO_E_INVALID, "a password must have at least 8 characters and at most 1024 bytes");
+	return false;
+}
+
+static void start_hash(struct update *u)
+{
+	if (users_begin_hash(u->api))
+		CHECK(service_queue_work(u->api->loop, &u->work, hash_work, hashed_cb) == 0);
+	else
+		finish(u, PROTO_E_TOO_MANY, "this node is busy checking other passwords: try again");
+}
+
 void method_user_password(struct api *api, struct request *r)
 {
 	struct update *u = begin(api, r);
 
-	if (!u)
+	if (u && read_password(u))
+		start_hash(u);
+}
+
+/* False: @name cannot log in with a password. */
+static bool load_current(struct update *u, const char *name)
+{
+	struct store_resource row;
+	struct user_spec user;
+
+	if (!name_is_valid(name) || !kind_load(u->api, &user_ops, name, &user) || user.disabled ||
+	    !store_resource(u->api->store, user_kind.name, name, &row))
+		return false;
+	text_fit(u->user, sizeof u->user, name);
+	u->revision = row.revision;
+	kind_load_secret(u->api, user_kind.name, name, "password-hash", u->current_hash, sizeof u->current_hash);
+	return u->current_hash[0] != '\0';
+}
+
+void method_user_change_password(struct api *api, struct request *r)
+{
+	struct update *u = xcalloc(1, sizeof *u);
+	struct err e = {0};
+
+	*u = (struct update){.work.data = u, .api = api, .request = r, .who.role = NET_ROLE_ADMIN, .project = ""};
+	memcpy(u->who.name, r->who.name, sizeof u->who.name);
+	memcpy(u->who.source, r->who.source, sizeof u->who.source);
+	(void)unpack_str(unpack_key(r->params, "current"), u->current, sizeof u->current);
+	if (!read_password(u))
 		return;
-	if (!unpack_str(unpack_key(r->params, "password"), u->password, sizeof u->password) ||
-	    count_characters(u->password) < PASSWORD_CHARACTERS_MIN)
-		finish(u, PROTO_E_INVALID, "a password must have at least 8 characters and at most 1024 bytes");
-	else if (!users_begin_hash(api))
-		finish(u, PROTO_E_TOO_MANY, "this node is busy checking other passwords: try again");
+	if (!r->host || !load_current(u, r->who.name))
+		finish(u, PROTO_E_CONFLICT,
+		       "this login has no password in the cluster: change it at your identity "
+		       "provider, or have an administrator set one (kedge user password)");
+	else if (users_charge(api, u->who.source, u->user, &e) < 0)
+		finish(u, e.code, e.text);
 	else
-		CHECK(service_queue_work(api->loop, &u->work, hash_work, hashed_cb) == 0);
+		start_hash(u);
 }

@@ -44,11 +44,12 @@ void users_end_sessions(struct api *api);
 /* Is there at least one user? */
 bool users_exist(struct api *api);
 
-/* The methods user.link, user.token and user.password. */
+/* The methods user.link, user.token, user.password and user.change_password. */
 void method_user_link(struct api *api, struct request *r);
 void method_user_token(struct api *api, struct request *r);
 void method_user_password(struct api *api, struct request *r);
-extern const struct param params_user_token[], params_user_password[];
+void method_user_change_password(struct api *api, struct request *r);
+extern const struct param params_user_token[], params_user_password[], params_user_change_password[];
 
 /* ---- shared by users.c and user_credentials.c ---- */
 
