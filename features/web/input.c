@@ -178,6 +178,16 @@ static int take_document(const struct route *route, const char *name, json_t *bo
 	return 0;
 }
 
+/* `documents` may be a string of YAML. */
+static int parse_documents(json_t *params, struct err *e)
+{
+	const json_t *text = json_object_get(params, "documents");
+	const struct buf yaml = {.data = (uint8_t *)json_string_value(text), .len = json_string_length(text)};
+
+	return yaml.len > 0 && json_object_set_new(params, "documents", parse(&yaml, true, e)) < 0 ? PROTO_E_INVALID
+												   : 0;
+}
+
 /* The query wins, so that a body cannot cancel ?dry_run=true. */
 static int take_params(const struct route *route, const char *name, json_t *body, json_t *params, struct err *e)
 {
@@ -186,6 +196,8 @@ static int take_params(const struct route *route, const char *name, json_t *body
 		      0);
 	else if (json_object_update_missing(params, body) < 0)
 		return err_set(e, PROTO_E_INVALID, "the body must be a JSON object");
+	if (route->type == ROUTE_APPLY)
+		return parse_documents(params, e);
 	if (route->kind && imply(params, "kind", route->kind->name, e) < 0)
 		return PROTO_E_INVALID;
 	return name[0] ? imply(params, method_name_key(route->method), name, e) : 0;

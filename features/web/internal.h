@@ -45,6 +45,7 @@ struct request {
 	struct conn *conn;
 	const struct route *route;
 	char name[NAME_BYTES_MAX]; /* from the path */
+	char site[NAME_BYTES_MAX]; /* of the fleet, which serves the calls; "": this cluster */
 	struct request_headers headers;
 	struct credential credential;
 	json_t *params;
@@ -149,6 +150,8 @@ bool request_failed(struct request *r, const struct reply *reply);
 void request_succeed(struct request *r, int status, const char *headers, const struct msgpack_object *result);
 /* Ask kedged whether the caller may use the route. */
 void request_authorize(struct request *r, reply_fn done);
+/* Call @method here, or at the request's site. request_invoke() also frees @params. */
+void request_call(struct request *r, const char *method, const struct buf *params, reply_fn done);
 void request_invoke(struct request *r, const char *method, struct buf *params, reply_fn done);
 
 /* ---- the handlers ---- */

@@ -211,6 +211,8 @@ static json_t *parameters(const struct route *r)
 			append(list, parameter(member_text(p, "name"), "query", is_required,
 					       member_text(p, "description"), param_schema(p)));
 	}
+	if (route_is_relayable(r))
+		append(list, parameter("site", "query", false, "on a hub: the site to ask", typed("string")));
 	if (r->type == ROUTE_REPLACE || r->type == ROUTE_DELETE)
 		append(list, header("If-Match", "fail with 412 unless the resource has this ETag"));
 	if (r->type == ROUTE_REPLACE)

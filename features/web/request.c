@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #define URI_BYTES_MAX 512
+#define RELAY_METHOD  "fleet-site.call"
 
 static void start_events(struct request *r)
 {
@@ -211,6 +212,20 @@ static bool read_credential(struct request *r, struct lws *wsi)
 	return true;
 }
 
+static int read_pair(struct request *r, const char *pair, struct err *e)
+{
+	static const char key[] = "site=";
+
+	if (strncmp(pair, key, strlen(key)) != 0 || !route_is_relayable(r->route))
+		return input_query(r->route, pair, r->params, e);
+	if (r->site[0] || !name_is_valid(pair + strlen(key)))
+		return err_set(e, PROTO_E_INVALID, "query parameter 'site' must be the name of one site");
+	if (r->route->type == ROUTE_EVENTS && r->headers.wants_events)
+		return err_set(e, PROTO_E_INVALID, "the events of a site cannot be streamed: poll them");
+	text_fit(r->site, sizeof r->site, pair + strlen(key));
+	return 0;
+}
+
 static bool read_query(struct request *r, struct lws *wsi)
 {
 	char pair[URI_BYTES_MAX];
@@ -220,7 +235,7 @@ static bool read_query(struct request *r, struct lws *wsi)
 	if (lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_URI_ARGS) >= URI_BYTES_MAX - 1)
 		return refuse(r, 400, "the query is too long");
 	for (int i = 0; lws_hdr_copy_fragment(wsi, pair, sizeof pair, WSI_TOKEN_HTTP_URI_ARGS, i) >= 0; i++)
-		if (pair[0] && input_query(r->route, pair, r->params, &e) < 0)
+		if (pair[0] && read_pair(r, pair, &e) < 0)
 			return refuse(r, 400, e.text);
 	return true;
 }
@@ -282,13 +297,34 @@ static void serve_unrouted(struct request *r, enum http_method verb, const char 
 
 void request_authorize(struct request *r, reply_fn done)
 {
-	link_call(&r->credential, &(struct call){WEB_AUTHORIZE, .method = member_text(r->route->method, "name")}, done,
-		  r);
+	const char *method = r->site[0] ? RELAY_METHOD : member_text(r->route->method, "name");
+
+	link_call(&r->credential, &(struct call){WEB_AUTHORIZE, .method = method}, done, r);
+}
+
+void request_call(struct request *r, const char *method, const struct buf *params, reply_fn done)
+{
+	struct call call = {WEB_INVOKE, method, .params = params};
+	struct buf wrapped = {0};
+	struct pack p = {.out = &wrapped};
+
+	if (r->site[0]) {
+		pack_map(&p);
+		pack_kv_str(&p, "name", r->site);
+		pack_kv_str(&p, "method", method);
+		pack_key(&p, "params");
+		pack_raw(&p, params->data, params->len);
+		pack_end(&p);
+		call.method = RELAY_METHOD;
+		call.params = &wrapped;
+	}
+	link_call(&r->credential, &call, done, r);
+	buf_free(&wrapped);
 }
 
 void request_invoke(struct request *r, const char *method, struct buf *params, reply_fn done)
 {
-	link_call(&r->credential, &(struct call){WEB_INVOKE, method, .params = params}, done, r);
+	request_call(r, method, params, done);
 	buf_free(params);
 }
 

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <zlib.h>
 
 #define RETRIES_MAX       3
+#define GZIP_WINDOW_BITS  (MAX_WBITS + 16)
 #define COOKIE_ATTRIBUTES "Path=/; Secure; HttpOnly; SameSite=Strict"
 
 static const char *method_of(const struct request *r)
@@ -78,7 +80,7 @@ static void called_cb(void *ctx, const struct reply *reply);
 
 static void send_call(struct request *r)
 {
-	link_call(&r->credential, &(struct call){WEB_INVOKE, method_of(r), .params = &r->packed}, called_cb, r);
+	request_call(r, method_of(r), &r->packed, called_cb);
 }
 
 static void called_cb(void *ctx, const struct reply *reply)
@@ -151,13 +153,38 @@ void rest_call(struct request *r)
 
 /* ---- descriptions ---- */
 
+/* Only for documents without secrets: the length of compressed text reveals something of its content. */
+static void send_compressed(struct request *r, json_t *value)
+{
+	char *text = json_dumps(value, JSON_COMPACT);
+	z_stream z = {.next_in = (Bytef *)text};
+	struct buf out = {0};
+
+	CHECK(text && deflateInit2(&z, Z_DEFAULT_COMPRESSION, Z_DEFLATED, GZIP_WINDOW_BITS, MAX_MEM_LEVEL,
+				   Z_DEFAULT_STRATEGY) == Z_OK);
+	z.avail_in = (uInt)strlen(text);
+	z.avail_out = (uInt)deflateBound(&z, z.avail_in);
+	z.next_out = buf_reserve(&out, z.avail_out);
+	CHECK(deflate(&z, Z_FINISH) == Z_STREAM_END);
+	conn_respond(r, 200, "Content-Encoding: gzip\r\nVary: Accept-Encoding\r\n", TYPE_JSON, out.data, z.total_out);
+	(void)deflateEnd(&z);
+	buf_free(&out);
+	free(text);
+	json_decref(value);
+}
+
 static void document_cb(void *ctx, const struct reply *reply)
 {
 	struct request *r = ctx;
+	json_t *document;
 
-	if (!request_failed(r, reply))
-		send_json(r, "",
-			  (r->route->type == ROUTE_SCHEMA ? schema_document : openapi_document)(server_routes()));
+	if (request_failed(r, reply))
+		return;
+	document = (r->route->type == ROUTE_SCHEMA ? schema_document : openapi_document)(server_routes());
+	if (r->headers.wants_gzip)
+		send_compressed(r, document);
+	else
+		send_json(r, "", document);
 }
 
 void rest_document(struct request *r)

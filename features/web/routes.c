@@ -113,6 +113,7 @@ static const char *const summaries[][2] = {
 	{"fleet-site.call", "Call a method at the site"},
 	{"fleet-site.token", "Create an enrolment token"},
 	{"user.token", "Create a bearer token"},
+	{"user.change_password", "Change your own password"},
 	{"user.password", "Set the password"},
 };
 
@@ -324,6 +325,14 @@ bool route_is_public(const struct route *route)
 bool route_is_websocket(const struct route *route)
 {
 	return route->type == ROUTE_WATCH || route->type == ROUTE_CONSOLE || route->type == ROUTE_SCREEN;
+}
+
+bool route_is_relayable(const struct route *route)
+{
+	const json_t *own = method_param(route->method, "site");
+
+	return route->method && route->type != ROUTE_UPLOAD && route->type != ROUTE_WATCH &&
+	       !(own && route_has_query(route, own));
 }
 
 const char *route_role(const struct routes *routes, const struct route *route)

@@ -63,6 +63,8 @@ const struct route *routes_find(const struct routes *routes, enum http_method ve
 
 bool route_is_public(const struct route *route);
 bool route_is_websocket(const struct route *route);
+/* Can the query parameter `site` send it to a site of the fleet? */
+bool route_is_relayable(const struct route *route);
 /* The weakest role that kedged accepts, for documentation. */
 const char *route_role(const struct routes *routes, const struct route *route);
 const char *route_summary(const struct route *route);

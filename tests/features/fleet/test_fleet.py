@@ -69,6 +69,22 @@ class ThreeSites(HubCase):
         return [key for key, site in self.sites.items() if site.command(1, "get", kind, name, check=False).returncode
                 == 0]
 
+    def test_rest_routes_reach_a_site(self):
+        admin, path = web.client(self.c), "/v1/vms/relayed?site=b"
+        vm = {"memory": "64MiB", "run": False}
+        self.assertEqual(admin.request("PUT", path, vm).status, 201)
+        self.assertEqual(self.having("vm", "relayed"), ["b"])
+        found = admin.request("GET", path, headers={"Accept": "application/yaml"})
+        self.assertIn(b"name: relayed", found.body)
+        self.assertEqual(admin.request("PUT", path, vm, {"If-Match": '"1"'}).status, 412)
+        self.assertEqual(web.client(self.c, role="viewer").request("DELETE", path).status, 403)
+        admin.ok("DELETE", path, headers={"If-Match": found.headers["ETag"]})
+        for target, status in (("users?site=a", 200), ("users?site=b", 403), ("events?site=b", 200),
+                               ("status?site=nowhere", 404), ("status?site=", 400), ("status?site=a&site=b", 400),
+                               ("session?site=a", 400), ("schema?site=a", 400)):
+            self.assertEqual(admin.request("GET", "/v1/" + target).status, status, target)
+        self.assertEqual(admin.request("GET", "/v1/events?site=a", headers={"Accept": "text/event-stream"}).status, 400)
+
     def fail_over(self):
         old = self.c.wait_for(self.c.leader, 30, "there is a leader")
         self.c.kill_node(old)

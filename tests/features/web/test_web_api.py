@@ -167,6 +167,62 @@ class Api(harness.ClusterCase):
         self.expect(400, "PUT", "/v1/secrets/a", secret("a"), {"If-Match": "7"})
         self.assertEqual(self.expect(405, "DELETE", "/v1/vms").headers["Allow"], "GET, POST")
 
+    def test_form_yaml_with_preconditions(self):
+        body = {"documents": "kind: secret\nname: inline\nvalue: x\n",
+                "preconditions": [{"kind": "secret", "name": "inline", "revision": 0}]}
+        self.expect(200, "POST", "/v1/apply", body)
+        self.expect(409, "POST", "/v1/apply", body)
+        self.expect(200, "DELETE", "/v1/secrets/inline")
+        self.assertIn("body:", self.expect(400, "POST", "/v1/apply", {"documents": "a: ["}).error["text"])
+
+    def test_form_schema_is_compressed(self):
+        response = self.expect(200, "GET", "/v1/schema", headers={"Accept-Encoding": "gzip"})
+        self.assertEqual(json.loads(gzip.decompress(response.body)), self.admin.ok("GET", "/v1/schema"))
+
+    def test_form_mistakes_are_invalid(self):
+        for fields in {"tpm": True}, {"ha": {"check": {"type": "tcp"}}}, {"cdrom": "missing"}:
+            self.expect(400, "PUT", "/v1/vms/bad", {"memory": "64MiB", **fields})
+
+    def test_form_previews_of_nics_and_rules(self):
+        def put(query="", **fields):
+            return self.admin.ok("PUT", "/v1/vms/nics" + query, {**vm, **fields})
+
+        for name in "near", "far":
+            self.admin.ok("PUT", "/v1/networks/" + name, {"bridge": name + "0"})
+            self.addCleanup(self.admin.ok, "DELETE", "/v1/networks/" + name)
+        far = "/v1/networks/far"
+        ssh, https = ({"from": "any", "ports": [port]} for port in (22, 443))
+        vm = {"memory": "64MiB", "run": False, "firewall": [ssh, https], "disks": [],
+              "networks": ["near", {"network": "near", "mac": "02:00:00:00:00:07"}]}
+        put()
+        self.addCleanup(self.c.delete, "nics")
+        status = self.admin.ok("GET", "/v1/vms/nics")["status"]
+        self.assertEqual(status["macs"], [status["mac"], "02:00:00:00:00:07"])
+        fields = str(put("?dry_run=true", firewall=[{**ssh, "from": "10.0.0.0/24"}, https])["changes"][0]["fields"])
+        self.assertIn("10.0.0.0/24", fields)
+        self.assertNotIn("443", fields)
+        self.c.wait_for(lambda: "far0" in str(self.admin.ok("GET", far)["status"]["nodes"][0]["problem"]),
+                        30, "the node misses the bridge")
+        effects = str(put("?dry_run=true", run=True, networks=vm["networks"] + ["far"],
+                          disks=[{"name": "root", "size": "1MiB"}])["effects"])
+        self.assertIn("network far is unusable on n1", effects)
+        self.assertNotIn("near", effects)
+
+    def test_form_changes_the_own_password(self):
+        def change(status, client, current):
+            self.expect(status, "POST", "/v1/rpc/user.change_password", {"current": current, "password": "the new one"},
+                        client=client)
+
+        self.admin.ok("POST", "/v1/rpc/user.password", {"name": "ida", "password": "the old one", "project": "default"})
+        before, ida = self.admin.ok("GET", "/v1/users/ida")["spec"], web.Client(self.c.node(1))
+        ida.log_in(user="ida", password="the old one")
+        change(409, self.admin, "the old one")
+        change(400, ida, "a wrong one")
+        change(200, ida, "the old one")
+        self.expect(401, "GET", "/v1/session", client=ida)
+        self.assertEqual(ida.log_in(user="ida", password="the new one").status, 200)
+        self.assertEqual(self.admin.ok("GET", "/v1/users/ida")["spec"], before)
+
     def test_text_stays_text(self):
         self.admin.ok("PUT", "/v1/secrets/text", secret("text", description=MARKUP))
         read = self.expect(200, "GET", "/v1/secrets/text")
