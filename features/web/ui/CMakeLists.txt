@@ -3,7 +3,7 @@
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*.ts style/*.css)
 # The installed libraries, if any: an upgrade of either package rebuilds the bundles.
 file(GLOB libraries /usr/share/novnc/core/rfb.js /usr/share/nodejs/xterm/package.json)
-set(served index.html icon.svg app.js app.css xterm.js xterm.css novnc.js)
+set(served index.html icon.svg app.js chunk.js wizards.js app.css xterm.js xterm.css novnc.js)
 list(TRANSFORM served PREPEND ${CMAKE_BINARY_DIR}/ui/)
 list(TRANSFORM served APPEND .gz OUTPUT_VARIABLE compressed)
 

@@ -37,7 +37,10 @@ xterm_css=$xterm/css/xterm.css
 out=$work/ui
 mkdir "$out"
 cp "$here/index.html" "$here/icon.svg" "$out/"
-bundle "$here/src/main.ts" --outfile="$out/app.js" '--external:*/xterm.js' '--external:*/novnc.js'
+# Also writes wizards.js, and chunk.js with the code that both share.
+id=$(find "$here/src" -name '*.ts' -print0 | LC_ALL=C sort -z | xargs -0 cat | cksum)
+bundle app="$here/src/main.ts" --outdir="$out" --splitting --chunk-names='[name]' --define:BUNDLE_ID="\"$id\"" \
+	'--external:*/xterm.js' '--external:*/novnc.js'
 bundle "$here/style/app.css" --outfile="$out/app.css"
 bundle "$xterm_css" --outfile="$out/xterm.css"
 (cd "$xterm" && echo 'export { Terminal } from "./";' |

@@ -1,18 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The guided tasks that menus, pages and the search offer.
+import { toast } from '../dialog';
+import { Child } from '../dom';
 import { hasRole } from '../state';
 import { Role } from '../types';
-import { setUpAlerts } from './alerts';
-import { setUpBackups } from './backups';
-import { Answers } from './fields';
-import { addNode, replaceNode } from './nodes';
-import { restoreFile } from './restore';
-import { newSecret } from './secret';
-import { addUser, changePassword } from './users';
-import { createVm } from './vm';
-import { openWizard, Wizard } from './wizard';
-
-export { hasOpenWizard, wizardsView } from './wizard';
+import type * as Library from './wizards';
 
 export type TaskId = 'create-vm' | 'set-up-backups' | 'restore-file' | 'add-user' | 'change-password' | 'set-up-alerts' |
   'add-node' | 'replace-node' | 'new-secret';
@@ -28,23 +20,47 @@ export interface Task {
   open(preset?: Preset): Promise<string | undefined>;
 }
 
-function opener(create: (typed: Answers) => Wizard): Task['open'] {
-  return preset => openWizard(create, preset);
+let library: typeof Library | undefined;
+let isLoading = false;
+
+/** A browser never repeats a failed import, hence the fetch. After an upgrade, the file does not fit a page that is still open. */
+async function load(): Promise<void> {
+  isLoading = true;
+  const isReachable = await fetch('wizards.js').then(async response => response.ok && response.blob()).catch(() => false);
+  const loaded = isReachable ? await import('./wizards').catch(() => undefined) : undefined;
+  isLoading = false;
+  if (loaded?.bundleId === BUNDLE_ID) library = loaded;
+  else toast(isReachable ? 'The dialog cannot be loaded, probably after an upgrade. Reload the page.' : 'The node did not respond. Try again.', true);
+}
+
+function opener(choose: (all: typeof Library) => Parameters<typeof Library.openWizard>[0]): Task['open'] {
+  return async preset => {
+    if (!library && !isLoading) await load();
+    return library?.openWizard(choose(library), preset);
+  };
+}
+
+export function hasOpenWizard(): boolean {
+  return !!library?.hasOpenWizard();
+}
+
+export function wizardsView(): Child {
+  return library?.wizardsView();
 }
 
 export const TASKS: Task[] = [
   {
-    id: 'create-vm', title: 'Create VM', role: 'operator', inProject: true, open: opener(createVm),
+    id: 'create-vm', title: 'Create VM', role: 'operator', inProject: true, open: opener(all => all.createVm),
     keywords: 'new virtual machine install catalog cloud image iso linux windows clone import ova appliance run container docker',
   },
-  { id: 'set-up-backups', title: 'Set up backups', role: 'admin', open: opener(setUpBackups), keywords: 'nightly schedule retention target policy s3 azure nfs' },
-  { id: 'restore-file', title: 'Restore a file', role: 'operator', inProject: true, open: opener(restoreFile), keywords: 'browse download recover backup snapshot' },
-  { id: 'add-user', title: 'Add user', role: 'admin', open: opener(addUser), keywords: 'new create account login role' },
-  { id: 'change-password', title: 'Change password', role: 'viewer', inProject: true, open: opener(changePassword), keywords: 'my own account' },
-  { id: 'set-up-alerts', title: 'Set up alerts', role: 'admin', open: opener(setUpAlerts), keywords: 'notification email smtp webhook slack teams ntfy' },
-  { id: 'add-node', title: 'Add node', role: 'admin', open: opener(addNode), keywords: 'join token machine server host' },
-  { id: 'replace-node', title: 'Replace node', role: 'admin', open: opener(replaceNode), keywords: 'dead failed broken machine server host' },
-  { id: 'new-secret', title: 'Create secret', role: 'admin', inProject: true, open: opener(newSecret), keywords: 'new password token key credential' },
+  { id: 'set-up-backups', title: 'Set up backups', role: 'admin', open: opener(all => all.setUpBackups), keywords: 'nightly schedule retention target policy s3 azure nfs' },
+  { id: 'restore-file', title: 'Restore a file', role: 'operator', inProject: true, open: opener(all => all.restoreFile), keywords: 'browse download recover backup snapshot' },
+  { id: 'add-user', title: 'Add user', role: 'admin', open: opener(all => all.addUser), keywords: 'new create account login role' },
+  { id: 'change-password', title: 'Change password', role: 'viewer', inProject: true, open: opener(all => all.changePassword), keywords: 'my own account' },
+  { id: 'set-up-alerts', title: 'Set up alerts', role: 'admin', open: opener(all => all.setUpAlerts), keywords: 'notification email smtp webhook slack teams ntfy' },
+  { id: 'add-node', title: 'Add node', role: 'admin', open: opener(all => all.addNode), keywords: 'join token machine server host' },
+  { id: 'replace-node', title: 'Replace node', role: 'admin', open: opener(all => all.replaceNode), keywords: 'dead failed broken machine server host' },
+  { id: 'new-secret', title: 'Create secret', role: 'admin', inProject: true, open: opener(all => all.newSecret), keywords: 'new password token key credential' },
 ];
 
 export function canOpen(id: TaskId): boolean {
