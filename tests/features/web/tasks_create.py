@@ -18,6 +18,7 @@ from wizard_case import WizardCase, boot_sector
 
 SMALL = {"memory": "64", "memory_unit": "MiB", "disk": "4", "disk_unit": "MiB"}
 BOOT_PROMPT = 'set timeout=-1\nmenuentry "Press any key to boot from CD" {\necho setup runs\nsleep 999\n}\n'
+START_IF_LONG = {} if harness.LONG else {"start": False}
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43 + " anna"
 
 
@@ -116,7 +117,7 @@ class CreateTasks(WizardCase):
         with mock.patch.object(uefi_guest, "OUT", root):
             uefi_guest.make_iso("installer", root, BOOT_PROMPT, {})
         self.proceed(source="windows", image="_upload", file=root / "installer.iso")
-        self.proceed(name="office", vcpus="1", **{**SMALL, "memory": "512"}, **{} if harness.LONG else {"start": False})
+        self.proceed(name="office", vcpus="1", **{**SMALL, "memory": "512"}, **START_IF_LONG)
         self.finish_task("Create VM")
         expected = self.c.command(1, "vm", "create", "model", "--windows", "--cdrom", "installer.iso", "--vcpus", "1",
                                   "--memory", "512MiB", "--disk", "4MiB", "--dry-run").stdout.replace("model", "office")
@@ -162,7 +163,7 @@ class CreateTasks(WizardCase):
                           "secret hub", "secret db-pin")
         self.begin_task("vms", "Create VM")
         self.proceed(source="container", reference=host + "/app:v0")
-        self.proceed(name="app", memory="192")
+        self.proceed(name="app", memory="192", **START_IF_LONG)
         self.answer(mount="/data", data="32", data_unit="MiB", env="SHOP=12")
         b.click("New…")
         self.answer(name="db-pin", value="sesame")
@@ -175,4 +176,7 @@ class CreateTasks(WizardCase):
         self.answer(reference=host + "/app:v1")
         b.click("Review")
         self.finish_task("Create VM")
-        self.guest_prints("app", "shop 12 has sesame")
+        container = self.spec_of("vms/app")["container"]
+        self.assertEqual((container["digest"], container["secrets"]), (hub.digest, [{"secret": "DB_PIN=db-pin"}]))
+        if harness.LONG:
+            self.guest_prints("app", "shop 12 has sesame")
