@@ -155,6 +155,21 @@ class SetupTasks(tasks_create.CreateTasks):
         self.assertEqual((self.role_with("olga", "tea for two"), self.role_with("oleg", test_ui.PASSWORD)),
                          ("operator", "viewer"))
 
+    def test_change_my_password(self):
+        b = self.b
+        self.add_user("paul", "operator")
+        self.log_in("paul")
+        b.click(selector=".account > button")
+        b.click("Change password")
+        self.answer(current="a wrong guess", password="tea for two", repeated="tea for two")
+        b.click("Change password")
+        self.is_marked("current", "wrong")
+        self.answer(current=test_ui.PASSWORD)
+        self.finish_task("Change password")
+        b.shows("paul", ".account")
+        self.assertEqual(self.role_with("paul", "tea for two"), "operator")
+        self.assertEqual(b.script("return fetch('/v1/session').then(response => response.status)"), 200)
+
     def test_email_alerts(self):
         b, box, context = self.b, test_notifications.Mailbox(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.c.ca, self.c.root + "/registry/key.pem")
