@@ -38,6 +38,7 @@ build repair_model
 build checksum_model
 build seal_model
 build snapshot_model
+build shadow_model
 build kept_model
 build collector_model
 build rotation_model
@@ -84,6 +85,10 @@ done
 run 0 timing_model
 for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do
 	run 1 timing_model $switch
+done
+run 0 shadow_model
+for switch in inflight anyreplica anysession nowait keepbroken oneanswer anybase; do
+	run 1 shadow_model $switch
 done
 run 0 snapshot_model
 for switch in nofence oneput listfirst onlynew nocas eraseearly; do
