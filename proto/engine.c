@@ -103,7 +103,8 @@ static const struct message_field engine_status_fields[] = {F(STR, id),
 							    F(BOOL, has_checksums),
 							    F(U64, unchecked),
 							    F(U32, errors),
-							    F(U64, fastest_sync_us)};
+							    F(U64, fastest_sync_us),
+							    F(U64, shared)};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 
@@ -130,7 +131,7 @@ TYPE(engine_about, ENGINE_ABOUT);
 #define T struct engine_view
 static const struct message_field engine_view_fields[] = {F(U64, mark),    F(U32, n_views),     F(U32, reader),
 							  F(STR, id),      F(U32, chunk_bytes), BASE_FIELDS,
-							  F(U64, idle_us), F(BOOL, is_frozen)};
+							  F(U64, idle_us), F(BOOL, is_frozen),  F(STR, places)};
 TYPE(engine_view, ENGINE_VIEW);
 #undef T
 

@@ -235,6 +235,7 @@ struct engine_status {
 	struct engine_findings findings;
 	bool has_checksums;
 	uint64_t unchecked; /* bytes that may have no checksum yet */
+	uint64_t shared;    /* the part of @has that other files may share, so that overwriting it takes space (V54) */
 	/* Since the last status: */
 	uint32_t errors;          /* bad blocks and failed writes of the replica here */
 	uint64_t fastest_sync_us; /* of its metadata; 0: there was none */
@@ -263,6 +264,10 @@ struct engine_finding {
 	uint64_t offset, length;
 };
 
+/* Where shadows are, below `volumes` (V50): words of the form NODE:DIRECTORY. Node 0 stands for every replica. */
+#define ENGINE_PLACES_BYTES  256
+#define ENGINE_IMAGE_SHADOWS "images" /* the directory for those of images */
+
 #define ENGINE_MARK_VIEWS_MAX 64
 #define ENGINE_MARK_WITHIN    (10 * USEC_PER_SEC) /* the engine answers within this time */
 
@@ -281,8 +286,9 @@ struct engine_view {
 	char id[VOLUME_NAME_ID];
 	uint32_t chunk_bytes;
 	struct engine_base base;
-	uint64_t idle_us; /* it breaks if its reader sends no request for so long; 0: never */
-	bool is_frozen;   /* the guest waits for the answer, so the engine gives up sooner */
+	uint64_t idle_us;                 /* it breaks if its reader sends no request for so long; 0: never */
+	bool is_frozen;                   /* the guest waits for the answer, so the engine gives up sooner */
+	char places[ENGINE_PLACES_BYTES]; /* if set: take shadows instead, and write the outcome to the socket */
 };
 
 struct engine_viewed {

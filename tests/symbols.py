@@ -19,7 +19,8 @@ ORDER = ["base", "proto", "net", "store", "consensus", "volume", "hypervisor", "
 # the node or the links.
 CORE_ONLY = re.compile(
     r"uv_queue_work|uv_getaddrinfo|uv_fs_|(guests|cards|migrations|power|pki|self|guard_link|engine_link)_|"
-    r"console_(?!find_vm)|volumes_(?!socket)|images_(?!folder)|marks_(?!node)|consensus_(?!view|propose|is_idle)|"
+    r"console_(?!find_vm)|volumes_(?!socket|derive_key)|images_(?!folder)|marks_(?!node)|"
+    r"consensus_(?!view|propose|is_idle)|"
     r"node_(step|receive|set_|drain$|incoming|vm_(started|ended))|net_peer_(add|drop|hint|remove|identity|round_trip)|"
     r"store_(apply|restore|snapshot|checkpoint)$")
 # The hooks in feature.core.

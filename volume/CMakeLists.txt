@@ -2,10 +2,12 @@
 kedge_library(volume SOURCES core.c core_clear.c core_copy.c core_disk.c core_flush.c core_grow.c core_guest.c core_need.c core_peer.c
   core_repair.c core_replica.c core_scrub.c format.c inspect.c pages.c replica.c replica_create.c replica_grow.c replica_origin.c replica_seal.c replica_write.c stamps.c
   core_salvage.c replica_sums.c sums.c sums_cache.c sums_file.c
+  core_shadow.c shadow.c
   LINK kedge_base PkgConfig::XXHASH Threads::Threads)
 kedge_library(volume_nbd SOURCES nbd.c nbd_command.c nbd_conn.c nbd_op.c nbd_option.c nbd_order.c nbd_pool.c nbd_reply.c
   LINK kedge_volume PkgConfig::UV)
 kedge_library(volume_record SOURCES record.c record_module.c LINK kedge_base PkgConfig::GNUTLS)
+kedge_library(volume_cipher SOURCES cipher.c LINK kedge_base PkgConfig::GNUTLS)
 # For kedged, which does not load GnuTLS on a witness.
 add_library(kedge-records MODULE record_module.c)
 target_link_libraries(kedge-records PRIVATE kedge_volume_record)
@@ -13,9 +15,10 @@ set_target_properties(kedge-records PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTOR
 kedge_install_beside(kedge-records)
 kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c engine_agent.c engine_ask.c engine_closed.c engine_direct.c engine_erase.c
   engine_guests.c engine_links.c engine_loss.c engine_meta.c engine_room.c engine_scrub.c engine_seal.c engine_sock.c engine_static.c engine_tell.c engine_volume.c
-  cipher.c engine_key.c gate.c mark.c scratch.c view.c view_copy.c view_export.c
+  shadow_clone.c shadow_name.c shadow_order.c shadow_restore.c shadow_space.c shadow_take.c
+  engine_key.c gate.c mark.c scratch.c view.c view_copy.c view_export.c
   engine_io.c engine_sums.c link.c scope.c spin.c static.c static_file.c wire.c
-  LINK kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
+  LINK kedge_volume_cipher kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
 kedge_program(kedge-vol SOURCES ask.c main.c LINK kedge_volume_engine)
 kedge_install_beside(kedge-vol)
 if(KEDGE_SANITIZE) # its loops over bitmaps are slow without optimization

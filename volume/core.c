@@ -278,14 +278,20 @@ int volume_core_may_mark(const struct volume_core *c)
 	return 0;
 }
 
-struct volume_ballot volume_core_mark(struct volume_core *c)
+struct volume_ballot volume_core_next_mark(const struct volume_core *c)
 {
 	struct volume_ballot since = c->lead;
-	bool bumps = c->join == JOIN_NONE && since.minor < MINOR_MAX; /* B2: a new ballot would restart the join */
+
+	since.minor += c->join == JOIN_NONE && since.minor < MINOR_MAX; /* B2: a new ballot would restart the join */
+	return since;
+}
+
+struct volume_ballot volume_core_mark(struct volume_core *c)
+{
+	struct volume_ballot since = volume_core_next_mark(c);
 
 	CHECK(volume_core_may_mark(c) == 0);
-	since.minor += bumps;
-	if (bumps && !PLANTED(backup_without_bump))
+	if (since.minor != c->lead.minor && !PLANTED(backup_without_bump))
 		goes_on_in(c, since);
 	core_step(c);
 	return since;

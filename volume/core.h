@@ -72,8 +72,14 @@ enum volume_frame_kind {
 	VOLUME_F_FETCH,   /* the data of a block, for a primary whose own copy is wrong */
 	VOLUME_F_FETCHED, /* the answer to FETCH */
 	VOLUME_F_INTENT,  /* copies come to this range soon: its intents can be durable by then */
+	VOLUME_F_CLONE,   /* a write from a shadow (V52) */
+	/* The engine handles these without the core. */
+	VOLUME_F_SHADOW,
+	VOLUME_F_PROBE,
+	VOLUME_F_OUTCOME, /* the answer to both */
 };
 
+#define VOLUME_SPEC_BYTES 384 /* the data of a CLONE, SHADOW or PROBE: a string that names a shadow */
 #define VOLUME_HASH_BYTES 32
 #define VOLUME_COPY_BYTES (1u << 20) /* of a copy, in whole blocks */
 
@@ -110,6 +116,7 @@ enum volume_io_kind {
 	VOLUME_IO_SYNC,
 	VOLUME_IO_HASH,
 	VOLUME_IO_SALVAGE,
+	VOLUME_IO_CLONE,
 };
 
 /* Embedded in what waits for it. WRITE: done when the data is in the kernel or the device. ZERO and TRIM leave zeroes
@@ -129,7 +136,7 @@ struct volume_io {
 
 /* ---- the guest's requests ---- */
 
-enum volume_request_kind { VOLUME_READ, VOLUME_WRITE, VOLUME_ZERO, VOLUME_TRIM, VOLUME_FLUSH };
+enum volume_request_kind { VOLUME_READ, VOLUME_WRITE, VOLUME_ZERO, VOLUME_TRIM, VOLUME_FLUSH, VOLUME_CLONE };
 
 /* The caller's, until reply() or drop() gives it back. @data of a WRITE is private to it, so that every member gets the
  * same bytes (V6). */
@@ -258,6 +265,13 @@ void volume_core_client_gone(struct volume_core *c, uint64_t client);
 int volume_core_may_mark(const struct volume_core *c);
 /* Mark it. Whatever changes from now on gets a stamp of at least the ballot that is returned. */
 struct volume_ballot volume_core_mark(struct volume_core *c);
+/* What that would return. */
+struct volume_ballot volume_core_next_mark(const struct volume_core *c);
+/* V50: whether all in-sync peers have a session; send a frame in the session of one; and, at that peer, whether its
+ * data is as the primary's was when it sent @f. */
+bool volume_core_reaches_all(const struct volume_core *c);
+void volume_core_send(struct volume_core *c, node_id_t node, struct volume_frame *f);
+bool volume_core_is_at_mark(const struct volume_core *c, node_id_t from, const struct volume_frame *f);
 
 struct volume_scrub {
 	uint64_t rate;     /* bytes per second; 0: no bound */

@@ -148,7 +148,8 @@ static void op_io(struct volume_core *c, struct op *op)
 	static const enum volume_io_kind kinds[] = {[VOLUME_READ] = VOLUME_IO_READ,
 						    [VOLUME_WRITE] = VOLUME_IO_WRITE,
 						    [VOLUME_ZERO] = VOLUME_IO_ZERO,
-						    [VOLUME_TRIM] = VOLUME_IO_TRIM};
+						    [VOLUME_TRIM] = VOLUME_IO_TRIM,
+						    [VOLUME_CLONE] = VOLUME_IO_CLONE};
 
 	if (op->kind == OP_WRITE)
 		disk_stamp(c, op->offset, op->length, c->lead);
@@ -235,8 +236,10 @@ static uint8_t recipients(const struct volume_core *c, const struct op *op)
 
 void guest_send(struct volume_core *c, struct op *op)
 {
-	static const enum volume_frame_kind kinds[] = {
-		[VOLUME_WRITE] = VOLUME_F_WRITE, [VOLUME_ZERO] = VOLUME_F_ZERO, [VOLUME_TRIM] = VOLUME_F_TRIM};
+	static const enum volume_frame_kind kinds[] = {[VOLUME_WRITE] = VOLUME_F_WRITE,
+						       [VOLUME_ZERO] = VOLUME_F_ZERO,
+						       [VOLUME_TRIM] = VOLUME_F_TRIM,
+						       [VOLUME_CLONE] = VOLUME_F_CLONE};
 	uint8_t to = recipients(c, op) & (uint8_t) ~(op->sent | op->acked);
 
 	if (!to)

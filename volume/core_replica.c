@@ -141,7 +141,7 @@ static bool overlap(const struct volume_frame *a, const struct volume_frame *b)
 static bool changes_data(const struct volume_frame *f)
 {
 	return f->kind == VOLUME_F_WRITE || f->kind == VOLUME_F_ZERO || f->kind == VOLUME_F_TRIM ||
-	       f->kind == VOLUME_F_COPY;
+	       f->kind == VOLUME_F_COPY || f->kind == VOLUME_F_CLONE;
 }
 
 static bool touches(const struct volume_core *c, uint32_t extent)
@@ -152,6 +152,15 @@ static bool touches(const struct volume_core *c, uint32_t extent)
 		if (changes_data(&op->f) && overlap(&op->f, &range))
 			return true;
 	return false;
+}
+
+/* V50. Only a repair can still be writing. */
+bool volume_core_is_at_mark(const struct volume_core *c, node_id_t from, const struct volume_frame *f)
+{
+	for (const struct replica_op *op = c->replica_ops; op; op = op->next)
+		if (changes_data(&op->f))
+			return false;
+	return !c->broken && is_current(c, from, f);
 }
 
 /* A range of the volume, with the data that its kind needs. */
@@ -176,6 +185,9 @@ static bool is_sane(const struct volume_core *c, const struct volume_frame *f)
 		return f->offset < c->n_extents;
 	case VOLUME_F_ACTIVE:
 		return true;
+	case VOLUME_F_CLONE:
+		return f->data && f->offset % VOLUME_EXTENT_BYTES == 0 && f->length <= VOLUME_EXTENT_BYTES &&
+		       range_is_sane(c, f);
 	case VOLUME_F_FLUSH:
 		return f->length == 0 || range_is_sane(c, f);
 	default:
@@ -350,7 +362,7 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 	static const enum volume_io_kind kinds[] = {
 		[VOLUME_F_WRITE] = VOLUME_IO_WRITE, [VOLUME_F_ZERO] = VOLUME_IO_ZERO,  [VOLUME_F_TRIM] = VOLUME_IO_TRIM,
 		[VOLUME_F_COPY] = VOLUME_IO_WRITE,  [VOLUME_F_FLUSH] = VOLUME_IO_SYNC, [VOLUME_F_HASH] = VOLUME_IO_HASH,
-		[VOLUME_F_FETCH] = VOLUME_IO_READ};
+		[VOLUME_F_FETCH] = VOLUME_IO_READ,  [VOLUME_F_CLONE] = VOLUME_IO_CLONE};
 	bool is_hole = op->f.kind == VOLUME_F_COPY && c->fx.is_zero(c->fx.ctx, op->f.data, 0, op->f.length);
 
 	if (op->f.kind == VOLUME_F_FETCH) {

@@ -2,6 +2,7 @@
  * The engine's loop: volumes come and go with the store, guests are let in. */
 #include "volume/engine_internal.h"
 #include "volume/pages.h"
+#include "volume/shadow_engine.h"
 #include "volume/view.h"
 
 #include <errno.h>
@@ -133,6 +134,7 @@ static void timer_cb(uv_timer_t *timer)
 			vol_end(v);
 		vol_step(v, now);
 		gate_turn(v);
+		shadows_turn(v, now);
 		all_closed &= v->step >= VOL_CLOSED && v->jobs == 0;
 	}
 	if (g->closing && !g->nbd && all_closed)

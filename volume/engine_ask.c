@@ -6,8 +6,10 @@
  *	verify NAME [primary-wins]   begin a scrub; "ok", or "error: why"
  *	verify-stop NAME             leave off
  *	progress NAME                of its scrub: "on|done BYTES SIZE WRONG UNDECIDED LOST SKIPPED PASSES"
+ *	shadow|restore ID PRIMARY_SINCE SPEC   see shadow_order.c
  */
 #include "volume/engine_internal.h"
+#include "volume/shadow_engine.h"
 #include "volume/view.h"
 
 #include <errno.h>
@@ -16,7 +18,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define LINE_MAX_BYTES 256
+#define LINE_MAX_BYTES 512
 #define ASKERS_MAX     16
 
 struct asker {
@@ -250,6 +252,7 @@ static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
 	struct asker *k = stream->data;
 	uv_buf_t out;
+	int fd;
 
 	(void)buf;
 	if (n < 0) { /* ENOBUFS: a line too long */
@@ -260,6 +263,10 @@ static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	if (!memchr(k->line, '\n', k->len))
 		return;
 	(void)uv_read_stop(stream);
+	if (uv_fileno((uv_handle_t *)stream, &fd) == 0 && order_request(k->ask->g, k->line, fd)) {
+		asker_end(k);
+		return;
+	}
 	answer(k->ask->g, k->line, &k->answer);
 	out = uv_buf_init((char *)k->answer.data, (unsigned)k->answer.len);
 	k->write.data = k;

@@ -4,6 +4,7 @@
 #include "proto/proto.h"
 #include "volume/engine_internal.h"
 #include "volume/scope.h"
+#include "volume/shadow_engine.h"
 #include "volume/view.h"
 
 #include <errno.h>
@@ -91,7 +92,7 @@ void guest_drop(void *ctx, struct volume_request *r)
 {
 	struct vol *v = ctx;
 
-	if (view_takes_reply(r, -ECANCELED))
+	if (view_takes_reply(r, -ECANCELED) || restore_takes_reply(r, -ECANCELED))
 		return;
 	v->g->spin.requests--;
 	nbd_request_dropped(CONTAINER_OF(r, struct nbd_request, req));
@@ -101,7 +102,7 @@ void guest_reply(void *ctx, struct volume_request *r, int rc)
 {
 	struct vol *v = ctx;
 
-	if (view_takes_reply(r, rc))
+	if (view_takes_reply(r, rc) || restore_takes_reply(r, rc))
 		return;
 	if (!v->g->store->allows(v)) {
 		guest_drop(v, r);

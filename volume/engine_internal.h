@@ -80,6 +80,18 @@ struct vol_views {
 	bool has_copied; /* a block, since the last turn */
 };
 
+/* See shadow_engine.h. */
+struct vol_shadows {
+	struct shadow_order *order;
+	struct shadow_take *take;
+	struct shadow_restore *restore;
+	struct shadow_clone *clones;
+	struct shadow_scan *scan;
+	bool may_share;  /* by the type of its file system */
+	uint64_t shared; /* bytes of its data, at most (V54) */
+	usec_t next_scan;
+};
+
 struct engine_views {
 	struct mark *marks;
 	struct view *all;
@@ -156,6 +168,7 @@ struct vol {
 	struct vol_agent agent;
 	struct vol_seal seal;
 	struct vol_views views;
+	struct vol_shadows shadows;
 	uint64_t room;     /* of the files, as the core knows; 0: nothing is open */
 	uint64_t growing;  /* they are made larger; 0: no */
 	usec_t grow_again; /* not before */
@@ -284,6 +297,7 @@ uint64_t vol_size(const struct vol *v); /* in use here, or, where nothing is ope
 const struct volume_member *vol_member(const struct vol *v); /* this node's, or NULL */
 bool vol_serves(const struct vol *v);                        /* a client that connects now is let in */
 void vol_drop_clients(struct vol *v);
+void vol_io_admit(struct vol *v, struct volume_io *io); /* the core's, once no shadow needs the old content */
 void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64]); /* the replica's folder */
 
 /* engine_io.c: disk_io_begin() on the replica's data, with checksums. The caller counts it in @v->ios. */
@@ -297,6 +311,9 @@ void checksums_attach(struct vol *v, struct sums *sums);
 void checksums_turn(struct vol *v, usec_t now);
 bool checksums_close(struct vol *v);             /* false: call it again when the volume has no job */
 uint64_t checksums_missing(const struct vol *v); /* bytes, at most */
+
+/* shadow_clone.c: as disk_io_begin(), for VOLUME_IO_CLONE. It fills in @io->sums. */
+void clone_begin(struct vol *v, struct volume_io *io, disk_io_done done, void *ctx);
 
 /* engine_direct.c */
 /* Before @next, while nothing is under way. */
@@ -372,6 +389,7 @@ struct links *links_new(struct engine *g);
 void links_close(struct links *s, void (*cb)(void *ctx), void *ctx);
 void links_take(struct links *s, const struct bulk_handover *h, int fd); /* takes @fd */
 bool links_has(const struct links *s, node_id_t node, bool *ret_is_worn);
+bool links_have_shadows(const struct links *s, node_id_t node); /* it is linked, and supports their frames */
 void links_turn(struct links *s);
 void links_send(struct links *s, struct vol *v, node_id_t node, const struct volume_frame *f);
 void links_relink(struct vol *v, node_id_t node);

@@ -184,6 +184,8 @@ static void start(struct checked_io *x)
 
 	if (x->io->kind == VOLUME_IO_SALVAGE)
 		block(x);
+	else if (x->io->kind == VOLUME_IO_CLONE)
+		clone_begin(v, x->io, io_done, x);
 	else
 		disk_io_begin(v->g->disk, volume_replica_data(v->replica), v->is_direct, x->io, io_done, x);
 }
@@ -192,7 +194,7 @@ void vol_io_begin(struct vol *v, struct volume_io *io, disk_io_done done, void *
 {
 	struct vol_checksums *c = &v->checksums;
 	bool zeroes = io->kind == VOLUME_IO_ZERO || io->kind == VOLUME_IO_TRIM,
-	     writes = zeroes || io->kind == VOLUME_IO_WRITE;
+	     writes = zeroes || io->kind == VOLUME_IO_WRITE || io->kind == VOLUME_IO_CLONE;
 	uint64_t n = io->length / VOLUME_SECTOR_BYTES;
 	struct checked_io *x;
 

@@ -8,10 +8,12 @@
 #include "volume/pages.h"
 
 #include "proto/proto.h"
+#include "volume/shadow_engine.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#define HAS_SHADOWS  1U /* in the offset of a link's first PING */
 #define RELINK_AFTER (50 * USEC_PER_MS)
 #define QUIET_TURNS  25 /* without a byte, and the older one is used no more: a stream would be given up by then */
 
@@ -20,6 +22,7 @@ struct pair {
 	struct link *newest; /* NULL: none stands */
 	struct link *older;  /* NULL, or it ends once nothing uses it */
 	bool is_worn;        /* the newest, and that was told */
+	bool has_shadows;    /* the engine at the other end of the newest */
 	unsigned quiet;      /* turns without a byte on the older one */
 	uint64_t received;   /* on it, as of the last turn */
 };
@@ -45,7 +48,7 @@ void links_send(struct links *s, struct vol *v, node_id_t node, const struct vol
 	struct link *l;
 
 	CHECK(node <= NODES_MAX);
-	if (f->kind == VOLUME_F_NACK) /* it belongs to no session */
+	if (f->kind == VOLUME_F_NACK || f->kind == VOLUME_F_OUTCOME) /* it belongs to no session */
 		l = s->pairs[node].newest;
 	else
 		l = is_answer(f->kind) ? v->peers[node].in : v->peers[node].out;
@@ -180,7 +183,7 @@ static void give(struct vol *v, struct link *l, node_id_t node, const struct wir
 
 	if (f.kind == VOLUME_F_HELLO && v->step != VOL_OPEN)
 		vol_greeted(v, node, f.ballot.epoch);
-	if (v->step != VOL_OPEN || v->peers[node].relink) {
+	if (shadows_frame(v, node, &f) || v->step != VOL_OPEN || v->peers[node].relink) {
 		if (w->is_given)
 			pages_put(f.data);
 		return;
@@ -188,9 +191,9 @@ static void give(struct vol *v, struct link *l, node_id_t node, const struct wir
 	if (f.kind == VOLUME_F_HELLO && volume_core_obeys(v->core, &f))
 		v->peers[node].in = l;
 	if (f.data && !w->is_given) {
-		f.data = pages_get((size_t)f.length);
+		f.data = pages_get(wire_data_bytes(&f));
 		CHECK(f.data != NULL);
-		memcpy(f.data, w->f.data, f.length);
+		memcpy(f.data, w->f.data, wire_data_bytes(&f));
 	}
 	volume_core_frame(v->core, node, &f);
 }
@@ -212,6 +215,8 @@ static void frame_cb(void *ctx, struct link *l, node_id_t node, const struct wir
 	struct vol *v = find(s->g, w->volume);
 
 	spin_note(&s->g->spin);
+	if (w->f.kind == VOLUME_F_PING && w->f.offset & HAS_SHADOWS && s->pairs[node].newest == l)
+		s->pairs[node].has_shadows = true;
 	if (v && !is_from_former_member(v, node, &w->f))
 		give(v, l, node, w);
 	else if (w->is_given)
@@ -249,7 +254,7 @@ static void down_cb(void *ctx, struct link *l, node_id_t node, const char *why)
 /* Say something of no volume: the peer sees that the link has come to an engine. */
 static void say_here(struct link *l)
 {
-	const struct wire_frame w = {.f.kind = VOLUME_F_PING};
+	const struct wire_frame w = {.f = {.kind = VOLUME_F_PING, .offset = HAS_SHADOWS}};
 
 	link_send(l, &w);
 }
@@ -289,6 +294,11 @@ bool links_has(const struct links *s, node_id_t node, bool *ret_is_worn)
 	CHECK(node <= NODES_MAX);
 	*ret_is_worn = s->pairs[node].is_worn;
 	return s->pairs[node].newest != NULL;
+}
+
+bool links_have_shadows(const struct links *s, node_id_t node)
+{
+	return s->pairs[node].newest && s->pairs[node].has_shadows;
 }
 
 /* ---- life ---- */

@@ -82,7 +82,7 @@ bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, s
 		g->room_left -= io->length;
 		return false;
 	}
-	if (is_there(volume_replica_data(v->replica), io))
+	if (v->shadows.shared == 0 && is_there(volume_replica_data(v->replica), io))
 		return false;
 	r = xcalloc(1, sizeof *r);
 	*r = (struct refusal){.job = {.run = refuse_run, .done = refuse_done}, .v = v, .io = io, .done = done};

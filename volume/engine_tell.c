@@ -77,6 +77,7 @@ static void add_part(const struct vol *v, const struct volume_core_status *core,
 	ret->partial = !ret->leads && core->active.epoch == 0; /* V21: it never was equal to a primary */
 	if (fstat(volume_replica_data(v->replica), &st) == 0)
 		ret->has = (uint64_t)st.st_blocks * 512;
+	ret->shared = v->shadows.shared < ret->has ? v->shadows.shared : ret->has;
 }
 
 static void add_core(const struct vol *v, usec_t now, struct engine_status *ret, struct buf *peers)

@@ -3,6 +3,7 @@
 #include "base/backoff.h"
 #include "volume/engine_internal.h"
 #include "volume/pages.h"
+#include "volume/shadow_engine.h"
 #include "volume/view.h"
 
 #include <errno.h>
@@ -55,6 +56,12 @@ static void io_done(void *ctx, struct volume_io *io, int rc)
 	volume_core_io_done(v->core, io, rc);
 }
 
+void vol_io_admit(struct vol *v, struct volume_io *io)
+{
+	if (!room_refuses(v, io, io_done))
+		vol_io_begin(v, io, io_done, v);
+}
+
 static void fx_io(void *ctx, struct volume_io *io)
 {
 	struct vol *v = ctx;
@@ -63,8 +70,8 @@ static void fx_io(void *ctx, struct volume_io *io)
 		direct_choose(v, io);
 	v->ios++;
 	v->g->spin.disk++;
-	if (!room_refuses(v, io, io_done))
-		vol_io_begin(v, io, io_done, v);
+	if (!take_holds(v, io))
+		vol_io_admit(v, io);
 }
 
 static void fx_send(void *ctx, node_id_t node, const struct volume_frame *f)
@@ -426,6 +433,7 @@ static void core_begin(struct vol *v, struct open_job *o)
 	v->room = config.size;
 	v->growing = 0;
 	direct_begin(v);
+	space_opened(v);
 	v->force = false;
 	meta_init(v);
 	v->core = volume_core_new(&config, &fx, clock_boottime());

@@ -123,7 +123,7 @@ void link_send(struct link *l, const struct wire_frame *w)
 	l->head.len = 0;
 	wire_encode(w, &l->head);
 	v[0] = (struct iovec){l->head.data, l->head.len};
-	v[1] = (struct iovec){w->f.data, wire_has_data(&w->f) ? w->f.length : 0};
+	v[1] = (struct iovec){w->f.data, wire_data_bytes(&w->f)};
 	l->sent += v[0].iov_len + v[1].iov_len;
 	rc = record_seal(l->record, v, v[1].iov_len ? 2 : 1, &l->out);
 	if (rc < 0)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * B1: finds or makes an instant at which no write is in progress on any disk of a VM, and begins its views there. */
 #include "volume/view.h"
+#include "volume/shadow_engine.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -115,7 +116,10 @@ static void take(struct mark *m, usec_t now)
 		CHECK(v != NULL);
 		volumes[i] = v;
 		viewed[i].base = (struct engine_base){.size = vol_size(v), .fork = v->row.fork, .cold = v->row.cold};
-		viewed[i].is_full = view_new(v, &m->requests[i], m->fds[i])->is_full;
+		if (m->requests[i].places[0])
+			order_at_mark(v, m->requests[i].places, m->fds[i]);
+		else
+			viewed[i].is_full = view_new(v, &m->requests[i], m->fds[i])->is_full;
 	}
 	for (size_t i = 0; i < m->n; i++) {
 		size_t first = 0;
@@ -142,6 +146,13 @@ static size_t count_views(const struct engine *g)
 	return n;
 }
 
+static int may_mark(const struct vol *v, const struct engine_view *request)
+{
+	if (v->step != VOL_OPEN || (request->places[0] && !volume_core_reaches_all(v->core))) /* V50 */
+		return -EAGAIN;
+	return volume_core_may_mark(v->core);
+}
+
 /* As volume_core_may_mark() for all volumes together, or -EREMOTE. */
 static int survey(const struct mark *m, char ret_why[REASON_BYTES_MAX])
 {
@@ -164,7 +175,7 @@ static int survey(const struct mark *m, char ret_why[REASON_BYTES_MAX])
 				       v->name);
 			return -EREMOTE;
 		}
-		rc = v->step == VOL_OPEN ? volume_core_may_mark(v->core) : -EAGAIN;
+		rc = may_mark(v, &m->requests[i]);
 		if (rc == 0)
 			continue;
 		worst = rc;

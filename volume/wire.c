@@ -36,6 +36,23 @@ bool wire_has_data(const struct volume_frame *f)
 	return f->kind == VOLUME_F_WRITE || (f->kind == VOLUME_F_COPY && !f->same) || f->kind == VOLUME_F_FETCHED;
 }
 
+static bool has_spec(const struct volume_frame *f)
+{
+	return f->kind == VOLUME_F_CLONE || f->kind == VOLUME_F_SHADOW || f->kind == VOLUME_F_PROBE;
+}
+
+size_t wire_data_bytes(const struct volume_frame *f)
+{
+	if (has_spec(f))
+		return VOLUME_SPEC_BYTES;
+	return wire_has_data(f) ? f->length : 0;
+}
+
+static bool is_terminated(const struct volume_frame *f)
+{
+	return !has_spec(f) || memchr(f->data, '\0', VOLUME_SPEC_BYTES);
+}
+
 static void put_u32(uint8_t *p, uint32_t v)
 {
 	for (int i = 0; i < 4; i++)
@@ -78,7 +95,7 @@ void wire_encode(const struct wire_frame *w, struct buf *ret)
 	buf_append(ret, lengths, sizeof lengths);
 	message_encode(&type, &h, ret);
 	put_u32(ret->data + at, (uint32_t)(ret->len - at - LENGTHS));
-	put_u32(ret->data + at + 4, wire_has_data(f) ? (uint32_t)f->length : 0);
+	put_u32(ret->data + at + 4, (uint32_t)wire_data_bytes(f));
 }
 
 /* A field that is there whole or not at all. */
@@ -113,7 +130,7 @@ static bool take(const struct header *h, struct wire_frame *ret)
 				   .in_order = h->in_order,
 				   .salvages = h->salvages,
 				   .has_doubts = h->has_doubts};
-	if (h->kind < VOLUME_F_HELLO || h->kind > VOLUME_F_INTENT || h->volume.n != VOLUME_ID_BYTES)
+	if (h->kind < VOLUME_F_HELLO || h->kind > VOLUME_F_OUTCOME || h->volume.n != VOLUME_ID_BYTES)
 		return false;
 	memcpy(ret->volume, h->volume.p, VOLUME_ID_BYTES);
 	if (h->intents.n) {
@@ -137,7 +154,7 @@ static int decode_head(const uint8_t *p, uint32_t header, uint32_t data, struct 
 
 	if (message_decode(&type, p + LENGTHS, header, &h, NULL) < 0 || !take(&h, ret))
 		return -EBADMSG;
-	return (wire_has_data(&ret->f) ? ret->f.length != data || data == 0 : data != 0) ? -EBADMSG : 0;
+	return data != wire_data_bytes(&ret->f) || (wire_has_data(&ret->f) && data == 0) ? -EBADMSG : 0;
 }
 
 long wire_decode(const uint8_t *p, size_t n, struct wire_frame *ret, size_t *ret_need)
@@ -156,7 +173,7 @@ long wire_decode(const uint8_t *p, size_t n, struct wire_frame *ret, size_t *ret
 		return -EBADMSG;
 	if (data)
 		ret->f.data = (void *)(p + LENGTHS + header);
-	return (long)*ret_need;
+	return is_terminated(&ret->f) ? (long)*ret_need : -EBADMSG;
 }
 
 size_t wire_peek(const uint8_t *p, size_t n, uint32_t least, uint32_t *ret_data)
@@ -175,5 +192,5 @@ int wire_decode_apart(const uint8_t *head, size_t n, void *data, uint32_t n_data
 		return -EBADMSG;
 	ret->f.data = data;
 	ret->is_given = true;
-	return 0;
+	return is_terminated(&ret->f) ? 0 : -EBADMSG;
 }

@@ -20,6 +20,8 @@ struct wire_frame {
 void wire_encode(const struct wire_frame *f, struct buf *ret);
 
 bool wire_has_data(const struct volume_frame *f);
+/* Of that data, or of the spec that follows instead. */
+size_t wire_data_bytes(const struct volume_frame *f);
 
 /* Read the frame that @p starts with. Returns the bytes it has, its data included; -EAGAIN: it is not whole yet,
  * @ret_need says how many bytes are needed at least; -EBADMSG: no such frame, the link must be closed. */

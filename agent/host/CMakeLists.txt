@@ -23,6 +23,7 @@ kedge_library(host SOURCES
   notify.c
   repairs.c
   screen.c
+  shadows.c
   spawn.c
   strays.c
   volumes.c

@@ -11,6 +11,7 @@
 #include "agent/host/logs.h"
 #include "agent/host/marks.h"
 #include "agent/host/notify.h"
+#include "agent/host/shadows.h"
 #include "agent/host/spawn.h"
 #include "agent/host/strays.h"
 #include "agent/host/submit.h"

@@ -150,7 +150,7 @@ static void pack_members(const struct store_volume *row, node_id_t self, struct 
 }
 
 /* Existing volumes depend on every detail of this (docs/internals/disk-format.md, "Encryption"). */
-static bool derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES])
+bool volumes_derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES])
 {
 	uint8_t data_key[STORE_DATA_KEY_BYTES];
 
@@ -189,7 +189,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 
 	if (seal->state == ENGINE_SEAL_ACCEPTED && !node_knows(v->config.node))
 		return false; /* an old log may accept a copy that is outdated by now */
-	if (row->encrypted && !derive_key(v->config.store, row->id, key))
+	if (row->encrypted && !volumes_derive_key(v->config.store, row->id, key))
 		return false;
 	m.key = (struct message_bin){key, row->encrypted ? sizeof key : 0};
 	memcpy(m.id, row->id, sizeof m.id);
@@ -416,7 +416,7 @@ static bool is_held(const struct volumes *v, uint64_t *ret)
 	size_t i = 0;
 
 	for (*ret = 0; i < v->n_locals && v->locals[i]->has_status; i++)
-		*ret += v->locals[i]->status.has;
+		*ret += v->locals[i]->status.has - v->locals[i]->status.shared;
 	return i == v->n_locals;
 }
 

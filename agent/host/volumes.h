@@ -86,4 +86,7 @@ struct volumes_health {
 struct volumes_health volumes_take_health(struct volumes *v);
 void volumes_set_failing(struct volumes *v, bool is_failing);
 
+/* [any loop, with its own store] The key of the encrypted volume @id. False: the cluster has no data key. */
+bool volumes_derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES]);
+
 #endif

@@ -145,6 +145,15 @@ class Node:
         return ["nsenter", "--net=/run/netns/" + self.namespace, *argv] if self.namespace else list(argv)
 
 
+def mount_image(directory, size, kind):
+    """Give the volumes of a data directory a new file system."""
+    image, path = directory + ".img", directory + "/volumes"
+    os.makedirs(path)
+    subprocess.run(["truncate", "-s", size, image], check=True)
+    subprocess.run(["mkfs." + kind, "-q", image], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", "-o", "loop", image, path], check=True)
+
+
 class Cluster:
     def __init__(self, n=3, namespaces=False, form=True, name="cluster", spare=0, own_disks=False):
         """@n nodes that form a cluster, and @spare more that are only named."""
@@ -199,14 +208,9 @@ class Cluster:
         host = "10.77.0.%d" % i if namespaces else "127.0.0.%d" % i
         return Node(i, "%s/n%d" % (self.root, i), host, self.port, "%s-n%d" % (self.tag, i) if namespaces else None)
 
-    def own_disk(self, i, size="300M"):
+    def own_disk(self, i, size="300M", kind="ext4"):
         """Before node @i is made: its replicas lie on a file system of their own, which power_cut() mounts anew."""
-        node = self.node(i)
-        image, path = node.dir + ".img", node.dir + "/volumes"
-        os.makedirs(path)
-        subprocess.run(["truncate", "-s", size, image], check=True)
-        subprocess.run(["mkfs.ext4", "-q", image], check=True)
-        subprocess.run(["mount", "-o", "loop", image, path], check=True)
+        mount_image(self.node(i).dir, size, kind)
 
     def power_cut(self, i):
         """All processes are gone, and the file system is mounted anew: what was only cached counts as lost (V25). From a

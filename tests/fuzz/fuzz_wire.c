@@ -19,11 +19,10 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 				     .intents = intents},
 			       .n_intents = sizeof intents};
 
-	if (w.f.kind > VOLUME_F_INTENT)
+	if (w.f.kind > VOLUME_F_OUTCOME)
 		return false;
 	wire_encode(&w, ret);
-	if (wire_has_data(&w.f))
-		buf_append(ret, data, sizeof data);
+	buf_append(ret, data, wire_data_bytes(&w.f));
 	return true;
 }
 
@@ -39,8 +38,8 @@ static void there_and_back(const struct wire_frame *w)
 	size_t need;
 
 	wire_encode(w, &first);
-	if (wire_has_data(&w->f))
-		buf_append(&first, w->f.data, w->f.length);
+	if (w->f.data)
+		buf_append(&first, w->f.data, wire_data_bytes(&w->f));
 	CHECK(wire_decode(first.data, first.len, &again, &need) == (long)first.len);
 	wire_encode(&again, &second);
 	CHECK(memcmp(first.data, second.data, second.len) == 0);

@@ -67,8 +67,8 @@ class View:
 class Mark:
     """Takes a mark of @disks, a list of (name, base), on @node. It is tried again while the engine says EAGAIN."""
 
-    def __init__(self, engines, node, disks, chunk=BLOCK, idle_us=0):
-        self.views = []
+    def __init__(self, engines, node, disks, chunk=BLOCK, idle_us=0, places=""):
+        self.views, self.places, self.sockets = [], places, []
         self.control = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.control.settimeout(timeout_for(60))
         self.control.connect(engines.dir(node) + "/run/vol.sock")
@@ -85,12 +85,14 @@ class Mark:
         pairs = [socket.socketpair() for _ in disks]
         try:
             for (volume, base), (_, theirs) in zip(disks, pairs):
-                request = [1, VIEW, self.id, len(disks), 0, volume, chunk, *base, idle_us]
+                request = [1, VIEW, self.id, len(disks), 0, volume, chunk, *base, idle_us, False, self.places]
                 socket.send_fds(self.control, [rpc.pack(request)], [theirs.fileno()])
                 theirs.close()
             error, text, self.held_us, viewed = self._receive(MARKED)
             read = io.BytesIO(viewed).read
-            if not error:
+            if not error and self.places:
+                self.sockets = [ours.dup() for ours, _ in pairs]
+            elif not error:
                 self.views = [View(ours, rpc.unpack(read)[2:]) for ours, _ in pairs]
             return error, text
         finally:
