@@ -5,6 +5,7 @@ kedge_library(image SOURCES
   image_file.c
   image_fill.c
   image_inspect.c
+  image_shadows.c
   image_table.c
   image_upload.c
   images.c

@@ -34,6 +34,7 @@ struct image_fill {
 	char digest[DIGEST_BYTES_MAX];
 	char format[8];
 	uint32_t primary_since;
+	bool may_share;
 	char uri[URI_BYTES];
 	usec_t not_before;
 	/* the thread's */
@@ -94,9 +95,8 @@ static int run_tool(struct image_fill *f, const char *const *argv, usec_t patien
 }
 
 /* -t writeback, and a flush of its own: qemu-img would flush nothing else, or tell nobody that it failed. */
-static void thread_cb(void *ctx)
+static void write_image(struct image_fill *f)
 {
-	struct image_fill *f = ctx;
 	char path[IMAGE_PATH_MAX];
 	const char *const convert[] = {"qemu-img", "convert",   "-p",   "-n",      "--target-is-zero",
 				       "-t",       "writeback", "-f",   f->format, "-O",
@@ -111,6 +111,27 @@ static void thread_cb(void *ctx)
 		f->rc = run_tool(f, convert, FILL_MAX);
 	if (f->rc == 0)
 		f->rc = run_tool(f, flush, FLUSH_MAX);
+}
+
+/* B19: the first volume of an image leaves a shadow on its nodes, which later ones share. */
+static void thread_cb(void *ctx)
+{
+	struct image_fill *f = ctx;
+	char file[sizeof f->digest + sizeof f->format];
+	const struct shadow_request request = {.dir = f->im->config.dir,
+					       .volume = f->id,
+					       .primary_since = f->primary_since,
+					       .file = file,
+					       .places = "0:" ENGINE_IMAGE_SHADOWS,
+					       .cancel = &f->cancel};
+	struct err e = {0};
+
+	(void)snprintf(file, sizeof file, "%s.%s", f->digest, f->format);
+	if (!f->may_share || shadows_restore(&request, &e) < 0) {
+		write_image(f);
+		if (f->rc == 0 && f->may_share && shadows_take(&request, &e) < 0)
+			log_debug("volume %s: its image is not kept for reflinks, ignoring: %s", f->id, e.text);
+	}
 	atomic_store(&f->ended, true);
 }
 
@@ -132,6 +153,7 @@ static void begin(struct images *im, const struct store_volume *v)
 	struct image_fill *f = im->fill = xcalloc(1, sizeof *f);
 
 	f->im = im;
+	f->may_share = !v->encrypted && store_level(im->config.store) >= FEATURE_REFLINKS;
 	f->primary_since = v->primary_since;
 	memcpy(f->id, v->id, sizeof f->id);
 	memcpy(f->digest, v->digest, sizeof f->digest);

@@ -442,6 +442,7 @@ void images_step(struct images *im)
 	im->next_look = now + LOOK_EVERY;
 	look(im);
 	describe(im);
+	image_shadows_step(im, now);
 }
 
 struct images *images_open(const struct images_config *config)

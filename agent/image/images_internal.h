@@ -52,7 +52,7 @@ struct images {
 	uint64_t unfilled_stamp;          /* of the volumes, when none was being filled */
 	char filled_last[VOLUME_NAME_ID]; /* so that one that cannot be filled does not keep others from it */
 	size_t serving;                   /* pieces that are being read for others */
-	usec_t next_look;
+	usec_t next_look, next_shadow_sweep;
 	usec_t progress; /* a piece of any file came then, or the agent began */
 	_Atomic bool closing;
 };
@@ -75,6 +75,9 @@ void image_fill_step(struct images *im);
 void image_fill_close(struct images *im);
 /* What each volume waits for that is to be filled here: struct peer_wait. */
 void image_fill_describe(struct images *im, struct buf *ret);
+
+/* image_shadows.c: delete the shadows that have expired. */
+void image_shadows_step(struct images *im, usec_t now);
 
 /* image_fetch.c */
 void image_fetch_step(struct images *im);
