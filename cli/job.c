@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#define POLL_FIRST (20 * USEC_PER_MS)
 #define POLL_EVERY (300 * USEC_PER_MS)
 #define TEXT_BYTES 300
 
@@ -97,12 +98,39 @@ static int outcome_of(const struct msgpack_object *job, const char *id, struct e
 	return err_set(e, PROTO_E_NOT_YET, "job %s is %s%s%s", id, state, detail[0] ? ": " : "", detail);
 }
 
+/* What the user was told of a snapshot that is still being stored. */
+struct fixed_point {
+	char time[40];
+	uint64_t attempt;
+};
+
+static void report_point(const struct args *args, const struct msgpack_object *job, struct fixed_point *told)
+{
+	char time[sizeof told->time], kind[NAME_BYTES_MAX];
+
+	if (args->json || strcmp(text_of(job, "kind", kind, sizeof kind), "backup-snapshot") != 0)
+		return;
+	(void)text_of(job, "point_time", time, sizeof time);
+	if (told->time[0] &&
+	    (number_of(job, "attempt") != told->attempt || (time[0] && strcmp(time, told->time) != 0))) {
+		print_warning("the job was interrupted, so the snapshot may include changes made after %s", told->time);
+		told->time[0] = '\0';
+	}
+	if (told->time[0] || !time[0])
+		return;
+	(void)printf("the snapshot's content is fixed as of %s; storing it\n", time);
+	(void)fflush(stdout);
+	memcpy(told->time, time, sizeof time);
+	told->attempt = number_of(job, "attempt");
+}
+
 static int follow(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], char ret_warning[TEXT_BYTES],
 		  struct err *e)
 {
 	bool shows_progress = isatty(STDERR_FILENO);
+	struct fixed_point told = {0};
 
-	for (;;) {
+	for (usec_t pause = POLL_FIRST;; pause += pause < POLL_EVERY ? pause / 16 : 0) {
 		struct rpc_answer answer = {0};
 		struct buf params = {0};
 		struct pack p;
@@ -118,16 +146,17 @@ static int follow(const struct args *args, const char *id, char ret_node[NAME_BY
 		} else if (rc != PROTO_E_NOT_FOUND) {
 			(void)err_wrap(e, rc, "cannot follow job %s, which may still be running", id);
 		}
-		rpc_free(&answer);
 		if (shows_progress)
 			(void)fputs("\r\033[K", stderr);
+		report_point(args, unpack_key(answer.result, "job"), &told);
+		rpc_free(&answer);
 		if (rc != PROTO_E_NOT_YET)
 			return rc;
 		if (deadline_passed())
 			return err_wrap(e, rc, "timed out while waiting");
 		if (shows_progress)
 			(void)fprintf(stderr, "%.79s", e->text);
-		(void)usleep(POLL_EVERY);
+		(void)usleep((useconds_t)pause);
 	}
 }
 

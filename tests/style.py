@@ -81,7 +81,7 @@ OWNED_LIBRARIES = {
     "nftables": ["lan"],
     "sqlite3": ["store", "repository"],
     "mbedtls": ["identity", "encryption", "storage", "net", "agent", "cli", "lan", "worker"],
-    "uv": ["identity", "encryption", "repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
+    "uv": ["backup", "identity", "encryption", "repository", "net", "consensus", "guard", "volume", "host", "image", "api", "agent", "cli", "job", "notification",
            "metrics", "migration", "devices", "audit", "pki", "service", "web"],
     "png": ["cli"],
     "libwebsockets": ["web"],

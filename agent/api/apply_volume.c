@@ -94,6 +94,7 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 	if (n + ++places->created > VOLUMES_MAX)
 		return err_set(e, PROTO_E_TOO_MANY, "apply: the limit of %d volumes per cluster is reached",
 			       VOLUMES_MAX);
+	places->preferred_nodes = c->preferred_nodes;
 	rc = apply_give(places, w->name, where, e);
 	if (rc == 0)
 		rc = check_image(api, w, where, e);

@@ -15,6 +15,7 @@ struct apply_places {
 	uint32_t replicas[NODES_MAX + 1];
 	uint64_t bytes[NODES_MAX + 1];
 	uint64_t freed[NODES_MAX + 1]; /* bytes that a trial assumes to be erased first */
+	uint64_t preferred_nodes;      /* as in struct change */
 	size_t created;
 	char given[VOLUMES_MAX][NAME_BYTES_MAX]; /* volumes that its documents make or give to a VM */
 	struct new_volume {                      /* for each of @given */

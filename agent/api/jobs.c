@@ -156,6 +156,8 @@ static void pack_job(struct api *api, const struct store_job *job, struct pack *
 		pack_kv_u64(p, "done_bytes", progress->done);
 	if (progress && progress->total)
 		pack_kv_u64(p, "total_bytes", progress->total);
+	if (progress && progress->point_time)
+		pack_time(p, "point_time", progress->point_time);
 	pack_kv_str(p, "error", job->state == JOB_SUCCEEDED ? NULL : text);
 	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED && store_job_is_backup(job->kind) ? text : NULL);
 	if (job->state == JOB_SUCCEEDED && text && !store_job_is_backup(job->kind))
@@ -216,7 +218,8 @@ int method_job_progress(struct api *api, const struct msgpack_object *params, st
 {
 	struct job_progress progress = {.attempt = number(params, "attempt", 0),
 					.done = number(params, "done", 0),
-					.total = number(params, "total", 0)};
+					.total = number(params, "total", 0),
+					.point_time = number(params, "point_time", 0)};
 
 	if (read_name(params, progress.id, e) < 0)
 		return PROTO_E_INVALID;

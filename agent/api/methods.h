@@ -33,6 +33,7 @@ struct change {
 	const char *owner;            /* the name of the VM set whose member it creates; may be NULL */
 	bool is_split;                /* the caller spreads the bodies over entries, so apply accepts more */
 	bool skips_policies;          /* it defines a standby or the VM of a drill */
+	uint64_t preferred_nodes;     /* for new replicas, as a node_set_t */
 };
 
 /* The entry requires at least the cluster feature level @level. Use this instead of assigning to c->level. */

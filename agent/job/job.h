@@ -28,6 +28,7 @@ struct jobs_config {
 struct job_progress {
 	char id[NAME_BYTES_MAX];
 	uint64_t attempt, done, total;
+	usec_t point_time; /* of a backup or snapshot whose content is fixed; else 0 */
 };
 
 struct jobs *jobs_open(const struct jobs_config *config);

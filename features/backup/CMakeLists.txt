@@ -3,6 +3,7 @@ kedge_library(backup SOURCES
   builtin/copies.c
   builtin/erase.c
   builtin/links.c
+  builtin/shadows.c
   builtin/upkeep.c
   caches.c
   catalog.c

@@ -19,6 +19,7 @@ struct marks;
 
 /* All pointers must outlive the backups. */
 struct backups_config {
+	struct uv_loop_s *loop;
 	const char *dir, *cluster;
 	node_id_t self;
 	const struct worker_settings *settings;

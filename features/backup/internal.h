@@ -44,6 +44,7 @@ struct backups {
 	struct task *tasks;
 	pthread_mutex_t mutex; /* guards the calls of all tasks */
 	pthread_cond_t called;
+	struct uv_async_s *wake; /* the loop, for a call */
 	_Atomic bool is_closing;
 	usec_t next_step, next_lead, next_sweep, next_probes;
 	size_t swept_rows; /* the number of repositories at the last step */
@@ -68,6 +69,8 @@ struct backups {
 /* [loop] Returns 0, a negative code with the text in t->error, or CALL_AGAIN to be called again in the next turn. */
 typedef int (*task_function)(struct task *t, void *arg);
 
+typedef void (*task_run)(struct task *t);
+
 struct task {
 	struct task *next;
 	struct backups *backups;
@@ -81,10 +84,12 @@ struct task {
 	struct backup_rules rules;
 	struct builtin_task builtin;
 	bool is_target_full;
-	bool is_writer;          /* it may become the repository's owner */
-	uint64_t gen;            /* as the owner; 0 before the claim */
-	struct buf effect;       /* commands that commit together with the job's outcome or handoff */
-	struct capture *capture; /* while a mark is in progress */
+	bool is_writer;               /* it may become the repository's owner */
+	uint64_t gen;                 /* as the owner; 0 before the claim */
+	struct buf effect;            /* commands that commit together with the job's outcome or handoff */
+	struct capture *capture;      /* while a mark is in progress */
+	_Atomic usec_t point_time;    /* of a mark whose views are being stored */
+	char taken[DIGEST_BYTES_MAX]; /* the ID of the point that this task has taken last */
 	usec_t next_progress;
 
 	struct request *request; /* of a query */

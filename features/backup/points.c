@@ -306,6 +306,7 @@ static void pack_point(const struct search *s, const struct found_point *found, 
 	pack_map(p);
 	pack_kv_str(p, "id", point->id);
 	pack_kv_str(p, "time", text);
+	pack_kv_bool(p, "reflink", point->has_shadows);
 	pack_kv_str(p, "snapshot", name_is_valid(point->name) ? point->name : NULL);
 	pack_kv_bool(p, "frozen", point->frozen);
 	pack_kv_bool(p, "freeze_failed", point->freeze_failed);

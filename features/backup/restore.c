@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Restores and rollbacks (docs/internals/backups.md). An attempt learns from the replicated state what is left to do:
  * first the disks are created or locked, then each primary fills its own. */
-#include "features/backup/internal.h"
+#include "features/backup/builtin/builtin.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -141,10 +141,13 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	struct command_restore_begin begin = {.attempt = t->job.attempt};
 	struct buf params = {0}, images = {0}, encoded = {0};
 	struct pack p = {.out = &params};
+	node_set_t holders = builtin_shadow_nodes(t, point);
 	int rc;
 
 	memcpy(begin.job, t->job.id, sizeof begin.job);
 	task_pack_commands(files, &p);
+	if (holders)
+		pack_kv_u64(&p, "preferred_nodes", holders);
 	pack_key(&p, "documents");
 	pack_array(&p);
 	rc = definition_restore(point->definition.root, changes, &p, &begin, &images, &t->error);
@@ -194,9 +197,16 @@ static int recall_conflicts(struct task *t, struct definition_changes *changes)
 
 /* ---- filling ---- */
 
+/* A point that the disks are known to hold, as long as they keep their primaries. */
+struct held {
+	char point[DIGEST_BYTES_MAX];
+	uint32_t primary_since[VM_DISKS_MAX];
+};
+
 /* The unfilled disks of which this node is the primary. */
 struct fill {
 	usec_t deadline;
+	struct held held;
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
 	struct command_restore_filled filled[VM_DISKS_MAX];
@@ -211,6 +221,8 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 	struct command_restore_filled *filled = &fill->filled[fill->n++];
 
 	*disk = (struct repository_disk){.holds = row->is_new ? REPOSITORY_HOLDS_ZEROES : REPOSITORY_HOLDS_ANYTHING};
+	if (fill->held.point[0] && fill->held.primary_since[row->disk] == v->primary_since)
+		disk->holds = REPOSITORY_HOLDS_PREVIOUS;
 	operation_disk_name(row->disk, disk->name);
 	text_fit(disk->export, sizeof disk->export, v->name);
 	*filled = (struct command_restore_filled){.attempt = t->job.attempt, .primary_since = v->primary_since};
@@ -226,7 +238,7 @@ static int fill_cb(struct task *t, void *arg)
 	struct fill *fill = arg;
 	bool is_served = true;
 
-	*fill = (struct fill){.deadline = fill->deadline};
+	*fill = (struct fill){.deadline = fill->deadline, .held = fill->held};
 	for (size_t i = 0; i < n; i++) {
 		struct store_volume v;
 
@@ -249,7 +261,7 @@ static int fill_cb(struct task *t, void *arg)
 
 static int find_disks(struct task *t, struct fill *ret)
 {
-	*ret = (struct fill){.deadline = clock_boottime() + SERVE_WAIT};
+	*ret = (struct fill){.deadline = clock_boottime() + SERVE_WAIT, .held = ret->held};
 	return task_call(t, fill_cb, ret);
 }
 
@@ -270,27 +282,43 @@ int restore_send_disk(struct operation *op, const struct repository_disk *disk)
 	return rc;
 }
 
+/* The process gets the disks that the engine cannot restore by reflinks. */
+static int send_disks(struct operation *op, struct fill *fill)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < fill->n; i++) {
+		rc = builtin_restore_shadow(op, fill->disks[i].name, &fill->filled[i]);
+		fill->may_have_written |= rc != -ENOTSUP;
+		if (rc == -ENOTSUP)
+			rc = restore_send_disk(op, &fill->disks[i]);
+	}
+	return rc;
+}
+
 /* The engine finds a volume by its name, so the disks are looked up again once the target is ready. */
 static int write_disks(struct task *t, struct fill *fill)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_RESTORE, .shows_progress = true};
+	bool is_started;
 	int rc;
 
 	memcpy(op.request.point, t->spec.point, sizeof op.request.point);
+	memcpy(op.request.previous, fill->held.point, sizeof op.request.previous);
 	rc = operation_open(&op);
 	if (rc == 0)
 		rc = operation_await_ready(&op);
 	if (rc == 0)
 		rc = find_disks(t, fill);
-	for (size_t i = 0; rc == 0 && i < fill->n; i++)
-		rc = restore_send_disk(&op, &fill->disks[i]);
-	fill->may_have_written = rc == 0;
+	if (rc == 0)
+		rc = send_disks(&op, fill);
+	is_started = rc == 0;
 	if (rc == 0)
 		rc = operation_send(&op, &repository_start_type, &(struct repository_point){0}, -1);
 	if (rc == 0)
 		rc = operation_finish(&op);
 	operation_close(&op);
-	fill->may_have_written &= !op.result.is_untouched;
+	fill->may_have_written |= is_started && !op.result.is_untouched;
 	repository_note_damage(t, &op);
 	return rc;
 }
@@ -358,6 +386,7 @@ int restore_run(struct task *t)
 struct comparison {
 	const struct msgpack_object *disks; /* of the point */
 	struct command_restore_begin begin;
+	struct held *held;
 	bool is_incomplete;
 };
 
@@ -395,6 +424,7 @@ static int compare_cb(struct task *t, void *arg)
 			return err_set(&t->error, -EINVAL,
 				       "volume '%s' is not encrypted, but was in the point; use kedge restore --as",
 				       disks[i].name);
+		c->held->primary_since[i] = disks[i].primary_since;
 		c->is_incomplete |= store_volume_is_restoring(&disks[i]);
 		memcpy(c->begin.volumes + strlen(c->begin.volumes), disks[i].id, VOLUME_NAME_ID);
 	}
@@ -418,9 +448,9 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 }
 
 /* @ret_were_intact: no earlier rollback has left the disks incomplete. */
-static int lock_disks(struct task *t, bool *ret_were_intact)
+static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_intact)
 {
-	struct comparison c = {.begin.attempt = t->job.attempt};
+	struct comparison c = {.begin.attempt = t->job.attempt, .held = ret_held};
 	struct opened_point point;
 	int rc = point_open(t, &point);
 
@@ -432,6 +462,7 @@ static int lock_disks(struct task *t, bool *ret_were_intact)
 		rc = take_safety_snapshot(t, c.begin.gen);
 	if (rc < 0)
 		return rc;
+	memcpy(ret_held->point, t->taken, sizeof ret_held->point); /* the lock proves that the VM has not run since */
 	*ret_were_intact = !c.is_incomplete;
 	memcpy(c.begin.job, t->job.id, sizeof c.begin.job);
 	memcpy(c.begin.vm, t->spec.source.vm, sizeof c.begin.vm);
@@ -443,11 +474,11 @@ int restore_roll_back(struct task *t)
 {
 	struct situation situation;
 	bool were_intact = false;
-	struct fill fill;
+	struct fill fill = {0};
 	int rc = task_call(t, situation_cb, &situation);
 
 	if (rc == 0 && !situation.has_begun)
-		rc = lock_disks(t, &were_intact);
+		rc = lock_disks(t, &fill.held, &were_intact);
 	if (rc < 0)
 		return rc;
 	rc = fill_disks(t, &fill);

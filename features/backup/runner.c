@@ -7,8 +7,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <uv.h>
 
 #define STEP_EVERY           (200 * USEC_PER_MS)
+#define STEP_SOON            (30 * USEC_PER_MS) /* after a proposal, which may have assigned a job */
 #define PROGRESS_EVERY       (500 * USEC_PER_MS)
 #define QUERY_TIME_MAX       (120 * USEC_PER_SEC)
 #define QUERIES_MAX          16
@@ -90,6 +92,8 @@ static void send_progress(const struct backups *b, struct task *t)
 	pack_kv_u64(&p, "attempt", t->job.attempt);
 	pack_kv_u64(&p, "done", t->control.done);
 	pack_kv_u64(&p, "total", t->control.total);
+	if (t->point_time)
+		pack_kv_u64(&p, "point_time", t->point_time);
 	pack_end(&p);
 	b->config.submit(b->config.ctx, "job.progress", &params, ignore_cb, NULL);
 	buf_free(&params);
@@ -112,7 +116,7 @@ static void watch(const struct backups *b, struct task *t, usec_t now)
 {
 	if (!is_wanted(b, t, now)) {
 		t->control.cancel = true;
-	} else if (t->job.id[0] && t->control.total && now >= t->next_progress) {
+	} else if (t->job.id[0] && (t->control.total || t->point_time) && now >= t->next_progress) {
 		t->next_progress = now + PROGRESS_EVERY;
 		send_progress(b, t);
 	}
@@ -122,9 +126,12 @@ static void watch(const struct backups *b, struct task *t, usec_t now)
 
 static void proposed_cb(void *ctx, const uint8_t *response, size_t n)
 {
+	struct backups *b = ctx;
+
 	(void)response;
 	(void)n;
-	((struct backups *)ctx)->is_proposing = false;
+	b->is_proposing = false;
+	b->next_step = clock_boottime() + STEP_SOON;
 }
 
 /* Frees @commands. */
@@ -235,6 +242,11 @@ static bool can_mark(const struct backups *b, const struct backup_duty *duty)
 	return (!s.vm || s.n_disks > 0) && take_node(&b->config, &s) == b->config.self;
 }
 
+static task_run run_of(const struct backup_duty *duty)
+{
+	return duty && store_target_is_builtin(duty->key.target) ? builtin_take_scheduled : take_scheduled;
+}
+
 /* The one that has waited longest. */
 static const struct backup_duty *choose_duty(const struct backups *b)
 {
@@ -246,7 +258,7 @@ static const struct backup_duty *choose_duty(const struct backups *b)
 		const struct backup_duty *duty = &plan->duties[i];
 
 		if (!backup_is_due(plan, duty, wall) || !can_mark(b, duty) || has_writer(b, &duty->key) ||
-		    count_tasks(b, take_scheduled, duty->key.target) >= SCHEDULED_PER_TARGET)
+		    count_tasks(b, run_of(duty), duty->key.target) >= SCHEDULED_PER_TARGET)
 			continue;
 		if (!best ||
 		    backup_plan_row(plan, &duty->key)->attempted < backup_plan_row(plan, &best->key)->attempted)
@@ -293,7 +305,7 @@ static void start_duty(struct backups *b, const struct backup_duty *duty, void (
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, b->config.cluster);
 	memcpy(t->spec.source.vm, duty->vm, sizeof t->spec.source.vm);
 	t->rules = backup_plan_rules(&b->plan, duty);
-	t->is_writer = run == take_scheduled;
+	t->is_writer = run != repository_sample;
 	task_start(b, t);
 }
 
@@ -338,6 +350,7 @@ void backups_step(struct backups *b)
 {
 	const struct backups_config *config = &b->config;
 	usec_t now = clock_boottime();
+	const struct backup_duty *duty;
 	bool has_drill;
 
 	if (b->tasks) {
@@ -355,7 +368,8 @@ void backups_step(struct backups *b)
 		return;
 	has_drill = run_jobs(b);
 	sites_step(b);
-	start_duty(b, choose_duty(b), take_scheduled);
+	duty = choose_duty(b);
+	start_duty(b, duty, run_of(duty));
 	start_duty(b, choose_sample(b), repository_sample);
 	caches_step(b, now);
 	probes_step(b, now);
@@ -402,6 +416,8 @@ struct backups *backups_open(const struct backups_config *config)
 
 	b->config = *config;
 	b->plan.changes = UINT64_MAX;
+	b->wake = xcalloc(1, sizeof *b->wake);
+	CHECK(uv_async_init(config->loop, b->wake, NULL) == 0);
 	CHECK(pthread_mutex_init(&b->mutex, NULL) == 0 && pthread_cond_init(&b->called, NULL) == 0);
 	return b;
 }
@@ -410,6 +426,7 @@ void backups_close(struct backups *b)
 {
 	CHECK(pthread_mutex_lock(&b->mutex) == 0);
 	b->is_closing = true;
+	uv_close((uv_handle_t *)b->wake, NULL);
 	for (struct task *t = b->tasks; t; t = t->next) {
 		t->control.cancel = true;
 		if (t->request)
@@ -428,6 +445,7 @@ struct backups *backups_free(struct backups *b)
 		b->tasks = t->next;
 		task_free(t);
 	}
+	free(b->wake);
 	sites_free(b);
 	builtin_free(b);
 	backup_plan_free(&b->plan);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Takes a point: marks the VM's disks once the target is known to work, and passes the views to kedge-backup. */
-#include "features/backup/internal.h"
+#include "features/backup/builtin/builtin.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -20,6 +20,7 @@ struct capture {
 	const struct repository_ready *ready;
 	bool is_begun, is_done;
 	struct mark_result mark;
+	struct repository_disk shadows[VM_DISKS_MAX]; /* instead of views, if the request has places */
 	struct buf definition;
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX], image[DIGEST_BYTES_MAX];
 };
@@ -202,6 +203,15 @@ static int send_views(struct operation *op, const struct mark_result *mark)
 	return rc;
 }
 
+static int send_shadows(struct operation *op, const struct capture *c)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < c->mark.n_disks; i++)
+		rc = operation_send(op, &repository_disk_type, &c->shadows[i], -1);
+	return rc;
+}
+
 /* Takes @fd. */
 static int send_file(struct operation *op, const char *name, int fd)
 {
@@ -261,10 +271,12 @@ static int send_image(struct operation *op, const char *digest)
 /* A stopped VM has nothing to freeze, and its mark has no text. */
 static int send_point(struct operation *op, const struct capture *c, const char *name)
 {
-	struct repository_point start = {
-		.time = c->mark.wall, .frozen = c->mark.is_frozen, .freeze_failed = c->mark.text[0] != '\0'};
+	struct repository_point start = {.time = c->mark.wall,
+					 .frozen = c->mark.is_frozen,
+					 .freeze_failed = c->mark.text[0] != '\0',
+					 .has_shadows = c->request.places[0] != '\0'};
 	struct task *t = op->task;
-	int rc = send_views(op, &c->mark);
+	int rc = start.has_shadows ? send_shadows(op, c) : send_views(op, &c->mark);
 
 	t->warning[0] = '\0';
 	if (start.freeze_failed) {
@@ -288,6 +300,25 @@ static int send_point(struct operation *op, const struct capture *c, const char 
 	return rc < 0 ? rc : operation_send(op, &repository_start_type, &start, -1);
 }
 
+/* If a shadow fails, the disks are marked again, for views. */
+static int mark(struct task *t, struct capture *c)
+{
+	int rc = task_call(t, mark_cb, c);
+
+	if (rc == 0 && !c->request.places[0])
+		t->point_time = c->mark.wall;
+	if (rc < 0 || !c->request.places[0] || builtin_await_shadows(t, &c->mark, c->shadows) == 0)
+		return rc;
+	if (t->control.cancel)
+		return task_cancelled(t);
+	log_info("vm %s: taking the snapshot without reflinks: %s", c->request.vm, t->error.text);
+	close_views(&c->mark);
+	buf_free(&c->definition);
+	*c = (struct capture){.request = c->request, .ready = c->ready};
+	c->request.places[0] = '\0';
+	return mark(t, c);
+}
+
 /* -ESTALE: @base turned out to be unusable. */
 static int take(struct task *t, const char *name, const char *base)
 {
@@ -300,21 +331,25 @@ static int take(struct task *t, const char *name, const char *base)
 
 	text_fit(op.request.point, sizeof op.request.point, base);
 	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
+	op.request.wants_shadows = t->builtin.wants_shadows = builtin_wants_shadows(t);
 	rc = operation_open(&op);
 	if (rc == 0)
 		rc = operation_await_ready(&op);
 	if (rc == 0 && op.ready.has_base && base[0] && strcmp(base, op.row.base) == 0)
 		read_tokens(&op.tokens, c.request.bases[0]);
+	builtin_shadow_places(t, &op.ready, c.request.places);
 	if (rc == 0)
-		rc = task_call(t, mark_cb, &c);
+		rc = mark(t, &c);
 	if (rc == 0)
 		rc = send_point(&op, &c, name);
 	close_views(&c.mark);
 	buf_free(&c.definition);
+	explicit_bzero(c.shadows, sizeof c.shadows);
 	if (rc == 0)
 		rc = operation_finish(&op);
 	operation_close(&op);
 	repository_note_damage(t, &op);
+	memcpy(t->taken, op.result.point, sizeof t->taken);
 	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
 	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
 		rc = task_call(t, explain_cb, &c);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <uv.h>
 
 #define SLEEP_STEP   (50 * USEC_PER_MS)
 #define REPEAT_AFTER (200 * USEC_PER_MS)
@@ -78,6 +79,8 @@ int task_call(struct task *t, task_function function, void *arg)
 	CHECK(pthread_mutex_lock(&b->mutex) == 0);
 	t->thread.function = function;
 	t->thread.arg = arg;
+	if (!b->is_closing)
+		CHECK(uv_async_send(b->wake) == 0);
 	while (t->thread.function && !b->is_closing)
 		CHECK(pthread_cond_wait(&b->called, &b->mutex) == 0);
 	rc = t->thread.function ? task_cancelled(t) : t->thread.rc;

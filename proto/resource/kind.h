@@ -58,6 +58,7 @@ struct field {
 	bool by_name;          /* LIST: an item may be a text alone, which is its first field */
 	bool by_key;           /* LIST: written as a mapping from the first field to the others, as a list too */
 	const char *refers_to; /* NAME, NAMES: the kind of thing that is named, as in `kedge node ls` */
+	const char *builtin;   /* with @refers_to: a name that is valid without such an object */
 	const char *preset;    /* the default, as one would write it */
 	const char *example;
 	const char *const *choices; /* ENUM, URL: NULL-terminated */

@@ -4,6 +4,8 @@
 
 #include "proto/resource/internal.h"
 
+#include <string.h>
+
 /* An empty list is significant where omitting it keeps or chooses a value. */
 static bool has_value(const struct field *f, const void *spec)
 {
@@ -40,7 +42,7 @@ void shape_pack(const struct kind *k, const void *spec, bool only_given, struct 
 
 static void pack_reference(const struct field *f, const char *name, struct pack *p)
 {
-	if (!name[0] || !f->refers_to || !kind_named(f->refers_to))
+	if (!name[0] || !f->refers_to || !kind_named(f->refers_to) || (f->builtin && strcmp(name, f->builtin) == 0))
 		return;
 	pack_array(p);
 	pack_str(p, f->refers_to);

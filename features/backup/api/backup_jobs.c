@@ -128,7 +128,8 @@ static int choose_target(struct api *api, struct backup_source *source, struct e
 	size_t n = 0;
 
 	for (size_t i = 0; i < plan->n_duties && n < ARRAY_LEN(names); i++)
-		if (strcmp(plan->duties[i].key.uuid, source->key.uuid) == 0)
+		if (strcmp(plan->duties[i].key.uuid, source->key.uuid) == 0 &&
+		    !store_target_is_builtin(plan->duties[i].key.target))
 			memcpy(names[n++], plan->duties[i].key.target, NAME_BYTES_MAX);
 	if (n == 0)
 		n = store_resource_names(api->store, BACKUP_TARGET_KIND, "", names, ARRAY_LEN(names));

@@ -73,7 +73,8 @@ static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *
 
 static void open_feature(struct api *api)
 {
-	const struct backups_config config = {.dir = api->config->dir,
+	const struct backups_config config = {.loop = api->loop,
+					      .dir = api->config->dir,
 					      .cluster = api->config->cluster,
 					      .self = api->self,
 					      .settings = &api->config->jobs,

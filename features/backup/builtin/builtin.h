@@ -6,16 +6,18 @@
 
 #include "features/backup/internal.h"
 
-#define BUILTIN_DIRECTORY "volumes/snapshots" /* in the data directory, on the file system of the volumes */
+#define BUILTIN_NAME      "snapshots"
+#define BUILTIN_DIRECTORY "volumes/" BUILTIN_NAME /* in the data directory, on the file system of the volumes */
 
 /* ---- copies.c ---- */
 
 struct builtin_node {
 	struct store_node row;
 	bool is_up;
-	uint64_t copy; /* the ID of its copy; 0: it has none */
-	bool is_new;   /* that copy is still to be created */
-	bool has_disk; /* of the VM */
+	uint64_t copy;   /* the ID of its copy; 0: it has none */
+	bool is_new;     /* that copy is still to be created */
+	bool has_disk;   /* of the VM */
+	bool is_in_sync; /* for all its disks */
 };
 
 struct copy_set {
@@ -59,10 +61,28 @@ void builtin_step(struct backups *b, usec_t now);
 /* Run a job of any target. On the built-in one, clean up before its end is reported. */
 int builtin_run_job(struct task *t, int (*run)(struct task *t));
 
+/* The `run` of a scheduled snapshot. */
+void builtin_take_scheduled(struct task *t);
+
 /* ---- erase.c ---- */
 
 /* The `run` of the task that erases obsolete copies and notices missing ones. */
 void builtin_sweep(struct task *t);
+
+/* ---- shadows.c ---- */
+
+/* Whether the task's next point may consist of shadows, as far as this node can tell (B18). */
+bool builtin_wants_shadows(struct task *t);
+/* Where the engines are to put them; "": a precondition does not hold. */
+void builtin_shadow_places(struct task *t, const struct repository_ready *ready, char ret[ENGINE_PLACES_BYTES]);
+/* Wait until all shadows of @mark are durable or have failed, and describe them. */
+int builtin_await_shadows(struct task *t, const struct mark_result *mark, struct repository_disk *ret) KEDGE_MUST_CHECK;
+/* Have the engine fill a volume from the disk @name of the restore @op, which is ready. -ENOTSUP: nothing was written.
+ */
+int builtin_restore_shadow(struct operation *op, const char *name,
+			   const struct command_restore_filled *volume) KEDGE_MUST_CHECK;
+/* The nodes on which a new volume could share the blocks of @point. */
+node_set_t builtin_shadow_nodes(struct task *t, const struct opened_point *point);
 
 /* ---- clone.c ---- */
 

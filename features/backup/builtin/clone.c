@@ -51,8 +51,7 @@ int builtin_clone(struct task *t)
 		rc = task_call(t, check_unbegun_cb, NULL);
 		if (rc == 0)
 			rc = take_point(t, name);
-		if (rc == 0)
-			rc = builtin_find_point(t, name);
+		memcpy(t->spec.point, t->taken, sizeof t->spec.point);
 	}
 	if (rc == 0 && !t->spec.point[0])
 		rc = err_set(&t->error, -EAGAIN, "the point of the clone is not listed");

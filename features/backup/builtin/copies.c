@@ -20,8 +20,13 @@ static void look_at_disks(const struct backups_config *config, struct builtin_vi
 
 	for (size_t i = 0; i < n; i++) {
 		view->disk_bytes += disks[i].size;
-		for (size_t k = 0; k < view->n_nodes; k++)
-			view->nodes[k].has_disk |= store_volume_on(&disks[i], view->nodes[k].row.node) != NULL;
+		for (size_t k = 0; k < view->n_nodes; k++) {
+			struct builtin_node *node = &view->nodes[k];
+			const struct store_replica *replica = store_volume_on(&disks[i], node->row.node);
+
+			node->has_disk |= replica != NULL;
+			node->is_in_sync = (i == 0 || node->is_in_sync) && replica && store_replica_is_good(replica);
+		}
 	}
 }
 
@@ -121,6 +126,7 @@ struct placement {
 	struct builtin_view view;
 	struct copy_set set;
 	struct err problem; /* why a node was not taken; a lack of space says most */
+	bool is_following;  /* only nodes with reflinks are added */
 	bool is_full;
 	bool may_change;  /* a reason was not a lack of space, so waiting may help */
 	bool has_refusal; /* by a node that is up */
@@ -147,12 +153,14 @@ static bool try_node(struct placement *p, const struct builtin_node *node, uint6
 
 	p->set.of[p->set.n++] = *node;
 	do {
-		op = (struct operation){.task = t,
-					.request = {.operation = REPOSITORY_MIRROR,
-						    .quota_bytes = growth,
-						    .accept_loss = !p->has_absent || t->spec.accept_loss},
-					.copies = &p->set,
-					.shows_progress = node->is_new};
+		op = (struct operation){
+			.task = t,
+			.request = {.operation = REPOSITORY_MIRROR,
+				    .quota_bytes = growth,
+				    .wants_shadows = p->is_following,
+				    .accept_loss = !(p->has_absent || p->has_doubt) || t->spec.accept_loss},
+			.copies = &p->set,
+			.shows_progress = node->is_new};
 		rc = operation_run(&op);
 		operation_close(&op);
 	} while (rc == -EAGAIN && op.result.outcome == REPOSITORY_RETRY && op.result.done > 0 && !t->control.cancel);
@@ -203,17 +211,36 @@ static void add_nodes(struct placement *p, uint64_t growth)
 	}
 }
 
+/* B18: only a holder can share the blocks of its replica, so all replicas become holders if they are enough. */
+static void follow_replicas(struct placement *p)
+{
+	struct copy_set replicas = {0};
+
+	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++)
+		if (node->is_in_sync && node->is_up && !node->row.leaving && replicas.n < SNAPSHOT_COPIES_MAX)
+			replicas.of[replicas.n++] = *node;
+	p->is_following = true;
+	for (size_t i = 0; replicas.n >= p->view.wanted && i < replicas.n && p->set.n < REPOSITORY_COPIES_MAX; i++) {
+		replicas.of[i].copy = p->view.row.version;
+		replicas.of[i].is_new = true;
+		if (!is_in_set(&p->set, &replicas.of[i]))
+			(void)try_node(p, &replicas.of[i], 0);
+	}
+}
+
 /* A new snapshot must survive the loss of a node. The upkeep is never urgent, and does not reduce the copies that may
  * come back. Other jobs must also work after a node has failed. */
 static size_t copies_required(const struct placement *p)
 {
 	if (p->task->builtin.is_tidying)
 		return p->has_absent || p->has_doubt ? p->view.wanted : 1;
-	return strcmp(p->task->job.kind, BACKUP_JOB_SNAPSHOT) == 0 ? p->view.wanted : 1;
+	return strcmp(p->task->job.kind, BACKUP_JOB_SNAPSHOT) == 0 || p->task->run == builtin_take_scheduled
+		       ? p->view.wanted
+		       : 1;
 }
 
-/* Nodes with space for the VM's whole disks are preferred. */
-static int choose(struct placement *p)
+/* A holder may have failed because another could not take its files, so the others must prove to be complete. */
+static bool try_holders(struct placement *p)
 {
 	bool has_copies = false;
 
@@ -224,6 +251,20 @@ static int choose(struct placement *p)
 			has_copies = true;
 			(void)try_node(p, node, 0);
 		}
+	if (p->has_doubt && p->set.n > 0) {
+		struct builtin_node last = p->set.of[--p->set.n];
+
+		if (!try_node(p, &last, 0))
+			p->set.n = 0;
+	}
+	return has_copies;
+}
+
+/* Nodes with space for the VM's whole disks are preferred. */
+static int choose(struct placement *p)
+{
+	bool has_copies = try_holders(p);
+
 	/* A holder gets time to recover before its copy is given up. */
 	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_absent) && p->may_change && !p->is_last_try))
 		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
@@ -238,16 +279,17 @@ static int choose(struct placement *p)
 		       p->problem.text);
 }
 
-/* Nodes that are leaving keep their copies only while too few others have one. */
+/* Nodes without a disk of the VM, and then those that are leaving, keep their copies only while too few others have
+ * one. */
 static int commit_set(struct placement *p)
 {
 	struct command_snapshot_copies command = {.action = SNAPSHOT_SET};
 	size_t n = 0;
 
-	for (size_t i = 0; i < 2 * p->set.n && n < SNAPSHOT_COPIES; i++) {
+	for (size_t i = 0; i < 3 * p->set.n && n < (i < p->set.n ? SNAPSHOT_COPIES_MAX : SNAPSHOT_COPIES); i++) {
 		const struct builtin_node *node = &p->set.of[i % p->set.n];
 
-		if (node->row.leaving == (i >= p->set.n))
+		if ((node->row.leaving ? 2U : !node->has_disk) == i / p->set.n)
 			command.copies[n++] = (struct snapshot_copy){node->row.number, node->copy};
 	}
 	p->task->builtin.shortage =
@@ -289,6 +331,8 @@ static int place_once(struct placement *p)
 	if (p->view.row.gen != t->gen)
 		return err_set(&t->error, PROTO_E_CONFLICT, "another node has taken over the snapshots");
 	rc = choose(p);
+	if (rc == 0 && t->builtin.wants_shadows)
+		follow_replicas(p);
 	if (t->control.cancel)
 		return task_cancelled(t);
 	if (rc == 0)

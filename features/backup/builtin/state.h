@@ -24,6 +24,7 @@ struct builtin {
 struct builtin_task {
 	bool is_background; /* it belongs to no job and no policy */
 	bool is_tidying;
+	bool wants_shadows;         /* so the copies should be where the replicas are */
 	uint64_t placed_gen;        /* the generation in which it has chosen the copies */
 	struct err shortage;        /* why there were too few then */
 	struct incoming_link *link; /* until its handshake has ended */

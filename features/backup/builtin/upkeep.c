@@ -94,6 +94,7 @@ static int tidy(struct task *t)
 
 	t->gen = 0;
 	t->builtin.is_tidying = true;
+	t->builtin.wants_shadows = false;
 	rc = repository_claim(t);
 	if (rc == 0)
 		rc = repository_row(t, &row);
@@ -249,6 +250,7 @@ static int place_and_run(struct task *t, int (*run)(struct task *t))
 	bool is_snapshot = strcmp(t->job.kind, BACKUP_JOB_SNAPSHOT) == 0;
 	int rc = is_snapshot ? repository_claim(t) : 0;
 
+	t->builtin.wants_shadows = is_snapshot && builtin_wants_shadows(t);
 	if (rc == 0 && is_snapshot)
 		rc = builtin_place(t);
 	return rc < 0 ? rc : run(t);
@@ -268,6 +270,38 @@ int builtin_run_job(struct task *t, int (*run)(struct task *t))
 	if (rc == -ENOENT && t->spec.accept_loss)
 		return 0;
 	return t->gen && !t->control.cancel ? conclude(t, rc, before.node == 0) : rc;
+}
+
+/* ---- for a policy ---- */
+
+/* A reboot must not move all snapshots to another node. */
+static int check_holders_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	struct builtin_view view;
+
+	builtin_look(t->backups, t->spec.source.key.uuid, &view);
+	if (take_census(t->backups, &view).is_waiting)
+		return err_set(&t->error, -EAGAIN, "a node that holds the snapshots is down; start or remove it");
+	return 0;
+}
+
+/* Retention follows each snapshot, because old ones take space from volumes. A failure stays in the row. */
+void builtin_take_scheduled(struct task *t)
+{
+	struct store_repository before, after;
+
+	if (repository_row(t, &before) < 0 || repository_claim(t) < 0) {
+		(void)task_sleep(t, CLAIM_BACKOFF);
+		return;
+	}
+	if (task_call(t, check_holders_cb, NULL) < 0) {
+		repository_note(t, BACKUP_FAILED, t->error.text);
+		return;
+	}
+	t->rules.prune_interval = 0;
+	take_scheduled(t);
+	if (t->gen && !t->control.cancel && repository_row(t, &after) == 0 && after.failures == 0)
+		(void)conclude(t, 0, before.node == 0);
 }
 
 /* ---- in the background ---- */
@@ -300,6 +334,9 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 		return false;
 	builtin_look(b, row->key.uuid, &view);
 	census = take_census(b, &view);
+	if (row->failures > 0 && !census.has_down && census.staying >= (row->points ? view.wanted : 0) &&
+	    backup_plan_duty(&b->plan, &row->key))
+		return false; /* tidying would forget why the scheduled snapshots fail */
 	return (census.first ? census.first == b->config.self : node_leads(b->config.node)) &&
 	       needs_tidying(&view, &census) && !has_writer(b, &row->key) &&
 	       !sites_need_snapshot(b->config.store, row->vm);

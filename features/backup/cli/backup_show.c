@@ -75,17 +75,16 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		add_deleted(t, row);
 	else if (*text_of(row, "problem", text, sizeof text))
 		table_cell(t, "%s: %s", flag_of(row, "overdue") ? "overdue" : "at risk", text);
-	else if (*text_of(row, "prune_error", text, sizeof text) && !flag_of(row, "overdue"))
+	else if (flag_of(row, "overdue"))
+		table_cell(t, "overdue");
+	else if (*text_of(row, "prune_error", text, sizeof text))
 		table_cell(t, "not pruned: %s", text);
 	else if (strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) == 0)
 		table_cell(t, "snapshots");
-	else if (flag_of(row, "scheduled") && !flag_of(row, "overdue") && number_of(row, "points") == 0)
+	else if (flag_of(row, "scheduled") && number_of(row, "points") == 0)
 		table_cell(t, "scheduled");
 	else
-		table_cell(t, "%s",
-			   flag_of(row, "overdue")     ? "overdue"
-			   : flag_of(row, "scheduled") ? "ok"
-						       : "no policy");
+		table_cell(t, "%s", flag_of(row, "scheduled") ? "ok" : "no policy");
 }
 
 static void add_drill(struct table *t, const struct msgpack_object *drill)
@@ -228,7 +227,8 @@ static void pack_snapshots(const struct msgpack_object *points, struct buf *ret)
 	pack_key(&p, "snapshots");
 	pack_array(&p);
 	for (size_t i = 0; i < unpack_count(points); i++)
-		if (unpack_is_str(unpack_key(unpack_at(points, i), "snapshot")))
+		if (unpack_is_str(unpack_key(unpack_at(points, i), "snapshot")) ||
+		    unpack_key(unpack_at(points, i), "holders"))
 			pack_copy(&p, unpack_at(points, i));
 	pack_end(&p);
 	pack_end(&p);
@@ -248,6 +248,17 @@ static void add_holders(struct table *t, const struct msgpack_object *holders)
 	buf_free(&text);
 }
 
+/* A scheduled one has no name. */
+static void add_snapshot(struct table *t, const struct msgpack_object *point)
+{
+	char id[DIGEST_BYTES_MAX];
+
+	if (unpack_is_str(unpack_key(point, "snapshot")))
+		add_text(t, point, "snapshot", CELL_BYTES);
+	else
+		table_cell(t, "%.12s", text_of(point, "id", id, sizeof id));
+}
+
 static void print_snapshots(const struct msgpack_object *points)
 {
 	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "VM", "TARGET", "COPIES"};
@@ -258,7 +269,7 @@ static void print_snapshots(const struct msgpack_object *points)
 	for (size_t i = 0; i < unpack_count(points); i++) {
 		const struct msgpack_object *point = unpack_at(points, i);
 
-		add_text(&t, point, "snapshot", CELL_BYTES);
+		add_snapshot(&t, point);
 		add_text(&t, point, "time", CELL_BYTES);
 		has_failed |= add_frozen(&t, point);
 		add_size(&t, point, "bytes");

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a backup policy. */
 #include "features/backup/kinds/backup_policy.h"
+#include "features/backup/kinds/backup_target.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
@@ -27,6 +28,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (known != p->n_include)
 		return mistake_set(m, unpack_key(root, "include"),
 				   "include may list configuration, volumes and images, each once");
+	if (p->n_include > 0 && strcmp(p->target, BACKUP_TARGET_BUILTIN) == 0)
+		return mistake_set(m, unpack_key(root, "include"),
+				   "only VMs have snapshots; omit include, or use another target");
 	if (calendar_parse_window(p->window, &calendar, &e) < 0)
 		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
 	if (p->drill.schedule[0] && calendar_parse_schedule(p->drill.schedule, &calendar, &e) < 0)
@@ -69,8 +73,9 @@ static const struct field fields[] = {
 	{"kind", "backup-policy", .type = FIELD_KIND, .required = true},
 	{"name", "unique among the backup policies of the cluster", NAME(name), .required = true,
 	 .counts = COUNTS_NEVER, .example = "hourly"},
-	{"target", "where the backups are stored", NAME(target), .required = true, .refers_to = "backup-target",
-	 .in_specs = true, .is_column = true, .level = FEATURE_BACKUP, .example = "nas"},
+	{"target", "where the backups are stored; builtin schedules snapshots inside the cluster", NAME(target),
+	 .required = true, .refers_to = "backup-target", .builtin = BACKUP_TARGET_BUILTIN, .in_specs = true,
+	 .is_column = true, .level = FEATURE_BACKUP, .example = "nas"},
 	{"vms", "VMs to back up; without this and match-labels, all VMs that have disks", NAMES(vms), .in_specs = true,
 	 .example = "[web, db]"},
 	{"match-labels", "also back up the VMs that have all of these labels", MAP(match_labels), .in_specs = true,

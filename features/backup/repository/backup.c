@@ -4,6 +4,7 @@
  * A subtree is reused only from a base that is complete. Any other tree is built from its leaves, because a tree in
  * the index does not prove that its blobs are there too. */
 #include "features/backup/repository/device.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -27,6 +28,7 @@ struct sealer {
 struct backup {
 	struct repository *r;
 	struct writer *writer;
+	struct repository_ready ready;
 	struct inputs inputs;
 	struct device devices[REPOSITORY_DISKS_MAX];
 	struct manifest base, manifest;
@@ -314,7 +316,7 @@ static int store_disks(struct backup *b, struct id *ret, struct err *e)
 	struct buf tree = {0};
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < b->manifest.n_disks; i++) {
+	for (size_t i = 0; rc == 0 && i < b->manifest.n_disks && !b->inputs.start.has_shadows; i++) {
 		struct tree_node node = {.is_directory = true};
 
 		rc = store_disk(b, i, e);
@@ -350,6 +352,43 @@ static int store_root(struct backup *b, struct id *ret, struct err *e)
 	tree_free(&tree);
 	buf_free(&json);
 	return rc;
+}
+
+/* B18: every copy must have them before the point is committed. */
+static int adopt_shadows(struct backup *b, struct point *p, struct err *e)
+{
+	for (const struct repository_disk *input = b->inputs.disks; input < b->inputs.disks + b->inputs.n_disks;
+	     input++) {
+		struct disk *disk = &b->manifest.disks[b->manifest.n_disks++];
+
+		memcpy(disk->name, input->name, sizeof disk->name);
+		disk->bytes = disk->data_bytes = input->bytes;
+		disk->chunk_bytes = repository_chunk_bytes(disk->bytes);
+		p->info.bytes += disk->bytes;
+		if (!b->ready.takes_shadows || !volume_size_is_valid(disk->bytes) ||
+		    !disk_set_shadow(disk, input->shadow, input->key))
+			return err_set(e, -EINVAL, "disk %s has an invalid shadow", disk->name);
+		if (shadow_holders(disk) != (1U << copies_count()) - 1)
+			return err_set(e, -EIO, "a node lacks the snapshot of disk %s", disk->name);
+	}
+	return 0;
+}
+
+/* If the supervisor sends views after all, the shadows of its attempt are deleted first. */
+static int receive_inputs(struct backup *b, struct err *e)
+{
+	struct repository *r = b->r;
+	struct buf before = {0};
+	int rc;
+
+	b->ready.is_unprotected = r->is_unprotected;
+	b->ready.takes_shadows = r->request.wants_shadows && shadows_prepare(e) == 0 &&
+				 target_list(&r->target, REPOSITORY_SHADOWS, &before, e) == 0;
+	rc = inputs_receive(b->ready, &b->inputs, e);
+	if (rc == 0 && b->ready.takes_shadows && !b->inputs.start.has_shadows)
+		rc = shadows_remove_others(r, REPOSITORY_SHADOWS, &before, e);
+	buf_free(&before);
+	return rc < 0 ? rc : 0;
 }
 
 static int open_disks(struct backup *b, struct point *p, struct err *e)
@@ -407,7 +446,7 @@ static int commit(struct repository *r, const struct point *p, struct err *e)
 	buf_free(&json);
 	id = id_of(r->state.snapshot.data, r->state.snapshot.len);
 	state_add(&r->state, p->info.number);
-	rc = state_commit(r, &id, e);
+	rc = state_commit(r, p->info.has_shadows ? NULL : &id, e); /* a base needs chunks */
 	if (rc == 0)
 		rc = points_publish(r, e);
 	if (rc == 0)
@@ -421,7 +460,7 @@ static int load_base(struct backup *b, struct err *e)
 	const struct point *base = b->r->request.point[0] ? points_find(b->r, b->r->request.point, NULL) : NULL;
 	int rc;
 
-	if (!base)
+	if (!base || base->info.has_shadows)
 		return 0;
 	rc = marks_check(b->r, &base->tree, e);
 	if (rc == 0)
@@ -451,7 +490,6 @@ int backup_run(struct repository *r, struct err *e)
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	int rc = repository_load(r, false, e);
 	struct point p;
-	bool has_base;
 
 	b->r = r;
 	b->n_sealers = cpus > SEALERS_MAX || cpus < 1 ? SEALERS_MAX : (size_t)cpus;
@@ -461,15 +499,15 @@ int backup_run(struct repository *r, struct err *e)
 		rc = deletions_repair(r, e);
 	if (rc == 0)
 		rc = load_base(b, e);
-	has_base = rc == 1;
+	b->ready.has_base = rc == 1;
 	if (rc >= 0)
 		rc = deletions_repair(r, e);
 	if (rc == 0)
-		rc = inputs_receive((struct repository_ready){has_base, r->is_unprotected}, &b->inputs, e);
+		rc = receive_inputs(b, e);
 	if (rc == 0)
 		rc = describe(b, &p, e);
 	if (rc == 0)
-		rc = open_disks(b, &p, e);
+		rc = p.info.has_shadows ? adopt_shadows(b, &p, e) : open_disks(b, &p, e);
 	if (rc == 0)
 		rc = upload(b, &p, e);
 	if (rc == 0)

@@ -3,6 +3,7 @@
  *
  * Unused packs are deleted first. Partly used ones are rewritten afterwards, when a full target has space again. */
 #include "features/backup/repository/internal.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -81,6 +82,8 @@ static int mark_points(struct collection *c, bool *keeps, struct err *e)
 		const struct point *p = ITEMS(struct point, &r->points) + i;
 		int rc = keeps[i] ? marks_add(r, &c->marks, &p->tree, e) : 0;
 
+		if (rc == 0 && keeps[i])
+			rc = shadows_check(r, p, e);
 		if (rc < 0 && (rc != -EBADMSG || !r->request.accept_loss)) {
 			(void)err_wrap(e, rc, DOUBT ": point %.12s", p->info.id);
 			return rc;
@@ -199,6 +202,8 @@ static int collect(struct collection *c, struct err *e)
 	if (rc == 0)
 		rc = deletions_run(r, &c->deletions, true, e);
 	r->result.forgotten = rc == 0 ? c->forgotten : 0;
+	if (rc == 0)
+		rc = shadows_collect(r, e);
 	if (COUNT(int64_t, &c->small) > SMALL_PACKS_MAX)
 		buf_append(&c->sparse, c->small.data, c->small.len);
 	if (rc < 0 || c->sparse.len == 0)

@@ -212,6 +212,12 @@ void device_stop_reading(struct device *d)
 	free_batches(d);
 }
 
+int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e)
+{
+	progress.activity++;
+	return nbd_pread(d->nbd, ret, n, offset, 0) < 0 ? fail(d, "read", e) : 0;
+}
+
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e)
 {
 	progress.activity++;

@@ -52,6 +52,8 @@ int device_read(struct device *d, const struct batch **ret, struct err *e) KEDGE
 /* [main] Frees what mapping and reading needed, after the last batch. */
 void device_stop_reading(struct device *d);
 
+/* [any] Not for a regular file. */
+int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e) KEDGE_MUST_CHECK;
 /* [any] A NULL @p writes zeroes. */
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
 int device_flush(struct device *d, struct err *e) KEDGE_MUST_CHECK;

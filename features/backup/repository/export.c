@@ -2,6 +2,7 @@
  * Serves the disks of a point over NBD, read-only, with the volume engine's server. */
 #include "features/backup/repository/internal.h"
 
+#include "features/backup/repository/shadows/shadows.h"
 #include "volume/volume.h"
 
 #include <errno.h>
@@ -14,6 +15,7 @@
 struct exported {
 	struct cursor cursor;
 	struct zero_ids zero;
+	struct shadow_reader shadow; /* instead of the chunks, if it has a disk */
 };
 
 struct recent {
@@ -79,6 +81,8 @@ static int read_range(struct export *x, struct exported *d, const struct volume_
 {
 	uint32_t chunk_bytes = d->cursor.disk->chunk_bytes;
 
+	if (d->shadow.disk)
+		return shadow_reader_read(&d->shadow, q->offset, q->length, q->data, e);
 	for (uint64_t done = 0; done < q->length;) {
 		uint64_t within = (q->offset + done) % chunk_bytes, n = chunk_bytes - within;
 		const uint8_t *chunk;
@@ -129,10 +133,11 @@ static void extents_cb(void *ctx, struct nbd_request *request)
 		bool is_hole;
 		struct id id;
 
-		rc = cursor_chunk(&d->cursor, chunk, &id, &e);
+		rc = d->shadow.disk ? 0 : cursor_chunk(&d->cursor, chunk, &id, &e);
 		if (rc < 0)
 			break;
-		is_hole = id_equal(&id, zero_id(&d->zero, chunk));
+		is_hole = d->shadow.disk ? !shadow_reader_has_data(&d->shadow, offset)
+					 : id_equal(&id, zero_id(&d->zero, chunk));
 		if (n == 0 || extents[n - 1].is_hole != is_hole)
 			extents[n++] = (struct nbd_extent){.is_hole = is_hole};
 		extents[n - 1].length += length;
@@ -196,8 +201,13 @@ int export_run(struct repository *r, struct err *e)
 	x.r = r;
 	memcpy(r->result.point, p->info.id, sizeof r->result.point);
 	rc = read_point(r, p, &x.manifest, NULL, e);
-	for (size_t i = 0; rc == 0 && i < x.manifest.n_disks; i++)
-		x.disks[i] = (struct exported){{.r = r, .disk = &x.manifest.disks[i]}, zero_ids(&x.manifest.disks[i])};
+	for (size_t i = 0; rc == 0 && i < x.manifest.n_disks; i++) {
+		const struct disk *disk = &x.manifest.disks[i];
+
+		x.disks[i] = (struct exported){.cursor = {.r = r, .disk = disk}, .zero = zero_ids(disk)};
+		if (disk->is_shadow)
+			rc = shadow_reader_open(&x.disks[i].shadow, disk, e);
+	}
 	if (rc == 0)
 		rc = inputs_receive((struct repository_ready){0}, &x.inputs, e);
 	return rc < 0 ? rc : serve(&x, e);

@@ -2,6 +2,7 @@
  * Encodes and parses the documents and blobs of a repository. */
 #include "features/backup/repository/format.h"
 
+#include "base/codec.h"
 #include "base/date.h"
 
 #include <endian.h>
@@ -14,6 +15,7 @@
 
 #define ENCODING_ZSTD   2
 #define MANIFEST_FORMAT 1
+#define SHADOWS_FORMAT  2
 /* Go's file modes: a directory with 0700, and 0600. Constant times keep trees deterministic. */
 #define DIRECTORY_FIELDS "\"type\":\"dir\",\"mode\":2147484096"
 #define FILE_FIELDS      "\"type\":\"file\",\"mode\":384"
@@ -339,6 +341,8 @@ int point_print(const struct point *p, struct buf *ret)
 		rc |= json_array_append_new(tags, json_string("frozen"));
 	if (info->freeze_failed)
 		rc |= json_array_append_new(tags, json_string("freeze-failed"));
+	if (info->has_shadows)
+		rc |= json_array_append_new(tags, json_string("shadows"));
 	if (date_format(info->time, DATE_SECOND, date, sizeof date) != 19)
 		rc = -1;
 	json = json_pack("{so ss s[s] ss ss so}", "time",
@@ -389,6 +393,7 @@ int point_parse(json_t *json, struct point *ret)
 	info->number = strtoull(tag_value(tags, "point="), NULL, 10);
 	info->bytes = strtoull(tag_value(tags, "bytes="), NULL, 10);
 	info->added_bytes = strtoull(tag_value(tags, "added="), NULL, 10);
+	info->has_shadows = has_tag(tags, "shadows");
 	info->frozen = has_tag(tags, "frozen");
 	info->freeze_failed = has_tag(tags, "freeze-failed");
 	(void)snprintf(info->vm, sizeof info->vm, "%s", vm ? vm : "");
@@ -397,15 +402,36 @@ int point_parse(json_t *json, struct point *ret)
 	return info->number < UINT32_MAX ? 0 : -EBADMSG;
 }
 
+bool disk_set_shadow(struct disk *d, const char *name, const char *key)
+{
+	d->is_shadow = true;
+	d->is_encrypted = key && key[0];
+	return id_parse(name, &d->shadow) && (!d->is_encrypted || hex_decode(key, sizeof d->key, d->key));
+}
+
+static void print_shadow(const struct disk *d, struct buf *ret)
+{
+	char key[2 * sizeof d->key + 1];
+
+	buf_printf(ret, ",\"shadow\":\"%s\"", id_format(&d->shadow).text);
+	hex_encode(d->key, sizeof d->key, key);
+	if (d->is_encrypted)
+		buf_printf(ret, ",\"key\":\"%s\"", key);
+}
+
 void manifest_print(const struct manifest *m, struct buf *ret)
 {
-	buf_printf(ret, "{\"format\":%d,\"disks\":[", MANIFEST_FORMAT);
+	buf_printf(ret, "{\"format\":%d,\"disks\":[",
+		   m->n_disks && m->disks[0].is_shadow ? SHADOWS_FORMAT : MANIFEST_FORMAT);
 	for (size_t i = 0; i < m->n_disks; i++) {
 		const struct disk *d = &m->disks[i];
 
 		buf_printf(ret,
-			   "%s{\"name\":\"%s\",\"bytes\":%" PRIu64 ",\"data_bytes\":%" PRIu64 ",\"chunk_bytes\":%u}",
+			   "%s{\"name\":\"%s\",\"bytes\":%" PRIu64 ",\"data_bytes\":%" PRIu64 ",\"chunk_bytes\":%u",
 			   i ? "," : "", d->name, d->bytes, d->data_bytes, d->chunk_bytes);
+		if (d->is_shadow)
+			print_shadow(d, ret);
+		buf_printf(ret, "}");
 	}
 	buf_printf(ret, "]}\n");
 }
@@ -421,6 +447,8 @@ static bool parse_disk(const json_t *json, struct disk *ret)
 		return false;
 	memcpy(ret->name, name, strlen(name) + 1);
 	ret->chunk_bytes = (uint32_t)chunk_bytes;
+	if (text_of(json, "shadow") && !disk_set_shadow(ret, text_of(json, "shadow"), text_of(json, "key")))
+		return false;
 	return ret->bytes > 0 && chunk_bytes >= CHUNK_BYTES_MIN;
 }
 
@@ -429,13 +457,13 @@ int manifest_parse(const struct buf *json, struct manifest *ret)
 	json_t *root = json_loadb((char *)json->data, json->len, 0, NULL);
 	json_int_t format = json_integer_value(json_object_get(root, "format"));
 	const json_t *disks = json_object_get(root, "disks");
-	bool is_valid = format == MANIFEST_FORMAT && json_array_size(disks) <= ARRAY_LEN(ret->disks);
+	bool is_valid = format >= MANIFEST_FORMAT && json_array_size(disks) <= ARRAY_LEN(ret->disks);
 
 	memset(ret, 0, sizeof *ret);
 	for (; is_valid && ret->n_disks < json_array_size(disks); ret->n_disks++)
 		is_valid = parse_disk(json_array_get(disks, ret->n_disks), &ret->disks[ret->n_disks]);
 	json_decref(root);
-	if (format > MANIFEST_FORMAT)
+	if (format > SHADOWS_FORMAT)
 		return -EPROTONOSUPPORT;
 	return is_valid ? 0 : -EBADMSG;
 }

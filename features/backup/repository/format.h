@@ -79,7 +79,10 @@ struct disk {
 	char name[NAME_BYTES_MAX];
 	uint64_t bytes, data_bytes;
 	uint32_t chunk_bytes;
-	struct id tree; /* not part of the manifest */
+	struct id tree;               /* not part of the manifest */
+	bool is_shadow, is_encrypted; /* B18: it has these instead of a tree */
+	struct id shadow;
+	uint8_t key[ENGINE_KEY_BYTES];
 };
 
 struct manifest {
@@ -92,6 +95,8 @@ void manifest_print(const struct manifest *m, struct buf *ret);
 int manifest_parse(const struct buf *json, struct manifest *ret) KEDGE_MUST_CHECK;
 const struct disk *manifest_find(const struct manifest *m, const char *name);
 
+/* Both are hexadecimal; @key may be empty or NULL. */
+bool disk_set_shadow(struct disk *d, const char *name, const char *key) KEDGE_MUST_CHECK;
 uint64_t disk_chunks(const struct disk *d);
 uint32_t disk_chunk_length(const struct disk *d, uint64_t chunk);
 bool file_name_is_valid(const char *name);

@@ -41,6 +41,16 @@ static int send_file(struct repository *r, const struct tree_node *node, struct 
 	return rc;
 }
 
+void inspect_send_disk(const struct disk *d)
+{
+	struct repository_disk disk = {.bytes = d->bytes, .data_bytes = d->data_bytes};
+
+	memcpy(disk.name, d->name, sizeof disk.name);
+	if (d->is_shadow)
+		memcpy(disk.shadow, id_format(&d->shadow).text, sizeof disk.shadow);
+	supervisor_send(&repository_disk_type, &disk, -1);
+}
+
 int show_run(struct repository *r, struct err *e)
 {
 	const struct point *p;
@@ -57,13 +67,8 @@ int show_run(struct repository *r, struct err *e)
 	rc = read_point(r, p, &manifest, &files, e);
 	if (rc == 0)
 		supervisor_send(&repository_point_type, &p->info, -1);
-	for (size_t i = 0; rc == 0 && i < manifest.n_disks; i++) {
-		struct repository_disk disk = {.bytes = manifest.disks[i].bytes,
-					       .data_bytes = manifest.disks[i].data_bytes};
-
-		memcpy(disk.name, manifest.disks[i].name, sizeof disk.name);
-		supervisor_send(&repository_disk_type, &disk, -1);
-	}
+	for (size_t i = 0; rc == 0 && i < manifest.n_disks; i++)
+		inspect_send_disk(&manifest.disks[i]);
 	for (size_t i = 0; rc == 0 && i < COUNT(struct tree_node, &files); i++)
 		rc = send_file(r, ITEMS(struct tree_node, &files) + i, e);
 	tree_free(&files);

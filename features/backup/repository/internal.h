@@ -80,6 +80,7 @@ void lock_refresh_cb(void *repository);
 void lock_release_cb(void *repository);
 
 /* points.c */
+int points_parse(const struct repository *r, const struct buf *sealed, struct point *ret) KEDGE_MUST_CHECK;
 int points_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* An empty @id means the newest. NULL, with -ENOENT in @e: there is none. */
 const struct point *points_find(const struct repository *r, const char *id, struct err *e);
@@ -189,6 +190,9 @@ struct inputs {
 
 /* Sends `ready` first. */
 int inputs_receive(struct repository_ready ready, struct inputs *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* inspect.c: describe a disk to the supervisor. */
+void inspect_send_disk(const struct disk *d);
 
 /* The operations. */
 int backup_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The snapshot files of a repository, and which of them count as points (B10). */
 #include "features/backup/repository/internal.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
-static int parse(const struct repository *r, const struct buf *sealed, struct point *ret)
+int points_parse(const struct repository *r, const struct buf *sealed, struct point *ret)
 {
 	json_t *json = document_open(&r->key, sealed);
 	int rc = point_parse(json, ret);
@@ -41,7 +42,7 @@ static int load_one(struct repository *r, const struct id *id, struct err *e)
 	int rc = fetch(r, id, &sealed, e);
 
 	if (rc == 0)
-		rc = parse(r, &sealed, &p);
+		rc = points_parse(r, &sealed, &p);
 	buf_free(&sealed);
 	if (rc == 0)
 		buf_append(&r->points, &p, sizeof p);
@@ -129,13 +130,15 @@ const struct point *points_find(const struct repository *r, const char *id, stru
 int points_publish(struct repository *r, struct err *e)
 {
 	struct point p;
-	int rc = parse(r, &r->state.snapshot, &p);
+	int rc = points_parse(r, &r->state.snapshot, &p);
 
 	if (rc < 0)
 		return err_set(e, -EINVAL, "the repository's state has an invalid point");
 	if (!points_find(r, p.info.id, NULL)) {
 		/* `restic prune` may have run since the commit, and the point had no file to protect its data. */
 		rc = marks_check(r, &p.tree, e);
+		if (rc == 0)
+			rc = shadows_check(r, &p, e);
 		if (rc == 0)
 			rc = repository_put(r, "snapshots", &r->state.snapshot, e);
 		if (rc == 0)

@@ -12,7 +12,7 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(BIN, state), F(STR, point), F(STR, previous), F(STR, spare), F(U32, keep.last), F(U32, keep.hourly),
      F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly), F(U32, keep.yearly), F(U64, keep.within_sec),
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
-     F(U32, patience_sec));
+     F(U32, patience_sec), F(BOOL, wants_shadows));
 #undef T
 
 #define T struct repository_location
@@ -26,12 +26,12 @@ TYPE(repository_copy, REPOSITORY_COPY, F(STR, directory), F(STR, node), F(BOOL, 
 #undef T
 
 #define T struct repository_ready
-TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base), F(BOOL, is_unprotected));
+TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base), F(BOOL, is_unprotected), F(BOOL, takes_shadows));
 #undef T
 
 #define T struct repository_disk
 TYPE(repository_disk, REPOSITORY_DISK, F(STR, name), F(STR, export), F(BOOL, is_view), F(U32, holds), F(U64, bytes),
-     F(U64, data_bytes));
+     F(U64, data_bytes), F(STR, shadow), F(STR, key));
 #undef T
 
 #define T struct repository_file
@@ -41,7 +41,7 @@ TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
 #define T struct repository_point
 #define POINT_FIELDS                                                                                       \
 	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen), \
-		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed)
+		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows)
 TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T

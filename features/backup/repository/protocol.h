@@ -37,6 +37,7 @@
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
 #define REPOSITORY_PASSWORD_BYTES_MIN 32 /* it must be random: the key derivation is cheap */
 #define REPOSITORY_COPY_MISSING       "its copy of the snapshots is missing" /* in the error, if that is certain */
+#define REPOSITORY_SHADOWS            "shadows"                              /* a directory in each copy */
 #define REPOSITORY_SILENCE            (120 * USEC_PER_SEC)
 
 enum repository_operation {
@@ -88,6 +89,7 @@ struct repository_request {
 	uint64_t quota_bytes; /* BACKUP: of the repository; 0: unlimited. MIRROR: what a new copy must be able to add */
 	uint64_t repack_bytes; /* COLLECT: the most that one run rewrites; 0: 1 GiB */
 	uint32_t patience_sec; /* for a target that stalls or asks for a retry; 0: 60 */
+	bool wants_shadows;    /* BACKUP: prepare the copies for them. MIRROR: fail unless all copies can take them */
 };
 
 enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_COPIES };
@@ -121,6 +123,7 @@ struct repository_copy {
 struct repository_ready {
 	bool has_base;       /* BACKUP: the base is complete. Otherwise all views must be full */
 	bool is_unprotected; /* a built-in repository whose password is its VM's UUID */
+	bool takes_shadows;  /* BACKUP: they were wanted, and every copy has reflinks */
 };
 
 /* What the destination of a restore contains. Unless it is zeroes, all data that is needed is read and checked before
@@ -140,6 +143,10 @@ struct repository_disk {
 	bool is_view;
 	uint32_t holds;             /* RESTORE; the destination must not be smaller than the disk */
 	uint64_t bytes, data_bytes; /* SHOW: the size, and how much of it is in chunks that are not all zeroes */
+	/* The name of the shadow that holds it (B18). For BACKUP, it replaces the descriptor, and needs `bytes`.
+	 * RESTORE sends such disks before `ready`, so that the supervisor can have the engine restore them instead. */
+	char shadow[REPOSITORY_ID_BYTES];
+	char key[2 * ENGINE_KEY_BYTES + 1]; /* BACKUP: of an encrypted shadow, in hexadecimal */
 };
 
 /* Comes with a regular or memory file, which is read from offset 0: the definition, a kernel, UEFI variables. */
@@ -161,6 +168,7 @@ struct repository_point {
 	uint64_t bytes, added_bytes; /* the size of all disks; what the run uploaded */
 	bool damaged;                /* VERIFY, REPAIR */
 	bool freeze_failed;          /* the VM was running, and a freeze was requested */
+	bool has_shadows;
 };
 
 struct repository_entry {

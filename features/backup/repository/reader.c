@@ -172,7 +172,7 @@ int read_point(struct repository *r, const struct point *p, struct manifest *ret
 
 		if (node && node->is_directory)
 			ret->disks[i].tree = node->subtree;
-		else
+		else if (!ret->disks[i].is_shadow)
 			rc = invalid_tree(e);
 	}
 	if (rc == 0 && ret_files)

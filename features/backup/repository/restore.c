@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
 #include "features/backup/repository/device.h"
+#include "features/backup/repository/shadows/shadows.h"
 #include "features/backup/repository/spool.h"
 
 #include <errno.h>
@@ -96,6 +97,10 @@ static int plan_disk(struct restore *s, size_t i, struct err *e)
 	struct cursor cursor = {.r = s->r, .disk = disk};
 	int rc = 0;
 
+	if (disk->is_shadow) {
+		progress.total += disk->bytes;
+		return 0;
+	}
 	if (c.holds == REPOSITORY_HOLDS_PREVIOUS && (!previous || previous->chunk_bytes != disk->chunk_bytes))
 		c.holds = REPOSITORY_HOLDS_ANYTHING;
 	if (c.holds == REPOSITORY_HOLDS_ANYTHING)
@@ -251,6 +256,9 @@ static int fetch_all(struct restore *s, struct err *e)
 		if (rc == 0)
 			rc = fetch_once(s, e);
 	}
+	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
+		if (s->disks[i]->is_shadow)
+			rc = shadow_restore(s->disks[i], &s->devices[i], s->writes, e);
 	return rc;
 }
 
@@ -337,7 +345,7 @@ static int load_points(struct restore *s, struct err *e)
 	if (!point)
 		return -ENOENT;
 	memcpy(r->result.point, point->info.id, sizeof r->result.point);
-	if (previous && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
+	if (previous && !previous->info.has_shadows && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
 		s->previous.n_disks = 0;
 	return read_point(r, point, &s->point, NULL, e);
 }
@@ -350,6 +358,9 @@ int restore_run(struct repository *r, struct err *e)
 	s->r = r;
 	if (rc == 0)
 		rc = load_points(s, e);
+	for (size_t i = 0; rc == 0 && i < s->point.n_disks; i++)
+		if (s->point.disks[i].is_shadow)
+			inspect_send_disk(&s->point.disks[i]);
 	if (rc == 0)
 		rc = inputs_receive((struct repository_ready){0}, &s->inputs, e);
 	if (rc == 0)

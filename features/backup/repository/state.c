@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The owner's state, which the supervisor stores without reading it. */
 #include "features/backup/repository/internal.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -116,7 +117,7 @@ static void describe(const struct repository *r, struct repository_commit *ret)
 	const struct point *newest = points_find(r, "", NULL);
 
 	ret->revision = r->request.revision;
-	ret->stored_bytes = r->stored_bytes;
+	ret->stored_bytes = r->stored_bytes + shadows_bytes(r);
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
 		ret->points += ITEMS(struct point, &r->points)[i].info.number != 0;
 	if (newest) {

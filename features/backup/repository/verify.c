@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Checks a repository without trusting the cache. The owner also removes what is damaged from the index (B13). */
 #include "features/backup/repository/internal.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -102,8 +103,9 @@ static int check_packs(struct repository *r, const struct buf *packs, struct err
 	return rc;
 }
 
-/* Returns the number of points that are damaged or missing. */
-static int64_t check_points(struct repository *r, struct err *e)
+/* Returns the number of points that are damaged or missing. With @files, it reads shadows, and adds the damaged ones.
+ */
+static int64_t check_points(struct repository *r, int64_t *files, struct err *e)
 {
 	int64_t lost = (int64_t)state_count(&r->state) - (r->state.snapshot.len > 0), damaged = 0;
 	struct marks marks = {0};
@@ -115,6 +117,8 @@ static int64_t check_points(struct repository *r, struct err *e)
 		if (!p->info.number)
 			continue;
 		rc = marks_add(r, &marks, &p->tree, e);
+		if (rc == 0)
+			rc = files ? shadows_verify(r, p, files, e) : shadows_check(r, p, e);
 		p->info.damaged = rc == -EBADMSG;
 		damaged += p->info.damaged;
 		lost--;
@@ -134,7 +138,7 @@ int repository_check_points(struct repository *r, struct err *e)
 
 	if (rc == 0)
 		rc = repository_load(r, false, e);
-	points = rc < 0 ? rc : check_points(r, e);
+	points = rc < 0 ? rc : check_points(r, NULL, e);
 	return points > 0 ? err_set(e, -EIO,
 				    "the available copy is incomplete; start or remove the other node that holds one")
 			  : (int)points;
@@ -144,7 +148,7 @@ static int conclude(struct repository *r, struct err *e)
 {
 	int64_t files = CACHE_RUN(r->cache, "SELECT count(*) FROM packs WHERE is_damaged", "") +
 			(int64_t)COUNT(struct id, &r->damaged_indexes);
-	int64_t points = check_points(r, e);
+	int64_t points = check_points(r, &files, e);
 	int rc = points < 0 ? (int)points : 0;
 
 	if (rc == 0 && r->is_owner)

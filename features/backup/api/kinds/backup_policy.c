@@ -10,6 +10,10 @@ static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
 		plan->level = FEATURE_CALENDAR;
 		plan->feature = "a window with days, a time zone or 24:00";
 	}
+	if (store_target_is_builtin(((const struct backup_policy_spec *)plan->spec)->target)) {
+		plan->level = FEATURE_REFLINKS;
+		plan->feature = "a policy for snapshots";
+	}
 	return 0;
 }
 

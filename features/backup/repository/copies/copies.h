@@ -32,6 +32,16 @@ enum copy_verb {
 	COPY_REMOVE,
 	COPY_LIST, /* the answer is an array of struct target_file, with little-endian sizes */
 	COPY_ROOM, /* succeeds if `length` more bytes fit */
+	/* On the shadow `name` (B18). A range is whole sectors within one extent. */
+	COPY_SHADOW_READ,  /* verified by its checksums */
+	COPY_SHADOW_CHECK, /* the same, without sending it */
+	COPY_SHADOW_MAP,   /* a bit for each extent that may have data */
+	COPY_SHADOW_USAGE, /* of the directory `name`: 8 bytes, little-endian */
+	/* Only for the owner. */
+	COPY_SHADOW_PREPARE, /* create the directory for the engine; fails without reflinks */
+	COPY_SHADOW_WRITE,   /* at `offset` in the file */
+	COPY_SHADOW_SHARE,   /* take the range from the shadow whose ID is the payload */
+	COPY_SHADOW_SAVE,    /* `offset` of the `length` extents of a transfer are complete */
 };
 
 struct copy_call {
@@ -65,6 +75,8 @@ int copy_accept(const struct repository_copy *given, int fd, const char *root, i
 /* [any] @in and @ret may be NULL. */
 int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
 	      struct err *e) KEDGE_MUST_CHECK;
+/* On the copy's node. -ENOSPC: volumes may need that space. */
+int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e) KEDGE_MUST_CHECK;
 int serve_run(struct repository *r, struct err *e);
 
 /* ---- mirror.c: all copies as one target. [main] ---- */
@@ -73,6 +85,9 @@ int serve_run(struct repository *r, struct err *e);
 int copies_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Greet the copies. An owner fences them and makes them equal. Does nothing for other targets. */
 int copies_prepare(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* The one on this node comes first. Other targets have none. */
+size_t copies_count(void);
+struct copy *copies_at(size_t i);
 int mirror_run(struct repository *r, struct err *e);
 
 #endif

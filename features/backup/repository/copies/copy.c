@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * One copy of a built-in repository. Its node refuses deposed owners, and keeps the space that volumes may need. */
 #include "features/backup/repository/copies/copies.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -32,7 +33,7 @@ static const struct message_type answer_type = {2, "copy_answer", sizeof(struct 
 
 /* ---- on the copy's node ---- */
 
-static int check_room(const struct copy *c, uint64_t bytes, struct err *e)
+int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e)
 {
 	uint64_t kept, available;
 	struct statvfs fs;
@@ -85,10 +86,12 @@ static int change(struct copy *c, const struct copy_call *call, const struct buf
 {
 	int rc = 0;
 
+	if (call->verb >= COPY_SHADOW_PREPARE)
+		return holder_change(c, call, in, e);
 	if (call->verb == COPY_REMOVE)
 		return target_remove(&c->directory, call->name, e);
 	if (strncmp(call->name, "data/", strlen("data/")) == 0)
-		rc = check_room(c, in->len, e);
+		rc = copy_check_room(c, in->len, e);
 	return rc < 0 ? rc : target_put(&c->directory, call->name, in, e);
 }
 
@@ -138,9 +141,9 @@ static int perform(struct copy *c, const struct copy_call *call, const struct bu
 	case COPY_LIST:
 		return list(c, call->name, ret, e);
 	case COPY_ROOM:
-		return check_room(c, call->length, e);
+		return copy_check_room(c, call->length, e);
 	default:
-		return err_set(e, -EINVAL, "unknown request %u: upgrade the node", call->verb);
+		return call->verb >= COPY_SHADOW_PREPARE ? as_owner(c, call, in, e) : holder_read(c, call, ret, e);
 	}
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Presents the copies of a built-in repository as one target. An owner needs every copy, and a reader any. */
 #include "features/backup/repository/copies/copies.h"
+#include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -16,6 +17,16 @@ static struct {
 	bool is_owner;
 	bool reads_all; /* a verification looks for damage in every copy */
 } mirror;
+
+size_t copies_count(void)
+{
+	return mirror.n;
+}
+
+struct copy *copies_at(size_t i)
+{
+	return &mirror.copies[i];
+}
 
 static struct copy_call call_of(enum copy_verb verb, const char *name)
 {
@@ -360,6 +371,8 @@ int copies_prepare(struct repository *r, struct err *e)
 	}
 	if (!mirror.is_owner)
 		return has_any ? 0 : rc;
+	if (rc == 0 && r->request.operation == REPOSITORY_MIRROR && r->request.wants_shadows)
+		rc = shadows_prepare(e);
 	if (rc == 0)
 		rc = equalize(r->request.quota_bytes, e);
 	if (r->request.operation != REPOSITORY_MIRROR)
@@ -368,7 +381,7 @@ int copies_prepare(struct repository *r, struct err *e)
 }
 
 /* Copies that have lost files must not replace one that is unreachable. */
-int mirror_run(struct repository *r, struct err *e)
+static int check_complete(struct repository *r, struct err *e)
 {
 	struct buf files = {0};
 	int rc;
@@ -380,4 +393,11 @@ int mirror_run(struct repository *r, struct err *e)
 		rc = err_set(e, -EIO, "a node has no files: " REPOSITORY_COPY_MISSING);
 	buf_free(&files);
 	return rc < 0 || r->request.accept_loss ? rc : repository_check_points(r, e);
+}
+
+int mirror_run(struct repository *r, struct err *e)
+{
+	int rc = check_complete(r, e);
+
+	return rc < 0 ? rc : shadows_equalize(r, e);
 }

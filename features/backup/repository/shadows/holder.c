@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Reads and writes the shadows in a copy on this node. */
+#include "features/backup/repository/shadows/shadows.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define DIRECTORY_MODE 0777 /* see SHADOW_MODE */
+
+static int fail(const struct copy_call *call, int rc, struct err *e)
+{
+	if (rc == -EBADMSG)
+		return err_set(e, rc, "%s is damaged", call->name);
+	return err_set(e, rc == -ENOSPC ? rc : -EIO, "%s: %s", call->name, strerror(-rc));
+}
+
+static int unknown(const struct copy_call *call, struct err *e)
+{
+	return err_set(e, -EINVAL, "unknown request %u: upgrade the node", call->verb);
+}
+
+/* ---- reading ---- */
+
+static int usage(struct copy *c, struct buf *ret, struct err *e)
+{
+	struct buf listing = {0};
+	int rc = target_list(&c->directory, REPOSITORY_SHADOWS, &listing, e);
+	const struct target_file *files = ITEMS(struct target_file, &listing);
+	uint64_t total = 0, largest = 0;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &listing); i++) {
+		struct stat st;
+
+		if (i > 0 && memcmp(&files[i].id, &files[i - 1].id, VOLUME_ID_BYTES) != 0) {
+			total += largest;
+			largest = 0;
+		}
+		if (fstatat(c->directory.directory, target_name(REPOSITORY_SHADOWS, &files[i].id).text, &st, 0) == 0 &&
+		    (uint64_t)st.st_blocks * 512 > largest)
+			largest = (uint64_t)st.st_blocks * 512;
+	}
+	total = htole64(total + largest);
+	buf_append(ret, &total, sizeof total);
+	buf_free(&listing);
+	return rc;
+}
+
+/* The page cache is for guests, and must not hide the disk from the next check. */
+static int read_open(const struct shadow *s, const struct copy_call *call, struct buf *ret)
+{
+	size_t n = call->verb == COPY_SHADOW_MAP ? s->extents / 8 + 1 : call->length;
+	int rc;
+
+	if (n == 0 || n > VOLUME_EXTENT_BYTES)
+		return -EINVAL;
+	memset(buf_reserve(ret, n), 0, n);
+	ret->len = call->verb == COPY_SHADOW_CHECK ? 0 : n;
+	if (call->verb == COPY_SHADOW_MAP)
+		return shadow_map(s, ret->data);
+	rc = shadow_read(s, call->offset, n, ret->data);
+	(void)posix_fadvise(s->fd, (off_t)call->offset, (off_t)n, POSIX_FADV_DONTNEED);
+	return rc;
+}
+
+int holder_read(struct copy *c, const struct copy_call *call, struct buf *ret, struct err *e)
+{
+	struct shadow s;
+	int rc;
+
+	progress.activity++;
+	if (call->verb < COPY_SHADOW_READ)
+		return unknown(call, e);
+	if (call->verb == COPY_SHADOW_USAGE)
+		return usage(c, ret, e);
+	rc = shadow_open(c->directory.directory, call->name, &s);
+	if (rc == 0) {
+		rc = read_open(&s, call, ret);
+		(void)close(s.fd);
+	}
+	return rc < 0 ? fail(call, rc == -ENOENT || rc == -EIO ? -EBADMSG : rc, e) : 0;
+}
+
+/* ---- changing ---- */
+
+static int make_directory(int at, const char *name)
+{
+	if (mkdirat(at, name, DIRECTORY_MODE) < 0 && errno != EEXIST)
+		return -errno;
+	return fchmodat(at, name, DIRECTORY_MODE, 0) < 0 || fsync(at) < 0 ? -errno : 0;
+}
+
+static int write_at(int fd, const void *p, size_t n, uint64_t offset)
+{
+	errno = ENOSPC; /* for a short write */
+	return pwrite(fd, p, n, (off_t)offset) == (ssize_t)n ? 0 : -errno;
+}
+
+/* Without reflinks, the kernel copies it. */
+static int share(int at, int fd, const struct copy_call *call, const struct buf *in)
+{
+	off_t from = (off_t)call->offset, to = from;
+	struct shadow base;
+	int rc;
+
+	if (in->len != sizeof(struct id))
+		return -EINVAL;
+	rc = shadow_open(at, target_name(REPOSITORY_SHADOWS, ITEMS(struct id, in)).text, &base);
+	if (rc < 0)
+		return rc;
+	errno = ENOSPC;
+	rc = copy_file_range(base.fd, &from, fd, &to, call->length, 0) == (ssize_t)call->length ? 0 : -errno;
+	(void)close(base.fd);
+	return rc;
+}
+
+static int publish(int at, const char *name)
+{
+	int rc = make_directory(at, REPOSITORY_SHADOWS);
+	int directory = rc < 0 ? -1 : openat(at, REPOSITORY_SHADOWS, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (directory < 0)
+		return rc < 0 ? rc : -errno;
+	rc = renameat(at, name, directory, name + strlen(PARTIAL_SHADOWS "/")) < 0 || fsync(directory) < 0 ? -errno : 0;
+	(void)close(directory);
+	return rc;
+}
+
+/* Until it is complete, the file ends with the number of its durable extents. */
+static int save(int at, int fd, const struct copy_call *call)
+{
+	uint64_t bytes = shadow_bytes((uint32_t)call->length), done = htole64(call->offset);
+
+	if (call->offset < call->length)
+		return fsync(fd) < 0 ? -errno : write_at(fd, &done, sizeof done, bytes);
+	if (ftruncate(fd, (off_t)bytes) < 0 || fsync(fd) < 0)
+		return -errno;
+	(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+	return publish(at, call->name);
+}
+
+/* Any other file than a partial one is being repaired. */
+static int change_file(int at, const struct copy_call *call, const struct buf *in)
+{
+	bool is_partial = strncmp(call->name, PARTIAL_SHADOWS "/", strlen(PARTIAL_SHADOWS "/")) == 0;
+	bool begins = is_partial && call->verb == COPY_SHADOW_SAVE && call->offset == 0;
+	int rc = begins ? make_directory(at, PARTIAL_SHADOWS) : 0, fd;
+
+	if (rc < 0)
+		return rc;
+	fd = openat(at, call->name,
+		    O_WRONLY | O_NOFOLLOW | O_CLOEXEC | (begins ? O_CREAT | O_TRUNC : 0) | (is_partial ? 0 : O_DSYNC),
+		    SHADOW_MODE);
+	if (fd < 0)
+		return -errno;
+	if (call->verb == COPY_SHADOW_WRITE)
+		rc = write_at(fd, in->data, in->len, call->offset);
+	else if (!is_partial)
+		rc = -EINVAL;
+	else
+		rc = call->verb == COPY_SHADOW_SHARE ? share(at, fd, call, in) : save(at, fd, call);
+	(void)close(fd);
+	return rc;
+}
+
+int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
+{
+	int at = c->directory.directory, rc;
+
+	progress.activity++;
+	if (call->verb > COPY_SHADOW_SAVE)
+		return unknown(call, e);
+	if (call->verb == COPY_SHADOW_PREPARE)
+		rc = shadow_is_supported(at) ? make_directory(at, REPOSITORY_SHADOWS) : -EOPNOTSUPP;
+	else if (copy_check_room(c, call->verb == COPY_SHADOW_SHARE ? call->length : in->len, e) < 0)
+		return e->code;
+	else
+		rc = change_file(at, call, in);
+	return rc < 0 ? fail(call, rc, e) : 0;
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Points whose disks are shadows in each copy of a built-in repository (docs/internals/snapshots.md, B18).
+ *
+ * Everything is [main]. -EBADMSG means that a shadow is missing or damaged. */
+#ifndef KEDGE_FEATURES_BACKUP_REPOSITORY_SHADOWS_SHADOWS_H
+#define KEDGE_FEATURES_BACKUP_REPOSITORY_SHADOWS_SHADOWS_H
+
+#include "features/backup/repository/copies/copies.h"
+#include "volume/volume.h"
+
+#define PARTIAL_SHADOWS    "partial" /* the directory of unfinished transfers */
+#define SHADOW_PIECE_BYTES (1U << 20)
+
+struct device;
+
+/* holder.c: the verbs COPY_SHADOW_*, on the copy's node */
+int holder_read(struct copy *c, const struct copy_call *call, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
+
+/* reader.c */
+struct copy_call shadow_call(enum copy_verb verb, const struct disk *d, uint64_t offset, uint64_t length);
+/* The stored bytes of a range within one extent, each sector from a copy that has it intact. */
+int shadow_fetch(const struct disk *d, uint64_t offset, uint64_t length, uint8_t *ret, struct err *e) KEDGE_MUST_CHECK;
+
+/* Zero-initialize, and close it in any case. */
+struct shadow_reader {
+	const struct disk *disk;
+	struct buf map;
+	struct cipher *cipher;
+};
+
+int shadow_reader_open(struct shadow_reader *s, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+void shadow_reader_close(struct shadow_reader *s);
+/* False: the extent with @offset is zeroes. */
+bool shadow_reader_has_data(const struct shadow_reader *s, uint64_t offset);
+/* The plaintext of any whole sectors. */
+int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
+
+/* points.c */
+int shadows_prepare(struct err *e) KEDGE_MUST_CHECK;
+/* A bit for each copy that has the shadow of @d with its full size. */
+unsigned shadow_holders(const struct disk *d);
+/* Whether any copy has each shadow of @p. */
+int shadows_check(struct repository *r, const struct point *p, struct err *e) KEDGE_MUST_CHECK;
+/* Replace @ret by a struct disk for each shadow of a point, in the order of their names. */
+int shadows_of_points(struct repository *r, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+/* Delete the files of @directory that are not in the listing @kept. Returns how many there were. */
+int shadows_remove_others(struct repository *r, const char *directory, const struct buf *kept,
+			  struct err *e) KEDGE_MUST_CHECK;
+/* Delete those that no point needs. */
+int shadows_collect(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* The data in the largest shadow of each volume: the least that they withhold from volumes. */
+uint64_t shadows_bytes(const struct repository *r);
+
+/* transfer.c: give each copy the shadows of all points. */
+int shadows_equalize(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+
+/* restore.c: write the chunks that differ. Without @writes, only check that all of them can be read. */
+int shadow_restore(const struct disk *d, struct device *to, bool writes, struct err *e) KEDGE_MUST_CHECK;
+
+/* verify.c: read the request's sample of @p's shadows in every copy, and add the damaged files to @damaged. The owner
+ * repairs them. -EBADMSG: a sector is intact in no copy. */
+int shadows_verify(struct repository *r, const struct point *p, int64_t *damaged, struct err *e) KEDGE_MUST_CHECK;
+
+#endif

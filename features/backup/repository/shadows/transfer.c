@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Sends shadows to a copy that lacks them. Blocks that are as in the volume's previous shadow are shared with it there.
+ */
+#include "features/backup/repository/shadows/shadows.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SAVE_EVERY 16 /* extents with data */
+
+enum block_kind { BLOCK_ZEROES, BLOCK_SHARED, BLOCK_DATA };
+
+struct transfer {
+	struct copy *to;
+	const struct disk *disk, *base; /* which that copy has; may be NULL */
+	uint32_t extents;
+	bool accepts_loss; /* no absent holder may have what these copies lack */
+	bool has_base;     /* of this piece */
+	uint8_t piece[SHADOW_PIECE_BYTES], base_piece[SHADOW_PIECE_BYTES];
+	uint32_t sums[SHADOW_PIECE_BYTES / VOLUME_SECTOR_BYTES];
+};
+
+static struct copy_call partial_call(const struct transfer *t, enum copy_verb verb, uint64_t offset, uint64_t length)
+{
+	struct copy_call call = {.verb = verb, .offset = offset, .length = length};
+
+	text_fit(call.name, sizeof call.name, target_name(PARTIAL_SHADOWS, &t->disk->shadow).text);
+	return call;
+}
+
+static int send_call(const struct transfer *t, struct copy_call call, const void *p, size_t n, struct err *e)
+{
+	return copy_call(t->to, &call, &(struct buf){.data = (uint8_t *)p, .len = n}, NULL, e);
+}
+
+/* A sector that is lost in all copies stays unreadable, by a checksum that its zeroes do not have. */
+static int load_piece(struct transfer *t, uint64_t offset, struct err *e)
+{
+	int rc = shadow_fetch(t->disk, offset, sizeof t->piece, t->piece, e);
+	bool is_damaged = rc == -EBADMSG && t->accepts_loss;
+
+	for (size_t i = 0; (rc == 0 || (rc == -EBADMSG && is_damaged)) && i < ARRAY_LEN(t->sums); i++) {
+		uint8_t *sector = t->piece + i * VOLUME_SECTOR_BYTES;
+
+		if (is_damaged)
+			rc = shadow_fetch(t->disk, offset + i * VOLUME_SECTOR_BYTES, VOLUME_SECTOR_BYTES, sector, e);
+		if (rc < 0)
+			memset(sector, 0, VOLUME_SECTOR_BYTES);
+		t->sums[i] = rc < 0 ? htole32(1) : shadow_stored_sum(sector);
+	}
+	return rc == -EBADMSG && t->accepts_loss ? 0 : rc;
+}
+
+static enum block_kind kind_at(const struct transfer *t, size_t at)
+{
+	if (memcmp(t->piece + at, zeroes(), VOLUME_BLOCK_BYTES) == 0)
+		return BLOCK_ZEROES;
+	return t->has_base && memcmp(t->piece + at, t->base_piece + at, VOLUME_BLOCK_BYTES) == 0 ? BLOCK_SHARED
+												 : BLOCK_DATA;
+}
+
+static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
+{
+	int rc = load_piece(t, offset, e);
+	struct err ignored;
+
+	t->has_base = t->base && offset < t->base->bytes &&
+		      shadow_fetch(t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
+	for (size_t at = 0, n; rc == 0 && at < sizeof t->piece; at += n) {
+		enum block_kind kind = kind_at(t, at);
+
+		n = VOLUME_BLOCK_BYTES;
+		while (at + n < sizeof t->piece && kind_at(t, at + n) == kind)
+			n += VOLUME_BLOCK_BYTES;
+		if (kind == BLOCK_SHARED)
+			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), &t->base->shadow,
+				       sizeof(struct id), e);
+		else if (kind == BLOCK_DATA)
+			rc = send_call(t, partial_call(t, COPY_SHADOW_WRITE, offset + at, n), t->piece + at, n, e);
+	}
+	if (rc < 0)
+		return rc;
+	return send_call(t, partial_call(t, COPY_SHADOW_WRITE, shadow_sum_offset(t->extents, offset), 0), t->sums,
+			 sizeof t->sums, e);
+}
+
+/* The extents that an earlier run has saved. */
+static uint32_t resume_at(const struct transfer *t)
+{
+	struct copy_call call = partial_call(t, COPY_GET, shadow_bytes(t->extents), sizeof(uint64_t));
+	struct buf answer = {0};
+	uint64_t done = 0;
+	struct err ignored;
+
+	if (copy_call(t->to, &call, NULL, &answer, &ignored) == 0 && answer.len == sizeof done)
+		memcpy(&done, answer.data, sizeof done);
+	buf_free(&answer);
+	return le64toh(done) < t->extents ? (uint32_t)le64toh(done) : 0;
+}
+
+/* Only saved extents are progress, because kedged repeats a run as long as it makes any. */
+static int send_extents(struct transfer *t, const struct shadow_reader *reader, struct err *e)
+{
+	uint32_t saved = resume_at(t), unsaved = 0;
+	int rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, saved, t->extents), NULL, 0, e);
+
+	progress.total += (uint64_t)(t->extents - saved) * VOLUME_EXTENT_BYTES;
+	for (uint32_t extent = saved; rc == 0 && extent < t->extents; extent++) {
+		uint64_t offset = (uint64_t)extent * VOLUME_EXTENT_BYTES, end = offset + VOLUME_EXTENT_BYTES;
+
+		unsaved += shadow_reader_has_data(reader, offset);
+		for (; rc == 0 && offset < end && shadow_reader_has_data(reader, offset); offset += sizeof t->piece)
+			rc = send_piece(t, offset, e);
+		if (rc < 0 || (unsaved < SAVE_EVERY && extent + 1 < t->extents))
+			continue;
+		rc = send_call(t, partial_call(t, COPY_SHADOW_SAVE, extent + 1, t->extents), NULL, 0, e);
+		progress.done += rc == 0 ? (uint64_t)(extent + 1 - saved) * VOLUME_EXTENT_BYTES : 0;
+		saved = extent + 1;
+		unsaved = 0;
+	}
+	return rc;
+}
+
+/* A shadow that no copy has is left to the verification. */
+static int spread(struct transfer *t, const struct disk *d, struct err *e)
+{
+	unsigned holders = shadow_holders(d);
+	struct shadow_reader reader = {0};
+	int rc = shadow_reader_open(&reader, d, e);
+
+	t->base = t->disk && memcmp(&t->disk->shadow, &d->shadow, VOLUME_ID_BYTES) == 0 ? t->disk : NULL;
+	t->disk = rc == 0 ? d : NULL;
+	t->extents = volume_extents(d->bytes);
+	for (size_t i = 0; rc == 0 && i < copies_count(); i++) {
+		t->to = copies_at(i);
+		if (!(holders & 1U << i))
+			rc = send_extents(t, &reader, e);
+	}
+	shadow_reader_close(&reader);
+	return rc == -EBADMSG && t->accepts_loss ? 0 : rc;
+}
+
+/* Returns 1 if the copies list different shadows. */
+static int differ(struct err *e)
+{
+	const struct copy_call call = {.verb = COPY_LIST, .name = REPOSITORY_SHADOWS};
+	struct buf first = {0}, other = {0};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < copies_count(); i++) {
+		rc = copy_call(copies_at(i), &call, NULL, i ? &other : &first, e);
+		if (rc == 0 && i > 0)
+			rc = first.len != other.len ||
+			     (first.len > 0 && memcmp(first.data, other.data, first.len) != 0);
+	}
+	buf_free(&first);
+	buf_free(&other);
+	return rc;
+}
+
+/* Unless the check of the points has done that. */
+static int load(struct repository *r, struct err *e)
+{
+	int rc;
+
+	if (r->cache)
+		return 0;
+	rc = repository_open(r, e);
+	if (rc == 0)
+		rc = points_load(r, e);
+	return rc < 0 ? rc : index_load(r, e);
+}
+
+/* Shadows without a point are what a failed snapshot has left, and are not worth their transfer. */
+int shadows_equalize(struct repository *r, struct err *e)
+{
+	int rc = state_count(&r->state) > 0 ? differ(e) : 0;
+	struct buf disks = {0};
+	struct transfer *t;
+
+	if (rc <= 0)
+		return rc;
+	rc = load(r, e);
+	if (rc < 0)
+		return rc;
+	t = xcalloc(1, sizeof *t);
+	t->accepts_loss = r->request.accept_loss;
+	rc = shadows_of_points(r, &disks, e);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct disk, &disks); i++)
+		rc = spread(t, ITEMS(struct disk, &disks) + i, e);
+	buf_free(&disks);
+	free(t);
+	return rc;
+}
