@@ -216,6 +216,14 @@ class Firewall(Shop):
         c.wait_for(lambda: self.pings(c.hub, address), 10, "everybody can ping it")
         c.apply(1, text.replace(rules, "networks: [{network: lan, address: %s}]\nfirewall: []\n" % address))
         c.wait_for(lambda: reaches(c.hub) and asks(ROUTER), 20, "while it runs, everybody is let through")
+        c.apply(1, "{kind: network, name: typo, bridge: missing0}")
+        nics = "networks=[{network: lan, address: %s}%%s]" % address
+        c.command(1, "vm", "set", "shop", nics % ", typo", "firewall=[{from: any, ports: [22]}]")
+        c.wait_for(lambda: not reaches(c.hub), 20, "the rule applies although the NIC fails")
+        c.command(1, "vm", "set", "shop", "firewall=[]")
+        c.wait_for(lambda: reaches(c.hub), 40, "the next change does not wait for the NIC's retry")
+        c.command(1, "vm", "set", "shop", nics % "")
+        c.command(1, "network", "rm", "typo")
         done = c.apply(1, c.vm_yaml("other", run=False, extra="networks: [{network: lan, address: %s}]\n" % address), False)
         self.assertIn("VM 'shop' already has the address " + address, done.stderr)
         for wrong, why in (("{from: here}", "from and to must be an IP address"), ("{from: any, to: any}", "either from or to"),
