@@ -30,7 +30,9 @@ TYPE(web_echo, WEB_ECHO);
 
 #define T struct web_setup
 static const struct message_field web_setup_fields[] = {
-	F(U64, version), F(BIN, description), F(BIN, ca), F(BIN, cert), F(BIN, key), F(BIN, own_cert), F(BIN, own_key)};
+	F(U64, version),       F(BIN, description), F(BIN, ca),      F(BIN, cert),
+	F(BIN, key),           F(BIN, own_cert),    F(BIN, own_key), F(BIN, management_cert),
+	F(BIN, management_key)};
 TYPE(web_setup, WEB_SETUP);
 #undef T
 

@@ -55,10 +55,11 @@ struct web_echo {
 /* Certificates and keys are PEM. */
 struct web_setup {
 	uint64_t version;
-	struct message_bin description;       /* packed {cookie, api: as api.describe, kinds: {KIND: {read, write}}} */
+	struct message_bin description;       /* packed {cookie, shared_cookie, api, kinds: {KIND: roles}} */
 	struct message_bin ca;                /* verifies clients */
 	struct message_bin cert, key;         /* issued by the cluster */
 	struct message_bin own_cert, own_key; /* the administrator's; may be empty */
+	struct message_bin management_cert, management_key; /* for the management address; may be empty */
 };
 
 struct web_call {

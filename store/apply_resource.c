@@ -151,7 +151,7 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		store_project_refer_to_images(s, c);
 	if (strcmp(kind, INVENTORY_KIND) == 0)
 		store_event_add(s, "source", name, "commit applied by %s", s->actor);
-	else if (!store_encryption_event(s, kind))
+	else if (strcmp(kind, "web-session") != 0 && !store_encryption_event(s, kind))
 		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
@@ -191,7 +191,7 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	store_resource_remove(s, c->key.kind, c->key.name);
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
 	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
-	    strcmp(c->key.kind, INVENTORY_KIND) != 0)
+	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0)
 		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 

@@ -9,7 +9,7 @@ struct store_stamp store_configuration_stamp(struct store *s)
 	sqlite3_stmt *st = sql_query(&s->q,
 				     "SELECT count(*) + (SELECT count(*) << 32 FROM images),"
 				     " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
-				     " WHERE kind NOT IN ('login', 'login-revocation', ?)",
+				     " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?)",
 				     "s", STORE_ENCRYPTED_NODE_KIND);
 	struct store_stamp stamp = {0};
 

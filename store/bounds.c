@@ -111,8 +111,9 @@ const char *store_nearly_full(struct store *s, unsigned percent)
 /* Administrators must still log in, and nodes unlock. These kinds have small limits of their own. */
 static bool is_vital(const char *kind)
 {
-	static const char *const kinds[] = {"login", "login-revocation", STORE_DATA_KEY_KIND, STORE_REWRAP_KIND,
-					    STORE_ENCRYPTED_NODE_KIND};
+	static const char *const kinds[] = {"login",           "login-revocation",
+					    "web-session",     STORE_DATA_KEY_KIND,
+					    STORE_REWRAP_KIND, STORE_ENCRYPTED_NODE_KIND};
 
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
 		if (strcmp(kind, kinds[i]) == 0)

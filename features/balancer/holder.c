@@ -4,7 +4,7 @@
 
 static uint32_t cost(const struct holder_node *node)
 {
-	return node->is_draining ? SERVICES_MAX + 1 + node->held : node->held;
+	return node->is_draining ? HELD_MAX + 1 + node->held : node->held;
 }
 
 node_id_t holder_choose(const struct holder_view *view, const char **ret_reason)

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Chooses the node that holds a load balancer or a VPN. Pure; [any]. */
+ * Chooses the node that holds a load balancer, a VPN or the management address. Pure; [any]. */
 #ifndef KEDGE_SCHEDULER_HOLDER_H
 #define KEDGE_SCHEDULER_HOLDER_H
 
 #include "base/base.h"
+
+#define HELD_MAX (SERVICES_MAX + 1) /* with the management address */
+
+/* In the kernel, the management address is a load balancer without backends, whose one port leads to the holder's
+ * cluster port. No object can have this name. */
+#define MANAGEMENT_PLAN "(management)"
 
 struct holder_view {
 	node_id_t holder; /* or 0 */

@@ -185,6 +185,11 @@ static bool read_options(struct request *r, struct lws *wsi)
 	return refuse(r, 400, "If-Match, If-None-Match, Last-Event-ID or Idempotency-Key is too long");
 }
 
+static bool read_cookie(struct lws *wsi, const char *which, struct buf *ret)
+{
+	return input_cookie(header(wsi, WSI_TOKEN_HTTP_COOKIE), member_text(server_routes()->description, which), ret);
+}
+
 /* A token takes precedence over a certificate, and that over a cookie. */
 static bool read_credential(struct request *r, struct lws *wsi)
 {
@@ -200,8 +205,7 @@ static bool read_credential(struct request *r, struct lws *wsi)
 		buf_append(&c->secret, token + strlen(bearer), strlen(token) - strlen(bearer));
 	} else if (tls_client_certificate(lws_get_ssl(wsi), &c->secret)) {
 		c->type = WEB_CERTIFICATE;
-	} else if (input_cookie(header(wsi, WSI_TOKEN_HTTP_COOKIE), member_text(server_routes()->description, "cookie"),
-				&c->secret)) {
+	} else if (read_cookie(wsi, "cookie", &c->secret) || read_cookie(wsi, "shared_cookie", &c->secret)) {
 		c->type = WEB_COOKIE;
 	} else {
 		return refuse(r, 401, "log in, or send a bearer token (kedge user token) or a client certificate");

@@ -199,15 +199,24 @@ void rest_session(struct request *r)
 	request_authorize(r, called_cb);
 }
 
+static void add_cookie(struct buf *lines, const char *which, const char *value)
+{
+	buf_printf(lines, "Set-Cookie: %s=%s; %s" COOKIE_ATTRIBUTES "\r\n",
+		   member_text(server_routes()->description, which), value, value[0] ? "" : "Max-Age=0; ");
+}
+
+/* A session with a dot is valid on all nodes. The node's own cookie would take precedence, so it is deleted. */
 static void send_with_cookie(struct request *r, const char *value, json_t *body)
 {
-	struct buf line = {0};
+	bool is_shared = strchr(value, '.') != NULL;
+	struct buf lines = {0};
 
-	buf_printf(&line, "Set-Cookie: %s=%s; %s" COOKIE_ATTRIBUTES "\r\n",
-		   member_text(server_routes()->description, "cookie"), value, value[0] ? "" : "Max-Age=0; ");
-	buf_append(&line, "", 1);
-	send_json(r, (const char *)line.data, body);
-	buf_free(&line);
+	add_cookie(&lines, is_shared ? "shared_cookie" : "cookie", value);
+	if (is_shared || !value[0])
+		add_cookie(&lines, is_shared ? "cookie" : "shared_cookie", "");
+	buf_append(&lines, "", 1);
+	send_json(r, (const char *)lines.data, body);
+	buf_free(&lines);
 }
 
 /* Scripts never see the session: it is only in the cookie. */

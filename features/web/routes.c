@@ -166,7 +166,10 @@ void routes_plural(const char *noun, char ret[NAME_BYTES_MAX])
 	size_t n = strlen(noun);
 	bool is_ies = n > 1 && noun[n - 1] == 'y' && !strchr("aeiou", noun[n - 2]);
 
-	(void)snprintf(ret, NAME_BYTES_MAX, "%.*s%s", (int)(n - is_ies), noun, is_ies ? "ies" : "s");
+	(void)snprintf(ret, NAME_BYTES_MAX, "%.*s%s", (int)(n - is_ies), noun,
+		       is_ies                        ? "ies"
+		       : n > 0 && noun[n - 1] == 's' ? "es"
+						     : "s");
 }
 
 /* ---- building ---- */

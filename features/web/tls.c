@@ -4,8 +4,10 @@
 
 #include "net/net.h"
 
+#include <linux/netfilter_ipv4.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 #include <string.h>
 
 #define CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -17,7 +19,7 @@ struct identity {
 };
 
 static SSL_CTX *context;
-static struct identity issued, own;
+static struct identity issued, own, management;
 
 static void identity_free(struct identity *id)
 {
@@ -62,12 +64,24 @@ static bool identity_load(struct identity *id, struct message_bin cert, struct m
 	return id->cert != NULL;
 }
 
+/* The kernel has translated the management address to the node's own. */
+static bool is_for_management(SSL *ssl)
+{
+	struct sockaddr_in to;
+
+	return management.cert &&
+	       getsockopt(SSL_get_wfd(ssl), SOL_IP, SO_ORIGINAL_DST, &to, &(socklen_t){sizeof to}) == 0 &&
+	       X509_check_ip(management.cert, (const unsigned char *)&to.sin_addr, sizeof to.sin_addr, 0) == 1;
+}
+
 static int certificate_cb(SSL *ssl, void *arg)
 {
 	const char *name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name);
 
 	(void)arg;
-	return use_identity(ssl, !own.cert || (name && strcmp(name, NET_WEB_NAME) == 0) ? &issued : &own);
+	if (name && strcmp(name, NET_WEB_NAME) == 0)
+		return use_identity(ssl, &issued);
+	return use_identity(ssl, own.cert ? &own : is_for_management(ssl) ? &management : &issued);
 }
 
 /* Unlike the callback of lws, this refuses a client that offers only other protocols. */
@@ -137,6 +151,7 @@ const char *tls_setup(const struct web_setup *setup)
 	if (!SSL_CTX_get_verify_mode(context))
 		configure();
 	trust_ca(setup->ca);
+	(void)identity_load(&management, setup->management_cert, setup->management_key);
 	has_own = identity_load(&own, setup->own_cert, setup->own_key);
 	if (!identity_load(&issued, setup->cert, setup->key))
 		return "OpenSSL rejects the certificate that the cluster issued";

@@ -14,7 +14,7 @@ def schemas(cluster):
 def documents(cluster, name):
     """Without the encryption policy, which cannot be deleted. A singleton gets its only valid name."""
     for kind, schema in schemas(cluster).items():
-        if kind not in ("encryption-policy", "vpn"):  # a VPN would change the host's network
+        if kind not in ("encryption-policy", "vpn", "management-address"):  # those two change the host's network
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             is_singleton = schema["properties"]["name"]["description"].startswith("always ")
             yield test_resources.named({**required, **test_resources.EXTRA.get(kind, {}), "kind": kind},

@@ -105,8 +105,8 @@ class Examples(harness.ClusterCase):
         c.command(1, "image", "add", "debian-13", c.root + "/disk.qcow2", timeout=60)
 
     def test_yaml_examples_are_accepted(self):
-        examples = sorted((bool(re.search(r"^kind: (vm|vpn|source|metrics-target|backup-target)\b|^vault:", text,
-                                          re.M)),
+        examples = sorted((bool(re.search(r"^kind: (vm|vpn|source|metrics-target|backup-target|management-address)\b"
+                                          r"|^vault:", text, re.M)),
                            not text.startswith("kind: network"), path, text)
                           for path, text in resource_examples())
         self.assertGreaterEqual(len(examples), 8)

@@ -107,7 +107,7 @@ class Resources(Requests):
                 continue
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
-            if kind in ("placement-policy", "price-list"):  # singletons with their own tests
+            if kind in ("placement-policy", "price-list", "management-address"):  # singletons with their own tests
                 continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)

@@ -199,6 +199,7 @@ class Fields(tofu.Case):
     def test_every_field_settles_and_is_destroyed(self):
         additions, schemas, documents = self.prepare(), kind_samples.schemas(self.c), []
         for minimal in (*kind_samples.documents(self.c, "sample"), {"kind": "vpn", "name": "sample"},
+                        {"kind": "management-address", "name": "default", "address": "10.77.0.90"},
                         self.spec("encryption-policy", "default")):
             kind = minimal["kind"]
             try:

@@ -46,6 +46,9 @@ func (k *kind) plural() string {
 	if consonantAndY.MatchString(k.name) {
 		return strings.TrimSuffix(k.name, "y") + "ies"
 	}
+	if strings.HasSuffix(k.name, "s") {
+		return k.name + "es"
+	}
 	return k.name + "s"
 }
 

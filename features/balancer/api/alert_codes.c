@@ -21,6 +21,11 @@ const struct alert_type balancer_alerts[] = {
 		.cause = "No node can run a VPN, or a peer has completed no handshake for three minutes.",
 		.remedy = "see `kedge vpn show NAME`; without a handshake, check the peer's endpoint and keys",
 	},
+	[ALERT_MANAGEMENT_DOWN] = {
+		.code = "management-address-down", .severity = ALERT_WARNING,
+		.cause = "No node can hold the management address.",
+		.remedy = "use a node's own address, and see `kedge management-address show default`",
+	},
 	{0},
 };
 /* clang-format on */

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-static const struct kind_ops *const kinds[] = {&load_balancer_ops, &vpn_ops, NULL};
+static const struct kind_ops *const kinds[] = {&load_balancer_ops, &vpn_ops, &management_ops, NULL};
 
 static void release(struct api *api)
 {
@@ -54,7 +54,9 @@ static const char *address_user(struct api *api, const struct msgpack_object *do
 {
 	const struct resource_key none = {.kind = BALANCER_KIND};
 
-	return service_value_is_taken(api, documents, &none, "address", address) ? "a load balancer" : NULL;
+	return service_value_is_taken(api, documents, &none, "address", address)
+		       ? "a load balancer"
+		       : management_address_user(api, documents, address);
 }
 
 const struct feature balancer_feature[] = {{

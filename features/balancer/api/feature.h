@@ -12,10 +12,10 @@ struct balancer_feature_state {
 };
 
 /* Indexes into balancer_alerts. */
-enum { ALERT_BALANCER_DOWN, ALERT_BALANCER_DEGRADED, ALERT_VPN_DOWN };
+enum { ALERT_BALANCER_DOWN, ALERT_BALANCER_DEGRADED, ALERT_VPN_DOWN, ALERT_MANAGEMENT_DOWN };
 
 extern const struct feature balancer_feature[];
-extern const struct kind_ops load_balancer_ops, vpn_ops;
+extern const struct kind_ops load_balancer_ops, vpn_ops, management_ops;
 extern const struct alert_type balancer_alerts[];
 extern const struct metric balancer_metrics[];
 
@@ -28,5 +28,8 @@ static inline struct balancer_feature_state *balancer_state(struct api *api)
 
 /* kinds/load_balancer.c */
 bool balancers_exist(struct store *store);
+
+/* kinds/management.c: a name for messages if @address is the management address; otherwise NULL. */
+const char *management_address_user(struct api *api, const struct msgpack_object *documents, const char *address);
 
 #endif

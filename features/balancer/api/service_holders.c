@@ -67,17 +67,21 @@ static void assign(struct api *api, struct service_entry *entry, struct service_
 	else                                                         /* L53, L54 */
 		view.is_free = clock_steady() - entry->seen_since >= node_timing(api->node)->takeover ||
 			       report_of(api, s->previous, &entry->key, s->epoch);
-	for (node_id_t id = 1; id <= NODES_MAX; id++)
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		view.nodes[id] = describe_node(api, &entry->key, id);
+		view.nodes[id].is_draining |= entry->is_avoided[id];
+	}
 	next = holder_choose(&view, &reason);
 	if (next == s->holder)
 		return;
 	s->previous = s->holder;
 	s->holder = next;
+	if (entry->is_management)
+		s->up = 0;
 	s->epoch = store_applied(api->store);
 	if (store_node(api->store, next ? next : view.holder, &node))
 		controller_add_event(c, &entry->key, "%s %s: %s", next ? "assigned to" : "withdrawn from", node.name,
-				     reason);
+				     !next && entry->is_avoided[view.holder] ? "HTTP is off on the node" : reason);
 }
 
 /* That of the holder; without one, that of any node if none is usable. */
@@ -109,7 +113,8 @@ static void summarize(struct api *api, const struct service_entry *entry, const 
 	find_error(api, &entry->key, s);
 	if (!report && !s->error[0])
 		return;
-	s->up = s->down = 0;
+	s->up = entry->is_management && !s->error[0];
+	s->down = 0;
 	for (size_t i = 0; i < n && !s->error[0]; i++) {
 		const char *name = plan->is_vpn ? plan->vpn.peers[i].name : plan->balancer.backends[i].vm;
 

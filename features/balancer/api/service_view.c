@@ -5,6 +5,7 @@
 #include "features/balancer/api/feature.h"
 #include "features/balancer/api/services.h"
 #include "agent/api/troubles.h"
+#include "features/balancer/kinds/load_balancer.h"
 #include "features/balancer/kinds/vpn.h"
 
 #include <stdio.h>
@@ -27,22 +28,28 @@ static void pack_text(struct pack *p, const struct msgpack_object *map, const ch
 	pack_kv_str(p, key, unpack_str(unpack_key(map, key), text, sizeof text) ? text : NULL);
 }
 
+void service_pack_holder(struct api *api, const struct service_status *s, struct pack *p)
+{
+	struct store_node node;
+
+	pack_kv_str(p, "state", state_of(s));
+	pack_kv_str(p, "node", store_node(api->store, (uint32_t)s->holder, &node) ? node.name : NULL);
+	pack_kv_str(p, "error", s->error[0] ? s->error : NULL);
+}
+
 void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p)
 {
 	const struct resource_key key = resource_key(kind, name);
 	const struct msgpack_object *report, *target, *value;
 	bool is_vpn = strcmp(kind, VPN_KIND) == 0;
 	struct service_status s;
-	struct store_node node;
 
 	store_status_load(api->store, kind, name, &service_status_type, &s);
 	report = service_report(api, &key, &s);
 	pack_map(p);
-	pack_kv_str(p, "state", state_of(&s));
-	pack_kv_str(p, "node", store_node(api->store, (uint32_t)s.holder, &node) ? node.name : NULL);
+	service_pack_holder(api, &s, p);
 	pack_kv_u64(p, "up", s.up);
 	pack_kv_u64(p, "down", s.down);
-	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
 	if (is_vpn)
 		pack_text(p, report, "public_key");
 	pack_key(p, is_vpn ? "tunnels" : "backends");
@@ -81,7 +88,7 @@ void service_judge(struct api *api, const char *kind, const char *name, struct r
 			       s.error);
 	} else if (!service_report(api, &key, &s) || age_of(api, &key, r->revision) < REPORT_LAG) {
 		readiness_wait(r, NEEDS_NOTHING, "waiting for a node to hold it");
-	} else if (strcmp(kind, VPN_KIND) != 0 && (s.up == 0 || s.down > 0)) {
+	} else if (strcmp(kind, BALANCER_KIND) == 0 && (s.up == 0 || s.down > 0)) {
 		readiness_wait(r, NEEDS_OTHERS, "waiting for backends: %u up, %u down", (unsigned)s.up,
 			       (unsigned)s.down);
 		r->in_effect = r->revision;
@@ -95,10 +102,11 @@ void services_find_alerts(struct trouble_list *l)
 	for (size_t i = 0; all && i < all->n; i++) {
 		const struct resource_key *key = &all->entries[i].key;
 		const struct service_status *s = &all->entries[i].status;
-		bool is_vpn = all->plans[i].is_vpn;
-		const struct alert_type *code = is_vpn      ? &balancer_alerts[ALERT_VPN_DOWN]
-						: s->up > 0 ? &balancer_alerts[ALERT_BALANCER_DEGRADED]
-							    : &balancer_alerts[ALERT_BALANCER_DOWN];
+		bool is_vpn = all->plans[i].is_vpn, is_management = all->entries[i].is_management;
+		const struct alert_type *code = is_management ? &balancer_alerts[ALERT_MANAGEMENT_DOWN]
+						: is_vpn      ? &balancer_alerts[ALERT_VPN_DOWN]
+						: s->up > 0   ? &balancer_alerts[ALERT_BALANCER_DEGRADED]
+							      : &balancer_alerts[ALERT_BALANCER_DOWN];
 
 		if (s->error[0])
 			(void)trouble_add(l, code, key->name, "%s %s: %s", key->kind, key->name, s->error);
@@ -106,7 +114,7 @@ void services_find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, code, key->name, "%s %s: %u of %u %s are down", key->kind, key->name,
 					  (unsigned)s->down, (unsigned)(s->up + s->down),
 					  is_vpn ? "peers" : "backends");
-		else if (!is_vpn && s->holder && s->up == 0)
+		else if (!is_vpn && !is_management && s->holder && s->up == 0)
 			(void)trouble_add(l, &balancer_alerts[ALERT_BALANCER_DEGRADED], key->name,
 					  "%s %s: no ready VM has its match-labels", key->kind, key->name);
 	}
@@ -128,7 +136,7 @@ bool service_value_is_taken(struct api *api, const struct msgpack_object *docume
 			    const char *field, const char *value)
 {
 	const struct kind *k = kind_named(own->kind);
-	char names[SERVICES_MAX][NAME_BYTES_MAX];
+	char names[HELD_MAX][NAME_BYTES_MAX];
 	bool is_taken = false;
 
 	for (size_t i = 0; i < unpack_count(documents); i++) {
@@ -138,7 +146,7 @@ bool service_value_is_taken(struct api *api, const struct msgpack_object *docume
 			    !has_value(doc, kind_field(k, "name"), own->name) &&
 			    has_value(doc, kind_field(k, field), value);
 	}
-	for (size_t i = 0, n = store_resource_names(api->store, own->kind, "", names, SERVICES_MAX); i < n; i++) {
+	for (size_t i = 0, n = store_resource_names(api->store, own->kind, "", names, HELD_MAX); i < n; i++) {
 		struct buf stored = {0};
 		struct unpack u;
 

@@ -5,6 +5,7 @@
 #include "agent/api/networks.h"
 #include "features/balancer/api/feature.h"
 #include "features/balancer/kinds/load_balancer.h"
+#include "features/balancer/kinds/management.h"
 #include "features/balancer/kinds/vpn.h"
 
 #include <stdlib.h>
@@ -14,7 +15,8 @@ bool services_exist(struct api *api)
 {
 	char name[1][NAME_BYTES_MAX];
 
-	return balancers_exist(api->store) || store_resource_names(api->store, VPN_KIND, "", name, 1) > 0;
+	return balancers_exist(api->store) || store_resource_names(api->store, VPN_KIND, "", name, 1) > 0 ||
+	       store_resource_names(api->store, MANAGEMENT_KIND, "", name, 1) > 0;
 }
 
 struct services *services_open(struct api *api)
@@ -89,7 +91,7 @@ static void plan_vpn(struct api *api, struct lan_service *plan)
 
 static void add_missing(struct api *api, struct services *all, const char *kind, size_t max)
 {
-	char names[SERVICES_MAX][NAME_BYTES_MAX];
+	char names[HELD_MAX][NAME_BYTES_MAX];
 	struct store_resource row;
 
 	for (size_t i = 0, n = store_resource_names(api->store, kind, "", names, max); i < n; i++) {
@@ -100,9 +102,10 @@ static void add_missing(struct api *api, struct services *all, const char *kind,
 			at++;
 		if (at < all->n)
 			continue;
-		CHECK(all->n < SERVICES_MAX && store_resource(api->store, kind, key.name, &row));
+		CHECK(all->n < HELD_MAX && store_resource(api->store, kind, key.name, &row));
 		all->entries[all->n++] = (struct service_entry){
 			.key = key, .uid = row.uid, .revision = row.revision, .revised_at = clock_boottime()};
+		all->entries[at].is_management = strcmp(kind, MANAGEMENT_KIND) == 0;
 		memset(&all->plans[at], 0, sizeof all->plans[at]);
 		memcpy(all->plans[at].name, key.name, sizeof key.name);
 		all->plans[at].is_vpn = strcmp(kind, VPN_KIND) == 0;
@@ -128,6 +131,7 @@ static void reload(struct api *api, struct services *all)
 	}
 	add_missing(api, all, BALANCER_KIND, BALANCERS_MAX);
 	add_missing(api, all, VPN_KIND, VPNS_MAX);
+	add_missing(api, all, MANAGEMENT_KIND, 1);
 	for (size_t i = 0; i < all->n; i++) {
 		struct service_entry *entry = &all->entries[i];
 		struct lan_service *plan = &all->plans[i];
@@ -137,6 +141,8 @@ static void reload(struct api *api, struct services *all)
 		plan->epoch = entry->status.epoch;
 		if (plan->is_vpn)
 			plan_vpn(api, plan);
+		else if (entry->is_management)
+			management_plan(api, entry, plan);
 		else
 			plan_balancer(api, entry, plan);
 		all->is_sent = false;
@@ -151,7 +157,8 @@ static void select_next(struct api *api, struct services *all)
 		size_t i = all->cursor++ % all->n;
 		struct lan_service *plan = &all->plans[i];
 
-		if (!plan->is_vpn && all->entries[i].selected_at != store_any_vm_stamp(api->store) &&
+		if (!plan->is_vpn && !all->entries[i].is_management &&
+		    all->entries[i].selected_at != store_any_vm_stamp(api->store) &&
 		    (plan->holder == api->self || node_leads(api->node))) {
 			backends_select(api, &all->entries[i], &plan->balancer);
 			all->entries[i].selected_at = store_any_vm_stamp(api->store);
@@ -180,9 +187,14 @@ void services_step(struct api *api)
 			break;
 }
 
+static bool is_management(const struct lan_service_state *state)
+{
+	return strcmp(state->name, MANAGEMENT_PLAN) == 0;
+}
+
 static void pack_state(const struct lan_service_state *state, struct pack *p)
 {
-	pack_key(p, state->name);
+	pack_key(p, is_management(state) ? MANAGEMENT_NAME : state->name);
 	pack_map(p);
 	pack_kv_u64(p, "epoch", state->epoch);
 	pack_kv_str(p, "error", state->error[0] ? state->error : NULL);
@@ -200,16 +212,24 @@ static void pack_state(const struct lan_service_state *state, struct pack *p)
 	pack_end(p);
 }
 
-void services_pack_report(struct api *api, struct pack *p)
+static void pack_states(struct api *api, const char *kind, struct pack *p)
 {
 	struct lan_service_state state;
 
-	for (int is_vpn = 0; is_vpn < 2; is_vpn++) {
-		pack_key(p, is_vpn ? VPN_KIND : BALANCER_KIND);
-		pack_map(p);
-		for (size_t i = 0; lan_services_state(balancer_state(api)->services->lan, i, &state); i++)
-			if (state.is_vpn == is_vpn)
-				pack_state(&state, p);
-		pack_end(p);
-	}
+	pack_key(p, kind);
+	pack_map(p);
+	for (size_t i = 0; lan_services_state(balancer_state(api)->services->lan, i, &state); i++)
+		if (strcmp(kind, state.is_vpn            ? VPN_KIND
+				 : is_management(&state) ? MANAGEMENT_KIND
+							 : BALANCER_KIND) == 0)
+			pack_state(&state, p);
+	pack_end(p);
+}
+
+void services_pack_report(struct api *api, struct pack *p)
+{
+	pack_states(api, BALANCER_KIND, p);
+	pack_states(api, VPN_KIND, p);
+	if (store_level(api->store) >= FEATURE_MANAGEMENT)
+		pack_states(api, MANAGEMENT_KIND, p);
 }

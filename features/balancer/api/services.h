@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Load balancers and VPNs: services that one node holds under its lease (L50 to L54). Everything is [loop]. */
+ * Load balancers, VPNs and the management address: services that one node holds under its lease (L50 to L54).
+ * Everything is [loop]. */
 #ifndef KEDGE_API_SERVICES_H
 #define KEDGE_API_SERVICES_H
 
 #include "agent/api/controller.h"
+#include "features/balancer/holder.h"
 
 struct readiness;
 struct trouble_list;
@@ -16,6 +18,8 @@ struct service_entry {
 	char network[NAME_BYTES_MAX], backend_network[NAME_BYTES_MAX]; /* "": @revision is not loaded yet */
 	uint64_t selected_at; /* store_any_vm_stamp() when the backends were selected for @revision, or 0 */
 	size_t n_selected;    /* may exceed BACKENDS_MAX */
+	bool is_management;
+	bool is_avoided[NODES_MAX + 1]; /* like a draining node */
 	/* On the leader: */
 	uint64_t seen_term, seen_epoch;
 	usec_t seen_since, next_status;
@@ -27,8 +31,8 @@ struct services {
 	uint64_t changes;
 	bool is_sent;
 	size_t n, cursor;
-	struct service_entry entries[SERVICES_MAX];
-	struct lan_service plans[SERVICES_MAX];
+	struct service_entry entries[HELD_MAX];
+	struct lan_service plans[HELD_MAX];
 };
 
 /* ---- services.c ---- */
@@ -38,6 +42,12 @@ struct services *services_open(struct api *api);
 void services_step(struct api *api);
 /* Into the open map of this node's report. */
 void services_pack_report(struct api *api, struct pack *p);
+
+/* ---- kinds/ ---- */
+
+void management_plan(struct api *api, struct service_entry *entry, struct lan_service *plan);
+/* Refuse a new object whose @address the cluster already uses. 0 or mistake_set(). */
+int balancer_claim_address(const struct plan *plan, const char *address, struct mistake *m);
 
 /* ---- service_backends.c ---- */
 
@@ -63,6 +73,8 @@ bool service_lead(struct api *api, struct service_entry *entry, const struct lan
 
 /* ---- service_view.c ---- */
 
+/* Pack `state`, `node` and `error` into an open map. */
+void service_pack_holder(struct api *api, const struct service_status *s, struct pack *p);
 void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p);
 void service_judge(struct api *api, const char *kind, const char *name, struct readiness *r);
 void services_find_alerts(struct trouble_list *l);

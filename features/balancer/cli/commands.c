@@ -3,6 +3,7 @@
 #include "cli/feature.h"
 
 #include "features/balancer/kinds/load_balancer.h"
+#include "features/balancer/kinds/management.h"
 #include "features/balancer/kinds/vpn.h"
 
 #include <poll.h>
@@ -50,11 +51,12 @@ static int wait_for_vpn(const struct args *args, const char *name, struct err *e
 	return wait_until_held(args, VPN_KIND, name, e);
 }
 
-static const struct cli_section cli_sections[] = {{"Networks", " load-balancer vpn "}, {0}};
+static const struct cli_section cli_sections[] = {{"Networks", " load-balancer vpn management-address "}, {0}};
 
 static const struct cli_kind cli_kinds[] = {
 	{&load_balancer_kind, .columns = {"state", "node", "up", "down"}, .wait = wait_for_balancer},
 	{&vpn_kind, .columns = {"state", "node", "up", "down"}, .wait = wait_for_vpn},
+	{&management_kind, .columns = {"state", "node", "url"}},
 	{0},
 };
 

@@ -45,14 +45,23 @@ static bool is_path(const char *path)
 	return path[0] == '/';
 }
 
+int balancer_check_address(const char *address, const struct msgpack_object *root, struct mistake *m)
+{
+	uint8_t ip[4];
+
+	if (inet_pton(AF_INET, address, ip) != 1 || ip[0] == 0 || ip[0] == 127 || ip[0] >= 224)
+		return mistake_set(m, unpack_key(root, "address"),
+				   "address must be an IPv4 host address without a prefix length");
+	return 0;
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct balancer_spec *b = spec;
-	uint8_t ip[4];
+	int rc = balancer_check_address(b->address, root, m);
 
-	if (inet_pton(AF_INET, b->address, ip) != 1 || ip[0] == 0 || ip[0] == 127 || ip[0] >= 224)
-		return mistake_set(m, unpack_key(root, "address"),
-				   "address must be an IPv4 host address without a prefix length");
+	if (rc < 0)
+		return rc;
 	if (b->n_ports == 0 || b->n_match_labels == 0)
 		return mistake_set(m, root, "ports and match-labels must not be empty");
 	if (b->check.path[0] && (!is_path(b->check.path) || strcmp(b->check.type, "http") != 0))

@@ -7,6 +7,9 @@
 
 #define BALANCER_KIND "load-balancer"
 
+struct mistake;
+struct msgpack_object;
+
 struct balancer_port {
 	uint64_t said;
 	char port[20];
@@ -34,6 +37,9 @@ struct balancer_spec {
 
 /* [any] Parse "80", "80/tcp" or "53/udp". 0: invalid. */
 uint16_t balancer_port_parse(const char *text, bool *ret_is_udp);
+
+/* [any] Check the field `address` of the document @root. 0 or mistake_set(). */
+int balancer_check_address(const char *address, const struct msgpack_object *root, struct mistake *m);
 
 extern const struct kind load_balancer_kind;
 

@@ -8,6 +8,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
+#include <stdio.h>
 #include <string.h>
 
 #define BALANCED       "0x6b700001" /* the mark of a connection to a load balancer */
@@ -69,6 +70,20 @@ static bool has_udp(const struct lan_balancer *b)
 	return false;
 }
 
+static void find_listener(struct service *s, const char *listen)
+{
+	char host[LAN_ADDRESS_BYTES_MAX];
+
+	lan_host(listen, host);
+	if (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0)
+		(void)snprintf(s->listener, sizeof s->listener, "%s%.6s", ip_text(s->front.address).text,
+			       strrchr(listen, ':'));
+	else if (listen[0] != '[')
+		text_fit(s->listener, sizeof s->listener, listen);
+	else
+		(void)err_set(&s->error, -EAFNOSUPPORT, "kedged must listen on an IPv4 address");
+}
+
 void balancer_look(struct service *s, const char *listen)
 {
 	const struct lan_balancer *b = &s->plan.balancer;
@@ -81,6 +96,8 @@ void balancer_look(struct service *s, const char *listen)
 		(void)err_set(&s->error, -EADDRNOTAVAIL,
 			      "%s is outside the subnet of '%s', or reserved; recreate it with another address",
 			      b->address, s->front.interface);
+	if (!s->error.code && strcmp(s->plan.name, MANAGEMENT_PLAN) == 0)
+		find_listener(s, listen);
 	if (s->error.code)
 		s->front.index = 0;
 	balancer_adopt(s, s->is_held ? b : NULL);
@@ -198,6 +215,9 @@ void balancer_write_rules(struct service *s, struct buf *ret)
 	buf_printf(ret, IP_RULE "source ct original ip daddr %s masquerade\n", b->address);
 	for (size_t i = 0; i < b->n_ports && n > 0; i++)
 		write_port(b, &b->ports[i], backends, n, ret);
+	if (s->listener[0])
+		buf_printf(ret, IP_RULE "publish ip daddr %s tcp dport %u dnat to %s\n", b->address, b->ports[0].port,
+			   s->listener);
 	buf_printf(ret, IP_RULE "publish ip daddr %s icmp type echo-request dnat to %s\n", b->address,
 		   ip_text(s->front.address).text);
 	buf_printf(ret, IP_RULE "publish ip daddr %s drop\n", b->address);

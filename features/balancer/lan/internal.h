@@ -4,6 +4,7 @@
 #define KEDGE_LAN_SERVICES_INTERNAL_H
 
 #include "net/lan/lan.h"
+#include "features/balancer/holder.h"
 
 #include <poll.h>
 
@@ -47,6 +48,7 @@ struct service {
 	/* A load balancer: */
 	uint32_t address;
 	struct attachment front, back;
+	char listener[ADDRESS_BYTES_MAX]; /* of the management address: IP:PORT of this kedged */
 	struct probe probes[BACKENDS_MAX];
 	usec_t next_announcement;
 	struct vacancy vacancy;

@@ -25,7 +25,7 @@ struct lan_services {
 	pthread_t thread;
 	int wake, arp, vacancy;
 	_Atomic bool is_stopping;
-	struct service *v[SERVICES_MAX];
+	struct service *v[HELD_MAX];
 	size_t n;
 	bool has_plan;
 	bool may_have_connections; /* of load balancers, also from the previous kedged */
@@ -35,7 +35,7 @@ struct lan_services {
 	struct lan_service *next; /* NULL: unchanged */
 	size_t n_next, n_states;
 	usec_t deadline;
-	struct lan_service_state states[SERVICES_MAX];
+	struct lan_service_state states[HELD_MAX];
 };
 
 struct ip_text ip_text(uint32_t address)
@@ -125,7 +125,7 @@ static void find_lost(const struct lan_services *all, const struct lan_service *
 /* Returns the deadline that belongs to the plans. @ret_lost: the addresses that this node no longer holds. */
 static usec_t take_plans(struct lan_services *all, struct buf *ret_lost)
 {
-	struct service *v[SERVICES_MAX] = {0};
+	struct service *v[HELD_MAX] = {0};
 	struct lan_service *plans;
 	usec_t deadline;
 	size_t n;

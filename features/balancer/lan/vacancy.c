@@ -99,7 +99,7 @@ bool vacancy_describe(const struct service *s, struct lan_service_state *state)
 {
 	if (s->vacancy.verdict == VACANCY_TAKEN)
 		(void)snprintf(state->error, sizeof state->error,
-			       "the host %s has the address %s; recreate the load balancer with another one",
-			       s->vacancy.mac, s->plan.balancer.address);
+			       "the host %s has the address %s; recreate it with another one", s->vacancy.mac,
+			       s->plan.balancer.address);
 	return !is_probed(s) || s->vacancy.verdict != VACANCY_UNKNOWN;
 }

@@ -6,6 +6,7 @@
 #include "features/identity/api/directory.h"
 #include "features/identity/api/logins.h"
 #include "features/identity/api/role_grants.h"
+#include "features/identity/api/shared_sessions.h"
 #include "features/identity/api/users.h"
 
 static const struct kind_ops *const kinds[] = {&user_ops, &identity_provider_ops, &user_token_ops, &role_grant_ops,
@@ -33,6 +34,9 @@ static const struct method methods[] = {
 	 .applied = method_login_added, .scope = SCOPE_FILTERED},
 	{"login.delete", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_revoke,
 	 .scope = SCOPE_FILTERED},
+	{"session.add", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true, .change = method_session_add},
+	{"session.delete", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
+	 .change = method_session_delete},
 	{0},
 };
 /* clang-format on */
@@ -40,8 +44,15 @@ static const struct method methods[] = {
 static bool step(struct api *api)
 {
 	providers_step(api);
+	shared_sessions_step(api);
 	role_grants_step(api, clock_boottime());
 	return false;
+}
+
+static void close_feature(struct api *api)
+{
+	providers_close(api);
+	shared_sessions_close(api);
 }
 
 static void release(struct api *api)
@@ -72,7 +83,7 @@ const struct feature identity_feature[] = {{
 	.find_alerts = find_alerts,
 	.step = step,
 	.free = release,
-	.close = providers_close,
+	.close = close_feature,
 	.on.response = on_response,
 	.logins.admit = logins_admit,
 	.logins.has_ended = logins_has_ended,

@@ -12,6 +12,11 @@ struct identity_feature_state {
 	struct directories *directories;
 	struct throttle *device_throttles; /* per address and per node */
 	struct role_grants *role_grants;
+
+	/* shared_sessions.c */
+	bool shares_sessions;
+	struct session_change *session_changes;
+	usec_t next_session_deletion;
 };
 
 /* Indexes into identity_alerts. */

@@ -2,7 +2,7 @@
  * The logins in the cluster state. A row's spec is {user, source, created, expires, ca, bytes}, and its secret
  * part is {identity}.
  *
- * Web sessions are not in the state. Revoking a user therefore also writes a row of REVOCATION_KIND, whose revision
+ * Web sessions may be in memory only. Revoking a user therefore also writes a row of REVOCATION_KIND, whose revision
  * ends the sessions that began earlier. */
 #include "features/identity/api/logins.h"
 

@@ -10,6 +10,7 @@
 #include "agent/api/kinds.h"
 #include "features/identity/api/logins.h"
 #include "features/identity/api/role_grants.h"
+#include "features/identity/api/shared_sessions.h"
 #include "features/identity/auth/auth.h"
 
 #include <stdio.h>
@@ -19,6 +20,7 @@
 
 #define SESSION_LIFETIME (USEC_PER_SEC * 12 * 3600)
 #define CODE_LIFETIME    (USEC_PER_SEC * 10 * 60)
+#define NOT_RECEIVED     "this node has not received the session yet: retry"
 #define HASHES_MAX       2 /* each takes 19 MiB and a pool thread */
 
 static const struct throttle_rate per_address = {12 * USEC_PER_SEC, 5}, per_user = {6 * USEC_PER_SEC, 20},
@@ -39,6 +41,16 @@ struct login {
 	struct auth_session session;
 	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
 	bool matches;
+};
+
+/* A login or a logout that waits for the cluster. */
+struct waiting {
+	struct api *api;
+	submit_done done;
+	void *ctx;
+	struct auth_session session;
+	enum net_role role;
+	usec_t lifetime;
 };
 
 static struct users *users_of(struct api *api)
@@ -172,45 +184,53 @@ static const struct auth_session *find_session(struct api *api, const char *secr
 	return s && s->is_code == is_code ? s : NULL;
 }
 
-int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret, struct err *e)
+static int authenticate_session(struct api *api, const char *secret, const char *from, struct principal *ret,
+				struct err *e)
 {
-	bool is_token = strncmp(secret, USERS_TOKEN_PREFIX, strlen(USERS_TOKEN_PREFIX)) == 0;
-	const struct auth_session *s = is_token ? NULL : find_session(api, secret, false);
-	struct principal who = {0};
-	bool is_valid;
+	const struct auth_session *local = find_session(api, secret, false);
+	struct auth_session s = local ? *local : (struct auth_session){0};
+	struct identity identity;
+	int rc = local ? 0 : shared_sessions_find(api, secret, &s, &identity);
 
-	if (s && s->identity && logins_session_has_ended(api, s->user, s->created, s->index)) {
-		auth_sessions_remove(&identity_state(api)->users->sessions, s);
-		return err_set(e, PROTO_E_DENIED, "the session was revoked or has expired: log in again");
-	}
-	if (s && s->identity)
-		return identity_principal(api, s->identity, from, ret, e);
-	is_valid = is_token ? load_token(api, secret, &who) : s && load_session(api, s, &who);
-	if (s && !is_valid)
-		auth_sessions_remove(&identity_state(api)->users->sessions, s);
-	if (!is_valid)
-		return err_set(e, PROTO_E_DENIED, "%s",
-			       is_token ? "the token is unknown, expired or revoked: create one with kedge user token"
-					: "the credential is unknown or has expired: log in again, or check the token");
-	*ret = who;
-	return 0;
+	if (rc == PROTO_E_NO_LEADER)
+		return err_set(e, rc, NOT_RECEIVED);
+	if (rc == 0 && s.identity && !logins_session_has_ended(api, s.user, s.created, s.index))
+		return identity_principal(api, s.identity, from, ret, e);
+	if (rc == 0 && !s.identity && load_session(api, &s, ret))
+		return 0;
+	(void)err_set(e, PROTO_E_DENIED, "%s",
+		      s.identity ? "the session was revoked or has expired: log in again"
+				 : "the credential is unknown or has expired: log in again, or check the token");
+	if (local)
+		auth_sessions_remove(&users_of(api)->sessions, local);
+	else if (rc == 0)
+		shared_sessions_end(api, secret, NULL, NULL);
+	return PROTO_E_DENIED;
 }
 
-void users_logout(struct api *api, const char *secret)
+int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret, struct err *e)
 {
-	const struct auth_session *s = find_session(api, secret, false);
+	struct principal who = {0};
+	int rc = 0;
 
-	if (s)
-		auth_sessions_remove(&identity_state(api)->users->sessions, s);
+	if (strncmp(secret, USERS_TOKEN_PREFIX, strlen(USERS_TOKEN_PREFIX)) != 0)
+		rc = authenticate_session(api, secret, from, &who, e);
+	else if (!load_token(api, secret, &who))
+		rc = err_set(e, PROTO_E_DENIED,
+			     "the token is unknown, expired or revoked: create one with kedge user token");
+	if (rc == 0)
+		*ret = who;
+	return rc;
 }
 
 void users_end_sessions(struct api *api)
 {
+	shared_sessions_end_all(api);
 	if (identity_state(api)->users)
 		auth_sessions_free(&identity_state(api)->users->sessions);
 }
 
-/* ---- logging in ---- */
+/* ---- logging in and out ---- */
 
 static void refuse(submit_done done, void *ctx, int code, const char *text)
 {
@@ -237,30 +257,75 @@ void users_refuse(const struct err *e, const char *user, const char *detail, sub
 	buf_free(&response);
 }
 
-static void begin_session(struct api *api, struct auth_session session, enum net_role role, usec_t lifetime,
-			  submit_done done, void *ctx)
+/* Closes the result in @p, and frees it and @w. */
+static void respond(struct waiting *w, struct pack *p)
 {
-	char secret[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
+	pack_end(p);
+	pack_end(p);
+	w->done(w->ctx, p->out->data, p->out->len);
+	buf_free(p->out);
+	free(w);
+}
+
+static void ended_cb(void *ctx, const char *secret KEDGE_UNUSED)
+{
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 
+	ctl_begin_result(&p);
+	respond(ctx, &p);
+}
+
+void users_logout(struct api *api, const char *secret, submit_done done, void *ctx)
+{
+	const struct auth_session *local = find_session(api, secret, false);
+	struct auth_session shared;
+	int rc = shared_sessions_find(api, secret, &shared, NULL);
+	struct waiting *w;
+
+	if (rc == PROTO_E_NO_LEADER) {
+		refuse(done, ctx, rc, NOT_RECEIVED);
+		return;
+	}
+	if (local)
+		auth_sessions_remove(&users_of(api)->sessions, local);
+	w = xcalloc(1, sizeof *w);
+	*w = (struct waiting){.done = done, .ctx = ctx};
+	if (rc == 0)
+		shared_sessions_end(api, secret, ended_cb, w);
+	else
+		ended_cb(w, NULL);
+}
+
+static void begun_cb(void *ctx, const char *shared)
+{
+	char local[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+	struct waiting *w = ctx;
+
+	if (shared)
+		free(w->session.identity);
+	else
+		auth_sessions_add(&users_of(w->api)->sessions, &w->session, clock_boottime(), local);
+	users_format_time(w->lifetime, expires);
+	ctl_begin_result(&p);
+	pack_kv_str(&p, "session", shared ? shared : local);
+	pack_kv_str(&p, "user", w->session.user);
+	pack_kv_str(&p, "role", role_name(w->role));
+	pack_kv_str(&p, "expires", expires);
+	respond(w, &p);
+}
+
+static void begin_session(struct api *api, struct auth_session session, enum net_role role, usec_t lifetime,
+			  submit_done done, void *ctx)
+{
+	struct waiting *w = xcalloc(1, sizeof *w);
+
 	session.is_code = false;
 	session.expires = clock_boottime() + lifetime;
-	auth_sessions_add(&users_of(api)->sessions, &session, clock_boottime(), secret);
-	users_format_time(lifetime, expires);
-	pack_array(&p);
-	pack_u64(&p, 1);
-	pack_u64(&p, 0);
-	pack_nil(&p);
-	pack_map(&p);
-	pack_kv_str(&p, "session", secret);
-	pack_kv_str(&p, "user", session.user);
-	pack_kv_str(&p, "role", role_name(role));
-	pack_kv_str(&p, "expires", expires);
-	pack_end(&p);
-	pack_end(&p);
-	done(ctx, response.data, response.len);
-	buf_free(&response);
+	*w = (struct waiting){api, done, ctx, session, role, lifetime};
+	shared_sessions_add(api, session, lifetime, begun_cb, w);
 }
 
 static void admit(struct api *api, struct auth_session session, submit_done done, void *ctx)

@@ -13,7 +13,8 @@
 
 struct identity;
 
-/* The caller of a bearer token or a session at the IP address @from. PROTO_E_DENIED: unknown, expired or revoked. */
+/* The caller of a bearer token or a session at the IP address @from. PROTO_E_DENIED: unknown, expired or revoked.
+ * PROTO_E_NO_LEADER: this node has not received the session yet. */
 int users_authenticate(struct api *api, const char *secret, const char *from, struct principal *ret,
 		       struct err *e) KEDGE_MUST_CHECK;
 
@@ -35,10 +36,10 @@ bool users_admit_identity(struct api *api, const struct identity *id, const char
  * is PROTO_E_UNREACHABLE, this counts as a failed login. */
 void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx);
 
-/* End a session. Anything else is ignored. */
-void users_logout(struct api *api, const char *secret);
+/* End a session. Anything else is ignored. @done is called as by users_login(). */
+void users_logout(struct api *api, const char *secret, submit_done done, void *ctx);
 
-/* End all sessions and one-time codes of this node. */
+/* End all sessions and one-time codes that this node accepts. */
 void users_end_sessions(struct api *api);
 
 /* Is there at least one user? */

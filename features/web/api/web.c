@@ -3,10 +3,12 @@
 #include "features/web/api/web.h"
 
 #include "features/identity/api/feature.h"
+#include "features/identity/api/shared_sessions.h"
 #include "features/identity/api/users.h"
 #include "base/storage/storage.h"
 #include "features/identity/kinds/identity_provider.h"
 #include "features/web/api/feature.h"
+#include "features/web/api/management.h"
 #include "features/web/kinds/web_server.h"
 #include "features/web/web_link.h"
 
@@ -45,6 +47,7 @@ struct web {
 	struct web_server_spec *spec;  /* NULL: none */
 	bool is_enabled;
 
+	struct web_management management;
 	struct acme *acme;
 	uint64_t order_revision;
 	struct store_acme order; /* of that object, if it uses ACME */
@@ -106,6 +109,10 @@ static void refresh(struct web *w)
 		w->next_renewal = 0;
 	}
 	refresh_order(w);
+	if (web_management_refresh(&w->management, w->api)) {
+		shared_sessions_enable(w->api, w->management.spec.address[0] != '\0');
+		w->next_renewal = 0;
+	}
 	w->is_enabled = w->spec ? w->spec->enabled : users_exist(w->api) || has_enabled_provider(w->api);
 	if (was_enabled && !w->is_enabled)
 		users_end_sessions(w->api);
@@ -139,6 +146,8 @@ static void describe(struct api *api, struct pack *p)
 	(void)snprintf(cookie, sizeof cookie, "__Host-kedge-%.8s-%u", api->cluster, api->self);
 	pack_map(p);
 	pack_kv_str(p, "cookie", cookie);
+	*strrchr(cookie, '-') = '\0';
+	pack_kv_str(p, "shared_cookie", cookie);
 	pack_key(p, "api");
 	CHECK(method_describe(api, NULL, p, NULL) == 0);
 	pack_key(p, "kinds");
@@ -174,7 +183,8 @@ static void send_setup(void *ctx)
 		web_server_key(&stored, &own_key);
 	web_link_send(w->link, &web_setup_type,
 		      &(struct web_setup){++w->version, bin_of(&description), bin_of(w->api->ca_cert), bin_of(&w->cert),
-					  bin_of(&w->key), bin_of(&own_cert), bin_of(&own_key)});
+					  bin_of(&w->key), bin_of(&own_cert), bin_of(&own_key),
+					  bin_of(&w->management.cert), bin_of(&w->management.key)});
 	buf_free(&description);
 	buf_free(&stored);
 	buf_free(&own_key);
@@ -264,10 +274,10 @@ static void renew(struct web *w, usec_t now)
 
 /* ---- the method ---- */
 
-static void pack_certificate(const struct web *w, struct pack *out)
+static void pack_certificate(const struct web *w, const struct buf *issued, struct pack *out)
 {
 	struct buf own = own_certificate(w);
-	const struct buf *cert = own.len > 0 ? &own : &w->cert;
+	const struct buf *cert = own.len > 0 ? &own : issued;
 	char fingerprint[DIGEST_BYTES_MAX], time[32];
 	usec_t expires;
 
@@ -304,7 +314,13 @@ int method_web_show(struct api *api, const struct msgpack_object *params, struct
 			     w->version);
 	pack_kv_str(out, "problem", problem[0] ? problem : NULL);
 	pack_key(out, "certificate");
-	pack_certificate(w, out);
+	pack_certificate(w, &w->cert, out);
+	if (w->management.spec.address[0]) {
+		(void)snprintf(address, sizeof address, "%s:%u", w->management.spec.address, w->management.spec.port);
+		pack_kv_str(out, "management_address", address);
+		pack_key(out, "management_certificate");
+		pack_certificate(w, &w->management.cert, out);
+	}
 	pack_end(out);
 	return 0;
 }
@@ -324,6 +340,7 @@ bool web_step(struct web *w)
 	if (w->is_enabled && !w->is_renewing && now >= w->next_renewal)
 		renew(w, now);
 	acme_step(w->acme, now);
+	web_management_step(&w->management, w->api, now);
 	return web_link_step(w->link, w->is_enabled && w->cert.len > 0);
 }
 
@@ -377,6 +394,7 @@ struct web *web_free(struct web *w)
 	buf_free(&w->key);
 	buf_free(&w->cert);
 	buf_free(&w->order_bytes);
+	web_management_free(&w->management);
 	free(w->acme);
 	free(w->spec);
 	free(w);

@@ -81,13 +81,23 @@ static void done_cb(void *ctx, const uint8_t *response, size_t n)
 	free(p);
 }
 
+static struct pending *add_pending(struct web_gateway *g, const struct web_call *call)
+{
+	struct pending *p = xcalloc(1, sizeof *p);
+
+	*p = (struct pending){.next = g->pending, .gateway = g, .id = call->id};
+	memcpy(p->host, call->host, sizeof p->host);
+	g->pending = p;
+	g->n_pending++;
+	return p;
+}
+
 /* NULL: the call was refused. */
 static struct pending *admit(struct web_gateway *g, const struct web_call *call)
 {
 	struct unpack_progress seen = {.values_max = REQUEST_VALUES_MAX};
 	const struct method *m = method_find(call->method);
 	size_t used = 0, bytes_max = m && m->verb != VERB_READ ? FRAME_BYTES_MAX : READ_BYTES_MAX;
-	struct pending *p;
 
 	if (call->params.n > bytes_max || unpack_scan_on(&seen, call->params.p, call->params.n, &used) < 0 ||
 	    used != call->params.n) {
@@ -98,12 +108,7 @@ static struct pending *admit(struct web_gateway *g, const struct web_call *call)
 		reply_error(g, call, false, PROTO_E_TOO_MANY, "too many concurrent HTTP requests: retry");
 		return NULL;
 	}
-	p = xcalloc(1, sizeof *p);
-	*p = (struct pending){.next = g->pending, .gateway = g, .id = call->id};
-	memcpy(p->host, call->host, sizeof p->host);
-	g->pending = p;
-	g->n_pending++;
-	return p;
+	return add_pending(g, call);
 }
 
 /* ---- credentials ---- */
@@ -306,27 +311,26 @@ static void prepare_login(struct web_gateway *g, const struct web_call *call)
 	unpack_free(&u);
 }
 
-static void log_out(struct api *api, const char *secret, const char *source)
+/* CALLS_MAX does not apply: only the first logout of an existing session waits. */
+static void log_out(struct web_gateway *g, const struct web_call *call)
 {
+	char secret[USERS_SECRET_BYTES_MAX];
 	struct principal who = {0};
 
-	if (users_authenticate(api, secret, source, &who, NULL) == 0) {
-		text_fit(who.source, sizeof who.source, source);
-		audit_http_logout(api, &who);
+	if (users_authenticate(g->api, secret_of(call, secret), call->host, &who, NULL) == 0) {
+		text_fit(who.source, sizeof who.source, call->host);
+		audit_http_logout(g->api, &who);
 	}
-	users_logout(api, secret);
+	users_logout(g->api, secret, done_cb, add_pending(g, call));
 }
 
 static void serve_anonymous(struct web_gateway *g, const struct web_call *call)
 {
-	char secret[USERS_SECRET_BYTES_MAX];
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 
 	ctl_begin_result(&p);
-	if (call->operation == WEB_LOGOUT)
-		log_out(g->api, secret_of(call, secret), call->host);
-	else if (call->operation == WEB_UPLOAD_ABORT)
+	if (call->operation == WEB_UPLOAD_ABORT)
 		drop_upload(g, find_upload(g, call->upload));
 	else
 		pack_kv_bool(&p, "ready", node_lease_valid(g->api->node) && node_knows(g->api->node));
@@ -343,6 +347,8 @@ void web_gateway_call(struct web_gateway *g, const struct web_call *call)
 		exchange(g, call);
 	else if (call->operation == WEB_LOGIN)
 		(call->method[0] ? prepare_login : login)(g, call);
+	else if (call->operation == WEB_LOGOUT)
+		log_out(g, call);
 	else if (call->operation != WEB_INVOKE && call->operation != WEB_AUTHORIZE)
 		serve_anonymous(g, call);
 	else if (!authenticate(g, call, &who) || !is_authorized(g, call, &who))

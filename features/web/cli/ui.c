@@ -148,6 +148,27 @@ static int turn_on(const struct args *args, struct rpc_answer *server, struct er
 	return rc;
 }
 
+static void print_digest(const char *digest)
+{
+	for (size_t i = 0; digest[i] && digest[i + 1]; i += 2)
+		(void)printf("%c%c%s", toupper(digest[i]), toupper(digest[i + 1]), digest[i + 2] ? ":" : "\n");
+}
+
+static void print_management(const struct args *args, const struct msgpack_object *server)
+{
+	char address[ADDRESS_BYTES_MAX], digest[DIGEST_BYTES_MAX];
+
+	if (!unpack_str(unpack_key(unpack_key(server, "management_certificate"), "sha256"), digest, sizeof digest))
+		return;
+	(void)text_of(server, "management_address", address, sizeof address);
+	if (args->json) {
+		(void)printf(", \"management_url\": \"https://%s/\", \"management_sha256\": \"%s\"", address, digest);
+		return;
+	}
+	(void)printf("At the management address, https://%s/, it is:\n", address);
+	print_digest(digest);
+}
+
 static int print_link(const struct args *args, const struct msgpack_object *server, struct err *e)
 {
 	const struct msgpack_object *cert = unpack_key(server, "certificate");
@@ -163,8 +184,10 @@ static int print_link(const struct args *args, const struct msgpack_object *serv
 	if (rc < 0)
 		return rc;
 	if (args->json) {
-		(void)printf("{\"url\": \"https://%s/#code=%s\", \"expires\": \"%s\", \"sha256\": \"%s\"}\n", address,
+		(void)printf("{\"url\": \"https://%s/#code=%s\", \"expires\": \"%s\", \"sha256\": \"%s\"", address,
 			     code, expires, digest);
+		print_management(args, server);
+		(void)puts("}");
 		return 0;
 	}
 	(void)printf(
@@ -172,8 +195,8 @@ static int print_link(const struct args *args, const struct msgpack_object *serv
 		address, code,
 		flag_of(cert, "own") ? "Replace the address with a name in your certificate, or compare"
 				     : "The browser will warn. Compare");
-	for (size_t i = 0; digest[i] && digest[i + 1]; i += 2)
-		(void)printf("%c%c%s", toupper(digest[i]), toupper(digest[i + 1]), digest[i + 2] ? ":" : "\n");
+	print_digest(digest);
+	print_management(args, server);
 	return 0;
 }
 

@@ -302,6 +302,24 @@ class Logins(OidcCase):
                              ("not found", {"rules": [{"group": "a", "role": "admin", "project": "absent"}]})):
             self.assertIn(text, self.c.apply(1, json.dumps({**valid, **fields}), False).stderr)
 
+    def test_shared_sessions(self):
+        def log_in():
+            client = self.log_in(**self.code_flow("shared", "anna"))
+            return client if "." in client.headers["Cookie"] else None
+
+        self.c.apply(1, "{kind: management-address, name: default, address: 198.18.0.2}")
+        self.addCleanup(self.c.command, 1, "management-address", "rm", "default")
+        self.define("shared")
+        client = self.wait(log_in, "sessions are shared")
+        user, role, _ = self.caller(client)
+        self.assertEqual(role, "admin")
+        self.c.command(1, "login", "rm", "--user", user)
+        self.assertEqual(client.once("GET", "/v1/session").status, 401)
+        self.change("shared", **{"session-lifetime": "2s"})
+        client = self.wait(log_in, "sessions are shared")
+        self.change("shared")  # so that only the stored expiry can end it
+        self.wait(lambda: client.once("GET", "/v1/session").status == 401, "it expires")
+
     def test_rules_apply_to_open_sessions(self):
         self.change("corp")
         self.c.command(1, "web-server", "rm", "default")

@@ -210,6 +210,8 @@ class Upgrade(test_previous_release.Upgrade):
         self.install(1, harness.BUILD)
         for document in (*documents, "{kind: vpn, name: a, network: b, secret: c}"):
             self.assertIn("feature level 9", c.apply(1, document, check=False).stderr)
+        management = "{kind: management-address, name: default, address: 198.18.0.2}"
+        self.assertIn("feature level 12", c.apply(1, management, check=False).stderr)
         for node in c.nodes:
             harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "1s")
             self.install(node.number, harness.BUILD)

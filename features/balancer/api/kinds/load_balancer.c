@@ -19,7 +19,8 @@ bool balancers_exist(struct store *store)
 /* What has the address, or NULL. */
 static const char *find_user(const struct plan *plan, const char *address)
 {
-	const struct resource_key key = resource_key(BALANCER_KIND, plan->name);
+	bool is_balancer = plan->kind == &load_balancer_kind;
+	const struct resource_key key = resource_key(BALANCER_KIND, is_balancer ? plan->name : "");
 	struct nic_index *index = &plan->places->existing;
 	struct store_node nodes[NODES_MAX];
 	char text[LAN_ADDRESS_BYTES_MAX];
@@ -38,9 +39,16 @@ static const char *find_user(const struct plan *plan, const char *address)
 	for (size_t i = 0; i < index->n_observed; i++)
 		if (strstr(index->observed[i].text, text))
 			return "a VM";
-	return service_value_is_taken(plan->api, plan->places->documents, &key, "address", address)
-		       ? "another load balancer"
-		       : NULL;
+	if (service_value_is_taken(plan->api, plan->places->documents, &key, "address", address))
+		return is_balancer ? "another load balancer" : "a load balancer";
+	return is_balancer ? management_address_user(plan->api, plan->places->documents, address) : NULL;
+}
+
+int balancer_claim_address(const struct plan *plan, const char *address, struct mistake *m)
+{
+	const char *user = plan->old ? NULL : find_user(plan, address);
+
+	return user ? mistake_set(m, NULL, "%s has the address %s: choose another", user, address) : 0;
 }
 
 /* Where the same request may change the answer, the store decides. */
@@ -58,7 +66,6 @@ static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct balancer_spec *b = plan->spec;
 	struct err e = {0};
-	const char *user;
 
 	if (!may_use(plan, b->network) || !may_use(plan, b->backend_network))
 		return mistake_set(m, NULL, "project '%s' has no network '%s' (kedge network ls)",
@@ -68,8 +75,7 @@ static int validate(struct plan *plan, struct mistake *m)
 	plan->is_denied = !plan->old && apply_check_address(plan->api, plan->places, b->address, &e) < 0;
 	if (plan->is_denied)
 		return mistake_set(m, NULL, "%s", e.text);
-	user = plan->old ? NULL : find_user(plan, b->address);
-	return user ? mistake_set(m, NULL, "%s has the address %s: choose another", user, b->address) : 0;
+	return balancer_claim_address(plan, b->address, m);
 }
 
 static void pack_references(const struct plan *plan, struct pack *p)

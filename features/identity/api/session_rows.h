@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Web sessions in the cluster state. A row is named by the digest of the session's secret. Everything is [loop]. */
+#ifndef KEDGE_FEATURES_IDENTITY_API_SESSION_ROWS_H
+#define KEDGE_FEATURES_IDENTITY_API_SESSION_ROWS_H
+
+#include "agent/api/methods.h"
+#include "features/identity/auth/auth.h"
+
+#define SESSION_KIND "web-session" /* not a registered kind, so no user can read or write it */
+
+/* Pack the parameter `secret` of session.add. In a row, s->expires is by clock_cluster(). */
+void session_row_pack(const struct auth_session *s, struct pack *p);
+/* False: there is no such row. ret->identity is NULL or @room. */
+bool session_row_load(struct api *api, const char *id, struct auth_session *ret, struct identity *room);
+
+int method_session_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_session_delete(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+
+#endif
