@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The time and space of snapshots, rollbacks and clones by reflinks, compared with qcow2, and a guest's pause.
 
-usage: bench/snapshots.py [--gib N ...] [--replicas N] [--fs xfs|btrfs] [--rounds N] [--build DIR] [--json FILE]
+usage: bench/snapshots.py [--gib N ...] [--replicas N] [--fs xfs|btrfs] [--only contiguous] [--build DIR] [--json FILE]
 
 Each node has its own file system on a loop device. Times are those of whole commands. Before a rollback, 64 sectors are
 changed all over the disk. The pause is the longest random 4 KiB write while the replicas are reflinked;
@@ -144,7 +144,7 @@ def main() -> Any:
             bench = Bench(c, measure.scaled(gib << 30, PIECE))
             bench.qcow2(args.rounds)
             bench.fill(args.replicas)
-            for label in ("contiguous", "fragmented"):
+            for label in ("contiguous",) if args.only == "contiguous" else ("contiguous", "fragmented"):
                 if label == "fragmented":
                     bench.fragment()
                 c.wait_for(lambda: disks.is_whole(c, 1, "vm.root"), 600, "the replicas are in sync")
