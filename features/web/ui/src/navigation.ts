@@ -26,7 +26,7 @@ const SECTIONS = [
   section('Overview', 'overview', ['', 'Overview', 'health alerts dashboard']),
   section('VMs', 'vms', ['vms', 'VMs', 'virtual machines containers firewall snapshots'], ['vm-sets', 'VM sets', 'scale template rolling update'],
     ['ova-imports', 'Imports', 'appliance vmware']),
-  section('Nodes', 'nodes', ['nodes', 'Nodes', 'hosts drain maintenance timing'], ['node-profiles', 'Profiles', 'zones labels'],
+  section('Nodes', 'nodes', ['nodes', 'Nodes', 'hosts drain maintenance timing smart disk health'], ['node-profiles', 'Profiles', 'zones labels'],
     ['devices', 'Devices', 'usb pci gpu passthrough'], ['planning', 'Planning', 'capacity forecast balance usage cost report'],
     ['power', 'Power', 'site shutdown rolling reboot']),
   section('Storage', 'volumes', ['volumes', 'Volumes', 'disks replicas'], ['images', 'Images', 'iso upload download catalog template'],

@@ -2,6 +2,7 @@
 // The remedy of an alert. The server words it for the CLI; its commands become buttons where the UI can do the same.
 import { actionButtons, canWrite } from './actions';
 import { backUp, downloadKey } from './backup/operations';
+import { clearErrorsButton } from './disks';
 import { Child, h } from './dom';
 import { capitalize } from './format';
 import { href, pageOf } from './route';
@@ -18,7 +19,7 @@ const PAGES: [command: RegExp, segment: string, label: string][] = [
 ];
 
 /** These commands print what the page of the alert's object shows. */
-const SHOWS_OBJECT = /^(\S+ show|network ls|simulate fail)\b/;
+const SHOWS_OBJECT = /^(\S+ show|network ls|node disks(?!.* --)|simulate fail)\b/;
 
 function linkButton(label: string, address: string): Child {
   return h('a.button', { key: label, href: address }, label);
@@ -43,6 +44,7 @@ function controlFor(command: string, name: string, status: Status): Child {
 
 function shortcut({ code, object }: Alert): Child {
   if (code === 'node-down') return taskButton('replace-node', {}, { node: object });
+  if (code === 'disk-errors' || code === 'disk-failing') return clearErrorsButton(object);
   return ['vm-not-running', 'vm-address-mismatch'].includes(code) && canWrite('vm') && linkButton('Change hardware', pageOf('vm', object, 'hardware'));
 }
 
@@ -52,7 +54,7 @@ export function remedyView(alert: Alert, status: Status, page: string | undefine
   const control = (command: string): Child => controlFor(command, alert.object, status);
   // Options such as --accept-data-loss come with precautions, which must stay visible.
   const isCovered = (command: string): boolean => (!command.includes(' --') && !!control(command)) || (!!page && SHOWS_OBJECT.test(command));
-  const advice = remedy.split('; ').filter(clause => !clause.includes('`kedge ') || !commandsIn(clause).every(isCovered)).join('; ');
+  const advice = remedy.split(/; (?!--)/).filter(clause => !clause.includes('`kedge ') || !commandsIn(clause).every(isCovered)).join('; ');
   const text = (words: string): Child => h('p', {}, withCode(capitalize(words)), ' ', commandsIn(words).length === 1 && copyButton(`kedge ${commandsIn(words)[0]}`));
   return h('div.remedy', {}, advice && text(advice), h('div.actions', {},
     hasLink && page && linkButton(`Open ${alert.object}`, page), shortcut(alert), commands.map(control),

@@ -2,6 +2,7 @@
 // The list of nodes, and the page of one.
 import { actionButtons } from '../actions';
 import { charts } from '../charts';
+import { disksCard } from '../disks';
 import { Child, h } from '../dom';
 import { bytes, percent } from '../format';
 import { alertsAbout, nodeState, stateBadge } from '../health';
@@ -92,6 +93,7 @@ export function nodePage(name: string): Page {
         card('Details', null, h('div.spread', {}, details(node))),
         card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)),
         !isMember() && failureCard(name),
+        !isMember() && node.state !== 'down' && node.role !== 'witness' && disksCard(name),
         !isMember() && charts('node', name),
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status)),
         card('Events', null, eventsAbout('node', name)),
