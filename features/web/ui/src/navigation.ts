@@ -3,6 +3,7 @@
 import { site } from './api';
 import { Child } from './dom';
 import { title } from './format';
+import { isFixedPage } from './pages';
 import { query, read, versionOf } from './query';
 import { href } from './route';
 import { canRead, hasRole, isMember, state } from './state';
@@ -48,7 +49,7 @@ const SECTIONS = [
     group('Policies', ['placement-policies', 'Placement', 'admission balancing'], ['policies', 'Compliance policies']),
     group('Automation', ['sources', 'Git sources', 'gitops'], ['apply', 'Apply YAML'], ['fleet-links', 'Link to a hub']),
     group('Costs', ['price-lists', 'Prices'], ['budgets', 'Budgets']),
-    group('Cluster', ['web-servers', 'Web servers', 'https acme'])),
+    group('Cluster', ['management-addresses', 'Management address', 'floating virtual ip'], ['web-servers', 'Web servers', 'https acme'])),
 ];
 
 const LISTED = new Set(SECTIONS.flatMap(pagesOf).map(([segment]) => segment));
@@ -62,7 +63,7 @@ function isOffered([segment]: Entry): boolean {
   if (['audit', 'certificates', 'power'].includes(segment)) return hasRole('admin');
   if (['nodes', 'recovery-plans', 'fleet', 'encryption'].includes(segment)) return !isMember();
   if (segment === 'apply') return hasRole('operator', true);
-  return !kind || segment === 'projects' || canRead(kind);
+  return kind ? segment === 'projects' || canRead(kind) : isFixedPage(segment);
 }
 
 /** What the user may open. A kind that is not listed above appears under Settings, Cluster. */

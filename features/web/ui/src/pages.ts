@@ -40,6 +40,10 @@ const FIXED = new Map<string, () => Page>([
   ['fleet', fleetPage], ['power', powerPage],
 ]);
 
+export function isFixedPage(segment: string): boolean {
+  return FIXED.has(segment);
+}
+
 function pageOfKind(kind: Kind, name: string, tab: string): Page {
   const [list, object] = SPECIAL.get(kind.kind) ?? [kind.kind === 'role-grant' ? grantsPage : listPage, objectPage];
   if (name === NEW) return createPage(kind);
