@@ -29,6 +29,10 @@ return [...(dialog ?? document).querySelectorAll(selector)].find(element =>
 PREPARE_CLICK = """window.wasClicked = false;
 arguments[0].scrollIntoView({block: 'center'});
 arguments[0].addEventListener('click', () => window.wasClicked = true, {once: true});"""
+SELECT_TEXT = """const [input] = arguments;
+input.focus();
+input.select();
+return document.activeElement === input && input.selectionStart !== null;"""
 # Messages disappear after a few seconds, which a slow test could miss.
 RECORD_TOASTS = """if (!window.toasts) new MutationObserver(changes => changes.forEach(change =>
     change.addedNodes.forEach(node => window.toasts.push(node.textContent))
@@ -129,6 +133,8 @@ class Browser:
             element = self.find('[name="%s"]' % name)
             if element.tag_name == "select":
                 Select(element).select_by_visible_text(text)
+            elif text and self.script(SELECT_TEXT, element):  # a redraw for each key would cost CPU time
+                self.driver.execute_cdp_cmd("Input.insertText", {"text": text})
             else:
                 element.send_keys(Keys.CONTROL, "a", Keys.NULL, Keys.DELETE, text)
             return element.get_property("value") == text

@@ -4,6 +4,8 @@ import os
 import signal
 import subprocess
 
+import fleets
+import harness
 import test_ui
 
 SHARED_HOST = "127.0.0.100"
@@ -33,6 +35,7 @@ class OperationTasks:
         b.click("Add NIC")
         b.submit("Add", network="back")
         b.shows("NIC 1 back · 10.9.0.", "main")
+        b.shows(self.api.ok("GET", "/v1/vms/wired")["status"]["macs"][0], "main")
         b.click("Edit NIC 1")
         b.fill("network", "lan")  # unusable with loopback addresses
         b.shows("cannot start on or fail over to n1, n2, n3", "dialog")
@@ -175,8 +178,38 @@ class OperationTasks:
         template = self.spec_of("vm-sets/pool")["template"]
         self.assertEqual((template["disks"][0]["image"], template["cloud-init"]["user-data"]), ("release-1", "(kept)"))
 
+    def test_look_into_a_site_from_the_hub(self):
+        b, c = self.b, self.c
+        site = self.enterContext(harness.NoGuests(1, name="Tasks-site"))
+        site.apply(1, "{kind: vm, name: remote, memory: 64MiB, run: false, networks: []}")
+        self.assertNotIn("Fleet", b.text(".sidebar"))
+        b.click("Create")
+        b.click("Add site")
+        b.fill("name", "shop")
+        b.click("Create token")
+        token = b.wait(lambda: b.text(".secret code"), "the token")
+        self.addCleanup(c.command, 1, "fleet-site", "rm", "shop")
+        b.click("Done")
+        c.wait_for(lambda: "shop" in fleets.sites(c), 30, "the hub expects the site")
+        site.command(1, "fleet", "enrol", "--role", "operator", "-", text=token, timeout=90)
+
+        b.navigate("Fleet", "Open site shop")
+        b.shows("You are at the site shop as operator", ".banner")
+        b.navigate("VMs", "remote", "Hardware")
+        b.click("Edit memory")
+        b.submit("Save", memory="96MiB")
+        b.shows("Memory 96 MiB", "main")
+        self.assertEqual((site.vm(1, "remote")["memory_bytes"], c.vm(1, "remote")), (96 << 20, None))
+        b.navigate("Nodes", "n1")
+        b.shows(site.node(1).listen, "main")
+        self.assertIsNone(b.find("button", "Drain"))
+        site.kill_node(1)
+        b.shows("Connection to shop lost", "[data-problem=connection]")
+        b.click("Back to the hub")
+        b.shows("offline", "main table")
+
     def lend_address(self, i):
-        """Stands in for the management address, which needs a LAN. Returns a function that withdraws it."""
+        """Forwards a shared address to node @i, as a proxy would. Returns a function that withdraws it."""
         relay = subprocess.Popen(["socat", "TCP-LISTEN:%d,bind=%s,reuseaddr,fork" % (self.c.port, SHARED_HOST),
                                   "TCP:" + self.c.node(i).listen], stderr=subprocess.DEVNULL, start_new_session=True)
 

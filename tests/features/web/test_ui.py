@@ -12,6 +12,7 @@ import urllib.parse
 from selenium.webdriver.common.keys import Keys
 
 import browser
+import disks
 import harness
 import web
 
@@ -139,6 +140,21 @@ class Pages(UiCase):
         b.click("Remove now")
         b.wait(lambda: b.text("h1") == "Nodes" or b.find("dialog .danger").click(), "the removal is accepted")
         self.assertEqual([node["name"] for node in c.status()["nodes"]], ["n1"])
+
+    def test_disk_errors(self):
+        b, c = self.b, self.c
+        c.apply(1, "{kind: volume, name: rotten, size: 1MiB, replicas: 1}")
+        self.addCleanup(c.command, 1, "volume", "rm", "rotten")
+        c.wait_for(lambda: c.command(1, "volume", "verify", "rotten"), 30, "the volume is ready")
+        self.log_in()
+        with open(disks.data(c, 1, "rotten"), "r+b") as data:
+            data.write(b"rotten")
+        c.command(1, "volume", "verify", "rotten", check=False)
+        b.click("Open n1", "[data-code=disk-errors] a")
+        b.wait(lambda: re.search(r"Errors in replicas \d", b.text("main")), "the errors are counted")
+        b.click("Clear errors", "[data-code=disk-errors] button")
+        b.submit("Clear errors")
+        b.shows("Errors in replicas none", "main")
 
     def test_audit_trail(self):
         b = self.b
@@ -298,7 +314,9 @@ class Pages(UiCase):
         b.click("Advanced settings")
         b.click(selector="summary:has(#help-cloud-init)")
         b.fill("cloud-init.user-data", "#cloud-config\nhostname: seeded\n")
-        self.apply("Update VM seeded")
+        b.click("YAML")
+        b.fill("yaml", b.value("yaml").replace("128MiB", "96MiB"))
+        self.apply("memory 128MiB 96MiB")
         self.assertIn("user-data: (kept)", self.c.command(1, "get", "vm", "seeded").stdout)
 
     def test_kinds_without_pages_of_their_own(self):
@@ -318,6 +336,15 @@ class Pages(UiCase):
         b.click("Delete")
         b.click("Delete")
         b.shows("There are no secrets")
+
+        b.go("container-registries/_new")
+        b.fill("name", "unsaved")
+        b.click("New…")
+        b.submit("Create secret", name="in-place", value="text")
+        self.addCleanup(self.c.command, 1, "secret", "rm", "in-place")
+        self.assertEqual((b.value("name"), b.value("secret")), ("unsaved", "in-place"))
+        b.fill("name", "")
+        b.find("[name=secret]").send_keys(Keys.HOME)
 
         b.go("users/vera")
         b.click("Create token")
