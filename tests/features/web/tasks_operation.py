@@ -205,6 +205,8 @@ class OperationTasks:
         self.assertIsNone(b.find("button", "Drain"))
         site.kill_node(1)
         b.shows("Connection to shop lost", "[data-problem=connection]")
+        b.driver.refresh()
+        b.shows("Not connected", "h1")
         b.click("Back to the hub")
         b.shows("offline", "main table")
 

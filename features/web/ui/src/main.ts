@@ -9,7 +9,7 @@ import { uploads } from './pages/images';
 import { setTheme } from './preferences';
 import { Page, segmentsOf } from './route';
 import { openSearch } from './search';
-import { documentTitle, hubLink, shell } from './shell';
+import { connectingView, documentTitle, shell } from './shell';
 import { resume, state } from './state';
 import { hasOpenWizard, wizardsView } from './wizards';
 
@@ -30,7 +30,7 @@ function view(): Child {
     document.title = 'Log in · Kedge';
     return loginView();
   }
-  if (!session || !status) return h('main.login', {}, h('p.soft', { role: 'status' }, state.notice || 'Connecting…', ' ', hubLink()));
+  if (!session || !status) return connectingView();
   if (pageUser !== `${session.user} ${session.role}`) closePage();
   pageUser = `${session.user} ${session.role}`;
   if (!page) pagesOpened++;

@@ -2,7 +2,7 @@
 // The frame around every page: top bar, navigation, and banners for a lost connection or quorum, and for power operations.
 import { site } from './api';
 import { Child, h, VNode } from './dom';
-import { moment } from './format';
+import { capitalize, moment } from './format';
 import { clusterState, sectionOf } from './health';
 import { accountMenu, createMenu } from './menus';
 import { contains, firstOf, isHub, pagesOf, Section, sections } from './navigation';
@@ -11,7 +11,7 @@ import { href } from './route';
 import { openSearch } from './search';
 import { state } from './state';
 import { Session, Status } from './types';
-import { badge, button, icon, joined, withCode } from './widgets';
+import { badge, button, icon, joined, note, withCode } from './widgets';
 
 let isMenuOpen = false;
 
@@ -43,8 +43,14 @@ function powerBanner({ power }: Status): Child {
     h('b', {}, power.operation === 'shutdown' ? 'Site shutdown: ' : 'Reboot: '), withCode(power.text));
 }
 
-export function hubLink(): Child {
+function hubLink(): Child {
   return site && h('a', { href: location.pathname + href('fleet') }, 'Back to the hub');
+}
+
+/** Shown until the first status arrives. */
+export function connectingView(): VNode {
+  return h('main.login', {}, !state.notice ? h('p.soft', { role: 'status' }, 'Connecting…')
+    : h('div.card', {}, h('h1', {}, 'Not connected'), note('bad', capitalize(state.notice)), h('p.soft', {}, 'This page keeps trying. ', hubLink())));
 }
 
 function siteBanner({ role }: Session): Child {

@@ -120,7 +120,7 @@ function editNic(subject: Subject, nic?: Doc): void {
     title: nic ? `NIC of ${subject.name}` : `Add a NIC to ${subject.name}`, confirm: nic ? 'Save' : 'Add', initial: nic, required: ['network'],
     text: ({ network }) => availabilityNote(network),
     fields: () => pick(subject.kind.schema.properties?.networks, {
-      network: { description: 'lan is the nodes’ own network' },
+      network: { description: 'the nodes’ own network is called lan' },
       address: { title: 'IP address', description: 'the only address that the guest may use' },
       mac: { title: 'MAC address', description: '', 'x-kedge-computed': true },
       unplugged: {},
