@@ -120,7 +120,12 @@ class GuestTasks:
         b, c = self.b, self.c
         source, target = self.run_guest("mover")
         boot = c.console("mover", source)[-1].boot
-        b.go("vms/mover/console")
+        with open(c.node(source).console_log("mover"), "ab+", buffering=0) as log:
+            log.write(b"\x1b[6n")
+            b.go("vms/mover/console")
+            b.shows("count=", ".console")
+            self.guest_reads("mover", source, "ttyS0", "first", self.type_keys)
+            self.assertNotRegex(log.read(), rb"\d+;\d+R", "an old query for the cursor's position is not answered")
         b.click("Move")
         self.assertEqual(b.wait(lambda: b.texts("[name=to] option"), "the nodes"), ["Automatic", "n1", "n%d" % target])
         b.submit("Move", to="n%d" % target)

@@ -14,6 +14,8 @@ const INPUT_BYTES_MAX = 1024; // per frame
 const KEY_INTERVAL_MS = 30; // an emulated keyboard has a small buffer
 const FONT = '"DejaVu Sans Mono", Menlo, Consolas, "Liberation Mono", monospace';
 const DISCONNECTED = 'The console was disconnected.';
+/** Requests for the terminal's status or type. An answer to a replayed one would be typed at the guest's prompt. */
+const QUERIES = /\x1b\[[?>]?\d*[nc]/g;
 const KEYSYM_SHIFT = 0xffe1;
 const KEYSYMS: Record<string, number> = { '\n': 0xff0d, '\t': 0xff09 };
 
@@ -160,12 +162,16 @@ export class SerialConsole extends Console {
   protected connect(): void {
     const socket = this.socket = this.openSocket('console');
     const decoder = new TextDecoder();
+    let isReplay = true;
     socket.onopen = () => {
       this.terminal?.reset(); // a new stream repeats the last lines
       this.connected();
     };
     socket.onmessage = ({ data }: MessageEvent<unknown>) => {
-      if (data instanceof ArrayBuffer) this.terminal?.write(decoder.decode(data, { stream: true }));
+      if (!(data instanceof ArrayBuffer)) return;
+      const text = decoder.decode(data, { stream: true });
+      this.terminal?.write(isReplay ? text.replace(QUERIES, '') : text);
+      isReplay = false;
     };
     socket.onclose = () => this.closed();
   }
