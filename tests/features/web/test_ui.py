@@ -340,6 +340,7 @@ class Pages(UiCase):
         b.go("container-registries/_new")
         b.fill("name", "unsaved")
         b.click("New…")
+        b.shows("Value", ".wizard")
         b.submit("Create secret", name="in-place", value="text")
         self.addCleanup(self.c.command, 1, "secret", "rm", "in-place")
         self.assertEqual((b.value("name"), b.value("secret")), ("unsaved", "in-place"))

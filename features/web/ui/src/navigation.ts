@@ -49,7 +49,7 @@ const SECTIONS = [
     group('Policies', ['placement-policies', 'Placement', 'admission balancing'], ['policies', 'Compliance policies']),
     group('Automation', ['sources', 'Git sources', 'gitops'], ['apply', 'Apply YAML'], ['fleet-links', 'Link to a hub']),
     group('Costs', ['price-lists', 'Prices'], ['budgets', 'Budgets']),
-    group('Cluster', ['management-addresses', 'Management address', 'floating virtual ip'], ['web-servers', 'Web servers', 'https acme'])),
+    group('Cluster', ['management-addresses', 'Management address', 'floating virtual ip vip'], ['web-servers', 'Web servers', 'https acme'])),
 ];
 
 const LISTED = new Set(SECTIONS.flatMap(pagesOf).map(([segment]) => segment));

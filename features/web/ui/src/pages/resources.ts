@@ -148,7 +148,8 @@ export function singletonPage(kind: Kind): Page {
   const content = ([object]: Resource[]): Child => {
     if (!canWrite(kind.kind)) return object ? details(kind, object) : h('section.card', {}, empty('This is not configured.'));
     if (!editor || (existed !== !!object && !editor.isDirty())) [editor, existed] = [new Editor(kind, object?.name), !!object];
-    return h('section.card', {}, editor.view());
+    const status = Object.entries(object?.status ?? {}).map(([name, value]): [string, Child] => [title(name), withLocalTimes(plainText(value))]);
+    return [status.length > 0 && card('Status', null, facts(status)), h('section.card', {}, editor.view())];
   };
   return {
     title: title(kind.kind),
@@ -158,7 +159,7 @@ export function singletonPage(kind: Kind): Page {
       return [
         heading({
           title: title(kind.kind), lead: `${capitalize(kind.description)}.`, mark: all.data && (object ? healthView(object) : badge('off', 'not configured')),
-          actions: object && [h('a.button', { href: pageOf(kind.kind, object.name) }, 'Status'), deleteButton(kind.kind, object.name)],
+          actions: object && [h('a.button', { href: pageOf(kind.kind, object.name) }, 'Details'), deleteButton(kind.kind, object.name)],
         }),
         loaded(all, content),
       ];
