@@ -2,6 +2,7 @@
 set(KEDGE_FEATURES
   metrics
   disks
+  links
   planning
   backup
   audit

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Replaces a voter that is dead or leaving by a standby (docs/internals/members.md, M23). The standby is promoted
- * first, and the surplus voter is demoted afterwards; any leader can continue from either step. */
+ * Replaces a voter that is dead, leaving or in a crowded zone by a standby (docs/internals/members.md, M23). The
+ * standby is promoted first, and the surplus voter is demoted afterwards; any leader can continue from either step. */
 #include "agent/node/node_internal.h"
+#include "proto/resource/kinds/node_profile.h"
+#include "proto/resource/kinds/placement_policy.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,11 +64,17 @@ static bool has_left(const struct node *n, const struct store_node *row)
 }
 
 struct voters {
+	node_set_t all;
 	unsigned count, linked;
 	const struct store_node *outgoing; /* is dead or has left */
 	const struct store_node *spare;    /* the best one to demote if none is outgoing */
 	const struct store_node *standby;  /* could vote */
 };
+
+static int voters_in_zone(const struct node *n, const struct voters *v, const struct store_node *row)
+{
+	return __builtin_popcountll(v->all & node_zone(n, row->node));
+}
 
 static void count_voter(struct node *n, const struct store_node *row, struct voters *v)
 {
@@ -76,7 +84,9 @@ static void count_voter(struct node *n, const struct store_node *row, struct vot
 	v->linked += is_linked(n, row->node);
 	if (has_left(n, row) || (!v->outgoing && is_dead(n, row->node)))
 		v->outgoing = row;
-	if (row->node != n->config.self && (!v->spare || !stays))
+	if (row->node != n->config.self &&
+	    (!v->spare || !stays ||
+	     (may_vote(n, v->spare->node) && voters_in_zone(n, v, row) > voters_in_zone(n, v, v->spare))))
 		v->spare = row;
 }
 
@@ -84,12 +94,16 @@ static struct voters survey(struct node *n, const struct consensus_view *raft)
 {
 	struct voters v = {0};
 
+	for (size_t i = 0; i < raft->n_members; i++)
+		if (raft->members[i].role == CONSENSUS_VOTER)
+			v.all |= node_set_of(raft->members[i].node);
 	for (size_t i = 0; i < raft->n_members; i++) {
 		const struct store_node *row = row_of(n, raft->members[i].node);
 
 		if (row && raft->members[i].role == CONSENSUS_VOTER)
 			count_voter(n, row, &v);
-		else if (row && raft->members[i].role == CONSENSUS_STANDBY && !v.standby && may_vote(n, row->node))
+		else if (row && raft->members[i].role == CONSENSUS_STANDBY && may_vote(n, row->node) &&
+			 (!v.standby || voters_in_zone(n, &v, row) < voters_in_zone(n, &v, v.standby)))
 			v.standby = row;
 	}
 	return v;
@@ -111,7 +125,7 @@ static void log_demotion(struct node *n, const struct store_node *row)
 
 	memcpy(event.name, row->name, sizeof event.name);
 	(void)snprintf(event.text, sizeof event.text, "is no longer a voter%s",
-		       row->leaving ? "" : "; a standby took its place");
+		       row->leaving || is_linked(n, row->node) ? "" : "; a standby took its place");
 	command_begin(&head, &entry);
 	message_encode(&command_node_event_type, &event, &entry);
 	(void)!consensus_propose(n->config.consensus, entry.data, entry.len, logged_cb, NULL);
@@ -128,15 +142,28 @@ static bool demote(struct node *n, const struct voters *v, const struct store_no
 	return true;
 }
 
+static unsigned voters_wanted(const struct node *n)
+{
+	unsigned by_policy = n->rules.policy->voters;
+
+	return by_policy > n->config.voters_max && n->n_nodes >= by_policy ? by_policy : n->config.voters_max;
+}
+
+static bool would_spread(const struct node *n, const struct voters *v)
+{
+	return v->spare && v->linked == v->count && store_level(n->config.store) >= FEATURE_LINKS &&
+	       voters_in_zone(n, v, v->spare) > voters_in_zone(n, v, v->standby) + 1;
+}
+
 static bool replace_voter(struct node *n, const struct consensus_view *raft)
 {
 	struct voters v = survey(n, raft);
 
 	if (v.outgoing && v.outgoing->node == n->config.self)
 		return false; /* its drain passes the leadership on */
-	if (v.count > n->config.voters_max)
+	if (v.count > voters_wanted(n))
 		return v.spare && demote(n, &v, v.outgoing ? v.outgoing : v.spare);
-	if (v.outgoing && v.standby)
+	if (v.standby && (v.outgoing || v.count < voters_wanted(n) || would_spread(n, &v)))
 		return consensus_set_voter(n->config.consensus, v.standby->node, true);
 	return v.outgoing && v.outgoing->leaving && demote(n, &v, v.outgoing);
 }

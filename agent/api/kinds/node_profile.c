@@ -1,13 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for node profiles. */
+#include "agent/api/controller.h"
 #include "agent/api/kinds.h"
 #include "agent/api/placement.h"
 #include "agent/node/profiles.h"
 
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
+	node_id_t node = method_find_node(api, name);
+	const struct msgpack_object *paths = controller_report(api, node, "links", "paths");
+
 	pack_map(p);
-	pack_kv_bool(p, "node_exists", method_find_node(api, name) != 0);
+	pack_kv_bool(p, "node_exists", node != 0);
+	if (paths) {
+		pack_key(p, "paths");
+		pack_copy(p, paths);
+	}
 	pack_end(p);
 }
 

@@ -5,6 +5,14 @@
 
 #include "proto/resource/spec.h"
 
+#define FEATURE_LINKS  12
+#define NODE_LINKS_MAX 4
+
+struct node_link_spec {
+	uint64_t said;
+	char interface[16];
+};
+
 struct node_profile_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX];
@@ -12,6 +20,8 @@ struct node_profile_spec {
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
+	uint32_t n_links;
+	struct node_link_spec links[NODE_LINKS_MAX];
 };
 
 #endif

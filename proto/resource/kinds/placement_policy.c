@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of the placement policy. */
 #include "proto/resource/kinds/placement_policy.h"
+#include "proto/resource/kinds/node_profile.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
@@ -38,6 +39,8 @@ static const struct field fields[] = {
 	 U32(max_temperature), .min = 40, .max = 150, .preset = "90", .in_specs = true, .level = FEATURE_BALANCING},
 	{"description", "free-form text", TEXT(description), .in_specs = true, .example = "required by the SLA"},
 	{"labels", "for filtering lists", MAP(labels), .in_specs = true, .example = "{shop: 12}"},
+	{"voters", "3, or 5 so that two nodes may fail at once; 5 takes effect with five or more nodes", U32(voters),
+	 .min = 3, .max = 5, .preset = "3", .in_specs = true, .level = FEATURE_LINKS},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
@@ -47,6 +50,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (strcmp(policy->name, PLACEMENT_POLICY_NAME) != 0)
 		return mistake_set(m, unpack_key(root, "name"),
 				   "a cluster has one placement policy: name it " PLACEMENT_POLICY_NAME);
+	if (policy->voters == 4)
+		return mistake_set(m, unpack_key(root, "voters"), "voters must be 3 or 5");
 	return 0;
 }
 

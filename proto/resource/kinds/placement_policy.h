@@ -12,7 +12,7 @@ struct placement_policy_spec {
 	char name[NAME_BYTES_MAX];
 	char admission[8];
 	bool spread_replicas;
-	uint32_t flap_limit;
+	uint32_t flap_limit, voters;
 	usec_t flap_period;
 	char balancing[12], balance_strategy[8];
 	uint32_t balance_threshold, balance_tolerance, max_temperature;

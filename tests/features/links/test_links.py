@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Direct cables beside the switch under a writing guest; five voters, and voters in different zones."""
+import itertools
+import json
+import re
+import subprocess
+import unittest
+
+import disks
+import harness
+
+VM, VOLUME = "till", "till.root"
+NODES = (1, 2, 3)
+DROP = "table ip silent { chain i { type filter hook input priority 0; iifname to%d %s drop; }; }"
+
+
+class Cables(harness.ClusterCase):
+    namespaces = True
+
+    def inside(self, node, *argv):
+        return subprocess.check_output(self.c.node(node).inside(list(argv)), text=True)
+
+    def way(self, node, peer):
+        return json.loads(self.inside(node, "ip", "-j", "route", "get", self.c.node(peer).host))[0]["dev"]
+
+    def problems(self):
+        return " ".join(alert["text"] for alert in self.c.status()["alerts"] if alert["code"] == "path-lost")
+
+    def wait_healthy(self):
+        def is_healthy(node):
+            paths = self.c.kedge(1, "node-profile", "show", "n%d" % node)["status"].get("paths", [])
+            return [(p["state"], p["in_use"]) for p in paths] == [("up", True), ("up", False)] * 2
+        self.c.wait_for(lambda: all(map(is_healthy, NODES)) and not self.problems(), 60, "all paths work", poll=0.5)
+        for node, peer in itertools.permutations(NODES, 2):
+            self.c.wait_for(lambda: self.way(node, peer) == "to%d" % peer, 30, "the cable is used")
+
+    def expirations(self):
+        pattern = r'kedge_node_lease_expirations_total{node="n%d"} (\d+)'
+        return [self.c.wait_for(lambda: re.findall(pattern % node, self.c.command(node, "metrics").stdout), 30,
+                                "it has metrics") for node in NODES]
+
+    def switch(self, state):
+        for node in NODES:
+            harness.ip("-n", self.c.hub, "link", "set", "p%d" % node, state)
+
+    def connect(self):
+        for a, b in itertools.combinations(NODES, 2):
+            harness.ip("-n", self.c.node(a).namespace, "link", "add", "to%d" % b, "type", "veth",
+                       "peer", "name", "to%d" % a, "netns", self.c.node(b).namespace)
+        for node in NODES:
+            self.inside(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=%d" % (node - 1))
+            links = ",".join("to%d" % peer for peer in NODES if peer != node)
+            self.c.wait_for(lambda: self.c.command(1, "node-profile", "create", "n%d" % node, "links=" + links), 30,
+                            "the profile is accepted")
+        self.wait_healthy()
+
+    def test_one_path_fails_at_a_time(self):
+        c = self.c
+        self.connect()
+        c.create(VM, extra="disks: [{name: root, size: 8MiB, replicas: 3}]\n")
+        owner = c.wait_for(lambda: c.runs_on(VM), 120, "the guest runs")
+        c.wait_for(lambda: disks.is_whole(c, 1, VOLUME) and disks.last_written(c, VM, owner), 60, "it writes")
+        peer, before = owner % 3 + 1, self.expirations()
+        cable = ("ip", "link", "set", "to%d" % owner)
+        undrop = ("nft", "delete table ip silent")
+
+        def survives(words):
+            c.wait_for(lambda: words in self.problems(), 30, words, poll=0.5)
+            written = disks.last_written(c, VM, owner)
+            c.wait_for(lambda: disks.last_written(c, VM, owner) > written and disks.is_whole(c, 1, VOLUME), 30,
+                       "the guest writes to all replicas")
+
+        self.switch("down")
+        survives("are lost on the LAN")
+        self.switch("up")
+        for fault, repair in (((*cable, "down"), (*cable, "up")), (("nft", DROP % (owner, "")), undrop),
+                              (("nft", DROP % (owner, "meta length gt 1400")), undrop)):
+            self.wait_healthy()
+            self.inside(peer, *fault)
+            survives("node n%d: only the LAN reaches n%d" % (owner, peer))
+            self.assertEqual(self.way(owner, peer), "eth0")
+            self.inside(peer, *repair)
+        self.wait_healthy()
+        self.assertEqual(self.expirations(), before)
+        c.delete(VM)
+
+        self.switch("down")  # a power cut that the switch does not survive
+        for node in NODES:
+            c.kill_node(node)
+            self.inside(node, "ip", "route", "flush", "proto", "74")
+        for node in NODES:
+            c.start(node)
+        c.wait_formed()
+        self.switch("up")
+        self.wait_healthy()
+        c.command(1, "node-profile", "set", "n1", "links=to2,absent")
+        c.wait_for(lambda: "absent does not exist" in self.problems(), 30, "the mistake is reported", poll=0.5)
+        c.command(1, "node-profile", "rm", "n1", "n2", "n3")
+        for node, peer in itertools.permutations(NODES, 2):
+            c.wait_for(lambda: self.way(node, peer) == "eth0", 30, "the route is removed")
+
+
+class WithStandbys(harness.NoGuests):
+    def is_formed(self, i=1):
+        nodes = self.status(i)["nodes"]
+        return [node["state"] for node in nodes] == ["up"] * 5 and sum(n["role"] == "standby" for n in nodes) == 2
+
+
+class Voters(unittest.TestCase):
+    def test_zones_and_five_voters(self):
+        c = self.enterContext(WithStandbys(5, name="voters"))
+        c.wait_formed()
+
+        def voters(node=1):
+            return {n["name"] for n in c.status(node)["nodes"] if n["role"] in ("voter", "leader")}
+
+        crowded = voters()
+        c.apply(1, "---\n".join("{kind: node-profile, name: %s, zone: a}\n" % name for name in crowded))
+        c.wait_for(lambda: (len(voters()), len(voters() & crowded)) == (3, 1), 60, "they are spread", poll=0.5)
+        c.command(1, "placement-policy", "create", "default", "voters=5")
+        c.wait_for(lambda: len(voters()) == 5, 60, "all vote", poll=0.5)
+        c.command(1, "placement-policy", "set", "default", "description=committed")
+        leader = c.leader()
+        dead = (leader, leader % 5 + 1)
+        for node in dead:
+            c.kill_node(node)
+        survivor = dead[1] % 5 + 1
+        c.command(survivor, "placement-policy", "set", "default", "voters=3")
+        alive = {node.name for node in c.nodes if node.number not in dead}
+        c.wait_for(lambda: voters(survivor) == alive, 60, "the dead ones lose their votes", poll=0.5)
+
+
+if __name__ == "__main__":
+    harness.main()
