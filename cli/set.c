@@ -117,12 +117,18 @@ static json_t *descend(const struct field *f, json_t *object, char **path)
 /* This keeps a secret out of the process list and the shell's history. */
 static int read_value(const struct field *f, struct buf *ret, struct err *e)
 {
-	const char *typed = f->is_secret && isatty(STDIN_FILENO) ? getpass("Value: ") : NULL;
+	static const struct field *reader; /* it gets the same value for each of several objects */
+	static struct buf input;
+	const char *typed = !reader && f->is_secret && isatty(STDIN_FILENO) ? getpass("Value: ") : NULL;
 
 	if (typed)
-		buf_printf(ret, "%s", typed);
-	else
-		ret->len = fread(buf_reserve(ret, FIELD_LINES_BYTES_MAX + 2), 1, FIELD_LINES_BYTES_MAX + 2, stdin);
+		buf_printf(&input, "%s", typed);
+	else if (!reader)
+		input.len = fread(buf_reserve(&input, FIELD_LINES_BYTES_MAX + 2), 1, FIELD_LINES_BYTES_MAX + 2, stdin);
+	else if (reader != f)
+		return err_set(e, PROTO_E_INVALID, "only one field can be read from standard input");
+	reader = f;
+	buf_append(ret, input.data, input.len);
 	buf_append(ret, "", 1);
 	if (ret->len == 1 || strlen((char *)ret->data) + 1 < ret->len || text_mistake((char *)ret->data))
 		return err_set(e, PROTO_E_INVALID, "standard input is empty, or is not text");

@@ -28,6 +28,14 @@ static void expand(const struct field *f, json_t *list)
 	}
 }
 
+/* As from an unset shell variable. Without its ports, a rule would allow all. */
+static bool is_empty_assignment(const char *word)
+{
+	const char *sign = strchr(word, '=');
+
+	return sign && sign[strspn(sign, "= ")] == '\0';
+}
+
 /* The item that the words after the VM's name describe, as the only one of @ret. */
 static int describe(const struct args *args, const struct field *f, json_t *ret, struct err *e)
 {
@@ -41,17 +49,51 @@ static int describe(const struct args *args, const struct field *f, json_t *ret,
 	if (args->size)
 		(void)json_object_set_new(item, "size", json_string(args->size));
 	for (size_t i = 2 + is_named; i < args->n_words && rc == 0; i++)
-		rc = set_assign(f->of, item, args->words[i], e);
+		rc = is_empty_assignment(args->words[i])
+			     ? err_set(e, PROTO_E_INVALID, "%.60s has no value", args->words[i])
+			     : set_assign(f->of, item, args->words[i], e);
 	expand(f, ret);
 	return rc == 0 && json_object_size(item) == 0 ? err_set(e, PROTO_E_INVALID, "a value is missing") : rc;
 }
 
-static bool has_all(const json_t *item, json_t *wanted)
+/* Without a suffix that changes nothing. */
+static size_t significant_length(const char *text)
 {
+	const char *suffix = strrchr(text, '/');
+	bool is_default =
+		suffix && (strcmp(suffix, "/tcp") == 0 || strcmp(suffix, strchr(text, ':') ? "/128" : "/32") == 0);
+
+	return is_default ? (size_t)(suffix - text) : strlen(text);
+}
+
+/* Does @value have all that @wanted states? Lists are equal in any order. */
+static bool has_all(json_t *value, json_t *wanted)
+{
+	const char *a = json_string_value(value), *b = json_string_value(wanted);
+
+	if (b)
+		return a && significant_length(a) == significant_length(b) &&
+		       strncasecmp(a, b, significant_length(a)) == 0;
 	for (void *at = json_object_iter(wanted); at; at = json_object_iter_next(wanted, at))
-		if (!json_equal(json_object_get(item, json_object_iter_key(at)), json_object_iter_value(at)))
+		if (!has_all(json_object_get(value, json_object_iter_key(at)), json_object_iter_value(at)))
 			return false;
-	return true;
+	for (size_t i = 0, k; i < json_array_size(wanted); i++) {
+		for (k = 0; k < json_array_size(value) && !has_all(json_array_get(value, k), json_array_get(wanted, i));
+		     k++)
+			;
+		if (k == json_array_size(value))
+			return false;
+	}
+	return json_array_size(value) == json_array_size(wanted);
+}
+
+/* A second NIC in a network is another one, but a second equal rule is not. */
+static void add_item(const struct items *items, json_t *item)
+{
+	for (size_t i = 0; i < json_array_size(items->list) && strcmp(items->command, "firewall") == 0; i++)
+		if (has_all(json_array_get(items->list, i), item) && has_all(item, json_array_get(items->list, i)))
+			return;
+	(void)json_array_append(items->list, item);
 }
 
 static int remove_item(const struct args *args, const struct items *items, json_t *wanted, struct err *e)
@@ -99,7 +141,7 @@ static int change(const struct args *args, const struct items *items, struct err
 	int rc = describe(args, items->field, described, e);
 
 	if (rc == 0 && strcmp(args->words[0], "add") == 0)
-		(void)json_array_extend(items->list, described);
+		add_item(items, json_array_get(described, 0));
 	else if (rc == 0)
 		rc = remove_item(args, items, json_array_get(described, 0), e);
 	warn_of_default(before, items->list, "from", "inbound");

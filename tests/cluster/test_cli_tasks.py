@@ -51,6 +51,7 @@ class Tasks(test_cli.Case):
         self.do("secret create token value=-", text="hunter2\n")
         self.do("secret set token description=kept")
         self.assertIn("unchanged", self.do("secret set token value=hunter2"))
+        self.do("secret set token token value=-", text="for both")
         self.do("secret set token value=-", code=INVALID)
         self.assertNotIn("hunter2", self.do("secret create value=hunter2", code=INVALID))
 
@@ -68,6 +69,8 @@ class Tasks(test_cli.Case):
         self.assertEqual([nic["slot"] for nic in self.items("nic", "web")], [2], "it keeps its slot and address")
         self.do("vm firewall add web from=any ports=443")
         self.do("vm firewall add web from=any ports=22,53/udp")
+        self.assertIn("unchanged", self.do("vm firewall add web ports=53/udp,22/tcp from=any"))
+        self.do("vm firewall add web from=any ports=", code=INVALID)
         self.do("vm firewall rm web ports=80", code=NOT_FOUND)
         self.do("vm firewall rm web from=", code=INVALID)
         self.do("vm firewall rm web from=any ports=443")
