@@ -147,8 +147,8 @@ struct vol_checksums {
 struct vol_health {
 	uint32_t errors;
 	usec_t fastest_sync;
-	uint32_t counted[32]; /* 1 + the last bad blocks, which count only once however often they are read */
-	unsigned n_counted;
+	uint32_t bad[64]; /* blocks, which count only once until they are repaired */
+	unsigned n_bad;
 };
 
 struct vol {
@@ -341,7 +341,8 @@ void meta_grow(struct vol *v, usec_t now); /* if it is to: see struct volume_row
 void loss_begin(struct engine *g);     /* with the folder's lock */
 void loss_look(struct engine *g);      /* [worker] before a replica is opened; the first one looks, others wait */
 void loss_end(const struct engine *g); /* all is closed */
-void loss_say(struct vol *v, const struct volume_io *io, int rc); /* @io failed: log and count it */
+void loss_say(struct vol *v, const struct volume_io *io, int rc);          /* @io failed: into the log */
+void loss_count(struct vol_health *h, const struct volume_io *io, int rc); /* @io has ended */
 
 /* engine_room.c: is there room for @io? Else done(v, io, -ENOSPC) follows */
 bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, struct volume_io *io, int rc));

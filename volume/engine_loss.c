@@ -44,22 +44,28 @@ void loss_end(const struct engine *g)
 }
 
 /* The last replica repeats its writes until there is room, each of them: that would fill the disk with its log. */
-/* Every repair, scrub and comparison hashes the block. */
-static void count_bad_block(struct vol_health *h, uint32_t block)
+/* Every repair, scrub and comparison hashes the block. A full list is more than enough to condemn the disk. */
+void loss_count(struct vol_health *h, const struct volume_io *io, int rc)
 {
-	for (size_t i = 0; i < ARRAY_LEN(h->counted); i++)
-		if (h->counted[i] == block + 1)
-			return;
-	h->counted[h->n_counted++ % ARRAY_LEN(h->counted)] = block + 1;
-	h->errors++;
+	uint32_t block = (uint32_t)(io->offset / VOLUME_BLOCK_BYTES);
+	unsigned i = 0;
+
+	if (io->kind != VOLUME_IO_HASH && !(io->is_copy && rc == 0))
+		return;
+	while (i < h->n_bad && h->bad[i] != block)
+		i++;
+	if (rc == 0 && i < h->n_bad) {
+		h->bad[i] = h->bad[--h->n_bad];
+	} else if (rc < 0 && i == h->n_bad && i < ARRAY_LEN(h->bad)) {
+		h->bad[h->n_bad++] = block;
+		h->errors++;
+	}
 }
 
 void loss_say(struct vol *v, const struct volume_io *io, int rc)
 {
 	usec_t now = clock_boottime();
 
-	if (io->kind == VOLUME_IO_HASH && rc != -ENOMEM)
-		count_bad_block(&v->health, (uint32_t)(io->offset / VOLUME_BLOCK_BYTES));
 	if (now < v->next_loss)
 		return;
 	v->next_loss = now + SAY_EVERY;

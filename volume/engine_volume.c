@@ -53,6 +53,7 @@ static void io_done(void *ctx, struct volume_io *io, int rc)
 	room_io_done(v, io);
 	if (rc < 0)
 		loss_say(v, io, rc);
+	loss_count(&v->health, io, rc);
 	volume_core_io_done(v->core, io, rc);
 }
 

@@ -5,6 +5,7 @@
 set -eu
 
 readonly ASLEEP=3 # smartctl has no other use for this combination of status bits
+readonly VERDICT=json.smart_status.passed
 
 cd "$1"
 for device in /sys/block/*/device; do
@@ -16,7 +17,11 @@ for device in /sys/block/*/device; do
 	fi
 	status=0
 	timeout 60 smartctl --json=g --nocheck="standby,$ASLEEP" --info --health --attributes "/dev/$name" >.new || status=$?
-	[ "$status" -eq "$ASLEEP" ] || mv .new "$name"
+	[ "$status" -ne "$ASLEEP" ] || continue
+	if ! grep -q "$VERDICT" .new && grep -qs "$VERDICT" "$name"; then # the last verdict stays
+		{ grep -v kedge_silent "$name" && echo 'json.kedge_silent = true;'; } >.new
+	fi
+	mv .new "$name"
 done
 cat /proc/uptime >.new
 mv .new .checked

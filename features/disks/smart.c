@@ -105,6 +105,8 @@ void disk_read_smart(const char *text, struct disk_device *device)
 		disk_judge(device, DISK_FAILED, "fails its SMART health check");
 	else if (*passed == 't')
 		disk_judge(device, DISK_OK, "%s", "");
+	if (*value_of(text, "kedge_silent"))
+		disk_judge(device, DISK_WARNING, "no longer answers SMART queries");
 	if (pending > 0)
 		disk_judge(device, DISK_WARNING, "has unreadable sectors (%lld)", (long long)pending);
 	if (wear >= WORN_PERCENT)

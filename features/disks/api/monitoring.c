@@ -26,7 +26,8 @@ const struct alert_type disks_alerts[] = {
 		    .remedy = REPLACE},
 	[WARNING] = {.code = "disk-warning",
 		     .severity = ALERT_WARNING,
-		     .cause = "A disk reports unreadable sectors, an extreme temperature, or 90% of its rated writes.",
+		     .cause = "A disk reports unreadable sectors, an extreme temperature, or 90% of its rated writes, "
+			      "or has stopped reporting.",
 		     .remedy = "check its cooling, or plan to " REPLACE},
 	[DEGRADED] = {.code = "raid-degraded",
 		      .severity = ALERT_WARNING,

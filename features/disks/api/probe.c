@@ -4,11 +4,15 @@
 #include "agent/service/service.h"
 #include "features/disks/api/disks.h"
 
+#include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <uv.h>
 
+#define ERRORS_FILE    "volumes/.errors"
 #define DAY_SECONDS    (24LL * 60 * 60)
 #define FORGET_SECONDS (45 * DAY_SECONDS) /* without an error; a scrub has run by then */
 #define FAILING_ERRORS 32
@@ -33,42 +37,68 @@ struct probe {
 
 /* ---- on a worker ---- */
 
-/* The results are untouched without the file. */
-static void read_numbers(const char *path, uint64_t *ret_first, uint64_t *ret_second)
+/* Zeroes without the file. */
+static void read_numbers(const char *dir, const char *name, uint64_t *ret, size_t n)
 {
+	char path[PATH_BYTES_MAX + 32], *rest;
 	struct buf text = {0};
-	char *rest;
 
-	if (file_read(path, NAME_BYTES_MAX, &text, NULL) == 0) {
-		buf_append(&text, "", 1);
-		*ret_first = strtoull((char *)text.data, &rest, 10);
-		*ret_second = strtoull(rest, NULL, 10);
-	}
+	(void)snprintf(path, sizeof path, "%s/%s", dir, name);
+	if (file_read(path, REASON_BYTES_MAX, &text, NULL) < 0)
+		text.len = 0;
+	buf_append(&text, "", 1);
+	rest = (char *)text.data;
+	for (size_t i = 0; i < n; i++)
+		ret[i] = strtoull(rest, &rest, 10);
 	buf_free(&text);
 }
 
 static usec_t smart_checked_at(const char *dir)
 {
-	char path[PATH_BYTES_MAX + 32];
-	uint64_t seconds = 0, unused;
+	uint64_t seconds = 0;
 
-	(void)snprintf(path, sizeof path, "%s/.checked", dir);
-	read_numbers(path, &seconds, &unused);
+	read_numbers(dir, ".checked", &seconds, 1);
 	return seconds * USEC_PER_SEC;
+}
+
+/* A copy of the directory on a new disk has another one. */
+static uint64_t identity_of_volumes(const char *dir)
+{
+	char path[PATH_BYTES_MAX + 32];
+	struct statx st = {0};
+
+	(void)snprintf(path, sizeof path, "%s/volumes", dir);
+	(void)statx(AT_FDCWD, path, 0, STATX_INO | STATX_BTIME, &st);
+	return st.stx_ino ^ (uint64_t)st.stx_btime.tv_sec;
+}
+
+static struct disk_errors load_errors(const char *dir)
+{
+	uint64_t numbers[3] = {0};
+
+	read_numbers(dir, ERRORS_FILE, numbers, ARRAY_LEN(numbers));
+	return numbers[2] == identity_of_volumes(dir) ? (struct disk_errors){numbers[0], numbers[1]}
+						      : (struct disk_errors){0};
+}
+
+static bool save_errors(const char *dir, struct disk_errors errors)
+{
+	char path[PATH_BYTES_MAX + 32], text[REASON_BYTES_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/" ERRORS_FILE, dir);
+	(void)snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", errors.count, errors.last_sec,
+		       identity_of_volumes(dir));
+	return file_replace(path, text, strlen(text), 0600, NULL) == 0;
 }
 
 static void probe_run(uv_work_t *work)
 {
 	struct probe *p = work->data;
-	char path[PATH_BYTES_MAX + 32], text[NAME_BYTES_MAX];
 
-	(void)snprintf(path, sizeof path, "%s/volumes/.errors", p->paths.data_dir);
-	(void)snprintf(text, sizeof text, "%llu %llu\n", (unsigned long long)p->errors.count,
-		       (unsigned long long)p->errors.last_sec);
 	if (p->loads)
-		read_numbers(path, &p->errors.count, &p->errors.last_sec);
-	else if (p->saves && file_replace(path, text, strlen(text), 0600, NULL) < 0)
-		p->saves = false;
+		p->errors = load_errors(p->paths.data_dir);
+	else if (p->saves)
+		p->saves = save_errors(p->paths.data_dir, p->errors);
 	p->is_smart_stale = p->paths.smart && smart_checked_at(p->paths.smart) + SMART_AGE_MAX < clock_boottime();
 	if (p->is_smart_stale)
 		p->paths.smart = NULL;

@@ -56,6 +56,7 @@ class Health(unittest.TestCase):
         self.assertRegex(self.c.command(1, "node", "disks", "n2").stdout, device + " .* volumes .* unknown")
         for values, code, words in ((PENDING, "disk-warning", "has unreadable sectors (8)"),
                                     ({"smart_status.passed": "false"}, "disk-unhealthy", "fails its SMART"),
+                                    ({"kedge_silent": "true"}, "disk-warning", "no longer answers"),
                                     ({NVME + "percentage_used": 95}, "disk-warning", "has used 95%")):
             self.set_smart(device, values)
             self.wait_alert(code, "node n2: /dev/%s (serial number S3Z9) %s" % (device, words))
@@ -73,7 +74,7 @@ class Health(unittest.TestCase):
         self.corrupt(owner, range(3))
         self.wait_alert("disk-errors", "failed writes (3)")
         self.assertFalse(self.report(owner)["is_failing"])
-        self.corrupt(owner, range(3, 40))
+        self.corrupt(owner, range(37))  # the first three count again
         self.wait_alert("disk-failing", "node n%d: %s" % (owner, self.report(owner)["volumes_disk"] or ""))
         c.wait_for(lambda: not disks.folders(c, owner), 120, "the replica has left", poll=0.5)
         to = c.wait_for(lambda: c.runs_on(VM, but=(owner,)), 60, "the guest runs elsewhere")
