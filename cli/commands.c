@@ -279,7 +279,7 @@ const struct command core_commands[] = {
 	 "scrub a volume: compare its replicas and repair them",
 	 "Bad blocks are found by checksum or by majority, and repaired. If neither decides, --primary-wins\n"
 	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
-	 "unreadable sectors with zeroes.",
+	 "unreadable sectors with zeroes, and accepts those that only fail their checksums.",
 	 "--label --primary-wins --accept-data-loss", 1 | FOR_EACH, command_volume_verify},
 	{"volume force", "NAME --node NODE --accept-data-loss [--yes]",
 	 "choose the replica to continue with (discards data)",

@@ -126,6 +126,7 @@ struct volume_io {
 	enum volume_io_kind kind;
 	bool is_copy;    /* nobody here asked for these bytes: they need not stay in a cache */
 	bool hurries;    /* a SYNC comes soon, most likely */
+	bool adopts;     /* SALVAGE: it leaves the sectors that are bad or doubted here (V45) */
 	bool is_doubted; /* result of HASH (V45) */
 	uint32_t *sums;  /* HASH, if set: zeroes, which become the checksums of the sectors */
 	uint64_t offset, length;

@@ -90,8 +90,12 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc);
 void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind)
 {
 	op->step = OP_IO;
-	op->io = (struct volume_io){
-		.kind = kind, .offset = op->offset, .length = op->length, .data = op->buffer, .done = read_done};
+	op->io = (struct volume_io){.kind = kind,
+				    .adopts = op->adopts,
+				    .offset = op->offset,
+				    .length = op->length,
+				    .data = op->buffer,
+				    .done = read_done};
 	core_io(c, &op->io);
 }
 

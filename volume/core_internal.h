@@ -45,6 +45,7 @@ struct op {
 	bool repair;      /* with @scrub: begun because a read failed, not by a pass */
 	bool piecewise;   /* OP_READ: it has failed, and is repeated block by block */
 	bool is_doubted;  /* OP_COPY: our copy is (V45) */
+	bool adopts;      /* with @repair: the fetched block replaces only what is not verified here */
 	uint8_t asked;    /* with @scrub: for a salvage (V44) */
 	uint8_t compared; /* with @asked: the targets before that */
 	uint64_t done;    /* bytes that were read piece by piece */

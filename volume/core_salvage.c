@@ -37,6 +37,10 @@ bool salvage_begin(struct volume_core *c, struct op *op)
 
 bool salvage_end(struct volume_core *c, struct op *op, int rc)
 {
+	if (op->adopts) {
+		scrub_has_content(c, op);
+		return true;
+	}
 	op->targets = op->compared;
 	op->step = OP_HASH;
 	if (rc < 0 && !PLANTED(sums_salvage_unchecked))

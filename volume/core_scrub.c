@@ -237,7 +237,7 @@ void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 	if (!op || op->step != OP_FETCH || f->seq != op->seq || f->length != op->length || !f->data)
 		return;
 	memcpy(op->buffer, f->data, data_bytes(c, op->length));
-	if (op->asked)
+	if (op->asked || op->adopts)
 		copy_io(c, op, VOLUME_IO_SALVAGE);
 	else
 		has_content(c, op);
@@ -246,7 +246,7 @@ void scrub_fetched(struct volume_core *c, const struct volume_frame *f)
 /* Of a lost block, whose readable sectors are preserved. */
 void scrub_sector_read(struct volume_core *c, struct op *op, int rc)
 {
-	if (rc < 0)
+	if (rc < 0 && rc != -EBADMSG) /* it may be the checksum that is wrong */
 		memset(op->io.data, 0, data_bytes(c, op->io.length));
 	op->done += op->io.length;
 	if (op->done < op->length) {

@@ -79,7 +79,7 @@ static int read_sector(int fd, struct volume_io *io)
 	return disk_do(fd, io, false);
 }
 
-/* V44 */
+/* V44, V45 */
 static int salvage(struct sums *sums, int fd, const struct volume_io *io)
 {
 	_Alignas(VOLUME_SECTOR_BYTES) uint8_t own[VOLUME_SECTOR_BYTES];
@@ -89,6 +89,7 @@ static int salvage(struct sums *sums, int fd, const struct volume_io *io)
 		struct volume_io part = {
 			.kind = VOLUME_IO_READ, .offset = io->offset + at, .length = sizeof own, .data = own};
 		uint8_t *offered = (uint8_t *)io->data + at;
+		int verdict;
 
 		if (sums && sums_check(sums, SUMS_MATCH, part.offset, offered) == 0)
 			continue;
@@ -96,9 +97,11 @@ static int salvage(struct sums *sums, int fd, const struct volume_io *io)
 			rc = -EIO;
 			continue;
 		}
-		memcpy(offered, own, sizeof own);
-		if (sums && sums_check(sums, SUMS_VERIFY, part.offset, own) < 0)
-			rc = -EBADMSG;
+		verdict = sums ? sums_check(sums, SUMS_VERIFY, part.offset, own) : 0;
+		if (verdict == 0 || !io->adopts)
+			memcpy(offered, own, sizeof own);
+		if (verdict < 0)
+			rc = verdict;
 	}
 	return rc;
 }

@@ -3,6 +3,7 @@
 #include "volume/scratch.h"
 
 #include "volume/disk_do.h"
+#include "volume/sums_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -30,6 +31,7 @@ struct scratch {
 	/* [worker] */
 	int fd, error;
 	uint64_t size;
+	struct buf sums; /* P9: a uint32_t for each sector */
 };
 
 static void push(struct queue *q, struct scratch_io *io)
@@ -54,21 +56,25 @@ static int extend(struct scratch *s, uint64_t size)
 	if (room_look(s->directory, &room) && room.free < room_kept(room.total) + size)
 		return -ENOSPC;
 	s->size = size;
+	(void)buf_reserve(&s->sums, size / VOLUME_SECTOR_BYTES * sizeof(uint32_t) - s->sums.len);
+	s->sums.len = size / VOLUME_SECTOR_BYTES * sizeof(uint32_t);
 	return 0;
 }
 
 static int perform(struct scratch *s, struct volume_io *io)
 {
 	int rc = io->kind == VOLUME_IO_WRITE ? extend(s, io->offset + io->length) : 0;
+	uint32_t *sums;
 
 	if (rc == 0)
 		rc = disk_do(s->fd, io, false);
-	/* After a failed write-back a read returns whatever the disk has. This reports such a failure. */
-	if (rc == 0 && io->kind == VOLUME_IO_READ &&
-	    sync_file_range(s->fd, (off_t)io->offset, (off_t)io->length, SYNC_FILE_RANGE_WAIT_BEFORE) < 0 &&
-	    disk_is_lost(errno))
-		rc = -errno;
-	return rc;
+	if (rc < 0)
+		return rc;
+	sums = (uint32_t *)(void *)s->sums.data + io->offset / VOLUME_SECTOR_BYTES;
+	if (io->kind == VOLUME_IO_READ) /* this also exposes a failed write-back */
+		return sums_match(sums, io->data, io->length) ? 0 : -EIO;
+	sums_compute(io->data, io->length, sums);
+	return 0;
 }
 
 /* NULL: it is closing, and nothing is left. */
@@ -126,6 +132,7 @@ static void closed_cb(uv_handle_t *handle)
 	CHECK(pthread_cond_destroy(&s->wake) == 0 && pthread_mutex_destroy(&s->lock) == 0);
 	if (s->closed)
 		s->closed(s->closed_ctx);
+	buf_free(&s->sums);
 	free(s->directory);
 	free(s);
 }

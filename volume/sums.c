@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define EXTENT_SECTORS   ((uint64_t)VOLUME_EXTENT_BYTES / VOLUME_SECTOR_BYTES)
 #define SEARCH_PAGES_MAX 4096 /* of one call, which a closing replica waits for */
 #define IF_WRITTEN       (SUMS_MAY_BLOCK | SUMS_SKIP_BLANK)
 
@@ -260,6 +259,7 @@ static void distrust_intents(struct sums *s, const struct sums_options *options)
 	for (uint32_t e = 0; options->intents && e < volume_extents(options->size); e++) {
 		if (!volume_bit(options->intents, e))
 			continue;
+		page_set_put(&s->stale_extents, e, true);
 		add_sectors(&s->stale, e * EXTENT_SECTORS, EXTENT_SECTORS);
 		add_sectors(&s->due, e * EXTENT_SECTORS, EXTENT_SECTORS);
 	}
@@ -322,6 +322,7 @@ struct sums *sums_free(struct sums *s)
 		free(s->slots[i]);
 	free(s->slots);
 	free(s->stale.bits);
+	free(s->stale_extents.bits);
 	free(s->due.bits);
 	free(s);
 	return NULL;

@@ -76,13 +76,26 @@ static int write_page(struct sums *s, struct sums_page *page, uint32_t index)
 	return s->files.write(s->files.ctx, index + 1, page);
 }
 
-/* V45: the old values remain, to be compared with the data. A doubt survives, because its value no longer matches. */
-static void outdate(struct sums_page *page)
+static uint32_t extent_of(const struct sums_slot *slot, uint32_t i)
 {
-	for (uint32_t i = 0; i < SUMS_PAGE_SECTORS; i++)
+	return (uint32_t)(((uint64_t)slot->index * SUMS_PAGE_SECTORS + i) / EXTENT_SECTORS);
+}
+
+/* V45: the old values remain, to be compared with the data. A doubt survives, because its value no longer matches. */
+static void outdate(struct sums *s, struct sums_slot *slot)
+{
+	struct sums_page *page = &slot->page;
+
+	sums_lock(&s->lock);
+	for (uint32_t i = 0; i < SUMS_PAGE_SECTORS; i++) {
+		if (!s->sync_error && !page_set_has(&s->stale_extents, extent_of(slot, i)))
+			continue;
 		if (volume_bit(page->doubted, i) && !volume_bit(page->unknown, i))
 			page->values[i] = ~page->values[i];
-	memset(page->doubted, 0xff, sizeof page->doubted);
+		volume_bit_set(page->doubted, i, true);
+		volume_bit_set(page->unknown, i, true);
+	}
+	sums_unlock(&s->lock);
 }
 
 static bool has_data(const struct sums *s, uint32_t index)
@@ -109,8 +122,9 @@ static int read_page(struct sums *s, struct sums_slot *slot, bool may_block)
 	if (rc == -ENODATA && !((is_stale || is_due) && has_data(s, slot->index)))
 		return -ENODATA;
 	if (is_stale)
-		outdate(&slot->page);
-	memset(slot->page.unknown, 0xff, sizeof slot->page.unknown);
+		outdate(s, slot);
+	if (!is_intact)
+		memset(slot->page.unknown, 0xff, sizeof slot->page.unknown);
 	slot->is_dirty = true;
 	return 0;
 }
@@ -134,6 +148,8 @@ static bool evict(struct sums *s, struct sums_slot **place, bool may_block)
 		return false;
 	if (slot->is_dirty && write_page(s, &slot->page, slot->index) < 0) {
 		sums_lock(&s->lock);
+		page_set_put(&s->stale_extents, extent_of(slot, 0), true);
+		page_set_put(&s->stale_extents, extent_of(slot, SUMS_PAGE_SECTORS - 1), true);
 		page_set_put(&s->stale, slot->index, true);
 		page_set_put(&s->due, slot->index, true);
 		sums_unlock(&s->lock);

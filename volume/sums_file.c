@@ -49,7 +49,7 @@ int sums_check(struct sums *s, enum sums_action action, uint64_t offset, const v
 	struct sums_range range = {.action = action, .first = offset / VOLUME_SECTOR_BYTES, .n = 1, .values = &value};
 
 	sums_compute(data, VOLUME_SECTOR_BYTES, &value);
-	return sums_apply(s, &range, true);
+	return sums_apply(s, &range, true) < 0 ? -EBADMSG : range.is_doubted;
 }
 
 /* In sectors or pages, which have one size. What the file system cannot tell counts as allocated. */
@@ -126,7 +126,9 @@ static int create_file(int folder)
 int sums_file_open(int folder, int data, struct sums_options options, struct sums **ret)
 {
 	int fd = options.is_new ? create_file(folder) : openat(folder, SUMS_FILE, O_RDWR | O_CLOEXEC);
+	uint64_t pages = 2 + options.size / VOLUME_SECTOR_BYTES / SUMS_PAGE_SECTORS;
 	struct descriptors *d;
+	int rc;
 
 	if (fd < 0)
 		return -errno;
@@ -135,6 +137,10 @@ int sums_file_open(int folder, int data, struct sums_options options, struct sum
 	*d = (struct descriptors){fd, data};
 	options.file_pages = (uint64_t)lseek(fd, 0, SEEK_END) / VOLUME_PAGE_BYTES;
 	options.cache_pages = CACHE_PAGES;
-	return sums_open(&(struct sums_files){d, read_page, write_page, sync_pages, next_data, close_file}, &options,
-			 ret);
+	rc = sums_open(&(struct sums_files){d, read_page, write_page, sync_pages, next_data, close_file}, &options,
+		       ret);
+	/* Only a short file is suspected of truncation, so it stays short until that is resolved. */
+	if (rc == 0 && options.file_pages < pages && (options.is_new || sums_status(*ret).unknown_bytes == 0))
+		(void)!ftruncate(fd, (off_t)(pages * VOLUME_PAGE_BYTES));
+	return rc;
 }

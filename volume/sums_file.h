@@ -16,7 +16,7 @@ bool sums_match(const uint32_t *values, const void *data, uint64_t length);
  * any existing file is replaced. */
 int sums_file_open(int folder, int data, struct sums_options options, struct sums **ret) KEDGE_MUST_CHECK;
 
-/* [worker] SUMS_VERIFY or SUMS_MATCH for the sector at @offset. -EBADMSG: a mismatch. */
+/* [worker] SUMS_VERIFY or SUMS_MATCH for the sector at @offset. -EBADMSG: a mismatch. 1: it is doubted. */
 int sums_check(struct sums *s, enum sums_action action, uint64_t offset, const void *data);
 
 /* [worker] SEEK_DATA on @data up to @end, where a hole that should not be one counts as data. @s may be NULL. */

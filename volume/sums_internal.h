@@ -7,6 +7,8 @@
 
 #include <pthread.h>
 
+#define EXTENT_SECTORS ((uint64_t)VOLUME_EXTENT_BYTES / VOLUME_SECTOR_BYTES)
+
 /* As stored, little-endian. */
 struct sums_page {
 	char magic[8];
@@ -46,9 +48,10 @@ struct sums {
 	pthread_mutex_t file_lock; /* held to move a page between the file and its slot */
 	pthread_mutex_t lock;      /* of the fields below; never held during I/O */
 	int sync_error;
-	bool is_partial;       /* as in page 0 */
-	struct page_set stale; /* the file's page may be outdated */
-	struct page_set due;   /* the page may have unknown checksums */
+	bool is_partial;               /* as in page 0 */
+	struct page_set stale;         /* the file's page may be outdated */
+	struct page_set stale_extents; /* but only in these */
+	struct page_set due;           /* the page may have unknown checksums */
 	unsigned n_slots, n_cached;
 	struct sums_slot **slots; /* by index modulo n_slots */
 };

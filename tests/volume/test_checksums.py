@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import signal
 import sys
 import unittest
 
@@ -53,7 +54,9 @@ class Case(unittest.TestCase):
         return int(self.e.row("disk")["primary"])
 
     def write(self, offset, length):
-        self.content[offset:offset + length] = data = self.random.randbytes(length)
+        data = self.random.randbytes(length)
+        if offset < SIZE:
+            self.content[offset:offset + length] = data
         with self.e.client(self.primary(), "disk") as client:
             client.write(offset, data, fua=True)
 
@@ -141,12 +144,37 @@ class Two(Case):
     def test_damage_under_the_intents_of_a_crashed_engine(self):
         self.begin(2)
         for node in self.nodes:
-            self.write(0, SECTOR)
-            self.e.kill(node)
-            self.flip(node)
-            self.e.start(node)
+            def was_compared():
+                """On a busy machine, a restarted primary may remove its peer before they have a link."""
+                self.write(0, SIZE)
+                epoch = self.e.row("disk")["epoch"]
+                self.e.kill(node)
+                self.flip(node)
+                self.e.start(node)
+                self.read(0, SECTOR)
+                self.settle()
+                return node != 1 or self.e.row("disk")["epoch"] == epoch
+            wait_for(was_compared, 20, "the peer stays in sync")
             self.wait_repaired()
-            self.settle()
+
+    def test_both_crash(self):
+        self.begin(2)
+        self.write(17 * MIB, SECTOR)  # its page of checksums begins in the first extent
+        for node in self.nodes:
+            self.wait_zero("intents", node)
+        self.write(BAD + SECTOR, SECTOR)
+        for node in self.nodes:
+            self.e.procs[node].send_signal(signal.SIGSTOP)
+        for node in self.nodes:
+            self.e.kill(node)
+        self.flip(2)
+        for offset in (17 * MIB, 40 * MIB):
+            overwrite(self.e.data(1, "disk"), offset, b"rotten")
+        self.e.start(2)
+        self.e.start(1)
+        self.settle()
+        self.wait_repaired()
+        self.assertEqual(self.verify(), (2, 0, 0))
 
 
 class One(Case):
@@ -161,6 +189,16 @@ class One(Case):
         self.e.kill(1)
         self.e.start(1)
         self.assert_intact()
+
+    def test_the_scratch_file_of_a_view(self):
+        self.begin(1)
+        with Mark(self.e, 1, [("disk", Base())]) as mark:
+            self.write(0, BLOCK)
+            descriptors = pathlib.Path("/proc/%d/fd" % self.e.procs[1].pid)
+            scratch, = wait_for(lambda: [fd for fd in descriptors.iterdir() if fd.is_file() and fd.stat().st_nlink == 0
+                                         and fd.stat().st_size == BLOCK], 10, "the old block is saved")
+            overwrite(scratch, 0, b"rotten")
+            self.assertRaisesRegex(Exception, "Input/output error", mark.views[0].point)
 
     def test_damaged_checksums_cost_no_data(self):
         self.begin(1)

@@ -116,13 +116,21 @@ bool vs_sums_rot(struct vs_node *n, unsigned hot)
 	return true;
 }
 
+static bool is_doubted(const struct vs_node *n, uint64_t sector)
+{
+	uint32_t value = vs_disk_read(n, sector);
+	struct sums_range range = {.action = SUMS_VERIFY, .first = sector, .n = 1, .values = &value};
+
+	return sums_apply(n->sums->open, &range, true) == 0 && range.is_doubted;
+}
+
 static int salvage(const struct vs_node *n, const struct volume_io *io)
 {
 	uint32_t *offered = io->data;
 	int rc = 0;
 
 	for (uint64_t sector = io->offset / SECTOR; sector < (io->offset + io->length) / SECTOR; sector++, offered++) {
-		if (matches(n, sector, *offered))
+		if (matches(n, sector, *offered) || (io->adopts && is_doubted(n, sector)))
 			continue;
 		if (vs_disk_can_read(n, sector * SECTOR, SECTOR))
 			*offered = vs_disk_read(n, sector);
