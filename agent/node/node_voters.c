@@ -2,8 +2,7 @@
  * Replaces a voter that is dead, leaving or in a crowded zone by a standby (docs/internals/members.md, M23). The
  * standby is promoted first, and the surplus voter is demoted afterwards; any leader can continue from either step. */
 #include "agent/node/node_internal.h"
-#include "proto/resource/kinds/node_profile.h"
-#include "proto/resource/kinds/placement_policy.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>

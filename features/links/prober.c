@@ -5,6 +5,7 @@
 
 #include "features/links/routes.h"
 #include "net/lan/links.h"
+#include "net/lan/peer_route.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -181,8 +182,8 @@ static void route(struct prober *p, node_id_t node, int path)
 	struct err e = {0};
 
 	note(p,
-	     route_set(p->config.nodes[p->self].sin_addr, p->config.nodes[node].sin_addr,
-		       path == PATH_LAN ? 0 : p->indexes[path], &e),
+	     peer_route_set(p->config.nodes[p->self].sin_addr, p->config.nodes[node].sin_addr,
+			    path == PATH_LAN ? 0 : p->indexes[path], &e),
 	     &e);
 }
 

@@ -1,18 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The host routes and interface settings behind redundant links. Each call blocks for a moment. */
+ * The interface settings behind redundant links. Each call blocks for a moment. */
 #ifndef KEDGE_FEATURES_LINKS_ROUTES_H
 #define KEDGE_FEATURES_LINKS_ROUTES_H
 
 #include "base/base.h"
 
-#include <netinet/in.h>
-
 /* Let the interface of node @self accept its peers' packets, whichever way the route to them points. */
 int route_prepare_link(const char *name, node_id_t self, struct err *e) KEDGE_MUST_CHECK;
 int route_prepare_lan(const char *name, struct err *e) KEDGE_MUST_CHECK;
 void route_release_link(const char *name, node_id_t self);
-
-/* Send all packets for @peer through the interface @index. 0: remove that route. */
-int route_set(struct in_addr own, struct in_addr peer, unsigned index, struct err *e);
 
 #endif
