@@ -141,6 +141,8 @@ int confirm_plan(const struct args *args, const struct msgpack_object *plan, con
 
 /* each.c: run @c, with FOR_EACH once for each object. */
 int command_run_all(const struct command *c, const struct args *args, struct err *e);
+/* Run it once. The caller frees @ret_output, which is what it has printed, also on failure. */
+int command_capture(const struct command *c, const struct args *args, char **ret_output, struct err *e);
 
 /* ask.c */
 

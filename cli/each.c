@@ -65,19 +65,27 @@ static int select_by_label(const struct args *args, struct buf *ret, struct err 
 	return rc;
 }
 
-/* The commands print their JSON themselves; glibc allows stdout to be assigned. */
-static void run_for(const struct command *c, struct args *args, struct object *object)
+/* glibc allows stdout to be assigned. */
+int command_capture(const struct command *c, const struct args *args, char **ret_output, struct err *e)
 {
 	FILE *real = stdout;
 	size_t length;
+	int rc;
 
-	args->words[0] = object->name;
-	if (args->json)
-		stdout = open_memstream(&object->output, &length);
+	stdout = open_memstream(ret_output, &length);
 	CHECK(stdout != NULL);
-	object->rc = run_one(c, args, &object->error);
-	(void)(args->json ? fclose(stdout) : fflush(stdout));
+	rc = run_one(c, args, e);
+	CHECK(fclose(stdout) == 0);
 	stdout = real;
+	return rc;
+}
+
+static void run_for(const struct command *c, struct args *args, struct object *object)
+{
+	args->words[0] = object->name;
+	object->rc = args->json ? command_capture(c, args, &object->output, &object->error)
+				: run_one(c, args, &object->error);
+	(void)fflush(stdout);
 }
 
 /* Returns the exit status of the first failure. */

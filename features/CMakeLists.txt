@@ -12,6 +12,7 @@ set(KEDGE_FEATURES
   policy
   balancer
   builds
+  selftest
   sets
   fleet
   gitops

@@ -87,6 +87,7 @@ static const char *const summaries[][2] = {
 	{"node.undrain", "Let the node accept VMs again"},
 	{"node.disks", "Read the health of the node's disks"},
 	{"node.clear_disk_errors", "Reset the count of the node's disk errors"},
+	{"node.selftest", "Check the node's KVM, disks and network"},
 	{"node.reboot", "Drain and reboot the node"},
 	{"site.show", "Read the current or last site shutdown or reboot"},
 	{"site.shutdown", "Shut down all VMs and power off all nodes"},

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The method node.selftest: the named node checks its hardware on a worker thread. */
+#include "agent/api/feature.h"
+
+#include "agent/api/params.h"
+#include "agent/service/service.h"
+#include "features/selftest/api/checks.h"
+#include "net/lan/lan.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+extern const struct feature selftest_feature[];
+
+struct run {
+	uv_work_t work;
+	struct api *api;
+	struct request *request;
+	struct node_profile_spec profile;
+	struct store_node peers[NODES_MAX];
+	size_t n_peers;
+	struct buf result;
+	struct pack pack;
+};
+
+static void check_kvm(const struct peer_node_info *info, struct pack *p)
+{
+	if (strcmp(info->accel, "kvm") == 0)
+		check_pack(p, "kvm", CHECK_PASSED, NULL, "guests use KVM");
+	else
+		check_pack(p, "kvm", CHECK_FAILED,
+			   "enable VT-x or AMD-V in the firmware, and leave accel = auto in kedge.conf", "%s",
+			   info->no_kvm[0] ? info->no_kvm : "guests do not use KVM");
+}
+
+static void run_cb(uv_work_t *work)
+{
+	struct run *r = work->data;
+	char volumes[PATH_BYTES_MAX + 16];
+	struct lan_place lan;
+	struct err e = {0};
+
+	(void)snprintf(volumes, sizeof volumes, "%s/volumes", r->api->dir);
+	check_sync(r->api->dir, &r->pack);
+	check_sync(volumes, &r->pack);
+	for (uint32_t i = 0; i < r->profile.n_links; i++)
+		check_speed(r->profile.links[i].interface, &r->pack);
+	if (lan_find(r->api->listen, &lan, &e) < 0) {
+		check_pack(&r->pack, "network", CHECK_WARNING, "put the node's address on a wired interface", "%s",
+			   e.text);
+		return;
+	}
+	check_speed(lan.card, &r->pack);
+	check_mtu(lan.card, r->peers, r->n_peers, &r->pack);
+}
+
+static void done_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct run *r = work->data;
+
+	pack_end(&r->pack);
+	pack_kv_u64(&r->pack, "time_us", clock_wall());
+	pack_end(&r->pack);
+	*(bool *)feature_state(r->api, selftest_feature) = false;
+	ctl_answer(r->request, 0, NULL, &r->result);
+	buf_free(&r->result);
+	free(r);
+}
+
+static void method_selftest(struct api *api, struct request *request)
+{
+	bool *is_running = feature_state(api, selftest_feature);
+	struct run *r;
+
+	if (*is_running) {
+		ctl_answer(request, PROTO_E_CONFLICT, "another self-test is running on this node; try again later",
+			   NULL);
+		return;
+	}
+	*is_running = true;
+	r = xcalloc(1, sizeof *r);
+	*r = (struct run){.work.data = r, .api = api, .request = request, .pack.out = &r->result};
+	if (!kind_load(api, &node_profile_ops, api->name, &r->profile))
+		r->profile.n_links = 0;
+	for (size_t i = 0, n = store_hosts(api->store, r->peers, NODES_MAX); i < n; i++)
+		if (r->peers[i].node != api->self && net_peer_is_up(api->net, r->peers[i].node))
+			r->peers[r->n_peers++] = r->peers[i];
+	pack_map(&r->pack);
+	pack_key(&r->pack, "checks");
+	pack_array(&r->pack);
+	check_kvm(node_own_info(api->node), &r->pack);
+	CHECK(service_queue_work(api->loop, &r->work, run_cb, done_cb) == 0);
+}
+
+static const struct method methods[] = {
+	{"node.selftest", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true, .local = method_selftest},
+	{0},
+};
+
+const struct feature selftest_feature[] = {{.state_bytes = sizeof(bool), .methods = methods}};
