@@ -120,3 +120,32 @@ int core_check_mark(const struct core *core, uint64_t id, int code, struct err *
 	core_call(core, check_mark_cb, &q);
 	return q.result;
 }
+
+struct health_query {
+	const struct core *core;
+	struct volumes_health *health;
+};
+
+static void take_health_cb(void *api KEDGE_UNUSED, void *arg)
+{
+	struct health_query *q = arg;
+
+	*q->health = volumes_take_health(q->core->volumes);
+}
+
+void core_take_volumes_health(const struct core *core, struct volumes_health *ret)
+{
+	core_call(core, take_health_cb, &(struct health_query){core, ret});
+}
+
+static void set_failing_cb(void *api KEDGE_UNUSED, void *arg)
+{
+	struct query *q = arg;
+
+	volumes_set_failing(q->core->volumes, *(const bool *)q->input);
+}
+
+void core_set_volumes_failing(const struct core *core, bool is_failing)
+{
+	core_call(core, set_failing_cb, &(struct query){.core = core, .input = &is_failing});
+}

@@ -2,6 +2,7 @@
  * However much is asked for, a turn of the loop works for a few milliseconds on it. The clock here moves by the work
  * alone. */
 #include "agent/api/apply_spec.h"
+#include "agent/api/apply_place.h"
 #include "agent/api/ctl_internal.h"
 #include "agent/api/feature.h"
 #include "agent/api/list_cache.h"
@@ -40,6 +41,11 @@ usec_t __wrap_clock_boottime(void);
 usec_t __wrap_clock_boottime(void)
 {
 	return now;
+}
+
+bool place_awaits_node(struct api *a KEDGE_UNUSED, usec_t *until KEDGE_UNUSED)
+{
+	return false;
 }
 
 uint64_t store_changes(const struct store *s KEDGE_UNUSED)

@@ -186,17 +186,7 @@ static void pack_report(const struct disks *d, const struct probe *probe, usec_t
 	pack_end(p);
 }
 
-/* ---- on the loops ---- */
-
-static void take_health_cb(void *core_api, void *ret)
-{
-	*(struct volumes_health *)ret = volumes_take_health(((struct api *)core_api)->volumes);
-}
-
-static void set_failing_cb(void *core_api, void *is_failing)
-{
-	volumes_set_failing(((struct api *)core_api)->volumes, *(bool *)is_failing);
-}
+/* ---- on the service loop ---- */
 
 static void account(struct disks *d, const struct volumes_health *engine, bool has_level, usec_t now)
 {
@@ -230,9 +220,9 @@ static void probe_done(uv_work_t *work, int status KEDGE_UNUSED)
 	d->own.is_loaded = true;
 	d->own.is_probing = false;
 	if (!d->is_closed) {
-		core_call(p->api->core, take_health_cb, &p->engine);
+		core_take_volumes_health(p->api->core, &p->engine);
 		account(d, &p->engine, store_level(p->api->store) >= FEATURE_DEVICE_HEALTH, now);
-		core_call(p->api->core, set_failing_cb, &d->is_failing);
+		core_set_volumes_failing(p->api->core, d->is_failing);
 		pack_report(d, p, now, &(struct pack){.out = &report});
 		disks_publish(p->api, &report);
 	}

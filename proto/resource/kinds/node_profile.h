@@ -5,7 +5,6 @@
 
 #include "proto/resource/spec.h"
 
-#define FEATURE_LINKS  12
 #define NODE_LINKS_MAX 4
 
 struct node_link_spec {

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of the placement policy. */
 #include "proto/resource/kinds/placement_policy.h"
-#include "proto/resource/kinds/node_profile.h"
 #include "proto/resource/table.h"
 
 #include <string.h>
