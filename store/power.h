@@ -25,6 +25,8 @@ enum power_state {
 	POWER_DRAINING,
 	POWER_REBOOTING,
 	POWER_SYNCING,
+	POWER_INSTALLING, /* these two require FEATURE_HOST_UPDATES */
+	POWER_CONFIRMING,
 	POWER_STATES,
 };
 
@@ -33,6 +35,7 @@ struct store_power {
 	uint64_t id;       /* of the request, so that its retry starts nothing */
 	uint32_t state;    /* enum power_state */
 	bool is_reboot;
+	bool is_update;    /* reboot: of one node, for a host update */
 	bool keep_on;      /* shutdown: the nodes are not powered off */
 	bool force;        /* reboot: VMs and the quorum may be interrupted */
 	node_id_t node;    /* reboot: the current node */
