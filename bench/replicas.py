@@ -41,6 +41,7 @@ PARTS = {"mirror": mirror, "resync": resync, "distance": distance, "pause": paus
 def main():
     p = measure.parser(__doc__)
     p.add_argument("parts", nargs="*", metavar="PART", help="one or more of: " + ", ".join(PARTS))
+    p.add_argument("--brief", action="store_true", help="print only the ratios of `mirror`")
     p.add_argument("--size", type=int, default=256, metavar="MIB", help="of each disk (default 256)")
     p.add_argument("--resync-size", type=int, default=1024, metavar="MIB", help="of the disk that is copied (default 1024)")
     args = measure.parse(p)

@@ -6,6 +6,7 @@ import measure
 import servers
 
 THROUGHPUT_GOAL, LATENCY_GOAL = 1.5, 2 / 3
+CACHES = ("none", "directsync")
 OURS = ("kedge-vol --direct", "kedge-vol")
 LIMIT = "the file itself"
 
@@ -29,6 +30,17 @@ def beside(ours, theirs):
             measure.ratio([s.mean_us for s in ours], [s.mean_us for s in theirs]))
 
 
+def best_rival(seen: dict, cache: str) -> list:
+    return max((v for side, v in seen.items() if "target %s," % cache in side), key=lambda v: median(v, "iops"))
+
+
+def show_ratios(name: str, seen: dict) -> dict:
+    """As show_row(), in one line."""
+    ratios = {ours + ", target " + cache: beside(seen[ours], best_rival(seen, cache)) for ours in OURS for cache in CACHES}
+    print("%-44s" % name, *("%7.2f / %.2f" % pair for pair in ratios.values()), flush=True)
+    return ratios
+
+
 def show_row(name, seen):
     """Every side, and ours beside the better rival for each kind of target. Returns the ratios."""
     ratios = {}
@@ -37,10 +49,9 @@ def show_row(name, seen):
     for side, speeds in seen.items():
         print("    %-40s%22s%10.0f%10.0f" % (side, measure.spread([s.iops for s in speeds]), median(speeds, "mean_us"),
                                              median(speeds, "p99_us")))
-    for cache in ("none", "directsync"):
-        best = max((side for side in seen if "target %s," % cache in side), key=lambda s: median(seen[s], "iops"))
+    for cache in CACHES:
         for ours in OURS:
-            more, later = ratios[ours + ", target " + cache] = beside(seen[ours], seen[best])
+            more, later = ratios[ours + ", target " + cache] = beside(seen[ours], best_rival(seen, cache))
             print("    %-40s%22s%10s   goal %s" % (
                 "%s / target %s" % (ours, cache), "x %.2f" % more, "x %.2f" % later,
                 measure.verdict(more >= THROUGHPUT_GOAL and later <= LATENCY_GOAL)), flush=True)
@@ -52,6 +63,10 @@ def run(args, folder, tools):
     print("    goal: >= %.1f times its throughput and <= %.2f of its mean latency (its own flush stays at home: with an fsync"
           "\n    after each write only the target `directsync` promises what ours does)" % (THROUGHPUT_GOAL, LATENCY_GOAL))
     opened, report = {}, {}
+    show = show_ratios if args.brief else show_row
+    if args.brief:
+        print("%-44s" % "", *("%29s" % ours for ours in OURS))
+        print("%-44s" % "throughput / latency, for the target", *("%14s" % cache for _ in OURS for cache in CACHES))
     try:
         open_all(args, folder, tools, opened)
         for name, row in measure.ROWS:
@@ -61,7 +76,7 @@ def run(args, folder, tools):
             for s in opened.values():
                 if isinstance(s, servers.Mirror):
                     s.check()
-            report[name] = {"seen": {k: [s._asdict() for s in v] for k, v in seen.items()}, "ratios": show_row(name, seen)}
+            report[name] = {"seen": {k: [s._asdict() for s in v] for k, v in seen.items()}, "ratios": show(name, seen)}
     finally:
         for s in opened.values():
             s.close()

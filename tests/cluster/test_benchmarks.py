@@ -4,6 +4,7 @@
 import datetime
 import glob
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -55,6 +56,13 @@ class Agents(unittest.TestCase):
             f.flush()
             run(harness.BUILD + "/bench_forecast", f.name)
 
+    def test_all(self):
+        page = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "smoke.md")
+        page.write_text("Measured with stale\n\n```console\n$ bench_placement\nstale\n```\nkept\n", encoding="utf-8")
+        run(sys.executable, harness.ROOT + "/bench/all.py", "--page", str(page))
+        self.assertRegex(page.read_text(encoding="utf-8"), r"(?s)^Measured with Kedge \d.*placement\n.* ms.*```\nkept\n$")
+        self.assertNotIn("stale", page.read_text(encoding="utf-8"))
+
     def test_none_is_left_out(self):
         scripts = {"test_" + os.path.basename(path)[:-3] for path in glob.glob(harness.ROOT + "/bench/*.py")}
         self.assertEqual(scripts - {*vars(Agents), *vars(Disks), *vars(Guests)}, set())
@@ -63,6 +71,7 @@ class Agents(unittest.TestCase):
 class Disks(unittest.TestCase):
     step_lane = "disk"
     test_backup = benchmark("--size", "8", "--rounds", "1", "--only", "speed", rivals=["restic", "nbdkit"])
+    test_checksums = benchmark(*ONE_ROW)
     test_convert = benchmark("--size", "8", "--rounds", "1")
     test_encryption = benchmark(*ONE_ROW, rivals=["qemu-nbd"])
     test_marks = benchmark(*ONE_ROW)
