@@ -45,6 +45,7 @@ static bool step(struct api *api)
 {
 	providers_step(api);
 	shared_sessions_step(api);
+	user_credentials_step(api, clock_boottime());
 	role_grants_step(api, clock_boottime());
 	return false;
 }
@@ -53,6 +54,7 @@ static void close_feature(struct api *api)
 {
 	providers_close(api);
 	shared_sessions_close(api);
+	user_credentials_step(api, UINT64_MAX);
 }
 
 static void release(struct api *api)

@@ -13,6 +13,8 @@ struct identity_feature_state {
 	struct throttle *device_throttles; /* per address and per node */
 	struct role_grants *role_grants;
 
+	struct credential_update *updates; /* committed, but not yet applied here */
+
 	/* shared_sessions.c */
 	bool shares_sessions;
 	struct session_change *session_changes;

@@ -17,6 +17,7 @@
 #include <string.h>
 #include <uv.h>
 
+#define APPLY_PATIENCE        (2 * USEC_PER_SEC)
 #define TOKEN_SECONDS_DEFAULT (90ULL * 86400)
 #define TOKEN_SECONDS_MAX     (3650ULL * 86400)
 
@@ -44,7 +45,7 @@ const struct param params_user_change_password[] = {
 	{0},
 };
 
-struct update {
+struct credential_update {
 	uv_work_t work;
 	struct api *api;
 	struct request *request;
@@ -52,6 +53,10 @@ struct update {
 	char user[NAME_BYTES_MAX];
 	enum net_role role;  /* NONE: not specified */
 	const char *project; /* to which @role applies; "": the whole cluster */
+	/* from the commit until this node has applied it */
+	struct credential_update *next;
+	uint64_t replaced; /* the revision of the user */
+	usec_t deadline;
 	/* user.password */
 	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
 	/* user.change_password */
@@ -63,7 +68,7 @@ struct update {
 };
 
 /* The audit trail skips methods that every role may call. */
-static void audit_own_change(const struct update *u, int code)
+static void audit_own_change(const struct credential_update *u, int code)
 {
 	audit_record(audit_state(u->api)->audit, code == 0 ? AUDIT_ACCESS : AUDIT_CREDENTIAL,
 		     &(struct audit_event){{[AUDIT_USER] = u->user,
@@ -74,7 +79,7 @@ static void audit_own_change(const struct update *u, int code)
 					    [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}});
 }
 
-static void finish(struct update *u, int code, const char *text)
+static void finish(struct credential_update *u, int code, const char *text)
 {
 	struct buf result = {0};
 	struct pack p = {.out = &result};
@@ -97,13 +102,42 @@ static void finish(struct update *u, int code, const char *text)
 	free(u);
 }
 
+static bool is_applied_here(const struct credential_update *u)
+{
+	struct store_resource row;
+
+	if (u->token[0])
+		return store_resource(u->api->store, user_token_kind.name, u->id, &row);
+	return store_resource(u->api->store, user_kind.name, u->user, &row) && row.revision > u->replaced;
+}
+
+void user_credentials_step(struct api *api, usec_t now)
+{
+	for (struct credential_update **at = &identity_state(api)->updates, *u; (u = *at);) {
+		if (now < u->deadline && !is_applied_here(u)) {
+			at = &u->next;
+			continue;
+		}
+		*at = u->next;
+		finish(u, 0, "");
+	}
+}
+
+/* The response waits for this node's state, so that the caller can use the new credential immediately. */
 static void applied_cb(void *ctx, const uint8_t *response, size_t n)
 {
+	struct credential_update *u = ctx;
 	struct unpack opened = {0};
 	struct err e = {0};
 
 	(void)ctl_open_response(&opened, response, n, &e);
-	finish(ctx, e.code, e.text);
+	if (e.code != 0 || is_applied_here(u)) {
+		finish(u, e.code, e.text);
+	} else {
+		u->deadline = clock_boottime() + APPLY_PATIENCE;
+		u->next = identity_state(u->api)->updates;
+		identity_state(u->api)->updates = u;
+	}
 	unpack_free(&opened);
 }
 
@@ -114,7 +148,7 @@ static bool is_grant_in(const struct msgpack_object *grant, const char *project)
 	return unpack_str(unpack_key(grant, "name"), name, sizeof name) && strcmp(name, project) == 0;
 }
 
-static void pack_grants(const struct update *u, const struct msgpack_object *old, struct pack *p)
+static void pack_grants(const struct credential_update *u, const struct msgpack_object *old, struct pack *p)
 {
 	pack_key(p, "projects");
 	pack_array(p);
@@ -129,7 +163,7 @@ static void pack_grants(const struct update *u, const struct msgpack_object *old
 }
 
 /* @old is the current document, or NULL. */
-static void pack_user(const struct update *u, const struct msgpack_object *old, struct pack *p)
+static void pack_user(const struct credential_update *u, const struct msgpack_object *old, struct pack *p)
 {
 	const char *replaced = u->project[0] ? "projects" : "role";
 	const struct msgpack_object *key, *value;
@@ -158,7 +192,7 @@ static void pack_user(const struct update *u, const struct msgpack_object *old, 
 	pack_end(p);
 }
 
-static void pack_token(const struct update *u, struct pack *p)
+static void pack_token(const struct credential_update *u, struct pack *p)
 {
 	char digest[DIGEST_BYTES_MAX];
 
@@ -175,13 +209,12 @@ static void pack_token(const struct update *u, struct pack *p)
 	pack_end(p);
 }
 
-static void apply(struct update *u, const struct msgpack_object *user)
+static void apply(struct credential_update *u, const struct msgpack_object *user)
 {
 	struct buf params = {0};
 	struct pack p = {.out = &params};
-	uint64_t revision = 0;
 
-	(void)unpack_u64(unpack_key(user, "revision"), &revision);
+	(void)unpack_u64(unpack_key(user, "revision"), &u->replaced);
 	pack_map(&p);
 	pack_kv_u64(&p, "session", random_u64());
 	pack_kv_u64(&p, "num", 1);
@@ -197,7 +230,7 @@ static void apply(struct update *u, const struct msgpack_object *user)
 	pack_map(&p);
 	pack_kv_str(&p, "kind", user_kind.name);
 	pack_kv_str(&p, "name", u->user);
-	pack_kv_u64(&p, "revision", u->revision ? u->revision : revision);
+	pack_kv_u64(&p, "revision", u->revision ? u->revision : u->replaced);
 	pack_end(&p);
 	pack_end(&p);
 	pack_end(&p);
@@ -214,7 +247,7 @@ static enum net_role role_in(const struct msgpack_object *map)
 }
 
 /* The user's strongest role where the update applies. A token without a project applies everywhere. */
-static enum net_role held_role(const struct update *u, const struct msgpack_object *spec)
+static enum net_role held_role(const struct credential_update *u, const struct msgpack_object *spec)
 {
 	const struct msgpack_object *grants = unpack_key(spec, "projects");
 	struct principal who = {.role = NET_ROLE_MEMBER};
@@ -228,7 +261,7 @@ static enum net_role held_role(const struct update *u, const struct msgpack_obje
 
 static void read_cb(void *ctx, const uint8_t *response, size_t n)
 {
-	struct update *u = ctx;
+	struct credential_update *u = ctx;
 	struct unpack opened = {0};
 	struct err e = {0};
 	const struct msgpack_object *user = ctl_open_response(&opened, response, n, &e);
@@ -247,7 +280,7 @@ static void read_cb(void *ctx, const uint8_t *response, size_t n)
 	unpack_free(&opened);
 }
 
-static void read_user(struct update *u)
+static void read_user(struct credential_update *u)
 {
 	struct buf params = {0};
 	struct pack p = {.out = &params};
@@ -261,13 +294,14 @@ static void read_user(struct update *u)
 }
 
 /* NULL: the request has been refused. */
-static struct update *begin(struct api *api, struct request *r)
+static struct credential_update *begin(struct api *api, struct request *r)
 {
 	const struct msgpack_object *role = unpack_key(r->params, "role");
-	struct update *u = xcalloc(1, sizeof *u);
+	struct credential_update *u = xcalloc(1, sizeof *u);
 	char name[16] = "";
 
-	*u = (struct update){.work.data = u, .api = api, .request = r, .who = r->who, .project = r->who.project};
+	*u = (struct credential_update){
+		.work.data = u, .api = api, .request = r, .who = r->who, .project = r->who.project};
 	(void)unpack_str(role, name, sizeof name);
 	u->role = users_role_named(name);
 	if (!unpack_str(unpack_key(r->params, "name"), u->user, sizeof u->user) || !name_is_valid(u->user))
@@ -281,7 +315,7 @@ static struct update *begin(struct api *api, struct request *r)
 
 void method_user_token(struct api *api, struct request *r)
 {
-	struct update *u = begin(api, r);
+	struct credential_update *u = begin(api, r);
 	uint64_t seconds = TOKEN_SECONDS_DEFAULT;
 	char secret[AUTH_SECRET_BYTES];
 
@@ -301,7 +335,7 @@ void method_user_token(struct api *api, struct request *r)
 
 static void hash_work(uv_work_t *work)
 {
-	struct update *u = work->data;
+	struct credential_update *u = work->data;
 
 	u->is_wrong = u->revision && !password_matches(u->current_hash, u->current);
 	if (u->is_wrong || password_hash(u->password, u->hash) < 0)
@@ -310,7 +344,7 @@ static void hash_work(uv_work_t *work)
 
 static void hashed_cb(uv_work_t *work, int status)
 {
-	struct update *u = work->data;
+	struct credential_update *u = work->data;
 
 	users_end_hash(u->api);
 	if (u->is_wrong) {
@@ -336,7 +370,7 @@ static size_t count_characters(const char *text)
 }
 
 /* False: the request has been refused. */
-static bool read_password(struct update *u)
+static bool read_password(struct credential_update *u)
 {
 	if (unpack_str(unpack_key(u->request->params, "password"), u->password, sizeof u->password) &&
 	    count_characters(u->password) >= PASSWORD_CHARACTERS_MIN)
@@ -345,7 +379,7 @@ static bool read_password(struct update *u)
 	return false;
 }
 
-static void start_hash(struct update *u)
+static void start_hash(struct credential_update *u)
 {
 	if (users_begin_hash(u->api))
 		CHECK(service_queue_work(u->api->loop, &u->work, hash_work, hashed_cb) == 0);
@@ -355,14 +389,14 @@ static void start_hash(struct update *u)
 
 void method_user_password(struct api *api, struct request *r)
 {
-	struct update *u = begin(api, r);
+	struct credential_update *u = begin(api, r);
 
 	if (u && read_password(u))
 		start_hash(u);
 }
 
 /* False: @name cannot log in with a password. */
-static bool load_current(struct update *u, const char *name)
+static bool load_current(struct credential_update *u, const char *name)
 {
 	struct store_resource row;
 	struct user_spec user;
@@ -378,10 +412,11 @@ static bool load_current(struct update *u, const char *name)
 
 void method_user_change_password(struct api *api, struct request *r)
 {
-	struct update *u = xcalloc(1, sizeof *u);
+	struct credential_update *u = xcalloc(1, sizeof *u);
 	struct err e = {0};
 
-	*u = (struct update){.work.data = u, .api = api, .request = r, .who.role = NET_ROLE_ADMIN, .project = ""};
+	*u = (struct credential_update){
+		.work.data = u, .api = api, .request = r, .who.role = NET_ROLE_ADMIN, .project = ""};
 	memcpy(u->who.name, r->who.name, sizeof u->who.name);
 	memcpy(u->who.source, r->who.source, sizeof u->who.source);
 	(void)unpack_str(unpack_key(r->params, "current"), u->current, sizeof u->current);

@@ -50,6 +50,8 @@ void method_user_link(struct api *api, struct request *r);
 void method_user_token(struct api *api, struct request *r);
 void method_user_password(struct api *api, struct request *r);
 void method_user_change_password(struct api *api, struct request *r);
+/* Sends the responses that waited for this node's state; all of them if @now is UINT64_MAX. */
+void user_credentials_step(struct api *api, usec_t now);
 extern const struct param params_user_token[], params_user_password[], params_user_change_password[];
 
 /* ---- shared by users.c and user_credentials.c ---- */
