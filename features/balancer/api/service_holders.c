@@ -3,6 +3,7 @@
 #include "features/balancer/api/services.h"
 #include "features/balancer/api/feature.h"
 #include "features/balancer/holder.h"
+#include "features/balancer/kinds/management.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -32,6 +33,16 @@ bool service_target_is(const struct msgpack_object *report, const char *target, 
 	       strcmp(text, state) == 0;
 }
 
+/* A string if @node cannot serve it. */
+static const struct msgpack_object *error_of(struct api *api, const struct resource_key *key, node_id_t node)
+{
+	const struct msgpack_object *error = unpack_key(controller_report(api, node, key->kind, key->name), "error");
+
+	return unpack_is_str(error) || strcmp(key->kind, MANAGEMENT_KIND) != 0
+		       ? error
+		       : controller_report(api, node, "http", "outage");
+}
+
 static struct holder_node describe_node(struct api *api, const struct resource_key *key, node_id_t node)
 {
 	const struct msgpack_object *report = controller_report(api, node, key->kind, key->name);
@@ -44,7 +55,7 @@ static struct holder_node describe_node(struct api *api, const struct resource_k
 	node_peer_status(api->node, node, &peer);
 	ret.is_up = peer.lease;
 	ret.is_draining = peer.info.draining;
-	ret.has_error = unpack_is_str(unpack_key(report, "error"));
+	ret.has_error = unpack_is_str(error_of(api, key, node));
 	for (size_t i = 0; i < all->n; i++)
 		ret.held += all->entries[i].status.holder == node;
 	return ret;
@@ -97,7 +108,7 @@ static void find_error(struct api *api, const struct resource_key *key, struct s
 		if (!report || (s->holder && s->holder != id))
 			continue;
 		s->error[0] = '\0';
-		if (!unpack_str(unpack_key(report, "error"), text, sizeof text) || !store_node(api->store, id, &node))
+		if (!unpack_str(error_of(api, key, id), text, sizeof text) || !store_node(api->store, id, &node))
 			return;
 		(void)snprintf(s->error, sizeof s->error, "node %s: %s", node.name, text);
 	}

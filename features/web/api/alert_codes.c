@@ -16,6 +16,11 @@ const struct alert_type web_alerts[] = {
 		.remedy = "correct the cause; a change to the web-server or its secret repeats the order immediately",
 		.resolved = "no longer has a failing ACME order",
 	},
+	[ALERT_WEB_SERVER_DOWN] = {
+		.code = "web-server-down", .severity = ALERT_WARNING,
+		.cause = "HTTP is on, but the node's web server does not start. Guests and the CLI are not affected.",
+		.remedy = "see `systemctl status kedge-web.socket` and the log on NAME; use another node meanwhile",
+	},
 	{0},
 };
 /* clang-format on */

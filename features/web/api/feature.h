@@ -7,10 +7,11 @@
 
 struct web_feature_state {
 	struct web *web;
+	char outage[REASON_BYTES_MAX]; /* as web_outage(); both loops have it */
 };
 
 /* Indexes into web_alerts. */
-enum { ALERT_WEB_CERTIFICATE_EXPIRES, ALERT_ACME_FAILING };
+enum { ALERT_WEB_CERTIFICATE_EXPIRES, ALERT_ACME_FAILING, ALERT_WEB_SERVER_DOWN };
 
 extern const struct feature web_feature[];
 extern const struct kind_ops web_server_ops;
@@ -28,6 +29,8 @@ struct web *web_new(struct api *api, struct ctl *ctl, const char *dir);
 /* Once per turn: the first before ctl_step(), the second after it. True: there is more to do, at once. */
 bool web_step(struct web *w);
 void web_flush(struct web *w);
+/* Why HTTP, although it is on, has not been served for several seconds; otherwise "". */
+const char *web_outage(const struct web *w);
 /* As struct net_callbacks has it. */
 bool web_accept(struct web *w, int fd, const char *host, const uint8_t *hello, size_t n);
 /* Call web_free() after ctl_free(); it accepts and returns NULL. */

@@ -20,6 +20,7 @@
 
 #define REFRESH_EVERY (100 * USEC_PER_MS)
 #define RENEW_EVERY   (USEC_PER_SEC * 3600)
+#define OUTAGE_AFTER  (5 * USEC_PER_SEC) /* longer than one restart */
 #define PEM_BYTES_MAX (32U << 10)
 #define NAMES_MAX     (WEB_SERVER_NAMES_MAX + 3) /* with the node's address, name and host name */
 
@@ -59,6 +60,7 @@ struct web {
 	usec_t next_renewal; /* 0: the setup is out of date */
 	uint64_t version;    /* of the setup */
 	char problem[REASON_BYTES_MAX];
+	usec_t failing_since; /* 0: it is not failing */
 };
 
 /* ---- settings ---- */
@@ -272,7 +274,17 @@ static void renew(struct web *w, usec_t now)
 	CHECK(service_queue_work(w->api->loop, &r->work, renew_cb, renewed_cb) == 0);
 }
 
-/* ---- the method ---- */
+/* ---- the status ---- */
+
+static const char *problem_of(const struct web *w)
+{
+	return w->problem[0] ? w->problem : web_link_problem(w->link);
+}
+
+const char *web_outage(const struct web *w)
+{
+	return w->failing_since && clock_boottime() - w->failing_since >= OUTAGE_AFTER ? problem_of(w) : "";
+}
 
 static void pack_certificate(const struct web *w, const struct buf *issued, struct pack *out)
 {
@@ -297,7 +309,7 @@ static void pack_certificate(const struct web *w, const struct buf *issued, stru
 int method_web_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	struct web *w = web_state(api)->web;
-	const char *problem = w->problem[0] ? w->problem : web_link_problem(w->link);
+	const char *problem = problem_of(w);
 	char address[ADDRESS_BYTES_MAX];
 
 	(void)params;
@@ -339,6 +351,10 @@ bool web_step(struct web *w)
 		w->next_renewal = 0;
 	if (w->is_enabled && !w->is_renewing && now >= w->next_renewal)
 		renew(w, now);
+	if (!w->is_enabled || web_link_setup(w->link))
+		w->failing_since = 0;
+	else if (!w->failing_since && problem_of(w)[0])
+		w->failing_since = now;
 	acme_step(w->acme, now);
 	web_management_step(&w->management, w->api, now);
 	return web_link_step(w->link, w->is_enabled && w->cert.len > 0);

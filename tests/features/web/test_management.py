@@ -4,11 +4,13 @@
 import contextlib
 import hashlib
 import json
+import os
 import pathlib
 import re
 import socket
 import subprocess
 import types
+import unittest.mock
 
 import browser
 import harness
@@ -46,8 +48,6 @@ class Management(harness.ClusterCase):
 
     def set_password(self, user):
         self.c.command(1, "user", "password", user, "--role", "admin", text=PASSWORD)
-        revision = self.c.kedge(1, "user", "show", user)["revision"]
-        self.until(lambda: self.c.kedge(1, "user", "show", user, "--stale")["revision"] == revision, "n1 has it")
 
     def status(self):
         return self.c.kedge(None, KIND, "show", "default")["status"]
@@ -112,6 +112,27 @@ class Management(harness.ClusterCase):
         self.addCleanup(self.c.command, None, "web-server", "rm", "n%d" % old)
         self.holder(but=old)
         self.until(lambda: client.once("GET", "/v1/session").status == 401, "turning HTTP off ends the sessions")
+
+    def test_it_leaves_a_node_whose_web_server_does_not_start(self):
+        c = self.c
+        node = c.node(self.holder())
+        with unittest.mock.patch.dict(os.environ, KEDGE_WEB_SOCKET=c.root + "/absent"):
+            c.kill(node.number)
+            c.start(node.number)
+        self.addCleanup(c.start, node.number)
+        self.addCleanup(c.kill_node, node.number)
+        self.holder(but=node.number)
+        self.until(lambda: any(alert["code"] == "web-server-down" and node.name in alert["text"]
+                               for alert in c.status()["alerts"]), "the alert is raised")
+
+    def test_a_new_password_works_immediately_on_the_node_that_set_it(self):
+        for node in self.c.nodes * 2:
+            client = self.log_in(node=node)
+            changed = client.once("POST", "/v1/rpc/user.change_password", {"current": PASSWORD, "password": PASSWORD})
+            self.assertEqual(changed.status, 200)
+            self.assertEqual(client.once("GET", "/v1/session").status, 401)
+            self.log_in(node=node)
+            self.everywhere(client, 401)
 
     def test_sessions_end_on_all_nodes(self):
         ends = {"logout": lambda client: self.at(2, client, "DELETE"),
