@@ -75,35 +75,39 @@ class OperationTasks:
 
         def colleague(**fields):
             self.api.ok("PUT", "/v1/vms/shared", {**self.spec_of("vms/shared"), **fields})
-        self.open_vm("shared", "Definition", networks=["lan"], firewall=[ssh, https])
+        self.open_vm("shared", "Definition", networks=["lan"], firewall=[ssh, https], labels={"a": "1", "b": "2"})
+        b.click("Remove a")
         b.click("Advanced settings")
-        for name, text in {"disks.0.size": "8MiB", "firewall.1.ports.0.port": "8443", "vcpus": "2"}.items():
+        b.click("Remove item 1 of firewall")
+        for name, text in {"disks.0.size": "8MiB", "vcpus": "2"}.items():
             b.fill(name, text)
         b.click("Preview changes")
         b.shows("vcpus 1 2", ".diff")
-        colleague(vcpus=3, firewall=[{**ssh, "from": "10.0.0.0/24"}, https],
+        colleague(vcpus=3, firewall=[ssh, {"to": "any"}], labels={"a": "1"},
                   disks=self.spec_of("vms/shared")["disks"] + [{"name": "data", "size": "4MiB"}])
         b.click("Apply")
         b.click("Keep my edits and preview")
-        b.shows("Someone else has also changed vcpus.", "main")
+        for field in ("vcpus", "firewall", "labels"):
+            b.shows(field, ".editor > .note")
         b.click("Apply")
         b.shows("vCPUs 3", ".facts")
         self.assertEqual([(disk["name"], disk["size"] >> 20) for disk in self.spec_of("vms/shared")["disks"]],
                          [("root", 8), ("data", 4)])
-        self.assertEqual(self.rules_of("shared"), [("10.0.0.0/24", "22"), ("any", "8443")])
+        self.assertEqual(self.rules_of("shared"), [("any", "22"), ("to any",)])
 
         b.click("Firewall")
-        b.shows("8443", "main")
-        b.click("Edit inbound rule 2")
+        b.shows("any all", "main")
+        b.click("Edit inbound rule 1")
         colleague(firewall=[ssh])
         b.fill("ports", "80")
         b.click("Save")
         b.shows("Someone else has changed firewall of shared", "dialog [role=alert]")
         b.click("Cancel")
         b.click("Add inbound rule")
-        colleague(firewall=[https])
+        colleague(vcpus=1)
         b.submit("Add", ports="80")
-        self.assertEqual(self.rules_of("shared"), [("any", "443"), ("any", "80")])
+        self.assertEqual(self.rules_of("shared"), [("any", "22"), ("any", "80")])
+        self.assertEqual(self.spec_of("vms/shared")["vcpus"], 1)
 
     def test_snapshot_roll_back_and_clone(self):
         b, c = self.b, self.c

@@ -3,7 +3,7 @@
 // at once unless its dry run has a consequence that the user has not seen.
 import { ApiError, call, path, send } from './api';
 import { STAY_OPEN, toast } from './dialog';
-import { fingerprint, fullForm, isDoc, isEqual, toDraft } from './document';
+import { fingerprint, fullForm, isDoc, toDraft } from './document';
 import { Child, h, redraw } from './dom';
 import { changeView } from './editor';
 import { words } from './format';
@@ -16,8 +16,8 @@ import { Change, Doc, Kind, Plan, Resource, Schema } from './types';
 
 const ATTEMPTS = 3;
 
-/** An object as the user sees it. `spec` is a draft. Any concurrent change to the field `pinned` is a conflict. */
-export interface Subject { kind: Kind; name: string; spec: Doc; pinned?: string }
+/** An object as the user sees it. `spec` is a draft. */
+export interface Subject { kind: Kind; name: string; spec: Doc }
 
 type Preview = Plan & { changes: Change[] };
 
@@ -33,13 +33,12 @@ export function subjectOf(kind: Kind, { name, spec }: Resource): Subject {
 }
 
 /** Returns the dry run if `accepts` declines it, and nothing once the change is applied. */
-export async function save({ kind, name, spec, pinned }: Subject, fields: Doc, accepts: (plan: Preview) => boolean): Promise<Preview | undefined> {
+export async function save({ kind, name, spec }: Subject, fields: Doc, accepts: (plan: Preview) => boolean): Promise<Preview | undefined> {
   const url = path(kind.path, name);
   for (let attempt = 1; ; attempt++) {
     const { text, etag } = await send('GET', url);
     const current = subjectOf(kind, JSON.parse(text) as Resource).spec;
     const { merged, conflicts } = merge([spec, { ...spec, ...fields }, current], kind.schema);
-    if (pinned && conflicts.length === 0 && !isEqual(spec[pinned], current[pinned])) conflicts.push(pinned);
     if (conflicts.length > 0) {
       await reload(kind, name);
       throw new ApiError(412, 'conflict', `Someone else has changed ${conflicts.join(', ')} of ${name}. Nothing was applied. Cancel, and check the new value.`);

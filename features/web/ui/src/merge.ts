@@ -5,8 +5,9 @@ import { Doc, Json, Schema } from './types';
 
 type Versions<T = Json> = [base: T, mine: T, theirs: T];
 
-/** The field that identifies an item, for the lists that are merged by item. A rule, or a NIC without a slot yet, has only its content. */
-const IDENTIFIERS = new Map([['disks', 'name'], ['networks', 'slot'], ['peers', 'name'], ['firewall', '']]);
+/** The lists whose items are independent, and the field that identifies an item; a new NIC has no slot yet.
+ * Any other list is one value: the effect of a firewall rule, for example, depends on the other rules. */
+const IDENTIFIERS = new Map([['disks', 'name'], ['networks', 'slot'], ['peers', 'name']]);
 
 function mergeLists(versions: Versions<Doc[]>, identifier: string, path: string[], conflicts: string[]): Json {
   const maps = versions.map(items => new Map(items.map(item => [String(item[identifier] || fingerprint(item)), item])));
@@ -14,9 +15,7 @@ function mergeLists(versions: Versions<Doc[]>, identifier: string, path: string[
   const hasDuplicates = maps.some((map, i) => map.size !== versions[i]?.length);
   // An edit of an item without an identifier looks like a removal and an addition.
   const isEditedTwice = [...base].some(([id, item]) => !item[identifier] && !mine.has(id) && !theirs.has(id));
-  // Removing the last firewall rule of a direction opens it, which neither side may have intended.
-  const isShortenedTwice = !identifier && mine.size < base.size && theirs.size < base.size;
-  if (hasDuplicates || isEditedTwice || isShortenedTwice) {
+  if (hasDuplicates || isEditedTwice) {
     conflicts.push(path.join('.'));
     return versions[2];
   }
@@ -36,10 +35,11 @@ function mergeValues(versions: Versions, path: string[], conflicts: string[]): J
   const [base, mine, theirs] = versions, identifier = IDENTIFIERS.get(path[path.length - 1] ?? '');
   if (isEqual(base, mine) || isEqual(base, theirs) || isEqual(mine, theirs)) return choose(versions, path, conflicts);
   if (isDoc(mine) && isDoc(theirs)) {
-    return mapValues({ ...theirs, ...mine }, (_, key) => mergeValues([(base as Doc | undefined)?.[key], mine[key], theirs[key]], [...path, key], conflicts));
+    const merged = mapValues({ ...theirs, ...mine }, (_, key) => mergeValues([(base as Doc | undefined)?.[key], mine[key], theirs[key]], [...path, key], conflicts));
+    if (Object.keys(merged).length > 0) return merged; // an empty selector would match everything
   }
   const lists = versions.map(value => value ?? []);
-  return identifier !== undefined && lists.every(Array.isArray) ? mergeLists(lists as Versions<Doc[]>, identifier, path, conflicts) : choose(versions, path, conflicts);
+  return identifier && lists.every(Array.isArray) ? mergeLists(lists as Versions<Doc[]>, identifier, path, conflicts) : choose(versions, path, conflicts);
 }
 
 /** `conflicts` has the paths of the values that both sides have changed. */

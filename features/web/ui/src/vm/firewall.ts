@@ -43,7 +43,7 @@ function editRule(subject: Subject, direction: Direction, rule?: Doc): void {
 }
 
 function removeRule(subject: Subject, direction: Direction, rule: Doc): void {
-  amend({ ...subject, pinned: 'firewall' }, { // two removals could otherwise open the VM without a warning
+  amend(subject, {
     title: `Remove an ${direction.name} rule`, confirm: 'Remove', isDestructive: true,
     text: () => [
       h('p', {}, `It allows ${portsOf(rule) || 'all traffic'} ${direction.key} ${rule[direction.key]}.`),
