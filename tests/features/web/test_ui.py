@@ -187,7 +187,7 @@ class Pages(UiCase):
         self.log_in("otto")
         b.go("volumes/_new")
         b.fill("name", "unsaved")
-        self.add_user("otto", "operator")  # ends the user's sessions
+        self.add_user("otto", "admin")  # ends the user's sessions, and changes the role
         b.shows("Your session has expired")
         b.log_in("otto", PASSWORD)
         self.assertEqual(b.value("name"), "unsaved")
@@ -201,6 +201,20 @@ class Pages(UiCase):
         b.log_in("otto", PASSWORD)
         b.submit("Save")
         b.shows("Memory 96 MiB", "main")
+
+    def test_the_next_user_of_a_tab_inherits_nothing(self):
+        b = self.b
+        self.log_in()
+        b.go("users/vera")
+        b.click("Create token")
+        b.click("Create token")
+        token = b.wait(lambda: b.text(".secret code"), "the token")
+        b.script("window.leftover = true")
+        self.add_user("anna", "admin")
+        b.log_in("vera", PASSWORD)
+        b.shows("vera", ".account")
+        self.assertNotIn(token, b.driver.page_source)
+        self.assertIsNone(b.script("return window.leftover"))
 
     def test_yaml_preview(self):
         b = self.b

@@ -16,11 +16,21 @@ import { hasOpenWizard, wizardsView } from './wizards';
 let address = '';
 let page: Page | undefined;
 let pagesOpened = 0;
-let pageUser = '';
+let pageRole = '';
+let tabUser: string | undefined;
+let isReloading = false;
 
 function closePage(): void {
   page?.dispose?.();
   page = undefined;
+}
+
+/** Dialogs, messages, drafts, cached responses and requests in progress all belong to the tab's first user. */
+function reloadForAnotherUser(user: string): void {
+  tabUser ??= user;
+  if (user === tabUser || isReloading) return;
+  isReloading = true;
+  location.reload();
 }
 
 function view(): Child {
@@ -30,11 +40,14 @@ function view(): Child {
     document.title = 'Log in · Kedge';
     return loginView();
   }
-  if (!session || !status) return connectingView();
-  if (pageUser !== `${session.user} ${session.role}`) closePage();
-  pageUser = `${session.user} ${session.role}`;
-  if (!page) pagesOpened++;
-  page ??= openPage(segmentsOf(address));
+  if (session) reloadForAnotherUser(session.user);
+  if (!session || !status || isReloading) return connectingView();
+  if (pageRole !== session.role && !page?.isDirty?.()) closePage();
+  if (!page) {
+    pagesOpened++;
+    pageRole = session.role;
+    page = openPage(segmentsOf(address));
+  }
   document.title = documentTitle(page.title, status);
   const [segment = '', name] = segmentsOf(address);
   const content = h('div', { key: String(pagesOpened) }, !name && sectionTabs(segment), page.view(status));
@@ -58,7 +71,7 @@ function navigate(): void {
 addEventListener('hashchange', navigate);
 document.addEventListener('visibilitychange', redraw);
 addEventListener('beforeunload', event => {
-  if (uploads.size > 0 || hasOpenWizard() || page?.isDirty?.()) event.preventDefault();
+  if (!isReloading && (uploads.size > 0 || hasOpenWizard() || page?.isDirty?.())) event.preventDefault();
 });
 addEventListener('keydown', event => {
   const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, select, dialog, .console .host');

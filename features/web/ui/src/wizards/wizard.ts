@@ -7,7 +7,7 @@ import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
 import { capitalize, withLocalTimes, words } from '../format';
 import { go } from '../route';
-import { invalidate, obstacle, state } from '../state';
+import { invalidate, obstacle } from '../state';
 import { button, icon, note, withCode } from '../widgets';
 import { Answers, Field, fieldView, problemOf } from './fields';
 import { Review, reviewView } from './review';
@@ -45,7 +45,6 @@ let dialogs: WizardDialog[] = [];
 let lastId = 0;
 
 class WizardDialog {
-  readonly user = state.session?.user;
   private readonly id = `wizard${++lastId}`;
   private readonly work = new Work();
   private element?: HTMLDialogElement;
@@ -256,8 +255,6 @@ export function hasOpenWizard(): boolean {
   return dialogs.some(dialog => dialog.isDirty());
 }
 
-/** Discards the entries of whoever was logged in before. */
 export function wizardsView(): Child {
-  dialogs = dialogs.filter(dialog => dialog.user === state.session?.user);
   return dialogs.map(dialog => dialog.view());
 }
