@@ -43,6 +43,19 @@ class OperationTasks:
         self.assertEqual([(nic["network"], nic.get("address")) for nic in self.spec_of("vms/wired")["networks"]],
                          [("lan", None)])
         b.shows("NIC 1 lan", "main")
+
+        def edit(**fields):
+            b.submit("Save", **fields)
+            nic, = self.spec_of("vms/wired")["networks"]
+            return nic.get("prefix"), nic.get("gateway"), nic.get("dns")
+        b.click("Edit NIC 1")
+        b.fill("address", "192.168.1.50/24")
+        b.click("Add to DNS")
+        edit(gateway="192.168.1.1", **{"dns.0.server": "192.168.1.2"})
+        b.click("Edit NIC 1")
+        self.assertEqual(edit(address="192.168.1.51/25"), (25, "192.168.1.1", [{"server": "192.168.1.2"}]))
+        b.click("Edit NIC 1")
+        self.assertFalse(any(edit(network="back")))
         b.click("Remove NIC 1")
         b.submit("Remove")
         b.shows("The VM has no NIC", "main")

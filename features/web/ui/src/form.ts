@@ -161,7 +161,7 @@ function mapping(slot: Slot): VNode {
 
 /** The values that a new value of the field `name` makes obsolete: a NIC's addresses belong to its network, and a VM's size is a preset. */
 function obsoletedBy(name: string, { properties = {} }: Schema): Doc {
-  if (name === 'network' && properties.mac) return { address: undefined, prefix: undefined, gateway: undefined };
+  if (name === 'network' && properties.mac) return { address: undefined, prefix: undefined, gateway: undefined, dns: undefined, search: undefined };
   return name === 'size' && properties.vcpus ? { vcpus: undefined, memory: undefined } : {};
 }
 

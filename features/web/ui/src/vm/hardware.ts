@@ -115,19 +115,32 @@ function availabilityNote(name: Json): Child {
     `On ${failing[0]?.node}: ${failing[0]?.problem}.`);
 }
 
+function addressOf({ address = '', prefix }: Doc = {}): string {
+  return prefix ? `${address}/${prefix}` : String(address);
+}
+
 function editNic(subject: Subject, nic?: Doc): void {
   amend(subject, {
-    title: nic ? `NIC of ${subject.name}` : `Add a NIC to ${subject.name}`, confirm: nic ? 'Save' : 'Add', initial: nic, required: ['network'],
+    title: nic ? `NIC of ${subject.name}` : `Add a NIC to ${subject.name}`, confirm: nic ? 'Save' : 'Add',
+    initial: { ...nic, address: addressOf(nic) }, required: ['network'],
     text: ({ network }) => availabilityNote(network),
-    fields: () => pick(subject.kind.schema.properties?.networks, {
-      network: { description: 'the nodes’ own network is called lan' },
-      address: { title: 'IP address', description: 'the only address that the guest may use' },
-      mac: { title: 'MAC address', description: '', 'x-kedge-computed': true },
-      unplugged: {},
-    }),
+    fields: ({ address }) => {
+      const isStatic = String(address).includes('/');
+      return pick(subject.kind.schema.properties?.networks, {
+        network: { description: 'the nodes’ own network is called lan' },
+        address: { title: 'IP address', description: 'the only address that the guest may use; with a prefix such as /24, cloud-init configures it' },
+        gateway: (isStatic || !!nic?.gateway) && {},
+        dns: (isStatic || !!nic?.dns) && { title: 'DNS servers', description: '' },
+        search: (isStatic || !!nic?.search) && { title: 'Search domains', description: '' },
+        mac: { title: 'MAC address', description: '', 'x-kedge-computed': true },
+        trunk: !!nic?.trunk && {},
+        'any-mac': !!nic?.['any-mac'] && {},
+        unplugged: {},
+      });
+    },
     change: values => {
-      const keepsSubnet = values.network === nic?.network && values.address && !String(values.address).includes('/');
-      return { networks: replaced(itemsOf(subject.spec, 'networks'), nic, { ...nic, ...!keepsSubnet && { prefix: undefined, gateway: undefined }, ...values }) };
+      const [, address = values.address, prefix] = /^(.+)\/(\d+)$/.exec(String(values.address)) ?? [];
+      return { networks: replaced(itemsOf(subject.spec, 'networks'), nic, { ...nic, ...values, address, prefix: prefix && Number(prefix) }) };
     },
   });
 }
@@ -137,7 +150,7 @@ function nicRows(subject: Subject, vmStatus: Doc): Row[] {
   return nics.map((nic, i) => {
     const name = `NIC ${i + 1}`, mac = nic.mac ?? valueAt(vmStatus, `macs.${i}`);
     return [
-      name, dotted(link('network', String(nic.network)), nic.address as string, !!mac && h('code', {}, String(mac)), !!nic.unplugged && badge('off', 'unplugged')),
+      name, dotted(link('network', String(nic.network)), addressOf(nic), !!mac && h('code', {}, String(mac)), !!nic.unplugged && badge('off', 'unplugged')),
       rowButtons(name, {
         Edit: () => editNic(subject, nic),
         Remove: () => amend(subject, {
