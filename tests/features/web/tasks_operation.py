@@ -122,6 +122,39 @@ class OperationTasks:
         self.assertEqual(self.rules_of("shared"), [("any", "22"), ("any", "80")])
         self.assertEqual(self.spec_of("vms/shared")["vcpus"], 1)
 
+    def test_a_namesake_is_left_alone(self):
+        b = self.b
+
+        def is_refused(path, *buttons):
+            spec = self.spec_of(path)
+            self.remove_object(spec["kind"], spec["name"])
+            self.api.ok("PUT", "/v1/" + path, spec)
+            for button in buttons:
+                b.click(button)
+            b.shows("was deleted and created again", "[role=alert]")
+            self.assertEqual(self.spec_of(path), spec)
+        self.open_vm("reborn", "Hardware", disks=[])
+        b.click("Edit memory")
+        b.fill("memory", "96MiB")
+        is_refused("vms/reborn", "Save")
+        b.click("Cancel")
+        b.click("Definition")
+        b.fill("description", "for the old one")
+        is_refused("vms/reborn", "Preview changes", "Keep my edits and preview")
+        b.fill("description", "")
+        b.click("Summary")
+        b.click("Delete")
+        is_refused("vms/reborn", "Delete")
+
+        self.api.ok("POST", "/v1/volumes", {"name": "reborn", "size": "4MiB"})
+        self.remove_later("volume reborn")
+        b.go("volumes/reborn")
+        b.click("Delete")
+        b.fill("confirmation", "reborn")
+        b.shows("reborn", "dialog .note")
+        is_refused("volumes/reborn", "Delete")
+        b.click("Cancel")
+
     def test_snapshot_roll_back_and_clone(self):
         b, c = self.b, self.c
         self.addCleanup(c.command, 1, "backup", "rm", "saved", "--target", "builtin", "--yes")

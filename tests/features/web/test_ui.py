@@ -329,9 +329,25 @@ class Pages(UiCase):
         b.click(selector="summary:has(#help-cloud-init)")
         b.fill("cloud-init.user-data", "#cloud-config\nhostname: seeded\n")
         b.click("YAML")
-        b.fill("yaml", b.value("yaml").replace("128MiB", "96MiB"))
+        text = b.value("yaml")
+        b.fill("yaml", text.replace("seeded", "other"))
+        b.click("Preview changes")
+        b.shows("must define only the VM seeded", "[role=alert]")
+        b.fill("yaml", text.replace("128MiB", "96MiB"))
         self.apply("memory 128MiB 96MiB")
         self.assertIn("user-data: (kept)", self.c.command(1, "get", "vm", "seeded").stdout)
+
+        b.go("vms/_new")
+        b.fill("name", "fresh")
+        b.click("Advanced settings")
+        b.click(selector="summary:has(#help-cloud-init)")
+        b.fill("cloud-init.user-data", "#cloud-config\n")
+        b.click("YAML")
+        b.fill("yaml", text)
+        b.click("Preview changes")
+        b.shows("already exists", "[role=alert]")
+        b.fill("yaml", text.replace("seeded", "renamed"))
+        self.apply("Create VM renamed")
 
     def test_kinds_without_pages_of_their_own(self):
         b = self.b

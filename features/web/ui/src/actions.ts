@@ -174,7 +174,7 @@ function perform(kind: string, action: Action, wording: Wording, names: string[]
   };
   if (wording.isImmediate) return submit().catch(error => toast(messageOf(error), true));
   return ask({
-    title: `${label}: ${subject(kind, names)}`, confirm: label, isDestructive: wording.isDestructive, submit,
+    title: `${label}: ${subject(kind, names)}`, about: [kind, ...names], confirm: label, isDestructive: wording.isDestructive, submit,
     body: () => {
       const warning = wording.warning?.(names);
       return [names.length > 1 && h('p', {}, names.map(name => [h('span.chip', {}, name), ' '])),
@@ -220,7 +220,7 @@ export function deleteButton(kind: string, name: string, props = {}): Child {
     go(listOf(kind));
   };
   return canWrite(kind) && changeButton('Delete', () => ask({
-    title: `Delete ${words(kind)} ${name}`, confirm: 'Delete', isDestructive: true, submit,
+    title: `Delete ${words(kind)} ${name}`, about: [kind, name], confirm: 'Delete', isDestructive: true, submit,
     body: () => [
       h('p', {}, DELETE_TEXTS[kind] ?? 'This cannot be undone.'),
       kindNamed(kind) && impactView(kind, name),

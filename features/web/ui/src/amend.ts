@@ -8,6 +8,7 @@ import { Child, h, redraw } from './dom';
 import { changeView } from './editor';
 import { words } from './format';
 import { merge } from './merge';
+import { checkIdentity } from './namesake';
 import { effectsView } from './outcome';
 import { askFor, Fields, Operation } from './prompt';
 import { reload } from './query';
@@ -17,7 +18,7 @@ import { Change, Doc, Kind, Plan, Resource, Schema } from './types';
 const ATTEMPTS = 3;
 
 /** An object as the user sees it. `spec` is a draft. */
-export interface Subject { kind: Kind; name: string; spec: Doc }
+export interface Subject { kind: Kind; name: string; uid: Resource['uid']; spec: Doc }
 
 type Preview = Plan & { changes: Change[] };
 
@@ -28,17 +29,18 @@ interface Amendment extends Pick<Operation, 'title' | 'fields' | 'required' | 'i
   change(values: Doc): Doc;
 }
 
-export function subjectOf(kind: Kind, { name, spec }: Resource): Subject {
-  return { kind, name, spec: toDraft(spec, kind.schema) as Doc };
+export function subjectOf(kind: Kind, { name, uid, spec }: Resource): Subject {
+  return { kind, name, uid, spec: toDraft(spec, kind.schema) as Doc };
 }
 
 /** Returns the dry run if `accepts` declines it, and nothing once the change is applied. */
-export async function save({ kind, name, spec }: Subject, fields: Doc, accepts: (plan: Preview) => boolean): Promise<Preview | undefined> {
+export async function save({ kind, name, uid, spec }: Subject, fields: Doc, accepts: (plan: Preview) => boolean): Promise<Preview | undefined> {
   const url = path(kind.path, name);
   for (let attempt = 1; ; attempt++) {
     const { text, etag } = await send('GET', url);
-    const current = subjectOf(kind, JSON.parse(text) as Resource).spec;
-    const { merged, conflicts } = merge([spec, { ...spec, ...fields }, current], kind.schema);
+    const current = subjectOf(kind, JSON.parse(text) as Resource);
+    checkIdentity(name, uid, current.uid);
+    const { merged, conflicts } = merge([spec, { ...spec, ...fields }, current.spec], kind.schema);
     if (conflicts.length > 0) {
       await reload(kind, name);
       throw new ApiError(412, 'conflict', `Someone else has changed ${conflicts.join(', ')} of ${name}. Nothing was applied. Cancel, and check the new value.`);

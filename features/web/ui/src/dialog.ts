@@ -3,6 +3,7 @@
 import { whenWaiting } from './api';
 import { Child, h, redraw, VNode } from './dom';
 import { errorText } from './fault';
+import { Objects, pin } from './namesake';
 import { button, copyButton, icon, note } from './widgets';
 
 const TOAST_MS = 5000;
@@ -12,6 +13,8 @@ export const STAY_OPEN = Symbol();
 
 interface Prompt {
   title: string;
+  /** The objects that `submit` addresses by name. */
+  about?: Objects;
   body(): Child;
   confirm: string | (() => string);
   isDestructive?: boolean;
@@ -39,12 +42,14 @@ export function openDialog(label: string, view: () => Child): void {
 }
 
 export function ask(prompt: Prompt): void {
+  const checkObjects = prompt.about && pin(prompt.about);
   let error = '', isBusy = false;
   const onsubmit = async (): Promise<void> => {
     const own = current;
     isBusy = true;
     error = '';
     try {
+      await checkObjects?.();
       if (await prompt.submit() !== STAY_OPEN && current === own) closeDialog();
     } catch (failure) {
       if (current !== own) toast(errorText(failure), true);

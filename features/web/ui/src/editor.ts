@@ -9,6 +9,7 @@ import { errorText, Fault, locate } from './fault';
 import { words } from './format';
 import { formView, labelled, Slot, VM_MAIN_FIELDS } from './form';
 import { merge } from './merge';
+import { checkIdentity } from './namesake';
 import { effectsView } from './outcome';
 import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
@@ -163,7 +164,7 @@ export class Editor {
   private mode: 'form' | 'yaml' = 'form';
   private base: Doc;
   private draft: Doc;
-  private stored?: { yaml: string; etag: string; revision: number | null };
+  private stored?: { yaml: string; etag: string } & Pick<Resource, 'uid' | 'revision'>;
   private loadError = '';
   private yaml = '';
   private yamlAtStart = '';
@@ -207,14 +208,15 @@ export class Editor {
     const yaml = await send('GET', url, { headers: { Accept: 'application/yaml' } });
     const json = await send('GET', url);
     if (yaml.etag !== json.etag) return this.load(keepsEdits);
-    const { spec, revision } = JSON.parse(json.text) as Resource;
+    const { spec, uid, revision } = JSON.parse(json.text) as Resource;
+    if (keepsEdits) checkIdentity(this.name ?? '', this.stored?.uid, uid);
     const theirs = toDraft(spec, this.kind.schema) as Doc;
     const keepsYaml = keepsEdits && this.isYamlEdited();
     const { merged, conflicts } = merge([this.base, this.draft, theirs], this.kind.schema);
     this.draft = toDraft(keepsEdits ? merged : theirs) as Doc;
     this.conflicts = keepsEdits && !keepsYaml ? conflicts : [];
     this.base = theirs;
-    this.stored = { yaml: yaml.text, etag: json.etag, revision };
+    this.stored = { yaml: yaml.text, etag: json.etag, uid, revision };
     if (!keepsEdits) this.files = {};
     if (!keepsYaml) this.resetYaml();
   }
@@ -230,14 +232,21 @@ export class Editor {
     this.resetYaml();
   }
 
-  private submit(isDryRun: boolean): Promise<{ changes: Change[] }> {
-    const json = this.document();
-    if (Object.keys(this.files).length > 0) { // only this route accepts files
-      const revision = this.stored ? this.stored.revision : 0;
-      const preconditions = revision === null ? undefined : [{ kind: this.kind.kind, name: json.name, revision }];
-      const documents = this.isYamlEdited() ? this.yaml : [json];
-      return call('POST', path('apply'), { json: { documents, files: this.files, preconditions, dry_run: isDryRun } });
+  /** Only this route accepts files. It applies any documents, so a dry run must first tell which object a text defines. */
+  private async submitWithFiles(isDryRun: boolean): Promise<{ changes: Change[] }> {
+    const { kind } = this.kind, revision = this.stored ? this.stored.revision : 0;
+    const request = { documents: this.isYamlEdited() ? this.yaml : [this.document()], files: { ...this.files } };
+    const apply = (options: Doc): Promise<{ changes: Change[] }> => call('POST', path('apply'), { json: { ...request, ...options } });
+    const [object, ...others] = typeof request.documents === 'string' ? (await apply({ dry_run: true })).changes : request.documents;
+    if (!object || others.length > 0 || object.kind !== kind || object.name !== (this.name ?? object.name)) {
+      throw new Error(`The text must define only ${this.name ? `the ${words(kind)} ${this.name}` : `one ${words(kind)}`}. For other objects, use Apply YAML.`);
     }
+    return apply({ preconditions: revision === null ? undefined : [{ kind, name: object.name, revision }], dry_run: isDryRun });
+  }
+
+  private submit(isDryRun: boolean): Promise<{ changes: Change[] }> {
+    if (Object.keys(this.files).length > 0) return this.submitWithFiles(isDryRun);
+    const json = this.document();
     const url = (this.name ? path(this.kind.path, this.name) : path(this.kind.path)) + (isDryRun ? '?dry_run=true' : '');
     return call(this.name ? 'PUT' : 'POST', url, {
       ...this.mode === 'yaml' ? { yaml: this.yaml } : { json },

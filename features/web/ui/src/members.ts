@@ -37,7 +37,7 @@ function consequences(name: string, { obstacle, nodes_left, reduced_volumes }: R
 
 function evacuate(name: string): void {
   askFor({
-    title: `Remove ${name}`, confirm: 'Start removal', isDestructive: true,
+    title: `Remove ${name}`, about: ['node', name], confirm: 'Start removal', isDestructive: true,
     text: () => [
       h('p', {}, 'The node’s replicas and images are first copied to other nodes. Its page then offers the next steps: to drain it, and to remove it. ',
         'Until the last one, you can cancel.'),
@@ -49,7 +49,7 @@ function evacuate(name: string): void {
 
 function finish(name: string): void {
   askFor({
-    title: `Remove ${name}`, confirm: 'Remove', isDestructive: true,
+    title: `Remove ${name}`, about: ['node', name], confirm: 'Remove', isDestructive: true,
     text: () => h('p', {}, 'The node leaves the cluster permanently. It keeps the CA’s key and copies of disks until you run ',
       h('code', {}, 'kedge node reset'), ' on it.'),
     submit: async () => {

@@ -6,12 +6,14 @@ import { Child } from './dom';
 import { Fault, locate } from './fault';
 import { title } from './format';
 import { formView } from './form';
+import { Objects } from './namesake';
 import { Doc, Schema } from './types';
 
 export type Fields = Record<string, Schema | false>;
 
 export interface Operation {
   title: string;
+  about?: Objects;
   confirm: string | (() => string);
   isDestructive?: boolean;
   text(values: Doc): Child;

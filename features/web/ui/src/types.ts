@@ -89,7 +89,7 @@ export interface Top {
 }
 
 export interface Resource {
-  name: string; project?: string; revision: number | null; spec: Doc; status: Doc; used_by: { kind: string; name: string }[];
+  name: string; project?: string; uid: number | null; revision: number | null; spec: Doc; status: Doc; used_by: { kind: string; name: string }[];
   health?: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
 }
 

@@ -65,7 +65,7 @@ function checkNewName(name: string): void {
 
 export function backUp(vm: string): void {
   askFor({
-    title: `Back up ${vm}`, confirm: 'Back up',
+    title: `Back up ${vm}`, about: ['vm', vm], confirm: 'Back up',
     text: () => h('p', {}, 'All disks are saved as of one instant, with the definition. The guest keeps running.'),
     fields: () => ({ target: targetField(vm), freeze: FREEZE }),
     submit: values => runJob(`Backup of ${vm}`, 'backup.run', { ...values, name: vm }),
@@ -74,7 +74,7 @@ export function backUp(vm: string): void {
 
 export function createSnapshot(vm: string): void {
   askFor({
-    title: `Create a snapshot of ${vm}`, confirm: 'Create snapshot', required: ['name'],
+    title: `Create a snapshot of ${vm}`, about: ['vm', vm], confirm: 'Create snapshot', required: ['name'],
     text: () => h('p', {}, 'A snapshot is a named point that stays until you delete it. It has the disks and the definition, but not the memory.'),
     fields: () => ({ name: { 'x-kedge-example': 'before-upgrade' }, target: snapshotTargetField(), freeze: FREEZE }),
     submit: ({ name, ...rest }) => runJob(`Snapshot ${name} of ${vm}`, 'backup.run', { ...rest, name: vm, snapshot: name }),
@@ -83,7 +83,7 @@ export function createSnapshot(vm: string): void {
 
 export function clone(vm: string): void {
   askFor({
-    title: `Clone ${vm}`, confirm: 'Clone', required: ['name'], initial: { name: `${vm}-clone` },
+    title: `Clone ${vm}`, about: ['vm', vm], confirm: 'Clone', required: ['name'], initial: { name: `${vm}-clone` },
     text: () => [h('p', {}, `The disks of ${vm} are copied as they are now. The guest keeps running.`), h('p', {}, COPY_TEXT)],
     fields: () => ({ name: { description: 'of the new VM' }, network: networkField(), volumes: VOLUMES, freeze: FREEZE }),
     submit: ({ name, network, volumes, freeze }) => runJob(`Cloning ${vm} as ${name}`, 'backup.clone',
@@ -194,7 +194,7 @@ export function drill({ vm, target }: Backups): void {
 
 export function prune({ vm, target, damage }: Backups): void {
   askFor({
-    title: `Prune the backups of ${vm}`, confirm: 'Prune', isDestructive: true,
+    title: `Prune the backups of ${vm}`, about: ['vm', vm], confirm: 'Prune', isDestructive: true,
     text: () => h('p', {}, `The points on ${target} that no policy keeps are deleted now. Snapshots and the newest point stay.`),
     fields: () => ({
       accept_data_loss: !!damage && { type: 'boolean', description: 'also delete all damaged points, even snapshots and the newest one' },
