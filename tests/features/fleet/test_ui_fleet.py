@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The fleet page of the web UI. One node; no guest runs."""
+import first_release
 import fleets
 import harness
 import test_ui
@@ -8,6 +9,8 @@ import web
 
 
 class Fleet(test_ui.UiCase):
+    step_needs = ("release-c24a275",)
+
     @classmethod
     def create_cluster(cls):
         return harness.NoGuests(1, name=cls.__name__)
@@ -22,6 +25,22 @@ class Fleet(test_ui.UiCase):
             for text in ("<b>markup</b>", "2 violations", "0.5.0", "stopped"):
                 self.b.shows(text, "main")
         self.b.shows("Last seen", "main")
+
+    def test_site_with_an_older_release(self):
+        b, c = self.b, self.c
+        site = self.enterContext(first_release.Cluster(1, "Fleet-site", first_release.LEVEL_9))
+        site.apply(1, "{kind: vm, name: giant, memory: 4TiB, run: false, networks: []}")
+        site.command(1, "vm", "start", "giant")
+        site.command(1, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(c, "old"), timeout=90)
+        self.addCleanup(c.command, 1, "fleet-site", "rm", "old")
+        self.log_in()
+        b.navigate("Fleet", "Open site old")
+        b.click("With the CLI", "[data-code=vm-not-running] summary")
+        b.shows("kedge --site old vm show giant", ".remedy")
+        for address in ("nodes/n1", "management-addresses"):
+            b.go(address)
+            b.shows("Upgrade all nodes of the site old", "main")
+        b.click("Back to the hub")
 
 
 if __name__ == "__main__":

@@ -11,6 +11,16 @@ const CSRF_HEADER = 'X-Kedge-CSRF';
 /** The site that this tab shows through its hub, or the empty string. Changing it loads the page again, so no data is mixed. */
 export const site = new URLSearchParams(location.search).get('site') ?? '';
 
+/** Finds commands in a message, except those that run on a particular machine, at the hub or at a second site. */
+const COMMANDS = /(?<=^|[`(]|[:;] |\b(?:run|use|with|see|from) )kedge (?=[a-z])(?!(?:init|join|recover|node reset|encryption unlock|fleet status)\b|[^`]*` there)/g;
+
+/** Without --site, a command that is copied from a site's page would act on the hub. */
+export function forSite(text: string): string {
+  return site ? text.replace(COMMANDS, `kedge --site ${encodeURIComponent(site)} `) : text;
+}
+
+export const UPGRADE_ADVICE = `This needs a newer release of Kedge. Upgrade all nodes${site && ` of the site ${site}`}.`;
+
 export class ApiError extends Error {
   /** `status` is 0 if there was no response. */
   constructor(readonly status: number, readonly symbol: string, text: string) {
@@ -55,7 +65,7 @@ function failure(status: number, body: string): ApiError {
   if (status === 401) onUnauthorized();
   try {
     const { error } = JSON.parse(body) as { error: { symbol: string; text: string } };
-    return new ApiError(status, error.symbol, error.text);
+    return new ApiError(status, error.symbol, error.text.includes('node does not support the method') ? UPGRADE_ADVICE : forSite(error.text));
   } catch {
     return new ApiError(status, 'internal', `The server responded with HTTP status ${status}.`);
   }

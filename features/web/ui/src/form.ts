@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forms generated from a JSON Schema. They edit a draft in place; the server validates it.
+import { forSite } from './api';
 import { fieldsOf, fromDraft, fullForm, isDoc, KEPT } from './document';
 import { Child, h, Props, VNode } from './dom';
 import { Fault } from './fault';
@@ -104,7 +105,7 @@ function control(slot: Slot, form: Form, extra: Props = {}): VNode {
 }
 
 function help(slot: Slot): VNode {
-  return h('p.help', { id: `help-${slot.path}` }, capitalize(slot.schema.description ?? ''));
+  return h('p.help', { id: `help-${slot.path}` }, capitalize(forSite(slot.schema.description ?? '')));
 }
 
 function revealField(message: HTMLElement): void {

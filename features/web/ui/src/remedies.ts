@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The remedy of an alert. The server words it for the CLI; its commands become buttons where the UI can do the same.
 import { actionButtons, canWrite } from './actions';
+import { forSite } from './api';
 import { backUp, downloadKey } from './backup/operations';
 import { clearErrorsButton } from './disks';
 import { Child, h } from './dom';
@@ -55,7 +56,7 @@ export function remedyView(alert: Alert, status: Status, page: string | undefine
   // Options such as --accept-data-loss come with precautions, which must stay visible.
   const isCovered = (command: string): boolean => (!command.includes(' --') && !!control(command)) || (!!page && SHOWS_OBJECT.test(command));
   const advice = remedy.split(/; (?!--)/).filter(clause => !clause.includes('`kedge ') || !commandsIn(clause).every(isCovered)).join('; ');
-  const text = (words: string): Child => h('p', {}, withCode(capitalize(words)), ' ', commandsIn(words).length === 1 && copyButton(`kedge ${commandsIn(words)[0]}`));
+  const text = (words: string): Child => h('p', {}, withCode(capitalize(words)), ' ', commandsIn(words).length === 1 && copyButton(forSite(`kedge ${commandsIn(words)[0]}`)));
   return h('div.remedy', {}, advice && text(advice), h('div.actions', {},
     hasLink && page && linkButton(`Open ${alert.object}`, page), shortcut(alert), commands.map(control),
     advice !== remedy && h('details', {}, h('summary', {}, 'With the CLI'), text(remedy))));

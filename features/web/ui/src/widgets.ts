@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Small elements that many views share.
+import { forSite } from './api';
 import { Child, h, Props, VNode } from './dom';
 import { duration, moment } from './format';
 import { Query } from './query';
@@ -158,5 +159,5 @@ export function segmented<T>(label: string, options: [T, string][], current: T, 
 
 /** Server messages put commands in backticks. */
 export function withCode(text: string): Child {
-  return text.split('`').map((part, i) => i % 2 ? h('code', {}, part) : part);
+  return forSite(text).split('`').map((part, i) => i % 2 ? h('code', {}, part) : part);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialog that lists and downloads the files inside a point.
-import { messageOf, rpc } from '../api';
+import { forSite, messageOf, rpc } from '../api';
 import { closeDialog, openDialog } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { bytes, moment } from '../format';
@@ -64,7 +64,7 @@ export function browse(point: Point): void {
   function nameCell({ name, type, bytes: size = 0 }: Entry): Child {
     if (type === 'directory') return button([symbol(FOLDER), name], () => enter([...directory, name]), { disabled: isBusy });
     if (type !== 'file') return name;
-    return size > DOWNLOAD_BYTES_MAX ? [name, h('small.detail', {}, 'use kedge backup fetch')]
+    return size > DOWNLOAD_BYTES_MAX ? [name, h('small.detail', {}, forSite('use kedge backup fetch'))]
       : button([symbol(DOWNLOAD), name], () => save(name), { disabled: isBusy, title: 'Download' });
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tables that the pages about backups share.
+import { forSite } from '../api';
 import { Child, h } from '../dom';
 import { bytes, capitalize, count, duration, moment, withLocalTimes } from '../format';
 import { byUrgency, stateBadge } from '../health';
@@ -123,7 +124,7 @@ function pointTable({ points, omitted, warnings }: Listing): Child {
         { title: '', cell: pointActions, class: 'number' },
       ],
     }),
-    omitted > 0 && h('p.more', {}, soft(`${count(omitted, 'older point')} not shown. Select them by time with `), h('code', {}, 'kedge restore VM@TIME')),
+    omitted > 0 && h('p.more', {}, soft(`${count(omitted, 'older point')} not shown. Select them by time with `), h('code', {}, forSite('kedge restore VM@TIME'))),
   ];
 }
 

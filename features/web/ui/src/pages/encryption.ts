@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of encryption at rest on each node.
-import { rpc } from '../api';
+import { forSite, rpc } from '../api';
 import { Child, h } from '../dom';
 import { askFor } from '../prompt';
 import { query, read } from '../query';
@@ -59,7 +59,7 @@ function nodeTable(rows: NodeState[]): Child {
 
 function content(status: Status): Child {
   if (status.state === 'off') {
-    return note('warn', 'Encryption at rest is off. Define key providers, then run ', h('code', {}, 'kedge encryption enable'), ', which shows the recovery key.');
+    return note('warn', 'Encryption at rest is off. Define key providers, then run ', h('code', {}, forSite('kedge encryption enable')), ', which shows the recovery key.');
   }
   const groups = status.require.map(group => group['any-of'].join(' or '));
   return [

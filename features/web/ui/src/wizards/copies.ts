@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A new VM that brings its own hardware: a clone, or an imported appliance.
-import { rpc } from '../api';
+import { rpc, site } from '../api';
 import { vmNamed } from '../backup/data';
 import { COPY_TEXT } from '../backup/operations';
 import { h } from '../dom';
@@ -57,7 +57,7 @@ export const ovaSource: Source = {
   *questions() {
     yield {
       name: 'url', label: 'URL of the OVA file', example: 'https://files.example.org/appliance.ova', check: checkUrl, blame: /^url |HTTP|resolve|connect|certificate/,
-      mask: url => url.replace(/\?.*/, '?…'), help: ['A node downloads it. For a file on this computer, run ', h('code', {}, 'kedge import FILE'), '.'],
+      mask: url => url.replace(/\?.*/, '?…'), help: ['A node downloads it. For a file on this computer, run ', h('code', {}, 'kedge import FILE'), site && ' with a direct connection to the site', '.'],
     };
     yield {
       name: 'sha256', label: 'SHA-256 checksum', blame: /checksum|sha256/, help: 'From the vendor’s download page.',

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The last step of a wizard: a summary, the cluster's plan, and the same change as YAML or as a command.
+import { forSite } from '../api';
 import { toYaml } from '../document';
 import { Child, h, VNode } from '../dom';
 import { capitalize, words } from '../format';
@@ -38,6 +39,6 @@ export function reviewView({ summary, definition, before = [], after = [], warni
     effectsView(plan),
     warnings.map(text => text && note('warn', withCode(capitalize(text)))),
     definition && source('Show YAML', yamlOf(definition), hasSecrets && 'Passwords, keys and tokens are left out. Add them before you apply this elsewhere.'),
-    command && source('Show command', command),
+    command && source('Show command', forSite(command)),
   ];
 }
