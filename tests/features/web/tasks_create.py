@@ -71,9 +71,13 @@ class CreateTasks(WizardCase):
         self.guest_prints("cloud", "cloud image runs")
         self.assertTrue(b.driver.current_url.endswith("/vms/cloud/console"))
         node = self.c.node(self.c.wait_for(lambda: self.c.vm(1, "cloud")["node"], 30, "the VM has a node"))
-        account, = yaml.safe_load(read_iso(node.dir + "/run/cloud.cidata")["user-data"])["users"]
-        self.assertEqual([account[key] for key in ("name", "plain_text_passwd", "ssh_authorized_keys")],
-                         ["admin", 'open "sesame"', [KEY]])
+        seed = read_iso(node.dir + "/run/cloud.cidata")
+        self.assertIn(KEY.encode(), seed["vendor-data"])
+        self.assertNotRegex(seed["user-data"], b"sesame|ssh|users:")
+        account = yaml.safe_load(seed["user-data"])["user"]
+        salt = account["hashed_passwd"].split("$")[2]
+        expected = subprocess.check_output(["openssl", "passwd", "-6", "-salt", salt, 'open "sesame"'], text=True)
+        self.assertEqual((account["name"], account["hashed_passwd"]), ("admin", expected.strip()))
 
     def test_a_wizard_returns_from_the_background_with_its_error(self):
         b, gate = self.b, threading.Event()

@@ -6,6 +6,7 @@ import { isIso } from '../pages/images';
 import { images } from '../query';
 import { pageOf } from '../route';
 import { Doc, Image } from '../types';
+import { hashPassword } from './crypt';
 import { Answers, linesOf, Option, sizeInBytes } from './fields';
 import { answerBootPrompt } from './installer';
 import { ENCRYPTED, settingQuestions, sizeQuestions, sizeText, Source, vmDocument, vmSummary } from './machine';
@@ -18,6 +19,7 @@ import { Definition, dryRun } from './work';
 const WINDOWS: Doc = { devices: 'compatible', firmware: 'uefi', 'secure-boot': true, tpm: true, clock: 'local', hyperv: true, 'on-shutdown': 'stop' };
 const FIRMWARE: Option[] = [['', 'Automatic'], ['bios', 'BIOS'], ['uefi', 'UEFI']];
 const USER_DATA = 'user-data';
+const PASSWORD_MAX = 128;
 
 function hasInstaller({ source }: Answers): boolean {
   return source === 'iso' || source === 'windows';
@@ -43,7 +45,10 @@ function* loginQuestions(): Questions {
   yield 'Login';
   yield h('p', {}, 'At the first boot, cloud-init creates this account with sudo rights. Give it an SSH key, a password or both.');
   yield { name: 'user', label: 'User name', initial: 'admin', isHalf: true, blame: /^login.user|^user\b/ };
-  yield { name: 'password', label: 'Console password', type: 'password', isOptional: true, isHalf: true, help: 'Stored with the VM, so change it after logging in.' };
+  yield {
+    name: 'password', label: 'Console password', type: 'password', isOptional: true, isHalf: true, help: 'Only its hash is stored.',
+    check: password => password.length > PASSWORD_MAX && `Use at most ${PASSWORD_MAX} characters.`,
+  };
   yield {
     name: 'keys', label: 'SSH public keys', type: 'lines', isOptional: true, example: 'ssh-ed25519 AAAA…', blame: /ssh-keys/,
     help: 'One per line, from a file such as ~/.ssh/id_ed25519.pub.',
@@ -51,16 +56,16 @@ function* loginQuestions(): Questions {
   };
 }
 
-/** `login` has no password, and creates no account without a key. This is the same account, and takes precedence. */
-function userData({ user, password, keys }: Answers): string {
+/** `login` has no password, and creates no account without a key. cloud-init merges `user` with that account, whereas `users` would replace it. */
+function userData({ user }: Answers, passwordHash: string): string {
   const account = {
     name: user, primary_group: user, groups: [user], shell: '/bin/bash', sudo: 'ALL=(ALL) NOPASSWD:ALL',
-    lock_passwd: false, plain_text_passwd: password, ssh_authorized_keys: linesOf(keys),
+    lock_passwd: false, hashed_passwd: passwordHash,
   };
-  return `#cloud-config\nusers: ${JSON.stringify([account])}\n`;
+  return `#cloud-config\nuser: ${JSON.stringify(account)}\n`;
 }
 
-function definition(answers: Answers, medium: string | undefined): Definition {
+function definition(answers: Answers, medium: string | undefined, passwordHash = '*'): Definition {
   const { user, password, keys, firmware, drivers } = answers, disk = { name: 'root', size: answers.disk, encrypted: answers.encrypted && true };
   if (hasInstaller(answers)) {
     const cdrom = [medium ?? 'none', ...drivers ? [drivers] : []];
@@ -70,7 +75,7 @@ function definition(answers: Answers, medium: string | undefined): Definition {
     documents: [vmDocument(answers, {
       disks: [{ ...disk, image: medium }], firmware, login: { user, 'ssh-keys': linesOf(keys) }, 'cloud-init': password && { [USER_DATA]: USER_DATA },
     })],
-    files: password ? { [USER_DATA]: userData(answers) } : undefined,
+    files: password ? { [USER_DATA]: userData(answers, passwordHash) } : undefined,
   };
 }
 
@@ -113,7 +118,8 @@ export function systemSource(typed: Answers): Source {
     plan: answers => dryRun(definition(answers, isMissing(answers) ? undefined : mediumOf(answers))),
     review: answers => ({ ...review(answers), before: medium.plan(answers) }),
     async run(answers, work) {
-      const { name = '', start, source } = answers, planned = definition(answers, mediumOf(answers));
+      const { name = '', start, source, password } = answers;
+      const planned = definition(answers, mediumOf(answers), password && await hashPassword(password));
       await medium.provide(answers, work);
       work.begin(`Creating ${name}`);
       await work.create(planned);
