@@ -39,6 +39,15 @@ static bool may_rise(struct agent *agent)
 	return !raft.changing && know > voters / 2;
 }
 
+/* H4: a node whose update is not confirmed may still return to the previous release. */
+static bool awaits_confirmation(struct agent *agent)
+{
+	struct store_power power;
+
+	store_power(agent->store, &power);
+	return power.is_update && (store_power_is_active(&power) || power.state == POWER_FAILED);
+}
+
 static void raised_cb(void *ctx, int status, const struct store_result *result)
 {
 	struct agent *agent = ctx;
@@ -69,7 +78,7 @@ void level_step(struct agent *agent)
 	usec_t now = clock_boottime();
 
 	if (store_level(agent->store) == CLUSTER_LEVEL || agent->founding != FOUNDING_OVER ||
-	    !node_leads(agent->node) || !may_rise(agent)) {
+	    !node_leads(agent->node) || !may_rise(agent) || awaits_confirmation(agent)) {
 		agent->level_ready = 0;
 		return;
 	}

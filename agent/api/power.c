@@ -110,10 +110,10 @@ static void describe_cb(void *core, void *arg)
 void site_pack_power(struct api *api, struct pack *p)
 {
 	static const char *const states[POWER_STATES] = {
-		[POWER_DONE] = "done",         [POWER_FAILED] = "failed",     [POWER_CANCELLED] = "cancelled",
-		[POWER_STOPPING] = "stopping", [POWER_STOPPED] = "stopped",   [POWER_OFF] = "powering-off",
-		[POWER_CHECKING] = "checking", [POWER_DRAINING] = "draining", [POWER_REBOOTING] = "rebooting",
-		[POWER_SYNCING] = "syncing"};
+		[POWER_DONE] = "done",         [POWER_FAILED] = "failed",         [POWER_CANCELLED] = "cancelled",
+		[POWER_STOPPING] = "stopping", [POWER_STOPPED] = "stopped",       [POWER_OFF] = "powering-off",
+		[POWER_CHECKING] = "checking", [POWER_DRAINING] = "draining",     [POWER_REBOOTING] = "rebooting",
+		[POWER_SYNCING] = "syncing",   [POWER_INSTALLING] = "installing", [POWER_CONFIRMING] = "confirming"};
 	char text[EVENT_BYTES_MAX];
 	struct store_power r;
 	struct store_node node;
@@ -132,6 +132,7 @@ void site_pack_power(struct api *api, struct pack *p)
 	pack_kv_str(p, "state", states[r.state]);
 	pack_kv_str(p, "node", r.node && store_node(api->store, r.node, &node) ? node.name : NULL);
 	pack_names(api, "pending", r.pending, p);
+	pack_kv_bool(p, "is_update", r.is_update);
 	pack_kv_bool(p, "keep_on", r.keep_on);
 	pack_kv_str(p, "text", text);
 	pack_time(p, "since", r.began);
@@ -155,7 +156,7 @@ void site_find_alerts(struct trouble_list *l)
 	store_power(l->api->store, &r);
 	if (store_power_holds_vms(&r))
 		(void)trouble_add(l, &core_alerts[ALERT_SITE_SHUTDOWN], "", "a site shutdown keeps all VMs stopped");
-	else if (r.state == POWER_FAILED)
+	else if (r.state == POWER_FAILED && !r.is_update)
 		trouble_add(l, &core_alerts[ALERT_REBOOT_FAILED], "", "%s", r.outcome)->at_once = true;
 }
 

@@ -47,6 +47,8 @@ struct power {
 	bool is_proposing;
 	usec_t problem_since;           /* 0: nothing stands against the reboot */
 	char waiting[REASON_BYTES_MAX]; /* what the reboot waits for */
+	uint64_t finished;              /* see power_update_proceed() */
+	bool needs_reboot;
 };
 
 /* power.c */

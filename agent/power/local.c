@@ -108,13 +108,23 @@ static bool should_power_off(struct power *p, bool takes_part, usec_t now)
 	return alone >= ALONE_AFTER || off >= (l->announced == r->id ? OFF_AFTER : ALONE_AFTER);
 }
 
-static bool should_reboot(struct power *p)
+static bool is_drained_for(struct power *p, enum power_state state)
 {
 	struct node_guests left;
 
 	node_left(p->config.node, &left);
-	return p->record.state == POWER_REBOOTING && left.here == 0 && node_lease_valid(p->config.node) &&
+	return p->record.state == state && left.here == 0 && node_lease_valid(p->config.node) &&
 	       node_knows(p->config.node);
+}
+
+bool power_update_is_due(struct power *p, uint64_t revision)
+{
+	if (p->record.revision != revision)
+		return false;
+	if (p->record.state == POWER_CONFIRMING) /* it may have booted again */
+		return node_lease_valid(p->config.node) && node_knows(p->config.node) &&
+		       node_own_info(p->config.node)->has_engine;
+	return p->record.boots[p->config.self] == p->boot && is_drained_for(p, POWER_INSTALLING);
 }
 
 /* An administrator's own drain is left in place. */
@@ -131,7 +141,8 @@ static void set_drain(struct power *p, bool drain)
 
 bool power_spares_guests(const struct power *p)
 {
-	return p->local.has_drained && p->record.state == POWER_DRAINING && !p->record.force;
+	return p->local.has_drained && (p->record.state == POWER_DRAINING || p->record.state == POWER_INSTALLING) &&
+	       !p->record.force;
 }
 
 void power_drain_requested(struct power *p)
@@ -143,11 +154,12 @@ void power_local_step(struct power *p, usec_t now)
 {
 	const struct store_power *r = &p->record;
 	bool applies = store_power_is_active(r) && r->boots[p->config.self] == p->boot;
-	bool reboots = applies && (r->state == POWER_DRAINING || r->state == POWER_REBOOTING);
+	bool reboots =
+		applies && (r->state == POWER_DRAINING || r->state == POWER_INSTALLING || r->state == POWER_REBOOTING);
 
 	if (p->local.requested_at && now - p->local.requested_at >= GIVE_UP_AFTER)
 		p->local.requested_at = 0;
-	if (should_power_off(p, applies && !r->is_reboot, now) || (reboots && should_reboot(p)))
+	if (should_power_off(p, applies && !r->is_reboot, now) || (reboots && is_drained_for(p, POWER_REBOOTING)))
 		request(p, now);
 	/* A host that is going down must get no VMs, even if the operation has been cancelled. */
 	set_drain(p, reboots || (p->local.requested_at && !store_power_holds_vms(r)));

@@ -162,7 +162,9 @@ void power_describe(struct power *p, const struct store_power *record, char ret[
 	static const char *const steps[POWER_STATES] = {[POWER_CHECKING] = "checking the cluster",
 							[POWER_DRAINING] = "draining it",
 							[POWER_REBOOTING] = "waiting for it to return",
-							[POWER_SYNCING] = "waiting for it to be ready"};
+							[POWER_SYNCING] = "waiting for it to be ready",
+							[POWER_INSTALLING] = "installing",
+							[POWER_CONFIRMING] = "confirming"};
 	bool waits = p->waiting[0] && record->revision == p->record.revision;
 	char text[2 * EVENT_BYTES_MAX];
 	struct store_node node = {0};
@@ -176,7 +178,7 @@ void power_describe(struct power *p, const struct store_power *record, char ret[
 		(void)snprintf(text, sizeof text, "the site is shut down; the nodes %s",
 			       record->keep_on ? "stay on" : "are powering off");
 	else
-		(void)snprintf(text, sizeof text, "rebooting %s: %s%s%s",
+		(void)snprintf(text, sizeof text, "%s %s: %s%s%s", record->is_update ? "updating" : "rebooting",
 			       store_node(p->config.store, record->node, &node) ? node.name : "a removed node",
 			       steps[record->state], waits ? ": " : "", waits ? p->waiting : "");
 	text_fit(ret, EVENT_BYTES_MAX, text);

@@ -5,6 +5,8 @@
  *   shutdown   stopping <--> stopped --> off            any of them --(the power has returned)--> done
  *   reboot     checking --> draining --> rebooting --> syncing --> checking (the next node), or done
  *                                                       any of them --(a problem, the deadline)--> failed
+ *   update     checking --> draining --> installing --> [rebooting] --> syncing --> confirming --> done
+ *                           draining, installing --(the node has lost power)--> checking
  *
  * The record names the boot of each node that it applies to. A node therefore never powers off or reboots twice for
  * one request, and the leader recognizes the return of the power by the new boots. Everything is [loop]. */
@@ -59,6 +61,9 @@ bool power_spares_guests(const struct power *p);
 /* An administrator or the host's shutdown has requested a drain. It spares no guest, and outlasts the reboot's end. */
 void power_drain_requested(struct power *p);
 
+/* May this node install or confirm its update now, by the record with @revision? */
+bool power_update_is_due(struct power *p, uint64_t revision);
+
 /* One sentence on @record, which is the current one. */
 void power_describe(struct power *p, const struct store_power *record, char ret[EVENT_BYTES_MAX]);
 
@@ -75,6 +80,10 @@ void power_reboot_check(struct power *p, uint64_t nodes, struct power_problems *
 
 /* Begin to reboot @nodes, each within @duration. */
 void power_reboot_begin(struct power *p, uint64_t nodes, usec_t duration, bool force, struct power_change *c);
+
+/* The node has installed or confirmed an update, as the record with @revision asked. A new leader must be told again.
+ */
+void power_update_proceed(struct power *p, uint64_t revision, bool needs_reboot);
 
 /* End the operation with @state. The text becomes its outcome and an event. */
 void power_end(struct power_change *c, enum power_state state, const char *fmt, ...) KEDGE_PRINTF(3, 4);

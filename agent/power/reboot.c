@@ -41,7 +41,7 @@ static void check_node(const struct power_node *n, struct power_problems *l)
 			n->name);
 }
 
-static void check_others(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
+static void check_quorum(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
 {
 	struct consensus_view raft;
 	size_t voters = 0, left = 0;
@@ -57,6 +57,10 @@ static void check_others(struct power *p, const struct power_view *view, node_id
 	}
 	if (left <= voters / 2)
 		add_problem(l, "the cluster has no quorum while %s reboots", view->nodes[node].name);
+}
+
+static void check_others(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
+{
 	for (node_id_t i = 1; i <= NODES_MAX; i++)
 		if (i != node && view->nodes[i].exists && !view->nodes[i].is_up)
 			add_problem(l, "node %s is not up", view->nodes[i].name);
@@ -140,6 +144,7 @@ void power_reboot_check(struct power *p, uint64_t nodes, struct power_problems *
 		return;
 	for (node_id_t i = 1; i <= NODES_MAX; i++)
 		if (nodes & power_node_bit(i)) {
+			check_quorum(p, &view, i, ret);
 			check_others(p, &view, i, ret);
 			check_guests(p, &view, i, ret);
 		}
@@ -215,27 +220,56 @@ static void check_drained(struct power *p, const struct power_view *view, const 
 	}
 }
 
+void power_update_proceed(struct power *p, uint64_t revision, bool needs_reboot)
+{
+	p->finished = revision;
+	p->needs_reboot = needs_reboot;
+}
+
+/* H2: an update runs unattended, so even a forced one takes no node down while another is missing. */
+static void check_departure(struct power *p, const struct power_view *view, const struct store_power *r,
+			    struct power_problems *l)
+{
+	if (!r->force)
+		check_quorum(p, view, r->node, l);
+	if (!r->force || r->is_update)
+		check_others(p, view, r->node, l);
+	if (!r->force && r->state == POWER_CHECKING)
+		check_guests(p, view, r->node, l);
+}
+
 /* @problems end the reboot if they last; @waits only at the deadline. */
 static void examine(struct power *p, const struct power_view *view, const struct store_power *r,
 		    struct power_problems *problems, struct power_problems *waits)
 {
 	const struct power_node *n = &view->nodes[r->node];
+	bool is_back = r->state == POWER_SYNCING || r->state == POWER_CONFIRMING;
 
+	if ((r->state == POWER_INSTALLING || r->state == POWER_CONFIRMING) && p->finished != r->revision) {
+		add_problem(waits, n->is_up ? "kedge-update has not finished" : "it is not up");
+		return;
+	}
 	if (r->state == POWER_REBOOTING) {
 		if (!n->is_up || n->boot == r->boots[r->node])
 			add_problem(waits, n->is_up ? "it has not gone down" : "it is not back");
 		return;
 	}
 	check_node(n, problems);
-	if (r->state != POWER_SYNCING && !r->force)
-		check_others(p, view, r->node, problems);
-	if (r->state == POWER_CHECKING && !r->force)
-		check_guests(p, view, r->node, problems);
+	if (!is_back)
+		check_departure(p, view, r, problems);
 	if (r->state == POWER_DRAINING)
 		check_drained(p, view, r, problems, waits);
-	if (r->state == POWER_SYNCING && !n->is_ready)
+	if (is_back && !n->is_ready)
 		add_problem(waits, "its hypervisor or volume engine is not ready");
 	check_volumes(p, view, waits);
+}
+
+static bool lacks_a_node(const struct power_view *view)
+{
+	for (node_id_t i = 1; i <= NODES_MAX; i++)
+		if (view->nodes[i].exists && !view->nodes[i].is_up && view->nodes[i].is_down)
+			return true;
+	return false;
 }
 
 static void advance(const struct power *p, const struct power_view *view, struct power_change *c)
@@ -246,53 +280,78 @@ static void advance(const struct power *p, const struct power_view *view, struct
 	if (r->state == POWER_CHECKING) {
 		r->state = POWER_DRAINING;
 		r->boots[r->node] = n->boot;
-		power_event(c, n->name, "draining for a reboot");
-	} else if (r->state == POWER_DRAINING) {
+		power_event(c, n->name, "draining for %s", r->is_update ? "an update" : "a reboot");
+	} else if (r->state == POWER_DRAINING && r->is_update) {
+		r->state = POWER_INSTALLING;
+		power_event(c, n->name, "installing updates");
+	} else if (r->state == POWER_INSTALLING && !p->needs_reboot) {
+		r->state = POWER_SYNCING;
+	} else if (r->state == POWER_DRAINING || r->state == POWER_INSTALLING) {
 		r->state = POWER_REBOOTING;
 		power_event(c, n->name, "rebooting");
 	} else if (r->state == POWER_REBOOTING) {
 		r->state = POWER_SYNCING;
 		power_event(c, n->name, "has rebooted");
+	} else if (r->state == POWER_SYNCING && r->is_update) {
+		r->state = POWER_CONFIRMING;
+	} else if (r->state == POWER_CONFIRMING) {
+		power_end(c, POWER_DONE, "node %s is up to date", n->name);
 	} else if (!take_next(p, view, r)) {
 		power_end(c, POWER_DONE, "reboot complete: every node is back and its replicas are in sync");
 	}
 }
 
-/* NULL: it is as expected. */
-static const char *find_upset(const struct power_node *n, const struct store_power *r)
+/* True: the node was removed, or a node has gone down unasked. A drain that has lost its target does not try again. */
+static bool handle_upset(const struct power_view *view, const char *what, struct power_change *c)
 {
-	if (!n->exists)
-		return "it was removed from the cluster";
-	if (r->state == POWER_DRAINING && n->is_up && n->boot != r->boots[r->node])
-		return "it restarted while it was being drained";
-	return NULL;
+	struct store_power *r = &c->record;
+	const struct power_node *n = &view->nodes[r->node];
+	bool has_restarted = (r->state == POWER_DRAINING || r->state == POWER_INSTALLING) && n->is_up &&
+			     n->boot != r->boots[r->node];
+
+	if (!n->exists) {
+		power_end(c, POWER_FAILED, "%s stopped at a node: it was removed from the cluster", what);
+	} else if (r->is_update && (has_restarted || (r->state == POWER_DRAINING && lacks_a_node(view)))) {
+		r->state = POWER_CHECKING;
+		power_event(c, n->name, "an outage has interrupted its update, which begins again");
+	} else if (has_restarted) {
+		power_end(c, POWER_FAILED, "reboot stopped at %s: it restarted while it was being drained", n->name);
+	} else {
+		return false;
+	}
+	return true;
+}
+
+/* A volume that resyncs also keeps its VM from moving. An update waits for the power to return. */
+static bool may_pass(const struct power_view *view, const struct store_power *r, const struct power_problems *waits)
+{
+	if (r->is_update && lacks_a_node(view))
+		return true;
+	return waits->n > 0 && r->state == POWER_CHECKING && view->nodes[r->node].is_up;
 }
 
 bool power_reboot_decide(struct power *p, const struct power_view *view, struct power_change *c)
 {
 	const struct power_node *n = &view->nodes[c->record.node];
-	const char *upset = find_upset(n, &c->record);
+	const char *what = c->record.is_update ? "update" : "reboot";
 	struct power_problems problems = {0}, waits = {0};
 	usec_t now = clock_boottime();
 
-	if (upset) {
-		power_end(c, POWER_FAILED, "reboot stopped at %s: %s", n->exists ? n->name : "a node", upset);
+	if (handle_upset(view, what, c))
 		return true;
-	}
 	examine(p, view, &c->record, &problems, &waits);
 	if (problems.n == 0 && waits.n == 0) {
 		advance(p, view, c);
 		return true;
 	}
 	memcpy(p->waiting, problems.n ? problems.texts[0] : waits.texts[0], sizeof p->waiting);
-	/* A volume that resyncs also keeps its VM from moving. */
-	if (problems.n == 0 || (waits.n > 0 && c->record.state == POWER_CHECKING && n->is_up))
+	if (problems.n == 0 || may_pass(view, &c->record, &waits))
 		p->problem_since = 0;
 	else if (p->problem_since == 0)
 		p->problem_since = now;
 	if (p->problem_since && now - p->problem_since >= PATIENCE)
-		power_end(c, POWER_FAILED, "reboot stopped at %s: %s", n->name, p->waiting);
+		power_end(c, POWER_FAILED, "%s stopped at %s: %s", what, n->name, p->waiting);
 	else if (view->elapsed >= c->record.duration)
-		power_end(c, POWER_FAILED, "reboot timed out at %s: %s", n->name, p->waiting);
+		power_end(c, POWER_FAILED, "%s timed out at %s: %s", what, n->name, p->waiting);
 	return c->record.state == POWER_FAILED;
 }

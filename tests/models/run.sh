@@ -46,6 +46,7 @@ build site_model
 build migration_model
 build timing_model
 build holder_model
+build update_model
 build view_model
 build volume_model -DMEV=6 # above the bound E: a state has room for so many epochs
 
@@ -81,6 +82,10 @@ done
 run 0 holder_model
 for switch in noindex renewfirst oneset nocheck nowait novacancy noepoch earlyreport nomark; do
 	run 1 holder_model $switch
+done
+run 0 update_model
+for switch in anyboot anyorder skipcurrent; do
+	run 1 update_model $switch
 done
 run 0 timing_model
 for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do
