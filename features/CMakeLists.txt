@@ -14,6 +14,7 @@ set(KEDGE_FEATURES
   builds
   selftest
   sets
+  updates
   fleet
   gitops
   web

@@ -74,9 +74,9 @@ class Package(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
                          ["kedge-backup", "kedge-container", "kedge-convert", "kedge-files",
                           "kedge-firewall", "kedge-firmware", "kedge-fleet",
-                          "kedge-git", "kedge-guard",
+                          "kedge-git", "kedge-guard", "kedge-host",
                           "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-layers", "kedge-migrate", "kedge-records.so",
-                          "kedge-smart", "kedge-vol", "kedge-watchdog",
+                          "kedge-smart", "kedge-update", "kedge-vol", "kedge-watchdog",
                           "kedge-web", "kedge-worker", "kedged"])
 
     def test_units_start_what_is_there(self):
@@ -85,7 +85,8 @@ class Package(unittest.TestCase):
             for path in re.findall(r"^ExecStart=(/usr/\S+)", text, re.MULTILINE):
                 self.assertTrue(os.access(self.tree + path[1:], os.X_OK), "%s: %s" % (name, path))
                 started.append(name)
-        self.assertEqual(started, ["kedge-guard.service", "kedge-smart.service", "kedge-vol.service", "kedge-watchdog.service",
+        self.assertEqual(started, ["kedge-guard.service", "kedge-host-recover.service", "kedge-host@.service",
+                                   "kedge-smart.service", "kedge-vol.service", "kedge-watchdog.service",
                                    "kedge-web.service", "kedged.service"])
 
     def test_engine_is_started_with_what_the_file_says(self):

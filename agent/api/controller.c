@@ -35,6 +35,19 @@ void node_report_keep(struct node_report *r, struct message_bin packed, usec_t r
 		r->received = received;
 }
 
+void node_report_broadcast(struct api *api, uint32_t level, const struct buf *frame)
+{
+	struct store_node hosts[NODES_MAX];
+
+	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
+		node_id_t to = hosts[i].node;
+
+		if (to != api->self && net_peer_is_up(api->net, to) && net_peer_level(api->net, to) >= level &&
+		    net_peer_send(api->net, to, frame->data, frame->len) < 0)
+			log_debug("dropped a report for node %u", to);
+	}
+}
+
 struct arrival {
 	node_id_t from;
 	usec_t at;

@@ -25,19 +25,11 @@ static void frame_cb(struct api *api, node_id_t from, const uint8_t *p, size_t n
 
 void disks_publish(struct api *api, const struct buf *report)
 {
-	struct store_node hosts[NODES_MAX];
 	struct buf frame = {0};
 
 	message_encode(&peer_disks_type, &(struct peer_disks){{report->data, report->len}}, &frame);
 	frame_cb(api, api->self, frame.data, frame.len);
-	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
-		node_id_t to = hosts[i].node;
-
-		if (to != api->self && net_peer_is_up(api->net, to) &&
-		    net_peer_level(api->net, to) >= FEATURE_DEVICE_HEALTH &&
-		    net_peer_send(api->net, to, frame.data, frame.len) < 0)
-			log_debug("dropped the disk report for node %u", to);
-	}
+	node_report_broadcast(api, FEATURE_DEVICE_HEALTH, &frame);
 	buf_free(&frame);
 }
 

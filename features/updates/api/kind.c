@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Host updates as resources: their status, their health, and what they wait for. */
+#include "features/updates/api/updates.h"
+
+#include "agent/api/readiness.h"
+#include "agent/power/power.h"
+#include "base/codec.h"
+#include "store/owners.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define F(kind, field) MESSAGE_FIELD(struct update_status, kind, field)
+static const struct message_field fields[] = {F(U64, digest), F(U64, phase),     F(U64, task),   F(U64, node),
+					      F(U64, power),  F(U64, confirmed), F(STR, target), F(STR, error)};
+const struct message_type update_status_type = {0, "update_status", sizeof(struct update_status), ARRAY_LEN(fields),
+						fields};
+
+static uint64_t digest_of(const struct host_update_spec *s)
+{
+	char text[3 * NAME_BYTES_MAX];
+
+	(void)snprintf(text, sizeof text, "%s %s %u", s->version, s->node, s->attempt);
+	return fnv64(FNV64_START, text, strlen(text));
+}
+
+static struct update load(struct api *api, const char *name)
+{
+	struct update u = {0};
+
+	(void)kind_load(api, &host_update_ops, name, &u.spec);
+	store_status_load(api->store, HOST_UPDATE_KIND, name, &update_status_type, &u.status);
+	if (!u.status.node && u.status.digest != digest_of(&u.spec))
+		u.status = (struct update_status){.digest = digest_of(&u.spec), .power = u.status.power};
+	return u;
+}
+
+size_t updates_load(struct api *api, struct update ret[UPDATES_MAX])
+{
+	char names[UPDATES_MAX][NAME_BYTES_MAX];
+	size_t n = store_level(api->store) < FEATURE_HOST_UPDATES
+			   ? 0
+			   : store_resource_names(api->store, HOST_UPDATE_KIND, "", names, UPDATES_MAX);
+
+	for (size_t i = 0; i < n; i++)
+		ret[i] = load(api, names[i]);
+	return n;
+}
+
+size_t update_nodes(struct api *api, const struct update *u, struct store_node ret[NODES_MAX])
+{
+	size_t count = 0;
+
+	if (u->status.phase == UPDATE_DONE)
+		return 0;
+	for (size_t i = 0, n = store_hosts(api->store, ret, NODES_MAX); i < n; i++)
+		if ((!u->spec.node[0] || strcmp(u->spec.node, ret[i].name) == 0) &&
+		    !(u->status.confirmed & power_node_bit(ret[i].node)))
+			ret[count++] = ret[i];
+	return count;
+}
+
+/* The next release cannot run below the feature level of this one. */
+static bool awaits_level(struct api *api, const char *target)
+{
+	struct release own, next;
+
+	return store_level(api->store) < CLUSTER_LEVEL && host_update_release(version_own(), &own) &&
+	       host_update_release(target, &next) && (own.major != next.major || own.minor != next.minor);
+}
+
+static int check_start(struct api *api, const struct update *u, struct err *e)
+{
+	usec_t wall = clock_cluster();
+	struct store_power power;
+	struct calendar window;
+	char time[32];
+
+	if (calendar_parse_window(u->spec.window, &window, e) < 0)
+		return e->code;
+	clock_format(calendar_next_open(&window, wall), time, sizeof time);
+	if (!calendar_is_open(&window, wall))
+		return err_set(e, PROTO_E_NOT_YET, "waiting for its window, which opens at %s", time);
+	if (awaits_level(api, u->status.target))
+		return err_set(e, PROTO_E_NOT_YET, "waiting for the feature level to rise after the previous upgrade");
+	store_power(api->store, &power);
+	return store_power_is_active(&power)
+		       ? err_set(e, PROTO_E_NOT_YET, "waiting for another operation (kedge site status)")
+		       : 0;
+}
+
+bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
+{
+	struct store_node nodes[NODES_MAX];
+	size_t n = update_nodes(api, u, nodes);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct software *s = updates_report(api, nodes[i].node);
+
+		if (!s)
+			return err_set(ret_why, PROTO_E_UNREACHABLE,
+				       "waiting for node %s, which is down or lacks kedge-host.socket",
+				       nodes[i].name) < 0;
+		if (u->status.task && s->task != u->status.task)
+			return err_set(ret_why, PROTO_E_NOT_YET, "%s updates on %s",
+				       u->status.phase == UPDATE_CHECKING ? "checking for" : "downloading",
+				       nodes[i].name) < 0;
+	}
+	return n > 0 && u->status.phase == UPDATE_INSTALLING && check_start(api, u, ret_why) < 0;
+}
+
+static void describe_cb(void *core, void *text)
+{
+	struct api *api = core;
+	struct store_power power;
+
+	store_power(api->store, &power);
+	power_describe(api->power, &power, text);
+}
+
+static void readiness(struct api *api, const char *name, struct readiness *ret)
+{
+	const struct update u = load(api, name);
+	struct err why = {.text = "in progress"};
+
+	if (u.status.phase == UPDATE_FAILED)
+		readiness_fail(ret, NEEDS_REPAIR, "%s", u.status.error);
+	if (u.status.phase >= UPDATE_DONE)
+		return;
+	if (u.status.node)
+		api_call_core(api, describe_cb, why.text);
+	else
+		(void)update_waits(api, &u, &why);
+	readiness_wait(ret, u.status.phase == UPDATE_NEW && why.code ? NEEDS_OTHERS : NEEDS_NOTHING, "%s", why.text);
+}
+
+static void status(struct api *api, const char *name, struct pack *p)
+{
+	static const char *const states[] = {"new", "checking", "downloading", "installing", "done", "failed"};
+	const struct update u = load(api, name);
+	struct store_node nodes[NODES_MAX];
+	size_t n = update_nodes(api, &u, nodes);
+	const char *state = u.status.phase < ARRAY_LEN(states) ? states[u.status.phase] : "unknown";
+
+	pack_map(p);
+	pack_kv_str(p, "state", u.status.phase == UPDATE_INSTALLING && !u.status.node ? "waiting" : state);
+	pack_kv_str(p, "target", u.status.target[0] ? u.status.target : NULL);
+	pack_key(p, "remaining");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++)
+		pack_str(p, nodes[i].name);
+	pack_end(p);
+	pack_kv_str(p, "error", u.status.error[0] ? u.status.error : NULL);
+	pack_end(p);
+}
+
+const struct kind_ops host_update_ops = {.kind = &host_update_kind,
+					 .access.read = NET_ROLE_VIEWER,
+					 .limit = UPDATES_MAX,
+					 .readiness = readiness,
+					 .status = status};

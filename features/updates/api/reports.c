@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The nodes' reports of their software, and the list, alerts and metrics that follow from them. */
+#include "features/updates/api/updates.h"
+
+#define REPORT_AGE_MAX (30 * USEC_PER_SEC)
+#define DAY_SEC        UINT64_C(86400)
+#define STALE_SEC      (3 * DAY_SEC)
+#define OVERDUE_SEC    (14 * DAY_SEC)
+
+#define F(kind, field) MESSAGE_FIELD(struct software, kind, field)
+static const struct message_field fields[] = {
+	F(STR, version),       F(STR, available),    F(STR, os),          F(STR, kernel),       F(STR, qemu),
+	F(U64, pending),       F(U64, security),     F(U64, checked_age), F(U64, security_age), F(BOOL, knows_security),
+	F(BOOL, needs_reboot), F(BOOL, is_checking), F(STR, problem),     F(U64, task),         F(STR, error)};
+static const struct message_type software_type = {PEER_SOFTWARE, "peer_software", sizeof(struct software),
+						  ARRAY_LEN(fields), fields};
+
+void updates_frame(struct api *api, node_id_t from, const uint8_t *p, size_t n)
+{
+	struct software s;
+
+	if (from > NODES_MAX || message_decode(&software_type, p, n, &s, NULL) < 0)
+		return;
+	updates_of(api)->reports[from].software = s;
+	updates_of(api)->reports[from].received = clock_boottime();
+}
+
+void updates_publish(struct api *api, const struct software *own)
+{
+	struct buf frame = {0};
+
+	message_encode(&software_type, own, &frame);
+	updates_frame(api, api->self, frame.data, frame.len);
+	node_report_broadcast(api, FEATURE_HOST_UPDATES, &frame);
+	buf_free(&frame);
+}
+
+const struct software *updates_report(struct api *api, node_id_t node)
+{
+	const struct updates *u = updates_of(api);
+	usec_t received = u->reports[node].received;
+
+	return received && clock_boottime() - received < REPORT_AGE_MAX ? &u->reports[node].software : NULL;
+}
+
+/* Without a recent list from the repository, pending updates are unknown. */
+static bool is_checked(const struct software *s)
+{
+	return s->version[0] && s->checked_age && s->checked_age < STALE_SEC;
+}
+
+/* ---- site.versions ---- */
+
+static void pack_text(struct pack *p, const char *key, const char *text)
+{
+	pack_kv_str(p, key, text[0] ? text : NULL);
+}
+
+static void pack_count(struct pack *p, const char *key, bool is_known, uint64_t count)
+{
+	if (is_known)
+		pack_kv_u64(p, key, count);
+	else
+		pack_kv_str(p, key, NULL);
+}
+
+static void pack_node(const char *name, const struct software *s, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "name", name);
+	pack_text(p, "version", s->version);
+	pack_text(p, "available", is_checked(s) ? s->available : "");
+	pack_text(p, "os", s->os);
+	pack_text(p, "kernel", s->kernel);
+	pack_text(p, "qemu", s->qemu);
+	pack_count(p, "pending", is_checked(s), s->pending);
+	pack_count(p, "security", is_checked(s) && s->knows_security, s->security);
+	pack_count(p, "checked_sec_ago", s->checked_age > 0, s->checked_age);
+	pack_kv_bool(p, "needs_reboot", s->needs_reboot);
+	pack_kv_bool(p, "is_checking", s->is_checking);
+	pack_text(p, "problem", s->problem);
+	pack_end(p);
+}
+
+int updates_list_versions(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+			  struct err *e KEDGE_UNUSED)
+{
+	static const struct software unknown = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
+	struct store_node hosts[NODES_MAX];
+
+	pack_map(out);
+	pack_key(out, "nodes");
+	pack_array(out);
+	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
+		const struct software *s = updates_report(api, hosts[i].node);
+
+		pack_node(hosts[i].name, s ? s : &unknown, out);
+	}
+	pack_end(out);
+	pack_end(out);
+	return 0;
+}
+
+/* ---- alerts ---- */
+
+enum { FAILED, OVERDUE, REBOOT, STALE };
+
+const struct alert_type updates_alerts[] = {
+	[FAILED] =
+		{.code = "host-update-failed",
+		 .severity = ALERT_WARNING,
+		 .cause = "A [host update](../guides/updates.md#failures) has stopped.",
+		 .remedy =
+			 "correct the cause and run the update again, or dismiss it with `kedge host-update rm NAME`"},
+	[OVERDUE] = {.code = "security-updates-overdue",
+		     .severity = ALERT_WARNING,
+		     .cause = "The node has had pending security fixes for 14 days.",
+		     .remedy = "run `kedge node update --all`"},
+	[REBOOT] = {.code = "reboot-required",
+		    .severity = ALERT_WARNING,
+		    .cause = "Installed updates take effect only after a reboot.",
+		    .remedy = "run `kedge node reboot NAME`"},
+	[STALE] = {.code = "update-check-failing",
+		   .severity = ALERT_WARNING,
+		   .cause = "The node could reach its repositories before, but has not for three days.",
+		   .remedy = "check its network and repositories, then run `kedge node versions --refresh`"},
+	{0},
+};
+
+static void find_of_node(struct trouble_list *l, const char *name, const struct software *s)
+{
+	if (s->security_age >= OVERDUE_SEC)
+		(void)trouble_add(l, &updates_alerts[OVERDUE], name,
+				  "node %s has had pending security fixes for %u days", name,
+				  (unsigned)(s->security_age / DAY_SEC));
+	if (s->needs_reboot)
+		(void)trouble_add(l, &updates_alerts[REBOOT], name, "node %s needs a reboot for its updates", name);
+	if (s->checked_age >= STALE_SEC && s->problem[0])
+		(void)trouble_add(l, &updates_alerts[STALE], name, "node %s cannot check for updates: %s", name,
+				  s->problem);
+}
+
+void updates_find_alerts(struct trouble_list *l)
+{
+	struct update all[UPDATES_MAX];
+	uint64_t busy = 0;
+
+	for (size_t i = 0, n = updates_load(l->api, all); i < n; i++) {
+		const struct update *u = &all[i];
+
+		if (u->status.node)
+			busy = u->status.node;
+		if (u->status.phase == UPDATE_FAILED)
+			trouble_add(l, &updates_alerts[FAILED], u->spec.name, "host-update %s: %s", u->spec.name,
+				    u->status.error)
+				->at_once = true;
+	}
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		const struct software *s = updates_report(l->api, id);
+		struct store_node node;
+
+		if (s && id != busy && store_node(l->api->store, id, &node))
+			find_of_node(l, node.name, s);
+	}
+}
+
+/* ---- metrics ---- */
+
+enum { INFO, PENDING, SECURITY, NEEDS_REBOOT, REMAINING };
+
+const struct metric updates_metrics[] = {
+	[INFO] = {"kedge_node_software_info", "gauge", "Always 1; the version is that of Kedge's package or image.",
+		  .labels = {"node", "version", "kernel"}},
+	[PENDING] = {"kedge_node_pending_updates", "gauge",
+		     "Packages other than Kedge that can be updated; absent if unknown.", .labels = {"node"}},
+	[SECURITY] = {"kedge_node_pending_security_updates", "gauge",
+		      "Packages with security fixes; absent if unknown.", .labels = {"node"}},
+	[NEEDS_REBOOT] = {"kedge_node_reboot_required", "gauge", "1 if installed updates await a reboot.",
+			  .labels = {"node"}},
+	[REMAINING] = {"kedge_host_update_remaining_nodes", "gauge", "Nodes that the host update has yet to confirm.",
+		       .labels = {"update"}},
+	{0},
+};
+
+static void collect_node(const char *name, const struct software *s, struct buf *out)
+{
+	struct metric_sample info = {.metric = &updates_metrics[INFO], .value = 1};
+
+	text_fit(info.labels[0], NAME_BYTES_MAX, name);
+	text_fit(info.labels[1], NAME_BYTES_MAX, s->version);
+	text_fit(info.labels[2], NAME_BYTES_MAX, s->kernel);
+	buf_append(out, &info, sizeof info);
+	metric_put(out, &updates_metrics[NEEDS_REBOOT], name, "", s->needs_reboot);
+	if (is_checked(s))
+		metric_put(out, &updates_metrics[PENDING], name, "", (double)s->pending);
+	if (is_checked(s) && s->knows_security)
+		metric_put(out, &updates_metrics[SECURITY], name, "", (double)s->security);
+}
+
+void updates_collect(struct api *api, struct buf *out)
+{
+	struct store_node nodes[NODES_MAX];
+	struct update all[UPDATES_MAX];
+
+	for (size_t i = 0, n = store_hosts(api->store, nodes, NODES_MAX); i < n; i++) {
+		const struct software *s = updates_report(api, nodes[i].node);
+
+		if (s && s->version[0])
+			collect_node(nodes[i].name, s, out);
+	}
+	for (size_t i = 0, n = updates_load(api, all); i < n; i++)
+		metric_put(out, &updates_metrics[REMAINING], all[i].spec.name, "",
+			   (double)update_nodes(api, &all[i], nodes));
+}

@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge node update`, `kedge node versions` and `kedge node logs`. */
+#include "cli/feature.h"
+#include "cli/placement.h"
+#include "cli/size.h"
+#include "features/updates/kinds/host_update.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define MANUAL     "manual" /* the host-update of `kedge node update` */
+#define POLL_EVERY (500 * USEC_PER_MS)
+
+/* ---- node versions ---- */
+
+static void count_cell(struct table *t, const struct msgpack_object *node, const char *key)
+{
+	uint64_t count;
+
+	if (unpack_u64(unpack_key(node, key), &count))
+		table_cell(t, "%" PRIu64, count);
+	else
+		table_cell(t, "unknown");
+}
+
+static void print_versions(const struct msgpack_object *result)
+{
+	static const char *const titles[] = {"NODE",   "VERSION", "AVAILABLE", "UPDATES", "SECURITY",
+					     "REBOOT", "KERNEL",  "QEMU",      "OS"};
+	char name[NAME_BYTES_MAX], problem[REASON_BYTES_MAX];
+	const struct msgpack_object *node;
+	struct table t;
+
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
+		table_text_cell(&t, node, "name");
+		table_text_cell(&t, node, "version");
+		table_text_cell(&t, node, "available");
+		count_cell(&t, node, "pending");
+		count_cell(&t, node, "security");
+		table_cell(&t, "%s", flag_of(node, "needs_reboot") ? "required" : "-");
+		table_text_cell(&t, node, "kernel");
+		table_text_cell(&t, node, "qemu");
+		table_text_cell(&t, node, "os");
+		if (text_of(node, "problem", problem, sizeof problem)[0])
+			print_warning("node %s: %s", text_of(node, "name", name, sizeof name), problem);
+	}
+	table_print(&t, "");
+}
+
+/* Stops at the first result of @visit that is not 0. */
+static int each_node(const struct args *args,
+		     int (*visit)(const struct args *args, const char *name, const struct msgpack_object *node,
+				  struct err *e),
+		     struct err *e)
+{
+	const struct msgpack_object *node;
+	struct rpc_answer answer = {0};
+	char name[NAME_BYTES_MAX];
+	int rc = ask_call(args, ASK_READ, "site.versions", NULL, &answer, e);
+
+	for (size_t i = 0; rc == 0 && (node = unpack_at(unpack_key(answer.result, "nodes"), i)); i++)
+		rc = visit(args, text_of(node, "name", name, sizeof name), node, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+static bool has_report(const struct msgpack_object *node)
+{
+	return unpack_is_str(unpack_key(node, "os"));
+}
+
+static int start_check(const struct args *args, const char *name, const struct msgpack_object *node, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = has_report(node) ? ask_call(args, ASK_READ, "node.check_updates", PARAMS({"node", name}), &answer, e)
+				  : 0;
+
+	rpc_free(&answer);
+	return rc;
+}
+
+static int require_checked(const struct args *args KEDGE_UNUSED, const char *name, const struct msgpack_object *node,
+			   struct err *e)
+{
+	return flag_of(node, "is_checking") ? err_set(e, PROTO_E_NOT_YET, "node %s is still checking for updates", name)
+					    : 0;
+}
+
+static int check_all(const struct args *args, struct err *e)
+{
+	int rc = each_node(args, start_check, e);
+
+	if (rc < 0)
+		return rc;
+	do {
+		(void)usleep(POLL_EVERY);
+		rc = each_node(args, require_checked, e);
+	} while (rc == PROTO_E_NOT_YET && !deadline_passed());
+	return rc;
+}
+
+static int node_versions(const struct args *args, struct err *e)
+{
+	int rc = option_flag(args, "--refresh") ? check_all(args, e) : 0;
+
+	return rc < 0 ? rc : ask_and_print(args, "site.versions", NULL, NULL, print_versions, e);
+}
+
+/* ---- node update ---- */
+
+static int require_report(const struct args *args KEDGE_UNUSED, const char *name, const struct msgpack_object *node,
+			  struct err *e)
+{
+	return has_report(node) ? 0
+				: err_set(e, PROTO_E_CONFLICT,
+					  "nothing was updated: node %s is down, or lacks kedge-host.socket of the "
+					  "kedge package",
+					  name);
+}
+
+static int get_update(const struct args *args, struct rpc_answer *ret, struct err *e)
+{
+	rpc_free(ret);
+	return ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}), ret, e);
+}
+
+static int start(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	const struct ask_param *fields =
+		PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}, {"where", "node update"},
+		       {"node", args->all ? NULL : args->words[0]}, {"version", args->to},
+		       {"window", option_value(args, "--window")}, {"deadline", args->deadline});
+	int rc = get_update(args, answer, e);
+	uint64_t attempt = rc == 0;
+	struct buf params = {0};
+	struct pack p;
+
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
+		return rc;
+	(void)unpack_u64(unpack_key(unpack_key(answer->result, "spec"), "attempt"), &attempt);
+	rpc_free(answer);
+	ask_begin(&p, &params);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	pack_map(&p);
+	for (; fields->key; fields++)
+		if (fields->value)
+			pack_kv_str(&p, fields->key, fields->value);
+	pack_kv_bool(&p, "allow-restart", option_flag(args, "--allow-restart"));
+	pack_kv_u64(&p, "attempt", attempt + 1);
+	pack_end(&p);
+	pack_end(&p);
+	return ask_change(args, "resource.apply", &p, answer, e);
+}
+
+/* PROTO_E_NOT_YET: it is in progress. The update also restarts the node that is asked. */
+static int poll_update(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	int rc = get_update(args, answer, e);
+	const struct msgpack_object *health = unpack_key(answer->result, "health");
+	char state[NAME_BYTES_MAX], reason[ANSWER_BYTES_MAX];
+
+	if (rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NO_LEADER || rc == PROTO_E_TIMED_OUT)
+		return err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
+	if (rc < 0 || strcmp(text_of(health, "state", state, sizeof state), "ready") == 0)
+		return rc;
+	return err_set(e, strcmp(state, "failed") == 0 ? -ECANCELED : PROTO_E_NOT_YET, "%s",
+		       text_of(health, "reason", reason, sizeof reason));
+}
+
+static int follow(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	struct err shown = {0};
+	int rc;
+
+	while ((rc = poll_update(args, answer, e)) == PROTO_E_NOT_YET) {
+		if (deadline_passed())
+			return err_wrap(e, rc, "timed out while waiting; the update continues (kedge host-update ls)");
+		if (strcmp(shown.text, e->text) != 0)
+			(void)fprintf(stderr, "%s\n", e->text);
+		shown = *e;
+		(void)usleep(POLL_EVERY);
+	}
+	return rc;
+}
+
+static int confirm(const struct args *args, struct err *e)
+{
+	if (args->n_words + args->all != 1)
+		return err_set(e, PROTO_E_INVALID, "node update: specify either NODE or --all");
+	if (!args->yes)
+		(void)fprintf(stderr, "%s will be drained, updated and, if necessary, rebooted.\n",
+			      args->all ? "One node after another" : args->words[0]);
+	if (!confirmed(args, "update"))
+		return err_set(e, PROTO_E_INVALID,
+			       "node update: not confirmed, nothing was changed (use --yes to confirm)");
+	return each_node(args, require_report, e);
+}
+
+static int node_update(const struct args *args, struct err *e)
+{
+	bool waits = !args->no_wait && !option_value(args, "--window");
+	struct rpc_answer answer = {0};
+	char version[NAME_BYTES_MAX];
+	int rc = confirm(args, e);
+
+	if (rc == 0)
+		rc = start(args, &answer, e);
+	if (rc == 0)
+		rc = waits ? follow(args, &answer, e) : get_update(args, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0 && waits)
+		(void)printf("update complete at version %s\n",
+			     text_of(unpack_key(answer.result, "status"), "target", version, sizeof version));
+	else if (rc == 0)
+		(void)printf("started; for its progress: kedge host-update show " MANUAL "\n");
+	rpc_free(&answer);
+	return rc;
+}
+
+/* ---- node logs ---- */
+
+static int node_logs(const struct args *args, struct err *e)
+{
+	static char text[FRAME_BYTES_MAX];
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	uint64_t limit = 0;
+	struct pack p;
+	int rc;
+
+	if (args->limit && !size_parse(args->limit, &limit))
+		return err_set(e, PROTO_E_INVALID, "--limit: invalid number '%.40s'", args->limit);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "node", args->words[0]);
+	if (args->n_words > 1)
+		pack_kv_str(&p, "log", args->words[1]);
+	if (args->limit)
+		pack_kv_u64(&p, "limit", limit);
+	rc = ask_read(args, "node.logs", &p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0 && unpack_str(unpack_key(answer.result, "text"), text, sizeof text))
+		(void)fputs(text, stdout);
+	rpc_free(&answer);
+	return rc;
+}
+
+static const struct command update_commands[] = {
+	{"node versions", "[--refresh]", "show the software and pending updates of the nodes",
+	 "Nodes fetch the list of updates daily; --refresh fetches it now.", "--refresh", 0, node_versions},
+	{"node update",
+	 "NODE|--all [--to VERSION] [--window WINDOW] [--allow-restart] [--deadline 2h] [--no-wait] [--yes]",
+	 "update the operating system and Kedge, node by node",
+	 "VMs migrate live, and the update stops at the first failure. --allow-restart proceeds although VMs\n"
+	 "or the quorum are interrupted. The command applies the host-update '" MANUAL "'. To cancel it:\n"
+	 "  kedge host-update rm " MANUAL,
+	 "--all --to --window --allow-restart --deadline --no-wait --yes", 1 | MAY_LACK_LAST, node_update},
+	{"node logs", "NODE [kedge|updates|kernel|system] [--limit 200]", "print the end of a node's journal",
+	 "The default is the log of Kedge's services. Through a hub:\n"
+	 "  kedge --site shop-12 node logs n1 kernel",
+	 "--limit", 2 | MAY_LACK_LAST, node_logs},
+	{0},
+};
+
+static const struct cli_group groups[] = {{update_commands, .before = "node reboot"}, {0}};
+static const struct cli_option options[] = {
+	{.name = "--refresh"}, {.name = "--window", .has_value = true}, {.name = "--allow-restart"}, {0}};
+static const struct cli_section sections[] = {{"Nodes", " " HOST_UPDATE_KIND " "}, {0}};
+static const struct cli_kind kinds[] = {{&host_update_kind, {"state", "target", "error"}, .wait_sec = 86400}, {0}};
+
+const struct cli_feature updates_cli[] = {{.groups = groups, .options = options, .sections = sections, .kinds = kinds}};
