@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #define EVENTS_LIMIT    1000
+#define LOG_LINES       5000
 #define MACHINE_TIMEOUT (120 * USEC_PER_SEC)
 
 static const struct query {
@@ -26,6 +27,7 @@ static const struct query {
 	{"cluster/encryption.json", "encryption.status"},
 	{"cluster/failovers.json", "failover.list"},
 	{"cluster/load.json", "metrics.top"},
+	{"cluster/versions.json", "site.versions"},
 };
 
 /* Frees @response. Returns a negative code only if further requests would fail too. */
@@ -77,13 +79,56 @@ static int add_cluster(struct support_bundle *b, const struct args *given, struc
 	return status_rc;
 }
 
+static int add_log(struct support_bundle *b, const struct args *args, const char *node, const char *log)
+{
+	static char text[FRAME_BYTES_MAX];
+	struct rpc_answer response = {0};
+	char file[2 * NAME_BYTES_MAX];
+	struct buf params = {0};
+	struct err e = {0};
+	struct pack p;
+	int rc;
+
+	(void)snprintf(file, sizeof file, "nodes/%s/%s.txt", node, log);
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "node", node);
+	pack_kv_str(&p, "log", log);
+	pack_kv_u64(&p, "limit", LOG_LINES);
+	rc = ask_read(args, "node.logs", &p, &response, &e);
+	if (rc < 0)
+		support_bundle_add_error(b, file, e.text);
+	else if (unpack_str(unpack_key(response.result, "text"), text, sizeof text))
+		support_bundle_add_text(b, file, &(struct buf){.data = (uint8_t *)text, .len = strlen(text)});
+	rpc_free(&response);
+	return rc;
+}
+
+static void add_logs(struct support_bundle *b, const struct args *args)
+{
+	const struct msgpack_object *node;
+	struct rpc_answer status = {0};
+	char name[NAME_BYTES_MAX];
+	struct err e = {0};
+
+	if (ask_query(args, "status", &status, &e) < 0)
+		support_bundle_add_error(b, "nodes", e.text);
+	for (size_t i = 0; (node = unpack_at(unpack_key(status.result, "nodes"), i)); i++)
+		if (strcmp(text_of(node, "role", name, sizeof name), "witness") != 0 &&
+		    name_is_valid(text_of(node, "name", name, sizeof name)) && add_log(b, args, name, "kedge") == 0)
+			(void)add_log(b, args, name, "kernel");
+	rpc_free(&status);
+}
+
 static int collect(struct support_bundle *b, const struct args *args, struct err *e)
 {
 	const char *dir = context_dir(args);
 
-	if (context_is_remote(args)) {
-		support_bundle_add_error(b, "node", "logs are collected only when the command runs on a node");
-		return add_cluster(b, args, e);
+	if (args->site || context_is_remote(args)) {
+		int rc = add_cluster(b, args, e);
+
+		if (rc == 0)
+			add_logs(b, args);
+		return rc;
 	}
 	if (access(dir, R_OK) < 0)
 		return err_set(e, PROTO_E_INVALID,

@@ -11,10 +11,10 @@
 #define PRIVATE_KEYS_MAX 512
 
 /* Free-text fields that hold names, addresses or times. All others are private, so a new field is private too. */
-static const char *const public_fields[] = {"address", "branch",  "bridge", "cidr",  "digest", "directory", "expires",
-					    "from",    "gateway", "group",  "id",    "image",  "mac",       "mount",
-					    "pcrs",    "port",    "reason", "scope", "secret", "server",    "subnet",
-					    "to",      "uplink",  "url",    "user",  "window"};
+static const char *const public_fields[] = {"address", "branch",  "bridge", "cidr",  "digest",  "directory", "expires",
+					    "from",    "gateway", "group",  "id",    "image",   "mac",       "mount",
+					    "pcrs",    "port",    "reason", "scope", "secret",  "server",    "subnet",
+					    "to",      "uplink",  "url",    "user",  "version", "window"};
 
 struct redaction {
 	const char *private_keys[PRIVATE_KEYS_MAX];

@@ -30,6 +30,8 @@ static void tick(struct hub *h, usec_t now)
 		expire(s->connection, now);
 		summary.online += site_is_online(s);
 		summary.critical += site_is_online(s) && s->report.critical > 0;
+		summary.unpatched += s->report.security > 0;
+		summary.awaiting_reboot += s->report.reboots > 0;
 		summary.offline +=
 			s->credential.key[0] && !site_is_online(s) && now > (s->seen ? s->seen : s->added) + HUB_GRACE;
 	}

@@ -13,6 +13,22 @@ static const char *health_of(const struct site *s)
 	return s->report.critical ? "critical" : s->report.warnings ? "warning" : "ok";
 }
 
+static void pack_updates(const struct fleet_report *r, struct pack *p)
+{
+	pack_key(p, "updates");
+	pack_map(p);
+	if (r->knows_updates)
+		pack_kv_u64(p, "pending", r->updates);
+	else
+		pack_kv_str(p, "pending", NULL);
+	if (r->knows_security || r->security)
+		pack_kv_u64(p, "security", r->security);
+	else
+		pack_kv_str(p, "security", NULL);
+	pack_kv_u64(p, "reboots", r->reboots);
+	pack_end(p);
+}
+
 static void pack_report(const struct fleet_report *r, struct pack *p)
 {
 	pack_map(p);
@@ -25,6 +41,7 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);
 	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
 	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
+	pack_updates(r, p);
 	pack_key(p, "compliance");
 	if (r->policies > 0) {
 		pack_map(p);

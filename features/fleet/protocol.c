@@ -27,7 +27,8 @@ TYPE(enrol, FLEET_ENROL, F(STR, key));
 #define S struct fleet_report
 TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32, nodes_up), F(U32, vms),
      F(U32, vms_running), F(U32, warnings), F(U32, critical), F(STR, alert), F(BOOL, has_backups),
-     F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted), F(U32, level));
+     F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted), F(U32, level),
+     F(BOOL, knows_updates), F(BOOL, knows_security), F(U32, updates), F(U32, security), F(U32, reboots));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),
@@ -48,7 +49,7 @@ TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, rev
 #undef S
 #define S struct fleet_summary
 TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem),
-     F(U64, settled));
+     F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot));
 #undef S
 #define S struct fleet_credential
 TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), F(BOOL, is_enrolled));

@@ -72,7 +72,10 @@ struct fleet_report {
 	char alert[REASON_BYTES_MAX]; /* the most severe one */
 	bool has_backups;
 	uint32_t backup_alerts, policies, violations, exempted;
-	uint32_t level; /* the highest that its leader supports; 0 below FEATURE_AUTOMATION */
+	uint32_t level;                     /* the highest that its leader supports; 0 below FEATURE_AUTOMATION */
+	bool knows_updates, knows_security; /* of every node */
+	uint32_t updates, security;         /* the most that a node has pending */
+	uint32_t reboots;                   /* nodes that need one */
 };
 
 struct fleet_offer {
@@ -122,6 +125,7 @@ struct fleet_summary {
 	bool is_connected;                  /* a site */
 	char problem[REASON_BYTES_MAX];
 	uint64_t settled; /* a hub: the stored states of its rollouts account for the log up to this index */
+	uint32_t unpatched, awaiting_reboot; /* sites of a hub, by their last reports */
 };
 
 /* ---- stored under FLEET_STATE_KEY ---- */

@@ -17,16 +17,23 @@
 #define LOOK_EVERY    (10 * USEC_PER_SEC)
 #define SEGMENT_BYTES 1200 /* passes tunnels that drop ICMP */
 
-static bool shake_hands(struct uplink *u, const struct addrinfo *to, bool is_token)
+struct route {
+	const struct fleet_address *hub;
+	const struct addrinfo *peer; /* the hub's node, or the proxy */
+	struct err *problem;
+};
+
+static bool shake_hands(struct uplink *u, const struct route *to, bool is_token)
 {
-	int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	int fd = socket(to->peer->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
 	u->hub = (struct channel){.is_token = is_token};
 	if (fd < 0)
 		return false;
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){SEGMENT_BYTES}, sizeof(int));
-	if (connect(fd, to->ai_addr, to->ai_addrlen) < 0 && errno != EINPROGRESS) {
+	if ((connect(fd, to->peer->ai_addr, to->peer->ai_addrlen) < 0 && errno != EINPROGRESS) ||
+	    (u->link.proxy[0] && uplink_open_tunnel(u, fd, to->hub, to->problem) < 0)) {
 		(void)close(fd);
 		return false;
 	}
@@ -40,7 +47,7 @@ static bool shake_hands(struct uplink *u, const struct addrinfo *to, bool is_tok
 	return u->hub.is_open;
 }
 
-static void try_node(struct uplink *u, const struct addrinfo *to)
+static void try_node(struct uplink *u, const struct route *to)
 {
 	struct fleet_enrol enrol;
 
@@ -53,37 +60,42 @@ static void try_node(struct uplink *u, const struct addrinfo *to)
 	(void)shake_hands(u, to, false);
 }
 
-/* Returns the problem, or "". */
-static const char *dial(struct uplink *u)
+/* Returns the problem, which is in @e, or "". */
+static const char *dial(struct uplink *u, struct err *e)
 {
-	const char *problem = "no leader of the hub is reachable: check the addresses, DNS and the firewall";
-	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX], proxy[FLEET_ADDRESSES_MAX];
+	bool has_proxy = fleet_addresses_parse(u->link.proxy, proxy) > 0, was_rejected = false;
 	size_t n = fleet_addresses_parse(u->link.addresses, addresses);
 
+	(void)err_set(e, -ENOTCONN, "no leader of the hub is reachable: check the addresses, DNS and the %s",
+		      has_proxy ? "proxy" : "firewall");
 	for (size_t i = 0; i < n && !u->hub.is_open; i++) {
+		const struct fleet_address *peer = has_proxy ? proxy : &addresses[i];
 		struct addrinfo *found;
 
 		uplink_pump(u);
-		if (getaddrinfo(addresses[i].host, addresses[i].port, &(struct addrinfo){.ai_socktype = SOCK_STREAM},
-				&found) != 0)
+		if (getaddrinfo(peer->host, peer->port, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0)
 			continue;
 		for (const struct addrinfo *to = found; to && !u->hub.is_open; to = to->ai_next) {
-			try_node(u, to);
-			if (u->hub.was_rejected)
-				problem = "the hub rejects this site: it was removed, or its token is used or expired "
-					  "(kedge fleet token)";
+			try_node(u, &(struct route){&addresses[i], to, e});
+			was_rejected |= u->hub.was_rejected;
 		}
 		freeaddrinfo(found);
 	}
-	return u->hub.is_open ? "" : problem;
+	if (was_rejected)
+		(void)err_set(e, -EACCES,
+			      "the hub rejects this site: it was removed, or its token is used or expired (kedge fleet "
+			      "token)");
+	return u->hub.is_open ? "" : e->text;
 }
 
 static void reconnect(struct uplink *u)
 {
 	const char *problem;
+	struct err e = {0};
 
 	buf_free(&u->reported);
-	problem = dial(u);
+	problem = dial(u, &e);
 	if (!problem[0])
 		log_info("connected to the hub as site %s", u->link.site);
 	else if (strcmp(problem, u->summary.problem) != 0)

@@ -24,6 +24,7 @@ struct uplink {
 		usec_t began, permit_ends;
 		usec_t retry_at, backoff; /* while the offer waits for a job */
 		usec_t outdated_since;    /* since when only restarts are missing; 0: that is not so */
+		bool is_updating;         /* a host update of the rollout is not complete */
 	} soaks[FLEET_ROLLOUTS_MAX];
 	struct channel hub;
 	usec_t heard, pinged, next_summary;
@@ -47,6 +48,9 @@ const struct msgpack_object *uplink_call(struct uplink *u, const char *user, enu
 void uplink_answer_free(struct uplink_answer *a);
 /* Returns when the credential and the records are committed. */
 void uplink_save(struct uplink *u);
+
+/* uplink_proxy.c: ask the proxy, to which the non-blocking @fd is connecting, for a tunnel to @hub. */
+int uplink_open_tunnel(struct uplink *u, int fd, const struct fleet_address *hub, struct err *e);
 
 /* uplink_report.c */
 const struct msgpack_object *uplink_read(struct uplink *u, const char *method, const char *kind,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The health of a rollout's objects at a site, and the restarts that put their definitions into effect. */
 #include "features/fleet/uplink.h"
+#include "features/updates/kinds/host_update.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -58,9 +59,10 @@ static struct verdict judge(const struct msgpack_object *object)
 	return v;
 }
 
-static struct verdict find_worst(struct uplink *u, const char *list)
+static struct verdict find_worst(struct uplink *u, const char *list, bool *ret_is_updating)
 {
 	const struct msgpack_object *objects;
+	const char *all = list;
 	struct verdict worst = {0}, v;
 	struct uplink_answer answer;
 	struct buf params = {0};
@@ -77,12 +79,14 @@ static struct verdict find_worst(struct uplink *u, const char *list)
 	}
 	pack_end(&p);
 	objects = unpack_key(uplink_call(u, "report", NET_ROLE_ADMIN, "resource.health", &p, &answer), "objects");
+	*ret_is_updating = !objects && strstr(all, HOST_UPDATE_KIND " ");
 	if (!objects) {
 		worst = (struct verdict){RANK_BUSY, "health", "unknown", ""};
 		text_fit(worst.reason, sizeof worst.reason, answer.error.text);
 	}
 	for (size_t i = 0; i < unpack_count(objects); i++) {
 		v = judge(unpack_at(objects, i));
+		*ret_is_updating |= v.rank != RANK_READY && strcmp(v.kind, HOST_UPDATE_KIND) == 0;
 		if (v.rank > worst.rank)
 			worst = v;
 	}
@@ -109,7 +113,7 @@ static void restart(struct uplink *u, struct verdict *vm)
 bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret)
 {
 	struct soak *soak = &u->soaks[r - u->records];
-	struct verdict v = find_worst(u, r->objects);
+	struct verdict v = find_worst(u, r->objects, &soak->is_updating);
 	usec_t now = clock_boottime();
 	char text[sizeof v + 4] = "";
 

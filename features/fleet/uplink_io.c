@@ -42,12 +42,14 @@ static void take_link(struct uplink *u, const struct fleet_row *row)
 
 	note_read(&fleet_link_kind, fleet_open(&spec, row->spec), &link);
 	(void)unpack_str(unpack_key(fleet_open(&secret, row->secret), "token"), link.token, sizeof link.token);
+	(void)unpack_str(unpack_key(secret.root, "proxy-login"), link.proxy_login, sizeof link.proxy_login);
 	unpack_free(&spec);
 	unpack_free(&secret);
 	if (u->uid == 0)
 		load(u, fleet_state_of(row->secret));
 	else if (u->uid != row->uid || strcmp(link.token, u->link.token) != 0 || strcmp(link.site, u->link.site) != 0 ||
-		 strcmp(link.addresses, u->link.addresses) != 0)
+		 strcmp(link.addresses, u->link.addresses) != 0 || strcmp(link.proxy, u->link.proxy) != 0 ||
+		 strcmp(link.proxy_login, u->link.proxy_login) != 0)
 		exit(EXIT_SUCCESS);
 	u->uid = row->uid;
 	u->link = link;

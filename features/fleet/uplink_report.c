@@ -67,6 +67,26 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 	}
 }
 
+static void add_updates(const struct msgpack_object *nodes, struct fleet_report *r)
+{
+	r->knows_updates = r->knows_security = unpack_count(nodes) > 0;
+	for (size_t i = 0; i < unpack_count(nodes); i++) {
+		const struct msgpack_object *node = unpack_at(nodes, i);
+		uint32_t updates = number(node, "pending"), security = number(node, "security");
+		char available[NAME_BYTES_MAX];
+		bool needs_reboot = false;
+
+		if (unpack_str(unpack_key(node, "available"), available, sizeof available))
+			updates += !is(node, "version", available);
+		else
+			r->knows_updates = false;
+		r->knows_security &= unpack_u64(unpack_key(node, "security"), &(uint64_t){0});
+		r->updates = updates > r->updates ? updates : r->updates;
+		r->security = security > r->security ? security : r->security;
+		r->reboots += unpack_bool(unpack_key(node, "needs_reboot"), &needs_reboot) && needs_reboot;
+	}
+}
+
 void uplink_report(struct uplink *u, const struct msgpack_object *status)
 {
 	const struct msgpack_object *vms = unpack_key(status, "vms"), *result;
@@ -90,6 +110,8 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	r.policies = number(result, "policies");
 	r.violations = number(result, "violations");
 	r.exempted = number(result, "exempted");
+	uplink_answer_free(&answer);
+	add_updates(unpack_key(uplink_read(u, "site.versions", NULL, &answer), "nodes"), &r);
 	uplink_answer_free(&answer);
 	message_encode(&fleet_report_type, &r, &packed);
 	if (packed.len != u->reported.len || memcmp(packed.data, u->reported.data, packed.len) != 0)

@@ -5,6 +5,7 @@
 #include "base/backoff.h"
 #include "features/fleet/files/rollout.h"
 #include "features/policy/kinds/policy.h"
+#include "features/updates/kinds/host_update.h"
 #include "proto/effects.h"
 
 #include <stdio.h>
@@ -66,7 +67,7 @@ static bool watch_objects(struct uplink *u, struct fleet_record *r)
 		conclude(u, r, FLEET_REFUSED, now.text);
 		return false;
 	}
-	if (now.wants_permit)
+	if (now.wants_permit || u->soaks[r - u->records].is_updating)
 		u->soaks[r - u->records].applied = clock_boottime();
 	if (now.text[0] || r->result.text[0])
 		u->soaks[r - u->records].began = clock_boottime();
@@ -159,7 +160,18 @@ static const struct msgpack_object *submit(struct uplink *u, const struct fleet_
 	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
 }
 
-/* A new image restarts its container as part of the apply, so the whole offer needs a permit. */
+static bool has_host_update(const struct msgpack_object *changes)
+{
+	char kind[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < unpack_count(changes); i++)
+		if (unpack_str(unpack_key(unpack_at(changes, i), "kind"), kind, sizeof kind) &&
+		    strcmp(kind, HOST_UPDATE_KIND) == 0)
+			return true;
+	return false;
+}
+
+/* A host update and a container's new image take effect with the apply, so the whole offer needs a permit. */
 static int check_window(struct uplink *u, struct fleet_record *r, const struct fleet_offer *offer,
 			const struct msgpack_object *context, struct err *e)
 {
@@ -171,6 +183,7 @@ static int check_window(struct uplink *u, struct fleet_record *r, const struct f
 	if (!unpack_key(context, "has_window"))
 		return 0;
 	effects = unpack_key(submit(u, offer, context, true, &answer), "effects");
+	r->result.wants_permit = has_host_update(unpack_key(answer.opened.root, "changes"));
 	for (size_t i = 0; (effect = unpack_at(effects, i)); i++)
 		if (unpack_str(unpack_key(effect, "text"), text, sizeof text) &&
 		    strcmp(text, EFFECT_TEXT_NEW_IMAGE) == 0)
@@ -178,7 +191,8 @@ static int check_window(struct uplink *u, struct fleet_record *r, const struct f
 	*e = answer.error;
 	uplink_answer_free(&answer);
 	if (r->result.wants_permit && clock_boottime() >= u->soaks[r - u->records].permit_ends)
-		return err_set(e, PROTO_E_NOT_YET, "vm %s: its new image needs a restart", vm);
+		return vm[0] ? err_set(e, PROTO_E_NOT_YET, "vm %s: its new image needs a restart", vm)
+			     : err_set(e, PROTO_E_NOT_YET, "the hosts have to be updated");
 	return e->code;
 }
 
@@ -280,7 +294,10 @@ bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status)
 
 	for (struct fleet_record *r = u->records; r < u->records + FLEET_ROLLOUTS_MAX; r++)
 		if (r->result.outcome == FLEET_SOAKING) {
-			if (watch_objects(u, r))
+			bool was_updating = u->soaks[r - u->records].is_updating;
+
+			/* A host update raises alerts as it drains and reboots nodes. */
+			if (watch_objects(u, r) && !was_updating && !u->soaks[r - u->records].is_updating)
 				judge(u, r, alerts);
 			is_soaking = true;
 		}

@@ -106,13 +106,17 @@ void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *na
 		.key = resource_key(ops->kind->name, name), .project = PROJECT_DEFAULT, .limit = ops->limit};
 	struct buf spec = {0}, secret = {0};
 	struct pack p = {.out = &secret};
-	char token[FLEET_KEY_BYTES];
+	char value[FLEET_PROXY_BYTES_MAX];
 
 	(void)store_resource_part(api->store, put.key.kind, name, RESOURCE_SPEC, &spec);
-	kind_load_secret(api, put.key.kind, name, "token", token, sizeof token);
 	pack_map(&p);
-	if (token[0])
-		pack_kv_str(&p, "token", token);
+	for (const struct field *f = ops->kind->fields; f < ops->kind->fields + ops->kind->n; f++) {
+		if (!f->is_secret)
+			continue;
+		kind_load_secret(api, put.key.kind, name, f->name, value, sizeof value);
+		if (value[0])
+			pack_kv_str(&p, f->name, value);
+	}
 	pack_key(&p, FLEET_STATE_KEY);
 	pack_bin(&p, state.p, state.n);
 	pack_end(&p);

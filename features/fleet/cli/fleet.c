@@ -15,10 +15,9 @@
 int fleet_select_site(const struct command *c, const struct args *args, struct err *e)
 {
 	/* These act on this machine, connect elsewhere, or move whole disks. */
-	static const char *const direct[] = {
-		"init",           "join",       "seed",       "recover", "ui",
-		"login",          "logout",     "context",    "import",  "export",
-		"support-bundle", "cert issue", "node reset", "vm ssh",  "encryption unlock"};
+	static const char *const direct[] = {"init",       "join",       "seed",    "recover",          "ui",
+					     "login",      "logout",     "context", "import",           "export",
+					     "cert issue", "node reset", "vm ssh",  "encryption unlock"};
 	bool is_direct = option_value(args, "--from") || args->address;
 
 	for (size_t i = 0; i < ARRAY_LEN(direct); i++) {
@@ -75,6 +74,19 @@ int fleet_parse_token(const char *token, struct fleet_link_spec *ret, struct err
 		       "invalid enrolment token: copy the whole line that 'kedge fleet token' printed");
 }
 
+int fleet_parse_proxy(const char *proxy, struct fleet_link_spec *ret, struct err *e)
+{
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	const char *at = strrchr(proxy, '@'), *address = at ? at + 1 : proxy;
+
+	if (strlen(proxy) >= sizeof ret->proxy || strstr(proxy, "://") ||
+	    fleet_addresses_parse(address, addresses) != 1)
+		return err_set(e, PROTO_E_INVALID, "invalid proxy: use HOST:PORT or USER:PASSWORD@HOST:PORT");
+	text_fit(ret->proxy, sizeof ret->proxy, address);
+	(void)snprintf(ret->proxy_login, sizeof ret->proxy_login, "%.*s", at ? (int)(at - proxy) : 0, proxy);
+	return 0;
+}
+
 static void pack_link_key(struct pack *p)
 {
 	pack_kv_str(p, "kind", FLEET_LINK_KIND);
@@ -114,6 +126,10 @@ int fleet_create_link(const struct args *args, const struct fleet_link_spec *lin
 	pack_kv_str(&p, "addresses", link->addresses);
 	pack_kv_str(&p, "token", link->token);
 	pack_kv_str(&p, "role", link->role);
+	if (link->proxy[0])
+		pack_kv_str(&p, "proxy", link->proxy);
+	if (link->proxy_login[0])
+		pack_kv_str(&p, "proxy-login", link->proxy_login);
 	pack_end(&p);
 	pack_end(&p);
 	rc = ask_change(args, "resource.apply", &p, &answer, e);
@@ -155,6 +171,8 @@ static int command_fleet_enrol(const struct args *args, struct err *e)
 		text_fit(line, sizeof line, args->words[0]);
 	text_fit(link.role, sizeof link.role, args->role ? args->role : "viewer");
 	rc = fleet_parse_token(text_line(line), &link, e);
+	if (rc == 0 && option_value(args, "--proxy"))
+		rc = fleet_parse_proxy(option_value(args, "--proxy"), &link, e);
 	if (rc == 0)
 		rc = fleet_create_link(args, &link, e);
 	if (rc == 0 && !args->no_wait)
@@ -182,11 +200,12 @@ static const struct command fleet_commands[] = {
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"
 	 "  kedge fleet-site rm shop-12",
 	 "--address --expires", 1, command_fleet_token},
-	{"fleet enrol", "[--role viewer|operator|admin] [--no-wait] TOKEN|-", "connect this cluster to a hub",
+	{"fleet enrol", "[--role viewer|operator|admin] [--proxy HOST:PORT] [--no-wait] TOKEN|-",
+	 "connect this cluster to a hub",
 	 "The role is the most that the hub may do here; the default is viewer. With - the token is read\n"
 	 "from standard input. To leave the fleet:\n"
 	 "  kedge fleet-link rm hub",
-	 "--role --no-wait", 1, command_fleet_enrol},
+	 "--role --proxy --no-wait", 1, command_fleet_enrol},
 	{"seed", "[--dir DIR] [--name NODE] [--dry-run] FILE", "form or join a cluster, and enrol it, from a seed file",
 	 "Use the same file on every machine of a site, in any order. Each finds its entry by its IP address,\n"
 	 "or by --name. The command waits for the first node, and can be repeated. --dry-run only checks the\n"
@@ -197,6 +216,8 @@ static const struct command fleet_commands[] = {
 
 static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert issue"}, {0}};
 
+static const struct cli_option cli_options[] = {{.name = "--proxy", .has_value = true}, {0}};
+
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 
 static const struct cli_kind cli_kinds[] = {
@@ -204,6 +225,7 @@ static const struct cli_kind cli_kinds[] = {
 
 const struct cli_feature fleet_cli[] = {{
 	.groups = cli_groups,
+	.options = cli_options,
 	.sections = cli_sections,
 	.kinds = cli_kinds,
 	.select_site = fleet_select_site,

@@ -10,6 +10,8 @@
 /* fleet.c: route the requests of @c through the hub, unless it needs a direct connection. */
 int fleet_select_site(const struct command *c, const struct args *args, struct err *e);
 int fleet_parse_token(const char *token, struct fleet_link_spec *ret, struct err *e);
+/* [USER:PASSWORD@]HOST:PORT */
+int fleet_parse_proxy(const char *proxy, struct fleet_link_spec *ret, struct err *e);
 /* PROTO_E_EXISTS: the cluster has a link. */
 int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e);
 

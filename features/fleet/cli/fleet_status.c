@@ -55,10 +55,23 @@ static void ratio_cell(struct table *t, const struct msgpack_object *map, const 
 		table_cell(t, "-");
 }
 
+static void updates_cell(struct table *t, const struct msgpack_object *updates)
+{
+	const char *reboot = number_of(updates, "reboots") ? ", reboot" : "";
+	uint64_t pending;
+
+	if (number_of(updates, "security"))
+		table_cell(t, "%u security%s", (unsigned)number_of(updates, "security"), reboot);
+	else if (unpack_u64(unpack_key(updates, "pending"), &pending))
+		table_cell(t, "%u%s", (unsigned)pending, reboot);
+	else
+		table_cell(t, "%s", reboot[0] ? "reboot" : "-");
+}
+
 static void print_sites(const struct msgpack_object *sites)
 {
-	static const char *const titles[] = {"SITE",    "RING",    "HEALTH",     "NODES", "VMS",
-					     "VERSION", "BACKUPS", "COMPLIANCE", "ROLE",  "NOTE"};
+	static const char *const titles[] = {"SITE",    "RING",       "HEALTH", "NODES",   "VMS", "VERSION",
+					     "BACKUPS", "COMPLIANCE", "ROLE",   "UPDATES", "NOTE"};
 	struct table t;
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
@@ -79,6 +92,7 @@ static void print_sites(const struct msgpack_object *sites)
 		else
 			table_cell(&t, "%s", unpack_is_map(unpack_key(report, "compliance")) ? "ok" : "-");
 		cell(&t, report, "role");
+		updates_cell(&t, unpack_key(report, "updates"));
 		if (unpack_is_map(report) && strcmp(text_of(site, "health", text, sizeof text), "offline") == 0)
 			table_cell(&t, "last seen %s", text_of(site, "seen", text, sizeof text));
 		else

@@ -156,6 +156,8 @@ static int read_seed(const char *path, struct seed_file *s, struct fleet_link_sp
 	if (rc == 0 && s->fleet.token[0]) {
 		memcpy(link->role, s->fleet.role, sizeof link->role);
 		rc = fleet_parse_token(s->fleet.token, link, e);
+		if (rc == 0 && s->fleet.proxy[0])
+			rc = fleet_parse_proxy(s->fleet.proxy, link, e);
 	}
 	buf_free(&text);
 	return rc;

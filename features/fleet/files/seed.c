@@ -20,6 +20,7 @@ static const struct kind node_table = {"node", "a node", "a machine of the clust
 static const struct field fleet_fields[] = {
 	{"token", "from kedge fleet token", TEXT(token), .required = true, .example = "kedge-fleet:..."},
 	{"role", "the most that the hub may do", ENUM(role, "viewer", "operator", "admin"), .preset = "viewer"},
+	{"proxy", "[USER:PASSWORD@]HOST:PORT of an HTTP proxy", TEXT(proxy)},
 };
 static const struct kind fleet_table = {"fleet", "a fleet", "the enrolment at a hub", FIELDS(fleet_fields)};
 #undef S

@@ -12,7 +12,7 @@ struct seed_node {
 
 struct seed_fleet {
 	uint64_t said;
-	char token[PATH_BYTES_MAX], role[NAME_BYTES_MAX];
+	char token[PATH_BYTES_MAX], role[NAME_BYTES_MAX], proxy[PATH_BYTES_MAX];
 };
 
 struct seed_file {

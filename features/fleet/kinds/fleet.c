@@ -101,8 +101,8 @@ static const struct field rollout_fields[] = {
 	 .max = 7 * 86400 * USEC_PER_SEC, .preset = "10m", .in_specs = true, .is_column = true},
 	{"restart", "restart the VMs that need it, one at a time at each site", BOOL(restart), .preset = "false",
 	 .in_specs = true, .level = FEATURE_AUTOMATION},
-	{"window", "when VMs may be restarted; at any time if omitted", TEXT(window), .in_specs = true,
-	 .level = FEATURE_AUTOMATION, .example = "Mon-Fri 02:00-04:00 Europe/Berlin"},
+	{"window", "when VMs may be restarted and host updates may begin; at any time if omitted", TEXT(window),
+	 .in_specs = true, .level = FEATURE_AUTOMATION, .example = "Mon-Fri 02:00-04:00 Europe/Berlin"},
 	{"secrets", "secrets of the hub; each supplies ${values.NAME} to all sites", NAMES(secrets),
 	 .refers_to = "secret", .in_specs = true, .level = FEATURE_AUTOMATION, .example = "[db-password]"},
 	{"revert", "roll out the last earlier documents that had completed, instead of these", BOOL(revert),
@@ -131,6 +131,8 @@ static int check_link(const void *spec, const struct msgpack_object *root, struc
 		return mistake_set(m, unpack_key(root, "addresses"),
 				   "addresses must be 1 to %d times HOST:PORT, separated by commas",
 				   FLEET_ADDRESSES_MAX);
+	if (s->proxy[0] && fleet_addresses_parse(s->proxy, addresses) != 1)
+		return mistake_set(m, unpack_key(root, "proxy"), "proxy must be HOST:PORT");
 	if (!fleet_is_key(s->token) && strcmp(s->token, VALUE_KEPT) != 0)
 		return mistake_set(m, unpack_key(root, "token"),
 				   "token must be 64 hexadecimal digits: use kedge fleet enrol");
@@ -150,6 +152,10 @@ static const struct field link_fields[] = {
 	 .in_specs = true, .is_column = true},
 	{"token", "write-only; the secret part of the enrolment token", TEXT(token), .required = true,
 	 .is_secret = true, .example = "abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"},
+	{"proxy", "HOST:PORT of an HTTP proxy that allows CONNECT to the addresses", TEXT(proxy), .in_specs = true,
+	 .level = FEATURE_HOST_UPDATES, .example = "proxy.example.com:3128"},
+	{"proxy-login", "write-only; USER:PASSWORD for the proxy's Basic authentication", TEXT(proxy_login),
+	 .is_secret = true, .level = FEATURE_HOST_UPDATES, .example = "shop-12:secret"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "head office"},
 };

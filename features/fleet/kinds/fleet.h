@@ -19,6 +19,7 @@
 #define FLEET_VALUES_MAX          32
 #define FLEET_ADDRESSES_MAX       8
 #define FLEET_ADDRESSES_BYTES_MAX 640
+#define FLEET_PROXY_BYTES_MAX     256
 #define FLEET_KEY_BYTES           65 /* 64 hexadecimal digits */
 
 struct fleet_site_spec {
@@ -49,6 +50,7 @@ struct fleet_link_spec {
 	char name[NAME_BYTES_MAX], site[NAME_BYTES_MAX], role[NAME_BYTES_MAX];
 	char addresses[FLEET_ADDRESSES_BYTES_MAX];
 	char token[FLEET_KEY_BYTES];
+	char proxy[FLEET_PROXY_BYTES_MAX], proxy_login[FLEET_PROXY_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 };
 
