@@ -46,8 +46,13 @@ class Hosts(harness.Cluster):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self._new_boot_id(node)
         prefix = ["unshare", "--mount", "sh", "-c", BOOT, node.dir + ".boot", "KEDGE_POWER_SOCKET=" + path]
+        prefix += self.variables(node)
         inside = node.inside
         node.inside = lambda argv: inside(prefix + argv if argv[0].endswith("/kedged") else argv)
+
+    def variables(self, _):
+        """Further NAME=VALUE for the kedged of a node."""
+        return []
 
     @staticmethod
     def _new_boot_id(node):

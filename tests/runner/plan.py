@@ -164,6 +164,7 @@ def long():
              on_host("kvm", "tests/kvm.py"),
              on_host("systemd", "tests/install.py"),
              on_host("systemd-witness", "tests/install_witness.py"),
+             on_host("systemd-updates", "tests/install_updates.py"),
              on_host("ansible", sys.executable, "tests/playbook.py"),
              on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
              on_host("quickstart", "sh", "-c", quickstart, kind="check")]

@@ -1,0 +1,23 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# A stand-in for kedge-update, whose host is the files in $STATE_DIRECTORY. update_hosts.py boots the staged version.
+set -eu
+cd "$STATE_DIRECTORY"
+[ "$1" = status ] || echo "$1" >>calls
+[ ! -e "hold-$1" ] || exec sleep infinity
+if [ -e "fail-$1" ]; then
+	cat "fail-$1" >&2
+	exit 1
+fi
+version=$(cat version)
+available=$(cat available)
+case $1 in
+status)
+	printf 'version=%s\navailable=%s\npending=0\n' "$version" "$available"
+	if [ "$version" = "$available" ]; then echo security=0; else echo security=2; fi
+	[ ! -e staged ] || echo reboot=yes
+	;;
+install)
+	if [ -e reboots ] && [ "$2" != "$version" ]; then echo "$2" >staged; else echo "$2" >version; fi
+	;;
+esac
