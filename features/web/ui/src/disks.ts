@@ -18,7 +18,7 @@ interface Report { errors: number; is_failing: boolean; unchecked_bytes: number;
 const TONES: Record<string, Tone> = { ok: 'good', unknown: 'off', warning: 'warn', degraded: 'warn' };
 
 export function clearErrorsButton(node: string): Child {
-  return hasRole('operator') && changeButton('Clear errors', () => ask({
+  return hasRole('admin') && changeButton('Clear errors', () => ask({
     title: `Clear the disk errors of ${node}`, confirm: 'Clear errors',
     body: () => h('p', {}, 'Do this after you have corrected their cause. A node whose disk kept failing then gets replicas again.'),
     submit: () => rpc('node.clear_disk_errors', { node }).then(invalidate),
