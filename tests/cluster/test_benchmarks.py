@@ -85,6 +85,7 @@ class Guests(unittest.TestCase):
     test_balancer = benchmark()
     test_containers = benchmark()
     test_failover = benchmark("--runs", "1", "--only", "disks")
+    test_links = benchmark()
     test_memory = benchmark()
     test_migration = benchmark()
     test_network = benchmark()

@@ -58,7 +58,7 @@ def static_checks():
 
 
 def simulation(name, preset, *args, timeout_s=3600):
-    program = "kedge-volume-sim" if name.startswith("volume-") else "kedge-sim"
+    program = {"volume": "kedge-volume-sim", "voters": "kedge-voters-sim"}.get(name.split("-")[0], "kedge-sim")
     return Step(name, ["build/%s/%s" % (preset, program), *map(str, args)], needs=("build",), timeout_s=timeout_s,
                 **FILLER)
 
@@ -72,6 +72,7 @@ def simulations(preset, seeds, volume_seeds, **options):
             simulation("witness-simulation", preset, "--seed", 2000000, "--seeds", max(seeds // 2, 8), **options),
             simulation("slow-sync-simulation", preset, "--seed", 3000000, "--seeds", seeds, **options),
             simulation("service-simulation", preset, "--seed", 4000000, "--seeds", max(seeds // 6, 2), **options),
+            simulation("voters-simulation", preset, "--seeds", max(seeds // 6, 2), **options),
             simulation("wan-simulation", preset, "--wan", "--seeds", max(seeds // 50, 3), **options),
             simulation("volume-simulation", preset, "--seeds", volume_seeds, **options)]
 
@@ -172,7 +173,8 @@ def long():
         steps.append(on_host("systemd-trixie", "tests/install.py", "--release", "trixie"))
     return steps + [on_host("bench-" + os.path.basename(path)[:-3], sys.executable, path,
                             *([] if path == "bench/many.py" else ["--runs", "20"]),
-                            kind="check", timeout_s=7200) for path in sorted(glob.glob("bench/*.py"))]
+                            kind="check", timeout_s=7200)
+                    for path in sorted(glob.glob("bench/*.py")) if path != "bench/all.py"]
 
 
 def sanitizer(preset):

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What must hold: P1 and P2 at every step, agreement at every index, P4 to P6 when all is healed. */
 #include "agent/node/node_internal.h"
+#include "agent/node/placement.h"
+#include "proto/resource/kinds/placement_policy.h"
 #include "tests/sim/world.h"
 
 #include <stdio.h>
@@ -81,13 +83,14 @@ static unsigned count_running(struct world *w, const char *vm)
 /* A node that does not know that it votes elects nobody, and the others may need it. */
 static void check_votes(struct world *w, unsigned node)
 {
+	unsigned voters = 0, wanted = SIM_NODES > 3 ? node_policy(w->hosts[node].node)->voters : SIM_NODES;
 	struct consensus_view raft;
 
 	consensus_view(w->hosts[node].consensus, &raft);
 	for (size_t i = 0; i < raft.n_members; i++)
-		if (raft.members[i].role != CONSENSUS_VOTER)
-			sim_violate(w, "P6", "node %u takes node %u for no voter after healing", node,
-				    raft.members[i].node);
+		voters += raft.members[i].role == CONSENSUS_VOTER;
+	if (voters != wanted)
+		sim_violate(w, "P6", "node %u counts %u voters after healing, not %u", node, voters, wanted);
 }
 
 /* The leader's words. */

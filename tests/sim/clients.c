@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Administrators: changes with session and number, retried until they are answered, then looked for. */
 #include "tests/sim/world.h"
+#include "store/resource.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -85,13 +86,37 @@ static struct op *last_op(struct world *w, uint64_t session)
 	return NULL;
 }
 
+/* Asks for three or five voters, or moves a node to another zone. */
+static void change_voters(struct world *w, struct op *o)
+{
+	struct command_resource_put c = {.key = {"placement-policy", "default"}};
+	struct buf spec = {0};
+	struct pack p = {.out = &spec};
+
+	pack_map(&p);
+	if (sim_chance(w, 300)) {
+		pack_kv_u64(&p, "voters", sim_chance(w, 600) ? 5 : 3);
+	} else {
+		c.key = (struct resource_key){.kind = "node-profile"};
+		(void)snprintf(c.key.name, sizeof c.key.name, "n%u", 1 + (unsigned)sim_random(w, SIM_NODES));
+		pack_kv_str(&p, "zone", sim_chance(w, 500) ? "a" : "b");
+	}
+	pack_kv_str(&p, "name", c.key.name);
+	pack_end(&p);
+	c.spec = (struct message_bin){spec.data, spec.len};
+	message_encode(&command_resource_put_type, &c, &o->bodies);
+	buf_free(&spec);
+}
+
 /* Half of the changes define something that stays; the others stop, start, restart the VMs that move about. */
 static void choose(struct world *w, struct op *o)
 {
 	char name[NAME_BYTES_MAX];
 
 	(void)snprintf(name, sizeof name, "vm%u", (unsigned)sim_random(w, SIM_VMS));
-	if (sim_chance(w, 500) || !w->faults.admin || !sim_chance(w, w->faults.admin)) {
+	if (SIM_NODES > 3 && sim_chance(w, 150)) {
+		change_voters(w, o);
+	} else if (sim_chance(w, 500) || !w->faults.admin || !sim_chance(w, w->faults.admin)) {
 		(void)snprintf(o->name, sizeof o->name, "c%llu-%llu", (unsigned long long)o->session,
 			       (unsigned long long)o->num);
 		put(o, o->name, false, sim_random(w, UINT64_MAX));
@@ -133,7 +158,7 @@ static void found(struct world *w)
 	struct op *o = op_new(w, 99, 1);
 	struct command_genesis g = {.cluster = "sim", .name = "sim"};
 
-	for (uint32_t level = 2; (w->folders || w->late || w->migrates || w->witness) && level <= CLUSTER_LEVEL;
+	for (uint32_t level = 2; (SIM_NODES > 3 || w->folders || w->late || w->migrates || w->witness) && level <= CLUSTER_LEVEL;
 	     level++)
 		message_encode(&command_level_type, &(struct command_level){level}, &o->bodies);
 	message_encode(&command_genesis_type, &g, &o->bodies);

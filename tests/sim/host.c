@@ -135,7 +135,7 @@ static const struct node_env env = {
 
 static const char *address(unsigned node)
 {
-	static const char *const names[] = {"", "10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"};
+	static const char *const names[] = {"", "10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "10.0.0.4:1", "10.0.0.5:1"};
 
 	return names[node];
 }

@@ -121,7 +121,7 @@ static void end(struct world *w)
 static void choose_kind(struct world *w, uint64_t seed)
 {
 	w->faults.behind = seed % 5 == 0;
-	if (seed >= SIM_SERVICE_SEEDS)
+	if (seed >= SIM_SERVICE_SEEDS || SIM_NODES > 3)
 		return;
 	if (seed >= SIM_SLOW_SYNC_SEEDS) {
 		w->witness = seed % 7 == 0 ? 3 : 0;
@@ -332,9 +332,9 @@ static int usage(FILE *to)
 		"From seed 2000000 on, one node is a witness, and the timing profile changes at random.\n"
 		"From seed 3000000 on, the leader fails while syncs take up to 1 s.\n"
 		"From seed 4000000 on, each agent has a service loop that stalls.\n"
-		"Each seed is a cluster of three nodes for %d virtual seconds of faults, then %d of healing.\n"
+		"Each seed is a cluster of %d nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
-		SECONDS, HEAL);
+		SIM_NODES, SECONDS, HEAL);
 	for (size_t i = 0; i < ARRAY_LEN(bugs); i++)
 		(void)fprintf(to, " %s", bugs[i]);
 	(void)fprintf(to, "\n");

@@ -9,7 +9,9 @@
 #include "consensus/self.h"
 #include "agent/guard/core.h"
 
-#define SIM_NODES 3
+#ifndef SIM_NODES
+#define SIM_NODES 3 /* with more, there are no disks, and the set of voters changes */
+#endif
 #define SIM_VMS   4
 #define SIM_OPS   4096
 

@@ -55,34 +55,47 @@ class Cables(harness.ClusterCase):
                             "the profile is accepted")
         self.wait_healthy()
 
-    def test_one_path_fails_at_a_time(self):
+    def start_writer(self):
         c = self.c
-        self.connect()
         c.create(VM, extra="disks: [{name: root, size: 8MiB, replicas: 3}]\n")
         owner = c.wait_for(lambda: c.runs_on(VM), 120, "the guest runs")
         c.wait_for(lambda: disks.is_whole(c, 1, VOLUME) and disks.last_written(c, VM, owner), 60, "it writes")
+        return owner
+
+    def survives(self, owner, words):
+        c = self.c
+        c.wait_for(lambda: words in self.problems(), 30, words, poll=0.5)
+        written = disks.last_written(c, VM, owner)
+        c.wait_for(lambda: disks.last_written(c, VM, owner) > written and disks.is_whole(c, 1, VOLUME), 30,
+                   "the guest writes to all replicas")
+
+    def faults(self, owner):
+        """Causes and repairs each fault, and then yields its name."""
         peer, before = owner % 3 + 1, self.expirations()
         cable = ("ip", "link", "set", "to%d" % owner)
         undrop = ("nft", "delete table ip silent")
-
-        def survives(words):
-            c.wait_for(lambda: words in self.problems(), 30, words, poll=0.5)
-            written = disks.last_written(c, VM, owner)
-            c.wait_for(lambda: disks.last_written(c, VM, owner) > written and disks.is_whole(c, 1, VOLUME), 30,
-                       "the guest writes to all replicas")
-
         self.switch("down")
-        survives("are lost on the LAN")
+        self.survives(owner, "are lost on the LAN")
         self.switch("up")
-        for fault, repair in (((*cable, "down"), (*cable, "up")), (("nft", DROP % (owner, "")), undrop),
-                              (("nft", DROP % (owner, "meta length gt 1400")), undrop)):
-            self.wait_healthy()
+        self.wait_healthy()
+        yield "the switch is off"
+        for name, fault, repair in (
+                ("a cable is pulled", (*cable, "down"), (*cable, "up")),
+                ("a cable drops all packets", ("nft", DROP % (owner, "")), undrop),
+                ("a cable drops large packets", ("nft", DROP % (owner, "meta length gt 1400")), undrop)):
             self.inside(peer, *fault)
-            survives("node n%d: only the LAN reaches n%d" % (owner, peer))
+            self.survives(owner, "node n%d: only the LAN reaches n%d" % (owner, peer))
             self.assertEqual(self.way(owner, peer), "eth0")
             self.inside(peer, *repair)
-        self.wait_healthy()
+            self.wait_healthy()
+            yield name
         self.assertEqual(self.expirations(), before)
+
+    def test_one_path_fails_at_a_time(self):
+        c = self.c
+        self.connect()
+        for name in self.faults(self.start_writer()):
+            print("survived:", name)
         c.delete(VM)
 
         self.switch("down")  # a power cut that the switch does not survive
