@@ -99,14 +99,16 @@ static int open_echo(const char *interface, const char *listen, bool is_v6)
 	const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST};
 	int fd = socket(is_v6 ? AF_INET6 : AF_INET, SOCK_RAW | SOCK_CLOEXEC,
 			is_v6 ? (int)IPPROTO_ICMPV6 : (int)IPPROTO_ICMP);
+	const uint32_t index = htonl(if_nametoindex(interface)); /* the reply may take another path */
 	const int mode = IP_PMTUDISC_PROBE;
 	char host[LAN_ADDRESS_BYTES_MAX];
 	struct addrinfo *peer = NULL;
 	bool is_open;
 
 	lan_host(listen, host);
-	is_open = getaddrinfo(host, NULL, &hints, &peer) == 0 &&
-		  setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, interface, (socklen_t)strlen(interface)) == 0 &&
+	is_open = getaddrinfo(host, NULL, &hints, &peer) == 0 && index != 0 &&
+		  setsockopt(fd, is_v6 ? SOL_IPV6 : SOL_IP, is_v6 ? IPV6_UNICAST_IF : IP_UNICAST_IF, &index,
+			     sizeof index) == 0 &&
 		  setsockopt(fd, is_v6 ? SOL_IPV6 : SOL_IP, is_v6 ? IPV6_MTU_DISCOVER : IP_MTU_DISCOVER, &mode,
 			     sizeof mode) == 0 &&
 		  connect(fd, peer->ai_addr, peer->ai_addrlen) == 0;
@@ -150,11 +152,29 @@ static enum check_result try_peer(const char *interface, const char *listen, uns
 	return result;
 }
 
-void check_mtu(const char *interface, const struct store_node *peers, size_t n, struct pack *p)
+static unsigned mtu_of(const char *interface)
 {
 	unsigned mtu = links_mtu(interface);
 
-	mtu = mtu < MTU_MAX ? mtu : MTU_MAX;
+	return mtu < MTU_MAX ? mtu : MTU_MAX;
+}
+
+void check_link(const char *interface, const struct store_node *peers, size_t n, struct pack *p)
+{
+	unsigned mtu = mtu_of(interface);
+	size_t i = 0;
+
+	while (i < n && try_peer(interface, peers[i].address, mtu) != CHECK_PASSED)
+		i++;
+	check_pack(p, "link", i < n ? CHECK_PASSED : CHECK_FAILED,
+		   "check the cable, give both ends the same MTU, and allow ping",
+		   "packets of %u bytes from %s reach %s", mtu, interface, i < n ? peers[i].name : "no node");
+}
+
+void check_mtu(const char *interface, const struct store_node *peers, size_t n, struct pack *p)
+{
+	unsigned mtu = mtu_of(interface);
+
 	for (size_t i = 0; i < n; i++) {
 		enum check_result result = try_peer(interface, peers[i].address, mtu);
 

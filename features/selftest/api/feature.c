@@ -45,8 +45,10 @@ static void run_cb(uv_work_t *work)
 	(void)snprintf(volumes, sizeof volumes, "%s/volumes", r->api->dir);
 	check_sync(r->api->dir, &r->pack);
 	check_sync(volumes, &r->pack);
-	for (uint32_t i = 0; i < r->profile.n_links; i++)
+	for (uint32_t i = 0; i < r->profile.n_links; i++) {
 		check_speed(r->profile.links[i].interface, &r->pack);
+		check_link(r->profile.links[i].interface, r->peers, r->n_peers, &r->pack);
+	}
 	if (lan_find(r->api->listen, &lan, &e) < 0) {
 		check_pack(&r->pack, "network", CHECK_WARNING, "put the node's address on a wired interface", "%s",
 			   e.text);
@@ -90,7 +92,8 @@ static void method_selftest(struct api *api, struct request *request)
 	pack_map(&r->pack);
 	pack_key(&r->pack, "checks");
 	pack_array(&r->pack);
-	check_kvm(node_own_info(api->node), &r->pack);
+	if (node_own_info(api->node)->memory_bytes)
+		check_kvm(node_own_info(api->node), &r->pack);
 	CHECK(service_queue_work(api->loop, &r->work, run_cb, done_cb) == 0);
 }
 

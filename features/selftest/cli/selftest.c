@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/timex.h>
 
 #define CLOCK_SECONDS_MAX 2
 
@@ -36,11 +37,17 @@ static void check_clock(struct selftest *t, const char *node, usec_t time)
 {
 	double seconds = (double)(int64_t)(time - clock_wall()) / USEC_PER_SEC;
 	bool is_close = seconds >= -CLOCK_SECONDS_MAX && seconds <= CLOCK_SECONDS_MAX;
-	char detail[CELL_BYTES];
+	int state = adjtimex(&(struct timex){0});
+	bool is_synced = state >= 0 && state != TIME_ERROR;
+	char detail[REASON_BYTES_MAX];
 
-	(void)snprintf(detail, sizeof detail, "%+.1f s from this machine's", seconds);
-	selftest_report(t, node, "clock", is_close ? "ok" : "failed", detail,
-			is_close ? NULL : "run timedatectl set-ntp true on both");
+	(void)snprintf(detail, sizeof detail, "%+.1f s from this machine's%s", seconds,
+		       is_synced ? "" : ", which is not synchronized");
+	selftest_report(t, node, "clock",
+			!is_close   ? "failed"
+			: is_synced ? "ok"
+				    : "unknown",
+			detail, is_close && is_synced ? NULL : "run timedatectl set-ntp true on both");
 }
 
 static void check_hardware(struct selftest *t, const char *node)
@@ -95,13 +102,19 @@ static unsigned check_nodes(struct selftest *t, const struct msgpack_object *nod
 			continue;
 		n++;
 		(void)text_of(node, "name", name, sizeof name);
-		if (!has_text(node, "state", "up")) {
-			selftest_report(t, name, "node", "failed", text_of(node, "state", other, sizeof other),
-					"start or undrain it");
+		if (has_text(node, "state", "down")) {
+			selftest_report(t, name, "node", "failed", "it is down", "start it");
 			continue;
 		}
 		check_hardware(t, name);
-		trial_run(t, name, find_target(nodes, i, other));
+		if (!has_text(node, "state", "up"))
+			selftest_report(t, name, "boot", "unknown", text_of(node, "state", other, sizeof other),
+					"undrain the node, or see kedge status");
+		else if (!number_of(node, "memory_bytes"))
+			selftest_report(t, name, "boot", "unknown", "the node offers no memory to VMs",
+					"unless it only votes, see kedge node show");
+		else
+			trial_run(t, name, find_target(nodes, i, other));
 	}
 	return n;
 }

@@ -55,7 +55,7 @@ struct trial {
 	struct args args;
 	char vm[NAME_BYTES_MAX / 2], volume[NAME_BYTES_MAX];
 	const char *image, *node, *target;
-	bool is_defined, has_snapshot;
+	bool is_defined, is_refused, has_snapshot;
 };
 
 /* Run the command @words[0] with the other words. The caller frees @ret_output, unless that is NULL. */
@@ -146,8 +146,8 @@ static int boot(struct trial *x, struct err *e)
 	int rc;
 
 	buf_printf(&text,
-		   "{kind: vm, name: %s, memory: 64MiB, firmware: bios, networks: [], labels: {selftest: true}, ha: "
-		   "{priority: 0}, "
+		   "{kind: vm, name: %s, memory: 64MiB, firmware: bios, secure-boot: false, networks: [], "
+		   "labels: {selftest: true}, ha: {priority: 0}, "
 		   "placement: {nodes: [%s], skip-balancing: true}, disks: [{name: root, size: 1MiB, image: %s, "
 		   "labels: {selftest: true}, replicas: %d, nodes: [%s, %s]}]}",
 		   x->vm, x->node, x->image, x->target ? 2 : 1, x->node, x->target ? x->target : "");
@@ -155,6 +155,7 @@ static int boot(struct trial *x, struct err *e)
 	rc = edit_apply(&creation, "its VM", &text, e);
 	buf_free(&text);
 	x->is_defined = rc != PROTO_E_EXISTS;
+	x->is_refused = rc < 0;
 	return rc < 0 ? rc : await(x, BOOTED, 1, true, e);
 }
 
@@ -217,9 +218,15 @@ void trial_run(struct selftest *t, const char *node, const char *target)
 	x.args.node = node;
 	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(steps) - !target; i++) {
 		rc = steps[i].run(&x, &e);
-		selftest_report(t, node, steps[i].check, rc ? "failed" : "ok", rc ? e.text : steps[i].detail,
-				rc ? steps[i].remedy : NULL);
+		if (x.is_refused)
+			selftest_report(t, node, steps[i].check, "unknown", e.text,
+					"make room for its VM, or exempt the label selftest from the policy");
+		else
+			selftest_report(t, node, steps[i].check, rc ? "failed" : "ok", rc ? e.text : steps[i].detail,
+					rc ? steps[i].remedy : NULL);
 	}
+	if (rc == 0 && !target)
+		selftest_report(t, node, "migrate", "unknown", "no other node can run VMs", "add or undrain one");
 	t->has_stopped = transfer_watch(0, &e) < 0;
 	if (t->has_stopped)
 		deadline_clear();
