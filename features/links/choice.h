@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Which path carries the traffic to one peer. A pure decision: paths are only compared with each other, so a peer that
- * stalls or restarts changes nothing. [any] */
+ * stalls briefly changes nothing. [any] */
 #ifndef KEDGE_FEATURES_LINKS_CHOICE_H
 #define KEDGE_FEATURES_LINKS_CHOICE_H
 

@@ -4,6 +4,7 @@
 #include "features/links/prober.h"
 
 #include "features/links/routes.h"
+#include "net/lan/inspect.h"
 #include "net/lan/links.h"
 #include "net/lan/peer_route.h"
 
@@ -15,14 +16,15 @@
 #include <unistd.h>
 
 #define UPKEEP_ROUNDS    25
-#define SILENT_ROUNDS    8  /* between probes of a path that does not answer */
+#define SILENT_ROUNDS    8 /* between probes of a path that does not answer */
+#define DEAD_ROUNDS      64
 #define HEADER_BYTES     28 /* of IPv4 and UDP */
 #define PACKET_BYTES_MAX 9216
 
 /* Only its sender interprets the numbers, so they are in its byte order. */
 struct probe {
 	char magic[4];
-	uint8_t is_answer, path, unused[2];
+	uint8_t is_answer, path, has_lan, unused;
 	uint64_t round, token;
 };
 
@@ -47,6 +49,9 @@ struct prober {
 	int fd;
 	unsigned indexes[PATHS], mtus[PATHS];
 	uint64_t round, tokens[PATHS];
+	uint64_t lan_round;     /* of the last answer to a probe of the LAN; 0: none */
+	uint64_t lonely_rounds; /* in which the LAN has worked only for the others */
+	bool is_crossed;        /* an answer came through the wrong interface */
 };
 
 static bool is_peer(const struct prober *p, node_id_t node)
@@ -75,10 +80,17 @@ static void take(struct prober *p, node_id_t from, unsigned index, struct probe 
 
 	if (!probe.is_answer) {
 		probe.is_answer = true;
+		probe.has_lan = p->lan_round && p->round - p->lan_round < SILENT_ROUNDS;
 		send_probe(p, from, index, probe, sizeof probe);
-	} else if (probe.path < PATHS && probe.token == p->tokens[probe.path] && index == p->indexes[probe.path] &&
-		   age < 64) {
-		p->view.peers[from].histories[probe.path] |= UINT64_C(1) << age;
+	} else if (probe.path < PATHS && probe.token == p->tokens[probe.path] && age < 64) {
+		p->view.peers[from].silent_rounds = 0;
+		p->view.peers[from].has_lan = probe.has_lan;
+		if (probe.path == PATH_LAN)
+			p->lan_round = p->round;
+		if (index == p->indexes[probe.path])
+			p->view.peers[from].histories[probe.path] |= UINT64_C(1) << age;
+		else
+			p->is_crossed = true;
 	}
 }
 
@@ -144,7 +156,7 @@ static int open_socket(struct prober *p, struct err *e)
 	return e->code;
 }
 
-/* An interface is prepared when it appears, so an administrator can still take it down. */
+/* An interface is brought up only when it appears, so an administrator can still take it down. */
 static int prepare(struct prober *p, int path, struct err *e)
 {
 	const char *name = p->view.interfaces[path];
@@ -155,8 +167,8 @@ static int prepare(struct prober *p, int path, struct err *e)
 		rc = route_prepare_lan(name, e);
 	else if (strcmp(name, p->view.interfaces[PATH_LAN]) == 0)
 		rc = err_set(e, -EINVAL, "%s has the node's address, so it is not a second link", name);
-	else if (index == 0 || index != p->indexes[path])
-		rc = route_prepare_link(name, p->self, e);
+	else
+		rc = route_prepare_link(name, p->self, index != p->indexes[path], e);
 	p->indexes[path] = rc == 0 ? index : 0;
 	p->mtus[path] = mtu < PACKET_BYTES_MAX ? mtu : PACKET_BYTES_MAX;
 	return rc;
@@ -167,7 +179,9 @@ static void upkeep(struct prober *p)
 	struct lan_place lan = {0};
 	struct err e = {0};
 
-	p->view.problem[0] = '\0';
+	text_fit(p->view.problem, sizeof p->view.problem,
+		 p->is_crossed ? "two of its interfaces are in one network segment; separate them" : "");
+	p->is_crossed = false;
 	if (p->fd < 0)
 		note(p, open_socket(p, &e), &e);
 	note(p, lan_find(p->listen, &lan, &e), &e);
@@ -217,12 +231,29 @@ static void choose(struct prober *p, node_id_t node, bool is_upkeep)
 	struct prober_peer *peer = &p->view.peers[node];
 	int path = path_choose(peer->histories, PATHS, peer->current);
 
-	if (path == PATH_NONE || path_quality(peer->histories[path]) == PATH_DOWN)
+	if (++peer->silent_rounds == DEAD_ROUNDS) { /* its links may have been removed while this node was away */
+		path = PATH_LAN;
+		peer->has_lan = false;
+	} else if (path == PATH_NONE || path_quality(peer->histories[path]) == PATH_DOWN) {
 		return;
+	}
 	if (path != peer->current || is_upkeep)
 		route(p, node, path);
 	peer->current = path;
 	peer->had_link |= path != PATH_LAN && path_quality(peer->histories[path]) == PATH_CLEAN;
+}
+
+/* The links keep this node's lease, so nothing else would move guests and addresses away from a dead switch port.
+ * Probes that have never passed may only be blocked by a firewall. */
+static void judge_lan(struct prober *p)
+{
+	bool works_for_others = false;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		works_for_others |= is_peer(p, node) && p->view.peers[node].has_lan;
+	p->lonely_rounds =
+		works_for_others && p->lan_round && p->round - p->lan_round >= SILENT_ROUNDS ? p->lonely_rounds + 1 : 0;
+	inspect_set_dead(p->lonely_rounds >= DEAD_ROUNDS ? p->indexes[PATH_LAN] : 0);
 }
 
 static void run_round(struct prober *p, const struct prober_config *config)
@@ -241,6 +272,7 @@ static void run_round(struct prober *p, const struct prober_config *config)
 		choose(p, node, is_upkeep);
 		probe_peer(p, node);
 	}
+	judge_lan(p);
 	for (end = clock_boottime() + PROBER_ROUND; (now = clock_boottime()) < end;)
 		if (poll(&(struct pollfd){p->fd, POLLIN, 0}, 1, (int)((end - now) / USEC_PER_MS) + 1) > 0)
 			receive(p);

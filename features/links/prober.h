@@ -22,7 +22,9 @@ struct prober_config {
 struct prober_peer {
 	path_history_t histories[PATHS];
 	int current;
-	bool had_link; /* a link to it has been clean */
+	unsigned silent_rounds; /* without an answer on any path */
+	bool has_lan;           /* it says that the LAN connects it with some node */
+	bool had_link;          /* a link to it has been clean */
 };
 
 struct prober_view {

@@ -28,7 +28,7 @@ int route_prepare_lan(const char *name, struct err *e)
 	return is_off ? 0 : ensure(name, "rp_filter", "2", e);
 }
 
-int route_prepare_link(const char *name, node_id_t self, struct err *e)
+int route_prepare_link(const char *name, node_id_t self, bool brings_up, struct err *e)
 {
 	char master[IFNAMSIZ], placeholder[INET_ADDRSTRLEN];
 	unsigned flags = 0;
@@ -44,7 +44,7 @@ int route_prepare_link(const char *name, node_id_t self, struct err *e)
 		rc = ensure(name, "ignore_routes_with_linkdown", "1", e);
 	if (rc == 0)
 		rc = links_own(name, placeholder, e);
-	return rc < 0 ? rc : links_set(name, IFF_UP, 0, e);
+	return rc < 0 || !brings_up ? rc : links_set(name, IFF_UP, 0, e);
 }
 
 void route_release_link(const char *name, node_id_t self)

@@ -96,6 +96,13 @@ static void port_cb(struct nl_object *object, void *ctx)
 	}
 }
 
+static _Atomic unsigned dead_index;
+
+void inspect_set_dead(unsigned index)
+{
+	dead_index = index;
+}
+
 /* Guests keep a bridge's own carrier up. A veth port belongs to a container, unless there is no other uplink. */
 bool inspect_carrier(const char *device, bool is_bridge)
 {
@@ -104,6 +111,8 @@ bool inspect_carrier(const char *device, bool is_bridge)
 	struct nl_cache *links = NULL;
 	struct nl_sock *sock;
 
+	if (link.index && link.index == dead_index)
+		return false;
 	if (!is_bridge || link.index == 0)
 		return link.index == 0 || link.flags & IFF_LOWER_UP;
 	sock = open_socket(NETLINK_ROUTE);

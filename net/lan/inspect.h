@@ -17,6 +17,8 @@ struct inspect_link inspect_link(const char *device);
 
 /* Whether an interface has a carrier. A bridge has one if any uplink port has, or if it has no uplink port. */
 bool inspect_carrier(const char *device, bool is_bridge);
+/* [any] Treat the interface @index as one without a carrier, because it passes no packets. 0: none. */
+void inspect_set_dead(unsigned index);
 
 /* False if the per-device sysctl exists and is not the single digit @value. */
 bool inspect_setting(const char *device, const char *family, const char *setting, const char *value);

@@ -396,6 +396,8 @@ static int give(const char *name, const char *address, int flags, struct err *e)
 	if (sock && own) {
 		rtnl_addr_set_ifindex(entry, (int)if_nametoindex(name));
 		(void)rtnl_addr_set_local(entry, own);
+		if (strncmp(address, "169.254.255.", 12) == 0) /* reserved by RFC 3927: never a source for NAT */
+			rtnl_addr_set_scope(entry, RT_SCOPE_LINK);
 		rtnl_addr_set_flags(entry, flags < 0 ? 0 : (unsigned)flags);
 		rc = flags < 0 ? rtnl_addr_delete(sock, entry, 0)
 			       : rtnl_addr_add(sock, entry, NLM_F_CREATE | NLM_F_REPLACE);
@@ -581,20 +583,4 @@ int links_own(const char *name, const char *address, struct err *e)
 void links_disown(const char *name, const char *address)
 {
 	(void)give(name, address, -1, NULL);
-}
-
-int links_setting(const char *name, const char *family, const char *setting, const char *value, struct err *e)
-{
-	char path[128];
-	int fd, rc = 0;
-
-	(void)snprintf(path, sizeof path, "/proc/sys/net/%s/conf/%s/%s", family, name, setting);
-	fd = open(path, O_WRONLY | O_CLOEXEC);
-	if (fd < 0 && errno == ENOENT && strcmp(family, "ipv6") == 0)
-		return 0; /* a kernel without IPv6 */
-	if (fd < 0 || write(fd, value, strlen(value)) < 0)
-		rc = err_set(e, -errno, "cannot write %s: %s", path, strerror(errno));
-	if (fd >= 0)
-		(void)close(fd);
-	return rc;
 }

@@ -21,7 +21,7 @@ static void power_off(struct world *w, unsigned node, usec_t how_long)
 
 static struct host *leader(struct world *w)
 {
-	for (unsigned n = 1; n <= SIM_NODES; n++)
+	for (unsigned n = 1; n <= NODES; n++)
 		if (w->hosts[n].agent_up && !w->hosts[n].hung && node_leads(w->hosts[n].node))
 			return &w->hosts[n];
 	return NULL;
@@ -68,7 +68,7 @@ void sim_acts_check(struct sim_volume *v, const struct store_volume *row)
 
 	for (size_t i = 0; i < row->n_members; i++)
 		leaving |= (unsigned)row->members[i].leaving << row->members[i].node;
-	for (unsigned n = 1; n <= SIM_NODES; n++)
+	for (unsigned n = 1; n <= NODES; n++)
 		if (leaving & ~v->leaving & 1u << n &&
 		    !is_spared(w, row, n, w->now > SILENT_FOR ? w->now - SILENT_FOR : 0))
 			sim_violate(w, "P3", "%s: node %u gives up its replica, and no other one that is up is whole",
@@ -172,7 +172,7 @@ static void disk_event(struct world *w, struct event *e)
 		power_off(w, 1 + (unsigned)sim_random(w, SIM_NODES), 8 * USEC_PER_SEC);
 		sim_after(w, sim_random(w, 6 * USEC_PER_SEC), lower_event, OWNER_WORLD, 0)->a = vm;
 	} else if (p) {
-		for (unsigned n = 1; n <= SIM_NODES; n++)
+		for (unsigned n = 1; n <= NODES; n++)
 			v->s.cut_until[p][n] = v->s.cut_until[n][p] = w->now + 4 * USEC_PER_SEC;
 		sim_after(w, 3 * USEC_PER_SEC, part_event, OWNER_WORLD, 0)->a = vm;
 	}

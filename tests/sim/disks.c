@@ -50,7 +50,7 @@ static void choose_config(struct world *w, struct vsim *s)
 	s->guest_every = 60 * USEC_PER_MS;
 	s->faults.io_error = sim_chance(w, 200) ? 10 : 0;
 	s->faults.lag = sim_chance(w, 300) ? 3 : 0;
-	for (unsigned n = 1; n <= SIM_NODES; n++)
+	for (unsigned n = 1; n <= NODES; n++)
 		s->nodes[n].slow = 100 + sim_random(w, 3 * USEC_PER_MS);
 }
 
@@ -76,7 +76,7 @@ void sim_disks_new(struct world *w)
 		v->s.quiet_handshake = w->seed % 16 == 12;
 		v->s.grows = w->grows;
 		v->s.guest.size = size_of(w);
-		for (unsigned n = 1; n <= SIM_NODES; n++)
+		for (unsigned n = 1; n <= NODES; n++)
 			v->s.nodes[n].disk.size = size_of(w);
 		choose_config(w, &v->s);
 	}
@@ -96,7 +96,7 @@ void sim_disks_end(struct world *w)
 		return;
 	for (unsigned i = 0; i < SIM_VMS; i++) {
 		tell_figures(&w->volumes[i].s);
-		for (unsigned n = 1; n <= SIM_NODES; n++)
+		for (unsigned n = 1; n <= NODES; n++)
 			vs_node_crash(&w->volumes[i].s, n);
 		vs_end(&w->volumes[i].s);
 	}
@@ -176,7 +176,7 @@ void sim_disks_now(struct world *w)
 
 static const struct process *executing(const struct world *w, unsigned vm, unsigned *ret_node)
 {
-	for (unsigned n = 1; n <= SIM_NODES; n++)
+	for (unsigned n = 1; n <= NODES; n++)
 		for (size_t i = 0; i < SIM_PROCESSES; i++) {
 			const struct process *p = &w->hosts[n].processes[i];
 
@@ -222,7 +222,7 @@ static const struct host *newest(const struct world *w)
 {
 	const struct host *found = NULL;
 
-	for (unsigned n = 1; n <= SIM_NODES; n++)
+	for (unsigned n = 1; n <= NODES; n++)
 		if (w->hosts[n].agent_up && (!found || store_applied(w->hosts[n].store) > store_applied(found->store)))
 			found = &w->hosts[n];
 	return found;
@@ -447,7 +447,7 @@ void sim_disks_heal(struct world *w)
 		s->healing = true;
 		s->dead = w->dead;
 		memset(s->cut_until, 0, sizeof s->cut_until);
-		for (unsigned n = 1; n <= SIM_NODES; n++) {
+		for (unsigned n = 1; n <= NODES; n++) {
 			s->nodes[n].slow = 200;
 			memset(s->nodes[n].stall_until, 0, sizeof s->nodes[n].stall_until);
 		}

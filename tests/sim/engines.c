@@ -443,7 +443,7 @@ static void engine_event(struct world *w, struct event *e)
 
 void sim_engines_start(struct world *w)
 {
-	for (unsigned n = 1; n <= SIM_NODES; n++)
+	for (unsigned n = 1; n <= NODES; n++)
 		sim_after(w, 0, engine_event, OWNER_WORLD, n);
 }
 

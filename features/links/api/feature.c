@@ -4,7 +4,9 @@
 #include "agent/api/feature.h"
 
 #include "agent/api/controller.h"
+#include "agent/node/placement.h"
 #include "features/links/prober.h"
+#include "proto/resource/kinds/placement_policy.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -48,6 +50,8 @@ static void read_config(struct api *api, struct links_state *s)
 	for (size_t i = 0, n = store_hosts(api->store, nodes, NODES_MAX); i < n; i++) {
 		node_id_t node = nodes[i].node;
 
+		if (nodes[i].leaving) /* it must not keep its routes */
+			continue;
 		if (!kind_load(api, &node_profile_ops, nodes[i].name, &profile) || profile.n_links == 0)
 			continue;
 		memcpy(s->names[node], nodes[i].name, NAME_BYTES_MAX);
@@ -180,6 +184,11 @@ static const struct alert_type alerts[] = {
 		  "traffic takes another path.",
 	 .remedy = "check the cable, the switch, the MTU and the firewall; `kedge node-profile show NAME` lists the "
 		   "paths"},
+	{.code = "voters-in-one-zone",
+	 .severity = ALERT_WARNING,
+	 .cause = "With five voters, one [zone](../guides/placement.md) has their majority. Three voters would "
+		  "tolerate its loss.",
+	 .remedy = "add a node to another zone, or run `kedge placement-policy set default voters=3`"},
 	{0},
 };
 
@@ -188,6 +197,23 @@ static const struct metric metrics[] = {
 	 "Working paths from a node with second links to its peers. Only the leader exports it.", .labels = {"node"}},
 	{0},
 };
+
+/* That happens only if exactly two nodes, of different zones, are outside a zone. */
+static void find_crowded_zone(struct trouble_list *l)
+{
+	struct store_node nodes[NODES_MAX];
+	size_t n = node_policy(l->api->node)->voters == 5 ? store_nodes(l->api->store, nodes, NODES_MAX) : 0;
+	size_t alone = 0, largest = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		size_t size = (size_t)__builtin_popcountll(node_zone(l->api->node, nodes[i].node));
+
+		alone += size <= 1;
+		largest = size > largest ? size : largest;
+	}
+	if (n >= 5 && alone == 2 && largest == n - 2)
+		trouble_add(l, &alerts[1], "", "one zone has three of the five voters; its loss would end the quorum");
+}
 
 static void find_alerts(struct trouble_list *l)
 {
@@ -198,6 +224,7 @@ static void find_alerts(struct trouble_list *l)
 		if (unpack_str(controller_report(l->api, node, "links", "problem"), problem, sizeof problem) &&
 		    store_node(l->api->store, node, &row))
 			trouble_add(l, &alerts[0], row.name, "node %s: %s", row.name, problem);
+	find_crowded_zone(l);
 }
 
 static void collect(struct api *api, struct buf *out)

@@ -91,12 +91,37 @@ class Cables(harness.ClusterCase):
             yield name
         self.assertEqual(self.expirations(), before)
 
+    def check_the_host(self):
+        self.inside(3, "ip", "addr", "flush", "dev", "to2")
+        # With a global scope, masqueraded guests would get this address as their source.
+        self.c.wait_for(lambda: "169.254.255.3/32 scope link" in self.inside(3, "ip", "addr", "show", "dev", "to2"), 30,
+                        "the address is restored")
+        self.wait_healthy()
+        self.c.command(1, "node", "drain", "n1")
+        self.inside(1, "ip", "link", "set", "to3", "mtu", "9000")
+        self.assertRegex(self.c.command(1, "selftest", "n1", check=False).stdout,
+                         r"(?s)link +ok.* to2 .*link +failed.* to3 .*mtu +ok.*boot +unknown")
+        self.inside(1, "ip", "link", "set", "to3", "mtu", "1500")
+        self.c.command(1, "node", "undrain", "n1")
+
+    def check_a_dead_port(self):
+        def holder():
+            return self.c.kedge(1, "management-address", "show", "default")["status"]["node"]
+        self.wait_healthy()
+        self.c.command(1, "management-address", "create", "default", "address=10.77.0.80")
+        old = self.c.wait_for(holder, 60, "a node holds the address")
+        harness.ip("-n", self.c.hub, "link", "set", "p" + old[1], "nomaster")
+        self.c.wait_for(lambda: holder() not in (None, old), 60, "the address moves", poll=0.5)
+        harness.ip("-n", self.c.hub, "link", "set", "p" + old[1], "master", "br0")
+
     def test_one_path_fails_at_a_time(self):
         c = self.c
         self.connect()
         for name in self.faults(self.start_writer()):
             print("survived:", name)
         c.delete(VM)
+        self.check_the_host()
+        self.check_a_dead_port()
 
         self.switch("down")  # a power cut that the switch does not survive
         for node in NODES:
@@ -109,7 +134,12 @@ class Cables(harness.ClusterCase):
         self.wait_healthy()
         c.command(1, "node-profile", "set", "n1", "links=to2,absent")
         c.wait_for(lambda: "absent does not exist" in self.problems(), 30, "the mistake is reported", poll=0.5)
+        self.inside(1, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2")
+        c.kill(2)  # it misses the removal, and keeps routes that nobody accepts
         c.command(1, "node-profile", "rm", "n1", "n2", "n3")
+        for node in (1, 3):
+            c.wait_for(lambda: "169.254.255" not in self.inside(node, "ip", "addr"), 30, "the links are released")
+        c.start(2)
         for node, peer in itertools.permutations(NODES, 2):
             c.wait_for(lambda: self.way(node, peer) == "eth0", 30, "the route is removed")
 
@@ -133,6 +163,7 @@ class Voters(unittest.TestCase):
         c.wait_for(lambda: (len(voters()), len(voters() & crowded)) == (3, 1), 60, "they are spread", poll=0.5)
         c.command(1, "placement-policy", "create", "default", "voters=5")
         c.wait_for(lambda: len(voters()) == 5, 60, "all vote", poll=0.5)
+        self.assertIn("voters-in-one-zone", [alert["code"] for alert in c.status()["alerts"]])
         c.command(1, "placement-policy", "set", "default", "description=committed")
         leader = c.leader()
         dead = (leader, leader % 5 + 1)
