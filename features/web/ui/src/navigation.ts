@@ -29,7 +29,7 @@ const SECTIONS = [
     ['ova-imports', 'Imports', 'appliance vmware']),
   section('Nodes', 'nodes', ['nodes', 'Nodes', 'hosts drain maintenance timing smart disk health'], ['node-profiles', 'Profiles', 'zones labels'],
     ['devices', 'Devices', 'usb pci gpu passthrough'], ['planning', 'Planning', 'capacity forecast balance usage cost report'],
-    ['power', 'Power', 'site shutdown rolling reboot']),
+    ['host-updates', 'Updates', 'upgrade patch security versions kernel'], ['power', 'Power', 'site shutdown rolling reboot']),
   section('Storage', 'volumes', ['volumes', 'Volumes', 'disks replicas'], ['images', 'Images', 'iso upload download catalog template'],
     ['container-registries', 'Registries', 'docker']),
   section('Networks', 'networks', ['networks', 'Networks', 'vlan bridge dhcp'], ['load-balancers', 'Load balancers'], ['vpns', 'VPNs', 'wireguard']),

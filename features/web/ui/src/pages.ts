@@ -19,6 +19,7 @@ import { projectPage, projectsPage } from './pages/projects';
 import { applyPage, createPage, listPage, objectPage, singletonPage } from './pages/resources';
 import { setPage } from './pages/sets';
 import { sitePage } from './pages/site';
+import { updatesPage } from './pages/updates';
 import { vmPage, vmsPage } from './pages/vms';
 import { volumePage, volumesPage } from './pages/volumes';
 import { NEW, Page } from './route';
@@ -31,6 +32,7 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['vm', [vmsPage, vmPage]], ['volume', [volumesPage, volumePage]], ['network', [networksPage, networkPage]],
   ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]], ['recovery-plan', [sitePage, objectPage]],
   ['project', [projectsPage, projectPage]], ['vm-set', [listPage, setPage]], ['fleet-site', [listPage, fleetSitePage]],
+  ['host-update', [updatesPage, objectPage]],
 ]);
 
 const FIXED = new Map<string, () => Page>([

@@ -48,7 +48,7 @@ export interface Alert {
   remedy: string | null;
 }
 
-export interface Power { operation: 'shutdown' | 'reboot'; active: boolean; text: string }
+export interface Power { operation: 'shutdown' | 'reboot'; is_update?: boolean; active: boolean; text: string }
 
 export interface Status {
   cluster: string; id: string; node: string; quorum: boolean; may_fail: string | null;

@@ -16,6 +16,7 @@ import { objectPage } from './resources';
 interface Report {
   versions: string; nodes: number; nodes_up: number; vms: number; vms_running: number; alert: string | null; backups: string;
   compliance: { violations: number } | null;
+  updates?: { pending: number | null; security: number | null; reboots: number };
 }
 interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null }
 interface Rollout {
@@ -78,6 +79,8 @@ function siteTable(rows: Site[]): Child {
       reported('Nodes', report => `${report.nodes_up}/${report.nodes}`),
       reported('VMs', report => `${report.vms_running}/${report.vms}`),
       reported('Version', report => report.versions),
+      reported('Updates', ({ updates }) =>
+        (updates?.security ? `${updates.security} security` : String(updates?.pending ?? '-')) + (updates?.reboots ? ', reboot' : '')),
       reported('Backups', report => report.backups),
       reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
       { title: 'Note', cell: noteOf, value: noteOf, class: 'text long' },

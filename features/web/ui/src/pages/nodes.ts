@@ -16,6 +16,7 @@ import { taskButton } from '../tasks';
 import { ClusterNode, Status } from '../types';
 import { card, facts, heading, labels, link, meter, notFound, soft } from '../widgets';
 import { eventsAbout } from './events';
+import { journalCard } from './updates';
 import { vmTable } from './vms';
 import { volumeTable } from './volumes';
 
@@ -77,6 +78,7 @@ function details(node: ClusterNode): Child {
 }
 
 export function nodePage(name: string): Page {
+  const journal = journalCard(name);
   return {
     title: name,
     view: status => {
@@ -96,6 +98,7 @@ export function nodePage(name: string): Page {
         !isMember() && node.state !== 'down' && node.role !== 'witness' && disksCard(name),
         !isMember() && charts('node', name),
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status)),
+        node.state !== 'down' && node.role !== 'witness' && journal(),
         card('Events', null, eventsAbout('node', name)),
       ];
     },

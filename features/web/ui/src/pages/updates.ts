@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// The software of the nodes, their updates and their journals.
+import { messageOf, rpc } from '../api';
+import { toast } from '../dialog';
+import { Child, h } from '../dom';
+import { askFor } from '../prompt';
+import { query, resources } from '../query';
+import { Page } from '../route';
+import { hasRole, invalidate } from '../state';
+import { table } from '../table';
+import { Kind, Resource } from '../types';
+import { badge, card, changeButton, heading, link, loaded, segmented, soft, Tone, withCode } from '../widgets';
+
+interface Software {
+  name: string; version: string | null; available: string | null; os: string | null; kernel: string | null; qemu: string | null;
+  pending: number | null; security: number | null; needs_reboot: boolean; is_checking: boolean; problem: string | null;
+}
+
+const KIND = 'host-update', MANUAL = 'manual';
+const TONES: Record<string, Tone> = { done: 'good', failed: 'bad', waiting: 'off' };
+const LOGS: [string, string][] = [['kedge', 'Kedge'], ['updates', 'Updates'], ['kernel', 'Kernel'], ['system', 'System']];
+
+function stateOf(node: Software): Child {
+  if (node.is_checking) return badge('busy', 'checking');
+  if (node.needs_reboot) return badge('warn', 'reboot required');
+  if (node.pending === null) return badge('off', 'unknown');
+  if (node.security) return badge('warn', 'security fixes');
+  return node.pending || node.available !== node.version ? badge('off', 'updates available') : badge('good', 'up to date');
+}
+
+function softwareTable({ nodes }: { nodes: Software[] }): Child {
+  return table({
+    id: 'software', rows: nodes, key: node => node.name, empty: 'No nodes.',
+    columns: [
+      { title: 'Node', cell: node => link('node', node.name) },
+      { title: 'State', cell: node => [stateOf(node), node.problem && h('small.detail', {}, node.problem)], class: 'text' },
+      { title: 'Version', cell: node => node.version },
+      { title: 'Available', cell: node => node.available, class: 'wide' },
+      { title: 'Updates', cell: node => node.pending, class: 'number wide' },
+      { title: 'Security', cell: node => node.security, class: 'number' },
+      { title: 'Kernel', cell: node => node.kernel, class: 'wide' },
+      { title: 'QEMU', cell: node => node.qemu, class: 'wide' },
+      { title: 'OS', cell: node => node.os, class: 'text wide' },
+    ],
+  });
+}
+
+function updateTable(updates: Resource[]): Child {
+  return table({
+    id: 'host updates', rows: updates, key: update => update.name, empty: 'No update has been requested.',
+    columns: [
+      { title: 'Name', cell: update => link(KIND, update.name) },
+      { title: 'State', cell: ({ status }) => badge(TONES[String(status.state)] ?? 'busy', String(status.state)) },
+      { title: 'Version', cell: ({ status }) => String(status.target ?? '') },
+      { title: 'Note', cell: ({ health }) => withCode(health?.reason ?? ''), class: 'text long' },
+    ],
+  });
+}
+
+function askForUpdate(): void {
+  askFor({
+    title: 'Update all nodes', confirm: 'Update',
+    text: () => h('p', {}, 'One node after another is drained, updated and, if necessary, rebooted. The update stops at the first failure.'),
+    fields: () => ({
+      version: { description: 'of Kedge; the newest if empty' },
+      window: { description: 'such as Sun 02:00-05:00 Europe/Berlin; now if empty' },
+      'allow-restart': { type: 'boolean', default: false, description: 'proceed although VMs or the quorum are interrupted' },
+    }),
+    submit: async values => {
+      const last = (await rpc<{ resources: Resource[] }>('resource.list', { kind: KIND })).resources.find(({ name }) => name === MANUAL);
+      const attempt = last ? Number(last.spec.attempt ?? 1) + 1 : 1;
+      await rpc('resource.apply', { documents: [{ kind: KIND, name: MANUAL, ...values, attempt }] });
+      invalidate();
+    },
+  });
+}
+
+function checkNow(nodes: Software[]): Promise<void> {
+  return Promise.all(nodes.map(({ name }) => rpc('node.check_updates', { node: name }))).then(invalidate, error => toast(messageOf(error), true));
+}
+
+export function updatesPage(kind: Kind): Page {
+  return {
+    title: 'Updates',
+    view: () => {
+      const software = query('site.versions', 3000, () => rpc<{ nodes: Software[] }>('site.versions'));
+      const reporting = software.data?.nodes.filter(node => node.os) ?? [];
+      return [
+        heading({
+          title: 'Updates',
+          actions: reporting.length > 0 && hasRole('admin') && [
+            changeButton('Check now', () => checkNow(reporting)),
+            changeButton('Update all nodes', askForUpdate, { class: 'primary' }),
+          ],
+        }),
+        h('section.card', {}, loaded(software, softwareTable)),
+        card('Host updates', null, loaded(resources(kind), updateTable)),
+      ];
+    },
+  };
+}
+
+/** Reads only on a click, because the audit trail records each request. */
+export function journalCard(node: string): () => Child {
+  let log = '', clicked = 0;
+  const choose = (name: string): void => {
+    log = name;
+    clicked = Date.now();
+  };
+  const lines = (): Child => loaded(
+    query(`node.logs ${node} ${log}`, 3600e3, () => rpc<{ text: string }>('node.logs', { node, log }), clicked),
+    ({ text }) => h('div.scrolled', { tabindex: 0 }, h('pre.log', {}, text)));
+  return () => hasRole('admin') && card('Journal', segmented('Log', LOGS, log, choose), log ? lines() : h('p', {}, soft('Choose a log to read its last 200 lines.')));
+}
