@@ -4,7 +4,7 @@
 set -eu
 cd "$STATE_DIRECTORY"
 [ "$1" = status ] || echo "$1" >>calls
-[ ! -e "hold-$1" ] || exec sleep infinity
+while [ -e "hold-$1" ]; do sleep 0.5; done
 if [ -e "fail-$1" ]; then
 	cat "fail-$1" >&2
 	exit 1

@@ -14,7 +14,7 @@ import fleets
 import harness
 import update_hosts
 from monitoring import exported
-from stand_ins import text_of
+from stand_ins import call, text_of
 
 CLOSED = time.strftime("%a Europe/Berlin", time.gmtime(time.time() + 3 * 86400))
 
@@ -60,6 +60,39 @@ class Site(harness.ClusterCase):
         self.assertEqual([host.words("version") for host in c.hosts.values()], [["0.8.1"]] * 3)
         self.assertEqual(sorted(c.requests), [(i, "reboot") for i in (1, 2, 3)])
         c.wait_formed()
+
+    def test_power_loss_while_draining_and_syncing(self):
+        """These states are brief without guests, so on a busy machine the cut may hit the next one."""
+        c = self.c
+        c.put("hold-install")
+        c.put("hold-confirm")
+        self.update("n3", "--no-wait")
+        for state, verb in (("draining", "install"), ("syncing", "confirm")):
+            c.wait_for(lambda states=(state, verb + "ing"): call(c.node(1), "site.show")["power"]["state"] in states,
+                       60, state)
+            c.cut(3)
+            c.remove_files("hold-" + verb)
+            c.power_on(3)
+        self.wait_health("'ready'")
+
+    def test_an_outage_postpones_even_a_forced_reboot(self):
+        c = self.c
+        c.put("reboots")
+        c.put("hold-install")
+        self.update("n3", "--allow-restart", "--no-wait")
+        c.wait_for(lambda: c.called("install"), 60, "the installation begins")
+        c.cut(2)
+        c.wait_for(lambda: "node-down" in c.alerts(), 60, "n2 is missed", poll=0.5)
+        c.remove_files("hold-*")
+        self.wait_health("node n2 is not up")
+        self.assertEqual(c.requests, [])
+        c.ignores.add(3)
+        self.addCleanup(c.ignores.clear)
+        c.power_on(2)
+        c.wait_for(lambda: c.requests, 60, "n3 asks for its reboot")
+        c.cut(1, 2, 3)
+        c.power_on(1, 2, 3)
+        self.wait_health("'ready'")
 
     def test_a_bad_node_stops_every_attempt(self):
         c = self.c
