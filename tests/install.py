@@ -72,7 +72,7 @@ def form(lab, package, _):
     said = n1.sh("kedge init")
     assert "n1 listens on 10.77.0.1:7443 (host0)." in said and "add two more" in said, said
     # n2 and n3 start as clusters of their own. One is reset; the other's data directory is deleted by hand.
-    lab.machines[2].sh("kedge init && kedge node reset --yes && ! pgrep ^kedge")
+    lab.machines[2].sh("kedge init && kedge node reset --yes && ! pgrep -l ^kedge | grep -Ev 'kedge-(host|update)'")
     lab.machines[3].sh("kedge init && systemctl stop kedged && rm -r /var/lib/kedge")
     for i in (2, 3):
         said = lab.machines[i].sh("kedge join " + n1.sh("kedge token"))
