@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Installs the test programs that Debian lacks into build/servers: MinIO, Vault and OpenTofu with micromamba, and Azurite
-# and oidc-provider with npm. If one cannot be installed, its tests are reported as skipped.
+# Installs the test programs that Debian lacks into build/servers: MinIO, Vault and OpenTofu with micromamba, and Azurite,
+# oidc-provider and axe-core with npm. If one cannot be installed, its tests are reported as skipped.
 set -u
 cd "$(dirname "$0")/.." || exit
 servers=$PWD/build/servers
@@ -31,3 +31,5 @@ provide opentofu micromamba create --quiet --yes --prefix "$servers/opentofu" --
 	--channel conda-forge opentofu=1.11.5
 provide oidc-provider npm install --prefix "$servers/oidc-provider" --ignore-scripts --no-audit --no-fund \
 	--no-update-notifier --loglevel=error oidc-provider@9.16.1
+provide axe-core npm install --prefix "$servers/axe-core" --ignore-scripts --no-audit --no-fund --no-update-notifier \
+	--loglevel=error axe-core@4.14.1
