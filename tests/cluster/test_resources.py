@@ -42,8 +42,8 @@ def named(doc, name):
 def documented_roles():
     """{kind: (weakest role that reads, weakest role that writes)}, from the manual rather than from the server."""
     with open(os.path.join(harness.ROOT, "docs/guides/access.md"), encoding="utf-8") as f:
-        rows = re.findall(r"^\| `([a-z-]+)` \| (\w+) \| (\w+) \| \w+ \|$", f.read(), re.M)
-    return {kind: (read, write) for kind, read, write in rows}
+        rows = re.findall(r"^\| (`[a-z`, -]+`) \| (\w+) \| (\w+) \| \w+ \|$", f.read(), re.M)
+    return {kind: (read, write) for kinds, read, write in rows for kind in re.findall(r"[a-z-]+", kinds)}
 
 
 def vm(name, **fields):
