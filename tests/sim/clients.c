@@ -60,6 +60,7 @@ static void op_done(void *ctx, int status, const struct store_result *result)
 		return; /* lost or unknown: the same number again */
 	o->done = true;
 	o->code = result->code;
+	CHECK(o->code != PROTO_E_INVALID); /* it would test nothing */
 }
 
 static void submit(struct world *w, struct op *o)
@@ -89,7 +90,7 @@ static struct op *last_op(struct world *w, uint64_t session)
 /* Asks for three or five voters, or moves a node to another zone. */
 static void change_voters(struct world *w, struct op *o)
 {
-	struct command_resource_put c = {.key = {"placement-policy", "default"}};
+	struct command_resource_put c = {.key = {"placement-policy", "default"}, .project = "default"};
 	struct buf spec = {0};
 	struct pack p = {.out = &spec};
 
@@ -158,8 +159,8 @@ static void found(struct world *w)
 	struct op *o = op_new(w, 99, 1);
 	struct command_genesis g = {.cluster = "sim", .name = "sim"};
 
-	for (uint32_t level = 2; (SIM_NODES > 3 || w->folders || w->late || w->migrates || w->witness) && level <= CLUSTER_LEVEL;
-	     level++)
+	for (uint32_t level = 2;
+	     (SIM_NODES > 3 || w->folders || w->late || w->migrates || w->witness) && level <= CLUSTER_LEVEL; level++)
 		message_encode(&command_level_type, &(struct command_level){level}, &o->bodies);
 	message_encode(&command_genesis_type, &g, &o->bodies);
 	for (unsigned n = 1; n <= SIM_NODES; n++) {

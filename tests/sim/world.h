@@ -12,8 +12,8 @@
 #ifndef SIM_NODES
 #define SIM_NODES 3 /* with more, there are no disks, and the set of voters changes */
 #endif
-#define SIM_VMS   4
-#define SIM_OPS   4096
+#define SIM_VMS 4
+#define SIM_OPS 4096
 
 #define SIM_WITNESS_SEEDS   2000000 /* from here on, node 3 is a witness and the timing profile changes */
 #define SIM_SLOW_SYNC_SEEDS 3000000 /* from here on, slow_syncs.c */
