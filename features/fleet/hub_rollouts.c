@@ -178,6 +178,8 @@ static void offer(const struct hub *h, const struct rollout *r, struct site *s, 
 	(void)pack_values(r, s, &p);
 	if (r->spec.window[0])
 		pack_kv_bool(&p, "has_window", true);
+	if (r->spec.revert)
+		pack_kv_bool(&p, "is_revert", true);
 	pack_key(&p, "rollouts");
 	pack_array(&p);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)

@@ -82,7 +82,8 @@ struct fleet_offer {
 	char rollout[NAME_BYTES_MAX];
 	uint64_t uid, digest, soak;
 	struct message_bin documents;
-	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], has_window: true or absent} */
+	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], has_window, is_revert: true or
+	 * absent} */
 	struct message_bin context;
 };
 

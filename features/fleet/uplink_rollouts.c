@@ -137,6 +137,52 @@ static void accept_policies(const struct msgpack_object *changes, char marks[FLE
 	}
 }
 
+static bool is_host_update(const struct msgpack_object *object)
+{
+	char kind[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(object, "kind"), kind, sizeof kind) && strcmp(kind, HOST_UPDATE_KIND) == 0;
+}
+
+static bool has_host_update(const struct msgpack_object *changes)
+{
+	for (size_t i = 0; i < unpack_count(changes); i++)
+		if (is_host_update(unpack_at(changes, i)))
+			return true;
+	return false;
+}
+
+/* An earlier host update cannot undo a later one, and would install it again. False: no document is left. */
+static bool omit_host_updates(struct pack *p)
+{
+	const struct msgpack_object *all, *doc;
+	struct buf rendered;
+	struct unpack u;
+	bool has_any = false;
+
+	pack_end(p);
+	rendered = *p->out;
+	*p->out = (struct buf){0};
+	*p = (struct pack){.out = p->out};
+	all = fleet_open(&u, fleet_view(&rendered));
+	pack_map(p);
+	pack_key(p, "documents");
+	pack_array(p);
+	for (size_t i = 0; (doc = unpack_at(unpack_key(all, "documents"), i)); i++)
+		if (!is_host_update(doc)) {
+			pack_copy(p, doc);
+			has_any = true;
+		}
+	pack_end(p);
+	if (has_any) {
+		pack_key(p, "files");
+		pack_copy(p, unpack_key(all, "files"));
+	}
+	unpack_free(&u);
+	buf_free(&rendered);
+	return has_any;
+}
+
 static const struct msgpack_object *submit(struct uplink *u, const struct fleet_offer *offer,
 					   const struct msgpack_object *context, bool is_dry_run,
 					   struct uplink_answer *ret)
@@ -147,8 +193,9 @@ static const struct msgpack_object *submit(struct uplink *u, const struct fleet_
 
 	*ret = (struct uplink_answer){0};
 	pack_map(&p);
-	if (fleet_render(offer->documents, unpack_key(context, "values"), &p, &ret->error) < 0) {
+	if (fleet_render(offer->documents, unpack_key(context, "values"), &p, &ret->error) < 0)
 		ret->error.code = PROTO_E_INVALID;
+	if (ret->error.code || (unpack_key(context, "is_revert") && !omit_host_updates(&p))) {
 		buf_free(&params);
 		return NULL;
 	}
@@ -158,17 +205,6 @@ static const struct msgpack_object *submit(struct uplink *u, const struct fleet_
 	pack_kv_u64(&p, "num", 1);
 	(void)snprintf(user, sizeof user, "rollout:%s", offer->rollout);
 	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
-}
-
-static bool has_host_update(const struct msgpack_object *changes)
-{
-	char kind[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < unpack_count(changes); i++)
-		if (unpack_str(unpack_key(unpack_at(changes, i), "kind"), kind, sizeof kind) &&
-		    strcmp(kind, HOST_UPDATE_KIND) == 0)
-			return true;
-	return false;
 }
 
 /* A host update and a container's new image take effect with the apply, so the whole offer needs a permit. */
