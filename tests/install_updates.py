@@ -141,6 +141,20 @@ def power_loss(site: Site) -> None:
     assert (site.installed("kedge"), site.installed("libdemo")) == (["ii %s+3" % site.version] * 3, ["ii 4"] * 3)
 
 
+def held_fixes_and_old_kernels(site: Site) -> None:
+    """The version's suffix stands in for the name of a security archive."""
+    n1, build = site.machines[0], "mkdir -p p/DEBIAN && printf '%s' >p/DEBIAN/control && dpkg-deb -b p %s"
+    n1.sh(build % ((LIBRARY % 5).replace(": 5", ": 5-security"), REPOSITORY))
+    run(ROOT + "/deploy/repository.sh", site.repository, env=site.keys)
+    n1.sh("apt-mark hold libdemo && /usr/libexec/kedge/kedge-update refresh")
+    assert "pending=0\nsecurity=1\n" in n1.sh("/usr/libexec/kedge/kedge-update status")
+    for i in (1, 2, 3):
+        name = "linux-image-6.1.0-%d-amd64" % i
+        n1.sh(build % ((LIBRARY % i).replace("libdemo", name), "p.deb && dpkg -i p.deb && apt-mark auto " + name))
+    n1.sh("/usr/libexec/kedge/kedge-update confirm " + site.version)
+    assert n1.sh("dpkg-query -W -f '${Version}' 'linux-image-6*'") == "23"
+
+
 def refusals(site: Site) -> None:
     back_end = "! /usr/libexec/kedge/kedge-update "
     assert "older than the installed" in site.machines[0].sh(back_end + "download %s+2" % site.version)
@@ -155,7 +169,7 @@ def main() -> int:
     passed = failed = 0
     try:
         site.lab.begin()
-        for step in (form, update, broken_package, power_loss, refusals):
+        for step in (form, update, broken_package, power_loss, held_fixes_and_old_kernels, refusals):
             step(site)
             site.lab.goes_on(step.__name__)
             print("ok     " + step.__name__, flush=True)

@@ -42,12 +42,13 @@ needs_reboot() {
 }
 
 status() {
-	local updates
+	local updates all
+	all=$(apt-get --simulate --fix-broken --ignore-hold dist-upgrade) # also what is held or kept back
 	updates=$(plan && unfinished)
 	echo "version=$(installed)"
 	apt-cache policy kedge | awk '$1 == "Candidate:" {print "available=" $2}'
 	echo "pending=$(grep -c . <<<"$updates")"
-	echo "security=$(grep -ci '(.*-security' <<<"$updates")"
+	echo "security=$(grep -ci '^Inst .*(.*-security' <<<"$all")"
 	if needs_reboot; then echo reboot=yes; else echo reboot=no; fi
 }
 
@@ -72,6 +73,9 @@ confirm() {
 	for unit in kedge-guard kedge-vol kedged; do
 		systemctl --quiet is-active $unit || die "$unit.service is not running: see its journal"
 	done
+	# APT protects the running kernel and the newest ones.
+	apt-get --simulate autoremove | awk '$1 == "Remv" && $2 ~ /^linux-(image|headers)-[0-9]/ {print $2}' |
+		xargs --no-run-if-empty dpkg --purge || echo "keeping the old kernels"
 	apt-get autoclean || echo "keeping the downloaded packages"
 }
 
