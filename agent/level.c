@@ -2,6 +2,7 @@
  * After an upgrade the cluster goes on in the ways of the release before, so that one can go back. When all nodes have
  * known the newer level for a while, the leader lets the cluster rise to it (docs/internals/wire.md, "Levels"). */
 #include "agent/agent.h"
+#include "agent/power/power.h"
 
 static unsigned level_of(const struct agent *agent, node_id_t node)
 {
@@ -39,15 +40,6 @@ static bool may_rise(struct agent *agent)
 	return !raft.changing && know > voters / 2;
 }
 
-/* H4: a node whose update is not confirmed may still return to the previous release. */
-static bool awaits_confirmation(struct agent *agent)
-{
-	struct store_power power;
-
-	store_power(agent->store, &power);
-	return power.is_update && (store_power_is_active(&power) || power.state == POWER_FAILED);
-}
-
 static void raised_cb(void *ctx, int status, const struct store_result *result)
 {
 	struct agent *agent = ctx;
@@ -78,7 +70,7 @@ void level_step(struct agent *agent)
 	usec_t now = clock_boottime();
 
 	if (store_level(agent->store) == CLUSTER_LEVEL || agent->founding != FOUNDING_OVER ||
-	    !node_leads(agent->node) || !may_rise(agent) || awaits_confirmation(agent)) {
+	    !node_leads(agent->node) || !may_rise(agent) || (agent->api.power && power_holds_level(agent->api.power))) {
 		agent->level_ready = 0;
 		return;
 	}

@@ -54,7 +54,7 @@ kedge_library(api SOURCES ${kinds}
   passthrough.c
   placement.c placement_admission.c placement_alerts.c
   platform.c
-  power.c
+  power.c power_update.c
   principal.c
   qos.c
   resource_change.c

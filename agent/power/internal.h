@@ -32,6 +32,7 @@ struct power_local {
 	usec_t requested_at; /* 0: the host was not asked to go down */
 	usec_t next_request;
 	bool has_drained;
+	bool holds_level, holds_drain; /* see power_update_hold() */
 };
 
 struct power {

@@ -139,10 +139,28 @@ static void set_drain(struct power *p, bool drain)
 	}
 }
 
+void power_update_hold(struct power *p, bool level, bool drain)
+{
+	p->local.holds_level = level;
+	p->local.holds_drain = drain;
+}
+
+bool power_holds_level(const struct power *p)
+{
+	return p->local.holds_level;
+}
+
+/* A reboot of this node takes precedence: it ends only when the node can run VMs. */
+static bool is_held(const struct power *p)
+{
+	return p->local.holds_drain && !(store_power_is_active(&p->record) && p->record.node == p->config.self);
+}
+
 bool power_spares_guests(const struct power *p)
 {
-	return p->local.has_drained && (p->record.state == POWER_DRAINING || p->record.state == POWER_INSTALLING) &&
-	       !p->record.force;
+	bool is_leaving = p->record.state == POWER_DRAINING || p->record.state == POWER_INSTALLING;
+
+	return p->local.has_drained && (is_held(p) || (is_leaving && !p->record.force));
 }
 
 void power_drain_requested(struct power *p)
@@ -162,5 +180,5 @@ void power_local_step(struct power *p, usec_t now)
 	if (should_power_off(p, applies && !r->is_reboot, now) || (reboots && is_drained_for(p, POWER_REBOOTING)))
 		request(p, now);
 	/* A host that is going down must get no VMs, even if the operation has been cancelled. */
-	set_drain(p, reboots || (p->local.requested_at && !store_power_holds_vms(r)));
+	set_drain(p, reboots || ((p->local.requested_at || is_held(p)) && !store_power_holds_vms(r)));
 }

@@ -15,17 +15,12 @@ struct decision {
 	struct api *api;
 	struct update *update;
 	struct resource_key key;
-	struct power_change power;
+	struct store_power power;
+	node_id_t unconfirmed;
 	struct change change;
 	struct store_node nodes[NODES_MAX]; /* that are not confirmed yet */
 	size_t n_nodes;
 };
-
-static void add_power(struct decision *d)
-{
-	power_encode(&d->power, &d->change.bodies);
-	d->change.n_bodies++;
-}
 
 static void enter(struct decision *d, enum update_phase phase)
 {
@@ -68,6 +63,26 @@ static bool is_adjacent(const char *from, const char *to)
 	return a.major == b.major ? b.minor - a.minor <= 1 : b.major == a.major + 1 && b.minor == 0;
 }
 
+/* The witness and the nodes that stay as they are must be able to work with @target too. */
+static bool suits_all_members(struct decision *d, const char *target)
+{
+	struct store_node all[NODES_MAX];
+
+	for (size_t i = 0, n = store_nodes(d->api->store, all, NODES_MAX); i < n; i++) {
+		const struct software *s = updates_report(d->api, all[i].node);
+		struct node_peer_status peer;
+		const char *version = s ? s->version : peer.info.agent_version;
+
+		node_peer_status(d->api->node, all[i].node, &peer);
+		if (version[0] && !is_adjacent(version, target) && !is_adjacent(target, version)) {
+			fail(d, "%s runs %s, which cannot work with %s: upgrade it first", all[i].name, version,
+			     target);
+			return false;
+		}
+	}
+	return true;
+}
+
 static void choose_target(struct decision *d)
 {
 	const char *wanted = d->update->spec.version, *target = wanted[0] ? wanted : report_of(d, 0)->available;
@@ -87,6 +102,8 @@ static void choose_target(struct decision *d)
 			return;
 		}
 	}
+	if (!suits_all_members(d, target))
+		return;
 	memcpy(d->update->status.target, target, NAME_BYTES_MAX);
 	enter(d, UPDATE_DOWNLOADING);
 }
@@ -120,8 +137,7 @@ static bool is_current(const struct decision *d, size_t i)
 /* H3: a node that may have a bad update goes first. The leader goes last, so that leadership changes once. */
 static int rank_of(const struct decision *d, size_t i)
 {
-	if (d->power.record.is_update && d->power.record.state != POWER_DONE &&
-	    d->power.record.node == d->nodes[i].node)
+	if (d->nodes[i].node == d->unconfirmed)
 		return 0;
 	if (is_current(d, i))
 		return 1;
@@ -135,21 +151,22 @@ static void begin_node(struct decision *d, size_t i)
 
 	u->status.node = d->nodes[i].node;
 	u->status.power = random_u64() | 1;
-	d->power.record = (struct store_power){.revision = d->power.record.revision,
-					       .id = u->status.power,
-					       .state = is_current(d, i) ? POWER_SYNCING : POWER_CHECKING,
-					       .is_reboot = true,
-					       .is_update = true,
-					       .force = u->spec.allow_restart,
-					       .node = d->nodes[i].node,
-					       .began = wall,
-					       .due = wall + u->spec.deadline,
-					       .duration = u->spec.deadline};
-	add_power(d);
+	d->power = (struct store_power){.revision = d->power.revision,
+					.id = u->status.power,
+					.state = is_current(d, i) ? POWER_SYNCING : POWER_CHECKING,
+					.is_reboot = true,
+					.is_update = true,
+					.force = u->spec.allow_restart,
+					.node = d->nodes[i].node,
+					.began = wall,
+					.due = wall + u->spec.deadline,
+					.duration = u->spec.deadline};
+	site_add_power(&d->power, &d->change);
 }
 
 static void take_next(struct decision *d)
 {
+	struct store_node node;
 	size_t next = 0;
 
 	if (d->n_nodes == 0) {
@@ -160,41 +177,40 @@ static void take_next(struct decision *d)
 	for (size_t i = 1; i < d->n_nodes; i++)
 		if (rank_of(d, i) < rank_of(d, next))
 			next = i;
-	begin_node(d, next);
-}
-
-static void proceed_cb(void *core, void *report)
-{
-	const struct software *s = report;
-
-	power_update_proceed(((struct api *)core)->power, s->task, s->needs_reboot);
+	if (d->unconfirmed != d->nodes[next].node && store_node(d->api->store, d->unconfirmed, &node))
+		fail(d, "the last update of node %s has failed: update that node first, or delete its host-update",
+		     node.name);
+	else
+		begin_node(d, next);
 }
 
 static void take_result(struct decision *d, const char *node, struct software result)
 {
 	const struct update_status *s = &d->update->status;
 
-	if (d->power.record.state == POWER_CONFIRMING && result.version[0] && strcmp(result.version, s->target) != 0)
+	if (d->power.state == POWER_CONFIRMING && result.version[0] && strcmp(result.version, s->target) != 0)
 		fail(d, "update stopped at %s: it runs %s instead of %s (kedge node logs %s)", node, result.version,
 		     s->target, node);
 	else if (result.error[0])
 		fail(d, "update stopped at %s: %s", node, result.error);
 	else
-		api_call_core(d->api, proceed_cb, &result);
+		site_update_proceed(d->api, result.task, result.needs_reboot);
 	if (s->phase != UPDATE_FAILED)
 		return;
-	d->power.record.state = POWER_FAILED;
-	text_fit(d->power.record.outcome, sizeof d->power.record.outcome, s->error);
-	add_power(d);
+	d->power.state = POWER_FAILED;
+	text_fit(d->power.outcome, sizeof d->power.outcome, s->error);
+	site_add_power(&d->power, &d->change);
 }
 
 static void follow_node(struct decision *d)
 {
 	struct update_status *s = &d->update->status;
-	const struct store_power *r = &d->power.record;
+	const struct store_power *r = &d->power;
 	const struct software *report = updates_report(d->api, r->node);
 	struct store_node node;
 
+	if (r->id == s->power && (r->state == POWER_INSTALLING || r->state == POWER_CONFIRMING))
+		s->unconfirmed = r->node;
 	if (r->id != s->power) { /* a site shutdown has taken its place */
 		s->node = 0;
 	} else if (r->state == POWER_DONE) {
@@ -211,17 +227,16 @@ static void follow_node(struct decision *d)
 
 static void decide(struct decision *d, struct update *u, bool is_any_busy)
 {
-	if (u->status.phase >= UPDATE_DONE ||
-	    (!u->status.node && (is_any_busy || update_waits(d->api, u, &(struct err){0}))))
-		return;
+	bool may_go = u->status.phase < UPDATE_DONE && !is_any_busy && !update_waits(d->api, u, &(struct err){0});
+
 	d->update = u;
 	d->key = resource_key(HOST_UPDATE_KIND, u->spec.name);
 	d->n_nodes = update_nodes(d->api, u, d->nodes);
 	if (u->status.node)
 		follow_node(d);
-	else if (u->status.phase == UPDATE_INSTALLING)
+	else if (may_go && u->status.phase == UPDATE_INSTALLING)
 		take_next(d);
-	else
+	else if (may_go)
 		prepare(d);
 	controller_add_status(d->api, &d->change, &d->key, &update_status_type, &u->status);
 }
@@ -234,20 +249,26 @@ static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_r
 static void lead(struct api *api)
 {
 	struct decision d = {.api = api, .key = resource_key(HOST_UPDATE_KIND, "deleted")};
-	const struct store_power *r = &d.power.record;
+	const struct store_power *r = &d.power;
 	bool is_any_busy = false, has_owner = false;
 	struct update all[UPDATES_MAX];
 	size_t n = updates_load(api, all);
 
-	store_power(api->store, &d.power.record);
+	store_power(api->store, &d.power);
 	for (size_t i = 0; i < n; i++) {
 		is_any_busy |= all[i].status.node != 0;
+		if (r->is_update && r->state == POWER_DONE && all[i].status.unconfirmed == r->node) {
+			all[i].status.unconfirmed = 0;
+			is_any_busy = true; /* until that is stored */
+		}
 		has_owner |= all[i].status.power == r->id;
 	}
 	if (r->is_update && !has_owner && (store_power_is_active(r) || r->state == POWER_FAILED)) {
-		power_end(&d.power, POWER_CANCELLED, "update cancelled: its host-update was deleted");
-		add_power(&d);
+		d.power.state = POWER_CANCELLED;
+		text_fit(d.power.outcome, sizeof d.power.outcome, "update cancelled: its host-update was deleted");
+		site_add_power(r, &d.change);
 	}
+	d.unconfirmed = updates_unconfirmed(all, n);
 	for (size_t i = 0; i < n && d.change.n_bodies == 0; i++)
 		decide(&d, &all[i], is_any_busy);
 	change_require_level(&d.change, FEATURE_HOST_UPDATES);

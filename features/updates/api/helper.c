@@ -3,8 +3,6 @@
  * outlives kedged, which the update restarts, but not a power loss, after which the task is repeated. */
 #include "features/updates/api/updates.h"
 
-#include "agent/power/power.h"
-
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -147,15 +145,6 @@ static void report(struct api *api, const struct updates *u)
 
 /* ---- tasks ---- */
 
-/* H1: only the core knows that this node is drained, and that its state is current. */
-static void admit_cb(void *core, void *arg)
-{
-	struct task *t = arg;
-
-	if (!power_update_is_due(((struct api *)core)->power, t->id))
-		t->id = 0;
-}
-
 static struct task task_of(const struct update *u, uint64_t id, const char *verb)
 {
 	struct task t = {.id = id, .verb = verb};
@@ -167,14 +156,11 @@ static struct task task_of(const struct update *u, uint64_t id, const char *verb
 static struct task task_of_turn(struct api *api, const struct update *u)
 {
 	struct store_power power;
-	struct task t = {0};
 
 	store_power(api->store, &power);
-	if (power.id == u->status.power && (power.state == POWER_INSTALLING || power.state == POWER_CONFIRMING)) {
-		t = task_of(u, power.revision, power.state == POWER_INSTALLING ? "install" : "confirm");
-		api_call_core(api, admit_cb, &t);
-	}
-	return t;
+	if (power.id != u->status.power || !site_update_is_due(api, power.revision)) /* H1 */
+		return (struct task){0};
+	return task_of(u, power.revision, power.state == POWER_INSTALLING ? "install" : "confirm");
 }
 
 /* Its ID is 0 if there is none. */
@@ -220,6 +206,24 @@ static void request_next(struct api *api, struct updates *u, usec_t now)
 		log_debug("%s", e.text);
 }
 
+/* H4. With allow-restart, the VMs may have no other node. */
+static void hold_unconfirmed(struct api *api, struct updates *u)
+{
+	bool level = false, drain = false, has_turn = false;
+	struct update all[UPDATES_MAX];
+
+	for (size_t i = 0, n = updates_load(api, all); i < n; i++) {
+		level |= all[i].status.unconfirmed != 0;
+		drain |= all[i].status.unconfirmed == api->self && !all[i].spec.allow_restart;
+		has_turn |= all[i].status.node == api->self;
+	}
+	drain &= !has_turn;
+	if (level != u->own.holds_level || drain != u->own.holds_drain)
+		site_update_hold(api, level, drain);
+	u->own.holds_level = level;
+	u->own.holds_drain = drain;
+}
+
 void updates_helper_step(struct api *api, usec_t now)
 {
 	struct updates *u = updates_of(api);
@@ -227,6 +231,7 @@ void updates_helper_step(struct api *api, usec_t now)
 	if (!u->own.dir || now < u->own.next_look)
 		return;
 	u->own.next_look = now + LOOK_EVERY;
+	hold_unconfirmed(api, u);
 	if (u->own.fd >= 0 && (recv(u->own.fd, &(char){0}, 1, 0) >= 0 || errno != EAGAIN)) {
 		(void)close(u->own.fd);
 		u->own.fd = -1;

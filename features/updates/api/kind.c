@@ -11,8 +11,9 @@
 #include <string.h>
 
 #define F(kind, field) MESSAGE_FIELD(struct update_status, kind, field)
-static const struct message_field fields[] = {F(U64, digest), F(U64, phase),     F(U64, task),   F(U64, node),
-					      F(U64, power),  F(U64, confirmed), F(STR, target), F(STR, error)};
+static const struct message_field fields[] = {F(U64, digest), F(U64, attempt), F(U64, unconfirmed), F(U64, phase),
+					      F(U64, task),   F(U64, node),    F(U64, power),       F(U64, confirmed),
+					      F(STR, target), F(STR, error)};
 const struct message_type update_status_type = {0, "update_status", sizeof(struct update_status), ARRAY_LEN(fields),
 						fields};
 
@@ -20,7 +21,7 @@ static uint64_t digest_of(const struct host_update_spec *s)
 {
 	char text[3 * NAME_BYTES_MAX];
 
-	(void)snprintf(text, sizeof text, "%s %s %u", s->version, s->node, s->attempt);
+	(void)snprintf(text, sizeof text, "%s %s", s->version, s->node);
 	return fnv64(FNV64_START, text, strlen(text));
 }
 
@@ -30,8 +31,14 @@ static struct update load(struct api *api, const char *name)
 
 	(void)kind_load(api, &host_update_ops, name, &u.spec);
 	store_status_load(api->store, HOST_UPDATE_KIND, name, &update_status_type, &u.status);
-	if (!u.status.node && u.status.digest != digest_of(&u.spec))
-		u.status = (struct update_status){.digest = digest_of(&u.spec), .power = u.status.power};
+	if (u.status.node)
+		return u;
+	if (u.status.unconfirmed && !store_node(api->store, (node_id_t)u.status.unconfirmed, &(struct store_node){0}))
+		u.status.unconfirmed = 0;
+	if (u.status.digest != digest_of(&u.spec) || u.spec.attempt > u.status.attempt)
+		u.status = (struct update_status){
+			.digest = digest_of(&u.spec), .power = u.status.power, .unconfirmed = u.status.unconfirmed};
+	u.status.attempt = u.spec.attempt;
 	return u;
 }
 
@@ -45,6 +52,14 @@ size_t updates_load(struct api *api, struct update ret[UPDATES_MAX])
 	for (size_t i = 0; i < n; i++)
 		ret[i] = load(api, names[i]);
 	return n;
+}
+
+node_id_t updates_unconfirmed(const struct update *all, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (all[i].status.unconfirmed)
+			return (node_id_t)all[i].status.unconfirmed;
+	return 0;
 }
 
 size_t update_nodes(struct api *api, const struct update *u, struct store_node ret[NODES_MAX])
@@ -69,6 +84,36 @@ static bool awaits_level(struct api *api, const char *target)
 	       host_update_release(target, &next) && (own.major != next.major || own.minor != next.minor);
 }
 
+static int explain_level(struct api *api, struct err *e)
+{
+	struct store_node nodes[NODES_MAX];
+
+	for (size_t i = 0, n = store_nodes(api->store, nodes, NODES_MAX); i < n; i++)
+		if (nodes[i].node != api->self && net_peer_level(api->net, nodes[i].node) < CLUSTER_LEVEL)
+			return err_set(e, PROTO_E_CONFLICT,
+				       "waiting for you to upgrade %s, which holds back the feature level",
+				       nodes[i].name);
+	return err_set(e, PROTO_E_NOT_YET, "waiting for the feature level to rise after the previous upgrade");
+}
+
+/* The update would end an administrator's drain. */
+static int check_drains(struct api *api, const struct update *u, struct err *e)
+{
+	struct store_node nodes[NODES_MAX];
+	struct update all[UPDATES_MAX];
+	node_id_t held = updates_unconfirmed(all, updates_load(api, all));
+
+	for (size_t i = 0, n = update_nodes(api, u, nodes); i < n; i++) {
+		struct node_peer_status s;
+
+		node_peer_status(api->node, nodes[i].node, &s);
+		if (s.info.draining && nodes[i].node != held)
+			return err_set(e, PROTO_E_CONFLICT, "waiting for the drained node %s (kedge node undrain)",
+				       nodes[i].name);
+	}
+	return 0;
+}
+
 static int check_start(struct api *api, const struct update *u, struct err *e)
 {
 	usec_t wall = clock_cluster();
@@ -82,11 +127,11 @@ static int check_start(struct api *api, const struct update *u, struct err *e)
 	if (!calendar_is_open(&window, wall))
 		return err_set(e, PROTO_E_NOT_YET, "waiting for its window, which opens at %s", time);
 	if (awaits_level(api, u->status.target))
-		return err_set(e, PROTO_E_NOT_YET, "waiting for the feature level to rise after the previous upgrade");
+		return explain_level(api, e);
 	store_power(api->store, &power);
 	return store_power_is_active(&power)
 		       ? err_set(e, PROTO_E_NOT_YET, "waiting for another operation (kedge site status)")
-		       : 0;
+		       : check_drains(api, u, e);
 }
 
 bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
@@ -109,15 +154,6 @@ bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
 	return n > 0 && u->status.phase == UPDATE_INSTALLING && check_start(api, u, ret_why) < 0;
 }
 
-static void describe_cb(void *core, void *text)
-{
-	struct api *api = core;
-	struct store_power power;
-
-	store_power(api->store, &power);
-	power_describe(api->power, &power, text);
-}
-
 static void readiness(struct api *api, const char *name, struct readiness *ret)
 {
 	const struct update u = load(api, name);
@@ -128,7 +164,7 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 	if (u.status.phase >= UPDATE_DONE)
 		return;
 	if (u.status.node)
-		api_call_core(api, describe_cb, why.text);
+		site_describe_power(api, why.text);
 	else
 		(void)update_waits(api, &u, &why);
 	readiness_wait(ret, u.status.phase == UPDATE_NEW && why.code ? NEEDS_OTHERS : NEEDS_NOTHING, "%s", why.text);

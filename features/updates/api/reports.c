@@ -85,7 +85,10 @@ static void pack_node(const char *name, const struct software *s, struct pack *p
 int updates_list_versions(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
 			  struct err *e KEDGE_UNUSED)
 {
-	static const struct software unknown = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
+	static const struct software silent = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
+	static const struct software old = {
+		.problem = "no report: host updates require cluster feature level 12; finish the upgrade by hand"};
+	const struct software *unknown = store_level(api->store) < FEATURE_HOST_UPDATES ? &old : &silent;
 	struct store_node hosts[NODES_MAX];
 
 	pack_map(out);
@@ -94,7 +97,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
 		const struct software *s = updates_report(api, hosts[i].node);
 
-		pack_node(hosts[i].name, s ? s : &unknown, out);
+		pack_node(hosts[i].name, s ? s : unknown, out);
 	}
 	pack_end(out);
 	pack_end(out);
@@ -103,7 +106,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 
 /* ---- alerts ---- */
 
-enum { FAILED, OVERDUE, REBOOT, STALE };
+enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE };
 
 const struct alert_type updates_alerts[] = {
 	[FAILED] =
@@ -112,6 +115,11 @@ const struct alert_type updates_alerts[] = {
 		 .cause = "A [host update](../guides/updates.md#failures) has stopped.",
 		 .remedy =
 			 "correct the cause and run the update again, or dismiss it with `kedge host-update rm NAME`"},
+	[BLOCKED] = {.code = "host-update-blocked",
+		     .severity = ALERT_WARNING,
+		     .cause = "A host update waits for a member that is drained, outdated, down or without "
+			      "kedge-host.socket.",
+		     .remedy = "attend to that member, or cancel the update with `kedge host-update rm NAME`"},
 	[OVERDUE] = {.code = "security-updates-overdue",
 		     .severity = ALERT_WARNING,
 		     .cause = "The node has had pending security fixes for 14 days.",
@@ -147,9 +155,14 @@ void updates_find_alerts(struct trouble_list *l)
 
 	for (size_t i = 0, n = updates_load(l->api, all); i < n; i++) {
 		const struct update *u = &all[i];
+		struct err why = {0};
 
 		if (u->status.node)
 			busy = u->status.node;
+		else if (u->status.phase < UPDATE_DONE && controller_is_informed(l->api) &&
+			 update_waits(l->api, u, &why) && why.code != PROTO_E_NOT_YET)
+			(void)trouble_add(l, &updates_alerts[BLOCKED], u->spec.name, "host-update %s: %s", u->spec.name,
+					  why.text);
 		if (u->status.phase == UPDATE_FAILED)
 			trouble_add(l, &updates_alerts[FAILED], u->spec.name, "host-update %s: %s", u->spec.name,
 				    u->status.error)

@@ -9,6 +9,7 @@
 
 #include "agent/api/controller.h"
 #include "agent/api/feature.h"
+#include "agent/api/power_update.h"
 #include "features/updates/kinds/host_update.h"
 
 #define UPDATES_MAX 8
@@ -17,7 +18,9 @@
 enum update_phase { UPDATE_NEW, UPDATE_CHECKING, UPDATE_DOWNLOADING, UPDATE_INSTALLING, UPDATE_DONE, UPDATE_FAILED };
 
 struct update_status {
-	uint64_t digest; /* of the fields that start a run */
+	uint64_t digest; /* of the version and the node in the definition */
+	uint64_t attempt;
+	uint64_t unconfirmed; /* the node that may have a bad update; it outlasts the run */
 	uint64_t phase;
 	uint64_t task;      /* the ID of the check or the download */
 	uint64_t node;      /* that is being updated; 0: none */
@@ -50,6 +53,7 @@ struct updates {
 		bool wants_refresh, is_refreshing;
 		usec_t next_look, next_request, next_report, checked_at;
 		unsigned log_readers;
+		bool holds_level, holds_drain; /* as the core was told */
 	} own;
 	struct {
 		struct software software;
@@ -70,9 +74,11 @@ static inline struct updates *updates_of(struct api *api)
 extern const struct kind_ops host_update_ops;
 extern const struct message_type update_status_type;
 size_t updates_load(struct api *api, struct update ret[UPDATES_MAX]);
+node_id_t updates_unconfirmed(const struct update *all, size_t n); /* 0: none */
 /* Those that it has yet to confirm. */
 size_t update_nodes(struct api *api, const struct update *u, struct store_node ret[NODES_MAX]);
-/* Why @u cannot take its next step, while no node is being updated. False: it can. */
+/* Why @u cannot take its next step, while no node is being updated. False: it can. The code is PROTO_E_NOT_YET
+ * unless an administrator has to act. */
 bool update_waits(struct api *api, const struct update *u, struct err *ret_why);
 
 /* controller.c */

@@ -116,11 +116,12 @@ static int node_versions(const struct args *args, struct err *e)
 static int require_report(const struct args *args KEDGE_UNUSED, const char *name, const struct msgpack_object *node,
 			  struct err *e)
 {
-	return has_report(node) ? 0
-				: err_set(e, PROTO_E_CONFLICT,
-					  "nothing was updated: node %s is down, or lacks kedge-host.socket of the "
-					  "kedge package",
-					  name);
+	char problem[REASON_BYTES_MAX];
+
+	if (has_report(node))
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, "nothing was updated: node %s: %s", name,
+		       text_of(node, "problem", problem, sizeof problem));
 }
 
 static int get_update(const struct args *args, struct rpc_answer *ret, struct err *e)

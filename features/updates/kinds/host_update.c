@@ -52,7 +52,7 @@ static const struct field fields[] = {
 	 .preset = "false", .in_specs = true},
 	{"deadline", "the time for each node to be drained, updated and in sync", DURATION(deadline),
 	 .min = USEC_PER_SEC, .max = 7 * 86400 * USEC_PER_SEC, .preset = "2h", .in_specs = true},
-	{"attempt", "change it to run the update again", U32(attempt), .min = 1, .max = 99999999, .preset = "1",
+	{"attempt", "raise it to run the update again", U32(attempt), .min = 1, .max = 99999999, .preset = "1",
 	 .in_specs = true},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "the fixes of March"},

@@ -100,12 +100,18 @@ class Site(harness.ClusterCase):
         for _ in range(2):
             self.assertRegex(self.update("--all", check=False).stderr, r"stopped at n\d: the host is unhealthy")
             self.assertEqual(len(c.called("install")), 1)
+        other = "n%d" % (c.called("install")[0] % 3 + 1)
+        self.assertIn("update that node first", self.update(other, check=False).stderr)
+        self.assertIn("node-drained", c.alerts())
         self.assertEqual([code for code in c.alerts() if "failed" in code], ["host-update-failed"])
         c.remove_files("fail-*")
         self.assertIn("complete at version 0.8.1", self.update("--all").stdout)
         self.assertEqual([host.words("calls").count("install") for host in c.hosts.values()], [1, 1, 1])
         self.assertEqual(c.requests, [])
         self.assertNotIn("host-update-failed", c.alerts())
+        c.wait_formed()
+        c.apply(1, "{kind: host-update, name: manual, attempt: 1}")  # a lower one
+        self.assertEqual(c.kedge(1, "host-update", "show", "manual")["status"]["state"], "done")
 
     def test_a_fallback_is_a_failure(self):
         self.c.put("reboots")
@@ -130,6 +136,14 @@ class Site(harness.ClusterCase):
                            (["--all", "--to", "0.10.0"], "cannot go from"), (["--all"], "n3: the disk is full")):
             self.assertIn(text, self.update(*args, check=False).stderr)
         c.remove_files("fail-*")
+        c.hosts[2].put("version", "0.9.0")
+        self.assertIn("n1 runs 0.8.0, which cannot", self.update("n2", "--to", "0.10.0", check=False).stderr)
+        c.put("version", "0.8.0")
+        c.command(1, "node", "drain", "n3")
+        self.addCleanup(c.command, 1, "node", "undrain", "n3")
+        self.update("--all", "--no-wait")
+        self.wait_health("the drained node n3")
+        self.assertIn("host-update-blocked", c.alerts())
         self.update("--all", "--window", CLOSED)
         self.wait_health("waiting for its window")
         c.holds_for(lambda: not c.called("install"), 3, "nothing is installed")
@@ -207,6 +221,11 @@ class Fleet(harness.ClusterCase):
         self.roll_out(2, "'complete'")
         self.assertEqual((self.b.hosts[1].words("version"), self.b.requests), (["0.8.1"], [(1, "reboot")]))
         self.wait_security(0)
+        self.a.put("fail-refresh", "no route")
+        self.roll_out(3, "no route")
+        self.a.command(1, "host-update", "rm", "hosts")
+        self.c.command(1, "fleet", "revert", "r", "--wait", timeout=240)
+        self.assertNotIn("hosts", self.a.command(1, "host-update", "ls").stdout)
 
     def test_logs_pass_through_the_hub_for_an_admin(self):
         path = self.c.root + "/bundle.tar.gz"
