@@ -161,6 +161,8 @@ def long():
              on_host("package", "tests/package.py"),
              on_host("kernel", sys.executable, "tests/kernel.py"),
              on_host("disk-devices", sys.executable, "tests/features/disks/emulated_disks.py"),
+             on_host("host-image", sys.executable, "tests/features/os/emulated_image.py",
+                     needs=("build",), timeout_s=14400),
              on_host("watchdog", sys.executable, "tests/watchdog.py"),
              on_host("kvm", "tests/kvm.py"),
              on_host("systemd", "tests/install.py"),

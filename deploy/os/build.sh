@@ -1,0 +1,222 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: Apache-2.0
+# Builds one version of the host image: OUT/kedge-installer_VERSION.img, and a signed update in OUT/updates.
+#
+# usage: deploy/os/build.sh --package DEB --key KEY --url URL [OPTION...]
+#
+#   --package DEB      the kedge package for Debian 13
+#   --key KEY          the GnuPG key that signs the update, and that the image trusts
+#   --url URL          where nodes will find OUT/updates
+#   --revision N       the version is the package's, a hyphen and N; by default the date and time
+#   --out OUT          build/os by default
+#   --include LIST     further Debian packages, separated by commas
+#   --files DIR        further files, copied over the root
+#   --cmdline WORDS    further kernel parameters, such as console=ttyS0,115200
+#   --cache DIR        keep Debian's packages there; later builds reuse them, without new security fixes
+#   --no-installer     build only the update
+#
+# Needs root, `deploy/install-deps.sh machines package`, and the Debian mirrors of this machine.
+set -euo pipefail
+umask 022
+
+here=$(cd "$(dirname "$0")" && pwd)
+package='' key='' url='' include='' files='' cmdline='' cache='' installer=1
+revision=$(date -u +%Y%m%d%H%M) out=$here/../../build/os
+SLOT_BYTES=$((2 << 30)) # as in kedge_os/disks.py
+
+die() {
+	echo "os: $*" >&2
+	exit 1
+}
+say() { printf 'os: [%2d:%02d] %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$*" >&2; }
+uuid() { sed -E 's/(.{8})(.{4})(.{4})(.{4})/\1-\2-\3-\4-/' <<<"$1"; }
+
+# inside TREE COMMAND...: runs Debian 13's own tools, in $work. The mounts end with the command.
+inside() {
+	# shellcheck disable=SC2016
+	unshare --mount --pid --fork --kill-child sh -ec '
+		mount --bind "$0" "$1/mnt"; mount -t proc proc "$1/proc"; mount --rbind /dev "$1/dev"
+		mount -t sysfs -o ro sysfs "$1/sys"; exec chroot "$@"' "$work" "$1" \
+		env -i -C /mnt PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive ${http_proxy:+"http_proxy=$http_proxy"} \
+		"${@:2}" </dev/null &>"$work/log" || die "$2 failed: $(tail -c 3000 "$work/log")"
+}
+
+# cached STEP FILE...: runs the function STEP, unless the tree has its result for the same code and files.
+cached() {
+	local stamp=$tree/var/cache/kedge-$1 digest
+	digest=$({ declare -f "$1" && cat "${@:2}"; } | sha256sum)
+	[ "$(cat "$stamp" 2>/dev/null)" != "$digest" ] || return 0
+	say "${1//_/ }"
+	rm -f "$stamp"
+	"$1"
+	echo "$digest" >"$stamp"
+}
+
+install_debian() {
+	# shellcheck disable=SC2016
+	apt-get indextargets --format '$(ORIGIN) $(CODENAME) $(REPO_URI)' 'Identifier: Packages' |
+		sed -nE 's/^Debian [a-z]+(-updates|-security)? (\S+)$/deb \2 trixie\1 main non-free-firmware/p' |
+		sort -u >"$work/sources.list"
+	grep -q trixie-security "$work/sources.list" ||
+		die "APT has no mirror of Debian's security updates: add one, and run apt-get update"
+	rm -rf --one-file-system "$tree"
+	# shellcheck disable=SC2016
+	INITRD=No ACCOUNTS=$here/accounts.conf unshare --mount --pid --fork --kill-child --mount-proc \
+		mmdebstrap --mode=root --variant=essential --skip=cleanup/apt/lists --dpkgopt=force-unsafe-io \
+		--dpkgopt='path-exclude=/usr/share/'{man,doc,info,locale}'/*' \
+		--dpkgopt='path-include=/usr/share/doc/'{'*/copyright','kedge/*'} \
+		--dpkgopt='path-exclude=/usr/lib/modules/*/kernel/'{sound,drivers/{gpu,media,iio,comedi,net/wireless}}'/*' \
+		--essential-hook='systemd-sysusers --root="$1" - <"$ACCOUNTS"' \
+		--include="$(grep -v '^#' "$here/packages" | xargs) $include" trixie "$tree" - <"$work/sources.list" >&2
+}
+
+install_kedge() {
+	cp "$package" "$work/kedge.deb"
+	inside "$tree" apt-get install -qy --reinstall --allow-downgrades --no-install-recommends ./kedge.deb
+}
+
+build_initrd() {
+	cp -r "$here/initrd" "$work/"
+	inside "$tree" dracut -q --force --no-hostonly --early-microcode --nostrip --compress 'zstd -3' --kver "$kernel" \
+		--modules 'base systemd systemd-initrd systemd-udevd systemd-journald systemd-veritysetup dracut-systemd dm
+			udev-rules rootfs-block fs-lib kernel-modules' \
+		--drivers 'dm-verity erofs xfs overlay efivarfs crc32c_generic nvme vmd ahci ata_piix sd_mod xhci-pci ehci-pci
+			usb-storage uas mmc_block sdhci-pci sdhci-acpi megaraid_sas mpt3sas mpi3mr smartpqi hpsa aacraid
+			virtio_pci virtio_blk virtio_scsi vmw_pvscsi hv_storvsc' \
+		--filesystems erofs --install 'grep mkdir readlink' --include /mnt/initrd / /var/cache/initrd
+}
+
+check_accounts() {
+	local loose
+	loose=$(awk -F '[: ]' 'NR == FNR { id[$2] = $3; next } $3 > 100 && $3 < 65534 && id[$1] != $3 { print $1 }' \
+		"$here/accounts.conf" "$tree/etc/passwd" "$tree/etc/group" | sort -u | xargs)
+	[ -z "$loose" ] || die "the accounts $loose have no fixed ID: add them to $here/accounts.conf"
+}
+
+# The root shares its files with the tree through hard links, so outside /etc they are replaced, never edited.
+configure_root() {
+	mkdir -p "$root"/{efi,var,dev,proc,sys,run,tmp,root,home,mnt,media,srv}
+	cp -al "$tree"/{usr,boot,bin,sbin,lib,lib64} "$root/"
+	cp -a "$tree/etc" "$root/"
+	cp -r --remove-destination "$here/root/." "$root/"
+	install -D -m 644 -t "$root/usr/lib/python3/dist-packages/kedge_os" "$here"/kedge_os/*.py
+	mkdir -p "$root"/{etc/kedge,etc/kedge-os,usr/share/kedge-os}
+	cp -al "$tree/var/lib/dpkg" "$root/usr/share/kedge-os/"
+	{
+		echo 'L /var/lib/dpkg - - - - /usr/share/kedge-os/dpkg'
+		find "$tree/var" -mindepth 2 -regex '.*/\(dpkg\|apt\|systemd\|journal\|machines\|portables\|dbus\|private\)' -prune -o \
+			-type d -printf 'd /var/%P %#m %U %G\n'
+	} >"$root/usr/lib/tmpfiles.d/zz-kedge-os.conf"
+	sed -i -e "\$a IMAGE_ID=kedge\nIMAGE_VERSION=$version" "$root/usr/lib/os-release"
+	rm -f "$root"/etc/{ssh/ssh_host_*,resolv.conf,motd} "$root"/usr/lib/systemd/import-pubring.* \
+		"$root"/usr/bin/apt{,-*} "$root"/boot/initrd*
+	rm -r "$root/etc/apt"
+	gpg --export "$key" >"$root/usr/lib/systemd/import-pubring.gpg"
+	echo "$url" >"$root/etc/kedge-os/update-url"
+	cp "$here/accounts.conf" "$root/usr/lib/sysusers.d/00-kedge-os.conf"
+	touch "$root/usr" # so that systemd-sysusers completes a host's own copy of /etc/passwd
+	echo LANG=C.UTF-8 >"$root/etc/locale.conf"
+	echo kedge >"$root/etc/hostname"
+	: >"$root/etc/machine-id"
+	ln -sf /run/kedge-os/issue "$root/etc/issue"
+	inside "$root" python3 -m compileall -q /usr/lib/python3/dist-packages/kedge_os
+	inside "$root" systemctl -q enable systemd-networkd kedge-os-{network,console,join,boot-check}.service
+	inside "$root" systemctl -q mask {apt-daily,apt-daily-upgrade,dpkg-db-backup,e2scrub_all,xfs_scrub_all}.timer \
+		systemd-sysupdate{,-reboot}.timer systemd-{boot-update,firstboot,repart,hwdb-update}.service \
+		{ldconfig,e2scrub_reap,smartmontools,sshd-keygen,dracut-shutdown}.service sleep.target netavark-dhcp-proxy.{service,socket}
+	[ -z "$files" ] || tar -c -C "$files" . | tar -x -C "$root" --no-same-owner --no-overwrite-dir --keep-directory-symlink
+}
+
+build_uki() { # FILE PARAMETERS
+	inside "$tree" ukify build --linux "/boot/vmlinuz-$kernel" --uname "$kernel" --initrd /var/cache/initrd \
+		--os-release @root/usr/lib/os-release --output "$1" --cmdline "roothash=$hash root=/dev/mapper/root \
+rootfstype=erofs ro quiet panic=10 rd.shell=0 rd.emergency=reboot rd.timeout=300 rd.systemd.wants=kedge-os-data.service \
+systemd.crash_action=reboot systemd.gpt_auto=no systemd.ssh_auto=no net.naming_scheme=v257 intel_iommu=on iommu=pt $2"
+}
+
+build_update() {
+	inside "$tree" mkfs.erofs --quiet -zlz4 -C65536 root.img root
+	[ "$(stat -c %s "$work/root.img")" -le $SLOT_BYTES ] || die "the root exceeds its slot of 2 GiB: include less"
+	inside "$tree" veritysetup format --root-hash-file=hash root.img verity.img
+	hash=$(cat "$work/hash")
+	build_uki kedge.efi "$cmdline"
+}
+
+partition() { # NUMBER SETTING...
+	mkdir -p "$work/repart"
+	printf '%s\n' '[Partition]' "${@:2}" >"$work/repart/$1.conf"
+}
+
+# The stick's partitions have their own UUIDs, so that a node never takes its root from a stick that was left in.
+build_installer() {
+	local data tree_of_hashes
+	data=$(cat /proc/sys/kernel/random/uuid) tree_of_hashes=$(cat /proc/sys/kernel/random/uuid)
+	build_uki installer.efi "systemd.verity_root_data=PARTUUID=$data systemd.verity_root_hash=PARTUUID=$tree_of_hashes \
+systemd.unit=kedge-os-install.service module_blacklist=md_mod $cmdline"
+	partition 1 Type=ebd0a0a2-b9e5-4433-87c0-68b6b72699c7 Label=KEDGE-SEED Format=vfat Size{Min,Max}Bytes=64M
+	partition 2 Type=esp Label=installer-esp Format=vfat Size{Min,Max}Bytes=260M \
+		CopyFiles=/mnt/installer.efi:/EFI/BOOT/BOOTX64.EFI CopyFiles=/mnt/kedge.efi:/kedge.efi
+	partition 3 Type=root Label=installer-root CopyBlocks=/mnt/root.img "UUID=$data"
+	partition 4 Type=root-verity Label=installer-verity CopyBlocks=/mnt/verity.img "UUID=$tree_of_hashes"
+	inside "$tree" systemd-repart --offline=yes --empty=create --size=auto --sector-size=512 --seed=random --dry-run=no \
+		--definitions=repart --no-pager installer.img
+	mv "$work/installer.img" "$out/kedge-installer_$version.img"
+}
+
+# systemd finds a root and its hash tree by the two halves of the root hash, which become the partitions' UUIDs.
+publish() {
+	mkdir "$work/updates"
+	mv "$work/root.img" "$work/updates/kedge_${version}_$(uuid "${hash:0:32}").root"
+	mv "$work/verity.img" "$work/updates/kedge_${version}_$(uuid "${hash:32}").verity"
+	mv "$work/kedge.efi" "$work/updates/kedge_$version.efi"
+	chmod 644 "$work"/updates/*
+	(cd "$work/updates" && sha256sum kedge_*) >>"$work/SHA256SUMS"
+	gpg --local-user "$key" --output "$work/SHA256SUMS.gpg" --detach-sign "$work/SHA256SUMS"
+	mv "$work"/updates/* "$work"/SHA256SUMS{,.gpg} "$out/updates/"
+}
+
+while [ $# -gt 0 ]; do
+	case "$1" in
+	--package | --key | --url | --revision | --out | --include | --files | --cmdline | --cache)
+		[ $# -gt 1 ] || die "$1 needs a value (see --help)"
+		printf -v "${1#--}" %s "$2"
+		shift
+		;;
+	--no-installer) installer='' ;;
+	-h | --help)
+		sed -n '3,18s/^# \{0,1\}//p' "$0"
+		exit 0
+		;;
+	*) die "unknown option '$1' (see --help)" ;;
+	esac
+	shift
+done
+[[ -f $package && -n $key && $url =~ ^https?:// ]] || die "specify a package file, a key and an HTTP(S) URL (see --help)"
+[ "$(id -u)" -eq 0 ] || die "must run as root: it creates a chroot"
+gpg --list-secret-keys "$key" >/dev/null || die "GnuPG has no secret key '$key': create it, or set GNUPGHOME"
+version=$(dpkg-deb -f "$package" Version)-$revision
+[[ $version =~ ^[0-9][0-9a-z.-]{0,28}$ ]] || die "invalid version '$version': use up to 29 letters, digits, dots and hyphens"
+[ ! -e "$out/updates/kedge_$version.efi" ] || die "version $version exists in $out/updates: use another --revision"
+
+mkdir -p "$out/updates" "${cache:-$out}"
+work=$(mktemp -d "$(realpath "${cache:-$out}")/work.XXXXXX")
+trap 'rm -rf --one-file-system "$work"' EXIT
+trap 'exit 130' INT TERM HUP
+tree=$(realpath "${cache:-$work}")/tree root=$work/root
+if [ -e "$out/updates/SHA256SUMS" ]; then # its lines are signed again
+	cp "$out/updates/SHA256SUMS" "$work/"
+	gpg -q --verify "$out/updates/SHA256SUMS.gpg" "$work/SHA256SUMS" ||
+		die "$out/updates/SHA256SUMS has no valid signature: restore it, or use an empty --out"
+fi
+
+cached install_debian "$here"/{packages,accounts.conf} <(echo "$include")
+kernel=$(ls "$tree/usr/lib/modules")
+cached build_initrd <(find "$here/initrd" -type f -exec cat {} +)
+cached install_kedge "$package"
+check_accounts
+say "build version $version"
+configure_root
+build_update
+[ -z "$installer" ] || build_installer
+publish
+say "version $version is in $(realpath "$out")"
