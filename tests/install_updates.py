@@ -59,7 +59,6 @@ class Site:
 
     def start(self, options: str = "") -> None:
         self.rebooted.clear()
-        wait_for(lambda: is_whole(self.machines[0]), 60, "all three are up")
         wait_for(lambda: self.ask("node update --all --yes --no-wait " + options), 30, "the update starts")
 
     def outcome(self) -> str:
@@ -117,6 +116,7 @@ def broken_package(site: Site) -> None:
     assert site.installed("libdemo") == ["iF 3", "ii 2", "ii 2"]
     assert site.installed("kedge") == ["ii %s+2" % site.version] * 3
     assert "Unpacking libdemo (3)" in site.machines[0].sh("for n in n1 n2 n3; do kedge node logs $n updates; done")
+    wait_for(lambda: "is drained" in site.machines[0].sh("kedge status", check=False), 30, "it accepts no VMs")
 
 
 def power_loss(site: Site) -> None:
