@@ -13,6 +13,8 @@
 void shadow_name_new(const struct vol *v, char ret[DIGEST_BYTES_MAX]);
 /* V53: the blocks of @v whose stamps are below the result are as in the shadow; 0: nothing is known. */
 uint64_t shadow_name_since(const struct vol *v, const char *spec);
+/* By the store, or by what the primary has not reported yet. */
+bool shadow_volume_is_damaged(const struct vol *v);
 /* Whether the shadow's bytes mean the same in @v: both are plain, or have one key. */
 bool shadow_name_fits(const struct vol *v, const char *spec);
 /* The nodes that @spec names; @all stands for node 0. */
@@ -44,7 +46,7 @@ void take_turn(struct vol *v, usec_t now);
 void clone_probe(struct vol *v, node_id_t primary, const struct volume_frame *f);
 
 /* shadow_restore.c: at the primary. @spec must stay valid until @done, which is never called from inside. */
-void restore_begin(struct vol *v, char *spec, void (*done)(struct vol *v, int rc));
+void restore_begin(struct vol *v, char *spec, bool is_only_replica, void (*done)(struct vol *v, int rc));
 void restore_cancel(struct vol *v);
 /* The open shadow, if @io is a part of this node's restore. */
 const struct shadow *restore_source(const struct vol *v, const struct volume_io *io);

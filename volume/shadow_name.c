@@ -53,14 +53,22 @@ static struct name parse(const char *spec)
 	return name;
 }
 
+bool shadow_volume_is_damaged(const struct vol *v)
+{
+	struct volume_core_status st;
+
+	volume_core_status(v->core, &st);
+	return v->row.damaged || st.damage.unreadable || st.damage.undecided;
+}
+
 uint64_t shadow_name_since(const struct vol *v, const char *spec)
 {
 	struct name name = parse(spec);
 	struct volume_core_status st;
 
 	volume_core_status(v->core, &st);
-	if (v->row.damaged || memcmp(name.volume, v->id, sizeof v->id) != 0 || be32toh(name.history) != history_of(v) ||
-	    be64toh(name.since) > volume_ballot_pack(st.lead))
+	if (shadow_volume_is_damaged(v) || memcmp(name.volume, v->id, sizeof v->id) != 0 ||
+	    be32toh(name.history) != history_of(v) || be64toh(name.since) > volume_ballot_pack(st.lead))
 		return 0;
 	return be64toh(name.since);
 }

@@ -47,6 +47,8 @@ static const char *explain(int rc)
 		return "it has no replica that is in sync";
 	case -ETIME:
 		return "its disk is too slow";
+	case -EUCLEAN:
+		return "the volume has damaged blocks";
 	case -EKEYREJECTED:
 		return "the volume has another key";
 	default:
@@ -117,6 +119,8 @@ static void ask(struct vol *v, struct shadow_order *o)
 		note(o, first_of(nodes & ~in_sync), -ESTALE);
 	if (nodes == 0 || v->row.disputed) /* V42: the replicas differ */
 		note(o, v->g->node, -ESTALE);
+	if (!o->restores && shadow_volume_is_damaged(v))
+		note(o, v->g->node, -EUCLEAN);
 	for (uint64_t rest = peers; rest; rest &= rest - 1)
 		if (!links_have_shadows(v->g->links, first_of(rest)))
 			note(o, first_of(rest), -EOPNOTSUPP);
@@ -189,7 +193,7 @@ static void order_turn(struct vol *v, struct shadow_order *o, usec_t now)
 			ask(v, o);
 	} else if (!o->awaited && o->restores && o->rc == 0) {
 		o->state = RESTORING;
-		restore_begin(v, o->spec, finish);
+		restore_begin(v, o->spec, members(v, true) == node_set_of(v->g->node), finish);
 	} else if (!o->awaited) {
 		finish(v, 0);
 	}

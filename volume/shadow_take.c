@@ -4,6 +4,7 @@
  * Cloning the whole file in one call would stall the guest until all its dirty pages were written and all its fragments
  * were shared. */
 #include "volume/replica_internal.h"
+#include "volume/blocks.h"
 #include "volume/shadow_engine.h"
 
 #include <errno.h>
@@ -58,7 +59,10 @@ static int create(struct shadow_take *t)
 	if (faccessat(t->directory, t->file, F_OK, 0) == 0)
 		return -EEXIST;
 	t->shadow.fd = openat(t->directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, SHADOW_MODE);
-	if (t->shadow.fd < 0 || fchmod(t->shadow.fd, SHADOW_MODE) < 0 ||
+	if (t->shadow.fd < 0)
+		return -errno;
+	blocks_match_cow(t->shadow.fd, volume_replica_data(t->v->replica));
+	if (fchmod(t->shadow.fd, SHADOW_MODE) < 0 ||
 	    ftruncate(t->shadow.fd, (off_t)shadow_bytes(t->shadow.extents)) < 0)
 		return -errno;
 	return 0;

@@ -345,6 +345,7 @@ static void look(struct images *im)
 	n = store_files(im->config.store, files, FILES_MAX);
 	for (size_t i = 0; i < n; i++)
 		look_at(im, &files[i], all);
+	image_shadows_step(im, files, n);
 	look_for_missing(im, files);
 	look_for_unused(im);
 	free(files);
@@ -442,7 +443,6 @@ void images_step(struct images *im)
 	im->next_look = now + LOOK_EVERY;
 	look(im);
 	describe(im);
-	image_shadows_step(im, now);
 }
 
 struct images *images_open(const struct images_config *config)

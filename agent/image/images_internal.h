@@ -34,6 +34,13 @@ struct image_job {
 	void (*done)(struct image_job *j); /* frees it */
 };
 
+/* When shadows are swept again, and what the last sweep was based on. */
+struct image_sweep {
+	usec_t due;
+	uint64_t bad_blocks;
+	uint32_t used; /* a checksum of the digests */
+};
+
 struct image_upload;
 struct image_fetch;
 struct image_fill;
@@ -52,7 +59,8 @@ struct images {
 	uint64_t unfilled_stamp;          /* of the volumes, when none was being filled */
 	char filled_last[VOLUME_NAME_ID]; /* so that one that cannot be filled does not keep others from it */
 	size_t serving;                   /* pieces that are being read for others */
-	usec_t next_look, next_shadow_sweep;
+	usec_t next_look;
+	struct image_sweep sweep;
 	usec_t progress; /* a piece of any file came then, or the agent began */
 	_Atomic bool closing;
 };
@@ -76,8 +84,8 @@ void image_fill_close(struct images *im);
 /* What each volume waits for that is to be filled here: struct peer_wait. */
 void image_fill_describe(struct images *im, struct buf *ret);
 
-/* image_shadows.c: delete the shadows that have expired. */
-void image_shadows_step(struct images *im, usec_t now);
+/* image_shadows.c: delete the shadows that have expired, may be damaged, or are not of the files @used. */
+void image_shadows_step(struct images *im, const struct store_file *used, size_t n);
 
 /* image_fetch.c */
 void image_fetch_step(struct images *im);

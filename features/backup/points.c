@@ -202,6 +202,10 @@ static void list_source(struct search *s, size_t source)
 		s->found.points[s->found.n_points++] = (struct found_point){op.points[i], source, counts && !has_later};
 		has_later |= counts;
 	}
+	if (op.row.damage[0] && !s->task->query.at[0] && s->found.n_points > 0 && s->n_warnings < WARNINGS_MAX)
+		(void)err_set(&s->warnings[s->n_warnings++], -EBADMSG,
+			      "backup-target '%s': some points may not be restorable (kedge backup verify): %s",
+			      op.row.key.target, op.row.damage);
 	operation_close(&op);
 }
 

@@ -214,6 +214,16 @@ struct fill {
 	bool may_have_written;
 };
 
+/* Blocks that need no change may stay unread if another replica can repair them (V39). */
+static bool can_repair_itself(const struct store_volume *v)
+{
+	size_t in_sync = 0;
+
+	for (size_t i = 0; i < v->n_members; i++)
+		in_sync += v->members[i].in_sync && !v->members[i].lost;
+	return in_sync > 1 && !v->findings.damage.unreadable && !v->findings.damage.undecided;
+}
+
 static void add_disk(const struct task *t, const struct store_restoring *row, const struct store_volume *v,
 		     struct fill *fill)
 {
@@ -221,7 +231,7 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 	struct command_restore_filled *filled = &fill->filled[fill->n++];
 
 	*disk = (struct repository_disk){.holds = row->is_new ? REPOSITORY_HOLDS_ZEROES : REPOSITORY_HOLDS_ANYTHING};
-	if (fill->held.point[0] && fill->held.primary_since[row->disk] == v->primary_since)
+	if (fill->held.point[0] && fill->held.primary_since[row->disk] == v->primary_since && can_repair_itself(v))
 		disk->holds = REPOSITORY_HOLDS_PREVIOUS;
 	operation_disk_name(row->disk, disk->name);
 	text_fit(disk->export, sizeof disk->export, v->name);
@@ -300,9 +310,14 @@ static int send_disks(struct operation *op, struct fill *fill)
 static int write_disks(struct task *t, struct fill *fill)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_RESTORE, .shows_progress = true};
+	struct store_repository row;
+	int rc = repository_row(t, &row);
 	bool is_started;
-	int rc;
 
+	if (rc < 0)
+		return rc;
+	if (row.damage[0] || t->spec.accept_loss) /* B18: reflinks read nothing */
+		op.request.read_percent = 100;
 	memcpy(op.request.point, t->spec.point, sizeof op.request.point);
 	memcpy(op.request.previous, fill->held.point, sizeof op.request.previous);
 	rc = operation_open(&op);

@@ -165,10 +165,18 @@ static int mark_cb(struct task *t, void *arg)
 	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, &s);
 }
 
+/* Another attempt would fail at the same unreadable block. */
 static int explain_cb(struct task *t, void *arg)
 {
-	(void)core_check_mark(t->backups->config.core, ((const struct capture *)arg)->mark.id, -EAGAIN, &t->error);
-	return -EAGAIN;
+	const struct mark_result *mark = &((const struct capture *)arg)->mark;
+	struct store_volume v;
+
+	if (core_check_mark(t->backups->config.core, mark->id, -EAGAIN, &t->error) == 0)
+		return -EAGAIN;
+	for (size_t i = 0; i < mark->n_disks; i++)
+		if (store_volume_by_id(t->backups->config.store, mark->disks[i].id, &v) && v.findings.damage.unreadable)
+			t->error.code = -EINVAL;
+	return t->error.code;
 }
 
 /* ---- in the task's thread ---- */

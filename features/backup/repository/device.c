@@ -173,6 +173,25 @@ static int read_file(const struct device *d, const struct batch *b)
 	return 0;
 }
 
+/* A restore replaces what it cannot read. */
+static bool may_skip_failed_read(const struct device *d)
+{
+	return d->nbd && d->input->holds != REPOSITORY_HOLDS_ZEROES && nbd_get_errno() == EIO;
+}
+
+static int skip_batch(struct device *d, struct err *e)
+{
+	int64_t cookie;
+
+	while (nbd_aio_in_flight(d->nbd) > 0)
+		if (nbd_poll(d->nbd, -1) < 0)
+			return fail(d, "read", e);
+	while ((cookie = nbd_aio_peek_command_completed(d->nbd)) > 0)
+		(void)nbd_aio_command_completed(d->nbd, (uint64_t)cookie);
+	progress.activity++;
+	return 0;
+}
+
 static int read_batch(struct task *t)
 {
 	struct device *d = CONTAINER_OF(t, struct device, reader);
@@ -180,7 +199,7 @@ static int read_batch(struct task *t)
 
 	plan_batch(d, b);
 	if ((d->nbd ? transfer(d, b, false) : read_file(d, b)) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
-		return fail(d, "read", &t->e);
+		return may_skip_failed_read(d) ? skip_batch(d, &t->e) : fail(d, "read", &t->e);
 	for (struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
 		c->id = memcmp(c->data, zeroes(), c->length) == 0 ? *zero_id(&d->zero, c->number)
 								  : id_of(c->data, c->length);
@@ -215,7 +234,9 @@ void device_stop_reading(struct device *d)
 int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e)
 {
 	progress.activity++;
-	return nbd_pread(d->nbd, ret, n, offset, 0) < 0 ? fail(d, "read", e) : 0;
+	if (nbd_pread(d->nbd, ret, n, offset, 0) == 0)
+		return 0;
+	return may_skip_failed_read(d) ? DEVICE_UNREADABLE : fail(d, "read", e);
 }
 
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e)

@@ -5,8 +5,9 @@
 
 #include "features/backup/repository/internal.h"
 
-#define BATCH_BYTES  (4u << 20)
-#define BATCH_CHUNKS (BATCH_BYTES / CHUNK_BYTES_MIN)
+#define BATCH_BYTES       (4u << 20)
+#define BATCH_CHUNKS      (BATCH_BYTES / CHUNK_BYTES_MIN)
+#define DEVICE_UNREADABLE 1
 
 enum chunk_kind { CHUNK_DATA, CHUNK_ZEROES, CHUNK_UNCHANGED };
 
@@ -46,13 +47,14 @@ void device_close(struct device *d);
 /* [main] Sets `kinds` for the chunks of @disk, which is not larger than the device. */
 int device_map(struct device *d, const struct disk *disk, struct err *e) KEDGE_MUST_CHECK;
 /* [main] The next chunks of CHUNK_DATA with their ids, valid until the next call. The following batch is read
- * meanwhile. Do not ask for more than there are. */
+ * meanwhile. Do not ask for more than there are. In the destination of a restore, the ids of a batch with an
+ * unreadable block are all zero bits, and so match no chunk. */
 int device_read(struct device *d, const struct batch **ret, struct err *e) KEDGE_MUST_CHECK;
 
 /* [main] Frees what mapping and reading needed, after the last batch. */
 void device_stop_reading(struct device *d);
 
-/* [any] Not for a regular file. */
+/* [any] Not for a regular file. The destination of a restore may be DEVICE_UNREADABLE. */
 int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e) KEDGE_MUST_CHECK;
 /* [any] A NULL @p writes zeroes. */
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e) KEDGE_MUST_CHECK;

@@ -84,7 +84,7 @@ struct repository_request {
 	/* COLLECT: forget missing and damaged points instead of applying `keep` (B13). MIRROR: do not check the points.
 	 */
 	bool accept_loss;
-	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random */
+	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random. RESTORE: of the shadows, before `ready` */
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
 	uint64_t quota_bytes; /* BACKUP: of the repository; 0: unlimited. MIRROR: what a new copy must be able to add */
 	uint64_t repack_bytes; /* COLLECT: the most that one run rewrites; 0: 1 GiB */

@@ -335,19 +335,33 @@ static int restore_disks(struct restore *s, struct err *e)
 	return rc;
 }
 
+/* Reflinks would pass on the damage of a single copy, so such a point is copied. */
+static int offer_shadows(struct restore *s, const struct point *point, struct err *e)
+{
+	int64_t damaged = 0;
+	int rc = s->r->request.read_percent ? shadows_verify(s->r, point, &damaged, e) : 0;
+
+	for (size_t i = 0; rc == 0 && damaged == 0 && i < s->point.n_disks; i++)
+		if (s->point.disks[i].is_shadow)
+			inspect_send_disk(&s->point.disks[i]);
+	return rc;
+}
+
 static int load_points(struct restore *s, struct err *e)
 {
 	struct repository *r = s->r;
 	const struct point *point = points_find(r, r->request.point, e);
 	const struct point *previous = r->request.previous[0] ? points_find(r, r->request.previous, NULL) : NULL;
 	struct err ignored;
+	int rc;
 
 	if (!point)
 		return -ENOENT;
 	memcpy(r->result.point, point->info.id, sizeof r->result.point);
 	if (previous && !previous->info.has_shadows && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
 		s->previous.n_disks = 0;
-	return read_point(r, point, &s->point, NULL, e);
+	rc = read_point(r, point, &s->point, NULL, e);
+	return rc < 0 ? rc : offer_shadows(s, point, e);
 }
 
 int restore_run(struct repository *r, struct err *e)
@@ -358,9 +372,6 @@ int restore_run(struct repository *r, struct err *e)
 	s->r = r;
 	if (rc == 0)
 		rc = load_points(s, e);
-	for (size_t i = 0; rc == 0 && i < s->point.n_disks; i++)
-		if (s->point.disks[i].is_shadow)
-			inspect_send_disk(&s->point.disks[i]);
 	if (rc == 0)
 		rc = inputs_receive((struct repository_ready){0}, &s->inputs, e);
 	if (rc == 0)

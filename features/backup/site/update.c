@@ -13,6 +13,7 @@ struct destination {
 	uint64_t version;
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
+	bool is_damaged;
 	char content[SITE_DISKS_BYTES], primaries[SITE_DISKS_BYTES];
 };
 
@@ -33,6 +34,7 @@ static int destination_cb(struct task *t, void *arg)
 	disks = node_disks(config->node, vm, &d->n);
 	for (size_t i = 0; i < d->n; i++) {
 		is_ready &= disks[i].filling && !disks[i].grow_to && core_serves_volume(config->core, &disks[i]);
+		d->is_damaged |= disks[i].findings.damage.unreadable > 0;
 		operation_disk_name(i, d->disks[i].name);
 		text_fit(d->disks[i].export, sizeof d->disks[i].export, disks[i].name);
 	}
@@ -63,9 +65,9 @@ static int write_disks(struct pass *p, struct operation *op, const struct site_v
 
 	*ret_is_untouched = true;
 	for (size_t i = 0; rc == 0 && i < d->n; i++) {
-		d->disks[i].holds = before->is_blank         ? REPOSITORY_HOLDS_ZEROES
-				    : still_holds(before, d) ? REPOSITORY_HOLDS_PREVIOUS
-							     : REPOSITORY_HOLDS_ANYTHING;
+		d->disks[i].holds = before->is_blank                           ? REPOSITORY_HOLDS_ZEROES
+				    : still_holds(before, d) && !d->is_damaged ? REPOSITORY_HOLDS_PREVIOUS
+									       : REPOSITORY_HOLDS_ANYTHING;
 		rc = restore_send_disk(op, &d->disks[i]);
 	}
 	if (rc < 0)

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Snapshots, rollbacks, clones and images by reflinks (B18, B19, V50 to V54), and what happens without them."""
 import glob
+import hashlib
 import os
 import pathlib
 import subprocess
@@ -61,7 +62,22 @@ class Reflinks(test_snapshots.Snapshots):
         for node in disks.in_sync(self.c, None, volume):
             data = pathlib.Path(self.c.node(node).dir, "volumes", row["id"], "data").read_bytes()
             self.assertTrue(data == expected, "%s has other content on %s" % (volume, node))
-        self.run_kedge("volume", "verify", volume)
+        self.assertEqual(self.scrub(volume), (0, 0))
+
+    def scrub(self, volume: str) -> tuple[int, int]:
+        found = self.c.kedge(None, "volume", "verify", volume)
+        return found["bad_blocks"], found["unrepaired_blocks"]
+
+    def add_image(self, name: str, content: bytes) -> None:
+        pathlib.Path(self.c.root, name).write_bytes(content)
+        self.run_kedge("image", "add", name, self.c.root + "/" + name)
+
+    def from_image(self, volume: str, image: str, mib: int, nodes: str) -> None:
+        self.c.apply(None, "kind: volume\nname: %s\nsize: %dMiB\nimage: %s\nnodes: [%s]\n"
+                     % (volume, mib, image, nodes), True, "--wait")
+
+    def image_shadows(self, i: int) -> list[str]:
+        return glob.glob(self.c.node(i).dir + "/volumes/images/*")
 
     def exported(self, point: str, i: int = 1, *options: str) -> bytes | None:
         export = self.c.kedge(None, "backup", "export", point, "--node", "n%d" % i, *options, timeout=300)
@@ -148,24 +164,45 @@ class Mixed(Reflinks):
         self.until(lambda: disks.same(files), "both copies are repaired")
         self.run_kedge("backup", "verify", "db", "--target", "builtin")
 
-        os.remove(files[1])
+        self.snapshot("db", "two")
+        later = [self.shadows("db", i)[1] for i in (1, 2)]
+        spoil(files[1], MIB)  # the base of the transfer
+        os.remove(later[1])
         self.run_kedge("backup", "prune", "db", "--target", "builtin")
-        self.assertTrue(disks.same(files))
+        self.assertTrue(disks.same(later))
+        for i in (1, 2):
+            spoil(disks.data(self.c, i, "db.root"), MIB)
+        self.run_kedge("snapshot", "rollback", "db", "one", "--accept-data-loss")  # by copying, from the intact copy
+        self.assert_replicas("db.root", content)
+
         for path in files:
             spoil(path, MIB)
+        content = self.write("db", content, {MIB: noise(5, SECTOR)})
+        self.assertIn("disks are unchanged", self.refused("snapshot", "rollback", "db", "one", "--accept-data-loss"))
+        self.assertIn("may not be restorable", self.c.command(None, "snapshot", "ls", "db").stderr)
+        self.assertIn("disks are unchanged", self.refused("snapshot", "rollback", "db", "one"))
+        self.assert_content("db", content)
         self.assertIsNone(self.exported("db@one"))
         self.assertIn("cannot be restored: 1", self.refused("backup", "verify", "db", "--target", "builtin"))
 
     def test_images(self) -> None:
         content = noise(3, DATA)
-        pathlib.Path(self.c.root, "image").write_bytes(content)
-        self.run_kedge("image", "add", "base", self.c.root + "/image")
+        self.add_image("base", content)
         for name, size, nodes in (("a", 40, "n1, n2"), ("b", 28, "n2, n1"), ("c", 24, "n1, n3")):
-            self.c.apply(None, "kind: volume\nname: %s\nsize: %dMiB\nimage: base\nnodes: [%s]\n" % (name, size, nodes),
-                         True, "--wait")
+            self.from_image(name, "base", size, nodes)
             self.assert_replicas(name, content.ljust(size * MIB, b"\0"))
-            self.assertEqual(is_shared(disks.data(self.c, 1, name)), name != "c", name)
-        self.assertTrue(is_shared(disks.data(self.c, 2, "b")))
+        self.assertEqual([is_shared(disks.data(self.c, i, name)) for i in (1, 2) for name in "ab"], [True] * 4)
+
+        spoil(self.image_shadows(2)[0], MIB)
+        self.from_image("d", "base", 24, "n1, n2")
+        self.assertEqual(self.scrub("d"), (1, 0))
+        self.until(lambda: not self.image_shadows(2), "the damaged shadow is deleted")
+
+    def test_btrfs_overwrites_in_place(self) -> None:
+        content = self.create("flat")
+        before = self.used(2)
+        self.write("flat", content, {at + SECTOR: noise(at, MIB - SECTOR) for at in range(0, DATA, MIB)})
+        self.assertLess(self.used(2) - before, LITTLE)
 
     def test_without_reflinks_a_rollback_reads_only_changes(self) -> None:
         first = self.create("plain", "n1, n3")
@@ -177,10 +214,16 @@ class Mixed(Reflinks):
         self.assertEqual([row["reflink"] for row in self.snapshots("plain")], [False, False])
         self.write("plain", first, {MIB: noise(4, SECTOR), 40 * MIB: noise(4, SECTOR)})
         files = [disks.data(self.c, i, "plain.root") for i in (1, 3)]
-        for path in files:  # a read of this block would fail
-            spoil(path, 20 * MIB)
+        spoil(files[0], 20 * MIB)
         self.run_kedge("snapshot", "rollback", "plain", "first")
-        self.assert_content("plain", first[:20 * MIB] + b"damage" + first[20 * MIB + len(b"damage"):])
+        self.assertEqual(self.scrub("plain.root"), (1, 0), "the rollback has read, and so repaired, an unchanged block")
+        self.assert_content("plain", first)
+
+        for path in files:
+            spoil(path, 20 * MIB)
+        self.assertEqual(self.scrub("plain.root")[1], 1)
+        self.run_kedge("snapshot", "rollback", "plain", "first")
+        self.assert_replicas("plain.root", first)
 
 
 class OneNode(Reflinks):
@@ -238,6 +281,37 @@ class OneNode(Reflinks):
                    "each has its disk and firmware")
         self.run_kedge("snapshot", "rollback", "till",
                        self.run_kedge("snapshot", "ls", "till").splitlines()[-1].split()[0])
+
+    def test_damage_in_the_only_replica(self) -> None:
+        content = self.create("db", "n1")
+        reflinks.wait_idle(self.c, 1)
+        self.snapshot("db", "good")
+        spoil(disks.data(self.c, 1, "db.root"), MIB)
+        self.run_kedge("snapshot", "rollback", "db", "good")
+        self.assert_replicas("db.root", content)
+
+        spoil(disks.data(self.c, 1, "db.root"), MIB)
+        self.assertEqual(self.scrub("db.root")[1], 1)
+        self.assertIn("kedge volume verify", self.refused("snapshot", "create", "db", "bad"))
+        self.assertIn("--accept-data-loss", self.refused("snapshot", "rollback", "db", "good"))
+        self.run_kedge("snapshot", "rollback", "db", "good", "--accept-data-loss")
+        self.assert_replicas("db.root", content)
+
+    def test_a_shadow_of_an_image_is_verified_and_deleted(self) -> None:
+        content = noise(3, 2 * MIB)
+        self.add_image("base", content)
+        self.from_image("a", "base", 2, "n1")
+        spoil(self.image_shadows(1)[0], MIB)
+        self.from_image("b", "base", 2, "n1")
+        self.assert_replicas("b", content)
+        self.assertTrue(pathlib.Path(self.image_shadows(1)[0]).read_bytes().startswith(content))
+
+        self.add_image("lost", b"x" * SECTOR)
+        os.remove(glob.glob("%s/*/%s*" % (self.c.node(1).dir, hashlib.sha256(b"x" * SECTOR).hexdigest()))[0])
+        self.c.apply(1, "kind: volume\nname: stuck\nsize: 2MiB\nimage: lost\n")
+        self.run_kedge("image", "rm", "base")
+        self.until(lambda: not self.image_shadows(1), "the shadow goes with its image")
+        self.run_kedge("volume", "rm", "stuck")
 
     def test_encryption(self) -> None:
         self.addClassCleanup(encrypted.enable(self.c).close)
@@ -298,12 +372,12 @@ class FromLevel9(Reflinks):
 
     @classmethod
     def setUpClass(cls) -> None:
-        class OnXfs(first_release.Cluster):
+        class OnBtrfs(first_release.Cluster):  # where that release created copy-on-write files
             def form(self) -> None:
-                self.own_disk(1, "1G", "xfs")
+                self.own_disk(1, "1G", "btrfs")
                 super().form()
 
-        cls.cluster = OnXfs(1, cls.__name__, first_release.LEVEL_9)
+        cls.cluster = OnBtrfs(1, cls.__name__, first_release.LEVEL_9)
 
     def test_old_snapshots_open_and_reflinks_wait_for_the_level(self) -> None:
         c = self.c

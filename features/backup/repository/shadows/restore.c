@@ -39,6 +39,8 @@ static int write_piece(struct copying *c, uint64_t offset, size_t length, struct
 		rc = device_read_at(c->to, offset, c->held, length, e);
 	else
 		memset(c->held, 0, length);
+	if (rc == DEVICE_UNREADABLE)
+		return device_write(c->to, offset, c->wanted, length, e);
 	for (size_t at = 0, end; rc == 0 && at < length; at = end) {
 		enum need need = need_at(c, at, length);
 

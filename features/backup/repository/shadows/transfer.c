@@ -61,13 +61,21 @@ static enum block_kind kind_at(const struct transfer *t, size_t at)
 												 : BLOCK_DATA;
 }
 
+/* The destination shares its own blocks, so it must have them intact itself. */
+static bool load_base(struct transfer *t, uint64_t offset)
+{
+	struct err ignored;
+
+	return t->base && offset < t->base->bytes &&
+	       send_call(t, shadow_call(COPY_SHADOW_CHECK, t->base, offset, sizeof t->piece), NULL, 0, &ignored) == 0 &&
+	       shadow_fetch(t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
+}
+
 static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 {
 	int rc = load_piece(t, offset, e);
-	struct err ignored;
 
-	t->has_base = t->base && offset < t->base->bytes &&
-		      shadow_fetch(t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
+	t->has_base = load_base(t, offset);
 	for (size_t at = 0, n; rc == 0 && at < sizeof t->piece; at += n) {
 		enum block_kind kind = kind_at(t, at);
 

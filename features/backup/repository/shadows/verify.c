@@ -81,5 +81,7 @@ int shadows_verify(struct repository *r, const struct point *p, int64_t *damaged
 
 	for (c.disk = manifest.disks; rc == 0 && c.disk < manifest.disks + manifest.n_disks; c.disk++)
 		rc = check_disk(r, &c, damaged, e);
-	return rc == 0 && c.is_lost ? err_set(e, -EBADMSG, "point %.12s is damaged on every node", p->info.id) : rc;
+	return rc == 0 && c.is_lost
+		       ? err_set(e, -EBADMSG, "point %.12s is damaged on every node; use another snapshot", p->info.id)
+		       : rc;
 }

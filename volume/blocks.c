@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Copy-on-write flags and block maps. */
+#include "volume/blocks.h"
+
+#include "volume/format.h"
+
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/vfs.h>
+
+#define SECTORS (VOLUME_EXTENT_BYTES / VOLUME_SECTOR_BYTES)
+
+/* After a failure the file still works, but may be copied instead of shared. */
+static void set_nocow(int fd, int nocow)
+{
+	struct statfs fs;
+	int flags = 0;
+
+	if (fstatfs(fd, &fs) < 0 || fs.f_type != BTRFS_SUPER_MAGIC || ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0 ||
+	    (flags & FS_NOCOW_FL) == nocow)
+		return;
+	flags = (flags & ~(FS_NOCOW_FL | FS_COMPR_FL | FS_NOCOMP_FL)) | nocow;
+	(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
+void blocks_disable_cow(int fd)
+{
+	set_nocow(fd, FS_NOCOW_FL);
+}
+
+void blocks_match_cow(int fd, int other)
+{
+	int flags = 0;
+
+	if (ioctl(other, FS_IOC_GETFLAGS, &flags) == 0)
+		set_nocow(fd, flags & FS_NOCOW_FL);
+}
+
+/* Sets the disk address of each sector that has data. Equal files can differ in how their runs are split. */
+static bool locate(int fd, uint64_t start, uint64_t ret[SECTORS])
+{
+	struct fiemap *map = xcalloc(1, sizeof *map + SECTORS * sizeof *map->fm_extents);
+	bool is_known;
+
+	*map = (struct fiemap){.fm_start = start,
+			       .fm_length = VOLUME_EXTENT_BYTES,
+			       .fm_flags = FIEMAP_FLAG_SYNC,
+			       .fm_extent_count = SECTORS};
+	is_known = ioctl(fd, FS_IOC_FIEMAP, map) == 0;
+	for (const struct fiemap_extent *x = map->fm_extents; x < map->fm_extents + map->fm_mapped_extents; x++) {
+		uint64_t at = x->fe_logical > start ? x->fe_logical : start;
+
+		is_known &= !(x->fe_flags & FIEMAP_EXTENT_UNKNOWN);
+		if (x->fe_flags & FIEMAP_EXTENT_UNWRITTEN)
+			continue;
+		for (; at < x->fe_logical + x->fe_length && at < start + VOLUME_EXTENT_BYTES; at += VOLUME_SECTOR_BYTES)
+			ret[(at - start) / VOLUME_SECTOR_BYTES] = x->fe_physical + at - x->fe_logical;
+	}
+	free(map);
+	return is_known;
+}
+
+bool blocks_are_shared(int a, int b, uint32_t extent)
+{
+	uint64_t start = (uint64_t)extent * VOLUME_EXTENT_BYTES, in_a[SECTORS] = {0}, in_b[SECTORS] = {0};
+
+	return locate(a, start, in_a) && locate(b, start, in_b) && memcmp(in_a, in_b, sizeof in_a) == 0;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Where the file system puts the blocks of a file. Everything is [worker]. */
+#ifndef KEDGE_VOLUME_BLOCKS_H
+#define KEDGE_VOLUME_BLOCKS_H
+
+#include "base/base.h"
+
+/* Have Btrfs overwrite the empty file @fd in place (V54). Other file systems do that anyway. */
+void blocks_disable_cow(int fd);
+/* Give the empty file @fd the setting of @other: Btrfs shares blocks only between files that agree in it. */
+void blocks_match_cow(int fd, int other);
+
+/* Whether an extent of a volume has the same blocks and holes in both files. False if that is unknown. */
+bool blocks_are_shared(int a, int b, uint32_t extent);
+
+#endif
