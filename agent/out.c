@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define TWIN_FOR  (5 * USEC_PER_SEC) /* a process that was just replaced looks alive for a second */
+#define TWIN_FOR  (5 * USEC_PER_SEC) /* a process that was just replaced looks alive for up to 4 s */
 #define TWIN_GAP  (3 * USEC_PER_SEC)
 #define EXIT_TWIN 71
 

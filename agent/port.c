@@ -196,6 +196,7 @@ void port_step(struct agent *agent)
 		log_warning("%s", line);
 	store_cluster(agent->store, &cluster);
 	net_set_silent_max(agent->net, node_timing(agent->node)->silent_max);
+	net_set_quiet(agent->net, consensus_is_quiet(agent->consensus));
 	cards_protect(agent->cards, rows, store_hosts(agent->store, rows, NODES_MAX)); /* they are VXLAN peers */
 	n = store_nodes(agent->store, rows, NODES_MAX);
 	recovery_step(agent, rows, n, cluster.node_max);

@@ -216,6 +216,7 @@ static void turn_cb(uv_check_t *check)
 	node_step(agent->node);
 	pki_step(agent->pki);
 	net_set_silent_max(agent->net, node_timing(agent->node)->silent_max);
+	net_set_quiet(agent->net, consensus_is_quiet(agent->consensus));
 	self_turn(agent);
 	memory_step(agent, now);
 }

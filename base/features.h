@@ -56,6 +56,7 @@
 #define FEATURE_MANAGEMENT    12 /* the management address, and sessions that every node accepts */
 #define FEATURE_REVERTS       12 /* a revert restores the identity of everything that a source pruned */
 #define FEATURE_LINKS         12 /* second links between nodes; five voters, spread over zones */
+#define FEATURE_QUIET_WITNESS 12 /* a peer expects few keep-alives on the links of a witness */
 #define FEATURE_HOST_UPDATES  12 /* nodes report and update their software */
 
 #endif

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The memory of a witness: when idle, after 6000 changes and 6 MB of log, and after a restart.
+"""The memory of a witness: when idle, after 6000 changes and 6 MB of log, and after a restart. Then its
+traffic in an idle cluster, with each timing profile.
 
 The nodes use the same libraries and would lower the proportional set size (PSS), so they are killed before each
 reading. The resident set size (RSS) is its upper bound."""
@@ -13,10 +14,14 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
 measure = importlib.import_module("measure")
 harness = importlib.import_module("harness")
 rpc = importlib.import_module("rpc")
+witnessed = importlib.import_module("witnessed")
 
 SETTLE_S = measure.scaled(12, 0)  # kedged returns freed memory every 10 s
 CHANGES = measure.scaled(6000, 5)
 TARGET_MB = 12
+TRAFFIC_S = measure.scaled({"lan": 20, "wan": 120}, {"wan": 0.1})
+MONTH_S = 30 * 86400
+TARGET_GB = 1  # with wan
 
 
 def size_mb(pid: int, key: str) -> float:
@@ -24,9 +29,18 @@ def size_mb(pid: int, key: str) -> float:
     return next(int(line.split()[1]) for line in lines if line.startswith(key)) * 1024 / 1e6
 
 
-def main() -> int:
-    args = measure.parse(measure.parser(__doc__))
-    harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
+def traffic() -> dict[str, list[float]]:
+    seen = {}
+    with witnessed.Witnessed("traffic") as c:
+        for profile, seconds in TRAFFIC_S.items():
+            c.kedge(1, "timing", "set", profile)
+            time.sleep(SETTLE_S)
+            seen[profile] = [c.traffic(seconds) * MONTH_S / 1e9]
+            print(f"{profile}: {seen[profile][0]:.2f} GB a month")
+    return seen
+
+
+def memory() -> dict[str, list[float]]:
     seen: dict[str, list[float]] = {}
     with harness.NoGuests(2, name="witness", spare=1) as c:
 
@@ -58,7 +72,16 @@ def main() -> int:
         c.start(3)
         start_nodes()
         read("restarted")
-    return int(measure.keep(args, seen)) or int(not harness.IS_SMOKE and max(seen.values())[0] > TARGET_MB)
+    return seen
+
+
+def main() -> int:
+    args = measure.parse(measure.parser(__doc__))
+    harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
+    sizes = memory() if args.only in "memory" else {}
+    rates = traffic() if args.only in "traffic" else {}
+    misses = max(sizes.values(), default=[0])[0] > TARGET_MB or rates.get("wan", [0])[0] > TARGET_GB
+    return int(measure.keep(args, sizes | rates)) or int(misses and not harness.IS_SMOKE)
 
 
 if __name__ == "__main__":

@@ -297,6 +297,7 @@ static void proposals_step(struct consensus *c)
 void consensus_step(struct consensus *c)
 {
 	election_step(c);
+	quiet_step(c);
 	links_step(c);
 	store_commit_paced(c->store, c->io->time(c->io) * USEC_PER_MS);
 	proposals_step(c);

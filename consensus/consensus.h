@@ -153,6 +153,13 @@ unsigned consensus_sync_ms(const struct consensus *c);
 /* The same if it has stayed so long that an election would outlast the leases; otherwise 0. */
 unsigned consensus_slow_sync_ms(const struct consensus *c);
 
+/* L56 to L58: fewer messages for a witness while the nodes do not need it. */
+#define QUIET_RENEW  (4 * USEC_PER_SEC)
+#define QUIET_REPORT (30 * USEC_PER_SEC)
+bool consensus_is_quiet(const struct consensus *c);
+/* Whether the leader omits the PING of its latest round to @node. */
+bool consensus_spares_ping(const struct consensus *c, const struct lease_leader *l, node_id_t node);
+
 /* After a CA rotation: encrypt for a witness with the CA key @current, and also decrypt with the @n @others. */
 void consensus_set_keys(struct consensus *c, const struct buf *current, const struct buf *const *others, size_t n);
 

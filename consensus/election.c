@@ -170,7 +170,7 @@ void consensus_set_timing(struct consensus *c, const struct timing *timing)
 	raft_set_heartbeat_timeout(&c->raft, timing->heartbeat_ms);
 }
 
-static bool follows_leader(const struct consensus *c)
+bool election_follows_leader(const struct consensus *c)
 {
 	return c->raft.state == RAFT_FOLLOWER && c->raft.follower_state.current_leader.id != 0;
 }
@@ -186,7 +186,7 @@ static unsigned timeout_ms(const struct consensus *c)
 		return greater(e->leader_ms, e->backoff_ms) + ELECTION_SYNCS * sync_ms;
 	if (is_campaigning(c))
 		return greater(e->timeout_ms, e->backoff_ms) + (e->yields ? YIELD_SYNCS : ELECTION_SYNCS) * sync_ms;
-	if (c->raft.state == RAFT_FOLLOWER && !follows_leader(c))
+	if (c->raft.state == RAFT_FOLLOWER && !election_follows_leader(c))
 		return e->timeout_ms + ELECTION_SYNCS * sync_ms;
 	return e->timeout_ms + sync_ms;
 }
@@ -195,7 +195,7 @@ void election_step(struct consensus *c)
 {
 	if (!c->started || PLANTED(fixed_timeout))
 		return;
-	if (follows_leader(c)) {
+	if (election_follows_leader(c)) {
 		c->election.backoff_ms = 0;
 		c->election.is_unanswered = false;
 	}
@@ -224,7 +224,7 @@ void election_tick(struct raft_io *io)
 	struct consensus *c = consensus_of_io(io);
 	raft_time now = io->time(io);
 
-	if (now < c->election.busy_until && (c->raft.state == RAFT_LEADER || follows_leader(c)))
+	if (now < c->election.busy_until && (c->raft.state == RAFT_LEADER || election_follows_leader(c)))
 		c->raft.election_timer_start = now;
 	c->tick(io);
 }

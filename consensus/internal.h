@@ -69,6 +69,17 @@ struct election {
 	bool is_lost[NODES_MAX + 1]; /* by node: the request or its response may be lost */
 };
 
+struct quiet {
+	raft_index commit;
+	raft_time committed_at;
+	bool are_heartbeats_rare; /* those that arrive here */
+	struct quiet_peer {
+		raft_time heartbeat_at; /* in either direction */
+		raft_time answered_at;
+		raft_index stored; /* by that answer */
+	} peers[NODES_MAX + 1];
+};
+
 struct consensus {
 	const struct consensus_proxy *proxy; /* if it is set, nothing else is */
 	struct raft raft;
@@ -109,6 +120,7 @@ struct consensus {
 	} held; /* an InstallSnapshot that came meanwhile */
 
 	struct election election;
+	struct quiet quiet;
 	raft_time heard_at[NODES_MAX + 1]; /* by node: its last frame */
 	bool is_witness, has_cipher;
 	struct net_cipher cipher;
@@ -136,6 +148,7 @@ static inline struct consensus *consensus_of_io(struct raft_io *io)
 void election_attach(struct consensus *c);
 /* @entry is being logged, or has just been applied. */
 void election_note_entry(struct consensus *c, const struct raft_buffer *entry);
+bool election_follows_leader(const struct consensus *c);
 void election_tick(struct raft_io *io);
 void election_step(struct consensus *c);
 void election_sent(struct consensus *c, node_id_t to, const struct raft_message *m, bool is_queued);
@@ -187,6 +200,12 @@ void witness_reset(struct consensus *c);
 void witness_step(struct consensus *c);
 /* False: the frame is not part of an image's transfer. */
 bool witness_receive(struct consensus *c, node_id_t from, const uint8_t *p, size_t n);
+
+/* quiet.c */
+void quiet_step(struct consensus *c);
+void quiet_received(struct consensus *c, const struct raft_message *m);
+/* True: @m is a heartbeat that is not to be sent (L57). */
+bool quiet_omits(struct consensus *c, node_id_t to, const struct raft_message *m);
 
 /* watch.c: a failed write of the log or of a snapshot ends the process. */
 void watch_writes(struct consensus *c);

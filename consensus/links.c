@@ -140,6 +140,10 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 		sent_add(c, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
+	if (quiet_omits(c, to, message)) {
+		sent_add(c, req, cb, 0);
+		return 0;
+	}
 	tell_true_term(raft, &told);
 	tell_committed(raft, &told);
 	tell_snapshot_term(c, &told);
@@ -203,6 +207,7 @@ static void deliver(void *ctx, struct raft_message *m)
 	struct consensus *c = ctx;
 
 	election_received(c, m);
+	quiet_received(c, m);
 	if (c->is_witness)
 		witness_received(c, m);
 	if (!is_late_vote(c, m) && (!witness_at(c, server_node(m->server_id)) || encrypted_open(c, m)))
@@ -286,6 +291,7 @@ void consensus_link_down(struct consensus *c, node_id_t node)
 		bulk_end(c, &c->out[node], RAFT_NOCONNECTION);
 	buf_free(&c->in[node].bytes);
 	c->election.is_lost[node] = true;
+	c->quiet.peers[node] = (struct quiet_peer){0};
 	if (witness_at(c, node))
 		buf_free(&c->offer.image);
 }

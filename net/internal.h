@@ -8,20 +8,21 @@
 #include <pthread.h>
 #include <uv.h>
 
-#define TICK_MS        100
-#define KEEPALIVE      (500 * USEC_PER_MS)
-#define TICK_LATE      (USEC_PER_SEC) /* our own loop stalled: silence proves nothing then */
-#define HANDSHAKE_MAX  (10 * USEC_PER_SEC)
-#define CONNECT_MAX    (2 * USEC_PER_SEC) /* then anew: the kernel repeats a lost SYN after 1 s, then ever later */
-#define DRAIN_MAX      (5 * USEC_PER_SEC)
-#define REDIAL_MIN     (100 * USEC_PER_MS)
-#define REDIAL_MAX     (500 * USEC_PER_MS) /* and a second: how long after a cut is healed; cf. LAN_HEAR_MS */
-#define READ_BYTES     (64u << 10)
-#define ALIVE_MAX      (USEC_PER_SEC)     /* twice KEEPALIVE: who was heard within it lives */
-#define DIAL_BACK      (3 * USEC_PER_SEC) /* without a link for so long, the higher id dials too */
-#define SURPLUS_MAX    32                 /* above CTL_CLIENTS_MAX */
-#define STRANGERS_MAX  32                 /* that have not shown a certificate or a token yet */
-#define HOST_BYTES_MAX 46                 /* an address in words, without a port */
+#define TICK_MS         100
+#define KEEPALIVE       (500 * USEC_PER_MS)
+#define KEEPALIVE_QUIET (3500 * USEC_PER_MS) /* with KEEPALIVE, below TWIN_FOR */
+#define TICK_LATE       (USEC_PER_SEC)       /* our own loop stalled: silence proves nothing then */
+#define HANDSHAKE_MAX   (10 * USEC_PER_SEC)
+#define CONNECT_MAX     (2 * USEC_PER_SEC) /* then anew: the kernel repeats a lost SYN after 1 s, then ever later */
+#define DRAIN_MAX       (5 * USEC_PER_SEC)
+#define REDIAL_MIN      (100 * USEC_PER_MS)
+#define REDIAL_MAX      (500 * USEC_PER_MS) /* and a second: how long after a cut is healed; cf. LAN_HEAR_MS */
+#define READ_BYTES      (64u << 10)
+#define ALIVE_MAX       (USEC_PER_SEC)     /* twice KEEPALIVE: who was heard within it lives */
+#define DIAL_BACK       (3 * USEC_PER_SEC) /* without a link for so long, the higher id dials too */
+#define SURPLUS_MAX     32                 /* above CTL_CLIENTS_MAX */
+#define STRANGERS_MAX   32                 /* that have not shown a certificate or a token yet */
+#define HOST_BYTES_MAX  46                 /* an address in words, without a port */
 
 enum session_state {
 	SESSION_DIALLING,  /* connect is under way */
@@ -135,6 +136,7 @@ struct net {
 	uv_pipe_t local;
 	uv_timer_t timer;
 	usec_t ticked_at, silent_max;
+	bool is_quiet;
 	bool is_witness, greeter_is_witness;
 	struct session *sessions;
 	struct net_peer *peers;

@@ -254,6 +254,8 @@ bool net_greeter_is_witness(const struct net *net);
 
 /* [loop] Close links that were silent for @silent_max. */
 void net_set_silent_max(struct net *net, usec_t silent_max);
+/* [loop] L58: send fewer keep-alives to and from a witness. */
+void net_set_quiet(struct net *net, bool is_quiet);
 
 /* [loop] How long the link with @node takes for a round trip, as the kernel measures it, smoothed; 0: not known. */
 usec_t net_peer_round_trip(const struct net *net, node_id_t node);

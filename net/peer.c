@@ -117,9 +117,25 @@ bool net_greeter_is_witness(const struct net *net)
 	return net->greeter_is_witness;
 }
 
+/* An earlier release expects frequent keep-alives when it looks for twins. */
+static bool may_be_quiet(const struct session *s)
+{
+	return (s->net->is_witness || s->identity.role == NET_ROLE_WITNESS) && s->tls.level >= FEATURE_QUIET_WITNESS &&
+	       s->net->silent_max > KEEPALIVE_QUIET;
+}
+
+/* Silence that was allowed does not count against a shorter limit. */
 void net_set_silent_max(struct net *net, usec_t silent_max)
 {
+	for (struct net_peer *p = net->peers; p && silent_max < net->silent_max; p = p->next)
+		if (p->active && may_be_quiet(p->active))
+			p->active->received_at = clock_boottime();
 	net->silent_max = silent_max;
+}
+
+void net_set_quiet(struct net *net, bool is_quiet)
+{
+	net->is_quiet = is_quiet;
 }
 
 usec_t net_peer_round_trip(const struct net *net, node_id_t node)
@@ -211,7 +227,7 @@ static bool has_twin(const struct session *s, const struct session *there)
 {
 	return s->identity.number == there->identity.number && s->instance && there->instance &&
 	       s->instance != there->instance && s->runs_since > there->runs_since &&
-	       clock_boottime() < there->received_at + ALIVE_MAX;
+	       clock_boottime() < there->received_at + (may_be_quiet(there) ? KEEPALIVE_QUIET + KEEPALIVE : ALIVE_MAX);
 }
 
 /* Both ends may dial at the same moment. Then both keep the link of the lower id. */
@@ -498,7 +514,7 @@ void peer_tick(struct net_peer *p, usec_t now, bool was_late)
 		p->net->counters.closed_silent++;
 		session_close(s, -ETIMEDOUT, "timed out: nothing received for %llu s",
 			      (unsigned long long)(p->net->silent_max / USEC_PER_SEC));
-	} else if (now >= s->sent_at + KEEPALIVE) {
+	} else if (now >= s->sent_at + (p->net->is_quiet && may_be_quiet(s) ? KEEPALIVE_QUIET : KEEPALIVE)) {
 		static const uint8_t empty[FRAME_HEAD];
 
 		(void)session_send(s, empty, sizeof empty, PEER_QUEUE_BYTES_MAX);

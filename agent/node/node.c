@@ -289,9 +289,12 @@ void node_step(struct node *n)
 	struct consensus_view raft;
 
 	if (n->config.is_witness) {
+		if (node_witness_rests(n))
+			return;
 		consensus_view(n->config.consensus, &raft);
 		node_witness_step(n, &raft);
-		tell_info(n, &raft);
+		if (!consensus_is_quiet(n->config.consensus) || n->env.now(n->env.ctx) >= n->next_info + QUIET_REPORT)
+			tell_info(n, &raft);
 		return;
 	}
 	node_explained(n);

@@ -238,6 +238,7 @@ void node_timing_refresh(struct node *n);
 /* As leader, after the barrier. */
 void node_timing_settle(struct node *n, const struct consensus_view *raft);
 void node_witness_granted(struct node *n, const struct peer_lease_grant *grant);
+bool node_witness_rests(const struct node *n);
 void node_witness_step(struct node *n, const struct consensus_view *raft);
 /* Drop from @info whatever a witness cannot have. */
 void node_witness_limit(const struct node *n, node_id_t from, struct peer_node_info *info);

@@ -40,6 +40,8 @@ static void send_to_voters(struct node *n, const struct consensus_view *raft, co
 	for (size_t i = 0; i < raft->n_members; i++) {
 		const struct consensus_member *m = &raft->members[i];
 
+		if (type == &peer_lease_ping_type && consensus_spares_ping(n->config.consensus, &n->leader, m->node))
+			continue;
 		if (m->node != n->config.self && (m->role == CONSENSUS_VOTER || m->was_voter))
 			node_send(n, m->node, type, msg);
 	}

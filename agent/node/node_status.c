@@ -14,6 +14,17 @@ static usec_t now_of(const struct node *n)
 
 /* ---- asking ---- */
 
+/* The report of a witness may be older than the last jump or correction of this node's clock (L58). */
+static int64_t clock_ahead(const struct node *n, node_id_t peer)
+{
+	const struct leader_node *l = &n->leader_nodes[peer];
+
+	for (size_t i = 0; i < n->n_nodes && l->info.wall; i++)
+		if (n->nodes[i].node == peer && store_node_is_witness(&n->nodes[i]))
+			return (int64_t)(l->info.wall + now_of(n) - l->info_at - n->env.wall(n->env.ctx));
+	return l->ahead;
+}
+
 void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *ret)
 {
 	const struct leader_node *l = &n->leader_nodes[peer];
@@ -24,7 +35,7 @@ void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *r
 					 .info = l->info,
 					 .promised = l->promised,
 					 .unpromised = node_unpromised(l),
-					 .ahead = l->ahead};
+					 .ahead = clock_ahead(n, peer)};
 	if (!n->leader.leading)
 		return;
 	ret->lease = node_lease_is_fresh(n, peer);

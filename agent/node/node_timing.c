@@ -82,6 +82,13 @@ void node_witness_granted(struct node *n, const struct peer_lease_grant *grant)
 		use_state(n, grant->lease > n->timing.lan->lease ? TIMING_WAN : TIMING_LAN);
 }
 
+/* L58. A request without a grant is repeated as usual. */
+bool node_witness_rests(const struct node *n)
+{
+	return consensus_is_quiet(n->config.consensus) &&
+	       now_of(n) + timing_wan.lease < n->timing.granted_until + QUIET_RENEW;
+}
+
 /* The lease protects nothing here: it shows the leader that the witness is up. Without one, the link may be too slow
  * for the profile lan. */
 void node_witness_step(struct node *n, const struct consensus_view *raft)

@@ -135,6 +135,28 @@ class Losses(Case):
         self.c.wait_for(lambda: self.c.status(1)["may_fail"].startswith("No node"), 30, "no node may fail")
 
 
+class Quiet(Case):
+    def wait_quiet(self):
+        """The full rate is 3000 bytes a second."""
+        self.c.wait_for(lambda: self.c.traffic(4) < 600, 90, "the witness's links are quiet")
+        self.assertTrue(self.c.is_formed())
+
+    def test_a_quiet_witness_replaces_either_node(self):
+        c = self.c
+        c.kedge(1, "timing", "set", "wan")
+        self.wait_quiet()
+        leader = c.leader()
+        term = c.status(leader)["term"]
+        c.partition(3 - leader)
+        status = c.wait_for(lambda: c.status(leader), 30, "the witness confirms the leader")
+        self.assertEqual((status["quorum"], status["term"]), (True, term))
+        c.heal(3 - leader)
+        c.wait_formed()
+        self.wait_quiet()
+        c.kill_node(leader)
+        c.put_secret(3 - leader, "alone", "MARK-alone")
+
+
 class Restores(Case):
     """The membership protocol, although the witness cannot dial."""
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster of two nodes and the witness n3, which cannot connect to them."""
+import json
 import os
 import subprocess
 import time
@@ -76,6 +77,16 @@ class Witnessed(harness.Cluster):
 
     def leader(self):
         return self.leader_of((1, 2))
+
+    def traffic(self, seconds):
+        """Bytes per second on the witness's interface, in both directions and with Ethernet headers."""
+        def total():
+            shown = subprocess.check_output(self.node(WITNESS).inside(["ip", "-j", "-s", "link", "show", "eth0"]))
+            return sum(json.loads(shown)[0]["stats64"][way]["bytes"] for way in ("rx", "tx"))
+
+        began, before = time.monotonic(), total()
+        time.sleep(seconds)  # the duration is the measurement
+        return (total() - before) / (time.monotonic() - began)
 
     def put_secret(self, i, name, value):
         """Retried, because it may meet an election."""

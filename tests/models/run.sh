@@ -45,6 +45,7 @@ build rotation_model
 build site_model
 build migration_model
 build timing_model
+build quiet_model
 build holder_model
 build update_model
 build view_model
@@ -90,6 +91,10 @@ done
 run 0 timing_model
 for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do
 	run 1 timing_model $switch
+done
+run 0 quiet_model
+for switch in lateping nowake rarebeat rarerenew; do
+	run 1 quiet_model $switch
 done
 run 0 shadow_model
 for switch in inflight anyreplica anysession nowait keepbroken oneanswer anybase; do
