@@ -108,14 +108,14 @@ static int kill_group(signal_group group, const char *what, const char *dir, str
 }
 
 /* @second may be NULL. */
-static int stop_units(const char *dir, const char *first, const char *second, struct err *e)
+static int stop_units(const char *first, const char *second, struct err *e)
 {
 	const char *const argv[] = {"systemctl", "stop", first, second, NULL};
 	const struct child c = {.argv = argv, .patience = deadline_request(STOP_TIMEOUT)};
 	struct buf output = {0};
 	int rc = 0;
 
-	if (service_has(dir) && child_run(&c, &output) != 0)
+	if (child_run(&c, &output) != 0)
 		rc = err_set(e, PROTO_E_INTERNAL, "systemctl stop %s failed: %s", first,
 			     output.data ? (char *)output.data : "");
 	buf_free(&output);
@@ -148,21 +148,24 @@ static int check_unlocked(const char *dir, struct err *e)
 
 int node_stop(const char *dir, struct err *e)
 {
-	char real[PATH_MAX];
-	const char *unit_dir;
-	int rc;
+	char real[PATH_MAX], unit[SERVICE_UNIT_BYTES];
+	bool is_service;
+	int rc = 0;
 
 	resolve(dir, real);
-	unit_dir = service_has(real) ? real : dir;
-	rc = stop_units(unit_dir, "kedged.service", NULL, e);
+	is_service = service_has(real) || service_has(dir);
+	if (is_service)
+		rc = stop_units("kedged.service", NULL, e);
+	else if (service_witness_unit(real, unit) || service_witness_unit(dir, unit))
+		rc = stop_units(unit, NULL, e);
 	if (rc == 0)
 		rc = kill_group(signal_agent, "kedged", real, e);
 	if (rc == 0)
 		rc = check_unlocked(real, e);
 	if (rc == 0)
 		rc = kill_group(signal_guests, "the guests", real, e);
-	if (rc == 0)
-		rc = stop_units(unit_dir, "kedge-vol.service", "kedge-guard.service", e);
+	if (rc == 0 && is_service)
+		rc = stop_units("kedge-vol.service", "kedge-guard.service", e);
 	return rc < 0 ? rc : kill_group(signal_helpers, "kedge-vol and kedge-guard", real, e);
 }
 

@@ -11,11 +11,21 @@
 #define PATIENCE      (60 * USEC_PER_SEC) /* a slow disk, and the cluster's other nodes */
 #define SETTLING      (5 * USEC_PER_SEC)  /* a node that has just begun becomes a voter, and tries its hypervisor */
 #define PLAIN         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@" /* to a shell */
+#define WITNESSES     NODE_DIR "-witness/"
 
 bool service_has(const char *dir)
 {
 	return strcmp(dir, NODE_DIR) == 0 && access("/run/systemd/system", F_OK) == 0 &&
 	       access("/lib/systemd/system/kedged.path", F_OK) == 0;
+}
+
+bool service_witness_unit(const char *dir, char ret[SERVICE_UNIT_BYTES])
+{
+	if (strncmp(dir, WITNESSES, strlen(WITNESSES)) != 0 || !name_is_valid(dir + strlen(WITNESSES)))
+		return false;
+	(void)snprintf(ret, SERVICE_UNIT_BYTES, "kedge-witness@%s", dir + strlen(WITNESSES));
+	return access("/run/systemd/system", F_OK) == 0 &&
+	       access("/lib/systemd/system/kedge-witness@.service", F_OK) == 0;
 }
 
 const char *service_quote(const char *path)
@@ -28,7 +38,12 @@ const char *service_quote(const char *path)
 const char *service_how(const char *dir, char ret[PATH_BYTES_MAX + 32])
 {
 	const char *quote = service_quote(dir);
+	char unit[SERVICE_UNIT_BYTES];
 
+	if (service_witness_unit(dir, unit)) {
+		(void)snprintf(ret, PATH_BYTES_MAX + 32, "systemctl enable --now %s", unit);
+		return ret;
+	}
 	(void)snprintf(ret, PATH_BYTES_MAX + 32,
 		       service_has(dir) ? "systemctl start kedged" : "kedged --config %s%s/kedge.conf%s", quote, dir,
 		       quote);

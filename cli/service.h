@@ -8,6 +8,10 @@
 /* [any] Does systemd start the node with the folder @dir? */
 bool service_has(const char *dir);
 
+#define SERVICE_UNIT_BYTES (NAME_BYTES_MAX + 16)
+/* Whether @dir is that of one of several witnesses on this machine, and its unit. */
+bool service_witness_unit(const char *dir, char ret[SERVICE_UNIT_BYTES]);
+
 /* [any] The quote to put around @path in a suggested shell command; "" if it needs none. */
 const char *service_quote(const char *path);
 

@@ -25,15 +25,43 @@ def form(lab, package):
     wait_for(lambda: "timing profile wan" in n2.sh("kedge timing set wan", check=False), 60, "n2 has a quorum")
 
 
+def serve_two_clusters(lab, package):
+    witness = lab.machines[3]
+    for i in (1, 2):
+        lab.machines[i].sh("kedge node reset --yes --force && kedge init")
+        said = witness.sh("kedge join --dir /var/lib/kedge-witness/shop-%d --listen 10.77.0.3:750%d %s"
+                          % (i, i, lab.machines[i].sh("kedge token --role witness")))
+        witness.sh(said.split("start it:")[1].strip())
+
+    def pids():
+        return witness.sh("systemctl show -P MainPID kedge-witness@shop-1 kedge-witness@shop-2").split()
+
+    def are_connected():
+        return all("quorum: yes" in witness.sh("kedge status --dir /var/lib/kedge-witness/shop-%d" % i, check=False)
+                   for i in (1, 2))
+
+    wait_for(are_connected, 60, "both witnesses have a leader")
+    before = pids()
+    install(witness, package.replace("/kedge_", "/kedge-witness_"))
+    wait_for(are_connected, 60, "both are back after the upgrade")
+    upgraded = pids()
+    assert not set(upgraded) & set(before), "the upgrade has not restarted them"
+    witness.sh("kedge node reset --yes --force --dir /var/lib/kedge-witness/shop-1")
+    assert pids() == ["0", upgraded[1]]
+    witness.sh("dpkg -r kedge-witness")
+    assert pids() == ["0", "0"]
+
+
 def main():
-    package = build(own_release(), os.environ.get("KEDGE_BUILD", ROOT + "/build/dev"))[0]
+    package, following = build(own_release(), os.environ.get("KEDGE_BUILD", ROOT + "/build/dev"))
     lab = Lab(find_tree(own_release(), package, more=False))
     try:
         lab.begin()
         form(lab, package)
+        serve_two_clusters(lab, following)
     finally:
         lab.remove()
-    print("1 passed, 0 failed")
+    print("2 passed, 0 failed")
 
 
 if __name__ == "__main__":

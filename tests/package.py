@@ -68,7 +68,7 @@ class Package(unittest.TestCase):
         self.assertEqual(os.listdir(tree + PROGRAMS), ["kedged"])
         self.assertIn(self.version, run(tree + "usr/bin/kedge", "--version"))
         units = re.findall(r"systemd/system/(\S+)", run("dpkg-deb", "-c", package))
-        self.assertEqual(sorted(units), ["kedged.path", "kedged.service"])
+        self.assertEqual(sorted(units), ["kedge-witness@.service", "kedged.path", "kedged.service"])
 
     def test_programs_lie_side_by_side(self):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
