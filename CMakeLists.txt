@@ -9,6 +9,8 @@ option(KEDGE_SANITIZE "comma-separated sanitizers (address,undefined or thread)"
 option(KEDGE_WERROR "treat warnings as errors; off for users, whose compiler may be newer" OFF)
 option(KEDGE_FUZZ "build the fuzzers of tests/fuzz, which needs clang" OFF)
 set(KEDGE_SIM_OPTIMIZATION -O2 CACHE STRING "optimization flag of the simulators")
+# Guests are x86-64, and so are nodes. Other processors can run the client and the witness.
+string(COMPARE EQUAL "${CMAKE_SYSTEM_PROCESSOR}" x86_64 KEDGE_IS_X86)
 
 include(GNUInstallDirs)
 include(deploy/cmake/dependencies.cmake)

@@ -40,7 +40,7 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/_kedge DESTINATION ${CMAKE_INSTALL_DAT
 file(RELATIVE_PATH container_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)
 set_source_files_properties(container_image.c PROPERTIES
   COMPILE_DEFINITIONS KEDGE_CONTAINER_DIRECTORY="${container_directory}")
-add_dependencies(kedge kedge-init kedge-layers)
+add_dependencies(kedge kedge-layers)
 
 add_subdirectory(container)
 add_subdirectory(convert)

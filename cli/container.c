@@ -9,6 +9,11 @@
 #include <string.h>
 
 #define MIB (1ULL << 20)
+#ifdef __x86_64__
+#define HAS_GUEST_INIT true
+#else
+#define HAS_GUEST_INIT false /* kedge-init and busybox of this machine cannot run in a guest */
+#endif
 
 /* The VM as the cluster has it. */
 struct existing {
@@ -88,6 +93,12 @@ static int find_volume(const struct args *args, const char *vm, const char *disk
 }
 
 /* ---- completing a document ---- */
+
+/* A hub relays no uploads. */
+static bool is_pulled_by_node(const struct args *args, const struct existing *old, const struct vm_spec *vm)
+{
+	return (args->site || !HAS_GUEST_INIT) && strcmp(old->image, vm->container.image) != 0;
+}
 
 /* A document from `kedge get` still has the old digest when its image has been edited. */
 static int choose_digest(const struct args *args, const struct existing *old, struct vm_container *c, struct err *e)
@@ -177,6 +188,10 @@ static int complete_boot(struct vm_boot *boot, bool keeps_image, struct err *e)
 		text_fit(boot->cmdline, sizeof boot->cmdline, CONTAINER_CMDLINE);
 	if (boot->kernel[0] && strcmp(boot->kernel, VALUE_KEPT) != 0)
 		return 0;
+	if (!keeps_image && !HAS_GUEST_INIT)
+		return err_set(e, PROTO_E_INVALID,
+			       "a container's boot files need an x86-64 machine; run the command on a node, or apply a "
+			       "document with another image");
 	if (!keeps_image)
 		return container_boot_files(boot, e);
 	text_fit(boot->kernel, sizeof boot->kernel, VALUE_KEPT);
@@ -205,8 +220,8 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	bool is_update;
 	int rc = find_existing(args, vm->name, &old, e);
 
-	if (rc == 0 && args->site && strcmp(old.image, vm->container.image) != 0)
-		return 0; /* a hub relays no uploads, so the site pulls the image */
+	if (rc == 0 && is_pulled_by_node(args, &old, vm))
+		return 0;
 	if (rc == 0)
 		rc = enter_project(args, vm->project, old.project, e);
 	if (rc == 0)
@@ -239,7 +254,7 @@ int container_complete_template(const struct args *given, const char *kind, cons
 	bool keeps_image;
 	int rc = find_template(&args, kind, name, &old, e);
 
-	if (rc == 0 && args.site && strcmp(old.image, vm->container.image) != 0)
+	if (rc == 0 && is_pulled_by_node(&args, &old, vm))
 		return 0;
 	if (rc == 0)
 		rc = enter_project(&args, project, old.project, e);

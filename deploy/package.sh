@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 # Builds the Debian package for the release that it runs on, and prints the path of the package.
-# The packages kedge-client and kedge-witness are written to the same directory.
+# The packages kedge-client and kedge-witness are written to the same directory. On arm64, there are no others.
 #
 # usage: deploy/package.sh [--out DIR] [--next] [--werror] [--build-dir BUILD | --built BUILD]
 #
@@ -16,6 +16,7 @@ set -euo pipefail
 
 source_dir=$(cd "$(dirname "$0")/.." && pwd)
 out=$source_dir/build/packages following='' build_dir='' werror=OFF
+arch=${DEB_HOST_ARCH:-$(dpkg --print-architecture)} # set by package-arm64.sh
 die() {
 	echo "package: $*" >&2
 	exit 1
@@ -49,7 +50,7 @@ while [ $# -gt 0 ]; do
 	esac
 	shift
 done
-if ! (cd "$source_dir" && dpkg-checkbuilddeps) 2>/dev/null; then
+if ! (cd "$source_dir" && dpkg-checkbuilddeps -a "$arch") 2>/dev/null; then
 	"$source_dir/deploy/install-deps.sh" build package >&2 ||
 		die "build dependencies are missing; run as root: deploy/install-deps.sh build package"
 fi
@@ -85,15 +86,12 @@ package() { # VERSION: one that is built here already gives its objects to the n
 
 		 -- Kedge developers <kedge@example.org>  $date
 	CHANGELOG
-	if ! DEB_BUILD_OPTIONS="noautodbgsym ${DEB_BUILD_OPTIONS:-}" dpkg-buildpackage -b -nc -us -uc >"$out/build.log" 2>&1; then
+	if ! DEB_BUILD_OPTIONS="noautodbgsym ${DEB_BUILD_OPTIONS:-}" dpkg-buildpackage -a "$arch" -b -nc -us -uc >"$out/build.log" 2>&1; then
 		tail -n 40 "$out/build.log" >&2
 		die "the build failed (full log: $out/build.log)"
 	fi
-	mv "$work"/kedge-client_*.deb "$work"/kedge-witness_*.deb "$out/"
-	for package in "$work"/*.deb; do
-		mv "$package" "$out/"
-		echo "$out/$(basename "$package")"
-	done
+	mv "$work"/*.deb "$out/"
+	[ "$arch" = amd64 ] && echo "$out/kedge_$1_$arch.deb" || echo "$out/kedge-witness_$1_$arch.deb"
 }
 [ ! -t 2 ] || echo "package: building, which takes several minutes (log: $out/build.log)" >&2
 package "$version"

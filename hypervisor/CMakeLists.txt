@@ -11,8 +11,10 @@ target_link_libraries(kedge-hypervisor PRIVATE kedge_hypervisor_parts)
 target_link_options(kedge-hypervisor PRIVATE -Wl,--exclude-libs,ALL -Wl,-z,nodelete)
 set_target_properties(kedge-hypervisor PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
   C_VISIBILITY_PRESET hidden)
-add_dependencies(kedge-hypervisor kedge-firmware)
 kedge_install_beside(kedge-hypervisor)
 
-add_subdirectory(firmware)
+if(KEDGE_IS_X86)
+  add_subdirectory(firmware)
+  add_dependencies(kedge-hypervisor kedge-firmware)
+endif()
 add_subdirectory(health)
