@@ -67,3 +67,20 @@ void site_update_hold(struct api *api, bool level, bool drain)
 {
 	api_call_core(api, hold_cb, &(struct call){.level = level, .drain = drain});
 }
+
+struct check {
+	uint64_t nodes;
+	struct power_problems *problems;
+};
+
+static void check_cb(void *core, void *arg)
+{
+	const struct check *c = arg;
+
+	power_reboot_check(((struct api *)core)->power, c->nodes, c->problems);
+}
+
+void site_check_reboot(struct api *api, uint64_t nodes, struct power_problems *ret)
+{
+	api_call_core(api, check_cb, &(struct check){nodes, ret});
+}

@@ -5,6 +5,9 @@
 
 #include "agent/api/methods.h"
 
+struct power_problems;
+
+void site_check_reboot(struct api *api, uint64_t nodes, struct power_problems *ret);
 void site_add_power(const struct store_power *record, struct change *c);
 void site_describe_power(struct api *api, char ret[EVENT_BYTES_MAX]);
 bool site_update_is_due(struct api *api, uint64_t revision);

@@ -6,7 +6,7 @@ set -euo pipefail
 export LC_ALL=C
 
 readonly RUN=${KEDGE_HOST_DIR:-/run/kedge-host} STATE=${STATE_DIRECTORY:-/var/lib/kedge-host}
-readonly BACK_END=${KEDGE_UPDATE:-${0%/*}/kedge-update}
+readonly BACK_END=${KEDGE_UPDATE:-${0%/*}/kedge-update} KVM=${KEDGE_KVM:-/dev/kvm}
 readonly TRIES=4 RETRY_SEC=${KEDGE_RETRY_SEC:-30} LOG_BYTES=500000 DAY_MINUTES=1440
 error=''
 
@@ -86,6 +86,7 @@ perform() { # VERB TASK VERSION
 	refresh:*) refresh persist ;;
 	download:*) persist download "${3:?}" ;;
 	install:*)
+		[ ! -e "$KVM" ] || touch "$STATE/had-kvm"
 		echo "${3:?}" >"$STATE/new"
 		sync "$STATE/new"
 		mv "$STATE/new" "$STATE/installing"
@@ -94,7 +95,14 @@ perform() { # VERB TASK VERSION
 		rm "$STATE/installing"
 		sync "$STATE"
 		;;
-	confirm:*) back_end confirm "${3:?}" ;;
+	confirm:*)
+		if [ -e "$STATE/had-kvm" ] && [ ! -e "$KVM" ]; then
+			error="the host has lost KVM: boot the previous kernel, or check the firmware"
+		else
+			back_end confirm "${3:?}"
+			[ -n "$error" ] || rm -f "$STATE/had-kvm"
+		fi
+		;;
 	*) exit 2 ;;
 	esac
 }

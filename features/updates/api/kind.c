@@ -2,6 +2,8 @@
  * Host updates as resources: their status, their health, and what they wait for. */
 #include "features/updates/api/updates.h"
 
+#include "agent/api/apply_place.h"
+#include "agent/api/effects.h"
 #include "agent/api/readiness.h"
 #include "agent/power/power.h"
 #include "base/codec.h"
@@ -154,6 +156,31 @@ bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
 	return n > 0 && u->status.phase == UPDATE_INSTALLING && check_start(api, u, ret_why) < 0;
 }
 
+/* The plan names what a reboot would interrupt now. */
+static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
+{
+	const struct update u = {.spec = *(const struct host_update_spec *)plan->spec};
+	const struct host_update_spec *old = plan->old;
+	struct power_problems problems = {0};
+	struct store_node nodes[NODES_MAX];
+	uint64_t set = 0;
+
+	if (old && digest_of(old) == digest_of(&u.spec) && old->attempt >= u.spec.attempt &&
+	    old->allow_restart == u.spec.allow_restart)
+		return 0;
+	for (size_t i = 0, n = update_nodes(plan->api, &u, nodes); i < n; i++)
+		set |= power_node_bit(nodes[i].node);
+	site_check_reboot(plan->api, set, &problems);
+	for (size_t i = 0; i < problems.n && i <= POWER_PROBLEMS_MAX; i++) {
+		bool goes_on = u.spec.allow_restart && !problems.is_fatal;
+
+		effect_add(plan->places->effects, goes_on ? EFFECT_STOP : EFFECT_BLOCKED, HOST_UPDATE_KIND, plan->name,
+			   "%s: %s", goes_on ? "may interrupt guests" : "may not proceed",
+			   i < POWER_PROBLEMS_MAX ? problems.texts[i] : "there are further reasons");
+	}
+	return 0;
+}
+
 static void readiness(struct api *api, const char *name, struct readiness *ret)
 {
 	const struct update u = load(api, name);
@@ -193,5 +220,6 @@ static void status(struct api *api, const char *name, struct pack *p)
 const struct kind_ops host_update_ops = {.kind = &host_update_kind,
 					 .access.read = NET_ROLE_VIEWER,
 					 .limit = UPDATES_MAX,
+					 .validate = validate,
 					 .readiness = readiness,
 					 .status = status};

@@ -28,7 +28,7 @@ class Site(harness.ClusterCase):
         super().setUp()
         c = self.c
         c.command(None, "host-update", "rm", "manual", check=False)
-        c.remove_files("fail-*", "hold-*", "reboots", "falls-back")
+        c.remove_files("fail-*", "hold-*", "reboots", "falls-back", "*kvm")
         for name, text in (("calls", ""), ("version", "0.8.0"), ("available", "0.8.1")):
             c.put(name, text)
         c.requests.clear()
@@ -85,6 +85,8 @@ class Site(harness.ClusterCase):
         c.wait_for(lambda: "node-down" in c.alerts(), 60, "n2 is missed", poll=0.5)
         c.remove_files("hold-*")
         self.wait_health("node n2 is not up")
+        plan = c.command(1, "host-update", "create", "other", "node=n1", "allow-restart=true", "--dry-run")
+        self.assertIn("may interrupt guests: the cluster has no quorum while n1", plan.stdout + plan.stderr)
         self.assertEqual(c.requests, [])
         c.ignores.add(3)
         self.addCleanup(c.ignores.clear)
@@ -112,6 +114,15 @@ class Site(harness.ClusterCase):
         c.wait_formed()
         c.apply(1, "{kind: host-update, name: manual, attempt: 1}")  # a lower one
         self.assertEqual(c.kedge(1, "host-update", "show", "manual")["status"]["state"], "done")
+
+    def test_losing_kvm_is_a_failure(self):
+        c = self.c
+        c.put("kvm")
+        c.put("hold-install")
+        self.update("n2", "--no-wait")
+        c.wait_for(lambda: c.called("install"), 60, "the installation begins")
+        c.remove_files("kvm", "hold-*")
+        self.wait_health("has lost KVM")
 
     def test_a_fallback_is_a_failure(self):
         self.c.put("reboots")

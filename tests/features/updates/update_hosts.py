@@ -28,7 +28,7 @@ class Host(socketserver.UnixStreamServer):
     def process_request(self, request, _):
         environment = {"PATH": "%s:/usr/bin:/bin" % self.dir, "KEDGE_HOST_DIR": str(self.dir / "run"),
                        "STATE_DIRECTORY": str(self.dir), "KEDGE_UPDATE": str(HERE / "back_end.sh"),
-                       "KEDGE_RETRY_SEC": "0"}
+                       "KEDGE_RETRY_SEC": "0", "KEDGE_KVM": str(self.dir / "kvm")}
         with request:
             self.children.append(subprocess.Popen([HELPER], stdin=request, stdout=request, stderr=subprocess.DEVNULL,
                                                   env=environment, start_new_session=True))
