@@ -27,11 +27,6 @@ static void set_nocow(int fd, int nocow)
 	(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
 }
 
-void blocks_disable_cow(int fd)
-{
-	set_nocow(fd, FS_NOCOW_FL);
-}
-
 void blocks_match_cow(int fd, int other)
 {
 	int flags = 0;

@@ -5,8 +5,6 @@
 
 #include "base/base.h"
 
-/* Have Btrfs overwrite the empty file @fd in place (V54). Other file systems do that anyway. */
-void blocks_disable_cow(int fd);
 /* Give the empty file @fd the setting of @other: Btrfs shares blocks only between files that agree in it. */
 void blocks_match_cow(int fd, int other);
 

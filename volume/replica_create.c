@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Making a replica's folder, all or nothing: built aside, synced, renamed. */
 #include "volume/replica_internal.h"
-#include "volume/blocks.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -104,7 +103,6 @@ static int make_files(struct making *m)
 
 static int size_files(struct making *m, uint64_t size)
 {
-	blocks_disable_cow(m->fds[DATA]);
 	if (m->sys->ftruncate(m->fds[DATA], (off_t)size) < 0)
 		return failed(m, -errno, "set the size of data", remedy_of(-errno));
 	if (m->sys->ftruncate(m->fds[EPOCHS], (off_t)volume_extents(size) * VOLUME_PAGE_BYTES) < 0)

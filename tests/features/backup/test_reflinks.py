@@ -198,11 +198,15 @@ class Mixed(Reflinks):
         self.assertEqual(self.scrub("d"), (1, 0))
         self.until(lambda: not self.image_shadows(2), "the damaged shadow is deleted")
 
-    def test_btrfs_overwrites_in_place(self) -> None:
+    def test_btrfs_overwrites_in_place_on_request(self) -> None:
+        volumes = self.c.node(2).dir + "/volumes"
+        subprocess.run(["chattr", "+C", volumes], check=True)
+        self.addCleanup(subprocess.run, ["chattr", "-C", volumes], check=True)
         content = self.create("flat")
         before = self.used(2)
         self.write("flat", content, {at + SECTOR: noise(at, MIB - SECTOR) for at in range(0, DATA, MIB)})
         self.assertLess(self.used(2) - before, LITTLE)
+        self.snapshot("flat", "first")
 
     def test_without_reflinks_a_rollback_reads_only_changes(self) -> None:
         first = self.create("plain", "n1, n3")
@@ -372,7 +376,7 @@ class FromLevel9(Reflinks):
 
     @classmethod
     def setUpClass(cls) -> None:
-        class OnBtrfs(first_release.Cluster):  # where that release created copy-on-write files
+        class OnBtrfs(first_release.Cluster):
             def form(self) -> None:
                 self.own_disk(1, "1G", "btrfs")
                 super().form()

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads and writes the shadows in a copy on this node. */
 #include "features/backup/repository/shadows/shadows.h"
-#include "volume/blocks.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -158,8 +157,6 @@ static int change_file(int at, const struct copy_call *call, const struct buf *i
 		    SHADOW_MODE);
 	if (fd < 0)
 		return -errno;
-	if (begins)
-		blocks_disable_cow(fd);
 	if (call->verb == COPY_SHADOW_WRITE)
 		rc = write_at(fd, in->data, in->len, call->offset);
 	else if (!is_partial)
