@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the commands of the performance page, one at a time, and writes their output into the page.
 
-Run it as root on an idle machine, after tests/run.sh has installed the compared programs. The page changes only if every
-command succeeds. After a failure, --resume keeps the output of those that did."""
+Run it as root on an idle machine, after tests/run.sh has installed the compared programs. The page changes only if
+every command succeeds. After a failure, --resume keeps the output of those that did."""
 import argparse
 import json
 import os

@@ -60,8 +60,9 @@ class Agents(unittest.TestCase):
         page = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "smoke.md")
         page.write_text("Measured with stale\n\n```console\n$ bench_placement\nstale\n```\nkept\n", encoding="utf-8")
         run(sys.executable, harness.ROOT + "/bench/all.py", "--page", str(page))
-        self.assertRegex(page.read_text(encoding="utf-8"), r"(?s)^Measured with Kedge \d.*placement\n.* ms.*```\nkept\n$")
-        self.assertNotIn("stale", page.read_text(encoding="utf-8"))
+        text = page.read_text(encoding="utf-8")
+        self.assertRegex(text, r"(?s)^Measured with Kedge \d.*placement\n.* ms.*```\nkept\n$")
+        self.assertNotIn("stale", text)
 
     def test_none_is_left_out(self):
         scripts = {"test_" + os.path.basename(path)[:-3] for path in glob.glob(harness.ROOT + "/bench/*.py")}
