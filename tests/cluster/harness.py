@@ -445,7 +445,9 @@ class Cluster:
         node = self.node(i)
         processes.kill_below(node.dir)
         if node.kedged:
+            node.kedged.kill()  # while it restarts itself, it has no command line to be found by
             node.kedged.wait()
+            processes.kill_below(node.dir)
 
     def qemus(self, vm):
         """Every QEMU of @vm that has not ended."""
