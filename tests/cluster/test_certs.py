@@ -505,7 +505,8 @@ class Page(test_ui.UiCase):
         certs.wait_pinned(c)
         c.command(1, "cert", "issue", "otto", "-f", c.root + "/otto")
         self.log_in()
-        b.click("Certificates")
+        for link in ("Settings", "Security", "Certificates"):
+            b.click(link)
         b.shows("never rotated")
         b.click(selector="[aria-label='Revoke otto']")
         b.click("Revoke", "dialog button")

@@ -529,7 +529,8 @@ class Page(test_ui.UiCase):
         encryption = self.enterContext(encrypted.enable(self.c))
         self.c.wait_for(web.Client(self.c.node(1)).is_up, 60, "HTTP is on again")
         self.log_in()
-        self.b.click("Encryption")
+        for link in ("Settings", "Security", "Encryption"):
+            self.b.click(link)
         self.b.shows("tang: ok", "tbody")
         encryption.tang.stop()
         self.b.click("Rewrap")
