@@ -81,6 +81,7 @@ class Disks(unittest.TestCase):
     test_volume = benchmark(*ONE_ROW, rivals=["qemu-nbd", "nbdkit"])
 
 
+@unittest.skipUnless(harness.LONG, "each boots its own guests")
 class Guests(unittest.TestCase):
     step_needs = ("container-kernel",)
     test_balancer = benchmark()

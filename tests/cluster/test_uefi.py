@@ -11,6 +11,7 @@ import pathlib
 import re
 import subprocess
 import time
+import unittest
 
 from PIL import Image
 
@@ -30,6 +31,7 @@ SECURE_BOOT = "xxd -p " + VARIABLES + "SecureBoot-*"
 LABEL = "dd if=/dev/sr%d bs=2048 skip=16 count=1 iflag=direct 2>/dev/null | head -c 49 | tail -c 9"
 
 
+@unittest.skipUnless(harness.LONG, "emulated UEFI boots take minutes")
 class Windows(harness.ClusterCase):
     step_needs = ("uefi-guest",)
     ids = itertools.count(1)
@@ -192,7 +194,7 @@ class Windows(harness.ClusterCase):
     def restart_after_a_crash(self):
         """A crash does not count as a shutdown."""
         self.kedge("vm", "start", VM)
-        for program in ("swtpm", "kedge-firmware") if harness.LONG else ("kedge-firmware",):
+        for program in ("swtpm", "kedge-firmware"):
             self.owner()
             generation = self.row()["generation"]
             processes.send(self.c.wait_for(lambda: self.pids(program), 60, program + " runs")[0], 9)
