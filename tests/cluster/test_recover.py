@@ -145,6 +145,8 @@ class SeveralSurvivors(unittest.TestCase):
                 return "recovering from a lost majority" in c.status(standby, stale=True)["problems"][0]
 
             def begin():
+                if is_recovering():  # a second request would complete the recovery
+                    return True
                 with contextlib.suppress(OSError):
                     c.call(standby, "recovery.run", survivor_ids=ids)
                 return is_recovering()
