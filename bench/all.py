@@ -24,7 +24,7 @@ def describe(build: pathlib.Path) -> str:
     cpu = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8"))
     kernel = ".".join(platform.release().split(".")[:2])
     return (f"Measured with Kedge {version} on {os.cpu_count()} cores ({cpu[1] if cpu else platform.machine()}), "
-            f"Linux {kernel}, {'with' if os.path.exists('/dev/kvm') else 'without'} KVM.")
+            f"Linux {kernel}.")
 
 
 def output_of(command: str, build: pathlib.Path) -> str | None:
