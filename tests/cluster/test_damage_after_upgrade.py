@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade from level 9 under a writing guest, then bad sectors in a snapshot and a failover (P3, V39)."""
+"""A rolling upgrade from level 9 under a writing guest, then bad sectors in a backup and a failover (P3, V39)."""
 import os
 
 import bad_sectors
@@ -54,8 +54,11 @@ class Level9(test_previous_release.Upgrade):
             c.wait_for(lambda: os.path.exists(sums), 30, "the open replica gains checksums")
         owner = self.settle()
         is_repaired = self.spoil(owner, disks.last_written(c, VM, owner))
-        c.command(owner, "snapshot", "create", VM, "damaged", timeout=120)
-        c.wait_for(is_repaired, 30, "the snapshot has caused a repair", poll=0.25)
+        c.command(owner, "snapshot", "create", VM, "damaged", timeout=120)  # by reflinks, which read nothing
+        os.mkdir(c.root + "/nas")
+        c.apply(owner, "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % c.root)
+        c.command(owner, "backup", "run", VM, timeout=120)
+        c.wait_for(is_repaired, 30, "the backup has caused a repair", poll=0.25)
         c.wait_for(lambda: "the last on n%d" % owner in c.command(owner, "events").stdout, 30, "its event", poll=0.25)
 
         owner = self.settle(beyond=BLOCK_SECTORS)
