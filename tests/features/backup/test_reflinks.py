@@ -243,7 +243,7 @@ class OneNode(Reflinks):
         self.until(lambda: self.room() < room - DATA, "new volumes cannot take the space for overwriting")
         self.write("web", content, {0: b"a" * DATA, DATA: b"b" * DATA})
         filler = self.fill(1, (60 + 64 + 40) * MIB)  # the margin, the headroom, and less than the disk
-        self.until(lambda: self.room() > (64 + 40 + 40) * MIB and self.room() < 200 * MIB, "nothing is shared any more")
+        self.until(lambda: (64 + 40 + 40) * MIB < self.room() < 200 * MIB, "nothing is shared any more")
         self.snapshot("web", "compressed", is_reflink=False)
         self.assertEqual(len(self.shadows("web", 1)), 1)
         self.run_kedge("snapshot", "rollback", "web", "shared")
