@@ -5,6 +5,7 @@
 usage: tests/package.py [WORD IN A CASE'S NAME]      what needs systemd is in tests/install.py
 """
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -38,13 +39,9 @@ class Package(unittest.TestCase):
             cls.version = re.search(r"project\(kedge VERSION (\S+)", f.read()).group(1)
 
     def units(self):
-        folder = self.tree + "lib/systemd/system/"
-        if not os.path.exists(folder):  # Debian 13
-            folder = self.tree + "usr/lib/systemd/system/"
-        for name in sorted(os.listdir(folder)):
-            if os.path.isfile(folder + name):
-                with open(folder + name, encoding="utf-8") as f:
-                    yield name, f.read()
+        for path in sorted(pathlib.Path(self.tree).glob("**/lib/systemd/system/*"), key=lambda path: path.name):
+            if path.is_file():
+                yield path.name, path.read_text(encoding="utf-8")
 
     def test_one_version(self):
         self.assertEqual(run("dpkg-deb", "-f", self.package, "Version").strip(), self.version)
@@ -116,7 +113,7 @@ class Package(unittest.TestCase):
     def test_units_are_locked_in(self):
         """systemd's measure: 0 may do nothing, 10 all."""
         for name, _ in self.units():
-            if not name.endswith(".service"):
+            if not name.endswith(".service") or name.startswith("kedge-host"):  # dpkg needs the whole host
                 continue
             name = name.replace("@.", "@0.")
             done = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=39", "--root=" + self.tree, name],
