@@ -244,7 +244,9 @@ class OneNode(Reflinks):
         self.write("web", content, {0: b"a" * DATA, DATA: b"b" * DATA})
         filler = self.fill(1, (60 + 64 + 40) * MIB)  # the margin, the headroom, and less than the disk
         self.until(lambda: (64 + 40 + 40) * MIB < self.room() < 200 * MIB, "nothing is shared any more")
-        self.snapshot("web", "compressed", is_reflink=False)
+        # Until its next scan, the engine may count overwritten blocks as shared (V54).
+        self.c.wait_for(lambda: self.run_kedge("snapshot", "create", "web", "compressed"), 120, "it fits", poll=2)
+        self.assertEqual(sorted(row["reflink"] for row in self.snapshots("web")), [False, True])
         self.assertEqual(len(self.shadows("web", 1)), 1)
         self.run_kedge("snapshot", "rollback", "web", "shared")
         self.assert_replicas("web.root", content)
