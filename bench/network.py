@@ -118,7 +118,7 @@ def wait_ready(folder, argv):
 def tcp(args, folder):
     print("TCP between guests on two nodes, MB/s; goal: >= %.1f of the same devices joined by hand" % GOAL)
     report = {}
-    for what, text in (("lan", "a card in lan"), ("managed", "a network of the cluster")):
+    for what, text in (("lan", "a NIC in lan"), ("managed", "a network of the cluster")):
         sides = {"kedge": Pair(folder, what, False), "by hand": Pair(folder, what, True)}
         seen = measure.in_turn(args.rounds, sides, lambda s: s.speed(args.seconds))
         more = measure.ratio(seen["kedge"], seen["by hand"])
@@ -185,8 +185,8 @@ def deaths(args, _folder):
             for vm, has in sides.items():
                 seen[vm].append(one_death(cluster, vm, has))
     print("a node dies, seconds until")
-    rows = (("QEMU runs elsewhere, no network", "without", 0), ("the same with a card in lan", "with", 0),
-            ("the guest counts there, no network", "without", 1), ("the same with a card in lan", "with", 1),
+    rows = (("QEMU runs elsewhere, no network", "without", 0), ("the same with a NIC in lan", "with", 0),
+            ("the guest counts there, no network", "without", 1), ("the same with a NIC in lan", "with", 1),
             ("it answers the first ping", "with", 2))
     for text, vm, i in rows:
         print("    %-36s%20s" % (text, measure.spread([s[i] for s in seen[vm]], "%.2f")), flush=True)
