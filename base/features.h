@@ -59,4 +59,10 @@
 #define FEATURE_QUIET_WITNESS 12 /* a peer expects few keep-alives on the links of a witness */
 #define FEATURE_HOST_UPDATES  12 /* nodes report and update their software */
 
+#define FEATURE_SCANS       13 /* scheduled vulnerability scans and their results */
+#define FEATURE_REMEDIATION 13 /* policies that fix existing objects, and guest patching */
+#define FEATURE_ISOLATION   13 /* isolated VMs */
+#define FEATURE_ANOMALIES   13 /* unusual backups hold the earlier points */
+#define FEATURE_NODE_SLEEP  13 /* nodes that sleep and wake, and their power draw */
+
 #endif
