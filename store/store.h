@@ -43,6 +43,7 @@ struct store_node {
 	uint64_t joined; /* wall time */
 	uint32_t number; /* in its certificate (M17) */
 	bool leaving;    /* its data is being moved to other nodes (M25) */
+	uint32_t sleep;  /* enum sleep_phase (store/sleep.h) */
 };
 
 /* A VM and its placement. */

@@ -16,7 +16,7 @@ struct placement_policy_spec {
 	usec_t flap_period;
 	char balancing[12], balance_strategy[8];
 	uint32_t balance_threshold, balance_tolerance, max_temperature;
-	usec_t balance_period, balance_cooldown;
+	usec_t balance_period, balance_cooldown, sleep_after;
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
