@@ -12,6 +12,7 @@
 #define FOR_EACH      0x400  /* the first word may be several names, or --label; see command_run_all() */
 #define WAITS_LAST    0x800  /* with FOR_EACH: --wait begins when all VMs have got the request */
 #define ERASES        0x1000 /* on a terminal, its last word must be typed again */
+#define ASKS_FIRST    0x2000 /* with FOR_EACH: it runs with --no-wait for all VMs, and then again for each */
 #define WORDS_MASK    0xff
 #define LABELS_ASKED  16
 

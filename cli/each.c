@@ -110,6 +110,23 @@ static int report(const struct args *args, const struct object *objects, size_t 
 	return status;
 }
 
+/* The second run reports any failure. */
+static void ask_first(const struct command *c, struct args one, const struct object *objects, size_t n)
+{
+	int rc = 0;
+
+	if (!(c->n_words & ASKS_FIRST) || one.no_wait)
+		return;
+	one.no_wait = true;
+	for (size_t i = 0; i < n && rc != PROTO_E_TIMED_OUT && rc != PROTO_E_NO_LEADER; i++) {
+		char *output = NULL;
+
+		one.words[0] = objects[i].name;
+		rc = command_capture(c, &one, &output, &(struct err){0});
+		free(output);
+	}
+}
+
 /* A command that waits for each object in turn stops at the first failure. */
 static int run_for_all(const struct command *c, const struct args *args, struct object *objects, size_t n)
 {
@@ -121,6 +138,7 @@ static int run_for_all(const struct command *c, const struct args *args, struct 
 	one.n_words = args->n_words - n_names + 1;
 	memcpy(one.words + 1, args->words + n_names, (one.n_words - 1) * sizeof *one.words);
 	one.wait &= !(c->n_words & WAITS_LAST);
+	ask_first(c, one, objects, n);
 	for (struct object *o = objects; o < objects + n; o++) {
 		if (has_stopped)
 			o->rc = err_set(&o->error, PROTO_E_CONFLICT, "skipped after a failure");

@@ -5,6 +5,7 @@ set(KEDGE_FEATURES
   links
   planning
   backup
+  isolation
   audit
   identity
   encryption

@@ -151,6 +151,8 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		store_project_refer_to_images(s, c);
 	if (strcmp(kind, INVENTORY_KIND) == 0)
 		store_event_add(s, "source", name, "commit applied by %s", s->actor);
+	else if (strcmp(kind, ISOLATION_KIND) == 0)
+		store_event_add(s, "vm", name, "isolated by %s", s->actor);
 	else if (strcmp(kind, "web-session") != 0 && !store_encryption_event(s, kind))
 		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
@@ -189,6 +191,10 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	if (strcmp(c->key.kind, PROJECT_KIND) == 0 && !store_project_release(s, c->key.name, r))
 		return;
 	store_resource_remove(s, c->key.kind, c->key.name);
+	if (strcmp(c->key.kind, ISOLATION_KIND) == 0) {
+		store_event_add(s, "vm", c->key.name, "reconnected by %s", s->actor);
+		return;
+	}
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
 	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
 	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0)

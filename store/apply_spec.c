@@ -156,6 +156,8 @@ void store_apply_spec(struct store *s, const struct command_spec *c, struct stor
 
 void store_spec_delete(struct store *s, const char *kind, const char *name)
 {
+	if (strcmp(kind, "vm") == 0 && store_is_isolated(s, name)) /* of a drill or an unsuccessful restore */
+		store_resource_remove(s, ISOLATION_KIND, name);
 	store_resource_remove(s, kind, name);
 	CHECK(sql_run(&s->q, "DELETE FROM specs WHERE tenant='default' AND kind=? AND name=?", "ss", kind, name) == 0);
 }

@@ -21,10 +21,31 @@ static bool has_field(struct store *s, const char *kind, const char *name, const
 }
 
 /* A standby cannot be edited, and follows its original. */
-bool store_is_protected(struct store *s, const char *kind, const char *name)
+static bool has_protect(struct store *s, const char *kind, const char *name)
 {
 	return s->level >= FEATURE_PROTECT && has_field(s, kind, name, "protect") &&
 	       (strcmp(kind, "vm") != 0 || store_site_role(s, name) < SITE_STANDBY);
+}
+
+bool store_is_isolated(struct store *s, const char *vm)
+{
+	return s->level >= FEATURE_ISOLATION && store_resource_part(s, ISOLATION_KIND, vm, RESOURCE_STATUS, NULL);
+}
+
+int store_check_unprotected(struct store *s, const char *kind, const char *name, struct err *e)
+{
+	if (has_protect(s, kind, name))
+		return err_set(e, PROTO_E_CONFLICT, "%s '%s' is protected: apply it with protect: false first", kind,
+			       name);
+	if (strcmp(kind, "vm") == 0 && store_is_isolated(s, name))
+		return err_set(e, PROTO_E_CONFLICT, "vm '%s' is isolated: stop it, and run kedge vm reconnect first",
+			       name);
+	return 0;
+}
+
+bool store_is_protected(struct store *s, const char *kind, const char *name)
+{
+	return store_check_unprotected(s, kind, name, NULL) < 0;
 }
 
 /* Each new image replaces the root disk of a container. */
@@ -36,8 +57,10 @@ bool store_protects_disk(struct store *s, const struct store_volume *v)
 
 static void watch_deletion(struct store *s, const char *kind, const char *name, struct store_result *r)
 {
-	if (store_is_protected(s, kind, name))
-		store_refuse(r, PROTO_E_CONFLICT, PROTECTED_OBJECT, kind, name);
+	struct err e = {0};
+
+	if (store_check_unprotected(s, kind, name, &e) < 0)
+		store_refuse(r, PROTO_E_CONFLICT, "%s", e.text);
 }
 
 static void watch_disk(struct store *s, const struct command_disk *c, struct store_result *r)
@@ -45,7 +68,7 @@ static void watch_disk(struct store *s, const struct command_disk *c, struct sto
 	struct store_volume v;
 
 	if (c->from[0] && (strcmp(c->from, c->vm) != 0 || c->disk == VM_DETACHING_DISK) &&
-	    store_is_protected(s, "vm", c->from) && store_volume(s, c->volume, &v) && store_protects_disk(s, &v))
+	    has_protect(s, "vm", c->from) && store_volume(s, c->volume, &v) && store_protects_disk(s, &v))
 		store_refuse(r, PROTO_E_CONFLICT, PROTECTED_DISK, c->from, c->volume);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `protect` on VMs and volumes (FEATURE_PROTECT). Everything is [loop]. */
+ * `protect` on VMs and volumes (FEATURE_PROTECT), and isolated VMs, which are protected too. Everything is [loop]. */
 #ifndef KEDGE_STORE_PROTECT_H
 #define KEDGE_STORE_PROTECT_H
 
@@ -9,9 +9,12 @@ struct store;
 struct store_result;
 struct store_volume;
 
-#define PROTECTED_OBJECT "%s '%s' is protected: apply it with protect: false first"
-#define PROTECTED_DISK   "vm '%s' is protected, and would lose its disk '%s': keep the disk, or set protect: false"
+#define ISOLATION_KIND "vm-isolation" /* internal: the VM of the same name is isolated */
+#define PROTECTED_DISK "vm '%s' is protected, and would lose its disk '%s': keep the disk, or set protect: false"
 
+bool store_is_isolated(struct store *s, const char *vm);
+/* 0, or PROTO_E_CONFLICT with the reason why the object must not be deleted. */
+int store_check_unprotected(struct store *s, const char *kind, const char *name, struct err *e);
 bool store_is_protected(struct store *s, const char *kind, const char *name);
 /* Would `protect` on its VM keep this volume attached? */
 bool store_protects_disk(struct store *s, const struct store_volume *v);

@@ -47,13 +47,14 @@ const char *health_check_validate(const struct vm_spec *vm)
 	return vm->n_networks == 0 ? "the VM has no NIC; add one or use type: agent" : NULL;
 }
 
+/* An isolated guest would fail its check, and a restart would destroy the evidence in its memory. */
 void health_check_of(struct store *store, const char *vm, struct health_check *ret)
 {
 	struct vm_spec spec;
 	const struct vm_check *check = &spec.ha.check;
 
 	spec_of_vm(store, vm, &spec);
-	*ret = (struct health_check){.type = type_of(check),
+	*ret = (struct health_check){.type = store_is_isolated(store, vm) ? HEALTH_NONE : type_of(check),
 				     .port = check->port ? (uint16_t)check->port : HTTP_PORT,
 				     .interval = check->interval,
 				     .timeout = check->timeout,

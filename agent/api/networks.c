@@ -435,8 +435,10 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 		card_on(store, &spec.networks[i], row.mac, node, &ret->v[i]);
 	ret->n_rules = firewall_rules(&spec, ret->rules, NULL);
 	ret->bandwidth = spec.qos.network_bandwidth;
-	for (size_t i = 0; i < ret->n; i++)
+	for (size_t i = 0; i < ret->n; i++) {
 		ret->v[i].queues = qos_nic_queues(&spec, row.spec.vcpus);
+		ret->v[i].options.is_unplugged |= store_is_isolated(store, vm);
+	}
 }
 
 /* Reads the packed NICs directly: parsing the whole spec, with its firewall, costs many times as much. */

@@ -394,8 +394,8 @@ int resource_impact(struct api *api, const struct msgpack_object *params, struct
 		return e->code;
 	if (!store_resource(api->store, key.kind, key.name, &row))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", key.kind, key.name, key.kind);
-	if (store_is_protected(api->store, key.kind, key.name))
-		return err_set(e, PROTO_E_CONFLICT, PROTECTED_OBJECT, key.kind, key.name);
+	if (store_check_unprotected(api->store, key.kind, key.name, e) < 0)
+		return e->code;
 	if ((ops->check_delete && ops->check_delete(api, &key, e) < 0) || check_unused(api, &key, e) < 0)
 		return e->code;
 	if (ops->deletion_effects)

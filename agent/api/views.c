@@ -258,6 +258,8 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_str(p, "reason", live.waits[0] ? live.waits : vm->deleting ? "being deleted" : vm->reason);
 	pack_kv_bool(p, "settled", live.is_settled);
 	pack_kv_bool(p, "deleting", vm->deleting);
+	if (store_is_isolated(api->store, vm->spec.name))
+		pack_kv_bool(p, "isolated", true);
 	pack_kv_u64(p, "generation", vm->gen);
 	pack_kv_u64(p, "vcpus", vm->spec.vcpus);
 	pack_kv_u64(p, "memory_bytes", vm->spec.memory_bytes);

@@ -2,6 +2,7 @@
  * Reads the counters of the node, of QEMU processes and of guests' NICs from /proc. */
 #include "features/metrics/host.h"
 
+#include "net/lan/filter.h"
 #include "net/lan/lan.h"
 
 #include <glob.h>
@@ -147,6 +148,7 @@ void host_measure_nics(const struct buf *interfaces, const char *dir, struct rep
 		(void)snprintf(label, sizeof label, "%s:", device);
 		if (!numbers_after((const char *)interfaces->data, label, columns, DEV_COLUMNS))
 			continue;
+		ret->has_firewall |= filter_add_drops(device, ret->drops);
 		is_reversed = is_tap(device);
 		ret->totals[VM_NET_RECEIVE] += columns[is_reversed ? DEV_SENT : DEV_RECEIVED];
 		ret->totals[VM_NET_TRANSMIT] += columns[is_reversed ? DEV_RECEIVED : DEV_SENT];

@@ -23,7 +23,7 @@ TYPE(report, PEER_METRICS, F(U32, measured), F(STR, version), F(U32, cpus), F(U6
 #define T struct report_vm
 TYPE(report_vm, PEER_METRICS_VM, F(STR, name), F(U64, gen), F(BOOL, is_running), F(U32, measured), F(U64, memory_bytes),
      COUNTER(VM_CPU_US), COUNTER(VM_DISK_READ), COUNTER(VM_DISK_WRITE), COUNTER(VM_NET_RECEIVE),
-     COUNTER(VM_NET_TRANSMIT));
+     COUNTER(VM_NET_TRANSMIT), F(BOOL, has_firewall), F(U64, drops[0]), F(U64, drops[1]));
 #undef T
 
 #define T struct report_volume

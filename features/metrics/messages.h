@@ -43,6 +43,8 @@ struct report_vm {
 	uint32_t measured;
 	uint64_t memory_bytes; /* resident */
 	uint64_t totals[VM_COUNTERS], rates[VM_COUNTERS];
+	bool has_firewall;
+	uint64_t drops[2]; /* as filter_add_drops() counts them */
 };
 
 struct report_volume {

@@ -157,6 +157,10 @@ static void pack_vm(const struct view *v, const struct view_vm *vm, struct pack 
 	pack_field(p, "memory_bytes", vm->report.measured ? (double)vm->report.memory_bytes : NAN);
 	for (size_t i = SERIES_FIRST_RATE; i < SERIES_FIRST_RATE + VM_COUNTERS - 1; i++)
 		pack_field(p, vm_series[i].name, point.values[i]);
+	if (vm->report.has_firewall) {
+		pack_kv_u64(p, "dropped_inbound", vm->report.drops[true]);
+		pack_kv_u64(p, "dropped_outbound", vm->report.drops[false]);
+	}
 	pack_end(p);
 }
 

@@ -9,6 +9,9 @@
 #include <string.h>
 
 #define GIVEN "_given" /* behind a device's name: its second table */
+#define CUT   "_cut"
+
+const char *const filter_directions[FILTER_DIRECTIONS] = {"outbound", "inbound"};
 
 /* Frees @body. */
 static int set_table(const char *family, const char *name, struct buf *body, struct err *e)
@@ -61,7 +64,7 @@ static void add_rules(struct buf *text, const struct lan_limits *limits, bool in
 		add_port(text, rule);
 		buf_printf(text, " accept\n");
 	}
-	buf_printf(text, "drop\n");
+	buf_printf(text, "counter name \"%s\" drop\n", filter_directions[in]);
 }
 
 /* What the other direction may answer to. */
@@ -122,6 +125,8 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	bool in = has_rules(limits, true), out = has_rules(limits, false);
 	struct buf text = {0};
 
+	for (int i = 0; i < FILTER_DIRECTIONS && limits->n > 0; i++)
+		buf_printf(&text, "counter %s {\n}\n", filter_directions[i]);
 	add_sets(&text, "asked");
 	add_sets(&text, "heard");
 	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
@@ -143,6 +148,31 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 		add_rules(&text, limits, true, "asked");
 	buf_printf(&text, "}\n");
 	return set_table("netdev", device, &text, e);
+}
+
+bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS])
+{
+	bool found = true;
+
+	for (int i = 0; i < FILTER_DIRECTIONS && found; i++)
+		found = tables_add_packets(device, filter_directions[i], &sums[i]);
+	return found;
+}
+
+int filter_cut(const char *device, bool is_cut, struct err *e)
+{
+	char table[IFNAMSIZ + 8];
+	struct buf text = {0};
+
+	(void)snprintf(table, sizeof table, "%s" CUT, device);
+	if (!is_cut) {
+		tables_remove("netdev", table);
+		return 0;
+	}
+	for (int out = 0; out < 2; out++)
+		buf_printf(&text, "chain %s {\ntype filter hook %s device \"%s\" priority -1\npolicy drop\n}\n",
+			   out ? "out" : "in", out ? "egress" : "ingress", device);
+	return set_table("netdev", table, &text, e);
 }
 
 static void add_given(struct buf *text, const char *vm, const struct lan_given *given, size_t n, bool is_v6)

@@ -11,6 +11,15 @@
 int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits,
 		 struct err *e) KEDGE_MUST_CHECK;
 
+#define FILTER_DIRECTIONS 2
+extern const char *const filter_directions[FILTER_DIRECTIONS];
+
+/* [any] Add the packets that the guest's firewall has dropped since its last change. False: it has none. */
+bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS]);
+
+/* [any] While @is_cut, no frame passes @device, whatever filter_guest() allows. */
+int filter_cut(const char *device, bool is_cut, struct err *e);
+
 /* [any] The guest @vm behind @device speaks as none of the addresses that others were @given. */
 int filter_given(const char *device, bool is_tap, const char *vm, const struct lan_given *given, size_t n,
 		 struct err *e) KEDGE_MUST_CHECK;

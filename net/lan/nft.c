@@ -4,8 +4,10 @@
 
 #include <arpa/inet.h>
 #include <dirent.h>
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <netlink/attr.h>
@@ -18,6 +20,7 @@
 #include <unistd.h>
 
 #define OWNER_FLAG "\n\tflags owner"
+#define BODY_FLAGS (NFT_CTX_OUTPUT_NUMERIC_PROTO | NFT_CTX_OUTPUT_STATELESS)
 
 static bool has_option(int fd, int option, int wanted)
 {
@@ -111,11 +114,12 @@ char *nft_table_body(struct nft *nft, const char *family, const char *name)
 	const char *text, *end;
 
 	(void)snprintf(command, sizeof command, "list table %s %s\n", family, name);
-	nft_ctx_output_set_flags(nft->ctx, NFT_CTX_OUTPUT_NUMERIC_PROTO | NFT_CTX_OUTPUT_TERSE);
+	nft_ctx_output_set_flags(nft->ctx, BODY_FLAGS | NFT_CTX_OUTPUT_TERSE);
 	text = nft_execute(nft, command, NULL);
-	nft_ctx_output_set_flags(nft->ctx, NFT_CTX_OUTPUT_NUMERIC_PROTO);
+	nft_ctx_output_set_flags(nft->ctx, BODY_FLAGS);
 	if (text && strstr(text, "\tset ") && !strstr(text, "flags dynamic"))
 		text = nft_execute(nft, command, NULL);
+	nft_ctx_output_set_flags(nft->ctx, NFT_CTX_OUTPUT_NUMERIC_PROTO);
 	if (!text)
 		return NULL;
 	text += strcspn(text, "\n");
@@ -128,23 +132,53 @@ char *nft_table_body(struct nft *nft, const char *family, const char *name)
 	return body;
 }
 
+union reply {
+	struct nlmsghdr head;
+	uint8_t bytes[512];
+};
+
+static struct nl_msg *new_request(int type, uint8_t family)
+{
+	struct nl_msg *request = nlmsg_alloc_simple(NFNL_SUBSYS_NFTABLES << 8 | type, NLM_F_REQUEST);
+	struct nfgenmsg head = {.nfgen_family = family};
+
+	CHECK(request && nlmsg_append(request, &head, sizeof head, NLMSG_ALIGNTO) == 0);
+	return request;
+}
+
+/* Frees @request. Returns that @attribute of the @reply, or NULL. */
+static struct nlattr *ask(const struct nft *nft, struct nl_msg *request, int attribute, union reply *reply)
+{
+	ssize_t n = send(nft->fd, nlmsg_hdr(request), nlmsg_hdr(request)->nlmsg_len, 0);
+
+	nlmsg_free(request);
+	if (n >= 0)
+		n = recv(nft->fd, reply, sizeof *reply, MSG_DONTWAIT);
+	if (n < 0 || !nlmsg_ok(&reply->head, (int)n) || reply->head.nlmsg_type == NLMSG_ERROR)
+		return NULL;
+	return nlmsg_find_attr(&reply->head, sizeof(struct nfgenmsg), attribute);
+}
+
 uint32_t nft_generation(const struct nft *nft)
 {
-	union {
-		struct nlmsghdr head;
-		uint8_t bytes[256];
-	} m = {.bytes = {0}};
-	struct nlattr *id;
-	ssize_t n;
+	union reply reply;
+	struct nlattr *id = ask(nft, new_request(NFT_MSG_GETGEN, NFPROTO_UNSPEC), NFTA_GEN_ID, &reply);
 
-	m.head.nlmsg_len = NLMSG_LENGTH(sizeof(struct nfgenmsg));
-	m.head.nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETGEN;
-	m.head.nlmsg_flags = NLM_F_REQUEST;
-	if (send(nft->fd, &m, m.head.nlmsg_len, 0) < 0)
-		return 0;
-	n = recv(nft->fd, &m, sizeof m, MSG_DONTWAIT);
-	if (!nlmsg_ok(&m.head, (int)n) || m.head.nlmsg_type == NLMSG_ERROR)
-		return 0;
-	id = nlmsg_find_attr(&m.head, sizeof(struct nfgenmsg), NFTA_GEN_ID);
 	return id ? ntohl(nla_get_u32(id)) : 0;
+}
+
+bool nft_add_packets(const struct nft *nft, const char *table, const char *counter, uint64_t *sum)
+{
+	struct nl_msg *request = new_request(NFT_MSG_GETOBJ, NFPROTO_NETDEV);
+	struct nlattr *data, *packets;
+	union reply reply;
+
+	CHECK(nla_put_string(request, NFTA_OBJ_TABLE, table) == 0 &&
+	      nla_put_string(request, NFTA_OBJ_NAME, counter) == 0 &&
+	      nla_put_u32(request, NFTA_OBJ_TYPE, htonl(NFT_OBJECT_COUNTER)) == 0);
+	data = ask(nft, request, NFTA_OBJ_DATA, &reply);
+	packets = data ? nla_find(nla_data(data), nla_len(data), NFTA_COUNTER_PACKETS) : NULL;
+	if (packets)
+		*sum += be64toh(nla_get_u64(packets));
+	return packets != NULL;
 }

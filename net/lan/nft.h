@@ -21,9 +21,13 @@ void nft_use_socket(struct nft *nft, int fd);
 const char *nft_execute(struct nft *nft, const char *commands, struct err *e);
 /* Free the library's copy of the ruleset, which takes 512 KiB per table. The next command reads it again. */
 void nft_drop_cache(struct nft *nft);
-/* The body of a table, without the owner flag and the elements of dynamic sets. free() it. NULL if it is missing. */
+/* The body of a table, without the owner flag, counts and the elements of dynamic sets. free() it. NULL if it is
+ * missing. */
 char *nft_table_body(struct nft *nft, const char *family, const char *name);
 /* A counter that every transaction in this network namespace increments; 0 if unknown. */
 uint32_t nft_generation(const struct nft *nft);
+
+/* Add the packets of a named counter in a netdev table to @sum, without loading the ruleset. False: it is missing. */
+bool nft_add_packets(const struct nft *nft, const char *table, const char *counter, uint64_t *sum);
 
 #endif

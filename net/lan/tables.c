@@ -242,6 +242,22 @@ bool tables_has(const char *family, const char *name)
 	return found;
 }
 
+/* Whichever copy sees a packet first counts and drops it. */
+bool tables_add_packets(const char *name, const char *counter, uint64_t *sum)
+{
+	const struct table *t;
+	bool found = false;
+
+	lock();
+	t = *find("netdev", name);
+	if (t && t->body && strstr(t->body, counter)) {
+		found = nft_add_packets(&all->nft, t->name, counter, sum);
+		found |= nft_add_packets(&all->nft, t->locked_name, counter, sum);
+	}
+	unlock();
+	return found;
+}
+
 int tables_run(const char *commands, char **ret_output, struct err *e)
 {
 	const char *output = NULL;

@@ -30,4 +30,7 @@ int tables_reconcile(struct err *e) KEDGE_MUST_CHECK;
 /* [worker] Keep the holder process running while there are tables, and stop it when there are none. */
 int tables_hold(struct err *e) KEDGE_MUST_CHECK;
 
+/* Add the packets of the named @counter in a netdev table to @sum. False: there is no such counter. */
+bool tables_add_packets(const char *name, const char *counter, uint64_t *sum);
+
 #endif

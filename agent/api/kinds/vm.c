@@ -47,6 +47,8 @@ static void judge_guest(struct api *api, const struct store_vm *vm, struct readi
 
 	if (vm->end_gen >= vm->gen) {
 		readiness_wait(r, NEEDS_NOTHING, "restarting");
+	} else if (store_is_isolated(api->store, vm->spec.name)) {
+		readiness_wait(r, NEEDS_RESUME, "isolated (kedge vm reconnect)");
 	} else if (n > 0) {
 		readiness_wait(r, NEEDS_NOTHING, "waiting for its guest to release the removed disk %s",
 			       detaching->name);

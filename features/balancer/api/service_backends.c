@@ -56,7 +56,8 @@ static void describe(const struct selection *s, const struct store_vm *vm, const
 	char addresses[REASON_BYTES_MAX] = "";
 
 	text_fit(ret->vm, sizeof ret->vm, vm->spec.name);
-	ret->is_withheld = (member.number && member.phase != SET_PROVEN) || (vm->owner && vm->end_gen >= vm->gen);
+	ret->is_withheld = (member.number && member.phase != SET_PROVEN) || (vm->owner && vm->end_gen >= vm->gen) ||
+			   store_is_isolated(s->api->store, vm->spec.name);
 	for (size_t i = 0; vm->owner && i < unpack_count(nics) && !addresses[0]; i++)
 		if (has_text(unpack_at(nics, i), "network", s->network) &&
 		    !unpack_str(unpack_key(unpack_at(nics, i), "address"), addresses, sizeof addresses))

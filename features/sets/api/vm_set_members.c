@@ -44,6 +44,10 @@ static enum set_condition judge_guest(struct api *api, struct member_vm *m)
 	const struct msgpack_object *report = controller_report(api, m->vm->owner, "vm", m->vm->spec.name);
 	uint64_t gen = 0, result = HEALTH_SKIPPED;
 
+	if (store_is_isolated(api->store, m->vm->spec.name)) {
+		text_fit(m->reason, sizeof m->reason, "isolated");
+		return SET_EXCUSED;
+	}
 	if (unpack_u64(unpack_at(report, 0), &gen) && gen == m->vm->gen)
 		(void)unpack_u64(unpack_at(report, 1), &result);
 	if (result == HEALTH_PASSED)

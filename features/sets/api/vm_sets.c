@@ -240,10 +240,8 @@ static bool may_remove(struct visit *v, const struct set_step *step, bool may_re
 {
 	const struct store_vm *vm = v->members[step->member].vm;
 
-	if (!store_is_protected(v->api->store, "vm", vm->spec.name))
-		return !step->precedes_replacement || (may_retry && is_replaceable(v, vm));
-	(void)err_set(&v->timers->refusal, PROTO_E_CONFLICT, PROTECTED_OBJECT, "vm", vm->spec.name);
-	return false;
+	return store_check_unprotected(v->api->store, "vm", vm->spec.name, &v->timers->refusal) == 0 &&
+	       (!step->precedes_replacement || (may_retry && is_replaceable(v, vm)));
 }
 
 /* False: the step was refused. */

@@ -128,8 +128,8 @@ static int check_delete(struct api *api, const struct resource_key *key, struct 
 	char members[GROUP_VMS_MAX][NAME_BYTES_MAX];
 
 	for (size_t i = 0, n = list_members(api, key->name, members); i < n; i++)
-		if (store_is_protected(api->store, "vm", members[i]))
-			return err_set(e, PROTO_E_CONFLICT, PROTECTED_OBJECT, "vm", members[i]);
+		if (store_check_unprotected(api->store, "vm", members[i], e) < 0)
+			return PROTO_E_CONFLICT;
 	return 0;
 }
 

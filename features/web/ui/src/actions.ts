@@ -53,6 +53,11 @@ const WORDINGS: Record<string, Wording> = {
     label: 'Force off', isDestructive: true, applies: (vm: Vm) => vm.state !== 'stopped',
     text: 'This is like cutting the power: data that the guest has not written to disk is lost.',
   },
+  'vm.isolate': {
+    isDestructive: true, applies: (vm: Vm) => !vm.isolated && !vm.deleting,
+    text: 'All its network traffic is cut until you reconnect it, and a snapshot is taken. The guest keeps running, with its consoles and passthrough devices.',
+  },
+  'vm.reconnect': { applies: (vm: Vm) => !!vm.isolated, text: 'The isolation ends, and the guest can use its networks again.' },
   'volume.verify': { text: 'A scrub compares all replicas in the background.' },
   'volume.export': { applies: (v: Volume) => !v.vm, text: 'A node serves the volume over NBD, without a VM.' },
   'volume.unexport': { applies: (v: Volume) => v.exported, text: 'Clients of the export are disconnected.' },

@@ -124,9 +124,12 @@ export function failovers(vm?: string): Query<Failover[]> {
     async () => (await rpc<{ failovers: Failover[] }>('failover.list', { vm })).failovers);
 }
 
+export function top(): Top | undefined {
+  return query('metrics.top', 5000, () => rpc<Top>('metrics.top')).data;
+}
+
 export function cpuUsage(of: 'vms' | 'nodes'): Map<string, number | null> {
-  const top = query('metrics.top', 5000, () => rpc<Top>('metrics.top'));
-  return new Map(top.data?.[of].map(row => [row.name, row.cpu]));
+  return new Map(top()?.[of].map(row => [row.name, row.cpu]));
 }
 
 /** The objects that a reference to `kind` can name. */

@@ -24,7 +24,7 @@ export interface Migration {
 
 export interface Vm {
   name: string; project?: string; uuid: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
-  deleting: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
+  deleting: boolean; isolated?: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
   firmware?: string | null; 'secure-boot'?: boolean | null; tpm?: boolean | null; devices?: string | null;
@@ -84,7 +84,7 @@ export interface Failover { vm: string; from: string | null; to: string; time: s
 export interface Series { name: string; unit: string; values: (number | null)[] }
 export interface History { start: number; step_sec: number; series: Series[] }
 export interface Top {
-  vms: { name: string; cpu: number | null }[];
+  vms: { name: string; cpu: number | null; dropped_inbound?: number; dropped_outbound?: number }[];
   nodes: { name: string; cpu: number | null }[];
 }
 

@@ -4,12 +4,13 @@ import { amend, replaced, Subject } from '../amend';
 import { itemsOf } from '../document';
 import { Child, h } from '../dom';
 import { capitalize, count } from '../format';
+import { top } from '../query';
 import { table } from '../table';
 import { Doc } from '../types';
 import { card, note, soft } from '../widgets';
 import { addButton, rowButtons } from './controls';
 
-interface Direction { key: 'from' | 'to'; name: string; peer: string }
+interface Direction { key: 'from' | 'to'; name: 'inbound' | 'outbound'; peer: string }
 
 const DIRECTIONS: Direction[] = [{ key: 'from', name: 'inbound', peer: 'Source' }, { key: 'to', name: 'outbound', peer: 'Destination' }];
 
@@ -56,8 +57,9 @@ function removeRule(subject: Subject, direction: Direction, rule: Doc): void {
 function directionCard(subject: Subject, direction: Direction): Child {
   const { key, name, peer } = direction, rules = rulesOf(subject.spec, direction);
   const label = (rule: Doc): string => `${name} rule ${rules.indexOf(rule) + 1}`;
+  const dropped = top()?.vms.find(vm => vm.name === subject.name)?.[`dropped_${name}`];
   return card(capitalize(name), addButton(`${name} rule`, () => editRule(subject, direction)),
-    rules.length > 0 && h('p.lead', {}, 'Only these connections are allowed.'),
+    rules.length > 0 && h('p.lead', {}, 'Only these connections are allowed.', dropped !== undefined && ` ${count(dropped, 'packet')} dropped.`),
     table({
       id: name, rows: rules, key: label, empty: `All ${name} connections are allowed.`,
       columns: [

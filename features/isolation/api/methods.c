@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods that begin, show, confirm and end an isolation. */
+#include "features/isolation/api/isolation.h"
+
+#include "store/owners.h"
+
+#include <stdio.h>
+#include <time.h>
+
+static const struct store_vm *find_vm(struct api *api, const struct msgpack_object *params, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	const struct store_vm *vm =
+		unpack_str(unpack_key(params, "name"), name, sizeof name) ? node_find_vm(api->node, name) : NULL;
+
+	if (vm && !vm->is_export)
+		return vm;
+	(void)err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", name);
+	return NULL;
+}
+
+static bool is_admin(struct api *api)
+{
+	return authorize(api->caller, VERB_ADMINISTER, "node", NULL);
+}
+
+static void name_snapshot(struct isolation *i)
+{
+	time_t seconds = (time_t)(i->since / USEC_PER_SEC);
+
+	(void)strftime(i->snapshot, sizeof i->snapshot, "isolated-%Y%m%d-%H%M%S", gmtime_r(&seconds, &(struct tm){0}));
+}
+
+/* A repetition changes nothing, except that an admin takes the isolation over. */
+static int isolate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct store_vm *vm = find_vm(api, params, e);
+	struct command_resource_put put = {.project = PROJECT_DEFAULT};
+	bool no_snapshot = false;
+	struct buf status = {0};
+	struct isolation i;
+	size_t n_disks;
+
+	if (!vm)
+		return e->code;
+	i = isolation_load(api, vm->spec.name);
+	if (i.since && (i.needs_admin || !is_admin(api)))
+		return 0;
+	(void)unpack_bool(unpack_key(params, "no_snapshot"), &no_snapshot);
+	(void)node_disks(api->node, vm, &n_disks);
+	i.since = i.since ? i.since : clock_cluster();
+	i.needs_admin = is_admin(api);
+	text_fit(i.by, sizeof i.by, api->caller->name);
+	if (n_disks > 0 && !no_snapshot)
+		name_snapshot(&i);
+	put.key = resource_key(ISOLATION_KIND, vm->spec.name);
+	store_status_pack(&isolation_type, &i, &status);
+	change_add(c, &command_resource_put_type, &put);
+	change_add(c, &command_resource_own_type,
+		   &(struct command_resource_own){put.key, .status = {status.data, status.len}});
+	change_require_level(c, FEATURE_ISOLATION);
+	buf_free(&status);
+	return 0;
+}
+
+static int reconnect(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct store_vm *vm = find_vm(api, params, e);
+	struct isolation i;
+
+	if (!vm)
+		return e->code;
+	i = isolation_load(api, vm->spec.name);
+	if (i.needs_admin && !is_admin(api))
+		return err_set(e, PROTO_E_DENIED, "an admin has isolated VM '%s', so only an admin can reconnect it",
+			       vm->spec.name);
+	if (i.since)
+		change_add(c, &command_resource_delete_type,
+			   &(struct command_resource_delete){resource_key(ISOLATION_KIND, vm->spec.name)});
+	return 0;
+}
+
+static int show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	const struct store_vm *vm = find_vm(api, params, e);
+	struct vm_spec spec;
+	struct isolation i;
+	char since[32];
+
+	if (!vm)
+		return e->code;
+	i = isolation_load(api, vm->spec.name);
+	clock_format(i.since, since, sizeof since);
+	spec_of_vm(api->store, vm->spec.name, &spec);
+	pack_map(out);
+	pack_kv_str(out, "name", vm->spec.name);
+	pack_kv_bool(out, "isolated", i.since);
+	pack_kv_bool(out, "in_effect", isolation_is_in_effect(api, vm->spec.name));
+	pack_kv_str(out, "since", i.since ? since : NULL);
+	pack_kv_str(out, "by", i.since ? i.by : NULL);
+	pack_kv_str(out, "snapshot", i.snapshot[0] ? i.snapshot : NULL);
+	pack_kv_str(out, "job", i.job[0] ? i.job : NULL);
+	pack_kv_bool(out, "has_passthrough", spec.n_passthrough > 0);
+	pack_end(out);
+	return 0;
+}
+
+/* `since` tells a later isolation of the same guest apart. */
+static int confirm(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	const struct store_vm *vm = find_vm(api, params, e);
+	struct resource_key key;
+	struct isolation i;
+	uint64_t since;
+
+	if (!vm)
+		return e->code;
+	key = resource_key(ISOLATION_KIND, vm->spec.name);
+	i = isolation_load(api, key.name);
+	if (i.since && unpack_u64(unpack_key(params, "since"), &since) && since == i.since &&
+	    unpack_u64(unpack_key(params, "gen"), &i.confirmed) && i.confirmed == vm->gen)
+		controller_add_status(api, c, &key, &isolation_type, &i);
+	return 0;
+}
+
+static const struct param params_isolate[] = {
+	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_ISOLATION},
+	{"no_snapshot", PARAM_BOOLEAN, .help = "do not take a snapshot"},
+	{0},
+};
+
+#define NAMED .is_strict = true, .scope = SCOPE_NAMED
+const struct method isolation_methods[] = {
+	{"vm.isolate", METHOD_DERIVED, VERB_OPERATE, "vm", params_isolate, NAMED, .change = isolate},
+	{"vm.reconnect", METHOD_DERIVED, VERB_OPERATE, "vm", params_name, NAMED, .change = reconnect},
+	{"vm.isolation", METHOD_READ, VERB_READ, "vm", params_name, NAMED, .read = show},
+	{"isolation.confirm", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = confirm},
+	{0},
+};

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge vm isolate` and `kedge vm reconnect`. */
+#include "cli/feature.h"
+#include "cli/job.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#define POLL_EVERY (100 * USEC_PER_MS)
+#define WAIT_FOR   (60 * USEC_PER_SEC)
+
+static int fetch(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	rpc_free(answer);
+	return ask_call(args, ASK_READ, "vm.isolation", PARAMS({"name", args->words[0]}), answer, e);
+}
+
+/* NULL: nothing. */
+static const char *awaited(const struct msgpack_object *state)
+{
+	if (!flag_of(state, "in_effect"))
+		return "its node has not confirmed the isolation; kedge vm kill stops the guest";
+	if (unpack_is_str(unpack_key(state, "snapshot")) && !unpack_is_str(unpack_key(state, "job")))
+		return "isolated, but its snapshot waits for other jobs (kedge job ls)";
+	return NULL;
+}
+
+static int await_isolation(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	char job[NAME_BYTES_MAX], node[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX];
+	const char *vm = args->words[0];
+	usec_t end = wait_end(args, WAIT_FOR);
+	int rc;
+
+	while ((rc = fetch(args, answer, e)) == 0 && awaited(answer->result)) {
+		if (clock_boottime() >= end)
+			return err_set(e, PROTO_E_NOT_YET, "vm %s: %s", vm, awaited(answer->result));
+		(void)usleep(POLL_EVERY);
+	}
+	if (rc < 0)
+		return rc;
+	if (!args->json)
+		(void)printf("vm %s: isolated\n", vm);
+	(void)fflush(stdout);
+	if (flag_of(answer->result, "has_passthrough"))
+		print_warning("vm %s: its passthrough devices stay connected", vm);
+	if (!text_of(answer->result, "job", job, sizeof job)[0])
+		return 0;
+	rc = job_wait(args, job, node, e);
+	if (rc == 0 && !args->json)
+		(void)printf("vm %s: snapshot %s taken\n", vm,
+			     text_of(answer->result, "snapshot", snapshot, sizeof snapshot));
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND) /* the job of an old isolation has expired */
+		return err_wrap(e, rc, "vm %s is isolated, but has no snapshot", vm);
+	return 0;
+}
+
+static int isolate(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	pack_kv_bool(&p, "no_snapshot", option_flag(args, "--no-snapshot"));
+	rc = ask_change(args, "vm.isolate", &p, &answer, e);
+	if (rc == 0)
+		rc = args->no_wait ? fetch(args, &answer, e) : await_isolation(args, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0 && args->no_wait)
+		(void)printf("vm %s: isolation requested\n", args->words[0]);
+	rpc_free(&answer);
+	return rc;
+}
+
+static int reconnect(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, "vm.reconnect", PARAMS({"name", args->words[0]}), &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("vm %s: reconnected\n", args->words[0]);
+	rpc_free(&answer);
+	return rc;
+}
+
+static const struct command isolation_commands[] = {
+	{"vm isolate", "NAME...|--label LABEL [--no-snapshot] [--no-wait]",
+	 "cut a VM's network traffic and take a snapshot",
+	 "Open connections are cut too. The guest keeps running, with its consoles and guest agent.\n"
+	 "Only kedge vm reconnect ends the isolation.",
+	 "--label --no-snapshot --no-wait", 1 | FOR_EACH | ASKS_FIRST, isolate},
+	{"vm reconnect", "NAME...|--label LABEL", "end the isolation of a VM", "", "--label", 1 | FOR_EACH, reconnect},
+	{0},
+};
+
+static const struct cli_group groups[] = {{isolation_commands, .before = "vm move"}, {0}};
+static const struct cli_option options[] = {{.name = "--no-snapshot"}, {0}};
+
+const struct cli_feature isolation_cli[] = {{.groups = groups, .options = options}};
