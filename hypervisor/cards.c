@@ -50,7 +50,10 @@ bool cards_make(const struct hypervisor *h, const struct hypervisor_vm *vm, stru
 static int guard_device(const struct hypervisor *h, const struct hypervisor_vm *vm, const struct hypervisor_card *card,
 			struct err *e)
 {
-	struct lan_limits limits = {.n = vm->cards.n_rules, .bandwidth = vm->cards.bandwidth, .options = card->options};
+	struct lan_limits limits = {.n = vm->cards.n_rules,
+				    .bandwidth = vm->cards.bandwidth,
+				    .filters_ping = vm->cards.filters_ping,
+				    .options = card->options};
 	char device[IFNAMSIZ];
 
 	memcpy(limits.address, card->address, sizeof limits.address);

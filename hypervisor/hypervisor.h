@@ -71,6 +71,7 @@ struct hypervisor_cards {
 	size_t n_rules;
 	struct lan_rule rules[LAN_RULES_MAX];
 	uint64_t bandwidth; /* as in struct lan_limits */
+	bool filters_ping;
 };
 
 enum hypervisor_boot { HYPERVISOR_BOOT_DISK, HYPERVISOR_BOOT_CDROM, HYPERVISOR_BOOT_NETWORK };

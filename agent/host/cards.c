@@ -338,6 +338,7 @@ static uint64_t digest_of(const struct hypervisor_cards *cards)
 	uint64_t digest = fnv64(FNV64_START, cards->v, cards->n * sizeof *cards->v);
 
 	digest = fnv64(digest, cards->rules, cards->n_rules * sizeof *cards->rules);
+	digest = fnv64(digest, &cards->filters_ping, sizeof cards->filters_ping);
 	return fnv64(digest, &cards->bandwidth, sizeof cards->bandwidth);
 }
 

@@ -48,8 +48,9 @@ static void add_rules(struct buf *text, const struct lan_limits *limits, bool in
 {
 	const char *end = in ? "saddr" : "daddr";
 
+	buf_printf(text, limits->filters_ping ? "icmp type != echo-request accept\nicmpv6 type != echo-request accept\n"
+					      : "meta l4proto { 1, 58 } accept\n");
 	buf_printf(text, "ether type != { ip, ip6 } accept\n"
-			 "meta l4proto { 1, 58 } accept\n"
 			 "udp sport { 67, 68, 546, 547 } udp dport { 67, 68, 546, 547 } accept\n"
 			 "ip frag-off & 0x1fff != 0 accept\n"
 			 "tcp flags & (syn | ack) != syn accept\n");

@@ -80,6 +80,7 @@ struct lan_limits {
 	size_t n;
 	struct lan_rule rules[LAN_RULES_MAX]; /* where none is for a direction, all passes */
 	uint64_t bandwidth;                   /* bytes per second in each direction; 0: any */
+	bool filters_ping;
 	struct lan_options options;
 };
 

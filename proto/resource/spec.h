@@ -149,7 +149,7 @@ struct vm_spec {
 	uint32_t vcpus, sockets;
 	char cpu[16], bios_uuid[40];
 	uint64_t memory;
-	bool run, protect;
+	bool run, protect, filter_ping;
 	uint32_t hardware; /* version */
 	char devices[12], firmware[8], clock[8], on_shutdown[8];
 	bool secure_boot, tpm, hyperv, rng, find_loader;

@@ -228,8 +228,10 @@ static const struct field vm_fields[] = {
 	 .example = "[lan]"},
 	{"firewall",
 	 "firewall allow rules. With any from rule, other inbound connections are blocked; with any to rule, other "
-	 "outbound ones. Replies, ping, ARP and DHCP always pass",
+	 "outbound ones. Replies, ARP, DHCP and by default ping pass",
 	 LIST(firewall, rule_kind), .max_10 = 16, .in_specs = true, .example = "[{from: any, ports: [443]}]"},
+	{"filter-ping", "the firewall also blocks ping, unless a rule without ports allows it", BOOL(filter_ping),
+	 .preset = "false", .in_specs = true, .level = FEATURE_ISOLATION},
 	{"passthrough",
 	 "USB, PCI and serial devices from kedge device ls; the VM runs only where all of them are. Stop it to change "
 	 "them",

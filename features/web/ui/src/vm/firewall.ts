@@ -76,6 +76,6 @@ function directionCard(subject: Subject, direction: Direction): Child {
 export function firewallTab(subject: Subject): Child {
   return [
     h('div.columns.even', {}, DIRECTIONS.map(direction => directionCard(subject, direction))),
-    h('p.soft', {}, 'The rules apply to all NICs, and take effect immediately. Replies, ping, ARP and DHCP always pass.'),
+    h('p.soft', {}, `The rules apply to all NICs, and take effect immediately. Replies, ${subject.spec['filter-ping'] ? '' : 'ping, '}ARP and DHCP always pass.`),
   ];
 }

@@ -66,6 +66,10 @@ class Traffic(Sets, Shop):
         address = self.until(lambda: self.answers("till"), "it has an address")
         boot = self.until(lambda: traffic.attempt(self.pc, address), "it serves")
         self.check_drops(address)
+        self.assertTrue(self.pings(self.pc, address))
+        self.apply({**vm, "filter-ping": True, "firewall": [{"from": "any", "ports": [80]}, {"to": PC}]})
+        self.until(lambda: not self.pings(self.pc, address), "ping is filtered")
+        self.until(lambda: "passed" in self.inside(f"ping -c1 -W1 {PC} && echo passed"), "a rule allows its own ping")
         self.check_open_connection(address)
         self.apply({**vm, "firewall": []})
         self.kedge("vm", "move", "till")
@@ -132,7 +136,7 @@ class State(Sets):
         done = self.c.command(1, "vm", "reconnect", "d", "e", "--context", context, check=False)
         self.assertIn("only an admin", done.stderr)
         self.assertEqual([self.is_isolated(name) for name in ("d", "e")], [False, True])
-        self.assertIn("reconnected by otto", self.events("d"))
+        self.assertIn("reconnected by otto", self.events("d")[-1])
 
 
 if __name__ == "__main__":
