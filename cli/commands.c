@@ -242,8 +242,9 @@ const struct command core_commands[] = {
 	 "", 1, command_vm_console},
 	{"import",
 	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
-	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes]",
-	 "create VMs from an OVA, OVF or VMX file, or from ESXi",
+	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes] "
+	 "[--parameters FILE] [--image NAME] [--address IP]",
+	 "create VMs from an OVA, OVF or VMX file, ESXi or an Azure template",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
 	 "Shows what it will create and what it leaves out, and prompts. The VMs are stopped. --network\n"
@@ -252,8 +253,13 @@ const struct command core_commands[] = {
 	 "For ESXi or vCenter, the VM must be off. The password is read from the terminal or from standard\n"
 	 "input, and --fingerprint accepts a self-signed certificate. The volumes are encrypted if Kedge\n"
 	 "exported the OVA from encrypted ones; --encrypt and --decrypt override that. --to only converts: it\n"
-	 "writes vms.yaml and a qcow2 image of each disk into a directory.",
-	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes", 1, command_import},
+	 "writes vms.yaml and a qcow2 image of each disk into a directory.\n"
+	 "  kedge import azuredeploy.json --parameters azuredeploy.parameters.json\n"
+	 "An Azure template is only converted: the documents are printed, or written with --to. --image\n"
+	 "replaces the images of the OS disks. Load balancers get consecutive addresses from --address.",
+	 "--parameters --image --address "
+	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes",
+	 1, command_import},
 	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",
 	 "  kedge export web --to web.ova\n"

@@ -3,6 +3,7 @@
 #include "cli/convert.h"
 
 #include "base/helper.h"
+#include "cli/feature.h"
 
 #include <errno.h>
 #include <string.h>
@@ -21,6 +22,14 @@ static int run_helper(const struct args *args, struct err *e)
 
 int command_import(const struct args *args, struct err *e)
 {
+	const char *extension = strrchr(args->words[0], '.');
+
+	if (extension && !strstr(args->words[0], "://") &&
+	    (strcasecmp(extension, ".json") == 0 || strcasecmp(extension, ".jsonc") == 0))
+		return cli_import_template(args, e);
+	if (option_value(args, "--parameters") || args->image || args->address)
+		return err_set(e, PROTO_E_INVALID,
+			       "--parameters, --image and --address need an Azure template, FILE.json");
 	return run_helper(args, e);
 }
 

@@ -25,6 +25,14 @@ int cli_forecast(const struct args *args, struct err *e)
 	return unsupported("--forecast", e);
 }
 
+int cli_import_template(const struct args *args, struct err *e)
+{
+	for (const struct cli_feature *const *f = registered_cli; *f; f++)
+		if ((*f)->import_template)
+			return (*f)->import_template(args, e);
+	return unsupported("templates", e);
+}
+
 int cli_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e)
 {
 	for (const struct cli_feature *const *f = registered_cli; *f; f++)

@@ -45,6 +45,7 @@ struct cli_feature {
 	/* Optional parts of the core's commands. Each has one provider. Errors are PROTO_E_*. */
 	int (*select_site)(const struct command *c, const struct args *args, struct err *e); /* --site */
 	int (*forecast)(const struct args *args, struct err *e);                             /* capacity --forecast */
+	int (*import_template)(const struct args *args, struct err *e);                      /* import FILE.json */
 	/* No node could be reached. Returns the error to report. @was_refused: a TLS handshake failed. */
 	int (*explain_failure)(const struct rpc_target *target, bool was_refused, struct err *e);
 	/* Pack the documents of a directory as an array. Returns their number. */
@@ -60,6 +61,7 @@ extern const struct cli_feature *const registered_cli[];
 /* These call the hook of the same name. Without a provider, those with a result fail. */
 int cli_select_site(const struct command *c, const struct args *args, struct err *e);
 int cli_forecast(const struct args *args, struct err *e);
+int cli_import_template(const struct args *args, struct err *e);
 int cli_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e);
 int cli_read_directory(const char *path, struct buf *ret, struct err *e);
 int cli_prepare_join(const char *dir, const char *recovery_public_key, struct err *e);

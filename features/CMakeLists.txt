@@ -18,6 +18,7 @@ set(KEDGE_FEATURES
   updates
   fleet
   gitops
+  azure
   web
 )
 

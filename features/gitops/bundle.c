@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Turns a directory of resource files into the documents of one apply. It reads files only through the tree. */
 #include "features/gitops/gitops.h"
+#include "base/utf16.h"
 #include "features/backup/kinds/backup_target.h"
 #include "features/sets/kinds/vm_set.h"
 
 #include <errno.h>
 #include <fnmatch.h>
-#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define BOM "\xef\xbb\xbf"
 
 struct bundle {
 	const struct gitops_tree *tree;
@@ -57,24 +55,6 @@ static bool starts_with(const struct buf *text, const char *prefix)
 	return text->data && text->len >= strlen(prefix) && memcmp(text->data, prefix, strlen(prefix)) == 0;
 }
 
-/* Windows PowerShell writes UTF-16. An invalid text stays as it is. */
-static void convert_utf16(struct buf *text)
-{
-	size_t left = text->len, room = 2 * text->len;
-	struct buf converted = {0};
-	char *from = (char *)text->data, *to = (char *)buf_reserve(&converted, room);
-	iconv_t converter = iconv_open("UTF-8", "UTF-16");
-
-	if ((intptr_t)converter != -1) {
-		if (iconv(converter, &from, &left, &to, &room) == 0) {
-			text->len = 0;
-			buf_append(text, converted.data, (size_t)(to - (char *)converted.data));
-		}
-		(void)iconv_close(converter);
-	}
-	buf_free(&converted);
-}
-
 /* cloud-init ignores a file with a byte-order mark, and cannot run a script with CRLF. */
 static int read_text(const struct gitops_tree *tree, const char *path, struct buf *ret, struct err *e)
 {
@@ -83,11 +63,10 @@ static int read_text(const struct gitops_tree *tree, const char *path, struct bu
 
 	if (normalize(path, normal, e) < 0 || tree->read(tree->ctx, normal, ret, e) < 0)
 		return -EINVAL;
-	if (starts_with(ret, "\xff\xfe") || starts_with(ret, "\xfe\xff"))
-		convert_utf16(ret);
+	utf16_normalize(ret);
 	if (ret->len > 0 && memchr(ret->data, 0, ret->len))
 		return err_set(e, -EINVAL, "%.200s is not a text file: save it as UTF-8", normal);
-	for (size_t i = starts_with(ret, BOM) ? strlen(BOM) : 0; i < ret->len; i++)
+	for (size_t i = 0; i < ret->len; i++)
 		if (ret->data[i] != '\r' || i + 1 == ret->len || ret->data[i + 1] != '\n')
 			ret->data[n++] = ret->data[i];
 	ret->len = n;

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The template functions that depend on the deployment. */
+#include "features/azure/arm/scope.h"
+
+#include <string.h>
+
+static json_t *string_of(struct arm *a, const char *text)
+{
+	return arm_string(a, text, strlen(text));
+}
+
+static json_t *find_parameter(const struct arm_scope *s, const char *name)
+{
+	json_t *declared = arm_member(arm_at(s->template, "parameters"), name), *given = arm_member(s->given, name);
+
+	if (arm_at(given, "value"))
+		return arm_at(given, "value");
+	if (arm_at(given, "reference"))
+		return arm_unknown(s->a, "the parameter %.60s is in a key vault: give its value in --parameters", name);
+	if (arm_member(declared, "defaultValue"))
+		return arm_evaluate(s, arm_member(declared, "defaultValue"));
+	if (json_is_true(arm_at(declared, "nullable")))
+		return json_null();
+	return arm_unknown(s->a, "the parameter %.60s has no value: give it in --parameters", name);
+}
+
+static json_t *find_variable(const struct arm_scope *s, const char *name)
+{
+	json_t *all = arm_at(s->template, "variables"), *loops = arm_at(all, "copy");
+
+	if (arm_member(all, name))
+		return arm_evaluate(s, arm_member(all, name));
+	for (size_t i = 0; i < json_array_size(loops) && arm_spend(s->a, ARM_VALUE_BYTES); i++)
+		if (arm_is(arm_at(json_array_get(loops, i), "name"), name))
+			return arm_copies(s, json_array_get(loops, i));
+	return arm_unknown(s->a, "the variable %.60s is not defined", name);
+}
+
+static json_t *named_value(const struct arm_call *c)
+{
+	const char *name = arm_text(c->v[0]), *key = arm_format(c->a, "%c%s", c->variant, name);
+	struct arm_scope s = *c->scope;
+
+	s.loop = NULL;
+	if (!json_object_get(s.known, key)) {
+		(void)arm_spend(c->a,
+				json_object_size(arm_at(s.template, c->variant == 'p' ? "parameters" : "variables")));
+		arm_put(s.known, key, arm_unknown(c->a, "%.60s depends on itself", name));
+		arm_put(s.known, key, c->variant == 'p' ? find_parameter(&s, name) : find_variable(&s, name));
+	}
+	return json_object_get(s.known, key);
+}
+
+static json_t *copy_index(const struct arm_call *c)
+{
+	bool is_named = json_is_string(c->v[0]);
+	const struct arm_loop *loop = c->scope->loop;
+	json_int_t index;
+
+	while (loop && !(is_named ? arm_is(c->v[0], loop->name) : loop->is_of_resource))
+		loop = loop->outer;
+	if (!loop || __builtin_add_overflow(loop->index, json_integer_value(c->v[is_named]), &index))
+		return NULL;
+	return arm_keep(c->a, json_integer(index));
+}
+
+static void take_segment(const char **path, struct buf *id)
+{
+	size_t n = strcspn(*path, "/");
+
+	if (n > 0)
+		buf_printf(id, "/%.*s", (int)n, *path);
+	*path += n + strspn(*path + n, "/");
+}
+
+const char *arm_id(const struct arm_scope *s, const char *type, const char *name)
+{
+	struct buf id = {0};
+	const char *text;
+
+	buf_printf(&id, "/subscriptions/%s/resourceGroups/%s/providers", s->subscription, s->group);
+	type += strspn(type, "/");
+	take_segment(&type, &id);
+	while (*type || *name) {
+		take_segment(&type, &id);
+		take_segment(&name, &id);
+	}
+	text = arm_text(arm_string(s->a, (const char *)id.data, id.len));
+	buf_free(&id);
+	return text;
+}
+
+static json_t *resource_id(const struct arm_call *c)
+{
+	struct arm_scope s = *c->scope;
+	const char *name = "";
+	size_t type = 0;
+
+	while (type < c->n && !strchr(arm_text(c->v[type]), '/'))
+		type++;
+	if (type > 2 || type == c->n)
+		return NULL;
+	if (type > 0)
+		s.group = arm_text(c->v[type - 1]);
+	if (type > 1)
+		s.subscription = arm_text(c->v[0]);
+	for (size_t i = type + 1; i < c->n; i++)
+		name = arm_format(c->a, "%s%s/", name, arm_text(c->v[i]));
+	return string_of(c->a, arm_id(&s, arm_text(c->v[type]), name));
+}
+
+const char *arm_alias(const struct arm_scope *s, const char *name)
+{
+	return arm_lower(s->a, arm_format(s->a, "%s %s", s->deployment, name));
+}
+
+/* It sees what the template declares, as of the previous pass. */
+static json_t *reference(const struct arm_call *c)
+{
+	const char *name = arm_text(c->v[0]);
+	json_t *found =
+		json_object_get(c->a->earlier, name[0] == '/' ? arm_lower(c->a, name) : arm_alias(c->scope, name));
+
+	c->a->has_references = true;
+	if (!found)
+		return arm_unknown(c->a, "reference() to %.100s is known only in Azure", basename(name));
+	return arm_is(c->v[2], "full") ? found : arm_at(found, "properties");
+}
+
+static json_t *surroundings(const struct arm_call *c)
+{
+	const struct arm_scope *s = c->scope;
+	json_t *value;
+
+	if (c->variant == 'd')
+		value = json_pack("{ss s{s{ss}}}", "name", s->deployment, "properties", "templateLink", "uri", s->uri);
+	else if (c->variant == 's')
+		value = json_pack("{ss ss+}", "subscriptionId", s->subscription, "id", "/subscriptions/",
+				  s->subscription);
+	else
+		value = json_pack("{ss ss ss+++}", "name", s->group, "location", "local", "id", "/subscriptions/",
+				  s->subscription, "/resourceGroups/", s->group);
+	return value ? arm_keep(c->a, value) : NULL;
+}
+
+const char *arm_uri(struct arm *a, const char *base, const char *relative)
+{
+	return arm_format(a, "%.*s%s", (int)(basename(base) - base), base, relative + (relative[0] == '/'));
+}
+
+static json_t *uri(const struct arm_call *c)
+{
+	return string_of(c->a, arm_uri(c->a, arm_text(c->v[0]), arm_text(c->v[1])));
+}
+
+const struct arm_function arm_scope_functions[] = {
+	{"parameters", "s", named_value, 'p'},
+	{"variables", "s", named_value, 'v'},
+	{"copyIndex", "|vi", copy_index, 0},
+	{"resourceId", "s*", resource_id, 0},
+	{"reference", "s|?s", reference, 0},
+	{"deployment", "", surroundings, 'd'},
+	{"subscription", "", surroundings, 's'},
+	{"resourceGroup", "", surroundings, 'g'},
+	{"uri", "ss", uri, 0},
+	{0},
+};

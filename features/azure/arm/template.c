@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Expands a template and its nested ones into a flat table of resources. reference() may name a resource that comes
+ * later, so the expansion is repeated until its result is stable. */
+#include "features/azure/arm/scope.h"
+
+#include <string.h>
+
+#define DEPLOYMENT    "Microsoft.Resources/deployments"
+#define PASSES_MAX    8
+#define NESTING_DEPTH 10 /* what a nested template counts towards ARM_DEPTH_MAX */
+
+/* These can be defined within their parent, or as resources of their own. */
+static const char *const inline_children[] = {
+	"subnets", "securityRules", "backendAddressPools", "frontendIPConfigurations", "loadBalancingRules", "probes"};
+
+/* Where resources are created, which differs from the scope of their expressions in some nested templates. */
+struct place {
+	const struct arm_scope *target;
+	json_t *parent;
+	const char *symbol;
+};
+
+static void put_text(struct arm *a, json_t *object, const char *key, const char *text)
+{
+	arm_put(object, key, arm_string(a, text, strlen(text)));
+}
+
+static void skip(struct arm *a, const char *type, const char *what, const json_t *value)
+{
+	const char *why = arm_why(value) ? arm_why(value) : "it is invalid";
+
+	if (!type[0] || strcasecmp(type, DEPLOYMENT) == 0 || a->is_needed(type))
+		arm_fail(a, "the %s of %s: %s", what, type[0] ? type : "a resource", why);
+	else
+		arm_note(a, "%s", type);
+}
+
+/* Further definitions of a resource are listed in `others` of the first. */
+static void enter(struct arm *a, json_t *resource)
+{
+	const char *key = arm_lower(a, arm_text(arm_at(resource, "id")));
+	json_t *first = json_object_get(a->resources, key);
+
+	arm_put(resource, "others", arm_keep(a, json_array()));
+	if (first) {
+		(void)json_array_append(json_object_get(first, "others"), resource);
+	} else if (json_object_size(a->resources) == ARM_RESOURCES_MAX) {
+		arm_fail(a, "the template has more than %d resources: split it", ARM_RESOURCES_MAX);
+	} else {
+		arm_put(a->resources, key, resource);
+		arm_put(a->names, key, resource);
+	}
+}
+
+static void identify(const struct arm_scope *target, json_t *resource, const char *type, const char *name)
+{
+	put_text(target->a, resource, "type", type);
+	put_text(target->a, resource, "name", name);
+	put_text(target->a, resource, "id", arm_id(target, type, name));
+}
+
+static const char *below(struct arm *a, json_t *parent, const char *key, const char *own)
+{
+	return arm_format(a, "%s/%s", arm_text(arm_at(parent, key)), own);
+}
+
+static void enter_inline(const struct arm_scope *target, json_t *parent, const char *key)
+{
+	struct arm *a = target->a;
+	json_t *items = arm_at(arm_at(parent, "properties"), key), *item;
+	const char *type = below(a, parent, "type", key);
+
+	if (!a->is_needed(type))
+		return;
+	if (items && !json_is_array(items))
+		skip(a, type, "list", items);
+	for (size_t i = 0; (item = json_array_get(items, i)); i++) {
+		json_t *name = arm_at(item, "name"), *child;
+
+		if (!arm_text(name)[0] || strchr(arm_text(name), '/')) {
+			skip(a, type, "name", name);
+			continue;
+		}
+		child = arm_keep(a, json_copy(item));
+		identify(target, child, type, below(a, parent, "name", arm_text(name)));
+		arm_put(item, "id", arm_at(child, "id"));
+		enter(a, child);
+	}
+}
+
+/* ---- nested templates ---- */
+
+static void expand_list(const struct arm_scope *s, json_t *list, struct place place);
+
+/* A misspelled parameter would leave its default in force, such as a source address of "*". */
+static void check_given(const struct arm_scope *s)
+{
+	json_t *declared = arm_at(s->template, "parameters");
+
+	for (void *at = json_object_iter(s->given);
+	     at && !arm_why(s->given) && arm_spend(s->a, json_object_size(declared));
+	     at = json_object_iter_next(s->given, at)) {
+		const char *name = json_object_iter_key(at);
+		json_t *given = json_object_iter_value(at);
+
+		if (!arm_member(declared, name))
+			arm_fail(s->a, "the template has no parameter %s: correct or remove it", name);
+		else if (!arm_member(given, "value") && !arm_at(given, "reference"))
+			arm_fail(s->a, "the parameter %s must have the form {\"value\": ...}", name);
+	}
+}
+
+static json_t *read_link(struct arm_scope *inner, json_t *link)
+{
+	json_t *relative = arm_at(link, "relativePath"), *uri = relative ? relative : arm_at(link, "uri"), *template;
+	struct arm *a = inner->a;
+	struct buf text = {0};
+	struct err e = {0};
+	const char *path;
+
+	if (arm_why(uri))
+		return uri;
+	path = relative ? arm_uri(a, inner->uri, arm_text(uri)) : arm_text(uri);
+	inner->uri = arm_format(a, "%.*s", (int)strcspn(path, "?"), path);
+	if (!a->read || strncmp(inner->uri, ARM_LOCAL_URI, strlen(ARM_LOCAL_URI)) != 0 || strstr(inner->uri, "/../"))
+		return arm_unknown(
+			a, "it is not a local file: save %.80s beside the template, and link it with relativePath",
+			basename(inner->uri));
+	if (a->read(a->directory, inner->uri + strlen(ARM_LOCAL_URI), &text, &e) < 0)
+		template = arm_unknown(a, "%s", e.text);
+	else
+		template = arm_parse(a, text.data, text.len);
+	buf_free(&text);
+	return template;
+}
+
+/* Returns the deployment's properties, as reference() sees them. */
+static json_t *deploy_nested(const struct arm_scope *outer, struct arm_scope inner, json_t *properties)
+{
+	struct arm *a = outer->a;
+	json_t *link = arm_evaluate(outer, arm_at(properties, "templateLink")), *result = arm_keep(a, json_object());
+	bool is_inner = link || arm_is(arm_at(properties, "expressionEvaluationOptions.scope"), "inner");
+	const struct arm_scope *s = is_inner ? &inner : outer;
+
+	inner.template = link ? read_link(&inner, link) : arm_at(properties, "template");
+	inner.given = arm_evaluate(outer, arm_at(properties, "parameters"));
+	if (arm_at(properties, "parametersLink"))
+		inner.given = arm_unknown(a, "parametersLink is not supported");
+	inner.known = arm_keep(a, json_object());
+	inner.loop = NULL;
+	if (!json_is_object(inner.template) || arm_why(inner.template)) {
+		skip(a, DEPLOYMENT, "template", inner.template);
+		return result;
+	}
+	expand_list(s, arm_at(inner.template, "resources"), (struct place){.target = &inner});
+	arm_put(result, "outputs", arm_evaluate(s, arm_at(inner.template, "outputs")));
+	return result;
+}
+
+/* ---- resources ---- */
+
+static void retarget(const struct arm_scope *s, json_t *source, const char *key, const char **text)
+{
+	json_t *value = arm_evaluate(s, arm_at(source, key));
+
+	if (arm_why(value))
+		skip(s->a, arm_text(arm_at(source, "type")), key, value);
+	else if (arm_text(value)[0])
+		*text = arm_text(value);
+}
+
+static void create(const struct arm_scope *s, json_t *source, json_t *resource, struct arm_scope target)
+{
+	static const char *const keys[] = {"properties", "sku", "tags", "zones", "identity", "plan"};
+
+	target.deployment = arm_text(arm_at(resource, "name"));
+	if (arm_is(arm_at(resource, "type"), DEPLOYMENT)) {
+		arm_put(resource, "properties", deploy_nested(s, target, arm_at(source, "properties")));
+		arm_put(s->a->names, arm_lower(s->a, arm_text(arm_at(resource, "id"))), resource);
+		return;
+	}
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+		json_t *value = arm_evaluate(s, arm_at(source, keys[i]));
+
+		if (value && arm_spend(s->a, 0))
+			arm_put(resource, keys[i], arm_keep(s->a, json_deep_copy(value)));
+	}
+	enter(s->a, resource);
+	for (size_t i = 0; i < ARRAY_LEN(inline_children); i++)
+		enter_inline(&target, resource, inline_children[i]);
+}
+
+/* A child may give its type and name relative to those of its parent. */
+static bool is_relative(const struct place *place, const char *type)
+{
+	return place->parent && !strchr(type, '.');
+}
+
+/* A condition does not apply to the children. */
+static void expand_one(const struct arm_scope *s, json_t *source, const char *type, struct place place)
+{
+	json_t *name = arm_evaluate(s, arm_at(source, "name")), *resource = arm_keep(s->a, json_object());
+	json_t *condition = arm_evaluate(s, arm_at(source, "condition"));
+	struct arm_scope target = *place.target;
+	const char *full_name = arm_text(name);
+	bool is_wanted = true;
+
+	if (is_relative(&place, type)) {
+		type = below(s->a, place.parent, "type", type);
+		full_name = below(s->a, place.parent, "name", full_name);
+	}
+	if (condition && !arm_boolean(condition, &is_wanted))
+		skip(s->a, type, "condition", condition);
+	is_wanted &= !json_is_true(arm_at(source, "existing"));
+	if (is_wanted) {
+		retarget(s, source, "subscriptionId", &target.subscription);
+		retarget(s, source, "resourceGroup", &target.group);
+	}
+	identify(&target, resource, type, full_name);
+	if (is_wanted && (!arm_text(name)[0] || full_name[0] == '/')) {
+		skip(s->a, type, "name", name);
+	} else if (is_wanted) {
+		create(s, source, resource, target);
+		arm_put(s->a->names, arm_alias(s, place.symbol ? place.symbol : full_name), resource);
+	}
+	expand_list(s, arm_at(source, "resources"), (struct place){place.target, .parent = resource});
+}
+
+static void expand(const struct arm_scope *s, json_t *source, struct place place)
+{
+	json_t *copy = arm_at(source, "copy"), *type = arm_evaluate(s, arm_at(source, "type"));
+	json_t *count = copy ? arm_count(s, copy) : NULL;
+	struct arm_loop loop = {s->loop, arm_text(arm_evaluate(s, arm_at(copy, "name"))), .is_of_resource = true};
+	const char *symbol = place.symbol;
+	struct arm_scope inner = *s;
+
+	inner.loop = &loop;
+	if (!arm_text(type)[0])
+		skip(s->a, "", "type", type);
+	else if (arm_why(count))
+		skip(s->a, is_relative(&place, arm_text(type)) ? "" : arm_text(type), "number", count);
+	else if (!copy)
+		expand_one(s, source, arm_text(type), place);
+	for (; loop.index < json_integer_value(count) && arm_spend(s->a, ARM_VALUE_BYTES * json_object_size(source));
+	     loop.index++) {
+		place.symbol = symbol ? arm_format(s->a, "%s[%lld]", symbol, loop.index) : NULL;
+		expand_one(&inner, source, arm_text(type), place);
+	}
+}
+
+/* With languageVersion 2.0, the list is an object with symbolic names. */
+static void expand_list(const struct arm_scope *s, json_t *list, struct place place)
+{
+	if (list && !json_is_array(list) && !json_is_object(list))
+		arm_fail(s->a, "resources must be a list");
+	s->a->depth += NESTING_DEPTH;
+	for (size_t i = 0; i < json_array_size(list) && arm_spend(s->a, 0); i++)
+		expand(s, json_array_get(list, i), place);
+	for (void *at = json_object_iter(list); at && arm_spend(s->a, 0); at = json_object_iter_next(list, at)) {
+		place.symbol = json_object_iter_key(at);
+		expand(s, json_object_iter_value(at), place);
+	}
+	s->a->depth -= NESTING_DEPTH;
+}
+
+void arm_deploy(struct arm *a, json_t *template, json_t *parameters)
+{
+	struct arm_scope s = {a,
+			      template,
+			      parameters,
+			      .subscription = "local",
+			      .group = "kedge",
+			      .deployment = "azuredeploy",
+			      .uri = ARM_LOCAL_URI "azuredeploy.json"};
+
+	for (int pass = 0; pass < PASSES_MAX && arm_spend(a, 0); pass++) {
+		a->error = (struct err){0};
+		a->earlier = a->names;
+		a->names = arm_keep(a, json_object());
+		a->resources = arm_keep(a, json_object());
+		a->notes = arm_keep(a, json_object());
+		s.known = arm_keep(a, json_object());
+		check_given(&s);
+		expand_list(&s, arm_at(template, "resources"), (struct place){.target = &s});
+		if (!a->has_references || json_equal(a->earlier, a->names))
+			return;
+	}
+}

@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Virtual networks and NICs. The subnets of a virtual network reach each other and managed networks do not, so they
+ * share one. Each VM gets a fixed address in its subnet, so that rules about subnets keep their meaning. */
+#include "features/azure/internal.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define RESERVED       4     /* by Azure, at the start of a subnet */
+#define SMALLEST_HOSTS 0xffu /* the host bits of a managed network */
+#define LARGEST_HOSTS  0xffffffu
+
+bool span_parse(const char *text, struct span *ret)
+{
+	char address[INET_ADDRSTRLEN + 1], *end = NULL;
+	size_t n = strcspn(text, "/");
+	unsigned long bits = text[n] ? strtoul(text + n + 1, &end, 10) : 32;
+	struct in_addr in;
+	uint32_t hosts;
+
+	(void)snprintf(address, sizeof address, "%.*s", (int)n, text);
+	if (bits > 32 || (end && (*end || !isdigit((unsigned char)text[n + 1]))) ||
+	    inet_pton(AF_INET, address, &in) != 1)
+		return false;
+	hosts = (uint32_t)((1ULL << (32 - bits)) - 1);
+	*ret = (struct span){ntohl(in.s_addr) & ~hosts, ntohl(in.s_addr) | hosts};
+	return true;
+}
+
+const char *span_text(struct arm *a, struct span prefix)
+{
+	int bits = 32 - __builtin_popcount(prefix.last - prefix.first);
+	char address[INET_ADDRSTRLEN];
+
+	CHECK(inet_ntop(AF_INET, &(struct in_addr){htonl(prefix.first)}, address, sizeof address) != NULL);
+	return bits == 32 ? arm_format(a, "%s", address) : arm_format(a, "%s/%d", address, bits);
+}
+
+json_t *azure_one_or_more(struct conversion *c, const struct item *item, const char *key, const char *plural)
+{
+	json_t *properties = arm_at(item->body, "properties"), *all = arm_keep(c->a, json_array()), *unknown;
+	json_t *one = azure_value(c, item, properties, key);
+
+	if (!json_is_string(one) || arm_text(one)[0])
+		(void)json_array_append(all, one);
+	(void)json_array_extend(all, azure_list(c, item, properties, plural));
+	unknown = arm_weigh(c->a, all);
+	(void)azure_value(c, item, unknown, plural);
+	return all;
+}
+
+/* ---- networks ---- */
+
+static void use_subnet(struct conversion *c, struct item *subnet)
+{
+	json_t *prefixes = azure_one_or_more(c, subnet, "addressPrefix", "addressPrefixes");
+	struct item *network = subnet->parent;
+	uint32_t hosts;
+
+	for (size_t i = 0; i < json_array_size(prefixes) && !subnet->span.last; i++)
+		(void)span_parse(arm_text(json_array_get(prefixes, i)), &subnet->span);
+	if (!subnet->span.last)
+		arm_fail(c->a, "%s: it needs an IPv4 addressPrefix", subnet->label);
+	if (!network->name) {
+		network->name = azure_name(c, "network", arm_text(arm_at(network->body, "name")));
+		network->addresses = arm_keep(c->a, json_array());
+		network->span = subnet->span;
+	}
+	hosts = SMALLEST_HOSTS | (network->span.last - network->span.first) | (subnet->span.last - subnet->span.first);
+	while ((network->span.first ^ subnet->span.first) & ~hosts)
+		hosts = hosts << 1 | 1;
+	network->span = (struct span){subnet->span.first & ~hosts, subnet->span.first | hosts};
+	if (hosts > LARGEST_HOSTS)
+		arm_fail(c->a, "%s: the subnets with VMs must lie within one /8", network->label);
+}
+
+static void add_network(struct conversion *c, struct item *network)
+{
+	json_t *document = json_pack("{ss ss sb ss}", "kind", "network", "name", network->name, "managed", true,
+				     "subnet", span_text(c->a, network->span));
+
+	CHECK(json_array_insert_new(c->result.documents, 0, document) == 0);
+	network->is_used = true;
+}
+
+/* Nodes take the last addresses of a managed network. */
+static bool is_of_node(const struct item *network, uint32_t address)
+{
+	return address >= network->span.last - NODES_MAX;
+}
+
+static bool claim(struct conversion *c, struct nic *nic, uint32_t address)
+{
+	json_t *taken = nic->network->addresses;
+
+	if (address <= nic->subnet->span.first + 1 || address >= nic->subnet->span.last ||
+	    !arm_spend(c->a, json_array_size(taken)))
+		return false;
+	for (size_t i = 0; i < json_array_size(taken); i++)
+		if (json_integer_value(json_array_get(taken, i)) == address)
+			return false;
+	nic->own = (struct span){address, address};
+	return json_array_append_new(taken, json_integer(address)) == 0;
+}
+
+/* ---- NICs ---- */
+
+/* A copy of @list in which the primary one is the first. */
+static json_t *primary_first(struct conversion *c, const struct item *item, json_t *list)
+{
+	json_t *sorted = arm_keep(c->a, json_array()), *one;
+
+	for (size_t i = 0; (one = json_array_get(list, i)); i++)
+		(void)json_array_insert(sorted, azure_flag(c, item, one, "properties.primary") ? 0 : i, one);
+	return sorted;
+}
+
+static void use_existing_network(struct conversion *c, struct nic *nic)
+{
+	static const char key[] = "/virtualNetworks/";
+	const char *id = arm_text(arm_at(nic->ip, "subnet.id")), *name = strcasestr(id, key);
+
+	name = name ? name + strlen(key) : id;
+	if (!name[0])
+		arm_fail(c->a, "%s: it has no subnet", nic->owner->label);
+	nic->network_name = azure_name(c, NULL, arm_format(c->a, "%.*s", (int)strcspn(name, "/"), name));
+	azure_need(c, "network", nic->network_name);
+	arm_note(c->a, "%s: its address, and any security group that %.100s has outside the template",
+		 nic->owner->label, name);
+}
+
+static void read_nic(struct conversion *c, const struct item *item, struct nic *nic)
+{
+	json_t *ips = primary_first(c, nic->owner, azure_list(c, nic->owner, nic->properties, "ipConfigurations"));
+	struct span fixed;
+
+	if (json_array_size(ips) > 1)
+		arm_note(c->a, "%s: all but the primary IP configuration", nic->owner->label);
+	nic->ip = arm_at(json_array_get(ips, 0), "properties");
+	nic->subnet = azure_find(c, nic->owner, arm_at(nic->ip, "subnet"), AZ_SUBNET);
+	nic->network = nic->subnet ? nic->subnet->parent : NULL;
+	nic->own = SPAN_ALL;
+	if (!nic->network) {
+		use_existing_network(c, nic);
+		return;
+	}
+	use_subnet(c, nic->subnet);
+	nic->network_name = nic->network->name;
+	nic->own = nic->subnet->span;
+	if (item->type == AZ_SET)
+		nic->subnet->has_set = nic->network->has_set = true;
+	else if (arm_is(azure_value(c, nic->owner, nic->ip, "privateIPAllocationMethod"), "static") &&
+		 !(span_parse(arm_text(azure_value(c, nic->owner, nic->ip, "privateIPAddress")), &fixed) &&
+		   claim(c, nic, fixed.first)))
+		arm_fail(c->a, "%s: privateIPAddress must be a free address in its subnet", nic->owner->label);
+}
+
+void azure_read_nics(struct conversion *c, struct item *item)
+{
+	struct machine *m = item->machine;
+	json_t *named = azure_list(c, item, m->profile, "networkProfile.networkInterfaces"), *one;
+	json_t *all =
+		primary_first(c, item,
+			      json_array_size(named) ? named
+						     : azure_list(c, item, m->profile,
+								  "networkProfile.networkInterfaceConfigurations"));
+
+	if (json_array_size(all) > VM_CARDS_MAX)
+		arm_fail(c->a, "%s: a VM has at most %d NICs", item->label, VM_CARDS_MAX);
+	for (size_t i = 0; i < VM_CARDS_MAX && (one = json_array_get(all, i)); i++) {
+		struct nic *nic = &m->nics[m->n_nics];
+
+		nic->owner = json_array_size(named) ? azure_find(c, item, one, AZ_NIC) : item;
+		if (!nic->owner) {
+			arm_note(c->a, "%s: NIC %zu, which is not in the template", item->label, i + 1);
+			continue;
+		}
+		nic->properties = arm_at(nic->owner == item ? one : nic->owner->body, "properties");
+		read_nic(c, item, nic);
+		m->n_nics++;
+	}
+}
+
+static void assign(struct conversion *c, struct nic *nic)
+{
+	struct item *subnet = nic->subnet;
+
+	while (nic->own.first != nic->own.last &&
+	       RESERVED + subnet->assigned < subnet->span.last - subnet->span.first && !c->a->error.code)
+		(void)claim(c, nic, subnet->span.first + RESERVED + subnet->assigned++);
+	if (nic->own.first != nic->own.last || is_of_node(nic->network, nic->own.first))
+		arm_fail(c->a, "%s: its address must lie in its subnet, and below the last %d of %s, which nodes use",
+			 nic->owner->label, NODES_MAX + 1, span_text(c->a, nic->network->span));
+}
+
+void azure_add_nics(struct conversion *c, struct item *item)
+{
+	struct machine *m = item->machine;
+	json_t *nics = arm_keep(c->a, json_array());
+
+	for (struct nic *nic = m->nics; nic < m->nics + m->n_nics; nic++) {
+		bool is_fixed = nic->network && item->type == AZ_VM;
+
+		if (nic->network && !nic->network->is_used)
+			add_network(c, nic->network);
+		if (is_fixed)
+			assign(c, nic);
+		(void)json_array_append_new(nics, json_pack("{ss ss*}", "network", nic->network_name, "address",
+							    is_fixed ? span_text(c->a, nic->own) : NULL));
+	}
+	arm_put(m->fields, "networks", nics);
+}
