@@ -28,7 +28,7 @@ void run(const char *command)
 
 bool says(const char *command, const char *text)
 {
-	char out[4096];
+	char out[16384];
 	FILE *f = popen(command, "re");
 	size_t n = f ? fread(out, 1, sizeof out - 1, f) : 0;
 
