@@ -10,7 +10,6 @@ endfunction()
 kedge_fuzz(control LINK kedge_base) # has a mistake, which must be found
 kedge_fuzz(audit LINK kedge_audit_files)
 kedge_fuzz(azure LINK kedge_azure)
-target_compile_definitions(fuzz_azure PRIVATE SAMPLE_TEMPLATE="${CMAKE_SOURCE_DIR}/tests/features/azure/shop.json")
 kedge_fuzz(builds SOURCES ${CMAKE_SOURCE_DIR}/features/builds/catalog.c ${CMAKE_SOURCE_DIR}/features/builds/reference.c
   LINK kedge_resource)
 kedge_fuzz(calendar LINK kedge_base)

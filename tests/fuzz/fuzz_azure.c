@@ -29,7 +29,7 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 			}
 		}
 	}
-	return i == 0 && file_read(SAMPLE_TEMPLATE, ARM_FILE_BYTES_MAX, ret, NULL) == 0;
+	return i == 0 && file_read("tests/features/azure/shop.json", ARM_FILE_BYTES_MAX, ret, NULL) == 0;
 }
 
 void fuzz_begin(void)

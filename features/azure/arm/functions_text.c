@@ -114,7 +114,7 @@ static json_t *pad_left(const struct arm_call *c)
 	struct buf value = {0}, text = {0};
 
 	append(c, c->v[0], &value);
-	while ((json_int_t)(text.len + value.len) < width && width <= UINT8_MAX)
+	for (json_int_t n = (json_int_t)value.len; n < width && width <= UINT8_MAX; n++)
 		buf_append(&text, c->v[2] ? arm_text(c->v[2]) : " ", 1);
 	buf_append(&text, value.data, value.len);
 	buf_free(&value);
@@ -165,7 +165,9 @@ static json_t *join(const struct arm_call *c)
 
 static json_int_t size_of(const json_t *value)
 {
-	return (json_int_t)(json_string_length(value) + json_array_size(value) + json_object_size(value));
+	size_t n = json_string_length(value) + json_array_size(value) + json_object_size(value);
+
+	return (json_int_t)n;
 }
 
 static json_t *slice(const struct arm_call *c, json_int_t from, json_int_t to)
