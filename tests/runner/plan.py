@@ -155,6 +155,8 @@ def long():
              setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
                    needs=("debian-image",)),
              *classes("tests/cluster/kubernetes_cluster.py", "cluster", timeout_s=7200),
+             setup("service-images", "tests/cluster/service_images.sh", "build/service-images", lane="disk"),
+             *classes("tests/cluster/running_services.py", "cluster"),
              setup("arm64-packages", "deploy/package-arm64.sh", lane="disk"),
              *classes("tests/arm64/emulated.py", "cluster"),
              on_host("imported-debian", sys.executable, "tests/cluster/imported_debian.py",
