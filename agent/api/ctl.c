@@ -225,7 +225,20 @@ void ctl_request_begin(struct request *r)
 	r->lease = node_lease_valid(r->ctl->api->node) ? node_lease_deadline(r->ctl->api->node) : 0;
 	if (r->ctl->api->side == BRIDGE_CORE && !r->is_routed && !(r->method->on_core && r->who.role == NET_ROLE_NODE))
 		ctl_hand_over(r);
-	else if (r->method->kind == METHOD_LOCAL)
+	else if (r->method->kind == METHOD_LOCAL && !r->method->catches_up)
+		run_local(r);
+}
+
+/* A follower acknowledges a change before it has applied it. The leader has sent it the entry by then. */
+static void catch_up(struct request *r)
+{
+	const struct api *api = r->ctl->api;
+	struct consensus_view raft;
+
+	consensus_view(api->consensus, &raft);
+	if (!r->awaited)
+		r->awaited = raft.last_index;
+	if (store_applied(api->store) >= r->awaited || !raft.leader || clock_boottime() >= r->deadline)
 		run_local(r);
 }
 
@@ -348,6 +361,8 @@ static void look(struct request *r)
 {
 	if (is_stale(r))
 		ctl_answer_now(r);
+	else if (r->method->catches_up)
+		catch_up(r);
 	else if (r->method->kind == METHOD_GUEST)
 		look_for_guest(r);
 	else if (r->method->kind == METHOD_NODE)

@@ -49,6 +49,7 @@ struct request {
 	unsigned interrupted; /* how often the state changed before it was done */
 	bool goes_on;         /* there is more to do in the next turn: it is not late */
 	struct node_read read;
+	uint64_t awaited; /* the log index, for method.catches_up */
 	node_id_t asked;
 	usec_t deadline, not_before, refuse_at, forwarded_at;
 	usec_t lease;        /* its deadline when the request began; 0: there was none */

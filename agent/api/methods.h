@@ -89,7 +89,8 @@ struct method {
 	enum method_scope scope;
 	/* Its handler runs on the core loop: guests depend on it, or it uses the core's modules. It must be short. */
 	bool on_core;
-	bool is_urgent; /* a guest waits for it, so it does not yield to derived changes */
+	bool is_urgent;  /* a guest waits for it, so it does not yield to derived changes */
+	bool catches_up; /* METHOD_LOCAL: it must see the change that its client has just made */
 	method_read read;
 	method_change change;
 	/* METHOD_CHANGE: must it wait like METHOD_DERIVED at present? May be NULL. */

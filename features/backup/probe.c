@@ -42,6 +42,10 @@ static void probe_run(struct task *t)
 	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
 	struct pack p = {.out = &t->answer};
 
+	if (task_await_entry(t, t->query.index) < 0) {
+		(void)err_set(&t->error, PROTO_E_CONFLICT, "it is still catching up with the cluster; try again");
+		return;
+	}
 	t->spec.source.key = repository_key(t->query.target, "");
 	text_fit(op.request.previous, sizeof op.request.previous, t->query.at);
 	if (operation_run(&op) == 0) {
@@ -57,6 +61,7 @@ static int hosts_cb(struct task *t, void *arg)
 {
 	struct hosts *hosts = arg;
 
+	t->query.index = store_applied(t->backups->config.store);
 	load_hosts(&t->backups->config, hosts);
 	if (!(hosts->up & node_set_of(t->backups->config.self)))
 		return err_set(&t->error, PROTO_E_CONFLICT, "a witness uses no backup targets; ask another node");
@@ -75,6 +80,7 @@ static int ask_node(struct task *t, const char *node, const char *token)
 	pack_kv_str(&p, "node", node);
 	pack_kv_str(&p, "name", t->query.target);
 	pack_kv_str(&p, "token", token);
+	pack_kv_u64(&p, "index", t->query.index);
 	pack_end(&p);
 	rc = task_request(t, t->backups->config.submit, "backup.probe", &params, &u, &result);
 	unpack_free(&u);

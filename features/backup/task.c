@@ -159,6 +159,11 @@ static int applied_cb(struct task *t, void *arg)
 	return t->control.cancel ? task_cancelled(t) : CALL_AGAIN;
 }
 
+int task_await_entry(struct task *t, uint64_t index)
+{
+	return task_call(t, applied_cb, &index);
+}
+
 static bool is_undecided(int rc)
 {
 	return rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT ||
@@ -187,7 +192,7 @@ int task_change(struct task *t, const char *method, struct pack *p)
 		unpack_free(&u);
 	} while (is_undecided(rc) && task_sleep(t, REPEAT_AFTER) == 0);
 	buf_free(p->out);
-	return rc < 0 ? rc : task_call(t, applied_cb, &index);
+	return rc < 0 ? rc : task_await_entry(t, index);
 }
 
 void task_pack_commands(const struct buf *commands, struct pack *p)

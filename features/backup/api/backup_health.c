@@ -30,6 +30,7 @@ void method_backup_probe(struct api *api, struct request *r)
 {
 	struct backup_query query = {0};
 
+	(void)unpack_u64(unpack_key(r->params, "index"), &query.index);
 	if (!unpack_str(unpack_key(r->params, "name"), query.target, sizeof query.target) ||
 	    !unpack_str(unpack_key(r->params, "token"), query.at, sizeof query.at) ||
 	    store_target_is_builtin(query.target))

@@ -12,7 +12,7 @@ static const struct kind_ops *const kinds[] = {&encryption_policy_ops, &key_prov
 /* clang-format off */
 static const struct method methods[] = {
 	{"key-provider.test", METHOD_LOCAL, VERB_OPERATE, KEY_PROVIDER_KIND, params_name, .is_strict = true,
-	 .local = method_key_provider_test,
+	 .catches_up = true, .local = method_key_provider_test,
 	 .after = "notification.test"},
 	{"encryption.status", METHOD_READ, VERB_READ, ENCRYPTION_POLICY_KIND, .is_strict = true,
 	 .read = method_encryption_status,

@@ -8,7 +8,7 @@ static const struct kind_ops *const kinds[] = {&notification_ops, NULL};
 /* clang-format off */
 static const struct method methods[] = {
 	{"notification.test", METHOD_LOCAL, VERB_OPERATE, "notification", params_name, .is_strict = true,
-	 .local = method_notification_test,
+	 .catches_up = true, .local = method_notification_test,
 	 .after = "token.create"},
 	{0},
 };

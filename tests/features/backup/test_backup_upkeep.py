@@ -237,6 +237,15 @@ class SplitDisks(test_backups.StoppedVms):
     def primaries(self, *volumes):
         return {disks.volume(self.c, None, name)["primary"] for name in volumes}
 
+    def test_a_target_is_tested_as_it_was_just_applied(self):
+        lines = self.run_kedge("get", "backup-target", "nas").replace("name: nas", "name: fresh").splitlines()
+        target = "\n".join(line for line in lines if not line.startswith("key:"))
+        for node in [1, 2, 3] * 4:
+            self.c.apply(node, target)
+            done = self.c.command(node, "backup-target", "test", "fresh", check=False)
+            self.run_kedge("backup-target", "rm", "fresh")
+            self.assertEqual(done.stderr, "")
+
     def test_a_target_that_the_nodes_do_not_share(self):
         c = self.c
         self.assertEqual([n["tested"] for n in c.kedge(2, "backup-target", "test", "nas")["nodes"]], [True] * 3)
