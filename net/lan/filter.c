@@ -48,14 +48,15 @@ static void add_rules(struct buf *text, const struct lan_limits *limits, bool in
 {
 	const char *end = in ? "saddr" : "daddr";
 
-	buf_printf(text, limits->filters_ping ? "icmp type != echo-request accept\nicmpv6 type != echo-request accept\n"
-					      : "meta l4proto { 1, 58 } accept\n");
-	buf_printf(text, "ether type != { ip, ip6 } accept\n"
-			 "udp sport { 67, 68, 546, 547 } udp dport { 67, 68, 546, 547 } accept\n"
-			 "ip frag-off & 0x1fff != 0 accept\n"
-			 "tcp flags & (syn | ack) != syn accept\n");
+	buf_printf(text, "chain %s {\n", filter_directions[in]);
+	buf_printf(text, limits->filters_ping ? "icmp type != echo-request return\nicmpv6 type != echo-request return\n"
+					      : "meta l4proto { 1, 58 } return\n");
+	buf_printf(text, "ether type != { ip, ip6 } return\n"
+			 "udp sport { 67, 68, 546, 547 } udp dport { 67, 68, 546, 547 } return\n"
+			 "ip frag-off & 0x1fff != 0 return\n"
+			 "tcp flags & (syn | ack) != syn return\n");
 	for (int version = 4; version <= 6; version += 2)
-		buf_printf(text, "%s %s . udp sport . udp dport @%s%d accept\n", version == 4 ? "ip" : "ip6", end,
+		buf_printf(text, "%s %s . udp sport . udp dport @%s%d return\n", version == 4 ? "ip" : "ip6", end,
 			   asked, version);
 	for (const struct lan_rule *rule = limits->rules; rule < limits->rules + limits->n; rule++) {
 		if (rule->in != in)
@@ -63,12 +64,12 @@ static void add_rules(struct buf *text, const struct lan_limits *limits, bool in
 		if (rule->net[0])
 			buf_printf(text, "%s %s %s", strchr(rule->net, ':') ? "ip6" : "ip", end, rule->net);
 		add_port(text, rule);
-		buf_printf(text, " accept\n");
+		buf_printf(text, " return\n");
 	}
-	buf_printf(text, "counter name \"%s\" drop\n", filter_directions[in]);
+	buf_printf(text, "counter name \"%s\" drop\n}\n", filter_directions[in]);
 }
 
-/* What the other direction may answer to. */
+/* What the other direction may answer to. It follows the rules, or a dropped packet would open the way back. */
 static void remember(struct buf *text, bool in, const char *set)
 {
 	const char *end = in ? "saddr" : "daddr";
@@ -130,23 +131,27 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 		buf_printf(&text, "counter %s {\n}\n", filter_directions[i]);
 	add_sets(&text, "asked");
 	add_sets(&text, "heard");
+	if (in)
+		add_rules(&text, limits, true, "asked");
+	if (out)
+		add_rules(&text, limits, false, "heard");
 	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "ingress" : "egress", device);
 	add_sender(&text, mac, limits);
 	add_options(&text, &limits->options);
 	add_bandwidth(&text, limits);
+	if (out)
+		buf_printf(&text, "jump outbound\n");
 	if (in)
 		remember(&text, false, "asked");
-	if (out)
-		add_rules(&text, limits, false, "heard");
 	buf_printf(&text, "}\nchain to {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "egress" : "ingress", device);
 	add_options(&text, &limits->options);
 	add_bandwidth(&text, limits);
+	if (in)
+		buf_printf(&text, "jump inbound\n");
 	if (out)
 		remember(&text, true, "heard");
-	if (in)
-		add_rules(&text, limits, true, "asked");
 	buf_printf(&text, "}\n");
 	return set_table("netdev", device, &text, e);
 }

@@ -29,6 +29,8 @@ class Traffic(Sets, Shop):
             for _ in range(200):
                 s.sendto(b"", (address, 9))
         node = self.c.node(self.c.runs_on("till"))
+        rules = self.run_in(node.namespace, "nft", "list", "ruleset").stdout
+        self.assertNotIn(f"{PC} . 9 . ", rules, "a dropped datagram allows no reply")
         self.assertEqual(self.run_in(node.namespace, "nft", "add table ip unrelated").stderr, "")
         self.until(lambda: self.drops().get("dropped_inbound", 0) >= 200, "the drops are counted")
         self.assertLess(self.drops()["dropped_inbound"], 400, "each counts once")
