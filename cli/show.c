@@ -120,8 +120,9 @@ static void add_vm_row(struct table *t, const struct msgpack_object *vm)
 	table_cell(t, "%llu", (unsigned long long)number_of(vm, "vcpus"));
 	table_cell(t, "%s", size);
 	table_cell(t, "%s", text_of(vm, "answers_at", text, sizeof text)[0] ? text : "-");
-	if (flag_of(vm, "isolated") && flag_of(vm, "settled"))
-		table_cell(t, "isolated");
+	if (flag_of(vm, "isolated"))
+		table_cell(t, "isolated%s%s", flag_of(vm, "settled") ? "" : "; ",
+			   flag_of(vm, "settled") ? "" : text_of(vm, "reason", text, sizeof text));
 	else if (text_of(vm, "next_start", text, sizeof text)[0])
 		table_cell(t, "restart required: %s", text);
 	else

@@ -67,9 +67,11 @@ static void watch_disk(struct store *s, const struct command_disk *c, struct sto
 {
 	struct store_volume v;
 
-	if (c->from[0] && (strcmp(c->from, c->vm) != 0 || c->disk == VM_DETACHING_DISK) &&
-	    has_protect(s, "vm", c->from) && store_volume(s, c->volume, &v) && store_protects_disk(s, &v))
-		store_refuse(r, PROTO_E_CONFLICT, PROTECTED_DISK, c->from, c->volume);
+	if (!c->from[0] || (strcmp(c->from, c->vm) == 0 && c->disk != VM_DETACHING_DISK) ||
+	    !store_is_protected(s, "vm", c->from) || !store_volume(s, c->volume, &v) || !store_protects_disk(s, &v))
+		return;
+	store_refuse(r, PROTO_E_CONFLICT, has_protect(s, "vm", c->from) ? PROTECTED_DISK : ISOLATED_DISK, c->from,
+		     c->volume);
 }
 
 void store_protect_watch(struct store *s, uint32_t command, const void *body, struct store_result *r)

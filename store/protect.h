@@ -10,6 +10,7 @@ struct store_result;
 struct store_volume;
 
 #define ISOLATION_KIND "vm-isolation" /* internal: the VM of the same name is isolated */
+#define ISOLATED_DISK  "vm '%s' is isolated, and would lose its disk '%s': keep the disk until kedge vm reconnect"
 #define PROTECTED_DISK "vm '%s' is protected, and would lose its disk '%s': keep the disk, or set protect: false"
 
 bool store_is_isolated(struct store *s, const char *vm);

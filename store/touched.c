@@ -154,6 +154,8 @@ static bool on_resource(const struct row *r)
 	const char *kind = text_at(r, RESOURCES_KIND);
 	bool is_vm = strcmp(kind, "vm") == 0, moves = alters(r, RESOURCES_PROJECT);
 
+	if (strcmp(kind, ISOLATION_KIND) == 0)
+		return true;
 	if (!moves && !alters(r, RESOURCES_SPEC))
 		return is_vm;
 	if (moves)

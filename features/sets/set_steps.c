@@ -95,11 +95,11 @@ static bool may_remove(const struct set_member *m, const struct census *c, uint3
 	       (surge == 0 && equals == desired && c->present == c->active);
 }
 
-/* The highest goes first. */
+/* The highest goes first. An isolated member cannot be removed, and must not hold up the others. */
 static uint64_t rank(const struct set_member *m)
 {
-	return (uint64_t)(m->phase != SET_PROVEN) << 62 | (uint64_t)!serves(m) << 61 | (uint64_t)!is_wanted(m) << 60 |
-	       (uint64_t)m->crowding << 32 | m->number;
+	return (uint64_t)!m->is_isolated << 63 | (uint64_t)(m->phase != SET_PROVEN) << 62 | (uint64_t)!serves(m) << 61 |
+	       (uint64_t)!is_wanted(m) << 60 | (uint64_t)m->crowding << 32 | m->number;
 }
 
 static const char *reason_to_remove(const struct set_member *m)

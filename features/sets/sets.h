@@ -48,7 +48,7 @@ struct set_member {
 	enum set_phase phase;
 	bool is_current; /* created from the present template */
 	bool is_ready, is_unhealthy, is_crashing;
-	bool is_drained, is_deleted;
+	bool is_drained, is_deleted, is_isolated;
 	bool is_lost;      /* its node is unreachable */
 	uint32_t crowding; /* higher with more members in its zone and on its node */
 };

@@ -254,6 +254,11 @@ static int check_plan(struct api *api, const char *name, enum site_action action
 
 		site_view_load(api->store, api->node, plan->vms[i], &v);
 		rc = site_check_action(&v, name, action, e);
+		if (rc == 0 && action == SITE_HAND_OVER && store_is_isolated(api->store, plan->vms[i]))
+			rc = err_set(e, PROTO_E_CONFLICT,
+				     "vm %s is isolated, and would not be at the other site: reconnect it, or remove "
+				     "it from the plan",
+				     plan->vms[i]);
 	}
 	site_plans_free(&plans);
 	return rc;

@@ -24,14 +24,22 @@ static bool is_admin(struct api *api)
 	return authorize(api->caller, VERB_ADMINISTER, "node", NULL);
 }
 
-static void name_snapshot(struct isolation *i)
+static bool lacks_snapshot(struct api *api, const struct isolation *i)
 {
-	time_t seconds = (time_t)(i->since / USEC_PER_SEC);
+	struct store_job job;
 
+	return !i->snapshot[0] || (store_job(api->store, i->job, &job) && job.state > JOB_SUCCEEDED);
+}
+
+static void plan_snapshot(struct isolation *i)
+{
+	time_t seconds = (time_t)(clock_cluster() / USEC_PER_SEC);
+
+	i->job[0] = '\0';
 	(void)strftime(i->snapshot, sizeof i->snapshot, "isolated-%Y%m%d-%H%M%S", gmtime_r(&seconds, &(struct tm){0}));
 }
 
-/* A repetition changes nothing, except that an admin takes the isolation over. */
+/* A repetition only makes up for the snapshot, or lets an admin take the isolation over. */
 static int isolate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct store_vm *vm = find_vm(api, params, e);
@@ -44,16 +52,18 @@ static int isolate(struct api *api, const struct msgpack_object *params, struct 
 	if (!vm)
 		return e->code;
 	i = isolation_load(api, vm->spec.name);
-	if (i.since && (i.needs_admin || !is_admin(api)))
-		return 0;
 	(void)unpack_bool(unpack_key(params, "no_snapshot"), &no_snapshot);
 	(void)node_disks(api->node, vm, &n_disks);
+	if (n_disks > 0 && !no_snapshot && lacks_snapshot(api, &i))
+		plan_snapshot(&i);
+	put.key = resource_key(ISOLATION_KIND, vm->spec.name);
+	if (i.since && (i.needs_admin || !is_admin(api))) {
+		controller_add_status(api, c, &put.key, &isolation_type, &i);
+		return 0;
+	}
 	i.since = i.since ? i.since : clock_cluster();
 	i.needs_admin = is_admin(api);
 	text_fit(i.by, sizeof i.by, api->caller->name);
-	if (n_disks > 0 && !no_snapshot)
-		name_snapshot(&i);
-	put.key = resource_key(ISOLATION_KIND, vm->spec.name);
 	store_status_pack(&isolation_type, &i, &status);
 	change_add(c, &command_resource_put_type, &put);
 	change_add(c, &command_resource_own_type,

@@ -79,12 +79,16 @@ static int isolate(const struct args *args, struct err *e)
 static int reconnect(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "vm.reconnect", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = fetch(args, &answer, e);
+	bool was_isolated = flag_of(answer.result, "isolated");
 
+	rpc_free(&answer);
+	if (rc == 0)
+		rc = ask_call(args, ASK_CHANGE, "vm.reconnect", PARAMS({"name", args->words[0]}), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		(void)printf("vm %s: reconnected\n", args->words[0]);
+		(void)printf("vm %s: %s\n", args->words[0], was_isolated ? "reconnected" : "not isolated");
 	rpc_free(&answer);
 	return rc;
 }

@@ -124,6 +124,7 @@ static struct set_member observe_member(const struct visit *v, const struct memb
 		.is_crashing = m->vm->fails >= CRASHES,
 		.is_drained = m->status.phase == SET_DRAINING && is_drained(v->api, m, t),
 		.is_deleted = m->vm->deleting,
+		.is_isolated = store_is_isolated(v->api->store, m->vm->spec.name),
 		.is_lost = m->is_lost,
 		.crowding = crowding_at(v, m->vm->owner),
 	};

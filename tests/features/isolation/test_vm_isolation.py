@@ -61,7 +61,7 @@ class Traffic(Sets, Shop):
 
     def test_nothing_passes_until_it_is_reconnected(self):
         c = self.c
-        vm = json.loads(c.with_agent(json.dumps({"kind": "vm", "name": "till", **template(
+        vm = json.loads(c.with_agent(json.dumps({"kind": "vm", "name": "till", "labels": {"a": "b"}, **template(
             memory="128MiB", disks=DISKS, firewall=[{"from": "any", "ports": [80]}, {"to": PC, "ports": [443]}],
             ha={"check": {"type": "http", "interval": "1s", "timeout": "20s", "failures": 2}})})))
         self.apply(vm)
@@ -72,7 +72,12 @@ class Traffic(Sets, Shop):
         self.apply({**vm, "filter-ping": True, "firewall": [{"from": "any", "ports": [80]}, {"to": PC}]})
         self.until(lambda: not self.pings(self.pc, address), "ping is filtered")
         self.until(lambda: "passed" in self.inside(f"ping -c1 -W1 {PC} && echo passed"), "a rule allows its own ping")
+        self.apply({"kind": "load-balancer", "name": "front", "address": "10.77.0.80", "ports": [80],
+                    "match-labels": vm["labels"], "check": {"type": "none"}})
+        self.reach("front", kind="load-balancer", up=1)
         self.check_open_connection(address)
+        self.until(lambda: "withheld" in str(self.status("front", "load-balancer")), "it gets no connections")
+        self.assertIn("is isolated", self.apply({**vm, "disks": []}, check=False).stderr)
         self.apply({**vm, "firewall": []})
         self.kedge("vm", "move", "till")
         self.assertTrue(self.is_cut(address))
@@ -93,6 +98,7 @@ class Traffic(Sets, Shop):
             with contextlib.suppress(BlockingIOError):
                 while True:
                     self.assertNotEqual(lan.recv(12, socket.MSG_DONTWAIT)[6:], mac)
+        self.assertTrue(self.kedge("vm", "isolate", "till", "--no-wait")["snapshot"], "a repetition makes up for it")
 
 
 class State(Sets):

@@ -30,7 +30,7 @@ export function byUrgency<T>(items: T[], stateOf: (item: T) => State): T[] {
 export function vmState(vm: Vm, status: Status): State {
   if (!status.quorum && vm.node && vm.node !== status.node) return ['off', 'unknown'];
   if (vm.deleting) return ['busy', 'deleting'];
-  if (vm.isolated && vm.state === 'running') return ['warn', 'isolated'];
+  if (vm.isolated) return ['warn', `${vm.state}, isolated`];
   const tones: Record<string, Tone> = { running: 'good', stopped: 'off', waiting: 'bad', frozen: 'bad' };
   return [tones[vm.state] ?? 'busy', vm.state];
 }
