@@ -35,6 +35,8 @@ static const char *check_backends(struct conversion *c, struct route *r)
 
 		if (!nic)
 			continue;
+		if (!nic->network)
+			return "the virtual network of its backends is not in the template";
 		if (r->network && strcmp(r->network, nic->network_name) != 0)
 			return "its backends are in several networks";
 		if (!azure_is_public(c, nic, r->target, r->is_udp, sku && !arm_is(sku, "basic")))
@@ -110,6 +112,18 @@ static json_t *add_document(struct conversion *c, const struct route *r)
 	return document;
 }
 
+static void open_backends(struct conversion *c, const struct route *r, unsigned probed)
+{
+	for (const struct item *item = c->items; item < c->end; item++) {
+		const struct nic *nic = nic_in_pool(c, item->machine, r->pool);
+
+		if (nic && nic->network)
+			azure_admit(c, item->machine, nic->network, r->target, r->is_udp);
+		if (nic && nic->network && probed)
+			azure_admit(c, item->machine, nic->network, probed, false);
+	}
+}
+
 static void add_route(struct conversion *c, const struct route *r, json_t *documents)
 {
 	const char *key = arm_format(c->a, "%td %td", r->frontend - c->items, r->pool - c->items);
@@ -119,6 +133,7 @@ static void add_route(struct conversion *c, const struct route *r, json_t *docum
 		document = add_document(c, r);
 		arm_put(documents, key, document);
 	}
+	open_backends(c, r, (unsigned)json_integer_value(arm_at(document, "check.port")));
 	if (!json_equal(json_object_get(document, "check"), convert_probe(c, r->rule)))
 		arm_note(c->a, "%s: its probe; that of the pool's first rule applies", r->rule->label);
 	if (strcasestr(arm_text(azure_value(c, r->rule, r->rule->body, "properties.loadDistribution")), "SourceIP"))

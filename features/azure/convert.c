@@ -9,7 +9,7 @@
 static const char whole[] =
 	" id name type others tags etag description provisioningState resourceGuid vmSize capacity tier imageReference"
 	" osType createOption creationData diskSizeGB lun adminUsername customData ssh disablePasswordAuthentication"
-	" availabilitySet uefiSettings securityType primary subnet privateIPAllocationMethod privateIPAddress"
+	" availabilitySet uefiSettings primary subnet privateIPAllocationMethod privateIPAddress"
 	" networkSecurityGroup applicationSecurityGroups loadBalancerBackendAddressPools addressSpace addressPrefix"
 	" addressPrefixes subnets securityRules backendAddressPools frontendIPConfigurations loadBalancingRules probes"
 	" frontendIPConfiguration backendAddressPool probe protocol frontendPort backendPort loadDistribution port"

@@ -82,18 +82,20 @@ static json_t *add_rule(const struct firewall *f, struct span hosts)
 	return rule;
 }
 
+static json_t *port_value(struct span range, bool is_udp)
+{
+	if (range.first < range.last)
+		return json_sprintf("%u-%u%s", range.first, range.last, is_udp ? "/udp" : "");
+	return is_udp ? json_sprintf("%u/udp", range.first) : json_integer(range.first);
+}
+
 static void add_range(const struct firewall *f, struct span hosts, struct span range, bool is_udp, json_t **list)
 {
-	const char *suffix = is_udp ? "/udp" : "";
-
 	if (!*list || json_array_size(*list) == FIREWALL_PORTS_MAX) {
 		*list = arm_keep(f->c->a, json_array());
 		arm_put(add_rule(f, hosts), "ports", *list);
 	}
-	(void)json_array_append_new(*list, range.first < range.last
-						   ? json_sprintf("%u-%u%s", range.first, range.last, suffix)
-					   : is_udp ? json_sprintf("%u%s", range.first, suffix)
-						    : json_integer(range.first));
+	(void)json_array_append_new(*list, port_value(range, is_udp));
 }
 
 static void add_ports(const struct firewall *f, struct span hosts, const struct ports *ports, const struct ports *given)
@@ -136,6 +138,47 @@ static void descend(const struct firewall *f, struct span hosts, const struct po
 	}
 }
 
+/* Add a port, unless the direction is open or a rule evidently has it. */
+static void add_port(const struct firewall *f, struct span hosts, unsigned port, bool is_udp)
+{
+	json_t *wanted = arm_keep(f->c->a, port_value((struct span){port, port}, is_udp)), *rule, *list = NULL;
+	bool is_open = true;
+	struct span span;
+
+	for (size_t i = 0; (rule = json_array_get(f->rules, i)); i++) {
+		json_t *ports = json_object_get(rule, "ports");
+		bool has_port = !ports;
+
+		if (!span_parse(arm_text(json_object_get(rule, f->key)), &span))
+			continue;
+		is_open = false;
+		for (size_t k = 0; k < json_array_size(ports); k++)
+			has_port |= json_equal(json_array_get(ports, k), wanted);
+		if (has_port && span_covers(span, hosts))
+			return;
+		if (span.first == hosts.first && span.last == hosts.last)
+			list = ports;
+	}
+	if (!is_open)
+		add_range(f, hosts, (struct span){port, port}, is_udp, &list);
+}
+
+void azure_admit(struct conversion *c, const struct machine *m, const struct item *network, unsigned port, bool is_udp)
+{
+	const struct firewall f = {c, "from", .rules = json_object_get(m->fields, "firewall")};
+
+	add_port(&f, (struct span){network->span.last - (NODES_MAX - 1), network->span.last}, port, is_udp);
+}
+
+/* The gateway is the resolver of a managed network. */
+static void add_dns(const struct firewall *f)
+{
+	const struct item *network = f->nics->nic->network;
+
+	for (int is_udp = 0; network && !f->nics->denies_dns && is_udp < 2; is_udp++)
+		add_port(f, (struct span){network->span.first + 1, network->span.first + 1}, 53, is_udp);
+}
+
 /* A direction without rules is open. To close it, a rule allows the discard port of an address that no host has. */
 static void add_direction(struct conversion *c, const struct machine *m, bool is_inbound, json_t *rules)
 {
@@ -150,6 +193,8 @@ static void add_direction(struct conversion *c, const struct machine *m, bool is
 		descend(&f, SPAN_ALL, &(struct ports){0});
 		if (json_array_size(rules) == before)
 			azure_set(add_rule(&f, (struct span){0}), "ports", "[i]", 9);
+		if (!is_inbound)
+			add_dns(&f);
 	}
 	while (f.n > 0)
 		groups_close(&f.nics[--f.n]);

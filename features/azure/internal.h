@@ -33,6 +33,16 @@ struct span {
 };
 #define SPAN_ALL ((struct span){0, UINT32_MAX})
 
+static inline bool span_covers(struct span outer, struct span inner)
+{
+	return outer.first <= inner.first && inner.last <= outer.last;
+}
+
+static inline bool span_overlaps(struct span one, struct span other)
+{
+	return one.first <= other.last && other.first <= one.last;
+}
+
 struct item {
 	enum azure_type type;
 	json_t *body;
@@ -101,6 +111,8 @@ void azure_add_nics(struct conversion *c, struct item *item);
 /* ---- firewall.c: once all NICs are added ---- */
 
 void azure_add_firewall(struct conversion *c, struct item *item);
+/* Let the nodes of @network, which stand for Azure's load balancer, connect to this port. */
+void azure_admit(struct conversion *c, const struct machine *m, const struct item *network, unsigned port, bool is_udp);
 /* May every host outside its virtual network connect to this port? */
 bool azure_is_public(struct conversion *c, const struct nic *nic, unsigned port, bool is_udp, bool needs_group);
 

@@ -18,8 +18,11 @@ static void add_size(struct conversion *c, const struct item *item)
 	unsigned vcpus = 0, mib = 0;
 
 	if (!azure_size(arm_lower(c->a, size), &vcpus, &mib))
-		arm_fail(c->a, "%s: the size '%.60s' is not supported: choose one of the series A, B, D, E, F, G and L",
-			 item->label, size);
+		arm_fail(
+			c->a,
+			"%s: the size '%.60s' is not supported: choose an x86 one of the series A, B, D, E, F, G and L",
+			item->label, size);
+	arm_note(c->a, "the temporary disks that some sizes include");
 	azure_set(item->machine->fields, "vcpus", "i", (int)vcpus);
 	azure_set(item->machine->fields, "memory", "s",
 		  mib % 1024 ? arm_format(c->a, "%uMiB", mib) : arm_format(c->a, "%uGiB", mib / 1024));

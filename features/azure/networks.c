@@ -82,6 +82,10 @@ static void add_network(struct conversion *c, struct item *network)
 	json_t *document = json_pack("{ss ss sb ss}", "kind", "network", "name", network->name, "managed", true,
 				     "subnet", span_text(c->a, network->span));
 
+	for (const struct item *other = c->items; other < c->end; other++)
+		if (other->type == AZ_NETWORK && other->is_used && span_overlaps(other->span, network->span))
+			arm_fail(c->a, "%s overlaps %s: give it other addresses", network->label, other->label);
+	azure_need(c, "the unused subnet", span_text(c->a, network->span));
 	CHECK(json_array_insert_new(c->result.documents, 0, document) == 0);
 	network->is_used = true;
 }
@@ -118,14 +122,28 @@ static json_t *primary_first(struct conversion *c, const struct item *item, json
 	return sorted;
 }
 
+/* Such an ID may well mean the template's own subnet, whose security group would then be lost. */
+static void check_foreign(struct conversion *c, const struct nic *nic, const char *name)
+{
+	size_t n = strcspn(name, "/");
+
+	if (strncasecmp(name + n, "/subnets/", strlen("/subnets/")) != 0)
+		arm_fail(c->a, "%s: subnet.id is not the ID of a subnet", nic->owner->label);
+	for (const struct item *item = c->items; item < c->end && !nic->subnet && arm_spend(c->a, 1); item++)
+		if (item->type == AZ_SUBNET && strncasecmp(arm_text(arm_at(item->body, "name")), name, n + 1) == 0)
+			arm_fail(c->a,
+				 "%s: subnet.id matches no subnet of the template's %.*s: check its name, and use the "
+				 "resource group kedge",
+				 nic->owner->label, (int)n, name);
+}
+
 static void use_existing_network(struct conversion *c, struct nic *nic)
 {
 	static const char key[] = "/virtualNetworks/";
 	const char *id = arm_text(arm_at(nic->ip, "subnet.id")), *name = strcasestr(id, key);
 
 	name = name ? name + strlen(key) : id;
-	if (!name[0])
-		arm_fail(c->a, "%s: it has no subnet", nic->owner->label);
+	check_foreign(c, nic, name);
 	nic->network_name = azure_name(c, NULL, arm_format(c->a, "%.*s", (int)strcspn(name, "/"), name));
 	azure_need(c, "network", nic->network_name);
 	arm_note(c->a, "%s: its address, and any security group that %.100s has outside the template",

@@ -48,6 +48,9 @@ static void add_prefix(struct groups *g, const struct item *item, json_t *prefix
 {
 	struct span span;
 
+	g->denies_dns |= !allows && arm_is(prefix, "AzurePlatformDNS");
+	if (arm_is(prefix, "AzureLoadBalancer") && allows) /* azure_admit() covers its probes */
+		return;
 	if (arm_is(prefix, "*"))
 		side->worlds = EVERYWHERE;
 	else if (arm_is(prefix, "VirtualNetwork"))
@@ -61,14 +64,18 @@ static void add_prefix(struct groups *g, const struct item *item, json_t *prefix
 			      side);
 }
 
-static bool is_member(struct groups *g, const struct item *item, json_t *application)
+/* Two IDs with the same name may mean the same group, because the real resource group is not known. */
+static bool is_member(struct groups *g, const struct item *item, json_t *application, bool is_certainly)
 {
 	json_t *own = azure_list(g->c, g->nic->owner, g->nic->ip, "applicationSecurityGroups");
 	const char *id = arm_text(azure_value(g->c, item, application, "id"));
 
-	for (size_t i = 0; i < json_array_size(own); i++)
-		if (arm_is(azure_value(g->c, g->nic->owner, json_array_get(own, i), "id"), id))
+	for (size_t i = 0; i < json_array_size(own); i++) {
+		const char *other = arm_text(azure_value(g->c, g->nic->owner, json_array_get(own, i), "id"));
+
+		if (strcasecmp(is_certainly ? id : basename(id), is_certainly ? other : basename(other)) == 0)
 			return true;
+	}
 	return false;
 }
 
@@ -89,7 +96,7 @@ static struct side read_side(struct groups *g, const struct item *item, bool is_
 	for (size_t i = 0; i < json_array_size(applications); i++) {
 		if (!is_own)
 			add_uncertain(g, item, "peers in an application security group", allows, &side);
-		else if (is_member(g, item, json_array_get(applications, i)))
+		else if (is_member(g, item, json_array_get(applications, i), allows))
 			side.worlds = EVERYWHERE;
 	}
 	return side;
@@ -208,6 +215,7 @@ static void read_group(struct groups *g, const struct item *user, json_t *proper
 		return;
 	g->n_groups++;
 	if (!group) {
+		g->denies_dns = true;
 		arm_note(g->c->a, "%s: its security group, which is not in the template; the firewall allows nothing",
 			 user->label);
 		return;

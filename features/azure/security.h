@@ -18,21 +18,12 @@ static inline bool ports_have(const struct ports *p, unsigned port, bool is_udp)
 	return p->words[(is_udp * PORTS + port) / 64] >> port % 64 & 1;
 }
 
-static inline bool span_covers(struct span outer, struct span inner)
-{
-	return outer.first <= inner.first && inner.last <= outer.last;
-}
-
-static inline bool span_overlaps(struct span one, struct span other)
-{
-	return one.first <= other.last && other.first <= one.last;
-}
-
 /* The groups of a NIC and of its subnet, in one direction. */
 struct groups {
 	struct conversion *c;
 	const struct nic *nic;
 	bool is_inbound;
+	bool denies_dns; /* Azure's resolver is exempt from all rules that do not name it */
 	size_t n_groups;
 	struct buf rules[2]; /* of each group, the weakest first */
 	struct buf space;    /* the spans of the virtual network; empty: unknown */

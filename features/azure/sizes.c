@@ -25,7 +25,7 @@ static const struct series {
 	{'b', 't', 2, 2, 2, 0, 512}, {'b', 'l', 2, 2, 32, 0, 2 * GIB}, {'b', 0, 2, 2, 32, 0, 4 * GIB},
 	{'d', 0, 2, 1, 5, 1, 3584}, {'d', 0, 2, 11, 14, 2, 7 * GIB}, {'d', 0, 2, 15, 15, 20, 7 * GIB},
 	{'d', 'l', 7, 2, 192, 0, 2 * GIB}, {'d', 0, 7, 2, 192, 0, 4 * GIB},
-	{'e', 0, 7, 2, 192, 0, 8 * GIB},
+	{'e', 0, 3, 64, 64, 0, 6912}, {'e', 0, 5, 96, 96, 0, 7 * GIB}, {'e', 0, 7, 2, 192, 0, 8 * GIB},
 	{'f', 0, 2, 1, 72, 0, 2 * GIB}, {'f', 'l', 7, 1, 80, 0, 2 * GIB}, {'f', 'm', 7, 1, 80, 0, 8 * GIB},
 	{'f', 0, 7, 1, 80, 0, 4 * GIB},
 	{'g', 0, 1, 1, 5, 2, 14 * GIB},
@@ -59,7 +59,7 @@ bool azure_size(const char *name, unsigned *ret_vcpus, unsigned *ret_mib)
 	number = strtoul(digits, &rest, 10);
 	active = *rest == '-' ? strtoul(rest + 1, &rest, 10) : 0;
 	s = isdigit((unsigned char)*digits) ? find_series(at[1], number, rest) : NULL;
-	if (!s)
+	if (!s || memchr(rest, 'p', strcspn(rest, "_"))) /* Arm */
 		return false;
 	*ret_vcpus = s->vcpus ? s->vcpus << (number - s->first) : (unsigned)number;
 	*ret_mib = *ret_vcpus * s->mib;

@@ -9,12 +9,56 @@ static json_t *string_of(struct arm *a, const char *text)
 	return arm_string(a, text, strlen(text));
 }
 
+static bool is_allowed(struct arm *a, json_t *allowed, json_t *value)
+{
+	bool all = json_is_array(value);
+
+	for (size_t i = 0; i < json_array_size(allowed) && !arm_weigh(a, value); i++)
+		if (json_equal(json_array_get(allowed, i), value))
+			return true;
+	for (size_t i = 0; all && i < json_array_size(value); i++)
+		all = is_allowed(a, allowed, json_array_get(value, i));
+	return all;
+}
+
+/* NULL: it is not of that type. */
+static json_t *as_type(struct arm *a, const char *type, json_t *value)
+{
+	json_int_t number;
+	bool flag;
+
+	if (strcasecmp(type, "int") == 0)
+		return arm_integer(value, &number) ? arm_keep(a, json_integer(number)) : NULL;
+	if (strcasecmp(type, "bool") == 0)
+		return arm_boolean(value, &flag) ? json_boolean(flag) : NULL;
+	return !type[0] || strcasestr(type, json_is_string(value)   ? "string"
+					    : json_is_array(value)  ? "array"
+					    : json_is_object(value) ? "object"
+								    : "?")
+		       ? value
+		       : NULL;
+}
+
+/* Azure refuses such values. Here they would silently take the other branch of a condition. */
+static json_t *check_parameter(struct arm *a, const char *name, json_t *declared, json_t *value)
+{
+	json_t *allowed = arm_at(declared, "allowedValues"),
+	       *typed = as_type(a, arm_text(arm_at(declared, "type")), value);
+
+	if (arm_why(value))
+		return value;
+	if (!typed || (allowed && !is_allowed(a, allowed, typed)))
+		return arm_unknown(a, "the parameter %.60s does not fit its %s", name,
+				   typed ? "allowedValues" : "type");
+	return typed;
+}
+
 static json_t *find_parameter(const struct arm_scope *s, const char *name)
 {
 	json_t *declared = arm_member(arm_at(s->template, "parameters"), name), *given = arm_member(s->given, name);
 
 	if (arm_at(given, "value"))
-		return arm_at(given, "value");
+		return check_parameter(s->a, name, declared, arm_at(given, "value"));
 	if (arm_at(given, "reference"))
 		return arm_unknown(s->a, "the parameter %.60s is in a key vault: give its value in --parameters", name);
 	if (arm_member(declared, "defaultValue"))
@@ -145,6 +189,10 @@ static json_t *surroundings(const struct arm_call *c)
 
 const char *arm_uri(struct arm *a, const char *base, const char *relative)
 {
+	const char *host = strstr(base, "://");
+
+	if (host && !strchr(host + strlen("://"), '/'))
+		base = arm_format(a, "%s/", base);
 	return arm_format(a, "%.*s%s", (int)(basename(base) - base), base, relative + (relative[0] == '/'));
 }
 

@@ -42,7 +42,8 @@ static int read_options(const struct args *args, struct azure_options *ret, stru
 {
 	struct in_addr address = {0};
 
-	if (args->name || args->network || args->configuration || args->fingerprint || args->encrypt || args->decrypt)
+	if (args->name || args->project || args->network || args->configuration || args->fingerprint || args->encrypt ||
+	    args->decrypt)
 		return err_set(e, -EINVAL,
 			       "a template takes only --parameters, --image, --address and --to; edit the documents "
 			       "for the rest");

@@ -17,6 +17,8 @@ SHOP = Path(__file__).with_name("shop.json")
 KEY = "ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(32)).decode()
 NETWORK = "Microsoft.Network/"
 SPACE = "10.0.0.0/16"
+DENY = {"priority": 100, "access": "Deny", "direction": "Inbound", "protocol": "*", "sourcePortRange": "*",
+        "sourceAddressPrefix": "*", "destinationAddressPrefix": "*", "destinationPortRange": "*"}
 
 
 def resource(kind, name, **properties):
@@ -163,6 +165,16 @@ class Templates(unittest.TestCase):
             self.assertNotIn("front", found)
             self.assertRegex(left_out, "front/80, because .*" + reason)
 
+    def test_the_balancer_and_dns_pass_a_group_that_denies_the_rest(self):
+        rules = [resource("securityRules", direction, **{**DENY, "priority": 4000, "direction": direction})
+                 for direction in ("Inbound", "Outbound")]
+        text = SHOP.read_text().replace('"web", "resources": [', '"web", "resources": ' + json.dumps(rules)[:-1] + ",")
+        firewall = self.convert(text.encode(), "--address", "192.0.2.80")[0]["web"]["template"]["firewall"]
+        self.assertTrue(kedge_allows(firewall, "from", "10.40.1.254", "Tcp", 80))
+        self.assertTrue(kedge_allows(firewall, "to", "10.40.0.1", "Udp", 53))
+        self.assertFalse(kedge_allows(firewall, "from", "10.40.1.4", "Tcp", 80))
+        self.assertFalse(kedge_allows(firewall, "to", "192.0.2.1", "Udp", 53))
+
     def test_functions(self):
         cases = {
             "concat('it''s', 1, true())": "it's1True", "format('{{{1}}}{0:D3}', 7, 'x')": "{x}007",
@@ -222,11 +234,14 @@ class Templates(unittest.TestCase):
         found, left_out = self.convert(machine)
         self.assertEqual(found["a"]["firewall"], [{"from": "0.0.0.0", "ports": [9]}, {"to": "0.0.0.0", "ports": [9]}])
         self.assertIn("the firewall allows nothing", left_out)
-        deny = {"priority": 100, "access": "Deny", "direction": "Inbound", "protocol": "*", "sourcePortRange": "*",
-                "sourceAddressPrefix": "*", "destinationAddressPrefix": "*", "destinationPortRange": "*"}
-        for key in deny:
-            self.refuses([*machine, group("g", [{**deny, key: "[newGuid()]"}])], "newGuid() is not supported")
-        self.refuses([*machine, group("g", []), group("G", [deny])], "defined twice")
+        self.refuses(SHOP.read_bytes().replace(b"(resourceId('", b"(resourceId('prod', '"), "matches no subnet")
+        choice = {"parameters": {"p": {"type": "string", "allowedValues": ["closed", "open"]}},
+                  "resources": [vm("[if(equals(parameters('p'), 'closed'), 'a', 'b')]")]}
+        self.refuses(choice, "allowedValues", p="clsoed")
+        self.refuses(choice, "its type", p=True)
+        for key in DENY:
+            self.refuses([*machine, group("g", [{**DENY, key: "[newGuid()]"}])], "newGuid() is not supported")
+        self.refuses([*machine, group("g", []), group("G", [DENY])], "defined twice")
         self.refuses([*machine, group("g", []), network(**guarded("g"))], "defined twice")
 
     def test_a_firewall_is_never_wider_and_where_possible_equal(self):
