@@ -48,6 +48,11 @@ bool place_awaits_node(struct api *a KEDGE_UNUSED, usec_t *until KEDGE_UNUSED)
 	return false;
 }
 
+uint64_t store_applied(const struct store *s KEDGE_UNUSED)
+{
+	return 0;
+}
+
 uint64_t store_changes(const struct store *s KEDGE_UNUSED)
 {
 	return changes;
