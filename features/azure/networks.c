@@ -127,7 +127,8 @@ static void check_foreign(struct conversion *c, const struct nic *nic, const cha
 {
 	size_t n = strcspn(name, "/");
 
-	if (strncasecmp(name + n, "/subnets/", strlen("/subnets/")) != 0)
+	if (arm_text(arm_at(nic->ip, "subnet.id"))[0] != '/' ||
+	    strncasecmp(name + n, "/subnets/", strlen("/subnets/")) != 0)
 		arm_fail(c->a, "%s: subnet.id is not the ID of a subnet", nic->owner->label);
 	for (const struct item *item = c->items; item < c->end && !nic->subnet && arm_spend(c->a, 1); item++)
 		if (item->type == AZ_SUBNET && strncasecmp(arm_text(arm_at(item->body, "name")), name, n + 1) == 0)

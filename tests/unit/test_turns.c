@@ -48,15 +48,12 @@ bool place_awaits_node(struct api *a KEDGE_UNUSED, usec_t *until KEDGE_UNUSED)
 	return false;
 }
 
-uint64_t store_applied(const struct store *s KEDGE_UNUSED)
-{
-	return 0;
-}
-
 uint64_t store_changes(const struct store *s KEDGE_UNUSED)
 {
 	return changes;
 }
+
+uint64_t store_applied(const struct store *s) __attribute__((alias("store_changes")));
 
 bool store_vm(struct store *s KEDGE_UNUSED, const char *name KEDGE_UNUSED, struct store_vm *ret KEDGE_UNUSED)
 {
