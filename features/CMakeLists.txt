@@ -16,6 +16,7 @@ set(KEDGE_FEATURES
   selftest
   sets
   updates
+  sleep
   fleet
   gitops
   azure

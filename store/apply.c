@@ -131,6 +131,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(token_replace)    \
 	X(node_replace)     \
 	X(node_leave)       \
+	X(node_sleep)       \
 	X(recover)          \
 	X(node_readmit)     \
 	X(principal)

@@ -139,10 +139,10 @@ void store_node_check_removal(struct store *s, const struct store_node *node, st
 
 void store_node_delete(struct store *s, uint32_t node)
 {
-	static const char *const deletes[] = {"DELETE FROM wanted WHERE node=?", "DELETE FROM holders WHERE node=?",
-					      "DELETE FROM node_numbers WHERE node=?",
-					      "DELETE FROM leaving_nodes WHERE node=?",
-					      "DELETE FROM nodes WHERE node=?"};
+	static const char *const deletes[] = {
+		"DELETE FROM wanted WHERE node=?",         "DELETE FROM holders WHERE node=?",
+		"DELETE FROM node_numbers WHERE node=?",   "DELETE FROM leaving_nodes WHERE node=?",
+		"DELETE FROM sleeping_nodes WHERE node=?", "DELETE FROM nodes WHERE node=?"};
 
 	store_snapshots_leave(s, node);
 	for (size_t i = 0; i < ARRAY_LEN(deletes); i++)

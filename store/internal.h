@@ -79,6 +79,7 @@ extern const char *const store_hashed_6[]; /* the same, added by level 6 */
 extern const char *const store_hashed_7[];
 extern const char *const store_hashed_8[];
 extern const char *const store_hashed_10[];
+extern const char *const store_hashed_13[];
 
 /* Bodies of commands: change the tables and fill @r. Everything is undone when r->code is set. */
 void store_apply_genesis(struct store *s, const struct command_genesis *c, struct store_result *r);

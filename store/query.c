@@ -18,9 +18,10 @@ void store_cluster(struct store *s, struct store_cluster *ret)
 	}
 }
 
-#define NODE_COLUMNS                                                                      \
-	"SELECT node, name, address, zone, role, server, joined, coalesce(number, node)," \
-	" node IN (SELECT node FROM leaving_nodes) FROM nodes LEFT JOIN node_numbers USING(node) "
+#define NODE_COLUMNS                                                                                     \
+	"SELECT node, name, address, zone, role, server, joined, coalesce(number, node),"                \
+	" node IN (SELECT node FROM leaving_nodes), phase FROM nodes LEFT JOIN node_numbers USING(node)" \
+	" LEFT JOIN sleeping_nodes USING(node) "
 
 static void read_node(sqlite3_stmt *st, struct store_node *ret)
 {
@@ -33,6 +34,7 @@ static void read_node(sqlite3_stmt *st, struct store_node *ret)
 	ret->joined = sql_u64(st, 6);
 	ret->number = (uint32_t)sql_u64(st, 7);
 	ret->leaving = sql_u64(st, 8);
+	ret->sleep = (uint32_t)sql_u64(st, 9);
 }
 
 static void load_nodes(struct store *s)

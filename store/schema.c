@@ -15,6 +15,11 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS node_numbers(node INTEGER PRIMARY KEY, number INTEGER NOT NULL);"
 	"CREATE TABLE IF NOT EXISTS leaving_nodes(node INTEGER PRIMARY KEY);"
 	"CREATE TABLE IF NOT EXISTS replacements(token TEXT PRIMARY KEY, number INTEGER NOT NULL) WITHOUT ROWID;"
+	/* store/sleep.h (level 13). */
+	"CREATE TABLE IF NOT EXISTS sleeping_nodes(node INTEGER PRIMARY KEY, revision INTEGER NOT NULL,"
+	" phase INTEGER NOT NULL, boot INTEGER NOT NULL, since INTEGER NOT NULL, deadline INTEGER NOT NULL,"
+	" automatic INTEGER NOT NULL, forced INTEGER NOT NULL, proven INTEGER NOT NULL,"
+	" stands_in_for INTEGER NOT NULL, macs TEXT NOT NULL, failure TEXT NOT NULL);"
 	"CREATE TABLE IF NOT EXISTS tokens(id TEXT PRIMARY KEY, secret TEXT NOT NULL, role TEXT NOT NULL,"
 	" expires INTEGER NOT NULL, used INTEGER NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS vms(tenant TEXT NOT NULL, name TEXT NOT NULL UNIQUE, vcpus INTEGER NOT NULL,"
@@ -199,5 +204,10 @@ const char *const store_hashed_8[] = {
 
 const char *const store_hashed_10[] = {
 	"SELECT volume, undecided, unreadable, nodes, repaired, counter, counted FROM findings ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_13[] = {
+	"SELECT node, revision, phase, boot, proven, macs FROM sleeping_nodes ORDER BY 1",
 	NULL,
 };

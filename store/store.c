@@ -230,7 +230,8 @@ static uint64_t hash_all(struct store *s)
 	hash = s->level >= FEATURE_RESOURCES ? fold_tables(s, hash, store_hashed_6) : hash;
 	hash = s->level >= FEATURE_MIGRATION ? fold_tables(s, hash, store_hashed_7) : hash;
 	hash = s->level >= FEATURE_ENCRYPTION ? fold_tables(s, hash, store_hashed_8) : hash;
-	return s->level >= FEATURE_DISK_HEALTH ? fold_tables(s, hash, store_hashed_10) : hash;
+	hash = s->level >= FEATURE_DISK_HEALTH ? fold_tables(s, hash, store_hashed_10) : hash;
+	return s->level >= FEATURE_NODE_SLEEP ? fold_tables(s, hash, store_hashed_13) : hash;
 }
 
 uint64_t store_hash(struct store *s)

@@ -22,6 +22,7 @@
 #include "store/protect.h"
 #include "store/resource.h"
 #include "store/site.h"
+#include "store/sleep.h"
 #include "store/snapshots.h"
 #include "store/volume_encryption.h"
 

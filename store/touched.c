@@ -198,6 +198,7 @@ static const struct table {
 	{"rooms", 0, on_volume_part},
 	{"seals", 0, on_volume_part},
 	{"sessions", 0, NULL},
+	{"sleeping_nodes", 0, on_node},
 	{"sources", 0, on_volume_part},
 	{"specs", 2, on_old_spec},
 	{"vm_files", 1, on_vm_part},

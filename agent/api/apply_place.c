@@ -40,7 +40,7 @@ static bool lacks_node(struct api *api)
 
 	for (size_t i = 0; i < n; i++) {
 		node_peer_status(api->node, nodes[i].node, &s);
-		lacks |= !is_available(&s);
+		lacks |= !is_available(&s) && !store_node_is_off(&nodes[i]);
 	}
 	free(nodes);
 	return lacks;
@@ -68,7 +68,7 @@ static bool can_take(struct api *api, const struct apply_places *places, node_id
 	struct store_node row;
 
 	node_peer_status(api->node, node, &s);
-	if (!is_available(&s) || (store_node(api->store, node, &row) && row.leaving))
+	if (!is_available(&s) || (store_node(api->store, node, &row) && store_node_is_vacated(&row)))
 		return false;
 	s.unpromised += places->freed[node];
 	*ret_full |= s.unpromised < places->bytes[node] + size;

@@ -21,6 +21,10 @@ int method_node_evacuate(struct api *api, const struct msgpack_object *params, s
 int method_node_removal(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* The same checks for a leaving node that is up. */
 int method_check_emptied_node(struct api *api, const struct store_node *node, struct err *e);
+/* Do the other nodes have enough copies of its volumes, files and snapshots? */
+bool method_node_is_copied(struct api *api, const struct store_node *node, char ret_progress[ANSWER_BYTES_MAX]);
+/* The node in the parameter `name`. */
+int method_node_named(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e);
 bool method_node_is_up(struct api *api, node_id_t node);
 
 /* methods_recover.c */

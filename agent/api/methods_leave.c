@@ -118,15 +118,18 @@ static void survey_files(struct removal *r)
 	free(files);
 }
 
+/* A removal wakes the nodes that sleep, and so can count on them. */
 static struct removal survey(struct api *api, const struct store_node *node)
 {
 	struct removal r = {.api = api, .node = node};
 	struct store_node rows[NODES_MAX];
 	size_t n = store_nodes(api->store, rows, NODES_MAX);
+	bool is_for_sleep = store_node_is_vacated(node) && !node->leaving;
 	const struct store_volume *volumes;
 
 	for (size_t i = 0; i < n; i++)
-		if (rows[i].node != node->node && !rows[i].leaving && strcmp(rows[i].role, "witness") != 0)
+		if (rows[i].node != node->node && !(is_for_sleep ? store_node_is_vacated(&rows[i]) : rows[i].leaving) &&
+		    strcmp(rows[i].role, "witness") != 0)
 			r.others |= node_set_of(rows[i].node);
 	volumes = node_volumes(api->node, &n);
 	for (size_t i = 0; i < n; i++)
@@ -210,6 +213,13 @@ static const char *step_of(const struct removal *r, char ret_text[ANSWER_BYTES_M
 	return ret_text[0] ? "hand-over" : "remove";
 }
 
+bool method_node_is_copied(struct api *api, const struct store_node *node, char ret_progress[ANSWER_BYTES_MAX])
+{
+	struct removal r = survey(api, node);
+
+	return strcmp(step_of(&r, ret_progress), "copy") != 0;
+}
+
 int method_check_emptied_node(struct api *api, const struct store_node *node, struct err *e)
 {
 	struct removal r = survey(api, node);
@@ -221,7 +231,7 @@ int method_check_emptied_node(struct api *api, const struct store_node *node, st
 	return err_set(e, PROTO_E_CONFLICT, "node '%s' is not empty yet: %s", node->name, text);
 }
 
-static int find_node(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e)
+int method_node_named(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "";
 
@@ -236,7 +246,7 @@ int method_node_evacuate(struct api *api, const struct msgpack_object *params, s
 	struct command_node_leave body = {0};
 	struct store_node node;
 	struct removal r;
-	int rc = find_node(api, params, &node, e);
+	int rc = method_node_named(api, params, &node, e);
 
 	if (rc < 0)
 		return rc;
@@ -285,7 +295,7 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 	struct err obstacle = {0};
 	struct store_node node;
 	struct removal r;
-	int rc = find_node(api, params, &node, e);
+	int rc = method_node_named(api, params, &node, e);
 
 	if (rc < 0)
 		return rc;

@@ -346,7 +346,7 @@ int method_site_reboot(struct api *api, const struct msgpack_object *params, str
 	if (!get_flag(params, "confirm"))
 		return err_set(e, PROTO_E_INVALID, "site.reboot: confirm must be true");
 	for (size_t i = 0; i < n; i++)
-		if (strcmp(rows[i].role, "witness") != 0)
+		if (strcmp(rows[i].role, "witness") != 0 && !store_node_is_off(&rows[i]))
 			nodes |= power_node_bit(rows[i].node);
 	return reboot(api, params, nodes, "reboot of all nodes", c, e);
 }

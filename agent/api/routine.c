@@ -50,6 +50,10 @@ bool routine_node_was_shut_down(struct api *api, const struct store_node *node)
 
 bool routine_drain_is_unrecorded(struct api *api)
 {
+	struct store_node self;
+
+	if (store_node(api->store, api->self, &self) && store_node_is_off(&self))
+		return false;
 	return node_is_draining(api->node) && store_level(api->store) >= FEATURE_NODE_HEALTH &&
 	       !is_recorded(api, &core_alerts[ALERT_NODE_DRAINED], api->name);
 }

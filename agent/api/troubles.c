@@ -78,7 +78,7 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 	}
 	if (api->out_problem(api->ctx) && (net_peer_refuses(api->net, node->node) || api->vitals.is_removed))
 		return; /* it is up: this node is what is wrong */
-	if (routine_node_was_shut_down(api, node)) {
+	if (node->sleep != SLEEP_MISSING && routine_node_was_shut_down(api, node)) {
 		t = trouble_add(l, &core_alerts[ALERT_NODE_SHUT_DOWN], node->name, "node %s was shut down", node->name);
 		t->begins = "was shut down";
 	} else {
@@ -149,6 +149,8 @@ static void find_of_readiness(struct trouble_list *l, const struct store_node *n
 {
 	struct trouble *t;
 
+	if (node->sleep == SLEEP_DRAINING)
+		return;
 	if (v->status.info.draining) {
 		t = trouble_add(l, &core_alerts[ALERT_NODE_DRAINED], node->name,
 				"node %s is drained and accepts no VMs", node->name);
@@ -169,6 +171,8 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 	view_look_at(l->api, node, raft, &v);
 	if (node->leaving)
 		trouble_add(l, &core_alerts[ALERT_NODE_LEAVING], node->name, "node %s is being removed", node->name);
+	if (store_node_is_off(node))
+		return;
 	if (strcmp(v.state, "up") != 0 && strcmp(v.state, "draining") != 0) {
 		silent_node(l, node, &v);
 		return;

@@ -69,6 +69,8 @@ void view_look_at(struct api *api, const struct store_node *node, const struct c
 		ret->status.heard = true;
 	}
 	ret->state = state_of(api, node->node, &ret->status);
+	if (store_node_is_off(node) && strcmp(ret->state, "up") != 0 && strcmp(ret->state, "draining") != 0)
+		ret->state = node->sleep == SLEEP_WAKING ? "waking" : "asleep";
 }
 
 static const char *guard_of(const struct node_peer_status *s)
@@ -80,17 +82,13 @@ static void pack_node_problems(struct api *api, struct pack *p, const char *name
 {
 	char text[PROBLEM_BYTES];
 
-	pack_key(p, "problems");
-	pack_array(p);
 	if (leads(api) && !v->status.lease) {
 		(void)snprintf(text, sizeof text, "no lease for %.1f s",
 			       (double)v->status.silent / (double)USEC_PER_SEC);
 		pack_str(p, text);
 	}
-	if (strcmp(v->role, "witness") == 0) {
-		pack_end(p);
+	if (strcmp(v->role, "witness") == 0)
 		return;
-	}
 	if (v->status.heard && v->status.info.draining) {
 		(void)snprintf(text, sizeof text, TROUBLE_DRAINING, name);
 		pack_str(p, text);
@@ -103,7 +101,6 @@ static void pack_node_problems(struct api *api, struct pack *p, const char *name
 		pack_str(p, TROUBLE_UNSOUND);
 	if (v->status.heard && !v->status.info.guard_realtime)
 		pack_str(p, "the guard has no real-time priority and may freeze VMs late under heavy load");
-	pack_end(p);
 }
 
 /* Each of the three processes of a node is upgraded by itself: it runs on until it is started anew. */
@@ -125,6 +122,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_str(p, "address", node->address);
 	placement_pack_profile(api, node, p);
 	pack_kv_bool(p, "leaving", node->leaving);
+	pack_kv_str(p, "sleep", store_sleep_phase_name(node->sleep));
 	pack_kv_bool(p, "leader", raft->leader == node->node);
 	if (scope_is_member(api->caller)) { /* the load is that of all projects */
 		pack_end(p);
@@ -151,7 +149,11 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 		pack_nil(p);
 	else
 		pack_u64(p, v.status.silent);
-	pack_node_problems(api, p, node->name, &v);
+	pack_key(p, "problems");
+	pack_array(p);
+	if (!store_node_is_off(node))
+		pack_node_problems(api, p, node->name, &v);
+	pack_end(p);
 	pack_end(p);
 }
 

@@ -241,7 +241,7 @@ static uint64_t members(struct images *im)
 	uint64_t all = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (strcmp(nodes[i].role, "witness") != 0 && !nodes[i].leaving)
+		if (strcmp(nodes[i].role, "witness") != 0 && !store_node_is_vacated(&nodes[i]))
 			all |= bit(nodes[i].node);
 	free(nodes);
 	return all;

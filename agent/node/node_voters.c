@@ -44,7 +44,7 @@ static bool may_vote(void *ctx, node_id_t node)
 {
 	const struct store_node *row = row_of(ctx, node);
 
-	return row && !row->leaving && is_linked(ctx, node);
+	return row && !store_node_is_vacated(row) && is_linked(ctx, node);
 }
 
 static bool is_dead(struct node *n, node_id_t node)

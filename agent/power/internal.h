@@ -10,6 +10,7 @@ struct power_node {
 	bool exists, is_witness;
 	bool is_up;   /* it has a lease and has reported in this term; otherwise the rest is unknown */
 	bool is_down; /* its lease has expired */
+	bool is_off;  /* it sleeps, and nothing waits for it */
 	bool can_power, is_draining;
 	bool is_ready; /* its engine and, if it has one, its hypervisor */
 	uint64_t boot, applied;
@@ -40,8 +41,9 @@ struct power {
 	const char *socket; /* NULL: this node cannot power off or reboot */
 	uint64_t boot;
 	struct store_power record;
-	uint64_t changes;  /* store_changes() when @record was read */
-	usec_t timed_from; /* when this process first saw the record's deadline */
+	enum sleep_phase sleep; /* of this node in this boot */
+	uint64_t changes;       /* store_changes() when @record was read */
+	usec_t timed_from;      /* when this process first saw the record's deadline */
 	struct power_local local;
 
 	usec_t next_decision;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A node's part in a shutdown or reboot: it drains itself and asks its host to go down.
+ * A node's part in a shutdown, a reboot or its sleep: it drains itself and asks its host to go down.
  *
  * kedged has no way of its own to do that. It writes "poweroff" or "reboot" to the socket in KEDGE_POWER_SOCKET, which
  * the package's kedge-power.socket provides. Without the variable, nothing happens to the host. */
@@ -63,15 +63,15 @@ static int send_line(const char *path, const char *line)
 	return rc;
 }
 
-static void request(struct power *p, usec_t now)
+static void request(struct power *p, bool is_reboot, usec_t now)
 {
-	const char *action = p->record.is_reboot ? "reboot" : "power off";
+	const char *action = is_reboot ? "reboot" : "power off";
 	struct power_local *l = &p->local;
 	int rc;
 
 	if (!p->socket || l->requested_at || now < l->next_request)
 		return;
-	rc = send_line(p->socket, p->record.is_reboot ? "reboot\n" : "poweroff\n");
+	rc = send_line(p->socket, is_reboot ? "reboot\n" : "poweroff\n");
 	if (rc < 0) {
 		log_error("cannot %s this node: %s: %s (check kedge-power.socket)", action, p->socket, strerror(-rc));
 		l->next_request = now + RETRY_EVERY;
@@ -108,13 +108,28 @@ static bool should_power_off(struct power *p, bool takes_part, usec_t now)
 	return alone >= ALONE_AFTER || off >= (l->announced == r->id ? OFF_AFTER : ALONE_AFTER);
 }
 
-static bool is_drained_for(struct power *p, enum power_state state)
+static bool is_drained(struct power *p)
 {
 	struct node_guests left;
 
 	node_left(p->config.node, &left);
-	return p->record.state == state && left.here == 0 && node_lease_valid(p->config.node) &&
-	       node_knows(p->config.node);
+	return left.here == 0 && node_lease_valid(p->config.node) && node_knows(p->config.node);
+}
+
+static bool is_drained_for(struct power *p, enum power_state state)
+{
+	return p->record.state == state && is_drained(p);
+}
+
+static bool drains_for_sleep(const struct power *p)
+{
+	return p->sleep >= SLEEP_DRAINING && p->sleep <= SLEEP_ASLEEP;
+}
+
+static void sleep_step(struct power *p, usec_t now)
+{
+	if (drains_for_sleep(p) && p->sleep >= SLEEP_STOPPING && is_drained(p))
+		request(p, false, now);
 }
 
 bool power_update_is_due(struct power *p, uint64_t revision)
@@ -153,7 +168,8 @@ bool power_holds_level(const struct power *p)
 /* A reboot of this node takes precedence: it ends only when the node can run VMs. */
 static bool is_held(const struct power *p)
 {
-	return p->local.holds_drain && !(store_power_is_active(&p->record) && p->record.node == p->config.self);
+	return (p->local.holds_drain || drains_for_sleep(p)) &&
+	       !(store_power_is_active(&p->record) && p->record.node == p->config.self);
 }
 
 bool power_spares_guests(const struct power *p)
@@ -178,7 +194,8 @@ void power_local_step(struct power *p, usec_t now)
 	if (p->local.requested_at && now - p->local.requested_at >= GIVE_UP_AFTER)
 		p->local.requested_at = 0;
 	if (should_power_off(p, applies && !r->is_reboot, now) || (reboots && is_drained_for(p, POWER_REBOOTING)))
-		request(p, now);
+		request(p, r->is_reboot, now);
+	sleep_step(p, now);
 	/* A host that is going down must get no VMs, even if the operation has been cancelled. */
 	set_drain(p, reboots || ((p->local.requested_at || is_held(p)) && !store_power_holds_vms(r)));
 }

@@ -24,6 +24,16 @@ struct power *power_free(struct power *p)
 	return NULL;
 }
 
+static enum sleep_phase own_sleep(const struct power *p)
+{
+	struct store_sleep record = {0};
+	struct store_node self;
+
+	if (store_node(p->config.store, p->config.self, &self) && self.sleep != SLEEP_AWAKE)
+		store_sleep(p->config.store, self.node, &record);
+	return record.boot == p->boot ? record.phase : SLEEP_AWAKE;
+}
+
 /* Every node times the deadline by itself: the time of day of a new leader that has just booted may be far off. */
 static void refresh(struct power *p)
 {
@@ -34,6 +44,7 @@ static void refresh(struct power *p)
 
 		p->changes = store_changes(p->config.store);
 		store_power(p->config.store, &p->record);
+		p->sleep = own_sleep(p);
 		if (old.id != p->record.id || old.due != p->record.due)
 			p->timed_from = clock_boottime();
 	}
@@ -55,6 +66,7 @@ static void view_node(struct power *p, const struct store_node *row, struct powe
 		/* A new leader clears info.wall. A witness sends no reports. */
 		.is_up = s.lease && (is_witness || (s.heard && s.info.wall && s.info.boot)),
 		.is_down = node_is_over(p->config.node, row->node),
+		.is_off = store_node_is_off(row),
 		.can_power = s.info.can_power,
 		.is_draining = s.info.draining,
 		.is_ready = s.info.has_engine && (s.info.runs_vms || s.info.memory_bytes == 0),

@@ -33,6 +33,8 @@ static void check_node(const struct power_node *n, struct power_problems *l)
 {
 	if (n->is_witness)
 		add_problem(l, "%s is a witness; reboot it with systemctl reboot", n->name);
+	else if (n->is_off)
+		add_problem(l, "node %s is asleep (kedge node wake)", n->name);
 	else if (!n->is_up)
 		add_problem(l, "node %s is not up", n->name);
 	else if (!n->can_power)
@@ -62,7 +64,7 @@ static void check_quorum(struct power *p, const struct power_view *view, node_id
 static void check_others(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
 {
 	for (node_id_t i = 1; i <= NODES_MAX; i++)
-		if (i != node && view->nodes[i].exists && !view->nodes[i].is_up)
+		if (i != node && view->nodes[i].exists && !view->nodes[i].is_up && !view->nodes[i].is_off)
 			add_problem(l, "node %s is not up", view->nodes[i].name);
 	if (p->config.would_stay_locked(p->config.ctx, node))
 		add_problem(l, "node %s would stay locked (kedge encryption status)", view->nodes[node].name);
@@ -267,7 +269,7 @@ static void examine(struct power *p, const struct power_view *view, const struct
 static bool lacks_a_node(const struct power_view *view)
 {
 	for (node_id_t i = 1; i <= NODES_MAX; i++)
-		if (view->nodes[i].exists && !view->nodes[i].is_up && view->nodes[i].is_down)
+		if (view->nodes[i].exists && !view->nodes[i].is_up && view->nodes[i].is_down && !view->nodes[i].is_off)
 			return true;
 	return false;
 }

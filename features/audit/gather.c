@@ -155,7 +155,8 @@ static void begin_round(struct gather *g, enum round round, const struct msgpack
 		const char *obstacle = audit_obstacle(g->audit, m->row.node);
 
 		if (obstacle && !m->error[0])
-			text_fit(m->error, sizeof m->error, obstacle);
+			text_fit(m->error, sizeof m->error,
+				 store_node_is_off(&m->row) ? "the node is asleep (kedge node wake)" : obstacle);
 		if (!m->error[0])
 			ask(g, m, filter);
 	}

@@ -36,6 +36,7 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_str(p, "versions", r->versions);
 	pack_kv_u64(p, "nodes", r->nodes);
 	pack_kv_u64(p, "nodes_up", r->nodes_up);
+	pack_kv_u64(p, "nodes_asleep", r->nodes_asleep);
 	pack_kv_u64(p, "vms", r->vms);
 	pack_kv_u64(p, "vms_running", r->vms_running);
 	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);

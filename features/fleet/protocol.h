@@ -76,6 +76,7 @@ struct fleet_report {
 	bool knows_updates, knows_security; /* of every node */
 	uint32_t updates, security;         /* the most that a node has pending */
 	uint32_t reboots;                   /* nodes that need one */
+	uint32_t nodes_asleep;
 };
 
 struct fleet_offer {

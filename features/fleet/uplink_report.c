@@ -41,6 +41,7 @@ static void add_nodes(const struct msgpack_object *nodes, struct fleet_report *r
 		char version[NAME_BYTES_MAX] = "";
 
 		r->nodes_up += is(unpack_at(nodes, i), "state", "up");
+		r->nodes_asleep += is(unpack_at(nodes, i), "state", "asleep");
 		(void)unpack_str(unpack_key(unpack_at(nodes, i), "agent_version"), version, sizeof version);
 		while (first < i && !is(unpack_at(nodes, first), "agent_version", version))
 			first++;

@@ -179,6 +179,7 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 	const char *name = node->name;
 
 	put(o, M_node_up, name, node->is_up);
+	put(o, M_node_asleep, name, node->is_asleep);
 	put(o, M_node_leader, name, is_leader);
 	put(o, M_node_witness, name, node->is_witness);
 	put(o, M_node_voter, name, node->is_voter);

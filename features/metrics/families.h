@@ -20,6 +20,7 @@
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \
 	X(node_up, gauge, "1 if the exporting node is connected to the node.", "node") \
+	X(node_asleep, gauge, "1 if the node is powered off on purpose, or is being woken.", "node") \
 	X(node_leader, gauge, "1 if the node is the leader.", "node") \
 	X(node_failover_shortfall_bytes, gauge, "Memory of the VMs that would find no capacity if the node failed. Only the leader exports it, and only with a placement rule or policy.", "node") \
 	X(node_witness, gauge, "1 if the node is a witness, which has no further node metrics.", "node") \

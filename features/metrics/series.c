@@ -94,7 +94,7 @@ static struct history_point node_point(const struct view *v, node_id_t id)
 		 if_known(r->disk_bytes, r->disk_free_bytes), if_known(r->measured, vms),
 		 if_known(r->measured && r->lease_margin_us != USEC_INFINITY, r->lease_margin_us) / USEC_PER_SEC,
 		 if_known(r->commit_mean_us, r->commit_mean_us) / USEC_PER_SEC,
-		 if_known(node->is_up || v->has_quorum, node->is_up)}};
+		 if_known(node->is_up || (v->has_quorum && !node->is_asleep), node->is_up)}};
 }
 
 static struct history_point volume_point(const struct view *v, const struct view_volume *volume)

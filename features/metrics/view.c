@@ -21,6 +21,7 @@ static void take_nodes(struct metrics *m, const struct consensus_view *raft, str
 		memcpy(node->name, rows[i].name, sizeof node->name);
 		node->is_witness = store_node_is_witness(&rows[i]);
 		node->is_up = rows[i].node == v->self || net_peer_is_up(m->config.net, rows[i].node);
+		node->is_asleep = !node->is_up && store_node_is_off(&rows[i]);
 		node->is_out = !node->is_up && clock_boottime() - peer->lost > m->config.timing->takeover;
 		if (node->is_up && peer->report.len > 0 && clock_boottime() - peer->heard < REPORT_VALID)
 			buf_append(&node->encoded, peer->report.data, peer->report.len);

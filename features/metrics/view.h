@@ -16,7 +16,7 @@ struct store_project;
 
 struct view_node {
 	char name[NAME_BYTES_MAX]; /* "": there is no such node */
-	bool is_up, is_voter, is_witness;
+	bool is_up, is_voter, is_witness, is_asleep;
 	bool is_out; /* unreachable for longer than a restart of kedged that its guests survive */
 	bool has_shortfall;
 	uint64_t shortfall_bytes;

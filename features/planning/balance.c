@@ -5,6 +5,7 @@
  * of a soft anti-affinity group that share a zone or a node; the VMs on hot nodes; the loads above the threshold,
  * highest first; the distance of the VMs from the end of the packing order. */
 #include "agent/scheduler/internal.h"
+#include "features/planning/balance.h"
 
 #include <math.h>
 #include <string.h>
@@ -218,18 +219,19 @@ static void separate(struct search *s, size_t i, bool may_copy)
 
 /* ---- packing ---- */
 
-static node_set_t nodes_up(const struct search *s)
+static node_set_t nodes_up(const struct scheduler_view *view)
 {
 	node_set_t up = 0;
 
-	for (size_t i = 0; i < s->view->n_nodes; i++)
-		up |= s->view->nodes[i].is_up ? node_set_of(s->view->nodes[i].node) : 0;
+	for (size_t i = 0; i < view->n_nodes; i++)
+		up |= view->nodes[i].is_up ? node_set_of(view->nodes[i].node) : 0;
 	return up;
 }
 
 static bool keeps_quorum(const struct search *s, node_set_t off)
 {
-	return __builtin_popcountll(s->in->voters & nodes_up(s) & ~off) - 1 > __builtin_popcountll(s->in->voters) / 2;
+	return __builtin_popcountll(s->in->voters & nodes_up(s->view) & ~off) - 1 >
+	       __builtin_popcountll(s->in->voters) / 2;
 }
 
 /* Assign a replica of @size to the node with the most space, except those in @taken. 0: it fits on none. */
@@ -244,15 +246,14 @@ static node_set_t find_space(uint64_t space[NODES_MAX + 1], node_set_t taken, ui
 	return node_set_of(best);
 }
 
-/* Can the other nodes hold all replicas of the nodes in @off? */
-static bool keeps_replicas(const struct search *s, node_set_t off)
+bool balance_keeps_replicas(const struct balance_input *in, node_set_t off)
 {
 	uint64_t space[NODES_MAX + 1] = {0};
-	node_set_t up = nodes_up(s);
+	node_set_t up = nodes_up(in->view);
 
-	for (const struct scheduler_node *node = s->view->nodes; node < s->view->nodes + s->view->n_nodes; node++)
+	for (const struct scheduler_node *node = in->view->nodes; node < in->view->nodes + in->view->n_nodes; node++)
 		space[node->node] = node->is_up && node->has_engine && !node->is_away ? node->unpromised : 0;
-	for (const struct balance_volume *v = s->in->volumes; v < s->in->volumes + s->in->n_volumes; v++) {
+	for (const struct balance_volume *v = in->volumes; v < in->volumes + in->n_volumes; v++) {
 		node_set_t left = v->holders & up & ~off, added = NODE_SET_ALL;
 
 		if (!(v->holders & off))
@@ -289,7 +290,7 @@ static const char *try_to_free(struct search *s, const struct vm_order *order, s
 
 	if (!keeps_quorum(s, off))
 		return "the quorum would not survive another failure";
-	if (!keeps_replicas(s, off))
+	if (!balance_keeps_replicas(s->in, off))
 		return "the other nodes cannot hold its replicas";
 	for (size_t vm = 0; vm < s->view->n_vms; vm++) {
 		node_id_t to;

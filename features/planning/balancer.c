@@ -51,12 +51,13 @@ static void copy_vms(struct balancing *b, const struct scheduler_view *view)
 	}
 }
 
-static void copy_volumes(struct balancing *b)
+struct balance_volume *balance_volumes(const struct node *node, size_t *ret_n)
 {
 	size_t n;
-	const struct store_volume *rows = node_volumes(b->study.m->config.node, &n);
+	const struct store_volume *rows = node_volumes(node, &n);
+	struct balance_volume *volumes = xcalloc(n + 1, sizeof *volumes);
 
-	b->input.volumes = b->volumes = xcalloc(n + 1, sizeof *b->volumes);
+	*ret_n = 0;
 	for (size_t i = 0; i < n; i++) {
 		struct balance_volume v = {.size = rows[i].size, .wanted = rows[i].replicas};
 
@@ -68,8 +69,9 @@ static void copy_volumes(struct balancing *b)
 		for (size_t k = 0; k < REPLICAS_MAX; k++)
 			v.pinned |= node_set_of(rows[i].nodes[k]);
 		if (!rows[i].deleting)
-			b->volumes[b->input.n_volumes++] = v;
+			volumes[(*ret_n)++] = v;
 	}
+	return volumes;
 }
 
 static void balancing_begin(struct study *s)
@@ -91,7 +93,7 @@ static void balancing_begin(struct study *s)
 					  .threshold = (float)s->policy.balance_threshold / 100,
 					  .tolerance = (float)s->policy.balance_tolerance / 100};
 	copy_vms(b, view);
-	copy_volumes(b);
+	b->input.volumes = b->volumes = balance_volumes(s->m->config.node, &b->input.n_volumes);
 }
 
 /* ---- on the worker thread ---- */
@@ -239,12 +241,27 @@ static void start_move(const struct balancing *b, const struct balance_move *mov
 		planning_move_vm(config->api->ctl, vm->spec.name, name_of(b, move->to), reason);
 }
 
+static void conclude(const struct balancing *b, struct planning *p)
+{
+	p->is_balancing = false;
+	p->outlook = (struct balance_outlook){.spare = b->plan.spare};
+	for (node_id_t id = 1; id <= NODES_MAX; id++)
+		p->outlook.load += b->plan.before[id];
+}
+
+struct balance_outlook balance_outlook(const struct metrics *m)
+{
+	bool is_recent = clock_boottime() - m->planning->balanced_at < node_policy(m->config.node)->balance_period;
+
+	return is_recent ? m->planning->outlook : (struct balance_outlook){0};
+}
+
 static void balancing_done(struct study *s)
 {
 	struct balancing *b = (struct balancing *)s;
 
 	if (!s->request)
-		s->m->planning->is_balancing = false;
+		conclude(b, s->m->planning);
 	if (!s->request && s->error.code == 0 && b->plan.n_moves > 0 && may_move(s->m))
 		start_move(b, &b->plan.moves[0]);
 	free(b->disks);

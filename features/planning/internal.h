@@ -4,6 +4,7 @@
 #define KEDGE_METRICS_PLANNING_INTERNAL_H
 
 #include "features/metrics/internal.h"
+#include "features/planning/balance.h"
 #include "features/planning/ledger.h"
 #include "proto/resource/resource.h"
 
@@ -39,6 +40,7 @@ struct planning {
 	usec_t next_tick, balanced_at, next_budgets;
 	uint64_t read_index; /* specs up to this revision have been passed to the worker */
 	bool is_ticking, is_balancing, is_budgeting;
+	struct balance_outlook outlook;
 	node_id_t next_peer;
 	node_set_t overheating; /* a copy of @hot */
 	struct buf budgets;     /* struct budget_status each */

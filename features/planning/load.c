@@ -116,7 +116,7 @@ struct history_point load_of_cluster(const struct view *v)
 		const struct report *r = &node->report;
 		float memory = r->measured ? (float)scheduler_memory_budget(r->memory_bytes) : NAN;
 
-		if (!node->name[0] || node->is_witness)
+		if (!node->name[0] || node->is_witness || node->is_asleep)
 			continue;
 		hosts++;
 		values[CLUSTER_CPU] += r->measured ? cpus_of(r->measured, r->cpu_rate) : 0;

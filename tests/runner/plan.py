@@ -152,6 +152,7 @@ def long():
              *classes("tests/cluster/ansible_module.py", "cluster"),
              setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel", lane="disk"),
              *classes("tests/features/backup/long_*.py", "cluster"),
+             *classes("tests/features/sleep/long_*.py", "cluster"),
              setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
                    needs=("debian-image",)),
              *classes("tests/cluster/kubernetes_cluster.py", "cluster", timeout_s=7200),

@@ -45,6 +45,7 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 		struct builtin_node *node = &ret->nodes[i];
 
 		*node = (struct builtin_node){.row = hosts[i]};
+		node->row.leaving = store_node_is_vacated(&hosts[i]);
 		node->is_up = hosts[i].node == config->self || net_peer_is_up(config->net, hosts[i].node);
 		for (size_t k = 0; k < n_copies; k++)
 			if (copies[k].number == hosts[i].number)

@@ -83,7 +83,11 @@ static void print_sites(const struct msgpack_object *sites)
 		cell(&t, site, "name");
 		cell(&t, site, "ring");
 		cell(&t, site, "health");
-		ratio_cell(&t, report, "nodes_up", "nodes");
+		if (number_of(report, "nodes_asleep") > 0)
+			table_cell(&t, "%u/%u (%u asleep)", (unsigned)number_of(report, "nodes_up"),
+				   (unsigned)number_of(report, "nodes"), (unsigned)number_of(report, "nodes_asleep"));
+		else
+			ratio_cell(&t, report, "nodes_up", "nodes");
 		ratio_cell(&t, report, "vms_running", "vms");
 		cell(&t, report, "versions");
 		cell(&t, report, "backups");

@@ -106,6 +106,10 @@ static unsigned check_nodes(struct selftest *t, const struct msgpack_object *nod
 			selftest_report(t, name, "node", "failed", "it is down", "start it");
 			continue;
 		}
+		if (has_text(node, "state", "asleep") || has_text(node, "state", "waking")) {
+			selftest_report(t, name, "node", "unknown", "it is asleep", "run kedge node wake");
+			continue;
+		}
 		check_hardware(t, name);
 		if (!has_text(node, "state", "up"))
 			selftest_report(t, name, "boot", "unknown", text_of(node, "state", other, sizeof other),

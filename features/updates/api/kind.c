@@ -144,6 +144,8 @@ bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
 	for (size_t i = 0; i < n; i++) {
 		const struct software *s = updates_report(api, nodes[i].node);
 
+		if (store_node_is_off(&nodes[i]))
+			return err_set(ret_why, PROTO_E_NOT_YET, "waiting for node %s to wake", nodes[i].name) < 0;
 		if (!s)
 			return err_set(ret_why, PROTO_E_UNREACHABLE,
 				       "waiting for node %s, which is down or lacks kedge-host.socket",

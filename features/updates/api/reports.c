@@ -86,6 +86,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 			  struct err *e KEDGE_UNUSED)
 {
 	static const struct software silent = {.problem = "no report: the node is down, or lacks kedge-host.socket"};
+	static const struct software asleep = {.problem = "no report: the node is asleep"};
 	static const struct software old = {
 		.problem = "no report: host updates require cluster feature level 12; finish the upgrade by hand"};
 	const struct software *unknown = store_level(api->store) < FEATURE_HOST_UPDATES ? &old : &silent;
@@ -97,6 +98,8 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
 		const struct software *s = updates_report(api, hosts[i].node);
 
+		if (!s && store_node_is_off(&hosts[i]))
+			s = &asleep;
 		pack_node(hosts[i].name, s ? s : unknown, out);
 	}
 	pack_end(out);

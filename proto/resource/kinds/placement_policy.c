@@ -40,6 +40,9 @@ static const struct field fields[] = {
 	{"labels", "for filtering lists", MAP(labels), .in_specs = true, .example = "{shop: 12}"},
 	{"voters", "3, or 5 so that two nodes may fail at once; 5 takes effect with five or more nodes", U32(voters),
 	 .min = 3, .max = 5, .preset = "3", .in_specs = true, .level = FEATURE_LINKS},
+	{"sleep-after", "with automatic packing, power off a node that has been spare for so long; if omitted, never",
+	 DURATION(sleep_after), .min = USEC_PER_SEC, .max = 7 * USEC_PER_SEC * 86400, .in_specs = true,
+	 .level = FEATURE_NODE_SLEEP, .example = "30m"},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)

@@ -80,6 +80,16 @@ const WORDINGS: Record<string, Wording> = {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes, and then the machine reboots.',
   },
+  'node.sleep': {
+    applies: (node: ClusterNode) => node.state === 'up' && node.role === 'standby' && node.sleep === 'awake',
+    text: 'The node’s replicas and VMs move to other nodes, and then the machine powers off until the cluster needs it. ' +
+      'If Wake-on-LAN fails, it must be powered on by hand.',
+  },
+  'node.wake': {
+    isImmediate: true,
+    applies: (node: ClusterNode) => !['awake', 'waking'].includes(node.sleep ?? 'awake') ||
+      !!state.status?.alerts.some(alert => alert.code === 'node-sleep-failed' && alert.object === node.name),
+  },
   'node.fence_ack': {
     label: 'Confirm powered off', isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
     text: 'Its VMs may then start elsewhere. If the machine is in fact running, they can run twice and corrupt their data.',
@@ -102,7 +112,7 @@ const WORDINGS: Record<string, Wording> = {
 };
 
 /** Nodes and jobs have methods, but are not resource kinds, so the schema does not list them. */
-const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'reboot', 'fence_ack', 'remove'], job: ['cancel'] };
+const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'reboot', 'sleep', 'wake', 'fence_ack', 'remove'], job: ['cancel'] };
 
 /** Guest streams have their own views. */
 const HIDDEN = ['show', 'console', 'screen', 'agent', 'call'];

@@ -40,8 +40,15 @@ export function vmReason(vm: Vm): string {
   return vm.settled || vm.state === 'stopped' ? '' : vm.reason;
 }
 
+/** Whether it cannot respond, on purpose or not. */
+export function isOff(node: ClusterNode): boolean {
+  return ['down', 'asleep', 'waking'].includes(node.state);
+}
+
 export function nodeState(node: ClusterNode, status: Status): State {
   if (!status.quorum && node.state === 'down') return ['bad', 'unreachable'];
+  if (node.state === 'asleep') return ['off', 'asleep'];
+  if (node.state !== 'down' && node.sleep && node.sleep !== 'awake') return ['busy', node.sleep === 'waking' ? 'waking' : 'going to sleep'];
   return [node.state === 'up' ? 'good' : node.state === 'down' ? 'bad' : 'warn', node.state];
 }
 

@@ -3,6 +3,7 @@
 // the runs that it hosted.
 import { ApiError, rpc } from './api';
 import { Child, h } from './dom';
+import { isOff } from './health';
 import { query } from './query';
 import { ClusterNode, Status, Vm } from './types';
 import { card, copyButton, empty, loaded, soft } from './widgets';
@@ -53,7 +54,7 @@ export class Log {
 
   /** A program that fails is often restarted on another node, which has no output yet. */
   private async load(vm: Vm, status: Status): Promise<Shown | null> {
-    const nodes = status.nodes.filter(node => node.state !== 'down' && node.role !== 'witness');
+    const nodes = status.nodes.filter(node => !isOff(node) && node.role !== 'witness');
     return await this.read(vm, nodes.filter(node => node.name === vm.node)) ?? await this.read(vm, nodes) ?? null;
   }
 

@@ -12,7 +12,7 @@ export interface Session { user: string; role: Role | 'member'; projects: Record
 /** A member of projects gets only the fields up to `leaving`. */
 export interface ClusterNode {
   id: number; name: string; state: string; role: string; address: string; zone: string; leader: boolean; leaving?: boolean; vms: number;
-  labels?: Labels;
+  labels?: Labels; sleep?: string;
   memory_bytes: number; memory_free_bytes: number; cpus: number; accel: string; agent_version: string | null;
   disk_free_bytes: number; disk_room_bytes: number; disk_promised_bytes: number; problems: string[];
 }

@@ -14,7 +14,8 @@ import { badge, card, changeButton, heading, link, loaded, soft, Tone } from '..
 import { objectPage } from './resources';
 
 interface Report {
-  versions: string; nodes: number; nodes_up: number; vms: number; vms_running: number; alert: string | null; backups: string;
+  versions: string; nodes: number; nodes_up: number; nodes_asleep?: number;
+  vms: number; vms_running: number; alert: string | null; backups: string;
   compliance: { violations: number } | null;
   updates?: { pending: number | null; security: number | null; reboots: number };
 }
@@ -76,7 +77,7 @@ function siteTable(rows: Site[]): Child {
       { title: 'Site', cell: row => link('fleet-site', row.name), value: row => row.name },
       { title: 'Ring', cell: row => String(row.ring), value: row => row.ring, class: 'wide' },
       { title: 'Health', cell: row => badge(TONES[row.health] ?? 'off', row.health), value: row => row.health },
-      reported('Nodes', report => `${report.nodes_up}/${report.nodes}`),
+      reported('Nodes', report => `${report.nodes_up}/${report.nodes}${report.nodes_asleep ? ` (${report.nodes_asleep} asleep)` : ''}`),
       reported('VMs', report => `${report.vms_running}/${report.vms}`),
       reported('Version', report => report.versions),
       reported('Updates', ({ updates }) =>

@@ -5,7 +5,7 @@ import { charts } from '../charts';
 import { disksCard } from '../disks';
 import { Child, h } from '../dom';
 import { bytes, percent } from '../format';
-import { alertsAbout, nodeState, stateBadge } from '../health';
+import { alertsAbout, isOff, nodeState, stateBadge } from '../health';
 import { removalProgress, removeButton, timingCard } from '../members';
 import { capacityCard, failureCard } from '../placement';
 import { cpuUsage } from '../query';
@@ -21,7 +21,7 @@ import { vmTable } from './vms';
 import { volumeTable } from './volumes';
 
 function usage(node: ClusterNode, total: number, free: number, label: string): Child {
-  if (!total || node.state === 'down') return soft('–');
+  if (!total || isOff(node)) return soft('–');
   return h('span.usage', {}, meter(total - free, total, label), h('span', {}, `${bytes(free)} free`));
 }
 
@@ -46,7 +46,7 @@ function nodeTable(status: Status): Child {
       { title: 'State', cell: node => stateBadge(nodeState(node, status)), value: node => node.state },
       { title: 'Role', cell: roleOf, value: roleOf, class: 'wide' },
       { title: 'VMs', cell: node => node.vms, value: node => node.vms, class: 'number' },
-      { title: 'CPU', cell: node => node.state !== 'down' && percent(cpu.get(node.name)), value: node => cpu.get(node.name) ?? 0, class: 'number wide' },
+      { title: 'CPU', cell: node => !isOff(node) && percent(cpu.get(node.name)), value: node => cpu.get(node.name) ?? 0, class: 'number wide' },
       { title: 'Memory', cell: memoryUsage, value: node => node.memory_free_bytes },
       { title: 'Disk', cell: diskUsage, value: node => node.disk_free_bytes, class: 'wide' },
       { title: 'Address', cell: node => node.address, class: 'wide' },
@@ -95,10 +95,10 @@ export function nodePage(name: string): Page {
         card('Details', null, h('div.spread', {}, details(node))),
         card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)),
         !isMember() && failureCard(name),
-        !isMember() && node.state !== 'down' && node.role !== 'witness' && disksCard(name),
+        !isMember() && !isOff(node) && node.role !== 'witness' && disksCard(name),
         !isMember() && charts('node', name),
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status)),
-        node.state !== 'down' && node.role !== 'witness' && journal(),
+        !isOff(node) && node.role !== 'witness' && journal(),
         card('Events', null, eventsAbout('node', name)),
       ];
     },

@@ -20,13 +20,15 @@ const NAMED_VMS_MAX = 16;
 
 function tiles(status: Status): VNode {
   const up = status.nodes.filter(node => node.state === 'up' || node.state === 'draining');
+  const asleep = status.nodes.filter(node => node.state === 'asleep' || node.state === 'waking').length;
   const wanted = status.vms.filter(vm => vm.want === 'running');
   const running = wanted.filter(vm => vmState(vm, status)[0] === 'good');
   const healthy = status.volumes.filter(volume => volumeState(volume, status)[0] === 'good');
   const stopped = status.vms.length - wanted.length;
   const has = (code: string): boolean => status.alerts.some(alert => alert.code === code);
   return h('div.tiles', {},
-    tile(listOf('node'), 'Nodes', `${up.length} of ${status.nodes.length}`, 'up', up.length < status.nodes.length && 'warn'),
+    tile(listOf('node'), 'Nodes', `${up.length} of ${status.nodes.length}`, asleep ? `up, ${asleep} asleep` : 'up',
+      up.length + asleep < status.nodes.length && 'warn'),
     tile(listOf('vm'), 'VMs', `${running.length} of ${wanted.length}`, stopped ? `running, ${stopped} stopped` : 'running',
       has('vm-not-running') && 'bad'),
     tile(listOf('volume'), 'Volumes', `${healthy.length} of ${status.volumes.length}`, 'in sync', has('volume-degraded') && 'warn'),

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * `kedge node sleep` and `kedge node wake`. The cluster does the work; these commands start it and follow it. */
+#include "cli/feature.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define POLL_EVERY (500 * USEC_PER_MS)
+
+/* PROTO_E_NOT_YET: it is in progress. */
+static int outcome_of(const char *node, const struct msgpack_object *power, const char *goal, struct err *e)
+{
+	char phase[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
+
+	if (strcmp(text_of(power, "sleep", phase, sizeof phase), goal) == 0)
+		return 0;
+	if (text_of(power, "failure", text, sizeof text)[0])
+		return err_set(e, -ECANCELED, "node '%s' did not go to sleep: %s", node, text);
+	if (strcmp(phase, "missing") == 0)
+		return err_set(e, -ECANCELED,
+			       "node '%s' did not wake; power it on by hand, and enable Wake-on-LAN in its firmware",
+			       node);
+	if (strcmp(phase, "awake") == 0 || strcmp(phase, "asleep") == 0)
+		return err_set(e, -ECANCELED, "node '%s' is %s again (kedge events)", node, phase);
+	(void)text_of(power, "progress", text, sizeof text);
+	return err_set(e, PROTO_E_NOT_YET, "%s: %s%s%s", node, phase, text[0] ? ": " : "", text);
+}
+
+static int follow(const struct args *args, const char *goal, struct rpc_answer *answer, struct err *e)
+{
+	struct err shown = {0};
+	int rc;
+
+	while ((rc = outcome_of(args->words[0], answer->result, goal, e)) == PROTO_E_NOT_YET) {
+		if (deadline_passed())
+			return err_wrap(e, rc, "timed out while waiting; it continues");
+		if (strcmp(shown.text, e->text) != 0)
+			(void)fprintf(stderr, "%s\n", e->text);
+		shown = *e;
+		(void)usleep(POLL_EVERY);
+		rc = ask_call(args, ASK_READ, "node.power", PARAMS({"name", args->words[0]}), answer, e);
+		if (rc < 0)
+			return err_wrap(e, rc, "cannot follow the operation; run `kedge node ls` on another node");
+	}
+	return rc;
+}
+
+static int run(const struct args *args, const char *method, const char *goal, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	char phase[NAME_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	if (args->force)
+		pack_kv_bool(&p, "force", true);
+	rc = pack_deadline(args, &p, e);
+	if (rc == 0)
+		rc = ask_change(args, method, &p, &answer, e);
+	buf_free(&params);
+	if (rc == 0 && !args->no_wait)
+		rc = follow(args, goal, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("%s: %s\n", args->words[0], text_of(answer.result, "sleep", phase, sizeof phase));
+	rpc_free(&answer);
+	return rc;
+}
+
+static int node_sleep(const struct args *args, struct err *e)
+{
+	if (confirm_is_wanted(args))
+		(void)printf(
+			"%s will be emptied and powered off. If Wake-on-LAN fails, it must be powered on by hand.\n",
+			args->words[0]);
+	return confirm_on_terminal(args, args->words[0], e) < 0 ? e->code : run(args, "node.sleep", "asleep", e);
+}
+
+static int node_wake(const struct args *args, struct err *e)
+{
+	return run(args, "node.wake", "awake", e);
+}
+
+static const struct command sleep_commands[] = {
+	{"node sleep", "NODE [--force] [--deadline 5m] [--no-wait] [--yes]", "empty a spare node and power it off",
+	 "Its replicas, snapshots and VMs move to other nodes, and the cluster wakes it when it is needed.\n"
+	 "A step fails after --deadline without progress. --force accepts an interface that does not report\n"
+	 "Wake-on-LAN.",
+	 "--force --deadline --no-wait --yes", 1, node_sleep},
+	{"node wake", "NODE [--deadline 5m] [--no-wait]", "power on a sleeping node by Wake-on-LAN",
+	 "The node must be back within --deadline. For a node that is still on, this cancels its sleep.",
+	 "--deadline --no-wait", 1, node_wake},
+	{0},
+};
+
+static const struct cli_group groups[] = {{sleep_commands, .before = "node reboot"}, {0}};
+
+const struct cli_feature sleep_cli[] = {{.groups = groups}};

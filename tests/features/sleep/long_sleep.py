@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Sleeping nodes with faults, maintenance, the placement policy and a real guest."""
+import disks
+import harness
+import hosts
+import stand_ins
+import test_sleep
+
+
+class Faults(test_sleep.Case):
+    nodes = 4
+
+    def test_a_node_that_does_not_wake(self):
+        c = self.c
+        self.sleep(self.spare)
+        c.deaf.add(self.number)
+        self.assertIn("did not wake", self.refusal("node", "wake", self.spare, "--deadline", "2s"))
+        self.assertEqual(sorted(c.alerts()), ["node-down", "node-wake-failed"])
+        c.power_on(self.number)
+        self.wait_well()
+        self.assertFalse(c.kedge(1, "node", "wake", self.spare)["wake_tested"])
+
+    def test_a_host_that_stays_on(self):
+        c = self.c
+        c.ignores.add(self.number)
+        self.assertIn("has not powered off", self.refusal("node", "sleep", self.spare, "--force", "--deadline", "10s"))
+        self.assertEqual(c.alerts(), ["node-sleep-failed"])
+        c.ignores.clear()
+        c.cut(self.number)
+        self.wait_well()
+        c.power_on(self.number)
+        self.wait_phase(self.spare, "awake")
+        self.assertEqual(len(c.requests), 1)
+
+    def test_the_stand_in_of_a_voter_gets_its_vote(self):
+        c = self.c
+        self.sleep(self.spare)
+        c.cut(c.leader())
+        c.wait_for(lambda: self.spare in c.named(role="voter", state="up"), 120, "it votes", poll=1)
+
+
+class Maintenance(test_sleep.Case):
+    nodes = 4
+
+    def test_a_rolling_reboot_leaves_it_out(self):
+        c = self.c
+        self.sleep(self.spare)
+        self.assertIn("is asleep", self.refusal("node", "reboot", self.spare, "--yes"))
+        self.run_kedge("node", "reboot", "--all", "--yes")
+        self.assertEqual([action for _, action in c.requests], ["poweroff"] + ["reboot"] * 3)
+
+    def test_a_site_shutdown_leaves_it_asleep(self):
+        c = self.c
+        self.sleep(self.spare)
+        self.run_kedge("site", "shutdown", "--yes")
+        c.wait_for(lambda: len(c.off) == self.nodes, 60, "all nodes are off")
+        c.power_on(*sorted(c.off - {self.number}))
+        self.wait_well()
+
+    def test_an_update_and_a_rotation_wake_it(self):
+        for command in (["cert", "rotate-ca", "--force", "--yes"], ["host-update", "create", "all"]):
+            self.c.wait_for(lambda: self.sleep(self.spare) is None, 60, "it sleeps")
+            self.run_kedge(*command)
+            self.wait_phase(self.spare, "awake")
+        self.run_kedge("host-update", "rm", "all")
+
+
+class Policy(test_sleep.Case):
+    def test_only_a_tested_node_sleeps_and_a_vm_wakes_it(self):
+        c, spare = self.c, self.spare
+        self.sleep(spare)
+        self.assertTrue(c.kedge(1, "node", "wake", spare, timeout=200)["wake_tested"])
+        self.run_kedge("placement-policy", "create", "default", "balancing=automatic", "balance-strategy=pack",
+                       "balance-period=10s", "sleep-after=2s")
+        self.wait_phase(spare, "asleep")
+        c.holds_for(lambda: c.off == {self.number}, 10, "the other standby stays on")
+        c.apply(1, stand_ins.text_of(stand_ins.vm("job", disks=[], kernel=harness.GUEST + "/vmlinuz",
+                                                  placement={"nodes": [spare]})))
+        c.wait_for(lambda: c.qemu("job", spare), 90, "the VM runs there")
+        c.delete("job")
+        self.wait_phase(spare, "asleep")
+        self.run_kedge("placement-policy", "set", "default", "balance-strategy=spread")
+        self.wait_phase(spare, "awake")
+
+
+class Guest(test_sleep.Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = hosts.Hosts(4, namespaces=True, name=cls.__name__)
+
+    def setUp(self):
+        self.c = self.cluster
+
+    def test_a_guest_migrates_with_its_only_replica(self):
+        c = self.c
+        (spare,) = [n["id"] for n in c.status()["nodes"] if n["role"] == "standby"]
+        disk = "disks: [{name: root, size: 16MiB, replicas: 1, nodes: [%s]}]\n"
+        self.assertEqual(c.create("web", extra=disk % f"n{spare}"), spare)
+        c.apply(1, c.vm_yaml("web", extra=disk % ""))
+        boot = c.console("web", spare)[-1].boot
+        c.command(1, "node", "sleep", f"n{spare}", "--force", timeout=300)
+        node = c.wait_for(lambda: c.runs_on("web"), 60, "it runs elsewhere")
+        self.assertEqual((c.console("web", node)[-1].boot, c.off), (boot, {spare}))
+        self.assertTrue(disks.is_whole(c, 1, "web.root"))
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The decisions about sleep: single situations, and their properties in random clusters with faults. */
+#include "features/sleep/decide.h"
+#include "tests/unit/placement_world.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define SEEDS  150
+#define VOTERS 7 /* nodes 1 to 3 */
+#define MAC    "02:00:00:00:00:01"
+
+static struct world w;
+static struct sleep_input in;
+static struct balance_volume volumes[WORLD_VMS];
+static node_set_t deaf; /* to magic packets */
+static unsigned seed, power_offs, wakes;
+
+static unsigned draw(unsigned n)
+{
+	return (unsigned)rand_r(&seed) % n;
+}
+
+static void observe(void)
+{
+	for (size_t i = 0; i < w.view.n_vms; i++) {
+		volumes[i] = (struct balance_volume){.size = w.disks[i].size, .wanted = w.disks[i].wanted};
+		for (size_t k = 0; k < w.disks[i].n_replicas; k++)
+			volumes[i].holders |= node_set_of(w.disks[i].replicas[k].node);
+		volumes[i].in_sync = volumes[i].holders;
+	}
+}
+
+static void build(const char *nodes, const char *vms)
+{
+	world_parse(nodes, vms, &w);
+	world_settle(&w);
+	for (size_t i = 0; i < w.view.n_nodes; i++)
+		w.nodes[i].unpromised = w.nodes[i].disk_free;
+	deaf = 0;
+	in = (struct sleep_input){.cluster = {.view = &w.view,
+					      .n_volumes = w.view.n_vms,
+					      .volumes = volumes,
+					      .voters = VOTERS,
+					      .threshold = 0.7F,
+					      .tolerance = 0.2F},
+				  .voters_wanted = 3,
+				  .sleep_after = 1};
+	for (node_id_t id = 1; id <= w.view.n_nodes; id++)
+		in.nodes[id] = (struct sleep_node){.record = {.deadline = 5, .is_proven = true, .macs = MAC},
+						   .name = "n",
+						   .boot = 1,
+						   .is_ready = true,
+						   .is_copied = true,
+						   .spare_for = 1,
+						   .progress = "stuck",
+						   .macs = MAC};
+	observe();
+}
+
+static void set_power(node_id_t id, bool is_on)
+{
+	static uint64_t boot = 1;
+
+	if (!is_on)
+		world_fail(&w, id);
+	w.nodes[id - 1].is_up = w.nodes[id - 1].can_run = is_on;
+	in.nodes[id].boot = is_on ? ++boot : 0;
+	in.nodes[id].is_down = !is_on;
+}
+
+/* What the hosts and the scheduler do about the records. */
+static void obey(void)
+{
+	for (node_id_t id = 1; id <= w.view.n_nodes; id++) {
+		struct sleep_node *n = &in.nodes[id];
+
+		if (n->record.phase == SLEEP_STOPPING && n->boot == n->record.boot)
+			set_power(id, false);
+		if (n->record.phase == SLEEP_WAKING && !n->boot && !(deaf & node_set_of(id)))
+			set_power(id, true);
+		n->stalled++;
+		n->is_draining = n->record.phase == SLEEP_DRAINING;
+		w.nodes[id - 1].can_run = n->boot && !n->is_draining;
+		w.nodes[id - 1].is_away = store_node_is_vacated(&(struct store_node){.sleep = n->record.phase});
+	}
+	world_settle(&w);
+	world_settle_replicas(&w);
+	observe();
+}
+
+/* Fails each node for real, without a forecast. */
+static void check_tolerance(void)
+{
+	static struct world saved;
+
+	saved = w;
+	for (node_id_t id = 1; id <= w.view.n_nodes; id++) {
+		world_fail(&w, id);
+		world_settle(&w);
+		for (size_t i = 0; i < w.view.n_vms; i++)
+			assert_true(!w.vms[i].run || world_node_of(&w, i));
+		w = saved;
+	}
+}
+
+static void check_power_off(node_id_t id)
+{
+	assert_false(in.cluster.voters & node_set_of(id));
+	assert_true(in.nodes[id].record.is_proven);
+	for (size_t i = 0; i < w.view.n_vms; i++) {
+		assert_int_not_equal(w.vms[i].owner, id);
+		assert_false(volumes[i].holders & node_set_of(id));
+		assert_true((uint32_t)__builtin_popcountll(volumes[i].holders) >= volumes[i].wanted);
+	}
+	check_tolerance();
+	power_offs++;
+}
+
+/* Returns the number of changes. */
+static unsigned run(unsigned steps)
+{
+	struct sleep_change c;
+	unsigned changes = 0;
+
+	for (obey(); steps > 0; steps--, obey()) {
+		if (!sleep_decide(&in, &c))
+			continue;
+		if (c.record.phase == SLEEP_STOPPING)
+			check_power_off(c.node);
+		wakes += c.record.phase == SLEEP_WAKING;
+		c.record.since = in.wall;
+		in.nodes[c.node].record = c.record;
+		in.nodes[c.node].stalled = 0;
+		changes++;
+	}
+	return changes;
+}
+
+static unsigned count(enum sleep_phase phase)
+{
+	unsigned n = 0;
+
+	for (node_id_t id = 1; id <= w.view.n_nodes; id++)
+		n += in.nodes[id].record.phase == phase;
+	return n;
+}
+
+static void refusals(void **state KEDGE_UNUSED)
+{
+	static const struct {
+		const char *nodes, *vms, *expected;
+	} situations[] = {
+		{"-,-,-,-", "a on=4 disk=43", "none"},
+		{"-,-,-,-", "a on=1 disk=1, b on=2 nodes=2", "none"}, /* no node would save these */
+		{"-,-,-,-", "a on=1 size=3, b on=2 size=3, c on=3 size=3", "reserve"},
+		{"-,-,-,-", "a on=1 nodes=14", "reserve"},
+		{"-,-,-,-", "a on=4 nodes=4", "no other node"},
+		{"- full,- full,-,-", "a on=3 disk=34", "no space"},
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(situations); i++) {
+		const char *why;
+
+		build(situations[i].nodes, situations[i].vms);
+		why = sleep_refusal(&in, 4) ? sleep_refusal(&in, 4) : "none";
+		if (!strstr(why, situations[i].expected))
+			fail_msg("%s: %s", situations[i].vms, why);
+	}
+}
+
+static void build_with_two_asleep(void)
+{
+	build("-,-,-,-,-", "a on=1 disk=15, b nodes=5 stopped");
+	(void)run(20);
+	assert_int_equal(count(SLEEP_ASLEEP), 2);
+}
+
+static void one_stand_in_for_each_failure(void **state KEDGE_UNUSED)
+{
+	build_with_two_asleep();
+	set_power(2, false);
+	assert_int_equal(run(20), 2);
+	assert_int_equal(count(SLEEP_ASLEEP), 1);
+
+	build_with_two_asleep();
+	deaf = node_set_of(4);
+	set_power(2, false);
+	(void)run(20);
+	assert_int_equal(in.nodes[4].record.phase, SLEEP_MISSING);
+	assert_int_equal(in.nodes[5].record.phase, SLEEP_AWAKE);
+	set_power(2, true);
+	set_power(4, true);
+	(void)run(20);
+	assert_int_equal(in.nodes[4].record.phase, SLEEP_AWAKE); /* it has lost its proof */
+	assert_int_equal(in.nodes[5].record.phase, SLEEP_ASLEEP);
+}
+
+static void expect_asleep(unsigned n)
+{
+	(void)run(20);
+	assert_int_equal(count(SLEEP_ASLEEP), n);
+	assert_int_equal(run(20), 0);
+}
+
+static void demands(void **state KEDGE_UNUSED)
+{
+	build_with_two_asleep();
+	in.load = 2.0F;
+	expect_asleep(2);
+	in.load = 2.2F;
+	expect_asleep(1);
+	in.load = 2.0F; /* within the margin */
+	expect_asleep(1);
+	in.load = 0;
+	in.voters_wanted = 5;
+	expect_asleep(0);
+
+	build_with_two_asleep();
+	in.nodes[5].duty = "an update";
+	in.is_shutting_down = true;
+	expect_asleep(2);
+	in.is_shutting_down = false;
+	expect_asleep(1);
+	in.sleep_after = 0;
+	expect_asleep(0);
+
+	build_with_two_asleep();
+	wakes = 0;
+	in.wall += SLEEP_TEST_EVERY;
+	expect_asleep(2);
+	assert_int_equal(wakes, 2);
+	w.vms[1].run = true;
+	expect_asleep(1);
+	assert_int_equal(world_node_of(&w, 1), 5);
+}
+
+static void build_random(void)
+{
+	char nodes[] = "-,-,-,-,-,-,-,-";
+	unsigned n_nodes = 4 + draw(5);
+	struct buf vms = {0};
+
+	nodes[(2 * n_nodes) - 1] = '\0';
+	for (unsigned i = 0, n = 1 + draw(10); i < n; i++) {
+		unsigned first = draw(n_nodes), second = (first + 1 + draw(n_nodes - 1)) % n_nodes;
+
+		buf_printf(&vms, "%sv%u size=%u%s", i ? "," : "", i, 1 + draw(2), draw(2) ? " stopped" : "");
+		if (draw(2))
+			buf_printf(&vms, " disk=%u%u", first + 1, second + 1);
+	}
+	buf_append(&vms, "", 1);
+	build(nodes, (char *)vms.data);
+	buf_free(&vms);
+	for (node_id_t id = 1; id <= n_nodes; id++) {
+		in.nodes[id].record.is_proven = draw(5) > 0;
+		deaf |= draw(8) == 0 ? node_set_of(id) : 0;
+	}
+}
+
+static void disturb(void)
+{
+	struct scheduler_vm *vm = &w.vms[draw((unsigned)w.view.n_vms)];
+	node_id_t id = 1 + draw((unsigned)w.view.n_nodes);
+
+	if (draw(3) > 0) {
+		vm->run = !vm->run;
+		vm->owner = 0;
+		vm->out = SCHEDULER_IN;
+		return;
+	}
+	set_power(id, false);
+	(void)run(draw(10));
+	set_power(id, true);
+}
+
+static void stays_safe_and_settles(void **state KEDGE_UNUSED)
+{
+	power_offs = wakes = 0;
+	for (unsigned i = 1; i <= SEEDS; i++) {
+		seed = i;
+		build_random();
+		for (unsigned round = 0; round < 12; round++) {
+			(void)run(draw(10));
+			disturb();
+		}
+		(void)run(60);
+		if (run(10) > 0)
+			fail_msg("seed %u: nodes keep changing", i);
+		if (count(SLEEP_ASLEEP) > 0)
+			check_tolerance();
+	}
+	assert_true(power_offs > SEEDS && wakes > SEEDS);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(refusals),
+		cmocka_unit_test(one_stand_in_for_each_failure),
+		cmocka_unit_test(demands),
+		cmocka_unit_test(stays_safe_and_settles),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
