@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Applying log entries: each once, in one transaction with its index, with the same result on every node. */
 #include "store/internal.h"
+#include "store/backup_watch.h"
 #include "store/copy.h"
 
 #include <errno.h>
@@ -107,6 +108,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(backup_claim)     \
 	X(backup_commit)    \
 	X(backup_note)      \
+	X(backup_watch)     \
 	X(backup_key)       \
 	X(backup_handoff)   \
 	X(restore_begin)    \

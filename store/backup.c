@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The rows of backup repositories: command formats, queries and transitions. */
 #include "store/internal.h"
+#include "store/backup_watch.h"
 
 #include <string.h>
 
@@ -356,6 +357,7 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 	if (c->event == BACKUP_DESTROYED) {
 		CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", c->key.target,
 			      c->key.uuid) == 0);
+		store_watches_tidy(s);
 		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
 		return;
 	}
@@ -393,6 +395,13 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 			     target, target);
 		return false;
 	}
+	st = sql_query(&s->q, "SELECT count(*), 0 FROM backup_watches WHERE target=? AND held_before", "s", target);
+	if (read_stamp(s, st).count > 0) {
+		store_refuse(r, PROTO_E_CONFLICT,
+			     "backup-target '%s' has points on hold; run `kedge backup release` first", target);
+		return false;
+	}
 	CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=?", "s", target) == 0);
+	store_watches_tidy(s);
 	return true;
 }

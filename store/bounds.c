@@ -47,6 +47,7 @@ const struct store_bound store_bounds[] = {
 	{"jobs", JOBS_MAX, JOB_SPEC_BYTES_MAX + 1024},
 	{"certificates", STORE_REVOCATIONS_MAX, 512},
 	{"repositories", REPOSITORIES_MAX, 15U << 10}, /* 12 KiB are the repository's state */
+	{"backup_watches", REPOSITORIES_MAX, 384},
 	{"snapshot_copies", (uint64_t)REPOSITORIES_MAX *SNAPSHOT_COPIES_MAX, 64},
 	{"images", IMAGES_MAX, 192},
 	{"uefi_images", IMAGES_MAX, 96},

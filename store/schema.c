@@ -97,6 +97,10 @@ const char store_schema[] =
 	"CREATE INDEX IF NOT EXISTS repositories_version ON repositories(version);"
 	"CREATE TABLE IF NOT EXISTS restoring(volume TEXT PRIMARY KEY, job TEXT NOT NULL, disk INTEGER NOT NULL,"
 	" vm TEXT NOT NULL, uuid TEXT NOT NULL, is_new INTEGER NOT NULL, start INTEGER NOT NULL) WITHOUT ROWID;"
+	/* store/backup_watch.h (level 13). */
+	"CREATE TABLE IF NOT EXISTS backup_watches(target TEXT NOT NULL, uuid TEXT NOT NULL,"
+	" held_before INTEGER NOT NULL, finding TEXT NOT NULL, disks INTEGER NOT NULL, usual BLOB NOT NULL,"
+	" unusual BLOB NOT NULL, PRIMARY KEY(target, uuid)) WITHOUT ROWID;"
 	/* store/site.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS site_vms(vm TEXT PRIMARY KEY, version INTEGER DEFAULT 0, role INTEGER DEFAULT 0,"
 	" request INTEGER DEFAULT 0, serial INTEGER DEFAULT 0, content BLOB);"
@@ -209,5 +213,6 @@ const char *const store_hashed_10[] = {
 
 const char *const store_hashed_13[] = {
 	"SELECT node, revision, phase, boot, proven, macs FROM sleeping_nodes ORDER BY 1",
+	"SELECT target, uuid, held_before FROM backup_watches WHERE held_before ORDER BY 1, 2",
 	NULL,
 };

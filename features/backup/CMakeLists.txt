@@ -1,4 +1,5 @@
 kedge_library(backup SOURCES
+  anomaly.c
   builtin/clone.c
   builtin/copies.c
   builtin/erase.c

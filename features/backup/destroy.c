@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Deletes the repository of a deleted VM, and then its row. */
 #include "features/backup/internal.h"
+#include "store/backup_watch.h"
 
 #include <errno.h>
 #include <string.h>
@@ -10,7 +11,14 @@ int backups_check_destroy(const struct backups *b, const char *id, const struct 
 {
 	size_t n;
 	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
+	struct store_watch watch;
 
+	store_watch_load(b->config.store, &row->key, &watch);
+	if (watch.held_before)
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"the points of '%s' are on hold after an unusual backup; run `kedge backup release` first",
+			row->vm);
 	if (subject_exists(b->config.store, b->config.node, row) && row->points > 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "VM '%s' still exists; only the backups of a deleted VM can be deleted as a whole",

@@ -3,6 +3,7 @@
  * requests. */
 #include "base/helper.h"
 #include "base/date.h"
+#include "features/backup/anomaly.h"
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
@@ -114,6 +115,7 @@ static int prepare_cb(struct task *t, void *arg)
 	const struct backup_source *source = &t->spec.source;
 	struct preparation *preparation = arg;
 	struct operation *op = preparation->op;
+	struct store_watch watch;
 
 	if (!op->path && strcmp(source->cluster, config->cluster) == 0 &&
 	    store_repository(config->store, &source->key, &op->row))
@@ -121,6 +123,8 @@ static int prepare_cb(struct task *t, void *arg)
 	if (needs_ownership(op) && op->row.gen != t->gen)
 		return err_set(&t->error, -EAGAIN, "another node has taken over the repository");
 	op->request.generation = op->copies ? t->gen : op->row.gen;
+	store_watch_load(config->store, &source->key, &watch);
+	op->request.held_before = watch.held_before;
 	op->request.revision = op->row.revision;
 	op->request.state = (struct message_bin){op->state.data, op->state.len};
 	return locate(op, &preparation->location);
@@ -191,6 +195,31 @@ int operation_send(struct operation *op, const struct message_type *type, const 
 	return err_set(&op->task->error, -EAGAIN, "send a message to " REPOSITORY_PROGRAM ": %s", strerror(-rc));
 }
 
+struct entry {
+	const struct repository_commit *request;
+	struct buf commands;
+};
+
+/* The hold commits together with the point, so no collection can come between. Snapshots inside the cluster are not
+ * held, because they take space from the volumes. */
+static int watch_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	struct entry *entry = arg;
+	const struct message_bin *changes = &entry->request->changes;
+	struct repository_change disks[VM_DISKS_MAX];
+	struct store_watch w;
+
+	if (store_level(store) < FEATURE_ANOMALIES || store_target_is_builtin(t->spec.source.key.target) ||
+	    changes->n > sizeof disks)
+		return 0;
+	memcpy(disks, changes->p, changes->n);
+	store_watch_load(store, &t->spec.source.key, &w);
+	if (anomaly_observe(&w, entry->request->number, t->point_time, disks, changes->n / sizeof *disks))
+		store_watch_encode(&w, "", &entry->commands);
+	return 0;
+}
+
 static int commit(struct operation *op, const struct repository_commit *request)
 {
 	struct task *t = op->task;
@@ -202,6 +231,7 @@ static int commit(struct operation *op, const struct repository_commit *request)
 						.newest = request->newest_time,
 						.stored_bytes = request->stored_bytes};
 	struct repository_answer answer = {0};
+	struct entry entry = {.request = request};
 
 	memcpy(command.newest_point, request->newest, sizeof command.newest_point);
 	if (request->base[0] && op->request.operation == REPOSITORY_BACKUP) {
@@ -209,8 +239,11 @@ static int commit(struct operation *op, const struct repository_commit *request)
 		command.tokens = (struct message_bin){op->tokens.data, op->tokens.len};
 		command.is_full = op->is_full;
 	}
-	if (needs_ownership(op) && request->state.n <= REPOSITORY_STATE_BYTES_MAX)
-		answer.committed = task_commit_one(t, &command_backup_commit_type, &command) == 0;
+	message_encode(&command_backup_commit_type, &command, &entry.commands);
+	if (needs_ownership(op) && request->state.n <= REPOSITORY_STATE_BYTES_MAX &&
+	    (request->changes.n == 0 || task_call(t, watch_cb, &entry) == 0))
+		answer.committed = task_commit(t, &entry.commands) == 0;
+	buf_free(&entry.commands);
 	return operation_send(op, &repository_answer_type, &answer, -1);
 }
 

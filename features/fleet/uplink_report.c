@@ -64,7 +64,7 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 		r->warnings += !is_critical;
 		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged") ||
 				    is(alert, "code", "backup-at-risk") || is(alert, "code", "backup-target-failing") ||
-				    is(alert, "code", "backup-policy-unmatched");
+				    is(alert, "code", "backup-policy-unmatched") || is(alert, "code", "backup-unusual");
 	}
 }
 

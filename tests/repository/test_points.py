@@ -7,6 +7,7 @@ import os
 import random
 import shutil
 import signal
+import struct
 import socket
 import subprocess
 import termios
@@ -106,7 +107,12 @@ class Backups(Case):
         self.assertEqual(r.points(), [])
         self.assertEqual(r.run("collect", last=1).freed_bytes, 0)
         r.record.generation += 1
-        self.assertLess(r.backup(disks, cache="another-node").sent, 1.1 * MIB)
+        commits = []
+        self.assertLess(r.backup(disks, cache="another-node", on_commit=commits.append).sent, 1.1 * MIB)
+        r.record.base = ""
+        r.backup(disks, on_commit=commits.append)
+        new_bytes = [[disk[1] for disk in struct.iter_unpack("3Q", c.changes)] for c in commits if c.base]
+        self.assertEqual(new_bytes, [[MIB, MIB], [0, 0]], "resumed uploads are new, but what is read again is not")
 
     def test_bandwidth_limit_and_cancellation(self):
         r, disk = self.repository, self.disk(20 * MIB, data_bytes=16 * MIB)

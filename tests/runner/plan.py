@@ -162,6 +162,7 @@ def long():
              *classes("tests/arm64/emulated.py", "cluster"),
              on_host("imported-debian", sys.executable, "tests/cluster/imported_debian.py",
                      needs=("build", "guest", "debian-image")),
+             on_host("upgraded-debian", sys.executable, "tests/features/backup/upgraded_debian.py"),
              on_host("dashboard", sys.executable, "tests/dashboard.py"),
              on_host("package", "tests/package.py"),
              on_host("kernel", sys.executable, "tests/kernel.py"),

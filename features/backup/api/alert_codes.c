@@ -31,6 +31,14 @@ const struct alert_type backup_alerts[] = {
 			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
 		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
 	},
+	[ALERT_BACKUP_UNUSUAL] = {
+		.code = "backup-unusual", .severity = ALERT_CRITICAL,
+		.cause = "A backup found far more new, incompressible data than usual, as [ransomware](../guides/ransomware.md) "
+			 "causes. The earlier points are on hold.",
+		.remedy = "check the guest's files, restore them if necessary, then run `kedge backup release NAME`",
+		.resolved = "no longer has points on hold",
+		.object_kind = "vm",
+	},
 	[ALERT_BACKUP_AT_RISK] = {
 		.code = "backup-at-risk", .severity = ALERT_WARNING,
 		.cause = "The last verification or drill of the VM's backups failed or is two days overdue, the freeze "

@@ -17,8 +17,7 @@ const struct param params_backup_destroy[] = {
 	{0},
 };
 
-/* Members that stay empty do not restrict the choice. */
-static int read_source(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
+int backup_read_source(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e)
 {
 	const struct msgpack_object *given = unpack_key(params, "repository");
 	char path[BACKUP_PATH_BYTES];
@@ -39,7 +38,7 @@ static int read_source(struct api *api, const struct msgpack_object *params, str
 	return backup_check_target(api, ret->key.target, e);
 }
 
-static bool matches(const struct backup_source *wanted, const struct store_repository *row)
+bool backup_source_matches(const struct backup_source *wanted, const struct store_repository *row)
 {
 	return strcmp(row->vm, wanted->vm) == 0 &&
 	       (!wanted->key.uuid[0] || strcmp(row->key.uuid, wanted->key.uuid) == 0) &&
@@ -57,7 +56,7 @@ static int choose_row(struct api *api, const struct backup_source *wanted, struc
 	for (size_t i = 0; i < n; i++) {
 		bool is_current;
 
-		if (!matches(wanted, &rows[i]) || !project_set_has(&projects, rows[i].project))
+		if (!backup_source_matches(wanted, &rows[i]) || !project_set_has(&projects, rows[i].project))
 			continue;
 		is_current = subject_exists(api->store, api->node, &rows[i]);
 		if (!is_current || deleted == 0)
@@ -93,7 +92,7 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 	change_require_level(c, FEATURE_BACKUP);
 	if (store_job(api->store, id, &repeated))
 		return 0;
-	if (read_source(api, params, &job.source, e) < 0 || choose_row(api, &job.source, &row, e) < 0 ||
+	if (backup_read_source(api, params, &job.source, e) < 0 || choose_row(api, &job.source, &row, e) < 0 ||
 	    backups_check_destroy(backup_state(api)->backups, id, &row, e) < 0)
 		return e->code;
 	job.source.key = row.key;

@@ -5,6 +5,7 @@
 #include "agent/api/apply.h"
 #include "agent/api/kinds.h"
 #include "features/backup/backup.h"
+#include "store/backup_watch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,8 @@ static const struct message_type *type_of(const struct message_bin *encoded)
 		&command_image_held_type,     &command_vm_want_type,         &command_site_put_type,
 		&command_site_ask_type,       &command_site_drop_type,       &command_snapshot_copies_type,
 		&command_resource_put_type,   &command_resource_expect_type, &command_resource_own_type,
-		&command_project_enter_type,  &command_image_add_type,       &command_image_uefi_type};
+		&command_project_enter_type,  &command_image_add_type,       &command_image_uefi_type,
+		&command_backup_watch_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
@@ -50,6 +52,8 @@ static int add_commands(struct api *api, const struct msgpack_object *commands, 
 		is_valid = type && message_decode_whole(type, rest.p, rest.n, body, &used) == 0;
 		if (is_valid && type == &command_resource_put_type)
 			is_valid = complete_put(api, body);
+		if (type == &command_backup_watch_type)
+			change_require_level(c, FEATURE_ANOMALIES);
 		if (is_valid)
 			change_add(c, type, body);
 		rest = (struct message_bin){rest.p + used, rest.n - used};

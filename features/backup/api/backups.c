@@ -9,6 +9,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
+#include "store/backup_watch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -112,6 +113,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	struct backup_source source = {.key = row->key};
 	char path[BACKUP_PATH_BYTES];
 	struct project_set projects;
+	struct store_watch watch;
 	struct err problem;
 
 	scope_projects(api->caller, &projects);
@@ -140,6 +142,8 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 			    ? problem.text
 			    : backups_target_error(backup_state(api)->backups, row->key.target));
 	pack_kv_str(p, "damage", row->damage[0] ? row->damage : NULL);
+	store_watch_load(api->store, &row->key, &watch);
+	pack_kv_str(p, "hold", watch.held_before ? watch.finding : NULL);
 	pack_time(p, "verified", row->verified);
 	pack_time(p, "sampled", row->sampled);
 	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
@@ -265,6 +269,19 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 	}
 }
 
+static void find_unusual(struct trouble_list *l)
+{
+	struct store_repository row;
+	size_t first = l->n;
+
+	for (struct store_watch w = {0}; store_next_hold(l->api->store, &w);)
+		if (store_repository(l->api->store, &w.key, &row) && !has_alert(l, first, row.vm))
+			trouble_add(l, &backup_alerts[ALERT_BACKUP_UNUSUAL], row.vm,
+				    "%s%s has an unusual backup on %s: %s", subject_noun(row.vm), row.vm, w.key.target,
+				    w.finding)
+				->at_once = true;
+}
+
 void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info)
 {
 	char names[sizeof info->unthawed], *rest = names;
@@ -292,6 +309,7 @@ void backups_find_alerts(struct trouble_list *l)
 		if (store_target_key_is_unsaved(l->api->store, targets[i]))
 			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_KEY_NOT_EXPORTED], targets[i],
 					  "backup target %s: only this cluster has the key to the backups", targets[i]);
+	find_unusual(l);
 	find_overdue(l, plan);
 	find_unpruned(l, plan);
 	backup_health_find_alerts(l);

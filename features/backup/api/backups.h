@@ -98,6 +98,17 @@ int method_backup_applied(struct api *api, const struct msgpack_object *params, 
 int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
 			    struct change *c, struct err *e);
 
+/* ---- backup_holds.c, and what it shares with backup_destroy.c ---- */
+
+struct backup_source;
+
+extern const struct param params_backup_release[];
+
+int method_backup_release(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* From `name` or `repository`, and `target`. Members that stay empty match every row. */
+int backup_read_source(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e);
+bool backup_source_matches(const struct backup_source *wanted, const struct store_repository *row);
+
 /* ---- volume_unlock.c ---- */
 
 extern const struct param params_volume_unlock[];

@@ -2,6 +2,7 @@
  * The metrics of backups and recovery sites. */
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
+#include "store/backup_watch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@ enum {
 	M_backup_points,
 	M_backup_last_point_timestamp_seconds,
 	M_backup_next_run_timestamp_seconds,
+	M_backup_on_hold,
 	M_backup_stored_bytes,
 	M_backup_consecutive_failures,
 	M_backup_consecutive_prune_failures,
@@ -41,6 +43,9 @@ const struct metric backup_metrics[] = {
 	[M_backup_next_run_timestamp_seconds] = {"kedge_backup_next_run_timestamp_seconds", "gauge",
 						 "When the next backup is due, in Unix time.",
 						 .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_on_hold] = {"kedge_backup_on_hold", "gauge",
+			      "1 while points are on hold after an unusual backup; otherwise absent.",
+			      .labels = {"vm", "target"}, .object_kind = "vm"},
 	[M_backup_stored_bytes] = {"kedge_backup_stored_bytes", "gauge",
 				   "The size of the VM's repository on the target.", .labels = {"vm", "target"},
 				   .object_kind = "vm"},
@@ -113,6 +118,12 @@ void backup_collect(struct api *api, struct buf *out)
 	for (size_t i = 0; i < n; i++)
 		if (subject_exists(api->store, api->node, &rows[i]))
 			put_repository(out, &rows[i]);
+	for (struct store_watch w = {0}; store_next_hold(api->store, &w);) {
+		struct store_repository row;
+
+		if (store_repository(api->store, &w.key, &row) && subject_exists(api->store, api->node, &row))
+			metric_put(out, &backup_metrics[M_backup_on_hold], row.vm, w.key.target, 1);
+	}
 	for (size_t i = 0; i < plan->n_duties; i++)
 		metric_put(out, &backup_metrics[M_backup_next_run_timestamp_seconds], plan->duties[i].vm,
 			   plan->duties[i].key.target,

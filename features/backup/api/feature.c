@@ -27,6 +27,8 @@ static const struct method methods[] = {
 	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_rollback),
 	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, params_backup_point),
 	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, params_backup_export),
+	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,
+	 .change = method_backup_release},
 	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,
 	 .list = method_backup_list, .scope = SCOPE_FILTERED},
 	{"backup.points", METHOD_LOCAL, VERB_READ, "vm", params_backup_points, .is_strict = true,

@@ -63,6 +63,15 @@ static void add_deleted(struct table *t, const struct msgpack_object *row)
 	table_cell(t, "%sdeleted", strchr(text_of(row, "vm", name, sizeof name), ':') ? "" : "VM ");
 }
 
+static bool add_hold(struct table *t, const struct msgpack_object *row)
+{
+	char text[CELL_BYTES];
+
+	if (*text_of(row, "hold", text, sizeof text))
+		table_cell(t, "on hold: %s", text);
+	return text[0] != '\0';
+}
+
 static void add_state(struct table *t, const struct msgpack_object *row)
 {
 	char text[CELL_BYTES];
@@ -121,7 +130,8 @@ static int list_summary(const struct args *args, struct err *e)
 			add_text(&t, row, "next_run", CELL_BYTES);
 			add_size(&t, row, "stored_bytes");
 			add_drill(&t, unpack_key(row, "drill"));
-			add_state(&t, row);
+			if (!add_hold(&t, row))
+				add_state(&t, row);
 		}
 		table_print(&t, "");
 	}

@@ -86,6 +86,10 @@ static const struct command backup_commands[] = {
 	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
 	 "damaged; --accept-data-loss forgets those points.",
 	 "--target --accept-data-loss --detach", 1, command_backup_prune},
+	{"backup release", "VM|REPOSITORY [--target NAME] [--expected] [--yes]", "end the hold after an unusual backup",
+	 "The retention then applies to the earlier points again. With --expected, so much change becomes\n"
+	 "the usual amount for these disks.",
+	 "--target --expected --yes", 1, command_backup_release},
 	{"backup rm", "VM|REPOSITORY [--target NAME] [--accept-data-loss] [--yes] [--detach]",
 	 "delete all backups of a deleted VM",
 	 "This deletes the VM's points and snapshots from one target, and cannot be undone. If several\n"
@@ -155,6 +159,7 @@ static const struct cli_group cli_groups[] = {
 
 static const struct cli_option cli_options[] = {
 	{.name = "--from", .has_value = true, .before = "--image"},
+	{.name = "--expected"},
 	{.name = "--unplanned"},
 	{.name = "--skip-sync"},
 	{.name = "--keep-local"},

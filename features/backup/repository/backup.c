@@ -34,6 +34,8 @@ struct backup {
 	struct manifest base, manifest;
 	struct sealer sealers[SEALERS_MAX];
 	size_t n_sealers;
+	struct repository_change *change; /* of the current disk */
+	bool is_resumed;                  /* an interrupted run has left uploads */
 };
 
 /* The work on one disk. */
@@ -60,6 +62,27 @@ static int seal_chunks(struct task *t)
 	return 0;
 }
 
+static void count_new(struct backup *b, const struct chunk *c, const struct blob *sealed)
+{
+	b->change->new_bytes += c->length;
+	b->change->compressed_bytes += sealed->length - SEAL_BYTES;
+}
+
+/* What an interrupted run has uploaded is in no point yet, and so is still new. */
+static bool is_uploaded(struct backup *b, const struct chunk *c)
+{
+	struct blob found;
+
+	if (!cache_find(b->r->cache, false, &c->id, &found))
+		return false;
+	if (b->is_resumed && memcmp(c->data, zeroes(), c->length) != 0 &&
+	    CACHE_RUN(b->r->cache,
+		      "SELECT 1 FROM listed l JOIN files f ON f.id = l.file WHERE l.pack = ? AND f.point >= ?", "ii",
+		      found.pack, (int64_t)b->r->state.next))
+		count_new(b, c, &found);
+	return true;
+}
+
 static size_t select_new(struct backup *b, const struct batch *batch, const struct chunk **ret)
 {
 	size_t n = 0;
@@ -69,7 +92,7 @@ static size_t select_new(struct backup *b, const struct batch *batch, const stru
 
 		while (same < n && !id_equal(&ret[same]->id, &c->id))
 			same++;
-		if (same == n && !cache_find(b->r->cache, false, &c->id, NULL))
+		if (same == n && !is_uploaded(b, c))
 			ret[n++] = c;
 		progress.done += c->length;
 	}
@@ -94,8 +117,10 @@ static int store_batch(struct backup *b, const struct batch *batch, struct err *
 	}
 	for (struct sealer *s = b->sealers; s < b->sealers + b->n_sealers; s++) {
 		(void)task_wait(&s->task, NULL);
-		for (size_t i = 0, offset = 0; rc == 0 && i < s->n; offset += s->blobs[i++].length)
+		for (size_t i = 0, offset = 0; rc == 0 && i < s->n; offset += s->blobs[i++].length) {
+			count_new(b, s->chunks[i], &s->blobs[i]);
 			rc = writer_add_sealed(b->writer, s->blobs[i], s->sealed.data + offset, e);
+		}
 	}
 	return rc;
 }
@@ -319,7 +344,9 @@ static int store_disks(struct backup *b, struct id *ret, struct err *e)
 	for (size_t i = 0; rc == 0 && i < b->manifest.n_disks && !b->inputs.start.has_shadows; i++) {
 		struct tree_node node = {.is_directory = true};
 
+		b->change = &b->r->changes[b->r->n_changes++];
 		rc = store_disk(b, i, e);
+		b->change->data_bytes = b->manifest.disks[i].data_bytes;
 		memcpy(node.name, b->manifest.disks[i].name, sizeof node.name);
 		node.subtree = b->manifest.disks[i].tree;
 		buf_append(&tree, &node, sizeof node);
@@ -420,6 +447,7 @@ static int upload(struct backup *b, struct point *p, struct err *e)
 	uint64_t stored_bytes = r->stored_bytes;
 	int rc, next;
 
+	b->is_resumed = CACHE_RUN(r->cache, "SELECT 1 FROM files WHERE point >= ?", "i", (int64_t)r->state.next) != 0;
 	b->writer = writer_open(r, p->info.number);
 	rc = store_root(b, &p->tree, e);
 	for (size_t i = 0; i < b->inputs.n_disks; i++)

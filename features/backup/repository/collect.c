@@ -107,7 +107,8 @@ static int choose_points(struct collection *c, struct err *e)
 	forget(c, keeps);
 	retention_select(points, COUNT(struct point, &r->points), &r->request.keep, keeps);
 	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		keeps[i] |= r->request.accept_loss || strstr(r->request.spare, points[i].info.id);
+		keeps[i] |= r->request.accept_loss || points[i].info.number < r->request.held_before ||
+			    strstr(r->request.spare, points[i].info.id);
 	do
 		rc = mark_points(c, keeps, e);
 	while (rc > 0);
@@ -212,14 +213,25 @@ static int collect(struct collection *c, struct err *e)
 	return rc < 0 ? rc : deletions_run(r, &c->deletions, true, e);
 }
 
+static int check_forgettable(const struct repository *r, struct err *e)
+{
+	const struct point *p = points_find(r, r->request.point, e);
+
+	if (p && p->info.number < r->request.held_before)
+		return err_set(e, -EINVAL,
+			       "point %.12s is on hold after an unusual backup; run `kedge backup release` first",
+			       p->info.id);
+	return p ? 0 : -ENOENT;
+}
+
 int collect_run(struct repository *r, struct err *e)
 {
 	struct collection c = {.r = r, .budget = r->request.repack_bytes ? r->request.repack_bytes : REPACK_BYTES};
 	int rc = repository_load(r, true, e);
 	uint64_t stored_bytes = r->stored_bytes;
 
-	if (rc == 0 && r->request.point[0] && !points_find(r, r->request.point, e))
-		rc = -ENOENT;
+	if (rc == 0 && r->request.point[0])
+		rc = check_forgettable(r, e);
 	if (rc == 0 && !r->request.accept_loss)
 		rc = check_points(r, e);
 	if (rc == 0)

@@ -47,6 +47,8 @@ struct repository {
 	struct buf forgotten, damaged_snapshots, damaged_indexes;
 	struct buf packs; /* struct target_file */
 	uint64_t stored_bytes;
+	struct repository_change changes[REPOSITORY_DISKS_MAX]; /* of a backup */
+	size_t n_changes;
 };
 
 /* state.c */

@@ -12,7 +12,7 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(BIN, state), F(STR, point), F(STR, previous), F(STR, spare), F(U32, keep.last), F(U32, keep.hourly),
      F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly), F(U32, keep.yearly), F(U64, keep.within_sec),
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
-     F(U32, patience_sec), F(BOOL, wants_shadows));
+     F(U32, patience_sec), F(BOOL, wants_shadows), F(U64, held_before));
 #undef T
 
 #define T struct repository_location
@@ -56,7 +56,7 @@ TYPE(repository_progress, REPOSITORY_PROGRESS, F(U64, done), F(U64, total), F(U6
 
 #define T struct repository_commit
 TYPE(repository_commit, REPOSITORY_COMMIT, F(U64, revision), F(BIN, state), F(STR, base), F(U32, points),
-     F(STR, newest), F(U64, newest_time), F(U64, stored_bytes));
+     F(STR, newest), F(U64, newest_time), F(U64, stored_bytes), F(U64, number), F(BIN, changes));
 #undef T
 
 #define T struct repository_answer

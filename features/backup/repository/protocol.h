@@ -90,6 +90,7 @@ struct repository_request {
 	uint64_t repack_bytes; /* COLLECT: the most that one run rewrites; 0: 1 GiB */
 	uint32_t patience_sec; /* for a target that stalls or asks for a retry; 0: 60 */
 	bool wants_shadows;    /* BACKUP: prepare the copies for them. MIRROR: fail unless all copies can take them */
+	uint64_t held_before;  /* COLLECT: intact points with a lower number are not forgotten */
 };
 
 enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_COPIES };
@@ -180,6 +181,12 @@ struct repository_progress {
 	uint64_t sent, received;
 };
 
+/* What a backup has found on a disk. Data that any earlier point has is not new, wherever it was. */
+struct repository_change {
+	uint64_t data_bytes;
+	uint64_t new_bytes, compressed_bytes; /* the same data */
+};
+
 /* If the generation is still the request's and the revision is `revision`: store the state, add 1 to the revision, and
  * answer once that is committed. If the outcome is unknown, refuse. */
 struct repository_commit {
@@ -191,6 +198,9 @@ struct repository_commit {
 	char newest[REPOSITORY_ID_BYTES];
 	uint64_t newest_time;
 	uint64_t stored_bytes;
+	/* With `base`: its number, and a struct repository_change for each disk. */
+	uint64_t number;
+	struct message_bin changes;
 };
 
 struct repository_answer {

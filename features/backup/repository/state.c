@@ -136,8 +136,11 @@ int state_commit(struct repository *r, const struct id *base, struct err *e)
 
 	CHECK(r->is_owner);
 	describe(r, &commit);
-	if (base)
+	if (base) {
 		memcpy(commit.base, id_format(base).text, sizeof commit.base);
+		commit.number = r->state.next - 1;
+		commit.changes = (struct message_bin){(const uint8_t *)r->changes, r->n_changes * sizeof *r->changes};
+	}
 	encode(&r->state, &encoded);
 	commit.state = (struct message_bin){encoded.data, encoded.len};
 	/* A collection leaves space for the snapshot file of the next backup. */

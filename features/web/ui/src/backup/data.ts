@@ -22,6 +22,7 @@ export interface Backups {
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
   verified: string | null; sampled?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
   problem?: string | null;
+  hold?: string | null;
   next_run?: string | null;
   next_drill?: string | null;
 }
@@ -65,6 +66,7 @@ export function backupJobs(vm?: string): Job[] {
 }
 
 export function stateOf(row: Backups): State {
+  if (row.hold) return ['bad', 'on hold'];
   if (row.damage) return ['bad', 'damaged'];
   if (row.overdue) return [row.error ? 'bad' : 'warn', 'overdue'];
   if (row.error) return ['warn', 'failing'];

@@ -203,6 +203,16 @@ export function prune({ vm, target, damage }: Backups): void {
   });
 }
 
+/** Without a repository, it applies to all targets. */
+export function release({ vm, target, repository }: Pick<Backups, 'vm'> & Partial<Backups>): void {
+  askFor({
+    title: `Release the hold on ${vm}`, confirm: 'Release hold', isDestructive: true,
+    text: () => h('p', {}, 'Check the guest’s files first. The next prune may delete all points from before the unusual backup.'),
+    fields: () => ({ expected: { type: 'boolean', description: 'so much change is normal for these disks' } }),
+    submit: values => rpc('backup.release', { ...values, ...target && repository ? { target, repository } : { name: vm } }).then(invalidate),
+  });
+}
+
 export function destroy({ vm, target, repository, points }: Backups): void {
   askFor({
     title: `Delete all backups of ${vm}`, confirm: 'Delete all', isDestructive: true,
