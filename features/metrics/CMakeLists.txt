@@ -1,5 +1,6 @@
 kedge_library(metrics_history SOURCES history.c LINK kedge_base)
 kedge_library(metrics SOURCES
+  energy.c
   export.c
   failovers.c
   families.c

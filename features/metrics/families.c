@@ -196,6 +196,7 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 	put(o, M_node_longest_iteration_seconds, name, r->longest_turn_us ? metric_seconds(r->longest_turn_us) : NAN);
 	put(o, M_node_cpus, name, r->cpus);
 	put(o, M_node_temperature_celsius, name, r->temperature ? (double)r->temperature : NAN);
+	put(o, M_node_power_watts, name, r->milliwatts ? r->milliwatts / 1000.0 : NAN);
 	put(o, M_node_cpu_seconds_total, name, metric_seconds(r->cpu_us));
 	put(o, M_node_memory_bytes, name, (double)r->memory_bytes);
 	put(o, M_node_memory_used_bytes, name, (double)r->memory_used_bytes);

@@ -34,6 +34,7 @@
 	X(node_cpus, gauge, "The number of logical CPUs.", "node") \
 	X(node_cpu_seconds_total, counter, "Time that all CPUs together were busy.", "node") \
 	X(node_temperature_celsius, gauge, "The temperature of the hottest CPU. Absent without a supported sensor.", "node") \
+	X(node_power_watts, gauge, "The power draw of the CPUs and the memory. Absent without RAPL counters.", "node") \
 	X(node_memory_bytes, gauge, "Total memory.", "node") \
 	X(node_memory_used_bytes, gauge, "Memory in use, excluding reclaimable caches.", "node") \
 	X(node_disk_bytes, gauge, "Capacity for volumes.", "node") \

@@ -4,6 +4,7 @@
 #define KEDGE_METRICS_INTERNAL_H
 
 #include "features/metrics/metrics.h"
+#include "features/metrics/energy.h"
 #include "features/metrics/view.h"
 
 #include <uv.h>
@@ -54,7 +55,8 @@ struct sampler {
 	struct history_table minute; /* its means so far */
 	struct buf extra_rows;       /* struct history_row each, from planning */
 	uint64_t maintained_hour;
-	bool is_failing; /* the last write of the history failed */
+	struct energy energy; /* [worker] */
+	bool is_failing;      /* the last write of the history failed */
 };
 
 /* failovers.c */

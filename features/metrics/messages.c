@@ -17,7 +17,7 @@ TYPE(report, PEER_METRICS, F(U32, measured), F(STR, version), F(U32, cpus), F(U6
      F(U64, commit_mean_us), F(BIN, vms), F(BIN, volumes), F(BOOL, audit.is_known), F(U64, audit.entries),
      F(U64, audit.refusals), F(U64, audit.lost), F(U64, audit.failed_logins), F(U32, audit.recent_failed_logins),
      F(STR, audit.failed_login_source), F(STR, audit.write_problem), F(STR, audit.forward_problem), F(U32, temperature),
-     F(U32, sync_ms), F(U64, longest_turn_us));
+     F(U32, sync_ms), F(U64, longest_turn_us), F(U32, milliwatts));
 #undef T
 
 #define T struct report_vm

@@ -34,6 +34,7 @@ struct report {
 	uint32_t temperature;     /* of the hottest CPU, in degrees Celsius; 0: unknown */
 	uint32_t sync_ms;         /* on the disk with the Raft log, rounded up; 0: unknown */
 	uint64_t longest_turn_us; /* of the core loop, in the last minute; 0: unknown */
+	uint32_t milliwatts;      /* of the CPUs and the memory; 0: unknown */
 };
 
 struct report_vm {

@@ -113,6 +113,8 @@ static void report_vms(const struct sample *s, const struct disks *disks, struct
 static void measure_node(const struct sample *s, const struct report *before, struct report *r)
 {
 	host_measure_node(r);
+	if (s->view.level >= FEATURE_NODE_SLEEP)
+		r->milliwatts = energy_measure(&s->task.m->sampler.energy, ENERGY_DIRECTORY, clock_boottime());
 	r->measured = measured_after(before->measured);
 	r->cpu_rate = rate_of(r->cpu_us, before->cpu_us, s->elapsed);
 	if (r->commits > before->commits)

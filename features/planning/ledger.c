@@ -28,7 +28,8 @@ static const struct message_field row_fields[] = {MESSAGE_FIELD(T, STR, project)
 						  COUNTER(USAGE_MEMORY),
 						  COUNTER(USAGE_DISK),
 						  COUNTER(USAGE_WANTED),
-						  COUNTER(USAGE_DOWN)};
+						  COUNTER(USAGE_DOWN),
+						  COUNTER(USAGE_POWER)};
 static const struct message_type row_type = {PEER_USAGE_ROW, "usage_row", sizeof(T), ARRAY_LEN(row_fields), row_fields};
 #undef T
 
@@ -207,7 +208,7 @@ static void account(struct ledger *l, uint64_t from, uint64_t to, const struct l
 		uint64_t *c = row.counters;
 
 		if (kind != MEASURED) {
-			c[USAGE_VMS] = c[USAGE_VCPUS] = c[USAGE_MEMORY] = 0;
+			c[USAGE_VMS] = c[USAGE_VCPUS] = c[USAGE_MEMORY] = c[USAGE_POWER] = 0;
 			c[USAGE_DOWN] = c[USAGE_WANTED] = kind == OUTAGE ? c[USAGE_WANTED] : 0;
 		}
 		ledger_table_add(&l->open.table, &row, to - from, LEDGER_LABEL_ROWS_MAX);

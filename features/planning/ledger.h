@@ -10,10 +10,20 @@
 #define LEDGER_LABEL_ROWS_MAX 1024
 #define LEDGER_GAP_SEC        30 /* a longer time between two samples is an outage */
 
-/* Each is integrated over seconds. Memory and disk are in MiB. */
-enum usage_counter { USAGE_VMS, USAGE_VCPUS, USAGE_MEMORY, USAGE_DISK, USAGE_WANTED, USAGE_DOWN, USAGE_COUNTERS };
+/* Each is integrated over seconds. Memory and disk are in MiB, and power is in mW. */
+enum usage_counter {
+	USAGE_VMS,
+	USAGE_VCPUS,
+	USAGE_MEMORY,
+	USAGE_DISK,
+	USAGE_WANTED,
+	USAGE_DOWN,
+	USAGE_POWER,
+	USAGE_COUNTERS
+};
 
-/* The total of a project if @label is empty; otherwise its part with that label. */
+/* The total of a project if @label is empty; otherwise its part with that label. The row without a project has the
+ * energy of nodes without VMs. */
 struct ledger_row {
 	char project[NAME_BYTES_MAX], label[NAME_BYTES_MAX], value[NAME_BYTES_MAX];
 	uint64_t counters[USAGE_COUNTERS];

@@ -11,6 +11,7 @@
 
 #define HOUR_SEC        3600.0
 #define GIB_HOUR        (1024 * HOUR_SEC)
+#define KILOWATT_HOUR   (1e6 * HOUR_SEC)
 #define MONTH_HOURS     730
 #define DEFAULT_TARGET  99.9
 #define BUDGETS_EVERY   (15 * USEC_PER_SEC)
@@ -43,16 +44,41 @@ static bool should_run(const struct study *s, const struct view_vm *vm, bool run
 	return is_wanted && clock_boottime() >= subject->starts_by;
 }
 
+static bool is_running(const struct view *v, const struct view_vm *vm)
+{
+	return vm->owner && view_vm_up(v, vm) != 0;
+}
+
+/* A node's power draw is divided among the vCPUs of its running VMs. */
+static void divide_power(const struct view *v, struct ledger_table *rates, uint64_t ret_per_vcpu[NODES_MAX + 1])
+{
+	uint64_t vcpus[NODES_MAX + 1] = {0};
+
+	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++)
+		vcpus[vm->owner] += is_running(v, vm) ? vm->vcpus : 0;
+	for (node_id_t id = 1; id <= v->n_nodes; id++) {
+		uint64_t milliwatts = v->nodes[id].report.milliwatts;
+
+		if (vcpus[id] > 0)
+			ret_per_vcpu[id] = milliwatts / vcpus[id];
+		else if (milliwatts > 0)
+			ledger_table_add(rates, &(struct ledger_row){.counters[USAGE_POWER] = milliwatts}, 1, 0);
+	}
+}
+
 void usage_account(struct study *s)
 {
 	const struct view *v = &s->view;
+	uint64_t milliwatts_per_vcpu[NODES_MAX + 1] = {0};
 	struct ledger_table rates = {0};
 
+	divide_power(v, &rates, milliwatts_per_vcpu);
 	for (const struct view_vm *vm = v->vms; vm < v->vms + v->n_vms; vm++) {
-		uint64_t runs = vm->owner && view_vm_up(v, vm) != 0;
+		uint64_t runs = is_running(v, vm);
 		uint64_t is_wanted = should_run(s, vm, runs);
 		const struct ledger_row row = {.counters = {runs, runs * vm->vcpus, runs * (vm->memory_bytes >> 20), 0,
-							    is_wanted, is_wanted && !runs}};
+							    is_wanted, is_wanted && !runs,
+							    runs * vm->vcpus * milliwatts_per_vcpu[vm->owner]}};
 
 		if (runs || is_wanted)
 			add_rate(&rates, subject_of(s, false, vm->name), row);
@@ -137,6 +163,7 @@ static void pack_figures(struct usage_report *r, const struct ledger_row *row)
 	study_pack(s, "vcpu_hours", (double)c[USAGE_VCPUS] / HOUR_SEC, 4);
 	study_pack(s, "memory_gib_hours", (double)c[USAGE_MEMORY] / GIB_HOUR, 4);
 	study_pack(s, "disk_gib_hours", (double)c[USAGE_DISK] / GIB_HOUR, 4);
+	study_pack(s, "energy_kwh", c[USAGE_POWER] ? (double)c[USAGE_POWER] / KILOWATT_HOUR : NAN, 6);
 	study_pack(s, "cost", cost_of(&r->prices, row), 4);
 	study_pack(s, "availability", availability, 4);
 	pack_kv_u64(&s->out, "downtime_sec", c[USAGE_DOWN]);
@@ -165,7 +192,7 @@ static void report_day(struct usage_report *r, uint32_t number)
 			memcpy(row.value, row.project, sizeof row.value);
 		}
 		row.project[0] = '\0';
-		if (strcmp(row.label, r->query.label) == 0)
+		if (day.table.rows[i].project[0] && strcmp(row.label, r->query.label) == 0)
 			ledger_table_add(&r->groups, &row, 1, REPORT_ROWS_MAX);
 	}
 	add_counters(&r->total, &sum);
@@ -190,7 +217,8 @@ static void pack_groups(struct usage_report *r)
 		pack_kv_str(p, "name", r->groups.rows[i].value);
 		pack_figures(r, &r->groups.rows[i]);
 	}
-	if (rest.counters[USAGE_VMS] || rest.counters[USAGE_DISK] || rest.counters[USAGE_WANTED]) {
+	if (rest.counters[USAGE_VMS] || rest.counters[USAGE_DISK] || rest.counters[USAGE_WANTED] ||
+	    rest.counters[USAGE_POWER]) {
 		pack_map(p);
 		pack_kv_str(p, "name", NULL);
 		pack_figures(r, &rest);

@@ -212,7 +212,7 @@ static const char *verdict_of(const struct msgpack_object *row, const char *unkn
 	return flag_of(row, "meets_target") ? "met" : "missed";
 }
 
-static void usage_cells(struct table *t, const struct msgpack_object *row, const char *unnamed)
+static void usage_cells(struct table *t, const struct msgpack_object *row, const char *unnamed, bool has_energy)
 {
 	char name[NAME_BYTES_MAX];
 
@@ -221,6 +221,8 @@ static void usage_cells(struct table *t, const struct msgpack_object *row, const
 		number_cell(t, value_of(row, figures[i]), 2, "");
 	number_cell(t, value_of(row, "availability"), 3, "%");
 	table_cell(t, "%s", verdict_of(row, "-"));
+	if (has_energy)
+		number_cell(t, value_of(row, "energy_kwh"), 2, "");
 }
 
 static void print_usage(const struct msgpack_object *result)
@@ -232,15 +234,17 @@ static void print_usage(const struct msgpack_object *result)
 				      "DISK GIB HOURS",
 				      "COST",
 				      "AVAILABILITY",
-				      "TARGET"};
+				      "TARGET",
+				      "KWH"};
+	bool has_energy = !isnan(value_of(unpack_key(result, "total"), "energy_kwh"));
 	const struct msgpack_object *days = unpack_key(result, "days"), *row;
 	char first[16], last[16], currency[16];
 	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
+	table_begin(&t, ARRAY_LEN(titles) - !has_energy, titles);
 	for (size_t i = 0; (row = unpack_at(unpack_key(result, "groups"), i)); i++)
-		usage_cells(&t, row, "(other)");
-	usage_cells(&t, unpack_key(result, "total"), "(total)");
+		usage_cells(&t, row, "(other)", has_energy);
+	usage_cells(&t, unpack_key(result, "total"), "(total)", has_energy);
 	table_print(&t, "");
 	(void)printf("\n%s to %s (UTC), %.1f hours measured. The availability target is %.8g%%.\n",
 		     text_of(result, "since", first, sizeof first),
@@ -252,6 +256,13 @@ static void print_usage(const struct msgpack_object *result)
 		(void)printf("Costs are in %s.\n", currency);
 }
 
+static void print_csv_figure(const struct msgpack_object *row, const char *key)
+{
+	(void)putchar(',');
+	if (!isnan(value_of(row, key)))
+		(void)printf("%.15g", value_of(row, key));
+}
+
 static void print_usage_csv(const struct msgpack_object *result)
 {
 	static const char *const common[] = {"currency", "since", "before"};
@@ -261,19 +272,17 @@ static void print_usage_csv(const struct msgpack_object *result)
 	(void)printf("name");
 	for (size_t k = 0; k < ARRAY_LEN(figures); k++)
 		(void)printf(",%s", figures[k]);
-	(void)printf(",target,currency,since,before\r\n");
+	(void)printf(",target,currency,since,before,energy_kwh\r\n");
 	for (size_t i = 0; (row = unpack_at(unpack_key(result, "groups"), i)); i++) {
 		csv_print_text(text_of(row, "name", text, sizeof text));
-		for (size_t k = 0; k < ARRAY_LEN(figures); k++) {
-			(void)putchar(',');
-			if (!isnan(value_of(row, figures[k])))
-				(void)printf("%.15g", value_of(row, figures[k]));
-		}
+		for (size_t k = 0; k < ARRAY_LEN(figures); k++)
+			print_csv_figure(row, figures[k]);
 		(void)printf(",%s", verdict_of(row, ""));
 		for (size_t k = 0; k < ARRAY_LEN(common); k++) {
 			(void)putchar(',');
 			csv_print_text(text_of(result, common[k], text, sizeof text));
 		}
+		print_csv_figure(row, "energy_kwh");
 		(void)printf("\r\n");
 	}
 }

@@ -18,6 +18,7 @@ interface Balance { mode: string; strategy: string; nodes: NodeLoad[]; moves: { 
 interface Finding { kind: string; name: string; finding: string; reason: string; command: string }
 interface Figures {
   vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number; cost: number | null; availability: number | null; meets_target: boolean | null;
+  energy_kwh?: number | null;
 }
 type Group = Figures & { name: string | null };
 interface Usage { currency: string | null; availability_target: number; days: (Figures & { date: string })[]; groups: Group[] }
@@ -96,10 +97,12 @@ function adviceCard(): Child {
   })));
 }
 
-const AMOUNTS = [['cost', 'Cost'], ['vcpu_hours', 'vCPU hours'], ['memory_gib_hours', 'Memory GiB hours'], ['disk_gib_hours', 'Disk GiB hours']] as const;
+const AMOUNTS = [['cost', 'Cost'], ['vcpu_hours', 'vCPU hours'], ['memory_gib_hours', 'Memory GiB hours'], ['disk_gib_hours', 'Disk GiB hours'],
+  ['energy_kwh', 'Energy (kWh)']] as const;
 
 function usageView({ currency, availability_target, days, groups }: Usage): Child {
   const amounts = AMOUNTS.filter(([key]) => key !== 'cost' || currency !== null)
+    .filter(([key]) => key !== 'energy_kwh' || days.some(day => day.energy_kwh))
     .map(([key, title]) => ({ key, title: key === 'cost' && currency ? `Cost (${currency})` : title }));
   return [
     h('div.charts', {}, amounts.map(({ key, title }) => {
