@@ -33,9 +33,7 @@ class Upgrade(test_unusual.Case):
         self.attach()
         run("mkfs.ext4", "-q", image, "768M")
         with self.mounted(image) as root:
-            proxy = subprocess.check_output(["apt-config", "dump", "Acquire::http"], text=True)
-            run("mmdebstrap", "--quiet", "--variant=apt", *("--aptopt=" + line for line in proxy.splitlines()),
-                "bookworm", root, "http://deb.debian.org/debian")
+            run("mmdebstrap", "--quiet", "--variant=apt", "bookworm", root, "http://deb.debian.org/debian")
         self.assertFalse(self.back_up())
 
         with self.mounted(image) as root:

@@ -3,9 +3,10 @@
 """Sleeping nodes with faults, maintenance, the placement policy and a real guest."""
 import disks
 import harness
-import hosts
 import stand_ins
 import test_sleep
+import test_ui
+import traffic
 
 
 class Faults(test_sleep.Case):
@@ -75,7 +76,7 @@ class Policy(test_sleep.Case):
                        "balance-period=10s", "sleep-after=2s")
         self.wait_phase(spare, "asleep")
         c.holds_for(lambda: c.off == {self.number}, 10, "the other standby stays on")
-        c.apply(1, stand_ins.text_of(stand_ins.vm("job", disks=[], kernel=harness.GUEST + "/vmlinuz",
+        c.apply(1, stand_ins.text_of(stand_ins.vm("job", disks=[], boot={"kernel": harness.GUEST + "/vmlinuz"},
                                                   placement={"nodes": [spare]})))
         c.wait_for(lambda: c.qemu("job", spare), 90, "the VM runs there")
         c.delete("job")
@@ -84,13 +85,35 @@ class Policy(test_sleep.Case):
         self.wait_phase(spare, "awake")
 
 
-class Guest(test_sleep.Case):
+class Buttons(test_ui.UiCase):
+    nodes = 4
+
+    @classmethod
+    def create_cluster(cls):
+        c = test_sleep.Site(cls.nodes, cls.__name__)
+        harness.ip("-n", c.hub, "addr", "add", "10.77.0.100/24", "dev", "br0")
+        harness.ip("-n", c.hub, "link", "set", "lo", "up")
+        cls.enterClassContext(traffic.inside(c.hub))
+        return c
+
+    def test_sleep_and_wake(self):
+        b, (spare,) = self.b, self.c.named(role="standby")
+        self.log_in()
+        b.go("nodes/" + spare)
+        b.click("Sleep")
+        b.click(selector='[name="force"]')
+        b.submit("Sleep")
+        b.go("")
+        b.shows("1 asleep", "main")
+        b.go("nodes/" + spare)
+        b.click("Wake")
+        b.shows("has woken", "main")
+
+
+class Guest(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = hosts.Hosts(4, namespaces=True, name=cls.__name__)
-
-    def setUp(self):
-        self.c = self.cluster
+        cls.cluster = test_sleep.WithStandbys(4, namespaces=True, name=cls.__name__)
 
     def test_a_guest_migrates_with_its_only_replica(self):
         c = self.c

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Nodes that sleep, in five namespaces. Only a magic packet that arrives on its interface powers a node on."""
-import ctypes
 import socket
 import subprocess
 import threading
@@ -11,12 +10,19 @@ import disks
 import harness
 import hosts
 import stand_ins
+import traffic
 from monitoring import exported
 
 ETHERTYPE_WOL = 0x0842
 
 
-class Site(hosts.Hosts, stand_ins.Cluster):
+class WithStandbys(hosts.Hosts):
+    def is_formed(self, i=1):
+        roles = [node["role"] for node in self.status(i)["nodes"] if node["state"] == "up"]
+        return len(roles) == self.size and roles.count("voter") == 3
+
+
+class Site(WithStandbys, stand_ins.Cluster):
     def __init__(self, n, name):
         self.deaf = set()
         self.is_closing = False
@@ -27,9 +33,7 @@ class Site(hosts.Hosts, stand_ins.Cluster):
             self.interfaces[-1].start()
 
     def _listen(self, node):
-        with open("/run/netns/" + node.namespace, "rb") as namespace:
-            assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
-        with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as s:
+        with traffic.inside(node.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as s:
             s.bind(("eth0", ETHERTYPE_WOL))
             s.settimeout(0.2)
             magic = b"\xff" * 6 + s.getsockname()[4] * 16
@@ -64,7 +68,6 @@ class Case(harness.ClusterCase):
         c.power_on(*sorted(c.off))
         c.wait_formed()
         self.wait_well()
-        c.wait_for(lambda: len(c.named(role="voter")) == 3, 60, "three nodes vote")
         c.requests.clear()
         self.spare = c.named(role="standby")[-1]
         self.number = c.node(self.spare).number
