@@ -98,16 +98,14 @@ class Buttons(test_ui.UiCase):
 
     def test_sleep_and_wake(self):
         b, (spare,) = self.b, self.c.named(role="standby")
+        self.c.command(1, "node", "sleep", spare, "--force", timeout=200)
         self.log_in()
-        b.go("nodes/" + spare)
-        b.click("Sleep")
-        b.click(selector='[name="force"]')
-        b.submit("Sleep")
-        b.go("")
         b.shows("1 asleep", "main")
         b.go("nodes/" + spare)
         b.click("Wake")
-        b.shows("has woken", "main")
+        b.click("Sleep")
+        b.submit("Sleep")
+        self.c.wait_for(lambda: len(self.c.requests) == 2, 60, "it powers off again")
 
 
 class Guest(harness.ClusterCase):
