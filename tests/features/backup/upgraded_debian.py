@@ -45,7 +45,7 @@ class Upgrade(test_unusual.Case):
         with self.mounted(image) as root:
             run("find", root, "-xdev", "-type", "f", "-exec", "shred", "--exact", "-n1", "{}", "+")
         self.assertTrue(self.back_up())
-        print("MiB added:", [point["added_bytes"] >> 20 for point in self.points("files")], self.summary("files")["hold"])
+        print("MiB added:", [p["added_bytes"] >> 20 for p in self.points("files")], self.summary("files")["hold"])
 
 
 if __name__ == "__main__":

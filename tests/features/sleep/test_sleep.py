@@ -89,9 +89,9 @@ class Case(harness.ClusterCase):
     def sleep(self, node):
         self.assertEqual(self.run_kedge("node", "sleep", node, "--force").stdout, node + ": asleep\n")
 
-    def create_vm(self, name, first, second, **fields):
+    def create_vm(self, name, nodes, **fields):
         c, volume = self.c, name + ".root"
-        c.apply(1, stand_ins.text_of(stand_ins.vm(name, disks=[stand_ins.disk("root", nodes=[first, second])], **fields)))
+        c.apply(1, stand_ins.text_of(stand_ins.vm(name, disks=[stand_ins.disk("root", nodes=nodes)], **fields)))
         c.wait_for(lambda: disks.is_whole(c, 1, volume), 60, "its disk is in sync")
         self.assertIn("pinned", self.refusal("node", "sleep", self.spare))
         c.apply(1, stand_ins.text_of(stand_ins.vm(name, disks=[stand_ins.disk("root", nodes=[])], **fields)))
@@ -103,7 +103,7 @@ class StandIn(Case):
         self.assertIn("it is a voter", self.refusal("node", "sleep", "n1", "--force"))
         self.assertIn("eth0 does not support Wake-on-LAN", self.refusal("node", "sleep", spare))
         self.assertEqual(c.alerts(), ["node-sleep-failed"])
-        self.create_vm("db", spare, "n1", run=False)
+        self.create_vm("db", [spare, "n1"], run=False)
         self.run_kedge("snapshot", "create", "db", "before")
         with open(c.root + "/image", "wb") as f:
             f.write(b"image" * 4096)
@@ -135,9 +135,9 @@ class Ports(unittest.TestCase):
             ip link add upper link br0 type macvlan
             ip address add 10.77.0.1/24 dev upper
             exec "$0" 10.77.0.1:7443"""
-        words = subprocess.check_output(["unshare", "--net", "--mount", "sh", "-ec", script, harness.BUILD + "/arm-ports"],
-                                        text=True).split()
-        self.assertEqual(words, ["wol1=0x20", "wol2=0x20", "31:31:31:31:31:31", "02:00:00:00:00:01", "32:32:32:32:32:32"])
+        argv = ["unshare", "--net", "--mount", "sh", "-ec", script, harness.BUILD + "/arm-ports"]
+        self.assertEqual(subprocess.check_output(argv, text=True).split(),
+                         ["wol1=0x20", "wol2=0x20", "31:31:31:31:31:31", "02:00:00:00:00:01", "32:32:32:32:32:32"])
 
 
 if __name__ == "__main__":
