@@ -135,8 +135,7 @@ static const struct alert_type alerts[] = {
 		 .severity = ALERT_WARNING,
 		 .cause = "The node could not be emptied or powered off for its "
 			  "[sleep](../guides/power.md#sleeping-nodes). The placement policy does not try again.",
-		 .remedy = "correct the cause and run `kedge node sleep NAME`, or dismiss this with `kedge node wake "
-			   "NAME`"},
+		 .remedy = "correct the cause and try again, or dismiss this with `kedge node wake NAME`"},
 	[WAKE_FAILED] = {.code = "node-wake-failed",
 			 .severity = ALERT_WARNING,
 			 .cause = "The node has not returned after magic packets were sent to it.",
