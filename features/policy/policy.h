@@ -41,6 +41,11 @@ void policy_fill_defaults(const struct policy_spec *p, const struct kind *k, con
 /* The same as for a new object, except for the fields that an installed guest or its data depend on. */
 void policy_fill_changeable(const struct policy_spec *p, const struct kind *k, struct buf *doc);
 
+/* Give @doc, which is all of the existing @o in the documented shape, the default @c. It replaces only a built-in
+ * default. */
+enum policy_fix { FIX_NEEDLESS, FIX_IMPOSSIBLE, FIX_FILLED };
+enum policy_fix policy_fix(const struct condition *c, const struct policy_object *o, struct buf *doc);
+
 /* ---- packages.c ---- */
 
 /* The code name in the content of an os-release file. False: the system is not Debian. */

@@ -63,7 +63,9 @@ def bases(root, certificate, key):
                    {"type": "serial", "nodes": [{"node": "n1", "path": "/dev/ttyS99"}]}],
         "policy": [{}, *({"conditions": [{"field": "spec.vcpus", test: value}]} for test, value in (
             ("equals", "1"), ("at-least", "1"), ("at-most", "9"), ("one-of", [{"value": "1"}]),
-            ("none-of", [{"value": "9"}])))],
+            ("none-of", [{"value": "9"}]))),
+                   {"effect": "default", "selector": {"a": "none"},
+                    "conditions": [{"field": "spec.protect", "equals": "true"}]}],
         "key-provider": [{}, {**VAULT, "role-id": "a"}, {"type": "tang", "url": URL, "thumbprint": "A" * 43},
                          {"type": "pkcs11", "module": "absent", "key": "pkcs11:token=a;object=b", "secret": "holder"},
                          {**VAULT, "type": "azure-key-vault", "token-url": URL, "client-id": "a"}],

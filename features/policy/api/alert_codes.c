@@ -9,6 +9,11 @@ const struct alert_type policy_alerts[] = {
 		.cause = "An object without an exemption does not meet the [policy](../guides/policies.md).",
 		.remedy = "see `kedge compliance report`",
 	},
+	[ALERT_POLICY_FIX_BLOCKED] = {
+		.code = "policy-fix-blocked", .severity = ALERT_WARNING,
+		.cause = "The change that a policy with `auto-fix` calls for is refused, or has effects such as a restart.",
+		.remedy = "run `kedge compliance fix`, or exempt the object",
+	},
 	{0},
 };
 /* clang-format on */

@@ -159,8 +159,7 @@ static enum compliance_result judge(struct api *api, const struct policy_spec *p
 	return result;
 }
 
-/* A standby is judged at its own site, and a disk with its VM. */
-static bool is_judged(struct api *api, const struct kind_ops *ops, const char *name)
+bool compliance_judges(struct api *api, const struct kind_ops *ops, const char *name)
 {
 	if (ops == &vm_ops)
 		return store_site_role(api->store, name) < SITE_STANDBY;
@@ -180,7 +179,7 @@ static bool advance(struct api *api, const struct policy_spec *p, struct complia
 		struct store_resource row;
 		struct policy_object o = policies_load(api, ops, name[0], &row, spec);
 
-		if (policy_selects(p, &o) && is_judged(api, ops, o.name) &&
+		if (policy_selects(p, &o) && compliance_judges(api, ops, o.name) &&
 		    (!out || scope_shows(api, api->caller, ops->kind->name, o.name)))
 			scan->counts[judge(api, p, o, out)]++;
 		free(spec);

@@ -13,6 +13,9 @@ static const struct method methods[] = {
 	{"compliance.results", METHOD_READ, VERB_READ, "policy", params_compliance, .is_strict = true,
 	 .read = method_compliance_results,
 	 .scope = SCOPE_FILTERED},
+	{"compliance.fixes", METHOD_READ, VERB_READ, "policy", params_fixes, .is_strict = true,
+	 .read = method_compliance_fixes,
+	 .scope = SCOPE_FILTERED},
 	{"node.packages", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true,
 	 .local = method_node_packages},
 	{0},
@@ -22,7 +25,14 @@ static const struct method methods[] = {
 static bool step(struct api *api)
 {
 	compliance_step(api, clock_boottime());
+	fixes_step(api, clock_boottime());
 	return false;
+}
+
+static void find_alerts(struct trouble_list *l)
+{
+	compliance_find_alerts(l);
+	fixes_find_alerts(l);
 }
 
 const struct feature policy_feature[] = {{
@@ -30,7 +40,7 @@ const struct feature policy_feature[] = {{
 	.kinds = kinds,
 	.methods = methods,
 	.alerts = policy_alerts,
-	.find_alerts = compliance_find_alerts,
+	.find_alerts = find_alerts,
 	.metrics = policy_metrics,
 	.collect = policy_collect,
 	.step = step,

@@ -5,12 +5,24 @@
 
 #include "agent/api/feature.h"
 
+/* The leader's pass over all objects, for the policies with auto-fix. */
+struct fixer {
+	enum { FIXER_IDLE, FIXER_WAITING, FIXER_APPROVED } state;
+	struct resource_key at; /* empty between passes */
+	uint64_t revision;
+	struct buf document;
+	usec_t next_step;
+	bool has_passed;                  /* since this node leads */
+	struct err problem, last_problem; /* of this pass and of the previous one */
+};
+
 struct policy_feature_state {
+	struct fixer fixer;
 	struct policies *policies; /* created on first use */
 };
 
 /* Indexes into policy_alerts. */
-enum { ALERT_POLICY_VIOLATED };
+enum { ALERT_POLICY_VIOLATED, ALERT_POLICY_FIX_BLOCKED };
 
 extern const struct feature policy_feature[];
 extern const struct kind_ops policy_ops;

@@ -61,6 +61,7 @@ void policies_free(struct api *api)
 	for (size_t i = 0; policy_state(api)->policies && i < policy_state(api)->policies->n; i++)
 		free(policy_state(api)->policies->v[i]);
 	free(policy_state(api)->policies);
+	buf_free(&policy_state(api)->fixer.document);
 }
 
 struct policy *policies_find(struct api *api, const char *name)

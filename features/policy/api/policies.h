@@ -62,8 +62,18 @@ extern const struct param params_compliance[];
 
 int method_compliance_summary(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_compliance_results(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* A standby is judged at its own site, and a disk with its VM. */
+bool compliance_judges(struct api *api, const struct kind_ops *ops, const char *name);
 void compliance_pack_status(struct api *api, const char *name, struct pack *p);
 void compliance_find_alerts(struct trouble_list *l);
+
+/* ---- fixes.c ---- */
+
+extern const struct param params_fixes[];
+
+int method_compliance_fixes(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+void fixes_step(struct api *api, usec_t now);
+void fixes_find_alerts(struct trouble_list *l);
 
 /* ---- packages.c ---- */
 

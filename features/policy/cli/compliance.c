@@ -153,6 +153,10 @@ static const struct command compliance_commands[] = {
 	 "--label selects policies. --vulnerabilities also checks the packages of nodes and Debian guests.\n"
 	 "That needs debsecan on this machine, and Debian's feed or a copy of it at --source.",
 	 "--html --csv --label --vulnerabilities --source", 0, command_report},
+	{"compliance fix", "[POLICY] [--dry-run] [--yes]", "give existing VMs and volumes the defaults of policies",
+	 "Shows the plan, and on a terminal asks before it is applied. Only fields that have their built-in\n"
+	 "default change. The command restarts nothing.",
+	 "--dry-run --yes", 1 | MAY_LACK_LAST, command_compliance_fix},
 	{0},
 };
 

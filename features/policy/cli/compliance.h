@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The parts of `kedge compliance report`. */
+ * The parts of `kedge compliance`. */
 #ifndef KEDGE_CLI_COMPLIANCE_H
 #define KEDGE_CLI_COMPLIANCE_H
 
@@ -7,6 +7,9 @@
 
 /* vulnerabilities.c: pack the results of all nodes and VMs into an open array. */
 int vulnerabilities_scan(const struct args *args, const struct msgpack_object *status, struct pack *p, struct err *e);
+
+/* fix.c */
+int command_compliance_fix(const struct args *args, struct err *e);
 
 /* compliance_print.c */
 void compliance_print_table(const struct msgpack_object *report);

@@ -5,6 +5,7 @@
 #include "proto/resource/table.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define S struct policy_exemption
@@ -43,6 +44,8 @@ static const struct field fields[] = {
 	 ENUM(effect, "audit", "deny", "default"), .preset = "audit", .in_specs = true, .is_column = true},
 	{"conditions", "what a selected object must satisfy", LIST(conditions, condition_kind), .in_specs = true,
 	 .example = "[{field: spec.disks.replicas, at-least: 2}]"},
+	{"auto-fix", "also give the defaults to existing objects, where nothing restarts or is erased", BOOL(auto_fix),
+	 .preset = "false", .in_specs = true, .level = FEATURE_REMEDIATION},
 	{"exemptions", "objects to which the policy does not apply for a time", LIST(exemptions, exemption_kind),
 	 .in_specs = true},
 	{"controls", "related control numbers, for reports", GROUP(controls, controls_kind), .in_specs = true},
@@ -101,6 +104,34 @@ static int check_condition(const S *policy, const struct kind *k, const struct c
 		       : mistake_set(m, at, "a policy cannot set a default for %s of %s", c->field, k->article);
 }
 
+/* Other fields can move a VM, interrupt its network or wait for a restart. */
+static bool is_harmless(const struct condition *c)
+{
+	static const char *const prefixes[] = {"labels.", "description", "protect", "qos.", "replicas"};
+	const char *path = condition_spec_path(c);
+
+	path += strncmp(path, "disks.", 6) == 0 ? 6 : 0;
+	if (strcmp(path, "replicas") == 0 && strtoul(c->equals, NULL, 10) < 2)
+		return false;
+	for (size_t i = 0; i < ARRAY_LEN(prefixes); i++)
+		if (strncmp(path, prefixes[i], strlen(prefixes[i])) == 0)
+			return true;
+	return false;
+}
+
+static int check_auto_fix(const S *policy, const struct msgpack_object *at, struct mistake *m)
+{
+	if (strcmp(policy->effect, "default") != 0)
+		return mistake_set(m, at, "auto-fix requires the effect default");
+	for (size_t i = 0; i < policy->n_conditions; i++)
+		if (!is_harmless(&policy->conditions[i]))
+			return mistake_set(m, at,
+					   "auto-fix sets only labels, description, protect, qos and more replicas; "
+					   "for %s, use kedge compliance fix",
+					   policy->conditions[i].field);
+	return 0;
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const S *policy = spec;
@@ -121,7 +152,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	for (size_t i = 0; i < policy->n_conditions && rc == 0; i++)
 		rc = check_condition(policy, k, &policy->conditions[i], unpack_at(unpack_key(root, "conditions"), i),
 				     m);
-	return rc;
+	return rc == 0 && policy->auto_fix ? check_auto_fix(policy, unpack_key(root, "auto-fix"), m) : rc;
 }
 
 const struct kind policy_kind = {"policy", "a policy", "requirements that are audited or enforced", FIELDS(fields),

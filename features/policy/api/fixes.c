@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds the documents that give existing objects the defaults of policies. A client or, with auto-fix, the leader
+ * submits them to resource.apply, so they pass the same checks as any other change. */
+#include "features/policy/api/policies.h"
+
+#include "agent/api/controller.h"
+#include "agent/api/scope.h"
+#include "features/policy/api/feature.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define STEP_EVERY (20 * USEC_PER_MS)
+#define PASS_EVERY (10 * USEC_PER_SEC)
+#define PAGE_TIME  (20 * USEC_PER_MS)
+#define PAGE_BYTES (128U << 10)
+
+const struct param params_fixes[] = {
+	{"policy", PARAM_STRING, .help = "only the defaults of this policy"},
+	{"after", PARAM_STRING, .help = "the value of `next` in the previous response"},
+	{0},
+};
+
+struct fix {
+	const char *policy; /* "": all; NULL: those with auto-fix */
+	struct store_resource row;
+	struct buf document; /* empty: there is nothing to apply */
+	struct err note;     /* about what remains */
+};
+
+/* ---- one object ---- */
+
+/* VMs, and then volumes. @at is empty before the first and after the last. */
+static bool next_object(struct api *api, struct resource_key *at)
+{
+	char name[1][NAME_BYTES_MAX];
+
+	if (!at->kind[0])
+		*at = resource_key("vm", "");
+	while (!store_resource_names(api->store, at->kind, at->name, name, 1)) {
+		*at = resource_key(strcmp(at->kind, "vm") == 0 ? "volume" : "", "");
+		if (!at->kind[0])
+			return false;
+	}
+	memcpy(at->name, name[0], sizeof at->name);
+	return true;
+}
+
+static bool supplies(const struct policy_spec *p, const struct policy_object *o)
+{
+	return strcmp(p->effect, "default") == 0 && policy_selects(p, o) && !policy_exemption_of(p, o, clock_cluster());
+}
+
+/* The first policy by name wins. */
+static bool is_overruled(const struct policies *all, size_t policy, const char *field, const struct policy_object *o)
+{
+	for (size_t i = 0; i < policy; i++)
+		for (size_t k = 0; k < all->v[i]->spec.n_conditions; k++)
+			if (strcmp(all->v[i]->spec.conditions[k].field, field) == 0 && supplies(&all->v[i]->spec, o))
+				return true;
+	return false;
+}
+
+static bool fill(const struct policies *all, const struct policy_object *o, struct fix *f)
+{
+	bool is_filled = false;
+
+	for (size_t i = 0; i < all->n; i++) {
+		const struct policy_spec *p = &all->v[i]->spec;
+
+		if (!supplies(p, o) || (f->policy ? f->policy[0] && strcmp(f->policy, p->name) != 0 : !p->auto_fix))
+			continue;
+		for (const struct condition *c = p->conditions; c < p->conditions + p->n_conditions; c++) {
+			enum policy_fix fix =
+				is_overruled(all, i, c->field, o) ? FIX_NEEDLESS : policy_fix(c, o, &f->document);
+
+			is_filled |= fix == FIX_FILLED;
+			if (fix == FIX_IMPOSSIBLE)
+				(void)err_set(&f->note, PROTO_E_CONFLICT,
+					      "%s stays, because the installed guest or its data depend on it",
+					      c->field);
+		}
+	}
+	return is_filled;
+}
+
+static bool is_text(const struct msgpack_object *value, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(value, text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+/* Set @ret if a source has applied the object. */
+static void find_source(struct api *api, const struct resource_key *key, struct resource_key *ret)
+{
+	char source[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX];
+
+	while (store_resource_names(api->store, INVENTORY_KIND, source, next, 1)) {
+		const struct msgpack_object *objects, *object;
+		struct buf stored = {0};
+		struct unpack u;
+
+		memcpy(source, next[0], sizeof source);
+		(void)store_resource_part(api->store, INVENTORY_KIND, source, RESOURCE_SPEC, &stored);
+		objects = unpack_key(kind_open(&u, &stored), "objects");
+		for (size_t i = 0; (object = unpack_at(objects, i)); i++)
+			if (is_text(unpack_at(object, 0), key->kind) && is_text(unpack_at(object, 1), key->name))
+				*ret = resource_key("source", source);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+}
+
+/* A document would revive a VM that is being deleted. */
+static bool is_candidate(struct api *api, const struct kind_ops *ops, const char *name)
+{
+	const struct store_vm *vm = ops == &vm_ops ? node_find_vm(api->node, name) : NULL;
+
+	return !(vm && vm->deleting) && compliance_judges(api, ops, name);
+}
+
+/* An owner would undo the change, or report it as drift. */
+static void find_fix(struct api *api, const struct resource_key *key, struct fix *f)
+{
+	const struct kind_ops *ops = strcmp(key->kind, "vm") == 0 ? &vm_ops : &volume_ops;
+	void *spec = xcalloc(1, ops->kind->size);
+	const struct policy_object o = policies_load(api, ops, key->name, &f->row, spec);
+	struct resource_key *owner = &f->row.owner;
+	struct pack p = {.out = &f->document};
+	bool is_filled;
+
+	pack_map(&p);
+	shape_pack(ops->kind, spec, false, &p);
+	pack_end(&p);
+	is_filled = is_candidate(api, ops, key->name) && fill(policies_of(api), &o, f);
+	if (is_filled)
+		find_source(api, key, owner);
+	if (is_filled && owner->kind[0])
+		(void)err_set(&f->note, PROTO_E_CONFLICT, "%s '%s' defines it: change it there", owner->kind,
+			      owner->name);
+	if (!is_filled || owner->kind[0])
+		buf_free(&f->document);
+	free(spec);
+}
+
+static void pack_precondition(const struct resource_key *key, uint64_t revision, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "kind", key->kind);
+	pack_kv_str(p, "name", key->name);
+	pack_kv_u64(p, "revision", revision);
+	pack_end(p);
+}
+
+/* ---- on request ---- */
+
+static void pack_fix(struct api *api, const struct resource_key *key, const char *policy, struct pack *p)
+{
+	struct fix f = {.policy = policy};
+
+	if (scope_shows(api, api->caller, key->kind, key->name))
+		find_fix(api, key, &f);
+	if (f.document.len == 0 && !f.note.code)
+		return;
+	pack_map(p);
+	pack_key(p, "object");
+	pack_precondition(key, f.row.revision, p);
+	pack_kv_str(p, "note", f.note.code ? f.note.text : NULL);
+	if (f.document.len > 0) {
+		pack_key(p, "document");
+		pack_raw(p, f.document.data, f.document.len);
+	}
+	pack_end(p);
+	buf_free(&f.document);
+}
+
+int method_compliance_fixes(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	char name[2 * NAME_BYTES_MAX] = "", after[2 * NAME_BYTES_MAX] = "";
+	usec_t until = clock_boottime() + PAGE_TIME;
+	struct resource_key at = {0};
+	const struct policy *p;
+
+	(void)unpack_str(unpack_key(params, "policy"), name, sizeof name);
+	(void)unpack_str(unpack_key(params, "after"), after, sizeof after);
+	p = policies_find(api, name);
+	if (unpack_is_str(unpack_key(params, "policy")) &&
+	    (!p || !scope_shows(api, api->caller, policy_kind.name, name)))
+		return err_set(e, PROTO_E_NOT_FOUND, "policy '%s' not found (kedge policy ls)", name);
+	if (p && strcmp(p->spec.effect, "default") != 0)
+		return err_set(e, PROTO_E_INVALID, "policy '%s' has no defaults: define one with the effect default",
+			       name);
+	if (strchr(after, '/')) {
+		at = resource_key(strncmp(after, "vm/", 3) == 0 ? "vm" : "volume", "");
+		text_fit(at.name, sizeof at.name, strchr(after, '/') + 1);
+	}
+	pack_map(out);
+	pack_key(out, "fixes");
+	pack_array(out);
+	while (next_object(api, &at)) {
+		pack_fix(api, &at, name, out);
+		if ((clock_boottime() >= until || out->out->len >= PAGE_BYTES) &&
+		    scope_shows(api, api->caller, at.kind, at.name))
+			break;
+	}
+	pack_end(out);
+	(void)snprintf(after, sizeof after, "%s/%s", at.kind, at.name);
+	pack_kv_str(out, "next", at.kind[0] ? after : NULL);
+	pack_end(out);
+	return 0;
+}
+
+/* ---- auto-fix ---- */
+
+/* True: the request changes the object, and has no further effect. */
+static bool read_response(struct fixer *f, const uint8_t *response, size_t n)
+{
+	struct unpack u = {0};
+	struct err e = {0};
+	const struct msgpack_object *result = ctl_open_response(&u, response, n, &e);
+	const struct msgpack_object *effect;
+	bool changes = is_text(unpack_key(unpack_at(unpack_key(result, "changes"), 0), "action"), "update");
+
+	for (size_t i = 0; changes && (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
+		if (!is_text(unpack_key(effect, "effect"), "policy") &&
+		    !is_text(unpack_key(effect, "effect"), "no-failover"))
+			changes = !unpack_str(unpack_key(effect, "text"), e.text, sizeof e.text);
+	if (e.text[0] && !f->problem.code)
+		(void)err_set(&f->problem, PROTO_E_CONFLICT, "%s %s: %.250s", f->at.kind, f->at.name, e.text);
+	unpack_free(&u);
+	return changes;
+}
+
+static void planned_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	((struct fixer *)ctx)->state = read_response(ctx, response, n) ? FIXER_APPROVED : FIXER_IDLE;
+}
+
+static void applied_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	(void)read_response(ctx, response, n);
+	((struct fixer *)ctx)->state = FIXER_IDLE;
+}
+
+static void submit(struct api *api, struct fixer *f, bool dry_run)
+{
+	static const struct principal self = {.role = NET_ROLE_ADMIN, .name = "policy:auto-fix"};
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	pack_kv_u64(&p, "session", random_u64() | 1);
+	pack_kv_u64(&p, "num", 1);
+	pack_kv_bool(&p, "dry_run", dry_run);
+	pack_key(&p, "preconditions");
+	pack_array(&p);
+	pack_precondition(&f->at, f->revision, &p);
+	pack_end(&p);
+	pack_key(&p, "documents");
+	pack_array(&p);
+	pack_raw(&p, f->document.data, f->document.len);
+	pack_end(&p);
+	pack_end(&p);
+	f->state = FIXER_WAITING;
+	ctl_submit_as(api->ctl, &self, "resource.apply", &params, dry_run ? planned_cb : applied_cb, f);
+	buf_free(&params);
+}
+
+static bool has_auto_fix(struct api *api)
+{
+	const struct policies *all = policies_of(api);
+
+	for (size_t i = 0; i < all->n; i++)
+		if (all->v[i]->spec.auto_fix)
+			return true;
+	return false;
+}
+
+static void visit(struct api *api, struct fixer *f)
+{
+	struct fix fix = {0};
+
+	find_fix(api, &f->at, &fix);
+	buf_free(&f->document);
+	f->document = fix.document;
+	f->revision = fix.row.revision;
+	if (f->document.len > 0)
+		submit(api, f, true);
+}
+
+void fixes_step(struct api *api, usec_t now)
+{
+	struct fixer *f = &policy_state(api)->fixer;
+
+	if (now < f->next_step || f->state == FIXER_WAITING)
+		return;
+	f->next_step = now + STEP_EVERY;
+	if (!controller_is_informed(api) || !has_auto_fix(api)) {
+		buf_free(&f->document);
+		*f = (struct fixer){.next_step = now + USEC_PER_SEC};
+	} else if (f->state == FIXER_APPROVED) {
+		submit(api, f, false);
+	} else if (next_object(api, &f->at)) {
+		visit(api, f);
+	} else {
+		f->last_problem = f->problem;
+		f->problem.code = 0;
+		f->has_passed = true;
+		f->next_step = now + PASS_EVERY;
+	}
+}
+
+/* The alert of a previous leader stays until this one has completed a pass. */
+void fixes_find_alerts(struct trouble_list *l)
+{
+	const struct alert_type *code = &policy_alerts[ALERT_POLICY_FIX_BLOCKED];
+	const struct fixer *f = &policy_state(l->api)->fixer;
+	char key[ALERT_KEY_BYTES_MAX];
+
+	alert_key(code, "", key);
+	if (has_auto_fix(l->api) && (f->has_passed ? f->last_problem.code != 0 : store_has_alert(l->api->store, key)))
+		(void)trouble_add(l, code, "", "a policy cannot fix %s",
+				  f->has_passed ? f->last_problem.text : "an object");
+}
