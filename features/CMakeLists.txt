@@ -11,6 +11,8 @@ set(KEDGE_FEATURES
   encryption
   notification
   policy
+  scans
+  patching
   balancer
   builds
   selftest

@@ -85,8 +85,9 @@ void store_resource_check_references(struct store *s, struct store_result *r)
 
 static bool is_large(const struct store *s, const char *kind)
 {
-	return s->level >= FEATURE_AUTOMATION && (strncmp(kind, "fleet-", strlen("fleet-")) == 0 ||
-						  strcmp(kind, INVENTORY_KIND) == 0 || strcmp(kind, "vm-set") == 0);
+	return s->level >= FEATURE_AUTOMATION &&
+	       (strncmp(kind, "fleet-", strlen("fleet-")) == 0 || strcmp(kind, INVENTORY_KIND) == 0 ||
+		strcmp(kind, "vm-set") == 0 || strcmp(kind, "scan-results") == 0);
 }
 
 static void check_total(struct store *s, const struct store_total *t, struct store_result *r)

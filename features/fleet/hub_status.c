@@ -29,6 +29,20 @@ static void pack_updates(const struct fleet_report *r, struct pack *p)
 	pack_end(p);
 }
 
+static void pack_scan(const struct fleet_report *r, struct pack *p)
+{
+	pack_key(p, "scan");
+	if (!r->clean && !r->vulnerable && !r->unknown) {
+		pack_nil(p);
+		return;
+	}
+	pack_map(p);
+	pack_kv_u64(p, "clean", r->clean);
+	pack_kv_u64(p, "vulnerable", r->vulnerable);
+	pack_kv_u64(p, "unknown", r->unknown);
+	pack_end(p);
+}
+
 static void pack_report(const struct fleet_report *r, struct pack *p)
 {
 	pack_map(p);
@@ -43,6 +57,7 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
 	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
 	pack_updates(r, p);
+	pack_scan(r, p);
 	pack_key(p, "compliance");
 	if (r->policies > 0) {
 		pack_map(p);

@@ -29,7 +29,7 @@ TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32,
      F(U32, vms_running), F(U32, warnings), F(U32, critical), F(STR, alert), F(BOOL, has_backups),
      F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted), F(U32, level),
      F(BOOL, knows_updates), F(BOOL, knows_security), F(U32, updates), F(U32, security), F(U32, reboots),
-     F(U32, nodes_asleep));
+     F(U32, nodes_asleep), F(U32, clean), F(U32, vulnerable), F(U32, unknown));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),

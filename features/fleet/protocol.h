@@ -77,6 +77,7 @@ struct fleet_report {
 	uint32_t updates, security;         /* the most that a node has pending */
 	uint32_t reboots;                   /* nodes that need one */
 	uint32_t nodes_asleep;
+	uint32_t clean, vulnerable, unknown; /* systems, by the last scan */
 };
 
 struct fleet_offer {

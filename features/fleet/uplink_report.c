@@ -2,6 +2,7 @@
  * Summarizes a site for its hub, with the rights of a viewer. Only a changed report is sent. */
 #include "features/fleet/uplink.h"
 #include "features/backup/kinds/backup_policy.h"
+#include "features/scans/protocol.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -113,6 +114,12 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	r.exempted = number(result, "exempted");
 	uplink_answer_free(&answer);
 	add_updates(unpack_key(uplink_read(u, "site.versions", NULL, &answer), "nodes"), &r);
+	uplink_answer_free(&answer);
+	result = uplink_read(u, "resource.list", SCAN_KIND, &answer);
+	result = unpack_key(unpack_at(unpack_key(result, "resources"), 0), "status");
+	r.clean = number(result, "clean");
+	r.vulnerable = number(result, "vulnerable");
+	r.unknown = number(result, "unknown");
 	uplink_answer_free(&answer);
 	message_encode(&fleet_report_type, &r, &packed);
 	if (packed.len != u->reported.len || memcmp(packed.data, u->reported.data, packed.len) != 0)

@@ -24,7 +24,7 @@ static void write_mark(const struct alert_id *key, char ret[MARK_BYTES])
 	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, key, sizeof *key));
 }
 
-/* False: the alert is about the fleet itself. */
+/* False: the alert is about the fleet itself, or a scan has only revealed it. */
 static bool mark_of(const struct msgpack_object *alert, char ret[MARK_BYTES])
 {
 	struct alert_id key = {0};
@@ -32,7 +32,8 @@ static bool mark_of(const struct msgpack_object *alert, char ret[MARK_BYTES])
 	(void)unpack_str(unpack_key(alert, "code"), key.code, sizeof key.code);
 	(void)unpack_str(unpack_key(alert, "object"), key.object, sizeof key.object);
 	write_mark(&key, ret);
-	return strncmp(key.code, "fleet-", strlen("fleet-")) != 0;
+	return strncmp(key.code, "fleet-", strlen("fleet-")) != 0 &&
+	       strncmp(key.code, "vulnerabilities-", strlen("vulnerabilities-")) != 0;
 }
 
 /* Alerts that do not fit will count as new. */

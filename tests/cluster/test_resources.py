@@ -27,6 +27,7 @@ EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "n
          "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
          "identity-provider": {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge"}, "disabled": True},
          "policy": {"conditions": [{"field": "spec.name", "is": "set"}]},
+         "patch-plan": {"vms": ["none"]}, "vulnerability-scan": {"feed": "/nonexistent"},
          "audit-target": {"url": "tcp://127.0.0.1:9"}, "secret": {"value": "a"},
          "backup-target": {"path": "/nonexistent"}, "backup-policy": {"target": "holder", "vms": ["none"]},
          "recovery-plan": {"target": "holder", "interval": "24h"}}
@@ -107,7 +108,7 @@ class Resources(Requests):
                 continue
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
-            if kind in ("placement-policy", "price-list", "management-address"):  # singletons with their own tests
+            if kind in ("placement-policy", "price-list", "management-address", "vulnerability-scan"):  # singletons
                 continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)

@@ -68,10 +68,22 @@ static void updates_cell(struct table *t, const struct msgpack_object *updates)
 		table_cell(t, "%s", reboot[0] ? "reboot" : "-");
 }
 
+static void scan_cell(struct table *t, const struct msgpack_object *scan, bool is_offline)
+{
+	const char *worst = number_of(scan, "vulnerable") ? "vulnerable" : "unknown";
+
+	if (!unpack_is_map(scan))
+		table_cell(t, "-");
+	else if (number_of(scan, worst))
+		table_cell(t, "%u %s", (unsigned)number_of(scan, worst), worst);
+	else
+		table_cell(t, "%s", is_offline ? "unknown" : "clean");
+}
+
 static void print_sites(const struct msgpack_object *sites)
 {
-	static const char *const titles[] = {"SITE",    "RING",       "HEALTH", "NODES",   "VMS", "VERSION",
-					     "BACKUPS", "COMPLIANCE", "ROLE",   "UPDATES", "NOTE"};
+	static const char *const titles[] = {"SITE",    "RING",       "HEALTH", "NODES",   "VMS",  "VERSION",
+					     "BACKUPS", "COMPLIANCE", "ROLE",   "UPDATES", "SCAN", "NOTE"};
 	struct table t;
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
@@ -79,6 +91,7 @@ static void print_sites(const struct msgpack_object *sites)
 		const struct msgpack_object *site = unpack_at(sites, i), *report = unpack_key(site, "report");
 		unsigned violations = (unsigned)number_of(unpack_key(report, "compliance"), "violations");
 		char text[NAME_BYTES_MAX];
+		bool is_offline = strcmp(text_of(site, "health", text, sizeof text), "offline") == 0;
 
 		cell(&t, site, "name");
 		cell(&t, site, "ring");
@@ -97,7 +110,8 @@ static void print_sites(const struct msgpack_object *sites)
 			table_cell(&t, "%s", unpack_is_map(unpack_key(report, "compliance")) ? "ok" : "-");
 		cell(&t, report, "role");
 		updates_cell(&t, unpack_key(report, "updates"));
-		if (unpack_is_map(report) && strcmp(text_of(site, "health", text, sizeof text), "offline") == 0)
+		scan_cell(&t, unpack_key(report, "scan"), is_offline);
+		if (unpack_is_map(report) && is_offline)
 			table_cell(&t, "last seen %s", text_of(site, "seen", text, sizeof text));
 		else
 			cell(&t, report, "alert");

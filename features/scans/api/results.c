@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Shows the results of the last scan: as a list, a summary, alerts and metrics. */
+#include "features/scans/api/scans.h"
+
+#include "agent/api/scope.h"
+#include "base/codec.h"
+#include "features/scans/api/guest.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define NAMES_SHOWN 3 /* in an alert */
+
+enum { ALERT_HIGH, ALERT_FOUND, ALERT_UNKNOWN, ALERT_NONE };
+enum { METRIC_FIXABLE, METRIC_UNKNOWN };
+enum verdict { CLEAN, VULNERABLE, UNKNOWN, VERDICTS };
+
+static const char *const verdict_names[VERDICTS] = {"clean", "vulnerable", "unknown"};
+
+/* clang-format off */
+const struct alert_type scans_alerts[] = {
+	[ALERT_HIGH] = {
+		.code = "vulnerabilities-high", .severity = ALERT_CRITICAL,
+		.cause = "The last [scan](../guides/vulnerabilities.md) found a system that lacks a fix of high severity.",
+		.remedy = "update the systems in `kedge compliance vulnerabilities`, and scan again",
+	},
+	[ALERT_FOUND] = {
+		.code = "vulnerabilities-found", .severity = ALERT_WARNING,
+		.cause = "The last scan found a system that lacks a fix of lower severity, down to `alert-from`.",
+		.remedy = "update the systems in `kedge compliance vulnerabilities`, and scan again",
+	},
+	[ALERT_UNKNOWN] = {
+		.code = "vulnerabilities-unknown", .severity = ALERT_WARNING,
+		.cause = "A node or a running VM could not be scanned, or the results are older than `max-age`.",
+		.remedy = "see the reason in `kedge compliance vulnerabilities`; exclude other guests with match-labels",
+	},
+	{0},
+};
+
+const struct metric scans_metrics[] = {
+	[METRIC_FIXABLE] = {"kedge_vulnerabilities", "gauge",
+			    "Findings with an available fix, in all scanned systems. Only the leader exports it.",
+			    .labels = {"severity"}},
+	[METRIC_UNKNOWN] = {"kedge_unscanned_systems", "gauge",
+			    .help = "Nodes and VMs without a current scan result. Only the leader exports it."},
+	{0},
+};
+/* clang-format on */
+
+/* ---- loading ---- */
+
+static void add_system(struct scan_view *v, const char *kind, const char *name, uint64_t identity, const char *obstacle)
+{
+	struct scan_system *s = &v->systems[v->n++];
+
+	*s = (struct scan_system){.kind = kind, .obstacle = obstacle};
+	text_fit(s->name, sizeof s->name, name);
+	/* 53 bits are exact in JSON. */
+	s->record.id = fnv64(fnv64(FNV64_START, name, strlen(name)), &identity, sizeof identity) >> 11;
+}
+
+static void load_systems(struct api *api, struct scan_view *v)
+{
+	struct store_node nodes[NODES_MAX];
+	struct store_resource row;
+	size_t n_vms;
+	const struct store_vm *vms = node_vms(api->node, &n_vms);
+
+	v->systems = xcalloc(NODES_MAX + n_vms, sizeof *v->systems);
+	for (size_t i = 0, n = store_hosts(api->store, nodes, NODES_MAX); i < n; i++)
+		add_system(v, "node", nodes[i].name, nodes[i].joined, store_node_is_off(&nodes[i]) ? "asleep" : NULL);
+	for (size_t i = 0; i < n_vms; i++)
+		if (store_resource(api->store, "vm", vms[i].spec.name, &row) &&
+		    guest_has_labels(api->store, vms[i].spec.name, v->spec.match_labels, v->spec.n_match_labels))
+			add_system(v, "vm", vms[i].spec.name, row.uid, guest_obstacle(api->store, &vms[i]));
+}
+
+static void load_records(struct api *api, struct scan_view *v)
+{
+	struct message_bin rest = {0};
+	struct buf packed = {0};
+	struct scan_record r;
+	struct unpack u;
+	uint64_t uid;
+
+	(void)store_resource_part(api->store, SCAN_RESULTS_KIND, SCAN_NAME, RESOURCE_SPEC, &packed);
+	if (unpack_u64(unpack_key(kind_open(&u, &packed), "uid"), &uid) && uid == v->row.uid) {
+		(void)unpack_u64(unpack_key(u.root, "time"), &v->time);
+		(void)unpack_bin(unpack_key(u.root, "records"), &rest.p, &rest.n);
+	}
+	buf_append(&v->stored, rest.p, rest.n);
+	for (rest.p = v->stored.data; scan_record_next(&rest, &r);)
+		for (struct scan_system *s = v->systems; s < v->systems + v->n; s++)
+			if (s->record.id == r.id) {
+				(void)guest_printable(r.error);
+				s->record = r;
+				s->has_record = true;
+			}
+	unpack_free(&u);
+	buf_free(&packed);
+}
+
+void scans_free_view(struct scan_view *v)
+{
+	free(v->systems);
+	buf_free(&v->stored);
+}
+
+const struct scan_view *scans_view(struct api *api)
+{
+	struct scan_view *v = &scans_of(api)->view;
+
+	if (v->changes == store_changes(api->store) + 1)
+		return v;
+	scans_free_view(v);
+	*v = (struct scan_view){.changes = store_changes(api->store) + 1}; /* never that of a new view */
+	v->is_defined = store_resource(api->store, SCAN_KIND, SCAN_NAME, &v->row) &&
+			kind_load(api, kind_ops_named(SCAN_KIND), SCAN_NAME, &v->spec);
+	if (v->is_defined) {
+		(void)calendar_parse_schedule(v->spec.schedule, &v->schedule, &(struct err){0});
+		if (!v->spec.max_age)
+			v->spec.max_age = 2 * calendar_longest_gap(&v->schedule);
+		load_systems(api, v);
+		load_records(api, v);
+	}
+	return v;
+}
+
+/* ---- judging ---- */
+
+bool scans_are_stale(const struct scan_view *v)
+{
+	return v->time && clock_cluster() > v->time + v->spec.max_age;
+}
+
+/* NULL: its result is known. */
+static const char *why_unknown(const struct scan_view *v, const struct scan_system *s)
+{
+	if (!s->has_record)
+		return s->obstacle ? s->obstacle : "not scanned yet";
+	if (s->record.error[0])
+		return s->record.error;
+	return scans_are_stale(v) ? "the last scan is too old (kedge job ls)" : NULL;
+}
+
+/* SEVERITIES: it lacks no fix. */
+static enum severity worst_of(const struct scan_system *s)
+{
+	enum severity worst = 0;
+
+	while (worst < SEVERITIES && s->record.fixable[worst] == 0)
+		worst++;
+	return worst;
+}
+
+static enum verdict verdict_of(const struct scan_view *v, const struct scan_system *s)
+{
+	if (why_unknown(v, s))
+		return UNKNOWN;
+	return worst_of(s) < SEVERITIES ? VULNERABLE : CLEAN;
+}
+
+/* ---- showing ---- */
+
+static void pack_findings(const struct scan_record *r, struct pack *p)
+{
+	struct buf text = {0};
+
+	for (enum severity s = 0; s < SEVERITIES; s++)
+		pack_kv_u64(p, severity_names[s], r->fixable[s]);
+	pack_kv_u64(p, "unfixed", r->unfixed);
+	buf_append(&text, r->text.p, r->text.n);
+	buf_append(&text, "", 1);
+	pack_key(p, "findings");
+	pack_array(p);
+	for (char *rest = (char *)text.data; rest && rest[0];)
+		pack_str(p, guest_printable(strsep(&rest, "\n")));
+	pack_end(p);
+	buf_free(&text);
+}
+
+static void pack_time(const struct scan_view *v, struct pack *p)
+{
+	char time[32];
+
+	clock_format(v->time, time, sizeof time);
+	pack_kv_str(p, "scanned", v->time ? time : NULL);
+}
+
+int scans_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+	       struct err *e KEDGE_UNUSED)
+{
+	const struct scan_view *v = scans_view(api);
+
+	pack_map(out);
+	pack_kv_bool(out, "enabled", v->is_defined);
+	pack_time(v, out);
+	pack_key(out, "systems");
+	pack_array(out);
+	for (size_t i = 0; i < v->n; i++) {
+		const struct scan_system *s = &v->systems[i];
+
+		if (!scope_shows(api, api->caller, s->kind, s->name))
+			continue;
+		pack_map(out);
+		pack_kv_str(out, "kind", s->kind);
+		pack_kv_str(out, "name", s->name);
+		pack_kv_u64(out, "id", s->record.id);
+		pack_kv_str(out, "skipped", s->obstacle);
+		pack_kv_str(out, "result", verdict_names[verdict_of(v, s)]);
+		pack_kv_str(out, "reason", why_unknown(v, s));
+		if (!why_unknown(v, s))
+			pack_findings(&s->record, out);
+		pack_end(out);
+	}
+	pack_end(out);
+	pack_end(out);
+	return 0;
+}
+
+static uint64_t count(const struct scan_view *v, enum verdict verdict)
+{
+	uint64_t n = 0;
+
+	for (size_t i = 0; i < v->n; i++)
+		n += verdict_of(v, &v->systems[i]) == verdict;
+	return n;
+}
+
+void scans_pack_status(struct api *api, const char *name KEDGE_UNUSED, struct pack *p)
+{
+	const struct scan_view *v = scans_view(api);
+
+	pack_map(p);
+	pack_time(v, p);
+	for (enum verdict i = 0; i < VERDICTS; i++)
+		pack_kv_u64(p, verdict_names[i], count(v, i));
+	pack_end(p);
+}
+
+/* Age does not resolve the alert about a finding. */
+static bool raises(const struct scan_view *v, const struct scan_system *s, int alert)
+{
+	enum severity worst = worst_of(s);
+
+	if (alert == ALERT_UNKNOWN)
+		return s->has_record && !s->obstacle && why_unknown(v, s);
+	if (alert == ALERT_HIGH)
+		return worst == SEVERITY_HIGH;
+	if (worst == SEVERITY_LOW)
+		return strcmp(v->spec.alert_from, "low") == 0;
+	return worst != SEVERITY_HIGH && worst != SEVERITIES && strcmp(v->spec.alert_from, "high") != 0;
+}
+
+/* One alert names all systems, because a single new vulnerability usually affects most of them. */
+void scans_find_alerts(struct trouble_list *l)
+{
+	static const char *const texts[] = {"security fixes of high severity are missing", "security fixes are missing",
+					    "vulnerabilities are unknown"};
+	const struct scan_view *v = scans_view(l->api);
+
+	for (int alert = 0; alert < ALERT_NONE; alert++) {
+		struct buf names = {0};
+		size_t n = 0;
+
+		for (size_t i = 0; i < v->n; i++)
+			if (raises(v, &v->systems[i], alert) && n++ < NAMES_SHOWN)
+				buf_printf(&names, "%s%s %s", n > 1 ? ", " : "", v->systems[i].kind,
+					   v->systems[i].name);
+		if (n > NAMES_SHOWN)
+			buf_printf(&names, " and %zu more", n - NAMES_SHOWN);
+		if (n > 0)
+			(void)trouble_add(l, &scans_alerts[alert], "", "%s on %.*s", texts[alert], (int)names.len,
+					  (char *)names.data);
+		buf_free(&names);
+	}
+}
+
+void scans_collect(struct api *api, struct buf *out)
+{
+	const struct scan_view *v = node_leads(api->node) ? scans_view(api) : NULL;
+
+	if (!v || !v->is_defined)
+		return;
+	for (enum severity s = 0; s < SEVERITIES && v->time; s++) {
+		double sum = 0;
+
+		for (size_t i = 0; i < v->n; i++)
+			sum += v->systems[i].record.fixable[s];
+		metric_put(out, &scans_metrics[METRIC_FIXABLE], severity_names[s], "", sum);
+	}
+	metric_put(out, &scans_metrics[METRIC_UNKNOWN], "", "", (double)count(v, UNKNOWN));
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The records of a vulnerability scan. kedged passes one for each system to the worker, which returns them with their
+ * findings. They are stored in the same form. */
+#ifndef KEDGE_FEATURES_SCANS_PROTOCOL_H
+#define KEDGE_FEATURES_SCANS_PROTOCOL_H
+
+#include "proto/proto.h"
+
+#define SCAN_KIND "vulnerability-scan" /* of the resource, its job and the worker's task */
+#define SCAN_NAME "default"
+
+#define SCAN_RESULTS_BYTES_MAX (RESOURCE_LARGE_BYTES_MAX - 1024)
+#define SCAN_RECORD_BYTES_MAX  (REASON_BYTES_MAX + 64) /* without its text */
+#define SCAN_FINDINGS_MAX      20                      /* that are listed for one system */
+
+_Static_assert((VMS_MAX + NODES_MAX) * SCAN_RECORD_BYTES_MAX < SCAN_RESULTS_BYTES_MAX, "every system has a result");
+
+/* Debian rates only a part of the vulnerabilities. */
+enum severity { SEVERITY_HIGH, SEVERITY_MEDIUM, SEVERITY_UNRATED, SEVERITY_LOW, SEVERITIES };
+
+struct scan_job {
+	uint64_t uid; /* of the definition */
+	char source[PATH_BYTES_MAX];
+	uint32_t n_systems; /* set for the worker */
+};
+
+struct scan_record {
+	uint64_t id; /* differs when a name is reused */
+	char error[REASON_BYTES_MAX];
+	uint32_t fixable[SEVERITIES], unfixed;
+	/* To the worker: os-release and then the package list. From it: lines of "SEVERITY ID PACKAGE", worst first. */
+	struct message_bin text;
+};
+
+extern const char *const severity_names[SEVERITIES];
+extern const struct message_type scan_job_type, scan_record_type;
+
+/* [any] Take the first record off @rest. False: there is none. */
+bool scan_record_next(struct message_bin *rest, struct scan_record *ret);
+
+#endif

@@ -1,0 +1,114 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Scheduled vulnerability scans with the real debsecan and a generated feed."""
+import functools
+import http.server
+import pathlib
+import platform
+import tempfile
+import threading
+import time
+import unittest
+import zlib
+
+import fleets
+import harness
+from key_servers import document
+
+PACKAGES = ("mkdir -p /etc /var/lib/dpkg; printf 'ID=debian\\nVERSION_CODENAME=sid\\n' >/etc/os-release; printf "
+            "'Package: libshop\\nStatus: install ok installed\\nVersion: %s\\n\\n' >/var/lib/dpkg/status")
+
+
+def write_feed(case, package="libshop"):
+    """30 findings of low urgency, one of high urgency, and one without a fix."""
+    names = "".join("CVE-2030-%04d,,a\n" % i for i in range(32))
+    rows = "".join("%s,%d,SL F,99,\n" % (package, i) for i in range(30)) + package + ",30,SHRF,98,\nbash,31,SL  ,,\n"
+    feed = pathlib.Path(case.enterContext(tempfile.TemporaryDirectory()))
+    feed.chmod(0o755)
+    for suite in ("sid", platform.freedesktop_os_release()["VERSION_CODENAME"]):
+        (feed / suite).write_bytes(zlib.compress(("VERSION 1\n%s\n%s\n\n" % (names, rows)).encode()))
+    return str(feed)
+
+
+class Quiet(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+
+class Scans(harness.ClusterCase):
+    def until(self, condition, what):
+        return self.c.wait_for(condition, 180, what, poll=0.5)
+
+    def define(self, feed, **fields):
+        self.c.apply(1, document("vulnerability-scan", "default", feed=feed, **fields))
+
+    def results(self, verb="vulnerabilities", *args):
+        return {row["name"]: row for row in self.c.kedge(2, "compliance", verb, *args, timeout=180)["systems"]}
+
+    def alerts(self):
+        return {alert["code"].split("-")[1]: alert["text"] for alert in self.c.status()["alerts"]
+                if alert["code"].startswith("vulnerabilities-")}
+
+    def in_guest(self, script):
+        self.until(lambda: self.c.command(1, "vm", "exec", "till", "--", "sh", "-c", script), "the agent responds")
+
+    def test_results_alerts_and_the_hub(self):
+        c, feed = self.c, write_feed(self)
+        self.until(c.has_room, "the nodes have reported")
+        c.apply(1, document("project", "shop") + document("vm", "off", memory="64MiB", run=False) +
+                c.with_agent(c.vm_yaml("till", extra="networks: []\nproject: shop\n")))
+        self.in_guest("true")
+        self.define(feed)
+        self.assertRegex(self.until(self.alerts, "it scans without a request")["unknown"], "on vm till$")
+        self.assertEqual({name: row["result"] for name, row in self.results().items()},
+                         {"n1": "clean", "n2": "clean", "n3": "clean", "off": "unknown", "till": "unknown"})
+
+        self.in_guest(PACKAGES % 1)
+        till = self.results("scan")["till"]
+        self.assertEqual((till["high"], till["low"], len(till["findings"]), till["findings"][0]),
+                         (1, 30, 20, "high CVE-2030-0030 libshop"))
+        self.assertRegex(c.command(1, "compliance", "vulnerabilities").stdout, r"till +vulnerable +1 +0 +0 +30")
+        self.assertEqual(list(self.alerts()), ["high"])
+        self.until(lambda: 'vulnerabilities{severity="low"} 30' in c.command(c.leader(), "metrics").stdout, "a metric")
+        c.command(1, "cert", "issue", "otto", "-f", c.root + "/otto", "--role", "viewer", "--project", "shop")
+        self.assertEqual(list(self.results("vulnerabilities", "--context", c.root + "/otto")), ["till"])
+        hub = self.enterContext(harness.NoGuests(1, name="scan-hub"))
+        c.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "shop"), timeout=90)
+        self.until(lambda: "1 vulnerable" in hub.command(1, "fleet", "status").stdout, "the hub shows it")
+
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=feed)))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        self.in_guest(PACKAGES % 98)
+        self.define("http://127.0.0.1:%d" % server.server_port)
+        self.assertEqual((self.results("scan")["till"]["low"], self.alerts()), (30, {}))
+        self.check_old_results(feed)
+
+    def check_old_results(self, feed):
+        c = self.c
+        self.define(feed + "/absent", **{"alert-from": "low"})
+        self.assertEqual(list(self.alerts()), ["found"])
+        c.delete("till")
+        c.apply(1, document("vm", "till", memory="64MiB", run=False))
+        self.assertEqual((self.results()["till"]["result"], self.alerts()), ("unknown", {}))
+        self.assertIn("no feed for", c.command(1, "compliance", "scan", check=False, timeout=180).stderr)
+        self.assertEqual(self.results()["n1"]["result"], "clean")
+        self.define(feed + "/absent", **{"max-age": "1s"})
+        self.assertEqual((self.results()["n1"]["result"], list(self.alerts())), ("unknown", ["unknown"]))
+        c.command(1, "vulnerability-scan", "rm", "default")
+        self.assertEqual((self.results(), self.alerts()), ({}, {}))
+        self.until(lambda: "scan-results" in c.command(1, "events").stdout, "the results are deleted")
+
+    @unittest.skipUnless(harness.LONG, "schedules count in minutes")
+    def test_schedule(self):
+        def scanned():
+            return self.c.kedge(1, "compliance", "vulnerabilities")["scanned"]
+
+        self.define(write_feed(self),
+                    schedule=",".join(time.strftime("%H:%M", time.gmtime(time.time() + 60 * i)) for i in range(9)))
+        first = self.until(scanned, "the first scan")
+        self.until(lambda: scanned() > first, "the next scan")
+
+
+if __name__ == "__main__":
+    harness.main()
