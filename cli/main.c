@@ -43,7 +43,8 @@ static bool takes(const struct command *c, const struct args *args)
 	size_t words = args->n_words, most = c->n_words & WORDS_MASK;
 
 	if (c->n_words & MAY_LACK_REST)
-		return words > 0 && (!(c->n_words & FOR_EACH) || strchr(args->words[words - 1], '='));
+		return words > 0 ? !(c->n_words & FOR_EACH) || strchr(args->words[words - 1], '=')
+				 : (c->n_words & MAY_LACK_LAST) != 0;
 	if (c->n_words & FOR_EACH)
 		return words + (args->n_labels > 0) >= most;
 	return words == most || ((c->n_words & MAY_LACK_LAST) && words + 1 == most);

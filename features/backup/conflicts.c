@@ -8,8 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SELECTING_KIND "load-balancer"
-
 struct inquiry {
 	const struct msgpack_object *vm;
 	struct definition_changes *changes;
@@ -39,30 +37,34 @@ static void evade(const struct msgpack_object *selector, const struct inquiry *q
 			drop_label(q->changes, name);
 }
 
-static int labels_cb(struct task *t, void *arg)
+static void evade_all(struct task *t, const char *kind, const struct inquiry *q)
 {
 	char after[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX], project[NAME_BYTES_MAX] = "", other[NAME_BYTES_MAX];
 	struct store *store = t->backups->config.store;
-	const struct inquiry *q = arg;
 
 	(void)store_project_of(store, "job", t->job.id, project);
-	if (unpack_key(unpack_key(q->vm, "labels"), BACKUP_SET_KIND))
-		drop_label(q->changes, BACKUP_SET_KIND);
-	while (store_resource_names(store, SELECTING_KIND, after, next, 1) > 0) {
+	while (store_resource_names(store, kind, after, next, 1) > 0) {
 		struct buf stored = {0};
 		struct unpack u = {0};
 
 		memcpy(after, next[0], sizeof after);
-		if (!project[0] || !store_project_of(store, SELECTING_KIND, after, other) ||
-		    strcmp(project, other) == 0)
-			evade(unpack_key(definition_open_spec(store, SELECTING_KIND, after, &stored, &u),
-					 "match-labels"),
-			      q);
+		if (!project[0] || !store_project_of(store, kind, after, other) || strcmp(project, other) == 0)
+			evade(unpack_key(definition_open_spec(store, kind, after, &stored, &u), "match-labels"), q);
 		unpack_free(&u);
 		buf_free(&stored);
 	}
+}
+
+static int labels_cb(struct task *t, void *arg)
+{
+	const struct inquiry *q = arg;
+
+	if (unpack_key(unpack_key(q->vm, "labels"), BACKUP_SET_KIND))
+		drop_label(q->changes, BACKUP_SET_KIND);
+	evade_all(t, "load-balancer", q);
+	evade_all(t, "patch-plan", q);
 	if (q->changes->dropped_labels[0])
-		task_warn(t, "the copy lacks the labels%sso that it gets no clients of its original",
+		task_warn(t, "the copy lacks the labels%sso that it gets no clients or patches of its original",
 			  q->changes->dropped_labels);
 	return 0;
 }

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The leader's loop over the patch plans, and their schedules. */
+#include "features/patching/api/patching.h"
+
+#include "base/codec.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define STEP_EVERY (100 * USEC_PER_MS)   /* while a plan runs */
+#define LATE_MAX   (3600 * USEC_PER_SEC) /* guests must not reboot whenever a site is switched on */
+
+void patch_begin(struct patch_status *s)
+{
+	*s = (struct patch_status){.schedule = s->schedule, .due = s->due, .started = clock_cluster()};
+	patch_enter(s, PATCH_CHOOSING);
+}
+
+static void follow_schedule(struct patch_step *s)
+{
+	const char *text = s->spec->schedule;
+	uint64_t hash = text[0] ? fnv64(FNV64_START, text, strlen(text)) : 0;
+	struct patch_status *t = s->status;
+	usec_t wall = clock_cluster();
+	bool is_due = hash && hash == t->schedule && wall >= t->due;
+	struct calendar schedule;
+
+	(void)calendar_parse_schedule(text, &schedule, &(struct err){0});
+	/* A clock that is set back a little does not repeat a run. */
+	if (is_due || hash != t->schedule || (hash && t->due > calendar_next(&schedule, wall + LATE_MAX)))
+		t->due = hash ? calendar_next(&schedule, wall) : 0;
+	t->schedule = hash;
+	if (!is_due || t->phase >= PATCH_HALTED)
+		return;
+	patch_begin(t);
+	if (wall - calendar_previous(&schedule, wall) > LATE_MAX) {
+		t->phase = PATCH_FAILED;
+		text_fit(t->error, sizeof t->error, "the cluster was unavailable at the scheduled time");
+	}
+	controller_add_event(&s->change, &s->key, "%s", t->error[0] ? t->error : "started on schedule");
+}
+
+struct patch_run *patch_find_run(struct api *api, const char *plan)
+{
+	struct patch_run *runs = patching_of(api)->runs;
+
+	for (size_t i = 0; runs && i < PATCH_PLANS_MAX; i++)
+		if (strcmp(runs[i].plan, plan) == 0)
+			return &runs[i];
+	return NULL;
+}
+
+static bool is_current(struct api *api, const struct patch_run *r)
+{
+	return r->term == api->controllers->term && r->token == patch_status_of(api, r->plan).token;
+}
+
+static void release_runs(struct api *api, struct patch_run *runs)
+{
+	for (size_t i = 0; runs && i < PATCH_PLANS_MAX; i++)
+		if (runs[i].plan[0] && !runs[i].is_waiting && !is_current(api, &runs[i])) {
+			patch_forget_response(&runs[i]);
+			runs[i] = (struct patch_run){0};
+		}
+}
+
+/* NULL: a request of an earlier phase is still in progress. */
+static struct patch_run *run_of(const struct patch_step *s)
+{
+	struct patch_run *r = patch_find_run(s->api, s->spec->name);
+	struct patching *all = patching_of(s->api);
+
+	if (r)
+		return is_current(s->api, r) ? r : NULL;
+	if (!all->runs)
+		all->runs = xcalloc(PATCH_PLANS_MAX, sizeof *all->runs);
+	r = patch_find_run(s->api, "");
+	if (r) {
+		*r = (struct patch_run){.token = s->status->token, .term = s->api->controllers->term, .since = s->now};
+		memcpy(r->plan, s->spec->name, sizeof r->plan);
+	}
+	return r;
+}
+
+/* A guest that a site shutdown has stopped is not at fault. */
+static void advance(struct patch_step *s)
+{
+	struct store_power power;
+
+	s->run = run_of(s);
+	store_power(s->api->store, &power);
+	if (s->run && store_power_is_active(&power) && !power.is_reboot)
+		s->run->since = s->run->healthy_since = s->now;
+	else if (s->run)
+		patch_advance(s);
+}
+
+static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+{
+	((struct patching *)ctx)->is_proposing = false;
+}
+
+static void lead_plan(struct api *api, const char *name, usec_t now)
+{
+	struct patching *all = patching_of(api);
+	struct patch_plan plan;
+	struct patch_step s = {api, &plan.spec, &plan.status, .key = resource_key(PATCH_PLAN_KIND, name), .now = now};
+
+	if (!patch_load(api, name, &plan) || (!plan.spec.schedule[0] && !plan.status.due && !plan.status.token))
+		return;
+	if (patch_is_running(&plan.status)) {
+		all->next_step = now + STEP_EVERY;
+		advance(&s);
+	}
+	follow_schedule(&s);
+	controller_add_status(api, &s.change, &s.key, &patch_status_type, &plan.status);
+	change_require_level(&s.change, FEATURE_REMEDIATION);
+	all->is_proposing = controller_propose(api, &s.key, &s.change, proposed_cb, all);
+}
+
+void patch_lead(struct api *api, usec_t now)
+{
+	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+	struct patching *all = patching_of(api);
+
+	if (all->is_proposing || now < all->next_step || !controller_is_informed(api))
+		return;
+	all->next_step = now + USEC_PER_SEC;
+	release_runs(api, all->runs);
+	for (size_t i = 0, n = patch_names(api, names); i < n && !all->is_proposing; i++)
+		lead_plan(api, names[i], now);
+}
+
+void patch_free(struct api *api)
+{
+	struct patch_run *runs = patching_of(api)->runs;
+
+	for (size_t i = 0; runs && i < PATCH_PLANS_MAX; i++)
+		patch_forget_response(&runs[i]);
+	free(runs);
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers guest patching with kedged. */
+#include "features/patching/api/patching.h"
+
+/* clang-format off */
+static const struct alert_type alerts[] = {
+	{
+		.code = "patch-failed", .severity = ALERT_WARNING, .object_kind = PATCH_PLAN_KIND,
+		.cause = "The last run of a [patch plan](../guides/patching.md#failures) has stopped, or was missed.",
+		.remedy = "correct the cause and use `kedge patch-plan run NAME`, or dismiss it with "
+			  "`kedge patch-plan cancel NAME`",
+	},
+	{0},
+};
+
+static const struct metric metrics[] = {
+	{"kedge_patch_plan_failed", "gauge", "1 if the plan's last run has failed. Only the leader exports it.",
+	 .labels = {"plan"}, .object_kind = PATCH_PLAN_KIND},
+	{0},
+};
+/* clang-format on */
+
+static void find_alerts(struct trouble_list *l)
+{
+	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+
+	for (size_t i = 0, n = patch_names(l->api, names); i < n; i++) {
+		const struct patch_status s = patch_status_of(l->api, names[i]);
+
+		if (s.error[0])
+			(void)trouble_add(l, alerts, names[i], PATCH_PLAN_KIND " %s has stopped: %s", names[i],
+					  s.error);
+	}
+}
+
+static void collect(struct api *api, struct buf *out)
+{
+	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+
+	for (size_t i = 0, n = node_leads(api->node) ? patch_names(api, names) : 0; i < n; i++)
+		metric_put(out, metrics, names[i], "", patch_status_of(api, names[i]).error[0] != '\0');
+}
+
+static bool step(struct api *api)
+{
+	patch_lead(api, clock_boottime());
+	return false;
+}
+
+static const struct kind_ops *const kinds[] = {&patch_plan_ops, NULL};
+
+const struct feature patching_feature[] = {{
+	.state_bytes = sizeof(struct patching),
+	.kinds = kinds,
+	.methods = patch_methods,
+	.alerts = alerts,
+	.metrics = metrics,
+	.find_alerts = find_alerts,
+	.collect = collect,
+	.step = step,
+	.free = patch_free,
+}};

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The phases of a run. Each returns the next one, PROTO_E_NOT_YET, or the error that stops the run. */
+#include "features/patching/api/patching.h"
+
+#include "features/scans/api/guest.h"
+#include "store/protect.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define AGENT_PATIENCE (120 * USEC_PER_SEC) /* for a guest that may have none */
+#define REPORT_DELAY   (3 * USEC_PER_SEC)   /* from a probe to the leader */
+
+void patch_enter(struct patch_status *s, enum patch_phase phase)
+{
+	s->phase = phase;
+	s->token = random_u64() | 1;
+}
+
+static void add_event(struct patch_step *s, const char *what, const char *detail)
+{
+	controller_add_event(&s->change, &s->key, "vm %s: %s%s", s->status->vm, what, detail);
+}
+
+static int wait_for(const struct patch_step *s, const char *text)
+{
+	return err_set(&s->run->delay, PROTO_E_NOT_YET, "%s", text);
+}
+
+/* ---- before the update ---- */
+
+static bool is_taken(struct api *api, const char *vm)
+{
+	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+
+	for (size_t i = 0, n = patch_names(api, names); i < n; i++) {
+		const struct patch_status other = patch_status_of(api, names[i]);
+
+		if (other.phase > PATCH_CHOOSING && strcmp(other.vm, vm) == 0)
+			return true;
+	}
+	return false;
+}
+
+static int conclude(struct patch_step *s, struct err *e)
+{
+	const struct patch_status *t = s->status;
+
+	if (patch_check_selection(s->api, s->spec, e) < 0)
+		return e->code;
+	if (t->patched + t->current == 0)
+		return err_set(e, PROTO_E_CONFLICT, "all its VMs were skipped (kedge events)");
+	controller_add_event(&s->change, &s->key, "complete: %u patched, %u up to date, %u skipped",
+			     (unsigned)t->patched, (unsigned)t->current, (unsigned)t->skipped);
+	return PATCH_DONE;
+}
+
+static int choose(struct patch_step *s, struct err *e)
+{
+	const struct store_vm *vm = patch_next_vm(s->api, s->spec, s->status->vm);
+	struct store_resource row;
+	struct store_power power;
+
+	if (!vm)
+		return conclude(s, e);
+	store_power(s->api->store, &power);
+	if (store_power_is_active(&power))
+		return wait_for(s, "the nodes are rebooting or shutting down (kedge site status)");
+	if (is_taken(s->api, vm->spec.name))
+		return wait_for(s, "another plan is patching it");
+	(void)store_resource(s->api->store, "vm", vm->spec.name, &row);
+	memcpy(s->status->vm, vm->spec.name, sizeof s->status->vm);
+	s->status->uid = row.uid;
+	s->status->snapshot[0] = '\0';
+	if (!patch_obstacle(s->api, vm))
+		return PATCH_CHECKING;
+	add_event(s, "skipped, because it is ", patch_obstacle(s->api, vm));
+	s->status->skipped++;
+	return PATCH_CHOOSING;
+}
+
+static int check_health(const struct patch_step *s)
+{
+	const struct peer_wait report = node_report_of(s->api->node, s->vm->owner, s->status->vm);
+
+	if (!s->vm->owner || s->vm->end_gen >= s->vm->gen || report.gen != s->vm->gen || report.check == HEALTH_SKIPPED)
+		return wait_for(s, s->vm->fails ? s->vm->reason : "the guest is not running");
+	return report.check == HEALTH_PASSED ? 0 : wait_for(s, "its health check fails");
+}
+
+static int check(struct patch_step *s, struct err *e KEDGE_UNUSED)
+{
+	return check_health(s) < 0 ? PROTO_E_NOT_YET : PATCH_PREPARING;
+}
+
+static int prepare(struct patch_step *s, struct err *e)
+{
+	time_t now = (time_t)(clock_cluster() / USEC_PER_SEC);
+	int rc = patch_run_script(s, "prepare", e);
+
+	if (rc < 0)
+		return rc;
+	if (rc == PATCH_NOTHING) {
+		add_event(s, "nothing to install: ", e->text);
+		s->status->current++;
+		return PATCH_CHOOSING;
+	}
+	if (!s->spec->snapshot)
+		return PATCH_INSTALLING;
+	(void)strftime(s->status->snapshot, sizeof s->status->snapshot, PATCH_SNAPSHOT_PREFIX "%Y%m%dT%H%M%SZ",
+		       gmtime_r(&now, &(struct tm){0}));
+	return PATCH_SNAPSHOT;
+}
+
+static int then(int rc, enum patch_phase next)
+{
+	return rc < 0 ? rc : (int)next;
+}
+
+static int snapshot(struct patch_step *s, struct err *e)
+{
+	return then(patch_take_snapshot(s, e), PATCH_INSTALLING);
+}
+
+/* ---- the update ---- */
+
+static int install(struct patch_step *s, struct err *e)
+{
+	int rc = patch_run_script(s, "install", e);
+
+	if (rc >= 0)
+		add_event(s, "", e->text);
+	return then(rc, PATCH_REBOOTING);
+}
+
+static int reboot_guest(struct patch_step *s, struct err *e)
+{
+	return then(patch_run_script(s, "reboot", e), PATCH_VERIFYING);
+}
+
+/* A result from before the update must not count. */
+static usec_t soak_of(const struct patch_step *s, struct health_check *ret_check)
+{
+	usec_t probes;
+
+	health_check_of(s->api->store, s->status->vm, ret_check);
+	probes = ret_check->type == HEALTH_NONE ? 0 : 2 * (ret_check->interval + ret_check->timeout) + REPORT_DELAY;
+	return probes > s->spec->soak ? probes : s->spec->soak;
+}
+
+static int verify(struct patch_step *s, struct err *e)
+{
+	struct patch_run *r = s->run;
+	struct health_check probe;
+	int rc;
+
+	if (check_health(s) < 0 || r->gen != s->vm->gen) {
+		r->healthy_since = s->now;
+		r->gen = s->vm->gen;
+		return PROTO_E_NOT_YET;
+	}
+	if (s->now - r->healthy_since < soak_of(s, &probe)) {
+		r->delay.code = 0;
+		return PROTO_E_NOT_YET;
+	}
+	rc = patch_run_script(s, probe.type == HEALTH_NONE ? "units" : "ping", e);
+	if (rc < 0)
+		return rc;
+	add_event(s, "patched",
+		  probe.type == HEALTH_NONE ? "; it has no ha.check, so its service was not tested" : " and healthy");
+	s->status->patched++;
+	return s->status->snapshot[0] ? PATCH_PRUNING : PATCH_CHOOSING;
+}
+
+static int prune(struct patch_step *s, struct err *e)
+{
+	int rc = patch_delete_old_snapshot(s, e);
+
+	return then(rc, rc == PATCH_NOTHING ? PATCH_CHOOSING : PATCH_PRUNING);
+}
+
+/* ---- after a failure ---- */
+
+static void add_to_error(struct patch_step *s, const char *what, const char *detail)
+{
+	size_t n = strlen(s->status->error);
+
+	(void)snprintf(s->status->error + n, sizeof s->status->error - n, "; %s%s", what, detail);
+	add_event(s, what, detail);
+}
+
+static int stop(struct patch_step *s, struct err *e)
+{
+	int rc = patch_set_power(s, "vm.stop", e);
+
+	return rc == 0 && s->vm->owner ? PROTO_E_NOT_YET : then(rc, PATCH_RESTORING);
+}
+
+static int restore(struct patch_step *s, struct err *e)
+{
+	int rc = patch_roll_back(s, e);
+
+	if (rc == 0)
+		add_to_error(s, "rolled back to ", s->status->snapshot);
+	return then(rc, PATCH_STARTING);
+}
+
+static int start(struct patch_step *s, struct err *e)
+{
+	return then(patch_set_power(s, "vm.start", e), PATCH_HALTED);
+}
+
+/* ---- the step ---- */
+
+static const struct {
+	const char *text;
+	int (*run)(struct patch_step *s, struct err *e);
+} phases[PATCH_PHASES] = {
+	[PATCH_CHOOSING] = {"choosing the next VM", choose},
+	[PATCH_CHECKING] = {"checking health before the update", check},
+	[PATCH_PREPARING] = {"downloading updates", prepare},
+	[PATCH_SNAPSHOT] = {"taking a snapshot", snapshot},
+	[PATCH_INSTALLING] = {"installing updates", install},
+	[PATCH_REBOOTING] = {"rebooting if needed", reboot_guest},
+	[PATCH_VERIFYING] = {"checking health after the update", verify},
+	[PATCH_PRUNING] = {"deleting earlier snapshots", prune},
+	[PATCH_STOPPING] = {"stopping for the rollback", stop},
+	[PATCH_RESTORING] = {"rolling back", restore},
+	[PATCH_STARTING] = {"starting after the rollback", start},
+};
+
+void patch_describe(const struct patch_status *s, const char *detail, char ret[PATCH_TEXT_BYTES])
+{
+	struct buf text = {0};
+
+	if (s->phase > PATCH_CHOOSING)
+		buf_printf(&text, "vm %s: ", s->vm);
+	if (text.len > 0 && strncmp(detail, (char *)text.data, text.len) == 0)
+		detail += text.len;
+	buf_printf(&text, "%s%s%s%c", phases[s->phase].text, detail[0] ? ": " : "", detail, '\0');
+	text_fit(ret, PATCH_TEXT_BYTES, guest_printable((char *)text.data));
+	buf_free(&text);
+}
+
+/* Without s->vm, somebody has intervened, and the VM is left as it is. */
+static enum patch_phase fail(struct patch_step *s, const char *why)
+{
+	struct patch_status *t = s->status;
+
+	if (t->phase >= PATCH_STOPPING) {
+		add_to_error(s, t->phase == PATCH_STARTING ? "not started: " : "not rolled back: ", why);
+		return s->vm && t->phase != PATCH_STARTING ? PATCH_STARTING : PATCH_HALTED;
+	}
+	patch_describe(t, why, t->error);
+	controller_add_event(&s->change, &s->key, "failed: %s", t->error);
+	if (t->phase < PATCH_INSTALLING || t->phase == PATCH_PRUNING)
+		return PATCH_FAILED;
+	if (t->snapshot[0] && s->spec->rollback && s->vm)
+		return PATCH_STOPPING;
+	if (t->snapshot[0])
+		add_to_error(s, "its snapshot is ", t->snapshot);
+	return PATCH_HALTED;
+}
+
+static int find_vm(struct patch_step *s, struct err *e)
+{
+	const struct store_vm *vm = node_find_vm(s->api->node, s->status->vm);
+	struct store_resource row;
+
+	if (!vm || vm->deleting || !store_resource(s->api->store, "vm", s->status->vm, &row) ||
+	    row.uid != s->status->uid)
+		return err_set(e, PROTO_E_NOT_FOUND, "the VM was deleted");
+	if (strcmp(row.project, s->spec->project) != 0)
+		return err_set(e, PROTO_E_NOT_FOUND, "the VM has left the plan's project");
+	if (store_is_isolated(s->api->store, s->status->vm))
+		return err_set(e, PROTO_E_CONFLICT, "the VM was isolated");
+	if (!vm->spec.run && s->status->phase < PATCH_PRUNING)
+		return err_set(e, PROTO_E_CONFLICT, "the VM was stopped");
+	s->vm = vm;
+	return 0;
+}
+
+static usec_t time_limit(const struct patch_step *s)
+{
+	usec_t health = s->spec->health_timeout;
+
+	switch (s->status->phase) {
+	case PATCH_PREPARING:
+		return s->run->has_reached_guest || s->spec->step_timeout < AGENT_PATIENCE ? s->spec->step_timeout
+											   : AGENT_PATIENCE;
+	case PATCH_CHECKING:
+	case PATCH_REBOOTING:
+		return health;
+	case PATCH_VERIFYING:
+		return health + soak_of(s, &(struct health_check){0});
+	default:
+		return s->spec->step_timeout;
+	}
+}
+
+void patch_advance(struct patch_step *s)
+{
+	const struct patch_run *r = s->run;
+	struct err e = {0};
+	int rc = s->status->phase == PATCH_CHOOSING ? 0 : find_vm(s, &e);
+
+	if (rc == 0)
+		rc = phases[s->status->phase].run(s, &e);
+	if (rc == PROTO_E_NOT_YET && s->now - r->since > time_limit(s))
+		rc = err_set(&e, PROTO_E_TIMED_OUT, "%s", r->delay.code ? r->delay.text : "timed out");
+	if (rc != PROTO_E_NOT_YET)
+		patch_enter(s->status, rc < 0 ? fail(s, guest_printable(e.text)) : (enum patch_phase)rc);
+}

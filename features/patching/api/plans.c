@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Patch plans as resources: what they select, their status and their health. */
+#include "features/patching/api/patching.h"
+
+#include "agent/api/readiness.h"
+#include "features/scans/api/guest.h"
+#include "store/owners.h"
+
+#include <string.h>
+
+#define F(kind, field) MESSAGE_FIELD(struct patch_status, kind, field)
+static const struct message_field fields[] = {F(U64, phase),   F(U64, token),   F(U64, schedule), F(U64, due),
+					      F(U64, started), F(U64, patched), F(U64, current),  F(U64, skipped),
+					      F(U64, uid),     F(STR, request), F(STR, vm),       F(STR, snapshot),
+					      F(STR, error)};
+const struct message_type patch_status_type = {0, "patch_status", sizeof(struct patch_status), ARRAY_LEN(fields),
+					       fields};
+
+struct patch_status patch_status_of(struct api *api, const char *name)
+{
+	struct patch_status status;
+
+	store_status_load(api->store, PATCH_PLAN_KIND, name, &patch_status_type, &status);
+	return status;
+}
+
+bool patch_load(struct api *api, const char *name, struct patch_plan *ret)
+{
+	*ret = (struct patch_plan){.status = patch_status_of(api, name)};
+	return kind_load(api, &patch_plan_ops, name, &ret->spec) &&
+	       store_project_of(api->store, PATCH_PLAN_KIND, name, ret->spec.project);
+}
+
+size_t patch_names(struct api *api, char ret[PATCH_PLANS_MAX][NAME_BYTES_MAX])
+{
+	return store_resource_names(api->store, PATCH_PLAN_KIND, "", ret, PATCH_PLANS_MAX);
+}
+
+/* ---- the selection ---- */
+
+static bool is_in_project(struct api *api, const struct patch_plan_spec *spec, const char *vm)
+{
+	char project[NAME_BYTES_MAX];
+
+	return store_project_of(api->store, "vm", vm, project) && strcmp(project, spec->project) == 0;
+}
+
+static bool selects(struct api *api, const struct patch_plan_spec *spec, const char *vm)
+{
+	for (size_t i = 0; i < spec->n_vms; i++)
+		if (strcmp(spec->vms[i], vm) == 0)
+			return true;
+	return spec->n_match_labels > 0 && guest_has_labels(api->store, vm, spec->match_labels, spec->n_match_labels);
+}
+
+const struct store_vm *patch_next_vm(struct api *api, const struct patch_plan_spec *spec, const char *after)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n), *next = NULL;
+
+	for (size_t i = 0; i < n; i++) {
+		const char *name = vms[i].spec.name;
+
+		if (strcmp(name, after) > 0 && (!next || strcmp(name, next->spec.name) < 0) &&
+		    selects(api, spec, name) && is_in_project(api, spec, name))
+			next = &vms[i];
+	}
+	return next;
+}
+
+/* A set replaces its members from its template, which would undo the update. */
+const char *patch_obstacle(struct api *api, const struct store_vm *vm)
+{
+	struct store_resource row;
+
+	(void)store_resource(api->store, "vm", vm->spec.name, &row);
+	return row.owner.kind[0] ? "a member of a VM set" : guest_obstacle(api->store, vm);
+}
+
+int patch_check_selection(struct api *api, const struct patch_plan_spec *spec, struct err *e)
+{
+	for (size_t i = 0; i < spec->n_vms; i++)
+		if (!is_in_project(api, spec, spec->vms[i]))
+			return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found in project '%s' (kedge vm ls)",
+				       spec->vms[i], spec->project);
+	if (!patch_next_vm(api, spec, ""))
+		return err_set(e, PROTO_E_NOT_FOUND, "no VM in project '%s' has these labels (kedge vm ls)",
+			       spec->project);
+	return 0;
+}
+
+/* ---- the kind ---- */
+
+int patch_check_cancel(struct api *api, const struct resource_key *key, struct err *e)
+{
+	const struct patch_status s = patch_status_of(api, key->name);
+
+	if (s.phase < PATCH_STOPPING)
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, PATCH_PLAN_KIND " '%s' is rolling back VM '%s': wait until it has finished",
+		       key->name, s.vm);
+}
+
+static void readiness(struct api *api, const char *name, struct readiness *ret)
+{
+	struct patch_plan plan;
+	struct err e = {0};
+
+	(void)patch_load(api, name, &plan);
+	if (plan.status.phase == PATCH_HALTED)
+		readiness_fail(ret, NEEDS_REPAIR, "%s", plan.status.error);
+	else if (plan.status.error[0])
+		readiness_wait(ret, NEEDS_OTHERS, "the last run has failed: %s", plan.status.error);
+	else if (patch_check_selection(api, &plan.spec, &e) < 0)
+		readiness_wait(ret, NEEDS_OTHERS, "%s", e.text);
+}
+
+static void pack_time(struct pack *p, const char *key, usec_t wall)
+{
+	char text[32];
+
+	clock_format(wall, text, sizeof text);
+	pack_kv_str(p, key, wall ? text : NULL);
+}
+
+static void status(struct api *api, const char *name, struct pack *p)
+{
+	static const char *const states[] = {"idle", "done", "failed", "halted"};
+	const struct patch_status s = patch_status_of(api, name);
+	const struct patch_run *r = patch_find_run(api, name);
+	bool is_delayed = r && r->token == s.token && r->delay.code && s.phase != PATCH_REBOOTING;
+	char progress[PATCH_TEXT_BYTES] = "";
+
+	if (patch_is_running(&s))
+		patch_describe(&s, is_delayed ? r->delay.text : "", progress);
+	pack_map(p);
+	pack_kv_str(p, "state", s.phase < ARRAY_LEN(states) ? states[s.phase] : "running");
+	pack_kv_str(p, "progress", progress[0] ? progress : NULL);
+	pack_time(p, "started", s.started);
+	pack_time(p, "next_run", s.phase == PATCH_HALTED ? 0 : s.due);
+	pack_kv_u64(p, "patched", s.patched);
+	pack_kv_u64(p, "up_to_date", s.current);
+	pack_kv_u64(p, "skipped", s.skipped);
+	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
+	pack_end(p);
+}
+
+/* An operator can already run any command in the project's guests. */
+const struct kind_ops patch_plan_ops = {
+	.kind = &patch_plan_kind,
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
+	.limit = PATCH_PLANS_MAX,
+	.check_delete = patch_check_cancel,
+	.readiness = readiness,
+	.status = status,
+};

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What patching requests from the control API, with the role operator in the plan's project. */
+#include "features/patching/api/patching.h"
+
+#include "features/scans/api/guest.h"
+
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PAUSE_MAX (15 * USEC_PER_SEC)
+
+static void responded_cb(void *ctx, const uint8_t *response, size_t n)
+{
+	struct patch_run *r = ctx;
+
+	buf_append(&r->response, response, n);
+	r->is_waiting = false;
+}
+
+void patch_forget_response(struct patch_run *r)
+{
+	unpack_free(&r->opened);
+	buf_free(&r->response);
+	r->method = NULL;
+}
+
+/* The pauses grow, because the audit trail records each request. */
+static int ask_again(const struct patch_step *s)
+{
+	usec_t pause = (s->now - s->run->since) / 8;
+
+	patch_forget_response(s->run);
+	s->run->next_request = s->now + (pause < PAUSE_MAX ? pause : PAUSE_MAX);
+	return PROTO_E_NOT_YET;
+}
+
+static bool is_transient(int code)
+{
+	return code == PROTO_E_NO_LEADER || code == PROTO_E_UNKNOWN_OUTCOME || code == PROTO_E_TIMED_OUT ||
+	       code == PROTO_E_UNREACHABLE || code == PROTO_E_NOT_YET;
+}
+
+static void submit(const struct patch_step *s, const char *method, const struct buf *params)
+{
+	struct principal who = {.role = NET_ROLE_OPERATOR};
+
+	(void)snprintf(who.name, sizeof who.name, PATCH_PLAN_KIND ":%.50s", s->spec->name);
+	principal_restrict(&who, s->spec->project, NET_ROLE_OPERATOR);
+	s->run->method = method;
+	s->run->is_waiting = true;
+	ctl_submit_as(s->api->ctl, &who, method, params, responded_cb, s->run);
+}
+
+/* Ends the map of @p and frees it. The response stays until it is forgotten, because the step's entry may be refused.
+ */
+static int ask(const struct patch_step *s, const char *method, struct pack *p, const struct msgpack_object **ret,
+	       struct err *e)
+{
+	struct patch_run *r = s->run;
+
+	pack_end(p);
+	if (!r->method && s->now >= r->next_request)
+		submit(s, method, p->out);
+	buf_free(p->out);
+	if (!r->method || r->is_waiting)
+		return PROTO_E_NOT_YET;
+	unpack_free(&r->opened);
+	*ret = ctl_open_response(&r->opened, r->response.data, r->response.len, e);
+	if (*ret)
+		return 0;
+	r->delay = *e;
+	return is_transient(e->code) && strcmp(method, "vm.agent") != 0 ? ask_again(s) : e->code;
+}
+
+static void begin_change(const struct patch_step *s, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_u64(p, "session", s->status->token);
+	pack_kv_u64(p, "num", 1);
+}
+
+/* ---- the guest ---- */
+
+static int read_output(char *output, struct err *e)
+{
+	char *text = guest_printable(output);
+	const char *word = strsep(&text, " ");
+
+	(void)err_set(e, PROTO_E_CONFLICT, "%.200s", text ? text : "no details");
+	if (strcmp(word, "ok") == 0)
+		return 0;
+	if (strcmp(word, "current") == 0)
+		return PATCH_NOTHING;
+	return strcmp(word, "failed") == 0 ? PROTO_E_CONFLICT : PROTO_E_NOT_YET;
+}
+
+/* No error of the agent is final: the VM may be migrating, failing over or rebooting. */
+int patch_run_script(struct patch_step *s, const char *step, struct err *e)
+{
+	const struct msgpack_object *result = NULL;
+	struct buf params = {0}, output = {0};
+	struct pack p = {.out = &params};
+	struct patch_run *r = s->run;
+	char id[24], lock_sec[24];
+	int rc;
+
+	(void)snprintf(id, sizeof id, "%" PRIx64, s->status->token);
+	(void)snprintf(lock_sec, sizeof lock_sec, "%u", (unsigned)(s->spec->step_timeout / USEC_PER_SEC / 4));
+	pack_map(&p);
+	guest_pack_request(s->status->vm,
+			   (const char *const[]){"-c", "eval \"$0\"", patch_script, "poll", id, step, s->spec->reboot,
+						 lock_sec, NULL},
+			   r->pid, &p);
+	rc = ask(s, "vm.agent", &p, &result, e);
+	if (rc == PROTO_E_NOT_YET)
+		return rc;
+	if (rc == 0)
+		rc = guest_read_result(result, &r->pid, &output, &r->delay);
+	if (rc == PROTO_E_NOT_YET)
+		return ask_again(s);
+	if (rc == 0) {
+		r->has_reached_guest = true;
+		r->delay.code = 0;
+	}
+	rc = rc == 0 ? read_output((char *)output.data, e) : PROTO_E_NOT_YET;
+	buf_free(&output);
+	if (rc != PROTO_E_NOT_YET)
+		return rc;
+	r->pid = 0;
+	return ask_again(s);
+}
+
+int patch_set_power(struct patch_step *s, const char *method, struct err *e)
+{
+	struct pack p = {.out = &(struct buf){0}};
+	const struct msgpack_object *result;
+
+	begin_change(s, &p);
+	pack_kv_str(&p, "name", s->status->vm);
+	return ask(s, method, &p, &result, e);
+}
+
+/* ---- snapshots ---- */
+
+static int run_job(const struct patch_step *s, const char *method, struct pack *p, struct err *e)
+{
+	const struct msgpack_object *result = NULL;
+	char id[NAME_BYTES_MAX] = "";
+	struct store_job job;
+	int rc;
+
+	pack_kv_str(p, "target", BUILTIN_TARGET);
+	rc = ask(s, method, p, &result, e);
+	if (rc < 0)
+		return rc;
+	(void)unpack_str(unpack_key(result, "id"), id, sizeof id);
+	if (!store_job(s->api->store, id, &job))
+		return PROTO_E_NOT_YET;
+	if (job.state == JOB_SUCCEEDED)
+		return 0;
+	if (job.state > JOB_RUNNING)
+		return err_set(e, PROTO_E_CONFLICT, "%s",
+			       job.state == JOB_FAILED ? job.error : "its job was cancelled");
+	if (job.error[0])
+		(void)err_set(&s->run->delay, PROTO_E_NOT_YET, "%s", job.error);
+	return PROTO_E_NOT_YET;
+}
+
+int patch_take_snapshot(struct patch_step *s, struct err *e)
+{
+	struct pack p = {.out = &(struct buf){0}};
+
+	begin_change(s, &p);
+	pack_kv_str(&p, "name", s->status->vm);
+	pack_kv_str(&p, "snapshot", s->status->snapshot);
+	pack_kv_bool(&p, "freeze", true);
+	return run_job(s, "backup.run", &p, e);
+}
+
+/* A snapshot that a user has named before-patch-tuesday is not one of ours. */
+static bool is_wanted(const struct patch_step *s, const struct msgpack_object *point, bool is_old)
+{
+	char name[NAME_BYTES_MAX] = "", uuid[UUID_BYTES] = "";
+
+	(void)unpack_str(unpack_key(point, "snapshot"), name, sizeof name);
+	(void)unpack_str(unpack_key(point, "uuid"), uuid, sizeof uuid);
+	return strcmp(uuid, s->vm->spec.uuid) == 0 && fnmatch(PATCH_SNAPSHOT_PREFIX "2???????T??????Z", name, 0) == 0 &&
+	       (strcmp(name, s->status->snapshot) != 0) == is_old;
+}
+
+static int find_point(const struct patch_step *s, bool is_old, struct err *e)
+{
+	const struct msgpack_object *result = NULL, *point;
+	struct pack p = {.out = &(struct buf){0}};
+	struct patch_run *r = s->run;
+	int rc;
+
+	pack_map(&p);
+	pack_kv_str(&p, "name", s->status->vm);
+	pack_kv_str(&p, "target", BUILTIN_TARGET);
+	rc = ask(s, "backup.points", &p, &result, e);
+	for (size_t i = 0; rc == 0 && (point = unpack_at(unpack_key(result, "points"), i)); i++)
+		if (is_wanted(s, point, is_old)) {
+			(void)unpack_str(unpack_key(point, "repository"), r->repository, sizeof r->repository);
+			(void)unpack_str(unpack_key(point, "id"), r->point, sizeof r->point);
+			patch_forget_response(r);
+			return 0;
+		}
+	return rc < 0 ? rc : PATCH_NOTHING;
+}
+
+static int run_on_point(const struct patch_step *s, const char *method, bool is_old, struct err *e)
+{
+	int rc = s->run->point[0] ? 0 : find_point(s, is_old, e);
+	struct pack p = {.out = &(struct buf){0}};
+
+	if (rc != 0)
+		return rc;
+	begin_change(s, &p);
+	pack_kv_str(&p, "repository", s->run->repository);
+	pack_kv_str(&p, "point", s->run->point);
+	return run_job(s, method, &p, e);
+}
+
+int patch_roll_back(struct patch_step *s, struct err *e)
+{
+	int rc = run_on_point(s, "backup.rollback", false, e);
+
+	return rc == PATCH_NOTHING ? err_set(e, PROTO_E_NOT_FOUND, "the snapshot was deleted") : rc;
+}
+
+int patch_delete_old_snapshot(struct patch_step *s, struct err *e)
+{
+	return run_on_point(s, "backup.forget", true, e);
+}

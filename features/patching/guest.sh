@@ -1,0 +1,134 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# The steps of patching inside a guest. kedged runs this through the guest agent, with the script's text in $0.
+#
+# usage: poll ID STEP REBOOT LOCK_SECONDS
+#
+# The first poll of an ID starts the step, detached, because an update may restart the agent. Each poll prints
+# "running" or the result: "ok", "current" or "failed", and a text. A reboot forgets the IDs, so every step must be
+# safe to repeat.
+set -u
+export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+export DEBIAN_FRONTEND=noninteractive APT_LISTCHANGES_FRONTEND=none UCF_FORCE_CONFFOLD=1 NEEDRESTART_SUSPEND=1
+
+id=$2 step=$3 reboot=$4 lock_seconds=$5
+run=/run/kedge-patch
+dir=$run/$id
+log=/var/log/kedge-patch.log
+failed_before=/var/lib/kedge-patch.units
+
+finish() {
+	sync
+	echo "$*" | cut -c 1-300 >"$dir/partial"
+	mv "$dir/partial" "$dir/result"
+	exit 0
+}
+
+fail() {
+	finish failed "$1: $(grep -m 1 -E '^(E:|W: Failed|dpkg: error)' "$dir/output" || tail -n 1 "$dir/output")"
+}
+
+# apt's own DPkg::Lock::Timeout covers only one of its locks.
+when_unlocked() {
+	while :; do
+		"$@" >"$dir/output" 2>&1
+		status=$?
+		[ "$status" != 0 ] || break
+		[ "$lock_seconds" -gt 0 ] || break
+		grep -q -E 'Could not get lock|lock.* by another process' "$dir/output" || break
+		lock_seconds=$((lock_seconds - 2))
+		sleep 2
+	done
+	cat "$dir/output" >>"$log"
+	return "$status"
+}
+
+upgrade() {
+	when_unlocked apt-get upgrade -q -y --with-new-pkgs --fix-broken --no-remove \
+		-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
+}
+
+summary() {
+	grep -m 1 -E '^[0-9]+ upgraded' "$dir/output" | sed 's/ 0 to remove and//; s/\.$//'
+}
+
+# Debian creates reboot-required only with optional packages, so this also looks for a new kernel and replaced code.
+needs_reboot() {
+	booted=$(sed -n 's/^btime //p' /proc/stat)
+	for kernel in /boot/vmlinu*; do
+		[ ! -e "$kernel" ] || [ "$(stat -c %Z "$kernel")" -le "$booted" ] || return 0
+	done
+	[ -e /run/reboot-required ] || grep -q -s -E ' r-xp .* /(usr|lib|bin|sbin|opt)/.* \(deleted\)$' /proc/[0-9]*/maps
+}
+
+failed_units() {
+	systemctl list-units --state=failed,auto-restart --plain --no-legend | cut -d ' ' -f 1
+}
+
+step_prepare() {
+	command -v apt-get || finish failed "the guest has no apt-get"
+	date >"$log"
+	{ echo none && failed_units; } >"$failed_before"
+	# Without Error-Mode, which older releases ignore, an unreachable repository is only a warning.
+	when_unlocked apt-get update -q -o APT::Update::Error-Mode=any || fail "apt-get update"
+	! grep -q -E '^W: (Failed|Some index)' "$dir/output" || fail "apt-get update"
+	grep -q -E '^(Hit|Get):' "$dir/output" || finish failed "the guest has no package sources"
+	upgrade --simulate || fail "apt-get upgrade"
+	if grep -q -E '^(Inst|Conf) ' "$dir/output"; then
+		upgrade --download-only || grep -q 'dpkg was interrupted' "$dir/output" || fail "download"
+	elif ! needs_reboot; then
+		finish current "$(summary)"
+	elif [ "$reboot" = never ]; then
+		finish current "a reboot is required"
+	fi
+}
+
+step_install() {
+	# This completes an interrupted installation. What it cannot repair is left to apt.
+	when_unlocked dpkg --force-confdef --force-confold --configure -a
+	upgrade || fail "apt-get upgrade"
+	rm -f "$run/reboot"
+	[ "$reboot" = always ] || needs_reboot || finish ok "$(summary)"
+	[ "$reboot" != never ] || finish ok "$(summary); a reboot is required"
+	touch "$run/reboot"
+	finish ok "$(summary); rebooting"
+}
+
+step_reboot() {
+	[ -e "$run/reboot" ] || return 0
+	systemctl reboot || reboot
+	exit 0
+}
+
+step_units() {
+	systemctl is-system-running --wait
+	units=$(failed_units | grep -v -x -F -f "$failed_before" | xargs)
+	[ -z "$units" ] || finish failed "systemd units have failed: $units"
+}
+
+step_ping() {
+	:
+}
+
+start() {
+	find "$run" -mindepth 1 -maxdepth 1 -type d -mtime +1 -exec rm -rf {} +
+	printf '%s' "$0" >"$dir/script" || return
+	set -- /bin/sh "$dir/script" work "$id" "$step" "$reboot" "$lock_seconds"
+	if [ -d /run/systemd/system ]; then
+		systemd-run --quiet --collect --unit "kedge-patch-$id" --property KillMode=process "$@"
+	else
+		setsid "$@" </dev/null >/dev/null 2>&1 &
+	fi
+}
+
+umask 022
+if [ "$1" = work ]; then
+	"step_$step"
+	finish ok
+fi
+mkdir -p "$run" || exit
+if mkdir -m 700 "$dir" 2>/dev/null && ! start; then
+	rm -rf "$dir"
+	exit 1
+fi
+cat "$dir/result" 2>/dev/null || echo running
