@@ -105,6 +105,8 @@ const WORDINGS: Record<string, Wording> = {
   'user.token': { label: 'Create token', isUnrepeatable: true, text: 'A bearer token lets scripts use the REST API as this user.' },
   'user.password': { label: 'Set password' },
   'fleet-site.token': { label: 'Create token', text: 'The site enrols with this token, once.' },
+  'patch-plan.run': { label: 'Run now', text: 'One VM after another is updated, and may reboot. The run stops at the first failure.' },
+  'patch-plan.cancel': { label: 'Cancel run', text: 'The run stops, or its failure is dismissed. An installation that has begun still finishes.' },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
   'backup-target.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'key-provider.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },

@@ -13,6 +13,7 @@ import { imagesPage, jobsPage } from './pages/images';
 import { networkPage, networksPage } from './pages/networks';
 import { nodePage, nodesPage } from './pages/nodes';
 import { overviewPage } from './pages/overview';
+import { patchingPage } from './pages/patching';
 import { planningPage } from './pages/planning';
 import { powerPage } from './pages/power';
 import { projectPage, projectsPage } from './pages/projects';
@@ -22,6 +23,7 @@ import { sitePage } from './pages/site';
 import { updatesPage } from './pages/updates';
 import { vmPage, vmsPage } from './pages/vms';
 import { volumePage, volumesPage } from './pages/volumes';
+import { vulnerabilitiesPage } from './pages/vulnerabilities';
 import { NEW, Page } from './route';
 import { state } from './state';
 import { Kind } from './types';
@@ -32,14 +34,14 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['vm', [vmsPage, vmPage]], ['volume', [volumesPage, volumePage]], ['network', [networksPage, networkPage]],
   ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]], ['recovery-plan', [sitePage, objectPage]],
   ['project', [projectsPage, projectPage]], ['vm-set', [listPage, setPage]], ['fleet-site', [listPage, fleetSitePage]],
-  ['host-update', [updatesPage, objectPage]],
+  ['host-update', [updatesPage, objectPage]], ['patch-plan', [patchingPage, objectPage]],
 ]);
 
 const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['jobs', jobsPage], ['events', eventsPage], ['planning', planningPage],
   ['failovers', failoversPage], ['apply', applyPage], ['backups', backupsPage], ['repositories', repositoriesPage],
   ['audit', auditPage], ['compliance', compliancePage], ['certificates', certificatesPage], ['encryption', encryptionPage],
-  ['fleet', fleetPage], ['power', powerPage],
+  ['fleet', fleetPage], ['power', powerPage], ['vulnerabilities', vulnerabilitiesPage],
 ]);
 
 export function isFixedPage(segment: string): boolean {

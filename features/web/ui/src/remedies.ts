@@ -14,6 +14,7 @@ import { changeButton, copyButton, withCode } from './widgets';
 
 const PAGES: [command: RegExp, segment: string, label: string][] = [
   [/^events/, 'events', 'Show events'], [/^(usage|balance|advise)/, 'planning', 'Open planning'], [/^fleet status/, 'fleet', 'Open the fleet'],
+  [/^compliance vulnerabilities/, 'vulnerabilities', 'Show vulnerabilities'],
   [/^audit ls/, 'audit', 'Open the audit trail'], [/^cert ls/, 'certificates', 'Show certificates'], [/^compliance/, 'compliance', 'Show violations'],
   [/^encryption status/, 'encryption', 'Show encryption'], [/^site (fail|sync)/, 'recovery-plans', 'Open the recovery plans'],
   [/^node (update|versions)/, 'host-updates', 'Open updates'],

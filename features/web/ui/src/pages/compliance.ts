@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The objects that violate each policy.
 import { Child } from '../dom';
+import { askForFixes } from '../fixes';
 import { query, read } from '../query';
 import { Page } from '../route';
+import { hasRole } from '../state';
 import { table } from '../table';
 import { Resource } from '../types';
-import { badge, card, empty, heading, link, loaded, soft, withCode } from '../widgets';
+import { badge, card, changeButton, empty, heading, link, loaded, soft, withCode } from '../widgets';
 
 interface Result { kind: string; name: string; result: string; evidence: string; exempt_until: string | null; exemption_reason: string | null }
 
@@ -32,7 +34,10 @@ export function compliancePage(): Page {
   return {
     title: 'Compliance',
     view: () => [
-      heading({ title: 'Compliance', lead: withCode('For a report with control numbers and vulnerabilities, run `kedge compliance report`.') }),
+      heading({
+        title: 'Compliance', lead: withCode('For a report with control numbers and vulnerabilities, run `kedge compliance report`.'),
+        actions: hasRole('operator', true) && changeButton('Apply defaults', askForFixes),
+      }),
       loaded(query('compliance', 30e3, () => read<{ resources: Resource[] }>('resource.list', { kind: 'policy' })), ({ resources }) => {
         const checks = resources.filter(policy => policy.spec.effect !== 'default');
         return checks.length > 0 ? checks.map(policyCard) : empty('No policy audits or denies anything.');

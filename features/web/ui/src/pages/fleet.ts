@@ -17,6 +17,7 @@ interface Report {
   versions: string; nodes: number; nodes_up: number; nodes_asleep?: number;
   vms: number; vms_running: number; alert: string | null; backups: string;
   compliance: { violations: number } | null;
+  scan?: { vulnerable: number; unknown: number } | null;
   updates?: { pending: number | null; security: number | null; reboots: number };
 }
 interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null }
@@ -35,8 +36,15 @@ async function load(after = ''): Promise<Fleet> {
   return page.next ? { ...page, sites: [...page.sites, ...(await load(page.next)).sites] } : page;
 }
 
-function reported(title: string, text: (report: Report) => string): Column<Site> {
-  const value = (site: Site): string => site.report ? text(site.report) : '-';
+function scanOf({ scan }: Report, site: Site): string {
+  if (!scan) return '-';
+  if (scan.vulnerable) return `${scan.vulnerable} vulnerable`;
+  if (scan.unknown) return `${scan.unknown} unknown`;
+  return site.health === 'offline' ? 'unknown' : 'clean';
+}
+
+function reported(title: string, text: (report: Report, site: Site) => string): Column<Site> {
+  const value = (site: Site): string => site.report ? text(site.report, site) : '-';
   return { title, value, cell: site => site.health === 'offline' ? soft(value(site)) : value(site), class: 'wide' };
 }
 
@@ -84,6 +92,7 @@ function siteTable(rows: Site[]): Child {
         (updates?.security ? `${updates.security} security` : String(updates?.pending ?? '-')) + (updates?.reboots ? ', reboot' : '')),
       reported('Backups', report => report.backups),
       reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
+      reported('Scan', scanOf),
       { title: 'Note', cell: noteOf, value: noteOf, class: 'text long' },
       { title: '', cell: row => row.report && row.health !== 'offline' && openLink(row.name, 'small'), class: 'number' },
     ],

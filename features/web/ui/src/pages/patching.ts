@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Patch plans with their progress, and the dialog that patches one VM.
+import { createButton } from '../actions';
+import { rpc } from '../api';
+import { Child, h } from '../dom';
+import { askFor } from '../prompt';
+import { query, read } from '../query';
+import { go, listOf, Page } from '../route';
+import { hasRole, invalidate } from '../state';
+import { table } from '../table';
+import { Kind, Resource } from '../types';
+import { badge, changeButton, heading, link, loaded, Tone } from '../widgets';
+
+const KIND = 'patch-plan';
+const TONES: Record<string, Tone> = { done: 'good', running: 'busy', failed: 'warn', halted: 'bad' };
+
+function askForPatch(vm?: string): void {
+  askFor({
+    title: `Patch ${vm ?? 'a VM'}`, confirm: 'Patch', required: ['vm'], about: vm ? ['vm', vm] : undefined,
+    text: () => h('p', {}, 'The guest’s packages are updated with apt, and then its health is checked.'),
+    fields: () => ({
+      vm: !vm && { type: 'string', 'x-kedge-refers-to': 'vm' },
+      reboot: { enum: ['if-needed', 'always', 'never'], default: 'if-needed' },
+      snapshot: { type: 'boolean', default: true, description: 'take a snapshot first' },
+      rollback: { type: 'boolean', default: false, description: 'after a failure, discard all writes since the snapshot' },
+    }),
+    submit: async ({ vm: chosen, ...options }) => {
+      await rpc('vm.patch', { plan: { vms: [vm ?? String(chosen)], ...options } });
+      invalidate();
+      go(listOf(KIND));
+    },
+  });
+}
+
+export function patchButton(vm?: string): Child {
+  return hasRole('operator', true) && changeButton(vm ? 'Patch' : 'Patch a VM', () => askForPatch(vm), vm ? { class: 'small' } : {});
+}
+
+function noteOf({ status, health }: Resource): string {
+  const counts = status.started ? `${status.patched} patched, ${status.up_to_date} up to date, ${status.skipped} skipped` : '';
+  return String(status.progress ?? status.error ?? health?.reason ?? counts);
+}
+
+function planTable({ resources }: { resources: Resource[] }): Child {
+  return table({
+    id: 'patch plans', rows: resources, key: plan => plan.name, empty: 'No patch plans.',
+    columns: [
+      { title: 'Name', cell: plan => link(KIND, plan.name), value: plan => plan.name },
+      { title: 'State', cell: ({ status }) => badge(TONES[String(status.state)] ?? 'off', String(status.state)) },
+      { title: 'Schedule', cell: ({ spec }) => String(spec.schedule ?? ''), class: 'wide' },
+      { title: 'Note', cell: noteOf, class: 'text long' },
+    ],
+  });
+}
+
+export function patchingPage(kind: Kind): Page {
+  return {
+    title: 'Patching',
+    view: () => [
+      heading({ title: 'Patching', actions: [patchButton(), createButton(kind)] }),
+      h('section.card', {}, loaded(query('patching', 3000, () => read<{ resources: Resource[] }>('resource.list', { kind: KIND })), planTable)),
+    ],
+  };
+}
