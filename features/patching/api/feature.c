@@ -7,8 +7,7 @@ static const struct alert_type alerts[] = {
 	{
 		.code = "patch-failed", .severity = ALERT_WARNING, .object_kind = PATCH_PLAN_KIND,
 		.cause = "The last run of a [patch plan](../guides/patching.md#failures) has stopped, or was missed.",
-		.remedy = "correct the cause and use `kedge patch-plan run NAME`, or dismiss it with "
-			  "`kedge patch-plan cancel NAME`",
+		.remedy = "correct the cause and use `kedge patch-plan run NAME`, or dismiss it with `cancel`",
 	},
 	{0},
 };
