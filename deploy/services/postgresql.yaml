@@ -14,6 +14,8 @@ container:
   - -ec
   - for step; do eval "$step"; done
   - postgresql
+  # Add server settings here, such as -c shared_buffers=256MB. They override ALTER SYSTEM.
+  - set -- -D cluster -c 'listen_addresses=*' -c unix_socket_directories=
   - >-
     password=$(cat /run/secrets/postgresql-password);
     : "${password:?the secret postgresql-password is empty}"
@@ -31,9 +33,9 @@ container:
   - >-
     escaped=$(printf %s "$password" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g');
     printf "ALTER ROLE postgres PASSWORD E'%s'\n" "$escaped" |
-    postgres --single -D cluster -c exit_on_error=on -c synchronous_commit=local -c default_transaction_read_only=off
+    postgres --single "$@" -c exit_on_error=on -c synchronous_commit=local -c default_transaction_read_only=off
     -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic template1 >/dev/null
-  - exec postgres -D cluster -c 'listen_addresses=*' -c unix_socket_directories=
+  - exec postgres "$@"
 disks: [{name: data, size: 10GiB}]
 networks: [lan]
 firewall:  # narrow this to your clients and the nodes, which run the health check

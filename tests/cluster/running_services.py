@@ -166,6 +166,10 @@ class PostgreSQL(Running):
         self.wait_ready(self.service)
         self.assertEqual(self.log().count("post-bootstrap"), 2)
 
+    def add_settings(self, settings):
+        text = (DIRECTORY / "postgresql.yaml").read_text()
+        self.run_kedge("apply", "-f", "-", text=text.replace("-c 'listen", settings + " -c 'listen"))
+
     def fail_over_under_load(self):
         self.wait_protected()
         clients = self.start_load("abcd")
@@ -179,12 +183,13 @@ class PostgreSQL(Running):
         self.check_balances()
 
     def test_no_commit_is_lost(self):
-        self.create(Env=["PATH=/usr/bin:" + self.BIN], StopSignal="SIGINT")
+        self.create(Env=["PATH=/usr/bin:" + self.BIN, "PGDATA=/var/lib/postgresql/data"], StopSignal="SIGINT")
         self.interrupt_initialization()
         self.check_denied("wrong")
         self.check_firewall()
         self.output(self.tool("pgbench", "-i"))
         self.sql("ALTER TABLE pgbench_history ADD client text DEFAULT current_setting('application_name')")
+        self.add_settings("-c wal_level=logical -c shared_preload_libraries=")
         self.fail_over_under_load()
 
         client = self.start_load("e")["e"]
@@ -193,6 +198,9 @@ class PostgreSQL(Running):
         self.assertIsNone(client.poll())
         client.kill()
         self.sql("DROP TABLE pgbench_history")
+        # Either would prevent the next start, unless all its steps use the added settings.
+        self.sql("SELECT pg_create_logical_replication_slot('slot', 'pgoutput')")
+        self.sql("ALTER SYSTEM SET shared_preload_libraries = missing")
         self.change_password()
         self.run_kedge("restore", self.service, "--as", "copy")
         self.run_kedge("vm", "start", "copy")
