@@ -6,7 +6,7 @@ container:
   image: docker://docker.io/library/eclipse-mosquitto:2.0
   user: mosquitto
   secrets: [mqtt-password]
-  mounts: ["data:/mosquitto/data"]
+  mounts: ["data:/mosquitto"]  # covers both volumes of the image, data and log
   workdir: /dev/shm  # the generated files stay in memory
   entrypoint: /bin/sh
   command:
