@@ -13,7 +13,7 @@ kind: vm
 name: prometheus
 memory: 1GiB
 container:
-  image: docker://docker.io/prom/prometheus:v3.5.0
+  image: docker://docker.io/prom/prometheus:v3.5.5
   user: nobody
   secrets: [prometheus-config, prometheus-login]
   mounts: ["data:/prometheus"]
