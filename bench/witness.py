@@ -81,9 +81,9 @@ def main() -> int:
     sizes = memory() if args.only in "memory" else {}
     rates = traffic() if args.only in "traffic" else {}
     if sizes:
-        print(f"goal {TARGET_MB} MB PSS", "met" if max(sizes.values())[0] <= TARGET_MB else "MISSED")
+        print(f"goal {TARGET_MB} MB PSS", measure.verdict(max(sizes.values())[0] <= TARGET_MB))
     if rates:
-        print(f"goal {TARGET_GB} GB with wan", "met" if rates["wan"][0] <= TARGET_GB else "MISSED")
+        print(f"goal {TARGET_GB} GB with wan", measure.verdict(rates["wan"][0] <= TARGET_GB))
     return int(measure.keep(args, sizes | rates))
 
 
