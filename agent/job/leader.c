@@ -68,7 +68,8 @@ bool job_decide(const struct store_job *jobs, size_t n, const struct job_node no
 	return false;
 }
 
-bool job_next_entry(struct node *node, const struct store_job *jobs, size_t n, usec_t wall, struct buf *ret)
+bool job_next_entry(struct node *node, struct store *store, const struct store_job *jobs, size_t n, usec_t wall,
+		    struct buf *ret)
 {
 	const struct command_head head = {.level = FEATURE_RESOURCES, .wall = wall, .actor = "leader", .bodies = 1};
 	struct job_node nodes[NODES_MAX + 1] = {0};
@@ -78,7 +79,13 @@ bool job_next_entry(struct node *node, const struct store_job *jobs, size_t n, u
 		return false;
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		struct node_peer_status peer;
+		struct store_node row;
 
+		if (store_node(store, id, &row) && store_node_is_witness(&row)) {
+			nodes[id].is_lost =
+				true; /* it runs no job, but a leader of an earlier release may have assigned one */
+			continue;
+		}
 		node_peer_status(node, id, &peer);
 		nodes[id].is_lost = !peer.lease && peer.silent >= JOB_LOST_AFTER;
 		nodes[id].is_available = peer.lease && peer.heard && !peer.info.draining && !peer.info.disk_hangs &&

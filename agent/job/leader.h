@@ -23,6 +23,7 @@ bool job_decide(const struct store_job *jobs, size_t n, const struct job_node no
 		struct command_job_update *ret);
 
 /* [loop] job_decide() with the leader's view of the nodes, as a log entry. Always false on a follower. */
-bool job_next_entry(struct node *node, const struct store_job *jobs, size_t n, usec_t wall, struct buf *ret);
+bool job_next_entry(struct node *node, struct store *store, const struct store_job *jobs, size_t n, usec_t wall,
+		    struct buf *ret);
 
 #endif

@@ -273,7 +273,7 @@ void jobs_step(struct jobs *jobs)
 				ensure_started(jobs, &rows[i]);
 		sweep(jobs);
 	}
-	if (!jobs->is_proposing && job_next_entry(c->node, rows, n, clock_cluster(), &entry))
+	if (!jobs->is_proposing && job_next_entry(c->node, c->store, rows, n, clock_cluster(), &entry))
 		jobs->is_proposing = consensus_propose(c->consensus, entry.data, entry.len, proposed_cb, jobs) == 0;
 	buf_free(&entry);
 }

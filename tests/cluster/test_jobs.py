@@ -278,6 +278,20 @@ class Takeover(JobCase):
         self.c.wait_for(lambda: not self.partial(job).exists(), 60, "the returning node removes its part")
 
 
+class WithAWitness(JobCase):
+    @classmethod
+    def setUpClass(cls):
+        c = cls.cluster = harness.NoGuests(2, name=cls.__name__, spare=1)
+        c.join(3, c.wait_for(lambda: c.token(1, "--role", "witness"), 30, "there is a token"))
+        c.start(3)
+        c.wait_for(lambda: c.status(1)["may_fail"] == "Any one node may fail.", 60, "all three vote")
+
+    def test_retries_leave_it_out(self):
+        server = self.server(503, 503)
+        self.add("late", *server.source, "--download", "cluster")
+        self.assertEqual([job["attempt"] for job in self.c.kedge(1, "job", "ls")["jobs"]], [3])
+
+
 class OlderCluster(JobCase):
     step_needs = ("release-bd67d0c",)
 
