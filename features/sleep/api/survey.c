@@ -3,8 +3,8 @@
 #include "features/sleep/api/sleep.h"
 
 #include "agent/api/members.h"
-#include "features/encryption/kinds/encryption_policy.h"
-#include "features/encryption/kinds/key_provider.h"
+#include "features/encryption/plan.h"
+#include "features/encryption/report.h"
 #include "features/metrics/api/feature.h"
 #include "features/updates/api/updates.h"
 #include "proto/resource/resource.h"
@@ -17,22 +17,20 @@
 
 /* ---- maintenance ---- */
 
-static void found_cb(void *is_found, const struct resource_key *key KEDGE_UNUSED,
-		     const struct store_resource *row KEDGE_UNUSED, struct message_bin spec KEDGE_UNUSED)
+/* A node must wrap its key again while the previous providers and their keys still exist. */
+static bool has_outdated_key(struct store *store, const struct store_node *node)
 {
-	*(bool *)is_found = true;
-}
+	struct encryption_plan *plan = node->node ? encryption_plan_load(store, node->name) : NULL;
+	struct encryption_report report;
+	bool is_current;
 
-/* A node must wrap its key again while the previous providers still exist. */
-static bool has_missed_keys(struct store *store, const struct store_sleep *record)
-{
-	bool is_found = false;
-
-	if (record->phase == SLEEP_AWAKE)
+	if (!plan)
 		return false;
-	store_resources_since(store, ENCRYPTION_POLICY_KIND, record->revision, found_cb, &is_found);
-	store_resources_since(store, KEY_PROVIDER_KIND, record->revision, found_cb, &is_found);
-	return is_found;
+	encryption_report_load(store, node, &report);
+	is_current = report.state == ENCRYPTION_ENCRYPTED && report.follows_policy &&
+		     strcmp(report.digest, plan->digest) == 0;
+	(void)encryption_plan_free(plan);
+	return !is_current;
 }
 
 static node_set_t nodes_to_update(struct api *api)
@@ -71,8 +69,8 @@ static void add_duties(struct api *api, struct sleep_survey *s)
 			n->duty = "a host update is waiting for it";
 		else if (member && member->expires < s->in.wall + RENEW_BEFORE)
 			n->duty = "its certificate must be renewed";
-		else if (has_missed_keys(api->store, &n->record))
-			n->duty = "the encryption settings have changed";
+		else if (has_outdated_key(api->store, &s->rows[id]))
+			n->duty = "it must apply the encryption settings";
 		else
 			n->duty = duty_of_all(api, s, &pki);
 	}

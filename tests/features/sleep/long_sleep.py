@@ -1,12 +1,19 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Sleeping nodes with faults, maintenance, the placement policy and a real guest."""
+import os
+import time
+
+import certs
 import disks
+import encrypted
 import harness
 import stand_ins
 import test_sleep
 import test_ui
 import traffic
+
+OUTSIDE = "10.77.0.253"
 
 
 class Faults(test_sleep.Case):
@@ -65,6 +72,52 @@ class Maintenance(test_sleep.Case):
             self.run_kedge(*command)
             self.wait_phase(self.spare, "awake")
         self.run_kedge("host-update", "rm", "all")
+
+
+class Encryption(test_sleep.Case):
+    nodes = 4
+
+    def test_its_key_stays_usable(self):
+        c, port = self.c, f"kt{os.getpid()}"
+        harness.ip("link", "add", port, "type", "veth", "peer", "name", "tang", "netns", c.hub)
+        harness.ip("-n", c.hub, "link", "set", "tang", "master", "br0", "up")
+        harness.ip("addr", "add", OUTSIDE + "/24", "dev", port)
+        harness.ip("link", "set", port, "up")
+        self.sleep(self.spare)
+        tang = self.enterContext(encrypted.enable(c, OUTSIDE)).tang
+        self.setUp()
+        self.sleep(self.spare)
+        encrypted.power_off(c, self.number)
+        tang.rotate()
+        self.run_kedge("encryption", "rewrap", check=False)
+        self.wait_phase(self.spare, "awake")
+        c.wait_for(lambda: encrypted.status(c)["nodes"][self.spare]["follows_policy"], 60, "it has wrapped its key")
+
+        tang.stop()
+        self.refusal("encryption", "rewrap")
+        c.wait_for(lambda: not encrypted.status(c)["nodes"][self.spare]["can_unlock"], 60, "its check fails")
+        self.assertIn("would stay locked", self.refusal("node", "sleep", self.spare, "--force"))
+
+
+class Membership(test_sleep.Case):
+    nodes = 4
+
+    def test_an_expiring_certificate_and_a_removal_wake_it(self):
+        c = self.c
+        certs.wait_pinned(c)
+        self.sleep(self.spare)
+        others = sorted({node.number for node in c.nodes} - c.off)
+        file = certs.path(c, self.number, "node.crt")
+        old = certs.load(file)
+        c.cut(*others)
+        self.enterContext(certs.shifted(c, int(old.not_valid_after.timestamp() - time.time()) - 50 * 86400))
+        c.power_on(*others)
+        c.wait_for(lambda: certs.load(file) != old, 90, "it has renewed its certificate")
+        self.wait_phase(self.spare, "awake")
+
+        c.wait_for(lambda: self.sleep(self.spare) is None, 60, "it sleeps")
+        self.run_kedge("node", "rm", c.named(role="voter", leader=False)[0], "--yes")
+        c.wait_for(lambda: self.spare in c.named(role="voter", sleep="awake"), 90, "it votes", poll=1)
 
 
 class Policy(test_sleep.Case):
