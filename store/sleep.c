@@ -20,7 +20,7 @@ const struct message_type command_node_sleep_type = {COMMAND_NODE_SLEEP, "comman
 
 bool store_node_is_vacated(const struct store_node *node)
 {
-	return node->leaving || (node->sleep >= SLEEP_COPYING && node->sleep <= SLEEP_ASLEEP);
+	return node->leaving || (node->sleep >= SLEEP_COPYING && node->sleep <= SLEEP_WAKING);
 }
 
 bool store_node_is_off(const struct store_node *node)

@@ -236,13 +236,18 @@ static bool wake(const struct sleep_input *in, node_set_t nodes, const char *why
 	return best && enter(c, SLEEP_WAKING, "waking: %s", why);
 }
 
+/* No node goes to sleep while another is down, so a stand-in from before the last sleep was for an earlier failure. */
 static bool wake_stand_in(const struct sleep_input *in, node_set_t asleep, struct sleep_change *c)
 {
 	char why[REASON_BYTES_MAX];
 	node_set_t replaced = 0;
+	uint64_t last_sleep = 0;
 
 	for (const struct sleep_node *n = in->nodes; n <= in->nodes + NODES_MAX; n++)
-		if (n->record.phase != SLEEP_MISSING)
+		if (n->record.phase == SLEEP_ASLEEP && n->record.revision > last_sleep)
+			last_sleep = n->record.revision;
+	for (const struct sleep_node *n = in->nodes; n <= in->nodes + NODES_MAX; n++)
+		if (n->record.phase != SLEEP_MISSING && n->record.revision > last_sleep)
 			replaced |= node_set_of(n->record.stands_in_for);
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		if (!has_failed(&in->nodes[id]) || replaced & node_set_of(id))

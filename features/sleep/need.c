@@ -3,6 +3,7 @@
 #include "features/sleep/decide.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* The nodes that might run a VM that is down in @f. A node without data is no help to one that lacks its disks. */
 static node_set_t find_helpers(const struct scheduler_forecast *f, node_set_t candidates, bool has_failure)
@@ -25,33 +26,106 @@ static node_set_t find_helpers(const struct scheduler_forecast *f, node_set_t ca
 	return helpers;
 }
 
-/* It is not known yet where the replicas of @off will go. The last check before a power-off sees their real places. */
-static void release_disks(struct scheduler_forecast *f, node_set_t off)
+static bool has_replica_on(const struct scheduler_disk *d, node_set_t nodes)
 {
-	for (struct scheduler_vm *vm = f->vms; vm < f->vms + f->view.n_vms; vm++) {
-		for (size_t i = 0; vm->n_disks > 0 && i < vm->disks[0].n_replicas; i++)
-			if (off & node_set_of(vm->disks[0].replicas[i].node))
-				vm->n_disks = 0;
-		if (vm->n_disks == 0)
-			vm->is_immovable = false;
-	}
+	for (size_t i = 0; i < d->n_replicas; i++)
+		if (nodes & node_set_of(d->replicas[i].node))
+			return true;
+	return false;
 }
 
-static struct sleep_need need_of_vms(const struct scheduler_view *view, node_set_t off, node_set_t candidates)
+/* Gives the VMs of @f their own disks, without the nodes that rules have chosen. The caller frees the result. */
+static struct scheduler_disk *copy_disks(struct scheduler_forecast *f)
+{
+	struct scheduler_disk *disks, *next;
+	size_t n = 1;
+
+	for (size_t i = 0; i < f->view.n_vms; i++)
+		n += f->vms[i].n_disks;
+	next = disks = xcalloc(n, sizeof *disks);
+	for (struct scheduler_vm *vm = f->vms; vm < f->vms + f->view.n_vms; vm++) {
+		for (size_t i = 0; i < vm->n_disks; i++) {
+			next[i] = vm->disks[i];
+			if (!vm->has_pinned_disks)
+				memset(next[i].nodes, 0, sizeof next[i].nodes);
+		}
+		vm->disks = next;
+		next += vm->n_disks;
+	}
+	return disks;
+}
+
+static void replace_replicas(const struct scheduler_view *view, node_set_t off, struct scheduler_vm *vm,
+			     struct scheduler_disk *disks)
+{
+	node_set_t added = 0;
+	node_id_t to;
+
+	for (struct scheduler_disk *d = disks; d < disks + vm->n_disks; d++) {
+		if (!has_replica_on(d, off))
+			continue;
+		vm->is_immovable = false;
+		d->beside |= added;
+		while (scheduler_replicas(view, d, &to) == SCHEDULER_ADD) {
+			d->replicas[d->n_replicas++] = (struct scheduler_replica){.node = to};
+			added |= node_set_of(to);
+		}
+		for (struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
+			r->good = r->in_sync = !r->leaving && !r->kept;
+	}
+	vm->is_immovable &= vm->n_disks > 0;
+}
+
+/* Replicas are placed without regard to memory, and do not move back, so their next places must be judged before they
+ * move. The caller frees the result. */
+static struct scheduler_disk *vacate(struct scheduler_forecast *f, node_set_t off)
+{
+	struct scheduler_disk *disks = copy_disks(f);
+
+	for (struct scheduler_node *n = f->nodes; n < f->nodes + f->view.n_nodes; n++)
+		n->is_away |= (off & node_set_of(n->node)) != 0;
+	scheduler_follow_rules(&f->view, disks);
+	for (struct scheduler_vm *vm = f->vms; vm < f->vms + f->view.n_vms; vm++)
+		replace_replicas(&f->view, off, vm, &disks[vm->disks - disks]);
+	return disks;
+}
+
+/* Only a zone whose failure leaves a quorum needs a reserve. */
+static node_set_t find_zone_reserve(const struct scheduler_forecast *f, node_set_t voters, node_set_t candidates,
+				    struct scheduler_forecast *scratch)
+{
+	node_set_t seen = 0, helpers = 0;
+
+	for (const struct scheduler_node *n = f->nodes; n < f->nodes + f->view.n_nodes && !helpers; n++) {
+		if (!(n->zone & ~seen) || 2 * __builtin_popcountll(voters & n->zone) >= __builtin_popcountll(voters))
+			continue;
+		seen |= n->zone;
+		scheduler_forecast_failure(f, n->zone, scratch);
+		helpers = find_helpers(scratch, candidates & ~n->zone, true);
+	}
+	return helpers;
+}
+
+static struct sleep_need need_of_vms(const struct balance_input *c, node_set_t off, node_set_t candidates)
 {
 	struct scheduler_forecast *without = xrealloc(NULL, 2 * sizeof *without), *scratch = without + 1;
 	struct sleep_need need = {.why = "a VM has no other node to run on", .is_urgent = true};
+	struct scheduler_disk *disks;
 
-	scheduler_forecast(view, scratch);
-	release_disks(scratch, off);
+	scheduler_forecast(c->view, scratch);
+	disks = vacate(scratch, off);
 	scheduler_forecast_failure(scratch, off, without);
 	scheduler_forecast_limit(without);
 	need.nodes = find_helpers(without, candidates, false);
-	for (size_t i = 0; i < view->n_nodes && !need.nodes; i++) {
-		scheduler_forecast_failure(without, node_set_of(view->nodes[i].node), scratch);
+	for (size_t i = 0; i < c->view->n_nodes && !need.nodes; i++) {
+		scheduler_forecast_failure(without, node_set_of(c->view->nodes[i].node), scratch);
 		need = (struct sleep_need){find_helpers(scratch, candidates, true),
 					   .why = "its capacity is the reserve for a failover"};
 	}
+	if (!need.nodes)
+		need = (struct sleep_need){find_zone_reserve(without, c->voters, candidates, scratch),
+					   .why = "its capacity is the reserve for the failure of a zone"};
+	free(disks);
 	free(without);
 	return need.nodes ? need : (struct sleep_need){0};
 }
@@ -59,7 +133,7 @@ static struct sleep_need need_of_vms(const struct scheduler_view *view, node_set
 struct sleep_need sleep_need(const struct sleep_input *in, node_set_t off, node_set_t candidates)
 {
 	const struct balance_input *c = &in->cluster;
-	struct sleep_need need = need_of_vms(c->view, off, candidates);
+	struct sleep_need need = need_of_vms(c, off, candidates);
 	unsigned members = 0, stores = 0;
 
 	if (need.why)

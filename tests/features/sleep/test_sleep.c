@@ -19,7 +19,7 @@ static struct world w;
 static struct sleep_input in;
 static struct balance_volume volumes[WORLD_VMS];
 static node_set_t deaf; /* to magic packets */
-static unsigned seed, power_offs, wakes;
+static unsigned seed, power_offs, wakes, revision;
 
 static unsigned draw(unsigned n)
 {
@@ -42,6 +42,7 @@ static void build(const char *nodes, const char *vms)
 	world_settle(&w);
 	for (size_t i = 0; i < w.view.n_nodes; i++)
 		w.nodes[i].unpromised = w.nodes[i].disk_free;
+	world_settle_replicas(&w);
 	deaf = 0;
 	in = (struct sleep_input){.cluster = {.view = &w.view,
 					      .n_volumes = w.view.n_vms,
@@ -95,18 +96,20 @@ static void obey(void)
 }
 
 /* Fails each node for real, without a forecast. */
-static void check_tolerance(void)
+static bool is_tolerant(void)
 {
 	static struct world saved;
+	bool all_run = true;
 
 	saved = w;
 	for (node_id_t id = 1; id <= w.view.n_nodes; id++) {
 		world_fail(&w, id);
 		world_settle(&w);
 		for (size_t i = 0; i < w.view.n_vms; i++)
-			assert_true(!w.vms[i].run || world_node_of(&w, i));
+			all_run &= !w.vms[i].run || world_node_of(&w, i);
 		w = saved;
 	}
+	return all_run;
 }
 
 static void check_power_off(node_id_t id)
@@ -118,7 +121,7 @@ static void check_power_off(node_id_t id)
 		assert_false(volumes[i].holders & node_set_of(id));
 		assert_true((uint32_t)__builtin_popcountll(volumes[i].holders) >= volumes[i].wanted);
 	}
-	check_tolerance();
+	assert_true(is_tolerant());
 	power_offs++;
 }
 
@@ -135,6 +138,7 @@ static unsigned run(unsigned steps)
 			check_power_off(c.node);
 		wakes += c.record.phase == SLEEP_WAKING;
 		c.record.since = in.wall;
+		c.record.revision = ++revision;
 		in.nodes[c.node].record = c.record;
 		in.nodes[c.node].stalled = 0;
 		changes++;
@@ -162,6 +166,12 @@ static void refusals(void **state KEDGE_UNUSED)
 		{"-,-,-,-", "a on=1 nodes=14", "reserve"},
 		{"-,-,-,-", "a on=4 nodes=4", "no other node"},
 		{"- full,- full,-,-", "a on=3 disk=34", "no space"},
+		/* Its replica would go to node 2, which has the fewest, but no free memory. */
+		{"-,-,-,-", "a on=1 disk=14, b on=2 size=4 nodes=2, c stopped disk=13", "reserve"},
+		{"-,-,-,-", "a on=1 disk=14, b on=2 size=4 nodes=2, c stopped disk=12", "none"},
+		{"x,y,z,y,x", "a on=1 size=3, b on=5 size=3, c on=2 size=3", "zone"},
+		{"x,y,z,y,x", "a on=1 size=3, b on=5 size=3", "none"},
+		{"x,y,x,y,x", "a on=1 size=3, b on=5 size=3", "none"}, /* the quorum would be lost too */
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(situations); i++) {
@@ -206,6 +216,27 @@ static void expect_asleep(unsigned n)
 	(void)run(20);
 	assert_int_equal(count(SLEEP_ASLEEP), n);
 	assert_int_equal(run(20), 0);
+}
+
+static void an_old_stand_in_does_not_count(void **state KEDGE_UNUSED)
+{
+	build("-,-,-,-,-", "a on=1");
+	in.nodes[4].record = (struct store_sleep){.stands_in_for = 2};
+	expect_asleep(1);
+	set_power(2, false);
+	expect_asleep(0);
+}
+
+/* After an early request to wake it, its host may still be about to power off. */
+static void a_waking_node_gets_no_replica(void **state KEDGE_UNUSED)
+{
+	build("-,- full,- full,-", "a on=1 disk=1");
+	w.disks[0].wanted = 2;
+	in.nodes[4].record.phase = SLEEP_WAKING;
+	obey();
+	assert_int_equal(w.disks[0].n_replicas, 1);
+	(void)run(1);
+	assert_int_equal(w.disks[0].n_replicas, 2);
 }
 
 static void demands(void **state KEDGE_UNUSED)
@@ -293,9 +324,23 @@ static void stays_safe_and_settles(void **state KEDGE_UNUSED)
 		if (run(10) > 0)
 			fail_msg("seed %u: nodes keep changing", i);
 		if (count(SLEEP_ASLEEP) > 0)
-			check_tolerance();
+			assert_true(is_tolerant());
 	}
 	assert_true(power_offs > SEEDS && wakes > SEEDS);
+}
+
+/* A sleep that is given up does not bring the replicas back. */
+static void an_attempt_costs_no_reserve(void **state KEDGE_UNUSED)
+{
+	for (unsigned i = 1; i <= 20 * SEEDS; i++) {
+		seed = i;
+		build_random();
+		if (!is_tolerant())
+			continue;
+		(void)run(30);
+		if (!is_tolerant())
+			fail_msg("seed %u: the reserve is lost", i);
+	}
 }
 
 int main(void)
@@ -303,7 +348,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(refusals),
 		cmocka_unit_test(one_stand_in_for_each_failure),
+		cmocka_unit_test(an_old_stand_in_does_not_count),
+		cmocka_unit_test(a_waking_node_gets_no_replica),
 		cmocka_unit_test(demands),
+		cmocka_unit_test(an_attempt_costs_no_reserve),
 		cmocka_unit_test(stays_safe_and_settles),
 	};
 
