@@ -200,22 +200,24 @@ struct entry {
 	struct buf commands;
 };
 
-/* The hold commits together with the point, so no collection can come between. Snapshots inside the cluster are not
- * held, because they take space from the volumes. */
+/* The hold commits together with the point, so no collection can come between. Points from before the check was
+ * enabled need it as much as later ones. */
 static int watch_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	struct entry *entry = arg;
 	const struct message_bin *changes = &entry->request->changes;
 	struct repository_change disks[VM_DISKS_MAX];
+	size_t n = changes->n / sizeof *disks;
 	struct store_watch w;
 
-	if (store_level(store) < FEATURE_ANOMALIES || store_target_is_builtin(t->spec.source.key.target) ||
-	    changes->n > sizeof disks)
+	if (!t->rules.hold_unusual || changes->n > sizeof disks)
 		return 0;
 	memcpy(disks, changes->p, changes->n);
 	store_watch_load(store, &t->spec.source.key, &w);
-	if (anomaly_observe(&w, entry->request->number, t->point_time, disks, changes->n / sizeof *disks))
+	if (w.n_disks == 0 && entry->request->points > 0)
+		w.n_disks = (uint32_t)n;
+	if (anomaly_observe(&w, entry->request->number, t->point_time, disks, n))
 		store_watch_encode(&w, "", &entry->commands);
 	return 0;
 }

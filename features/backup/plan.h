@@ -37,7 +37,7 @@ struct backup_plan {
 struct backup_rules {
 	struct backup_keep keep;
 	uint64_t bandwidth;
-	bool freeze;
+	bool freeze, hold_unusual;
 	usec_t max_age, prune_interval, verify_interval;
 	usec_t closed_for; /* the longest wait for a window */
 	uint32_t verify_percent;

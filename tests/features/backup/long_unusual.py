@@ -21,6 +21,7 @@ class Encrypted(test_ui.UiCase, test_unusual.Case):
         self.attach()
         self.assertTrue(disks.volume(self.c, 1, "files.root")["encrypted"])
         self.assertFalse(self.back_up())
+        self.set_policy(hold_unusual=True)
         self.write(os.urandom(10 * MIB).hex().encode())
         self.assertFalse(self.back_up())
         self.write(os.urandom(20 * MIB))

@@ -45,6 +45,10 @@ class Case(test_backups.Backups):
         self.run_kedge("backup", "run", "files", "--target", target)
         return ("backup-unusual", "files") in test_backups.alerts(self.c, None)
 
+    def set_policy(self, hold_unusual):
+        self.c.apply(None, "kind: backup-policy\nname: daily\ntarget: nas\nvms: [files]\ninterval: 24h\n"
+                           "keep: {last: 1}\n" + "hold-unusual: true\n" * hold_unusual)
+
     def prune(self):
         self.run_kedge("backup", "prune", "files")
         return [point["id"] for point in self.points("files")]
@@ -56,29 +60,38 @@ class Hold(Case):
     def test_random_data_holds_the_earlier_points(self):
         c, photos = self.c, os.urandom(20 * MIB)
         self.attach()
-        self.write(photos)
         self.assertFalse(self.back_up())
-        c.apply(1, "kind: backup-policy\nname: daily\ntarget: nas\nvms: [files]\ninterval: 24h\nkeep: {last: 1}\n")
-        self.size = "64MiB"
+        self.set_policy(hold_unusual=False)
         self.write(photos)
-        self.assertFalse(self.back_up(), "the disk has only grown, and was read again")
+        self.assertFalse(self.back_up(), "the check is off by default")
         (good,) = self.prune()
+        self.set_policy(hold_unusual=True)
+        self.assertIn("snapshots are not checked", self.refused("backup-policy", "set", "daily", "target=builtin"))
 
         self.write(os.urandom(20 * MIB))
-        self.assertTrue(self.back_up())
+        self.assertTrue(self.back_up(), "the first backup with the check is judged")
         self.assertRegex(self.run_kedge("backup", "ls"), "on hold: at .*, 100% of the data on disk 1")
         self.assertEqual(exported(c, c.leader())['kedge_backup_on_hold{vm="files",target="nas"}'], 1)
         self.assertIn("on hold", self.refused("snapshot", "rm", "files", good))
         self.assertIn("on hold", self.refused("backup", "rm", "files", "--yes"))
 
-        c.kill_node(c.leader())
-        self.assertTrue(c.wait_for(self.back_up, 60, "the alert outlasts the leader and a normal backup"))
+        self.set_policy(hold_unusual=False)
+        leader = c.leader()
+        c.kill_node(leader)
+        self.assertTrue(c.wait_for(self.back_up, 60, "the alert outlasts the setting, the leader and a normal backup"))
         self.assertEqual(self.prune()[:-1], [good])
         self.run_kedge("snapshot", "rollback", "files", good)
         self.assertEqual(self.run_kedge("backup", "release", "files"), "files: hold released\n")
+        self.set_policy(hold_unusual=True)
         self.assertFalse(self.back_up(), "a rollback adds no new data")
         self.assertNotIn(good, self.prune())
         self.assertTrue(self.dump(self.points("files")[-1])["vda"].startswith(photos))
+
+        c.start(leader)
+        c.wait_formed()
+        self.size = "64MiB"
+        self.write(photos)
+        self.assertFalse(self.back_up(), "the disk has only grown, and was read again")
 
 
 if __name__ == "__main__":

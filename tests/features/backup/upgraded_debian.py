@@ -35,6 +35,7 @@ class Upgrade(test_unusual.Case):
         with self.mounted(image) as root:
             run("mmdebstrap", "--quiet", "--variant=apt", "bookworm", root, "http://deb.debian.org/debian")
         self.assertFalse(self.back_up())
+        self.set_policy(hold_unusual=True)
 
         with self.mounted(image) as root:
             run("sed", "-i", "s/bookworm/trixie/", root + "/etc/apt/sources.list")
