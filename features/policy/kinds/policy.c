@@ -104,10 +104,10 @@ static int check_condition(const S *policy, const struct kind *k, const struct c
 		       : mistake_set(m, at, "a policy cannot set a default for %s of %s", c->field, k->article);
 }
 
-/* Other fields can move a VM, interrupt its network or wait for a restart. */
+/* Other fields can move a VM, interrupt its network or wait for a restart. Restoring protect would prevent deletion. */
 static bool is_harmless(const struct condition *c)
 {
-	static const char *const prefixes[] = {"labels.", "description", "protect", "qos.", "replicas"};
+	static const char *const prefixes[] = {"labels.", "description", "qos.", "replicas"};
 	const char *path = condition_spec_path(c);
 
 	path += strncmp(path, "disks.", 6) == 0 ? 6 : 0;
@@ -126,7 +126,7 @@ static int check_auto_fix(const S *policy, const struct msgpack_object *at, stru
 	for (size_t i = 0; i < policy->n_conditions; i++)
 		if (!is_harmless(&policy->conditions[i]))
 			return mistake_set(m, at,
-					   "auto-fix sets only labels, description, protect, qos and more replicas; "
+					   "auto-fix sets only labels, description, qos and more replicas; "
 					   "for %s, use kedge compliance fix",
 					   policy->conditions[i].field);
 	return 0;

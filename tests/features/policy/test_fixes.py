@@ -54,7 +54,7 @@ class Fixes(test_policies.Case):
     def test_auto_fix_respects_owners_and_denials(self):
         c, group = self.c, {"case": "auto"}
         auto = {"selector": group, "auto-fix": True}
-        for risky in ({"disks.replicas": 1}, {"clock": "local"}):
+        for risky in ({"disks.replicas": 1}, {"clock": "local"}, {"protect": True}):
             self.assertIn("auto-fix sets only", c.apply(1, defaults("auto", risky, **auto), False).stderr)
         repo = self.enterContext(contextlib.closing(git_server.Repository()))
         repo.commit({"a.yaml": vm("from-git", labels=group)})
