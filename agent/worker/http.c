@@ -209,7 +209,8 @@ int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx,
 	return rc;
 }
 
-int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e)
+int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx, time_t *ret_modified,
+		     struct err *e)
 {
 	struct transfer t = {.sink = sink, .ctx = ctx, .e = e};
 	int rc;
@@ -217,7 +218,10 @@ int http_get_trusted(const struct worker *w, const char *url, http_sink sink, vo
 	open_transfer(&t, w, url, NULL);
 	if (strncasecmp(url, "https:", strlen("https:")) == 0)
 		HTTP_SET(t.curl, PROTOCOLS_STR, "https");
+	HTTP_SET(t.curl, FILETIME, 1L);
 	rc = request(&t);
+	if (ret_modified)
+		*ret_modified = info(&t, CURLINFO_FILETIME) > 0 ? info(&t, CURLINFO_FILETIME) : 0;
 	curl_easy_cleanup(t.curl);
 	return rc;
 }

@@ -6,6 +6,7 @@
 #include "agent/worker/worker.h"
 
 #include <netinet/in.h>
+#include <time.h>
 
 struct worker {
 	struct worker_request request;
@@ -29,8 +30,9 @@ void worker_progress(uint64_t done, uint64_t total);
 typedef int (*http_sink)(void *ctx, const void *p, size_t n, struct err *e);
 int http_get(const struct worker *w, const char *url, http_sink sink, void *ctx, struct err *e) KEDGE_MUST_CHECK;
 
-/* http.c: one such request for content that nothing else verifies. An HTTPS URL is not redirected to HTTP. */
-int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx,
+/* http.c: one such request for content that nothing else verifies. An HTTPS URL is not redirected to HTTP.
+ * @ret_modified may be NULL; it is 0 without Last-Modified. */
+int http_get_trusted(const struct worker *w, const char *url, http_sink sink, void *ctx, time_t *ret_modified,
 		     struct err *e) KEDGE_MUST_CHECK;
 
 /* IPv4 addresses are mapped to IPv6. */

@@ -6,12 +6,24 @@
 
 #include <errno.h>
 #include <ftw.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
+#include <zlib.h>
 
-#define TIMEOUT (150 * USEC_PER_SEC) /* less than a job's worker may be silent */
+#define DIR_PREFIX    "/tmp/kedge-debsecan-"
+#define ABANDONED_SEC (12 * 3600L)
+#define TIMEOUT       (150 * USEC_PER_SEC) /* less than a job's worker may be silent */
+
+struct debsecan_feed {
+	char suite[NAME_BYTES_MAX];
+	time_t modified;
+	struct err problem;
+};
 
 static void output_cb(void *ctx, const char *part, size_t n)
 {
@@ -38,36 +50,95 @@ static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int t
 	return remove(path);
 }
 
+static void remove_dir(const char *path)
+{
+	(void)nftw(path, remove_cb, 2, FTW_DEPTH | FTW_PHYS);
+}
+
+/* A cancelled scan is killed, so it cannot clean up. */
+static void remove_abandoned(void)
+{
+	struct stat st;
+	glob_t found;
+
+	if (glob(DIR_PREFIX "*", 0, NULL, &found) != 0)
+		return;
+	for (char **path = found.gl_pathv; *path; path++)
+		if (lstat(*path, &st) == 0 && st.st_uid == geteuid() &&
+		    st.st_mtime < (time_t)(clock_wall() / USEC_PER_SEC) - ABANDONED_SEC)
+			remove_dir(*path);
+	globfree(&found);
+}
+
 int debsecan_open(struct debsecan *d, struct err *e)
 {
 	struct buf help = {0};
 	int rc = run((const char *const[]){"debsecan", "--help", NULL}, &help, e);
 
 	buf_free(&help);
-	text_fit(d->dir, sizeof d->dir, "/tmp/kedge-debsecan-XXXXXX");
+	remove_abandoned();
+	text_fit(d->dir, sizeof d->dir, DIR_PREFIX "XXXXXX");
 	if (rc == 0 && !mkdtemp(d->dir))
 		return err_set(e, -errno, "create %s: %s", d->dir, strerror(errno));
 	return rc;
 }
 
-void debsecan_close(const struct debsecan *d)
+void debsecan_close(struct debsecan *d)
 {
-	(void)nftw(d->dir, remove_cb, 2, FTW_DEPTH | FTW_PHYS);
+	remove_dir(d->dir);
+	buf_free(&d->feeds);
 }
 
-static int fetch_feed(const struct debsecan *d, const char *suite, struct err *e)
+/* An empty line ends each section. The second lists the affected packages: without any, every system would pass. */
+static int check_feed(const char *path, struct err *e)
+{
+	char *text = xcalloc(1, DEBSECAN_FEED_BYTES_MAX + 1);
+	uLongf n = DEBSECAN_FEED_BYTES_MAX;
+	const char *gap = NULL;
+	struct buf packed = {0};
+	int rc = file_read(path, DEBSECAN_FEED_BYTES_MAX, &packed, e);
+
+	if (rc == 0 && uncompress((Bytef *)text, &n, packed.data, packed.len) == Z_OK)
+		gap = strstr(text, "\n\n");
+	if (rc == 0 && (!gap || strcspn(gap + 2, "\n") == 0))
+		rc = err_set(e, PROTO_E_INVALID, "the file is empty or damaged: copy it again");
+	buf_free(&packed);
+	free(text);
+	return rc;
+}
+
+/* Each release is tried once, because an unreachable server would cost a timeout for each system. */
+static struct debsecan_feed feed_of(struct debsecan *d, const char *suite)
 {
 	char path[PATH_BYTES_MAX], url[2 * PATH_BYTES_MAX];
-	int rc = 0;
+	struct debsecan_feed feed;
+	struct stat st;
 
+	for (size_t at = 0; at < d->feeds.len; at += sizeof feed) {
+		memcpy(&feed, d->feeds.data + at, sizeof feed);
+		if (strcmp(feed.suite, suite) == 0)
+			return feed;
+	}
+	feed = (struct debsecan_feed){0};
+	text_fit(feed.suite, sizeof feed.suite, suite);
 	(void)snprintf(path, sizeof path, "%s/%s", d->dir, suite);
 	(void)snprintf(url, sizeof url, "%s%s/%s", d->source[0] == '/' ? "file://" : "", d->source, suite);
-	if (access(path, F_OK) != 0)
-		rc = d->download(d->ctx, url, path, e);
-	return rc < 0 ? err_wrap(e, rc, "no feed for %s", suite) : 0;
+	if (d->download(d->ctx, url, path, &feed.problem) == 0 && check_feed(path, &feed.problem) == 0 &&
+	    stat(path, &st) == 0)
+		feed.modified = st.st_mtime;
+	buf_append(&d->feeds, &feed, sizeof feed);
+	return feed;
 }
 
-int debsecan_run(const struct debsecan *d, const char *release, const char *status, struct buf *ret, struct err *e)
+static int fetch_feed(struct debsecan *d, const char *suite, struct err *e)
+{
+	const struct debsecan_feed feed = feed_of(d, suite);
+
+	d->modified = feed.modified;
+	return feed.problem.code ? err_set(e, feed.problem.code, "no feed for %s: %s", suite, feed.problem.text) : 0;
+}
+
+int debsecan_run(struct debsecan *d, const char *release, const char *status, struct buf *ret, struct err *e)
 {
 	char suite[NAME_BYTES_MAX], path[PATH_BYTES_MAX], source[PATH_BYTES_MAX];
 	struct buf packages = {0};

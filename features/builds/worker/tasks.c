@@ -37,7 +37,7 @@ static int catalog_run(const struct worker *w, const struct build_spec *spec, st
 	if (!entry)
 		return err_set(e, -ENOTSUP, "this node's catalog lacks the image: upgrade it");
 	(void)snprintf(url, sizeof url, "%s/%s", spec->url, entry->checksums);
-	rc = http_get_trusted(w, url, collect_cb, &text, e);
+	rc = http_get_trusted(w, url, collect_cb, &text, NULL, e);
 	buf_append(&text, "", 1);
 	checksum = catalog_checksum((char *)text.data, entry->file);
 	(void)snprintf(url, sizeof url, "%s/%s", spec->url, entry->file);

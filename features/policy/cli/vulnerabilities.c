@@ -37,7 +37,7 @@ static int download(const void *ctx KEDGE_UNUSED, const char *url, const char *p
 	return err_wrap(e, rc == -ENOENT ? PROTO_E_NOT_FOUND : PROTO_E_UNREACHABLE, "curl failed (see --source)");
 }
 
-static int scan_node(const struct scan *s, const char *name, struct buf *ret, struct err *e)
+static int scan_node(struct scan *s, const char *name, struct buf *ret, struct err *e)
 {
 	char *release = xcalloc(2, FRAME_BYTES_MAX), *packages = release + FRAME_BYTES_MAX;
 	struct rpc_answer answer = {0};
@@ -52,7 +52,7 @@ static int scan_node(const struct scan *s, const char *name, struct buf *ret, st
 	return rc;
 }
 
-static int scan_guest(const struct scan *s, const char *name, struct buf *ret, struct err *e)
+static int scan_guest(struct scan *s, const char *name, struct buf *ret, struct err *e)
 {
 	struct buf release = {0}, status = {0};
 	int rc = guest_read_file(s->args, name, PACKAGES_RELEASE_PATH, PACKAGES_FILE_BYTES_MAX, &release, e);
@@ -89,7 +89,7 @@ static void pack_findings(char *lines, struct pack *p)
 	pack_kv_str(p, "evidence", text);
 }
 
-static void scan_one(const struct scan *s, const char *kind, const struct msgpack_object *object)
+static void scan_one(struct scan *s, const char *kind, const struct msgpack_object *object)
 {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	struct buf output = {0};

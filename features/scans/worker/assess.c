@@ -10,25 +10,38 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <time.h>
+#include <utime.h>
 
-#define FEED_BYTES_MAX (64U << 20)
-#define FILE_SCHEME    "file://"
+#define FEED_DAYS_MAX 30
+#define FILE_SCHEME   "file://"
 
 static int collect_cb(void *feed, const void *p, size_t n, struct err *e)
 {
 	buf_append(feed, p, n);
-	return ((struct buf *)feed)->len > FEED_BYTES_MAX ? err_set(e, -EINVAL, "the file exceeds 64 MiB") : 0;
+	return ((struct buf *)feed)->len > DEBSECAN_FEED_BYTES_MAX ? err_set(e, -EINVAL, "the file exceeds 64 MiB") : 0;
+}
+
+static int read_local(const char *path, struct buf *ret, time_t *ret_modified, struct err *e)
+{
+	struct stat st;
+
+	*ret_modified = stat(path, &st) == 0 ? st.st_mtime : 0;
+	return file_read(path, DEBSECAN_FEED_BYTES_MAX, ret, e);
 }
 
 static int download(const void *worker, const char *url, const char *path, struct err *e)
 {
+	struct utimbuf times = {0};
 	struct buf feed = {0};
 	int rc = strncmp(url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0
-			 ? file_read(url + strlen(FILE_SCHEME), FEED_BYTES_MAX, &feed, e)
-			 : http_get_trusted(worker, url, collect_cb, &feed, e);
+			 ? read_local(url + strlen(FILE_SCHEME), &feed, &times.modtime, e)
+			 : http_get_trusted(worker, url, collect_cb, &feed, &times.modtime, e);
 
 	if (rc == 0)
 		rc = file_replace(path, feed.data, feed.len, 0600, e);
+	if (rc == 0 && times.modtime && utime(path, &times) < 0)
+		rc = err_set(e, -EIO, "set the time of %s: %s", path, strerror(errno));
 	buf_free(&feed);
 	return rc;
 }
@@ -70,10 +83,23 @@ static void summarize(char *output, size_t bytes_max, struct scan_record *r, str
 	r->text.p = ret->data;
 }
 
-/* False: the system remains unknown. */
-static bool assess(const struct debsecan *d, struct scan_record r, size_t bytes_max, struct err *e)
+/* An old feed proves a finding, but not that there is none. */
+static void check_age(const struct debsecan *d, struct scan_record *r)
+{
+	long long days = ((time_t)(clock_wall() / USEC_PER_SEC) - d->modified) / 86400;
+
+	for (enum severity s = 0; s < SEVERITIES; s++)
+		if (r->fixable[s] > 0)
+			return;
+	if (days > FEED_DAYS_MAX)
+		(void)snprintf(r->error, sizeof r->error, "the feed is %lld days old: update its copy", days);
+}
+
+/* False: debsecan has no result for the system. */
+static bool assess(struct debsecan *d, struct scan_record r, size_t bytes_max, struct err *e)
 {
 	struct buf text = {0}, output = {0}, findings = {0}, packed = {0};
+	bool has_result;
 
 	buf_append(&text, r.text.p, r.text.n);
 	buf_append(&text, "", 1);
@@ -84,13 +110,16 @@ static bool assess(const struct debsecan *d, struct scan_record r, size_t bytes_
 		text_fit(r.error, sizeof r.error, e->text);
 	else
 		summarize((char *)output.data, bytes_max, &r, &findings);
+	has_result = !r.error[0];
+	if (has_result)
+		check_age(d, &r);
 	message_encode(&scan_record_type, &r, &packed);
 	CHECK(fwrite(packed.data, packed.len, 1, stdout) == 1 && fflush(stdout) == 0);
 	buf_free(&text);
 	buf_free(&output);
 	buf_free(&findings);
 	buf_free(&packed);
-	return !r.error[0];
+	return has_result;
 }
 
 /* It fails if no system can be assessed, because another node may reach the feed. */

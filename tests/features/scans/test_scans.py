@@ -3,6 +3,7 @@
 """Scheduled vulnerability scans with the real debsecan and a generated feed."""
 import functools
 import http.server
+import os
 import pathlib
 import platform
 import tempfile
@@ -34,8 +35,11 @@ class Quiet(http.server.SimpleHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
+    def log_request(self, *_):
+        self.server.requests += 1
 
-class Scans(harness.ClusterCase):
+
+class Case(harness.ClusterCase):
     def until(self, condition, what):
         return self.c.wait_for(condition, 180, what, poll=0.5)
 
@@ -49,6 +53,54 @@ class Scans(harness.ClusterCase):
         return {alert["code"].split("-")[1]: alert["text"] for alert in self.c.status()["alerts"]
                 if alert["code"].startswith("vulnerabilities-")}
 
+    def serve(self, feed):
+        handler = functools.partial(Quiet, directory=feed)
+        self.server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), handler))
+        self.server.requests = 0
+        threading.Thread(target=self.server.serve_forever).start()
+        self.addCleanup(self.server.shutdown)
+        return "http://127.0.0.1:%d" % self.server.server_port
+
+
+class Feeds(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = harness.NoGuests(3, name=cls.__name__)
+
+    def report(self, feed):
+        return str(self.c.kedge(1, "compliance", "report", "--vulnerabilities", "--source", feed))
+
+    def test_an_old_feed_proves_only_findings(self):
+        for package, locate, result in (("libshop", str, "unknown"), ("bash", str, "vulnerable"),
+                                        ("libshop", self.serve, "unknown")):
+            feed = write_feed(self, package)
+            for file in pathlib.Path(feed).iterdir():
+                os.utime(file, (0, time.time() - 40.5 * 86400))
+            self.define(locate(feed))
+            self.assertEqual(self.results("scan")["n1"]["result"], result)
+        self.assertIn("40 days old", self.results()["n1"]["reason"])
+        self.assertEqual(list(self.alerts()), ["unknown"])
+
+    def test_an_empty_or_damaged_feed(self):
+        feed = pathlib.Path(write_feed(self))
+        for content in (zlib.compress(b"VERSION 1\n\n\n\n"), zlib.compress(b"VERSION 1\nCVE-2030-1,,a\n\n\na,b\n"),
+                        b"", b"<html>", (feed / "sid").read_bytes()[:-9]):
+            for file in feed.iterdir():
+                file.write_bytes(content)
+            self.assertIn("empty or damaged", self.report(str(feed)))
+
+    def test_a_failed_download_is_not_repeated_for_each_system(self):
+        self.assertEqual(self.report(self.serve(write_feed(self)) + "/absent").count("no feed for"), 3)
+        self.assertEqual(self.server.requests, 1)
+
+    def test_the_directory_of_a_killed_scan_is_removed(self):
+        old, new = (self.enterContext(tempfile.TemporaryDirectory(prefix="kedge-debsecan-", dir="/tmp")) for _ in "ab")
+        os.utime(old, (0, 0))
+        self.report(write_feed(self))
+        self.assertEqual((os.path.exists(old), os.path.exists(new)), (False, True))
+
+
+class Scans(Case):
     def in_guest(self, script):
         self.until(lambda: self.c.command(1, "vm", "exec", "till", "--", "sh", "-c", script), "the agent responds")
 
@@ -76,11 +128,8 @@ class Scans(harness.ClusterCase):
         c.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "shop"), timeout=90)
         self.until(lambda: "1 vulnerable" in hub.command(1, "fleet", "status").stdout, "the hub shows it")
 
-        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=feed)))
-        threading.Thread(target=server.serve_forever).start()
-        self.addCleanup(server.shutdown)
         self.in_guest(PACKAGES % 98)
-        self.define("http://127.0.0.1:%d" % server.server_port)
+        self.define(self.serve(feed))
         self.assertEqual((self.results("scan")["till"]["low"], self.alerts()), (30, {}))
         self.check_old_results(feed)
 
