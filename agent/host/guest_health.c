@@ -4,6 +4,7 @@
 #include "agent/host/guests_internal.h"
 
 #include "agent/host/cards.h"
+#include "store/patching.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -197,7 +198,7 @@ static void report(struct guests *g, struct guest *guest, const struct hyperviso
 static void examined(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)
 {
 	struct guest_health *h = &guest->health;
-	bool has_crashed = ev->health == HEALTH_CRASHED;
+	bool has_crashed = ev->health == HEALTH_CRASHED, is_dead;
 	char reason[sizeof ev->text + 32];
 	usec_t now = clock_boottime();
 
@@ -212,7 +213,11 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 	if (ev->health == HEALTH_PASSED)
 		text_fit(h->address, sizeof h->address, ev->text);
 	(void)snprintf(reason, sizeof reason, "%s%s", has_crashed ? "" : "health check failed: ", ev->text);
-	if (health_probe_finished(&h->state, &h->check, ev->health))
+	is_dead = health_probe_finished(&h->state, &h->check, ev->health);
+	/* An update stops services, and a restart would interrupt dpkg. The guest still counts as unhealthy. */
+	if (h->state.failures > 0 && store_is_being_patched(g->health.store, guest->vm))
+		h->state.failures = 1;
+	else if (is_dead)
 		restart(g, guest, reason);
 }
 

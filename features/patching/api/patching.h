@@ -2,8 +2,7 @@
  * Guest patching in kedged. The leader takes the VMs of a plan through these phases, in the order of their names:
  *
  *   choosing -> checking -> preparing -> snapshot -> installing -> rebooting -> verifying -> pruning -> choosing
- *                                                    '------ a failure, with rollback ---'-> stopping -> restoring ->
- * starting
+ *   after a failure, with rollback: stopping -> restoring -> starting -> rechecking
  *
  * Each phase is stored with a random token before it acts. The token is the session of its requests and the ID of its
  * step in the guest, so a new leader repeats the phase without repeating its effect. Everything is [loop]. */
@@ -13,28 +12,7 @@
 #include "agent/api/controller.h"
 #include "agent/api/feature.h"
 #include "features/patching/kinds/patch_plan.h"
-
-#define PATCH_PLANS_MAX 64
-
-/* Stored. */
-enum patch_phase {
-	PATCH_IDLE,
-	PATCH_DONE,
-	PATCH_FAILED,
-	PATCH_HALTED, /* it failed after a guest had changed, so the schedule must not spread the update */
-	PATCH_CHOOSING,
-	PATCH_CHECKING,
-	PATCH_PREPARING,
-	PATCH_SNAPSHOT,
-	PATCH_INSTALLING,
-	PATCH_REBOOTING,
-	PATCH_VERIFYING,
-	PATCH_PRUNING,
-	PATCH_STOPPING,
-	PATCH_RESTORING,
-	PATCH_STARTING,
-	PATCH_PHASES,
-};
+#include "store/patching.h"
 
 struct patch_status {
 	uint64_t phase, token;
@@ -135,6 +113,7 @@ void patch_forget_response(struct patch_run *r);
 int patch_run_script(struct patch_step *s, const char *step, struct err *e);
 int patch_set_power(struct patch_step *s, const char *method, struct err *e);
 int patch_take_snapshot(struct patch_step *s, struct err *e);
+int patch_find_snapshot(struct patch_step *s, struct err *e);
 int patch_roll_back(struct patch_step *s, struct err *e);
 int patch_delete_old_snapshot(struct patch_step *s, struct err *e);
 

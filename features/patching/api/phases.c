@@ -192,8 +192,10 @@ static void add_to_error(struct patch_step *s, const char *what, const char *det
 
 static int stop(struct patch_step *s, struct err *e)
 {
-	int rc = patch_set_power(s, "vm.stop", e);
+	int rc = patch_find_snapshot(s, e);
 
+	if (rc == 0)
+		rc = patch_set_power(s, "vm.stop", e);
 	return rc == 0 && s->vm->owner ? PROTO_E_NOT_YET : then(rc, PATCH_RESTORING);
 }
 
@@ -208,7 +210,19 @@ static int restore(struct patch_step *s, struct err *e)
 
 static int start(struct patch_step *s, struct err *e)
 {
-	return then(patch_set_power(s, "vm.start", e), PATCH_HALTED);
+	return then(patch_set_power(s, "vm.start", e), s->status->snapshot[0] ? PATCH_RECHECKING : PATCH_HALTED);
+}
+
+static int recheck(struct patch_step *s, struct err *e)
+{
+	int rc = check_health(s) < 0 ? PROTO_E_NOT_YET : patch_run_script(s, "ping", e);
+	struct health_check probe;
+
+	if (rc < 0)
+		return rc;
+	health_check_of(s->api->store, s->status->vm, &probe);
+	add_to_error(s, probe.type == HEALTH_NONE ? "its agent responds again" : "it is healthy again", "");
+	return PATCH_HALTED;
 }
 
 /* ---- the step ---- */
@@ -228,6 +242,7 @@ static const struct {
 	[PATCH_STOPPING] = {"stopping for the rollback", stop},
 	[PATCH_RESTORING] = {"rolling back", restore},
 	[PATCH_STARTING] = {"starting after the rollback", start},
+	[PATCH_RECHECKING] = {"checking health after the rollback", recheck},
 };
 
 void patch_describe(const struct patch_status *s, const char *detail, char ret[PATCH_TEXT_BYTES])
@@ -248,9 +263,14 @@ static enum patch_phase fail(struct patch_step *s, const char *why)
 {
 	struct patch_status *t = s->status;
 
+	if (t->phase >= PATCH_STARTING) {
+		add_to_error(s, t->phase == PATCH_STARTING ? "not started: " : "not recovered: ", why);
+		return PATCH_HALTED;
+	}
 	if (t->phase >= PATCH_STOPPING) {
-		add_to_error(s, t->phase == PATCH_STARTING ? "not started: " : "not rolled back: ", why);
-		return s->vm && t->phase != PATCH_STARTING ? PATCH_STARTING : PATCH_HALTED;
+		add_to_error(s, "not rolled back: ", why);
+		t->snapshot[0] = '\0';
+		return s->vm ? PATCH_STARTING : PATCH_HALTED;
 	}
 	patch_describe(t, why, t->error);
 	controller_add_event(&s->change, &s->key, "failed: %s", t->error);
@@ -275,7 +295,7 @@ static int find_vm(struct patch_step *s, struct err *e)
 		return err_set(e, PROTO_E_NOT_FOUND, "the VM has left the plan's project");
 	if (store_is_isolated(s->api->store, s->status->vm))
 		return err_set(e, PROTO_E_CONFLICT, "the VM was isolated");
-	if (!vm->spec.run && s->status->phase < PATCH_PRUNING)
+	if (!vm->spec.run && (s->status->phase < PATCH_PRUNING || s->status->phase == PATCH_RECHECKING))
 		return err_set(e, PROTO_E_CONFLICT, "the VM was stopped");
 	s->vm = vm;
 	return 0;
@@ -291,6 +311,7 @@ static usec_t time_limit(const struct patch_step *s)
 											   : AGENT_PATIENCE;
 	case PATCH_CHECKING:
 	case PATCH_REBOOTING:
+	case PATCH_RECHECKING:
 		return health;
 	case PATCH_VERIFYING:
 		return health + soak_of(s, &(struct health_check){0});

@@ -95,7 +95,7 @@ int patch_check_cancel(struct api *api, const struct resource_key *key, struct e
 {
 	const struct patch_status s = patch_status_of(api, key->name);
 
-	if (s.phase < PATCH_STOPPING)
+	if (s.phase < PATCH_STOPPING || s.phase > PATCH_STARTING)
 		return 0;
 	return err_set(e, PROTO_E_CONFLICT, PATCH_PLAN_KIND " '%s' is rolling back VM '%s': wait until it has finished",
 		       key->name, s.vm);

@@ -211,27 +211,33 @@ static int find_point(const struct patch_step *s, bool is_old, struct err *e)
 	return rc < 0 ? rc : PATCH_NOTHING;
 }
 
-static int run_on_point(const struct patch_step *s, const char *method, bool is_old, struct err *e)
+static int run_on_point(const struct patch_step *s, const char *method, struct err *e)
 {
-	int rc = s->run->point[0] ? 0 : find_point(s, is_old, e);
 	struct pack p = {.out = &(struct buf){0}};
 
-	if (rc != 0)
-		return rc;
 	begin_change(s, &p);
 	pack_kv_str(&p, "repository", s->run->repository);
 	pack_kv_str(&p, "point", s->run->point);
 	return run_job(s, method, &p, e);
 }
 
+int patch_find_snapshot(struct patch_step *s, struct err *e)
+{
+	int rc = s->run->point[0] ? 0 : find_point(s, false, e);
+
+	return rc == PATCH_NOTHING ? err_set(e, PROTO_E_NOT_FOUND, "the snapshot was deleted or is unreachable") : rc;
+}
+
 int patch_roll_back(struct patch_step *s, struct err *e)
 {
-	int rc = run_on_point(s, "backup.rollback", false, e);
+	int rc = patch_find_snapshot(s, e);
 
-	return rc == PATCH_NOTHING ? err_set(e, PROTO_E_NOT_FOUND, "the snapshot was deleted") : rc;
+	return rc == 0 ? run_on_point(s, "backup.rollback", e) : rc;
 }
 
 int patch_delete_old_snapshot(struct patch_step *s, struct err *e)
 {
-	return run_on_point(s, "backup.forget", true, e);
+	int rc = s->run->point[0] ? 0 : find_point(s, true, e);
+
+	return rc == 0 ? run_on_point(s, "backup.forget", e) : rc;
 }

@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "store/protect.h"
+#include "store/site.h"
 
 #include <jansson.h>
 #include <stdlib.h>
@@ -38,6 +39,8 @@ const char *guest_obstacle(struct store *store, const struct store_vm *vm)
 		return "isolated";
 	if (!vm->spec.run || vm->deleting)
 		return "stopped";
+	if (store_site_role(store, vm->spec.name) == SITE_TESTING)
+		return "a test copy";
 	(void)store_spec(store, "vm", vm->spec.name, &stored);
 	is_container = unpack_key(kind_open(&u, &stored), "container") != NULL;
 	unpack_free(&u);

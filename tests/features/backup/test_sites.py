@@ -477,6 +477,7 @@ class WithGuests(Sites):
         self.writes(b, "db", self.first_found(b, "db"))
         self.assertEqual([row["state"] for row in states(b).values()], ["testing", "testing"])
         self.assertGreater(states(b)["db"]["last_test"]["duration_ms"], 1000)
+        self.assertIn("a test copy", b.command(1, "vm", "patch", "db", "--dry-run", check=False).stderr)
         site(b, "failover", "shop", "--end-test")
         self.assertEqual((content(b, "db.root"), b.qemus("db")), (standby, []))
         self.assertEqual(glob.glob("%s/%s" % (self.nas, b.id)), [], "the test was backed up")

@@ -28,7 +28,7 @@ systemctl*) ;;
 	echo install >>/installs
 	while [ "$mode" = slow ] && ! [ -e /proceed ]; do sleep 0.3; done
 	[ "$mode" != reboot ] || touch /run/reboot-required
-	put installed "$mode"
+	put installed "$(get mode)"
 	echo "1 upgraded, 0 newly installed, 0 to remove and 0 not upgraded."
 	;;
 esac

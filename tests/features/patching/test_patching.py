@@ -77,7 +77,8 @@ class Runs(Case):
 
         self.sh("a", "guest put mode bad")
         self.sh("b", "guest put mode bad")
-        self.assertRegex(self.patch(*web, "--rollback"), "failed: shop.service; rolled back to before-patch-")
+        self.assertRegex(self.patch(*web, "--rollback"),
+                         r"failed: shop.service; rolled back to before-patch-\w+; its agent responds again")
         self.assertEqual([self.sh(vm, "guest get installed") for vm in "ab"], ["", ""])
         self.assertEqual(self.status()["state"], "halted")
         self.assertIn("patch-failed", str(c.status()["alerts"]))
@@ -94,7 +95,11 @@ class Runs(Case):
         self.assertNotIn("patch-failed", str(c.status()["alerts"]))
 
         c.command(1, "vm", "clone", "a", "copy")
-        self.assertNotIn("copy", self.patch(*web, "--dry-run"))
+        self.assertIn("tier: web", c.command(1, "get", "vm", "copy").stdout)
+        c.apply(1, document("patch-plan", "weekly", schedule=time.strftime("%a %H:%M", time.gmtime(time.time() - 7200)),
+                            **{"match-labels": {"tier": "web"}}))
+        c.command(1, "vm", "clone", "a", "second")
+        self.assertNotIn("second", self.patch(*web, "--dry-run"))
         self.check_interventions()
 
     def check_interventions(self):
@@ -110,6 +115,12 @@ class Runs(Case):
         c.delete("b")
         self.assertIn("the VM was deleted", self.outcome()["error"])
 
+    def test_members_of_sets_are_skipped(self):
+        template = {"memory": "64MiB", "networks": [], "disks": [{"name": "root", "size": "1MiB"}]}
+        self.c.apply(1, document("vm-set", "pool", count=1, template=template))
+        self.addCleanup(self.c.command, 1, "vm-set", "rm", "pool", "--yes")
+        self.until(lambda: "a member of a VM set" in self.patch("--label", "vm-set=pool", "--dry-run"), "it is skipped")
+
     def test_projects_and_roles(self):
         def patch_as(role, *args):
             return c.command(1, "--context", c.root + "/" + role, "vm", "patch", *args, "--dry-run", check=False)
@@ -124,6 +135,30 @@ class Runs(Case):
                          "vm of-shop will be skipped, because it is stopped\n")
         self.assertIn("VM 'of-default' not found", patch_as("operator", "of-default").stderr)
         self.assertEqual(patch_as("viewer", "of-shop").returncode, 6)
+
+
+class Restarts(Case):
+    nodes = 1
+
+    def test_a_failing_check_waits_for_the_installation(self):
+        c, log = self.c, pathlib.Path(self.c.node(1).log)
+        self.create("a")
+        self.begin_slowly("a", "--no-snapshot")
+        stop_agent = "(sleep 2; kill -STOP $PPID) </dev/null >/dev/null 2>&1 &"
+        c.command(1, "vm", "exec", "a", "--", "sh", "-c", stop_agent, check=False, timeout=240)
+        self.create("a", DISKS + "ha: {check: {type: agent, interval: 1s, timeout: 1s, failures: 1, start-period: 1s}}")
+        self.until(lambda: "health check failure" in log.read_text(), "the check fails")
+        c.holds_for(lambda: "health check failed" not in log.read_text(), 3, "the VM is not restarted")
+        c.command(1, "patch-plan", "cancel", "manual")
+        self.until(lambda: "health check failed" in log.read_text(), "it is restarted")
+
+    def test_a_rollback_without_its_snapshot_stops_nothing(self):
+        self.create("b")
+        self.begin_slowly("b", "--rollback")
+        self.c.command(1, "snapshot", "rm", "b", self.snapshots("b")[0], "--yes")
+        self.sh("b", "guest put mode bad; touch /proceed")
+        self.assertIn("not rolled back: the snapshot", self.outcome()["error"])
+        self.assertEqual(self.sh("b", "cat /installs; true"), "install")
 
 
 class Faults(Case):

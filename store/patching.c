@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds the VMs that are being patched. */
+#include "store/patching.h"
+
+#include "store/owners.h"
+
+#include <string.h>
+
+#define KIND "patch-plan"
+
+struct progress {
+	uint64_t phase;
+	char vm[NAME_BYTES_MAX];
+};
+
+static const struct message_field fields[] = {MESSAGE_FIELD(struct progress, U64, phase),
+					      MESSAGE_FIELD(struct progress, STR, vm)};
+static const struct message_type progress_type = {0, "patch_progress", sizeof(struct progress), ARRAY_LEN(fields),
+						  fields};
+
+bool store_is_being_patched(struct store *s, const char *vm)
+{
+	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+	struct progress p;
+
+	for (size_t i = 0, n = store_resource_names(s, KIND, "", names, PATCH_PLANS_MAX); i < n; i++) {
+		store_status_load(s, KIND, names[i], &progress_type, &p);
+		if ((p.phase == PATCH_INSTALLING || p.phase == PATCH_REBOOTING) && strcmp(p.vm, vm) == 0)
+			return true;
+	}
+	return false;
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The part of a patch plan's stored status that the core reads. */
+#ifndef KEDGE_STORE_PATCHING_H
+#define KEDGE_STORE_PATCHING_H
+
+#include "store/store.h"
+
+#define PATCH_PLANS_MAX 64
+
+/* Stored. */
+enum patch_phase {
+	PATCH_IDLE,
+	PATCH_DONE,
+	PATCH_FAILED,
+	PATCH_HALTED, /* it failed after a guest had changed, so the schedule must not spread the update */
+	PATCH_CHOOSING,
+	PATCH_CHECKING,
+	PATCH_PREPARING,
+	PATCH_SNAPSHOT,
+	PATCH_INSTALLING,
+	PATCH_REBOOTING,
+	PATCH_VERIFYING,
+	PATCH_PRUNING,
+	PATCH_STOPPING,
+	PATCH_RESTORING,
+	PATCH_STARTING,
+	PATCH_RECHECKING,
+	PATCH_PHASES,
+};
+
+/* Is a plan installing updates in @vm, or rebooting it? */
+bool store_is_being_patched(struct store *s, const char *vm);
+
+#endif
