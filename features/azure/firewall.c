@@ -173,7 +173,7 @@ void azure_admit(struct conversion *c, const struct machine *m, const struct ite
 /* The gateway is the resolver of a managed network. */
 static void add_dns(const struct firewall *f)
 {
-	const struct item *network = f->nics->nic->network;
+	const struct item *network = f->n > 0 ? f->nics->nic->network : NULL;
 
 	for (int is_udp = 0; network && !f->nics->denies_dns && is_udp < 2; is_udp++)
 		add_port(f, (struct span){network->span.first + 1, network->span.first + 1}, 53, is_udp);
