@@ -173,6 +173,7 @@ def long():
              on_host("kvm", "tests/kvm.py"),
              on_host("systemd", "tests/install.py"),
              on_host("systemd-witness", "tests/install_witness.py"),
+             on_host("systemd-response", "tests/install_response.py"),
              on_host("systemd-updates", "tests/install_updates.py"),
              on_host("ansible", sys.executable, "tests/playbook.py"),
              on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
