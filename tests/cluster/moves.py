@@ -249,9 +249,10 @@ class Guest:
             name, pid = self._resting_place()
             i = self.c.node(name).number
             # Two, because a write that was acknowledged before a move can be reported after it.
-            count = len(self.printed(guest_log.TOLD, [i]))
-            return count >= before.setdefault(pid, count) + 2 and self.printed(guest_log.TOLD, [i])[-1][1] == "wrote" \
-                and disks.is_whole(self.c, i, self.volume) and i
+            told, lines = self.printed(guest_log.TOLD, [i]), self.printed(harness.CONSOLE_LINE, [i])
+            # Until the guest counts on this node, the last counted line may be that of an earlier boot.
+            return len(told) >= before.setdefault(pid, len(told)) + 2 and told[-1][1] == "wrote" \
+                and lines and lines[-1][0] == told[-1][0] and disks.is_whole(self.c, i, self.volume) and i
 
         self.node = self.c.wait_for(writes, 120, "the guest runs on exactly one node, and writes")
         return self.node
