@@ -146,7 +146,8 @@ class Package(unittest.TestCase):
         return run("bash", "-c", script, "bash", "kedge", *words).split()
 
     def test_completion(self):
-        self.assertEqual(set(self.complete("v")), {"validate", "version", "vm", "vm-set", "volume", "vpn"})
+        self.assertEqual(set(self.complete("v")),
+                         {"validate", "version", "vm", "vm-set", "volume", "vpn", "vulnerability-scan"})
         self.assertEqual(self.complete("--dir", "/x", "vm", "st"), ["start", "stop"])
         self.assertEqual(self.complete("vm", "create", "web", "--di"), ["--dir", "--disk"])
         self.assertEqual(self.complete("apply", "-f", ""), [])  # files
