@@ -292,20 +292,11 @@ void cards_of(const struct cards *c, const char *vm, struct hypervisor_cards *re
 	c->config.of_vm(c->config.ctx, vm, ret);
 }
 
-static void watch_slot(struct cards *c, const char *vm, const struct hypervisor_card *card, const char *expected)
-{
-	char device[IFNAMSIZ];
-
-	lan_device(c->config.root, vm, card->slot, device);
-	if (if_nametoindex(device))
-		lan_watch(c->lan, vm, device, card->mac, expected);
-}
-
 void cards_watch(struct cards *c, const char *vm, uint64_t gen)
 {
 	struct hypervisor_cards cards;
 	struct watched *w = xcalloc(1, sizeof *w);
-	char known[REASON_BYTES_MAX];
+	char known[REASON_BYTES_MAX], device[IFNAMSIZ];
 
 	(void)snprintf(w->vm, sizeof w->vm, "%s", vm);
 	w->gen = gen;
@@ -314,8 +305,11 @@ void cards_watch(struct cards *c, const char *vm, uint64_t gen)
 	recall_addresses(c, w);
 	c->config.addresses(c->config.ctx, vm, gen, known);
 	cards_of(c, vm, &cards);
-	for (size_t i = 0; i < cards.n; i++)
-		watch_slot(c, vm, &cards.v[i], known);
+	for (size_t i = 0; i < cards.n; i++) {
+		lan_device(c->config.root, vm, cards.v[i].slot, device);
+		if (if_nametoindex(device)) /* otherwise the first cards_due() creates it */
+			lan_watch(c->lan, vm, device, cards.v[i].mac, known);
+	}
 }
 
 void cards_unwatch(struct cards *c, const char *vm, uint64_t gen)
@@ -366,9 +360,10 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 		lan_unwatch_device(c->lan, device);
 		if (ev->code == 0 || if_nametoindex(device) == 0)
 			forget_addresses(w, device);
+		/* A device that is missing after a success has just been deleted, which only a watch reports. */
 		for (size_t i = 0; i < ev->cards.n; i++)
-			if (ev->cards.v[i].slot == slot)
-				watch_slot(c, w->vm, &ev->cards.v[i], "");
+			if (ev->cards.v[i].slot == slot && (ev->code == 0 || if_nametoindex(device)))
+				lan_watch(c->lan, w->vm, device, ev->cards.v[i].mac, "");
 	}
 	lan_set_changing(c->lan, w->vm, false);
 	w->failed = ev->code < 0;

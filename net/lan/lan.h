@@ -137,7 +137,7 @@ struct lan;
 
 enum lan_event_kind {
 	LAN_ADDRESS,     /* the guest @vm uses @address on @device */
-	LAN_DEVICE_LOST, /* @device of @vm was deleted and can be created again */
+	LAN_DEVICE_LOST, /* @device of @vm was deleted or detached, and can be created again */
 	LAN_RESTORED,    /* @text names kernel state that was changed from outside and has been restored */
 };
 

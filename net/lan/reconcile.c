@@ -117,12 +117,15 @@ static void keep_settings(struct lan *lan, struct card *card, unsigned flags)
 void lan_keep_device(struct lan *lan, struct card *card)
 {
 	struct inspect_link link = inspect_link(card->device), uplink = inspect_link(card->at);
+	bool is_located = card->at[0] != '\0'; /* not if it was deleted or detached before lan_locate() */
 
-	if (is_changing(lan, card) || !(uplink.flags & IFF_UP))
+	if (is_changing(lan, card) || (is_located && !(uplink.flags & IFF_UP)))
 		return;
-	if (link.index == 0)
+	if (link.index == 0 || !is_located) {
 		report_lost(lan, card);
-	if (link.index == 0 || link.index != card->index)
+		return;
+	}
+	if (link.index != card->index)
 		return;
 	/* A guest may ignore a smaller MTU from DHCP, and a bridge would silently drop its frames to other guests. */
 	if (card->is_port && uplink.mtu < ETH_DATA_LEN)

@@ -5,3 +5,4 @@ kedge_test(unit_managed SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_managed.c LINK ke
 kedge_test(unit_lan_vhost SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_vhost.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_reconcile SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_reconcile.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_services SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_services.c ${lan_help} LINK kedge_lan_services)
+kedge_test(unit_nics SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_nics.c ${lan_help} LINK kedge_host)

@@ -90,8 +90,9 @@ static bool reported(const char *what)
 	struct lan_event ev;
 
 	while (lan_poll(lan, &ev))
-		if (ev.kind == LAN_RESTORED)
-			(void)snprintf(reports + strlen(reports), sizeof reports - strlen(reports), "%s; ", ev.text);
+		if (ev.kind != LAN_ADDRESS)
+			(void)snprintf(reports + strlen(reports), sizeof reports - strlen(reports), "%s; ",
+				       ev.kind == LAN_RESTORED ? ev.text : "lost device");
 	return strstr(reports, what) != NULL;
 }
 
@@ -217,6 +218,26 @@ static void the_route_to_a_guest(void **state KEDGE_UNUSED)
 	is_restored("ip route del 10.7.0.57", "route", "ip route", "10.7.0.57");
 }
 
+static bool is_reported_lost(void)
+{
+	hurry();
+	return reported("lost device");
+}
+
+/* The thread then never learns the device's uplink. */
+static void a_device_lost_before_its_first_check(void **state KEDGE_UNUSED)
+{
+	lan_watch(lan, "web", device, MAC, "");
+	EVENTUALLY(is_reported_lost());
+}
+
+static void a_port_detached_before_its_first_check(void **state KEDGE_UNUSED)
+{
+	run("ip tuntap add $GUEST mode tap");
+	lan_watch(lan, "web", device, MAC, "");
+	EVENTUALLY(is_reported_lost());
+}
+
 static void vlans(void **state KEDGE_UNUSED)
 {
 	const struct lan_network network = {.name = "tills", .card = "eth0", .vlan = 20};
@@ -328,6 +349,8 @@ int main(void)
 		TEST(a_failed_holder_is_replaced),
 		TEST(a_rollback_unlocks_the_tables),
 		TEST(the_route_to_a_guest),
+		TEST(a_device_lost_before_its_first_check),
+		TEST(a_port_detached_before_its_first_check),
 		TEST(vlans),
 		TEST(carrier),
 		TEST(a_managed_network),
