@@ -10,6 +10,8 @@
 #include <unistd.h>
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define HTTP_START_TIME (30 * USEC_PER_SEC)
+#define HTTP_POLL_EVERY (50 * USEC_PER_MS)
 
 static struct termios saved_terminal;
 
@@ -19,6 +21,29 @@ static void begin(const struct args *args, struct pack *p, struct buf *params)
 	pack_kv_str(p, "name", args->words[0]);
 	if (args->role)
 		pack_kv_str(p, "role", args->role);
+}
+
+/* The first user turns HTTP on, and a script uses its credential at once. A failure to start is an alert. */
+static void await_http(const struct args *args)
+{
+	usec_t end = clock_boottime() + HTTP_START_TIME;
+	bool is_starting = true;
+
+	(void)fflush(stdout);
+	while (is_starting && clock_boottime() < end && !deadline_passed()) {
+		struct rpc_answer answer = {0};
+		struct err ignored = {0};
+		int rc = ask_call(args, ASK_READ, "web.show", NULL, &answer, &ignored);
+		const struct msgpack_object *server = answer.result;
+		/* Without settings, it is off only until the node has applied the change. */
+		bool is_off = !flag_of(server, "enabled") && unpack_is_str(unpack_key(server, "settings"));
+
+		is_starting = rc == 0 && !is_off && !flag_of(server, "ready") &&
+			      !unpack_is_str(unpack_key(server, "problem"));
+		rpc_free(&answer);
+		if (is_starting)
+			(void)usleep(HTTP_POLL_EVERY);
+	}
 }
 
 int command_user_token(const struct args *args, struct err *e)
@@ -48,6 +73,8 @@ int command_user_token(const struct args *args, struct err *e)
 			      text_of(answer.result, "expires", expires, sizeof expires),
 			      text_of(answer.result, "id", id, sizeof id));
 	rpc_free(&answer);
+	if (rc == 0)
+		await_http(args);
 	return rc;
 }
 
@@ -117,5 +144,7 @@ int command_user_password(const struct args *args, struct err *e)
 		(void)printf("user %s (%s): password set\n", args->words[0],
 			     text_of(answer.result, "role", role, sizeof role));
 	rpc_free(&answer);
+	if (rc == 0)
+		await_http(args);
 	return rc;
 }

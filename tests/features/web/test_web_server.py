@@ -44,7 +44,8 @@ class Process(harness.ClusterCase):
             self.assertFalse(os.path.exists(c.node(1).dir + "/pki/web.key"))
             c.command(1, "cert", "issue", "vera", "--role", "viewer", "-f", c.root + "/vera")
             self.assertIn("HTTP is off", c.command(1, "ui", "--context", c.root + "/vera", check=False).stderr)
-            admin = web.client(c)  # the first user
+            admin = web.Client(c.node(1), web.token(c))
+            self.assertEqual(admin.once("GET", "/v1/session").status, 200, "the first token works immediately")
             c.command(1, "ui", "--off")
             c.wait_for(lambda: not web.server_pid(c), 30, "kedge-web has exited")
             self.assertFalse(admin.is_up())
