@@ -2,8 +2,10 @@
  * `kedge vm isolate` and `kedge vm reconnect`. */
 #include "cli/feature.h"
 #include "cli/job.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #define POLL_EVERY (100 * USEC_PER_MS)
@@ -25,9 +27,38 @@ static const char *awaited(const struct msgpack_object *state)
 	return NULL;
 }
 
+/* After a repeated command the job may have expired, and the snapshot may have been deleted since. */
+static int await_snapshot(const struct args *args, const char *job, const char *snapshot, struct err *e)
+{
+	char node[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	const struct msgpack_object *point;
+	struct rpc_answer answer = {0};
+	const char *vm = args->words[0];
+	bool exists = false;
+	int rc = job_wait(args, job, node, e);
+
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
+		return err_wrap(e, rc, "vm %s is isolated, but has no snapshot", vm);
+	rc = ask_call(args, ASK_READ, "backup.points", PARAMS({"name", vm}, {"target", BACKUP_TARGET_BUILTIN}), &answer,
+		      e);
+	for (size_t i = 0; rc == 0 && (point = unpack_at(unpack_key(answer.result, "points"), i)); i++)
+		exists |= strcmp(text_of(point, "snapshot", name, sizeof name), snapshot) == 0;
+	rpc_free(&answer);
+	if (rc < 0)
+		return err_wrap(e, rc, "vm %s is isolated, but its snapshots cannot be listed", vm);
+	if (!exists)
+		return err_set(e, PROTO_E_NOT_FOUND,
+			       "vm %s is isolated, but its snapshot %s was deleted or is unreachable; "
+			       "take another with kedge snapshot create",
+			       vm, snapshot);
+	if (!args->json)
+		(void)printf("vm %s: snapshot %s taken\n", vm, snapshot);
+	return 0;
+}
+
 static int await_isolation(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	char job[NAME_BYTES_MAX], node[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX];
+	char job[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX];
 	const char *vm = args->words[0];
 	usec_t end = wait_end(args, WAIT_FOR);
 	int rc;
@@ -44,15 +75,9 @@ static int await_isolation(const struct args *args, struct rpc_answer *answer, s
 	(void)fflush(stdout);
 	if (flag_of(answer->result, "has_passthrough"))
 		print_warning("vm %s: its passthrough devices stay connected", vm);
-	if (!text_of(answer->result, "job", job, sizeof job)[0])
+	if (option_flag(args, "--no-snapshot") || !text_of(answer->result, "job", job, sizeof job)[0])
 		return 0;
-	rc = job_wait(args, job, node, e);
-	if (rc == 0 && !args->json)
-		(void)printf("vm %s: snapshot %s taken\n", vm,
-			     text_of(answer->result, "snapshot", snapshot, sizeof snapshot));
-	if (rc < 0 && rc != PROTO_E_NOT_FOUND) /* the job of an old isolation has expired */
-		return err_wrap(e, rc, "vm %s is isolated, but has no snapshot", vm);
-	return 0;
+	return await_snapshot(args, job, text_of(answer->result, "snapshot", snapshot, sizeof snapshot), e);
 }
 
 static int isolate(const struct args *args, struct err *e)

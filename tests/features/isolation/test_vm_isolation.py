@@ -134,9 +134,26 @@ class State(Sets):
         self.kedge("vm", "reconnect", "a")
         self.until(lambda: self.c.command(1, "vm", "show", "a", check=False).returncode, "it is pruned")
 
+    def operator(self, name):
+        context = os.path.join(self.c.root, name + ".kedge")
+        self.c.command(1, "cert", "issue", name, "--role", "operator", "-f", context)
+        return context
+
+    def test_only_an_admin_deletes_the_snapshot(self):
+        self.until(self.c.has_room, "the node has reported its disk")
+        self.apply(self.stopped("f", disks=[{"name": "data", "size": "1MiB", "replicas": 1}]))
+        snapshot = self.kedge("vm", "isolate", "f")["snapshot"]
+        self.assertEqual(self.kedge("vm", "isolate", "f")["snapshot"], snapshot)
+        done = self.c.command(1, "snapshot", "rm", "f", snapshot, "--context", self.operator("olga"), check=False)
+        self.assertIn("only an admin", done.stderr)
+        self.kedge("snapshot", "rm", "f", snapshot)
+        done = self.c.command(1, "vm", "isolate", "f", check=False)
+        self.assertEqual(done.stdout, "vm f: isolated\n")
+        self.assertIn(snapshot + " was deleted", done.stderr)
+        self.kedge("vm", "isolate", "f", "--no-snapshot")
+
     def test_an_operator_cannot_end_the_isolation_of_an_admin(self):
-        context = os.path.join(self.c.root, "otto.kedge")
-        self.c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context)
+        context = self.operator("otto")
         self.apply(*(self.stopped(name, labels={"shop": "1"}) for name in ("d", "e")))
         self.kedge("vm", "isolate", "--label", "shop=1", "--context", context)
         self.kedge("vm", "isolate", "e")
