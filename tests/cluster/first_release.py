@@ -22,11 +22,13 @@ LEVEL_6 = "4469fb91e50b039bd745ace00751b5b5c62bb75a"
 LEVEL_7 = "335206d8240573b5ba106e65a338e888dad57f61"
 LEVEL_8 = "80d4067c495667f29153c767c3691144878ca4bd"
 LEVEL_9 = "c24a2758d8911827b452b00e992d633d759ccb21"
+LEVEL_12 = "fc7c446ca2d6c56e13fb371897ffe9bc37694384"  # only for the long run
 RELEASES = (COMMIT, PREVIOUS, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
 LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
 LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup", "kedge-firmware")
 LEVEL_9_PROGRAMS = (*LATER_PROGRAMS, "kedge-keys", "kedge-web", "kedge-fleet")
+LEVEL_12_PROGRAMS = (*LEVEL_9_PROGRAMS, "kedge-records.so")
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
@@ -48,7 +50,7 @@ def folder(commit=COMMIT):
 
 def _build(commit, built):
     programs = PROGRAMS + {COMMIT: (), PREVIOUS: (), LEVEL_6: LEVEL_6_PROGRAMS,
-                           LEVEL_9: LEVEL_9_PROGRAMS}.get(commit, LATER_PROGRAMS)
+                           LEVEL_9: LEVEL_9_PROGRAMS, LEVEL_12: LEVEL_12_PROGRAMS}.get(commit, LATER_PROGRAMS)
     cached = "%s/releases/%s-%s" % (cache.DIRECTORY, platform.freedesktop_os_release()["VERSION_CODENAME"], commit)
     if not _has(built, programs):
         if not _has(cached, programs):
@@ -101,7 +103,7 @@ def current_level():
 
 def install(node, source):
     """As a package does: new files take the names of the old ones, which go on running."""
-    for name in (*PROGRAMS, *LEVEL_9_PROGRAMS, "kedge-records.so"):
+    for name in (*PROGRAMS, *LEVEL_12_PROGRAMS):
         if name not in PROGRAMS and not os.path.exists(os.path.join(source, name)):
             pathlib.Path(node.bin, name).unlink(missing_ok=True)
             continue

@@ -101,11 +101,13 @@ def classes(pattern, default_lane, timeout_s=2700):
     return steps
 
 
+def release(commit):
+    return setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, **LATE_SETUP)
+
+
 def functional(**options):
-    releases = [setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, **LATE_SETUP)
-                for commit in first_release.RELEASES]
     return [*basics(PACKAGE), build("build-asan", "unit", **LATE_SETUP), unit("unit", "build-asan"), *static_checks(),
-            *releases,
+            *map(release, first_release.RELEASES),
             # These measure memory, which the sanitizers distort.
             Step("unit-memory", ["tests/runner/unit.sh", "build/package", "-R", "guard_process|volume_pages"],
                  needs=("build",)),
@@ -153,6 +155,9 @@ def long():
              setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel", lane="disk"),
              *classes("tests/features/backup/long_*.py", "cluster"),
              *classes("tests/features/sleep/long_*.py", "cluster"),
+             *classes("tests/features/isolation/long_*.py", "cluster"),
+             release(first_release.LEVEL_12),
+             *classes("tests/cluster/upgrade_level_12.py", "cluster"),
              setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
                    needs=("debian-image",)),
              *classes("tests/cluster/kubernetes_cluster.py", "cluster", timeout_s=7200),
