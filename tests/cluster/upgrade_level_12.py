@@ -61,7 +61,7 @@ class Level12(test_previous_release.Upgrade, Shop):
         boot = c.wait_for(lambda: self.boot_of(ADDRESS), 120, "the guest serves")
         os.mkdir(c.root + "/backups")
         os.chmod(c.root + "/backups", 0o777)
-        c.apply(1, json.dumps({"kind": "backup-target", "name": "nas", "type": "directory", "path": c.root + "/backups"}))
+        c.apply(1, f"kind: backup-target\nname: nas\ntype: directory\npath: {c.root}/backups\n")
         c.apply(1, json.dumps(POLICY))
         c.command(1, "backup", "run", "till", timeout=120)
 
