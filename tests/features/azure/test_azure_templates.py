@@ -194,7 +194,9 @@ class Templates(unittest.TestCase):
 
     def test_sizes(self):
         sizes = {"A3": (4, 7), "A4m_v2": (4, 32), "B2s": (2, 4), "B2ms": (2, 8), "B2ats_v2": (2, 1), "DS3_v2": (4, 14),
-                 "DS13-4_v2": (4, 56), "D4S_V3": (4, 16), "D8lds_v5": (8, 16), "E2s_v3": (2, 16), "F4s_v2": (4, 8)}
+                 "DS13-4_v2": (4, 56), "D4S_V3": (4, 16), "D8lds_v5": (8, 16), "E2s_v3": (2, 16), "F4s_v2": (4, 8),
+                 "E64s_v3": (64, 432), "E64-16ds_v4": (16, 504), "E64as_v4": (64, 512), "E80is_v4": (80, 504),
+                 "E104ids_v5": (104, 672), "E96as_v6": (96, 672), "E96s_v6": (96, 768), "E192is_v6": (192, 1832)}
         found, _ = self.convert([vm(size, size="Standard_" + size) for size in sizes])
         self.assertEqual([(d["vcpus"], int(d["memory"][:-3])) for d in found.values()], list(sizes.values()))
 
