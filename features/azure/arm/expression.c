@@ -210,7 +210,8 @@ json_t *arm_count(const struct arm_scope *s, json_t *copy)
 
 json_t *arm_copies(const struct arm_scope *s, json_t *copy)
 {
-	struct arm_loop loop = {s->loop, .name = arm_text(arm_evaluate(s, arm_at(copy, "name")))};
+	json_t *name = arm_evaluate(s, arm_at(copy, "name"));
+	struct arm_loop loop = {s->loop, arm_text(name), .is_default = !name};
 	json_t *count = arm_count(s, copy), *items = arm_keep(s->a, json_array());
 	struct arm_scope inner = *s;
 

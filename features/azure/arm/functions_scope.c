@@ -101,7 +101,7 @@ static json_t *copy_index(const struct arm_call *c)
 	const struct arm_loop *loop = c->scope->loop;
 	json_int_t index;
 
-	while (loop && !(is_named ? arm_is(c->v[0], loop->name) : loop->is_of_resource))
+	while (loop && !(is_named ? arm_is(c->v[0], loop->name) : loop->is_default))
 		loop = loop->outer;
 	if (!loop || __builtin_add_overflow(loop->index, json_integer_value(c->v[is_named]), &index))
 		return NULL;
@@ -117,27 +117,46 @@ static void take_segment(const char **path, struct buf *id)
 	*path += n + strspn(*path + n, "/");
 }
 
-const char *arm_id(const struct arm_scope *s, const char *type, const char *name)
+static const char *id_below(struct arm *a, const char *scope, const char *type, const char *name)
 {
 	struct buf id = {0};
 	const char *text;
 
-	buf_printf(&id, "/subscriptions/%s/resourceGroups/%s/providers", s->subscription, s->group);
+	buf_printf(&id, "%s/providers", scope);
 	type += strspn(type, "/");
 	take_segment(&type, &id);
 	while (*type || *name) {
 		take_segment(&type, &id);
 		take_segment(&name, &id);
 	}
-	text = arm_text(arm_string(s->a, (const char *)id.data, id.len));
+	text = arm_text(arm_string(a, (const char *)id.data, id.len));
 	buf_free(&id);
 	return text;
+}
+
+const char *arm_id(const struct arm_scope *s, const char *type, const char *name)
+{
+	return id_below(s->a, arm_format(s->a, "/subscriptions/%s/resourceGroups/%s", s->subscription, s->group), type,
+			name);
+}
+
+static const char *name_from(const struct arm_call *c, size_t first)
+{
+	const char *name = "";
+
+	for (size_t i = first; i < c->n; i++)
+		name = arm_format(c->a, "%s%s/", name, arm_text(c->v[i]));
+	return name;
+}
+
+static json_t *extension_id(const struct arm_call *c)
+{
+	return string_of(c->a, id_below(c->a, arm_text(c->v[0]), arm_text(c->v[1]), name_from(c, 2)));
 }
 
 static json_t *resource_id(const struct arm_call *c)
 {
 	struct arm_scope s = *c->scope;
-	const char *name = "";
 	size_t type = 0;
 
 	while (type < c->n && !strchr(arm_text(c->v[type]), '/'))
@@ -148,9 +167,7 @@ static json_t *resource_id(const struct arm_call *c)
 		s.group = arm_text(c->v[type - 1]);
 	if (type > 1)
 		s.subscription = arm_text(c->v[0]);
-	for (size_t i = type + 1; i < c->n; i++)
-		name = arm_format(c->a, "%s%s/", name, arm_text(c->v[i]));
-	return string_of(c->a, arm_id(&s, arm_text(c->v[type]), name));
+	return string_of(c->a, arm_id(&s, arm_text(c->v[type]), name_from(c, type + 1)));
 }
 
 const char *arm_alias(const struct arm_scope *s, const char *name)
@@ -206,6 +223,7 @@ const struct arm_function arm_scope_functions[] = {
 	{"variables", "s", named_value, 'v'},
 	{"copyIndex", "|vi", copy_index, 0},
 	{"resourceId", "s*", resource_id, 0},
+	{"extensionResourceId", "sss*", extension_id, 0},
 	{"reference", "s|?s", reference, 0},
 	{"deployment", "", surroundings, 'd'},
 	{"subscription", "", surroundings, 's'},

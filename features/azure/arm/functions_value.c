@@ -157,8 +157,7 @@ static json_t *try_get(const struct arm_call *c)
 	return value ? value : json_null();
 }
 
-/* Nested objects are merged too. */
-static json_t *merge(struct arm *a, json_t *old, json_t *new)
+static json_t *merge(struct arm *a, json_t *old, json_t *new, bool is_deep)
 {
 	json_t *result;
 
@@ -172,7 +171,8 @@ static json_t *merge(struct arm *a, json_t *old, json_t *new)
 		for (void *other = json_object_iter(old); other; other = json_object_iter_next(old, other))
 			if (strcasecmp(json_object_iter_key(other), key) == 0)
 				key = json_object_iter_key(other);
-		arm_put(result, key, merge(a, json_object_get(old, key), json_object_iter_value(at)));
+		arm_put(result, key,
+			merge(a, is_deep ? json_object_get(old, key) : NULL, json_object_iter_value(at), true));
 	}
 	return result;
 }
@@ -193,9 +193,21 @@ static json_t *unite(const struct arm_call *c)
 		if (json_typeof(c->v[i]) != json_typeof(result))
 			return NULL;
 		if (json_is_object(result))
-			result = merge(c->a, result, c->v[i]);
+			result = merge(c->a, result, c->v[i], true);
 		for (size_t k = 0; k < json_array_size(c->v[i]) && arm_spend(c->a, 0); k++)
 			add_distinct(c->a, result, json_array_get(c->v[i], k));
+	}
+	return result;
+}
+
+static json_t *shallow_merge(const struct arm_call *c)
+{
+	json_t *result = json_is_array(c->v[0]) ? arm_keep(c->a, json_object()) : NULL, *item;
+
+	for (size_t i = 0; (item = json_array_get(c->v[0], i)); i++) {
+		if (!json_is_object(item) || arm_why(item))
+			return arm_why(item) ? item : NULL;
+		result = merge(c->a, result, item, false);
 	}
 	return result;
 }
@@ -230,5 +242,6 @@ const struct arm_function arm_value_functions[] = {
 	{"json", "s", from_json, 0},
 	{"tryGet", "xv*", try_get, 0},
 	{"union", "xx*", unite, 0},
+	{"shallowMerge", "x", shallow_merge, 0},
 	{0},
 };

@@ -12,7 +12,7 @@ struct arm_loop {
 	const struct arm_loop *outer;
 	const char *name;
 	json_int_t index;
-	bool is_of_resource;
+	bool is_default; /* for copyIndex() without a name: that of a resource or an output */
 };
 
 struct arm_scope {
@@ -47,7 +47,7 @@ extern const struct arm_function arm_scope_functions[], arm_text_functions[], ar
 json_t *arm_evaluate(const struct arm_scope *s, json_t *value);
 /* The number of copies, or an unknown value. */
 json_t *arm_count(const struct arm_scope *s, json_t *copy);
-/* The array that a {name, count, input} stands for. */
+/* The array that a {name, count, input} stands for. That of an output has no name. */
 json_t *arm_copies(const struct arm_scope *s, json_t *copy);
 /* A property or an element; NULL if it is missing. */
 json_t *arm_select(struct arm *a, json_t *value, json_t *key);

@@ -134,6 +134,21 @@ static json_t *read_link(struct arm_scope *inner, json_t *link)
 	return template;
 }
 
+static json_t *evaluate_outputs(const struct arm_scope *s, json_t *declared)
+{
+	json_t *outputs = arm_keep(s->a, json_object());
+
+	for (void *at = json_object_iter(declared); at && arm_spend(s->a, 0);
+	     at = json_object_iter_next(declared, at)) {
+		json_t *output = json_object_iter_value(at), *copy = arm_at(output, "copy");
+		json_t *result = arm_keep(s->a, json_object());
+
+		arm_put(result, "value", copy ? arm_copies(s, copy) : arm_evaluate(s, arm_member(output, "value")));
+		arm_put(outputs, json_object_iter_key(at), result);
+	}
+	return outputs;
+}
+
 /* Returns the deployment's properties, as reference() sees them. */
 static json_t *deploy_nested(const struct arm_scope *outer, struct arm_scope inner, json_t *properties)
 {
@@ -153,7 +168,7 @@ static json_t *deploy_nested(const struct arm_scope *outer, struct arm_scope inn
 		return result;
 	}
 	expand_list(s, arm_at(inner.template, "resources"), (struct place){.target = &inner});
-	arm_put(result, "outputs", arm_evaluate(s, arm_at(inner.template, "outputs")));
+	arm_put(result, "outputs", evaluate_outputs(s, arm_at(inner.template, "outputs")));
 	return result;
 }
 
@@ -230,7 +245,7 @@ static void expand(const struct arm_scope *s, json_t *source, struct place place
 {
 	json_t *copy = arm_at(source, "copy"), *type = arm_evaluate(s, arm_at(source, "type"));
 	json_t *count = copy ? arm_count(s, copy) : NULL;
-	struct arm_loop loop = {s->loop, arm_text(arm_evaluate(s, arm_at(copy, "name"))), .is_of_resource = true};
+	struct arm_loop loop = {s->loop, arm_text(arm_evaluate(s, arm_at(copy, "name"))), .is_default = true};
 	const char *symbol = place.symbol;
 	struct arm_scope inner = *s;
 

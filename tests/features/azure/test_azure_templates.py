@@ -182,6 +182,8 @@ class Templates(unittest.TestCase):
             "split('a,b;;c', createArray(',', ';'))": ["a", "b", "", "c"], "replace('aaa', 'aa', 'b')": "ba",
             "union(json('{\"a\": {\"b\": 1}}'), createObject('A', createObject('c', 2)))": {"a": {"b": 1, "c": 2}},
             "union(range(1, 2), concat(array(2), array(3)))": [1, 2, 3], "max(createArray(1, 5, min(9, 7)))": 7,
+            "shallowMerge(json('[{\"a\": {\"b\": 1}, \"d\": 3}, {\"a\": {\"c\": 2}}]'))": {"a": {"c": 2}, "d": 3},
+            "equals(extensionResourceId(resourceGroup().id, 'A.B/c/e', 'd', 'f'), resourceId('A.B/c/e', 'd/f'))": True,
             "padLeft(substring(trim(' abc '), 1, 1), 3, '0')": "00b", "TOUPPER(skip(take('abcd', 9), 2))": "CD",
             "createArray(indexOf('abAB', 'B'), lastIndexOf('abAB', 'b'), indexOf('a', 'x'))": [1, 3, -1],
             "createArray(contains('a', 'A'), endsWith('ab', 'B'), startsWith('a', 'ab'))": [False, True, False],
@@ -202,7 +204,8 @@ class Templates(unittest.TestCase):
 
     def test_nested_and_linked_templates(self):
         inner = {"parameters": {"n": {}}, "resources": {"one": vm("[parameters('n')]")},
-                 "outputs": {"next": {"value": "[concat(parameters('n'), '-next')]"}}}
+                 "outputs": {"next": {"value": "[concat(parameters('n'), '-next')]"},
+                             "all": {"copy": {"count": 3, "input": "[concat('copy', copyIndex())]"}}}}
         (self.dir / "inner.json").write_text(json.dumps(inner))
 
         def deployment(name, value, **more):
@@ -211,8 +214,9 @@ class Templates(unittest.TestCase):
         found, _ = self.convert({"parameters": {"n": {}}, "resources": [
             deployment("a", "[reference('b').outputs.next.value]", templateLink={"relativePath": "inner.json"}),
             deployment("b", "inner", template=inner, expressionEvaluationOptions={"scope": "Inner"}),
-            deployment("c", "unused", template=inner), vm("Outer_")]}, n="outer")
-        self.assertEqual(list(found), ["inner-next", "inner", "outer", "outer-2"])
+            deployment("c", "unused", template=inner), vm("Outer_"),
+            vm("[last(reference('b').outputs.all.value)]")]}, n="outer")
+        self.assertEqual(list(found), ["inner-next", "inner", "outer", "outer-2", "copy2"])
         for link in {"uri": "https://example.org/inner.json"}, {"relativePath": f"../{self.dir.name}/inner.json"}:
             self.refuses([vm(), deployment("a", "x", templateLink=link)], "not a local file")
         self.refuses([deployment("a", "x", templateLink={"relativePath": "t.json"})], "levels")
