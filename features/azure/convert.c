@@ -106,6 +106,22 @@ static void check_definitions(struct conversion *c, struct item *item)
 	}
 }
 
+/* The real resource group is not known, so the parent may well be the template's own, which would lose a restriction.
+ */
+static void check_orphan(struct conversion *c, struct item *item)
+{
+	enum azure_type parent = item->type == AZ_RULE ? AZ_GROUP : AZ_NETWORK;
+	const char *name = arm_text(arm_at(item->body, "name"));
+
+	if (item->parent || (item->type != AZ_RULE && item->type != AZ_SUBNET))
+		return;
+	name = arm_format(c->a, "%.*s", (int)strcspn(name, "/"), name);
+	for (const struct item *other = c->items; other < c->end && arm_spend(c->a, 1); other++)
+		if (other->type == parent && arm_is(arm_at(other->body, "name"), name))
+			arm_fail(c->a, "%s: it is in another resource group than %s: use the resource group kedge",
+				 item->label, other->label);
+}
+
 /* ---- steps ---- */
 
 /* A scale set without a profile only groups VMs. */
@@ -131,8 +147,9 @@ static void add_balancer(struct conversion *c, struct item *item)
 static const struct step {
 	void (*run)(struct conversion *c, struct item *item);
 	bool is_for_machines;
-} steps[] = {{check_definitions, false}, {find_machine, false},      {azure_add_machine, true}, {azure_read_nics, true},
-	     {azure_add_nics, true},     {azure_add_firewall, true}, {add_balancer, false},     {report, false}};
+} steps[] = {{check_definitions, false}, {check_orphan, false},   {find_machine, false},
+	     {azure_add_machine, true},  {azure_read_nics, true}, {azure_add_nics, true},
+	     {azure_add_firewall, true}, {add_balancer, false},   {report, false}};
 
 static bool is_needed(const char *type)
 {

@@ -249,6 +249,10 @@ class Templates(unittest.TestCase):
             self.refuses([*machine, group("g", [{**DENY, key: "[newGuid()]"}])], "newGuid() is not supported")
         self.refuses([*machine, group("g", []), group("G", [DENY])], "defined twice")
         self.refuses([*machine, group("g", []), network(**guarded("g"))], "defined twice")
+        for child in (resource(NETWORK + "networkSecurityGroups/securityRules", "G/deny", **DENY),
+                      resource(NETWORK + "virtualNetworks/subnets", "net/one", **guarded("h"))):
+            nested = resource("Microsoft.Resources/deployments", "d", template={"resources": [child]})
+            self.refuses([*machine, group("g", []), {**nested, "resourceGroup": "prod"}], "another resource group")
 
     def test_a_firewall_is_never_wider_and_where_possible_equal(self):
         """With a set in the second subnet, any free address of the network may be that of a member."""
