@@ -35,6 +35,7 @@ static void read_node(sqlite3_stmt *st, struct store_node *ret)
 	ret->number = (uint32_t)sql_u64(st, 7);
 	ret->leaving = sql_u64(st, 8);
 	ret->sleep = (uint32_t)sql_u64(st, 9);
+	ret->has_slept = sqlite3_column_type(st, 9) != SQLITE_NULL;
 }
 
 static void load_nodes(struct store *s)

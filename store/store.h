@@ -44,6 +44,7 @@ struct store_node {
 	uint64_t joined; /* wall time */
 	uint32_t number; /* in its certificate (M17) */
 	bool leaving;    /* its data is being moved to other nodes (M25) */
+	bool has_slept;  /* or has tried to */
 	uint32_t sleep;  /* enum sleep_phase (store/sleep.h) */
 };
 

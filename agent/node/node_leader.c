@@ -359,6 +359,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.node = n->nodes[i].node,
 			.is_up = is_up,
 			.is_away = is_away(n, n->nodes[i].node, is_up) || store_node_is_vacated(&n->nodes[i]),
+			.has_slept = n->nodes[i].has_slept,
 			.is_draining = l->info.draining,
 			.has_engine = l->info.has_engine,
 			.host = scheduler_host_of(&l->info),

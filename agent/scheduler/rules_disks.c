@@ -98,6 +98,33 @@ static void follow(const struct layout *l, const struct scheduler_vm *vm, node_i
 	}
 }
 
+/* A node gives up its replicas to sleep, so it can help a VM that lacks capacity only if it gets them back. The choice
+ * stays the same during the copy. 0: @vm needs no such node, or fits on none. */
+static node_id_t woken_target(const struct layout *l, const struct scheduler_vm *vm)
+{
+	bool lacks_capacity = false;
+	node_id_t target = 0;
+	struct choice c;
+
+	if (!vm->run || vm->owner || vm->n_disks == 0)
+		return 0;
+	rules_choice(l, vm, FOR_START, &c);
+	c.awaitable = NODE_SET_ALL;
+	for (const struct scheduler_node *n = l->view->nodes; n < l->view->nodes + l->view->n_nodes; n++) {
+		enum scheduler_obstacle obstacle = layout_obstacle(l, &c, vm, n);
+		bool has_disks = rules_can_store(n, vm, false);
+
+		lacks_capacity |= has_disks && obstacle == OBSTACLE_CAPACITY;
+		if (obstacle != OBSTACLE_NONE)
+			continue;
+		if (has_disks && !n->has_slept)
+			return 0;
+		if (has_disks || (!target && n->has_slept && rules_can_store(n, vm, true)))
+			target = n->node;
+	}
+	return lacks_capacity ? target : 0;
+}
+
 static bool should_follow(const struct scheduler_vm *vm, node_id_t target)
 {
 	const struct scheduler_rules *r = &vm->rules;
@@ -119,6 +146,8 @@ void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_
 		const struct scheduler_vm *vm = &view->vms[i];
 		node_id_t target = first_start_target(&l, vm);
 
+		if (!target)
+			target = woken_target(&l, vm);
 		if (should_follow(vm, target))
 			follow(&l, vm, target, &disks[vm->disks - disks]);
 	}

@@ -138,6 +138,41 @@ class Policy(test_sleep.Case):
         self.wait_phase(spare, "awake")
 
 
+class Disks(test_sleep.Case):
+    nodes = 4
+
+    def add_vm(self, name, memory, **disk):
+        self.c.apply(1, stand_ins.text_of(stand_ins.vm(name, memory=memory, disks=[stand_ins.disk("root", **disk)])))
+        self.addCleanup(self.c.delete, name)
+
+    def test_a_new_vm_gets_a_replica_on_the_node_that_it_wakes(self):
+        c = self.c
+        self.sleep(self.spare)
+        most = "%dMiB" % (c.status()["nodes"][0]["memory_bytes"] * 0.55 // 2 ** 20)
+        for node in c.named(role="voter"):
+            self.add_vm(node, most, replicas=1, nodes=[node])
+            c.wait_for(lambda: c.qemus(node), 60, "the node is full")
+        self.assertEqual(c.off, {self.number})
+        self.add_vm("late", most)
+        c.wait_for(lambda: c.qemu("late", self.spare), 90, "the VM runs there")
+        c.wait_for(lambda: disks.is_whole(c, 1, "late.root"), 60, "it has two replicas")
+
+
+class Failover(test_sleep.Case):
+    nodes = 4
+
+    def test_the_stand_in_gets_the_lost_replica(self):
+        c = self.c
+        c.restart_with("volumes", "replace-after", "10s")
+        self.setUp()
+        self.sleep(self.spare)
+        c.apply(1, stand_ins.text_of(stand_ins.vm("db", disks=[stand_ins.disk("root", replicas=3)])))
+        c.wait_for(lambda: c.qemus("db") and disks.is_whole(c, 1, "db.root"), 60, "it runs")
+        c.cut(c.node(c.vm(1, "db")["node"]).number)
+        c.wait_for(lambda: c.qemus("db") and disks.is_whole(c, self.number, "db.root") and self.spare in
+                   [r["node"] for r in disks.volume(c, self.number, "db.root")["replicas"]], 120, "it has three again")
+
+
 class Buttons(test_ui.UiCase):
     nodes = 4
 

@@ -88,6 +88,7 @@ static void obey(void)
 		n->stalled++;
 		n->is_draining = n->record.phase == SLEEP_DRAINING;
 		w.nodes[id - 1].can_run = n->boot && !n->is_draining;
+		w.nodes[id - 1].has_slept = n->record.revision > 0;
 		w.nodes[id - 1].is_away = store_node_is_vacated(&(struct store_node){.sleep = n->record.phase});
 	}
 	world_settle(&w);
@@ -239,6 +240,17 @@ static void a_waking_node_gets_no_replica(void **state KEDGE_UNUSED)
 	assert_int_equal(w.disks[0].n_replicas, 2);
 }
 
+static void a_vm_with_disks_starts_on_a_woken_node(void **state KEDGE_UNUSED)
+{
+	build("-,-,-,-", "a on=1 size=2, b on=2 size=2, c stopped size=3 disk=14");
+	expect_asleep(1);
+	assert_int_equal(volumes[2].holders, 3);
+	w.vms[2].run = true;
+	expect_asleep(0);
+	assert_int_equal(world_node_of(&w, 2), 4);
+	assert_int_equal(__builtin_popcountll(volumes[2].holders), 2);
+}
+
 static void demands(void **state KEDGE_UNUSED)
 {
 	build_with_two_asleep();
@@ -350,6 +362,7 @@ int main(void)
 		cmocka_unit_test(one_stand_in_for_each_failure),
 		cmocka_unit_test(an_old_stand_in_does_not_count),
 		cmocka_unit_test(a_waking_node_gets_no_replica),
+		cmocka_unit_test(a_vm_with_disks_starts_on_a_woken_node),
 		cmocka_unit_test(demands),
 		cmocka_unit_test(an_attempt_costs_no_reserve),
 		cmocka_unit_test(stays_safe_and_settles),
