@@ -90,6 +90,46 @@ static struct scheduler_disk *vacate(struct scheduler_forecast *f, node_set_t of
 	return disks;
 }
 
+/* The nodes that have the disks and the networks of @vm, and run VMs. Those in @off may be drained for their sleep. */
+static node_set_t homes_of(const struct scheduler_view *view, const struct scheduler_vm *vm, node_set_t off)
+{
+	node_set_t homes = 0;
+
+	for (const struct scheduler_node *n = view->nodes; n < view->nodes + view->n_nodes; n++) {
+		bool is_home = (off & node_set_of(n->node) ? n->host != SCHEDULER_VOTE_ONLY : n->can_run) &&
+			       !(vm->networks & n->lacks);
+
+		for (size_t i = 0; i < vm->n_disks && is_home; i++)
+			is_home = has_replica_on(&vm->disks[i], node_set_of(n->node));
+		homes |= is_home ? node_set_of(n->node) : 0;
+	}
+	return homes;
+}
+
+/* The @off nodes with a replica that a VM needs to start or to fail over, and that vacate() has moved, in @f, to a node
+ * that cannot run the VM. */
+static node_set_t find_last_homes(const struct scheduler_view *before, const struct scheduler_forecast *f,
+				  node_set_t off)
+{
+	node_set_t found = 0;
+
+	for (size_t i = 0; i < before->n_vms; i++) {
+		const struct scheduler_vm *vm = &f->vms[i];
+		node_set_t added = 0, homes;
+		int wanted = 2;
+
+		for (size_t d = 0; d < vm->n_disks; d++) {
+			for (size_t k = before->vms[i].disks[d].n_replicas; k < vm->disks[d].n_replicas; k++)
+				added |= node_set_of(vm->disks[d].replicas[k].node);
+			wanted = vm->disks[d].wanted < 2 ? 1 : wanted;
+		}
+		homes = added && !vm->is_export ? homes_of(&f->view, vm, off) : 0;
+		if (added & ~homes && __builtin_popcountll(homes & ~off) < wanted)
+			found |= homes & off;
+	}
+	return found;
+}
+
 /* Only a zone whose failure leaves a quorum needs a reserve. */
 static node_set_t find_zone_reserve(const struct scheduler_forecast *f, node_set_t voters, node_set_t candidates,
 				    struct scheduler_forecast *scratch)
@@ -125,6 +165,9 @@ static struct sleep_need need_of_vms(const struct balance_input *c, node_set_t o
 	if (!need.nodes)
 		need = (struct sleep_need){find_zone_reserve(without, c->voters, candidates, scratch),
 					   .why = "its capacity is the reserve for the failure of a zone"};
+	if (!need.nodes)
+		need = (struct sleep_need){find_last_homes(c->view, without, off) & candidates,
+					   .why = "a replica would move to a node that cannot run its VM"};
 	free(disks);
 	free(without);
 	return need.nodes ? need : (struct sleep_need){0};

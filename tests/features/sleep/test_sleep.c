@@ -170,6 +170,10 @@ static void refusals(void **state KEDGE_UNUSED)
 		/* Its replica would go to node 2, which has the fewest, but no free memory. */
 		{"-,-,-,-", "a on=1 disk=14, b on=2 size=4 nodes=2, c stopped disk=13", "reserve"},
 		{"-,-,-,-", "a on=1 disk=14, b on=2 size=4 nodes=2, c stopped disk=12", "none"},
+		{"-,- drained,- full,-", "a on=1 disk=14", "cannot run"},
+		{"-,- drained,- full,-", "a stopped disk=14", "cannot run"},
+		{"-,- drained,- full,-", "a on=1 disk=12", "none"},
+		{"- drained,-,-,-", "a stopped disk=14", "none"}, /* it keeps as many nodes as it had */
 		{"x,y,z,y,x", "a on=1 size=3, b on=5 size=3, c on=2 size=3", "zone"},
 		{"x,y,z,y,x", "a on=1 size=3, b on=5 size=3", "none"},
 		{"x,y,x,y,x", "a on=1 size=3, b on=5 size=3", "none"}, /* the quorum would be lost too */
@@ -183,6 +187,15 @@ static void refusals(void **state KEDGE_UNUSED)
 		if (!strstr(why, situations[i].expected))
 			fail_msg("%s: %s", situations[i].vms, why);
 	}
+}
+
+static void a_replica_stays_where_the_networks_are(void **state KEDGE_UNUSED)
+{
+	build("-,-,-,-", "a on=1 disk=14");
+	w.vms[0].networks = w.nodes[1].lacks = w.nodes[2].lacks = NETWORK_BIT(1);
+	assert_non_null(sleep_refusal(&in, 4));
+	w.nodes[3].lacks = NETWORK_BIT(1);
+	assert_null(sleep_refusal(&in, 4));
 }
 
 static void build_with_two_asleep(void)
@@ -362,6 +375,7 @@ int main(void)
 		cmocka_unit_test(one_stand_in_for_each_failure),
 		cmocka_unit_test(an_old_stand_in_does_not_count),
 		cmocka_unit_test(a_waking_node_gets_no_replica),
+		cmocka_unit_test(a_replica_stays_where_the_networks_are),
 		cmocka_unit_test(a_vm_with_disks_starts_on_a_woken_node),
 		cmocka_unit_test(demands),
 		cmocka_unit_test(an_attempt_costs_no_reserve),
