@@ -145,8 +145,16 @@ static bool accept_arming(const struct sleep_node *n, struct sleep_change *c)
 
 static bool is_empty(const struct sleep_input *in, node_id_t node)
 {
-	return in->nodes[node].is_copied && in->nodes[node].is_draining && !has_vms(in->cluster.view, node) &&
+	const struct sleep_node *n = &in->nodes[node];
+
+	return n->is_copied && n->is_draining && !n->has_job && !has_vms(in->cluster.view, node) &&
 	       !has_replicas(&in->cluster, node);
+}
+
+/* A job has time limits of its own. */
+static bool is_stuck(const struct sleep_node *n)
+{
+	return n->stalled >= n->record.deadline && !n->has_job;
 }
 
 static bool follow_emptying(const struct sleep_input *in, const struct sleep_node *n, struct sleep_change *c)
@@ -166,7 +174,7 @@ static bool follow_emptying(const struct sleep_input *in, const struct sleep_nod
 		return enter(c, SLEEP_DRAINING, "draining for its sleep");
 	if (n->record.phase == SLEEP_DRAINING && is_empty(in, c->node))
 		return enter(c, SLEEP_STOPPING, "powering off");
-	return n->stalled >= n->record.deadline && fail(c, n->progress);
+	return is_stuck(n) && fail(c, n->progress);
 }
 
 /* ---- while it should be off ---- */

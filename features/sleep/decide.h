@@ -21,7 +21,7 @@ struct sleep_node {
 	const char *name;
 	uint64_t boot; /* 0: it is not up */
 	bool is_down;  /* its lease has expired. Shortly after an election, a node is neither up nor down */
-	bool is_draining, is_ready;
+	bool is_draining, is_ready, has_job;
 	bool is_copied;       /* other nodes have its volumes, files and snapshots */
 	usec_t stalled;       /* since its last progress */
 	usec_t spare_for;     /* in the plans of balancing, while no node has changed its phase */

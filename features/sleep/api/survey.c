@@ -3,6 +3,7 @@
 #include "features/sleep/api/sleep.h"
 
 #include "agent/api/members.h"
+#include "agent/job/job.h"
 #include "features/encryption/plan.h"
 #include "features/encryption/report.h"
 #include "features/metrics/api/feature.h"
@@ -98,6 +99,18 @@ static bool describe_drain(struct api *api, node_id_t node, char ret[ANSWER_BYTE
 	return false;
 }
 
+/* Elsewhere it would start again from its first byte. */
+static bool describe_job(struct api *api, node_id_t node, char ret[ANSWER_BYTES_MAX])
+{
+	size_t n;
+	const struct store_job *jobs = jobs_all(api->jobs, &n);
+
+	for (const struct store_job *job = jobs; job < jobs + n; job++)
+		if (job->state == JOB_RUNNING && job->node == node)
+			return snprintf(ret, ANSWER_BYTES_MAX, "job %s is running (kedge job ls)", job->id) > 0;
+	return false;
+}
+
 static void add_progress(struct api *api, const struct store_node *row, struct sleep_watch *w, struct sleep_node *n)
 {
 	char text[ANSWER_BYTES_MAX] = "";
@@ -109,6 +122,8 @@ static void add_progress(struct api *api, const struct store_node *row, struct s
 		n->is_copied = method_node_is_copied(api, row, text);
 	if (n->is_copied)
 		is_moving = describe_drain(api, row->node, text);
+	if (n->is_copied && !is_moving)
+		n->has_job = describe_job(api, row->node, text);
 	if (is_moving || w->revision != n->record.revision || w->boot != n->boot || strcmp(text, w->progress) != 0)
 		w->progressed_at = clock_boottime();
 	w->revision = n->record.revision;

@@ -264,6 +264,16 @@ static void a_vm_with_disks_starts_on_a_woken_node(void **state KEDGE_UNUSED)
 	assert_int_equal(__builtin_popcountll(volumes[2].holders), 2);
 }
 
+static void a_job_finishes_first(void **state KEDGE_UNUSED)
+{
+	build("-,-,-,-", "a on=1");
+	in.nodes[4].has_job = true;
+	(void)run(20);
+	assert_int_equal(in.nodes[4].record.phase, SLEEP_DRAINING);
+	in.nodes[4].has_job = false;
+	expect_asleep(1);
+}
+
 static void demands(void **state KEDGE_UNUSED)
 {
 	build_with_two_asleep();
@@ -377,6 +387,7 @@ int main(void)
 		cmocka_unit_test(a_waking_node_gets_no_replica),
 		cmocka_unit_test(a_replica_stays_where_the_networks_are),
 		cmocka_unit_test(a_vm_with_disks_starts_on_a_woken_node),
+		cmocka_unit_test(a_job_finishes_first),
 		cmocka_unit_test(demands),
 		cmocka_unit_test(an_attempt_costs_no_reserve),
 		cmocka_unit_test(stays_safe_and_settles),
