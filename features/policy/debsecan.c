@@ -148,7 +148,7 @@ int debsecan_run(struct debsecan *d, const char *release, const char *status, st
 		return err_set(e, PROTO_E_INVALID, "it is not a Debian system");
 	(void)snprintf(path, sizeof path, "%s/dpkg-status", d->dir);
 	(void)snprintf(source, sizeof source, "file://%s/", d->dir);
-	packages_filter(status, &packages);
+	packages_normalize(status, &packages);
 	rc = fetch_feed(d, suite, e);
 	if (rc == 0)
 		rc = file_replace(path, packages.data, packages.len - 1, 0600, e);

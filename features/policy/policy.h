@@ -53,5 +53,7 @@ bool packages_suite(const char *release, char ret[NAME_BYTES_MAX]);
 
 /* Append what debsecan reads of dpkg's status file, as a string. */
 void packages_filter(const char *status, struct buf *ret);
+/* The same, with the packages that debsecan would overlook in a form that it recognizes. */
+void packages_normalize(const char *status, struct buf *ret);
 
 #endif
