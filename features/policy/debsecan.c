@@ -2,6 +2,7 @@
  * Runs debsecan on package lists. */
 #include "features/policy/debsecan.h"
 
+#include "base/codec.h"
 #include "features/policy/policy.h"
 
 #include <errno.h>
@@ -17,11 +18,12 @@
 
 #define DIR_PREFIX    "/tmp/kedge-debsecan-"
 #define ABANDONED_SEC (12 * 3600L)
+#define FEED_DAYS_MAX 30
 #define TIMEOUT       (150 * USEC_PER_SEC) /* less than a job's worker may be silent */
 
 struct debsecan_feed {
 	char suite[NAME_BYTES_MAX];
-	time_t modified;
+	struct debsecan_version version;
 	struct err problem;
 };
 
@@ -89,8 +91,21 @@ void debsecan_close(struct debsecan *d)
 	buf_free(&d->feeds);
 }
 
+/* The end of the year of its newest CVE. Unlike the time of the file, that survives copying. */
+static time_t latest_time(const char *names, const char *end)
+{
+	long newest = 0;
+
+	for (const char *at = names; (at = memmem(at, (size_t)(end - at), "\nCVE-", 5)); at++) {
+		long year = strtol(at + 5, NULL, 10);
+
+		newest = year > newest && year <= 9999 ? year : newest;
+	}
+	return timegm(&(struct tm){.tm_year = (int)newest + 1 - 1900, .tm_mday = 1});
+}
+
 /* An empty line ends each section. The second lists the affected packages: without any, every system would pass. */
-static int check_feed(const char *path, struct err *e)
+static int check_feed(const char *path, time_t modified, struct debsecan_version *ret, struct err *e)
 {
 	char *text = xcalloc(1, DEBSECAN_FEED_BYTES_MAX + 1);
 	uLongf n = DEBSECAN_FEED_BYTES_MAX;
@@ -102,9 +117,25 @@ static int check_feed(const char *path, struct err *e)
 		gap = strstr(text, "\n\n");
 	if (rc == 0 && (!gap || strcspn(gap + 2, "\n") == 0))
 		rc = err_set(e, PROTO_E_INVALID, "the file is empty or damaged: copy it again");
+	if (rc == 0 && gap) {
+		time_t latest = latest_time(text, gap), made_by = modified < latest ? modified : latest;
+
+		ret->digest = fnv64(FNV64_START, text, n);
+		ret->made_by = made_by > 0 ? (usec_t)made_by * USEC_PER_SEC : 0;
+	}
 	buf_free(&packed);
 	free(text);
 	return rc;
+}
+
+static time_t time_of(const char *url, const char *copy)
+{
+	size_t n = strlen(DEBSECAN_FILE_SCHEME);
+	struct stat st;
+
+	if (strncmp(url, DEBSECAN_FILE_SCHEME, n) == 0 && stat(url + n, &st) == 0)
+		return st.st_mtime;
+	return stat(copy, &st) == 0 ? st.st_mtime : 0;
 }
 
 /* Each release is tried once, because an unreachable server would cost a timeout for each system. */
@@ -112,7 +143,6 @@ static struct debsecan_feed feed_of(struct debsecan *d, const char *suite)
 {
 	char path[PATH_BYTES_MAX], url[2 * PATH_BYTES_MAX];
 	struct debsecan_feed feed;
-	struct stat st;
 
 	for (size_t at = 0; at < d->feeds.len; at += sizeof feed) {
 		memcpy(&feed, d->feeds.data + at, sizeof feed);
@@ -122,10 +152,9 @@ static struct debsecan_feed feed_of(struct debsecan *d, const char *suite)
 	feed = (struct debsecan_feed){0};
 	text_fit(feed.suite, sizeof feed.suite, suite);
 	(void)snprintf(path, sizeof path, "%s/%s", d->dir, suite);
-	(void)snprintf(url, sizeof url, "%s%s/%s", d->source[0] == '/' ? "file://" : "", d->source, suite);
-	if (d->download(d->ctx, url, path, &feed.problem) == 0 && check_feed(path, &feed.problem) == 0 &&
-	    stat(path, &st) == 0)
-		feed.modified = st.st_mtime;
+	(void)snprintf(url, sizeof url, "%s%s/%s", d->source[0] == '/' ? DEBSECAN_FILE_SCHEME : "", d->source, suite);
+	if (d->download(d->ctx, url, path, &feed.problem) == 0)
+		(void)check_feed(path, time_of(url, path), &feed.version, &feed.problem);
 	buf_append(&d->feeds, &feed, sizeof feed);
 	return feed;
 }
@@ -134,7 +163,7 @@ static int fetch_feed(struct debsecan *d, const char *suite, struct err *e)
 {
 	const struct debsecan_feed feed = feed_of(d, suite);
 
-	d->modified = feed.modified;
+	d->feed = feed.version;
 	return feed.problem.code ? err_set(e, feed.problem.code, "no feed for %s: %s", suite, feed.problem.text) : 0;
 }
 
@@ -158,6 +187,16 @@ int debsecan_run(struct debsecan *d, const char *release, const char *status, st
 			ret, e);
 	buf_free(&packages);
 	return rc;
+}
+
+int debsecan_check_age(const struct debsecan_version *feed, struct err *e)
+{
+	usec_t now = clock_wall();
+	unsigned days = now > feed->made_by ? (unsigned)((now - feed->made_by) / USEC_PER_SEC / 86400) : 0;
+
+	return days > FEED_DAYS_MAX
+		       ? err_set(e, PROTO_E_INVALID, "the feed is at least %u days old: download a current one", days)
+		       : 0;
 }
 
 char *debsecan_next(char **output)

@@ -5,15 +5,20 @@
 
 #include "proto/proto.h"
 
-#include <time.h>
-
 #define DEBSECAN_FEED_BYTES_MAX (64U << 20) /* also when unpacked */
+#define DEBSECAN_FILE_SCHEME    "file://"
+
+/* A feed has no date of its own. */
+struct debsecan_version {
+	uint64_t digest;
+	usec_t made_by; /* it existed at this time */
+};
 
 struct debsecan {
 	const char *source; /* a URL or an absolute directory, with a file for each release */
 	int (*download)(const void *ctx, const char *url, const char *path, struct err *e);
 	const void *ctx;
-	time_t modified; /* of the file that @download wrote, for the feed of the last run */
+	struct debsecan_version feed; /* of the last run; @download may give its file the server's time */
 	/* private */
 	char dir[64];
 	struct buf feeds; /* the outcome for each release that was tried */
@@ -25,6 +30,9 @@ void debsecan_close(struct debsecan *d);
 /* Append its output for the contents of os-release and of dpkg's status file, as a string. */
 int debsecan_run(struct debsecan *d, const char *release, const char *status, struct buf *ret,
 		 struct err *e) KEDGE_MUST_CHECK;
+
+/* An old feed proves a finding, but not that there is none. Fails if @feed is too old for that. */
+int debsecan_check_age(const struct debsecan_version *feed, struct err *e) KEDGE_MUST_CHECK;
 
 /* The next finding in that output, or NULL. It reads "CVE-2030-1234 PACKAGE (fixed, high urgency)". */
 char *debsecan_next(char **output);

@@ -101,7 +101,8 @@ static void scan_one(struct scan *s, const char *kind, const struct msgpack_obje
 	pack_kv_str(s->out, "project", text_of(object, "project", project, sizeof project));
 	if (isatty(STDERR_FILENO))
 		(void)fprintf(stderr, "Checking %s %s\n", kind, name);
-	if ((strcmp(kind, "node") == 0 ? scan_node : scan_guest)(s, name, &output, &e) == 0) {
+	if ((strcmp(kind, "node") == 0 ? scan_node : scan_guest)(s, name, &output, &e) == 0 &&
+	    (strstr((char *)output.data, DEBSECAN_FIXABLE) || debsecan_check_age(&s->debsecan.feed, &e) == 0)) {
 		pack_findings((char *)output.data, s->out);
 	} else {
 		pack_kv_str(s->out, "result", "unchecked");

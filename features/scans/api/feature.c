@@ -151,7 +151,7 @@ static void readiness(struct api *api, const char *name KEDGE_UNUSED, struct rea
 		readiness_wait(ret, NEEDS_OTHERS, "scanning");
 	else if (last && last->state == JOB_FAILED)
 		readiness_wait(ret, NEEDS_OTHERS, "the last scan has failed: %s", last->error);
-	else if (!v->time || scans_are_stale(v))
+	else if (scans_are_stale(v))
 		readiness_wait(ret, NEEDS_OTHERS, "there are no current results (kedge compliance scan)");
 	else if (v->spec.n_match_labels > 0 && strcmp(v->systems[v->n - 1].kind, "vm") != 0)
 		readiness_wait(ret, NEEDS_OTHERS, "match-labels selects no VM");

@@ -25,6 +25,7 @@ struct scan {
 	struct scan_mailbox *mailbox;
 	struct scan_job job;
 	struct unpack response; /* the latest */
+	struct buf earlier;     /* the stored records */
 	int lists;
 };
 
@@ -47,7 +48,10 @@ void scans_serve_mailbox(struct api *api)
 	if (m->state != MAILBOX_POSTED)
 		return;
 	m->state = MAILBOX_SENT;
-	ctl_submit_as(api->ctl, &scanner, m->method, &m->params, responded_cb, m);
+	if (m->method)
+		ctl_submit_as(api->ctl, &scanner, m->method, &m->params, responded_cb, m);
+	else
+		responded_cb(m, scans_view(api)->stored.data, scans_view(api)->stored.len);
 }
 
 /* ---- on the job's thread ---- */
@@ -59,21 +63,31 @@ static bool await_idle(const struct scan *s)
 	return !s->attempt->control.cancel;
 }
 
+/* False: the job was cancelled. */
+static bool exchange(struct scan *s, const char *method, const struct buf *params)
+{
+	struct scan_mailbox *m = s->mailbox;
+
+	unpack_free(&s->response);
+	if (!await_idle(s))
+		return false;
+	m->method = method;
+	m->params.len = 0;
+	buf_append(&m->params, params->data, params->len);
+	m->state = MAILBOX_POSTED;
+	return await_idle(s);
+}
+
 /* Ends the map of @p and frees it. The result is valid until the next call; NULL: @e says why. */
 static const struct msgpack_object *call(struct scan *s, const char *method, struct pack *p, struct err *e)
 {
 	struct scan_mailbox *m = s->mailbox;
+	bool has_response;
 
 	pack_end(p);
-	unpack_free(&s->response);
-	if (await_idle(s)) {
-		m->method = method;
-		m->params.len = 0;
-		buf_append(&m->params, p->out->data, p->out->len);
-		m->state = MAILBOX_POSTED;
-	}
+	has_response = exchange(s, method, p->out);
 	buf_free(p->out);
-	if (await_idle(s))
+	if (has_response)
 		return ctl_open_response(&s->response, m->response.data, m->response.len, e);
 	(void)err_set(e, -ECANCELED, "cancelled");
 	return NULL;
@@ -118,21 +132,35 @@ static int read_guest(struct scan *s, const char *name, struct buf *ret, struct 
 	return err_set(e, PROTO_E_TIMED_OUT, "the guest did not list its packages within a minute");
 }
 
+static struct scan_record earlier_record(const struct scan *s, const struct msgpack_object *system)
+{
+	struct message_bin rest = {s->earlier.data, s->earlier.len};
+	uint64_t id = 0;
+
+	(void)unpack_u64(unpack_key(system, "id"), &id);
+	for (struct scan_record r; scan_record_next(&rest, &r);)
+		if (r.id == id)
+			return r;
+	return (struct scan_record){.id = id};
+}
+
 static int add_system(struct scan *s, const struct msgpack_object *system, struct err *e)
 {
 	char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
 	struct buf text = {0}, packed = {0};
-	struct scan_record r = {0};
+	struct scan_record r = earlier_record(s, system);
 	struct err problem = {0};
 	int rc = 0;
 
 	(void)unpack_str(unpack_key(system, "kind"), kind, sizeof kind);
 	(void)unpack_str(unpack_key(system, "name"), name, sizeof name);
-	(void)unpack_u64(unpack_key(system, "id"), &r.id);
-	if ((strcmp(kind, "node") == 0 ? read_node : read_guest)(s, name, &text, &problem) < 0)
-		text_fit(r.error, sizeof r.error, guest_printable(problem.text));
-	else
-		r.text = (struct message_bin){text.data, text.len};
+	r.is_skipped = unpack_is_str(unpack_key(system, "skipped"));
+	if (!r.is_skipped) {
+		bool is_read = (strcmp(kind, "node") == 0 ? read_node : read_guest)(s, name, &text, &problem) == 0;
+
+		text_fit(r.error, sizeof r.error, is_read ? "" : guest_printable(problem.text));
+		r.text = (struct message_bin){text.data, is_read ? text.len : 0};
+	}
 	message_encode(&scan_record_type, &r, &packed);
 	if (write(s->lists, packed.data, packed.len) != (ssize_t)packed.len)
 		rc = err_set(e, -EIO, "cannot write the package lists: free space in the node's data directory");
@@ -150,6 +178,8 @@ static int collect(struct scan *s, struct err *e)
 	struct unpack u;
 	int rc = 0;
 
+	if (exchange(s, NULL, p.out))
+		buf_append(&s->earlier, s->mailbox->response.data, s->mailbox->response.len);
 	pack_map(&p);
 	result = call(s, "compliance.vulnerabilities", &p, e);
 	if (!result)
@@ -157,8 +187,7 @@ static int collect(struct scan *s, struct err *e)
 	unpack_copy(result, &copy);
 	systems = unpack_key(kind_open(&u, &copy), "systems");
 	for (size_t i = 0; rc == 0 && (system = unpack_at(systems, i)); i++)
-		if (!unpack_is_str(unpack_key(system, "skipped")))
-			rc = add_system(s, system, e);
+		rc = add_system(s, system, e);
 	unpack_free(&u);
 	buf_free(&copy);
 	return rc;
@@ -186,7 +215,7 @@ static int assess(const struct scan *s, struct err *e)
 	rc = job_run_worker(&worker, e);
 	pack_map(&p);
 	pack_kv_u64(&p, "uid", s->job.uid);
-	pack_kv_u64(&p, "time", a->job.updated);
+	pack_kv_u64(&p, "time", s->job.time);
 	pack_key(&p, "records");
 	pack_bin(&p, records.data, records.len);
 	pack_end(&p);
@@ -205,11 +234,13 @@ static int run(struct job_attempt *a, struct err *e)
 
 	if (message_decode(&scan_job_type, a->spec.data, a->spec.len, &s.job, NULL) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
+	s.job.time = a->job.updated;
 	if (atomic_exchange(&s.mailbox->is_taken, true))
 		return err_set(e, -EAGAIN, "an earlier scan is still stopping");
 	s.lists = open(images_folder(a->config->core->images), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	rc = s.lists < 0 ? err_set(e, -EIO, "create a temporary file: %s", strerror(errno)) : collect(&s, e);
 	unpack_free(&s.response);
+	buf_free(&s.earlier);
 	s.mailbox->is_taken = false;
 	if (rc == 0)
 		rc = assess(&s, e);

@@ -31,7 +31,7 @@ const struct alert_type scans_alerts[] = {
 	},
 	[ALERT_UNKNOWN] = {
 		.code = "vulnerabilities-unknown", .severity = ALERT_WARNING,
-		.cause = "A node or a running VM could not be scanned, or the results are older than `max-age`.",
+		.cause = "A node or a running VM could not be scanned, or has no result that is newer than `max-age`.",
 		.remedy = "see the reason in `kedge compliance vulnerabilities`; exclude other guests with match-labels",
 	},
 	{0},
@@ -128,27 +128,42 @@ const struct scan_view *scans_view(struct api *api)
 
 /* ---- judging ---- */
 
+static bool is_expired(const struct scan_view *v, usec_t time)
+{
+	return !time || clock_cluster() > time + v->spec.max_age;
+}
+
 bool scans_are_stale(const struct scan_view *v)
 {
-	return v->time && clock_cluster() > v->time + v->spec.max_age;
+	return is_expired(v, v->time);
 }
 
 /* NULL: its result is known. */
 static const char *why_unknown(const struct scan_view *v, const struct scan_system *s)
 {
+	if (!s->record.error[0] && !is_expired(v, s->record.time))
+		return NULL;
+	if (s->obstacle)
+		return s->obstacle;
 	if (!s->has_record)
-		return s->obstacle ? s->obstacle : "not scanned yet";
-	if (s->record.error[0])
-		return s->record.error;
-	return scans_are_stale(v) ? "the last scan is too old (kedge job ls)" : NULL;
+		return "not scanned yet";
+	if (s->record.is_skipped)
+		return "it was off or isolated during the last scan";
+	return s->record.error[0] ? s->record.error : "the last scan is too old (kedge job ls)";
+}
+
+/* The findings of the last scan stay at any age, and those of a system that it has missed until max-age. */
+static uint32_t fixable_of(const struct scan_view *v, const struct scan_system *s, enum severity severity)
+{
+	return s->record.time == v->time || !is_expired(v, s->record.time) ? s->record.fixable[severity] : 0;
 }
 
 /* SEVERITIES: it lacks no fix. */
-static enum severity worst_of(const struct scan_system *s)
+static enum severity worst_of(const struct scan_view *v, const struct scan_system *s)
 {
 	enum severity worst = 0;
 
-	while (worst < SEVERITIES && s->record.fixable[worst] == 0)
+	while (worst < SEVERITIES && fixable_of(v, s, worst) == 0)
 		worst++;
 	return worst;
 }
@@ -157,7 +172,7 @@ static enum verdict verdict_of(const struct scan_view *v, const struct scan_syst
 {
 	if (why_unknown(v, s))
 		return UNKNOWN;
-	return worst_of(s) < SEVERITIES ? VULNERABLE : CLEAN;
+	return worst_of(v, s) < SEVERITIES ? VULNERABLE : CLEAN;
 }
 
 /* ---- showing ---- */
@@ -179,12 +194,12 @@ static void pack_findings(const struct scan_record *r, struct pack *p)
 	buf_free(&text);
 }
 
-static void pack_time(const struct scan_view *v, struct pack *p)
+static void pack_time(usec_t wall, struct pack *p)
 {
 	char time[32];
 
-	clock_format(v->time, time, sizeof time);
-	pack_kv_str(p, "scanned", v->time ? time : NULL);
+	clock_format(wall, time, sizeof time);
+	pack_kv_str(p, "scanned", wall ? time : NULL);
 }
 
 int scans_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
@@ -194,7 +209,7 @@ int scans_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED
 
 	pack_map(out);
 	pack_kv_bool(out, "enabled", v->is_defined);
-	pack_time(v, out);
+	pack_time(v->time, out);
 	pack_key(out, "systems");
 	pack_array(out);
 	for (size_t i = 0; i < v->n; i++) {
@@ -209,6 +224,7 @@ int scans_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED
 		pack_kv_str(out, "skipped", s->obstacle);
 		pack_kv_str(out, "result", verdict_names[verdict_of(v, s)]);
 		pack_kv_str(out, "reason", why_unknown(v, s));
+		pack_time(s->record.time, out);
 		if (!why_unknown(v, s))
 			pack_findings(&s->record, out);
 		pack_end(out);
@@ -232,16 +248,15 @@ void scans_pack_status(struct api *api, const char *name KEDGE_UNUSED, struct pa
 	const struct scan_view *v = scans_view(api);
 
 	pack_map(p);
-	pack_time(v, p);
+	pack_time(v->time, p);
 	for (enum verdict i = 0; i < VERDICTS; i++)
 		pack_kv_u64(p, verdict_names[i], count(v, i));
 	pack_end(p);
 }
 
-/* Age does not resolve the alert about a finding. */
 static bool raises(const struct scan_view *v, const struct scan_system *s, int alert)
 {
-	enum severity worst = worst_of(s);
+	enum severity worst = worst_of(v, s);
 
 	if (alert == ALERT_UNKNOWN)
 		return s->has_record && !s->obstacle && why_unknown(v, s);
@@ -286,7 +301,7 @@ void scans_collect(struct api *api, struct buf *out)
 		double sum = 0;
 
 		for (size_t i = 0; i < v->n; i++)
-			sum += v->systems[i].record.fixable[s];
+			sum += fixable_of(v, &v->systems[i], s);
 		metric_put(out, &scans_metrics[METRIC_FIXABLE], severity_names[s], "", sum);
 	}
 	metric_put(out, &scans_metrics[METRIC_UNKNOWN], "", "", (double)count(v, UNKNOWN));

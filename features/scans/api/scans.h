@@ -35,7 +35,7 @@ struct scan_view {
 struct scan_mailbox {
 	_Atomic bool is_taken; /* by a thread; that of a cancelled job may still have it */
 	_Atomic enum { MAILBOX_IDLE, MAILBOX_POSTED, MAILBOX_SENT } state;
-	const char *method;
+	const char *method; /* NULL: the response is the stored records */
 	struct buf params, response;
 };
 

@@ -13,8 +13,12 @@
 #include <time.h>
 #include <utime.h>
 
-#define FEED_DAYS_MAX 30
-#define FILE_SCHEME   "file://"
+struct assessment {
+	struct scan_job job;
+	struct debsecan debsecan;
+	struct message_bin input;
+	size_t text_bytes_max; /* of one record */
+};
 
 static int collect_cb(void *feed, const void *p, size_t n, struct err *e)
 {
@@ -22,20 +26,13 @@ static int collect_cb(void *feed, const void *p, size_t n, struct err *e)
 	return ((struct buf *)feed)->len > DEBSECAN_FEED_BYTES_MAX ? err_set(e, -EINVAL, "the file exceeds 64 MiB") : 0;
 }
 
-static int read_local(const char *path, struct buf *ret, time_t *ret_modified, struct err *e)
-{
-	struct stat st;
-
-	*ret_modified = stat(path, &st) == 0 ? st.st_mtime : 0;
-	return file_read(path, DEBSECAN_FEED_BYTES_MAX, ret, e);
-}
-
 static int download(const void *worker, const char *url, const char *path, struct err *e)
 {
 	struct utimbuf times = {0};
 	struct buf feed = {0};
-	int rc = strncmp(url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0
-			 ? read_local(url + strlen(FILE_SCHEME), &feed, &times.modtime, e)
+	size_t n = strlen(DEBSECAN_FILE_SCHEME);
+	int rc = strncmp(url, DEBSECAN_FILE_SCHEME, n) == 0
+			 ? file_read(url + n, DEBSECAN_FEED_BYTES_MAX, &feed, e)
 			 : http_get_trusted(worker, url, collect_cb, &feed, &times.modtime, e);
 
 	if (rc == 0)
@@ -83,71 +80,90 @@ static void summarize(char *output, size_t bytes_max, struct scan_record *r, str
 	r->text.p = ret->data;
 }
 
-/* An old feed proves a finding, but not that there is none. */
-static void check_age(const struct debsecan *d, struct scan_record *r)
+/* Debian's feed changes daily, so one that an earlier scan has used is no newer than it was then. */
+static void date_feed(struct message_bin earlier, struct debsecan_version *feed)
 {
-	long long days = ((time_t)(clock_wall() / USEC_PER_SEC) - d->modified) / 86400;
+	for (struct scan_record r; scan_record_next(&earlier, &r);)
+		if (r.feed.digest == feed->digest && r.feed.made_by < feed->made_by)
+			feed->made_by = r.feed.made_by;
+}
+
+static void check_age(struct scan_record *r)
+{
+	struct err e = {0};
 
 	for (enum severity s = 0; s < SEVERITIES; s++)
 		if (r->fixable[s] > 0)
 			return;
-	if (days > FEED_DAYS_MAX)
-		(void)snprintf(r->error, sizeof r->error, "the feed is %lld days old: update its copy", days);
+	if (debsecan_check_age(&r->feed, &e) < 0)
+		text_fit(r->error, sizeof r->error, e.text);
 }
 
-/* False: debsecan has no result for the system. */
-static bool assess(struct debsecan *d, struct scan_record r, size_t bytes_max, struct err *e)
+/* False: debsecan has no result for the system, and @r keeps its earlier counts. */
+static bool assess(struct assessment *a, struct scan_record *r, struct buf *findings, struct err *e)
 {
-	struct buf text = {0}, output = {0}, findings = {0}, packed = {0};
-	bool has_result;
+	struct buf text = {0}, output = {0};
+	int rc;
 
-	buf_append(&text, r.text.p, r.text.n);
+	buf_append(&text, r->text.p, r->text.n);
 	buf_append(&text, "", 1);
-	r.text.n = 0;
-	if (r.error[0])
-		(void)err_set(e, -EAGAIN, "%s", r.error);
-	else if (debsecan_run(d, (char *)text.data, (char *)text.data, &output, e) < 0)
-		text_fit(r.error, sizeof r.error, e->text);
-	else
-		summarize((char *)output.data, bytes_max, &r, &findings);
-	has_result = !r.error[0];
-	if (has_result)
-		check_age(d, &r);
-	message_encode(&scan_record_type, &r, &packed);
-	CHECK(fwrite(packed.data, packed.len, 1, stdout) == 1 && fflush(stdout) == 0);
+	r->text.n = 0;
+	rc = r->error[0] ? err_set(e, -EAGAIN, "%s", r->error)
+			 : debsecan_run(&a->debsecan, (char *)text.data, (char *)text.data, &output, e);
+	if (rc < 0) {
+		text_fit(r->error, sizeof r->error, e->text);
+	} else {
+		*r = (struct scan_record){.id = r->id, .time = a->job.time, .feed = a->debsecan.feed};
+		summarize((char *)output.data, a->text_bytes_max, r, findings);
+		date_feed(a->input, &r->feed);
+		check_age(r);
+	}
 	buf_free(&text);
 	buf_free(&output);
-	buf_free(&findings);
-	buf_free(&packed);
-	return has_result;
+	return rc == 0;
 }
 
 /* It fails if no system can be assessed, because another node may reach the feed. */
+static int assess_all(struct assessment *a, struct err *e)
+{
+	struct message_bin rest = a->input;
+	bool has_any = false;
+
+	for (struct scan_record r; scan_record_next(&rest, &r);) {
+		struct buf findings = {0}, packed = {0};
+
+		worker_progress(0, 0);
+		if (!r.is_skipped)
+			has_any |= assess(a, &r, &findings, e->code ? &(struct err){0} : e);
+		else if (r.text.n > a->text_bytes_max)
+			r.text.n = 0;
+		message_encode(&scan_record_type, &r, &packed);
+		CHECK(fwrite(packed.data, packed.len, 1, stdout) == 1 && fflush(stdout) == 0);
+		buf_free(&findings);
+		buf_free(&packed);
+	}
+	return has_any ? 0 : -EAGAIN;
+}
+
 static int run(const struct worker *w, struct err *e)
 {
-	struct scan_job job = {0};
-	struct debsecan d = {.source = job.source, .download = download, .ctx = w};
-	struct message_bin rest;
-	struct scan_record r;
-	bool has_any = false;
+	struct assessment a = {.debsecan = {.source = a.job.source, .download = download, .ctx = w}};
 	struct stat st;
+	int rc;
 
-	if (message_decode(&scan_job_type, w->request.spec.p, w->request.spec.n, &job, NULL) < 0 || !job.n_systems ||
-	    fstat(WORKER_INPUT_FD, &st) < 0)
+	if (message_decode(&scan_job_type, w->request.spec.p, w->request.spec.n, &a.job, NULL) < 0 ||
+	    !a.job.n_systems || fstat(WORKER_INPUT_FD, &st) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
-	rest.n = (size_t)st.st_size;
-	rest.p = mmap(NULL, rest.n, PROT_READ, MAP_PRIVATE, WORKER_INPUT_FD, 0);
-	if (rest.p == MAP_FAILED)
+	a.text_bytes_max = SCAN_RESULTS_BYTES_MAX / a.job.n_systems - SCAN_RECORD_BYTES_MAX;
+	a.input.n = (size_t)st.st_size;
+	a.input.p = mmap(NULL, a.input.n, PROT_READ, MAP_PRIVATE, WORKER_INPUT_FD, 0);
+	if (a.input.p == MAP_FAILED)
 		return err_set(e, -EIO, "read the package lists: %s", strerror(errno));
-	if (debsecan_open(&d, e) < 0)
+	if (debsecan_open(&a.debsecan, e) < 0)
 		return -EAGAIN;
-	while (scan_record_next(&rest, &r)) {
-		worker_progress(0, 0);
-		has_any |= assess(&d, r, SCAN_RESULTS_BYTES_MAX / job.n_systems - SCAN_RECORD_BYTES_MAX,
-				  e->code ? &(struct err){0} : e);
-	}
-	debsecan_close(&d);
-	return has_any ? 0 : -EAGAIN;
+	rc = assess_all(&a, e);
+	debsecan_close(&a.debsecan);
+	return rc;
 }
 
 const struct worker_task scans_tasks[] = {{SCAN_KIND, run}, {0}};

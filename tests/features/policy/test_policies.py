@@ -202,7 +202,8 @@ class Guests(Case):
         self.assertIn("no feed for", self.results(*scan)["(vulnerabilities)", "n2"]["evidence"])
         for suite in ("sid", platform.freedesktop_os_release()["VERSION_CODENAME"]):
             (feed / suite).write_bytes(zlib.compress(
-                b"VERSION 1\nCVE-2030-0001,,a\nCVE-2030-0002,,b\n\nopenssl,0,SHRF,3.0.2-1,\nbash,1,SL  ,,\n\n\n"))
+                b"VERSION 1\nCVE-2030-0001,,a\nCVE-2030-0002,,b\nCVE-9999-0001,,never too old\n\n"
+                b"openssl,0,SHRF,3.0.2-1,\nbash,1,SL  ,,\n\n\n"))
         found = {name: (row["result"], row.get("vulnerabilities"))
                  for (policy, name), row in self.results(*scan).items() if policy == "(vulnerabilities)"}
         self.assertEqual(found["till"],

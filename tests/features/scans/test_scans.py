@@ -18,11 +18,14 @@ from key_servers import document
 
 PACKAGES = ("mkdir -p /etc /var/lib/dpkg; printf 'ID=debian\\nVERSION_CODENAME=sid\\n' >/etc/os-release; printf "
             "'Package: libshop\\nStatus: install ok installed\\nVersion: %s\\n\\n' >/var/lib/dpkg/status")
+KERNEL = ("; printf 'Package: linux-image-%d\\nStatus: install ok %s\\nSource: linux-signed-amd64 (1+1)\\n"
+          "Version: %d-1\\n\\n' >>/var/lib/dpkg/status")
 
 
-def write_feed(case, package="libshop"):
+def write_feed(case, package="libshop", year=None):
     """30 findings of low urgency, one of high urgency, and one without a fix."""
-    names = "".join("CVE-2030-%04d,,a\n" % i for i in range(32))
+    names = "".join("CVE-%d-%04d,,a\n" % (year or 2030, i) for i in range(32))
+    names += "CVE-%d-9999,,a\n" % (year or 9999)
     rows = "".join("%s,%d,SL F,99,\n" % (package, i) for i in range(30)) + package + ",30,SHRF,98,\nbash,31,SL  ,,\n"
     feed = pathlib.Path(case.enterContext(tempfile.TemporaryDirectory()))
     feed.chmod(0o755)
@@ -80,6 +83,10 @@ class Feeds(Case):
             self.assertEqual(self.results("scan")["n1"]["result"], result)
         self.assertIn("40 days old", self.results()["n1"]["reason"])
         self.assertEqual(list(self.alerts()), ["unknown"])
+        self.assertIn("40 days old", self.report(feed))
+        self.define(write_feed(self))
+        self.assertIn("40 days old", self.results("scan")["n1"].get("reason") or "a new copy of it is accepted")
+        self.assertIn("days old", self.report(write_feed(self, year=2020)))
 
     def test_an_empty_or_damaged_feed(self):
         feed = pathlib.Path(write_feed(self))
@@ -104,10 +111,34 @@ class Scans(Case):
     def in_guest(self, script):
         self.until(lambda: self.c.command(1, "vm", "exec", "till", "--", "sh", "-c", script), "the agent responds")
 
+    def check_missed_scans(self):
+        """Neither an error nor a stop resolves a finding. A VM that was off is reported once it should run."""
+        c = self.c
+        self.in_guest("rm /etc/os-release")
+        self.assertEqual((self.results("scan")["till"]["result"], sorted(self.alerts())),
+                         ("unknown", ["high", "unknown"]))
+        self.in_guest(PACKAGES % 1)
+        self.results("scan")
+        c.command(1, "vm", "stop", "till", "--wait", timeout=180)
+        self.assertEqual((self.results("scan")["till"].get("high"), list(self.alerts())), (1, ["high"]))
+        c.command(1, "vm", "start", "till")
+        c.command(1, "vm", "start", "off")
+        self.assertRegex(self.alerts().get("unknown", ""), "on vm off$")
+        c.delete("off")
+
+    def check_the_kernel(self):
+        """Debian's tracker does not know the source package of signed kernels, and replaced ones stay installed."""
+        self.in_guest(PACKAGES % 98 + KERNEL % (9, "half-configured", 9) + KERNEL % (100, "config-files", 100))
+        self.define(write_feed(self, "linux"))
+        self.assertEqual(self.results("scan")["till"]["findings"][:1], ["high CVE-2030-0030 linux-image-9"])
+        self.in_guest(":" + KERNEL % (101, "installed", 101) + KERNEL % (8, "installed", 8))
+        self.assertEqual(self.results("scan")["till"]["result"], "clean")
+
     def test_results_alerts_and_the_hub(self):
         c, feed = self.c, write_feed(self)
         self.until(c.has_room, "the nodes have reported")
-        c.apply(1, document("project", "shop") + document("vm", "off", memory="64MiB", run=False) +
+        c.apply(1, document("project", "shop") +
+                c.vm_yaml("off", run=False, extra="networks: []\nplacement: {node-labels: {absent: label}}\n") +
                 c.with_agent(c.vm_yaml("till", extra="networks: []\nproject: shop\n")))
         self.in_guest("true")
         self.define(feed)
@@ -127,6 +158,8 @@ class Scans(Case):
         hub = self.enterContext(harness.NoGuests(1, name="scan-hub"))
         c.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "shop"), timeout=90)
         self.until(lambda: "1 vulnerable" in hub.command(1, "fleet", "status").stdout, "the hub shows it")
+        self.check_missed_scans()
+        self.check_the_kernel()
 
         self.in_guest(PACKAGES % 98)
         self.define(self.serve(feed))
