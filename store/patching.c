@@ -18,15 +18,25 @@ static const struct message_field fields[] = {MESSAGE_FIELD(struct progress, U64
 static const struct message_type progress_type = {0, "patch_progress", sizeof(struct progress), ARRAY_LEN(fields),
 						  fields};
 
-bool store_is_being_patched(struct store *s, const char *vm)
+static bool is_between(struct store *s, const char *vm, enum patch_phase first, enum patch_phase last)
 {
 	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
 	struct progress p;
 
 	for (size_t i = 0, n = store_resource_names(s, KIND, "", names, PATCH_PLANS_MAX); i < n; i++) {
 		store_status_load(s, KIND, names[i], &progress_type, &p);
-		if ((p.phase == PATCH_INSTALLING || p.phase == PATCH_REBOOTING) && strcmp(p.vm, vm) == 0)
+		if (p.phase >= first && p.phase <= last && strcmp(p.vm, vm) == 0)
 			return true;
 	}
 	return false;
+}
+
+bool store_is_being_patched(struct store *s, const char *vm)
+{
+	return is_between(s, vm, PATCH_INSTALLING, PATCH_REBOOTING);
+}
+
+bool store_is_being_rolled_back(struct store *s, const char *vm)
+{
+	return is_between(s, vm, PATCH_STOPPING, PATCH_RESTORING);
 }

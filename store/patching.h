@@ -30,5 +30,7 @@ enum patch_phase {
 
 /* Is a plan installing updates in @vm, or rebooting it? */
 bool store_is_being_patched(struct store *s, const char *vm);
+/* Does a plan need @vm to stay stopped? */
+bool store_is_being_rolled_back(struct store *s, const char *vm);
 
 #endif

@@ -3,6 +3,7 @@
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply.h"
+#include "store/patching.h"
 
 #include <string.h>
 
@@ -44,6 +45,7 @@ static void amend_cb(void *ctx, const struct msgpack_object *doc, struct buf *re
 	const struct resource_key key = inventory_key_of(doc);
 	const struct kind *k = kind_named(key.kind);
 	bool has_level = store_level(plan->api->store) >= FEATURE_REVERTS;
+	const struct store_vm *vm;
 
 	if (k != &vm_kind && k != &volume_kind && !k->sample_vm)
 		return;
@@ -53,8 +55,15 @@ static void amend_cb(void *ctx, const struct msgpack_object *doc, struct buf *re
 		unpack_copy(doc, ret);
 	if (has_level)
 		fields_amend(plan, ret);
-	if (k == &vm_kind && !node_find_vm(plan->api->node, key.name))
+	vm = k == &vm_kind ? node_find_vm(plan->api->node, key.name) : NULL;
+	if (k == &vm_kind && !vm)
 		identity_amend(plan, ret);
+	if (vm && !vm->spec.run && store_is_being_rolled_back(plan->api->store, key.name)) {
+		struct buf no = {0}; /* the patch plan starts it afterwards */
+
+		pack_bool(&(struct pack){.out = &no}, false);
+		history_set(ret, "run", &no);
+	}
 }
 
 void history_begin(struct source_plan *plan)

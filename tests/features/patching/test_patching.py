@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Patch runs in tiny guests, with the real script and guest agent, and a stand-in for apt."""
+import contextlib
 import pathlib
 import shutil
 import subprocess
@@ -8,6 +9,7 @@ import time
 import unittest
 
 import disks
+import git_server
 import harness
 from key_servers import document
 
@@ -60,6 +62,16 @@ class Case(harness.ClusterCase):
 class Runs(Case):
     nodes = 1
 
+    @contextlib.contextmanager
+    def kept_running_by_git(self, vm):
+        with contextlib.closing(git_server.Repository()) as repo:
+            repo.commit({"vm.yaml": self.c.command(1, "get", "vm", vm).stdout})
+            self.c.apply(1, document("source", "git", url=repo.url, ca=repo.ca, signers=repo.signers, interval="1s",
+                                     **{"correct-drift": True}))
+            self.until(lambda: "synced" in self.c.command(1, "source", "ls").stdout, "git is applied")
+            yield
+            self.c.command(1, "source", "rm", "git")
+
     def test_a_run_and_its_failures(self):
         c, web = self.c, ("--label", "tier=web")
         self.create("a", DISKS + "labels: {tier: web}\n")
@@ -77,8 +89,9 @@ class Runs(Case):
 
         self.sh("a", "guest put mode bad")
         self.sh("b", "guest put mode bad")
-        self.assertRegex(self.patch(*web, "--rollback"),
-                         r"failed: shop.service; rolled back to before-patch-\w+; its agent responds again")
+        with self.kept_running_by_git("a"):
+            self.assertRegex(self.patch(*web, "--rollback", "--step-timeout", "3m"),
+                             r"failed: shop.service; rolled back to before-patch-\w+; its agent responds again")
         self.assertEqual([self.sh(vm, "guest get installed") for vm in "ab"], ["", ""])
         self.assertEqual(self.status()["state"], "halted")
         self.assertIn("patch-failed", str(c.status()["alerts"]))
