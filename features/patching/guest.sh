@@ -5,8 +5,8 @@
 # usage: poll ID STEP REBOOT LOCK_SECONDS
 #
 # The first poll of an ID starts the step, detached, because an update may restart the agent. Each poll prints
-# "running" or the result: "ok", "current" or "failed", and a text. A reboot forgets the IDs, so every step must be
-# safe to repeat.
+# "running" or the result: "ok", "current", "incomplete" or "failed", and a text. A reboot forgets the IDs, so every
+# step must be safe to repeat.
 set -u
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export DEBIAN_FRONTEND=noninteractive APT_LISTCHANGES_FRONTEND=none UCF_FORCE_CONFFOLD=1 NEEDRESTART_SUSPEND=1
@@ -61,6 +61,14 @@ needs_reboot() {
 	[ -e /run/reboot-required ] || grep -q -s -E ' r-xp .* /(usr|lib|bin|sbin|opt)/.* \(deleted\)$' /proc/[0-9]*/maps
 }
 
+# What keeps the guest from being up to date after apt's last run.
+remaining() {
+	held=$(sed -n '/ have been kept back:$/,/^[^ ]/ s/^  *//p' "$dir/output" | xargs)
+	text=${held:+apt holds back $held}
+	[ "$reboot" != never ] || ! needs_reboot || text="a reboot is required${text:+; $text}"
+	echo "$text"
+}
+
 failed_units() {
 	systemctl list-units --state=failed,auto-restart --plain --no-legend | cut -d ' ' -f 1
 }
@@ -76,10 +84,10 @@ step_prepare() {
 	upgrade --simulate || fail "apt-get upgrade"
 	if grep -q -E '^(Inst|Conf) ' "$dir/output"; then
 		upgrade --download-only || grep -q 'dpkg was interrupted' "$dir/output" || fail "download"
-	elif ! needs_reboot; then
+	elif [ "$reboot" = never ] || ! needs_reboot; then
+		rest=$(remaining)
+		[ -z "$rest" ] || finish incomplete "$rest"
 		finish current "$(summary)"
-	elif [ "$reboot" = never ]; then
-		finish current "a reboot is required"
 	fi
 }
 
@@ -88,10 +96,14 @@ step_install() {
 	when_unlocked dpkg --force-confdef --force-confold --configure -a
 	upgrade || fail "apt-get upgrade"
 	rm -f "$run/reboot"
-	[ "$reboot" = always ] || needs_reboot || finish ok "$(summary)"
-	[ "$reboot" != never ] || finish ok "$(summary); a reboot is required"
-	touch "$run/reboot"
-	finish ok "$(summary); rebooting"
+	outcome=$(summary)
+	rest=$(remaining)
+	if [ "$reboot" = always ] || { [ "$reboot" != never ] && needs_reboot; }; then
+		touch "$run/reboot"
+		outcome="$outcome; rebooting"
+	fi
+	[ -z "$rest" ] || finish incomplete "$rest ($outcome)"
+	finish ok "$outcome"
 }
 
 step_reboot() {

@@ -2,12 +2,19 @@
  * Registers guest patching with kedged. */
 #include "features/patching/api/patching.h"
 
+enum { ALERT_FAILED, ALERT_INCOMPLETE };
+
 /* clang-format off */
 static const struct alert_type alerts[] = {
-	{
+	[ALERT_FAILED] = {
 		.code = "patch-failed", .severity = ALERT_WARNING, .object_kind = PATCH_PLAN_KIND,
 		.cause = "The last run of a [patch plan](../guides/patching.md#failures) has stopped, or was missed.",
 		.remedy = "correct the cause and use `kedge patch-plan run NAME`, or dismiss it with `cancel`",
+	},
+	[ALERT_INCOMPLETE] = {
+		.code = "patch-incomplete", .severity = ALERT_WARNING, .object_kind = PATCH_PLAN_KIND,
+		.cause = "A plan with a schedule has left a guest with updates that apt holds back, or without a reboot that it needs.",
+		.remedy = "finish the update and use `kedge patch-plan run NAME`, or dismiss it with `cancel`",
 	},
 	{0},
 };
@@ -27,8 +34,11 @@ static void find_alerts(struct trouble_list *l)
 		const struct patch_status s = patch_status_of(l->api, names[i]);
 
 		if (s.error[0])
-			(void)trouble_add(l, alerts, names[i], PATCH_PLAN_KIND " %s has stopped: %s", names[i],
-					  s.error);
+			(void)trouble_add(l, &alerts[ALERT_FAILED], names[i], PATCH_PLAN_KIND " %s has stopped: %s",
+					  names[i], s.error);
+		else if (s.schedule && patch_is_incomplete(&s))
+			(void)trouble_add(l, &alerts[ALERT_INCOMPLETE], names[i],
+					  PATCH_PLAN_KIND " %s is incomplete: %s", names[i], s.remaining);
 	}
 }
 

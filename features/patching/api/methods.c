@@ -115,7 +115,7 @@ static int method_cancel(struct api *api, const struct msgpack_object *params, s
 	key = resource_key(PATCH_PLAN_KIND, plan.spec.name);
 	if (patch_check_cancel(api, &key, e) < 0)
 		return e->code;
-	if (plan.status.phase <= PATCH_DONE)
+	if (plan.status.phase <= PATCH_DONE && !patch_is_incomplete(&plan.status))
 		return 0;
 	patch_enter(&plan.status, PATCH_IDLE);
 	plan.status.error[0] = '\0';

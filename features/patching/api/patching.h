@@ -17,9 +17,11 @@
 struct patch_status {
 	uint64_t phase, token;
 	uint64_t schedule, due; /* the schedule's hash, and its next time */
-	uint64_t started, patched, current, skipped;
-	uint64_t uid;     /* of @vm */
-	char request[16]; /* that started the run */
+	uint64_t started, patched, current, skipped, incomplete;
+	uint64_t uid;                     /* of @vm */
+	uint64_t is_incomplete;           /* the update of @vm */
+	char request[16];                 /* that started the run */
+	char remaining[REASON_BYTES_MAX]; /* in the first VM that is incomplete */
 	char vm[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX], error[400];
 };
 
@@ -74,6 +76,11 @@ static inline bool patch_is_running(const struct patch_status *s)
 	return s->phase >= PATCH_CHOOSING && s->phase < PATCH_PHASES;
 }
 
+static inline bool patch_is_incomplete(const struct patch_status *s)
+{
+	return s->phase == PATCH_DONE && s->incomplete > 0;
+}
+
 /* plans.c */
 extern const struct kind_ops patch_plan_ops;
 extern const struct message_type patch_status_type;
@@ -108,6 +115,7 @@ void patch_advance(struct patch_step *s);
 /* requests.c. These are called in every step of their phase, and return PROTO_E_NOT_YET until they have a result. */
 #define PATCH_SNAPSHOT_PREFIX "before-patch-"
 #define PATCH_NOTHING         1 /* there was nothing to do */
+#define PATCH_INCOMPLETE      2 /* the step has succeeded, but the guest is not up to date */
 void patch_forget_response(struct patch_run *r);
 /* On success too, @e has the guest's text. */
 int patch_run_script(struct patch_step *s, const char *step, struct err *e);

@@ -49,10 +49,10 @@ static int conclude(struct patch_step *s, struct err *e)
 
 	if (patch_check_selection(s->api, s->spec, e) < 0)
 		return e->code;
-	if (t->patched + t->current == 0)
+	if (t->patched + t->current + t->incomplete == 0)
 		return err_set(e, PROTO_E_CONFLICT, "all its VMs were skipped (kedge events)");
-	controller_add_event(&s->change, &s->key, "complete: %u patched, %u up to date, %u skipped",
-			     (unsigned)t->patched, (unsigned)t->current, (unsigned)t->skipped);
+	controller_add_event(&s->change, &s->key, "finished: %u patched, %u up to date, %u skipped, %u incomplete",
+			     (unsigned)t->patched, (unsigned)t->current, (unsigned)t->skipped, (unsigned)t->incomplete);
 	return PATCH_DONE;
 }
 
@@ -94,6 +94,22 @@ static int check(struct patch_step *s, struct err *e KEDGE_UNUSED)
 	return check_health(s) < 0 ? PROTO_E_NOT_YET : PATCH_PREPARING;
 }
 
+static void note_remaining(struct patch_step *s, int outcome, const char *text)
+{
+	struct patch_status *t = s->status;
+	char line[PATCH_TEXT_BYTES];
+
+	t->is_incomplete = outcome == PATCH_INCOMPLETE;
+	(void)snprintf(line, sizeof line, "vm %s: %.200s", t->vm, text);
+	if (t->is_incomplete && !t->remaining[0])
+		text_fit(t->remaining, sizeof t->remaining, line);
+}
+
+static void count(struct patch_status *t, uint64_t *complete)
+{
+	(*(t->is_incomplete ? &t->incomplete : complete))++;
+}
+
 static int prepare(struct patch_step *s, struct err *e)
 {
 	time_t now = (time_t)(clock_cluster() / USEC_PER_SEC);
@@ -101,9 +117,10 @@ static int prepare(struct patch_step *s, struct err *e)
 
 	if (rc < 0)
 		return rc;
-	if (rc == PATCH_NOTHING) {
+	if (rc > 0) {
 		add_event(s, "nothing to install: ", e->text);
-		s->status->current++;
+		note_remaining(s, rc, e->text);
+		count(s->status, &s->status->current);
 		return PATCH_CHOOSING;
 	}
 	if (!s->spec->snapshot)
@@ -129,9 +146,11 @@ static int install(struct patch_step *s, struct err *e)
 {
 	int rc = patch_run_script(s, "install", e);
 
-	if (rc >= 0)
-		add_event(s, "", e->text);
-	return then(rc, PATCH_REBOOTING);
+	if (rc < 0)
+		return rc;
+	add_event(s, "", e->text);
+	note_remaining(s, rc, e->text);
+	return PATCH_REBOOTING;
 }
 
 static int reboot_guest(struct patch_step *s, struct err *e)
@@ -169,7 +188,7 @@ static int verify(struct patch_step *s, struct err *e)
 		return rc;
 	add_event(s, "patched",
 		  probe.type == HEALTH_NONE ? "; it has no ha.check, so its service was not tested" : " and healthy");
-	s->status->patched++;
+	count(s->status, &s->status->patched);
 	return s->status->snapshot[0] ? PATCH_PRUNING : PATCH_CHOOSING;
 }
 

@@ -9,10 +9,10 @@
 #include <string.h>
 
 #define F(kind, field) MESSAGE_FIELD(struct patch_status, kind, field)
-static const struct message_field fields[] = {F(U64, phase),   F(U64, token),   F(U64, schedule), F(U64, due),
-					      F(U64, started), F(U64, patched), F(U64, current),  F(U64, skipped),
-					      F(U64, uid),     F(STR, request), F(STR, vm),       F(STR, snapshot),
-					      F(STR, error)};
+static const struct message_field fields[] = {
+	F(U64, phase),   F(U64, token),      F(U64, schedule),      F(U64, due),      F(U64, started), F(U64, patched),
+	F(U64, current), F(U64, skipped),    F(U64, uid),           F(STR, request),  F(STR, vm),      F(STR, snapshot),
+	F(STR, error),   F(U64, incomplete), F(U64, is_incomplete), F(STR, remaining)};
 const struct message_type patch_status_type = {0, "patch_status", sizeof(struct patch_status), ARRAY_LEN(fields),
 					       fields};
 
@@ -123,9 +123,17 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 	pack_kv_str(p, key, wall ? text : NULL);
 }
 
-static void status(struct api *api, const char *name, struct pack *p)
+static const char *state_of(const struct patch_status *s)
 {
 	static const char *const states[] = {"idle", "done", "failed", "halted"};
+
+	if (patch_is_incomplete(s))
+		return "incomplete";
+	return s->phase < ARRAY_LEN(states) ? states[s->phase] : "running";
+}
+
+static void status(struct api *api, const char *name, struct pack *p)
+{
 	const struct patch_status s = patch_status_of(api, name);
 	const struct patch_run *r = patch_find_run(api, name);
 	bool is_delayed = r && r->token == s.token && r->delay.code && s.phase != PATCH_REBOOTING;
@@ -134,13 +142,15 @@ static void status(struct api *api, const char *name, struct pack *p)
 	if (patch_is_running(&s))
 		patch_describe(&s, is_delayed ? r->delay.text : "", progress);
 	pack_map(p);
-	pack_kv_str(p, "state", s.phase < ARRAY_LEN(states) ? states[s.phase] : "running");
+	pack_kv_str(p, "state", state_of(&s));
 	pack_kv_str(p, "progress", progress[0] ? progress : NULL);
 	pack_time(p, "started", s.started);
 	pack_time(p, "next_run", s.phase == PATCH_HALTED ? 0 : s.due);
 	pack_kv_u64(p, "patched", s.patched);
 	pack_kv_u64(p, "up_to_date", s.current);
 	pack_kv_u64(p, "skipped", s.skipped);
+	pack_kv_u64(p, "incomplete", s.incomplete);
+	pack_kv_str(p, "remaining", s.remaining[0] ? s.remaining : NULL);
 	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
 	pack_end(p);
 }

@@ -93,6 +93,8 @@ static int read_output(char *output, struct err *e)
 		return 0;
 	if (strcmp(word, "current") == 0)
 		return PATCH_NOTHING;
+	if (strcmp(word, "incomplete") == 0)
+		return PATCH_INCOMPLETE;
 	return strcmp(word, "failed") == 0 ? PROTO_E_CONFLICT : PROTO_E_NOT_YET;
 }
 

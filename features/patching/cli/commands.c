@@ -89,7 +89,8 @@ static int poll_plan(const struct args *args, const char *name, struct rpc_answe
 	status = unpack_key(answer->result, "status");
 	if (rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NO_LEADER || rc == PROTO_E_TIMED_OUT)
 		return err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
-	if (rc < 0 || strcmp(text_of(status, "state", state, sizeof state), "done") == 0)
+	if (rc < 0 || strcmp(text_of(status, "state", state, sizeof state), "done") == 0 ||
+	    strcmp(state, "incomplete") == 0)
 		return rc;
 	if (strcmp(state, "running") == 0)
 		return err_set(e, PROTO_E_NOT_YET, "%s", text_of(status, "progress", text, sizeof text));
@@ -97,9 +98,21 @@ static int poll_plan(const struct args *args, const char *name, struct rpc_answe
 		       text_of(status, "error", text, sizeof text)[0] ? text : "the run was cancelled");
 }
 
+static void print_counts(const struct msgpack_object *status)
+{
+	char text[REASON_BYTES_MAX];
+
+	if (text_of(status, "remaining", text, sizeof text)[0])
+		print_warning("%s", text);
+	(void)printf("%u patched, %u up to date, %u skipped", (unsigned)number_of(status, "patched"),
+		     (unsigned)number_of(status, "up_to_date"), (unsigned)number_of(status, "skipped"));
+	if (number_of(status, "incomplete") > 0)
+		(void)printf(", %u incomplete", (unsigned)number_of(status, "incomplete"));
+	(void)printf("\n");
+}
+
 static int follow(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	const struct msgpack_object *status;
 	char name[NAME_BYTES_MAX];
 	struct err shown = {0};
 	int rc;
@@ -118,10 +131,8 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 		shown = *e;
 		(void)usleep(POLL_EVERY);
 	}
-	status = unpack_key(answer->result, "status");
 	if (rc == 0 && !args->json)
-		(void)printf("%u patched, %u up to date, %u skipped\n", (unsigned)number_of(status, "patched"),
-			     (unsigned)number_of(status, "up_to_date"), (unsigned)number_of(status, "skipped"));
+		print_counts(unpack_key(answer->result, "status"));
 	return rc;
 }
 

@@ -6,6 +6,8 @@ sector() { [ "$1" = mode ] && echo 0 || echo 8; }
 get() { dd if=/dev/vdb skip="$(sector "$1")" count=1 2>/dev/null | tr -d '\000'; }
 put() { echo "$2" | dd of=/dev/vdb seek="$(sector "$1")" conv=sync,fsync 2>/dev/null; }
 
+held() { [ "$mode" != held ] || printf 'The following packages have been kept back:\n  libc6\n  libshop\nDone\n'; }
+
 mode=$(get mode)
 case "${0##*/} $* ($mode)" in
 guest*) "$@" ;;
@@ -23,8 +25,12 @@ systemctl*) ;;
 	fi
 	echo "Hit:1 a"
 	;;
-*--simulate* | *--download-only*) [ "$(get installed)" = "$mode" ] || echo "Inst shop" ;;
+*--simulate* | *--download-only*)
+	held
+	[ "$(get installed)" = "$mode" ] || echo "Inst shop"
+	;;
 *)
+	held
 	echo install >>/installs
 	while [ "$mode" = slow ] && ! [ -e /proceed ]; do sleep 0.3; done
 	[ "$mode" != reboot ] || touch /run/reboot-required

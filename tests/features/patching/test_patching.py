@@ -113,7 +113,23 @@ class Runs(Case):
                             **{"match-labels": {"tier": "web"}}))
         c.command(1, "vm", "clone", "a", "second")
         self.assertNotIn("second", self.patch(*web, "--dry-run"))
+        self.check_incomplete_updates()
         self.check_interventions()
+
+    def check_incomplete_updates(self):
+        c = self.c
+        self.sh("b", "guest put mode held")
+        self.assertEqual(self.patch("b", "--no-snapshot"), "0 patched, 0 up to date, 0 skipped, 1 incomplete")
+        self.sh("a", "touch /run/reboot-required")
+        c.command(1, "patch-plan", "set", "weekly", "reboot=never", "match-labels={}", "vms=[a, b]")
+        done = c.command(1, "patch-plan", "run", "weekly", timeout=240)
+        self.assertEqual(done.stdout, "0 patched, 0 up to date, 0 skipped, 2 incomplete\n")
+        self.assertIn("vm a: a reboot is required", done.stderr)
+        self.assertIn("apt holds back libc6 libshop", c.command(1, "events").stdout)
+        self.assertEqual([alert["object"] for alert in c.status()["alerts"] if alert["code"] == "patch-incomplete"],
+                         ["weekly"])
+        c.command(1, "patch-plan", "cancel", "weekly")
+        self.assertNotIn("patch-incomplete", str(c.status()["alerts"]))
 
     def check_interventions(self):
         c = self.c

@@ -12,7 +12,7 @@ import { Kind, Resource } from '../types';
 import { badge, changeButton, heading, link, loaded, Tone } from '../widgets';
 
 const KIND = 'patch-plan';
-const TONES: Record<string, Tone> = { done: 'good', running: 'busy', failed: 'warn', halted: 'bad' };
+const TONES: Record<string, Tone> = { done: 'good', running: 'busy', incomplete: 'warn', failed: 'warn', halted: 'bad' };
 
 function askForPatch(vm?: string): void {
   askFor({
@@ -38,7 +38,8 @@ export function patchButton(vm?: string): Child {
 
 function noteOf({ status, health }: Resource): string {
   const counts = status.started ? `${status.patched} patched, ${status.up_to_date} up to date, ${status.skipped} skipped` : '';
-  return String(status.progress ?? status.error ?? health?.reason ?? counts);
+  const remaining = status.state === 'incomplete' ? `${counts}, ${status.incomplete} incomplete; ${status.remaining}` : undefined;
+  return String(status.progress ?? status.error ?? remaining ?? health?.reason ?? counts);
 }
 
 function planTable({ resources }: { resources: Resource[] }): Child {
