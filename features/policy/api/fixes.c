@@ -15,6 +15,7 @@
 #define PASS_EVERY (10 * USEC_PER_SEC)
 #define PAGE_TIME  (20 * USEC_PER_MS)
 #define PAGE_BYTES (128U << 10)
+#define LABELS     "labels."
 
 const struct param params_fixes[] = {
 	{"policy", PARAM_STRING, .help = "only the defaults of this policy"},
@@ -25,8 +26,9 @@ const struct param params_fixes[] = {
 struct fix {
 	const char *policy; /* "": all; NULL: those with auto-fix */
 	struct store_resource row;
-	struct buf document; /* empty: there is nothing to apply */
-	struct err note;     /* about what remains */
+	struct buf document;          /* empty: there is nothing to apply */
+	struct err note;              /* about what remains */
+	struct resource_key selector; /* that an added label would put to work on the VM */
 };
 
 /* ---- one object ---- */
@@ -62,8 +64,46 @@ static bool is_overruled(const struct policies *all, size_t policy, const char *
 	return false;
 }
 
-static bool fill(const struct policies *all, const struct policy_object *o, struct fix *f)
+static bool is_text(const struct msgpack_object *value, const char *wanted)
 {
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(value, text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+/* A load balancer sends clients to what it selects, and a patch plan with a schedule reboots it. */
+static void find_selector(struct api *api, const struct condition *c, const struct policy_object *o,
+			  struct resource_key *ret)
+{
+	static const char *const kinds[] = {"load-balancer", "patch-plan"};
+	const char *path = condition_spec_path(c);
+
+	if (o->kind != &vm_kind || strncmp(path, LABELS, strlen(LABELS)) != 0)
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
+		char name[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX], project[NAME_BYTES_MAX];
+
+		while (store_resource_names(api->store, kinds[i], name, next, 1)) {
+			struct buf stored = {0};
+			struct unpack u;
+
+			memcpy(name, next[0], sizeof name);
+			(void)store_spec(api->store, kinds[i], name, &stored);
+			if (is_text(unpack_key(unpack_key(kind_open(&u, &stored), "match-labels"),
+					       path + strlen(LABELS)),
+				    c->equals) &&
+			    (i == 0 || unpack_key(u.root, "schedule")) &&
+			    store_project_of(api->store, kinds[i], name, project) && strcmp(project, o->project) == 0)
+				*ret = resource_key(kinds[i], name);
+			unpack_free(&u);
+			buf_free(&stored);
+		}
+	}
+}
+
+static bool fill(struct api *api, const struct policy_object *o, struct fix *f)
+{
+	const struct policies *all = policies_of(api);
 	bool is_filled = false;
 
 	for (size_t i = 0; i < all->n; i++) {
@@ -76,6 +116,8 @@ static bool fill(const struct policies *all, const struct policy_object *o, stru
 				is_overruled(all, i, c->field, o) ? FIX_NEEDLESS : policy_fix(c, o, &f->document);
 
 			is_filled |= fix == FIX_FILLED;
+			if (fix == FIX_FILLED && !f->policy)
+				find_selector(api, c, o, &f->selector);
 			if (fix == FIX_IMPOSSIBLE)
 				(void)err_set(&f->note, PROTO_E_CONFLICT,
 					      "%s stays, because the installed guest or its data depend on it",
@@ -83,13 +125,6 @@ static bool fill(const struct policies *all, const struct policy_object *o, stru
 		}
 	}
 	return is_filled;
-}
-
-static bool is_text(const struct msgpack_object *value, const char *wanted)
-{
-	char text[NAME_BYTES_MAX];
-
-	return unpack_str(value, text, sizeof text) && strcmp(text, wanted) == 0;
 }
 
 /* Set @ret if a source has applied the object. */
@@ -134,7 +169,7 @@ static void find_fix(struct api *api, const struct resource_key *key, struct fix
 	pack_map(&p);
 	shape_pack(ops->kind, spec, false, &p);
 	pack_end(&p);
-	is_filled = is_candidate(api, ops, key->name) && fill(policies_of(api), &o, f);
+	is_filled = is_candidate(api, ops, key->name) && fill(api, &o, f);
 	if (is_filled)
 		find_source(api, key, owner);
 	if (is_filled && owner->kind[0])
@@ -278,6 +313,7 @@ static bool has_auto_fix(struct api *api)
 	return false;
 }
 
+/* A clone lacks the labels of selectors on purpose. */
 static void visit(struct api *api, struct fixer *f)
 {
 	struct fix fix = {0};
@@ -286,8 +322,11 @@ static void visit(struct api *api, struct fixer *f)
 	buf_free(&f->document);
 	f->document = fix.document;
 	f->revision = fix.row.revision;
-	if (f->document.len > 0)
+	if (f->document.len > 0 && !fix.selector.kind[0])
 		submit(api, f, true);
+	else if (f->document.len > 0 && !f->problem.code)
+		(void)err_set(&f->problem, PROTO_E_CONFLICT, "vm %s: %s '%s' selects by the missing label", f->at.name,
+			      fix.selector.kind, fix.selector.name);
 }
 
 void fixes_step(struct api *api, usec_t now)

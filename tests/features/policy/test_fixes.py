@@ -73,6 +73,15 @@ class Fixes(test_policies.Case):
         self.assertIn("filled", self.text("denied"))
         c.command(1, "source", "rm", "git")
 
+    def test_auto_fix_puts_no_copy_into_production(self):
+        c, group = self.c, {"case": "copy"}
+        c.apply(1, vm("clone", labels=group) +
+                document("patch-plan", "weekly", schedule="Sun 03:00", **{"match-labels": {"patch": "weekly"}}))
+        c.apply(1, defaults("enrol", {"labels.patch": "weekly"}, selector=group, **{"auto-fix": True}))
+        self.until(lambda: "weekly" in self.text("clone") + str(c.status()["alerts"]), "the leader has decided")
+        self.assertNotIn("weekly", self.text("clone"))
+        self.assertIn("1 object fixed", c.command(1, "compliance", "fix", "enrol").stdout)
+
 
 class Running(test_policies.Case):
     nodes = 1
