@@ -397,8 +397,7 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 	}
 	st = sql_query(&s->q, "SELECT count(*), 0 FROM backup_watches WHERE target=? AND held_before", "s", target);
 	if (read_stamp(s, st).count > 0) {
-		store_refuse(r, PROTO_E_CONFLICT,
-			     "backup-target '%s' has points on hold; run `kedge backup release` first", target);
+		store_refuse(r, PROTO_E_CONFLICT, TARGET_ON_HOLD, target);
 		return false;
 	}
 	CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=?", "s", target) == 0);

@@ -7,6 +7,8 @@
 
 #define COMMAND_BACKUP_WATCH 168
 
+#define TARGET_ON_HOLD "backup-target '%s' has points on hold; run `kedge backup release` first"
+
 /* The store does not interpret the rates: see features/backup/anomaly.h. */
 struct store_watch {
 	struct repository_key key;

@@ -277,8 +277,9 @@ static void find_unusual(struct trouble_list *l)
 	for (struct store_watch w = {0}; store_next_hold(l->api->store, &w);)
 		if (store_repository(l->api->store, &w.key, &row) && !has_alert(l, first, row.vm))
 			trouble_add(l, &backup_alerts[ALERT_BACKUP_UNUSUAL], row.vm,
-				    "%s%s has an unusual backup on %s: %s", subject_noun(row.vm), row.vm, w.key.target,
-				    w.finding)
+				    "%s%s%s has an unusual backup on %s: %s",
+				    subject_exists(l->api->store, l->api->node, &row) ? "" : "deleted ",
+				    subject_noun(row.vm), row.vm, w.key.target, w.finding)
 				->at_once = true;
 }
 

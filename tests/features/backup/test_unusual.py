@@ -93,6 +93,14 @@ class Hold(Case):
         self.write(photos)
         self.assertFalse(self.back_up(), "the disk has only grown, and was read again")
 
+        self.write(os.urandom(20 * MIB))
+        self.assertTrue(self.back_up())
+        self.run_kedge("backup-policy", "rm", "daily")
+        c.delete("files")
+        c.apply(None, "kind: vm\nname: files\nmemory: 64MiB\nrun: false\n")
+        self.assertIn("deleted vm files has an unusual backup", str(c.status()["alerts"]))
+        self.assertIn("on hold", self.refused("backup-target", "rm", "nas", "--dry-run"))
+
 
 if __name__ == "__main__":
     harness.main()

@@ -5,6 +5,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
+#include "store/backup_watch.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -69,10 +70,20 @@ static void status(struct api *api, const char *name, struct pack *p)
 }
 
 /* A target makes the nodes write to any directory or connect to any address, so only administrators may define one. */
+/* The store refuses that too, but a dry run does not reach it. */
+static int check_delete(struct api *api, const struct resource_key *key, struct err *e)
+{
+	for (struct store_watch w = {0}; store_next_hold(api->store, &w);)
+		if (strcmp(w.key.target, key->name) == 0)
+			return err_set(e, PROTO_E_CONFLICT, TARGET_ON_HOLD, key->name);
+	return 0;
+}
+
 const struct kind_ops backup_target_ops = {
 	.kind = &backup_target_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BACKUP_TARGETS_MAX,
 	.validate = validate,
+	.check_delete = check_delete,
 	.status = status,
 };
