@@ -69,7 +69,6 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
-/* A target makes the nodes write to any directory or connect to any address, so only administrators may define one. */
 /* The store refuses that too, but a dry run does not reach it. */
 static int check_delete(struct api *api, const struct resource_key *key, struct err *e)
 {
@@ -79,6 +78,7 @@ static int check_delete(struct api *api, const struct resource_key *key, struct 
 	return 0;
 }
 
+/* A target makes the nodes write to any directory or connect to any address, so only administrators may define one. */
 const struct kind_ops backup_target_ops = {
 	.kind = &backup_target_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
