@@ -10,6 +10,8 @@ import unittest
 import harness
 import test_networks
 import test_patching
+import test_scans
+from key_servers import document
 
 sys.path.append(harness.ROOT + "/tests")
 import cache  # noqa: E402
@@ -80,6 +82,7 @@ class Debian(test_patching.Case, test_networks.Shop):
         self.publish("shop", 1)
         self.publish("agent", 1)
         self.boot()
+        self.check_the_scan_of_its_kernel()
 
         self.sh("shop", "echo mine >/etc/shop.conf; touch /run/first-boot")
         self.publish("shop", 2, script="touch /run/reboot-required")
@@ -88,6 +91,10 @@ class Debian(test_patching.Case, test_networks.Shop):
         state = "ls /run/first-boot; cat /opt/*/index.html /etc/shop.conf"
         self.assertEqual(self.sh("shop", state).split(), ["2", "2", "mine"])
         self.assertEqual(self.patch("shop"), "0 patched, 1 up to date, 0 skipped")
+        self.publish("agent", 3)
+        self.sh("shop", "apt-mark hold agent")
+        self.assertIn("1 incomplete", self.patch("shop"))
+        self.assertEqual(self.status()["remaining"], "vm shop: apt holds back agent")
 
         self.create("till", test_patching.DISKS + "labels: {tier: web}\n")
         self.sh("till", "guest put mode good")
@@ -100,6 +107,14 @@ class Debian(test_patching.Case, test_networks.Shop):
         self.check_a_lock_a_power_cut_and_a_failed_unit()
         server.kill()
         self.assertIn("apt-get update: E: Failed to fetch", self.patch("shop"))
+
+    def check_the_scan_of_its_kernel(self):
+        feed = test_scans.write_feed(self, "linux")
+        shutil.copy(feed + "/sid", feed + "/trixie")
+        self.sh("shop", "true")
+        self.c.apply(1, document("vulnerability-scan", "default", feed=feed))
+        self.assertRegex(self.c.command(1, "compliance", "scan", timeout=600).stdout,
+                         "shop +vulnerable .* linux-image-")
 
     def check_a_lock_a_power_cut_and_a_failed_unit(self):
         self.c.apply(1, VM.split(",\nha:")[0] + "}")
