@@ -8,6 +8,7 @@ import socket
 
 import disks
 import first_release
+import fleets
 import harness
 import test_previous_release
 import traffic
@@ -19,6 +20,8 @@ POLICY = {"kind": "backup-policy", "name": "daily", "target": "nas", "vms": ["ti
 NEW_DOCUMENTS = [
     {**POLICY, "hold-unusual": True},
     {"kind": "vulnerability-scan", "name": "default", "feed": "/nonexistent"},
+    {"kind": "policy", "name": "owners", "effect": "default", "auto-fix": True,
+     "conditions": [{"field": "spec.labels.owner", "equals": "it"}]},
     {"kind": "patch-plan", "name": "weekly", "match-labels": {"patch": "weekly"}},
     {"kind": "placement-policy", "name": "default", "balancing": "automatic", "balance-strategy": "pack",
      "sleep-after": "30m"},
@@ -93,6 +96,23 @@ class Level12(test_previous_release.Upgrade, Shop):
         c.wait_for(lambda: self.boot_of(ADDRESS), 120, "it serves there")
         self.assertGreater(disks.check_log(c, "till", disks.data(c, to, "till.root")), 0)
         c.wait_for(self.states_agree, 30, "all nodes have the same state")
+
+
+class MixedFleet(harness.ClusterCase):
+    step_needs = Level12.step_needs
+    nodes = 1
+
+    def test_either_release_is_the_hub(self):
+        with first_release.Cluster(1, "old-site", first_release.LEVEL_12) as old:
+            self.check_report(self.c, old)
+        with first_release.Cluster(1, "old-hub", first_release.LEVEL_12) as old:
+            self.check_report(old, self.enterContext(harness.NoGuests(1, name="new-site")))
+
+    def check_report(self, hub, site):
+        site.command(1, "fleet", "enrol", "-", text=fleets.token(hub, "shop"), timeout=90)
+        report = hub.wait_for(lambda: fleets.sites(hub)["shop"]["report"], 60, "the site has reported")
+        self.assertEqual((report["nodes_up"], report.get("scan")), (1, None))
+        self.assertIn("shop", hub.command(1, "fleet", "status").stdout)
 
 
 if __name__ == "__main__":
