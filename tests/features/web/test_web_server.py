@@ -170,10 +170,12 @@ class BadRequests(harness.ClusterCase):
                             (data[:200], seen))
 
     def test_long_headers(self):
-        for name in ("Cookie", "X-Forwarded-Access-Token"):
+        """The server can respond and close the connection while the client is still sending."""
+        get = b"GET /v1/session HTTP/1.1\r\nConnection: close\r\n" + self.head
+        for name in (b"Cookie", b"X-Forwarded-Access-Token"):
             for size, status in ((32000, 200), (34 << 10, 431), (100 << 10, 431)):
-                response = self.admin.once("GET", "/v1/session", None, {name: "other=" + "a" * size})
-                self.assertEqual(response.status, status, (name, size))
+                self.assertEqual(self.statuses(get + b"%s: other=%s\r\n\r\n" % (name, b"a" * size)), [status],
+                                 (name, size))
 
     def test_oversized(self):
         for path, size in (("/v1/apply", (1 << 20) + 1), ("/v1/session", (16 << 10) + 1)):
