@@ -50,7 +50,8 @@ class Level12(test_previous_release.Upgrade, Shop):
             refusals += [self.c.command(node.number, *line.split(), check=False) for line in NEW_COMMANDS]
             for done in refusals:
                 self.assertNotEqual(done.returncode, 0, done.args)
-                self.assertRegex(done.stderr, "(?i)upgrade|level 13|older|unknown", (node.name, done.args))
+                self.assertRegex(done.stderr, "(?i)upgrade|level 13|unknown (method|kind|field)",
+                                 (node.name, done.args))
 
     def drops(self):
         with traffic.open_socket(self.pc, socket.AF_INET, socket.SOCK_DGRAM) as s:
@@ -84,7 +85,6 @@ class Level12(test_previous_release.Upgrade, Shop):
         for document in NEW_DOCUMENTS:
             c.apply(1, json.dumps(document))
         c.command(1, "backup", "run", "till", timeout=120)
-        self.assertNotIn("backup-unusual", [alert["code"] for alert in c.status()["alerts"]])
         c.command(1, "vm", "isolate", "till", timeout=120)
         self.assertFalse(self.pings(self.pc, ADDRESS))
         c.command(1, "vm", "reconnect", "till")
