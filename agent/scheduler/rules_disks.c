@@ -98,7 +98,7 @@ static void follow(const struct layout *l, const struct scheduler_vm *vm, node_i
 	}
 }
 
-/* A node gives up its replicas to sleep, so it can help a VM that lacks capacity only if it gets them back. The choice
+/* A node loses its replicas to sleep, so it can help a VM that lacks capacity only if it gets them back. The choice
  * stays the same during the copy. 0: @vm needs no such node, or fits on none. */
 static node_id_t woken_target(const struct layout *l, const struct scheduler_vm *vm)
 {

@@ -41,7 +41,7 @@ struct scheduler_node {
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */
 	bool is_flapping;
-	bool has_slept;  /* it gave up its replicas for that */
+	bool has_slept;  /* its replicas were moved for that */
 	bool disk_fails; /* it is up, and the disk with its replicas keeps failing */
 };
 

@@ -23,7 +23,7 @@ static void begin(const struct args *args, struct pack *p, struct buf *params)
 		pack_kv_str(p, "role", args->role);
 }
 
-/* The first user turns HTTP on, and a script uses its credential at once. A failure to start is an alert. */
+/* The first user turns HTTP on, and a script uses its credential immediately. A failure to start is an alert. */
 static void await_http(const struct args *args)
 {
 	usec_t end = clock_boottime() + HTTP_START_TIME;
