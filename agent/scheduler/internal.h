@@ -78,6 +78,16 @@ const struct scheduler_vm *rules_next_partner(const struct scheduler_view *view,
 
 /* Does @node have a replica of each disk of @vm, in sync or not? With @may_copy: or can it get one? */
 bool rules_can_store(const struct scheduler_node *node, const struct scheduler_vm *vm, bool may_copy);
+/* Name the nodes for @d, a disk of @vm, beginning with @target unless that is 0. */
+void rules_name_holders(const struct layout *l, const struct scheduler_vm *vm, node_id_t target,
+			struct scheduler_disk *d);
+
+/* ---- woken.c ---- */
+
+/* The woken node that needs the disks of @vm, which lacks the capacity to start. 0: there is none. */
+node_id_t woken_target(const struct layout *l, const struct scheduler_vm *vm);
+/* Name a woken node for the disks of each running VM that has no capacity for a failover elsewhere. */
+void woken_name_reserves(const struct layout *l, struct scheduler_disk *disks);
 
 /* ---- first_start.c ---- */
 

@@ -78,7 +78,8 @@ static node_set_t shared_nodes(const struct layout *l, const struct scheduler_vm
 	return followed ? followed : selected;
 }
 
-static void follow(const struct layout *l, const struct scheduler_vm *vm, node_id_t target, struct scheduler_disk *d)
+void rules_name_holders(const struct layout *l, const struct scheduler_vm *vm, node_id_t target,
+			struct scheduler_disk *d)
 {
 	struct wishes w = {.selected = ~vm->rules.excluded & (vm->devices.all ? vm->devices.nodes : NODE_SET_ALL),
 			   .owner = node_set_of(vm->owner),
@@ -98,33 +99,6 @@ static void follow(const struct layout *l, const struct scheduler_vm *vm, node_i
 	}
 }
 
-/* A node loses its replicas to sleep, so it can help a VM that lacks capacity only if it gets them back. The choice
- * stays the same during the copy. 0: @vm needs no such node, or fits on none. */
-static node_id_t woken_target(const struct layout *l, const struct scheduler_vm *vm)
-{
-	bool lacks_capacity = false;
-	node_id_t target = 0;
-	struct choice c;
-
-	if (!vm->run || vm->owner || vm->n_disks == 0)
-		return 0;
-	rules_choice(l, vm, FOR_START, &c);
-	c.awaitable = NODE_SET_ALL;
-	for (const struct scheduler_node *n = l->view->nodes; n < l->view->nodes + l->view->n_nodes; n++) {
-		enum scheduler_obstacle obstacle = layout_obstacle(l, &c, vm, n);
-		bool has_disks = rules_can_store(n, vm, false);
-
-		lacks_capacity |= has_disks && obstacle == OBSTACLE_CAPACITY;
-		if (obstacle != OBSTACLE_NONE)
-			continue;
-		if (has_disks && !n->has_slept)
-			return 0;
-		if (has_disks || (!target && n->has_slept && rules_can_store(n, vm, true)))
-			target = n->node;
-	}
-	return lacks_capacity ? target : 0;
-}
-
 static bool should_follow(const struct scheduler_vm *vm, node_id_t target)
 {
 	const struct scheduler_rules *r = &vm->rules;
@@ -142,6 +116,7 @@ void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_
 	struct layout l;
 
 	layout_init(view, &l);
+	woken_name_reserves(&l, disks);
 	for (size_t i = 0; i < view->n_vms; i++) {
 		const struct scheduler_vm *vm = &view->vms[i];
 		node_id_t target = first_start_target(&l, vm);
@@ -149,6 +124,6 @@ void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_
 		if (!target)
 			target = woken_target(&l, vm);
 		if (should_follow(vm, target))
-			follow(&l, vm, target, &disks[vm->disks - disks]);
+			rules_name_holders(&l, vm, target, &disks[vm->disks - disks]);
 	}
 }

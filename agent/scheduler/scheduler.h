@@ -288,6 +288,9 @@ bool scheduler_awaits_replica(const struct scheduler_view *view, const struct sc
  * array that the VMs of @view point into. Call it before scheduler_follow_devices(). */
 void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_disk *disks);
 
+/* [any] Is a woken node still receiving replicas? Until it has them, forecasts do not count its capacity. */
+bool scheduler_awaits_reserve(const struct scheduler_view *view);
+
 /* ---- forecasts ---- */
 
 /* A copy of a view, to which the moves of scheduler_plan() are applied. Too large for the stack. */

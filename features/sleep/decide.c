@@ -301,7 +301,9 @@ static bool wake_needed(const struct sleep_input *in, struct sleep_change *c)
 	if (is_uncertain(in))
 		return false;
 	need = sleep_need(in, in_phases(in, SLEEP_STOPPING, SLEEP_MISSING), asleep);
-	return (need.is_urgent || !is_any_waking) && wake(in, need.nodes, need.why, c);
+	if (!need.is_urgent && (is_any_waking || scheduler_awaits_reserve(in->cluster.view)))
+		return false;
+	return wake(in, need.nodes, need.why, c);
 }
 
 /* ---- the policy ---- */

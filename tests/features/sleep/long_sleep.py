@@ -158,6 +158,31 @@ class Disks(test_sleep.Case):
         c.wait_for(lambda: disks.is_whole(c, 1, "late.root"), 60, "it has two replicas")
 
 
+class Reserve(test_sleep.Case):
+    nodes = 4
+
+    def test_a_running_vm_fails_over_to_the_node_that_it_has_woken(self):
+        c = self.c
+        self.sleep(self.spare)
+        most = "%dMiB" % (c.status()["nodes"][0]["memory_bytes"] * 0.55 // 2 ** 20)
+
+        def add_vm(name, *volumes):
+            c.apply(1, stand_ins.text_of(stand_ins.vm(name, memory=most, disks=list(volumes))))
+            return c.wait_for(lambda: c.qemus(name), 60, name + " runs")[0].node
+
+        def holders(volume):
+            return disks.is_whole(c, 1, volume) and {r["node"] for r in disks.volume(c, 1, volume)["replicas"]}
+
+        owner = add_vm("db", stand_ins.disk("root", replicas=3), stand_ins.disk("data", replicas=2))
+        for node in set(c.named(role="voter")) - {owner}:
+            add_vm(node, stand_ins.disk("root", replicas=1, nodes=[node]))
+        c.wait_for(lambda: holders("db.data") == {owner, self.spare} and self.spare in (holders("db.root") or ()), 120,
+                   "the woken node has both disks", poll=1)
+        c.holds_for(lambda: holders("db.data") == {owner, self.spare}, 5, "the replica stays")
+        c.cut(c.node(owner).number)
+        c.wait_for(lambda: c.qemu("db", self.spare), 60, "the VM runs there")
+
+
 class Failover(test_sleep.Case):
     nodes = 4
 

@@ -264,6 +264,48 @@ static void a_vm_with_disks_starts_on_a_woken_node(void **state KEDGE_UNUSED)
 	assert_int_equal(__builtin_popcountll(volumes[2].holders), 2);
 }
 
+/* Only node 2 has a replica of VM a besides its owner, and VM b fills it. */
+static void wake_reserve_for(const char *vm)
+{
+	char vms[128];
+
+	(void)snprintf(vms, sizeof vms, "%s, b stopped size=4 nodes=23", vm);
+	build("x,y label=fast,y full,x,z", vms);
+	expect_asleep(2);
+	w.vms[1].run = true;
+	(void)run(20);
+}
+
+static void a_woken_reserve_gets_replicas(void **state KEDGE_UNUSED)
+{
+	wake_reserve_for("a on=1 disk=12");
+	expect_asleep(1);
+	assert_int_equal(volumes[0].holders, node_set_of(1) | node_set_of(4));
+	set_power(1, false);
+	obey();
+	assert_int_equal(world_node_of(&w, 0), 4);
+
+	wake_reserve_for("a on=1 disk=12 prefer=fast"); /* the preference does not bring it back */
+	expect_asleep(1);
+	assert_int_equal(volumes[0].holders, node_set_of(1) | node_set_of(4));
+
+	wake_reserve_for("a on=1 disk=12 spread");
+	assert_int_equal(volumes[0].holders, node_set_of(1) | node_set_of(5));
+}
+
+static void the_next_reserve_waits_for_the_copy(void **state KEDGE_UNUSED)
+{
+	struct sleep_change c;
+
+	wake_reserve_for("a on=1 disk=12");
+	w.disks[0].n_replicas = 3;
+	w.disks[0].replicas[1] = (struct scheduler_replica){.node = 2, .good = true, .in_sync = true};
+	w.disks[0].replicas[2] = (struct scheduler_replica){.node = 4};
+	obey();
+	assert_int_equal(w.disks[0].n_replicas, 3);
+	assert_false(sleep_decide(&in, &c));
+}
+
 static void a_job_finishes_first(void **state KEDGE_UNUSED)
 {
 	build("-,-,-,-", "a on=1");
@@ -378,6 +420,39 @@ static void an_attempt_costs_no_reserve(void **state KEDGE_UNUSED)
 	}
 }
 
+static bool has_idle_woken_node(void)
+{
+	node_set_t used = 0;
+
+	for (size_t i = 0; i < w.view.n_vms; i++)
+		used |= node_set_of(world_node_of(&w, i));
+	for (const struct scheduler_node *n = w.nodes; n < w.nodes + w.view.n_nodes; n++)
+		if (n->has_slept && n->can_run && !(used & node_set_of(n->node)))
+			return true;
+	return false;
+}
+
+static void no_vm_stays_down_beside_an_idle_woken_node(void **state KEDGE_UNUSED)
+{
+	for (unsigned i = 1; i <= 2 * SEEDS; i++) {
+		node_id_t failed;
+
+		seed = i;
+		build_random();
+		deaf = 0;
+		(void)run(20);
+		for (size_t k = 0; k < w.view.n_vms; k++)
+			w.vms[k].run = true;
+		(void)run(20);
+		failed = 1 + draw((unsigned)w.view.n_nodes);
+		world_fail(&w, failed);
+		world_settle(&w);
+		for (size_t k = 0; k < w.view.n_vms; k++)
+			if (w.vms[k].owner == failed && has_idle_woken_node())
+				fail_msg("seed %u: VM %zu has no reserve", i, k);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -387,9 +462,12 @@ int main(void)
 		cmocka_unit_test(a_waking_node_gets_no_replica),
 		cmocka_unit_test(a_replica_stays_where_the_networks_are),
 		cmocka_unit_test(a_vm_with_disks_starts_on_a_woken_node),
+		cmocka_unit_test(a_woken_reserve_gets_replicas),
+		cmocka_unit_test(the_next_reserve_waits_for_the_copy),
 		cmocka_unit_test(a_job_finishes_first),
 		cmocka_unit_test(demands),
 		cmocka_unit_test(an_attempt_costs_no_reserve),
+		cmocka_unit_test(no_vm_stays_down_beside_an_idle_woken_node),
 		cmocka_unit_test(stays_safe_and_settles),
 	};
 
