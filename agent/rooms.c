@@ -236,6 +236,7 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *
 	if (file_read(path, FRAME_BYTES_MAX, &args, NULL) == 0) {
 		const struct store_volume *disks = node_disks(agent->node, vm, &n);
 		const char *missing = guests_missing_disks(agent->guests, vm->spec.name, vm->gen);
+		const char *nic_failure = cards_failure(agent->cards, vm->spec.name, vm->gen);
 		struct hypervisor_platform platform;
 		struct vm_spec spec;
 
@@ -243,7 +244,8 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *
 		restart_explain(
 			&args, vm,
 			restart_live_size(vm, &platform.qos, guests_live_size(agent->guests, vm->spec.name, vm->gen)),
-			missing ? NULL : disks, missing ? 0 : n, cards_wait(agent->cards, vm->spec.name, vm->gen), ret);
+			missing ? NULL : disks, missing ? 0 : n, nic_failure != NULL, ret);
+		restart_add(ret, nic_failure);
 		restart_add(ret, missing);
 		restart_add(ret, guests_qos_problem(agent->guests, vm->spec.name, vm->gen));
 		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));

@@ -205,6 +205,14 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			  "from the NIC",
 		.object_kind = "vm",
 	},
+	[ALERT_NIC_NOT_APPLIED] = {
+		.code = "nic-not-applied", .severity = ALERT_WARNING,
+		.cause = "The node could not [add, remove or change a NIC](../guides/networks.md#nic-hot-plug) of the running "
+			 "VM, update its firewall, or replace a NIC whose host device was deleted. It tries again every "
+			 "minute.",
+		.remedy = "wait until the guest has booted, or run `kedge vm restart NAME`",
+		.object_kind = "vm",
+	},
 	[ALERT_DISK_NOT_RELEASED] = {
 		.code = "disk-not-released", .severity = ALERT_WARNING,
 		.cause = "A disk was [removed from the running VM](../guides/devices.md#disk-hot-plug), but the guest "

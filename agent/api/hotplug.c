@@ -123,6 +123,18 @@ int method_volume_released(struct api *api, const struct msgpack_object *params,
 	return 0;
 }
 
+static void find_nic_alert(struct trouble_list *l, const struct store_vm *vm)
+{
+	char pending[REASON_BYTES_MAX] = "";
+	const char *failure;
+
+	if (vm->owner)
+		node_wait(l->api->node, vm->owner, vm->spec.name, pending);
+	failure = strstr(pending, CARDS_FAILED);
+	if (failure)
+		trouble_add(l, &core_alerts[ALERT_NIC_NOT_APPLIED], vm->spec.name, "vm %s: %s", vm->spec.name, failure);
+}
+
 void hotplug_find_alerts(struct trouble_list *l)
 {
 	size_t n_vms, n;
@@ -134,5 +146,6 @@ void hotplug_find_alerts(struct trouble_list *l)
 		if (n > 0)
 			trouble_add(l, &core_alerts[ALERT_DISK_NOT_RELEASED], v->vm,
 				    "vm %s has not released the removed disk %s yet", v->vm, v->name);
+		find_nic_alert(l, &vms[i]);
 	}
 }

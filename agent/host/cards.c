@@ -40,6 +40,7 @@ struct watched {
 	usec_t next_look;
 	uint64_t tried;  /* the digest of the last attempt */
 	usec_t next_try; /* of the same cards, after a failure */
+	char failure[REASON_BYTES_MAX];
 };
 
 struct cards {
@@ -368,6 +369,7 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 	lan_set_changing(c->lan, w->vm, false);
 	w->failed = ev->code < 0;
 	if (w->failed) {
+		(void)snprintf(w->failure, sizeof w->failure, CARDS_FAILED "%.100s", ev->text);
 		w->next_try = clock_boottime() + TRY_EVERY;
 		w->changes = 0;
 		return;
@@ -414,11 +416,11 @@ bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct h
 	return w->changing;
 }
 
-bool cards_wait(const struct cards *c, const char *vm, uint64_t gen)
+const char *cards_failure(const struct cards *c, const char *vm, uint64_t gen)
 {
 	const struct watched *w = find_gen(c, vm, gen);
 
-	return w && w->failed;
+	return w && w->failed ? w->failure : NULL;
 }
 
 bool cards_are_changing(struct cards *c, const char *vm, uint64_t gen)

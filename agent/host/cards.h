@@ -46,8 +46,9 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev);
 bool cards_due(struct cards *c, const char *vm, uint64_t gen, bool may, struct hypervisor_vm *ret);
 /* Has the state changed since the cards of all guests were looked at? */
 bool cards_changed(const struct cards *c);
-/* Could it not be given all cards of its definition? It gets them when it starts next. */
-bool cards_wait(const struct cards *c, const char *vm, uint64_t gen);
+/* Why its NICs differ from its definition, or NULL. The text begins with CARDS_FAILED. */
+#define CARDS_FAILED "cannot change "
+const char *cards_failure(const struct cards *c, const char *vm, uint64_t gen);
 
 /* What the node has, for node_set_info(). */
 void cards_info(struct cards *c, struct peer_node_info *ret);

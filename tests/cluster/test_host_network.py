@@ -36,6 +36,9 @@ class SingleNode(Case):
 
     nodes = 1
 
+    def devices(self, vm):
+        return [d["ifname"] for d in json.loads(self.on(1, "ip -j link")) if d.get("ifalias") == "kedge " + vm]
+
     def test_a_guest_in_lan(self):
         c, address = self.c, "10.77.0.50"
         cmdline = harness.CMDLINE + " kedge.cards kedge.ip=%s/24" % address
@@ -46,9 +49,6 @@ class SingleNode(Case):
 
         def is_closed():
             return self.pings(self.pc, address) and not self.boot_of(address)
-
-        def devices():
-            return [d["ifname"] for d in json.loads(self.on(1, "ip -j link")) if d.get("ifalias") == "kedge till"]
 
         c.create("till", cmdline=cmdline)
         boot = c.wait_for(lambda: self.boot_of(address), 90, "port 80 is open")
@@ -83,10 +83,24 @@ class SingleNode(Case):
 
         change("networks: [{network: lan, slot: 2}]\n")
         c.wait_for(lambda: not self.answers("till"), 60, "the address of the removed NIC is gone")
-        device, = devices()
+        device, = self.devices("till")
         self.on(1, "ip link del " + device)
         self.wait_event("n1", "NIC of VM till")
-        c.wait_for(lambda: devices() == [device], 30, "the device is recreated")
+        c.wait_for(lambda: self.devices("till") == [device], 30, "the device is recreated")
+
+    def test_a_nic_that_cannot_be_replaced_is_an_alert(self):
+        c = self.c
+
+        def alerts():
+            return [a["text"] for a in c.status()["alerts"] if a["code"] == "nic-not-applied"]
+
+        text = "{kind: vm, name: bios, memory: 64MiB, disks: [{name: root, size: 4MiB, replicas: 1}]}"
+        c.wait_for(lambda: c.apply(1, text), 60, "a VM without an operating system is accepted")
+        c.command(1, "wait", "vm", "bios", "--timeout", "60s", timeout=90)
+        self.on(1, "ip link del " + self.devices("bios")[0])
+        self.assertIn("did not release the NIC", c.wait_for(alerts, 60, "the alert")[0])
+        os.kill(c.qemu("bios", 1).pid, signal.SIGKILL)
+        c.wait_for(lambda: self.devices("bios") and not alerts(), 60, "a restart brings the NIC back")
 
     def attach_host(self, name, subnet):
         """A host at subnet.66 behind the node's new interface @name, with the node as its router."""
