@@ -19,8 +19,8 @@ struct job {
 	struct hypervisor_migration migration;
 };
 
-/* Jobs that wait for the guest have their own lanes. */
-enum lane_role { ROLE_CONTROL, ROLE_AGENT, ROLE_HEALTH };
+/* Jobs that wait for the guest have their own lanes. So does the screen, which is needed most when the guest hangs. */
+enum lane_role { ROLE_CONTROL, ROLE_AGENT, ROLE_HEALTH, ROLE_SCREEN };
 
 /* All of it is under the lock of the hypervisor. */
 struct lane {
@@ -149,12 +149,18 @@ static struct lane *lane_new(struct hypervisor *h, const char *vm, enum lane_rol
 	return l;
 }
 
+static enum lane_role role_of(enum lane_job kind)
+{
+	if (kind == LANE_AGENT || kind == LANE_ONLINE)
+		return ROLE_AGENT;
+	if (kind == LANE_EXAMINE)
+		return ROLE_HEALTH;
+	return kind == LANE_SCREEN ? ROLE_SCREEN : ROLE_CONTROL;
+}
+
 static void add(struct hypervisor *h, const char *vm, struct job *job)
 {
-	enum lane_role role = job->kind == LANE_AGENT || job->kind == LANE_SCREEN || job->kind == LANE_ONLINE
-				      ? ROLE_AGENT
-			      : job->kind == LANE_EXAMINE ? ROLE_HEALTH
-							  : ROLE_CONTROL;
+	enum lane_role role = role_of(job->kind);
 	bool is_new;
 	struct lane *l;
 

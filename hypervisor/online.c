@@ -101,7 +101,8 @@ void job_online(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 	online = vm->platform.qos.max_vcpus ? set_online(dom, &vcpus, vm->vcpus) : 0;
 	ev->use.vcpus = online > 0 ? (uint32_t)online : info.nrVirtCpu;
 	if (vm->platform.qos.max_memory) {
-		online = set_online(dom, &blocks, INT64_MAX);
+		if (online >= 0 || !job_agent_is_unresponsive()) /* a second timeout would starve other requests */
+			online = set_online(dom, &blocks, INT64_MAX);
 		read_balloon(dom, &ev->use);
 		if (online >= 0)
 			ev->use.usable_bytes = online > 0 ? UINT64_MAX : read_boot_memory(dom);

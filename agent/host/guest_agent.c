@@ -9,6 +9,7 @@
 
 #define COMMAND_BYTES_MAX (64u << 10)
 #define ANSWER_BYTES      (FRAME_BYTES_MAX - 4096) /* that fit into one answer */
+#define OVERDUE_AFTER     (10 * USEC_PER_SEC)
 
 /* One that waits. */
 struct question {
@@ -17,7 +18,31 @@ struct question {
 	guests_agent_cb cb;
 	void *ctx;
 	uint64_t ticket;
+	char vm[NAME_BYTES_MAX];
+	usec_t asked;
 };
+
+static void ask(struct guests *g, struct question question, const char *vm, const char *command)
+{
+	struct question *q = xcalloc(1, sizeof *q);
+
+	*q = question;
+	q->next = g->questions;
+	q->ticket = ++g->tickets;
+	q->asked = clock_boottime();
+	text_fit(q->vm, sizeof q->vm, vm);
+	g->questions = q;
+	g->ops->agent(g->hypervisor, vm, command, q->ticket);
+}
+
+/* Behind a hung agent, commands would pile up without limit, and run long after their clients have given up. */
+static bool is_overdue(const struct guests *g, const char *vm)
+{
+	for (const struct question *q = g->questions; q; q = q->next)
+		if (strcmp(q->vm, vm) == 0 && clock_boottime() >= q->asked + OVERDUE_AFTER)
+			return true;
+	return false;
+}
 
 static void refuse(const struct guests *g, struct request *r, int code, const char *vm, const char *what)
 {
@@ -31,7 +56,6 @@ void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm
 		      const struct msgpack_object *params)
 {
 	const struct msgpack_object *command = unpack_key(params, "command");
-	struct question *q;
 	char *text;
 
 	if (!g->ops || !guests_is_running(g, vm->spec.name, vm->gen)) {
@@ -39,32 +63,25 @@ void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm
 		return;
 	}
 	text = xcalloc(1, COMMAND_BYTES_MAX);
-	if (!unpack_str(command, text, COMMAND_BYTES_MAX)) {
+	if (!unpack_str(command, text, COMMAND_BYTES_MAX))
 		refuse(g, r, PROTO_E_INVALID, vm->spec.name, "the request needs a command of at most 64 KiB");
-	} else {
-		q = xcalloc(1, sizeof *q);
-		*q = (struct question){.next = g->questions, .request = r, .ticket = ++g->tickets};
-		g->questions = q;
-		g->ops->agent(g->hypervisor, vm->spec.name, text, q->ticket);
-	}
+	else if (is_overdue(g, vm->spec.name))
+		refuse(g, r, PROTO_E_UNREACHABLE, vm->spec.name,
+		       "the guest agent has not responded for 10 s; check the guest's console, or try again");
+	else
+		ask(g, (struct question){.request = r}, vm->spec.name, text);
 	free(text);
 }
 
 bool guests_call_agent(struct guests *g, const char *vm, uint64_t gen, const char *command, guests_agent_cb cb,
 		       void *ctx)
 {
-	struct question *q;
-
 	if (!g->ops || !guests_is_running(g, vm, gen))
 		return false;
-	if (!cb) {
+	if (cb)
+		ask(g, (struct question){.cb = cb, .ctx = ctx}, vm, command);
+	else
 		g->ops->agent(g->hypervisor, vm, command, HYPERVISOR_LAST_TICKET);
-		return true;
-	}
-	q = xcalloc(1, sizeof *q);
-	*q = (struct question){.next = g->questions, .cb = cb, .ctx = ctx, .ticket = ++g->tickets};
-	g->questions = q;
-	g->ops->agent(g->hypervisor, vm, command, q->ticket);
 	return true;
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Limits and live resizing, as a guest with Debian's kernel, a replicated disk and a NIC experiences them."""
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -139,7 +140,7 @@ class Guest(harness.ClusterCase):
 class WithoutHotPlug(harness.ClusterCase):
     nodes = 1
 
-    def test_ignored_memory_is_pending(self):
+    def test_ignored_memory_and_a_hung_agent(self):
         c = self.c
         c.apply(1, c.with_agent(c.vm_yaml("old", extra="networks: []\nscaling: {max-memory: 256MiB}\n")))
         c.wait_for(lambda: c.command(1, "vm", "exec", "old", "--", "true"), 120, "its agent runs")
@@ -155,7 +156,12 @@ class WithoutHotPlug(harness.ClusterCase):
         c.wait_for(is_pending, 60, "the node has reported the change")
         c.holds_for(is_pending, 4, "it waits for the next start")
         c.command(1, "vm", "exec", "old", "--timeout", "3", "--", "sh", "-c", "kill -STOP $PPID", check=False)
-        c.holds_for(is_pending, 15, "it still waits while the agent does not respond")
+        with concurrent.futures.ThreadPoolExecutor(8) as clients:
+            for _ in range(8):  # each occupies the hung agent for 5 s
+                clients.submit(c.command, 1, "vm", "exec", "old", "--", "true", check=False)
+            c.holds_for(is_pending, 15, "it still waits while the agent does not respond")
+        self.assertIn("has not responded for 10 s", c.command(1, "vm", "exec", "old", "--", "true", check=False).stderr)
+        c.command(1, "vm", "screenshot", "old", "-f", c.root + "/old.png")
 
 
 class Cgroups(harness.ClusterCase):
