@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Explains a kedged that exited by itself, in lines that the runner repeats in its summary."""
+"""Explains a kedged that exited by itself, or a guest that hangs, in lines that the runner repeats in its summary."""
 import pathlib
 import re
 import signal
 import subprocess
+import time
 
 LINES = 32
+SILENT_S = 10
+KERNEL_FAULT = re.compile("BUG:|Oops|Kernel panic|detected stall|blocked for more|Out of memory")
 FRAME = re.compile(r"(/\S+)\(\+(0x[0-9a-f]+)\)\[0x[0-9a-f]+\]")
 
 
@@ -25,3 +28,13 @@ def report(node):
     log = pathlib.Path(node.log).read_text("utf-8", "replace").splitlines()[-LINES:]
     lines = ["kedged exited with status %d" % code, *map(symbolize, log)]
     return "".join("    ERROR on %s: %s\n" % (node.name, line) for line in lines)
+
+
+def report_guest(qemu, console):
+    """Empty unless the guest has fallen silent or its kernel has complained."""
+    path = pathlib.Path(console)
+    lines = path.read_text("utf-8", "replace").splitlines()[-2000:] if path.exists() else []
+    found = [line for line in lines if KERNEL_FAULT.search(line)][:4]
+    if lines and time.time() - path.stat().st_mtime > SILENT_S:
+        found += ["silent for %d s after:" % (time.time() - path.stat().st_mtime), *lines[-4:]]
+    return "".join("    ERROR in %s: %s\n" % (qemu, line) for line in found)

@@ -839,6 +839,9 @@ class Result(unittest.TestResult):
             cluster.failed = True
             for node in getattr(cluster, "nodes", ()):  # bare volume engines have none
                 print(exits.report(node), end="", flush=True)
+                for p in processes.below(node.dir):
+                    if p.guest:
+                        print(exits.report_guest(Qemu(p, node.name), node.console_log(p.guest)), end="", flush=True)
 
     def _line(self, word, test):
         print("%-6s %s (%.1f s)" % (word, name_of(test), time.monotonic() - self._began), flush=True)
