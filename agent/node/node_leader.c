@@ -428,10 +428,8 @@ static void view_first_start(struct node *n, const struct scheduler_view *view, 
 
 	v->was_stopped |= !n->vms[i].spec.run;
 	is_due = vm->is_new && vm->run && !v->was_stopped && !scheduler_awaited(view, vm);
-	for (size_t k = 0; k < vm->n_disks && is_due; k++) {
+	for (size_t k = 0; k < vm->n_disks && is_due; k++)
 		is_due = !vm->disks[k].filling;
-		vm->has_pinned_disks |= vm->disks[k].nodes[0] != 0;
-	}
 	if (is_due && !v->first_start_since)
 		v->first_start_since = view->now;
 	vm->first_start_since = is_due ? v->first_start_since : 0;
@@ -469,6 +467,8 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		ret.excess_vcpus = row->excess_vcpus;
 	}
 	node_disks_of(n, row, &ret);
+	for (size_t i = 0; i < ret.n_disks; i++)
+		ret.has_pinned_disks |= ret.disks[i].nodes[0] != 0;
 	return ret;
 }
 
