@@ -79,7 +79,7 @@ const struct scheduler_vm *rules_next_partner(const struct scheduler_view *view,
 /* Does @node have a replica of each disk of @vm, in sync or not? With @may_copy: or can it get one? */
 bool rules_can_store(const struct scheduler_node *node, const struct scheduler_vm *vm, bool may_copy);
 /* Name the nodes for @d, a disk of @vm, beginning with @target unless that is 0. */
-void rules_name_holders(const struct layout *l, const struct scheduler_vm *vm, node_id_t target,
+void rules_name_holders(const struct layout *l, const struct scheduler_vm *vm, node_id_t target, bool has_preferences,
 			struct scheduler_disk *d);
 
 /* ---- woken.c ---- */

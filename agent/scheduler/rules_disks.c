@@ -78,14 +78,14 @@ static node_set_t shared_nodes(const struct layout *l, const struct scheduler_vm
 	return followed ? followed : selected;
 }
 
-void rules_name_holders(const struct layout *l, const struct scheduler_vm *vm, node_id_t target,
+void rules_name_holders(const struct layout *l, const struct scheduler_vm *vm, node_id_t target, bool has_preferences,
 			struct scheduler_disk *d)
 {
 	struct wishes w = {.selected = ~vm->rules.excluded & (vm->devices.all ? vm->devices.nodes : NODE_SET_ALL),
 			   .owner = node_set_of(vm->owner),
-			   .shared = shared_nodes(l, vm),
+			   .shared = has_preferences ? shared_nodes(l, vm) : NODE_SET_ALL,
 			   .new_zones = NODE_SET_ALL,
-			   .preferred = ~vm->rules.avoided};
+			   .preferred = has_preferences ? ~vm->rules.avoided : NODE_SET_ALL};
 	struct choice c;
 
 	rules_choice(l, vm, FOR_START, &c);
@@ -124,6 +124,6 @@ void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_
 		if (!target)
 			target = woken_target(&l, vm);
 		if (should_follow(vm, target))
-			rules_name_holders(&l, vm, target, &disks[vm->disks - disks]);
+			rules_name_holders(&l, vm, target, true, &disks[vm->disks - disks]);
 	}
 }

@@ -288,8 +288,8 @@ bool scheduler_awaits_replica(const struct scheduler_view *view, const struct sc
  * array that the VMs of @view point into. Call it before scheduler_follow_devices(). */
 void scheduler_follow_rules(const struct scheduler_view *view, struct scheduler_disk *disks);
 
-/* [any] Is a woken node still receiving replicas? Until it has them, forecasts do not count its capacity. */
-bool scheduler_awaits_reserve(const struct scheduler_view *view);
+/* [any] Is @node named for a replica that it does not have in sync yet? */
+bool scheduler_is_receiving(const struct scheduler_view *view, node_id_t node);
 
 /* ---- forecasts ---- */
 

@@ -36,7 +36,7 @@ static const struct scheduler_disk *leading_disk(const struct scheduler_vm *vm)
 	const struct scheduler_disk *found = NULL;
 
 	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++) {
-		if (d->nodes[0] || d->wanted < 2)
+		if (vm->has_pinned_disks || d->wanted < 2)
 			return NULL;
 		if (!found || d->wanted < found->wanted)
 			found = d;
@@ -44,42 +44,74 @@ static const struct scheduler_disk *leading_disk(const struct scheduler_vm *vm)
 	return found;
 }
 
-/* Where @vm should fail over to: a node that the rules choose for @disk anyway, or else a woken one. */
-static node_id_t choose_reserve(const struct layout *l, const struct scheduler_vm *vm, struct scheduler_disk disk)
+struct reserves {
+	struct layout after;              /* the failure of one node */
+	uint64_t promised[NODES_MAX + 1]; /* by node ID: bytes of replicas that are named, but not added yet */
+};
+
+static uint64_t missing_bytes(const struct scheduler_vm *vm, node_id_t node)
 {
-	node_set_t shunned = layout_domain(l, vm->owner, vm->rules.spreads_replicas);
-	node_id_t holder = 0, woken = 0;
+	uint64_t bytes = 0;
+
+	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++) {
+		bytes += d->size;
+		for (size_t i = 0; i < d->n_replicas; i++)
+			bytes -= d->replicas[i].node == node ? d->size : 0;
+	}
+	return bytes;
+}
+
+static bool may_receive(const struct reserves *r, const struct scheduler_vm *vm, const struct scheduler_node *n)
+{
+	uint64_t bytes = missing_bytes(vm, n->node);
+
+	return n->has_slept && rules_can_store(n, vm, true) &&
+	       !(layout_domain(&r->after, vm->owner, vm->rules.spreads_replicas) & node_set_of(n->node)) &&
+	       (bytes == 0 || r->promised[n->node] + bytes <= n->unpromised);
+}
+
+/* For a VM that cannot fail over now: a node that the rules choose for @disk anyway, or else a woken one. */
+static node_id_t choose_reserve(const struct reserves *r, const struct scheduler_vm *vm, struct scheduler_disk disk)
+{
+	const struct layout *l = &r->after;
 	bool lacks_capacity = false;
+	node_id_t woken = 0;
 	struct choice c;
 
-	rules_name_holders(l, vm, 0, &disk);
+	rules_name_holders(l, vm, 0, true, &disk);
 	rules_choice(l, vm, FOR_START, &c);
 	c.awaitable = NODE_SET_ALL;
 	for (const struct scheduler_node *n = l->view->nodes; n < l->view->nodes + l->view->n_nodes; n++) {
 		enum scheduler_obstacle obstacle = layout_obstacle(l, &c, vm, n);
-		bool is_holder = n->node != vm->owner && scheduler_is_named(&disk, n->node);
+		bool is_named = scheduler_is_named(&disk, n->node), has_disks = rules_can_store(n, vm, false);
 
-		lacks_capacity |= is_holder && obstacle == OBSTACLE_CAPACITY;
-		if (obstacle != OBSTACLE_NONE)
+		if (n->node == vm->owner)
 			continue;
-		if (is_holder && (!holder || !n->has_slept))
-			holder = n->node;
-		if (n->has_slept && !(shunned & node_set_of(n->node)) && rules_can_store(n, vm, !woken))
+		if (obstacle == OBSTACLE_NONE && is_named && has_disks)
+			return n->node;
+		lacks_capacity |= obstacle == OBSTACLE_CAPACITY && (is_named || has_disks);
+		if (obstacle == OBSTACLE_NONE && (!woken || has_disks) && may_receive(r, vm, n))
 			woken = n->node;
 	}
-	return holder ? holder : lacks_capacity ? woken : 0;
+	return lacks_capacity ? woken : 0;
 }
 
-static void plan_failover(struct layout *l, const struct scheduler_vm *vm, struct scheduler_disk *disks)
+/* While a VM relies on a woken node, its preferences move no replicas: they could take that one back, or keep changing
+ * the node that it fails over to. */
+static void plan_failover(struct reserves *r, const struct scheduler_vm *vm, struct scheduler_disk *disks)
 {
 	const struct scheduler_disk *d = leading_disk(vm);
-	node_id_t to = d ? choose_reserve(l, vm, *d) : best_node(l, vm, node_set_of(vm->owner));
+	node_id_t to = best_node(&r->after, vm, node_set_of(vm->owner));
 
+	if (!to && d)
+		to = choose_reserve(r, vm, *d);
 	if (!to)
 		return;
-	if (d && l->nodes[to]->has_slept)
-		rules_name_holders(l, vm, to, &disks[d - disks]);
-	layout_move(l, vm, to);
+	if (d && may_receive(r, vm, r->after.nodes[to])) {
+		r->promised[to] += missing_bytes(vm, to);
+		rules_name_holders(&r->after, vm, to, false, &disks[d - disks]);
+	}
+	layout_move(&r->after, vm, to);
 }
 
 static bool needs_reserve(const struct scheduler_vm *vm)
@@ -99,7 +131,7 @@ static bool has_woken_node(const struct scheduler_view *view)
 void woken_name_reserves(const struct layout *l, struct scheduler_disk *disks)
 {
 	const struct scheduler_vm *vms = l->view->vms;
-	struct layout after = *l;
+	struct reserves r = {.after = *l};
 	struct vm_order order;
 
 	if (!has_woken_node(l->view))
@@ -113,24 +145,16 @@ void woken_name_reserves(const struct layout *l, struct scheduler_disk *disks)
 		const struct scheduler_vm *vm = &vms[order_at(&order, i)];
 
 		if (i > 0 && vm->owner != vms[order_at(&order, i - 1)].owner)
-			after = *l;
-		plan_failover(&after, vm, disks);
+			r.after = *l;
+		plan_failover(&r, vm, disks);
 	}
 }
 
-static bool awaits_replica(const struct scheduler_vm *vm, const struct scheduler_node *n)
+bool scheduler_is_receiving(const struct scheduler_view *view, node_id_t node)
 {
-	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
-		if (scheduler_is_named(d, n->node) && scheduler_lead(d, n->node) == MEMBER_NEVER)
-			return rules_can_store(n, vm, true);
-	return false;
-}
-
-bool scheduler_awaits_reserve(const struct scheduler_view *view)
-{
-	for (const struct scheduler_node *n = view->nodes; n < view->nodes + view->n_nodes; n++)
-		for (size_t i = 0; n->has_slept && n->can_run && i < view->n_vms; i++)
-			if (awaits_replica(&view->vms[i], n))
+	for (const struct scheduler_vm *vm = view->vms; vm < view->vms + view->n_vms; vm++)
+		for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
+			if (scheduler_is_named(d, node) && scheduler_lead(d, node) == MEMBER_NEVER)
 				return true;
 	return false;
 }

@@ -281,10 +281,24 @@ static const char *own_reason(const struct sleep_input *in, const struct sleep_n
 	return in->wall >= n->record.since + SLEEP_TEST_EVERY ? "the weekly test" : NULL;
 }
 
+/* Forecasts count the capacity of a woken node only when it has its replicas. */
+static bool is_reserve_coming(const struct sleep_input *in)
+{
+	for (node_id_t id = 1; id <= NODES_MAX; id++) {
+		const struct sleep_node *n = &in->nodes[id];
+
+		if (n->boot && n->record.revision && n->record.phase == SLEEP_AWAKE &&
+		    in->wall < n->record.since + SLEEP_COPY_WAIT && scheduler_is_receiving(in->cluster.view, id))
+			return true;
+	}
+	return false;
+}
+
 /* One node may be enough, so the next one waits for it unless a VM is down. */
 static bool wake_needed(const struct sleep_input *in, struct sleep_change *c)
 {
-	node_set_t asleep = in_phases(in, SLEEP_ASLEEP, SLEEP_ASLEEP);
+	node_set_t asleep = in_phases(in, SLEEP_ASLEEP, SLEEP_ASLEEP),
+		   off = in_phases(in, SLEEP_STOPPING, SLEEP_MISSING);
 	bool is_any_waking = in_phases(in, SLEEP_WAKING, SLEEP_WAKING);
 	struct sleep_need need;
 
@@ -300,10 +314,10 @@ static bool wake_needed(const struct sleep_input *in, struct sleep_change *c)
 	}
 	if (is_uncertain(in))
 		return false;
-	need = sleep_need(in, in_phases(in, SLEEP_STOPPING, SLEEP_MISSING), asleep);
-	if (!need.is_urgent && (is_any_waking || scheduler_awaits_reserve(in->cluster.view)))
-		return false;
-	return wake(in, need.nodes, need.why, c);
+	need = sleep_need(in, off, asleep);
+	if (!need.is_urgent && is_reserve_coming(in))
+		need = sleep_need_members(in, off, asleep);
+	return (need.is_urgent || !is_any_waking) && wake(in, need.nodes, need.why, c);
 }
 
 /* ---- the policy ---- */

@@ -15,6 +15,7 @@
 
 #define SLEEP_DEADLINE   (300 * USEC_PER_SEC)
 #define SLEEP_TEST_EVERY (7 * USEC_PER_SEC * 86400) /* a node that the policy has chosen shows that it still wakes */
+#define SLEEP_COPY_WAIT  (3600 * USEC_PER_SEC) /* for the replicas of a woken node, before another reserve is woken */
 
 struct sleep_node {
 	struct store_sleep record;
@@ -56,6 +57,8 @@ struct sleep_need {
 
 /* need.c: which of @candidates the VMs, the volumes or the quorum need if all of @off are off. */
 struct sleep_need sleep_need(const struct sleep_input *in, node_set_t off, node_set_t candidates);
+/* The same for the volumes and the quorum alone. */
+struct sleep_need sleep_need_members(const struct sleep_input *in, node_set_t off, node_set_t candidates);
 
 /* Why @node must not go to sleep now, or NULL. */
 const char *sleep_refusal(const struct sleep_input *in, node_id_t node);

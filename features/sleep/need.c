@@ -173,14 +173,11 @@ static struct sleep_need need_of_vms(const struct balance_input *c, node_set_t o
 	return need.nodes ? need : (struct sleep_need){0};
 }
 
-struct sleep_need sleep_need(const struct sleep_input *in, node_set_t off, node_set_t candidates)
+struct sleep_need sleep_need_members(const struct sleep_input *in, node_set_t off, node_set_t candidates)
 {
 	const struct balance_input *c = &in->cluster;
-	struct sleep_need need = need_of_vms(c, off, candidates);
 	unsigned members = 0, stores = 0;
 
-	if (need.why)
-		return need;
 	for (const struct scheduler_node *n = c->view->nodes; n < c->view->nodes + c->view->n_nodes; n++) {
 		bool is_on = in->nodes[n->node].boot && !(off & node_set_of(n->node));
 
@@ -195,5 +192,12 @@ struct sleep_need sleep_need(const struct sleep_input *in, node_set_t off, node_
 		if (v->wanted > stores)
 			return (struct sleep_need){candidates, .why = "too few other nodes can hold replicas"};
 	}
-	return need;
+	return (struct sleep_need){0};
+}
+
+struct sleep_need sleep_need(const struct sleep_input *in, node_set_t off, node_set_t candidates)
+{
+	struct sleep_need need = need_of_vms(&in->cluster, off, candidates);
+
+	return need.why ? need : sleep_need_members(in, off, candidates);
 }

@@ -173,9 +173,14 @@ class Reserve(test_sleep.Case):
         def holders(volume):
             return disks.is_whole(c, 1, volume) and {r["node"] for r in disks.volume(c, 1, volume)["replicas"]}
 
-        owner = add_vm("db", stand_ins.disk("root", replicas=3), stand_ins.disk("data", replicas=2))
+        root, pins = stand_ins.disk("root", replicas=3), c.named(role="voter")[:2]
+        owner = add_vm("db", root, stand_ins.disk("data", replicas=2, nodes=pins))
         for node in set(c.named(role="voter")) - {owner}:
             add_vm(node, stand_ins.disk("root", replicas=1, nodes=[node]))
+        self.wait_phase(self.spare, "awake")
+        c.holds_for(lambda: len(disks.volume(c, 1, "db.data")["replicas"]) == 2, 5, "pinned replicas stay")
+        self.assertEqual(holders("db.data"), set(pins))
+        add_vm("db", root, stand_ins.disk("data", replicas=2, nodes=[]))
         c.wait_for(lambda: holders("db.data") == {owner, self.spare} and self.spare in (holders("db.root") or ()), 120,
                    "the woken node has both disks", poll=1)
         c.holds_for(lambda: holders("db.data") == {owner, self.spare}, 5, "the replica stays")

@@ -304,6 +304,32 @@ static void the_next_reserve_waits_for_the_copy(void **state KEDGE_UNUSED)
 	obey();
 	assert_int_equal(w.disks[0].n_replicas, 3);
 	assert_false(sleep_decide(&in, &c));
+	in.voters_wanted = 5;
+	assert_true(sleep_decide(&in, &c));
+	in.voters_wanted = 3;
+	in.wall += SLEEP_COPY_WAIT;
+	assert_true(sleep_decide(&in, &c));
+}
+
+static void settle_with_node_4_woken(const char *vms, uint64_t space)
+{
+	build("-,-,- full,-", vms);
+	w.nodes[3].has_slept = true;
+	w.nodes[3].unpromised = space;
+	scheduler_follow_rules(&w.view, w.disks);
+}
+
+static void a_reserve_follows_the_real_failover(void **state KEDGE_UNUSED)
+{
+	settle_with_node_4_woken("a on=1 size=2 disk=124, b on=1 size=2 disk=12, c on=2 size=2, d on=4 size=1", 9);
+	assert_false(scheduler_is_named(&w.disks[1], 4));
+}
+
+static void a_reserve_is_not_overprovisioned(void **state KEDGE_UNUSED)
+{
+	settle_with_node_4_woken("a on=1 disk=12, b on=1 disk=12, c on=2 size=4", 1);
+	assert_true(scheduler_is_named(&w.disks[0], 4));
+	assert_false(scheduler_is_named(&w.disks[1], 4));
 }
 
 static void a_job_finishes_first(void **state KEDGE_UNUSED)
@@ -453,6 +479,42 @@ static void no_vm_stays_down_beside_an_idle_woken_node(void **state KEDGE_UNUSED
 	}
 }
 
+/* world_settle_replicas() aborts if they keep moving. Nor may they cost a VM the failover that it had. */
+static void replicas_settle_under_any_rules(void **state KEDGE_UNUSED)
+{
+	static const char *const rules[] = {
+		"",        "prefer=fast",  "spread",     "with=g soft", "with=g soft prefer=fast",
+		"apart=h", "apart=i soft", "priority=5", "preemptible"};
+	unsigned moved = 0;
+
+	for (unsigned i = 1; i <= 10 * SEEDS; i++) {
+		struct balance_volume before[WORLD_VMS];
+		struct buf vms = {0};
+		bool was_tolerant;
+
+		seed = i;
+		for (unsigned k = 0, n = 3 + draw(8); k < n; k++) {
+			unsigned first = draw(4), second = (first + 1 + draw(3)) % 4;
+
+			buf_printf(&vms, "%sv%u size=%u disk=%u%u%s %s", k ? "," : "", k, 1 + draw(3), first + 1,
+				   second + 1, draw(4) ? "" : "5", rules[draw(ARRAY_LEN(rules))]);
+		}
+		buf_append(&vms, "", 1);
+		build("x,y label=fast,z label=fast,x,y,z", (char *)vms.data);
+		buf_free(&vms);
+		was_tolerant = is_tolerant();
+		memcpy(before, volumes, sizeof before);
+		w.nodes[4].has_slept = w.nodes[5].has_slept = true;
+		world_settle_replicas(&w);
+		observe();
+		if (was_tolerant && !is_tolerant())
+			fail_msg("seed %u: the reserve is lost", i);
+		for (size_t k = 0; k < w.view.n_vms; k++)
+			moved += before[k].holders != volumes[k].holders;
+	}
+	assert_true(moved > SEEDS);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -464,6 +526,9 @@ int main(void)
 		cmocka_unit_test(a_vm_with_disks_starts_on_a_woken_node),
 		cmocka_unit_test(a_woken_reserve_gets_replicas),
 		cmocka_unit_test(the_next_reserve_waits_for_the_copy),
+		cmocka_unit_test(a_reserve_follows_the_real_failover),
+		cmocka_unit_test(a_reserve_is_not_overprovisioned),
+		cmocka_unit_test(replicas_settle_under_any_rules),
 		cmocka_unit_test(a_job_finishes_first),
 		cmocka_unit_test(demands),
 		cmocka_unit_test(an_attempt_costs_no_reserve),
