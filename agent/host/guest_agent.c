@@ -35,7 +35,7 @@ static void ask(struct guests *g, struct question question, const char *vm, cons
 	g->ops->agent(g->hypervisor, vm, command, q->ticket);
 }
 
-/* Behind a hung agent, commands would pile up without limit, and run long after their clients have given up. */
+/* Behind a hung agent, the commands of clients that have given up would pile up without limit. */
 static bool is_overdue(const struct guests *g, const char *vm)
 {
 	for (const struct question *q = g->questions; q; q = q->next)
@@ -67,7 +67,7 @@ void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm
 		refuse(g, r, PROTO_E_INVALID, vm->spec.name, "the request needs a command of at most 64 KiB");
 	else if (is_overdue(g, vm->spec.name))
 		refuse(g, r, PROTO_E_UNREACHABLE, vm->spec.name,
-		       "the guest agent has not responded for 10 s; check the guest's console, or try again");
+		       "an earlier guest agent request is unanswered after 10 s; check the console, or try again");
 	else
 		ask(g, (struct question){.request = r}, vm->spec.name, text);
 	free(text);
