@@ -157,6 +157,17 @@ static bool find_alias(const struct change *c, char ret[RUNNING_TEXT_BYTES])
 	return found;
 }
 
+/* A device that Kedge has created outlives its NIC. False also if libvirt does not respond. */
+static bool is_ejected(const struct change *c)
+{
+	struct hypervisor_event ignored = {0};
+	xmlDocPtr definition = running_load(c->dom, &ignored);
+	bool is_gone = definition && !running_text(definition, NULL, "interface/target[@dev='%s']/@dev", c->device);
+
+	xmlFreeDoc(definition);
+	return is_gone;
+}
+
 static int unplug(const struct change *c, struct err *e)
 {
 	const struct timespec pause = {.tv_nsec = UNPLUG_PAUSE};
@@ -245,6 +256,8 @@ static int change(struct change *c, struct err *e)
 	rc = lan_find_network(&c->card->network, c->h->config.listen, &c->place, e);
 	if (rc < 0)
 		return rc;
+	if (is_there && is_ejected(c))
+		return replace(c, e);
 	if (is_there && lan_device_is(c->device, &c->place, c->card->mac))
 		return guard_device(c->h, c->vm, c->card, e); /* the rules may be others */
 	if (is_there && !lan_device_is_own(&c->place) && lan_device_is(c->device, NULL, c->card->mac))

@@ -7,6 +7,7 @@
 #include <libvirt/libvirt-qemu.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #define RETRY_PAUSE   (200 * USEC_PER_MS)
@@ -46,6 +47,13 @@ static void watchdog_cb(virConnectPtr conn, virDomainPtr dom, int action, void *
 	(void)conn;
 	(void)action;
 	tell(ctx, dom, HYPERVISOR_WATCHDOG);
+}
+
+/* [loop thread of libvirt] */
+static void device_removed_cb(virConnectPtr conn KEDGE_UNUSED, virDomainPtr dom, const char *alias, void *ctx)
+{
+	if (strncmp(alias, "net", strlen("net")) == 0)
+		tell(ctx, dom, HYPERVISOR_NIC_EJECTED);
 }
 
 /* [loop thread of libvirt] */
@@ -120,6 +128,9 @@ bool connection_open(struct hypervisor *h)
 	h->callbacks[2] =
 		virConnectDomainEventRegisterAny(conn, NULL, VIR_DOMAIN_EVENT_ID_WATCHDOG,
 						 VIR_DOMAIN_EVENT_CALLBACK((void (*)(void))watchdog_cb), h, NULL);
+	h->callbacks[3] =
+		virConnectDomainEventRegisterAny(conn, NULL, VIR_DOMAIN_EVENT_ID_DEVICE_REMOVED,
+						 VIR_DOMAIN_EVENT_CALLBACK((void (*)(void))device_removed_cb), h, NULL);
 	h->migration_callback = h->is_test ? -1
 					   : virConnectDomainQemuMonitorEventRegister(conn, NULL, "MIGRATION",
 										      migration_cb, h, NULL, 0);

@@ -205,6 +205,7 @@ enum hypervisor_event_kind {
 	HYPERVISOR_SUSPENDED,   /* to RAM, by the guest: resume() wakes it; without gen */
 	HYPERVISOR_TUNED,       /* code and text for the first field that could not be applied */
 	HYPERVISOR_ONLINE,      /* see use */
+	HYPERVISOR_NIC_EJECTED, /* by the guest, on request or not; without gen */
 };
 
 struct hypervisor_event {

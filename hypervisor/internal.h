@@ -20,7 +20,7 @@ struct hypervisor {
 	void *notify_ctx;
 	_Atomic(virConnectPtr) conn;
 	int timer;                  /* wakes libvirt's event loop */
-	int callbacks[3];           /* ids of the event callbacks; negative: not registered */
+	int callbacks[4];           /* ids of the event callbacks; negative: not registered */
 	int migration_callback;     /* likewise */
 	_Atomic bool stopping;      /* close() was called: no new work, no notify */
 	_Atomic bool loop_stopping; /* the event loop shall end */

@@ -209,7 +209,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "nic-not-applied", .severity = ALERT_WARNING,
 		.cause = "The node could not [add, remove or change a NIC](../guides/networks.md#nic-hot-plug) of the running "
 			 "VM, update its firewall, or replace a NIC whose host device was deleted. It tries again every "
-			 "minute.",
+			 "minute. Until then, a live migration may be refused.",
 		.remedy = "wait until the guest has booted, or run `kedge vm restart NAME`",
 		.object_kind = "vm",
 	},

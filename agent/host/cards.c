@@ -119,6 +119,14 @@ static void device_lost(struct watched *w)
 	w->changes = UINT64_MAX;
 }
 
+void cards_ejected(struct cards *c, const char *vm)
+{
+	struct watched *w = find(c, vm);
+
+	if (w)
+		device_lost(w);
+}
+
 static void wake_cb(uv_async_t *wake)
 {
 	struct cards *c = wake->data;
@@ -369,7 +377,7 @@ void cards_told(struct cards *c, const struct hypervisor_event *ev)
 	lan_set_changing(c->lan, w->vm, false);
 	w->failed = ev->code < 0;
 	if (w->failed) {
-		(void)snprintf(w->failure, sizeof w->failure, CARDS_FAILED "%.100s", ev->text);
+		(void)snprintf(w->failure, sizeof w->failure, CARDS_FAILED "%.64s", ev->text);
 		w->next_try = clock_boottime() + TRY_EVERY;
 		w->changes = 0;
 		return;

@@ -40,6 +40,8 @@ void cards_unwatch(struct cards *c, const char *vm, uint64_t gen);
 
 /* It has these cards, as HYPERVISOR_STARTED or HYPERVISOR_CARDS say. */
 void cards_told(struct cards *c, const struct hypervisor_event *ev);
+/* Its guest has released a NIC, possibly long after a removal that was since undone. */
+void cards_ejected(struct cards *c, const char *vm);
 /* Shall it get others while it runs, by its definition or its networks' one? Then @ret has them, and it counts as
  * asked.
  * @may: can its QEMU be asked now? */

@@ -272,6 +272,9 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 	case HYPERVISOR_CARDS:
 		recarded(g, ev);
 		break;
+	case HYPERVISOR_NIC_EJECTED:
+		cards_ejected(g->cards, ev->vm);
+		break;
 	case HYPERVISOR_AGENT:
 		guests_agent_answered(g, ev);
 		break;

@@ -102,6 +102,19 @@ class SingleNode(Case):
         os.kill(c.qemu("bios", 1).pid, signal.SIGKILL)
         c.wait_for(lambda: self.devices("bios") and not alerts(), 60, "a restart brings the NIC back")
 
+    def test_an_ejected_nic_is_replaced(self):
+        c = self.c
+        c.wait_for(lambda: c.apply(1, c.with_agent(c.vm_yaml("web"))), 60, "the VM is accepted")
+        self.addCleanup(c.delete, "web")
+
+        def shell(command):
+            return c.command(1, "vm", "exec", "web", "--", "sh", "-c", command).stdout
+
+        before = c.wait_for(lambda: shell("cat /sys/class/net/eth0/ifindex"), 90, "the guest has its NIC")
+        shell("echo 0 >$(dirname $(grep -l 0000:01:00 /sys/bus/pci/slots/*/address))/power")
+        c.wait_for(lambda: shell("cat /sys/class/net/eth0/ifindex") != before, 60, "it has another one")
+        self.wait_event("n1", "NIC of VM web")
+
     def attach_host(self, name, subnet):
         """A host at subnet.66 behind the node's new interface @name, with the node as its router."""
         namespace = "%s-%s" % (self.c.tag, name)

@@ -77,7 +77,7 @@ export function clusterState(status: Status): State {
 export function kindOf({ code, object }: Alert, status: Status): string | undefined {
   const prefixes: Record<string, string> = {
     replica: 'volume', replicas: 'volume', export: 'volume', job: 'job', import: 'ova-import', metrics: 'metrics-target', placement: 'vm', qos: 'vm',
-    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm',
+    backup: code === 'backup-key-not-exported' ? 'backup-target' : 'vm', snapshots: 'vm', nic: 'vm',
   };
   const [named] = state.kinds.map(({ kind }) => kind).filter(kind => code.startsWith(`${kind}-`)).sort((a, b) => b.length - a.length);
   if (PLAN_ALERTS.includes(code) || code === 'disk-not-released') return 'vm';
