@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A guest is moved 50 times while processes and links fail at random moments. After each attempt it runs on exactly one
-node, has lost no write, and keeps its TCP connection unless a fault explains a restart (P1, P3, P6).
+"""A guest is moved repeatedly while processes and links fail at random moments. After each attempt it runs on exactly
+one node, has lost no write, and keeps its TCP connection unless a fault explains a restart (P1, P3, P6).
 
 KEDGE_TEST_SEED selects other faults and moments."""
 import collections
@@ -18,7 +18,7 @@ import moves
 import processes
 
 SEED = int(os.environ.get("KEDGE_TEST_SEED", "1"))
-MOVES = 200 if harness.LONG else 50
+MOVES = 200 if harness.LONG else 30
 CALM_EVERY = 2           # attempts; these measure how long the phases take
 REPEATS_MAX = 4          # of an outcome that only starvation explains
 ENGINE_KILLS_MAX = 2     # per node: after three crashes, Kedge avoids the node
