@@ -67,7 +67,7 @@ void guests_ask_agent(struct guests *g, struct request *r, const struct store_vm
 		refuse(g, r, PROTO_E_INVALID, vm->spec.name, "the request needs a command of at most 64 KiB");
 	else if (is_overdue(g, vm->spec.name))
 		refuse(g, r, PROTO_E_UNREACHABLE, vm->spec.name,
-		       "an earlier guest agent request is unanswered after 10 s; check the console, or try again");
+		       "an earlier guest agent request has no response after 10 s; check the console, or try again");
 	else
 		ask(g, (struct question){.request = r}, vm->spec.name, text);
 	free(text);

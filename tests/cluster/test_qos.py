@@ -160,7 +160,7 @@ class WithoutHotPlug(harness.ClusterCase):
             for _ in range(8):  # each occupies the hung agent for 5 s
                 clients.submit(c.command, 1, "vm", "exec", "old", "--", "true", check=False)
             c.holds_for(is_pending, 15, "it still waits while the agent does not respond")
-        self.assertIn("unanswered after 10 s", c.command(1, "vm", "exec", "old", "--", "true", check=False).stderr)
+        self.assertIn("no response after 10 s", c.command(1, "vm", "exec", "old", "--", "true", check=False).stderr)
         c.command(1, "vm", "screenshot", "old", "-f", c.root + "/old.png")
 
 
