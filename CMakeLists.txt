@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 cmake_minimum_required(VERSION 3.25)
-project(kedge VERSION 0.9.0 LANGUAGES C)
+project(kedge VERSION 0.9.1 LANGUAGES C)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON) # GNU C11: cleanup attribute, getrandom, pidfd
@@ -17,6 +17,10 @@ include(deploy/cmake/dependencies.cmake)
 include(deploy/cmake/targets.cmake)
 
 enable_testing()
-foreach(directory base proto net store consensus volume hypervisor agent cli features tests bench)
+add_custom_target(product) # everything except tests and benchmarks
+foreach(directory base proto net store consensus volume hypervisor agent cli features)
   add_subdirectory(${directory})
+  kedge_add_to_product(${directory})
 endforeach()
+add_subdirectory(tests)
+add_subdirectory(bench)

@@ -124,9 +124,9 @@ build() {
 	say "building (several minutes the first time)"
 	quiet configure cmake -S "$source_dir" --preset release
 	if [ -t 1 ]; then
-		cmake --build "$bin"
+		cmake --build "$bin" --target product
 	else
-		quiet build cmake --build "$bin"
+		quiet build cmake --build "$bin" --target product
 	fi
 	if [ "$vm" = debian ]; then
 		say "building a Debian image (about two minutes the first time)"

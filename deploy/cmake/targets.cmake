@@ -31,6 +31,18 @@ function(kedge_program name)
   target_link_libraries(${name} PRIVATE kedge_flags ${A_LINK})
 endfunction()
 
+# Make the target "product" depend on all targets in and below a directory.
+function(kedge_add_to_product directory)
+  get_directory_property(targets DIRECTORY ${directory} BUILDSYSTEM_TARGETS)
+  get_directory_property(children DIRECTORY ${directory} SUBDIRECTORIES)
+  foreach(target ${targets})
+    add_dependencies(product ${target})
+  endforeach()
+  foreach(child ${children})
+    kedge_add_to_product(${child})
+  endforeach()
+endfunction()
+
 # Programs of a node lie side by side: kedged looks for the others, and for the module, in its own folder.
 function(kedge_install_beside name)
   install(TARGETS ${name} DESTINATION ${CMAKE_INSTALL_LIBEXECDIR}/kedge)
