@@ -65,4 +65,7 @@
 #define FEATURE_ANOMALIES   13 /* unusual backups hold the earlier points */
 #define FEATURE_NODE_SLEEP  13 /* nodes that sleep and wake, and their power draw */
 
+#define FEATURE_LONG_EXPORTS 14 /* exports of volumes with long names, which earlier releases cannot read */
+#define FEATURE_SALVAGE      14 /* the snapshot before a rollback may lack lost sectors */
+
 #endif

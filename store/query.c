@@ -131,10 +131,11 @@ static void read_vm(sqlite3_stmt *st, struct store_vm *ret)
 	sql_str(st, 5, v->initrd, sizeof v->initrd);
 	sql_str(st, 6, v->cmdline, sizeof v->cmdline);
 	v->priority = (uint32_t)sql_u64(st, 7);
-	sql_str(st, 8, v->uuid, sizeof v->uuid);
 	sql_str(st, 9, v->machine, sizeof v->machine);
 	sql_str(st, 10, ret->mac, sizeof ret->mac);
 	read_placement(st, ret);
+	if (!ret->is_export) /* an export has no UUID; its name fills that unique column */
+		sql_str(st, 8, v->uuid, sizeof v->uuid);
 }
 
 size_t store_vms(struct store *s, struct store_vm *ret, size_t max)

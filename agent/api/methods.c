@@ -5,6 +5,7 @@
 #include "agent/api/apply.h"
 #include "agent/api/apply_files.h"
 #include "agent/api/apply_platform.h"
+#include "agent/api/apply_spec.h"
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
 #include "agent/api/jobs.h"
@@ -258,9 +259,14 @@ static int volume_export(struct api *api, const struct msgpack_object *params, s
 		return err_set(
 			e, PROTO_E_INVALID,
 			"volume export: --node NODE is missing, or names a witness or an unknown node (kedge node ls)");
-	if (!is_exported_on(api, body.volume, body.node))
+	if (is_exported_on(api, body.volume, body.node))
+		return 0;
+	if (strlen(STORE_EXPORT) + strlen(body.volume) >= UUID_BYTES)
+		rc = apply_check_level(api, FEATURE_LONG_EXPORTS, "volume", body.volume,
+				       "an export name of over 32 characters", "", e);
+	if (rc == 0)
 		change_add(c, &command_export_type, &body);
-	return 0;
+	return rc;
 }
 
 /* Of a volume that is nobody's there is nothing to end. */
