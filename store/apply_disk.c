@@ -70,6 +70,9 @@ void store_disks_release(struct store *s, const char *vm, uint64_t since)
 			      "INSERT OR REPLACE INTO idle SELECT id, ? FROM volumes INDEXED BY volumes_vm WHERE "
 			      "tenant='default' AND vm=?",
 			      "us", since, vm) == 0);
-	CHECK(sql_run(&s->q, "UPDATE volumes SET vm='', disk=0, version=version+1 WHERE tenant='default' AND vm=?", "s",
-		      vm) == 0);
+	/* Without the subquery, Debian 13's SQLite scans all volumes. */
+	CHECK(sql_run(&s->q,
+		      "UPDATE volumes SET vm='', disk=0, version=version+1 WHERE tenant='default' AND name IN"
+		      " (SELECT name FROM volumes WHERE tenant='default' AND vm=?)",
+		      "s", vm) == 0);
 }
