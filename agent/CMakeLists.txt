@@ -3,7 +3,7 @@ kedge_program(kedged SOURCES
   clock.c
   config.c
   consensus.c
-  crash.c
+ 
   fallocate.c
   folder.c
   founding.c

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
-#include "agent/crash.h"
+#include "base/crash.h"
 #include "agent/descriptors.h"
 #include "agent/storage.h"
 #include "agent/power/power.h"
@@ -459,7 +459,7 @@ static int run(char **argv, const char *path, bool only_check)
 	if (!only_check) {
 		log_setup(LOG_LEVEL_INFO, getenv("JOURNAL_STREAM") != NULL);
 		(void)signal(SIGPIPE, SIG_IGN);
-		crash_log_backtraces();
+		crash_log_backtraces("kedged");
 		descriptors_prepare();
 		folder_care(&agent, path);
 	}

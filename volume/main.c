@@ -2,6 +2,7 @@
  * kedge-vol: the volume engine's process. kedged tells it what is to be, or, in static mode, a file; it also looks into
  * a replica's folder. */
 #include "base/base.h"
+#include "base/crash.h"
 #include "volume/ask.h"
 #include "volume/engine.h"
 #include "volume/inspect.h"
@@ -255,6 +256,7 @@ static int serve(const struct wish *w)
 		return EXIT_USAGE;
 	}
 	log_setup(LOG_LEVEL_INFO, getenv("JOURNAL_STREAM") != NULL);
+	crash_log_backtraces("kedge-vol");
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)mallopt(M_MMAP_THRESHOLD, LARGE); /* left alone it grows, and what opening takes is never given back */
 	CHECK(uv_loop_init(&p.loop) == 0);

@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A backtrace on standard error when a program crashes. */
+#ifndef KEDGE_BASE_CRASH_H
+#define KEDGE_BASE_CRASH_H
+
+/* Call before there are threads. The process still ends by the original signal. */
+void crash_log_backtraces(const char *program);
+
+#endif
