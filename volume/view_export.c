@@ -45,6 +45,11 @@ static void data_read_cb(void *ctx, struct volume_io *io, int rc)
 	struct view *w = x->r->volume;
 
 	view_read_ended(ctx);
+	if (rc == -EIO && w->request.salvages) {
+		nbd_request_done(x->r, rc);
+		free(x);
+		return;
+	}
 	if (rc < 0)
 		view_break(w, "cannot read it: %s; run kedge volume verify", strerror(-rc));
 	if (w->v)

@@ -28,11 +28,9 @@ static int listen_on(const struct sockaddr_un *address, struct err *e)
 
 static int read_size(struct task *t, uint64_t *ret)
 {
-	struct operation show = {.task = t, .request.operation = REPOSITORY_SHOW};
-	int rc;
+	struct operation show;
+	int rc = point_show(t, &show);
 
-	memcpy(show.request.point, t->spec.point, sizeof show.request.point);
-	rc = operation_run(&show);
 	*ret = 0;
 	for (size_t i = 0; i < show.n_disks; i++)
 		*ret += show.disks[i].bytes;

@@ -90,6 +90,8 @@ struct task {
 	struct capture *capture;      /* while a mark is in progress */
 	_Atomic usec_t point_time;    /* of a mark whose views are being stored */
 	char taken[DIGEST_BYTES_MAX]; /* the ID of the point that this task has taken last */
+	bool salvages;                /* the point to take may lack lost sectors (B20), */
+	uint64_t lost_bytes;          /* and lacks this much */
 	usec_t next_progress;
 
 	struct request *request; /* of a query */
@@ -302,6 +304,8 @@ struct opened_point {
 };
 
 int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
+/* Describe the task's point. One that lacks sectors is refused, unless the task accepts that. Always close @ret. */
+int point_show(struct task *t, struct operation *ret) KEDGE_MUST_CHECK;
 void point_close(struct opened_point *point);
 /* Store its kernel and initrd on this node, and append the commands that say so. Those with the digests @kernel and
  * @initrd are in the cluster already. */

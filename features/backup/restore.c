@@ -16,14 +16,28 @@
 
 /* ---- the point ---- */
 
+int point_show(struct task *t, struct operation *ret)
+{
+	int rc;
+
+	*ret = (struct operation){.task = t, .request.operation = REPOSITORY_SHOW};
+	memcpy(ret->request.point, t->spec.point, sizeof t->spec.point);
+	rc = operation_run(ret);
+	if (rc < 0 || ret->n_points == 0 || !ret->points[0].lost_bytes || t->spec.accept_loss)
+		return rc;
+	return err_set(&t->error, -EINVAL,
+		       "the snapshot lacks %llu KiB that were unreadable; to get zeroes instead, roll back to it with "
+		       "--accept-data-loss",
+		       (unsigned long long)ret->points[0].lost_bytes >> 10);
+}
+
 int point_open(struct task *t, struct opened_point *ret)
 {
 	ssize_t n;
 	int rc, fd;
 
-	*ret = (struct opened_point){.show = {.task = t, .request.operation = REPOSITORY_SHOW}};
-	memcpy(ret->show.request.point, t->spec.point, sizeof t->spec.point);
-	rc = operation_run(&ret->show);
+	*ret = (struct opened_point){0};
+	rc = point_show(t, &ret->show);
 	repository_note_damage(t, &ret->show);
 	if (rc < 0)
 		return rc;
@@ -447,6 +461,42 @@ static int compare_cb(struct task *t, void *arg)
 	return fits ? 0 : err_set(&t->error, -EINVAL, "the VM has other disks than the point; use kedge restore --as");
 }
 
+/* B20: a sector is lost only if every replica could have supplied it. */
+static int check_replicas_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct store_vm *vm = node_find_vm(config->node, t->spec.source.vm);
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
+	bool *has_all = arg;
+
+	*has_all = store_level(config->store) >= FEATURE_SALVAGE;
+	for (size_t i = 0; i < n; i++) {
+		*has_all &= !disks[i].findings.damage.undecided;
+		for (const struct store_replica *r = disks[i].members; r < disks[i].members + disks[i].n_members; r++)
+			*has_all &= r->leaving ||
+				    (r->in_sync && (r->node == config->self || net_peer_is_up(config->net, r->node)));
+	}
+	return 0;
+}
+
+static int take_salvaging(struct task *t, const char *name)
+{
+	int rc = task_call(t, check_replicas_cb, &t->salvages);
+
+	if (rc == 0)
+		rc = take_point(t, name);
+	if (rc < 0 || !t->lost_bytes)
+		return rc;
+	task_warn(t, "snapshot '%s' lacks %llu KiB that were unreadable", name,
+		  (unsigned long long)t->lost_bytes >> 10);
+	rc = task_call(t, check_replicas_cb, &t->salvages);
+	return rc < 0 || t->salvages
+		       ? rc
+		       : err_set(&t->error, -EINVAL,
+				 "another replica may have the unreadable sectors; check kedge volume ls");
+}
+
 /* The point may come from another cluster; the snapshot goes to this one's repository. A retry finds
  * it by its name, unless the VM has run in between. */
 static int take_safety_snapshot(struct task *t, uint64_t gen)
@@ -457,9 +507,11 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 
 	(void)snprintf(name, sizeof name, SAFETY_PREFIX "%.20s-%llu", t->job.id, (unsigned long long)gen);
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, t->backups->config.cluster);
-	rc = take_point(t, name);
+	rc = take_salvaging(t, name);
 	memcpy(t->spec.source.cluster, source.cluster, sizeof source.cluster);
-	return rc == -EINVAL ? err_wrap(&t->error, rc, "save the current content (--accept-data-loss skips that)") : rc;
+	return rc == -EINVAL ? err_wrap(&t->error, rc, "save the current content%s",
+					t->spec.accept_loss ? "" : " (--accept-data-loss skips that)")
+			     : rc;
 }
 
 /* @ret_were_intact: no earlier rollback has left the disks incomplete. */
@@ -468,15 +520,19 @@ static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_inta
 	struct comparison c = {.begin.attempt = t->job.attempt, .held = ret_held};
 	struct opened_point point;
 	int rc = point_open(t, &point);
+	unsigned long long lost_bytes = point.show.n_points ? point.show.points[0].lost_bytes : 0;
 
 	c.disks = unpack_key(unpack_key(point.definition.root, "vm"), "disks");
 	if (rc == 0)
 		rc = task_call(t, compare_cb, &c);
 	point_close(&point);
-	if (rc == 0 && !c.is_incomplete && !t->spec.accept_loss)
+	/* Accepting the point's lost sectors does not give up the current content. */
+	if (rc == 0 && !c.is_incomplete && (!t->spec.accept_loss || lost_bytes))
 		rc = take_safety_snapshot(t, c.begin.gen);
 	if (rc < 0)
 		return rc;
+	if (lost_bytes)
+		task_warn(t, "%llu KiB that the snapshot lacks are now zeroes", lost_bytes >> 10);
 	memcpy(ret_held->point, t->taken, sizeof ret_held->point); /* the lock proves that the VM has not run since */
 	*ret_were_intact = !c.is_incomplete;
 	memcpy(c.begin.job, t->job.id, sizeof c.begin.job);

@@ -102,6 +102,7 @@ static int begin_mark(struct task *t, struct capture *c, const struct subject *s
 	}
 	for (size_t i = 0; i < s->n_disks && i < VM_DISKS_MAX; i++)
 		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(s->disks[i].size);
+	c->request.salvages = t->salvages;
 	c->is_begun = true;
 	t->capture = c;
 	core_begin_mark(t->backups->config.core, &c->request, marked_cb, t);
@@ -201,7 +202,7 @@ static int send_views(struct operation *op, const struct mark_result *mark)
 	op->is_full = true;
 	for (size_t i = 0; rc == 0 && i < mark->n_disks; i++) {
 		const struct mark_view *view = &mark->views[0][i];
-		struct repository_disk disk = {.is_view = true};
+		struct repository_disk disk = {.is_view = true, .salvages = op->task->salvages};
 
 		buf_append(&op->tokens, view->token, strlen(view->token) + 1);
 		op->is_full &= view->is_full;
@@ -358,6 +359,7 @@ static int take(struct task *t, const char *name, const char *base)
 	operation_close(&op);
 	repository_note_damage(t, &op);
 	memcpy(t->taken, op.result.point, sizeof t->taken);
+	t->lost_bytes = op.result.lost_bytes;
 	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
 	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
 		rc = task_call(t, explain_cb, &c);
@@ -380,6 +382,7 @@ static int find_snapshot(struct task *t, const char *name)
 		if (strcmp(list.points[i].name, name) != 0)
 			continue;
 		take_recall_warning(t, &list.points[i]);
+		t->lost_bytes = list.points[i].lost_bytes;
 		rc = strcmp(list.points[i].note, t->job.id) == 0
 			     ? 1
 			     : err_set(&t->error, -EINVAL, "snapshot '%s' already exists; choose another name", name);

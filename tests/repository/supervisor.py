@@ -31,7 +31,7 @@ OUTCOMES = "ok retry invalid denied full locked deposed wrong-key not-found dama
 DIRECTORY, S3, AZURE = 1, 2, 3
 ZEROES, ANYTHING, PREVIOUS = 0, 1, 2
 POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False,
-             freeze_failed=False, has_shadows=False)
+             freeze_failed=False, has_shadows=False, lost_bytes=0)
 MESSAGES = {
     "request": dict(operation=0, cache="", generation=0, revision=0, state=b"", point="", previous="", spare="", last=0,
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,
@@ -39,7 +39,8 @@ MESSAGES = {
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
                      no_proxy=""),
     "ready": dict(has_base=False, is_unprotected=False, takes_shadows=False),
-    "disk": dict(name="", export="", is_view=False, holds=0, bytes=0, data_bytes=0, shadow="", key=""),
+    "disk": dict(name="", export="", is_view=False, holds=0, bytes=0, data_bytes=0, shadow="", key="",
+                 salvages=False),
     "file": dict(name="", bytes=0),
     "start": POINT,
     "point": POINT,
@@ -49,7 +50,7 @@ MESSAGES = {
                    changes=b""),
     "answer": dict(committed=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
-                   is_untouched=False),
+                   is_untouched=False, lost_bytes=0),
 }
 
 

@@ -173,12 +173,20 @@ static void add_identity(struct table *t, const struct msgpack_object *point)
 		add_text(t, point, "uuid", 8);
 }
 
-static void print_table(struct table *t, bool has_failed_freeze)
+static void print_table(struct table *t, const struct msgpack_object *points, bool has_failed_freeze)
 {
 	table_print(t, "");
 	(void)fflush(stdout);
 	if (has_failed_freeze)
 		print_warning("points whose freeze failed are only crash-consistent; check the VM's guest agent");
+	for (size_t i = 0; i < unpack_count(points); i++) {
+		unsigned long long lost = number_of(unpack_at(points, i), "lost_bytes");
+		char name[NAME_BYTES_MAX];
+
+		if (lost)
+			print_warning("snapshot '%s' lacks %llu KiB that were unreadable",
+				      text_of(unpack_at(points, i), "snapshot", name, sizeof name), lost >> 10);
+	}
 }
 
 static void print_points(const struct msgpack_object *points)
@@ -202,7 +210,7 @@ static void print_points(const struct msgpack_object *points)
 		add_text(&t, point, "cluster", 8);
 		add_identity(&t, point);
 	}
-	print_table(&t, has_failed);
+	print_table(&t, points, has_failed);
 }
 
 int command_backup_ls(const struct args *args, struct err *e)
@@ -288,7 +296,7 @@ static void print_snapshots(const struct msgpack_object *points)
 		add_text(&t, point, "target", CELL_BYTES);
 		add_holders(&t, unpack_key(point, "holders"));
 	}
-	print_table(&t, has_failed);
+	print_table(&t, points, has_failed);
 }
 
 int command_snapshot_ls(const struct args *args, struct err *e)

@@ -450,8 +450,10 @@ static int upload(struct backup *b, struct point *p, struct err *e)
 	b->is_resumed = CACHE_RUN(r->cache, "SELECT 1 FROM files WHERE point >= ?", "i", (int64_t)r->state.next) != 0;
 	b->writer = writer_open(r, p->info.number);
 	rc = store_root(b, &p->tree, e);
-	for (size_t i = 0; i < b->inputs.n_disks; i++)
+	for (size_t i = 0; i < b->inputs.n_disks; i++) {
 		device_close(&b->devices[i]);
+		p->info.lost_bytes += b->devices[i].lost_bytes;
+	}
 	next = writer_close(b->writer, rc == 0 ? e : NULL);
 	rc = rc < 0 ? rc : next;
 	next = index_write(r, p->info.number, rc == 0 ? e : NULL);
@@ -474,7 +476,7 @@ static int commit(struct repository *r, const struct point *p, struct err *e)
 	buf_free(&json);
 	id = id_of(r->state.snapshot.data, r->state.snapshot.len);
 	state_add(&r->state, p->info.number);
-	rc = state_commit(r, p->info.has_shadows ? NULL : &id, e); /* a base needs chunks */
+	rc = state_commit(r, point_can_be_base(&p->info) ? &id : NULL, e);
 	if (rc == 0)
 		rc = points_publish(r, e);
 	if (rc == 0)
@@ -488,7 +490,7 @@ static int load_base(struct backup *b, struct err *e)
 	const struct point *base = b->r->request.point[0] ? points_find(b->r, b->r->request.point, NULL) : NULL;
 	int rc;
 
-	if (!base || base->info.has_shadows)
+	if (!base || !point_can_be_base(&base->info))
 		return 0;
 	rc = marks_check(b->r, &base->tree, e);
 	if (rc == 0)
@@ -540,6 +542,8 @@ int backup_run(struct repository *r, struct err *e)
 		rc = upload(b, &p, e);
 	if (rc == 0)
 		rc = commit(r, &p, e);
+	if (rc == 0)
+		r->result.lost_bytes = p.info.lost_bytes;
 	for (size_t i = 0; i < SEALERS_MAX; i++) {
 		codec_free(&b->sealers[i].codec);
 		buf_free(&b->sealers[i].sealed);

@@ -11,6 +11,7 @@
 #define STATUS_BYTES (1u << 30)
 #define ZERO_BYTES   (32u << 20)
 #define READ_BYTES   (1u << 20)
+#define SECTOR_BYTES 4096u
 #define UNKNOWN      0xff
 
 static int fail(const struct device *d, const char *verb, struct err *e)
@@ -192,13 +193,42 @@ static int skip_batch(struct device *d, struct err *e)
 	return 0;
 }
 
+/* Halves the range until only its lost sectors fail. A broken view fails a flush too, and has lost nothing. */
+static int salvage(struct device *d, uint8_t *data, uint64_t offset, size_t n)
+{
+	size_t half = (n / 2 + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
+
+	progress.activity++;
+	if (nbd_pread(d->nbd, data, n, offset, 0) == 0)
+		return 0;
+	if (nbd_get_errno() != EIO)
+		return -1;
+	if (n > SECTOR_BYTES)
+		return salvage(d, data, offset, half) < 0 ? -1 : salvage(d, data + half, offset + half, n - half);
+	memset(data, 0, n);
+	d->lost_bytes += n;
+	return nbd_flush(d->nbd, 0);
+}
+
+static int read_chunks(struct device *d, const struct batch *b)
+{
+	int rc = transfer(d, b, false);
+
+	if (rc == 0 || !d->input->salvages || nbd_get_errno() != EIO)
+		return rc;
+	rc = skip_batch(d, NULL);
+	for (const struct chunk *c = b->chunks; rc == 0 && c < b->chunks + b->n; c++)
+		rc = salvage(d, c->data, c->number * d->disk->chunk_bytes, c->length);
+	return rc;
+}
+
 static int read_batch(struct task *t)
 {
 	struct device *d = CONTAINER_OF(t, struct device, reader);
 	struct batch *b = d->filling;
 
 	plan_batch(d, b);
-	if ((d->nbd ? transfer(d, b, false) : read_file(d, b)) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
+	if ((d->nbd ? read_chunks(d, b) : read_file(d, b)) < 0 || (d->input->is_view && transfer(d, b, true) < 0))
 		return may_skip_failed_read(d) ? skip_batch(d, &t->e) : fail(d, "read", &t->e);
 	for (struct chunk *c = b->chunks; c < b->chunks + b->n; c++)
 		c->id = memcmp(c->data, zeroes(), c->length) == 0 ? *zero_id(&d->zero, c->number)

@@ -31,7 +31,7 @@ TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base), F(BOOL, is_unprotect
 
 #define T struct repository_disk
 TYPE(repository_disk, REPOSITORY_DISK, F(STR, name), F(STR, export), F(BOOL, is_view), F(U32, holds), F(U64, bytes),
-     F(U64, data_bytes), F(STR, shadow), F(STR, key));
+     F(U64, data_bytes), F(STR, shadow), F(STR, key), F(BOOL, salvages));
 #undef T
 
 #define T struct repository_file
@@ -39,9 +39,10 @@ TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
 #undef T
 
 #define T struct repository_point
-#define POINT_FIELDS                                                                                       \
-	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen), \
-		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows)
+#define POINT_FIELDS                                                                                                \
+	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen),          \
+		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows), \
+		F(U64, lost_bytes)
 TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T
@@ -65,7 +66,8 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 
 #define T struct repository_result
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
-     F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched));
+     F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched),
+     F(U64, lost_bytes));
 #undef T
 
 uint32_t repository_chunk_bytes(uint64_t disk_bytes)

@@ -148,6 +148,7 @@ struct repository_disk {
 	 * RESTORE sends such disks before `ready`, so that the supervisor can have the engine restore them instead. */
 	char shadow[REPOSITORY_ID_BYTES];
 	char key[2 * ENGINE_KEY_BYTES + 1]; /* BACKUP: of an encrypted shadow, in hexadecimal */
+	bool salvages;                      /* BACKUP of a view: continue after unreadable sectors (B20) */
 };
 
 /* Comes with a regular or memory file, which is read from offset 0: the definition, a kernel, UEFI variables. */
@@ -170,7 +171,14 @@ struct repository_point {
 	bool damaged;                /* VERIFY, REPAIR */
 	bool freeze_failed;          /* the VM was running, and a freeze was requested */
 	bool has_shadows;
+	uint64_t lost_bytes; /* were unreadable, and are stored as zeroes (B20) */
 };
+
+/* Whether its chunks are exactly what the disks held. */
+static inline bool point_can_be_base(const struct repository_point *point)
+{
+	return !point->has_shadows && !point->lost_bytes;
+}
 
 struct repository_entry {
 	char name[256];
@@ -228,8 +236,9 @@ struct repository_result {
 	uint64_t done, sent, received;   /* bytes */
 	uint64_t freed_bytes;
 	uint32_t forgotten;
-	bool more;         /* COLLECT: repack_bytes was reached */
-	bool is_untouched; /* RESTORE: it failed before its first write. False does not prove a write */
+	bool more;           /* COLLECT: repack_bytes was reached */
+	bool is_untouched;   /* RESTORE: it failed before its first write. False does not prove a write */
+	uint64_t lost_bytes; /* BACKUP: of the new point */
 };
 
 enum repository_message {

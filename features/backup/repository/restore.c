@@ -358,7 +358,7 @@ static int load_points(struct restore *s, struct err *e)
 	if (!point)
 		return -ENOENT;
 	memcpy(r->result.point, point->info.id, sizeof r->result.point);
-	if (previous && !previous->info.has_shadows && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
+	if (previous && point_can_be_base(&previous->info) && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
 		s->previous.n_disks = 0;
 	rc = read_point(r, point, &s->point, NULL, e);
 	return rc < 0 ? rc : offer_shadows(s, point, e);

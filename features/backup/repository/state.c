@@ -114,12 +114,17 @@ void state_set_live(struct state *s, const struct buf *points)
 
 static void describe(const struct repository *r, struct repository_commit *ret)
 {
-	const struct point *newest = points_find(r, "", NULL);
+	const struct point *newest = NULL;
 
 	ret->revision = r->request.revision;
 	ret->stored_bytes = r->stored_bytes + shadows_bytes(r);
-	for (size_t i = 0; i < COUNT(struct point, &r->points); i++)
-		ret->points += ITEMS(struct point, &r->points)[i].info.number != 0;
+	for (size_t i = 0; i < COUNT(struct point, &r->points); i++) {
+		const struct point *p = &ITEMS(struct point, &r->points)[i];
+
+		ret->points += p->info.number != 0;
+		if (p->info.number && !p->info.lost_bytes)
+			newest = p;
+	}
 	if (newest) {
 		memcpy(ret->newest, newest->info.id, sizeof ret->newest);
 		ret->newest_time = newest->info.time;

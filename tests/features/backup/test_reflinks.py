@@ -299,8 +299,7 @@ class OneNode(Reflinks):
         spoil(disks.data(self.c, 1, "db.root"), MIB)
         self.assertEqual(self.scrub("db.root")[1], 1)
         self.assertIn("kedge volume verify", self.refused("snapshot", "create", "db", "bad"))
-        self.assertIn("--accept-data-loss", self.refused("snapshot", "rollback", "db", "good"))
-        self.run_kedge("snapshot", "rollback", "db", "good", "--accept-data-loss")
+        self.run_kedge("snapshot", "rollback", "db", "good")
         self.assert_replicas("db.root", content)
 
     def test_a_shadow_of_an_image_is_verified_and_deleted(self) -> None:
@@ -334,6 +333,52 @@ class OneNode(Reflinks):
         self.run_kedge("vm", "clone", "safe@one", "open", "--decrypt")
         self.assert_content("open", content)
         self.snapshot("open", "protected", is_reflink=False)
+
+
+class LostSectors(Reflinks):
+    """B20"""
+
+    kinds = ("ext4", "ext4", "ext4")
+
+    def test_a_rollback_saves_all_that_is_readable(self) -> None:
+        good = self.create("db")
+        self.snapshot("db", "good", False)
+        newer = bytearray(self.write("db", good, {MIB: noise(3, MIB), 40 * MIB: noise(4, SECTOR),
+                                                  SIZE - SECTOR: noise(5, SECTOR)}))
+        reflinks.wait_idle(self.c, 1)
+        reflinks.wait_idle(self.c, 2)
+        for offset in (MIB + 3 * SECTOR, 40 * MIB, SIZE - SECTOR):  # no read has found these yet
+            newer[offset:offset + SECTOR] = bytes(SECTOR)
+            for i in (1, 2):
+                spoil(disks.data(self.c, i, "db.root"), offset)
+        done = self.c.command(None, "snapshot", "rollback", "db", "good")
+        self.assertIn("lacks 12 KiB", done.stdout + done.stderr)
+        self.assert_replicas("db.root", good)
+
+        (saved,) = [row["snapshot"] for row in self.snapshots("db") if row["lost_bytes"]]
+        self.assertIn("lacks 12 KiB", self.c.command(None, "snapshot", "ls", "db").stderr)
+        for command in (("snapshot", "rollback", "db", saved), ("vm", "clone", "db@" + saved, "copy"),
+                        ("backup", "export", "db@" + saved, "--node", "n1")):
+            self.assertIn("--accept-data-loss", self.refused(*command))
+        self.run_kedge("snapshot", "rollback", "db", saved, "--accept-data-loss")
+        self.assert_replicas("db.root", bytes(newer))
+        (repaired,) = set(self.names("db")) - {"good", saved}
+        self.run_kedge("snapshot", "rollback", "db", repaired)
+        self.assert_replicas("db.root", good)
+
+    def test_a_sector_is_not_given_up_while_a_replica_is_away(self) -> None:
+        content = self.create("away", "n1, n2")
+        self.snapshot("away", "old", False)
+        content = self.write("away", content, {MIB: noise(3, SECTOR)})
+        primary = self.c.node(disks.volume(self.c, None, "away.root")["primary"]).number
+        reflinks.wait_idle(self.c, primary)
+        spoil(disks.data(self.c, primary, "away.root"), MIB)
+        self.c.kill_node(3 - primary)
+        self.until(lambda: [n for n in self.c.status(primary)["nodes"] if n["state"] == "down"], "the node is down")
+        self.assertIn("save the current content", self.refused("snapshot", "rollback", "away", "old"))
+        self.assertEqual(self.names("away"), ["old"])
+        with open(disks.data(self.c, 3 - primary, "away.root", primary), "rb") as f:
+            self.assertTrue(f.read() == content)
 
 
 class NodeLoss(Reflinks):

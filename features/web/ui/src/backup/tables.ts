@@ -117,7 +117,8 @@ function pointTable({ points, omitted, warnings }: Listing): Child {
         { title: 'ID', cell: point => h('code', { title: point.id }, point.id.slice(0, 12)), value: point => point.id, class: 'wide' },
         {
           title: 'Consistency', class: 'wide',
-          cell: point => point.frozen ? 'frozen' : point.freeze_failed ? badge('warn', 'crash-consistent: freeze failed') : 'crash-consistent',
+          cell: point => point.lost_bytes ? badge('warn', `incomplete: ${bytes(point.lost_bytes)} were unreadable`)
+            : point.frozen ? 'frozen' : point.freeze_failed ? badge('warn', 'crash-consistent: freeze failed') : 'crash-consistent',
         },
         { title: 'Size', cell: point => bytes(point.bytes), value: point => point.bytes, class: 'number wide' },
         { title: 'Added', cell: point => bytes(point.added_bytes), value: point => point.added_bytes, class: 'number wide' },
