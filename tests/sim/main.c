@@ -271,20 +271,25 @@ static bool is_good(struct world *w, uint64_t seed)
 	return good;
 }
 
-static bool is_caught(struct world *w, const char *bug, uint64_t seed)
+/* Unrelated changes shift histories, so later seeds of the same scenario are tried too. A substitute must pass without
+ * the bug. */
+static bool is_caught(struct world *w, const char *bug, uint64_t recorded)
 {
-	bool caught;
+	const uint64_t scenario_period = 64ULL * 5 * 11, tries = 100;
+	uint64_t seed;
+	bool missed;
 
 	planted_bug = bug;
-	caught = !run(seed, false, w);
-	printf("%-18s seed %-8llu %s%s\n", bug, (unsigned long long)seed, caught ? "caught: " : "MISSED",
-	       caught ? w->violation : "");
+	seed = recorded + (campaign(w, recorded, scenario_period, tries, 0, false, &missed) - 1) * scenario_period;
+	printf("%-18s seed %-8llu %s%s%s\n", bug, (unsigned long long)seed,
+	       missed ? "MISSED" : "caught: ", missed ? "" : w->violation,
+	       missed || seed == recorded ? "" : "; record this seed");
 	planted_bug = NULL;
-	return caught;
+	return !missed && (seed == recorded || is_good(w, seed));
 }
 
-/* Replay "BUG SEED" lines: each must be caught by its recorded seed. "BUG -" says that no seed is known yet; it counts
- * neither way. Every bug must have its line. */
+/* Replay "BUG SEED" lines: each must be caught. "BUG -" says that no seed is known yet; it counts neither way.
+ * Every bug must have its line. */
 static int replay(struct world *w, const char *path)
 {
 	FILE *f = fopen(path, "r");

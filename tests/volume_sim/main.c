@@ -167,9 +167,12 @@ static bool is_known(const char *bug)
 	return false;
 }
 
-/* One line of the file: each bug must be caught by its seed, "none SEED" must pass. */
-static bool replay_line(struct vsim *s, const char *bug, uint64_t seed)
+/* One line of the file: each bug must be caught, "none SEED" must pass. Unrelated changes shift histories, so later
+ * seeds are tried too. A substitute must pass without the bug. */
+static bool replay_line(struct vsim *s, const char *bug, uint64_t recorded)
 {
+	const uint64_t tries = 2000;
+	uint64_t seed;
 	bool ok, is_none = strcmp(bug, "none") == 0;
 
 	if (!is_none && !is_known(bug)) {
@@ -177,12 +180,13 @@ static bool replay_line(struct vsim *s, const char *bug, uint64_t seed)
 		return false;
 	}
 	planted_bug = is_none ? NULL : bug;
-	ok = run(seed, false, s) == is_none;
-	printf("%-22s seed %-8llu %s%s\n", bug, (unsigned long long)seed,
+	seed = recorded + campaign(s, recorded, is_none ? 1 : tries, 0, false, &ok) - 1;
+	ok = ok == is_none;
+	printf("%-22s seed %-8llu %s%s%s\n", bug, (unsigned long long)seed,
 	       ok ? (is_none ? "passes" : "caught: ") : (is_none ? "VIOLATED: " : "MISSED"),
-	       s->violation ? s->violation : "");
+	       s->violation ? s->violation : "", ok && seed != recorded ? "; record this seed" : "");
 	planted_bug = NULL;
-	return ok;
+	return ok && (seed == recorded || run(seed, false, s));
 }
 
 static int replay(struct vsim *s, const char *path)
