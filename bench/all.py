@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the commands of the performance page, one at a time, and writes their output into the page.
 
-Run it as root on an idle machine, after tests/run.sh has installed the compared programs. The page changes only if
+Run it as root on an idle machine, after tests/run.sh --ci has installed the rivals. The page changes only if
 every command succeeds. After a failure, --resume keeps the output of those that did."""
 import argparse
 import json
@@ -49,7 +49,7 @@ def main() -> None:
     args = parser.parse_args()
     build = args.build.resolve()
     if not (build / "kedge").exists():
-        sys.exit(f"{build} has no programs: run tests/run.sh first")
+        sys.exit(f"{build} has no programs: run tests/run.sh --ci first")
     kept = build / f"{args.page.stem}.json"
     outputs = json.loads(kept.read_text(encoding="utf-8")) if args.resume and kept.exists() else {}
     page = MACHINE.sub(lambda _: describe(build), args.page.read_text(encoding="utf-8"))

@@ -4,6 +4,7 @@
 # usage: deploy/install-deps.sh [build] [run] [test] [package] [machines] [lint]      (default: all of them)
 #   build     compiler, CMake, the -dev packages
 #   run       libvirt with the embedded QEMU driver, QEMU, the parts of the demo guest
+#   test-basic  what tests/run.sh needs without options; test includes it
 #   test      clang, pmccabe, python3 and the foreign tools that the tests set against ours
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
@@ -40,15 +41,17 @@ build_backports=(libraft-dev libvirt-dev python3-virt-firmware)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
 	ovmf swtpm swtpm-tools tzdata)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
-test_packages=(ccache clang clang-format pmccabe python3 python3-yaml python3-aiosmtpd openssl openssh-client openssh-server gnupg nftables iproute2 strace
-	restic python3-cryptography python3-websocket python3-jsonschema openapi-specification
-	fio libnbd-bin python3-libnbd nbdkit wireguard-tools wireguard-go e2fsprogs xfsprogs btrfs-progs mount fdisk
-	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh curl zstd bzip2 prometheus nut-server nut-client
+basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-websocket python3-jsonschema python3-libnbd
+	python3-selenium openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic
+	wireguard-tools wireguard-go curl zstd bzip2 btrfs-progs)
+test_packages=("${basic_test_packages[@]}" ccache clang clang-format pmccabe python3 openssh-server gnupg iproute2
+	openapi-specification fio xfsprogs fdisk
+	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
-	debsecan lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
+	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
-	node-typescript chromium chromium-driver python3-selenium
+	node-typescript chromium chromium-driver
 	bc bison flex libelf-dev lz4 nettle-dev)
 terraform_packages=(golang-go golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev
 	golang-github-vmihailenco-msgpack.v5-dev)
@@ -61,6 +64,7 @@ for set in "${sets[@]}"; do
 	case "$set" in
 	build) want+=("${build_packages[@]}") want_backports+=("${build_backports[@]}") ;;
 	run) want+=("${run_packages[@]}") want_backports+=("${run_backports[@]}") ;;
+	test-basic) want+=("${basic_test_packages[@]}") ;;
 	test) want+=("${test_packages[@]}" "${terraform_packages[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
@@ -69,7 +73,7 @@ for set in "${sets[@]}"; do
 	guestfs) want+=(guestfish libguestfs-xfs) ;;
 	vcsim) want+=(golang-go golang-github-vmware-govmomi-dev) ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test package machines lint terraform guestfs vcsim)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test-basic test package machines lint terraform guestfs vcsim)" >&2
 		exit 2
 		;;
 	esac

@@ -3,7 +3,7 @@
 """The package on three machines with systemd: installed, made a cluster, restarted, upgraded, purged, installed again.
 
 usage: tests/install.py [--release trixie]      this machine's own release of Debian unless said otherwise
-       tests/install.py --short                 what every run tries: the newest package in build/packages
+       tests/install.py --short                 what every CI run tries: the newest package in build/packages
 
 --prepare only builds the packages and the machines' files, and --prepared then tests those.
 The machines are those of tests/machines.py; the guest is emulated. Ends with `N passed, N failed`.

@@ -69,7 +69,9 @@ def added_files():
 
 
 def rejects_sample(tool):
-    with tempfile.NamedTemporaryFile("w", suffix=tool.suffix) as sample:
+    """The sample has its own directory, because mypy also reads its neighbours."""
+    with (tempfile.TemporaryDirectory() as directory,
+          tempfile.NamedTemporaryFile("w", suffix=tool.suffix, dir=directory) as sample):
         sample.write(tool.faulty)
         sample.flush()
         done = run(*tool.argv, sample.name)

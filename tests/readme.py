@@ -85,7 +85,7 @@ class System(unittest.TestCase):
 class Debian12(System):
     def test_1_quick_start(self):
         type(self).enabled, type(self).versions = self.sh(ENABLED).split(), self.sh(VERSIONS)
-        outputs = [self.show(command + " --quick" * (command == "tests/run.sh")) for command in quick_start()]
+        outputs = [self.show(command) for command in quick_start()]
         self.assertIn("no acknowledged write was lost", outputs[0])
         self.assertRegex(outputs[-1], r"\n[1-9]\d* passed, 0 failed\n$")
 

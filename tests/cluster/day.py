@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A day of a busy cluster within an hour: memory, descriptors, files and logs of the agents stay as they are. tests/run.sh
---long runs it; KEDGE_DAY_S=SECONDS is for less of it."""
+--long runs all of it; KEDGE_DAY_S=SECONDS is for less of it."""
 import os
 import time
 

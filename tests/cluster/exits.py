@@ -9,7 +9,8 @@ import time
 LINES = 32
 SILENT_S = 10
 KERNEL_FAULT = re.compile("BUG:|Oops|Kernel panic|detected stall|blocked for more|Out of memory")
-FRAME = re.compile(r"(/\S+)\(\+(0x[0-9a-f]+)\)\[0x[0-9a-f]+\]")
+CRASH = "crashed; backtrace|check failed|Sanitizer|runtime error"
+FRAME = re.compile(r"(/\S+)\(\+(0x[0-9a-f]+)\) ?\[0x[0-9a-f]+\]")
 
 
 def symbolize(line):
@@ -28,6 +29,23 @@ def report(node):
     log = pathlib.Path(node.log).read_text("utf-8", "replace").splitlines()[-LINES:]
     lines = ["kedged exited with status %d" % code, *map(symbolize, log)]
     return "".join("    ERROR on %s: %s\n" % (node.name, line) for line in lines)
+
+
+def log_lines(node, pattern):
+    paths = filter(pathlib.Path.is_file, [pathlib.Path(node.log), *pathlib.Path(node.dir).glob("log/*")])
+    return [line for path in paths for line in path.read_text("utf-8", "replace").splitlines()
+            if re.search(pattern, line)]
+
+
+def has_crashed(node):
+    """At any time, including its helper programs."""
+    return bool(log_lines(node, CRASH)) or bool(report(node))
+
+
+def report_elections(node):
+    """An election that the test did not plan explains many failures on a busy machine."""
+    return "".join("    election on %s: %s\n" % (node.name, line)
+                   for line in log_lines(node, "this node is (?:no longer )?the leader")[-6:])
 
 
 def report_guest(qemu, console):

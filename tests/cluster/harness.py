@@ -16,6 +16,7 @@ import functools
 import glob
 import json as json_module
 import os
+import random
 import re
 import shutil
 import signal
@@ -38,8 +39,13 @@ DEMO_GUEST = os.path.join(ROOT, "build", "guest")  # with Debian's kernel
 LONG = bool(os.environ.get("KEDGE_TEST_LONG"))
 IS_BENCHMARK = os.path.abspath(sys.argv[0]).startswith(ROOT + "/bench/")
 IS_SMOKE = bool(os.environ.get("KEDGE_BENCH_SMOKE"))  # a benchmark only shows that it still runs
-USES_DEMO_GUEST = LONG or (IS_BENCHMARK and not IS_SMOKE) or bool(os.environ.get("KEDGE_TEST_DEMO_GUEST"))
-GUEST = DEMO_GUEST if USES_DEMO_GUEST else os.path.join(ROOT, "build", "test-guest")  # with a minimal kernel
+USES_DEMO_GUEST = (IS_BENCHMARK and not IS_SMOKE) or bool(os.environ.get("KEDGE_TEST_DEMO_GUEST"))
+LINUX_GUEST = DEMO_GUEST if USES_DEMO_GUEST else os.path.join(ROOT, "build", "test-guest")  # with a minimal kernel
+BIOS_GUEST = os.path.join(ROOT, "build", "bios-guest")
+# main() selects BIOS_GUEST for each class that does not set `needs_linux`, and for the programs that it starts.
+GUEST = os.environ.get("KEDGE_TEST_GUEST", LINUX_GUEST)
+SEED = int(os.environ.get("KEDGE_TEST_SEED", "1"))
+EXIT_LATE = 75  # tests/runner repeats the step
 LOGS = os.path.join(ROOT, "build", "test-logs")
 CAPABILITIES = os.path.join(ROOT, "build", "qemu-capabilities")
 RUN = os.environ.get("KEDGE_TEST_RUN", str(os.getpid()))
@@ -47,7 +53,8 @@ PREFIX = "kt-"
 PORT = 7443
 POLL_S = 0.05
 COMMAND_S = 60
-# Added to deadlines, because other steps share the machine. The long run's guests also boot more slowly.
+EXIT_INVALID = 2  # of kedge; also while too few nodes have reported their disks
+# Added to deadlines, because other steps share the machine. Debian's kernel also boots more slowly.
 LOAD_MARGIN_S = 45 if USES_DEMO_GUEST else 20
 BOOT_S = 240  # only for a guest's own output
 FAILOVER_S = 15  # until QEMU exists: 3.7 s by the timing table, and 5 s more if a busy machine loses its quorum
@@ -60,6 +67,11 @@ CMDLINE = ("console=ttyS0 no_timer_check quiet kedge.pause=0.1 cryptomgr.notests
 
 CONSOLE_LINE = re.compile(r"^kedge-guest boot=([0-9a-f]{8}) count=(\d+) uptime=([0-9.]+)\r?\n", re.MULTILINE)
 live_clusters = []
+grave_faults = []  # the crashes and P1 violations of closed clusters
+
+
+class Late(AssertionError):
+    """A deadline has expired that no guarantee sets."""
 
 
 class KedgeError(AssertionError):
@@ -108,6 +120,7 @@ class Node:
         self.log = path + ".log"
         self.kedged = None
         self.is_starting = False
+        self.is_ready = False  # wait_ready() has run since its last start
         self.bin = BUILD  # where its kedged is started from, and finds the others beside it
 
     @property
@@ -170,7 +183,7 @@ class Cluster:
         self.witness = Witness({node.name: node.dir for node in self.nodes})
         live_clusters.append(self)
         try:
-            build_guest()
+            build_guest(GUEST)
             if namespaces:
                 self._make_network()
             self.witness.start()
@@ -246,6 +259,22 @@ class Cluster:
 
         self.wait_for(all_agree, timeout, "%d voters are up, with a quorum" % self.size)
 
+    def wait_ready(self):
+        """After a start or an election: until every running node is up and has reported its disks. A test may be
+        preventing that, so this gives up without failing."""
+        def is_ready():
+            running = {node.name: node.number for node in self.nodes if node.is_running}
+            rows = self.status(self.leader_of(running.values()) or min(running.values()))["nodes"] if running else []
+            return all(row["state"] in ("up", "draining") and row["engine"] and row["disk_free_bytes"]
+                       for row in rows if row["name"] in running and row["role"] != "witness")
+
+        try:
+            self.wait_within(is_ready, LOAD_MARGIN_S, "the nodes are ready", error=Late)
+        except Late:
+            print("    continuing, although not all nodes are ready", flush=True)
+        for node in self.nodes:
+            node.is_ready = True
+
     def is_formed(self, i=1):
         status = self.status(i)
         up = [n for n in status["nodes"] if n["state"] == "up" and n["role"] == "voter"]
@@ -282,7 +311,7 @@ class Cluster:
             log.flush()
             node.kedged = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/",
                                            start_new_session=True)
-        node.is_starting = True
+        node.is_starting, node.is_ready = True, False
         prioritize(node.kedged.pid)
 
     def close(self):
@@ -291,11 +320,15 @@ class Cluster:
             return
         live_clusters.remove(self)
         self.witness.stop()
+        grave_faults.extend(self.grave_faults())
         try:
             if self.failed:
                 self._keep_logs()
         finally:  # also when nobody reads any more what is printed
             self._remove()
+
+    def grave_faults(self):
+        return self.witness.violations + [node.name for node in self.nodes if exits.has_crashed(node)]
 
     def _remove(self):
         remove_processes(self.root + "/")
@@ -375,23 +408,27 @@ class Cluster:
         path = os.path.join(self.root, "apply-%s-%d.yaml" % (i, time.monotonic_ns()))
         with open(path, "w", encoding="utf-8") as f:
             f.write(text)
-        deadline = time.monotonic() + 20
-        while True:
-            try:
-                return self.command(i, "apply", "-f", path, *args, check=check)
-            except KedgeError as e:  # after a start or an election, nodes take a moment to report their disks
-                if not re.search("is down or has|are up", e.stderr) or time.monotonic() > deadline:
-                    raise
-            time.sleep(0.2)
+        try:
+            return self.command(i, "apply", "-f", path, *args, check=check)
+        except KedgeError as e:
+            if e.code != EXIT_INVALID:
+                raise
+            print("    trying again once the nodes are ready: %s" % e.stderr.strip(), flush=True)
+        self.wait_ready()
+        return self.command(i, "apply", "-f", path, *args)
 
     @staticmethod
-    def vm_yaml(name, run=True, cmdline=CMDLINE, memory="128MiB", extra="", guest=GUEST):
+    def vm_yaml(name, run=True, cmdline=CMDLINE, memory="128MiB", extra="", guest=None):
+        guest = guest or GUEST
+        assert guest != BIOS_GUEST or not re.search(r"kedge\.(ip|cards)", cmdline), "the class must set needs_linux"
         return ("---\nkind: vm\nname: %s\nvcpus: 1\nmemory: %s\nrun: %s\n"
                 "boot: {kernel: %s/vmlinuz, initrd: %s/initrd.img, cmdline: \"%s\"}\n%s"
                 % (name, memory, "true" if run else "false", guest, guest, cmdline, extra))
 
-    def with_agent(self, text, guest=GUEST):
+    def with_agent(self, text, guest=None):
         """The same VM with QEMU's guest agent inside."""
+        guest = guest or GUEST
+        assert guest != BIOS_GUEST, "the class must set needs_linux"
         initrd = self.root + "/agent.img"
         with open(initrd, "wb") as f:
             for part in ("initrd.img", "agent.img"):
@@ -501,15 +538,7 @@ class Cluster:
 
     def create(self, vm, **kwargs):
         """Apply a VM and wait for its counter; returns the node's number."""
-        text = self.vm_yaml(vm, **kwargs)
-
-        def is_taken():
-            done = self.apply(self.leader() or 1, text, check=False)
-            if done.returncode and "nodes are up" not in done.stderr:  # the nodes may still be starting
-                raise AssertionError(done.stderr)
-            return done.returncode == 0
-
-        self.wait_for(is_taken, 30, "%s is taken" % vm)
+        self.apply(None, self.vm_yaml(vm, **kwargs))
         return self.wait_for(lambda: self.runs_on(vm), 60, "%s runs" % vm)
 
     def delete(self, vm):
@@ -562,14 +591,14 @@ class Cluster:
 
     def wait_for(self, condition, timeout, what, poll=POLL_S):
         """Poll @condition until it is true and return its value; at the deadline fail with everything known. This allows
-        for a busy machine, so use wait_within() for a deadline that a guarantee sets."""
+        for a busy machine, so use wait_within() for a deadline or a condition that a guarantee sets."""
         began = time.monotonic()
-        value = self.wait_within(condition, timeout + min(4 * timeout, LOAD_MARGIN_S), what, poll)
+        value = self.wait_within(condition, timeout + min(4 * timeout, LOAD_MARGIN_S), what, poll, Late)
         if time.monotonic() - began > timeout > 0:
             print("    late: %.1f s instead of %g s: %s" % (time.monotonic() - began, timeout, what), flush=True)
         return value
 
-    def wait_within(self, condition, seconds, what, poll=POLL_S):
+    def wait_within(self, condition, seconds, what, poll=POLL_S, error=AssertionError):
         deadline = time.monotonic() + seconds
         last, pause = None, poll
         while True:
@@ -583,7 +612,7 @@ class Cluster:
                     raise  # a bug in the test
                 last = e
             if is_last_try:
-                raise AssertionError("not within %g s: %s (last: %s)\n%s" % (seconds, what, last, self.describe()))
+                raise error("not within %g s: %s (last: %s)\n%s" % (seconds, what, last, self.describe()))
             time.sleep(pause)
             pause = min(pause * 1.1, poll * 5)  # a long wait leaves the CPU to what it waits for
 
@@ -623,10 +652,12 @@ class NoGuests(Cluster):
 # --- pieces ------------------------------------------------------------------------------------------------------
 
 @functools.cache
-def build_guest():
+def build_guest(guest):
     subprocess.run([os.path.join(ROOT, "deploy/guest/build.sh"), DEMO_GUEST], stdout=subprocess.DEVNULL, check=True)
-    if GUEST != DEMO_GUEST:
-        subprocess.run([os.path.join(ROOT, "tests/guest/build.sh"), DEMO_GUEST, GUEST], check=True)
+    if guest == BIOS_GUEST:
+        subprocess.run([os.path.join(ROOT, "tests/guest/bios/build.sh"), guest], check=True)
+    elif guest != DEMO_GUEST:
+        subprocess.run([os.path.join(ROOT, "tests/guest/build.sh"), DEMO_GUEST, guest], check=True)
 
 
 def prioritize(pid):
@@ -789,6 +820,19 @@ class ClusterCase(unittest.TestCase):
         if cls.cluster:
             cls.cluster.close()
 
+    def run(self, result=None):
+        """A failed case does not take the following ones with it: they get a new cluster."""
+        try:
+            if self.cluster and self.cluster.failed:
+                self.tearDownClass()
+                self.doClassCleanups()
+                self.setUpClass()
+            if self.cluster and any(node.is_running and not node.is_ready for node in self.cluster.nodes):
+                self.cluster.wait_ready()
+        except Exception:
+            return result.addError(self, sys.exc_info())
+        return super().run(result)
+
     def setUp(self):
         self.c = self.cluster
 
@@ -801,12 +845,13 @@ class Result(unittest.TestResult):
 
     def __init__(self):
         super().__init__()
-        self.passed = self.failed_cases = 0
+        self.passed = self.failed_cases = self.late_cases = 0
         self._began = time.monotonic()
 
     def startTest(self, test):
         super().startTest(test)
         self._began = time.monotonic()
+        random.seed("%d %s" % (SEED, name_of(test)))
         print("%s ..." % name_of(test), flush=True)
 
     def addSuccess(self, test):
@@ -816,29 +861,35 @@ class Result(unittest.TestResult):
 
     def addFailure(self, test, err):
         super().addFailure(test, err)
-        self._fail(test, self.failures[-1][1])
+        self._fail(test, self.failures[-1][1], err)
 
     def addError(self, test, err):
         super().addError(test, err)
-        self._fail(test, self.errors[-1][1])
+        self._fail(test, self.errors[-1][1], err)
 
     def addSubTest(self, test, subtest, err):
         super().addSubTest(test, subtest, err)
         if err:
-            self._fail(subtest, self._exc_info_to_string(err, test))
+            self._fail(subtest, self._exc_info_to_string(err, test), err)
 
     def addSkip(self, test, reason):
         super().addSkip(test, reason)
         print("SKIPPED %s: %s" % (name_of(test), reason), flush=True)
 
-    def _fail(self, test, text):
+    def may_repeat(self):
+        return (os.environ.get("KEDGE_TEST_MAY_REPEAT") and self.failed_cases == self.late_cases > 0
+                and not grave_faults and not any(cluster.grave_faults() for cluster in live_clusters))
+
+    def _fail(self, test, text, err):
         self.failed_cases += 1
+        self.late_cases += issubclass(err[0], Late)
+        self.shouldStop = self.may_repeat()
         self._line("FAILED", test)
         print("\n".join("    " + line for line in text.splitlines()), flush=True)
         for cluster in live_clusters:
             cluster.failed = True
             for node in getattr(cluster, "nodes", ()):  # bare volume engines have none
-                print(exits.report(node), end="", flush=True)
+                print(exits.report(node) + exits.report_elections(node), end="", flush=True)
                 for p in processes.below(node.dir):
                     if p.guest:
                         print(exits.report_guest(Qemu(p, node.name), node.console_log(p.guest)), end="", flush=True)
@@ -858,6 +909,7 @@ def interrupted(number, _frame):
 
 def main():
     """Run the cases of the calling file: all, or those whose names contain an argument."""
+    global GUEST
     signal.signal(signal.SIGTERM, interrupted)
     suite = unittest.defaultTestLoader.loadTestsFromModule(sys.modules["__main__"])
     if sys.argv[1:] == ["--list"]:
@@ -866,24 +918,28 @@ def main():
     if len(sys.argv) > 1:
         suite = unittest.TestSuite(filter_suite(suite, sys.argv[1:]))
     result = Result()
+    print("KEDGE_TEST_SEED=%d" % SEED, flush=True)
     try:
-        suite.run(result)
+        for cases in filter(None, map(list, suite)):
+            GUEST = LINUX_GUEST if getattr(cases[0], "needs_linux", False) or USES_DEMO_GUEST else BIOS_GUEST
+            os.environ["KEDGE_TEST_GUEST"] = GUEST
+            random.seed(SEED)
+            unittest.TestSuite(cases).run(result)
+            result._previousTestClass = None  # it is torn down already
     except KeyboardInterrupt:
         print("interrupted", flush=True)
         result.failed_cases += 1
     close_all()
     print("%d passed, %d failed" % (result.passed, result.failed_cases), flush=True)
+    if result.may_repeat():
+        sys.exit(EXIT_LATE)
     sys.exit(0 if result.wasSuccessful() and not result.failed_cases and (result.passed or result.skipped) else 1)
 
 
 def list_classes(suite):
-    """For tests/runner, which runs each class as a step. A class may set `step_lane` and `step_needs` (setup steps)."""
     for cases in map(list, suite):
         if cases and type(cases[0]).__module__ == "__main__":
-            is_skipped = getattr(cases[0], "__unittest_skip__", False)
-            # A class that is skipped for lack of a server runs after all once the step `servers` has installed it.
-            needs = [name for name in getattr(cases[0], "step_needs", ()) if name == "servers" or not is_skipped]
-            print(type(cases[0]).__name__, getattr(cases[0], "step_lane", "-"), *needs)
+            print(type(cases[0]).__name__)
 
 
 def filter_suite(suite, words):

@@ -24,11 +24,13 @@ import traffic
 from stand_ins import disk, effects, text_of
 
 SEED = int(os.environ.get("KEDGE_TEST_SEED", time.time() if harness.LONG else 1))
-SECONDS = int(os.environ.get("KEDGE_TEST_SECONDS", 3600 if harness.LONG else 60))
+SECONDS = int(os.environ.get("KEDGE_TEST_SECONDS", os.environ.get("KEDGE_TEST_SOAK_S", 3600) if harness.LONG else 60))
 DEADLINE = 90
 
 
 class Seeded(harness.ClusterCase):
+    long_needs = ()
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = stand_ins.Cluster(3, namespaces=True, name="automation")

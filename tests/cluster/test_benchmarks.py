@@ -39,6 +39,7 @@ def benchmark(*args, rivals=()):
 
 
 class Agents(unittest.TestCase):
+    needs_linux = True
     step_needs = ("etcd",)
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
@@ -70,20 +71,20 @@ class Agents(unittest.TestCase):
 
 
 class Disks(unittest.TestCase):
+    needs_linux = True
     step_lane = "disk"
     test_backup = benchmark("--size", "8", "--rounds", "1", "--only", "speed", rivals=["restic", "nbdkit"])
     test_checksums = benchmark(*ONE_ROW)
     test_convert = benchmark("--size", "8", "--rounds", "1")
     test_encryption = benchmark(*ONE_ROW, rivals=["qemu-nbd"])
     test_marks = benchmark(*ONE_ROW)
-    test_replicas = unittest.skipUnless(harness.LONG, "it takes over a minute")(
-        benchmark(*ONE_ROW, "--resync-size", "8", rivals=["qemu-nbd", "nbdcopy"]))
+    test_replicas = benchmark(*ONE_ROW, "--resync-size", "8", rivals=["qemu-nbd", "nbdcopy"])
     test_snapshots = benchmark("--replicas", "1")
     test_volume = benchmark(*ONE_ROW, rivals=["qemu-nbd", "nbdkit"])
 
 
-@unittest.skipUnless(harness.LONG, "each boots its own guests")
 class Guests(unittest.TestCase):
+    needs_linux = True
     step_needs = ("container-kernel",)
     test_balancer = benchmark()
     test_containers = benchmark()

@@ -65,7 +65,7 @@ class Case(unittest.TestCase):
             with contextlib.suppress(OSError):  # a revoked connection may be closed before it is told why
                 return all(self.symbol(file, i) == symbol for i in range(1, self.nodes + 1))
 
-        self.c.wait_for(agree, 30, "every node answers %s" % symbol)
+        self.c.wait_within(agree, 50, "every node answers %s" % symbol)
 
     def log_in(self, file, i):
         """A web session that is derived from the certificate."""
@@ -521,6 +521,7 @@ class Page(test_ui.UiCase):
 
 
 class RunningGuest(Case):
+    needs_linux = True
     nodes = 2
 
     @classmethod

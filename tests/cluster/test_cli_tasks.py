@@ -12,6 +12,8 @@ from test_cli import INVALID, KEDGE, NOT_FOUND, VM
 
 
 class Tasks(test_cli.Case):
+    needs_linux = True
+
     @classmethod
     def setUpClass(cls):
         cls.c = cls.enterClassContext(harness.Cluster(1, name="cli-tasks"))

@@ -45,6 +45,8 @@ class Terminal:
 
 
 class Console(harness.ClusterCase):
+    needs_linux = True
+
     def open(self, i):
         terminal = Terminal(self.c, i, "talk")
         self.addCleanup(terminal.close)
@@ -92,6 +94,8 @@ class Console(harness.ClusterCase):
 
 class Agent(harness.ClusterCase):
     """QEMU's own guest agent, inside."""
+
+    needs_linux = True
 
     def test_an_idle_disk_grows(self):
         """Nothing in the guest touches it: it is seen to grow all the same."""

@@ -42,6 +42,8 @@ class Writer(threading.Thread):
 
 
 class CrashAll(harness.ClusterCase):
+    long_needs = ()
+
     def setUp(self):
         super().setUp()
         self.c.wait_formed()
@@ -96,7 +98,7 @@ class CrashAll(harness.ClusterCase):
             self.assertEqual(sorted(acknowledged - names), [], "acknowledged and lost")
             self.assertEqual(sorted(before - names), [], "lost, though it was there before")
             self.assertEqual(sorted(names - before - tried), [], "nobody asked for these")
-            self.c.wait_for(self.equal_hashes, 20, "all have applied the same entries")
+            self.c.wait_within(self.equal_hashes, 40, "all have applied the same entries")
             print("    round %d: %d of %d tried were acknowledged, %d are there"
                   % (n + 1, len(acknowledged), len(tried), len(names - before)))
 
@@ -133,7 +135,7 @@ class CrashAll(harness.ClusterCase):
             self.c.start(node.number)
         to = self.c.wait_for(lambda: self.c.runs_on("phoenix"), 40, "the guest runs again, unasked")
         self.assertNotEqual(self.c.console("phoenix", to)[-1].boot, boot)
-        self.c.wait_for(self.equal_hashes, 20, "all have applied the same entries")
+        self.c.wait_within(self.equal_hashes, 40, "all have applied the same entries")
         self.c.delete("phoenix")
 
 

@@ -73,7 +73,7 @@ class Level9(test_previous_release.Upgrade):
         self.assertEqual(c.kedge(to, "volume", "verify", VOLUME)["unrepaired_blocks"], 0)
         for node in c.nodes:
             self.assertGreater(disks.check_log(c, VM, disks.data(c, node.number, VOLUME, to)), 0)
-        c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ import os
 import pathlib
 import subprocess
 import sys
-import unittest
 
 import yaml
 
@@ -22,7 +21,6 @@ BOOT_S = 1200
 USER_DATA = "#cloud-config\nbootcmd: [groupadd -f admin]\nruncmd: [echo first-boot >>/var/log/boots]\n"
 
 
-@unittest.skipUnless(harness.LONG, "an emulated Debian guest takes minutes")
 class Debian(Shop):
     step_needs = ("debian-image",)
 

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Guests with disks whose replicas come and go: deaths in the middle of a resync, and links that flap (P1, P3, P6)."""
 import os
+import random
 import subprocess
 import time
 
@@ -33,7 +34,7 @@ class Resync(DiskCase):
         with open(path, "wb") as f:
             f.seek(LOG)
             for _ in range((SIZE - LOG) // MIB):
-                f.write(os.urandom(MIB))
+                f.write(random.randbytes(MIB))
         cls.cluster.command(1, "image", "add", "noise", path, timeout=300)
         os.unlink(path)
 
@@ -80,7 +81,7 @@ class Resync(DiskCase):
         self.c.command(to, "vm", "stop", vm)
         self.c.wait_for(lambda: not self.c.qemus(vm), 40, "it is stopped")
         paths = [disks.data(self.c, i, name, to) for i in nodes]
-        self.c.wait_for(lambda: disks.same(paths), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(paths), 40, "the replicas are the same, byte by byte")
 
     def test_both_ends_die_in_turn(self):
         """Two replicas. The joiner's node dies, then the only one that has all: nobody runs on half a disk."""
@@ -160,7 +161,7 @@ class Flapping(DiskCase):
         self.c.wait_for(lambda: not self.c.qemus(vm), 40, "it is stopped")
         paths = [disks.data(self.c, self.c.node(n).number, vm + ".root", to) for n in names]
         self.assertEqual(len(paths), replicas)
-        self.c.wait_for(lambda: disks.same(paths), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(paths), 40, "the replicas are the same, byte by byte")
 
     def test_a_link_that_only_one_end_knows_is_dead(self):
         """The primary gives the link up and cannot say so; the other end dials, as the lower node, and has nothing to

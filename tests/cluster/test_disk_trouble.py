@@ -126,7 +126,7 @@ class FailingDisk(DiskCase):
         self.c.command(to, "vm", "stop", "frail")
         self.c.wait_for(lambda: not self.c.qemus("frail"), 40, "frail is stopped")
         paths = [disks.data(self.c, i, "frail.root", to) for i in (owner, to)]
-        self.c.wait_for(lambda: disks.same(paths), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(paths), 40, "the replicas are the same, byte by byte")
 
 
 class FailingDiskOfThree(FailingDisk):

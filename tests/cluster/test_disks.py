@@ -111,7 +111,7 @@ class Disks(DiskCase):
         self.c.command(to, "vm", "stop", "till")
         self.c.wait_for(lambda: not self.c.qemus("till"), 30, "till is stopped")
         paths = [disks.data(self.c, i, "till.root", to) for i in (owner, to)]
-        self.c.wait_for(lambda: disks.same(paths), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(paths), 40, "the replicas are the same, byte by byte")
         self.check("till", owner)
 
     def test_agent_killed_again_and_again(self):
@@ -164,6 +164,7 @@ class DisksOfThree(Disks):
 
 
 class Cut(DiskCase):
+    long_needs = ()
     namespaces = True
 
     def test_owner_is_cut_off(self):
@@ -183,7 +184,7 @@ class Cut(DiskCase):
     def test_failovers_at_random_moments(self):
         """Its node is killed, stands still or is cut off, again and again, with whatever the guest does at that moment."""
         turns = 20 if harness.LONG else 2
-        seed = int(os.environ.get("KEDGE_TEST_SEED", time.time_ns() % 1000000))
+        seed = harness.SEED
         chance = random.Random(seed)
         print("    seed %d (KEDGE_TEST_SEED)" % seed)
         owner = self.create("again")
@@ -235,6 +236,7 @@ class CutOfThree(Cut):
 
 
 class Power(DiskCase):
+    needs_linux = True
     own_disks = True
 
     def test_all_nodes_lose_power(self):
@@ -514,6 +516,8 @@ class Replicas(DiskCase):
 class Growth(DiskCase):
     """A disk gets larger under its guest, which writes to the new end at once."""
 
+    needs_linux = True
+
     def said(self, vm, what, i):
         return [t.n for t in disks.told(self.c, vm, i) if t.what == what]
 
@@ -542,7 +546,7 @@ class Growth(DiskCase):
         self.c.wait_for(lambda: not self.c.qemus("wide"), 30, "it is stopped")
         paths = [disks.data(self.c, i, "wide.root", to) for i in (owner, to)]
         self.assertEqual({os.path.getsize(p) for p in paths}, {200 << 20})
-        self.c.wait_for(lambda: disks.same(paths), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(paths), 40, "the replicas are the same, byte by byte")
 
 
 class Exports(DiskCase):
@@ -554,9 +558,10 @@ class Exports(DiskCase):
         for name in names:
             i = self.c.node(name).number
             self.c.command(leader, "volume", "export", "scratch", "--node", name)
-            self.assertTrue(self.nbd(i, "scratch", "--size"), "a script's next line finds it on %s" % name)
+            # Every replica reports the size without being opened, but only the export has a map.
+            self.assertTrue(self.nbd(i, "scratch", "--map"), "a script's next line finds it on %s" % name)
             for other in [n.number for n in self.c.nodes if n.number != i]:
-                self.assertFalse(self.nbd(other, "scratch", "--size"), "and nowhere else")
+                self.assertFalse(self.nbd(other, "scratch", "--map"), "and nowhere else")
         with open(disks.data(self.c, self.c.node(names[0]).number, "scratch", leader), "r+b") as f:
             f.write(b"rotten")
         said = [self.c.kedge(leader, "volume", "verify", "scratch", *more)["bad_blocks"] for more in (["--primary-wins"], [])]
@@ -568,7 +573,7 @@ class Exports(DiskCase):
         self.assertNotEqual(refused.returncode, 0)
         self.assertIn("unexport it first", refused.stderr)
         self.c.command(leader, "volume", "unexport", "scratch")
-        self.c.wait_for(lambda: not self.nbd(i, "scratch", "--size"), 10, "it is not served any more")
+        self.c.wait_for(lambda: not self.nbd(i, "scratch", "--map"), 10, "it is not served any more")
         self.c.wait_for(lambda: not disks.volume(self.c, leader, "scratch")["exported"], 10, "it is nobody's")
         self.c.command(leader, "volume", "unexport", "scratch")  # nothing is left to do, and nothing wrong
         self.c.wait_for(lambda: self.c.command(leader, "delete", "volume", "scratch", check=False).returncode == 0, 10,

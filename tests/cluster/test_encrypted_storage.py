@@ -6,6 +6,7 @@ The storage keys are cached directly, without a policy or a key provider."""
 import itertools
 import os
 import pathlib
+import random
 import shutil
 import socket
 import subprocess
@@ -35,7 +36,7 @@ class Cluster(membership.Cluster):
 
     def encrypt(self, i):
         """Kills kedged, so that the conversion finds a WAL and open segments. Returns the storage key."""
-        key = os.urandom(32)
+        key = random.randbytes(32)
         self.kill(i)
         storage_key.cache(self.path(i), key)
         self.path(i, "unlock").touch()
@@ -62,7 +63,7 @@ class Cluster(membership.Cluster):
             views = [self.status(i, stale=True) for i in numbers]
             return len({(view["applied"], view["hash"]) for view in views}) == 1
 
-        self.wait_for(lambda: all(map(has, numbers)) and agree(), 2 * DEADLINE, "all have %s" % name, poll=0.3)
+        self.wait_within(lambda: all(map(has, numbers)) and agree(), 2 * DEADLINE, "all have %s" % name, poll=0.3)
 
     def fill_log(self, i):
         """Logs entries until node @i has taken a snapshot."""
@@ -206,7 +207,7 @@ class OneNode(Case):
         with open(c.node(1).log, "ab") as log:
             self.assertEqual(subprocess.run(argv, stderr=log, timeout=DEADLINE, check=False).returncode, 1)
         self.assertIn("read the private key", c.log_text(1))
-        for count, lock in enumerate((storage_key.forget, lambda path: storage_key.cache(path, os.urandom(32)))):
+        for count, lock in enumerate((storage_key.forget, lambda path: storage_key.cache(path, random.randbytes(32)))):
             lock(c.path(1))
             seen = c.log_text(1).count(waiting)
             c.start(1)

@@ -176,6 +176,11 @@ class State(unittest.TestCase):
         self.stop_engine()
         self.flash.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"too late")), FREE)
         self.power_off()
+        self.start_engine()
+        self.power_on()
+        self.flash.pwrite(b"in time", FREE + 4096)
+        self.assertNotEqual(self.flash.pread(8, FREE), b"too late")
+        self.assertIn(b"in time", self.volume.read_bytes())
         self.assertNotIn(b"too late", self.volume.read_bytes())
 
     def test_an_incoming_guest_leaves_the_volume_alone(self):

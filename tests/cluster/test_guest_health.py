@@ -73,6 +73,8 @@ class Crashes(Health):
 
 
 class Checks(Health):
+    needs_linux = True
+
     @staticmethod
     def check(fields):
         return "ha: {check: {interval: 1s, timeout: 10s, failures: 3, %s}}\n" % fields
@@ -88,7 +90,7 @@ class Checks(Health):
         self.shell(TCO_ENABLE + "/outb %d 12; while /outb %d 1; do sleep 1; done >/dev/null 2>&1 &"
                    % (TCO_TICKS, TCO_RELOAD))
         c.stop(1)
-        c.wait_for(lambda: c.qemu("web", 1).stopped, 60, "the guard freezes the guest")
+        c.wait_within(lambda: c.qemu("web", 1).stopped, 80, "the guard freezes the guest")
         c.holds_for(lambda: c.qemu("web", 1).stopped, 16, "it is frozen for longer than the watchdog's timeout")
         c.cont(1)
 

@@ -161,7 +161,7 @@ class Images(ImageCase):
         for victim in ("sender", "agent"):
             sender = subprocess.Popen([harness.BUILD + "/kedge", "image", "add", "half", "-"], stdin=subprocess.PIPE,
                                       env={**os.environ, "KEDGE_DIR": self.c.node(1).dir}, stderr=subprocess.DEVNULL)
-            sender.stdin.write(os.urandom(2 * MIB))
+            sender.stdin.write(random.randbytes(2 * MIB))
             sender.stdin.flush()
             self.c.wait_for(self.left_behind, 10, "it is being written")
             if victim == "sender":
@@ -202,6 +202,8 @@ class Images(ImageCase):
 
 
 class Kernels(ImageCase):
+    needs_linux = True
+
     def setUp(self):
         super().setUp()
         self.kernel, self.initrd = self.path("vmlinuz"), self.path("initrd.img")

@@ -15,6 +15,7 @@ def ssh_key(i):
 
 
 class LargeVm(harness.ClusterCase):
+    needs_linux = True
     nodes = 1
     namespaces = True
 

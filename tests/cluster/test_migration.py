@@ -19,6 +19,7 @@ NOT_FOUND, CONFLICT, DENIED = 3, 5, 6
 class Migration(harness.ClusterCase):
     """The cases share one guest, whose disk has replicas on two of the three nodes."""
 
+    needs_linux = True
     namespaces = True
 
     @classmethod

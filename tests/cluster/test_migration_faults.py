@@ -48,6 +48,9 @@ class Attempt:
 
 
 class Faults(harness.ClusterCase):
+    needs_linux = True
+    long_needs = ()
+
     @classmethod
     def setUpClass(cls):
         cls.cluster, cls.log = moves.monitored_cluster(cls.__name__)

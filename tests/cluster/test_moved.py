@@ -171,7 +171,7 @@ class Moved(harness.ClusterCase):
         self.c.command(owner, "vm", "stop", "late")
         self.c.wait_for(lambda: not self.c.qemus("late"), 40, "the guest is stopped")
         files = [disks.data(self.c, i, "late.root") for i in (owner, other)]
-        self.c.wait_for(lambda: disks.same(files), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(files), 40, "the replicas are the same, byte by byte")
 
     def test_image_put_back(self):
         """An image of the disk that was made while the node ran. The files are where they were, and old."""
@@ -203,7 +203,7 @@ class Moved(harness.ClusterCase):
         self.c.wait_formed()
         self.c.wait_for(lambda: disks.is_whole(self.c, 1, "books"), 60, "both replicas are in sync again")
         files = [disks.data(self.c, i, "books") for i in (1, 2)]
-        self.c.wait_for(lambda: disks.same(files), 20, "the replicas are the same, byte by byte")
+        self.c.wait_within(lambda: disks.same(files), 40, "the replicas are the same, byte by byte")
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ ROUTER, PC = "10.77.0.254", "10.77.0.100"
 class Shop(harness.ClusterCase):
     """A cluster in a network where guests get their addresses from a router."""
 
+    needs_linux = True
     nodes = 3
     namespaces = True
 

@@ -86,6 +86,8 @@ class Rejoin(unittest.TestCase):
 
 
 class WithGuest(unittest.TestCase):
+    needs_linux = True
+
     def test_directory_with_a_space(self):
         with harness.Cluster(1, form=False, name="space") as c:
             node = c.node(1)

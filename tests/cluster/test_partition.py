@@ -66,7 +66,7 @@ class Partition(harness.ClusterCase):
             ran_at.append(now)
             return False
 
-        self.c.wait_for(is_frozen, FREEZE_S + 2, "the guest is frozen", poll=0.02)
+        self.c.wait_within(is_frozen, FREEZE_S + 20, "the guest is frozen", poll=0.02)
         frozen = time.monotonic() - self.since
         print("    frozen after %.2f s" % frozen)
         # The lease counts from the last renewal before the cut.

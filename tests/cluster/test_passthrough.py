@@ -97,6 +97,8 @@ def card(address):
 
 
 class Passthrough(harness.ClusterCase):
+    needs_linux = True
+
     @classmethod
     def setUpClass(cls):
         hide_real_devices()

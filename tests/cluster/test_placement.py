@@ -242,7 +242,7 @@ class RollingUpgrade(test_previous_release.Upgrade):
             for document in documents:
                 self.assertRegex(c.apply(i, document, check=False).stderr, "(?i)upgrade|rollback window")
         self.install(3, first_release.folder(first_release.LEVEL_7))
-        c.wait_for(self.states_agree, 30, "the rolled-back node has the same state")
+        c.wait_within(self.states_agree, 50, "the rolled-back node has the same state")
         for node in c.nodes:
             harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "1s")
             self.install(node.number, harness.BUILD)

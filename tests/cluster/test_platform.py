@@ -134,8 +134,18 @@ class Definitions(harness.ClusterCase):
         self.assertNotIn("warning", c.kedge(1, "vm", "clone", "twin", "plain", timeout=300))
 
     def test_a_disk_called_firmware_is_not_taken_over(self):
-        self.c.apply(1, VM % ("old", "disks: [{name: firmware, size: 4MiB}]"))
+        def state():
+            row = disks.volume(self.c, 1, "old.firmware")
+            content = pathlib.Path(disks.data(self.c, 1, "old.firmware")).read_bytes()
+            return (self.c.command(1, "get", "vm", "old").stdout, row["id"], row["vm"],
+                    hashlib.sha256(content).hexdigest())
+
+        self.c.apply(1, VM % ("old", "disks: [{name: firmware, size: 4MiB, image: hybrid}]"), True, "--wait")
+        image = pathlib.Path(self.c.root, "hybrid").read_bytes().ljust(4 << 20, b"\0")
+        self.c.wait_for(lambda: state()[-1] == hashlib.sha256(image).hexdigest(), 30, "the disk has the image's data")
+        before = state()
         self.assertIn("use another one for the disk", self.refused("vm", "set", "old", "firmware=uefi"))
+        self.assertEqual(state(), before)
 
     def test_invalid_definitions(self):
         many = "disks: [%s]" % ", ".join("{name: d%d, size: 1MiB}" % i for i in range(16))
@@ -168,6 +178,7 @@ class Definitions(harness.ClusterCase):
 
 
 class Guests(harness.ClusterCase):
+    needs_linux = True
     nodes = 1
     namespaces = True
 
@@ -264,8 +275,8 @@ class RollbackWindow(harness.ClusterCase):
         self.assertIsNone(c.vm(1, "new"))
         c.command(1, "diff", "-f", "-", text=VM % ("old", "labels: {a: b}\ntpm: false"))
         c.command(1, "image", "add", "uefi", make_disk(c.root + "/uefi", "U"))
-        c.wait_for(lambda: len({(s["applied"], s["hash"]) for s in (c.status(i, stale=True) for i in (1, 2))}) == 1, 30,
-                   "both releases have the same state")
+        c.wait_within(lambda: len({(s["applied"], s["hash"]) for s in (c.status(i, stale=True) for i in (1, 2))}) == 1,
+                      50, "both releases have the same state")
 
 
 if __name__ == "__main__":

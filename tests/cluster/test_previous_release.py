@@ -47,7 +47,7 @@ class PreviousRelease(Upgrade):
         last = disks.last_written(self.c, "till", owner)
         self.c.wait_for(lambda: disks.last_written(self.c, "till", owner) > last, 30, "the guest writes")
         self.c.wait_for(lambda: disks.is_whole(self.c, owner, "till.root"), 60, "both replicas are in sync")
-        self.c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        self.c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
     def pci_devices(self, i):
         return {arg.split('"bus"')[1].split(',"drive"')[0] for arg in self.c.qemu("till", i).cmdline
@@ -94,6 +94,7 @@ class PreviousRelease(Upgrade):
 
 
 class Level6(Upgrade):
+    needs_linux = True
     step_needs = ("release-4469fb9",)
     OBJECTS = ("kind: network\nname: shop\nbridge: br1\n---\nkind: secret\nname: key\nvalue: x\n---\n"
                "kind: volume\nname: data\nsize: 1MiB\nlabels: {a: b}\n")
@@ -108,7 +109,7 @@ class Level6(Upgrade):
     def upgrade(self, i):
         harness.set_option(self.c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
         self.install(i, harness.BUILD)
-        self.c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        self.c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
     def test_guest_of_the_old_release_moves_live(self):
         c = self.c
@@ -140,7 +141,7 @@ class Level6(Upgrade):
         c.wait_for(c.has_room, 30, "all nodes have reported their disks")
         guest.check_undisturbed(second)
         guest.move(first)
-        c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
 class HardwareVersion(Upgrade):

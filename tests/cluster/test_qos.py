@@ -138,6 +138,7 @@ class Guest(harness.ClusterCase):
 
 
 class WithoutHotPlug(harness.ClusterCase):
+    needs_linux = True
     nodes = 1
 
     def test_ignored_memory_and_a_hung_agent(self):
@@ -166,6 +167,8 @@ class WithoutHotPlug(harness.ClusterCase):
 
 class Cgroups(harness.ClusterCase):
     """libvirt sees only a cgroup that this process creates for itself. tests/kvm.py covers cgroup v2."""
+
+    needs_linux = True
 
     @classmethod
     def setUpClass(cls):

@@ -296,7 +296,7 @@ class Upgrade(Requests):
         self.c.command(i, "image", "add", name, path)
 
     def test_objects_of_the_previous_release(self):
-        self.c.wait_for(lambda: self.agree(5), 60, "level 5")
+        self.c.wait_within(lambda: self.agree(5), 80, "level 5")
         self.c.wait_for(self.c.has_room, 30, "all nodes have reported their disks")
         self.old_cli("apply", "-f", "-", text=self.FILE)
         before, first = self.definitions(), self.follower()
@@ -304,7 +304,7 @@ class Upgrade(Requests):
         self.fails("conflict", "apply", documents=[self.SECRET])
         self.fails("conflict", "delete", kind="vm", name="till", revision=1)
         self.upload(first, "mixed")
-        self.c.wait_for(lambda: self.agree(5), 60, "both releases have the same state")
+        self.c.wait_within(lambda: self.agree(5), 80, "both releases have the same state")
         for i in {1, 2, 3} - {first}:
             self.restart(i, "3600s")
         self.fails("conflict", "apply", documents=[self.SECRET])
@@ -314,7 +314,7 @@ class Upgrade(Requests):
         self.assertEqual(self.definitions(), before)
         for i in (1, 2, 3):
             self.restart(i, "1s")
-        self.c.wait_for(lambda: self.agree(first_release.current_level()), 90, "the current level")
+        self.c.wait_within(lambda: self.agree(first_release.current_level()), 110, "the current level")
         self.assertEqual(self.definitions(), before)
         self.assertGreater(self.get("volume", "till.root")["revision"], 0)
         self.fails("conflict", "delete", kind="network", name="shop")

@@ -84,7 +84,9 @@ class Rights(harness.ClusterCase):
         subject = "/CN=admin:eve/O=" + self.c.status(1)["id"]
         self.assertFalse(self.refused(self.signed("good", subject, pki, "-days", "2")))
         self.assertTrue(self.refused(None), "nobody")
-        self.assertTrue(self.refused(self.signed("old", subject, pki, "-days", "-1")), "one that has expired")
+        has_dates = "-not_after" in subprocess.getoutput("openssl x509 -help")  # those versions refuse negative days
+        past = ("-not_before", "20200101000000Z", "-not_after", "20200102000000Z") if has_dates else ("-days", "-1")
+        self.assertTrue(self.refused(self.signed("old", subject, pki, *past)), "one that has expired")
         self.assertTrue(self.refused(self.signed("stranger", "/CN=admin:eve/O=other", pki, "-days", "2")),
                         "one that names another cluster")
         self.assertTrue(self.refused(self.signed("odd", subject.replace("admin", "king"), pki, "-days", "2")),

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Routine operations raise no alerts and are described accurately; real faults are still reported."""
 import os
+import random
 import signal
 import unittest
 
@@ -45,7 +46,7 @@ class Routine(harness.ClusterCase):
     def test_2_creating_a_vm_is_quiet(self):
         c = self.c
         with open(c.root + "/base.raw", "wb") as image:
-            image.write(bytes(8 << 20) + os.urandom(24 << 20))
+            image.write(bytes(8 << 20) + random.randbytes(24 << 20))
         c.command(1, "image", "add", "base", image.name, timeout=60)
         c.apply(1, c.vm_yaml("web", extra="disks: [{name: root, size: 64MiB, replicas: 3, image: base}]\n"))
         seen = []

@@ -29,6 +29,7 @@ def decode_png(data):
 
 
 class Screen(harness.ClusterCase):
+    needs_linux = True
     nodes = 2
 
     @classmethod

@@ -6,7 +6,6 @@ import os
 import pathlib
 import re
 import threading
-import unittest
 
 import disks
 import first_release
@@ -189,7 +188,6 @@ class Interruptions(Site):
         self.wait_whole("shared")
         self.assertEqual(c.requests, [(3, "poweroff")])
 
-    @unittest.skipUnless(harness.LONG, "it waits 120 s for the missing replica")
     def test_the_vms_own_node_stays_off(self):
         c = self.c
         generation = self.wait_running()

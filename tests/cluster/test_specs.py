@@ -48,8 +48,8 @@ class Specs(harness.ClusterCase):
         self.c.command(1, "delete", "vm", "till-1")
         self.c.apply(1, VM % "till-1")
         self.assertEqual(self.shown("vm", "till-1"), (None, {}))
-        self.c.wait_for(lambda: len({self.c.status(n.number, stale=True)["hash"] for n in self.c.nodes}) == 1, 20,
-                        "all nodes have one state")
+        self.c.wait_within(lambda: len({self.c.status(n.number, stale=True)["hash"] for n in self.c.nodes}) == 1, 40,
+                           "all nodes have one state")
 
     def test_a_guest_finds_what_another_wrote(self):
         owner = self.c.create("first", extra="disks: [{name: root, size: 64MiB, replicas: 2}]\n")

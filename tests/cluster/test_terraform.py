@@ -7,7 +7,6 @@ import os
 import pathlib
 import re
 import subprocess
-import unittest
 
 import encrypted
 import fleets
@@ -98,7 +97,6 @@ class Resources(tofu.Case):
         self.assertIn("volume 'vital.root' is protected", self.tf.apply("-destroy", status=1))
         self.assertTrue(self.get("vm", "vital"))
 
-    @unittest.skipUnless(harness.LONG, "needs a second cluster; runs with --long")
     def test_a_rollout_is_awaited_until_the_timeout(self):
         with harness.NoGuests(1, name="site") as site:
             site.command(1, "fleet", "enrol", "--role", "admin", fleets.token(self.c, "far"))

@@ -138,8 +138,6 @@ class Stalls(harness.ClusterCase):
         self.c.start(self.follower)
 
     def test_kedged_restarts_after_two_minutes(self):
-        if not harness.LONG:
-            self.skipTest("it only waits; run it with --long")
         with stalls.service(self.c.agent(self.follower)) as thread:
             self.c.wait_for(lambda: stalls.has_ended(thread), 130, "kedged restarts")
         self.c.wait_for(lambda: self.c.is_formed(self.follower), 30, "it serves requests again")

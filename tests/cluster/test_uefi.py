@@ -11,7 +11,6 @@ import pathlib
 import re
 import subprocess
 import time
-import unittest
 
 from PIL import Image
 
@@ -31,7 +30,6 @@ SECURE_BOOT = "xxd -p " + VARIABLES + "SecureBoot-*"
 LABEL = "dd if=/dev/sr%d bs=2048 skip=16 count=1 iflag=direct 2>/dev/null | head -c 49 | tail -c 9"
 
 
-@unittest.skipUnless(harness.LONG, "emulated UEFI boots take minutes")
 class Windows(harness.ClusterCase):
     step_needs = ("uefi-guest",)
     ids = itertools.count(1)

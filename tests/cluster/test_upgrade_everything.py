@@ -105,7 +105,7 @@ class Level9(test_previous_release.Upgrade):
             with mock.patch.object(harness, "BUILD", new):  # the old kedge-convert is not built
                 content = disks.guest_log.log_on(test_encrypted_guests.export(c, vm))
             self.assertGreater(disks.guest_log.check(content, told), 0)
-        c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
 if __name__ == "__main__":

@@ -63,7 +63,7 @@ class Case(unittest.TestCase):
             return (one["applied"], one["hash"]) == (two["applied"], two["hash"])
 
         self.c.wait_formed()
-        self.c.wait_for(agree, 30, "both nodes have the same state")
+        self.c.wait_within(agree, 50, "both nodes have the same state")
 
     def snapshots(self):
         return set(glob.glob(self.c.node(WITNESS).dir + "/raft/snapshot-*[0-9]"))
@@ -199,7 +199,6 @@ class Restores(Case):
         self.c.start(WITNESS)
         self.votes(WITNESS)
 
-    @unittest.skipUnless(harness.LONG, "long")
     def test_all_members_are_restored(self):
         self.c.put_secret(1, "kept", "MARK-kept")
         self.wait_agreement()
@@ -333,7 +332,6 @@ class Rights(unittest.TestCase):
         self.assertNotIn("by-witness", self.c.kedge(1, "secret", "ls", json=False))
 
 
-@unittest.skipUnless(harness.LONG, "long")
 class SlowLink(Case):
     """The kernel's TCP at 500 ms and 5 % loss, with every lease depending on the witness."""
 

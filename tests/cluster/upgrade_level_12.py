@@ -41,7 +41,7 @@ class Level12(test_previous_release.Upgrade, Shop):
     def replace(self, i, programs):
         self.install(i, programs)
         self.c.wait_for(lambda: disks.is_whole(self.c, None, "till.root"), 60, "all replicas are in sync")
-        self.c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        self.c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
     def check_gates(self):
         """Through an old node, and through a new one."""
@@ -95,7 +95,7 @@ class Level12(test_previous_release.Upgrade, Shop):
         c.start(owner)
         c.wait_for(lambda: self.boot_of(ADDRESS), 120, "it serves there")
         self.assertGreater(disks.check_log(c, "till", disks.data(c, to, "till.root")), 0)
-        c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
 class MixedFleet(harness.ClusterCase):

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# usage: tests/runner/fuzz.sh NAME SECONDS
+# usage: tests/runner/fuzz.sh NAME SECONDS [SEED]
 # Runs one fuzzer. Its corpus is kept in build/fuzz/corpus, and inputs that crash it in build/fuzz/found.
 set -eu
-name=$1 build=build/fuzz
+name=$1 seed=${3:-0} build=build/fuzz
 corpus=$build/corpus/$name
 
 fuzz() {
 	mkdir -p "$corpus" "$build/found"
 	KEDGE_FUZZ_SEEDS=$corpus "$build/fuzz_$name" -max_total_time="$1" -max_len=8192 -timeout=30 -rss_limit_mb=2048 \
-		-print_final_stats=1 -artifact_prefix="$build/found/$name-" "$corpus"
+		-seed="$seed" -print_final_stats=1 -artifact_prefix="$build/found/$name-" "$corpus"
 }
 
 if [ "$name" != control ]; then

@@ -1,30 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
 """Installs missing packages, builds, runs the tests and ends with one line: `N passed, N failed`.
 
-The output of each step is kept in build/test-logs/STEP.log, and its times in build/test-logs/times.tsv.
+Without arguments, it runs the unit tests, short simulations, each feature's light cases and a real failover.
+The output of each step is kept in build/test-logs/STEP.log. See tests/README.md.
 """
 import argparse
 import os
-import re
 import shutil
 import signal
 import subprocess
 import sys
-import time
+import zlib
 
 import plan
+import report
+import rotation
 import schedule
+import tiers
 
-LOGS = "build/test-logs"
-BEGAN = time.monotonic()
 MODES = {
+    "ci": "also lint, sanitizers, the package, guarantees, upgrades, changed tests and a rotating share of the rest",
+    "all": "every step, including fuzzers, models and TSan; takes hours",
     "quick": "static checks, unit tests, a short simulation and one real cluster",
-    "long": "the default run with more rounds and seeds, soak tests, full installations and benchmarks",
+    "long": "all functional tests with more rounds and seeds, hour-long soak tests and full-size benchmarks",
     "asan": "unit tests and simulators under ASan and UBSan",
     "tsan": "unit tests and simulators under TSan",
     "coverage": "line coverage of unit tests and simulators, by directory",
 }
+TIERED = (None, "ci", "all")
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+CORES = len(os.sched_getaffinity(0))
 
 
 def arguments():
@@ -34,101 +39,119 @@ def arguments():
     for mode, text in MODES.items():
         modes.add_argument("--" + mode, dest="mode", action="store_const", const=mode, help=text)
     modes.add_argument("--fuzz", nargs="?", const=60, type=int, metavar="SECONDS", help="run each fuzzer (60 s)")
-    parser.add_argument("--jobs", type=int, default=min(12, len(os.sched_getaffinity(0)) + 4),
+    parser.add_argument("--jobs", type=int, default=schedule.default_jobs(CORES),
                         help="clusters that run simultaneously (%(default)s)")
+    parser.add_argument("--resume", action="store_true", help="skip the steps that passed in the last such run")
+    parser.add_argument("--record", action="store_true", help="write the measured times to tests/runner/steps.tsv")
     parser.add_argument("--list", action="store_true", help="print the steps instead of running them")
     parser.add_argument("--no-install", action="store_true", help="do not check for missing packages")
     args = parser.parse_args()
-    if args.jobs < 1:
-        parser.error("--jobs must be at least 1")
+    if args.jobs < 1 or (args.fuzz is not None and args.fuzz < 1):
+        parser.error("--jobs and --fuzz must be at least 1")
+    args.mode = "fuzz" if args.fuzz else args.mode
+    if args.record and args.mode not in TIERED:
+        parser.error("--record does not work with --%s, whose steps have other sizes" % args.mode)
+    args.is_default = args.mode is None and args.words in ([], ["build-release"])
+    args.preset = ("release" if args.is_default else
+                   plan.PACKAGE if args.mode in (*TIERED, "quick", "long") else args.mode)
     return args
 
 
-def steps_of(args):
-    if args.fuzz:
-        return plan.fuzz(args.fuzz)
-    if args.mode in ("asan", "tsan"):
-        return plan.sanitizer(args.mode)
-    return getattr(plan, args.mode or "default")()
+def known_steps(args):
+    if args.mode in TIERED:
+        return plan.everything(args.preset, tiers.read(), rotation.number())
+    steps = (plan.fuzzers(args.fuzz) if args.fuzz else
+             plan.sanitizer(args.mode) if args.mode in ("asan", "tsan") else getattr(plan, args.mode)())
+    return tiers.annotate(steps, tiers.read())
 
 
-def log(text):
-    print("[%2d:%02d] %s" % (*divmod(int(time.monotonic() - BEGAN), 60), text), flush=True)
+def select(args, steps):
+    if args.is_default:
+        steps = tiers.due(steps, None)
+    elif args.mode == "ci":
+        steps = rotation.select(steps, rotation.number(), rotation.changed_files())
+    elif args.mode is None:
+        steps = [step for step in steps if step.tier != "release" or step.name in args.words]
+    return schedule.select(steps, args.words)
 
 
-def output_of(name):
-    with open("%s/%s.log" % (LOGS, name), encoding="utf-8", errors="replace") as f:
-        return f.read().splitlines()
+def omissions(args, known, steps):
+    running = {step.name for step in steps}
+    left = [step.tier for step in known if step.kind != "setup" and step.name not in running]
+    if args.words or not left:
+        return []
+    groups = [(left.count("ci"), "of every CI run: lint, sanitizers, the package, guarantees and upgrades", "ci"),
+              (sum(tier in tiers.SLICES for tier in left), "that CI runs in rotation", "all"),
+              (left.count("release"), "that are too long for CI", "all")]
+    return ["%d steps %s (tests/run.sh --%s)" % group for group in groups if group[0]]
 
 
-def causes_of(outcome):
-    return [line for line in output_of(outcome.name) if re.search("FAILED|FAIL:|ERROR|[Ee]rror:|, in test", line)][:60]
-
-
-def quote(lines):
-    print("\n".join("    | " + line[:400] for line in lines), flush=True)
-
-
-def report(outcome):
-    counts = ["%d %s" % pair for pair in ((outcome.passed, "passed"), (outcome.failed, "FAILED"),
-                                          (len(outcome.skipped), "skipped")) if pair[0]]
-    log("%s: %s (%d s, %d s CPU)%s" % (outcome.name, ", ".join(counts) or "done", outcome.wall_s, outcome.cpu_s,
-                                       outcome.problem and ": " + outcome.problem))
-    if outcome.failed and outcome.wall_s:
-        quote([*causes_of(outcome), "...", *output_of(outcome.name)[-30:]])
-    elif outcome.name == "coverage" and not outcome.failed:
-        print("\n".join(output_of(outcome.name)))
-
-
-def summarize(outcomes):
-    with open(LOGS + "/times.tsv", "w", encoding="utf-8") as f:
-        f.write("step\twall_s\tcpu_s\n")
-        f.writelines("%s\t%.1f\t%.1f\n" % (o.name, o.wall_s, o.cpu_s)
-                     for o in sorted(outcomes, key=lambda o: -o.wall_s))
-    skipped = ["%s: %s" % (o.name, case) for o in outcomes for case in o.skipped]
-    log("\n    ".join(["%d skipped" % len(skipped), *skipped]))
-    broken = [o for o in outcomes if o.failed]
-    for outcome in broken:
-        if outcome.wall_s:  # repeated here, because CI services often show only the end of the output
-            log("failed: %s/%s.log" % (LOGS, outcome.name))
-            quote(causes_of(outcome))
-    print("%d passed, %d failed" % (sum(o.passed for o in outcomes), sum(o.failed for o in outcomes)))
-    return 1 if broken else 0
+def prepare(args):
+    sets = ["build", "run", "test-basic"] if args.is_default else []
+    if not args.no_install and subprocess.call(["deploy/install-deps.sh", *sets]) != 0:
+        return False
+    os.environ["KEDGE_BUILD"] = os.path.abspath("build/" + args.preset)
+    if shutil.which("ccache") and not args.is_default:  # another compiler command would repeat the quickstart's build
+        os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(), CCACHE_NOHASHDIR="1")
+    os.makedirs(report.LOGS, exist_ok=True)
+    return True
 
 
 def interrupted(number, _frame):
     for each in STOP_SIGNALS:  # a second signal must not interrupt the cleanup
         signal.signal(each, signal.SIG_IGN)
+    os.write(2, b"run.sh: interrupted; to continue, repeat the command with --resume\n" * (number != signal.SIGHUP))
     sys.exit(128 + number)
+
+
+def run(args, known, steps):
+    revision = zlib.crc32(repr(rotation.git("rev-parse", "HEAD") + rotation.git("diff", "HEAD")).encode())
+    key = zlib.crc32(repr(sorted(args.words)).encode())
+    journal = report.Journal("%s/%s-%08x.journal" % (report.LOGS, args.mode or "default", key))
+    if not args.resume or args.mode == "coverage":  # its counters are reset
+        journal.clear()
+    passed = journal.passed()
+    earlier = [passed[step.name] for step in steps if step.name in passed]
+    if earlier:
+        steps = schedule.with_needs(steps, [s for s in steps if s.kind != "setup" and s.name not in passed])
+        report.log("resuming: %d steps have passed before, and are not run again" % len(earlier))
+
+    def finished(outcome):
+        outcome.revision = revision
+        journal.add(outcome)
+        report.step(outcome)
+        if args.record:
+            table = tiers.read()
+            tiers.record(table, known, [outcome], args.words)
+            tiers.write(table)
+
+    for number in STOP_SIGNALS:
+        signal.signal(number, interrupted)
+    report.log("%d steps%s" % (len(steps), ", rotation %d" % rotation.number() if args.mode == "ci" else ""))
+    outcomes = schedule.run(steps, schedule.lanes(args.jobs, CORES), report.LOGS, finished)
+    outdated = sum(outcome.revision != revision for outcome in earlier)
+    if outdated:
+        report.log("warning: %d of the counted steps ran before the sources were changed" % outdated)
+    return earlier + outcomes
 
 
 def main():
     args = arguments()
     if os.geteuid() != 0 and not args.list:
         sys.exit("run.sh: the tests create namespaces and start QEMU: run them as root")
-    sets = ["build", "run", "test", "package", "machines"] + ["lint"] * (args.mode == "long")
-    if not (args.no_install or args.list) and subprocess.call(["deploy/install-deps.sh", *sets]) != 0:
+    if not args.list and not prepare(args):
         print("0 passed, 1 failed")
         return 1
-    preset = plan.PACKAGE if args.mode in (None, "quick", "long") else args.mode
-    os.environ["KEDGE_BUILD"] = os.path.abspath("build/" + preset)
-    if shutil.which("ccache"):
-        os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(), CCACHE_NOHASHDIR="1")
-    if args.mode == "long":
-        os.environ["KEDGE_TEST_LONG"] = "1"
+    known = known_steps(args)
     try:
-        steps = schedule.select(steps_of(args), args.words)
+        steps = select(args, known)
     except LookupError as e:
         print("run.sh: %s" % e, file=sys.stderr)
         return 2
     if args.list:
         print("\n".join("%-8s %s" % (step.lane, step.name) for step in steps))
         return 0
-    os.makedirs(LOGS, exist_ok=True)
-    for number in STOP_SIGNALS:
-        signal.signal(number, interrupted)
-    log("%d steps" % len(steps))
-    return summarize(schedule.run(steps, schedule.lanes(args.jobs), LOGS, report))
+    return report.summarize(run(args, known, steps), omissions(args, known, steps))
 
 
 if __name__ == "__main__":

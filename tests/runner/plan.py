@@ -1,211 +1,211 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The steps of each kind of test run."""
-import concurrent.futures
+"""Every step that exists, and the runs that are not tiers."""
 import glob
 import os
-import subprocess
 import sys
+import time
 
 import cache
+import discovery
 import first_release
-import machines
+import tiers
 from step import Step
 
 PACKAGE = "package"  # stands in for a preset
 FIRST = 1000  # the weight of steps that others wait for
-LATE_SETUP = {"nice": 10}  # for results that are not needed at once
 FILLER = {"lane": "cpu", "nice": 15}  # nothing waits for these
+FUZZ_S = 10
+# The soak tests, within tiers.STEP_BUDGET_S. Their own defaults apply to --long.
+SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5"}
 
 
-def python(name, *argv, **options):
-    return Step(name, [sys.executable, *argv], **options)
+def python(name, script, *argv, **options):
+    return Step(name, [sys.executable, script, *argv], source=script, **options)
 
 
-def setup(name, *argv, lane="build", weight=FIRST, **options):
+def setup(name, *argv, lane="fetch", weight=FIRST, **options):
     """Not isolated: it may download packages."""
     return Step(name, list(argv), lane=lane, kind="setup", isolated=False, weight=weight, timeout_s=3600, **options)
 
 
-def build(name, preset, **options):
+def build(name, preset, *targets, weight=FIRST):
     """The package is built as users build it, and the test programs are then added to its build directory."""
-    if preset == PACKAGE:
-        return setup(name, "sh", "-c", 'deploy/package.sh --werror --build-dir "$0" && cmake --build "$0"',
-                     "build/" + PACKAGE, **options)
-    return setup(name, "sh", "-c", 'cmake --preset "$0" && cmake --build --preset "$0"', preset, **options)
+    first = 'deploy/package.sh --werror --build-dir "build/$0"' if preset == PACKAGE else 'cmake --preset "$0"'
+    return setup(name, "sh", "-c", first + ' && cmake --build "build/$0" --target "$@"', preset, *(targets or ["all"]),
+                 lane="build", weight=weight)
 
 
 def basics(preset):
     return [build("build", preset, weight=FIRST + 2),
-            setup("guest", "deploy/guest/build.sh", "build/guest", lane="disk", weight=FIRST + 2),
-            setup("test-guest", "tests/guest/build.sh", "build/guest", "build/test-guest", needs=("guest",),
-                  weight=FIRST + 1),
+            setup("guest", "sh", "-ec", "deploy/guest/build.sh build/guest; tests/guest/bios/build.sh build/bios-guest",
+                  weight=FIRST + 2)]
+
+
+def fixtures():
+    return [setup("test-guest", "tests/guest/build.sh", "build/guest", "build/test-guest", needs=("guest",),
+                  lane="build"),
+            *(setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, lane="build")
+              for commit in first_release.RELEASES),
+            setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/package/kedge", "--mirror",
+                  "build/terraform", needs=("build",), lane="build"),
             setup("container-kernel", "sh", "-c",
-                  "XDG_CACHE_HOME=$PWD/build/cache cli/container/kedge-container.sh kernel",
-                  lane="disk", needs=("guest",))]
+                  "XDG_CACHE_HOME=$PWD/build/cache cli/container/kedge-container.sh kernel", needs=("guest",)),
+            setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE),
+            setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py"),
+            setup("etcd", "sh", "-c", '"$0" bench/lib/etcd.py || echo "its benchmarks will be skipped"',
+                  sys.executable),
+            setup("vcsim", "tests/cluster/vcsim/build.sh"),
+            setup("servers", "tests/install-servers.sh"),
+            setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel"),
+            setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes",
+                  needs=("debian-image",)),
+            setup("service-images", "tests/cluster/service_images.sh", "build/service-images"),
+            setup("arm64-packages", "deploy/package-arm64.sh", lane="build"),
+            setup("packages", "tests/install.py", "--short", "--prepare", needs=("build",))]
 
 
-def unit(preset, built_by):
-    return Step("unit", ["tests/runner/unit.sh", "build/" + preset], needs=(built_by, "guest"), weight=FIRST,
+def unit(name, preset, built_by="build"):
+    return Step(name, ["tests/runner/unit.sh", "build/" + preset], needs=(built_by, "guest"), weight=FIRST,
                 timeout_s=2700)
 
 
 def static_checks():
     return [python("count", "tests/count.py", "--self-test"),
-            python("runner", "tests/runner/selftest.py"),
+            python("runner", "tests/runner/selftest.py", "__main__.Runner.", "__main__.Tiers."),
+            python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", needs=("build",)),
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
             python("symbols", "tests/symbols.py", needs=("build",)),
-            python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, **FILLER)]
+            python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, weight=1, **FILLER)]
 
 
-def simulation(name, preset, *args, timeout_s=3600):
+def simulation(name, preset, *args, built_by="build", timeout_s=3600):
     program = {"volume": "kedge-volume-sim", "voters": "kedge-voters-sim"}.get(name.split("-")[0], "kedge-sim")
-    return Step(name, ["build/%s/%s" % (preset, program), *map(str, args)], needs=("build",), timeout_s=timeout_s,
+    return Step(name, ["build/%s/%s" % (preset, program), *map(str, args)], needs=(built_by,), timeout_s=timeout_s,
                 **FILLER)
 
 
-def simulations(preset, seeds, volume_seeds, **options):
-    """Seed counts rather than time limits, so that load does not reduce the coverage."""
+def injected_bugs(preset):
     return [simulation("planted", preset, "--planted", "tests/sim/planted.seeds"),
-            simulation("volume-planted", preset, "--planted", "tests/volume_sim/planted.seeds"),
-            simulation("simulation", preset, "--seeds", seeds, **options),
-            simulation("migration-simulation", preset, "--seed", 1000000, "--seeds", max(seeds // 4, 4), **options),
-            simulation("witness-simulation", preset, "--seed", 2000000, "--seeds", max(seeds // 2, 8), **options),
-            simulation("slow-sync-simulation", preset, "--seed", 3000000, "--seeds", seeds, **options),
-            simulation("service-simulation", preset, "--seed", 4000000, "--seeds", max(seeds // 6, 2), **options),
-            simulation("voters-simulation", preset, "--seeds", max(seeds // 6, 2), **options),
-            simulation("wan-simulation", preset, "--wan", "--seeds", max(seeds // 50, 3), **options),
-            simulation("volume-simulation", preset, "--seeds", volume_seeds, **options)]
+            simulation("volume-planted", preset, "--planted", "tests/volume_sim/planted.seeds")]
 
 
-def list_classes(path):
-    return subprocess.run([sys.executable, path, "--list"], capture_output=True, text=True, check=False)
+def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
+    """Seed counts rather than time limits, so that load does not reduce the coverage."""
+    kinds = [("simulation", 1, seeds),
+             ("migration-simulation", 1000000, max(seeds // 4, 2)),
+             ("witness-simulation", 2000000, max(seeds // 2, 2)),
+             ("slow-sync-simulation", 3000000, seeds),
+             ("service-simulation", 4000000, max(seeds // 6, 1)),
+             ("voters-simulation", 1, max(seeds // 6, 1)),
+             ("volume-simulation", 1, volume_seeds)]
+    if seeds >= 32:
+        kinds.append(("wan-simulation", 1, max(seeds // 50, 3), "--wan"))
+    return [simulation(name + suffix, preset, *more, "--seed", first + offset, "--seeds", count, **options)
+            for name, first, count, *more in kinds]
 
 
-def classes(pattern, default_lane, timeout_s=2700):
-    """One step per test class. harness.list_classes() describes what a class can ask for."""
-    group = "cluster" if pattern.startswith("tests/features/") else pattern.split("/")[1]
-    steps, guest = [], "test-guest" if group == "cluster" else "guest"
-    paths = sorted(glob.glob(pattern))
-    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        listings = list(pool.map(list_classes, paths))
-    for path, listed in zip(paths, listings):
-        prefix = "%s-%s" % (group, os.path.basename(path)[:-3].removeprefix("test_"))
-        if listed.returncode != 0 or not listed.stdout:
-            steps.append(python(prefix, path, "--list"))  # fails, with the reason in its log
-            continue
-        for name, lane, *needs in map(str.split, listed.stdout.splitlines()):
-            lane = default_lane if lane == "-" else lane
-            # Disk steps start first: they run one at a time, so the run would end with them.
-            steps.append(python("%s.%s" % (prefix, name), path, "__main__.%s." % name, lane=lane,
-                                weight=int(lane == "disk"), needs=("build", guest, *needs), timeout_s=timeout_s))
+def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), **options):
+    """Needs the package mirror or the host's cgroups, and creates its own namespaces."""
+    return Step(name, [sys.executable] * script.endswith(".py") + [script, *argv], lane="alone", needs=needs,
+                isolated=False, timeout_s=timeout_s, source=script, **options)
+
+
+def installations():
+    quickstart = 'q="deploy/quickstart.sh --dir /tmp/kt-$KEDGE_TEST_RUN-q"; $q && $q && $q --stop'
+    containers = ("guest", "container-kernel")
+    return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", *containers)),
+            on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers)),
+            on_host("systemd-trixie", "tests/install.py", "--release", "trixie", needs=("build", *containers)),
+            on_host("systemd-witness", "tests/install_witness.py"),
+            on_host("systemd-response", "tests/install_response.py"),
+            on_host("systemd-updates", "tests/install_updates.py"),
+            on_host("imported-debian", "tests/cluster/imported_debian.py", needs=("build", "guest", "debian-image")),
+            on_host("backup-upgraded-debian", "tests/features/backup/upgraded_debian.py"),
+            on_host("metrics-dashboard", "tests/dashboard.py"),
+            on_host("package", "tests/package.py"),
+            on_host("kernel", "tests/kernel.py"),
+            on_host("disks-disk-devices", "tests/features/disks/emulated_disks.py"),
+            on_host("os-host-image", "tests/features/os/emulated_image.py", needs=("build",), timeout_s=14400),
+            on_host("watchdog", "tests/watchdog.py"),
+            on_host("kvm", "tests/kvm.py"),
+            on_host("ansible", "tests/playbook.py"),
+            on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
+            on_host("debian13", "tests/debian13.sh", needs=(), timeout_s=14400, kind="check"),
+            on_host("quickstart", "sh", "-c", quickstart, needs=(), kind="check")]
+
+
+def fuzzers(seconds, seed=0):
+    """With the seed 0, libFuzzer chooses one."""
+    names = [os.path.basename(path)[len("fuzz_"):-2] for path in sorted(glob.glob("tests/fuzz/fuzz_*.c"))]
+    return [build("build-fuzz", "fuzz", *("fuzz_" + name for name in names)),
+            *(Step("fuzz-" + name, ["tests/runner/fuzz.sh", name, str(seconds), str(seed)], kind="check", lane="cpu",
+                   needs=("build-fuzz",), timeout_s=seconds + 300, source="tests/fuzz/fuzz_%s.c" % name)
+              for name in names)]
+
+
+def functional(preset, table):
+    scripts = installations()
+    return [*basics(preset), *fixtures(), *static_checks(), unit("unit", preset), build("build-asan", "unit"),
+            unit("unit-asan", "unit", "build-asan"), *injected_bugs(preset), *scripts,
+            *discovery.steps(table, but={step.source for step in scripts})]
+
+
+def everything(preset, table, number):
+    """The steps of all tiers. Outside the default tier, seeds follow the rotation number."""
+    offset = number * 2048 % 900000  # each kind of history has a million seeds
+    steps = [*functional(preset, table),
+             *simulations(preset, 8, 100, "-short"),
+             *simulations(preset, 48, 600, offset=offset),
+             simulation("simulation-disks", preset, "--seed", 1024 + offset, "--step", 4, "--seeds", 32),
+             build("build-asan-sim", "asan", "kedge-sim", "kedge-voters-sim", "kedge-volume-sim"),
+             *simulations("asan", 4, 50, "-asan", offset, built_by="build-asan-sim"),
+             build("build-tsan", "tsan"), unit("unit-tsan", "tsan", "build-tsan"),
+             *fuzzers(FUZZ_S, number),
+             Step("models", ["tests/models/run.sh"], more_sources=tuple(glob.glob("tests/models/*")), timeout_s=3600,
+                  **FILLER),
+             Step("models" + discovery.LONG_SUFFIX, ["tests/models/run.sh", "--long"], timeout_s=14400, **FILLER)]
+    if preset != PACKAGE:  # it has its own recorded time
+        steps[0].name = "build-" + preset
+    for step in tiers.annotate(steps, table):
+        step.needs = tuple(steps[0].name if name == "build" else name for name in step.needs)
+        if step.tier == "default" and "test-guest" in step.needs:  # a few boots are cheaper than compiling a kernel
+            step.needs = tuple(name for name in step.needs if name != "test-guest")
+            step.env = {**step.env, "KEDGE_TEST_DEMO_GUEST": "1"}
+        elif step.tier != "default":
+            defaults = {"KEDGE_TEST_SEED": str(number), **SHORT_SOAKS}
+            step.env = {**step.env, **{name: os.environ.get(name, value) for name, value in defaults.items()}}
+        if step.tier == "release":
+            step.timeout_s = 14400
     return steps
 
 
-def release(commit):
-    return setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, **LATE_SETUP)
-
-
-def functional(**options):
-    return [*basics(PACKAGE), build("build-asan", "unit", **LATE_SETUP), unit("unit", "build-asan"), *static_checks(),
-            *map(release, first_release.RELEASES),
-            # These measure memory, which the sanitizers distort.
-            Step("unit-memory", ["tests/runner/unit.sh", "build/package", "-R", "guard_process|volume_pages"],
-                 needs=("build",)),
-            setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE,
-                  lane="disk"),
-            setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py", lane="disk"),
-            setup("etcd", "sh", "-c", '"$0" bench/lib/etcd.py || echo "its benchmarks will be skipped"', sys.executable,
-                  lane="disk"),
-            setup("vcsim", "tests/cluster/vcsim/build.sh", lane="disk"),
-            setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/package/kedge", "--mirror",
-                  "build/terraform", needs=("build",), **LATE_SETUP),
-            *classes("tests/cluster/harness_selftest.py", "cluster"),
-            *classes("tests/cluster/test_*.py", "cluster", **options),
-            *classes("tests/features/*/test_*.py", "cluster", **options),
-            *classes("tests/volume/test_*.py", "disk", **options),
-            setup("servers", "tests/install-servers.sh", lane="disk"),
-            *classes("tests/repository/test_*.py", "disk", **options)]
-
-
-def on_host(name, *argv, timeout_s=3600, lane="alone", needs=("build", "guest"), **options):
-    """Needs the package mirror or the host's cgroups, and creates its own namespaces."""
-    return Step(name, list(argv), lane=lane, needs=needs, isolated=False, timeout_s=timeout_s, **options)
-
-
-def default():
-    return [*functional(), *simulations(PACKAGE, 48, 600),
-            setup("packages", "tests/install.py", "--short", "--prepare", lane="disk", needs=("build",)),
-            on_host("systemd", "tests/install.py", "--short", "--prepared", timeout_s=2400,
-                    needs=("packages", "guest", "container-kernel"))]
-
-
 def quick():
-    joins = classes("tests/cluster/test_join.py", "cluster")
-    for step in joins:  # they boot no guest, so the test kernel is not worth compiling
-        step.needs, step.env = ("build", "guest"), {"KEDGE_TEST_DEMO_GUEST": "1"}
-    return [*basics(PACKAGE), unit(PACKAGE, "build"), *static_checks(), *simulations(PACKAGE, 32, 500), *joins]
+    return [*basics(PACKAGE), unit("unit", PACKAGE), *static_checks(), *injected_bugs(PACKAGE),
+            *simulations(PACKAGE, 32, 500), *discovery.steps_in("tests/cluster/test_join.py", "cluster")]
 
 
 def long():
-    quickstart = 'q="deploy/quickstart.sh --dir /tmp/kt-$KEDGE_TEST_RUN-quickstart"; $q && $q && $q --stop'
-    steps = [*functional(timeout_s=5400), *simulations(PACKAGE, 2000, 5000, timeout_s=14400),
-             simulation("simulation-disks", PACKAGE, "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
-             *classes("tests/cluster/day.py", "cluster", timeout_s=5400),
-             *classes("tests/cluster/ansible_module.py", "cluster"),
-             setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel", lane="disk"),
-             *classes("tests/features/backup/long_*.py", "cluster"),
-             *classes("tests/features/sleep/long_*.py", "cluster"),
-             *classes("tests/features/isolation/long_*.py", "cluster"),
-             release(first_release.LEVEL_12),
-             *classes("tests/cluster/upgrade_level_12.py", "cluster"),
-             setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes", lane="disk",
-                   needs=("debian-image",)),
-             *classes("tests/cluster/kubernetes_cluster.py", "cluster", timeout_s=7200),
-             setup("service-images", "tests/cluster/service_images.sh", "build/service-images", lane="disk"),
-             *classes("tests/cluster/running_services.py", "cluster"),
-             setup("arm64-packages", "deploy/package-arm64.sh", lane="disk"),
-             *classes("tests/arm64/emulated.py", "cluster"),
-             on_host("imported-debian", sys.executable, "tests/cluster/imported_debian.py",
-                     needs=("build", "guest", "debian-image")),
-             on_host("upgraded-debian", sys.executable, "tests/features/backup/upgraded_debian.py"),
-             on_host("dashboard", sys.executable, "tests/dashboard.py"),
-             on_host("package", "tests/package.py"),
-             on_host("kernel", sys.executable, "tests/kernel.py"),
-             on_host("disk-devices", sys.executable, "tests/features/disks/emulated_disks.py"),
-             on_host("host-image", sys.executable, "tests/features/os/emulated_image.py",
-                     needs=("build",), timeout_s=14400),
-             on_host("watchdog", sys.executable, "tests/watchdog.py"),
-             on_host("kvm", "tests/kvm.py"),
-             on_host("systemd", "tests/install.py"),
-             on_host("systemd-witness", "tests/install_witness.py"),
-             on_host("systemd-response", "tests/install_response.py"),
-             on_host("systemd-updates", "tests/install_updates.py"),
-             on_host("ansible", sys.executable, "tests/playbook.py"),
-             on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
-             on_host("quickstart", "sh", "-c", quickstart, kind="check")]
-    if machines.own_release() != "trixie":
-        steps.append(on_host("systemd-trixie", "tests/install.py", "--release", "trixie"))
-    return steps + [on_host("bench-" + os.path.basename(path)[:-3], sys.executable, path,
-                            *([] if path == "bench/many.py" else ["--runs", "20"]),
-                            kind="check", timeout_s=7200)
-                    for path in sorted(glob.glob("bench/*.py")) if path != "bench/all.py"]
+    steps = functional(PACKAGE, {})
+    names, seed = {step.name for step in steps}, os.environ.get("KEDGE_TEST_SEED", str(int(time.time())))
+    for step in steps:
+        step.timeout_s, step.env = max(step.timeout_s, 7200), {"KEDGE_TEST_LONG": "1", "KEDGE_TEST_SEED": seed}
+    return [*(step for step in steps if step.name + discovery.LONG_SUFFIX not in names),
+            *simulations(PACKAGE, 2000, 5000, timeout_s=14400),
+            simulation("simulation-disks", PACKAGE, "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),
+            *(on_host("bench-" + os.path.basename(path)[:-3], path, *["--runs", "20"] * (path != "bench/many.py"),
+                      kind="check", timeout_s=7200)
+              for path in sorted(glob.glob("bench/*.py")) if path != "bench/all.py")]
 
 
 def sanitizer(preset):
-    return [*basics(preset), unit(preset, "build"), *simulations(preset, 64, 1000)]
+    return [*basics(preset), unit("unit", preset), *injected_bugs(preset), *simulations(preset, 64, 1000)]
 
 
 def coverage():
     reset = setup("reset", "find", "build/coverage", "-name", "*.gcda", "-delete", needs=("build",))
-    measured = [unit("coverage", "build"), *simulations("coverage", 8, 100)]
+    measured = [unit("unit", "coverage"), *injected_bugs("coverage"), *simulations("coverage", 32, 100)]
     for step in measured:
         step.needs += ("reset",)
     return [*basics("coverage"), reset, *measured,
             python("coverage", "tests/coverage.py", "build/coverage", kind="check",
                    needs=tuple(step.name for step in measured))]
-
-
-def fuzz(seconds):
-    names = [os.path.basename(path)[len("fuzz_"):-2] for path in sorted(glob.glob("tests/fuzz/fuzz_*.c"))]
-    return [build("build", "fuzz")] + [Step("fuzz-" + name, ["tests/runner/fuzz.sh", name, str(seconds)], kind="check",
-                                            needs=("build",), timeout_s=seconds + 300, **FILLER) for name in names]

@@ -4,16 +4,18 @@
 Each step belongs to a lane, which limits how many of its kind run simultaneously:
 
     cluster   mostly waits for leases, elections and guests
-    build     compiles on every core
+    build     compiles on every core; cluster and disk steps wait until all builds are done
+    fetch     downloads and prepares a fixture
     disk      saturates the disk
-    cpu       only computes, at low priority, while the others wait
+    cpu       only computes, mostly at low priority, while the others wait
     alone     is timing-sensitive: nothing else runs with it
 
 An overloaded machine finishes no sooner, and its guests miss their deadlines. So beyond one step per core, a step of
 normal priority starts only if its recorded load fits beside that of the others, and the CPUs do have spare time.
-times.tsv is that record: a copy of build/test-logs/times.tsv from a default run.
 """
 import collections
+import dataclasses
+import itertools
 import os
 import time
 
@@ -27,18 +29,9 @@ Cost = collections.namedtuple("Cost", "wall_s load")
 UNRECORDED = Cost(60, 0.7)  # as with one busy guest
 
 
-def read_costs(path):
-    with open(path, encoding="utf-8") as f:
-        rows = [line.split() for line in f][1:]
-    # Half a second more, because the load of a very short step says little.
-    return {name: Cost(float(wall_s), float(cpu_s) / (float(wall_s) + 0.5)) for name, wall_s, cpu_s in rows}
-
-
-COSTS = read_costs(os.path.join(os.path.dirname(os.path.abspath(__file__)), "times.tsv"))
-
-
 def cost(step):
-    return COSTS.get(step.name, UNRECORDED)
+    # Half a second more, because the load of a very short step says little.
+    return UNRECORDED if step.wall_s is None else Cost(step.wall_s, step.cpu_s / (step.wall_s + 0.5))
 
 
 class Headroom:
@@ -58,19 +51,35 @@ class Headroom:
         return now - began >= WINDOW_S and (spare - before) / (now - began) >= SPARE_CPUS
 
 
-def lanes(jobs):
-    return {"cluster": jobs, "build": 1, "disk": 1, "cpu": max(1, jobs // 3)}
+def default_jobs(cores):
+    return min(12, 6 * cores)
+
+
+def lanes(jobs, cores):
+    return {"cluster": jobs, "build": min(2, cores), "fetch": 1, "disk": min(2, jobs), "cpu": min(jobs, cores)}
+
+
+def matches(step, word):
+    """A feature's classes are also found as cluster-FILE.CLASS."""
+    alias = "cluster-" + step.name.partition("-")[2] if step.source.startswith("tests/features/") else ""
+    return word.lower() in step.name.lower() or word.lower() in alias.lower()
 
 
 def select(steps, words):
     """The steps whose names contain one of @words, and all that they need."""
-    by_name = {step.name: step for step in steps}
-    pending, chosen = [], set()
+    chosen = []
     for word in words or [""]:
-        found = [s.name for s in steps if word.lower() in s.name.lower() and (word or s.kind != "setup")]
+        found = [step for step in steps if matches(step, word) and (step.kind != "setup" or step.name == word)]
+        found = found or [step for step in steps if matches(step, word)]
         if not found:
-            raise LookupError("no step matches '%s' (see --list)" % word)
-        pending += found
+            raise LookupError("no step matches '%s' (see --all --list)" % word)
+        chosen += found
+    return with_needs(steps, chosen)
+
+
+def with_needs(steps, wanted):
+    by_name = {step.name: step for step in steps}
+    pending, chosen = [step.name for step in wanted], set()
     while pending:
         name = pending.pop()
         if name not in chosen:
@@ -87,14 +96,19 @@ def has_slot(step, running, limits, has_headroom, cores):
     if "alone" in busy or busy.count(step.lane) >= limits[step.lane]:
         return False
     foreground = [other for other in running if not other.is_background]
-    if step.is_background or len(foreground) < max(2, cores):
+    if step.is_background or step.kind == "setup" or len(foreground) < max(2, cores):
         return True
     return has_headroom and sum(cost(each).load for each in (step, *foreground)) <= LOAD_PER_CORE * cores
 
 
+def order(step):
+    """Disk steps start early: their lane is narrow, so the run would end with them."""
+    return step.lane == "alone", -step.weight, step.lane != "disk", -cost(step).wall_s
+
+
 def run(steps, limits, logs, report):
     """Calls @report with each outcome, and returns them all. An exception stops the steps that still run."""
-    waiting = sorted(steps, key=lambda step: (step.lane == "alone", -step.weight, -cost(step).wall_s))
+    waiting, tags, began = sorted(steps, key=order), itertools.count(), time.monotonic()
     running, done, headroom, cores = [], {}, Headroom(), len(os.sched_getaffinity(0))
 
     def finish(outcome):
@@ -104,19 +118,30 @@ def run(steps, limits, logs, report):
     try:
         while waiting or running:
             has_headroom = headroom.is_available()
+            is_building = any(step.lane == "build" and step.name not in done for step in steps)
             for step in [s for s in waiting if all(name in done for name in s.needs)]:
                 broken = [name for name in step.needs if done[name].failed]
                 if broken:
-                    waiting.remove(step)
                     finish(Outcome(step.name, failed=1, problem="not run, because %s failed" % broken[0]))
-                elif has_slot(step, [r.step for r in running], limits, has_headroom, cores):
-                    waiting.remove(step)
-                    running.append(Running(step, logs, "%d.%d" % (os.getpid(), len(waiting))))
+                elif step.last_start_s is not None and time.monotonic() - began > step.last_start_s:
+                    finish(Outcome(step.name, problem="not run, because the time is up"))
+                elif (not (is_building and step.lane in ("cluster", "disk"))
+                      and has_slot(step, [r.step for r in running], limits, has_headroom, cores)):
+                    running.append(Running(step, logs, "%d.%d" % (os.getpid(), next(tags))))
+                else:
+                    continue
+                waiting.remove(step)
             time.sleep(0.25)
             for one in list(running):
+                if one.step.is_background and not all(other.step.is_background for other in running):
+                    one.extend()  # it may be getting no CPU time
                 outcome = one.poll()
-                if outcome:
-                    running.remove(one)
+                if not outcome:
+                    continue
+                running.remove(one)
+                if outcome.may_repeat:
+                    waiting.append(dataclasses.replace(one.step, lane="alone", is_repeat=True, last_start_s=None))
+                else:
                     finish(outcome)
     finally:
         for one in running:

@@ -1,16 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Positive controls for the test runner: every way in which a step can fail is counted."""
+"""Positive controls for the test runner: every way in which a step can fail is counted, and budgets hold."""
+import contextlib
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
 import unittest
-from unittest import mock
 
 import harness
+import plan
 import processes
+import report
+import rotation
 import schedule
-from step import Step
+import tiers
+from step import Outcome, Step
 
 PASS = "echo 1 passed, 0 failed"
 CASES = """import unittest, harness
@@ -21,19 +26,38 @@ class T(unittest.TestCase):
         with self.subTest(1): self.fail()
 harness.main()
 """
+# Its first case fails in the given way, but only in the first run.
+FAILS_ONCE = """import os, sys, harness
+class T(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls): cls.cluster = harness.Cluster(1, form=False)
+    def tearDown(self): pass
+    def test_1(self):
+        c = T.first = self.c
+        if not os.path.exists("ran"):
+            os.mkdir("ran")
+            %s
+    def test_2(self): assert not self.c.failed and (self.c is T.first) != T.first.failed
+harness.build_guest, harness.Cluster.describe, harness.LOGS = str, lambda _: "", "."
+os.chdir(sys.argv.pop())
+harness.main()
+"""
+LATE = "c.wait_for(bool, 0, 'never')"
 
 
 def shell(name, script, **options):
     return Step(name, ["sh", "-c", script], **options)
 
 
-class Runner(unittest.TestCase):
+class Case(unittest.TestCase):
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory())
 
     def run_steps(self, *steps):
-        return {o.name: o for o in schedule.run(steps, schedule.lanes(4), self.dir, lambda _: None)}
+        return {o.name: o for o in schedule.run(steps, schedule.lanes(4, 2), self.dir, lambda _: None)}
 
+
+class Runner(Case):
     def test_failures_are_counted(self):
         done = self.run_steps(shell("good", PASS), shell("empty", "true"), shell("crash", PASS + "; exit 3"),
                               shell("hang", PASS + "; sleep 600", timeout_s=1), shell("next", PASS, needs=("crash",)))
@@ -52,18 +76,18 @@ class Runner(unittest.TestCase):
         self.assertEqual([o.failed for o in done.values()], [0, 0, 0])
 
     def test_recorded_load_limits_the_steps_beyond_one_per_core(self):
-        heavy, light, filler = shell("heavy", ""), shell("light", ""), shell("heavy", "", lane="cpu", nice=10)
+        heavy, light = shell("heavy", "", wall_s=9.5, cpu_s=7), shell("light", "", wall_s=9.5, cpu_s=1)
+        filler = shell("filler", "", lane="cpu", nice=10)
 
         def starts(step, running, has_headroom=True):
-            return schedule.has_slot(step, running, schedule.lanes(4), has_headroom, 2)
+            return schedule.has_slot(step, running, schedule.lanes(4, 2), has_headroom, 2)
 
-        with mock.patch.dict(schedule.COSTS, heavy=schedule.Cost(9, 0.7), light=schedule.Cost(9, 0.1)):
-            self.assertTrue(starts(heavy, [heavy, filler], False))
-            self.assertTrue(starts(light, [heavy, heavy, filler]))
-            self.assertTrue(starts(filler, [heavy, heavy], False))
-            self.assertFalse(starts(heavy, [heavy, heavy]))
-            self.assertFalse(starts(light, [heavy, heavy], False))
-            self.assertFalse(starts(light, [light] * 4))
+        self.assertTrue(starts(heavy, [heavy, filler], False))
+        self.assertTrue(starts(light, [heavy, heavy, filler]))
+        self.assertTrue(starts(filler, [heavy, heavy], False))
+        self.assertFalse(starts(heavy, [heavy, heavy]))
+        self.assertFalse(starts(light, [heavy, heavy], False))
+        self.assertFalse(starts(light, [light] * 4))
 
     def test_a_background_step_has_a_low_priority(self):
         script = "test $(nice) -gt %d && %s" % (min(os.nice(0), 18), PASS)
@@ -77,6 +101,108 @@ class Runner(unittest.TestCase):
         steps = [shell("build", ""), shell("cluster-networks.Lan", "", needs=("build",)), shell("other", "")]
         self.assertEqual(schedule.select(steps, ["networks"]), steps[:2])
         self.assertRaises(LookupError, schedule.select, steps, ["networks", "typo"])
+
+    def test_only_a_missed_deadline_is_repeated_and_only_once(self):
+        faults = {"late": LATE, "always": "os.rmdir('ran'); " + LATE, "wrong": "self.fail()",
+                  "bound": "c.wait_within(bool, 0, 'never')", "p1": "c.witness.violations.append('twice'); " + LATE,
+                  "crash": "print('check failed', file=open(c.node(1).log, 'w'), flush=True); " + LATE}
+        done = self.run_steps(*(Step(name, [sys.executable, "-c", FAILS_ONCE % fault, tempfile.mkdtemp(dir=self.dir)])
+                                for name, fault in faults.items()))
+        self.assertEqual({name: (o.passed, o.failed, o.was_repeated) for name, o in done.items()},
+                         {**dict.fromkeys(faults, (1, 1, False)), "late": (2, 0, True), "always": (1, 1, True)})
+
+    def test_a_starved_background_step_does_not_time_out(self):
+        done = self.run_steps(
+            shell("busy", "until [ -e %s/done ]; do sleep 0.1; done; sleep 2; %s" % (self.dir, PASS), timeout_s=300),
+            shell("starved", "sleep 2; %s" % PASS, nice=1, timeout_s=1, lane="cpu"),
+            shell("next", "touch %s/done; %s" % (self.dir, PASS), needs=("starved",)),
+            shell("hung", "sleep 600", nice=1, timeout_s=1, lane="cpu"))
+        self.assertEqual((done["starved"].problem, done["hung"].problem), ("", "timed out"))
+
+    def test_clusters_wait_for_builds_and_late_steps_are_left_out(self):
+        done = self.run_steps(shell("build", "sleep 1; touch %s/built" % self.dir, lane="build", kind="setup"),
+                              shell("cluster", "test -e %s/built && %s" % (self.dir, PASS)),
+                              shell("late", PASS, last_start_s=0.5))
+        self.assertEqual((done["cluster"].passed, done["late"].problem), (1, "not run, because the time is up"))
+
+    def test_a_resumed_run_skips_only_what_has_passed(self):
+        journal = report.Journal(self.dir + "/journal")
+        journal.path.write_text('{"name": "torn", "pas')
+        for outcome in (Outcome("good", 2), Outcome("bad", 1, 1), Outcome("setup"), Outcome("skipped", skipped=["x"]),
+                        Outcome("fixed", 0, 1), Outcome("fixed", 1)):
+            journal.add(outcome)
+        self.assertEqual(journal.passed(), {"good": Outcome("good", 2), "fixed": Outcome("fixed", 1)})
+
+
+class Tiers(unittest.TestCase):
+    def problems(self, **rows):
+        table = {name: tiers.Row(*row) for name, row in {**tiers.read(), **rows}.items()}
+        return "\n".join(tiers.problems(*(plan.everything(preset, table, 1) for preset in ("release", plan.PACKAGE)),
+                                        table, rotation.number()))
+
+    def test_every_step_has_a_tier_and_every_run_fits_its_budget(self):
+        problems = self.problems()
+        self.assertFalse(problems, "\n" + problems)
+
+    def test_each_rule_can_fail(self):
+        problems = self.problems(gone=("ci", 1, 1), count=tiers.NEW, symbols=("ci", None, None),
+                                 unit=("default", 1, 900), style=("7/12", 1, 3600))
+        for text in ("gone does not exist", "count has no valid tier", "symbols is due, but has no measured time",
+                     "the default run takes", "CI with rotation 7 takes", "style takes over"):
+            self.assertIn(text, problems)
+
+    def test_any_twelve_runs_reach_every_slice(self):
+        for first in range(1, 30):
+            for tier in tiers.SLICES:
+                self.assertTrue(any(tiers.is_due(tier, number) for number in range(first, first + 12)), tier)
+
+    def test_the_default_run_has_every_feature_and_no_expensive_fixture(self):
+        steps = tiers.due(plan.everything("release", tiers.read(), 1), None)
+        self.assertEqual({step.name for step in steps if step.kind == "setup"}, {"build-release", "guest"})
+        self.assertEqual(set(os.listdir("tests/features")) - {step.name.split("-")[0] for step in steps}, set())
+
+    def test_a_new_step_joins_the_shortest_run(self):
+        table = {str(k): tiers.Row("%d/12" % k, 50, 50) for k in range(1, 13) if k != 5}
+        steps = tiers.annotate([shell(name, "") for name in (*table, "new", "broken")], table)
+        tiers.record(table, steps, [Outcome("new", 1, wall_s=3, cpu_s=2), Outcome("broken", 1, 1)], [])
+        self.assertEqual((table["new"][:3], "broken" in table), (("5/12", 3, 2), False))
+
+    def test_changes_add_steps(self):
+        steps = [shell(name, "", tier=tier, source="tests/features/%s.py" % name, wall_s=1, cpu_s=cpu_s)
+                 for name, tier, cpu_s in (("a/due", "1/3", 1), ("b/changed", "2/3", 1), ("c/fits", "2/3", 1),
+                                           ("c/large", "2/3", 9000), ("d/unrelated", "2/3", 1))]
+        self.assertEqual(rotation.select(steps, 4, {steps[1].source, "features/c/x.c"}), steps[:3])
+
+
+class Ci(Case):
+    """These need clang, or concern only a submission."""
+
+    def test_the_rotation_is_current(self):
+        self.assertEqual(list(rotation.problems()), [])
+
+    def test_changes_count_from_the_previous_number(self):
+        def commit(path, text):
+            pathlib.Path(path).write_text(text)
+            rotation.git("add", ".")
+            rotation.git("-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "-m", text)
+
+        self.enterContext(contextlib.chdir(self.dir))
+        os.makedirs("tests/runner")
+        rotation.git("init")
+        for path, text in (("old", "x"), (rotation.PATH, "1"), ("new", "x"), (rotation.PATH, "2")):
+            commit(path, text)
+        self.assertEqual((rotation.changed_files(), list(rotation.problems())), ({"new", rotation.PATH}, []))
+        commit(rotation.PATH, "4")
+        commit("new", "y")
+        self.addCleanup(setattr, rotation, "AGE_MAX", rotation.AGE_MAX)
+        rotation.AGE_MAX = 0
+        self.assertRegex(" ".join(rotation.problems()), "commits old.*skips a slice")
+
+    def test_an_injected_bug_is_caught_after_its_seed_has_shifted(self):
+        pathlib.Path(self.dir, "seeds").write_text("blind_removal 1\n")
+        done = subprocess.run([harness.BUILD + "/kedge-volume-sim", "--planted", self.dir + "/seeds"],
+                              capture_output=True, text=True, check=False)
+        self.assertRegex(done.stdout, r"(?s)caught: .*\n1 passed")
 
     def test_sanitizer_report_of_an_ignored_child_fails(self):
         subprocess.run(["clang", "-fsanitize=address,undefined", "-x", "c", "-", "-o", self.dir + "/add"], check=True,

@@ -36,6 +36,13 @@ class Step:
     isolated: bool = True
     kind: str = "cases"     # "cases" prints counts, "check" is one case, "setup" only counts when it fails
     env: dict = dataclasses.field(default_factory=dict)
+    source: str = ""        # CI runs the step when this file has changed,
+    more_sources: tuple = ()  # or one of these
+    tier: str = ""          # this and the times are from steps.tsv
+    wall_s: float = None
+    cpu_s: float = None
+    last_start_s: float = None  # later in the run, it is left out
+    is_repeat: bool = False
 
     @property
     def is_background(self):
@@ -51,6 +58,9 @@ class Outcome:
     wall_s: float = 0
     cpu_s: float = 0
     problem: str = ""
+    may_repeat: bool = False  # only a deadline of wait_for() has expired
+    was_repeated: bool = False
+    revision: int = 0  # a checksum of the sources
 
 
 class Running:
@@ -59,11 +69,18 @@ class Running:
         self.log = os.path.join(logs, step.name + ".log")
         self.began = time.monotonic()
         self.stopped_at = None
+        self.extend()
+        if step.is_repeat:
+            os.replace(self.log, os.path.join(logs, step.name + ".first.log"))
+        env = {**os.environ, "KEDGE_TEST_RUN": tag, "KEDGE_TEST_MAY_REPEAT": "" if step.is_repeat else "1", **step.env}
         argv = [*BACKGROUND, str(step.nice)] * step.is_background + ISOLATED * step.isolated + step.argv
         with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            env={**os.environ, "KEDGE_TEST_RUN": tag, **step.env},
+            self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env,
                                             start_new_session=True)
+
+    def extend(self):
+        """The timeout starts again."""
+        self.deadline = time.monotonic() + self.step.timeout_s
 
     def stop(self):
         """SIGTERM now; poll() sends SIGKILL after the grace period."""
@@ -76,7 +93,7 @@ class Running:
         pid, status, usage = os.wait4(self.process.pid, os.WNOHANG)
         now = time.monotonic()
         if pid == 0:
-            if now - self.began > self.step.timeout_s:
+            if now > self.deadline:
                 self.stop()
             if self.stopped_at is not None and now - self.stopped_at > GRACE_S:
                 self._signal(signal.SIGKILL)
@@ -87,6 +104,7 @@ class Running:
         return self._judge(Outcome(self.step.name, wall_s=now - self.began, cpu_s=usage.ru_utime + usage.ru_stime))
 
     def _judge(self, outcome):
+        outcome.was_repeated = self.step.is_repeat
         if self.step.kind == "cases":
             with open(self.log, encoding="utf-8", errors="replace") as log:
                 text = log.read()
@@ -96,6 +114,7 @@ class Running:
             outcome.problem = "timed out"
         elif self.process.returncode != 0:
             outcome.problem = "exit code %d" % self.process.returncode
+            outcome.may_repeat = self.process.returncode == harness.EXIT_LATE and not self.step.is_repeat
         elif self.step.kind == "check":
             outcome.passed = 1
         elif self.step.kind == "cases" and not (outcome.passed or outcome.failed or outcome.skipped):

@@ -8,7 +8,7 @@ trap 'rm -rf "$reports"' EXIT
 chmod 1777 "$reports"
 export ASAN_OPTIONS=log_path=$reports/report UBSAN_OPTIONS=log_path=$reports/report:print_stacktrace=1
 
-ctest --verbose -j 2 --no-tests=error --test-dir "$@"
+ctest --verbose -j 3 --no-tests=error --test-dir "$@"
 status=$?
 for report in "$reports"/*; do
 	if grep -qsE 'ERROR: \w+Sanitizer|runtime error' "$report"; then

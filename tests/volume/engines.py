@@ -12,6 +12,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -38,10 +39,10 @@ def timeout_for(seconds):
 
 
 def wait_for(condition, seconds, what):
-    return wait_within(condition, timeout_for(seconds), what)
+    return wait_within(condition, timeout_for(seconds), what, harness.Late)
 
 
-def wait_within(condition, seconds, what):
+def wait_within(condition, seconds, what, error=AssertionError):
     """For a deadline that is part of what the test proves."""
     deadline = time.monotonic() + seconds
     while True:
@@ -49,7 +50,7 @@ def wait_within(condition, seconds, what):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise AssertionError("not within %s s: %s" % (seconds, what))
+            raise error("not within %s s: %s" % (seconds, what))
         time.sleep(POLL_S)
 
 
@@ -367,7 +368,12 @@ class Engines:
     def data(self, i, name):
         return self.replica(i, name) + "/data"
 
+    def grave_faults(self):
+        return [i for i, p in self.procs.items()
+                if p.poll() not in (None, 0, -signal.SIGKILL) or re.search(harness.exits.CRASH, self.log(i))]
+
     def close(self):
+        harness.grave_faults.extend(self.grave_faults())
         for p in [*self.procs.values(), *self.helpers.values()]:
             p.kill()
             p.wait()

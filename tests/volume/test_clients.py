@@ -53,7 +53,7 @@ class Libnbd(LoadedCase):
     def test_block_status(self):
         h = self.handle(nbd.CONTEXT_BASE_ALLOCATION)
         self.assertTrue(h.can_meta_context(nbd.CONTEXT_BASE_ALLOCATION))
-        h.pwrite(os.urandom(MIB), 8 * MIB)
+        h.pwrite(random.randbytes(MIB), 8 * MIB)
         h.flush()
         hole = nbd.STATE_HOLE | nbd.STATE_ZERO
         kinds = {flags for _, _, flags in self.map_of(h, 8 * MIB, 0)}
@@ -66,7 +66,7 @@ class Libnbd(LoadedCase):
     def test_structured_reads(self):
         h = self.handle()
         self.assertTrue(h.get_structured_replies_negotiated())
-        data = os.urandom(MIB)
+        data = random.randbytes(MIB)
         h.pwrite(data, 4 * MIB)
         kinds, got = set(), bytearray(b"\xee" * (3 * MIB))
 
@@ -84,7 +84,7 @@ class Libnbd(LoadedCase):
 
     def test_flags_of_writing(self):
         h = self.handle(nbd.CONTEXT_BASE_ALLOCATION)
-        data = os.urandom(2 * MIB)
+        data = random.randbytes(2 * MIB)
         h.pwrite(data, 0, nbd.CMD_FLAG_FUA)
         h.zero(MIB, 0, nbd.CMD_FLAG_FUA | nbd.CMD_FLAG_NO_HOLE)
         self.assertEqual(bytes(h.pread(2 * MIB, 0)), bytes(MIB) + data[MIB:])
@@ -109,7 +109,7 @@ class Libnbd(LoadedCase):
         self.assertTrue(all(h.can_multi_conn() for h in handles))
         for turn in range(20):
             writer, reader = handles[turn % 4], handles[(turn + 1) % 4]
-            data = os.urandom(65536)
+            data = random.randbytes(65536)
             writer.pwrite(data, turn * 65536)
             self.assertEqual(bytes(reader.pread(65536, turn * 65536)), data)
             reader.flush()
@@ -178,7 +178,7 @@ class QemuNbd(LoadedCase):
             f.truncate(IMAGE)
             for at in (0, 5 * MIB + 4096, 17 * MIB, IMAGE - 65536) if fill else ():
                 f.seek(at)
-                f.write(os.urandom(65536))
+                f.write(random.randbytes(65536))
         return path
 
     def test_there_and_back(self):

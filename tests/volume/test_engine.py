@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """One real engine with one replica: others' clients, crashes, and what it refuses."""
+import errno
 import contextlib
 import json
 import os
@@ -60,7 +61,7 @@ class OthersClients(Case):
 
     def test_nbdinfo(self):
         with self.served() as c:
-            c.write(8 * MIB, os.urandom(MIB))
+            c.write(8 * MIB, random.randbytes(MIB))
             c.flush()
         info = json.loads(self.e.run("nbdinfo", "--json", self.e.uri(1, "disk")).stdout)["exports"][0]
         self.assertEqual(info["export-size"], 64 * MIB)
@@ -75,7 +76,7 @@ class OthersClients(Case):
 
     def test_map_shows_holes(self):
         with self.served() as c:
-            c.write(8 * MIB, os.urandom(MIB))
+            c.write(8 * MIB, random.randbytes(MIB))
             c.flush()
         extents = json.loads(self.e.run("nbdinfo", "--map", "--json", self.e.uri(1, "disk")).stdout)
         data = [(x["offset"], x["length"]) for x in extents if not x["type"] & 1]
@@ -89,7 +90,7 @@ class OthersClients(Case):
             f.truncate(64 * MIB)
             for at in (0, 5 * MIB + 4096, 64 * MIB - 4096):
                 f.seek(at)
-                f.write(os.urandom(4096))
+                f.write(random.randbytes(4096))
         self.e.run("nbdcopy", "--flush", path, self.e.uri(1, "disk"))
         self.e.run("nbdcopy", self.e.uri(1, "disk"), path + ".back")
         self.e.run("cmp", path, path + ".back")
@@ -323,7 +324,7 @@ class Limits(Case):
         """Four times as much is wanted at once as may be taken up: it only waits."""
         self.e.create("disk", "64MiB", 1)
         self.e.start(1, options=["--memory", "33", "--volume-memory", "33"])
-        data = os.urandom(2 * MIB)
+        data = random.randbytes(2 * MIB)
         with self.e.client(1, "disk") as c:
             c.write(0, data)
             lengths = {c.begin(c.READ, 0, 2 * MIB): 2 * MIB for _ in range(64)}
@@ -395,8 +396,14 @@ class Refused(Case):
 
     def test_beyond_the_end(self):
         with self.served() as c:
-            for call in (lambda: c.read(64 * MIB - 100, 4096), lambda: c.write(64 * MIB, b"x" * 512)):
-                self.assertRaises(OSError, call)
+            for call, code in ((lambda: c.read(64 * MIB - 100, 4096), errno.EINVAL),
+                               (lambda: c.read(64 * MIB - 512, 4096), errno.EINVAL),
+                               (lambda: c.write(64 * MIB, b"x" * 512), errno.ENOSPC),
+                               (lambda: c.write(64 * MIB - 512, b"y" * 1024), errno.ENOSPC)):
+                with self.assertRaises(OSError) as failure:
+                    call()
+                self.assertEqual(failure.exception.errno, code)
+            self.assertEqual(c.read(64 * MIB - 512, 512), bytes(512))
             c.write(64 * MIB - 512, b"x" * 512)
 
 

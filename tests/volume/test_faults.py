@@ -3,6 +3,7 @@
 """Real engines over TLS under load, and everything around them that can fail but the power: links, processes, disks.
 Afterwards every acknowledged write reads back, fio's own checksums hold, and the replicas are equal byte by byte."""
 import os
+import random
 import shutil
 import signal
 import subprocess
@@ -231,7 +232,7 @@ class Resync(LoadedCase):
         self.e.wait_in_sync("disk", self.all[:-1], 60)
         with self.e.client(1, "disk") as c:
             c.s.settimeout(timeout_for(120))
-            noise = os.urandom(5 * MIB)
+            noise = random.randbytes(5 * MIB)
             for n, at in enumerate(range(0, self.size, 4 * MIB)):
                 c.write(at, noise[n:n + 4 * MIB])  # shifted, so that no two blocks are equal
             c.flush()
@@ -298,7 +299,7 @@ class Returning(LoadedCase):
         """48 MiB are there. In each turn the primary dies, another takes over, and 1 MiB is written in 64 KiB blocks."""
         with self.e.client(1, "disk") as c:
             for at in range(48):
-                c.write(at * MIB, os.urandom(MIB))
+                c.write(at * MIB, random.randbytes(MIB))
             c.flush()
         self.settle()
         for turn in range(4):
@@ -308,7 +309,7 @@ class Returning(LoadedCase):
             self.e.propose("takeover", "disk", str(heir))
             with self.e.client(heir, "disk", 30) as c:
                 for at in range(16):
-                    c.write(at * 3 * MIB + turn * 65536, os.urandom(65536))
+                    c.write(at * 3 * MIB + turn * 65536, random.randbytes(65536))
                 c.flush()
             before = self.e.received(primary)
             self.e.start(primary)

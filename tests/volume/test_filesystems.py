@@ -5,6 +5,7 @@
 Each node's file system is on a loop device, in a mount namespace that stays while its holder does: engines come and go
 in it."""
 import os
+import random
 import subprocess
 import sys
 
@@ -143,7 +144,7 @@ class Xfs(LoadedCase):
         left = os.statvfs(self.e.replica(1, "disk"))
         self.e.run("fallocate", "-l", str(left.f_bavail * left.f_frsize - 24 * MIB), ballast)
         with self.e.client(1, "disk") as c:
-            sent = {c.begin(Client.WRITE, at * MIB, data=os.urandom(MIB)) for at in range(40)}
+            sent = {c.begin(Client.WRITE, at * MIB, data=random.randbytes(MIB)) for at in range(40)}
             c.s.settimeout(3)
             with self.assertRaises(TimeoutError):
                 while sent:

@@ -30,7 +30,7 @@ class Case(unittest.TestCase):
         self.addCleanup(self.e.close)
         members = list(range(1, nodes + 1))
         self.key = pathlib.Path(self.e.root, "disk")
-        self.key.write_bytes(os.urandom(64))
+        self.key.write_bytes(random.randbytes(64))
         self.e.propose("create", "disk", str(SIZE), ",".join(map(str, members)), str(self.key))
         bad_sectors.mount(self, self.e.dir(1))
         for node in members:

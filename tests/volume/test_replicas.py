@@ -237,7 +237,7 @@ class Replicas(unittest.TestCase):
             wait_for(lambda s=size: self.size_at(1) == s, 30, "the primary serves it")
             with self.e.client(1, "disk") as c:
                 for at in {old, size - SECTOR, *(w.r.randrange(old, size) // SECTOR * SECTOR for _ in range(20))}:
-                    wide[at] = os.urandom(SECTOR)
+                    wide[at] = random.randbytes(SECTOR)
                     c.write(at, wide[at])
                 c.flush()
             if turn:
@@ -265,13 +265,13 @@ class Replicas(unittest.TestCase):
         victim = self.all[-1]
         with self.e.client(1, "disk") as c:
             for at in range(48):
-                c.write(at * MIB, os.urandom(MIB))
+                c.write(at * MIB, random.randbytes(MIB))
             c.flush()
             self.wait_cleared()
             self.e.stop(victim)
             self.e.wait_in_sync("disk", self.all[:-1])
             for at in range(16):
-                c.write(at * 3 * MIB, os.urandom(65536))
+                c.write(at * 3 * MIB, random.randbytes(65536))
             c.flush()
             self.e.start(victim)
             self.e.wait_in_sync("disk", self.all, 60)
@@ -318,7 +318,7 @@ class Two(Replicas):
                 for _ in range(20):
                     c.read(r.randrange(SIZE // SECTOR) * SECTOR, SECTOR)
                 at = r.randrange(SIZE // SECTOR) * SECTOR
-                written[at] = os.urandom(SECTOR)
+                written[at] = random.randbytes(SECTOR)
                 c.write(at, written[at])
 
     def test_others_read_the_files_that_are_filled(self):
@@ -326,7 +326,7 @@ class Two(Replicas):
         has all of it again and again. Then the way changes, and cache and disk still agree."""
         with self.e.client(1, "disk") as c:
             for at in range(SIZE // MIB):
-                c.write(at * MIB, os.urandom(MIB))
+                c.write(at * MIB, random.randbytes(MIB))
         self.e.stop(2)
         wait_for(lambda: self.e.in_sync("disk") == [1], 30, "it is out")
         self.e.propose("member", "disk", "-2")

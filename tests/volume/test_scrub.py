@@ -192,7 +192,7 @@ class OfTwo(Scrub):
         self.e.wait_in_sync("disk", [1])
         with self.e.client(1, "disk") as c:
             for at in range(0, 32 * MIB, MIB):
-                c.write(at, os.urandom(MIB))
+                c.write(at, random.randbytes(MIB))
             c.flush()
         self.e.stop(1)
         self.e.start(1, options=["--resync-rate", "4"])

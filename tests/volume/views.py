@@ -4,6 +4,7 @@ import collections
 import errno
 import io
 import os
+import random
 import socket
 import sys
 
@@ -81,7 +82,7 @@ class Mark:
             raise Refused(error, text)
 
     def _attempt(self, disks, chunk, idle_us):
-        self.id = int.from_bytes(os.urandom(8), "big") | 1
+        self.id = int.from_bytes(random.randbytes(8), "big") | 1
         pairs = [socket.socketpair() for _ in disks]
         try:
             for (volume, base), (_, theirs) in zip(disks, pairs):

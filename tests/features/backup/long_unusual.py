@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Unusual backups of an encrypted volume, and their release in the web UI."""
-import os
+import random
 
 import disks
 import encrypted
@@ -22,16 +22,16 @@ class Encrypted(test_ui.UiCase, test_unusual.Case):
         self.assertTrue(disks.volume(self.c, 1, "files.root")["encrypted"])
         self.assertFalse(self.back_up())
         self.set_policy(hold_unusual=True)
-        self.write(os.urandom(10 * MIB).hex().encode())
+        self.write(random.randbytes(10 * MIB).hex().encode())
         self.assertFalse(self.back_up())
-        self.write(os.urandom(20 * MIB))
+        self.write(random.randbytes(20 * MIB))
         self.assertTrue(self.back_up())
 
         self.log_in()
         self.b.click("Release hold")
         self.b.click(selector='[name="expected"]')
         self.b.submit("Release hold")
-        self.write(os.urandom(20 * MIB))
+        self.write(random.randbytes(20 * MIB))
         self.assertFalse(self.back_up())
 
 

@@ -38,6 +38,7 @@ class Timeline(threading.Thread):
 
 
 class WithGuests(test_backups.Backups):
+    needs_linux = True
     nodes = 3
 
     @classmethod

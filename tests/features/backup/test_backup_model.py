@@ -139,7 +139,7 @@ class Model(test_sites.Sites):
         self.back_up(vm)
 
     def test_random_sequences(self):
-        for seed in os.environ.get("KEDGE_TEST_SEEDS", "1").split():
+        for seed in os.environ.get("KEDGE_TEST_SEEDS", str(harness.SEED)).split():
             self.rng = random.Random(seed)
             vms = self.local, self.roaming = Vm("local" + seed, self.a), Vm("roaming" + seed, self.a)
             for vm in vms:

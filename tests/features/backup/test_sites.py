@@ -7,6 +7,7 @@ import glob
 import io
 import json
 import os
+import random
 import signal
 import subprocess
 import tarfile
@@ -111,7 +112,7 @@ class StoppedVms(Sites):
         """Random data, through an export of the root disk. Returns the disk's content."""
         definition, volume = run(c, "get", "vm", vm), vm + ".root"
         with open(c.root + "/data", "wb") as f:
-            f.write(os.urandom(length))
+            f.write(random.randbytes(length))
         run(c, "vm", "set", vm, "disks=[]")
         node = c.node(disks.volume(c, None, volume)["primary"])
         run(c, "volume", "export", volume, "--node", node.name, "--wait")

@@ -403,6 +403,8 @@ class WithAWitness(Snapshots):
 
 
 class RunningGuest(Snapshots):
+    needs_linux = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.Cluster(3, name=cls.__name__)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """An unusual backup raises an alert and holds the earlier points."""
-import os
+import random
 import subprocess
 
 import disks
@@ -58,7 +58,7 @@ class Hold(Case):
     nodes = 3
 
     def test_random_data_holds_the_earlier_points(self):
-        c, photos = self.c, os.urandom(20 * MIB)
+        c, photos = self.c, random.randbytes(20 * MIB)
         self.attach()
         self.assertFalse(self.back_up())
         self.set_policy(hold_unusual=False)
@@ -68,7 +68,7 @@ class Hold(Case):
         self.set_policy(hold_unusual=True)
         self.assertIn("snapshots are not checked", self.refused("backup-policy", "set", "daily", "target=builtin"))
 
-        self.write(os.urandom(20 * MIB))
+        self.write(random.randbytes(20 * MIB))
         self.assertTrue(self.back_up(), "the first backup with the check is judged")
         self.assertRegex(self.run_kedge("backup", "ls"), "on hold: at .*, 100% of the data on disk 1")
         self.assertEqual(exported(c, c.leader())['kedge_backup_on_hold{vm="files",target="nas"}'], 1)
@@ -93,7 +93,7 @@ class Hold(Case):
         self.write(photos)
         self.assertFalse(self.back_up(), "the disk has only grown, and was read again")
 
-        self.write(os.urandom(20 * MIB))
+        self.write(random.randbytes(20 * MIB))
         self.assertTrue(self.back_up())
         self.run_kedge("backup-policy", "rm", "daily")
         c.delete("files")

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 import threading
 import urllib.parse
 
@@ -261,6 +262,23 @@ class Builds(harness.ClusterCase):
         self.assertIn("is complete", self.apply(self.admin, {**document, "sha256": "1" * 64}))
         c.command(1, "ova-import", "rm", "wall")
         self.assertIn("already exists", c.apply(1, json.dumps(document), False, "--wait").stderr)
+
+
+class Catalog(harness.ClusterCase):
+    images_of = Builds.images_of
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = c = harness.NoGuests(1, name=cls.__name__)
+        for directory in (c.root, c.node(1).dir + "/images"):  # the worker has no privileges
+            pathlib.Path(directory).chmod(0o711)
+        subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mirror "
+                       "-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out ca.crt".split(),
+                       cwd=c.root, capture_output=True, check=True)
+        c.restart_with("jobs", "ca-file", c.root + "/ca.crt")
+
+    def serve(self, respond):
+        return self.enterContext(stand_in.Server(respond, self.c.root + "/ca.crt", self.c.root + "/key.pem"))
 
     def test_the_catalog(self):
         """The checksum files have the forms of those at the addresses that the catalog lists."""

@@ -98,6 +98,8 @@ def export(c, vm):
 
 
 class Case(harness.ClusterCase):
+    needs_linux = True
+
     def refused(self, c, *args):
         done = c.command(None, *args, check=False, timeout=300)
         self.assertNotEqual(done.returncode, 0, done.stdout)

@@ -4,6 +4,7 @@
 import concurrent.futures
 import json
 import os
+import random
 import subprocess
 
 import fleets
@@ -321,7 +322,7 @@ class Seed(HubCase):
 
     def test_three_machines_form_a_site(self):
         site = self.enterContext(harness.NoGuests(3, form=False, name="seeded"))
-        seed = {"cluster": "shop", "secret": os.urandom(32).hex(),
+        seed = {"cluster": "shop", "secret": random.randbytes(32).hex(),
                 "fleet": {"token": fleets.token(self.c, "shop"), "role": "operator"},
                 "nodes": [{"name": node.name, "listen": node.listen} for node in site.nodes]}
 

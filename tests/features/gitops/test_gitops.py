@@ -3,7 +3,7 @@
 """Sources against real git, HTTPS and SSH signatures, in a cluster without guests."""
 import contextlib
 import json
-import os
+import random
 import subprocess
 from pathlib import Path
 
@@ -27,6 +27,8 @@ def validate(path):
 
 
 class GitOps(harness.ClusterCase):
+    long_needs = ()
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.NoGuests(3, name=cls.__name__)
@@ -97,7 +99,7 @@ class GitOps(harness.ClusterCase):
         good = self.repo.commit({"site/a.yaml": vm("steady", "96MiB")})
         self.assertEqual((self.sync()["commit"], self.alerts()), (good, set()))
         self.assertIn("96MiB", self.get("vm", "steady"))
-        self.repo.commit({"large": os.urandom(33 << 20)})
+        self.repo.commit({"large": random.randbytes(33 << 20)})
         self.fails("invalid", "exceeds 32 MiB")
         self.define(branch="other")
         self.fails("unreachable", "no branch 'other'")
@@ -197,7 +199,7 @@ class GitOps(harness.ClusterCase):
 
     def test_history_before_the_applied_commit_may_be_large(self):
         self.repo.git("config", "core.compression", "0")
-        self.repo.commit({"large": os.urandom(33 << 20)})
+        self.repo.commit({"large": random.randbytes(33 << 20)})
         self.repo.commit({"large": None, "site/a.yaml": vm("behind")})
         self.define()
         heads = [self.repo.commit({}) for _ in range(8)]
@@ -402,7 +404,7 @@ class GitOps(harness.ClusterCase):
                     if p and self.repo.url in p.argv and "fetch" in p.argv)
 
     def test_private_repository(self):
-        self.repo.token = "token-" + os.urandom(8).hex()
+        self.repo.token = "token-" + random.randbytes(8).hex()
         self.repo.commit({"site/a.yaml": vm("private")})
         self.c.apply(1, document("secret", "token", value="wrong"))
         self.define(secret="token", ca=None)

@@ -28,6 +28,7 @@ def point(history, second):
 
 
 class Failover(harness.ClusterCase):
+    needs_linux = True
     namespaces = True
 
     def in_hub(self, *argv):

@@ -192,10 +192,18 @@ class Notifications(harness.ClusterCase):
 
     def test_invalid_definitions(self):
         mail = {"url": "smtp://127.0.0.1:9", "from": "a@example.com", "to": "b@example.com"}
-        for fields in ({}, {"url": "file:///tmp/x"}, {**mail, "to": ""}, {**mail, "to": "b@example.com> NOTIFY=NEVER"},
-                       {**mail, "from": "a@example.com\r\nBcc: c@example.com"}, {**mail, "user": "me"},
-                       {**mail, "url": self.url}, {"url": self.url, "secret": "missing"}):
-            self.assertIn(self.put("bad", check=False, **fields).returncode, (2, 3), fields)
+        for fields, reason in (({}, "needs a url, a heartbeat or both"),
+                               ({"url": "file:///tmp/x"}, "url.*https"),
+                               ({**mail, "to": ""}, "to must be plain addresses"),
+                               ({**mail, "to": "b@example.com> NOTIFY=NEVER"}, "to must be plain addresses"),
+                               ({**mail, "from": "a@example.com\r\nBcc: c@example.com"}, "from .* control char"),
+                               ({**mail, "user": "me"}, "user requires a secret"),
+                               ({**mail, "url": self.url}, "from and to require an smtp"),
+                               ({"url": self.url, "secret": "missing"}, "secret 'missing'")):
+            with self.subTest(reason):
+                done = self.put("bad", check=False, **fields)
+                self.assertIn(done.returncode, (2, 3))
+                self.assertRegex(done.stderr, reason)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ import pathlib
 import shutil
 import subprocess
 import sys
-import unittest
 
 import harness
 import test_networks
@@ -29,7 +28,6 @@ COMMANDS = {"shop": "/opt/shop/busybox httpd -f -h /opt/shop -p %d",
             "agent": "/opt/agent/lib64/ld-linux-x86-64.so.2 --library-path /opt/agent/lib /opt/agent/bin/qemu-ga"}
 
 
-@unittest.skipUnless(harness.LONG, "an emulated Debian guest takes minutes")
 class Debian(test_patching.Case, test_networks.Shop):
     nodes = 1
     step_needs = ("debian-image",)

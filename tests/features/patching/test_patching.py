@@ -6,7 +6,6 @@ import pathlib
 import shutil
 import subprocess
 import time
-import unittest
 
 import disks
 import git_server
@@ -28,6 +27,8 @@ def guest_yaml(c, name, extra):
 
 
 class Case(harness.ClusterCase):
+    needs_linux = True
+
     def until(self, condition, what):
         return self.c.wait_for(condition, 240, what, poll=0.5)
 
@@ -216,7 +217,6 @@ class Faults(Case):
         self.assertEqual((self.sh("a", "guest get installed"), self.snapshots("a")), ("slow", [snapshot]))
 
 
-@unittest.skipUnless(harness.LONG, "schedules count in minutes")
 class Schedule(Case):
     nodes = 1
 

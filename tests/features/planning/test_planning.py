@@ -6,6 +6,7 @@ import json
 import math
 import os
 import pathlib
+import random
 import shlex
 import shutil
 
@@ -54,6 +55,8 @@ class Sensors(harness.Cluster):
 
 
 class Balancing(Case):
+    needs_linux = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = Sensors(3, name=cls.__name__)
@@ -126,7 +129,7 @@ class History(Case):
         self.assertIn("cannot be combined",
                       c.command(1, "vm", "set", "large", "size=small", "vcpus=2", check=False).stderr)
         image = pathlib.Path(c.root, "image.raw")
-        image.write_bytes(os.urandom(1 << 20))
+        image.write_bytes(random.randbytes(1 << 20))
         c.command(1, "image", "add", "old", str(image))
         c.apply(1, "{kind: volume, name: spare, size: 4MiB}")
         self.assertEqual(c.kedge(1, "advise")["vms_with_short_history"], 3)
@@ -148,6 +151,8 @@ class History(Case):
 
 
 class Usage(Case):
+    needs_linux = True
+
     def groups(self, i=1, *args):
         return {group["name"]: group for group in self.c.kedge(i, "usage", *args)["groups"]}
 

@@ -185,6 +185,8 @@ class Documents(Case):
 
 
 class Guests(Case):
+    needs_linux = True
+
     def test_the_baseline_vulnerabilities_and_a_failover_against_a_policy(self):
         c, feed = self.c, pathlib.Path(self.c.root)
         c.apply(1, c.with_agent(c.vm_yaml("till", extra="networks: []\ndisks: [{name: root, size: 4MiB}]\n")) +

@@ -9,7 +9,6 @@ import platform
 import tempfile
 import threading
 import time
-import unittest
 import zlib
 
 import fleets
@@ -108,6 +107,8 @@ class Feeds(Case):
 
 
 class Scans(Case):
+    needs_linux = True
+
     def in_guest(self, script):
         self.until(lambda: self.c.command(1, "vm", "exec", "till", "--", "sh", "-c", script), "the agent responds")
 
@@ -181,7 +182,6 @@ class Scans(Case):
         self.assertEqual((self.results(), self.alerts()), ({}, {}))
         self.until(lambda: "scan-results" in c.command(1, "events").stdout, "the results are deleted")
 
-    @unittest.skipUnless(harness.LONG, "schedules count in minutes")
     def test_schedule(self):
         def scanned():
             return self.c.kedge(1, "compliance", "vulnerabilities")["scanned"]

@@ -104,6 +104,7 @@ class Members(Sets, test_networks.Shop):
 
 
 class Scaling(Sets):
+    needs_linux = True
     nodes = 1
 
     def test_by_cpu_and_schedule(self):
@@ -219,7 +220,7 @@ class Upgrade(test_previous_release.Upgrade):
         for document in documents:
             c.apply(1, document)  # no node can hold an address on loopback, so --wait would fail
         c.command(1, "vm-set", "wait", "web")
-        c.wait_for(self.states_agree, 30, "all nodes have the same state")
+        c.wait_within(self.states_agree, 50, "all nodes have the same state")
 
 
 if __name__ == "__main__":

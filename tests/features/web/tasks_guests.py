@@ -30,7 +30,7 @@ class GuestTasks:
             f.write(subprocess.check_output(["cpio", "-o", "-H", "newc", "--quiet"], input=b"reader\n", cwd=root))
         return root + "/initrd.img"
 
-    def run_guest(self, name, guest=harness.GUEST, extra=""):
+    def run_guest(self, name, guest=harness.LINUX_GUEST, extra=""):
         """Opens the VM's page, and returns its node and the other one of n2 and n3. n1 serves the page."""
         c = self.c
         text = c.vm_yaml(name, guest=guest, cmdline=harness.CMDLINE.replace("pause=0.1", "pause=5") + " rdinit=/reader",

@@ -16,6 +16,7 @@ import web
 
 
 class Tasks(tasks_guests.GuestTasks, tasks_operation.OperationTasks, tasks_setup.SetupTasks, test_ui.UiCase):
+    needs_linux = True
     spare = 2
 
     @classmethod

@@ -5,6 +5,7 @@ import functools
 import hashlib
 import http.server
 import os
+import random
 import re
 import threading
 import urllib.parse
@@ -386,7 +387,7 @@ class Pages(UiCase):
         b.wait(lambda: token not in b.driver.page_source, "the token is gone")
 
     def test_images(self):
-        b, data = self.b, os.urandom(3 << 20)
+        b, data = self.b, random.randbytes(3 << 20)
         digest = hashlib.sha256(data).hexdigest()
         os.makedirs(self.c.root + "/www")
         path = self.c.root + "/www/my disk.raw"

@@ -20,7 +20,6 @@ DIALOGS = [("vms/web/hardware", "Edit NIC 1"), ("vms/web/hardware", "Add disk"),
            ("notifications", "Set up alerts"), ("users", "Add user"), ("nodes", "Add node")]
 
 
-@unittest.skipUnless(harness.LONG, "checks over a hundred views")
 @unittest.skipUnless(AXE.exists(), "axe-core is missing: run tests/install-servers.sh")
 class Accessibility(test_ui.UiCase):
     nodes = 1

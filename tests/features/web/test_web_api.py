@@ -6,7 +6,7 @@ import gzip
 import hashlib
 import itertools
 import json
-import os
+import random
 import re
 import subprocess
 import time
@@ -237,7 +237,7 @@ class Api(harness.ClusterCase):
         self.expect(400, "POST", "/v1/secrets", secret("a\r\nSet-Cookie: b"))
 
     def test_upload(self):
-        data = os.urandom(3 << 20)
+        data = random.randbytes(3 << 20)
         digest, path = hashlib.sha256(data).hexdigest(), self.c.root + "/disk.raw"
         self.expect(400, "PUT", "/v1/images/disk?digest=" + "0" * 64, data)
         self.expect(403, "PUT", "/v1/images/disk", data, client=web.client(self.c, role="viewer"))

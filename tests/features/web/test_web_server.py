@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import json
 import os
+import random
 import re
 import resource
 import signal
@@ -131,6 +132,7 @@ class Process(harness.ClusterCase):
 class BadRequests(harness.ClusterCase):
     """After each case, the same kedge-web must still serve."""
 
+    long_needs = ()
     nodes = 1
 
     def setUp(self):
@@ -343,7 +345,7 @@ class ThreeNodes(harness.ClusterCase):
     def test_proxy_and_events_move_to_another_node(self):
         proxy = self.proxy("operator")
         proxy.log_in(code=proxy.code)
-        data = os.urandom(1 << 20)
+        data = random.randbytes(1 << 20)
         self.c.wait_for(lambda: proxy.once("POST", "/v1/files", data).json["bytes"] == len(data), 30, "it is uploaded")
         first = self.c.node(proxy.ok("GET", "/v1/session")["node"]).number
         other = self.admins[first % 3 + 1]
@@ -371,6 +373,8 @@ class ThreeNodes(harness.ClusterCase):
 
 
 class Consoles(harness.ClusterCase):
+    needs_linux = True
+
     def read_until(self, ws, pattern):
         """The guest's counter may interrupt the echo of what was typed."""
         seen, deadline = b"", time.monotonic() + harness.BOOT_S

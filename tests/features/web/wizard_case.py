@@ -45,7 +45,8 @@ def boot_sector(text):
 
 
 class WizardCase:
-    step_needs = ("container-kernel", "servers") + ("guestfs",) * harness.LONG
+    step_needs = ("container-kernel", "servers")
+    long_needs = ("guestfs",)
 
     @classmethod
     def create_cluster(cls):
