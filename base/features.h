@@ -66,6 +66,6 @@
 #define FEATURE_NODE_SLEEP  13 /* nodes that sleep and wake, and their power draw */
 
 #define FEATURE_LONG_EXPORTS 14 /* exports of volumes with long names, which earlier releases cannot read */
-#define FEATURE_SALVAGE      14 /* the snapshot before a rollback may lack lost sectors */
+#define FEATURE_LOST_SECTORS 14 /* the snapshot before a rollback may lack lost sectors */
 
 #endif

@@ -289,7 +289,7 @@ struct engine_view {
 	uint64_t idle_us;                 /* it breaks if its reader sends no request for so long; 0: never */
 	bool is_frozen;                   /* the guest waits for the answer, so the engine gives up sooner */
 	char places[ENGINE_PLACES_BYTES]; /* if set: take shadows instead, and write the outcome to the socket */
-	bool salvages;                    /* a read of a lost sector fails without breaking the view (B20) */
+	bool skips_lost;                  /* a read of a lost sector fails without breaking the view (B20) */
 };
 
 struct engine_viewed {

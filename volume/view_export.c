@@ -45,7 +45,7 @@ static void data_read_cb(void *ctx, struct volume_io *io, int rc)
 	struct view *w = x->r->volume;
 
 	view_read_ended(ctx);
-	if (rc == -EIO && w->request.salvages) {
+	if (rc == -EIO && w->request.skips_lost) {
 		nbd_request_done(x->r, rc);
 		free(x);
 		return;

@@ -147,7 +147,7 @@ static int request_view(const struct marks *m, struct mark *k, size_t reader, si
 				   .chunk_bytes = base->chunk_bytes ? base->chunk_bytes : CHUNK_MIN,
 				   .base = parse_token(k->result.disks[disk].id, base->token),
 				   .idle_us = READER_IDLE,
-				   .salvages = k->request.salvages,
+				   .skips_lost = k->request.skips_lost,
 				   .is_frozen = k->freeze && fsfreeze_phase(k->freeze) == FSFREEZE_FROZEN};
 	int pair[2], rc;
 

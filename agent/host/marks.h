@@ -36,7 +36,7 @@ struct mark_request {
 	size_t n_readers;        /* at least 1; each gets its own view of every disk */
 	struct mark_base bases[MARK_READERS_MAX][VM_DISKS_MAX]; /* by reader, then in the order of node_disks() */
 	char places[ENGINE_PLACES_BYTES]; /* if set, each socket is for shadows_await() instead of a view */
-	bool salvages;                    /* see struct engine_view */
+	bool skips_lost;                  /* see struct engine_view */
 };
 
 struct mark_view {

@@ -90,7 +90,7 @@ struct task {
 	struct capture *capture;      /* while a mark is in progress */
 	_Atomic usec_t point_time;    /* of a mark whose views are being stored */
 	char taken[DIGEST_BYTES_MAX]; /* the ID of the point that this task has taken last */
-	bool salvages;                /* the point to take may lack lost sectors (B20), */
+	bool skips_lost;              /* the point to take may lack lost sectors (B20), */
 	uint64_t lost_bytes;          /* and lacks this much */
 	usec_t next_progress;
 

@@ -470,7 +470,7 @@ static int check_replicas_cb(struct task *t, void *arg)
 	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
 	bool *has_all = arg;
 
-	*has_all = store_level(config->store) >= FEATURE_SALVAGE;
+	*has_all = store_level(config->store) >= FEATURE_LOST_SECTORS;
 	for (size_t i = 0; i < n; i++) {
 		*has_all &= !disks[i].findings.damage.undecided;
 		for (const struct store_replica *r = disks[i].members; r < disks[i].members + disks[i].n_members; r++)
@@ -480,9 +480,9 @@ static int check_replicas_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static int take_salvaging(struct task *t, const char *name)
+static int take_skipping_lost(struct task *t, const char *name)
 {
-	int rc = task_call(t, check_replicas_cb, &t->salvages);
+	int rc = task_call(t, check_replicas_cb, &t->skips_lost);
 
 	if (rc == 0)
 		rc = take_point(t, name);
@@ -490,8 +490,8 @@ static int take_salvaging(struct task *t, const char *name)
 		return rc;
 	task_warn(t, "snapshot '%s' lacks %llu KiB that were unreadable", name,
 		  (unsigned long long)t->lost_bytes >> 10);
-	rc = task_call(t, check_replicas_cb, &t->salvages);
-	return rc < 0 || t->salvages
+	rc = task_call(t, check_replicas_cb, &t->skips_lost);
+	return rc < 0 || t->skips_lost
 		       ? rc
 		       : err_set(&t->error, -EINVAL,
 				 "another replica may have the unreadable sectors; check kedge volume ls");
@@ -507,7 +507,7 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 
 	(void)snprintf(name, sizeof name, SAFETY_PREFIX "%.20s-%llu", t->job.id, (unsigned long long)gen);
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, t->backups->config.cluster);
-	rc = take_salvaging(t, name);
+	rc = take_skipping_lost(t, name);
 	memcpy(t->spec.source.cluster, source.cluster, sizeof source.cluster);
 	return rc == -EINVAL ? err_wrap(&t->error, rc, "save the current content%s",
 					t->spec.accept_loss ? "" : " (--accept-data-loss skips that)")

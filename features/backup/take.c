@@ -102,7 +102,7 @@ static int begin_mark(struct task *t, struct capture *c, const struct subject *s
 	}
 	for (size_t i = 0; i < s->n_disks && i < VM_DISKS_MAX; i++)
 		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(s->disks[i].size);
-	c->request.salvages = t->salvages;
+	c->request.skips_lost = t->skips_lost;
 	c->is_begun = true;
 	t->capture = c;
 	core_begin_mark(t->backups->config.core, &c->request, marked_cb, t);
@@ -202,7 +202,7 @@ static int send_views(struct operation *op, const struct mark_result *mark)
 	op->is_full = true;
 	for (size_t i = 0; rc == 0 && i < mark->n_disks; i++) {
 		const struct mark_view *view = &mark->views[0][i];
-		struct repository_disk disk = {.is_view = true, .salvages = op->task->salvages};
+		struct repository_disk disk = {.is_view = true, .skips_lost = op->task->skips_lost};
 
 		buf_append(&op->tokens, view->token, strlen(view->token) + 1);
 		op->is_full &= view->is_full;

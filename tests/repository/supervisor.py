@@ -40,7 +40,7 @@ MESSAGES = {
                      no_proxy=""),
     "ready": dict(has_base=False, is_unprotected=False, takes_shadows=False),
     "disk": dict(name="", export="", is_view=False, holds=0, bytes=0, data_bytes=0, shadow="", key="",
-                 salvages=False),
+                 skips_lost=False),
     "file": dict(name="", bytes=0),
     "start": POINT,
     "point": POINT,

@@ -194,7 +194,7 @@ static int skip_batch(struct device *d, struct err *e)
 }
 
 /* Halves the range until only its lost sectors fail. A broken view fails a flush too, and has lost nothing. */
-static int salvage(struct device *d, uint8_t *data, uint64_t offset, size_t n)
+static int read_intact(struct device *d, uint8_t *data, uint64_t offset, size_t n)
 {
 	size_t half = (n / 2 + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
 
@@ -204,7 +204,8 @@ static int salvage(struct device *d, uint8_t *data, uint64_t offset, size_t n)
 	if (nbd_get_errno() != EIO)
 		return -1;
 	if (n > SECTOR_BYTES)
-		return salvage(d, data, offset, half) < 0 ? -1 : salvage(d, data + half, offset + half, n - half);
+		return read_intact(d, data, offset, half) < 0 ? -1
+							      : read_intact(d, data + half, offset + half, n - half);
 	memset(data, 0, n);
 	d->lost_bytes += n;
 	return nbd_flush(d->nbd, 0);
@@ -214,11 +215,11 @@ static int read_chunks(struct device *d, const struct batch *b)
 {
 	int rc = transfer(d, b, false);
 
-	if (rc == 0 || !d->input->salvages || nbd_get_errno() != EIO)
+	if (rc == 0 || !d->input->skips_lost || nbd_get_errno() != EIO)
 		return rc;
 	rc = skip_batch(d, NULL);
 	for (const struct chunk *c = b->chunks; rc == 0 && c < b->chunks + b->n; c++)
-		rc = salvage(d, c->data, c->number * d->disk->chunk_bytes, c->length);
+		rc = read_intact(d, c->data, c->number * d->disk->chunk_bytes, c->length);
 	return rc;
 }
 

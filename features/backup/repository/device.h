@@ -29,7 +29,7 @@ struct device {
 	uint64_t bytes;
 	struct buf kinds;    /* an enum chunk_kind for each chunk, in a byte */
 	uint64_t data_bytes; /* in the chunks of CHUNK_DATA */
-	uint64_t lost_bytes; /* that were salvaged as zeroes; valid after device_close() */
+	uint64_t lost_bytes; /* that were stored as zeroes; valid after device_close() */
 	/* private */
 	const struct repository_disk *input;
 	struct nbd_handle *nbd; /* NULL for a regular file */

@@ -31,7 +31,7 @@ TYPE(repository_ready, REPOSITORY_READY, F(BOOL, has_base), F(BOOL, is_unprotect
 
 #define T struct repository_disk
 TYPE(repository_disk, REPOSITORY_DISK, F(STR, name), F(STR, export), F(BOOL, is_view), F(U32, holds), F(U64, bytes),
-     F(U64, data_bytes), F(STR, shadow), F(STR, key), F(BOOL, salvages));
+     F(U64, data_bytes), F(STR, shadow), F(STR, key), F(BOOL, skips_lost));
 #undef T
 
 #define T struct repository_file

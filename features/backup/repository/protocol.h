@@ -148,7 +148,7 @@ struct repository_disk {
 	 * RESTORE sends such disks before `ready`, so that the supervisor can have the engine restore them instead. */
 	char shadow[REPOSITORY_ID_BYTES];
 	char key[2 * ENGINE_KEY_BYTES + 1]; /* BACKUP: of an encrypted shadow, in hexadecimal */
-	bool salvages;                      /* BACKUP of a view: continue after unreadable sectors (B20) */
+	bool skips_lost;                    /* BACKUP of a view: continue after unreadable sectors (B20) */
 };
 
 /* Comes with a regular or memory file, which is read from offset 0: the definition, a kernel, UEFI variables. */
