@@ -28,6 +28,16 @@ void *__wrap_aligned_alloc(size_t alignment, size_t size)
 	return __real_aligned_alloc(alignment, size);
 }
 
+/* The server's clock stands still, so that no deadline passes because the machine is slow. */
+static uint64_t now_ms = 1;
+
+uint64_t __wrap_uv_now(const uv_loop_t *loop);
+
+uint64_t __wrap_uv_now(const uv_loop_t *loop KEDGE_UNUSED)
+{
+	return now_ms;
+}
+
 static struct nbd_limits limits_of(unsigned requests)
 {
 	struct nbd_limits l = nbd_limits_default;
@@ -141,6 +151,7 @@ static void the_unread_starve_nobody(void **state)
 	client_request(&f, busy, 0, NBD_CMD_READ, 2, 0, NBD_PAYLOAD_MAX, NULL);
 	turns(&f, 20);
 	assert_int_equal(status(&f).waiting, 1);
+	now_ms += l.stall / USEC_PER_MS;
 	{
 		uint8_t *all = malloc(NBD_PAYLOAD_MAX);
 		struct answer a;
@@ -198,11 +209,12 @@ static void a_request_waits_for_memory(void **state)
 	a = client_open(&f, "a", 0);
 	b = client_open(&f, "a", 0);
 	memset(buffer, 3, sizeof buffer);
-	failing = 5;
+	failing = UINT32_MAX;
 	client_request(&f, a, 0, NBD_CMD_WRITE, 1, 100, 20000, buffer); /* a long one need not ask malloc() */
 	turns(&f, 5);
 	assert_int_equal(status(&f).waiting, 1);
 	assert_int_equal(client_do(&f, b, 0, NBD_CMD_FLUSH, 0, 0, NULL, NULL), 0); /* needs none */
+	failing = 5;
 	for (unsigned i = 0; status(&f).waiting > 0 && i < 2000000; i++)
 		turn(&f);
 	assert_int_equal(failing, 0);
@@ -276,6 +288,7 @@ static void a_handshake_has_a_deadline(void **state)
 	ready = client_open(&f, "a", 0);
 	slow = client_connect(&f);
 	assert_true(client_recv(&f, slow, greeting, sizeof greeting));
+	now_ms += l.handshake / USEC_PER_MS;
 	expect_end(&f, slow);
 	assert_int_equal(status(&f).expired, 1);
 	assert_int_equal(client_do(&f, ready, 0, NBD_CMD_FLUSH, 0, 0, NULL, NULL), 0);
@@ -287,6 +300,7 @@ static void a_volume_is_not_waited_for_for_ever(void **state)
 {
 	uint8_t option[] = {0, 0, 0, 1, 'a', 0, 0}, head[NBD_OPTION_HEAD_BYTES];
 	usec_t end = clock_boottime() + 10 * USEC_PER_SEC;
+	uint64_t until_ms = now_ms + 1000;
 	struct nbd_limits l = nbd_limits_default;
 	struct fixture f;
 	int fd;
@@ -301,6 +315,7 @@ static void a_volume_is_not_waited_for_for_ever(void **state)
 	client_send(&f, fd, head, sizeof head);
 	client_send(&f, fd, option, sizeof option);
 	while (status(&f).expired == 0 && clock_boottime() < end) {
+		now_ms += now_ms < until_ms;
 		turn(&f);
 		nbd_server_look(f.server);
 	}

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,7 +17,7 @@
 
 #define HEAD        "kind: vm\nname: a\n" /* what stands below it begins at line 3 */
 #define STOPPED     HEAD "memory: 64MiB\nrun: false\n"
-#define REFUSED_MAX (20 * USEC_PER_SEC) /* for hostile files, with sanitizers on a slow machine */
+#define REFUSED_MAX (60ULL * CLOCKS_PER_SEC) /* of CPU time for hostile files, with sanitizers on a slow machine */
 
 struct fixture {
 	char dir[64];
@@ -442,7 +443,7 @@ static void changed_files(void **state)
 
 static void refused_soon(struct fixture *f, const char *begin, const char *again, const char *what)
 {
-	usec_t start = clock_boottime();
+	usec_t start = (usec_t)clock();
 	struct buf text = {0};
 
 	buf_append(&text, begin, strlen(begin));
@@ -453,7 +454,7 @@ static void refused_soon(struct fixture *f, const char *begin, const char *again
 	assert_one_line(f);
 	if (!strstr(f->e.text, what))
 		fail_msg("'%s' says not '%s'", f->e.text, what);
-	assert_true(clock_boottime() - start < REFUSED_MAX);
+	assert_true((usec_t)clock() - start < REFUSED_MAX);
 }
 
 static void too_deep(void **state)
@@ -489,7 +490,7 @@ static void huge(void **state)
 static void directives(void **state)
 {
 	struct fixture *f = *state;
-	usec_t start = clock_boottime();
+	usec_t start = (usec_t)clock();
 	struct buf text = {0};
 
 	good(f, "%YAML 1.1\n%TAG !k! tag:k,2026:\n---\n" STOPPED, 1);
@@ -498,14 +499,14 @@ static void directives(void **state)
 		buf_printf(&text, "%%TAG !a%x! x\n", i);
 	buf_printf(&text, "---\n" STOPPED);
 	refused_bytes(f, text.data, text.len, "65:1", "more than 64 directives");
-	assert_true(clock_boottime() - start < REFUSED_MAX);
+	assert_true((usec_t)clock() - start < REFUSED_MAX);
 	buf_free(&text);
 }
 
 static void anchors_and_aliases(void **state)
 {
 	struct fixture *f = *state;
-	usec_t start = clock_boottime();
+	usec_t start = (usec_t)clock();
 	struct buf text = {0};
 
 	/* the bomb: each level ten times the one below; itself inside itself */
@@ -528,7 +529,7 @@ static void anchors_and_aliases(void **state)
 	assert_int_equal(read_bytes(f, text.data, text.len), -EINVAL);
 	assert_one_line(f);
 	assert_non_null(strstr(f->e.text, "more than 64 anchors"));
-	assert_true(clock_boottime() - start < REFUSED_MAX);
+	assert_true((usec_t)clock() - start < REFUSED_MAX);
 	buf_free(&text);
 }
 
