@@ -85,3 +85,6 @@ def build_on_a_node(lab: Lab, *_: str) -> None:
     wait_for(lambda: not json.loads(n1.sh("kedge vm ls --json"))["vms"], 30, "the VMs are deleted")
     for volume in json.loads(n1.sh("kedge volume ls --json"))["volumes"]:
         n1.sh("kedge volume rm " + volume["name"])
+    for image in json.loads(n1.sh("kedge image ls --json"))["images"]:
+        wait_for(lambda name=image["name"]: name not in n1.sh(f"kedge image rm {name} >/dev/null 2>&1; kedge image ls"),
+                 60, "the job's image is deleted")
