@@ -75,6 +75,7 @@ static int movable = 0;                            // 1: the VM is unguarded at 
 static int doubled = 0;                            // 1: an ASK may be taken again and again
 static int split = 0;                              // 1: request, confirmation and grant are steps of their own
 static int noack = 0;                              // 1: an answer to a replication may be lost
+static int lag = 0;                                // 1, with noack: a follower may apply before its leader (L59)
 static int heal = 0;                               // N: each N-th state is healed, and the VM has to run exactly once
 static int max = 40;                               // million states
 static int verbose = 0;                            // 1: show each state of the story
@@ -132,6 +133,7 @@ struct Option {
 	X(doubled) \
 	X(split)   \
 	X(noack)   \
+	X(lag)     \
 	X(heal)    \
 	X(max)     \
 	X(verbose)
@@ -243,6 +245,10 @@ static void replicate(State &s, int l, int to, bool answered)
 {
 	Voter &a = s.v[l], &b = s.v[to];
 
+	// Both have stored the entry, so it is committed. `commit` stands for what a voter has applied.
+	for (int i = b.commit; lag && !answered && i < b.len && i < a.len; i++)
+		if (b.log[i].term == a.term)
+			b.commit = i + 1;
 	b.term = a.term;
 	b.leads = 0;
 	b.len = a.len;

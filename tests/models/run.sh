@@ -53,6 +53,8 @@ build volume_model -DMEV=6 # above the bound E: a state has room for so many epo
 
 run 0 lease_model EL=1 MV=1 heal=100
 run 0 lease_model EL=0 MV=3 movable doubled
+run 0 lease_model EL=1 MV=1 noack lag
+run 0 lease_model EL=0 MV=3 movable noack lag
 run 1 lease_model nlnowait
 run 0 members_model EL=1 DOWN=2 LIVE=50
 run 0 members_model NODES=2 EL=1 DOWN=3 SAVE=2 RESTORE=2 LIVE=50
